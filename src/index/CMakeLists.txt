@@ -14,6 +14,7 @@ vectron_library(vectron_index
     free_slots.cc
     graph/consolidator.cc
     graph/graph.cc
+    graph/landmarks.cc
     graph/linker.cc
     graph/neighbour_choice.cc
     graph/walk.cc
@@ -71,6 +72,7 @@ vectron_test(index_test
     free_slots_test.cc
     graph/candidate_pool_test.cc
     graph/graph_test.cc
+    graph/landmarks_test.cc
     graph/visited_test.cc
     hnsw_index_test.cc
     kernels/kernels_test.cc

@@ -387,6 +387,8 @@ Status HnswIndex::Restore(const std::string& path) {
   std::vector<Slot> free = reader.free();
   std::reverse(free.begin(), free.end());
   free_.Add(free);
+  const EpochManager::Guard guard = core_.epochs.Enter();
+  linker_.FindLandmarks(core_.MakeRepairScorer(), ThreadScratch<LinkScratch>().get());
   return OkStatus();
 }
 

@@ -38,6 +38,20 @@ size_t CountMissed(const VectorIndex& index, const Vectors& vectors, uint32_t ef
   return missed;
 }
 
+// The part of the k nearest of the data's queries that is found.
+double RecallOf(const VectorIndex& index, const KindData& data, uint32_t ef) {
+  const size_t count = data.queries.size() / data.dimension;
+  size_t found = 0;
+  for (size_t i = 0; i < count; ++i) {
+    const std::vector<float> query(data.Query(i).begin(), data.Query(i).end());
+    const auto exact = SearchOrDie(index, query, {.k = data.k, .exact = true});
+    for (const Hit& hit : SearchOrDie(index, query, {.k = data.k, .ef = ef})) {
+      found += hit.distance <= exact.back().distance;
+    }
+  }
+  return static_cast<double>(found) / static_cast<double>(count * data.k);
+}
+
 IndexOptions OptionsOf(const KindData& data) {
   return {.dimension = static_cast<uint32_t>(data.dimension),
           .metric = data.metric,
@@ -97,24 +111,17 @@ TEST_P(EveryData, FindsNoLessWithAWiderBeamAndAllWithTheWidest) {
   const auto index = MakeIndex(OptionsOf(data));
   testing::PutAll(*index, RowsOf(data));
   LinkAll(*index);
-  size_t found = 0;
-  size_t found_before = 0;
+  double found = 0;
+  double found_before = 0;
   for (uint32_t ef = data.k;; ef *= 2) {
-    found = 0;
-    for (size_t i = 0; i < 100; ++i) {
-      const std::vector<float> query(data.Query(i).begin(), data.Query(i).end());
-      const auto exact = SearchOrDie(*index, query, {.k = data.k, .exact = true});
-      for (const Hit& hit : SearchOrDie(*index, query, {.k = data.k, .ef = ef})) {
-        found += hit.distance <= exact.back().distance;
-      }
-    }
+    found = RecallOf(*index, data, ef);
     // A beam that ends among equals is followed by a deeper search; a wider one that does not may
     // find a little less than that.
     EXPECT_GE(found + found_before / 100, found_before) << ef;
     found_before = std::max(found, found_before);
     if (ef >= kCount) break;
   }
-  EXPECT_EQ(found, 100 * data.k);
+  EXPECT_EQ(found, 1.0);
 }
 
 // Where far more vectors than a beam holds have one code, codes tell nothing of who is nearest.
@@ -181,6 +188,37 @@ TEST(Reach, GroupsFarFromAllThereWereStayWhole) {
   }
   LinkAll(*index);
   EXPECT_LE(CountMissed(*index, news, 100), news.size() / 1000);
+}
+
+TEST(Reach, WhatIsFarFromAllIsFoundAfterDeletionsAndARestart) {
+  for (const std::string_view kind : {"outliers", "off-topic", "islands"}) {
+    const KindData data = *testing::MakeKind(kind, 12'000, 1, 4);
+    const Vectors vectors = RowsOf(data);
+    auto index = MakeIndex(OptionsOf(data));
+    const std::vector<Slot> slots = testing::PutAll(*index, vectors);
+    LinkAll(*index);
+    constexpr size_t kDeleted = 4'000;  // the first of each group, and many parents
+    Vectors odd;
+    for (const uint32_t row : data.odd) {
+      if (row >= kDeleted) odd.push_back(vectors[row]);
+    }
+    EXPECT_EQ(CountMissed(*index, odd, 32), 0u) << kind;
+    for (size_t i = 0; i < kDeleted; ++i) index->Delete(slots[i]);
+    ConsolidateAll(*index);
+    EXPECT_EQ(CountMissed(*index, odd, 32), 0u) << kind;
+    const testing::TempFile file;
+    ASSERT_TRUE(index->WriteCheckpoint(*index->Cut(), file.path(), 0).ok());
+    index = *VectorIndex::Load(index->options(), file.path());
+    EXPECT_EQ(CountMissed(*index, odd, 32), 0u) << kind;
+  }
+}
+
+TEST(Reach, QueriesThatPointAwayFindTheShortVectors) {
+  const KindData data = *testing::MakeKind("averse", 6'000, 100, 4);
+  const auto index = MakeIndex(OptionsOf(data));
+  testing::PutAll(*index, RowsOf(data));
+  LinkAll(*index);
+  EXPECT_GE(RecallOf(*index, data, 32), 0.99);
 }
 
 // Each lies on an axis of its own, all as far from each other.

@@ -111,7 +111,7 @@ double MeasureWalks(const CostSample& sample, const std::vector<Slot>& nodes,
   return MedianCost(sample.limit, nodes.size(), [&](size_t i) {
     sample.scorer.PrepareSlot(nodes[i], &query);
     walker.Descend(query, sample.entry, 0, kWalkBeam, scratch);
-    walker.Walk(query, 0, kWalkBeam, sample.limit, scratch);
+    walker.Walk(query, 0, {.width = kWalkBeam}, sample.limit, scratch);
     return scratch->pool.size();
   });
 }

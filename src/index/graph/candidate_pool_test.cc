@@ -15,6 +15,19 @@ namespace {
 // Few values, so that many are equal.
 float RandomDistance(Random& random) { return static_cast<float>(random.Below(40)); }
 
+TEST(CandidatePool, KeepsBeyondACountWhatIsNearEnough) {
+  CandidatePool pool;
+  pool.Reset(10);
+  for (uint32_t i = 0; i < 6; ++i) pool.Insert(static_cast<float>(i), i);
+  pool.DropBehind(2, 4.0f);
+  EXPECT_EQ(pool.size(), 4u);
+  pool.Shrink(2);
+  EXPECT_TRUE(pool.full());
+  EXPECT_EQ(pool.bound(), 3.0f);
+  pool.DropBehind(2, 0.0f);
+  EXPECT_EQ(pool.size(), 2u);
+}
+
 TEST(CandidatePool, KeepsTheNearestInOrder) {
   Random random(1);
   CandidatePool pool;

@@ -36,6 +36,7 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
     case Phase::kWaitForLinkers:
       worked = context_.epochs.Passed(epoch_);
       if (!worked) break;
+      context_.graph.landmarks().Remove(context_.doomed);
       next_slot_ = 0;
       end_slot_ = context_.slot_count.load(std::memory_order_acquire);
       phase_ = Phase::kInherit;

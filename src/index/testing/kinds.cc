@@ -36,6 +36,16 @@ Rows NormalRows(size_t count, size_t dimension, double deviation, Random& random
   return rows;
 }
 
+// One row in `rare` becomes an odd one, from make().
+template <typename Make>
+void ReplaceSome(size_t rare, const Make& make, KindData* data) {
+  for (size_t i = rare / 2; i < data->count(); i += rare) {
+    const Rows row = make();
+    std::copy(row.begin(), row.end(), &data->base[i * data->dimension]);
+    data->odd.push_back(static_cast<uint32_t>(i));
+  }
+}
+
 KindData OneHot(size_t count, size_t query_count, Random& random) {
   constexpr size_t kWords = 256;
   const auto documents = [&](size_t wanted) {
@@ -89,11 +99,8 @@ KindData RareTopic(size_t count, size_t query_count, Random& random) {
   const Rows rare(topics.begin() + kDimension, topics.end());
   KindData data{.metric = Metric::kCosine, .dimension = kDimension};
   data.base = Around(common, kDimension, 1, count, random);
-  for (size_t i = kRare / 2; i < count; i += kRare) {
-    const Rows row = Around(rare, kDimension, 1, 1, random);
-    std::copy(row.begin(), row.end(), data.base.begin() + static_cast<ptrdiff_t>(i * kDimension));
-    data.odd.push_back(static_cast<uint32_t>(i));
-  }
+  ReplaceSome(
+      kRare, [&] { return Around(rare, kDimension, 1, 1, random); }, &data);
   data.queries = Around(common, kDimension, 1, query_count, random);
   return data;
 }
@@ -104,12 +111,49 @@ KindData Outliers(size_t count, size_t query_count, Random& random) {
   const Rows centres = NormalRows(100, kDimension, 1, random);
   KindData data{.dimension = kDimension};
   data.base = Around(centres, kDimension, 0.5, count, random);
-  for (size_t i = kRare / 2; i < count; i += kRare) {
-    const Rows row = NormalRows(1, kDimension, 5, random);
-    std::copy(row.begin(), row.end(), data.base.begin() + static_cast<ptrdiff_t>(i * kDimension));
-    data.odd.push_back(static_cast<uint32_t>(i));
-  }
+  ReplaceSome(
+      kRare, [&] { return NormalRows(1, kDimension, 5, random); }, &data);
   data.queries = Around(centres, kDimension, 0.5, query_count, random);
+  return data;
+}
+
+// Queries are new ones of the groups.
+KindData Islands(size_t count, size_t query_count, Random& random) {
+  constexpr size_t kDimension = 64;
+  constexpr size_t kRare = 20;
+  constexpr size_t kGroup = 40;
+  const Rows centres = NormalRows(count / kRare / kGroup + 1, kDimension, 3, random);
+  KindData data{.dimension = kDimension};
+  data.base = NormalRows(count, kDimension, 1, random);
+  ReplaceSome(
+      kRare, [&] { return Around(centres, kDimension, 0.2, 1, random); }, &data);
+  data.queries = Around(centres, kDimension, 0.2, query_count, random);
+  return data;
+}
+
+KindData OffTopic(size_t count, size_t query_count, Random& random) {
+  constexpr size_t kDimension = 128;
+  constexpr size_t kRare = 200;
+  const Rows topics = NormalRows(200, kDimension, 1, random);
+  KindData data{.metric = Metric::kCosine, .dimension = kDimension};
+  data.base = Around(topics, kDimension, 0.5, count, random);
+  ReplaceSome(
+      kRare, [&] { return NormalRows(1, kDimension, 1, random); }, &data);
+  data.queries = Around(topics, kDimension, 0.5, query_count, random);
+  return data;
+}
+
+// Nearly all products are negative: short vectors are the best.
+KindData Averse(size_t count, size_t query_count, Random& random) {
+  constexpr size_t kDimension = 48;
+  KindData data{.metric = Metric::kDot, .dimension = kDimension};
+  for (size_t i = 0; i < count; ++i) {
+    const double length = std::exp(Normal(random) / 2);
+    for (size_t d = 0; d < kDimension; ++d) {
+      data.base.push_back(static_cast<float>(length * (1 + Normal(random))));
+    }
+  }
+  data.queries = Around(Rows(kDimension, -0.7f), kDimension, 1, query_count, random);
   return data;
 }
 
@@ -169,6 +213,9 @@ constexpr Kind kKinds[] = {
     {"groups", "70 of each vector, by inner product", Groups},
     {"rare-topic", "one in 200 on another topic than all others, by cosine", RareTopic},
     {"outliers", "one in 1,000 far from all others", Outliers},
+    {"off-topic", "one in 200 on a topic of its own, by cosine", OffTopic},
+    {"islands", "groups of 40 beside a cloud, and queries for those", Islands},
+    {"averse", "queries that point away from nearly all, by inner product", Averse},
     {"lognormal", "lengths that differ by orders of magnitude, by inner product", LogNormal},
     {"clusters", "around 300 centres", Clusters},
     {"tiny", "the same, with components of about 1e-25", Tiny},
