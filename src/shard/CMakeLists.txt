@@ -7,6 +7,7 @@ vectron_library(vectron_shard
     fields/field_columns.cc
     fields/field_values.cc
     fields/geo_column.cc
+    fields/number_set.cc
     fields/shard_columns.cc
     fields/shard_order.cc
     fields/text_postings.cc
@@ -38,6 +39,7 @@ vectron_test(shard_test
     command_test.cc
     fields/field_columns_test.cc
     fields/field_values_test.cc
+    fields/ordered_values_test.cc
     id_table_test.cc
     key_pool_test.cc
     named_index_test.cc

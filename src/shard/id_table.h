@@ -14,7 +14,7 @@ namespace vectron::shard {
 // tell whether a slot of equal hash is the one they mean. Linear probing; an entry's
 // home grows with its hash, so that growing the table is one sequential pass.
 //
-// Not thread-safe: of the apply thread.
+// Thread-safety: that of a container.
 class IdTable {
  public:
   IdTable();

@@ -1,7 +1,6 @@
 #include "shard/fields/column.h"
 
 #include <algorithm>
-#include <bit>
 #include <cmath>
 #include <limits>
 #include <optional>
@@ -36,25 +35,6 @@ void AddRange(const OrderedValues<Value>& values, const NumberRange& range, Pace
 }
 
 }  // namespace
-
-::Roaring SetOf(std::vector<uint32_t> numbers) {
-  // Many are put in order by marking them.
-  constexpr size_t kFewMax = 1'024;
-  if (numbers.size() <= kFewMax) {
-    std::sort(numbers.begin(), numbers.end());
-  } else {
-    std::vector<uint64_t> marks(*std::max_element(numbers.begin(), numbers.end()) / 64 + 1);
-    for (const uint32_t number : numbers) marks[number / 64] |= uint64_t{1} << (number % 64);
-    numbers.clear();
-    for (size_t i = 0; i < marks.size(); ++i) {
-      for (uint64_t left = marks[i]; left != 0; left &= left - 1) {
-        numbers.push_back(static_cast<uint32_t>(64 * i) +
-                          static_cast<uint32_t>(std::countr_zero(left)));
-      }
-    }
-  }
-  return ::Roaring(numbers.size(), numbers.data());
-}
 
 void Column::Add(PayloadValue payload, const PayloadPath& path, uint32_t number) {
   thread_local std::vector<PayloadValue> values;

@@ -90,7 +90,4 @@ class Column {
   absl::btree_map<uint64_t, Numbers> counts_;  // by CountOf
 };
 
-// The set of `numbers`, which may be in any order and repeat.
-::Roaring SetOf(std::vector<uint32_t> numbers);
-
 }  // namespace vectron::shard

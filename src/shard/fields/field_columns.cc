@@ -44,24 +44,35 @@ Status FieldColumns::ForEachPayload(const storage::Snapshot* snapshot, Visit&& v
   return it->status();
 }
 
+uint32_t FieldColumns::LatestOf(const PointId& id) const {
+  const uint32_t number =
+      latest_.Find(IdTable::HashOf(id), [&](uint32_t other) { return ids_[other] == id; });
+  return number == index::kNoSlot ? 0 : number;
+}
+
 uint32_t FieldColumns::NewVersion(const PointId& id) {
   const auto number = static_cast<uint32_t>(ids_.size());
   ids_.push_back(id);
-  const auto [it, is_new] = latest_.try_emplace(id, number);
-  before_.push_back(is_new ? 0 : std::exchange(it->second, number));
-  visible_.remove(before_.back());
+  const uint32_t before = before_.emplace_back(LatestOf(id));
+  if (before == 0) {
+    latest_.Insert(IdTable::HashOf(id), number);
+  } else {
+    latest_.Replace(IdTable::HashOf(id), before, number);
+    visible_.remove(before);
+  }
   for (std::vector<index::Slot>& slots : slots_of_) slots.push_back(index::kNoSlot);
   return number;
 }
 
 uint32_t FieldColumns::VersionAt(const PointId& id, const Moment& moment) const {
-  const auto it = latest_.find(id);
-  uint32_t number = it == latest_.end() ? 0 : it->second;
+  uint32_t number = LatestOf(id);
   while (number >= moment.end) number = before_[number];
   return number;
 }
 
 Status FieldColumns::NumberAll(const PointIndex& index) {
+  VECTRON_ASSIGN_OR_RETURN(const StoreState stored, store_.ReadState());
+  latest_.Reserve(stored.hash.point_count);
   VECTRON_RETURN_IF_ERROR(ForEachPayload(nullptr, [this](const PointId& id, std::string_view) {
     visible_.add(NewVersion(id));
     return OkStatus();
@@ -74,10 +85,10 @@ Status FieldColumns::NumberAll(const PointIndex& index) {
   }
   slots_of_.assign(slots_.size(), std::vector<index::Slot>(ids_.size(), index::kNoSlot));
   index.ForEachLive([this](size_t vector, index::Slot slot, const PointId& id) {
-    const auto it = latest_.find(id);
-    if (it == latest_.end()) return;
-    slots_[vector][slot].store(it->second, std::memory_order_release);
-    slots_of_[vector][it->second] = slot;
+    const uint32_t number = LatestOf(id);
+    if (number == 0) return;
+    slots_[vector][slot].store(number, std::memory_order_release);
+    slots_of_[vector][number] = slot;
   });
   return OkStatus();
 }
@@ -277,7 +288,7 @@ std::vector<PointId> FieldColumns::RewrittenOf(const Numbers& selected, size_t c
   for (const uint32_t number : selected - visible_) {
     if (rewritten.size() == count_max) break;
     const PointId& id = ids_[number];
-    if (visible_.contains(latest_.at(id))) rewritten.push_back(id);
+    if (visible_.contains(LatestOf(id))) rewritten.push_back(id);
   }
   return rewritten;
 }

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <absl/container/flat_hash_map.h>
 #include <absl/container/node_hash_map.h>
 
 #include <algorithm>
@@ -26,6 +25,7 @@
 #include "shard/fields/column.h"
 #include "shard/fields/fair_shared_mutex.h"
 #include "shard/fields/pace.h"
+#include "shard/id_table.h"
 #include "shard/point_index.h"
 #include "shard/record.h"
 #include "shard/schema.h"
@@ -90,10 +90,7 @@ class FieldColumns final : public PointIndex::SlotObserver {
   // The one of the same point before it; 0: it is the first.
   uint32_t VersionBefore(uint32_t version) const { return before_[version]; }
   // Of a point that is or was there; 0 for others.
-  uint32_t LatestOf(const PointId& id) const {
-    const auto it = latest_.find(id);
-    return it == latest_.end() ? 0 : it->second;
-  }
+  uint32_t LatestOf(const PointId& id) const;
 
   // --- any thread ---
 
@@ -194,7 +191,7 @@ class FieldColumns final : public PointIndex::SlotObserver {
   // Held by readers while they look at one column, by the writer while it changes them.
   mutable FairSharedMutex mutex_;
   Columns columns_;
-  absl::flat_hash_map<PointId, uint32_t> latest_;  // the number; deletions have one, too
+  IdTable latest_;  // with numbers for slots; deletions have one, too
   // By number, from 1 on: whose version it is, and the one before; 0: there was none.
   std::deque<PointId> ids_{PointId()};
   std::vector<uint32_t> before_{0};

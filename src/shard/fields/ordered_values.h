@@ -6,8 +6,11 @@
 #include <functional>
 #include <memory>
 #include <roaring/roaring.hh>
+#include <span>
 #include <utility>
 #include <vector>
+
+#include "shard/fields/number_set.h"
 
 namespace vectron::shard {
 
@@ -37,6 +40,7 @@ class OrderedValues {
 
  private:
   static constexpr size_t kBlockMax = 1'024;
+  static constexpr size_t kUnsortedMax = 64;
 
   // Packed, for there are as many as points; and not a pair, whose copies are made one by one.
   struct [[gnu::packed]] Entry {
@@ -48,62 +52,109 @@ class OrderedValues {
     }
   };
 
+  // New entries are appended, and put in their places some at a time: to make room for each would
+  // move half of a block that is in no cache.
   struct Block {
-    Block() { entries.reserve(kBlockMax + 1); }  // doubling would take twice as much
+    // `sorted`: at least one.
+    explicit Block(std::span<const Entry> sorted);
 
-    std::vector<Entry> entries;  // in order, at least one
+    bool Has(const Entry& entry) const;
+    // The entries in order; `scratch` has them if they are not so here.
+    const std::vector<Entry>& InOrder(std::vector<Entry>* scratch) const;
+
+    std::vector<Entry> entries;
+    size_t sorted_count;  // the first so many are in order
+    Value least;
     Numbers numbers;
   };
-  using Blocks = std::vector<std::unique_ptr<Block>>;
 
-  // The first block with something that is not before (value, number).
-  typename Blocks::const_iterator BlockOf(const Entry& entry) const {
-    return std::partition_point(blocks_.begin(), blocks_.end(),
-                                [&](const auto& block) { return block->entries.back() < entry; });
+  static void SortFrom(size_t sorted_count, std::vector<Entry>* entries) {
+    const auto middle = entries->begin() + static_cast<std::ptrdiff_t>(sorted_count);
+    std::sort(middle, entries->end());
+    std::inplace_merge(entries->begin(), middle, entries->end());
   }
+  // The first block with something that is not before the entry.
+  size_t BlockOf(const Entry& entry) const {
+    return static_cast<size_t>(std::lower_bound(lasts_.begin(), lasts_.end(), entry) -
+                               lasts_.begin());
+  }
+  // Of a block that is in order: the first `count` stay.
+  void Split(size_t at, size_t count);
 
-  Blocks blocks_;
+  std::vector<std::unique_ptr<Block>> blocks_;
+  std::vector<Entry> lasts_;  // the greatest of each block
   size_t size_ = 0;
 };
+
+template <typename Value>
+OrderedValues<Value>::Block::Block(std::span<const Entry> sorted)
+    : sorted_count(sorted.size()), least(sorted.front().value) {
+  entries.reserve(kBlockMax + 1);  // doubling would take twice as much
+  entries.assign(sorted.begin(), sorted.end());
+  std::vector<uint32_t> listed;
+  listed.reserve(sorted.size());
+  for (const Entry& entry : sorted) listed.push_back(entry.number);
+  numbers = SetOf(std::move(listed));
+}
+
+template <typename Value>
+bool OrderedValues<Value>::Block::Has(const Entry& entry) const {
+  const auto middle = entries.begin() + static_cast<std::ptrdiff_t>(sorted_count);
+  return std::binary_search(entries.begin(), middle, entry) ||
+         std::any_of(middle, entries.end(),
+                     [&](const Entry& other) { return !(other < entry) && !(entry < other); });
+}
+
+template <typename Value>
+auto OrderedValues<Value>::Block::InOrder(std::vector<Entry>* scratch) const
+    -> const std::vector<Entry>& {
+  if (sorted_count == entries.size()) return entries;
+  *scratch = entries;
+  SortFrom(sorted_count, scratch);
+  return *scratch;
+}
 
 template <typename Value>
 void OrderedValues<Value>::Insert(Value value, uint32_t number) {
   const Entry entry{value, number};
   if (blocks_.empty()) {
-    blocks_.push_back(std::make_unique<Block>());
-    blocks_.front()->entries.push_back(entry);
-    blocks_.front()->numbers.add(number);
+    blocks_.push_back(std::make_unique<Block>(std::span(&entry, 1)));
+    lasts_.push_back(entry);
     size_ = 1;
     return;
   }
-  auto at = blocks_.begin() + (BlockOf(entry) - blocks_.begin());
-  if (at == blocks_.end()) --at;
-  Block& block = **at;
-  const auto place = std::lower_bound(block.entries.begin(), block.entries.end(), entry);
-  if (place != block.entries.end() && !(entry < *place)) return;
-  block.entries.insert(place, entry);
-  block.numbers.add(number);
+  const bool is_last = lasts_.back() < entry;
+  if (is_last) lasts_.back() = entry;
+  const size_t at = is_last ? blocks_.size() - 1 : BlockOf(entry);
+  Block& block = *blocks_[at];
+  if (!block.numbers.addChecked(number) && block.Has(entry)) return;
+  block.entries.push_back(entry);
+  block.least = std::min(block.least, value);
   ++size_;
-  if (block.entries.size() <= kBlockMax) return;
+  const size_t count = block.entries.size();
+  if (count <= std::min(block.sorted_count + kUnsortedMax, kBlockMax)) return;
+  SortFrom(std::exchange(block.sorted_count, count), &block.entries);
   // What only grows at its end fills its blocks.
-  const bool is_last = at + 1 == blocks_.end() && !(entry < block.entries.back());
-  const auto cut = static_cast<std::ptrdiff_t>(is_last ? kBlockMax : kBlockMax / 2);
-  auto rest = std::make_unique<Block>();
-  rest->entries.assign(block.entries.begin() + cut, block.entries.end());
-  block.entries.resize(static_cast<size_t>(cut));
-  for (Block* const half : {&block, rest.get()}) {
-    half->numbers = Numbers();
-    for (const Entry& one : half->entries) half->numbers.add(uint32_t{one.number});
-  }
-  blocks_.insert(at + 1, std::move(rest));
+  if (count > kBlockMax) Split(at, is_last ? kBlockMax : kBlockMax / 2);
+}
+
+template <typename Value>
+void OrderedValues<Value>::Split(size_t at, size_t count) {
+  const std::unique_ptr<Block> whole = std::move(blocks_[at]);
+  const std::span<const Entry> entries(whole->entries);
+  const auto place = static_cast<std::ptrdiff_t>(at);
+  blocks_[at] = std::make_unique<Block>(entries.subspan(count));
+  blocks_.insert(blocks_.begin() + place, std::make_unique<Block>(entries.first(count)));
+  lasts_.insert(lasts_.begin() + place, entries[count - 1]);
 }
 
 template <typename Value>
 template <typename Visit>
 void OrderedValues<Value>::Ascend(Value from, Visit&& visit) const {
   const Entry first{from, 0};
-  for (auto block = BlockOf(first); block != blocks_.end(); ++block) {
-    const auto& entries = (*block)->entries;
+  std::vector<Entry> scratch;
+  for (size_t at = BlockOf(first); at < blocks_.size(); ++at) {
+    const std::vector<Entry>& entries = blocks_[at]->InOrder(&scratch);
     for (auto it = std::lower_bound(entries.begin(), entries.end(), first); it != entries.end();
          ++it) {
       if (!visit(Value{it->value}, uint32_t{it->number})) return;
@@ -115,10 +166,9 @@ template <typename Value>
 template <typename Visit>
 void OrderedValues<Value>::Descend(Value from, Visit&& visit) const {
   const Entry last{from, UINT32_MAX};
-  auto block = BlockOf(last);
-  if (block != blocks_.end()) ++block;
-  while (block != blocks_.begin()) {
-    const auto& entries = (*--block)->entries;
+  std::vector<Entry> scratch;
+  for (size_t at = std::min(BlockOf(last) + 1, blocks_.size()); at-- > 0;) {
+    const std::vector<Entry>& entries = blocks_[at]->InOrder(&scratch);
     for (auto it = std::upper_bound(entries.begin(), entries.end(), last); it != entries.begin();) {
       --it;
       if (!visit(Value{it->value}, uint32_t{it->number})) return;
@@ -132,14 +182,14 @@ void OrderedValues<Value>::AddRange(Value low, Value high, const Passes& passes,
                                     const GoesOn& goes_on, Numbers* found) const {
   std::vector<uint32_t> listed;
   std::vector<const Numbers*> whole{found};
-  for (auto block = BlockOf({low, 0}); block != blocks_.end() && goes_on(); ++block) {
-    const auto& entries = (*block)->entries;
-    if (entries.front().value > high) break;
-    if (passes(Value{entries.front().value}) && passes(Value{entries.back().value})) {
-      whole.push_back(&(*block)->numbers);
+  for (size_t at = BlockOf({low, 0}); at < blocks_.size() && goes_on(); ++at) {
+    const Block& block = *blocks_[at];
+    if (block.least > high) break;
+    if (passes(block.least) && passes(Value{lasts_[at].value})) {
+      whole.push_back(&block.numbers);
       continue;
     }
-    for (const Entry& entry : entries) {
+    for (const Entry& entry : block.entries) {
       if (passes(Value{entry.value})) listed.push_back(entry.number);
     }
   }

@@ -1,0 +1,62 @@
+#include "shard/fields/ordered_values.h"
+
+#include <gtest/gtest.h>
+
+#include <set>
+
+#include "common/random.h"
+
+namespace vectron::shard {
+namespace {
+
+using Pair = std::pair<int64_t, uint32_t>;
+
+void ExpectSame(const OrderedValues<int64_t>& values, const std::set<Pair>& model, int64_t low,
+                int64_t high) {
+  ASSERT_EQ(values.size(), model.size());
+  std::vector<Pair> seen;
+  const auto see = [&](int64_t value, uint32_t number) {
+    seen.emplace_back(value, number);
+    return true;
+  };
+  const auto first = model.lower_bound({low, 0});
+  const auto end = model.lower_bound({high + 1, 0});
+  values.Ascend(low, see);
+  EXPECT_TRUE(std::equal(seen.begin(), seen.end(), first, model.end()));
+  seen.clear();
+  values.Descend(high, see);
+  EXPECT_TRUE(std::equal(seen.rbegin(), seen.rend(), model.begin(), end));
+
+  ::Roaring expected;
+  for (auto it = first; it != end; ++it) expected.add(it->second);
+  ::Roaring found;
+  values.AddRange(
+      low, high, [&](int64_t value) { return low <= value && value <= high; }, [] { return true; },
+      &found);
+  EXPECT_TRUE(found == expected);
+}
+
+TEST(OrderedValues, AnswerAsASetDoesInWhateverOrderTheyCome) {
+  Random random(1);
+  for (const int64_t drift : {0, 1, -1}) {
+    for (const uint64_t spread : {1, 5, 100'000}) {
+      OrderedValues<int64_t> values;
+      std::set<Pair> model;
+      const auto draw = [&](uint64_t step) {
+        return drift * static_cast<int64_t>(step) + static_cast<int64_t>(random.Below(spread));
+      };
+      for (uint32_t step = 1; step < 6'000; ++step) {
+        const Pair pair(draw(step), random.Below(3'000));
+        values.Insert(pair.first, pair.second);
+        model.insert(pair);
+        if (step % 97 != 1) continue;
+        const int64_t a = draw(random.Below(step));
+        const int64_t b = draw(random.Below(step));
+        ExpectSame(values, model, std::min(a, b), std::max(a, b));
+      }
+    }
+  }
+}
+
+}  // namespace
+}  // namespace vectron::shard
