@@ -14,10 +14,7 @@ vectron_test(roles_test
 
 # Whether what clients saw could have happened one thing after the other.
 if(VECTRON_BUILD_TESTS)
-  vectron_library(vectron_history SOURCES history/history.cc DEPS vectron_common)
-  target_include_directories(vectron_history PUBLIC "${CMAKE_CURRENT_SOURCE_DIR}/history")
   add_executable(check_history history/check_history.cc)
-  target_link_libraries(check_history PRIVATE vectron_history)
+  target_link_libraries(check_history PRIVATE vectron_consensus_testing)
   set_target_properties(check_history PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/tests")
 endif()
-vectron_test(history_test SOURCES history/history_test.cc DEPS vectron_history)

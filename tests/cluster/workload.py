@@ -1,6 +1,6 @@
 """Clients that write, delete, read and search a few points of a cluster, and remember it.
 
-What they remember is a history for build/<preset>/tests/check_history (tests/history/history.h).
+What they remember is a history for build/<preset>/tests/check_history (consensus/testing/history.h).
 """
 
 import http.client
@@ -27,6 +27,7 @@ class Workload:
         self.lines = []
         self.writes = []  # (begin, end) of those that were acknowledged
         self.failures = []  # (time, client, what)
+        self.wrong = []  # answers with a point twice, or one that nobody wrote
         self._lock = threading.Lock()
         self._next_value = 1
         self._stop = threading.Event()
@@ -49,6 +50,7 @@ class Workload:
 
     def check(self, program):
         """Fails unless all that was seen can be explained."""
+        assert not self.wrong, self.wrong[:3]
         done = subprocess.run([program], input="\n".join(self.lines), text=True,
                               capture_output=True, timeout=300, check=False)
         assert done.returncode == 0, done.stdout[-5000:] + done.stderr
@@ -126,6 +128,8 @@ class Workload:
         if status != 200:
             return self._fail(f"query: {status} {body}")
         found = {str(hit["id"]): hit["payload"]["value"] for hit in body["result"]["points"]}
+        if len(found) < len(body["result"]["points"]) or not set(map(int, found)) <= set(POINTS):
+            self.wrong.append(body)
         self._remember({"search": found, "points": POINTS, "begin": begin,
                         "end": time.monotonic_ns()})
 

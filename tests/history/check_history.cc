@@ -5,7 +5,7 @@
 
 #include <iostream>
 
-#include "history.h"
+#include "consensus/testing/history.h"
 
 int main() {
   const auto history = vectron::history::ReadHistory(std::cin);

@@ -87,6 +87,8 @@ std::optional<std::string> RandomRun::Run() {
   if (!failure_.has_value()) CheckAnswers();
   if (!failure_.has_value()) CheckSilence();
   if (!failure_.has_value()) CheckWrites();
+  // Beside a real machine, the points are a witness's, which no crash sets back.
+  if (!failure_.has_value() && subject_ == nullptr) CheckHistory();
   if (!failure_.has_value() && subject_ != nullptr) CheckSubject();
   return failure_;
 }
@@ -189,7 +191,10 @@ void RandomRun::Write(Client* client) {
   const int leader = cluster_->LeaderOf(kGroup);
   const int node = leader != 0 && random_.Below(5) > 0 ? leader : SomeNode();
   if (node == 0) return;
-  if (client->attempts.empty()) ++client->sequence;
+  if (client->attempts.empty()) {
+    ++client->sequence;
+    client->begin = ++event_count_;
+  }
   const std::string command =
       MakeCommand(fmt::format("{}.{}.{} {}", client->session, client->sequence,
                               client->attempts.size(), std::string(random_.Below(2000), 'x')));
@@ -216,6 +221,9 @@ void RandomRun::OnWritten(Client* client, const std::string& command,
   client->next = cluster_->clock().Now() + SomeTime(30);
   if (result.ok()) {
     acknowledged_index_ = std::max(acknowledged_index_, result->index);
+    const auto [point, value] = TestMachine::PointWriteOf({client->session, client->sequence});
+    history_[point].push_back(
+        {history::Operation::Kind::kWrite, value, client->begin, ++event_count_});
     answers_[result->index] = result->result;
     acknowledged_.push_back(std::exchange(client->attempts, {}));
   } else if (!is_crashing_ && ReasonOf(result.status()) != Reason::kOutcomeUnknown) {
@@ -228,7 +236,12 @@ void RandomRun::Read() {
   if (node == 0) return;
   const LogIndex acknowledged = acknowledged_index_;
   const LogIndex read = read_index_;
-  const auto check = [this, node, acknowledged, read](LogIndex index) {
+  const auto check = [this, node, acknowledged, read, begin = ++event_count_](LogIndex index) {
+    const TestMachine::Points points = cluster_->machine(node, kGroup).points();
+    const int64_t end = ++event_count_;
+    for (size_t point = 0; point < points.size(); ++point) {
+      history_[point].push_back({history::Operation::Kind::kRead, points[point], begin, end});
+    }
     const LogIndex seen = cluster_->machine(node, kGroup).AppliedIndex();
     if (index < acknowledged || seen < std::max(index, read)) {
       Fail(
@@ -361,6 +374,10 @@ void RandomRun::CheckWrites() {
     for (const std::string& attempt : attempts) count += machine.CountOf(attempt);
     if (count != 1) Fail(fmt::format("'{:.20}' is there {} times", attempts.front(), count));
   }
+}
+
+void RandomRun::CheckHistory() {
+  if (const auto violation = history::FindViolation(history_)) Fail(violation->what);
 }
 
 void RandomRun::CheckSubject() {

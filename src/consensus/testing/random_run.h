@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/random.h"
+#include "consensus/testing/history.h"
 #include "consensus/testing/sim_cluster.h"
 #include "consensus/testing/subject.h"
 
@@ -22,7 +23,8 @@ namespace vectron::testing {
 //   - replicas apply the same entries, and no term has two leaders,
 //   - what was acknowledged is there exactly once, and what was refused never is,
 //   - a read sees all writes that were acknowledged before it began, and what any read saw that
-//     ended before: with the first two, every history is linearizable,
+//     ended before,
+//   - the clients' writes, deletions and reads of all points are linearizable (history.h),
 //   - no replica stops, and each can go on after a crash,
 //   - in the end all members agree, follow one leader, answer at once, and fall silent,
 //   - a real state machine, if there is one, has done with the log what its model does, and has
@@ -53,6 +55,7 @@ class RandomRun {
     uint64_t session = 0;
     uint64_t sequence = 0;
     std::vector<std::string> attempts;  // at the present write
+    int64_t begin = 0;                  // of the first of them, in `event_count_`
     bool is_waiting = false;
     TimePoint next;
   };
@@ -127,6 +130,7 @@ class RandomRun {
   void CheckAnswers();
   void CheckSilence();
   void CheckWrites();
+  void CheckHistory();
   void CheckSubject();
 
   Random random_;
@@ -154,6 +158,8 @@ class RandomRun {
   LogIndex acknowledged_index_;
   LogIndex read_index_;  // up to which a read that has ended saw the log
   std::map<Term, int> leaders_;
+  history::History history_;
+  int64_t event_count_ = 0;  // its clock: much happens at one moment of the simulated one
 
   uint64_t next_replica_ = 100;
   std::set<ReplicaId> members_ever_;

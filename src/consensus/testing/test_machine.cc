@@ -7,6 +7,7 @@
 #include <sstream>
 
 #include "common/check.h"
+#include "common/random.h"
 #include "consensus/coding.h"
 
 namespace vectron::testing {
@@ -35,6 +36,7 @@ std::string Encode(const State& state) {
   consensus::PutFixed64(state.applied.value(), &out);
   consensus::PutFixed64(state.hash, &out);
   consensus::PutFixed64(state.command_count, &out);
+  for (const uint64_t value : state.points) consensus::PutFixed64(value, &out);
   consensus::PutFixed64(state.commands.size(), &out);
   for (const auto& [command, count] : state.commands) {
     consensus::PutFixed64(command, &out);
@@ -55,6 +57,7 @@ State Decode(const std::string& bytes) {
   state.applied = LogIndex(reader.Fixed64());
   state.hash = reader.Fixed64();
   state.command_count = reader.Fixed64();
+  for (uint64_t& value : state.points) value = reader.Fixed64();
   for (uint64_t i = reader.Fixed64(); i > 0; --i) {
     const uint64_t command = reader.Fixed64();
     state.commands[command] = static_cast<int>(reader.Fixed64());
@@ -78,6 +81,12 @@ TestMachine::TestMachine(std::string file) : file_(std::move(file)) {
 }
 
 TestMachine::TestMachine(std::shared_ptr<SimMachine> real) : real_(std::move(real)) {}
+
+TestMachine::PointWrite TestMachine::PointWriteOf(const WriteSession& session) {
+  const uint64_t value = session.session * 1'000'000 + session.sequence;
+  Random random(value);
+  return {random.Below(Points().size()), random.Below(5) == 0 ? 0 : value};
+}
 
 std::string TestMachine::AnswerText(const ApplyResult& result) {
   return result.ok() ? "ok " + *result
@@ -103,6 +112,10 @@ ApplyResult TestMachine::ApplyOne(const CommittedEntry& entry) {
   const uint64_t hash = std::hash<std::string_view>{}(entry.command);
   state_.hash = (state_.hash ^ hash) * 0x9e3779b97f4a7c15u;
   ++state_.command_count;
+  if (entry.session.session != 0) {
+    const PointWrite write = PointWriteOf(entry.session);
+    state_.points[write.point] = write.value;
+  }
   if (keep_commands_) ++state_.commands[hash];
   const ApplyResult result = entry.command.starts_with("error")
                                  ? ApplyResult(MakeError(Reason::kPointNotFound, "as asked"))
@@ -195,6 +208,11 @@ uint64_t TestMachine::hash() const {
 uint64_t TestMachine::command_count() const {
   MutexLock lock(mutex_);
   return state_.command_count;
+}
+
+TestMachine::Points TestMachine::points() const {
+  MutexLock lock(mutex_);
+  return state_.points;
 }
 
 int TestMachine::CountOf(const std::string& command) const {

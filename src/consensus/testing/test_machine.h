@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -32,6 +33,14 @@ class SimMachine : public consensus::StateMachine {
 // it is what CloneDurable gives.
 class TestMachine : public SimMachine {
  public:
+  // Each command of a session also writes or deletes one of some points, which clients can read.
+  using Points = std::array<uint64_t, 8>;  // their values; 0: not there
+  struct PointWrite {
+    size_t point;
+    uint64_t value;
+  };
+  static PointWrite PointWriteOf(const WriteSession& session);
+
   // Loads the state in `file`, if there is one; "" for none.
   explicit TestMachine(std::string file = "");
   // In memory, with a real one beside it.
@@ -54,6 +63,7 @@ class TestMachine : public SimMachine {
   // Over the commands in the order they were applied.
   uint64_t hash() const;
   uint64_t command_count() const;
+  Points points() const;
   // How often `command` was applied.
   int CountOf(const std::string& command) const;
   int restore_count() const;
@@ -71,6 +81,7 @@ class TestMachine : public SimMachine {
     LogIndex applied;
     uint64_t hash = 0;
     uint64_t command_count = 0;
+    Points points = {};
     std::map<uint64_t, int> commands;             // by their hash
     std::map<std::string, std::string> sessions;  // stored form
   };

@@ -1,4 +1,4 @@
-#include "history.h"
+#include "consensus/testing/history.h"
 
 #include <gtest/gtest.h>
 

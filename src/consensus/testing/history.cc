@@ -1,4 +1,4 @@
-#include "history.h"
+#include "consensus/testing/history.h"
 
 #include <fmt/format.h>
 #include <simdjson.h>
