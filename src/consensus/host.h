@@ -83,6 +83,8 @@ struct GroupStatus {
   LogIndex members_index;  // where they changed last
   // The group goes on without this replica, which will not be asked for anything again.
   bool is_removed = false;
+  // The log has not made durable for seconds what it was given: the others go on without it.
+  bool is_stalled = false;
   // Not OK: the group stopped, and why (e.g. a corrupt log).
   Status health;
 };

@@ -58,6 +58,15 @@ void Replica::ExpireWaiters(TimePoint now) {
   }
 }
 
+void Replica::RefuseWaiters(const Status& why) {
+  decltype(waiters_) waiters;
+  {
+    MutexLock lock(mutex_);
+    waiters.swap(waiters_);
+  }
+  for (const auto& [index, waiter] : waiters) waiter->Answer(why);
+}
+
 bool Replica::HasWaiters() const {
   MutexLock lock(mutex_);
   return !waiters_.empty();
@@ -83,17 +92,14 @@ std::deque<ApplyTask> Replica::DropQueue() {
 
 void Replica::Fail(const Status& status) {
   SetUnreadable();
-  std::vector<WaiterPtr<LogIndex>> waiters;
   std::deque<ApplyTask> dropped;  // whose proposals the group answers
   {
     MutexLock lock(mutex_);
     if (!status_.health.ok()) return;
     status_.health = status;
     dropped = DropQueue();
-    for (auto& [index, waiter] : waiters_) waiters.push_back(std::move(waiter));
-    waiters_.clear();
   }
-  for (const auto& waiter : waiters) waiter->Answer(status);
+  RefuseWaiters(status);
 }
 
 Status Replica::health() const {

@@ -72,6 +72,8 @@ class Replica {
   void WaitApplied(LogIndex index, WaiterPtr<LogIndex> waiter);
   // Answers waiters whose deadline is over.
   void ExpireWaiters(TimePoint now);
+  // Answers all of them.
+  void RefuseWaiters(const Status& why);
   bool HasWaiters() const;
 
   void Publish(GroupStatus status);

@@ -26,6 +26,29 @@ TEST_F(ClusterTest, WritesReachAllReplicas) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 20); }));
 }
 
+TEST_F(ClusterTest, LeaderWhoseDiskHangsHandsOverAndKeepsNobodyWaiting) {
+  SimCluster cluster(Nodes(3));
+  ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+  const int stalled = cluster.LeaderOf(kGroup);
+  cluster.SetDurations(stalled, {.log = SimCluster::kForever});
+  const Deadline deadline = cluster.clock().Now() + seconds(60);
+  Status written;
+  Status read;
+  cluster.host(stalled).Propose(kGroup, {{}, "b"}, deadline,
+                                [&](StatusOr<Applied> result) { written = result.status(); });
+  cluster.Run(milliseconds(100));
+  cluster.host(stalled).ReadIndex(kGroup, deadline,
+                                  [&](StatusOr<LogIndex> index) { read = index.status(); });
+  cluster.Run(milliseconds(2'500));
+  EXPECT_EQ(ReasonOf(written), Reason::kOutcomeUnknown);
+  EXPECT_EQ(ReasonOf(read), Reason::kUnavailable);
+  EXPECT_TRUE(cluster.host(stalled).GetStatus(kGroup)->is_stalled);
+  ASSERT_TRUE(cluster.Write(kGroup, "c").has_value());
+  cluster.SetDurations(stalled, {});
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 3); }));
+  EXPECT_FALSE(cluster.host(stalled).GetStatus(kGroup)->is_stalled);
+}
+
 TEST_F(ClusterTest, FollowersNameTheLeader) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());

@@ -61,6 +61,20 @@ TEST_F(MembershipTest, GroupGrowsFromOneVoterToThree) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 12); }));
 }
 
+TEST_F(MembershipTest, ChangeThatWouldRelyOnTheDeadIsRefused) {
+  SimCluster cluster(Nodes(3));
+  ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+  const int leader = cluster.LeaderOf(kGroup);
+  const int dead = leader % 3 + 1;
+  cluster.Crash(dead);
+  cluster.Run(milliseconds(500));
+  for (const auto& members :
+       {std::vector{MemberOf(leader), MemberOf(dead)}, std::vector{MemberOf(dead)}}) {
+    EXPECT_EQ(ReasonOf(ChangeMembers(&cluster, members).status()), Reason::kUnavailable);
+    EXPECT_TRUE(cluster.Write(kGroup, "b").has_value());
+  }
+}
+
 TEST_F(MembershipTest, MemberThatTheSnapshotOnOfferDoesNotKnowGetsANewerOne) {
   SimCluster::Options options = Nodes(3);
   options.host.log_bytes_flush = 1 << 20;
