@@ -10,6 +10,7 @@
 #include <limits>
 
 #include "cmd/web_origin.h"
+#include "placement/labels.h"
 
 namespace vectron::cmd {
 namespace {
@@ -189,12 +190,8 @@ Status ParseLabel(std::string_view value, ServeConfig* config) {
   if (equals == std::string_view::npos || equals == 0) {
     return InvalidArgument(fmt::format("'{}' is not KEY=VALUE", value));
   }
-  const std::string key(value.substr(0, equals));
-  for (const auto& [other, unused] : config->labels) {
-    if (other == key) return InvalidArgument(fmt::format("'{}' is given twice", key));
-  }
-  config->labels.emplace_back(key, value.substr(equals + 1));
-  return OkStatus();
+  config->labels.emplace_back(value.substr(0, equals), value.substr(equals + 1));
+  return placement::ValidateLabels(config->labels);
 }
 
 std::string ShowLabels(const ServeConfig& config) {
@@ -402,7 +399,8 @@ StatusOr<ListenAddress> ParseListenAddress(std::string_view text) {
 }
 
 bool IsLoopback(const std::string& host) {
-  return host == "localhost" || host == "::1" || host.rfind("127.", 0) == 0;
+  const bool is_number = host.find_first_not_of("0123456789.") == std::string::npos;
+  return host == "localhost" || host == "::1" || (is_number && host.starts_with("127."));
 }
 
 std::span<const Setting> ServeSettings() {

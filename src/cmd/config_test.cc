@@ -82,6 +82,7 @@ TEST(ConfigTest, BadValuesAreRefusedByNameAndSource) {
             "--http-listen: ':6333' has no host; 0.0.0.0 stands for all interfaces");
   EXPECT_EQ(error("grpc-listen", "localhost:65536"),
             "--grpc-listen: 'localhost:65536': port: 65536 is out of range, it must be 0 to 65535");
+  EXPECT_EQ(error("label", "zone=z\xfcrich"), "--label: a label is not UTF-8");
   EXPECT_EQ(error("label", "rack"), "--label: 'rack' is not KEY=VALUE");
   EXPECT_EQ(error("cors-origin", "app.example"),
             "--cors-origin: 'app.example' is not an origin of the form SCHEME://HOST or "

@@ -10,6 +10,7 @@ vectron_library(vectron_placement
     driver_duties.cc
     driver_requests.cc
     group_client.cc
+    labels.cc
     lag_meter.cc
     liveness.cc
     map_watchers.cc

@@ -48,11 +48,23 @@ rpc::ClusterStatus::Group DescribeGroup(const ClusterView::Group& group) {
   if (!group.leader.has_value() && 2 * live <= group.voter_count()) {
     out.waits_for =
         fmt::format("only {} of {} members are alive: too few to go on", live, group.voter_count());
+  } else if (!group.leader.has_value() && !group.has_quorum_after_change()) {
+    out.waits_for = "too few of its next members are alive: bring them back, or see recover-shard";
   }
   for (const ClusterView::Replica& replica : group.replicas) {
     out.replicas.push_back(DescribeReplica(group, replica));
   }
   return out;
+}
+
+// Of the first replica on such a disk; empty: none is.
+std::string DescribeDiskTrouble(const ClusterView::Group& group, const ClusterView& view) {
+  for (const ClusterView::Replica& replica : group.replicas) {
+    if (!view.nodes()[replica.node].has_disk_trouble) continue;
+    return fmt::format("the disk of node {} is full or hangs: mend that, or drain the node",
+                       replica.info.node.value());
+  }
+  return {};
 }
 
 // Of the first replica that does not keep up; empty: all do.
@@ -92,6 +104,7 @@ rpc::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan,
     rpc::ClusterStatus::Group& out = status.groups.emplace_back(DescribeGroup(group));
     const auto reason = reasons.find(group.group);
     if (reason != reasons.end()) out.waits_for = *reason->second;
+    if (out.waits_for.empty()) out.waits_for = DescribeDiskTrouble(group, view);
     if (out.waits_for.empty()) out.waits_for = DescribeLag(out, lags, now);
   }
   status.placement_leader = status.groups.front().leader;

@@ -33,6 +33,14 @@ size_t ClusterView::Group::live_voter_count() const {
       }));
 }
 
+bool ClusterView::Group::has_quorum_after_change() const {
+  int lead = 0;
+  for (const Replica& replica : replicas) {
+    if (!replica.is_leaving()) lead += replica.live ? 1 : -1;
+  }
+  return lead > 0;
+}
+
 ClusterView::ClusterView(const Catalog& catalog, const Liveness& liveness, TimePoint now,
                          const PlacementLeadership& leadership, const ViewOptions& options)
     : catalog_(&catalog) {
@@ -58,6 +66,7 @@ void ClusterView::AddNodes(const Liveness& liveness, TimePoint now, NodeId self,
     node.alive = !removed && (id == self || liveness.IsAlive(id, now));
     node.heard = node.alive && (id == self || liveness.LastHeard(id).has_value());
     node.settled = !removed && liveness.IsSettled(id, now);
+    node.has_disk_trouble = node.alive && liveness.HasDiskTrouble(id);
     node.gone = removed || (id != self && liveness.SilentFor(id, now) > options.repair_after);
   }
   shared_labels_.resize(nodes_.size() * nodes_.size());

@@ -36,9 +36,10 @@ class ClusterView {
   struct Node {
     const rpc::NodeInfo* info = nullptr;
     bool alive = false;
-    bool heard = false;    // and not only taken for it, by a leader that is new
-    bool gone = false;     // silent for so long, or removed
-    bool settled = false;  // has been heard of for a while
+    bool heard = false;             // and not only taken for it, by a leader that is new
+    bool gone = false;              // silent for so long, or removed
+    bool settled = false;           // has been heard of for a while
+    bool has_disk_trouble = false;  // it is given neither replicas nor leaders
     // Of shards. Those that leave count where they came from no more.
     size_t replica_count = 0;
     size_t joining_count = 0;  // of them
@@ -85,6 +86,8 @@ class ClusterView {
     // The members that vote now, as far as is known, and those of them that live.
     size_t voter_count() const;
     size_t live_voter_count() const;
+    // Whether most of those live who are its members once it has changed.
+    bool has_quorum_after_change() const;
   };
 
   ClusterView(const Catalog& catalog, const Liveness& liveness, TimePoint now,

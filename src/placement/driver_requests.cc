@@ -2,18 +2,15 @@
 
 #include <algorithm>
 
-#include "common/string_map.h"
 #include "placement/cluster_status.h"
 #include "placement/driver.h"
+#include "placement/labels.h"
 #include "placement/operator_orders.h"
 
 // What gateways, workers and operators ask of placement.
 
 namespace vectron::placement {
 namespace {
-
-constexpr size_t kLabelCountMax = 64;
-constexpr size_t kLabelBytesMax = 255;
 
 constexpr std::chrono::milliseconds kRetryDelay{20};
 // A new leader hears of all that there is within this time.
@@ -32,23 +29,7 @@ Status ValidateRegistration(const rpc::RegisterRequest& request) {
                      fmt::format("a node's address has {} bytes, the limit is {}", address->size(),
                                  rpc::kAddressBytesMax));
   }
-  if (request.labels.size() > kLabelCountMax) {
-    return MakeError(Reason::kLimitExceeded, fmt::format("a node has {} labels, the limit is {}",
-                                                         request.labels.size(), kLabelCountMax));
-  }
-  StringSet keys;
-  for (const auto& [key, value] : request.labels) {
-    if (key.empty()) return InvalidArgument("a label's key must not be empty");
-    if (key.size() > kLabelBytesMax || value.size() > kLabelBytesMax) {
-      return MakeError(
-          Reason::kLimitExceeded,
-          fmt::format("a label's key or value has more than {} bytes", kLabelBytesMax));
-    }
-    if (!keys.insert(key).second) {
-      return InvalidArgument(fmt::format("label '{}' appears twice", key));
-    }
-  }
-  return OkStatus();
+  return ValidateLabels(request.labels);
 }
 
 // Of a collection that names none.

@@ -38,6 +38,7 @@ bool Liveness::OnHeartbeat(const rpc::HeartbeatRequest& request, TimePoint now) 
   Entry& entry = known->second;
   if (is_first || has_news) entry.since = now;
   entry.heard = now;
+  entry.has_disk_trouble = request.has_disk_trouble;
   entry.map_version = request.map_version;
   std::vector<rpc::ReplicaReport> replicas = request.replicas;
   std::sort(replicas.begin(), replicas.end(),
@@ -101,6 +102,11 @@ Duration Liveness::FailedFor(ShardId shard, const rpc::ShardReplica& replica, Ti
   if (entry == entries_.end()) return Duration::zero();
   const auto since = entry->second.failing.find({shard, replica.replica});
   return since == entry->second.failing.end() ? Duration::zero() : now - since->second;
+}
+
+bool Liveness::HasDiskTrouble(NodeId node) const {
+  const auto entry = entries_.find(node);
+  return entry != entries_.end() && entry->second.has_disk_trouble;
 }
 
 uint64_t Liveness::MapVersion(NodeId node) const {

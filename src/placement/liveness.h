@@ -38,6 +38,7 @@ class Liveness {
   // It has been heard of for as long as it takes to notice that another node died: who came in the
   // place of that one need not be taken for one more.
   bool IsSettled(NodeId node, TimePoint now) const;
+  bool HasDiskTrouble(NodeId node) const;
   // The last report; empty if there is none.
   const std::vector<rpc::ReplicaReport>& Replicas(NodeId node) const;
   // What it says of one replica; null if nothing.
@@ -60,6 +61,7 @@ class Liveness {
     std::vector<rpc::ReplicaReport> replicas = {};                    // by shard
     std::map<std::pair<ShardId, ReplicaId>, TimePoint> failing = {};  // since when
     std::vector<rpc::Tombstone> destroyed = {};
+    bool has_disk_trouble = false;
   };
 
   const std::chrono::nanoseconds alive_timeout_;

@@ -15,7 +15,8 @@ NodeChoice::NodeChoice(const ClusterView& view, const Limits& limits)
 
 bool NodeChoice::CanHost(const ClusterView::Group& group, size_t node) const {
   const ClusterView::Node& entry = view_->nodes()[node];
-  if (!entry.Serves(group.is_placement()) || (limits_.only_heard && !entry.alive)) return false;
+  if (!entry.Serves(group.is_placement())) return false;
+  if (limits_.only_heard && (!entry.alive || entry.has_disk_trouble)) return false;
   if (!group.is_placement() && replica_counts_[node] >= limits_.replicas_max) return false;
   const auto is_there = [&](const ClusterView::Replica& replica) { return replica.node == node; };
   if (std::any_of(group.replicas.begin(), group.replicas.end(), is_there)) return false;
@@ -51,14 +52,15 @@ size_t NodeChoice::CountPossible(const ClusterView::Group& group) const {
 std::optional<size_t> NodeChoice::Take(const ClusterView::Group& group,
                                        const std::vector<size_t>& others) {
   std::optional<size_t> best;
-  std::tuple<int, size_t, size_t> best_cost;
+  std::tuple<int, bool, size_t, size_t> best_cost;
   for (size_t node = 0; node < replica_counts_.size(); ++node) {
     if (!IsOpen(group, node) || std::find(others.begin(), others.end(), node) != others.end()) {
       continue;
     }
     const ClusterView::Node& entry = view_->nodes()[node];
     const int silence = entry.heard ? 0 : entry.alive ? 1 : 2;
-    const std::tuple cost(silence, SharedLabels(node, others), replica_counts_[node]);
+    const std::tuple cost(silence, entry.has_disk_trouble, SharedLabels(node, others),
+                          replica_counts_[node]);
     if (best.has_value() && best_cost <= cost) continue;
     best = node;
     best_cost = cost;

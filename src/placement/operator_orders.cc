@@ -197,8 +197,8 @@ Status CheckLost(const Group& group, const ClusterView& view) {
     live += replica.live ? 1 : 0;
     if (replica.live) present += fmt::format(" {}", replica.info.node.value());
   }
-  const bool may_elect =
-      2 * group.live_voter_count() > group.voter_count() && 2 * live > group.replicas.size();
+  const bool may_elect = 2 * group.live_voter_count() > group.voter_count() &&
+                         2 * live > group.replicas.size() && group.has_quorum_after_change();
   if (!group.leader.has_value() && !may_elect) return OkStatus();
   return InvalidArgument(fmt::format(
       "{} has {}: there is nothing to recover", NameOf(group),

@@ -56,7 +56,8 @@ class Planner {
   }
 
   // A replica that is lost before it was a member: another one in its place, or, if there can be
-  // none, whoever was to leave for its sake stays.
+  // none, whoever was to leave for its sake stays. So does one in the place of a lost member
+  // without which the change would leave no majority.
   bool Amend(const Group& group) {
     Change change(group);
     bool is_needed = false;
@@ -64,6 +65,10 @@ class Planner {
       is_needed |= replica.is_leaving() && replica.live;
     }
     for (const Replica& replica : group.replicas) {
+      if (replica.is_member() && replica.lost && !group.has_quorum_after_change() &&
+          KeepOne(group, &change)) {
+        Remove(replica, &change);
+      }
       if (replica.info.state != rpc::ReplicaState::kJoining || !replica.lost) continue;
       const bool replaced = AddInsteadOf(replica, group, &change);
       if (!replaced && choice_.CountPossible(group) > 0) continue;  // soon
@@ -258,9 +263,9 @@ class Planner {
   }
 
   // Of those that were to leave and live, the one that has the most. Only where the group's leader
-  // says that it has not let them go yet.
+  // says that it has not let them go yet; placement's, which may be one of them, is who asks.
   bool KeepOne(const Group& group, Change* change) {
-    if (!group.leader.has_value()) return false;
+    if (!group.leader.has_value() && !group.is_placement()) return false;
     const Replica* best = nullptr;
     for (const Replica& replica : group.replicas) {
       const std::vector<ReplicaId>& kept = change->body.keep;
@@ -369,6 +374,7 @@ class LeaderPlanner {
     const Replica* best = nullptr;
     for (const Replica& replica : group.replicas) {
       if (!view_.nodes()[replica.node].Takes(/*of_placement=*/false)) continue;
+      if (view_.nodes()[replica.node].has_disk_trouble) continue;
       if (!must_go && !IsUneven(counts_[from], counts_[replica.node])) continue;
       if (!CanLead(group, replica)) continue;
       if (best == nullptr || counts_[replica.node] < counts_[best->node]) best = &replica;

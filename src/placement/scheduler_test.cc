@@ -77,6 +77,29 @@ TEST_F(SchedulerTest, ABalancedClusterIsLeftAlone) {
   EXPECT_EQ(leaders.size(), 3u);
 }
 
+TEST_F(SchedulerTest, ShardsThatShrinkJustAfterADeathEndOnTheLiving) {
+  for (const uint32_t factor : {1, 2}) {
+    Begin({});
+    const NodeId dead = AddWorkers(3);
+    cluster_->Create(Config("a", 12, 3));
+    cluster_->Run(seconds(10));
+    cluster_->Kill(dead);
+    ASSERT_TRUE(cluster_->Order(rpc::SetReplicationFactor{"a", factor}).ok());
+    ExpectSettled();
+    EXPECT_FALSE(Load().contains(dead));
+    for (const rpc::ShardInfo& shard : Shards()) EXPECT_EQ(shard.replicas.size(), factor);
+  }
+}
+
+TEST_F(SchedulerTest, AWorkerWhoseDiskIsFullGetsNothing) {
+  const NodeId full = AddWorkers(4);
+  cluster_->FillDisk(full);
+  cluster_->Run(seconds(1));
+  cluster_->Create(Config("a", 12, 3));
+  ExpectSettled();
+  EXPECT_FALSE(Load().contains(full));
+}
+
 TEST_F(SchedulerTest, ANewWorkerInThePlaceOfADeadOneTakesNothingFromTheLiving) {
   AddWorkers(4);
   cluster_->Create(Config("a", 16, 3));

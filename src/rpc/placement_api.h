@@ -155,6 +155,7 @@ struct HeartbeatRequest {
   std::vector<ReplicaReport> replicas;
   // Tombstones of that map of which nothing is left here.
   std::vector<Tombstone> destroyed = {};
+  bool has_disk_trouble = false;  // it is full, or hangs
 };
 
 // Asks the leader of a shard to hand over. Of no use, and no harm, in another term.

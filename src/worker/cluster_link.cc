@@ -184,7 +184,8 @@ std::vector<rpc::Tombstone> ClusterLink::Destroyed() const {
 
 ClusterLink::Seen ClusterLink::SeenOf(const HostedShard& hosted,
                                       const consensus::GroupStatus& status) {
-  return {status.is_leader, status.term, ReachedConfVersion(hosted.info, status)};
+  return {status.is_leader, status.term, ReachedConfVersion(hosted.info, status),
+          status.is_stalled};
 }
 
 rpc::ReplicaReport ClusterLink::ReportOf(const HostedShard& hosted, const Seen& seen) {
@@ -208,12 +209,14 @@ std::vector<rpc::ReplicaReport> ClusterLink::Replicas() const {
 void ClusterLink::SendHeartbeat(std::map<ShardId, Seen> seen) {
   rpc::HeartbeatRequest request;
   request.node = options_.self.node;
+  request.has_disk_trouble = environment_.is_disk_full();
   // Read before the table: replicas that this map has tombstones of have left it.
   request.map_version = environment_.lifecycle->map_version();
   for (const HostedShardPtr& hosted : environment_.table->All()) {
     const auto known = seen.find(hosted->info.id);
     if (known == seen.end()) continue;  // came meanwhile: with the next one
     request.replicas.push_back(ReportOf(*hosted, known->second));
+    request.has_disk_trouble |= known->second.is_stalled;
   }
   for (const ShardLifecycle::Failure& failure : environment_.lifecycle->Failures()) {
     rpc::ReplicaReport& report = request.replicas.emplace_back();

@@ -43,6 +43,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     std::function<std::vector<rpc::Tombstone>()> destroyed;
     std::function<rpc::StoreGeneration()> generation;
     std::function<void(const rpc::StoreGeneration&)> on_generation;
+    std::function<bool()> is_disk_full;
   };
 
   ClusterLink(Options options, const Environment& environment);
@@ -62,6 +63,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     bool is_leader = false;
     Term term;
     uint64_t conf_version = 0;
+    bool is_stalled = false;
     bool operator==(const Seen&) const = default;
   };
   static Seen SeenOf(const HostedShard& hosted, const consensus::GroupStatus& status);

@@ -150,10 +150,10 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
                                   [this] { return gate_->CheckRoom(RoomUse::kGrowth); }});
   link_ = std::make_shared<ClusterLink>(
       ClusterLink::Options{IdentityOf(options), options.heartbeat, options.poll},
-      ClusterLink::Environment{environment.clock, environment.host, environment.placement, &timers_,
-                               &table_, lifecycle_, keeper_, environment.on_map,
-                               environment.destroyed, environment.generation,
-                               environment.on_generation});
+      ClusterLink::Environment{
+          environment.clock, environment.host, environment.placement, &timers_, &table_, lifecycle_,
+          keeper_, environment.on_map, environment.destroyed, environment.generation,
+          environment.on_generation, [this] { return !gate_->CheckRoom(RoomUse::kGrowth).ok(); }});
   RequestHandler::Environment handler;
   handler.clock = environment.clock;
   handler.host = environment.host;

@@ -259,7 +259,7 @@ void PureCluster::ChangeMembers(GroupId id, GroupState* group) {
 
 void PureCluster::SendHeartbeat(NodeId id, const Node& node) {
   if (catalog_.nodes.at(id).state == rpc::NodeState::kRemoved) return;
-  rpc::HeartbeatRequest request{id, node.map->version, {}, node.destroyed};
+  rpc::HeartbeatRequest request{id, node.map->version, {}, node.destroyed, node.is_full};
   for (const auto& [group, replica] : node.replicas) {
     rpc::ReplicaReport& report = request.replicas.emplace_back();
     report.shard = ShardId(group.value());

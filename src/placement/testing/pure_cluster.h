@@ -39,6 +39,7 @@ class PureCluster {
   bool IsUp(NodeId node) const { return nodes_.at(node).up; }
   // Its directory is lost; it comes back at the same address as another node, once that may be.
   std::optional<NodeId> Wipe(NodeId node);
+  void FillDisk(NodeId node) { nodes_.at(node).is_full = true; }
   void Damage(NodeId node, ShardId shard) { nodes_.at(node).damaged.insert(GroupOf(shard)); }
 
   CommandResult Apply(decltype(Command::body) body);
@@ -65,6 +66,7 @@ class PureCluster {
  private:
   struct Node {
     bool up = true;
+    bool is_full = false;
     std::string address;
     std::set<std::pair<GroupId, ReplicaId>> replicas;  // that it has on disk
     std::set<GroupId> damaged;

@@ -162,7 +162,7 @@ template <>
 struct Schema<HeartbeatRequest> {
   using R = HeartbeatRequest;
   static constexpr auto kFields =
-      FieldsOf<R>(&R::node, &R::map_version, &R::replicas, &R::destroyed);
+      FieldsOf<R>(&R::node, &R::map_version, &R::replicas, &R::destroyed, &R::has_disk_trouble);
 };
 
 template <>
