@@ -57,8 +57,11 @@ class Core {
   // How long to wait before attempt `attempt` (the first is 0): grows, with some
   // randomness so that requests which failed together do not return together.
   Duration Backoff(uint32_t attempt);
-  // A number that is another one with every call, to spread reads over replicas.
-  size_t NextRead() { return next_read_.fetch_add(1, std::memory_order_relaxed); }
+  // A number that is another one with every call, to spread reads over replicas. Not the next
+  // one: three shards of three replicas would each get the same replica every time.
+  size_t NextRead() {
+    return Random(next_read_.fetch_add(1, std::memory_order_relaxed)).Next() >> 1;
+  }
 
  private:
   const GatewayOptions options_;

@@ -486,7 +486,7 @@ TEST_F(GatewayTest, WritesFollowTheLeaderAndReadsAreSpread) {
   ASSERT_TRUE(Write(Line(1, 1))->status.ok());
   EXPECT_THAT(cluster_.Writes(), SizeIs(3));  // remembered
   std::set<NodeId> readers;
-  for (int i = 0; i < 6; ++i) ASSERT_TRUE(Search({{.vector = {1, 1}}}).ok());
+  for (int i = 0; i < 20; ++i) ASSERT_TRUE(Search({{.vector = {1, 1}}}).ok());
   for (const auto& [node, read] : cluster_.Reads()) readers.insert(node);
   EXPECT_THAT(readers, SizeIs(3));
 }

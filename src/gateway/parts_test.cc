@@ -135,6 +135,8 @@ TEST(RetryTest, OnlyWhatIsSafeAndOfUseIsRepeated) {
     }
   }
   EXPECT_EQ(judge(Reason::kOutcomeUnknown, true), Verdict::kRetry);
+  EXPECT_EQ(Judge(Corruption("damaged"), false, 3), Verdict::kRetry);
+  EXPECT_EQ(Judge(Corruption("damaged"), false, 1), Verdict::kFinal);
   EXPECT_EQ(Judge(MakeError(Reason::kOutcomeForgotten, "forgotten"), true, 3), Verdict::kFinal);
 }
 

@@ -27,6 +27,8 @@ Verdict Judge(const Status& status, bool is_write, size_t replica_count) {
       // The session makes it safe: what was done once is not done again.
       return is_write ? Verdict::kRetry : Verdict::kFinal;
     case Reason::kShuttingDown:
+    case Reason::kCorruption:
+    case Reason::kIncompatibleFormat:
       // Another replica may go on; the last one will not.
       return replica_count > 1 ? Verdict::kRetry : Verdict::kFinal;
     case Reason::kNone:
