@@ -12,6 +12,9 @@
 
 namespace vectron::rpc {
 
+// By which one process tells another which cluster it belongs to.
+inline constexpr std::string_view kClusterHeader = "vectron-cluster";
+
 inline constexpr uint32_t kFrameBytesMax = 64 << 10;
 inline constexpr uint32_t kHeadBytesMax = 16 << 10;
 

@@ -172,6 +172,8 @@ void Http2Session::OnHeader(std::string_view name, std::string_view value) {
     head_.path = value;
   } else if (name == ":method") {
     head_.verb = value;
+  } else if (name == kClusterHeader) {
+    head_.cluster_id = value;
   } else if (name == "content-type") {
     head_.content_type = value;
   } else if (name == "grpc-timeout") {
@@ -201,7 +203,8 @@ void Http2Session::OnHead(int32_t id) {
     return SubmitStatus(id, {grpc::StatusCode::DEADLINE_EXCEEDED, "the call came without time"},
                         false);
   }
-  Http2Stream* const stream = accept_(id, {std::move(head_.path), timeout});
+  Http2Stream* const stream =
+      accept_(id, {std::move(head_.path), timeout, std::move(head_.cluster_id)});
   if (stream == nullptr) return RefuseStream(id);
   if (timeout.has_value()) stream->deadline_ = stream->opened_at_ + *timeout;
   streams_.insert(stream);

@@ -28,6 +28,7 @@ struct CallHead {
   std::string method;  // "/package.Service/Method"
   // How long the caller waits; empty: as long as it takes.
   std::optional<Duration> timeout;
+  std::string cluster_id = {};  // of a caller that is a process of a cluster
 };
 
 // A call's stream: what has arrived of its requests, what is still to be sent of its answers.
@@ -161,6 +162,7 @@ class Http2Session {
     std::string path;
     std::string verb;
     std::string content_type;
+    std::string cluster_id;
     std::optional<std::string> timeout;
     size_t bytes = 0;
   };

@@ -123,6 +123,7 @@ class ServerCall {
   ServerCall& operator=(const ServerCall&) = delete;
 
   const std::string& method() const { return head_.method; }
+  const std::string& cluster_id() const { return head_.cluster_id; }
   // When the caller stops waiting, by `clock`; kNoDeadline if it did not say. Asked when the call
   // comes.
   Deadline DeadlineBy(const Clock& clock) const {

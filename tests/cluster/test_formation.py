@@ -1,5 +1,7 @@
 """How processes become one database, and what keeps wrong ones apart."""
 
+import re
+
 import pytest
 import workload
 
@@ -42,6 +44,36 @@ def test_a_process_alone_is_joined_and_becomes_a_cluster(make_cluster, make_coll
     assert [get(second, point) for point in range(10)] == list(range(10))
     put(third, 3, 33)
     assert get(second, 3) == 33
+
+
+def test_a_stranger_at_a_members_address_gets_nothing(cluster, make_collection):
+    make_collection(cluster.nodes[0], shards=6)
+    cluster.wait_whole()
+    stranger, *members = cluster.nodes
+    for point in range(30):  # so that they know who leads
+        put(members[point % 2], point, 0)
+    stranger.wipe()
+    stranger.args = stranger.args[:stranger.args.index("--peers")]
+    stranger.start()
+    make_collection(stranger, shards=6)  # whose shards have the same numbers
+    for point in range(30):
+        put(members[point % 2], point, point)
+    for node in members:
+        assert [get(node, point) for point in range(30)] == list(range(30))
+    assert {get(stranger, point) for point in range(30)} == {404}
+
+
+def test_searches_are_spread_where_shards_are_as_many_as_replicas(cluster, make_collection):
+    make_collection(cluster.nodes[0], shards=3)
+    cluster.wait_whole()
+    for _ in range(60):
+        status, answer = cluster.nodes[0].http(
+            "POST", f"/collections/{workload.COLLECTION}/points/query", {"query": [1, 2, 3, 4]})
+        assert status == 200, answer
+    for node in cluster.nodes:
+        counts = re.findall(r'^vectron_worker_requests_total{.*"search".*} (\d+)$',
+                            node.http("GET", "/metrics")[1], re.MULTILINE)
+        assert sum(map(int, counts)) >= 30, node.name
 
 
 def test_who_belongs_to_another_cluster_is_refused_by_name(make_cluster, tmp_path):

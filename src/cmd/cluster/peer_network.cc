@@ -55,6 +55,7 @@ Status PeerNetwork::Listen(const Identity& identity) {
 }
 
 Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* metrics) {
+  channels_->SetCluster(identity.cluster_id);
   rpc::RaftTransportOptions options;
   options.self = {identity.cluster_id, {identity.node, identity.store}, internal_address()};
   // Until there is a map.

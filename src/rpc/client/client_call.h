@@ -37,6 +37,7 @@ class ClientCall {
     const std::atomic<bool>* cancelled = nullptr;
     // Of a message that comes.
     size_t message_bytes_max = 256 << 20;
+    std::string_view cluster_id = {};  // of this process, if it has one; outlives the call
   };
 
   explicit ClientCall(const Options& options)

@@ -118,11 +118,14 @@ bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
   constexpr uint8_t kName = NGHTTP2_NV_FLAG_NO_COPY_NAME;
   constexpr uint8_t kKept = kName | NGHTTP2_NV_FLAG_NO_COPY_VALUE;  // values outlive the call too
   const ClientCall::Options& options = call->options_;
-  absl::InlinedVector<nghttp2_nv, 7> headers = {
+  absl::InlinedVector<nghttp2_nv, 8> headers = {
       Header(":method", "POST", kKept),       Header(":scheme", "http", kKept),
       Header(":path", options.method, kKept), Header(":authority", authority_, kKept),
       Header("te", "trailers", kKept),        Header("content-type", "application/grpc", kKept),
   };
+  if (!options.cluster_id.empty()) {
+    headers.push_back(Header(kClusterHeader, options.cluster_id, kKept));
+  }
   std::string timeout;
   if (options.timeout.has_value()) {
     timeout = FormatGrpcTimeout(*options.timeout);

@@ -1,5 +1,8 @@
 #include "rpc/peer/hello.h"
 
+#include <absl/strings/escaping.h>
+#include <fmt/format.h>
+
 #include <utility>
 
 #include "rpc/peer/schema_data.h"
@@ -36,6 +39,14 @@ HelloService::HelloService(ProcessHello hello)
 void HelloService::Set(ProcessHello hello) {
   MutexLock lock(mutex_);
   hello_ = std::move(hello);
+}
+
+Status HelloService::CheckCaller(const std::string& cluster_id) const {
+  MutexLock lock(mutex_);
+  if (cluster_id.empty() || cluster_id == hello_.cluster_id) return OkStatus();
+  return MakeError(Reason::kUnavailable,
+                   fmt::format("the process at this address belongs to cluster '{}', not to '{}'",
+                               hello_.cluster_id, absl::CHexEscape(cluster_id)));
 }
 
 void AskHello(PeerChannels* channels, const std::string& address, Deadline deadline,

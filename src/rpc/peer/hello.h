@@ -46,8 +46,13 @@ class HelloService final : public ValueService {
   // What is said from now on.
   void Set(ProcessHello hello);
 
+  // UNAVAILABLE, naming both, for a caller of another cluster: it seeks a process that had this
+  // address, and numbers of nodes and shards are alike in all clusters. Who is about to join has
+  // none.
+  Status CheckCaller(const std::string& cluster_id) const;
+
  private:
-  Mutex mutex_;
+  mutable Mutex mutex_;
   ProcessHello hello_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/check.h"
 #include "common/thread.h"
 #include "rpc/status.h"
 
@@ -64,6 +65,12 @@ void PeerChannels::Stop() {
   large_.Stop();
 }
 
+void PeerChannels::SetCluster(std::string cluster_id) {
+  VECTRON_CHECK(!has_cluster_);
+  cluster_id_ = std::move(cluster_id);
+  has_cluster_.store(true, std::memory_order_release);
+}
+
 StatusOr<std::shared_ptr<ClientChannel>> PeerChannels::To(const std::string& address) {
   MutexLock lock(mutex_);
   const auto known = channels_.find(address);
@@ -83,6 +90,7 @@ void PeerChannels::CallBytes(ClientChannel* channel, const PeerCallOptions& opti
                              std::string request, Callback<std::string> done) {
   ClientCall::Options call{
       .method = options.method, .deadline = options.deadline, .cancelled = options.cancelled};
+  if (has_cluster_.load(std::memory_order_acquire)) call.cluster_id = cluster_id_;
   if (options.deadline != kNoDeadline) {
     const Duration left = options.deadline - SystemClock().Now();
     if (left <= Duration::zero()) {

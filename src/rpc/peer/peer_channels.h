@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <functional>
 #include <memory>
@@ -45,6 +46,9 @@ class PeerChannels {
   // Ends all calls, joins the threads. Idempotent.
   void Stop();
 
+  // From now on, calls say that they come from this cluster: processes of others refuse them. Once.
+  void SetCluster(std::string cluster_id);
+
   // The channel to HOST:PORT, which all who ask for it share. INVALID_ARGUMENT if it is no address.
   StatusOr<std::shared_ptr<ClientChannel>> To(const std::string& address);
 
@@ -74,6 +78,8 @@ class PeerChannels {
   static Status Garbled(const Status& why, const PeerCallOptions& options);
 
   const Options options_;
+  std::string cluster_id_;  // written before `has_cluster_`
+  std::atomic<bool> has_cluster_{false};
   // Reads large answers, so that small ones do not wait behind them.
   ThreadPool large_;
   std::vector<std::unique_ptr<ClientLoop>> loops_;

@@ -47,8 +47,8 @@ class PeerServer {
   explicit PeerServer(ProcessHello hello) : hello_(std::move(hello)) {}
 
   HelloService hello_;
-  WorkerService worker_;
-  PlacementService placement_;
+  WorkerService worker_{&hello_};
+  PlacementService placement_{&hello_};
   RaftService raft_;
   std::unique_ptr<GrpcServer> server_;  // last: it uses the rest
 };

@@ -8,6 +8,8 @@ template <typename Request, typename Response, typename Ask>
 void PlacementService::Add(std::string_view name, Ask ask) {
   using Call = ValueCall<Request, Response>;
   AddCall<Request, Response>(name, [this, ask](Call* call, Request request) {
+    const Status admitted = hello_.CheckCaller(call->cluster_id());
+    if (!admitted.ok()) return call->Finish(admitted);
     const auto placement = placement_.Enter();
     if (!placement) {
       return call->Finish(
@@ -18,7 +20,8 @@ void PlacementService::Add(std::string_view name, Ask ask) {
   });
 }
 
-PlacementService::PlacementService() : ValueService("vectron.internal.Placement") {
+PlacementService::PlacementService(const HelloService* hello)
+    : ValueService("vectron.internal.Placement"), hello_(*hello) {
   using Api = PlacementApi;
   Add<CollectionConfig, CollectionInfo>(
       "CreateCollection", [](Api& api, CollectionConfig config, Deadline deadline, auto done) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "rpc/peer/attached.h"
+#include "rpc/peer/hello.h"
 #include "rpc/peer/value_call.h"
 #include "rpc/placement_api.h"
 
@@ -10,7 +11,8 @@ namespace vectron::rpc {
 // placement_stub.h. Thread-safe.
 class PlacementService final : public ValueService {
  public:
-  PlacementService();
+  // `hello` says which cluster's calls are served, and outlives this.
+  explicit PlacementService(const HelloService* hello);
 
   // From now on calls are `placement`'s; without one they are answered with UNAVAILABLE. Null: when
   // this returns, it gets no more calls. It still answers those that it has.
@@ -21,6 +23,7 @@ class PlacementService final : public ValueService {
   template <typename Request, typename Response, typename Ask>
   void Add(std::string_view name, Ask ask);
 
+  const HelloService& hello_;
   Attached<PlacementApi> placement_;
 };
 

@@ -28,6 +28,7 @@ class ValueCall final : public CallHandler {
   // No other call waits for this thread (see CallHandler).
   bool alone() const { return alone_; }
   Deadline deadline() const { return deadline_; }
+  const std::string& cluster_id() const { return call_->cluster_id(); }
   // Set when the caller gave up.
   const std::atomic<bool>& cancelled() const { return cancelled_; }
 

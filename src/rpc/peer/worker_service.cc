@@ -4,7 +4,8 @@
 
 namespace vectron::rpc {
 
-WorkerService::WorkerService() : ValueService("vectron.internal.Worker") {
+WorkerService::WorkerService(const HelloService* hello)
+    : ValueService("vectron.internal.Worker"), hello_(*hello) {
   Add("Write", &WorkerApi::Write);
   Add("Search", &WorkerApi::Search);
   Add("Get", &WorkerApi::Get);
@@ -20,6 +21,8 @@ void WorkerService::Add(std::string_view name,
                         void (WorkerApi::*method)(Request, Callback<Response>)) {
   using Call = ValueCall<Request, Response>;
   AddCall<Request, Response>(name, [this, method](Call* call, Request request) {
+    const Status admitted = hello_.CheckCaller(call->cluster_id());
+    if (!admitted.ok()) return call->Finish(admitted);
     const auto worker = worker_.Enter();
     if (!worker) return call->Finish(MakeError(Reason::kStarting, "the worker is not there yet"));
     if constexpr (requires { request.read; }) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "rpc/peer/attached.h"
+#include "rpc/peer/hello.h"
 #include "rpc/peer/value_call.h"
 #include "rpc/worker_api.h"
 
@@ -9,7 +10,8 @@ namespace vectron::rpc {
 // Serves a worker to other processes, whose stubs are in worker_stubs.h. Thread-safe.
 class WorkerService final : public ValueService {
  public:
-  WorkerService();
+  // `hello` says which cluster's calls are served, and outlives this.
+  explicit WorkerService(const HelloService* hello);
 
   // From now on calls are `worker`'s; without one they are answered with STARTING. Null: when this
   // returns, the worker gets no more calls. It still answers those that it has.
@@ -19,6 +21,7 @@ class WorkerService final : public ValueService {
   template <typename Request, typename Response>
   void Add(std::string_view name, void (WorkerApi::*method)(Request, Callback<Response>));
 
+  const HelloService& hello_;
   Attached<WorkerApi> worker_;
 };
 
