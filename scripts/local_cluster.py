@@ -139,6 +139,16 @@ class Cluster:
         node.wait_ready(timeout_s)
         return node
 
+    def wipe(self, node):
+        """The process loses all it has, and comes back as a new one."""
+        node.wipe()
+        others = ",".join(other.internal_address for other in self.nodes if other is not node)
+        if others and not {"--peers", "--join"} & set(node.cluster_args):
+            # It began alone, and would begin another cluster.
+            node.cluster_args += ["--join", others]
+            node.args += ["--join", others]
+        self.up()
+
     def down(self, timeout_s=60):
         """Stops all in order, side by side; their data stay."""
         running = [node for node in self.nodes if node.is_running]
@@ -153,8 +163,12 @@ class Cluster:
         for node in self.nodes:
             if node.process is not None:
                 node.kill9()
+            shutil.rmtree(node.data_dir, ignore_errors=True)
+            (self.folder / f"{node.name}.log").unlink(missing_ok=True)
         self.nodes = []
-        shutil.rmtree(self.folder, ignore_errors=True)
+        (self.folder / STATE_FILE).unlink(missing_ok=True)
+        with contextlib.suppress(OSError):  # it stays where others have files in it
+            self.folder.rmdir()
 
     @property
     def running(self):
