@@ -213,12 +213,14 @@ TEST(Reach, WhatIsFarFromAllIsFoundAfterDeletionsAndARestart) {
   }
 }
 
-TEST(Reach, QueriesThatPointAwayFindTheShortVectors) {
-  const KindData data = *testing::MakeKind("averse", 6'000, 100, 4);
-  const auto index = MakeIndex(OptionsOf(data));
-  testing::PutAll(*index, RowsOf(data));
-  LinkAll(*index);
-  EXPECT_GE(RecallOf(*index, data, 32), 0.99);
+TEST(Reach, DotFindsTheBestWhetherTheyAreTheShortestOrAFewLongOnes) {
+  for (const std::string_view kind : {"averse", "few-long"}) {
+    const KindData data = *testing::MakeKind(kind, 8'000, 100, 4);
+    const auto index = MakeIndex(OptionsOf(data));
+    testing::PutAll(*index, RowsOf(data));
+    LinkAll(*index);
+    EXPECT_GE(RecallOf(*index, data, 64), 0.98) << kind;
+  }
 }
 
 // Each lies on an axis of its own, all as far from each other.

@@ -37,6 +37,7 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
       worked = context_.epochs.Passed(epoch_);
       if (!worked) break;
       context_.graph.landmarks().Remove(context_.doomed);
+      context_.graph.longest().Remove(context_.doomed);
       next_slot_ = 0;
       end_slot_ = context_.slot_count.load(std::memory_order_acquire);
       phase_ = Phase::kInherit;

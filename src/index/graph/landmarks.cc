@@ -7,13 +7,13 @@ namespace vectron::index {
 void Landmarks::Offer(Candidate node) {
   if (!Takes(node.distance)) return;  // nearly all end here, without the lock
   MutexLock lock(mutex_);
-  const size_t count = size();
-  const size_t new_count = std::min(count + 1, kCountMax);
-  if (!Takes(node.distance) || !nodes_.Reserve(new_count)) return;
-  for (size_t rank = 0; rank < count; ++rank) {
-    if ((*this)[rank].slot == node.slot) return;
-  }
-  size_t rank = new_count - 1;
+  if (!Takes(node.distance)) return;
+  // The place that it has, or a new one, or that of the last.
+  size_t rank = 0;
+  while (rank < std::min(size(), kCountMax - 1) && (*this)[rank].slot != node.slot) ++rank;
+  if (rank < size() && (*this)[rank].distance >= node.distance) return;
+  const size_t new_count = std::max(size(), rank + 1);
+  if (!nodes_.Reserve(new_count)) return;
   for (; rank > 0 && (*this)[rank - 1].distance < node.distance; --rank) {
     nodes_[rank].store((*this)[rank - 1], std::memory_order_release);
   }

@@ -11,21 +11,16 @@
 
 namespace vectron::index {
 
-// The nodes that are farthest from their parents (Graph::Parent), the farthest first.
-//
-// A vector or a group that is far from all others hangs on the rest by a long link, at a node that
-// a walk has no reason to come by. As parents join all nodes to a tree, one of each such group has
-// its parent outside, and so is here: a walk that ends far from its query looks at these (Walker).
-// Taking the longest edges out of a spanning tree is the clustering of Zahn, "Graph-Theoretical
-// Methods for Detecting and Describing Gestalt Clusters", 1971.
+// The nodes that stand out most by some measure, the greatest first: places that walks look at
+// because no way of near neighbours leads there. See Graph::landmarks and Graph::longest.
 //
 // Thread-safe. Readers take no lock; beside a change they may see a node twice or miss it.
 class Landmarks {
  public:
   static constexpr size_t kCountMax = 4096;
 
-  // `node.distance`: to its parent, as Scorer::Gap has it. Kept if it is among the greatest and
-  // there is memory; a node that is there already stays as it is.
+  // `node.distance` is the measure. Kept if it is among the greatest and there is memory; of a node
+  // that is there already, the greater one counts.
   void Offer(Candidate node);
   void Remove(const SlotBitmap& doomed);
 

@@ -20,14 +20,15 @@ TEST(Landmarks, AreTheFarthestInOrder) {
 
 TEST(Landmarks, HaveANodeOnceAndLoseTheDoomed) {
   Landmarks landmarks;
-  for (const Candidate node : {Candidate{3, 1}, {2, 2}, {1, 3}, {9, 3}}) landmarks.Offer(node);
+  for (const Candidate node : {Candidate{3, 1}, {2, 2}, {1, 3}, {9, 3}, {0, 3}})
+    landmarks.Offer(node);
   SlotBitmap doomed;
   ASSERT_TRUE(doomed.Reserve(4));
   doomed.Set(1);
   landmarks.Remove(doomed);
   ASSERT_EQ(landmarks.size(), 2u);
-  EXPECT_EQ(landmarks[0].slot, 2u);
-  EXPECT_EQ(landmarks[1].slot, 3u);
+  EXPECT_EQ(landmarks[0].slot, 3u);
+  EXPECT_EQ(landmarks[1].slot, 2u);
 }
 
 }  // namespace

@@ -157,6 +157,17 @@ KindData Averse(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
+KindData FewLong(size_t count, size_t query_count, Random& random) {
+  constexpr size_t kDimension = 32;
+  constexpr size_t kRare = 200;
+  KindData data{.metric = Metric::kDot, .dimension = kDimension};
+  data.base = NormalRows(count, kDimension, 1, random);
+  ReplaceSome(
+      kRare, [&] { return NormalRows(1, kDimension, 10, random); }, &data);
+  data.queries = NormalRows(query_count, kDimension, 1, random);
+  return data;
+}
+
 KindData LogNormal(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 64;
   KindData data{.metric = Metric::kDot, .dimension = kDimension};
@@ -216,6 +227,7 @@ constexpr Kind kKinds[] = {
     {"off-topic", "one in 200 on a topic of its own, by cosine", OffTopic},
     {"islands", "groups of 40 beside a cloud, and queries for those", Islands},
     {"averse", "queries that point away from nearly all, by inner product", Averse},
+    {"few-long", "one in 200 ten times as long as the others, by inner product", FewLong},
     {"lognormal", "lengths that differ by orders of magnitude, by inner product", LogNormal},
     {"clusters", "around 300 centres", Clusters},
     {"tiny", "the same, with components of about 1e-25", Tiny},
