@@ -20,6 +20,12 @@ float Squash(float x) { return 0.5f * (x / (1 + std::abs(x)) + 1); }
 
 bool GrowsWithDistance(Metric metric) { return IsBetterScore(metric, 0, 1); }
 
+// As ExampleScoring has it, of a distance as in Hit.
+float SimilarityOf(Metric metric, float distance) {
+  if (metric == Metric::kL2) return -distance * distance;
+  return GrowsWithDistance(metric) ? -distance : ScoreOf(metric, distance);
+}
+
 // Vectors looked around in each round, and how many of them a round brings at least.
 constexpr size_t kSpringsARound = 8;
 constexpr uint32_t kAroundMin = 48;
@@ -275,16 +281,14 @@ std::vector<std::vector<float>> ExampleQuery::MakeGuides(Metric metric) const {
 }
 
 float ExampleQuery::BestFrom(Metric metric, float distance) const {
-  const float similarity = GrowsWithDistance(metric) ? -distance : ScoreOf(metric, distance);
+  const float similarity = SimilarityOf(metric, distance);
   // Beyond everything.
   if (!std::isfinite(similarity)) return static_cast<float>(scoring_.positives.size());
   return static_cast<float>(scoring_.positives.size()) + Squash(similarity);
 }
 
 float ExampleQuery::Score(Metric metric, std::span<const float> distances) const {
-  const auto similarity = [&](size_t i) {
-    return GrowsWithDistance(metric) ? -distances[i] : ScoreOf(metric, distances[i]);
-  };
+  const auto similarity = [&](size_t i) { return SimilarityOf(metric, distances[i]); };
   const size_t first_positive = has_target_ ? 1 : 0;
   const size_t first_negative = first_positive + scoring_.positives.size();
   const size_t end = first_negative + scoring_.negatives.size();
@@ -312,7 +316,10 @@ float ExampleQuery::Score(Metric metric, std::span<const float> distances) const
       }
       return has_target_ ? score + Squash(similarity(0)) : score;
     case ExampleScoring::Kind::kContext:
-      for (size_t i = 0; i < pair_count; ++i) score += std::min(0.0f, difference(i));
+      for (size_t i = 0; i < pair_count; ++i) {
+        const float loss = std::min(0.0f, difference(i));
+        score += loss / (1 - loss);
+      }
       return score;
   }
   return score;

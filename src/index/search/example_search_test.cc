@@ -22,6 +22,7 @@ constexpr size_t kCount = 4'000;
 
 double SimilarityOf(Metric metric, const std::vector<float>& a, const std::vector<float>& b) {
   const double distance = TrueDistance(metric, a, b);
+  if (metric == Metric::kL2) return -distance * distance;
   return metric == Metric::kCosine ? 1 - distance : -distance;
 }
 double Squash(double x) { return 0.5 * (x / (1 + std::abs(x)) + 1); }
@@ -58,7 +59,7 @@ double TrueScore(Metric metric, const Examples& examples, const std::vector<floa
       return score + Squash(SimilarityOf(metric, examples.target, vector));
     case Kind::kContext:
       for (size_t i = 0; i < positives.size(); ++i) {
-        score += std::min(0.0, positives[i] - negatives[i]);
+        score += 2 * Squash(std::min(0.0, positives[i] - negatives[i])) - 1;
       }
       return score;
   }

@@ -7,6 +7,8 @@
 #include <numeric>
 #include <utility>
 
+#include "index/search_trace.h"
+
 namespace vectron::index {
 namespace {
 
@@ -30,6 +32,7 @@ SparseSearcher::SparseSearcher(const SparseCore& core, uint64_t moment, const Cl
 }
 
 StatusOr<std::vector<Hit>> SparseSearcher::Run(SparseView query) {
+  SearchTrace::SetPlan("postings");
   query_ = query;
   terms_.reserve(query.size());
   for (const TermWeight& entry : query) {
@@ -75,6 +78,7 @@ uint64_t SparseSearcher::SearchWindow(uint64_t first) {
     const uint64_t reached = Accumulate(first, optional_count);
     next = optional_count == 0 ? reached : std::min(reached, until);
   }
+  SearchTrace::AddCompared(candidates_.size());
   Complete(optional_count);
   for (const Candidate& candidate : candidates_) {
     if (candidate.has_term && !IsHopeless(candidate.sum)) Offer(candidate);
