@@ -36,7 +36,7 @@ size_t ClusterView::Group::live_voter_count() const {
 bool ClusterView::Group::has_quorum_after_change() const {
   int lead = 0;
   for (const Replica& replica : replicas) {
-    if (!replica.is_leaving()) lead += replica.live ? 1 : -1;
+    if (!replica.is_leaving()) lead += replica.lost ? -1 : 1;
   }
   return lead > 0;
 }

@@ -86,7 +86,7 @@ class ClusterView {
     // The members that vote now, as far as is known, and those of them that live.
     size_t voter_count() const;
     size_t live_voter_count() const;
-    // Whether most of those live who are its members once it has changed.
+    // Whether most of those are not lost who are its members once it has changed.
     bool has_quorum_after_change() const;
   };
 

@@ -142,7 +142,8 @@ class Planner {
       const auto cost = [&](const Replica* replica) {
         const ClusterView::Node& node = view_.nodes()[replica->node];
         const bool leads = replica == &group.replicas[group.leader->replica];
-        return std::tuple(!replica->live, node.info->state != rpc::NodeState::kUp,
+        return std::tuple(!replica->live, node.has_disk_trouble,
+                          node.info->state != rpc::NodeState::kUp,
                           choice_.SharedLabels(replica->node, change.stays),
                           choice_.replica_count(replica->node), !leads);
       };
