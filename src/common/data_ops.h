@@ -122,7 +122,7 @@ struct QueryVector {
 };
 
 // Scores made of the similarities s(v) to several vectors, the larger the better, whatever the
-// metric (for distances, s is the negated distance).
+// metric (for distances, s is the negated distance; under l2, its negated square).
 struct ExampleScoring {
   enum class Kind : uint8_t {
     // Of the example that is most similar: sigmoid(s) if it is a positive one, else -sigmoid(s).
@@ -131,7 +131,8 @@ struct ExampleScoring {
     // How many pairs have their positive nearer than their negative, less the others, and then the
     // similarity to the query's vector.
     kDiscover = 3,
-    // Of all pairs: min(0, s(positive) - s(negative)), so that all that lie on the right side of
+    // Of all pairs: x / (1 - x) with x = min(0, s(positive) - s(negative)), so that all that lie on
+    // the right side of
     // each pair are equal.
     kContext = 4,
   };
@@ -221,11 +222,13 @@ struct ScrollQuery {
   std::optional<uint64_t> sample_seed = {};
   // Instead of points: the ids of the stored set with this name, without anything else.
   std::string id_set = {};
+  bool explain = false;  // as in SearchQuery
 };
 
 struct ScrollPage {
   std::vector<Record> records;
   std::optional<PointId> next;  // where the next page begins, if there is one
+  std::optional<SearchExplanation> explanation = {};
 };
 
 // How many points have what: the values of a field, or the indices of a sparse vector.
@@ -272,6 +275,7 @@ struct ShardStats {
   uint64_t index_bytes = 0;    // memory
   uint64_t store_bytes = 0;    // on disk
   LogIndex applied;
+  uint64_t unindexed_count = 0;  // points whose payloads are yet to be read for payload indexes
 };
 
 }  // namespace vectron

@@ -194,13 +194,15 @@ Status ValidateIdsUpTo(size_t count_max, const std::vector<PointId>& ids) {
   return OkStatus();
 }
 
-Status ValidateCondition(std::string_view condition) {
-  const Status status = ParseFilter(condition).status();
+Status ValidateCondition(std::string_view condition, size_t point_count) {
+  const StatusOr<Filter> filter = ParseFilter(condition);
+  const Status status =
+      filter.ok() ? CheckMatchCost(CountConditions(*filter), point_count) : filter.status();
   return status.ok() ? status : Annotate(status, "the condition");
 }
 
 Status Validate(const CollectionConfig& config, const UpsertPoints& op, const Limits& limits) {
-  VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition));
+  VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition, op.points.size()));
   VECTRON_RETURN_IF_ERROR(ValidateCount("points", op.points.size(), limits.batch_points_max));
   for (size_t i = 0; i < op.points.size(); ++i) {
     Status status = ValidatePoint(config, op.points[i], limits);
@@ -260,7 +262,7 @@ Status Validate(const CollectionConfig&, const ClearPayload& op, const Limits& l
 }
 
 Status Validate(const CollectionConfig& config, const UpdateVectors& op, const Limits& limits) {
-  VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition));
+  VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition, op.points.size()));
   VECTRON_RETURN_IF_ERROR(ValidateCount("points", op.points.size(), limits.batch_points_max));
   for (size_t i = 0; i < op.points.size(); ++i) {
     const Point& point = op.points[i];

@@ -389,6 +389,7 @@ Status Shard::ApplyToIndex(State& state, const WriteStage& stage) {
   if (columns != nullptr && (!status.ok() || columns->IsStale())) {
     MutexLock lock(state.columns_mutex);
     state.columns = nullptr;
+    state.prepared_filter.clear();
   }
   if (!status.ok()) {
     return Annotate(

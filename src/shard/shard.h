@@ -188,10 +188,13 @@ class Shard : public consensus::StateMachine {
   // Starts what is due: a checkpoint, the collection of garbage, a retry after a
   // full disk. To be called about once a second.
   void Tick();
-  // What this filter needs is there before anybody asks, or soon. "" is none. To be called about
-  // once a second: it costs little when nothing is missing.
+  // What this filter needs is there before anybody asks, or soon, and what only the one before
+  // needed goes. "" is none. To be called about once a second: it costs little when nothing is
+  // missing.
   void PrepareFilter(const std::string& filter);
   bool IsPrepared(const std::string& filter) const;
+  // How many points are yet to be read for it.
+  uint64_t CountUnprepared(const std::string& filter) const;
   struct ScrubPiece {
     uint64_t read_bytes = 0;
     bool is_last = false;  // of a pass over all files: the next call begins another
@@ -246,6 +249,7 @@ class Shard : public consensus::StateMachine {
   // are missing, which reads all points, whoever may have ceased to wait: it need not be done
   // again. Not under a Guard: it may wait for writes, and they for readers.
   Status PrepareFiltering(Filtering* filtering) const;
+  Status Declare(const std::string& filter, Filtering* filtering) const;
   Status SetMoment(State& state, Filtering* filtering) const;
   Status MakeColumns(State& state, const Filtering& filtering) const;
   Status MakeColumnsNow(State& state, const Filtering& filtering) const;
@@ -264,9 +268,9 @@ class Shard : public consensus::StateMachine {
                                 const ReadLimits& limits) const;
   StatusOr<ScrollPage> ScrollFiltered(const State& state, const ScrollQuery& query,
                                       const Filtering& filtering, const Select& select,
-                                      const ReadLimits& limits) const;
+                                      const ReadLimits& limits, Explainer* explainer) const;
   StatusOr<ScrollPage> ScrollOrdered(const ScrollQuery& query, const Select& select,
-                                     const ReadLimits& limits) const;
+                                     const ReadLimits& limits, Explainer* explainer) const;
   StatusOr<TallyResult> TallyField(const FieldTally& tally, const std::string& filter,
                                    const ReadLimits& limits) const;
   // Where points are written meanwhile, each of them is counted or not.

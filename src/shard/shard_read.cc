@@ -84,44 +84,6 @@ Status Shard::Noted(const State& state, Status status) const {
   return state.Damage();
 }
 
-// Notes what a search does, if somebody wants to know.
-class Shard::Explainer {
- public:
-  Explainer(const Clock& clock, SearchExplanation* explanation)
-      : clock_(clock), explanation_(explanation) {
-    if (explanation_ != nullptr) begin_ = clock_.Now();
-  }
-
-  // What was done since the end of the phase before. One may come again.
-  void EndPhase(const char* name) {
-    if (explanation_ == nullptr) return;
-    const TimePoint now = clock_.Now();
-    const auto us = static_cast<uint64_t>(
-        std::chrono::duration_cast<std::chrono::microseconds>(now - begin_).count());
-    begin_ = now;
-    auto& phases = explanation_->phases_us;
-    const auto it = std::find_if(phases.begin(), phases.end(),
-                                 [name](const auto& phase) { return phase.first == name; });
-    it == phases.end() ? void(phases.emplace_back(name, us)) : void(it->second += us);
-  }
-  void EndSearch(const index::SearchTrace& trace) {
-    EndPhase("index");
-    if (explanation_ == nullptr) return;
-    explanation_->plan = trace.plan();
-    explanation_->compared_count = trace.compared_count();
-  }
-  void SetMatching(uint64_t count) {
-    if (explanation_ == nullptr) return;
-    explanation_->matching_count = count;
-    if (count == 0) explanation_->plan = "nothing matches";
-  }
-
- private:
-  const Clock& clock_;
-  SearchExplanation* const explanation_;
-  TimePoint begin_;
-};
-
 StatusOr<std::vector<ScoredRecord>> Shard::Search(const SearchQuery& query, const Select& select,
                                                   const ReadLimits& limits,
                                                   SearchExplanation* explanation) const {
@@ -359,22 +321,33 @@ StatusOr<std::vector<Record>> Shard::GetFrom(const State& state, std::span<const
 StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& select,
                                    const ReadLimits& limits) const {
   if (!query.id_set.empty()) return ScrollIdSet(query, limits);
-  if (query.order_by.has_value() || query.sample_seed.has_value()) {
-    return ScrollOrdered(query, select, limits);
-  }
-  return ReadFrom(query.filter, limits, [&](const State& state, const Filtering* filtering) {
-    return filtering == nullptr ? ScrollIn(state, query, select, limits)
-                                : ScrollFiltered(state, query, *filtering, select, limits);
-  });
+  SearchExplanation explanation;
+  Explainer explainer(*environment_.clock, query.explain ? &explanation : nullptr);
+  const auto by_ids = [&](const State& state, const Filtering* filtering) {
+    explainer.SetPlan("order of ids");
+    if (filtering != nullptr)
+      return ScrollFiltered(state, query, *filtering, select, limits, &explainer);
+    explainer.SetMatching(state.point_count.load(std::memory_order_relaxed));
+    return ScrollIn(state, query, select, limits);
+  };
+  const bool is_ordered = query.order_by.has_value() || query.sample_seed.has_value();
+  VECTRON_ASSIGN_OR_RETURN(ScrollPage page, is_ordered
+                                                ? ScrollOrdered(query, select, limits, &explainer)
+                                                : ReadFrom(query.filter, limits, by_ids));
+  explainer.EndPhase("records");
+  if (query.explain) page.explanation = std::move(explanation);
+  return page;
 }
 
 StatusOr<ScrollPage> Shard::ScrollFiltered(const State& state, const ScrollQuery& query,
                                            const Filtering& filtering, const Select& select,
-                                           const ReadLimits& limits) const {
+                                           const ReadLimits& limits, Explainer* explainer) const {
   const storage::Snapshot* const snapshot = filtering.moment->store.get();
   VECTRON_ASSIGN_OR_RETURN(
       const FieldColumns::Numbers selected,
       filtering.columns->Select(filtering.filter, *filtering.moment, filtering.go_on));
+  explainer->SetMatching(selected.cardinality());
+  explainer->EndPhase("filter");
   std::vector<PointId> ids =
       filtering.columns->PointsOf(selected, query.from, size_t{query.limit} + 1);
   ScrollPage page;

@@ -2,7 +2,9 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <atomic>
+#include <chrono>
 #include <functional>
 #include <memory>
 #include <string>
@@ -11,6 +13,7 @@
 #include "common/data_ops.h"
 #include "common/error.h"
 #include "common/payload/filter.h"
+#include "index/search_trace.h"
 #include "shard/fields/field_columns.h"
 #include "shard/shard.h"
 #include "shard/shard_state.h"
@@ -59,6 +62,47 @@ class ReadMeter {
   size_t records_ = 0;
 };
 
+// Notes what a read does, if somebody wants to know.
+class Shard::Explainer {
+ public:
+  Explainer(const Clock& clock, SearchExplanation* explanation)
+      : clock_(clock), explanation_(explanation) {
+    if (explanation_ != nullptr) begin_ = clock_.Now();
+  }
+
+  // What was done since the end of the phase before. One may come again.
+  void EndPhase(const char* name) {
+    if (explanation_ == nullptr) return;
+    const TimePoint now = clock_.Now();
+    const auto us = static_cast<uint64_t>(
+        std::chrono::duration_cast<std::chrono::microseconds>(now - begin_).count());
+    begin_ = now;
+    auto& phases = explanation_->phases_us;
+    const auto it = std::find_if(phases.begin(), phases.end(),
+                                 [name](const auto& phase) { return phase.first == name; });
+    it == phases.end() ? void(phases.emplace_back(name, us)) : void(it->second += us);
+  }
+  void EndSearch(const index::SearchTrace& trace) {
+    EndPhase("index");
+    if (explanation_ == nullptr) return;
+    explanation_->plan = trace.plan();
+    explanation_->compared_count = trace.compared_count();
+  }
+  void SetPlan(const char* plan) {
+    if (explanation_ != nullptr) explanation_->plan = plan;
+  }
+  void SetMatching(uint64_t count) {
+    if (explanation_ == nullptr) return;
+    explanation_->matching_count = count;
+    if (count == 0) explanation_->plan = "nothing matches";
+  }
+
+ private:
+  const Clock& clock_;
+  SearchExplanation* const explanation_;
+  TimePoint begin_;
+};
+
 struct Shard::Filtering {
   std::shared_ptr<State> state;  // outlives the rest
   Filter filter;
@@ -66,6 +110,7 @@ struct Shard::Filtering {
   FieldColumns::MomentPtr moment;
   const PayloadPath* values = nullptr;  // if not null: those there are looked at, too
   std::function<Status()> go_on;        // the read's limits
+  bool declares = false;                // its fields are those that have a payload index
 };
 
 // For reads that look at the columns in any case: of all points without a filter.

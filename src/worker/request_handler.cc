@@ -431,6 +431,7 @@ void RequestHandler::Count(rpc::CountRequest request, Callback<rpc::CountRespons
       return MakeError(Reason::kUnavailable, "the shard is being replayed");
     }
     ShardStats stats = shard.Stats();
+    stats.unindexed_count = shard.CountUnprepared(*hosted.index_filter);
     if (!r.filter.empty()) {
       VECTRON_ASSIGN_OR_RETURN(stats.point_count, shard.Count(r.filter, LimitsOf(r.read, 0)));
     }

@@ -21,6 +21,8 @@ using Value = simdjson::dom::element;
 
 // In all lists of one filter, each of which takes tens of times the memory of its text.
 constexpr size_t kFilterValuesMax = 1'000'000;
+// Of one object: the most has kFilterAnalysisKey, with one for each index of a collection.
+constexpr size_t kMembersMax = 256;
 
 class FilterParser {
  public:
@@ -61,6 +63,7 @@ class FilterParser {
       if (std::find(seen.begin(), seen.end(), member.key) != seen.end()) {
         return Wrong(where, fmt::format("'{}' appears twice", member.key));
       }
+      if (seen.size() == kMembersMax) return Wrong(where, "too many members");
       seen.push_back(member.key);
       VECTRON_RETURN_IF_ERROR(read(std::string_view(member.key), member.value,
                                    fmt::format("{}.{}", where, member.key)));

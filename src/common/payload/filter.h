@@ -191,6 +191,11 @@ void ForEachIdSet(const Filter& filter, const Visit& visit) {
   });
 }
 
+size_t CountConditions(const Filter& filter);
+// For who holds points to conditions one by one and cannot stop in between: LIMIT_EXCEEDED if that
+// would take more than about a second.
+Status CheckMatchCost(size_t condition_count, size_t point_count);
+
 // What a filter sees of a point.
 struct FilterSubject {
   const PointId* id = nullptr;  // null: nothing has an id here

@@ -43,7 +43,10 @@ bool AddTextAnalysis(const PayloadSchema& schema, std::string* filter) {
   if (!parsed.ok() || parsed->empty()) return false;
   std::string analysis;
   for (const std::string& path : TextFields(*parsed)) {
-    const auto field = schema.find(path);
+    auto field = schema.find(path);
+    // An array stands for its elements.
+    if (field == schema.end() && path.ends_with("[]"))
+      field = schema.find(path.substr(0, path.size() - 2));
     if (field == schema.end() || !is_text(*field)) continue;
     analysis.push_back(analysis.empty() ? '{' : ',');
     AppendJsonString(path, &analysis);

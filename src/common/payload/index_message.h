@@ -47,6 +47,23 @@ void FillPayloadIndex(const PayloadIndex& index, Message* out) {
   if (text.stemmer) message->set_stemmer(*text.stemmer);
 }
 
+template <typename Message>
+TextAnalysis ToTextAnalysis(const Message& message) {
+  using payload_index_internal::ToEnum;
+  TextAnalysis text;
+  if (message.tokenizer() != 0) text.tokenizer = ToEnum<Tokenizer>(message.tokenizer());
+  if (message.has_min_token_len()) text.min_token_len = message.min_token_len();
+  if (message.has_max_token_len()) text.max_token_len = message.max_token_len();
+  if (message.has_lowercase()) text.lowercase = message.lowercase();
+  if (message.has_ascii_folding()) text.ascii_folding = message.ascii_folding();
+  if (message.has_phrase_matching()) text.phrase_matching = message.phrase_matching();
+  text.stopword_languages.assign(message.stopword_languages().begin(),
+                                 message.stopword_languages().end());
+  text.stopwords.assign(message.stopwords().begin(), message.stopwords().end());
+  if (message.has_stemmer()) text.stemmer = message.stemmer();
+  return text;
+}
+
 // Values that it does not know are left for NormalizePayloadIndex to refuse.
 template <typename Message>
 PayloadIndex ToPayloadIndex(const Message& in) {
@@ -61,19 +78,7 @@ PayloadIndex ToPayloadIndex(const Message& in) {
   if (in.has_enable_hnsw()) index.enable_hnsw = in.enable_hnsw();
   if (in.has_on_disk()) index.on_disk = in.on_disk();
   if (in.has_memory()) index.memory = ToEnum<MemoryPlacement>(in.memory());
-  if (!in.has_text()) return index;
-  const auto& message = in.text();
-  TextAnalysis& text = index.text;
-  if (message.tokenizer() != 0) text.tokenizer = ToEnum<Tokenizer>(message.tokenizer());
-  if (message.has_min_token_len()) text.min_token_len = message.min_token_len();
-  if (message.has_max_token_len()) text.max_token_len = message.max_token_len();
-  if (message.has_lowercase()) text.lowercase = message.lowercase();
-  if (message.has_ascii_folding()) text.ascii_folding = message.ascii_folding();
-  if (message.has_phrase_matching()) text.phrase_matching = message.phrase_matching();
-  text.stopword_languages.assign(message.stopword_languages().begin(),
-                                 message.stopword_languages().end());
-  text.stopwords.assign(message.stopwords().begin(), message.stopwords().end());
-  if (message.has_stemmer()) text.stemmer = message.stemmer();
+  if (in.has_text()) index.text = ToTextAnalysis(in.text());
   return index;
 }
 

@@ -89,6 +89,22 @@ class Matcher {
 
 }  // namespace
 
+size_t CountConditions(const Filter& filter) {
+  size_t count = 0;
+  ForEachCondition(filter, "", [&](const Condition&, const std::string&) { ++count; });
+  return count;
+}
+
+Status CheckMatchCost(size_t condition_count, size_t point_count) {
+  constexpr size_t kMatchesMax = 1'000'000;
+  if (condition_count * point_count <= kMatchesMax) return OkStatus();
+  return MakeError(
+      Reason::kLimitExceeded,
+      fmt::format(
+          "{} conditions for each of {} points are more than {} in all; take fewer points at once",
+          condition_count, point_count, kMatchesMax));
+}
+
 StatusOr<bool> Matches(const Filter& filter, const FilterSubject& subject) {
   thread_local PayloadParser parser;
   VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(subject.payload));

@@ -214,13 +214,14 @@ struct Schema<OrderBy> {
 template <>
 struct Schema<ScrollQuery> {
   using Q = ScrollQuery;
-  static constexpr auto kFields =
-      FieldsOf<Q>(&Q::from, &Q::limit, &Q::filter, &Q::order_by, &Q::sample_seed, &Q::id_set);
+  static constexpr auto kFields = FieldsOf<Q>(&Q::from, &Q::limit, &Q::filter, &Q::order_by,
+                                              &Q::sample_seed, &Q::id_set, &Q::explain);
 };
 
 template <>
 struct Schema<ScrollPage> {
-  static constexpr auto kFields = FieldsOf<ScrollPage>(&ScrollPage::records, &ScrollPage::next);
+  static constexpr auto kFields =
+      FieldsOf<ScrollPage>(&ScrollPage::records, &ScrollPage::next, &ScrollPage::explanation);
 };
 
 template <>

@@ -23,8 +23,9 @@ struct Schema<Epoch> {
 template <>
 struct Schema<ShardStats> {
   using S = ShardStats;
-  static constexpr auto kFields = FieldsOf<S>(&S::point_count, &S::linked_count, &S::pending_count,
-                                              &S::index_bytes, &S::store_bytes, &S::applied);
+  static constexpr auto kFields =
+      FieldsOf<S>(&S::point_count, &S::linked_count, &S::pending_count, &S::index_bytes,
+                  &S::store_bytes, &S::applied, &S::unindexed_count);
 };
 
 template <>

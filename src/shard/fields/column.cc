@@ -74,6 +74,7 @@ void Column::AddString(std::string_view text, uint32_t number) {
   auto it = strings_.find(text);
   if (it == strings_.end()) {
     it = strings_.try_emplace(std::string(text)).first;
+    string_bytes_ += text.size();
     strings_in_order_.push_back(&*it);
     for (TextPostings& postings : texts_) postings.Add(text);
   }

@@ -55,8 +55,12 @@ class Column {
   size_t value_count() const {
     return strings_.size() + integers_.size() + fractions_.size() + times_.size() + places_.size();
   }
+  // About what they take.
+  size_t value_bytes() const { return string_bytes_ + kBytesPerValue * value_count(); }
 
  private:
+  static constexpr size_t kBytesPerValue = 16;
+
   void AddValue(PayloadValue value, uint32_t number);
   void AddString(std::string_view text, uint32_t number);
   // The versions with a value of which is_meant(CountOf).
@@ -78,6 +82,7 @@ class Column {
   }
 
   Strings strings_;
+  size_t string_bytes_ = 0;
   std::vector<const String*> strings_in_order_;
   std::vector<TextPostings> texts_;  // by analysis; of all strings
   OrderedValues<int64_t> integers_;

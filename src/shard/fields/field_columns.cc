@@ -9,16 +9,42 @@ namespace {
 
 // Versions that are gone and still counted in the columns: some of them cost less than new columns.
 constexpr size_t kGoneMin = 1 << 20;
-// Each write has to bring them all up to date. Other paths are looked at in the payloads.
+constexpr size_t kGoneBytesMin = 64 << 20;
+// Of paths without an index: each write has to bring them all up to date. Others are looked at in
+// the payloads.
 constexpr size_t kColumnsMax = 64;
 
-// But for what is nested: payloads are looked at for that.
+// What holds of every point that passes: some object has each value that one of them must have.
+std::vector<Condition> ImpliedBy(const Nested& nested) {
+  std::vector<Condition> implied;
+  for (const Condition& condition : nested.filter.must) {
+    const auto* const field = std::get_if<FieldCondition>(&condition.body);
+    if (field == nullptr || field->count || field->is_empty || field->is_null) continue;
+    FieldCondition flat = *field;
+    flat.path.steps.insert(flat.path.steps.begin(), nested.path.steps.begin(),
+                           nested.path.steps.end());
+    implied.push_back({std::move(flat)});
+  }
+  return implied;
+}
+
+// Calls visit(field condition) for what columns are asked.
 template <typename Visit>
 void ForEachField(const Filter& filter, const Visit& visit) {
   ForEachCondition(filter, "", [&](const Condition& condition, const std::string& outer) {
-    const auto* const field = std::get_if<FieldCondition>(&condition.body);
-    if (field != nullptr && outer.empty()) visit(*field);
+    if (!outer.empty()) return;
+    if (const auto* field = std::get_if<FieldCondition>(&condition.body)) visit(*field);
+    if (const auto* nested = std::get_if<Nested>(&condition.body)) {
+      for (const Condition& implied : ImpliedBy(*nested))
+        visit(std::get<FieldCondition>(implied.body));
+    }
   });
+}
+
+StringSet PathsOf(const Filter& filter) {
+  StringSet paths;
+  ForEachField(filter, [&](const FieldCondition& field) { paths.insert(field.path.ToString()); });
+  return paths;
 }
 
 // Calls visit(match) for the texts that are looked at by their tokens.
@@ -84,24 +110,47 @@ Status FieldColumns::NumberAll(const PointIndex& index) {
     }
   }
   slots_of_.assign(slots_.size(), std::vector<index::Slot>(ids_.size(), index::kNoSlot));
+  having_.resize(slots_.size());
   index.ForEachLive([this](size_t vector, index::Slot slot, const PointId& id) {
     const uint32_t number = LatestOf(id);
     if (number == 0) return;
     slots_[vector][slot].store(number, std::memory_order_release);
     slots_of_[vector][number] = slot;
+    having_[vector].add(number);
   });
   return OkStatus();
+}
+
+void FieldColumns::Declare(const Filter& filter) {
+  std::vector<Columns::node_type> dropped;  // go without the lock
+  const std::unique_lock lock(mutex_);
+  for (const std::string& path : std::exchange(declared_, PathsOf(filter))) {
+    if (!declared_.contains(path)) dropped.push_back(columns_.extract(path));
+  }
+}
+
+bool FieldColumns::IsDeclared(const Filter& filter) const {
+  const std::shared_lock lock(mutex_);
+  return declared_ == PathsOf(filter);
+}
+
+bool FieldColumns::HasRoom(const std::string& path, const Columns& drafted) const {
+  size_t count = 0;
+  for (const Columns* columns : {&columns_, &drafted}) {
+    for (const auto& [other, column] : *columns) count += declared_.contains(other) ? 0 : 1;
+  }
+  return count < kColumnsMax || declared_.contains(path);
 }
 
 bool FieldColumns::Covers(const Filter& filter, const PayloadPath* path,
                           const Moment& moment) const {
   const std::shared_lock lock(mutex_);
-  const bool is_full = columns_.size() >= kColumnsMax;
+  const auto gets_none = [&](const PayloadPath& at) { return !HasRoom(at.ToString(), {}); };
   const auto column_at = [&](const PayloadPath& at) { return ColumnAt(at.ToString(), moment); };
-  bool has_all = path == nullptr || is_full || column_at(*path) != nullptr;
+  bool has_all = path == nullptr || column_at(*path) != nullptr || gets_none(*path);
   ForEachField(filter, [&](const FieldCondition& field) {
     const Column* const column = column_at(field.path);
-    has_all = has_all && (is_full || column != nullptr);
+    has_all = has_all && (column != nullptr || gets_none(field.path));
     if (column == nullptr) return;
     ForEachTextMatch(field, [&](const MatchText& match) {
       has_all = has_all && column->PostingsFor(match) != nullptr;
@@ -119,7 +168,7 @@ FieldColumns::Draft FieldColumns::Begin(const Filter& filter, const PayloadPath*
     if (columns_.contains(name)) return nullptr;
     const auto it = draft.columns_.find(name);
     if (it != draft.columns_.end()) return &it->second.column;
-    if (columns_.size() + draft.columns_.size() >= kColumnsMax) return nullptr;
+    if (!HasRoom(name, draft.columns_)) return nullptr;
     return &draft.columns_.try_emplace(name, PathColumn{wanted, {}, 0}).first->second.column;
   };
   if (path != nullptr) drafted(*path);
@@ -148,6 +197,7 @@ Status FieldColumns::Advance(const Moment& moment, Draft* draft) const {
   PayloadParser parser;
   const auto add = [&](uint32_t number, std::string_view text) -> Status {
     VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(text));
+    drafted_count_.fetch_add(1, std::memory_order_relaxed);
     for (auto& [name, drafted] : draft->columns_) {
       drafted.column.Add(payload, drafted.path, number);
     }
@@ -190,6 +240,7 @@ Status FieldColumns::Advance(const Moment& moment, Draft* draft) const {
 void FieldColumns::Adopt(Draft draft) {
   const std::unique_lock lock(mutex_);
   for (auto& [name, drafted] : draft.columns_) drafted.since = draft.end_;
+  drafted_count_.store(0, std::memory_order_relaxed);
   columns_.merge(draft.columns_);
   for (auto& [path, postings] : draft.texts_) {
     columns_.at(path).column.SetPostings(std::move(postings));
@@ -218,11 +269,17 @@ void FieldColumns::OnSlot(size_t vector, index::Slot slot) {
   (void)slots_[vector].Reserve(uint64_t{slot} + 2);
   const std::unique_lock lock(mutex_);
   slots_of_[vector][put_number_] = slot;
+  having_[vector].add(put_number_);
 }
 
 bool FieldColumns::IsStale() const {
   const std::shared_lock lock(mutex_);
-  return ids_.size() > 2 * visible_.cardinality() + kGoneMin;
+  const size_t twice = 2 * visible_.cardinality() + 1;
+  if (ids_.size() <= twice) return false;
+  size_t bytes = 0;
+  for (const auto& [path, column] : columns_) bytes += column.column.value_bytes();
+  const size_t beyond = ids_.size() - twice;
+  return beyond > kGoneMin || beyond * (bytes / ids_.size()) > kGoneBytesMin;
 }
 
 FieldColumns::MomentPtr FieldColumns::Now(LogIndex applied) {
@@ -366,7 +423,13 @@ StatusOr<FieldColumns::Numbers> FieldColumns::Find(const Condition& condition, c
     return FindSlice(*slice, among, search);
   }
   if (const std::optional<Numbers> found = FindInColumns(condition, search)) return among & *found;
-  return FindInPayloads(condition, among, search);
+  Numbers possible = among;
+  if (const auto* nested = std::get_if<Nested>(&condition.body)) {
+    for (const Condition& implied : ImpliedBy(*nested)) {
+      if (const std::optional<Numbers> found = FindInColumns(implied, search)) possible &= *found;
+    }
+  }
+  return FindInPayloads(condition, possible, search);
 }
 
 std::optional<FieldColumns::Numbers> FieldColumns::FindInColumns(const Condition& condition,
@@ -381,6 +444,10 @@ std::optional<FieldColumns::Numbers> FieldColumns::FindInColumns(const Condition
     std::vector<uint32_t> numbers;
     for (const PointId& id : has_id->ids) numbers.push_back(VersionAt(id, search.moment));
     return SetOf(std::move(numbers));
+  }
+  if (const auto* vector = std::get_if<HasVector>(&condition.body)) {
+    const StatusOr<size_t> number = store_.schema().Require(vector->name);
+    return number.ok() ? having_[*number] : Numbers();
   }
   if (const auto* set = std::get_if<HasIdSet>(&condition.body)) {
     return *search.moment.id_sets.at(set->name);

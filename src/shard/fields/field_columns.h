@@ -99,6 +99,12 @@ class FieldColumns final : public PointIndex::SlotObserver {
   // Whether filters are answered from columns at that moment, and what is at `path`, which may be
   // null.
   bool Covers(const Filter& filter, const PayloadPath* path, const Moment& moment) const;
+  // The filter's fields are those with a payload index, which get a column however many others have
+  // one. Those that had an index before lose theirs. Not while there is a Draft.
+  void Declare(const Filter& filter);
+  bool IsDeclared(const Filter& filter) const;
+  // How many payloads were read for the last Draft, until it is adopted.
+  uint64_t drafted_count() const { return drafted_count_.load(std::memory_order_relaxed); }
   // Of the columns that are missing for that.
   Draft Begin(const Filter& filter, const PayloadPath* path) const;
   // Adds what was written up to this moment: the first time, that is everything.
@@ -161,6 +167,8 @@ class FieldColumns final : public PointIndex::SlotObserver {
   template <typename Visit>
   Status ForEachRecord(const Numbers& numbers, const Moment& moment, const GoOn& go_on,
                        Visit&& visit) const;
+  // Whether a path may get a column, beside those there are and `drafted`. `mutex_` is held.
+  bool HasRoom(const std::string& path, const Columns& drafted) const;
   // The column of a path, if it has all versions of the moment.
   const Column* ColumnAt(const std::string& path, const Moment& moment) const;
   // use(column) of the values at a path, whose column may be the one that all have or be made of
@@ -191,7 +199,10 @@ class FieldColumns final : public PointIndex::SlotObserver {
   // Held by readers while they look at one column, by the writer while it changes them.
   mutable FairSharedMutex mutex_;
   Columns columns_;
-  IdTable latest_;  // with numbers for slots; deletions have one, too
+  StringSet declared_;
+  mutable std::atomic<uint64_t> drafted_count_{0};
+  std::vector<Numbers> having_;  // by vector: the versions that have it
+  IdTable latest_;               // with numbers for slots; deletions have one, too
   // By number, from 1 on: whose version it is, and the one before; 0: there was none.
   std::deque<PointId> ids_{PointId()};
   std::vector<uint32_t> before_{0};

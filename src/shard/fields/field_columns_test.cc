@@ -70,6 +70,10 @@ class FilteredShardTest : public ShardFixture {
       if (random_.Below(4) == 0) continue;
       out += fmt::format(R"({}"{}":{})", out == "{" ? "" : ",", key, SomeValue());
     }
+    if (out != "{") {
+      out += fmt::format(R"(,"n":[{{"x":{},"y":{}}},{{"x":{}}},{}])", SomeValue(), SomeValue(),
+                         SomeValue(), SomeValue());
+    }
     return out + "}";
   }
   std::string SomeTest() {
@@ -99,6 +103,15 @@ class FilteredShardTest : public ShardFixture {
     if (random_.Below(10) == 0) return fmt::format(R"({{"has_id":[{}]}})", random_.Below(60));
     if (random_.Below(10) == 0) {
       return fmt::format(R"({{"slice":{{"total":3,"index":{}}}}})", random_.Below(3));
+    }
+    if (random_.Below(10) == 0) {
+      const auto& vectors = options_.description.vectors;
+      return fmt::format(R"({{"has_vector":"{}"}})", vectors[random_.Below(vectors.size())].name);
+    }
+    if (random_.Below(8) == 0) {
+      return fmt::format(
+          R"({{"nested":{{"key":"n","filter":{{"must":{{"key":"x",{}}},"must_not":{{"key":"y",{}}}}}}}}})",
+          SomeTest(), SomeTest());
     }
     const char* keys[] = {"x", "y", "z"};
     return fmt::format(R"({{"key":"{}",{}}})", keys[random_.Below(3)], SomeTest());
@@ -255,6 +268,27 @@ TEST_F(FilteredShardTest, ColumnsAreMadeWhilePointsAreWritten) {
         fmt::format(R"({{"must":{{"key":"f{}","match":{{"value":1}}}}}})", field);
     ASSERT_EQ(*shard_->Count(filter), ByPayloads(filter).size()) << field;
   }
+}
+
+TEST_F(FilteredShardTest, AnIndexGetsItsColumnWhateverWasAskedAndLosesItWhenDropped) {
+  for (uint64_t id = 0; id < 10; ++id) ASSERT_TRUE(Upsert({MakePoint(PointId(id), &random_)}).ok());
+  const auto over = [](const std::string& field) {
+    return FilterOverIndexes({{field, PayloadIndex{.type = PayloadType::kKeyword}}});
+  };
+  const auto prepare = [&](const std::string& filter) {
+    while (!shard_->IsPrepared(filter)) shard_->PrepareFilter(filter);
+  };
+  EXPECT_EQ(shard_->CountUnprepared(over("x")), 10u);
+  prepare(over("x"));
+  EXPECT_EQ(shard_->CountUnprepared(over("x")), 0u);
+  prepare("");
+  EXPECT_EQ(shard_->CountUnprepared(over("x")), 10u);
+  for (int i = 0; i < 70; ++i) ASSERT_TRUE(shard_->Count(over(fmt::format("f{}", i))).ok());
+  prepare(over("x"));
+  // Words are missing only where there is a column to have them.
+  EXPECT_EQ(
+      shard_->CountUnprepared(FilterOverIndexes({{"x", PayloadIndex{.type = PayloadType::kText}}})),
+      10u);
 }
 
 TEST_F(FilteredShardTest, BadFiltersAreRefused) {

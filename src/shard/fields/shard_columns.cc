@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <chrono>
 #include <memory>
 #include <utility>
@@ -22,28 +23,50 @@ Status Shard::PrepareFiltering(Filtering* filtering) const {
   for (;;) {
     VECTRON_RETURN_IF_ERROR(SetMoment(*state, filtering));
     const FieldColumns& columns = *filtering->columns;
-    if (columns.Covers(filtering->filter, filtering->values, *filtering->moment)) return OkStatus();
+    if ((!filtering->declares || columns.IsDeclared(filtering->filter)) &&
+        columns.Covers(filtering->filter, filtering->values, *filtering->moment)) {
+      return OkStatus();
+    }
     VECTRON_RETURN_IF_ERROR(MakeColumns(*state, *filtering));
   }
 }
 
 bool Shard::IsPrepared(const std::string& filter) const {
-  if (filter.empty()) return true;
   const std::shared_ptr<State> state = SharedState();
   MutexLock lock(state->columns_mutex);
-  return state->columns != nullptr && state->prepared_filter == filter;
+  return state->prepared_filter == filter;
+}
+
+uint64_t Shard::CountUnprepared(const std::string& filter) const {
+  if (filter.empty() || IsPrepared(filter)) return 0;
+  const std::shared_ptr<State> state = SharedState();
+  const uint64_t count = state->point_count.load(std::memory_order_relaxed);
+  const std::shared_ptr<FieldColumns> columns = state->Columns();
+  if (count == 0 || columns == nullptr) return count;
+  // Filters may have had them made before.
+  const StatusOr<Filter> parsed = ParseFilter(filter);
+  if (parsed.ok() && columns->Covers(*parsed, nullptr, {.end = UINT32_MAX})) return 0;
+  return count - std::min(count - 1, columns->drafted_count());
+}
+
+Status Shard::Declare(const std::string& filter, Filtering* filtering) const {
+  VECTRON_ASSIGN_OR_RETURN(filtering->filter, ParseFilter(filter));
+  filtering->go_on = [] { return OkStatus(); };
+  filtering->declares = true;
+  return PrepareFiltering(filtering);
 }
 
 void Shard::PrepareFilter(const std::string& filter) {
   if (IsPrepared(filter)) return;
   const auto prepare = [this, filter] {
     const TimePoint begin = environment_.clock->Now();
-    const std::shared_ptr<State> prepared = SharedState();
-    const auto count = Count(filter);
-    if (ReasonOf(count.status()) == Reason::kUnavailable) return;  // soon
-    if (!count.ok()) {
+    Filtering filtering;
+    const Status status = Declare(filter, &filtering);
+    const std::shared_ptr<State> prepared = filtering.state;
+    if (prepared == nullptr) return;  // soon
+    if (!status.ok()) {
       VECTRON_LOG_WARN("shard {}: the columns of its payload indexes cannot be made: {}",
-                       options_.shard.value(), count.status().ToString());
+                       options_.shard.value(), status.ToString());
     } else {
       VECTRON_LOG_INFO(
           "shard {}: payload indexes are in memory after {} ms", options_.shard.value(),
@@ -51,7 +74,7 @@ void Shard::PrepareFilter(const std::string& filter) {
               .count());
     }
     MutexLock lock(prepared->columns_mutex);
-    prepared->prepared_filter = filter;
+    if (prepared->columns == filtering.columns) prepared->prepared_filter = filter;
   };
   // Filters wait for columns that are being made, and writes while points get their numbers.
   StartBackground(prepare,
@@ -112,6 +135,7 @@ Status Shard::MakeColumns(State& state, const Filtering& filtering) const {
 
 Status Shard::MakeColumnsNow(State& state, const Filtering& filtering) const {
   FieldColumns& columns = *filtering.columns;
+  if (filtering.declares) columns.Declare(filtering.filter);
   FieldColumns::Draft draft = columns.Begin(filtering.filter, filtering.values);
   Filtering latest;
   latest.moment = filtering.moment;

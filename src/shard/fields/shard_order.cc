@@ -9,18 +9,22 @@
 namespace vectron::shard {
 
 StatusOr<ScrollPage> Shard::ScrollOrdered(const ScrollQuery& query, const Select& select,
-                                          const ReadLimits& limits) const {
+                                          const ReadLimits& limits, Explainer* explainer) const {
+  explainer->SetPlan(query.order_by.has_value() ? "order of a field" : "sample");
   const auto read = [&](const State& state, const Filtering* filtering) -> StatusOr<ScrollPage> {
     const FieldColumns& columns = *filtering->columns;
     const FieldColumns::Moment& moment = *filtering->moment;
     const FieldColumns::GoOn& go_on = filtering->go_on;
     VECTRON_ASSIGN_OR_RETURN(const FieldColumns::Numbers selected,
                              columns.Select(filtering->filter, moment, go_on));
+    explainer->SetMatching(selected.cardinality());
+    explainer->EndPhase("filter");
     VECTRON_ASSIGN_OR_RETURN(
         std::vector<FieldColumns::Place> places,
         query.order_by.has_value()
             ? columns.InOrder(*query.order_by, selected, moment, query.limit, go_on)
             : columns.Sample(*query.sample_seed, selected, query.limit, go_on));
+    explainer->EndPhase("order");
     // No page follows that could bring the rest: what is too much is an error.
     ReadMeter meter(limits, *environment_.clock);
     ScrollPage page;
