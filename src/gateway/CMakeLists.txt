@@ -1,5 +1,6 @@
 vectron_library(vectron_gateway
   SOURCES
+    batch_write.cc
     cluster_change.cc
     core.cc
     filtered_write.cc
@@ -14,6 +15,7 @@ vectron_library(vectron_gateway
     query/query_plan.cc
     query/query_run.cc
     query/run_groups.cc
+    query/run_matrix.cc
     query/run_query.cc
     query/vector_lookup.cc
     read_requests.cc
@@ -38,6 +40,8 @@ vectron_library(vectron_gateway_grpc
     grpc/grpc_query.cc
     grpc/grpc_service.cc
     grpc/grpc_store_stream.cc
+    grpc/grpc_write.cc
+    grpc/payload_cut.cc
     grpc/search_response.cc
   DEPS vectron_gateway vectron_rpc vectron_proto_v1)
 vectron_use_grpc_pch(vectron_gateway_grpc)

@@ -34,6 +34,7 @@ struct Part {
   std::vector<Part> children;
 
   uint32_t attempts = 0;
+  uint32_t damaged_count = 0;  // of the last attempts, in a row
   size_t first_replica = 0;
   NodeId target;                 // of the attempt under way
   std::optional<NodeId> leader;  // that a refusal named
@@ -211,6 +212,8 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
 
   void Retry(PartType* part) {
     const size_t replica_count = part->shard->replicas.size();
+    part->damaged_count = IsDamage(part->outcome.status()) ? part->damaged_count + 1 : 0;
+    if (part->damaged_count > replica_count) return Conclude(part);
     if (kind_.options.allow_partial && part->attempts > replica_count) return GiveUpOn(part);
     const std::optional<NodeId> leader = LeaderHint(part->outcome.status());
     if (leader.has_value() && *leader != part->target) part->leader = leader;

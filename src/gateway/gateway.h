@@ -79,6 +79,7 @@ struct GroupsReport {
   };
   std::vector<Group> groups;  // by their best hits
   SessionToken token;
+  std::vector<SearchReport::Explanation> explanations = {};
 };
 
 struct TallyReport {
@@ -90,6 +91,7 @@ struct RecordsReport {
   std::vector<Record> records;
   std::optional<PointId> next;  // of scroll
   SessionToken token;
+  std::vector<SearchReport::Explanation> explanations = {};
 };
 
 struct CollectionReport {

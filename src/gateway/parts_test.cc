@@ -129,8 +129,8 @@ TEST(RetryTest, OnlyWhatIsSafeAndOfUseIsRepeated) {
     EXPECT_EQ(judge(Reason::kShuttingDown, is_write), Verdict::kRetry);
     EXPECT_EQ(judge(Reason::kShuttingDown, is_write, 1), Verdict::kFinal);
     for (Reason reason : {Reason::kInvalidArgument, Reason::kOverloaded, Reason::kDiskFull,
-                          Reason::kDeadlineExceeded, Reason::kCorruption, Reason::kInternal,
-                          Reason::kPointNotFound, Reason::kLimitExceeded}) {
+                          Reason::kDeadlineExceeded, Reason::kInternal, Reason::kPointNotFound,
+                          Reason::kLimitExceeded}) {
       EXPECT_EQ(judge(reason, is_write), Verdict::kFinal) << ReasonName(reason);
     }
   }

@@ -461,8 +461,12 @@ void ScrollKind::Finish(Core& core, const std::vector<Part<ScrollKind>*>& parts)
   RecordsReport report;
   report.token = TokenOf(parts);
   std::vector<ScrollPage*> pages;
-  for (Part<ScrollKind>* part : parts) pages.push_back(&part->outcome->page);
-  if (IsOrdered(query_)) return FinishOrdered(core, parts[0]->collection->id, pages, report.token);
+  for (Part<ScrollKind>* part : parts) {
+    const auto& explanation = pages.emplace_back(&part->outcome->page)->explanation;
+    if (explanation.has_value()) report.explanations.push_back({0, part->shard->id, *explanation});
+  }
+  if (IsOrdered(query_))
+    return FinishOrdered(core, parts[0]->collection->id, pages, std::move(report));
   ScrollPage page = pages.size() == 1 ? std::move(*pages[0]) : MergePages(pages, query_.limit);
   // Each shard has held its own part to the limit.
   if (pages.size() > 1) CutPage(core.limits().response_bytes_max, &page);
@@ -481,9 +485,7 @@ void ScrollKind::Finish(Core& core, const std::vector<Part<ScrollKind>*>& parts)
 }
 
 void ScrollKind::FinishOrdered(Core& core, CollectionId id, const std::vector<ScrollPage*>& pages,
-                               SessionToken token) {
-  RecordsReport report;
-  report.token = std::move(token);
+                               RecordsReport report) {
   const bool is_descending = query_.order_by.has_value() && query_.order_by->is_descending;
   report.records = MergeOrdered(pages, is_descending, query_.limit);
   if (query_.sample_seed.has_value()) {
@@ -524,10 +526,7 @@ void StatsKind::Finish(Core&, const std::vector<Part<StatsKind>*>& parts) {
   for (const Part<StatsKind>* part : parts) {
     if (const Status& status = part->outcome.status(); !status.ok()) {
       // What lasts is part of the answer.
-      const Reason reason = ReasonOf(status);
-      if (reason != Reason::kCorruption && reason != Reason::kIncompatibleFormat) {
-        return done_(status);
-      }
+      if (!IsDamage(status)) return done_(status);
       report.failed_shards.emplace_back(part->shard->id, status);
       continue;
     }
@@ -535,6 +534,7 @@ void StatsKind::Finish(Core&, const std::vector<Part<StatsKind>*>& parts) {
     report.stats.point_count += stats.point_count;
     report.stats.linked_count += stats.linked_count;
     report.stats.pending_count += stats.pending_count;
+    report.stats.unindexed_count += stats.unindexed_count;
     report.stats.index_bytes += stats.index_bytes;
     report.stats.store_bytes += stats.store_bytes;
   }

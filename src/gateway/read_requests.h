@@ -142,7 +142,7 @@ class ScrollKind : public RequestBase {
  private:
   // Of a scroll in another order than that of ids.
   void FinishOrdered(Core& core, CollectionId id, const std::vector<ScrollPage*>& pages,
-                     SessionToken token);
+                     RecordsReport report);
 
   ScrollQuery query_;
   Select select_;

@@ -39,6 +39,11 @@ Verdict Judge(const Status& status, bool is_write, size_t replica_count) {
   }
 }
 
+bool IsDamage(const Status& status) {
+  const Reason reason = ReasonOf(status);
+  return reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat;
+}
+
 bool IsShardFailure(const Status& status) {
   switch (ReasonOf(status)) {
     case Reason::kNotLeader:

@@ -15,6 +15,9 @@ enum class Verdict {
 // its shard.
 Verdict Judge(const Status& status, bool is_write, size_t replica_count);
 
+// True for errors that say that a replica will not answer until somebody has seen to its files.
+bool IsDamage(const Status& status);
+
 // True for errors that say that a shard cannot answer now, as opposed to errors
 // of the request itself: a partial search goes without such a shard.
 bool IsShardFailure(const Status& status);

@@ -47,7 +47,13 @@ void TallyKind::Send(rpc::WorkerApi& worker, const Part<TallyKind>& part, Deadli
   worker.Tally({part.Route(), ReadFor(part.shard->id, options, deadline), query_}, std::move(done));
 }
 
-void TallyKind::Finish(Core&, const std::vector<Part<TallyKind>*>& parts) {
+void TallyKind::Finish(Core&, const std::vector<Part<TallyKind>*>& all) {
+  std::vector<Part<TallyKind>*> parts = all;
+  if (options.allow_partial) {
+    // Of a search, which will name the shards that are missing.
+    std::erase_if(parts, [](const auto* part) { return IsShardFailure(part->outcome.status()); });
+    if (parts.empty()) parts = all;
+  }
   if (const auto* failed = FirstFailure(parts)) return reply_(failed->outcome.status());
   TallyReport report;
   report.token = TokenOf(parts);

@@ -7,7 +7,7 @@ import threading
 import time
 
 GROUPS = 3
-POINTS = 240  # in each group, on all shards
+POINTS = 1200  # in each group, on all shards: more than one page of a write by a filter
 COLLECTION = "/collections/groups"
 
 

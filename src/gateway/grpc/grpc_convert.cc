@@ -8,6 +8,7 @@
 
 #include "common/payload/index_message.h"
 #include "common/payload/uuid.h"
+#include "common/text/analysis_json.h"
 #include "common/validation.h"
 #include "gateway/grpc/grpc_filter.h"
 
@@ -122,6 +123,13 @@ template <typename Message>
 void FillContent(Record record, Message* out) {
   FillPointId(record.id, out->mutable_id());
   out->set_version(record.version);
+  if (record.order_value.has_value()) {
+    if (const auto* integer = std::get_if<int64_t>(&*record.order_value)) {
+      out->mutable_order_value()->set_integer(*integer);
+    } else {
+      out->mutable_order_value()->set_number(std::get<double>(*record.order_value));
+    }
+  }
   if (!record.payload.empty()) out->set_payload(std::move(record.payload));
   for (NamedVector& vector : record.vectors) {
     if (vector.name.empty()) {
@@ -136,18 +144,32 @@ void FillContent(Record record, Message* out) {
   }
 }
 
-void FillRecord(Record record, v1::Record* out) {
-  if (record.order_value.has_value()) {
-    if (const auto* integer = std::get_if<int64_t>(&*record.order_value)) {
-      out->mutable_order_value()->set_integer(*integer);
-    } else {
-      out->mutable_order_value()->set_number(std::get<double>(*record.order_value));
-    }
-  }
-  FillContent(std::move(record), out);
+StatusOr<NamedVector> ToNamedVector(const v1::NamedVector& message) {
+  NamedVector vector{message.name(),
+                     ToFloats(message.values()),
+                     {message.indices().begin(), message.indices().end()},
+                     message.vector_count()};
+  if (!message.has_bm25()) return vector;
+  if (ContentBytes(vector) > 0) return InvalidArgument("either values or a text, not both");
+  VECTRON_ASSIGN_OR_RETURN(Bm25Embedding embedding, Embed(message.bm25(), Bm25Role::kDocument));
+  vector.values = std::move(embedding.values);
+  vector.indices = std::move(embedding.indices);
+  return vector;
 }
 
 }  // namespace
+
+StatusOr<Bm25Embedding> Embed(const v1::Bm25Text& message, Bm25Role role) {
+  Bm25Options options;
+  if (message.has_k()) options.k = message.k();
+  if (message.has_b()) options.b = message.b();
+  if (message.has_average_length()) options.avg_len = message.average_length();
+  if (message.has_analysis()) {
+    options.text = ToTextAnalysis(message.analysis());
+    VECTRON_RETURN_IF_ERROR(NormalizeTextAnalysis(&options.text));
+  }
+  return EmbedBm25(message.text(), options, role);
+}
 
 StatusOr<PointId> ToPointId(const v1::PointId& id) {
   switch (id.id_case()) {
@@ -192,10 +214,9 @@ StatusOr<std::vector<Point>> ToPoints(const RepeatedPtrField<v1::Point>& points)
                           (message.vector().empty() ? 0 : 1));
     if (!message.vector().empty()) point.vectors.push_back({"", ToFloats(message.vector())});
     for (const v1::NamedVector& vector : message.vectors()) {
-      point.vectors.push_back({vector.name(),
-                               ToFloats(vector.values()),
-                               {vector.indices().begin(), vector.indices().end()},
-                               vector.vector_count()});
+      StatusOr<NamedVector> named = ToNamedVector(vector);
+      if (!named.ok()) return Annotate(named.status(), fmt::format("point {}", i));
+      point.vectors.push_back(*std::move(named));
     }
   }
   return values;
@@ -243,6 +264,17 @@ std::vector<PointId> IdsOf(const RepeatedPtrField<v1::Point>& points) {
   return ids;
 }
 
+StatusOr<std::vector<PayloadPath>> ToPaths(const RepeatedPtrField<std::string>& texts,
+                                           const char* field) {
+  std::vector<PayloadPath> paths;
+  for (const std::string& text : texts) {
+    StatusOr<PayloadPath> path = PayloadPath::Parse(text);
+    if (!path.ok()) return Annotate(path.status(), field);
+    paths.push_back(*std::move(path));
+  }
+  return paths;
+}
+
 Select ToSelect(const v1::Select& select) {
   return {.payload = select.payload(),
           .vectors = select.vectors(),
@@ -286,6 +318,7 @@ StatusOr<std::vector<SearchQuery>> ToQueries(const RepeatedPtrField<v1::Query>& 
     query.vector = ToFloats(message.vector());
     query.k = message.k();
     query.ef = message.ef();
+    query.explain = message.explain();
     query.exact = message.exact();
     query.indices = {message.indices().begin(), message.indices().end()};
     StatusOr<std::string> filter = ToFilter(message.filter());
@@ -379,6 +412,8 @@ void FillScoredRecord(ScoredRecord scored, v1::ScoredRecord* out) {
   FillContent(std::move(scored.record), out);
 }
 
+void FillRecord(Record record, v1::Record* out) { FillContent(std::move(record), out); }
+
 void FillRecords(std::vector<Record> records, RepeatedPtrField<v1::Record>* out) {
   out->Reserve(static_cast<int>(records.size()));
   for (Record& record : records) FillRecord(std::move(record), out->Add());
@@ -418,6 +453,7 @@ void FillStats(const ShardStats& stats, v1::Stats* out) {
   out->set_point_count(stats.point_count);
   out->set_linked_count(stats.linked_count);
   out->set_pending_count(stats.pending_count);
+  out->set_unindexed_payload_count(stats.unindexed_count);
   out->set_index_bytes(stats.index_bytes);
   out->set_store_bytes(stats.store_bytes);
 }

@@ -5,6 +5,7 @@
 
 #include "common/data_ops.h"
 #include "common/error.h"
+#include "common/text/bm25.h"
 #include "gateway/gateway.h"
 #include "vectron/v1/vectron.pb.h"
 
@@ -23,11 +24,15 @@ StatusOr<PointId> ToPointId(const v1::PointId& id);
 StatusOr<PointId> ToPlace(const v1::PointId& id);
 StatusOr<std::vector<PointId>> ToPointIds(
     const google::protobuf::RepeatedPtrField<v1::PointId>& ids);
+StatusOr<Bm25Embedding> Embed(const v1::Bm25Text& message, Bm25Role role);
 StatusOr<std::vector<Point>> ToPoints(const google::protobuf::RepeatedPtrField<v1::Point>& points);
 StatusOr<UpsertPoints> ToUpsertPoints(const v1::StoreVectorRequest& request);
 StatusOr<UpsertPoints> ToUpsertPoints(const v1::StoreVectorsRequest& request);
 // Of points that ToPoints took.
 std::vector<PointId> IdsOf(const google::protobuf::RepeatedPtrField<v1::Point>& points);
+// `field`: of the message, for errors.
+StatusOr<std::vector<PayloadPath>> ToPaths(
+    const google::protobuf::RepeatedPtrField<std::string>& texts, const char* field);
 Select ToSelect(const v1::Select& select);
 WriteSession ToWriteSession(const v1::WriteSession& session);
 // Into the consistency and the session of `options`.
@@ -42,6 +47,7 @@ Status AlterSettings(const v1::ChangeCollectionRequest& request, rpc::Collection
 void FillPointId(const PointId& id, v1::PointId* out);
 void FillToken(const SessionToken& token, v1::SessionToken* out);
 void FillScoredRecord(ScoredRecord scored, v1::ScoredRecord* out);
+void FillRecord(Record record, v1::Record* out);
 void FillRecords(std::vector<Record> records, google::protobuf::RepeatedPtrField<v1::Record>* out);
 void FillCollection(const rpc::CollectionInfo& info, v1::Collection* out);
 void FillStats(const ShardStats& stats, v1::Stats* out);

@@ -18,11 +18,14 @@ class FilterWriter {
   explicit FilterWriter(std::string* out) : json_(out) {}
 
   Status Write(const v1::Filter& filter) {
+    if (!filter.min_should().empty() && filter.min_should_count() == 0) {
+      return InvalidArgument("min_should needs a min_should_count: with 0 every point would pass");
+    }
     json_.Begin('{');
     VECTRON_RETURN_IF_ERROR(WriteList("must", filter.must()));
     VECTRON_RETURN_IF_ERROR(WriteList("must_not", filter.must_not()));
     VECTRON_RETURN_IF_ERROR(WriteList("should", filter.should()));
-    if (!filter.min_should().empty() || filter.min_should_count() > 0) {
+    if (filter.min_should_count() > 0) {
       json_.Key("min_should").Begin('{').Key("min_count").Value(filter.min_should_count());
       json_.Key("conditions").Begin('[');
       VECTRON_RETURN_IF_ERROR(WriteAll(filter.min_should()));

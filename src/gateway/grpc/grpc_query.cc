@@ -2,10 +2,14 @@
 
 #include <fmt/format.h>
 
+#include <map>
+#include <optional>
 #include <utility>
 
 #include "gateway/grpc/grpc_convert.h"
 #include "gateway/grpc/grpc_filter.h"
+#include "gateway/merge.h"
+#include "gateway/query/groups.h"
 
 namespace vectron::gateway {
 namespace {
@@ -28,6 +32,10 @@ StatusOr<VectorInput> ToInput(const v1::VectorInput& message) {
     case v1::VectorInput::kId: {
       VECTRON_ASSIGN_OR_RETURN(PointId id, ToPointId(message.id()));
       return VectorInput(std::move(id));
+    }
+    case v1::VectorInput::kBm25: {
+      VECTRON_ASSIGN_OR_RETURN(Bm25Embedding embedding, Embed(message.bm25(), Bm25Role::kQuery));
+      return VectorInput(QueryVector{std::move(embedding.values), std::move(embedding.indices)});
     }
     case v1::VectorInput::INPUT_NOT_SET:
       break;
@@ -83,6 +91,19 @@ StatusOr<RecommendQuery> ToRecommend(const v1::RecommendQuery& message) {
       return InvalidArgument(
           fmt::format("recommend strategy {} is not known", static_cast<int>(message.strategy())));
   }
+}
+
+StatusOr<FeedbackQuery> ToFeedback(const v1::FeedbackQuery& message) {
+  FeedbackQuery query;
+  VECTRON_ASSIGN_OR_RETURN(query.target, ToInput(message.target()));
+  for (const v1::FeedbackQuery::Example& example : message.examples()) {
+    VECTRON_ASSIGN_OR_RETURN(VectorInput vector, ToInput(example.vector()));
+    query.examples.push_back({std::move(vector), example.score()});
+  }
+  if (message.has_target_weight()) query.target_weight = message.target_weight();
+  if (message.has_exponent()) query.exponent = message.exponent();
+  if (message.has_pair_weight()) query.pair_weight = message.pair_weight();
+  return query;
 }
 
 StatusOr<FusionQuery> ToFusion(const v1::FusionQuery& message) {
@@ -228,6 +249,10 @@ Status ReadQuery(const v1::QueryTree& message, QueryTree* tree) {
       tree->query = std::move(query);
       return OkStatus();
     }
+    case v1::QueryTree::kFeedback: {
+      VECTRON_ASSIGN_OR_RETURN(tree->query, ToFeedback(message.feedback()));
+      return OkStatus();
+    }
     case v1::QueryTree::kOrderBy: {
       VECTRON_ASSIGN_OR_RETURN(tree->query, ToOrderBy(message.order_by()));
       return OkStatus();
@@ -259,6 +284,19 @@ void FillFieldValue(const TallyValue& value, v1::FieldValue* out) {
   }
 }
 
+void FillExplanation(const SearchReport::Explanation& explanation, v1::Explanation* out) {
+  out->set_query(static_cast<uint32_t>(explanation.query));
+  out->set_shard_id(explanation.shard.value());
+  out->set_plan(explanation.search.plan);
+  out->set_matching_count(explanation.search.matching_count);
+  out->set_compared_count(explanation.search.compared_count);
+  for (const auto& [name, time_us] : explanation.search.phases_us) {
+    v1::Explanation::Phase* phase = out->add_phases();
+    phase->set_name(name);
+    phase->set_time_us(time_us);
+  }
+}
+
 }  // namespace
 
 // As deep as the parser of messages lets them nest, which is not deep enough to harm.
@@ -274,13 +312,42 @@ StatusOr<QueryTree> ToQueryTree(const v1::QueryTree& message) {
   if (message.limit() != 0) tree.limit = message.limit();
   tree.offset = message.offset();
   tree.ef = message.ef();
+  tree.explain = message.explain();
   tree.exact = message.exact();
   if (message.has_score_threshold()) tree.score_threshold = message.score_threshold();
   if (message.has_lookup_from()) {
-    tree.lookup_from = {message.lookup_from().collection(), message.lookup_from().vector_name()};
+    const v1::QueryTree::Lookup& lookup = message.lookup_from();
+    tree.lookup_from = {lookup.collection(),
+                        lookup.has_vector_name() ? lookup.vector_name() : tree.vector_name};
   }
   VECTRON_ASSIGN_OR_RETURN(tree.idf_corpus, ToFilter(message.idf_corpus()));
   return tree;
+}
+
+QueryTree ToQueryTree(SearchQuery search) {
+  return {.query = NearestQuery{QueryVector{std::move(search.vector), std::move(search.indices)}},
+          .vector_name = std::move(search.vector_name),
+          .filter = std::move(search.filter),
+          .limit = search.k,
+          .ef = search.ef,
+          .exact = search.exact,
+          .score_threshold = search.score_threshold,
+          .after = std::move(search.after),
+          .explain = search.explain};
+}
+
+StatusOr<MatrixQuery> ToMatrixQuery(const v1::DistanceMatrixRequest& request,
+                                    const Limits& limits) {
+  MatrixQuery query{.vector_name = request.vector_name()};
+  VECTRON_ASSIGN_OR_RETURN(query.filter, ToFilter(request.filter()));
+  if (request.sample_count() != 0) query.sample_count = request.sample_count();
+  if (request.limit() != 0) query.limit = request.limit();
+  if (query.sample_count < 2 || query.sample_count > limits.batch_queries_max) {
+    return InvalidArgument(fmt::format("sample_count is {}, not within 2 to {}", query.sample_count,
+                                       limits.batch_queries_max));
+  }
+  if (query.limit < limits.k_max) return query;
+  return InvalidArgument(fmt::format("limit is {}, at most {}", query.limit, limits.k_max - 1));
 }
 
 StatusOr<GroupQuery> ToGroupQuery(const v1::QueryGroupsRequest& request) {
@@ -324,12 +391,38 @@ void FillFacets(const TallyReport& report, v1::FacetResponse* out) {
   FillToken(report.token, out->mutable_token());
 }
 
-void FillGroups(GroupsReport report, v1::QueryGroupsResponse* out) {
+void FillSearchResponse(SearchReport report, v1::SearchResponse* out) {
+  for (std::vector<ScoredRecord>& hits : report.results) {
+    v1::SearchResponse::Result* result = out->add_results();
+    for (ScoredRecord& hit : hits) FillScoredRecord(std::move(hit), result->add_points());
+  }
+  for (const ShardId shard : report.missing_shards) out->add_missing_shards(shard.value());
+  for (const auto& one : report.explanations) FillExplanation(one, out->add_explanations());
+  FillToken(report.token, out->mutable_token());
+}
+
+void FillMatrix(Matrix matrix, v1::DistanceMatrixResponse* out) {
+  for (size_t i = 0; i < matrix.ids.size(); ++i) {
+    v1::DistanceMatrixResponse::Row* row = out->add_rows();
+    FillPointId(matrix.ids[i], row->mutable_id());
+    for (ScoredRecord& hit : matrix.nearest[i])
+      FillScoredRecord(std::move(hit), row->add_nearest());
+  }
+  FillToken(matrix.token, out->mutable_token());
+}
+
+void FillGroups(GroupsReport report, const RecordsReport& looked_up, v1::QueryGroupsResponse* out) {
+  std::map<std::optional<PointId>, const Record*> records;
+  for (const Record& record : looked_up.records) records.emplace(record.id, &record);
   for (GroupsReport::Group& group : report.groups) {
     v1::QueryGroupsResponse::Group* message = out->add_groups();
     FillFieldValue(group.value, message->mutable_value());
     for (ScoredRecord& hit : group.hits) FillScoredRecord(std::move(hit), message->add_points());
+    const auto found = records.find(PointIdOf(group.value));
+    if (found != records.end()) FillRecord(*found->second, message->mutable_lookup());
   }
+  for (const auto& one : report.explanations) FillExplanation(one, out->add_explanations());
+  AddSeen(looked_up.token, &report.token);
   FillToken(report.token, out->mutable_token());
 }
 

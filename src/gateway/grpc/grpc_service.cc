@@ -1,18 +1,20 @@
 #include "gateway/grpc/grpc_service.h"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 
 #include "common/payload/index_message.h"
-#include "common/payload/path.h"
 #include "common/validation.h"
-#include "gateway/filtered_write.h"
 #include "gateway/grpc/grpc_cluster.h"
 #include "gateway/grpc/grpc_convert.h"
 #include "gateway/grpc/grpc_filter.h"
 #include "gateway/grpc/grpc_query.h"
 #include "gateway/grpc/grpc_store_stream.h"
+#include "gateway/grpc/grpc_write.h"
+#include "gateway/grpc/payload_cut.h"
 #include "gateway/grpc/search_response.h"
+#include "gateway/query/groups.h"
 #include "gateway/settings_change.h"
 #include "rpc/service.h"
 #include "rpc/status.h"
@@ -23,20 +25,13 @@ namespace {
 
 template <typename Request, typename Response>
 using Call = rpc::UnaryCall<Request, Response>;
-using StoreCall = Call<v1::StoreVectorRequest, v1::WriteResponse>;
-using DeleteCall = Call<v1::DeleteVectorsRequest, v1::WriteResponse>;
-using SetPayloadCall = Call<v1::SetPayloadRequest, v1::WriteResponse>;
-using OverwritePayloadCall = Call<v1::OverwritePayloadRequest, v1::WriteResponse>;
-using DeletePayloadKeysCall = Call<v1::DeletePayloadKeysRequest, v1::WriteResponse>;
-using ClearPayloadCall = Call<v1::ClearPayloadRequest, v1::WriteResponse>;
-using ChangeIdSetCall = Call<v1::ChangeIdSetRequest, v1::WriteResponse>;
+using WriteBatchCall = Call<v1::WriteBatchRequest, v1::WriteBatchResponse>;
 using ListIdSetsCall = Call<v1::ListIdSetsRequest, v1::ListIdSetsResponse>;
 using ScrollIdSetCall = Call<v1::ScrollIdSetRequest, v1::ScrollIdSetResponse>;
 using SearchCall = Call<v1::SearchRequest, v1::SearchResponse>;
-using UpdateVectorsCall = Call<v1::UpdatePointVectorsRequest, v1::WriteResponse>;
-using DeletePointVectorsCall = Call<v1::DeletePointVectorsRequest, v1::WriteResponse>;
 using QueryCall = Call<v1::QueryPointsRequest, v1::SearchResponse>;
 using GroupsCall = Call<v1::QueryGroupsRequest, v1::QueryGroupsResponse>;
+using MatrixCall = Call<v1::DistanceMatrixRequest, v1::DistanceMatrixResponse>;
 using FacetCall = Call<v1::FacetRequest, v1::FacetResponse>;
 using GetCall = Call<v1::GetVectorsRequest, v1::GetVectorsResponse>;
 using ScrollCall = Call<v1::ScrollRequest, v1::ScrollResponse>;
@@ -58,21 +53,23 @@ class GrpcService final : public rpc::Service {
  public:
   explicit GrpcService(const GrpcServiceOptions& options)
       : rpc::Service("vectron.v1.Vectron"), options_(options), gateway_(*options.gateway) {
-    Add("StoreVector", &GrpcService::StoreVector);
+    Add("StoreVector", &GrpcService::Write<v1::StoreVectorRequest>);
     AddMethod("StoreVectors", [this] { return MakeStoreStream(options_); });
-    Add("DeleteVectors", &GrpcService::DeleteVectors);
-    Add("SetPayload", &GrpcService::SetPayload);
-    Add("OverwritePayload", &GrpcService::OverwritePayload);
-    Add("DeletePayloadKeys", &GrpcService::DeletePayloadKeys);
-    Add("ClearPayload", &GrpcService::ClearPayload);
-    Add("ChangeIdSet", &GrpcService::ChangeIdSet);
+    Add("DeleteVectors", &GrpcService::Write<v1::DeleteVectorsRequest>);
+    Add("SetPayload", &GrpcService::Write<v1::SetPayloadRequest>);
+    Add("OverwritePayload", &GrpcService::Write<v1::OverwritePayloadRequest>);
+    Add("DeletePayloadKeys", &GrpcService::Write<v1::DeletePayloadKeysRequest>);
+    Add("ClearPayload", &GrpcService::Write<v1::ClearPayloadRequest>);
+    Add("ChangeIdSet", &GrpcService::Write<v1::ChangeIdSetRequest>);
     Add("ListIdSets", &GrpcService::ListIdSets);
     Add("ScrollIdSet", &GrpcService::ScrollIdSet);
-    Add("UpdatePointVectors", &GrpcService::UpdatePointVectors);
-    Add("DeletePointVectors", &GrpcService::DeletePointVectors);
+    Add("UpdatePointVectors", &GrpcService::Write<v1::UpdatePointVectorsRequest>);
+    Add("DeletePointVectors", &GrpcService::Write<v1::DeletePointVectorsRequest>);
+    Add("WriteBatch", &GrpcService::WriteBatch);
     Add("Search", &GrpcService::Search);
     Add("QueryPoints", &GrpcService::QueryPoints);
     Add("QueryGroups", &GrpcService::QueryGroups);
+    Add("DistanceMatrix", &GrpcService::DistanceMatrix);
     Add("Facet", &GrpcService::Facet);
     Add("GetVectors", &GrpcService::GetVectors);
     Add("Scroll", &GrpcService::Scroll);
@@ -96,73 +93,27 @@ class GrpcService final : public rpc::Service {
         name, [this, method](Call<Request, Response>* call) { (this->*method)(call); });
   }
 
-  void StoreVector(StoreCall* call) {
-    StatusOr<UpsertPoints> op = ToUpsertPoints(call->request());
-    if (!op.ok()) return Refuse(call, op.status());
-    Write(call, *std::move(op), [call] { return IdsOf(call->request().points()); });
+  template <typename Request>
+  void Write(Call<Request, v1::WriteResponse>* call) {
+    StatusOr<WriteRequest> write = ToWrite(call->request());
+    if (!write.ok()) return Refuse(call, write.status());
+    RequestOptions options{.deadline = call->DeadlineBy(*options_.clock)};
+    options.write_session = ToWriteSession(call->request().session());
+    RunWrite(&gateway_, call->request().collection(), *std::move(write), std::move(options),
+             AnswerWrite(call));
   }
 
-  void UpdatePointVectors(UpdateVectorsCall* call) {
-    StatusOr<std::vector<Point>> points = ToPoints(call->request().points());
-    if (!points.ok()) return Refuse(call, points.status());
-    StatusOr<std::string> condition = ToFilter(call->request().condition());
-    if (!condition.ok()) return Refuse(call, condition.status());
-    Write(call, UpdateVectors{*std::move(points), *std::move(condition)},
-          [call] { return IdsOf(call->request().points()); });
-  }
-
-  void DeletePointVectors(DeletePointVectorsCall* call) {
-    WriteByIds(call, [call](std::vector<PointId> ids) {
-      const auto& names = call->request().vector_names();
-      return vectron::DeleteVectors{std::move(ids), {names.begin(), names.end()}};
-    });
-  }
-
-  void DeleteVectors(DeleteCall* call) {
-    WriteByIds(call, [](std::vector<PointId> ids) { return DeletePoints{std::move(ids)}; });
-  }
-
-  void SetPayload(SetPayloadCall* call) {
-    PayloadPath at;
-    if (!call->request().key().empty()) {
-      StatusOr<PayloadPath> path = PayloadPath::Parse(call->request().key());
-      if (!path.ok()) return Refuse(call, Annotate(path.status(), "key"));
-      at = *std::move(path);
-    }
-    WriteByIds(call, [call, &at](std::vector<PointId> ids) {
-      return vectron::SetPayload{std::move(ids), call->request().payload(), std::move(at)};
-    });
-  }
-
-  void OverwritePayload(OverwritePayloadCall* call) {
-    WriteByIds(call, [call](std::vector<PointId> ids) {
-      return vectron::OverwritePayload{std::move(ids), call->request().payload()};
-    });
-  }
-
-  void DeletePayloadKeys(DeletePayloadKeysCall* call) {
-    std::vector<PayloadPath> paths;
-    for (const std::string& text : call->request().paths()) {
-      StatusOr<PayloadPath> path = PayloadPath::Parse(text);
-      if (!path.ok()) return Refuse(call, Annotate(path.status(), "paths"));
-      paths.push_back(*std::move(path));
-    }
-    WriteByIds(call, [call, &paths](std::vector<PointId> ids) {
-      const auto& keys = call->request().keys();
-      return vectron::DeletePayloadKeys{
-          std::move(ids), {keys.begin(), keys.end()}, std::move(paths)};
-    });
-  }
-
-  void ClearPayload(ClearPayloadCall* call) {
-    WriteByIds(call,
-               [](std::vector<PointId> ids) { return vectron::ClearPayload{std::move(ids)}; });
-  }
-
-  void ChangeIdSet(ChangeIdSetCall* call) {
-    StatusOr<vectron::ChangeIdSet> change = ToIdSetChange(call->request());
-    if (!change.ok()) return Refuse(call, change.status());
-    Write(call, *std::move(change), [] { return std::vector<PointId>(); });
+  void WriteBatch(WriteBatchCall* call) {
+    StatusOr<std::vector<WriteRequest>> writes = ToWrites(call->request(), options_.limits);
+    if (!writes.ok()) return Refuse(call, writes.status());
+    RunWrites(&gateway_, call->request().collection(), *std::move(writes),
+              {.deadline = call->DeadlineBy(*options_.clock)},
+              Answer<BatchReport>(call, [out = call->response()](const BatchReport& report) {
+                for (const WriteReport& done : report.done)
+                  out->add_changed_counts(done.changed_count);
+                if (!report.status.ok()) FillError(report.status, out->mutable_error());
+                FillToken(report.token, out->mutable_token());
+              }));
   }
 
   void ListIdSets(ListIdSetsCall* call) {
@@ -211,16 +162,26 @@ class GrpcService final : public rpc::Service {
     if (!status.ok()) return Refuse(call, status);
     StatusOr<std::vector<SearchQuery>> queries = ToQueries(call->request().queries());
     if (!queries.ok()) return Refuse(call, queries.status());
-    gateway_.Search(call->request().collection(), *std::move(queries),
-                    ToSelect(call->request().select()), std::move(options),
-                    [call](StatusOr<SearchReport> report) {
-                      if (!report.ok()) return Refuse(call, report.status());
-                      call->FinishWith(EncodeSearchResponse(*report));
-                    });
+    // Sparse vectors may have to be weighed first.
+    const auto is_plain = [](const SearchQuery& query) {
+      return query.indices.empty() && !query.explain;
+    };
+    if (!std::all_of(queries->begin(), queries->end(), is_plain)) {
+      std::vector<QueryTree> trees;
+      for (SearchQuery& query : *queries) trees.push_back(ToQueryTree(std::move(query)));
+      return Query(call, std::move(trees), std::move(options));
+    }
+    const v1::Select& select = call->request().select();
+    gateway_.Search(call->request().collection(), *std::move(queries), ToSelect(select),
+                    std::move(options),
+                    Selected<SearchReport>(call, select, [call](const SearchReport& report) {
+                      call->FinishWith(EncodeSearchResponse(report));
+                    }));
   }
 
   void QueryPoints(QueryCall* call) {
     RequestOptions options = ReadOptionsOf(*call);
+    options.allow_partial = call->request().allow_partial();
     Status status = ReadReadOptions(call->request().read(), &options);
     if (!status.ok()) return Refuse(call, status);
     std::vector<QueryTree> queries;
@@ -229,12 +190,18 @@ class GrpcService final : public rpc::Service {
       if (!query.ok()) return Refuse(call, query.status());
       queries.push_back(*std::move(query));
     }
-    gateway_.Query(call->request().collection(), std::move(queries),
-                   ToSelect(call->request().select()), std::move(options),
-                   [call](StatusOr<SearchReport> report) {
-                     if (!report.ok()) return Refuse(call, report.status());
-                     call->FinishWith(EncodeSearchResponse(*report));
-                   });
+    Query(call, std::move(queries), std::move(options));
+  }
+
+  template <typename CallType>
+  void Query(CallType* call, std::vector<QueryTree> queries, RequestOptions options) {
+    const v1::Select& select = call->request().select();
+    gateway_.Query(call->request().collection(), std::move(queries), ToSelect(select),
+                   std::move(options),
+                   Selected<SearchReport>(call, select, [call](SearchReport report) {
+                     FillSearchResponse(std::move(report), call->response());
+                     call->Finish(grpc::Status::OK);
+                   }));
   }
 
   void QueryGroups(GroupsCall* call) {
@@ -243,13 +210,37 @@ class GrpcService final : public rpc::Service {
     if (!status.ok()) return Refuse(call, status);
     StatusOr<GroupQuery> query = ToGroupQuery(call->request());
     if (!query.ok()) return Refuse(call, query.status());
-    gateway_.QueryGroups(call->request().collection(), *std::move(query),
-                         ToSelect(call->request().select()), std::move(options),
-                         [call](StatusOr<GroupsReport> report) {
-                           if (!report.ok()) return Refuse(call, report.status());
-                           FillGroups(*std::move(report), call->response());
-                           call->Finish(grpc::Status::OK);
-                         });
+    const v1::Select& select = call->request().select();
+    gateway_.QueryGroups(
+        call->request().collection(), *std::move(query), ToSelect(select), options,
+        Selected<GroupsReport>(call, select, [this, call, options](GroupsReport report) {
+          LookUpGroups(call, options, std::move(report));
+        }));
+  }
+
+  void LookUpGroups(GroupsCall* call, const RequestOptions& options, GroupsReport report) {
+    std::vector<PointId> ids;
+    if (call->request().has_lookup()) ids = PointIdsOf(report);
+    auto answer = [call, report = std::move(report)](const RecordsReport& looked_up) mutable {
+      FillGroups(std::move(report), looked_up, call->response());
+      call->Finish(grpc::Status::OK);
+    };
+    if (ids.empty()) return answer({});
+    const v1::QueryGroupsRequest::Lookup& lookup = call->request().lookup();
+    gateway_.Get(lookup.collection(), std::move(ids), ToSelect(lookup.select()), options,
+                 Selected<RecordsReport>(call, lookup.select(), std::move(answer)));
+  }
+
+  void DistanceMatrix(MatrixCall* call) {
+    RequestOptions options = ReadOptionsOf(*call);
+    Status status = ReadReadOptions(call->request().read(), &options);
+    if (!status.ok()) return Refuse(call, status);
+    const StatusOr<MatrixQuery> query = ToMatrixQuery(call->request(), options_.limits);
+    if (!query.ok()) return Refuse(call, query.status());
+    RunMatrix(&gateway_, call->request().collection(), *query, std::move(options),
+              Answer<Matrix>(call, [call](Matrix& matrix) {
+                FillMatrix(std::move(matrix), call->response());
+              }));
   }
 
   void Facet(FacetCall* call) {
@@ -271,13 +262,14 @@ class GrpcService final : public rpc::Service {
     if (!status.ok()) return Refuse(call, status);
     StatusOr<std::vector<PointId>> ids = ToPointIds(call->request().ids());
     if (!ids.ok()) return Refuse(call, ids.status());
-    gateway_.Get(call->request().collection(), *std::move(ids), ToSelect(call->request().select()),
-                 std::move(options), [call](StatusOr<RecordsReport> report) {
-                   if (!report.ok()) return Refuse(call, report.status());
-                   FillRecords(std::move(report->records), call->response()->mutable_points());
-                   FillToken(report->token, call->response()->mutable_token());
-                   call->Finish(grpc::Status::OK);
-                 });
+    gateway_.Get(
+        call->request().collection(), *std::move(ids), ToSelect(call->request().select()),
+        std::move(options),
+        Selected<RecordsReport>(call, call->request().select(), [call](RecordsReport report) {
+          FillRecords(std::move(report.records), call->response()->mutable_points());
+          FillToken(report.token, call->response()->mutable_token());
+          call->Finish(grpc::Status::OK);
+        }));
   }
 
   void Scroll(ScrollCall* call) {
@@ -299,17 +291,17 @@ class GrpcService final : public rpc::Service {
       if (!order.ok()) return Refuse(call, Annotate(order.status(), "order_by"));
       query.order_by = *std::move(order);
     }
-    gateway_.Scroll(request.collection(), std::move(query), ToSelect(request.select()),
-                    std::move(options), [call](StatusOr<RecordsReport> report) {
-                      if (!report.ok()) return Refuse(call, report.status());
-                      v1::ScrollResponse* response = call->response();
-                      FillRecords(std::move(report->records), response->mutable_points());
-                      if (report->next.has_value()) {
-                        FillPointId(*report->next, response->mutable_next());
-                      }
-                      FillToken(report->token, response->mutable_token());
-                      call->Finish(grpc::Status::OK);
-                    });
+    gateway_.Scroll(
+        request.collection(), std::move(query), ToSelect(request.select()), std::move(options),
+        Selected<RecordsReport>(call, call->request().select(), [call](RecordsReport report) {
+          v1::ScrollResponse* response = call->response();
+          FillRecords(std::move(report.records), response->mutable_points());
+          if (report.next.has_value()) {
+            FillPointId(*report.next, response->mutable_next());
+          }
+          FillToken(report.token, response->mutable_token());
+          call->Finish(grpc::Status::OK);
+        }));
   }
 
   void Count(CountCall* call) {
@@ -440,41 +432,34 @@ class GrpcService final : public rpc::Service {
     };
   }
 
-  // To the points with the request's ids, or to those that pass its filter.
-  template <typename CallType, typename MakeOp>
-  void WriteByIds(CallType* call, MakeOp make_op) {
-    StatusOr<std::vector<PointId>> ids = ToPointIds(call->request().ids());
-    if (!ids.ok()) return Refuse(call, ids.status());
-    const auto ids_of = [call] { return *ToPointIds(call->request().ids()); };
-    if (!call->request().has_filter()) return Write(call, make_op(*std::move(ids)), ids_of);
-    if (!ids->empty()) return Refuse(call, InvalidArgument("either ids or a filter, not both"));
-    if (call->request().has_session()) {
-      return Refuse(call, InvalidArgument("a write by a filter is several, and has no session"));
-    }
-    StatusOr<std::string> filter = ToFilter(call->request().filter());
-    if (!filter.ok()) return Refuse(call, filter.status());
-    // "" would mean that there is none.
-    if (filter->empty()) filter = "{}";
-    WriteByFilter(&gateway_, call->request().collection(), make_op({}), *std::move(filter),
-                  {.deadline = call->DeadlineBy(*options_.clock)}, AnswerWrite(call, ids_of));
+  // Finishes with the error, or gives `then` the report with what `select` wants of its payloads.
+  template <typename Report, typename CallType, typename Then>
+  static Callback<Report> Selected(CallType* call, const v1::Select& select, Then then) {
+    return [call, &select, then = std::move(then)](StatusOr<Report> report) mutable {
+      if (!report.ok()) return Refuse(call, report.status());
+      const StatusOr<PayloadCut> cut = PayloadCut::Of(select);
+      const Status status = cut.ok() ? cut->Apply(&*report) : cut.status();
+      if (!status.ok()) return Refuse(call, status);
+      then(*std::move(report));
+    };
   }
 
-  // `ids_of`: those of the request, in its order.
-  template <typename CallType, typename IdsOf>
-  void Write(CallType* call, WriteOp op, IdsOf ids_of) {
-    RequestOptions options{.deadline = call->DeadlineBy(*options_.clock)};
-    options.write_session = ToWriteSession(call->request().session());
-    gateway_.Write(call->request().collection(), std::move(op), std::move(options),
-                   AnswerWrite(call, ids_of));
+  // Of a request that ToWrite took, in its order.
+  template <typename Request>
+  static std::vector<PointId> WrittenIds(const Request& request) {
+    if constexpr (requires { request.points(); }) return IdsOf(request.points());
+    if constexpr (requires { request.ids(); }) return *ToPointIds(request.ids());
+    return {};
   }
-  template <typename CallType, typename IdsOf>
-  static Callback<WriteReport> AnswerWrite(CallType* call, IdsOf ids_of) {
-    return [call, ids_of](StatusOr<WriteReport> report) {
+  template <typename CallType>
+  static Callback<WriteReport> AnswerWrite(CallType* call) {
+    return [call](StatusOr<WriteReport> report) {
       if (!report.ok()) return Refuse(call, report.status());
       FillToken(report->token, call->response()->mutable_token());
       call->response()->set_changed_count(report->changed_count);
       if (report->status.ok()) return call->Finish(grpc::Status::OK);
-      const std::vector<PointId> ids = IsMixed(*report) ? ids_of() : std::vector<PointId>();
+      const std::vector<PointId> ids =
+          IsMixed(*report) ? WrittenIds(call->request()) : std::vector<PointId>();
       if (ids.empty()) return Refuse(call, report->status);
       const v1::WriteOutcome outcome = ToWriteOutcome(*report, ids);
       call->Finish(rpc::ToGrpcStatus(report->status, &outcome));

@@ -127,6 +127,7 @@ Status FormulaScorer::Check(const Expression& term, size_t depth, size_t prefetc
       break;
     case Op::kCondition: {
       VECTRON_ASSIGN_OR_RETURN(Filter filter, ParseFilter(term.condition));
+      condition_count_ += CountConditions(filter);
       bool names_id_set = false;
       bool asks_for_vectors = false;  // hits do not say which they have
       ForEachCondition(filter, "", [&](const Condition& condition, const std::string&) {
@@ -324,6 +325,7 @@ StatusOr<std::vector<ScoredRecord>> ScoreByFormula(
       scores[it->second][i] = &hit.score;
     }
   }
+  VECTRON_RETURN_IF_ERROR(CheckMatchCost(scorer.condition_count(), scored.size()));
   for (size_t i = 0; i < scored.size(); ++i) {
     VECTRON_ASSIGN_OR_RETURN(scored[i].score, scorer.Score(scored[i].record, scores[i]));
   }

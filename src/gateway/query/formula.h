@@ -32,6 +32,9 @@ class FormulaScorer {
   // if the formula has no finite value for it, or a field no number and no default.
   StatusOr<float> Score(const Record& record, const std::vector<const float*>& scores);
 
+  // In all of its terms.
+  size_t condition_count() const { return condition_count_; }
+
  private:
   struct Subject;
 
@@ -50,6 +53,7 @@ class FormulaScorer {
 
   const FormulaQuery& query_;
   size_t term_count_ = 0;
+  size_t condition_count_ = 0;
   absl::flat_hash_map<const Expression*, Filter> conditions_;
   std::unique_ptr<PayloadParser> defaults_parser_;
   PayloadValue defaults_;  // an object by the names of fields and scores

@@ -13,7 +13,7 @@ namespace {
 // much as the first does with 1.
 float ScoreOfRank(size_t rank, uint32_t k, float weight) {
   if (weight <= 0) return 0;
-  return 1 / (static_cast<float>(rank + 1) / weight + static_cast<float>(k) - 1);
+  return 1 / (static_cast<float>(rank + 1) / weight + static_cast<float>(k - 1));
 }
 
 // Moves the scores so that three deviations around their mean become 0 to 1.

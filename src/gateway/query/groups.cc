@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/json_object.h"
+#include "common/payload/uuid.h"
 #include "gateway/query/query_filter.h"
 
 namespace vectron::gateway {
@@ -35,7 +36,7 @@ bool GroupCollector::Place(PayloadValue value) {
 Status GroupCollector::Add(const std::vector<ScoredRecord>& hits) {
   std::vector<PayloadValue> found;
   for (const ScoredRecord& hit : hits) {
-    seen_.push_back(hit.record.id);
+    if (!seen_.insert(hit.record.id).second) continue;
     VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser_.Parse(hit.record.payload));
     CollectValues(payload, path_, &found);
     if (found.empty()) continue;
@@ -55,7 +56,7 @@ Status GroupCollector::Add(const std::vector<ScoredRecord>& hits) {
 }
 
 bool GroupCollector::is_complete() const {
-  return groups_.size() >= group_count_ &&
+  return has_enough() &&
          std::all_of(groups_.begin(), groups_.begin() + static_cast<ptrdiff_t>(group_count_),
                      [this](const Group& group) { return group.hits.size() == group_size_; });
 }
@@ -80,14 +81,13 @@ std::string GroupCollector::NextFilter() const {
   std::string has_value = R"({"must_not":[{"is_empty":{"key":)";
   AppendJsonString(path_.ToString(), &has_value);
   std::vector<std::string> filters = {has_value + "}}]}"};
-  if (!seen_.empty()) filters.push_back(WithoutIds(seen_));
-  const bool has_enough = groups_.size() >= group_count_;
+  if (!seen_.empty()) filters.push_back(WithoutIds({seen_.begin(), seen_.end()}));
   std::vector<const Group*> listed;
-  for (size_t i = 0; i < (has_enough ? best_count() : groups_.size()); ++i) {
+  for (size_t i = 0; i < (has_enough() ? best_count() : groups_.size()); ++i) {
     const bool is_full = groups_[i].hits.size() == group_size_;
-    if (is_full != has_enough) listed.push_back(&groups_[i]);
+    if (is_full != has_enough()) listed.push_back(&groups_[i]);
   }
-  if (!listed.empty()) filters.push_back(MatchOf(has_enough ? "any" : "except", listed));
+  if (!listed.empty()) filters.push_back(MatchOf(has_enough() ? "any" : "except", listed));
   return AllOf(filters);
 }
 
@@ -125,6 +125,24 @@ StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool has_payload
     }
   }
   return taken;
+}
+
+std::optional<PointId> PointIdOf(const TallyValue& value) {
+  if (const auto* number = std::get_if<int64_t>(&value); number != nullptr && *number >= 0) {
+    return PointId(static_cast<uint64_t>(*number));
+  }
+  const auto* text = std::get_if<std::string>(&value);
+  if (text == nullptr) return std::nullopt;
+  auto id = PointId::FromString(CanonicalUuid(*text).value_or(*text));
+  return id.ok() ? std::optional(*std::move(id)) : std::nullopt;
+}
+
+std::vector<PointId> PointIdsOf(const GroupsReport& report) {
+  std::vector<PointId> ids;
+  for (const GroupsReport::Group& group : report.groups) {
+    if (auto id = PointIdOf(group.value)) ids.push_back(*std::move(id));
+  }
+  return ids;
 }
 
 }  // namespace vectron::gateway

@@ -1,6 +1,8 @@
 #pragma once
 
 #include <map>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -26,7 +28,8 @@ class GroupCollector {
   // With their payloads, best first. CORRUPTION: one is no JSON.
   Status Add(const std::vector<ScoredRecord>& hits);
 
-  // Whether there are as many groups as wanted, and the best ones are full.
+  // Whether there are as many groups as wanted; and whether the best ones are full, too.
+  bool has_enough() const { return groups_.size() >= group_count_; }
   bool is_complete() const;
   // What may still be of use: other points than before, of groups that are not full. Once there
   // are enough groups, of the best ones only.
@@ -54,8 +57,12 @@ class GroupCollector {
   std::vector<ScoredRecord> hits_;  // each once, in however many groups it is
   std::vector<Group> groups_;       // as they were found, which is by their best hits
   std::map<TallyValue, size_t> places_;
-  std::vector<PointId> seen_;
+  std::set<PointId> seen_;
   PayloadParser parser_;
 };
+
+// For looking groups up in another collection: a group's value as an id, if it can be one.
+std::optional<PointId> PointIdOf(const TallyValue& value);
+std::vector<PointId> PointIdsOf(const GroupsReport& report);
 
 }  // namespace vectron::gateway

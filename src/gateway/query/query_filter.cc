@@ -10,9 +10,15 @@ namespace vectron::gateway {
 namespace {
 
 std::string Combine(const char* how, const std::vector<std::string>& filters) {
-  if (filters.size() == 1) return filters.front();
-  std::string combined = fmt::format(R"({{"{}":[)", how);
+  // Clients often give a query and all its prefetches the same.
+  std::vector<std::string_view> distinct;
   for (const std::string& filter : filters) {
+    if (std::find(distinct.begin(), distinct.end(), filter) == distinct.end())
+      distinct.push_back(filter);
+  }
+  if (distinct.size() == 1) return filters.front();
+  std::string combined = fmt::format(R"({{"{}":[)", how);
+  for (const std::string_view filter : distinct) {
     if (combined.back() != '[') combined.push_back(',');
     combined += filter;
   }

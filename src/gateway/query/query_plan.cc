@@ -108,6 +108,7 @@ class Planner {
       status = MakeError(Reason::kLimitExceeded, fmt::format("the limits add up to more than {}",
                                                              limits_.batch_results_max));
     }
+    if (status.ok()) status = CountFilterCopies(*node);
     if (!status.ok()) return AtPlace(status, *node, query_count_);
     for (size_t i = 0; i < tree->prefetches.size(); ++i) {
       VECTRON_ASSIGN_OR_RETURN(QueryNode* const prefetch,
@@ -123,10 +124,23 @@ class Planner {
   std::vector<std::unique_ptr<QueryNode>> Take() { return std::move(nodes_); }
 
  private:
+  // A prefetch gets the filters of the queries above it, and these get its own.
+  Status CountFilterCopies(const QueryNode& node) {
+    for (const QueryNode* above = node.parent; above != nullptr; above = above->parent) {
+      copied_bytes_ += above->tree->filter.size() + node.tree->filter.size();
+    }
+    if (copied_bytes_ <= limits_.request_bytes_max) return OkStatus();
+    return MakeError(
+        Reason::kLimitExceeded,
+        fmt::format("the filters have more than {} bytes when each prefetch has got its copy",
+                    limits_.request_bytes_max));
+  }
+
   const size_t query_count_;
   const Limits& limits_;
   size_t node_count_ = 0;
   uint64_t hit_count_ = 0;
+  uint64_t copied_bytes_ = 0;
   std::vector<std::unique_ptr<QueryNode>> nodes_;
 };
 
@@ -214,6 +228,11 @@ Status PlanFeedback(const VectorConfig& config, const FeedbackQuery& query, Quer
     return MakeError(Reason::kUnsupported,
                      fmt::format("relevance feedback is not supported for the metric {}",
                                  MetricName(config.metric)));
+  }
+  constexpr size_t kFeedbackMax = 1'024;  // each is compared with all others
+  if (query.examples.size() > kFeedbackMax) {
+    return MakeError(Reason::kLimitExceeded, fmt::format("the feedback has {} examples, at most {}",
+                                                         query.examples.size(), kFeedbackMax));
   }
   WeightedVectors terms;
   terms.emplace_back(DirectionOf(config, VectorOf(query.target)), query.target_weight);

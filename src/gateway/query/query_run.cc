@@ -221,6 +221,11 @@ Status QueryRun::Advance(QueryNode* node) {
       std::all_of(node->prefetches.begin(), node->prefetches.end(),
                   [](const QueryNode* prefetch) { return prefetch->hits.empty(); });
   if (is_empty) {
+    // What is wrong with it does not depend on there being hits.
+    if (node->search.has_value()) {
+      node->search->k = node->tree->limit + node->tree->offset;
+      VECTRON_RETURN_IF_ERROR(ValidateSearch(config_, *node->search, limits_));
+    }
     node->is_done = true;
   } else {
     node->search.has_value() ? AddSearch(node) : AddScroll(node);
@@ -321,6 +326,7 @@ void QueryRun::AddScroll(QueryNode* node) {
   call.node = node;
   call.select = SelectFor(*node);
   call.query.limit = tree.limit + tree.offset;
+  call.query.explain = RootOf(*node).tree->explain;
   std::vector<std::string> filters = {FilterOf(*node)};
   if (!node->prefetches.empty()) filters.push_back(WithIds(IdsOf(node->prefetches)));
   if (!NamedBy(*node).empty()) filters.push_back(WithoutIds(NamedBy(*node)));
@@ -374,8 +380,17 @@ Status QueryRun::TakeStage() {
   for (ScrollCall& call : scrolls_) {
     AddSeen(call.report.token, &report_.token);
     std::vector<ScoredRecord> hits;
-    for (Record& record : call.report.records) hits.push_back({std::move(record), 1});
-    if (hits.size() < call.query.limit && call.report.next.has_value()) {
+    for (SearchReport::Explanation& explanation : call.report.explanations) {
+      explanation.query = RootOf(*call.node).place;
+      report_.explanations.push_back(std::move(explanation));
+    }
+    // In the order of a field a point stands once for each value; others get its first place.
+    absl::flat_hash_set<PointId> seen;
+    for (Record& record : call.report.records) {
+      const bool is_shown = call.node->parent == nullptr || seen.insert(record.id).second;
+      if (is_shown) hits.push_back({std::move(record), 1});
+    }
+    if (call.report.records.size() < call.query.limit && call.report.next.has_value()) {
       return MakeError(Reason::kResponseTooLarge,
                        "the points asked for have too many bytes of payload and vectors; ask for "
                        "fewer at once, or leave out what is not needed");

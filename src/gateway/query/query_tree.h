@@ -167,4 +167,12 @@ struct GroupQuery {
   uint32_t group_size = 3;
 };
 
+// The nearest to each point of a random sample, among the sample.
+struct MatrixQuery {
+  std::string vector_name;
+  std::string filter;          // as SearchQuery::filter
+  uint32_t sample_count = 10;  // 2 to Limits::batch_queries_max
+  uint32_t limit = 3;          // for each; below Limits::k_max
+};
+
 }  // namespace vectron::gateway

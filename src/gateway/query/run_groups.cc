@@ -1,6 +1,5 @@
 #include <algorithm>
 #include <memory>
-#include <optional>
 #include <utility>
 
 #include "common/validation.h"
@@ -14,6 +13,17 @@ namespace vectron::gateway {
 namespace {
 
 using Ranking = GroupCollector::Ranking;
+
+// What a fusion gives a hit depends on the others: among what earlier rounds left, the first would
+// have the best score again. So each round begins anew, with longer lists. There may be too few
+// groups, or too few points in one, however long these are: rounds are few.
+constexpr uint32_t kFusedWidening = 4;
+constexpr int kFusedRoundsMax = 3;
+
+bool HasFusion(const QueryTree& tree) {
+  return std::holds_alternative<FusionQuery>(tree.query) ||
+         std::any_of(tree.prefetches.begin(), tree.prefetches.end(), HasFusion);
+}
 
 // How the hits of a query compare by their scores.
 Ranking RankingOf(const QueryTree& tree, const CollectionConfig& config) {
@@ -59,16 +69,23 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
         collection_, options_.deadline,
         [self = shared_from_this()](const StatusOr<rpc::CollectionInfo>& info) {
           if (!info.ok()) return self->reply_(info.status());
-          GroupQuery& query = self->query_;
-          self->groups_.emplace(query.group_by, RankingOf(query.query, info->config),
-                                query.query.limit, query.group_size);
-          self->hit_count_ = Times(query.query.limit, query.group_size, self->limits_.k_max);
-          WidenPrefetches(query.group_size, self->limits_.k_max, &query.query);
-          self->Search();
+          self->ranking_ = RankingOf(self->query_.query, info->config);
+          self->hit_count_ = self->query_.query.limit;
+          self->Begin(self->query_.group_size);
         });
   }
 
  private:
+  // Without any group, and with so many times as many hits.
+  void Begin(uint32_t factor) {
+    narrower_ = std::exchange(
+        groups_, std::make_unique<GroupCollector>(query_.group_by, ranking_, query_.query.limit,
+                                                  query_.group_size));
+    hit_count_ = Times(hit_count_, factor, limits_.k_max);
+    WidenPrefetches(factor, limits_.k_max, &query_.query);
+    Search();
+  }
+
   void Search() {
     QueryTree tree = query_.query;
     tree.limit = hit_count_;
@@ -79,7 +96,7 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
     trees.push_back(std::move(tree));
     gateway_->Query(collection_, std::move(trees), std::move(select), options_,
                     [self = shared_from_this()](StatusOr<SearchReport> report) {
-                      if (!report.ok()) return self->reply_(report.status());
+                      if (!report.ok()) return self->Fail(report.status());
                       self->TakeHits(*std::move(report));
                     });
   }
@@ -89,12 +106,29 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
     AddSeen(found.token, &report_.token);
     const Status status = groups_->Add(hits);
     if (!status.ok()) return reply_(status);
+    report_.explanations.insert(report_.explanations.end(), found.explanations.begin(),
+                                found.explanations.end());
+    if (groups_->is_complete() || ++round_ == kGroupRoundsMax) return Finish();
+    if (HasFusion(query_.query)) {
+      const bool has_grown = hits.size() > std::exchange(fused_count_, hits.size());
+      return has_grown && round_ < kFusedRoundsMax ? Begin(kFusedWidening) : Finish();
+    }
     // Prefetches bring no more than their limits at once, whatever there is.
     const bool is_all =
         hits.empty() || (hits.size() < hit_count_ && query_.query.prefetches.empty());
-    if (is_all || groups_->is_complete() || ++round_ == kGroupRoundsMax) return Finish();
+    if (is_all) return Finish();
     hit_count_ = Times(hit_count_, 2, limits_.k_max);
     Search();
+  }
+
+  // Limits that only our own widening exceeds are no error of the client's.
+  void Fail(const Status& status) {
+    const Reason reason = ReasonOf(status);
+    const bool is_too_wide =
+        reason == Reason::kResponseTooLarge || reason == Reason::kLimitExceeded;
+    if (narrower_ == nullptr || !is_too_wide) return reply_(status);
+    groups_ = std::move(narrower_);
+    Finish();
   }
 
   void Finish() {
@@ -111,8 +145,11 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
   const Select select_;
   const RequestOptions options_;
   Reply<GroupsReport> reply_;
-  std::optional<GroupCollector> groups_;
-  uint32_t hit_count_ = 0;  // of the next search
+  Ranking ranking_ = Ranking::kAsFound;
+  std::unique_ptr<GroupCollector> groups_;
+  std::unique_ptr<GroupCollector> narrower_;  // of before it began anew
+  uint32_t hit_count_ = 0;                    // of the next search
+  size_t fused_count_ = 0;                    // hits of the last one
   int round_ = 0;
   GroupsReport report_;
 };

@@ -6,7 +6,6 @@ configure_file(openapi.cc.in openapi.cc @ONLY)
 vectron_library(vectron_gateway_rest
   SOURCES
     alias_routes.cc
-    batch_write.cc
     call.cc
     call_options.cc
     cluster_routes.cc
@@ -42,7 +41,6 @@ vectron_library(vectron_gateway_rest
     rest_api.cc
     rest_metrics.cc
     router.cc
-    run_write.cc
     service_routes.cc
     write_report.cc
     write_routes.cc

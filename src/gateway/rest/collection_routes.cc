@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/payload/filter_analysis.h"
 #include "common/payload/json_writer.h"
 #include "gateway/rest/call_options.h"
 #include "gateway/rest/dialect/collection_json.h"
@@ -66,8 +67,11 @@ void CountIndexed(const RestContext& context, const CallPtr& call, Deadline dead
                   PayloadSchema::const_iterator field) {
   // Each field that is counted is kept in memory: see FieldColumns.
   constexpr size_t kCountedMax = 32;
+  // A count waits until the index is made: who asks how far that is shall not.
+  constexpr uint64_t kAwaitedMax = 10'000;
   const CollectionReport& report = shown->report;
-  if (field == report.info.payload_schema.end() || shown->counts.size() == kCountedMax) {
+  if (field == report.info.payload_schema.end() || shown->counts.size() == kCountedMax ||
+      report.stats.unindexed_count > kAwaitedMax) {
     return call->SendOk(WriteCollectionInfo(report, shown->counts));
   }
   context.gateway->Count(call->param(0), FilterByPresence(field->first), {.deadline = deadline},
@@ -143,13 +147,15 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
   });
   if (waits) {
     // Whoever counts by the field has the index made.
-    answer = Then<uint64_t>(call, [&context, call, options,
-                                   filter = FilterByPresence(request.field)](uint64_t map_version) {
-      context.gateway->Count(call->param(0), filter, {.deadline = options.deadline},
-                             Then<uint64_t>(call, [call, map_version](uint64_t) {
-                               SendCompleted(call, map_version);
-                             }));
-    });
+    std::string filter = FilterOverIndexes({{request.field, request.index}});
+    answer = Then<uint64_t>(
+        call, [&context, call, options, filter = std::move(filter)](uint64_t map_version) {
+          context.gateway->Count(
+              call->param(0), filter,
+              {.deadline = options.deadline, .origin = RequestOptions::Origin::kQuery},
+              Then<uint64_t>(call,
+                             [call, map_version](uint64_t) { SendCompleted(call, map_version); }));
+        });
   }
   context.gateway->ChangeCluster(
       rpc::SetPayloadIndex{call->param(0), std::move(request.field), std::move(request.index)},

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "common/payload/json_writer.h"
-#include "common/payload/uuid.h"
 #include "gateway/merge.h"
+#include "gateway/query/groups.h"
 #include "gateway/rest/call_options.h"
 #include "gateway/rest/dialect/fields.h"
 #include "gateway/rest/dialect/query_json.h"
@@ -21,17 +21,6 @@
 
 namespace vectron::gateway::rest {
 namespace {
-
-// The point that has the group's value as its id.
-std::optional<PointId> IdOf(const TallyValue& value) {
-  if (const auto* number = std::get_if<int64_t>(&value); number != nullptr && *number >= 0) {
-    return PointId(static_cast<uint64_t>(*number));
-  }
-  const auto* text = std::get_if<std::string>(&value);
-  if (text == nullptr) return std::nullopt;
-  auto id = PointId::FromString(CanonicalUuid(*text).value_or(*text));
-  return id.ok() ? std::optional(*std::move(id)) : std::nullopt;
-}
 
 struct GroupsAnswer {
   ParsedGroups request;
@@ -58,7 +47,7 @@ void SendGroups(const CallPtr& call, const GroupsAnswer& answer) {
       if (!status.ok()) return call->SendError(status);
     }
     json.End(']');
-    const std::optional<PointId> id = request.lookup ? IdOf(group.value) : std::nullopt;
+    const std::optional<PointId> id = request.lookup ? PointIdOf(group.value) : std::nullopt;
     const auto found = id.has_value() ? records.find(*id) : records.end();
     if (found != records.end()) {
       json.Key("lookup");
@@ -69,16 +58,16 @@ void SendGroups(const CallPtr& call, const GroupsAnswer& answer) {
     json.End('}');
   }
   json.End(']').End('}');
-  call->SendOk(std::move(out));
+  std::string extra;
+  JsonWriter beside(&extra);
+  WriteExplanations(answer.report.explanations, &beside);
+  call->SendOk(std::move(out), extra);
 }
 
 void LookUpGroups(const RestContext& context, const CallPtr& call, const RequestOptions& options,
                   GroupsAnswer answer) {
   const ParsedGroups::Lookup& lookup = *answer.request.lookup;
-  std::vector<PointId> ids;
-  for (const GroupsReport::Group& group : answer.report.groups) {
-    if (auto id = IdOf(group.value)) ids.push_back(*std::move(id));
-  }
+  std::vector<PointId> ids = PointIdsOf(answer.report);
   if (ids.empty()) return SendGroups(call, answer);
   const std::string collection = lookup.collection;
   const Select select = MakeSelect(lookup.payload, lookup.vectors);

@@ -74,18 +74,7 @@ std::string WriteExtra(const SearchReport& report, bool allow_partial) {
     for (const ShardId shard : report.missing_shards) json.Value(shard.value());
     json.End(']');
   }
-  if (report.explanations.empty()) return extra;
-  json.Key("explanations").Begin('[');
-  for (const SearchReport::Explanation& explanation : report.explanations) {
-    const SearchExplanation& search = explanation.search;
-    json.Begin('{').Key("query").Value(explanation.query);
-    json.Key("shard").Value(explanation.shard.value()).Key("plan").Value(search.plan);
-    json.Key("matching_count").Value(search.matching_count);
-    json.Key("compared_count").Value(search.compared_count).Key("phases_us").Begin('{');
-    for (const auto& [name, microseconds] : search.phases_us) json.Key(name).Value(microseconds);
-    json.End('}').End('}');
-  }
-  json.End(']');
+  WriteExplanations(report.explanations, &json);
   return extra;
 }
 

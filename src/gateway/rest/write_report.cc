@@ -60,4 +60,20 @@ void SendWriteReport(const CallPtr& call, const WriteReport& report) {
   SendCompleted(call, OperationOf(report));
 }
 
+void WriteExplanations(const std::vector<SearchReport::Explanation>& explanations,
+                       JsonWriter* json) {
+  if (explanations.empty()) return;
+  json->Key("explanations").Begin('[');
+  for (const SearchReport::Explanation& explanation : explanations) {
+    const SearchExplanation& search = explanation.search;
+    json->Begin('{').Key("query").Value(explanation.query);
+    json->Key("shard").Value(explanation.shard.value()).Key("plan").Value(search.plan);
+    json->Key("matching_count").Value(search.matching_count);
+    json->Key("compared_count").Value(search.compared_count).Key("phases_us").Begin('{');
+    for (const auto& [name, microseconds] : search.phases_us) json->Key(name).Value(microseconds);
+    json->End('}').End('}');
+  }
+  json->End(']');
+}
+
 }  // namespace vectron::gateway::rest

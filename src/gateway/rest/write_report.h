@@ -20,4 +20,8 @@ void SendWriteReport(const CallPtr& call, const WriteReport& report);
 // Adds the header Vectron-Session, unless the token is empty.
 void AddSessionHeader(const CallPtr& call, const SessionToken& token);
 
+// Appends the member "explanations", unless there are none.
+void WriteExplanations(const std::vector<SearchReport::Explanation>& explanations,
+                       JsonWriter* json);
+
 }  // namespace vectron::gateway::rest

@@ -1,11 +1,10 @@
 #include <string>
 #include <utility>
 
-#include "gateway/rest/batch_write.h"
+#include "gateway/batch_write.h"
 #include "gateway/rest/call_options.h"
 #include "gateway/rest/dialect/write_json.h"
 #include "gateway/rest/rest_api.h"
-#include "gateway/rest/run_write.h"
 #include "gateway/rest/write_report.h"
 
 namespace vectron::gateway::rest {
@@ -16,10 +15,9 @@ void Write(const RestContext& context, ReadWrite read, const CallPtr& call) {
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, WriteRequest request,
                          ParseWrite(call->request().body, read, context.limits));
-  RunWrite(context, call, std::move(options), std::move(request),
-           [call](const StatusOr<WriteReport>& report) {
-             report.ok() ? SendWriteReport(call, *report) : call->SendError(report.status());
-           });
+  RunWrite(context.gateway, call->param(0), std::move(request), std::move(options),
+           Then<WriteReport>(call,
+                             [call](const WriteReport& report) { SendWriteReport(call, report); }));
 }
 
 void WriteAll(const RestContext& context, const CallPtr& call) {
@@ -27,7 +25,22 @@ void WriteAll(const RestContext& context, const CallPtr& call) {
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, std::vector<WriteRequest> requests,
                          ParseOperations(call->request().body, context.limits));
-  RunWrites(context, call, options, std::move(requests));
+  RunWrites(context.gateway, call->param(0), std::move(requests), std::move(options),
+            Then<BatchReport>(call,
+                              [call](const BatchReport& report) {
+                                AddSessionHeader(call, report.token);
+                                if (!report.status.ok()) return call->SendError(report.status);
+                                std::string out;
+                                JsonWriter json(&out);
+                                json.Begin('[');
+                                for (const WriteReport& done : report.done)
+                                  WriteCompleted(done, &json);
+                                json.End(']');
+                                call->SendOk(std::move(out));
+                              }),
+            [call](Callback<WriteReport> take) {
+              return ThenAlways<WriteReport>(call, std::move(take));
+            });
 }
 
 }  // namespace

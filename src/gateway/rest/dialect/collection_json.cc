@@ -359,7 +359,7 @@ std::string WriteCollectionInfo(const CollectionReport& report, const IndexedCou
   const ShardStats& stats = report.stats;
   json.Begin('{').Key("status");
   if (report.failed_shards.empty()) {
-    json.Value(stats.pending_count == 0 ? "green" : "yellow");
+    json.Value(stats.pending_count == 0 && stats.unindexed_count == 0 ? "green" : "yellow");
     json.Key("optimizer_status").Value("ok");
   } else {
     const auto& [shard, status] = report.failed_shards.front();
@@ -368,6 +368,7 @@ std::string WriteCollectionInfo(const CollectionReport& report, const IndexedCou
     json.Value("red").Key("optimizer_status").Begin('{').Key("error").Value(why).End('}');
   }
   json.Key("indexed_vectors_count").Value(stats.linked_count);
+  if (stats.unindexed_count > 0) json.Key("unindexed_payloads_count").Value(stats.unindexed_count);
   json.Key("points_count").Value(stats.point_count);
   json.Key("segments_count").Value(report.info.shards.size());
   WriteConfig(report, &json);

@@ -430,8 +430,8 @@ StatusOr<ParsedGroups> ParseRecommendGroups(std::string_view body, const Limits&
   return ParseGroups(body, limits, &QueryReader::ReadRecommend);
 }
 
-StatusOr<ParsedMatrix> ParseMatrix(std::string_view body, const Limits& limits) {
-  ParsedMatrix matrix;
+StatusOr<MatrixQuery> ParseMatrix(std::string_view body, const Limits& limits) {
+  MatrixQuery matrix;
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key == "sample") {
       return ReadUint32(json, 2, static_cast<uint32_t>(limits.batch_queries_max),

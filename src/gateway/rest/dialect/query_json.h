@@ -53,12 +53,6 @@ StatusOr<ParsedGroups> ParseSearchGroups(std::string_view body, const Limits& li
 StatusOr<ParsedGroups> ParseRecommendGroups(std::string_view body, const Limits& limits);
 
 // …/points/search/matrix/…: the nearest to each point of a sample, among the sample.
-struct ParsedMatrix {
-  std::string vector_name;
-  std::string filter;
-  uint32_t sample_count = 10;
-  uint32_t limit = 3;
-};
-StatusOr<ParsedMatrix> ParseMatrix(std::string_view body, const Limits& limits);
+StatusOr<MatrixQuery> ParseMatrix(std::string_view body, const Limits& limits);
 
 }  // namespace vectron::gateway::rest

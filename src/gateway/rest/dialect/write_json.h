@@ -7,18 +7,13 @@
 #include "common/data_ops.h"
 #include "common/error.h"
 #include "common/limits.h"
+#include "gateway/batch_write.h"
 #include "gateway/rest/dialect/json_reader.h"
 
 // Bodies of writes. What the settings of the collection decide (dimensions, names, limits of a
 // payload) is checked by the gateway.
 
 namespace vectron::gateway::rest {
-
-// To the points that `op` names, or, if `filter` is not "", to those that pass it.
-struct WriteRequest {
-  WriteOp op;
-  std::string filter;
-};
 
 // Reads one from an object that comes next.
 using ReadWrite = StatusOr<WriteRequest> (*)(JsonReader* json, const Limits& limits);

@@ -1,0 +1,74 @@
+#include "gateway/batch_write.h"
+
+#include <fmt/format.h>
+
+#include <atomic>
+#include <memory>
+#include <utility>
+
+#include "gateway/filtered_write.h"
+#include "gateway/merge.h"
+
+namespace vectron::gateway {
+namespace {
+
+struct Batch {
+  Gateway* gateway = nullptr;
+  std::string collection;
+  std::vector<WriteRequest> requests;
+  RequestOptions options;
+  Callback<BatchReport> done;
+  RouteAnswer route;
+  BatchReport report = {};
+
+  void Take(StatusOr<WriteReport> written) {
+    report.status = written.ok() ? written->status : written.status();
+    if (report.status.ok()) {
+      AddSeen(written->token, &report.token);
+      report.done.push_back(*std::move(written));
+    } else if (!report.done.empty()) {
+      report.status =
+          Annotate(report.status,
+                   fmt::format("operations[{}] (those before it are done)", report.done.size()));
+    }
+  }
+};
+
+// A write may be done before RunWrite returns. Whichever of the two comes second goes on, so that
+// the stack does not grow with the batch.
+void GoOn(const std::shared_ptr<Batch>& batch) {
+  BatchReport& report = batch->report;
+  while (report.status.ok() && report.done.size() < batch->requests.size()) {
+    const auto one_came = std::make_shared<std::atomic<bool>>(false);
+    Callback<WriteReport> take = [batch, one_came](StatusOr<WriteReport> written) {
+      batch->Take(std::move(written));
+      if (one_came->exchange(true)) GoOn(batch);
+    };
+    if (batch->route) take = batch->route(std::move(take));
+    RunWrite(batch->gateway, batch->collection, std::move(batch->requests[report.done.size()]),
+             batch->options, std::move(take));
+    if (!one_came->exchange(true)) return;
+  }
+  batch->done(std::move(report));
+}
+
+}  // namespace
+
+void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
+              RequestOptions options, Callback<WriteReport> done) {
+  if (request.filter.empty()) {
+    return gateway->Write(std::move(collection), std::move(request.op), std::move(options),
+                          std::move(done));
+  }
+  WriteByFilter(gateway, std::move(collection), std::move(request.op), std::move(request.filter),
+                std::move(options), std::move(done));
+}
+
+void RunWrites(Gateway* gateway, std::string collection, std::vector<WriteRequest> requests,
+               RequestOptions options, Callback<BatchReport> done, RouteAnswer route) {
+  options.write_session = {};
+  GoOn(std::make_shared<Batch>(Batch{gateway, std::move(collection), std::move(requests),
+                                     std::move(options), std::move(done), std::move(route)}));
+}
+
+}  // namespace vectron::gateway

@@ -1,0 +1,125 @@
+#include "gateway/grpc/grpc_write.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "gateway/grpc/grpc_filter.h"
+
+namespace vectron::gateway {
+namespace {
+
+// To the points with the request's ids, or to those that pass its filter.
+template <typename Request, typename Op>
+StatusOr<WriteRequest> ForPoints(const Request& request, Op op) {
+  VECTRON_ASSIGN_OR_RETURN(op.ids, ToPointIds(request.ids()));
+  if (!request.has_filter()) return WriteRequest{std::move(op)};
+  if (!op.ids.empty()) return InvalidArgument("either ids or a filter, not both");
+  if (request.has_session()) {
+    return InvalidArgument("a write by a filter is several, and has no session");
+  }
+  VECTRON_ASSIGN_OR_RETURN(std::string filter, ToFilter(request.filter()));
+  // "" would mean that there is none.
+  return WriteRequest{std::move(op), filter.empty() ? "{}" : std::move(filter)};
+}
+
+template <typename Request>
+StatusOr<WriteRequest> InBatch(const Request& request) {
+  if (request.collection().empty() && !request.has_session()) return ToWrite(request);
+  return InvalidArgument("an operation has no collection and no session of its own");
+}
+
+StatusOr<WriteRequest> ToOperation(const v1::WriteBatchRequest::Operation& message) {
+  using M = v1::WriteBatchRequest::Operation;
+  switch (message.operation_case()) {
+    case M::kStore:
+      return InBatch(message.store());
+    case M::kDeletePoints:
+      return InBatch(message.delete_points());
+    case M::kUpdatePointVectors:
+      return InBatch(message.update_point_vectors());
+    case M::kDeletePointVectors:
+      return InBatch(message.delete_point_vectors());
+    case M::kSetPayload:
+      return InBatch(message.set_payload());
+    case M::kOverwritePayload:
+      return InBatch(message.overwrite_payload());
+    case M::kDeletePayloadKeys:
+      return InBatch(message.delete_payload_keys());
+    case M::kClearPayload:
+      return InBatch(message.clear_payload());
+    case M::OPERATION_NOT_SET:
+      break;
+  }
+  return InvalidArgument("it is empty");
+}
+
+}  // namespace
+
+StatusOr<WriteRequest> ToWrite(const v1::StoreVectorRequest& request) {
+  VECTRON_ASSIGN_OR_RETURN(UpsertPoints op, ToUpsertPoints(request));
+  return WriteRequest{std::move(op)};
+}
+
+StatusOr<WriteRequest> ToWrite(const v1::DeleteVectorsRequest& request) {
+  return ForPoints(request, DeletePoints());
+}
+
+StatusOr<WriteRequest> ToWrite(const v1::UpdatePointVectorsRequest& request) {
+  UpdateVectors op;
+  VECTRON_ASSIGN_OR_RETURN(op.points, ToPoints(request.points()));
+  VECTRON_ASSIGN_OR_RETURN(op.condition, ToFilter(request.condition()));
+  return WriteRequest{std::move(op)};
+}
+
+StatusOr<WriteRequest> ToWrite(const v1::DeletePointVectorsRequest& request) {
+  const auto& names = request.vector_names();
+  return ForPoints(request, DeleteVectors{.names = {names.begin(), names.end()}});
+}
+
+StatusOr<WriteRequest> ToWrite(const v1::SetPayloadRequest& request) {
+  SetPayload op{.payload = request.payload()};
+  if (!request.key().empty()) {
+    StatusOr<PayloadPath> path = PayloadPath::Parse(request.key());
+    if (!path.ok()) return Annotate(path.status(), "key");
+    op.at = *std::move(path);
+  }
+  return ForPoints(request, std::move(op));
+}
+
+StatusOr<WriteRequest> ToWrite(const v1::OverwritePayloadRequest& request) {
+  return ForPoints(request, OverwritePayload{.payload = request.payload()});
+}
+
+StatusOr<WriteRequest> ToWrite(const v1::DeletePayloadKeysRequest& request) {
+  DeletePayloadKeys op{.keys = {request.keys().begin(), request.keys().end()}};
+  VECTRON_ASSIGN_OR_RETURN(op.paths, ToPaths(request.paths(), "paths"));
+  return ForPoints(request, std::move(op));
+}
+
+StatusOr<WriteRequest> ToWrite(const v1::ClearPayloadRequest& request) {
+  return ForPoints(request, ClearPayload());
+}
+
+StatusOr<WriteRequest> ToWrite(const v1::ChangeIdSetRequest& request) {
+  VECTRON_ASSIGN_OR_RETURN(ChangeIdSet op, ToIdSetChange(request));
+  return WriteRequest{std::move(op)};
+}
+
+StatusOr<std::vector<WriteRequest>> ToWrites(const v1::WriteBatchRequest& request,
+                                             const Limits& limits) {
+  const auto count = static_cast<size_t>(request.operations_size());
+  if (count == 0 || count > limits.batch_queries_max) {
+    return InvalidArgument(
+        fmt::format("there are {} operations, not 1 to {}", count, limits.batch_queries_max));
+  }
+  std::vector<WriteRequest> writes;
+  for (const v1::WriteBatchRequest::Operation& operation : request.operations()) {
+    StatusOr<WriteRequest> write = ToOperation(operation);
+    if (!write.ok()) return Annotate(write.status(), fmt::format("operations[{}]", writes.size()));
+    writes.push_back(*std::move(write));
+  }
+  return writes;
+}
+
+}  // namespace vectron::gateway

@@ -1,0 +1,197 @@
+"""Every kind of query on real shards: the same from any number of them, and by either interface."""
+
+import json
+import random
+
+import grpc
+import pytest
+
+SHARD_COUNTS = (1, 4, 16)
+WORDS = "red green blue cat dog bird runs sleeps sings".split()
+DENSE = {"query": [1, .2, -.3], "using": "dense", "limit": 20}
+TEXT = {"query": {"text": "red cats", "model": "qdrant/bm25"}, "using": "words", "limit": 20}
+PAIRS = [{"positive": 1, "negative": 2}]
+FEEDBACK = {"target": 3, "feedback": [{"example": 4, "score": .9}, {"example": 5, "score": .1}],
+            "strategy": {"naive": {"a": 1, "b": 1, "c": 1}}}
+KINDS = {
+    "nearest": DENSE,
+    "bm25": TEXT,
+    "rrf": {"prefetch": [DENSE, TEXT], "query": {"fusion": "rrf"}},
+    "dbsf": {"prefetch": [DENSE, TEXT], "query": {"fusion": "dbsf"}},
+    "rescore": DENSE | {"prefetch": TEXT},
+    "formula": {"prefetch": DENSE, "query": {"formula": {"sum": ["$score", "n"]}}},
+    "recommend": DENSE | {"query": {"recommend": {"positive": [1], "strategy": "best_score"}}},
+    "discover": DENSE | {"query": {"discover": {"target": 3, "context": PAIRS}}},
+    "context": DENSE | {"query": {"context": PAIRS}},
+    "feedback": DENSE | {"query": {"relevance_feedback": FEEDBACK}},
+    "mmr": DENSE | {"query": {"nearest": DENSE["query"], "mmr": {"diversity": .5}}},
+    "order": {"query": {"order_by": "several"}},
+    "filter": {"filter": {"must": {"key": "n", "range": {"gte": 100}}}},
+}
+
+
+@pytest.fixture(scope="module")
+def db(shared_server, grpc_api):
+    """A stub for a server with collections c1, c4 and c16, which have the same points."""
+    rng = random.Random(1)
+    points = [{"id": {"number": n},
+               "payload": json.dumps({"n": n, "group": n % 13, "several": [n, n + 1]}),
+               "vectors": [{"name": "dense", "values": [rng.gauss(0, 1) for _ in range(3)]},
+                           {"name": "words", "bm25": {
+                               "text": " ".join(rng.choices(WORDS, k=rng.randint(2, 9)))}}]}
+              for n in range(200)]
+    with grpc.insecure_channel(shared_server.grpc_address) as channel:
+        stub = grpc_api.stub(channel)
+        for count in SHARD_COUNTS:
+            status, answer = shared_server.http("PUT", f"/collections/c{count}", {
+                "vectors": {"dense": {"size": 3, "distance": "Dot"}}, "shard_number": count,
+                "sparse_vectors": {"words": {"modifier": "idf"}}})
+            assert status == 200, answer
+            stub.StoreVector(
+                grpc_api.messages.StoreVectorRequest(collection=f"c{count}", points=points))
+        yield stub
+
+
+@pytest.fixture
+def v1(grpc_api):
+    return grpc_api.messages
+
+
+@pytest.fixture
+def ask(shared_server, db):
+    def post(route, body, shards=4, status=200):
+        got, answer = shared_server.http("POST", f"/collections/c{shards}/{route}", body)
+        assert got == status, answer
+        return answer
+
+    return post
+
+
+def scores(hits):
+    return [(hit["id"], hit["score"]) for hit in hits]
+
+
+def grpc_scores(hits):
+    return [(hit.id.number, pytest.approx(hit.score)) for hit in hits]
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_hits_and_groups_are_the_same_from_any_number_of_shards(ask, kind):
+    def answer(shards):
+        hits = ask("points/query", KINDS[kind], shards)["result"]["points"]
+        groups = ask("points/query/groups", KINDS[kind] | {"group_by": "group", "limit": 4},
+                     shards)["result"]["groups"]
+        assert hits and [len({hit["id"] for hit in group["hits"]}) for group in groups] == [3] * 4
+        return scores(hits), [(group["id"], scores(group["hits"])) for group in groups]
+
+    assert answer(1) == answer(4) == answer(16)
+
+
+def test_facets_are_the_same_from_any_number_of_shards(db, v1):
+    for shards in SHARD_COUNTS:
+        counts = db.Facet(v1.FacetRequest(collection=f"c{shards}", path="group", limit=6)).counts
+        assert [(one.value.integer, one.point_count) for one in counts] == [
+            (0, 16), (1, 16), (2, 16), (3, 16), (4, 16), (5, 15)]
+
+
+def test_groups_over_a_fusion_have_the_scores_of_one_ranking(ask):
+    fused = {"prefetch": DENSE | {"limit": 200}, "query": {"fusion": "rrf"}, "limit": 200}
+    ranking = set(scores(ask("points/query", fused)["result"]["points"]))
+    grouped = fused | {"prefetch": DENSE | {"limit": 2}, "limit": 8, "group_by": "group"}
+    groups = ask("points/query/groups", grouped)["result"]["groups"]
+    assert len(groups) == 8
+    assert {hit for group in groups for hit in scores(group["hits"])} <= ranking
+
+
+@pytest.mark.parametrize("query", [*KINDS.values(), {"query": {"sample": "random"}}])
+def test_every_shard_explains_every_query(ask, query):
+    for route, more in (("points/query", {}), ("points/query/groups", {"group_by": "group"})):
+        explanations = ask(route, query | more | {"explain": True})["explanations"]
+        assert len({one["shard"] for one in explanations}) == 4
+        assert all(one["plan"] and one["phases_us"] for one in explanations)
+
+
+def test_grpc_answers_as_rest_does(ask, db, v1):
+    dense = {"nearest": {"vector": {"vector": {"values": DENSE["query"]}}},
+             "vector_name": "dense", "limit": 20}
+    text = {"nearest": {"vector": {"bm25": {"text": "red cats"}}}, "vector_name": "words",
+            "limit": 20}
+    examples = [{"vector": {"id": {"number": one["example"]}}, "score": one["score"]}
+                for one in FEEDBACK["feedback"]]
+    trees = {"bm25": text, "rrf": {"prefetch": [dense, text], "fusion": {"kind": "KIND_RRF"}},
+             "feedback": {"feedback": {"target": {"id": {"number": 3}}, "examples": examples},
+                          "vector_name": "dense", "limit": 20},
+             "order": {"order_by": {"path": "several"}, "explain": True}}
+    answer = db.QueryPoints(v1.QueryPointsRequest(collection="c4", queries=trees.values()))
+    for kind, result in zip(trees, answer.results, strict=True):
+        expected = ask("points/query", KINDS[kind])["result"]["points"]
+        assert grpc_scores(result.points) == scores(expected), kind
+    assert [hit.order_value.integer for hit in answer.results[3].points[:4]] == [0, 1, 1, 2]
+    assert {one.query for one in answer.explanations} == {3}
+    assert sum(one.matching_count for one in answer.explanations) == 200
+
+
+def test_a_plain_search_over_grpc_weighs_by_idf(ask, db, v1):
+    words = ask("points", {"ids": [0], "with_vector": True})["result"][0]["vector"]["words"]
+    found = db.Search(v1.SearchRequest(collection="c4", queries=[
+        {"vector": words["values"], "indices": words["indices"], "vector_name": "words", "k": 20}]))
+    expected = ask("points/query", TEXT | {"query": words})["result"]["points"]
+    assert grpc_scores(found.results[0].points) == scores(expected)
+
+
+def test_groups_over_grpc_look_points_up_and_show_parts_of_payloads(db, v1):
+    groups = db.QueryGroups(v1.QueryGroupsRequest(
+        collection="c4", group_by="group", select={"payload": True, "payload_include": ["group"]},
+        query={"nearest": {"vector": {"id": {"number": 7}}}, "vector_name": "dense",
+               "lookup_from": {"collection": "c1"}},
+        lookup={"collection": "c1",
+                "select": {"payload": True, "payload_exclude": ["group", "several"]}})).groups
+    assert len(groups) == 10
+    for group in groups:
+        value = group.value.integer
+        assert [json.loads(hit.payload) for hit in group.points] == [{"group": value}] * 3
+        assert json.loads(group.lookup.payload) == {"n": value}
+
+
+def test_the_matrix_over_grpc_is_that_of_rest(ask, db, v1):
+    rows = db.DistanceMatrix(
+        v1.DistanceMatrixRequest(collection="c4", vector_name="dense", sample_count=200)).rows
+    pairs = ask("points/search/matrix/pairs", {"using": "dense", "sample": 200})["result"]["pairs"]
+    assert len(pairs) == 600
+    assert [(row.id.number, hit.id.number) for row in rows for hit in row.nearest] == [
+        (pair["a"], pair["b"]) for pair in pairs]
+
+
+def test_a_batch_over_grpc_goes_in_order_and_ends_at_the_first_error(db, v1):
+    point = {"number": 1000}
+    store = {"store": {"points": [{"id": point}]}}
+    mark = {"set_payload": {"ids": [point], "payload": '{"marked": 1}'}}
+    marked = {"must": [{"field": {"path": "marked", "is_empty": False}}]}
+    answer = db.WriteBatch(v1.WriteBatchRequest(collection="c4", operations=[
+        store, mark, {"delete_points": {"filter": marked}}, mark, store]))
+    assert list(answer.changed_counts) == [1, 1, 1]
+    assert answer.error.reason == "POINT_NOT_FOUND" and "operations[3]" in answer.error.message
+    for wrong in ({}, {"delete_points": {"filter": {"min_should": marked["must"]}}}):
+        with pytest.raises(grpc.RpcError, match=r"operations\[1\]"):
+            db.WriteBatch(v1.WriteBatchRequest(collection="c4", operations=[store, wrong]))
+    assert db.Count(v1.CountRequest(collection="c4")).count == 200
+
+
+def test_what_would_hold_the_server_up_is_refused(ask):
+    def refusal(route, body):
+        return ask(route, body, status=400)["status"]["error"]
+
+    many = {"should": [{"key": "n", "match": {"value": n}} for n in range(3000)]}
+    assert "too many members" in refusal(
+        "points/count", {"filter": {"text_analysis": {str(n): {} for n in range(60_000)}}})
+    assert "6000 conditions for each of 200 points" in refusal("points/query", {
+        "prefetch": DENSE | {"limit": 200}, "query": {"formula": {"sum": [many, many]}}})
+    assert "3000 conditions for each of 400 points" in refusal("points/batch", {"operations": [
+        {"upsert": {"points": [{"id": n, "vector": {}} for n in range(400)],
+                    "update_filter": many}}]})
+    assert "has got its copy" in refusal("points/query", KINDS["rrf"] | {
+        "prefetch": [DENSE] * 100, "filter": {"must": {"key": "n", "match": {"value": "x" * 10**6}}}})
+    # The same filter on all parts counts once.
+    same = {"filter": many}
+    assert ask("points/query", KINDS["rrf"] | same | {"prefetch": [DENSE | same, TEXT | same],
+                                                      "with_payload": True})["result"]["points"]
