@@ -72,7 +72,8 @@ class EmptyService final : public rpc::Service {
 // A process that serves until it is killed; its address comes through `to`.
 [[noreturn]] void Serve(int to) {
   EmptyService empty;
-  rpc::WorkerService service;
+  const rpc::HelloService hello{rpc::ProcessHello()};
+  rpc::WorkerService service(&hello);
   IdleWorker worker;
   service.Attach(&worker);
   auto server = rpc::GrpcServer::Start({.listen = "127.0.0.1:0"}, {&empty, &service});

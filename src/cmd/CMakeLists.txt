@@ -34,7 +34,7 @@ vectron_library(vectron_cmd
     version.cc
     web_origin.cc
   DEPS vectron_common vectron_proto_v1 vectron_rpc
-  PRIVATE_DEPS yaml-cpp vectron_xxhash CLI11::CLI11)
+  PRIVATE_DEPS yaml-cpp vectron_xxhash CLI11::CLI11 vectron_placement)
 add_dependencies(vectron_cmd vectron_revision)
 if(TARGET generated_sources)
   add_dependencies(generated_sources vectron_revision)

@@ -133,7 +133,9 @@ TEST_F(PlacementTest, RegistrationErrorsAreClear) {
     heartbeat = ReasonOf(Heartbeat({NodeId(5), 0, {}}).status());
   }
   EXPECT_EQ(heartbeat, Reason::kInvalidArgument);
-  EXPECT_EQ(Register(RequestOf(0, "", "", {{"zone\xff", "\xfe"}}))->node, NodeId(2));
+  EXPECT_EQ(ReasonOf(Register(RequestOf(0, "", "", {{"zone\xff", "\xfe"}})).status()),
+            Reason::kInvalidArgument);
+  EXPECT_EQ(Register(RequestOf(0, "", "", {{"zone", "zürich"}}))->node, NodeId(2));
 }
 
 TEST_F(PlacementTest, NewProcessesAreTakenInWhereTheyCanBeReached) {

@@ -464,11 +464,11 @@ TEST_F(ShardTest, SearchesByExamplesPageAndKeepToAFilter) {
   query.examples->negatives.push_back({Default(2).values});
   query.explain = true;
   SearchExplanation explanation;
-  // What lies behind the positive one is as much nearer to it as that is: 10. Ties by id.
+  // (x - 2)^2 - (x - 12)^2 = 20 x - 140.
   auto found = shard_->Search(query, {.payload = true}, {}, &explanation);
   ASSERT_TRUE(found.ok()) << found.status();
-  EXPECT_THAT(Ids(*found), ElementsAre(13, 15, 17));
-  EXPECT_FLOAT_EQ(found->front().score, 10);
+  EXPECT_THAT(Ids(*found), ElementsAre(19, 17, 15));
+  EXPECT_FLOAT_EQ(found->front().score, 240);
   EXPECT_EQ(found->front().record.payload, R"({"odd":1})");
   EXPECT_EQ(explanation.plan, "scan");
   EXPECT_EQ(explanation.matching_count, 10u);
@@ -479,9 +479,9 @@ TEST_F(ShardTest, SearchesByExamplesPageAndKeepToAFilter) {
   query.after = {found->back().score, found->back().record.id};
   found = Search(query);
   ASSERT_TRUE(found.ok()) << found.status();
-  EXPECT_THAT(Ids(*found), ElementsAre(19, 11, 9));
-  query.score_threshold = 5.0f;
-  EXPECT_THAT(Ids(*Search(query)), ElementsAre(19, 11));
+  EXPECT_THAT(Ids(*found), ElementsAre(13, 11, 9));
+  query.score_threshold = 50.0f;
+  EXPECT_THAT(Ids(*Search(query)), ElementsAre(13, 11));
 }
 
 TEST_F(ShardTest, EmptyEntriesMoveTheIndexOn) {

@@ -242,7 +242,13 @@ TEST_F(InterruptionTest, ChangeOfMembersIsCommittedAfterACrashToo) {
   cluster.Crash(slow);
   ASSERT_TRUE(WriteUntilLogPasses(&cluster, last));
   const auto id = [](int node) { return static_cast<uint64_t>(node); };
+  // It answers for as long as the change takes, and gets no snapshot meanwhile.
+  cluster.SetDurations(leader, {.snapshots = SimCluster::kForever});
+  cluster.Restart(slow);
   ASSERT_TRUE(ChangeMembers(&cluster, Members({id(leader), id(slow)}, {})).ok());
+  ASSERT_EQ(cluster.machine(slow, kGroup).restore_count(), 0);
+  cluster.Crash(slow);
+  cluster.SetDurations(leader, {});
   // Makes durable what the log has of both groups.
   ASSERT_TRUE(cluster.Write(SimCluster::Group(1), "b").has_value());
   cluster.Crash(leader);

@@ -114,7 +114,8 @@ class PlacementClientTest : public ::testing::Test {
  protected:
   struct Process {
     FakePlacement placement;
-    PlacementService service;
+    HelloService hello{ProcessHello()};
+    PlacementService service{&hello};
     std::unique_ptr<GrpcServer> server;
   };
 

@@ -150,7 +150,8 @@ class WorkerStubsTest : public ::testing::Test {
 
   static constexpr NodeId kNode{5};
   FakeWorker worker_;
-  WorkerService service_;
+  HelloService hello_{ProcessHello()};
+  WorkerService service_{&hello_};
   std::unique_ptr<GrpcServer> server_;
   std::unique_ptr<TcpProxy> network_;
   std::unique_ptr<PeerChannels> channels_;
