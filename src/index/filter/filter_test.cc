@@ -364,6 +364,30 @@ TEST_P(EveryPlan, FindsMatchesFarFromTheQuery) {
   }
 }
 
+// In many dimensions of noise, hundreds are nearly as near as the nearest.
+TEST(FilteredBeam, StretchesWhereNeighboursDoNotStandOut) {
+  constexpr size_t kCount = 4000;
+  const Vectors vectors = ClusteredVectors(kCount + 100, 96, 1, /*cluster_count=*/1);
+  const auto index = MakeIndex({.dimension = 96});
+  PutAll(*index, {vectors.begin(), vectors.begin() + kCount});
+  LinkAll(*index);
+  const Bitmap bitmap(roaring_bitmap_from_range(0, kCount, 2));
+  for (const FilterPlan plan : {FilterPlan::kTwoHop, FilterPlan::kCollect}) {
+    size_t found = 0;
+    for (size_t i = kCount; i < vectors.size(); ++i) {
+      SearchOptions options{.k = 10, .ef = 32};
+      options.filter_slots = bitmap.get();
+      options.filter_plan = plan;
+      const auto hits = SearchOrDie(*index, vectors[i], options);
+      options.exact = true;
+      const float last = SearchOrDie(*index, vectors[i], options).back().distance;
+      for (const Hit& hit : hits) found += hit.distance <= last;
+    }
+    // Of 1,000. Beams that do not stretch find 928 and 885.
+    EXPECT_GE(found, plan == FilterPlan::kTwoHop ? 960u : 910u);
+  }
+}
+
 TEST_P(EveryPlan, NeverReturnsTheDead) {
   for (Slot slot = 0; slot < kCount; slot += 2) index_->Delete(slot);
   const Bitmap bitmap(roaring_bitmap_from_range(0, 2 * kCount, 1));

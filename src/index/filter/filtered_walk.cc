@@ -56,6 +56,8 @@ WalkEnd FilteredWalk::Collect(const Prepared& query, Candidate start, const Coll
   VisitedSet& visited = scratch_.visited;
   visited.Reset(slot_limit_);
   pool.Reset(bounds.beam_max);
+  const Beam& beam = bounds.beam;
+  found->Reset(beam.width_max());
   visited.Insert(start.slot);
   pool.Insert(start.distance, start.slot);
   if (filter_.Passes(start.slot)) found->Insert(start.distance, start.slot);
@@ -68,13 +70,14 @@ WalkEnd FilteredWalk::Collect(const Prepared& query, Candidate start, const Coll
   for (uint32_t expanded = 0; pool.ExpandNext(&node); ++expanded) {
     if (expanded % nodes_per_look_ == 0 && limit_.Passed()) return WalkEnd::kGivenUp;
     const float distance_left = pool[pool.cursor()].distance;
-    if (distance_left > found->bound()) break;
-    if (ends && expanded >= found->capacity()) {
-      return (*found)[bounds.enough - 1].distance < distance_left ? WalkEnd::kFinished
-                                                                  : WalkEnd::kSparse;
+    const float bound = beam.Narrow(found);
+    if (distance_left > bound) break;
+    if (ends && expanded >= beam.width) {
+      if ((*found)[bounds.enough - 1].distance < distance_left) break;
+      return WalkEnd::kSparse;
     }
     if (expanded == next_proof) {
-      ends = !found->full() && passed * kPassedPartMin < offered;
+      ends = found->size() < beam.width && passed * kPassedPartMin < offered;
       if (ends && found->size() < bounds.enough) return WalkEnd::kSparse;
       offered = passed = 0;
       next_proof += kNodesOfMoreProof;
@@ -90,7 +93,7 @@ WalkEnd FilteredWalk::Collect(const Prepared& query, Candidate start, const Coll
     Measure(query, count);
     for (size_t i = 0; i < count; ++i) {
       const float distance = scratch_.distances[i];
-      if (!(distance < found->bound())) continue;
+      if (!(distance < bound)) continue;
       if (pool.Insert(distance, scratch_.slots[i])) PrefetchLinks(graph_, scratch_.slots[i]);
       ++offered;
       if (!filter_.Passes(scratch_.slots[i])) continue;
@@ -98,6 +101,7 @@ WalkEnd FilteredWalk::Collect(const Prepared& query, Candidate start, const Coll
       found->Insert(distance, scratch_.slots[i]);
     }
   }
+  found->Shrink(beam.width);
   return WalkEnd::kFinished;
 }
 
@@ -110,14 +114,14 @@ void FilteredWalk::MeasureIntoPool(const Prepared& query, size_t count) {
   }
 }
 
-WalkEnd FilteredWalk::TwoHop(const Prepared& query, Slot start, const BeamWidth& beam) {
+WalkEnd FilteredWalk::TwoHop(const Prepared& query, Slot start, const BeamChoice& beam_of) {
   VisitedSet& visited = scratch_.visited;
   visited.Reset(slot_limit_);
   size_t count = GatherTwoHops(start);
   const bool far = count < kAroundMin;
-  const size_t ef = beam(far);
-  if (ef == 0) return WalkEnd::kSparse;
-  scratch_.pool.Reset(ef);
+  const Beam beam = beam_of(far);
+  if (beam.width == 0) return WalkEnd::kSparse;
+  scratch_.pool.Reset(beam.width_max());
   MeasureIntoPool(query, count);
 
   count = 0;
@@ -131,7 +135,7 @@ WalkEnd FilteredWalk::TwoHop(const Prepared& query, Slot start, const BeamWidth&
     if (graph_.State(seed) & Graph::kLinked && visited.Insert(seed)) Gather(seed, &count);
   }
   MeasureIntoPool(query, count);
-  return ExpandTwoHops(query);
+  return ExpandTwoHops(query, beam);
 }
 
 WalkEnd FilteredWalk::Flood(const Prepared& query, uint64_t matches, size_t ef,
@@ -160,7 +164,7 @@ WalkEnd FilteredWalk::Flood(const Prepared& query, uint64_t matches, size_t ef,
     for (size_t i = first; i < end; ++i) Gather(flooded_[i], &gathered);
     MeasureIntoPool(query, gathered);
   }
-  return ExpandTwoHops(query);
+  return ExpandTwoHops(query, {.width = ef});
 }
 
 // Adds to flooded_ what passes among the links of `node`.
@@ -217,13 +221,15 @@ bool FilteredWalk::AskBeyondBorder() {
 }
 
 // What is yet to be expanded of the pool.
-WalkEnd FilteredWalk::ExpandTwoHops(const Prepared& query) {
+WalkEnd FilteredWalk::ExpandTwoHops(const Prepared& query, const Beam& beam) {
   Slot node = kNoSlot;
   for (uint32_t expanded = 1; scratch_.pool.ExpandNext(&node); ++expanded) {
     if (expanded % nodes_per_look_ == 0 && limit_.Passed()) return WalkEnd::kGivenUp;
     const size_t count = GatherTwoHops(node);
     MeasureIntoPool(query, count);
+    beam.Narrow(&scratch_.pool);
   }
+  scratch_.pool.Shrink(beam.width);
   return WalkEnd::kFinished;
 }
 

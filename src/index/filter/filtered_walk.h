@@ -30,27 +30,28 @@ class FilteredWalk {
         scratch_(*scratch) {}
 
   struct CollectBounds {
+    Beam beam;         // of those that pass
     size_t nodes_min;  // to expand, before it can tell that too little passes
     size_t beam_max;   // nodes to look at
     size_t enough;     // to find, so that it may go on where too little passes
   };
-  // Through all nodes, from `start`, until the `found` that pass (its capacity: the ef) are all
+  // Through all nodes, from `start`, until the `found` that pass are all
   // nearer than what is left to look at. Where hardly anything passes of what it comes by, it is
   // kSparse, unless enough were found before: these are the nearest if they are nearer than what is
   // left after as many nodes as a walk without a filter takes.
   WalkEnd Collect(const Prepared& query, Candidate start, const CollectBounds& bounds,
                   CandidatePool* found);
 
-  // Through the nodes that pass, `ef` of them: the neighbours of a node are those that
+  // Through the nodes that pass: the neighbours of a node are those that
   // pass among its links, and among the links of those that do not
   // (ACORN-1: Patel et al., "ACORN: Performant and Predicate-Agnostic Search Over
   // Vector Embeddings and Structured Data", SIGMOD 2024, section 5). Begins around
-  // `start`, which need not pass, and at some that do. `beam` is asked for its width once it is
+  // `start`, which need not pass, and at some that do. `beam_of` is asked once it is
   // known whether the matches are far: whether hardly anything passes within two hops of `start`.
   // Then the nearest are on the border of where they are, in whose folds a narrow one gets caught.
-  // 0 is no walk: kSparse. Leaves the result in the scratch's pool.
-  using BeamWidth = std::function<size_t(bool far)>;
-  WalkEnd TwoHop(const Prepared& query, Slot start, const BeamWidth& beam);
+  // A width of 0 is no walk: kSparse. Leaves the result in the scratch's pool.
+  using BeamChoice = std::function<Beam(bool far)>;
+  WalkEnd TwoHop(const Prepared& query, Slot start, const BeamChoice& beam_of);
 
   // From some that pass to all that pass among their links, and so on: of few matches that lie
   // together nearly all, without asking about the rest of the index. Begins at `springs`, which
@@ -70,7 +71,7 @@ class FilteredWalk {
   size_t GatherTwoHops(Slot node);
   void Gather(Slot slot, size_t* count);
   void MeasureIntoPool(const Prepared& query, size_t count);
-  WalkEnd ExpandTwoHops(const Prepared& query);
+  WalkEnd ExpandTwoHops(const Prepared& query, const Beam& beam);
   void FloodOver(Slot node);
   // These return false when the limit passed.
   bool FloodFrom(const std::vector<Slot>& springs, size_t flooded_max);
