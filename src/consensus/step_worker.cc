@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <utility>
 
 namespace vectron::consensus {
 namespace {
@@ -12,6 +13,10 @@ constexpr size_t kInboxBytes = 256 << 20;
 constexpr int kTicksPerRound = 2;
 // Sleeping groups look after those who wait for them so seldom.
 constexpr int kSleepersTicks = 25;
+// A request to many shards comes as one post for each. This thread goes before whoever posts, and
+// would make a round, a packet and a sync of every one: once two groups have sent within this time,
+// it lets the next ones gather for as long.
+constexpr std::chrono::microseconds kGatherTime{400};
 
 }  // namespace
 
@@ -84,10 +89,12 @@ void StepWorker::Wake() {
   MutexLock lock(mutex_);
   woken_ = true;
   wake_.NotifyAll();
+  gathering_.NotifyAll();
 }
 
 void StepWorker::WaitForWork(TimePoint until) {
   MutexLock lock(mutex_);
+  if (std::exchange(is_burst_, false)) gathering_.WaitFor(mutex_, kGatherTime);
   while (inbox_.empty() && !woken_) {
     const Duration left = std::min(wait_until_, until) - services_.clock->Now();
     if (left <= Duration::zero()) break;
@@ -198,6 +205,11 @@ void StepWorker::ProcessTouched(Round* round) {
 
 void StepWorker::SendOut(Round round) {
   for (auto& [node, messages] : round.messages) {
+    for (const GroupMessage& message : messages) {
+      is_burst_ |= message.group != last_sender_ && round.now - last_sent_ < kGatherTime;
+      last_sender_ = message.group;
+      last_sent_ = round.now;
+    }
     if (services_.transport != nullptr) services_.transport->Send(node, std::move(messages));
   }
   if (!round.batch.empty() || !round.persists.empty()) {

@@ -101,9 +101,13 @@ class StepWorker {
   TimePoint next_tick_;
   TimePoint next_maintenance_;
   int64_t tick_count_ = 0;
+  GroupId last_sender_;
+  TimePoint last_sent_;
+  bool is_burst_ = false;  // the next wait lets more come
 
   mutable Mutex mutex_;
   CondVar wake_;
+  CondVar gathering_;  // not notified by posts
   Inbox inbox_ ABSL_GUARDED_BY(mutex_);
   bool woken_ ABSL_GUARDED_BY(mutex_) = false;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
