@@ -85,6 +85,9 @@ struct GroupStatus {
   bool is_removed = false;
   // The log has not made durable for seconds what it was given: the others go on without it.
   bool is_stalled = false;
+  // It follows a leader, and has yet to apply what it has known to be committed for a while: others
+  // answer reads sooner.
+  bool is_behind = false;
   // Not OK: the group stopped, and why (e.g. a corrupt log).
   Status health;
 };
@@ -169,8 +172,8 @@ class Host {
                        Callback<Applied> done) = 0;
 
   // A linearizable read point: answers once everything committed when the call
-  // was made is applied here, on any replica, with that index. Errors: UNAVAILABLE,
-  // DEADLINE_EXCEEDED.
+  // was made is applied here, on any replica, with that index. Errors: DEADLINE_EXCEEDED;
+  // UNAVAILABLE, also before the deadline where another replica may do better.
   virtual void ReadIndex(GroupId group, Deadline deadline, Callback<LogIndex> done) = 0;
 
   // The same, without waiting, where that is possible (a leader that is the only

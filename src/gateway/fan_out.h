@@ -144,8 +144,18 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
       part.shard = shard;
       part.cargo = std::move(piece);
       part.owner = this;
-      if (!Kind::kIsWrite && shard->replicas.size() > 1) part.first_replica = core_.NextRead();
+      if (!Kind::kIsWrite && shard->replicas.size() > 1) part.first_replica = FirstToRead(*shard);
     }
+  }
+
+  // Any, but rather none that is still being filled.
+  size_t FirstToRead(const rpc::ShardInfo& shard) {
+    const size_t count = shard.replicas.size();
+    const size_t any = core_.NextRead() % count;
+    for (size_t i = any; i < any + count; ++i) {
+      if (shard.replicas[i % count].state != rpc::ReplicaState::kJoining) return i;
+    }
+    return any;
   }
 
   void SendAll(std::vector<PartType>* parts) {
@@ -217,13 +227,14 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     if (kind_.options.allow_partial && part->attempts > replica_count) return GiveUpOn(part);
     const std::optional<NodeId> leader = LeaderHint(part->outcome.status());
     if (leader.has_value() && *leader != part->target) part->leader = leader;
-    // Once around the replicas without waiting, then slower and slower.
-    if (part->attempts < replica_count) return Send(part);
+    // Around the replicas without waiting, and longer and longer pauses between the laps.
+    if (replica_count > 1 && part->attempts % replica_count != 0) return Send(part);
     SendLater(part);
   }
 
   void SendLater(PartType* part) {
-    const TimePoint when = core_.clock().Now() + core_.Backoff(part->attempts);
+    const size_t laps = part->attempts / std::max<size_t>(part->shard->replicas.size(), 1);
+    const TimePoint when = core_.clock().Now() + core_.Backoff(static_cast<uint32_t>(laps));
     if (when >= part_deadline_) return GiveUpOn(part);
     core_.timers().RunAt(when, [held = std::shared_ptr<PartType>(this->shared_from_this(), part)] {
       held->owner->Send(held.get());

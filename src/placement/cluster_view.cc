@@ -112,6 +112,7 @@ void ClusterView::AddShard(const rpc::CollectionInfo& collection, const rpc::Sha
     replica.node = IndexOf(info.node);
     Node& node = nodes_[replica.node];
     replica.report = liveness.ReportOf(shard.id, info);
+    replica.earlier_report = liveness.EarlierReportOf(shard.id, info);
     const bool failed = replica.report != nullptr && !replica.report->failure.empty();
     replica.live = node.alive && !failed;
     replica.lost =

@@ -58,6 +58,7 @@ class ClusterView {
     rpc::ShardReplica info;
     size_t node = 0;  // index in nodes()
     const rpc::ReplicaReport* report = nullptr;
+    const rpc::ReplicaReport* earlier_report = nullptr;  // a heartbeat before
     bool live = false;  // its node is alive, and it serves as far as is known
     bool lost = false;  // to be replaced: its node is gone, or it is damaged
 

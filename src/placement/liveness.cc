@@ -11,6 +11,17 @@ bool SaysTheSame(const rpc::ReplicaReport& a, const rpc::ReplicaReport& b) {
          a.failure.empty() == b.failure.empty();
 }
 
+const rpc::ReplicaReport* FindReport(const std::vector<rpc::ReplicaReport>& reports, ShardId shard,
+                                     ReplicaId replica) {
+  auto report = std::lower_bound(reports.begin(), reports.end(), shard,
+                                 [](const auto& r, ShardId id) { return r.shard < id; });
+  // While one is destroyed and another made, both may be told of.
+  for (; report != reports.end() && report->shard == shard; ++report) {
+    if (report->replica == replica) return &*report;
+  }
+  return nullptr;
+}
+
 }  // namespace
 
 void Liveness::Reset(TimePoint now) {
@@ -45,7 +56,7 @@ bool Liveness::OnHeartbeat(const rpc::HeartbeatRequest& request, TimePoint now) 
             [](const auto& a, const auto& b) { return a.shard < b.shard; });
   has_news |= !std::equal(replicas.begin(), replicas.end(), entry.replicas.begin(),
                           entry.replicas.end(), SaysTheSame);
-  entry.replicas = std::move(replicas);
+  entry.earlier_replicas = std::exchange(entry.replicas, std::move(replicas));
   std::map<std::pair<ShardId, ReplicaId>, TimePoint> failing;
   for (const rpc::ReplicaReport& report : entry.replicas) {
     if (report.failure.empty()) continue;
@@ -87,14 +98,14 @@ const std::vector<rpc::ReplicaReport>& Liveness::Replicas(NodeId node) const {
 
 const rpc::ReplicaReport* Liveness::ReportOf(ShardId shard,
                                              const rpc::ShardReplica& replica) const {
-  const std::vector<rpc::ReplicaReport>& reports = Replicas(replica.node);
-  auto report = std::lower_bound(reports.begin(), reports.end(), shard,
-                                 [](const auto& r, ShardId id) { return r.shard < id; });
-  // While one is destroyed and another made, both may be told of.
-  for (; report != reports.end() && report->shard == shard; ++report) {
-    if (report->replica == replica.replica) return &*report;
-  }
-  return nullptr;
+  return FindReport(Replicas(replica.node), shard, replica.replica);
+}
+
+const rpc::ReplicaReport* Liveness::EarlierReportOf(ShardId shard,
+                                                    const rpc::ShardReplica& replica) const {
+  const auto entry = entries_.find(replica.node);
+  if (entry == entries_.end()) return nullptr;
+  return FindReport(entry->second.earlier_replicas, shard, replica.replica);
 }
 
 Duration Liveness::FailedFor(ShardId shard, const rpc::ShardReplica& replica, TimePoint now) const {

@@ -43,6 +43,8 @@ class Liveness {
   const std::vector<rpc::ReplicaReport>& Replicas(NodeId node) const;
   // What it says of one replica; null if nothing.
   const rpc::ReplicaReport* ReportOf(ShardId shard, const rpc::ShardReplica& replica) const;
+  // The same of the heartbeat before the last.
+  const rpc::ReplicaReport* EarlierReportOf(ShardId shard, const rpc::ShardReplica& replica) const;
   // For how long it has been reported as one that cannot serve; zero if it is not.
   Duration FailedFor(ShardId shard, const rpc::ShardReplica& replica, TimePoint now) const;
   // The map that the last report reflects; 0 if there is none.
@@ -58,7 +60,8 @@ class Liveness {
     TimePoint heard;
     TimePoint since = heard;  // without a gap
     uint64_t map_version = 0;
-    std::vector<rpc::ReplicaReport> replicas = {};                    // by shard
+    std::vector<rpc::ReplicaReport> replicas = {};  // by shard
+    std::vector<rpc::ReplicaReport> earlier_replicas = {};
     std::map<std::pair<ShardId, ReplicaId>, TimePoint> failing = {};  // since when
     std::vector<rpc::Tombstone> destroyed = {};
     bool has_disk_trouble = false;

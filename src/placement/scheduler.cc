@@ -354,17 +354,24 @@ class LeaderPlanner {
   }
 
  private:
-  // Would lead without first having to catch up for long.
-  static bool CanLead(const Group& group, const Replica& replica) {
-    constexpr uint64_t kLagMax = 1000;
-    const rpc::ReplicaReport* leader = group.replicas[group.leader->replica].report;
-    return replica.live && replica.report != nullptr &&
-           replica.report->stats.applied.value() + kLagMax >= leader->stats.applied.value();
+  // Would lead without first having to catch up for long: it has what the leader had a heartbeat
+  // ago. Their last reports are not of the same moment, and a number of entries says little of
+  // time.
+  // What an operator waits for is worth a pause.
+  static bool CanLead(const Group& group, const Replica& replica, bool is_urgent) {
+    constexpr uint64_t kUrgentLagMax = 1000;
+    if (!replica.live || replica.report == nullptr) return false;
+    const rpc::ReplicaReport* earlier = group.replicas[group.leader->replica].earlier_report;
+    const LogIndex wanted = earlier != nullptr ? earlier->stats.applied : group.leader->applied;
+    return replica.report->stats.applied.value() + (is_urgent ? kUrgentLagMax : 0) >=
+           wanted.value();
   }
 
   void Follow(const Group& group, NodeId wanted) {
     for (const Replica& replica : group.replicas) {
-      if (replica.info.node == wanted && CanLead(group, replica)) Transfer(group, replica);
+      if (replica.info.node == wanted && CanLead(group, replica, /*is_urgent=*/true)) {
+        Transfer(group, replica);
+      }
     }
   }
 
@@ -377,7 +384,7 @@ class LeaderPlanner {
       if (!view_.nodes()[replica.node].Takes(/*of_placement=*/false)) continue;
       if (view_.nodes()[replica.node].has_disk_trouble) continue;
       if (!must_go && !IsUneven(counts_[from], counts_[replica.node])) continue;
-      if (!CanLead(group, replica)) continue;
+      if (!CanLead(group, replica, is_urgent)) continue;
       if (best == nullptr || counts_[replica.node] < counts_[best->node]) best = &replica;
     }
     if (best != nullptr) Transfer(group, *best);

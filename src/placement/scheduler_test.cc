@@ -77,6 +77,32 @@ TEST_F(SchedulerTest, ABalancedClusterIsLeftAlone) {
   EXPECT_EQ(leaders.size(), 3u);
 }
 
+TEST(LeaderBalance, WaitsForReplicasToCatchUpUnlessAnOperatorAsks) {
+  Catalog catalog = testing::ClusterOf(2);
+  const std::vector nodes{NodeId(1), NodeId(2)};
+  testing::Must({1, CreateCollection{Config("a", 2, 2), {nodes, nodes}}}, &catalog);
+  const std::vector<rpc::ShardInfo>& shards = catalog.collections.at("a").shards;
+  Liveness liveness(seconds(5));
+  // Node 1 leads both shards. `applied`: by node.
+  const auto transfers_after = [&](const std::vector<uint64_t>& applied,
+                                   const std::vector<Pin>& pins = {}) {
+    for (const size_t i : {0, 1}) {
+      std::vector<rpc::ReplicaReport> reports;
+      for (const rpc::ShardInfo& shard : shards) {
+        reports.push_back({shard.id, shard.replicas[i].replica, i == 0, Term(1), 1, {}});
+        reports.back().stats.applied = LogIndex(applied[i]);
+      }
+      liveness.OnHeartbeat({nodes[i], 1, reports}, {});
+    }
+    const ClusterView view(catalog, liveness, {}, {NodeId(1), Term(1)}, {});
+    return MakePlan(view, {}, pins).transfers.size();
+  };
+  EXPECT_EQ(transfers_after({100, 10}), 0u);
+  EXPECT_EQ(transfers_after({110, 50}), 0u) << "it lacks few entries, but those for long";
+  EXPECT_EQ(transfers_after({110, 50}, {{shards[0].id, NodeId(2)}}), 1u);
+  EXPECT_EQ(transfers_after({9000, 110}), 1u) << "it lacks many, all of the last second";
+}
+
 TEST_F(SchedulerTest, ShardsThatShrinkJustAfterADeathEndOnTheLiving) {
   for (const uint32_t factor : {1, 2}) {
     Begin({});

@@ -242,6 +242,13 @@ bool RequestHandler::Leads(const HostedShard& hosted) const {
   return group.ok() && group->is_leader;
 }
 
+Status RequestHandler::CheckCaughtUp(const HostedShard& hosted) const {
+  if (hosted.info.replicas.size() == 1) return OkStatus();
+  const auto group = environment_.host->GetStatus(hosted.group());
+  if (!group.ok() || !group->is_behind) return OkStatus();
+  return MakeError(Reason::kUnavailable, "this replica is catching up");
+}
+
 void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
   const shard::Shard& shard = *call->hosted->shard;
   const shard::CommandTerms terms{
@@ -281,11 +288,20 @@ std::optional<LogIndex> RequestHandler::ReadPointNow(const HostedShard& hosted,
 
 void RequestHandler::AwaitReadPoint(const HostedShard& hosted, const rpc::ReadOptions& read,
                                     Callback<LogIndex> done) {
-  if (read.consistency == Consistency::kSession) {
-    environment_.host->WaitApplied(hosted.group(), read.min_index, read.deadline, std::move(done));
-  } else {
-    environment_.host->ReadIndex(hosted.group(), read.deadline, std::move(done));
+  consensus::Host* const host = environment_.host;
+  const GroupId group = hosted.group();
+  if (read.consistency != Consistency::kSession) {
+    return host->ReadIndex(group, read.deadline, std::move(done));
   }
+  if (hosted.info.replicas.size() == 1) {
+    return host->WaitApplied(group, read.min_index, read.deadline, std::move(done));
+  }
+  // More than a session needs, but it fails soon where this replica is behind or cut off.
+  host->ReadIndex(group, read.deadline,
+                  [host, group, read, done = std::move(done)](StatusOr<LogIndex> index) mutable {
+                    if (!index.ok() || *index >= read.min_index) return done(std::move(index));
+                    host->WaitApplied(group, read.min_index, read.deadline, std::move(done));
+                  });
 }
 
 template <typename Request, typename Response, typename Validate, typename Execute>
@@ -307,6 +323,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   Status status = validate(*hosted, request);
   if (!status.ok()) return refuse(std::move(status));
   status = WhyNotNow(request.read, begin);
+  if (status.ok()) status = CheckCaughtUp(*hosted);
   if (!status.ok()) return refuse(std::move(status));
 
   // Whose the range is was decided before the read point.

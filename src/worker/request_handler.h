@@ -86,6 +86,8 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
 
   void Propose(const std::shared_ptr<WriteCall>& call);
   bool Leads(const HostedShard& hosted) const;
+  // UNAVAILABLE while reads of any consistency are better off at another replica.
+  Status CheckCaughtUp(const HostedShard& hosted) const;
   StatusOr<Duration> Admit(const WriteOp& op, const HostedShard& hosted, Deadline deadline) const;
 
   // `validate(config, request)` and `execute(shard, request, read_index)` are the parts

@@ -49,6 +49,63 @@ TEST_F(ClusterTest, LeaderWhoseDiskHangsHandsOverAndKeepsNobodyWaiting) {
   EXPECT_FALSE(cluster.host(stalled).GetStatus(kGroup)->is_stalled);
 }
 
+TEST_F(ClusterTest, FollowerThatIsBehindLeavesReadsAndTheLeadToOthers) {
+  for (const int nth : {0, 1}) {  // one of the two would be the first to campaign
+    SimCluster cluster(Nodes(3));
+    ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+    const int leader = cluster.LeaderOf(kGroup);
+    const int slow = (leader + nth) % 3 + 1;
+    cluster.Run(milliseconds(100));
+    cluster.SetDurations(slow, {.apply = SimCluster::kForever});
+    ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
+    Status read;
+    cluster.host(slow).ReadIndex(kGroup, cluster.clock().Now() + seconds(60),
+                                 [&](StatusOr<LogIndex> index) { read = index.status(); });
+    cluster.Run(milliseconds(200));
+    EXPECT_EQ(ReasonOf(read), Reason::kUnavailable);
+    EXPECT_TRUE(cluster.host(slow).GetStatus(kGroup)->is_behind);
+
+    cluster.Crash(leader);
+    ASSERT_TRUE(cluster.Write(kGroup, "c").has_value());
+    EXPECT_NE(cluster.LeaderOf(kGroup), slow);
+    cluster.SetDurations(slow, {});
+    cluster.Run(milliseconds(100));
+    EXPECT_FALSE(cluster.host(slow).GetStatus(kGroup)->is_behind);
+    EXPECT_TRUE(cluster.Read(slow, kGroup).has_value());
+  }
+}
+
+TEST_F(ClusterTest, FollowerThatFindsNoLeaderDoesNotUseUpTheDeadline) {
+  SimCluster cluster(Nodes(3));
+  ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+  const int alone = cluster.LeaderOf(kGroup) % 3 + 1;
+  for (const int node : cluster.Nodes()) cluster.SetPaused(node, node != alone);
+  cluster.Run(seconds(1));
+  const Deadline deadline = cluster.clock().Now() + seconds(60);
+  Status written;
+  Status read;
+  cluster.host(alone).Propose(kGroup, {{}, "b"}, deadline,
+                              [&](StatusOr<Applied> result) { written = result.status(); });
+  cluster.host(alone).ReadIndex(kGroup, deadline,
+                                [&](StatusOr<LogIndex> index) { read = index.status(); });
+  cluster.Run(seconds(1));
+  EXPECT_EQ(ReasonOf(written), Reason::kUnavailable);
+  EXPECT_EQ(ReasonOf(read), Reason::kUnavailable);
+}
+
+TEST_F(ClusterTest, OrderToHandOverToTheDeadHoldsNoWriteUp) {
+  SimCluster cluster(Nodes(3));
+  ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+  const int leader = cluster.LeaderOf(kGroup);
+  const int dead = leader % 3 + 1;
+  cluster.Crash(dead);
+  cluster.Run(milliseconds(100));
+  cluster.host(leader).TransferLeadership(kGroup, cluster.ReplicaOn(dead, kGroup));
+  const TimePoint begin = cluster.clock().Now();
+  ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
+  EXPECT_LT(cluster.clock().Now() - begin, milliseconds(50));
+}
+
 TEST_F(ClusterTest, FollowersNameTheLeader) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
