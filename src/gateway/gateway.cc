@@ -9,6 +9,7 @@
 #include "gateway/core.h"
 #include "gateway/fan_out.h"
 #include "gateway/query/query_plan.h"
+#include "gateway/query/run_matrix.h"
 #include "gateway/query/run_query.h"
 #include "gateway/read_requests.h"
 #include "gateway/strict_mode.h"
@@ -51,6 +52,8 @@ class GatewayImpl final : public Gateway {
              RequestOptions options, Callback<SearchReport> done) override;
   void QueryGroups(std::string collection, GroupQuery query, Select select, RequestOptions options,
                    Callback<GroupsReport> done) override;
+  void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
+                   Callback<Matrix> done) override;
   void ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) override;
   void ChangeCluster(rpc::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
@@ -89,8 +92,10 @@ class GatewayImpl final : public Gateway {
   template <typename Check>
   Status AdmitWhole(std::string* collection, RequestOptions* options, const Check& check) {
     const CollectionView view = core_.routing().Lookup(*collection);
-    if (view) *collection = view->config.name;
-    Status status = view ? CheckStrictly(*view.info, *options, check) : OkStatus();
+    // The parts will look for it, and are then held to its limits one by one.
+    if (!view) return OkStatus();
+    *collection = view->config.name;
+    Status status = CheckStrictly(*view.info, *options, check);
     options->origin = RequestOptions::Origin::kQuery;
     return status;
   }
@@ -273,6 +278,17 @@ void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select s
   if (!status.ok()) return reply(std::move(status));
   RunGroups(this, core_.limits(), std::move(collection), std::move(query), std::move(select),
             std::move(options), std::move(reply));
+}
+
+void GatewayImpl::QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
+                              Callback<Matrix> done) {
+  options.deadline = ReadDeadline(options.deadline);
+  Status status = AdmitWhole(&collection, &options, [&](const StrictModeCheck& strict) {
+    const Status limit = strict.Limit(uint64_t{query.sample_count} * query.limit);
+    return limit.ok() ? strict.Retrieval(query.filter) : limit;
+  });
+  if (!status.ok()) return done(std::move(status));
+  RunMatrix(this, collection, query, std::move(options), std::move(done));
 }
 
 void GatewayImpl::ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) {

@@ -72,6 +72,12 @@ struct SearchReport {
   std::vector<Explanation> explanations = {};
 };
 
+struct Matrix {
+  std::vector<PointId> ids;                        // in order
+  std::vector<std::vector<ScoredRecord>> nearest;  // to each of them, without itself
+  SessionToken token;
+};
+
 struct GroupsReport {
   struct Group {
     TallyValue value;
@@ -157,6 +163,8 @@ class Gateway {
                      RequestOptions options, Callback<SearchReport> done) = 0;
   virtual void QueryGroups(std::string collection, GroupQuery query, Select select,
                            RequestOptions options, Callback<GroupsReport> done) = 0;
+  virtual void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
+                           Callback<Matrix> done) = 0;
 
   // Placement's answer, or, while it has none, what this process knows (placement_trouble).
   virtual void ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) = 0;

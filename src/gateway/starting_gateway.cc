@@ -124,6 +124,14 @@ void StartingGateway::QueryGroups(std::string collection, GroupQuery query, Sele
   }
 }
 
+void StartingGateway::QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
+                                  Callback<Matrix> done) {
+  if (Gateway* gateway = OpenOr(&done)) {
+    gateway->QueryMatrix(std::move(collection), std::move(query), std::move(options),
+                         std::move(done));
+  }
+}
+
 void StartingGateway::ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) {
   if (Gateway* gateway = OpenOr(&done)) gateway->ClusterStatus(deadline, std::move(done));
 }

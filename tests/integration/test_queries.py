@@ -195,3 +195,17 @@ def test_what_would_hold_the_server_up_is_refused(ask):
     same = {"filter": many}
     assert ask("points/query", KINDS["rrf"] | same | {"prefetch": [DENSE | same, TEXT | same],
                                                       "with_payload": True})["result"]["points"]
+
+
+def test_strict_mode_holds_a_matrix_to_what_was_asked_and_not_to_its_parts(shared_server, ask):
+    def set_mode(**mode):
+        assert shared_server.http("PATCH", "/collections/c4", {"strict_mode_config": mode})[0] == 200
+
+    matrix = {"sample": 10, "limit": 2, "using": "dense"}
+    set_mode(enabled=True, max_query_limit=20, search_allow_exact=False, search_max_batchsize=1)
+    try:
+        assert len(ask("points/search/matrix/pairs", matrix)["result"]["pairs"]) == 20
+        refusal = ask("points/search/matrix/pairs", matrix | {"limit": 3}, status=400)
+        assert "30 > 20" in refusal["status"]["error"]
+    finally:
+        set_mode(enabled=False)

@@ -3,7 +3,6 @@
 #include "common/data_ops.h"
 #include "common/error.h"
 #include "gateway/gateway.h"
-#include "gateway/query/run_matrix.h"
 #include "vectron/v1/vectron.pb.h"
 
 // Queries of vectron.v1 and their answers, as the gateway has them. What a message cannot say in

@@ -237,10 +237,10 @@ class GrpcService final : public rpc::Service {
     if (!status.ok()) return Refuse(call, status);
     const StatusOr<MatrixQuery> query = ToMatrixQuery(call->request(), options_.limits);
     if (!query.ok()) return Refuse(call, query.status());
-    RunMatrix(&gateway_, call->request().collection(), *query, std::move(options),
-              Answer<Matrix>(call, [call](Matrix& matrix) {
-                FillMatrix(std::move(matrix), call->response());
-              }));
+    gateway_.QueryMatrix(call->request().collection(), *query, std::move(options),
+                         Answer<Matrix>(call, [call](Matrix& matrix) {
+                           FillMatrix(std::move(matrix), call->response());
+                         }));
   }
 
   void Facet(FacetCall* call) {

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "common/payload/json_writer.h"
-#include "gateway/query/run_matrix.h"
+#include "gateway/gateway.h"
 #include "gateway/rest/call_options.h"
 #include "gateway/rest/dialect/query_json.h"
 #include "gateway/rest/rest_api.h"
@@ -63,8 +63,9 @@ void Run(const RestContext& context, const CallPtr& call, Write write) {
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, const MatrixQuery request,
                          ParseMatrix(call->request().body, context.limits));
-  RunMatrix(context.gateway, call->param(0), request, std::move(options),
-            Then<Matrix>(call, [call, write](const Matrix& matrix) { Send(call, matrix, write); }));
+  context.gateway->QueryMatrix(
+      call->param(0), request, std::move(options),
+      Then<Matrix>(call, [call, write](const Matrix& matrix) { Send(call, matrix, write); }));
 }
 
 }  // namespace

@@ -14,6 +14,7 @@
 #include "common/payload/path.h"
 #include "common/validation.h"
 #include "gateway/cluster_change.h"
+#include "gateway/query/run_matrix.h"
 #include "gateway/query/run_query.h"
 
 namespace vectron::gateway::rest {
@@ -435,6 +436,11 @@ void FakeGateway::QueryGroups(std::string collection, GroupQuery query, Select s
                               RequestOptions options, Callback<GroupsReport> done) {
   RunGroups(this, Limits{}, std::move(collection), std::move(query), std::move(select),
             std::move(options), {&metrics_, Operation::kQuery, std::move(done)});
+}
+
+void FakeGateway::QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
+                              Callback<Matrix> done) {
+  RunMatrix(this, collection, query, std::move(options), std::move(done));
 }
 
 void FakeGateway::ClusterStatus(Deadline, Callback<rpc::ClusterStatus> done) {

@@ -46,6 +46,8 @@ class FakeGateway final : public Gateway {
              RequestOptions options, Callback<SearchReport> done) override;
   void QueryGroups(std::string collection, GroupQuery query, Select select, RequestOptions options,
                    Callback<GroupsReport> done) override;
+  void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
+                   Callback<Matrix> done) override;
   void ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) override;
   void ChangeCluster(rpc::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
