@@ -78,9 +78,10 @@ class Server:
                    "--http-listen", f"{self.host}:0", "--grpc-listen", f"{self.host}:0", *self.args]
         with open(self.log_path, "ab") as log:
             # A group of its own: Ctrl-C in a terminal reaches the caller, who stops
-            # the server in order.
+            # the server in order. Not by setsid: Linux would give each server an equal share
+            # (autogroup), and one's background threads would go before another's requests.
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=log, env=env, start_new_session=True)
+                                            stderr=log, env=env, process_group=0)  # Python 3.11
 
     def start(self, timeout_s=60):
         self.spawn()
