@@ -23,9 +23,13 @@ class ClusterTest : public testing::ClusterFixture {
     placement_.SetCollections({collection});
   }
 
-  // -1 if it cannot say.
+  // Its first answer, which it may refuse while it is behind; -1 if it gives none.
   int64_t PointsAt(NodeId node, ShardId shard) {
-    const auto count = Count(node, shard);
+    StatusOr<uint64_t> count;
+    WaitUntil([&] {
+      count = Count(node, shard);
+      return ReasonOf(count.status()) != Reason::kUnavailable;
+    });
     EXPECT_TRUE(count.ok()) << count.status();
     return count.ok() ? static_cast<int64_t>(*count) : -1;
   }
