@@ -284,8 +284,7 @@ void GatewayImpl::QueryMatrix(std::string collection, MatrixQuery query, Request
                               Callback<Matrix> done) {
   options.deadline = ReadDeadline(options.deadline);
   Status status = AdmitWhole(&collection, &options, [&](const StrictModeCheck& strict) {
-    const Status limit = strict.Limit(uint64_t{query.sample_count} * query.limit);
-    return limit.ok() ? strict.Retrieval(query.filter) : limit;
+    return strict.Read(uint64_t{query.sample_count} * query.limit, query.filter);
   });
   if (!status.ok()) return done(std::move(status));
   RunMatrix(this, collection, query, std::move(options), std::move(done));

@@ -435,8 +435,7 @@ Status ScrollKind::Validate(const rpc::CollectionInfo& info, const Limits& limit
   VECTRON_RETURN_IF_ERROR(ValidateSelect(info.config, select_));
   VECTRON_RETURN_IF_ERROR(CheckStrictly(info, options, [this](const StrictModeCheck& strict) {
     if (options.origin != RequestOptions::Origin::kClient) return strict.Update(query_.filter);
-    const Status limit = strict.Limit(query_.limit);
-    return limit.ok() ? strict.Retrieval(query_.filter) : limit;
+    return strict.Read(query_.limit, query_.filter);
   }));
   return ValidateScroll(query_, limits);
 }

@@ -234,6 +234,11 @@ Status StrictModeCheck::Retrieval(const std::string& filter) const {
   return FilterWithin(filter, mode_.unindexed_filtering_retrieve);
 }
 
+Status StrictModeCheck::Read(uint64_t limit, const std::string& filter) const {
+  VECTRON_RETURN_IF_ERROR(Limit(limit));
+  return Retrieval(filter);
+}
+
 Status StrictModeCheck::Update(const std::string& filter) const {
   return FilterWithin(filter, mode_.unindexed_filtering_update);
 }

@@ -47,6 +47,8 @@ class StrictModeCheck {
   Status Timeout(std::optional<uint64_t> seconds) const;
   Status Limit(uint64_t limit) const { return AtMost(mode_.max_query_limit, limit, "limit"); }
   Status Retrieval(const std::string& filter) const;
+  // A read of up to `limit` results under `filter`.
+  Status Read(uint64_t limit, const std::string& filter) const;
   Status Update(const std::string& filter) const;
   Status Searches(const std::vector<SearchQuery>& queries) const;
   Status Queries(const std::vector<QueryTree>& queries) const;

@@ -28,8 +28,7 @@ TallyKind::TallyKind(std::string collection, TallyQuery query, RequestOptions op
 Status TallyKind::Validate(const rpc::CollectionInfo& info, const Limits& limits) const {
   VECTRON_RETURN_IF_ERROR(CheckStrictly(info, options, [this](const StrictModeCheck& strict) {
     const auto* field = std::get_if<FieldTally>(&query_.of);
-    const Status limit = strict.Limit(field == nullptr ? 0 : field->limit);
-    return limit.ok() ? strict.Retrieval(query_.filter) : limit;
+    return strict.Read(field == nullptr ? 0 : field->limit, query_.filter);
   }));
   return ValidateTally(info.config, query_, limits);
 }
