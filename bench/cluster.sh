@@ -4,4 +4,4 @@
 #
 #   bench/cluster.sh [--quick] [--kills N] [--data FOLDER] [--binary build/release/vectron]
 set -euo pipefail
-exec python3 "$(dirname "$0")/cluster.py" "$@"
+exec "$(dirname "$0")/../scripts/run-tool" bench.cluster "$@"

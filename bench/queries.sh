@@ -4,4 +4,4 @@
 #
 #   bench/queries.sh TEXTS [--vectors FOLDER [--count N]] [--only filters,...] [--binary build/release/vectron]
 set -euo pipefail
-exec python3 "$(dirname "$0")/queries.py" "$@"
+exec "$(dirname "$0")/../scripts/run-tool" bench.queries "$@"

@@ -4,4 +4,4 @@
 #
 #   bench/standalone.sh FOLDER [--quick] [--kills N] [--binary build/release/vectron]
 set -euo pipefail
-exec python3 "$(dirname "$0")/standalone.py" "$@"
+exec "$(dirname "$0")/../scripts/run-tool" bench.standalone "$@"

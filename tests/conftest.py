@@ -10,11 +10,7 @@ import sys
 
 import pytest
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "scripts"))
-
-import texmex  # noqa: E402
-import vectron_process  # noqa: E402
+from vectron_tools import ROOT, texmex, vectron_process
 
 
 @pytest.fixture(scope="session")

@@ -6,7 +6,7 @@ import network
 import pytest
 import workload
 
-import local_cluster
+from vectron_tools import local_cluster
 
 
 @pytest.fixture

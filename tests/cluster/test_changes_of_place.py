@@ -5,7 +5,7 @@ import shutil
 import signal
 import time
 
-import local_cluster
+from vectron_tools import local_cluster
 import pytest
 from test_formation import get, put
 

@@ -6,7 +6,7 @@ import pathlib
 import random
 import subprocess
 
-import texmex
+from vectron_tools import texmex
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 DIMENSION = 16

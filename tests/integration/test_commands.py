@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-import vectron_process
+from vectron_tools import vectron_process
 
 
 @pytest.fixture(scope="module")

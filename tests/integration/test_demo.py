@@ -3,7 +3,6 @@
 import json
 import pathlib
 import subprocess
-import sys
 
 import pytest
 
@@ -23,7 +22,7 @@ def texmex_set(vectors, binary, tmp_path_factory):
 
 
 def test_the_demo_runs_to_its_table_and_report(binary, texmex_set, tmp_path):
-    done = subprocess.run([sys.executable, ROOT / "scripts" / "demo", "--binary", binary, "--data",
+    done = subprocess.run([ROOT / "scripts" / "demo", "--binary", binary, "--data",
                            texmex_set, "--out", tmp_path / "out"], capture_output=True, text=True,
                           timeout=300, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -36,7 +35,7 @@ def test_the_demo_runs_to_its_table_and_report(binary, texmex_set, tmp_path):
 
 
 def test_the_demo_fails_by_name(binary, tmp_path):
-    done = subprocess.run([sys.executable, ROOT / "scripts" / "demo", "--binary", binary, "--data",
+    done = subprocess.run([ROOT / "scripts" / "demo", "--binary", binary, "--data",
                            tmp_path], capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 1 and "no base.bvecs" in done.stdout
 

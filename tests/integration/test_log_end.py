@@ -56,7 +56,7 @@ DAMAGES = {
 @pytest.fixture(scope="module")
 def two_segments(binary, tmp_path_factory):
     """A data directory after kill -9, the log's second segment holding acknowledged writes."""
-    import vectron_process
+    from vectron_tools import vectron_process
 
     folder = tmp_path_factory.mktemp("two")
     server = vectron_process.Server(binary, folder / "data", folder / "log").start()

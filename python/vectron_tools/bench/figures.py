@@ -8,9 +8,7 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "scripts"))
-import texmex  # noqa: E402
-import vectron_process  # noqa: E402
+from vectron_tools import texmex, vectron_process
 
 
 class BenchFailed(Exception):

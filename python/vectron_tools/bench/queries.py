@@ -7,12 +7,12 @@ import pathlib
 import statistics
 import sys
 
-import fields
-from figures import report, say, vectron_process
-from rest import Connection, encode, store_points
-from texts import Texts, passes, recall
+from vectron_tools import BUILD_DIR, vectron_process
+from vectron_tools.bench import fields
+from vectron_tools.bench.figures import report, say
+from vectron_tools.bench.rest import Connection, encode, store_points
+from vectron_tools.bench.texts import Texts, passes, recall
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
 TEXTS = "/collections/texts"
 PARTS = ["filters", "words", "fields"]
 K = 10
@@ -216,7 +216,7 @@ def parse_arguments():
     parser.add_argument("--vectors", type=pathlib.Path, metavar="FOLDER",
                         help="a TEXMEX set, to store with fields and without")
     parser.add_argument("--count", type=int, default=0, help="so many of --vectors; 0: all")
-    parser.add_argument("--binary", default=ROOT / "build" / "release" / "vectron")
+    parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
     parser.add_argument("--only", type=lambda text: text.split(","),
                         help=f"parts of {','.join(PARTS)}; without --vectors there are no fields")
     parser.add_argument("--keep", type=pathlib.Path, metavar="FOLDER",
@@ -224,7 +224,7 @@ def parse_arguments():
     parser.add_argument("--rounds", type=int, default=5, help="how often each search is repeated")
     parser.add_argument("--quick", action="store_true", help="few queries, to see that it works")
     parser.add_argument("--out", type=pathlib.Path,
-                        default=ROOT / "build" / "bench" / "queries.json")
+                        default=BUILD_DIR / "bench" / "queries.json")
     arguments = parser.parse_args()
     arguments.only = arguments.only or [part for part in PARTS
                                         if part != "fields" or arguments.vectors]

@@ -7,7 +7,7 @@ import math
 import struct
 import zlib
 
-import texmex
+from vectron_tools import texmex
 
 QUERIES_SHOWN = 60
 

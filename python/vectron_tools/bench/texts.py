@@ -3,7 +3,8 @@ reads them: see bench/README.md for the files."""
 
 import json
 
-from figures import BenchFailed, texmex
+from vectron_tools import texmex
+from vectron_tools.bench.figures import BenchFailed
 
 # Scores in the file are rounded.
 SAME_SCORE = 2e-6

@@ -6,9 +6,7 @@ import math
 import time
 from dataclasses import dataclass
 
-import cluster_load
-import local_cluster
-import texmex
+from vectron_tools import cluster_load, local_cluster, texmex
 
 COLLECTION = "demo"
 # Stored one by one while a process is killed; the rest before.

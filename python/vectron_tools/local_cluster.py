@@ -13,7 +13,7 @@ import socket
 import statistics
 import time
 
-import vectron_process
+from vectron_tools import vectron_process
 
 STATE_FILE = "cluster.json"
 

@@ -1,12 +1,12 @@
 """What five indexed fields cost a collection of many vectors: a part of bench/queries.sh."""
 
-import json
 import statistics
 import threading
 import time
 
-from figures import BenchFailed, say, texmex
-from rest import Connection, store_points
+from vectron_tools import texmex
+from vectron_tools.bench.figures import BenchFailed, say
+from vectron_tools.bench.rest import Connection, store_points
 
 POINTS = "/collections/points"
 FIELDS = {"tenant": "keyword", "colour": "keyword", "size": "integer", "price": "float",

@@ -5,17 +5,11 @@ import json
 import pathlib
 import random
 import statistics
-import sys
 import threading
 import time
 
-from figures import BenchFailed, report, say
-
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "scripts"))
-import cluster_load  # noqa: E402
-import local_cluster  # noqa: E402
-import texmex  # noqa: E402
+from vectron_tools import BUILD_DIR, cluster_load, local_cluster, texmex
+from vectron_tools.bench.figures import BenchFailed, report, say
 
 COLLECTION = "bench"
 DIMENSION = 64
@@ -268,12 +262,12 @@ def rows_of(result):
 def parse_arguments():
     parser = argparse.ArgumentParser(prog="bench/cluster.sh",
                                      description="Measure three processes of Vectron.")
-    parser.add_argument("--binary", default=ROOT / "build" / "release" / "vectron")
+    parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
     parser.add_argument("--kills", type=int, default=20, help="kill -9 so often")
     parser.add_argument("--data", help="a TEXMEX set, to store with one replica and with three")
     parser.add_argument("--quick", action="store_true", help="few events, to see that it works")
     parser.add_argument("--out", type=pathlib.Path,
-                        default=ROOT / "build" / "bench" / "cluster.json")
+                        default=BUILD_DIR / "bench" / "cluster.json")
     arguments = parser.parse_args()
     if arguments.quick:
         arguments.kills = min(arguments.kills, 3)

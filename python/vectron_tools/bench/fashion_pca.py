@@ -1,6 +1,6 @@
 """Makes a set of real floats: Fashion-MNIST, reduced to its principal components.
 
-    build/venv/bin/python bench/fashion_pca.py FOLDER [--dimension 128]
+    PYTHON=build/venv/bin/python scripts/run-tool bench.fashion_pca FOLDER [--dimension 128]
 
 Writes FOLDER/base.fvecs (the 60,000 training images), query.fvecs (the 10,000 test images) and
 groundtruth.ivecs (the 100 nearest under l2, found by computing every distance in doubles). The
@@ -15,8 +15,7 @@ import sys
 
 import numpy
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "scripts"))
-import texmex  # noqa: E402
+from vectron_tools import texmex
 
 NEIGHBOURS = 100
 QUERIES_AT_ONCE = 500

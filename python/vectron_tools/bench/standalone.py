@@ -15,12 +15,8 @@ import sys
 import threading
 import time
 
-from figures import BenchFailed, report, say
-
-ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "scripts"))
-import texmex  # noqa: E402
-import vectron_process  # noqa: E402
+from vectron_tools import BUILD_DIR, texmex, vectron_process
+from vectron_tools.bench.figures import BenchFailed, report, say
 
 COLLECTION = "bench"
 K = 10
@@ -428,13 +424,13 @@ def parse_arguments():
     parser = argparse.ArgumentParser(prog="bench/standalone.sh",
                                      description="Measure one process of Vectron.")
     parser.add_argument("folder", help="a data set in TEXMEX format")
-    parser.add_argument("--binary", default=ROOT / "build" / "release" / "vectron")
+    parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
     parser.add_argument("--kills", type=int, default=20, help="kill -9 so often; 0: not at all")
     parser.add_argument("--seed", type=int, default=1, help="of the moments of the kills")
     parser.add_argument("--quick", action="store_true",
                         help="short runs, to see that it works: targets are not judged")
     parser.add_argument("--out", type=pathlib.Path,
-                        default=ROOT / "build" / "bench" / "standalone.json")
+                        default=BUILD_DIR / "bench" / "standalone.json")
     return parser.parse_args()
 
 

@@ -1,0 +1,1 @@
+"""Benchmarks of Vectron alone; bench/README.md describes them."""
