@@ -1,6 +1,7 @@
 vectron_library(vectron_common
   SOURCES
     atomic_file.cc
+    cgroup.cc
     check.cc
     clock.cc
     collection.cc
@@ -40,6 +41,7 @@ vectron_library(vectron_common
 vectron_test(common_test
   SOURCES
     atomic_file_test.cc
+    cgroup_test.cc
     collection_test.cc
     disk_room_test.cc
     error_test.cc

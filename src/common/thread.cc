@@ -7,9 +7,11 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cmath>
 #include <memory>
 #include <vector>
 
+#include "common/cgroup.h"
 #include "common/check.h"
 
 namespace vectron {
@@ -60,7 +62,9 @@ int UsableCores() {
   cpu_set_t set;
   CPU_ZERO(&set);
   if (sched_getaffinity(0, sizeof(set), &set) != 0) return 1;
-  return std::max(1, CPU_COUNT(&set));
+  static const std::optional<double> quota = ReadCgroupLimits().cpu_cores;
+  const double cores = std::max(1, CPU_COUNT(&set));
+  return static_cast<int>(std::ceil(std::min(cores, quota.value_or(cores))));
 }
 
 }  // namespace vectron

@@ -32,7 +32,7 @@ class Thread {
 // own, and returns when all have returned. For work that is worth starting threads for.
 void RunInParallel(const std::string& name, int count, const std::function<void(int)>& body);
 
-// Processors this process may run on; at least 1.
+// The smaller of the CPU affinity and the cgroup CPU quota (rounded up); at least 1.
 int UsableCores();
 
 }  // namespace vectron
