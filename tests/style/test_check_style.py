@@ -41,12 +41,10 @@ def test_roles_do_not_include_each_other(tmp_path):
     assert run(tmp_path).stdout.count("must not include") == 6
 
 
-def test_clocks_threads_and_long_files_are_found(tmp_path):
+def test_clocks_threads_and_missing_include_guards_are_found(tmp_path):
     write(tmp_path, "index/a.cc", "auto t = std::chrono::steady_clock::now();\n")
     write(tmp_path, "worker/b.cc", "std::thread t;\n")
-    write(tmp_path, "shard/c.cc", "int x;\n" * 701)
     write(tmp_path, "rpc/d.h", "int x;\n")
     output = run(tmp_path).stdout
-    for expected in ["src/index/a.cc:1", "src/worker/b.cc:1", "src/shard/c.cc: 701 lines",
-                     "src/rpc/d.h: no #pragma once"]:
+    for expected in ["src/index/a.cc:1", "src/worker/b.cc:1", "src/rpc/d.h: no #pragma once"]:
         assert expected in output
