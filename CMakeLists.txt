@@ -4,6 +4,7 @@ project(vectron VERSION 0.1.0 LANGUAGES C CXX)
 list(APPEND CMAKE_MODULE_PATH "${CMAKE_SOURCE_DIR}/cmake")
 option(VECTRON_BUILD_TESTS "Build unit tests" ON)
 option(VECTRON_BUILD_BENCHMARKS "Build the programs under bench/" ON)
+option(VECTRON_UNITY_BUILD "Compile the sources of each directory as one translation unit" ON)
 set(VECTRON_SANITIZE "" CACHE STRING "Sanitizers for -fsanitize=, comma separated")
 
 include(VectronCompiler)

@@ -15,11 +15,8 @@ set(CMAKE_C_FLAGS_DEBUG "-O1 -g1")
 
 find_program(CCACHE_PROGRAM ccache)
 if(CCACHE_PROGRAM)
-  # ccache can reuse a compilation that goes through a precompiled header only
-  # when told not to compare its timestamps; relative paths let two checkouts
-  # share one cache.
-  set(VECTRON_CCACHE
-      ${CMAKE_COMMAND} -E env "CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime"
+  # Relative paths let several checkouts share one cache.
+  set(VECTRON_CCACHE ${CMAKE_COMMAND} -E env
       "CCACHE_BASEDIR=${CMAKE_SOURCE_DIR}" "CCACHE_NOHASHDIR=1" ${CCACHE_PROGRAM})
   set(CMAKE_C_COMPILER_LAUNCHER ${VECTRON_CCACHE})
   set(CMAKE_CXX_COMPILER_LAUNCHER ${VECTRON_CCACHE})
@@ -37,8 +34,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # Wrong under -O3 with gcc 12's inlined std::string and std::vector.
   target_compile_options(vectron_flags INTERFACE -Wno-restrict -Wno-array-bounds
                          -Wno-stringop-overflow -Wno-stringop-overread -Wno-maybe-uninitialized)
-  # Precompiled headers and ccache work together only with this.
-  add_compile_options(-fpch-preprocess)
+  # In a unity build gcc treats every source as a header and warns about its file-local types.
+  target_compile_options(vectron_flags INTERFACE -Wno-subobject-linkage)
 endif()
 
 find_program(LLD_PROGRAM ld.lld)

@@ -1,9 +1,40 @@
+# vectron_add_sources(<target> a.cc ...)
+#   Adds sources to a target. With VECTRON_UNITY_BUILD those of one directory are compiled together,
+#   so headers are parsed and templates instantiated once; their file-local names must differ.
+#   Generated sources (absolute paths) and sources with their own compiler flags are compiled
+#   separately; set those flags before this call.
+#
+#   CMake's UNITY_BUILD includes sources by absolute path, which defeats a shared ccache.
+function(vectron_add_sources target)
+  set(units)
+  foreach(source IN LISTS ARGN)
+    get_source_file_property(options ${source} COMPILE_OPTIONS)
+    get_source_file_property(definitions ${source} COMPILE_DEFINITIONS)
+    if(NOT VECTRON_UNITY_BUILD OR IS_ABSOLUTE "${source}" OR options OR definitions)
+      target_sources(${target} PRIVATE ${source})
+      continue()
+    endif()
+    cmake_path(GET source PARENT_PATH directory)
+    string(MAKE_C_IDENTIFIER "${target}/${directory}" unit)
+    file(RELATIVE_PATH path "${CMAKE_SOURCE_DIR}/src" "${CMAKE_CURRENT_SOURCE_DIR}/${source}")
+    string(APPEND includes_${unit} "#include \"${path}\"\n")
+    list(APPEND units ${unit})
+  endforeach()
+  list(REMOVE_DUPLICATES units)
+  foreach(unit IN LISTS units)
+    set(file "${CMAKE_CURRENT_BINARY_DIR}/unity/${unit}.cc")
+    file(CONFIGURE OUTPUT "${file}" CONTENT "${includes_${unit}}")
+    target_sources(${target} PRIVATE "${file}")
+  endforeach()
+endfunction()
+
 # vectron_library(<name> SOURCES a.cc ... DEPS x ... [PRIVATE_DEPS y ...])
 #   One library a folder; DEPS are the only edges by which folders may use each
 #   other (scripts/check-style holds the includes to the same table).
 function(vectron_library name)
   cmake_parse_arguments(ARG "" "" "SOURCES;DEPS;PRIVATE_DEPS" ${ARGN})
-  add_library(${name} STATIC ${ARG_SOURCES})
+  add_library(${name} STATIC)
+  vectron_add_sources(${name} ${ARG_SOURCES})
   target_link_libraries(${name} PUBLIC vectron_flags ${ARG_DEPS} PRIVATE ${ARG_PRIVATE_DEPS})
 endfunction()
 
@@ -23,7 +54,8 @@ function(vectron_test name)
   if(VECTRON_SANITIZE)
     math(EXPR ARG_TIMEOUT "${ARG_TIMEOUT} * 5")  # about as much slower
   endif()
-  add_executable(${name} ${ARG_SOURCES})
+  add_executable(${name})
+  vectron_add_sources(${name} ${ARG_SOURCES})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/tests")
   target_link_libraries(${name} PRIVATE vectron_flags ${ARG_DEPS} GTest::gmock GTest::gtest GTest::gtest_main)
   if(NOT ARG_SHARDS)

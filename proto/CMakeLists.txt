@@ -1,20 +1,3 @@
-# The headers of gRPC take seconds to parse, so they are compiled once, here.
-# vectron_use_grpc_pch(<target>)
-#   For every target whose sources include them.
-add_library(vectron_grpc_pch STATIC grpc_pch.cc)
-target_link_libraries(vectron_grpc_pch PUBLIC gRPC::grpc++ protobuf::libprotobuf)
-target_precompile_headers(vectron_grpc_pch PRIVATE <grpcpp/grpcpp.h>
-                          <google/protobuf/arena.h> <google/protobuf/message.h>)
-
-function(vectron_use_grpc_pch target)
-  get_target_property(type ${target} TYPE)
-  if(type STREQUAL "EXECUTABLE")
-    # As the libraries are, or the compiler refuses the precompiled header.
-    target_compile_options(${target} PRIVATE -fPIC)
-  endif()
-  target_precompile_headers(${target} REUSE_FROM vectron_grpc_pch)
-endfunction()
-
 # vectron_proto(<name> PROTOS a.proto ... [GRPC] [DEPS x ...])
 #   A library of the C++ that protoc makes of .proto files, which are named by
 #   their path from this folder; GRPC adds their services. The code is made in the
@@ -54,7 +37,6 @@ function(vectron_proto name)
   target_link_libraries(${name} PUBLIC protobuf::libprotobuf ${ARG_DEPS})
   if(ARG_GRPC)
     target_link_libraries(${name} PUBLIC gRPC::grpc++)
-    vectron_use_grpc_pch(${name})
   endif()
 endfunction()
 

@@ -9,6 +9,8 @@ add_custom_target(vectron_revision
   BYPRODUCTS "${VECTRON_GENERATED_DIR}/vectron_revision.h"
   COMMENT "" VERBATIM)
 
+set_source_files_properties(version.cc PROPERTIES COMPILE_DEFINITIONS
+  "VECTRON_VERSION=\"${PROJECT_VERSION}\";VECTRON_BUILD_TYPE=\"${CMAKE_BUILD_TYPE}\"")
 vectron_library(vectron_cmd
   SOURCES
     admin/admin_command.cc
@@ -40,8 +42,6 @@ if(TARGET generated_sources)
   add_dependencies(generated_sources vectron_revision)
 endif()
 target_include_directories(vectron_cmd PRIVATE "${VECTRON_GENERATED_DIR}")
-set_source_files_properties(version.cc PROPERTIES COMPILE_DEFINITIONS
-  "VECTRON_VERSION=\"${PROJECT_VERSION}\";VECTRON_BUILD_TYPE=\"${CMAKE_BUILD_TYPE}\"")
 
 vectron_library(vectron_bench
   SOURCES
@@ -60,8 +60,6 @@ vectron_library(vectron_bench
   DEPS vectron_cmd
   PRIVATE_DEPS CLI11::CLI11)
 
-vectron_use_grpc_pch(vectron_cmd)
-vectron_use_grpc_pch(vectron_bench)
 
 # The database itself.
 vectron_library(vectron_serve
@@ -77,7 +75,6 @@ vectron_library(vectron_serve
   DEPS vectron_cmd vectron_consensus vectron_gateway vectron_gateway_grpc vectron_gateway_rest
        vectron_peer vectron_placement vectron_rpc vectron_worker
   PRIVATE_DEPS CLI11::CLI11)
-vectron_use_grpc_pch(vectron_serve)
 
 add_executable(vectron main.cc)
 target_link_libraries(vectron PRIVATE vectron_bench vectron_cmd vectron_serve CLI11::CLI11)

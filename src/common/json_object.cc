@@ -90,8 +90,8 @@ std::string Join(const std::vector<Member>& members) {
 }
 
 // The members of `base` whose key is in `keys`, or those whose key is not.
-StatusOr<std::string> Filter(std::string_view base, const std::vector<std::string>& keys,
-                             bool keep) {
+StatusOr<std::string> FilterMembers(std::string_view base, const std::vector<std::string>& keys,
+                                    bool keep) {
   VECTRON_ASSIGN_OR_RETURN(std::vector<Member> members, Members(base));
   const StringSet set(keys.begin(), keys.end());
   std::erase_if(members, [&](const Member& member) { return set.contains(member.key) != keep; });
@@ -148,11 +148,11 @@ StatusOr<std::string> MergeJsonObjects(std::string_view base, std::string_view p
 }
 
 StatusOr<std::string> RemoveJsonKeys(std::string_view base, const std::vector<std::string>& keys) {
-  return Filter(base, keys, /*keep=*/false);
+  return FilterMembers(base, keys, /*keep=*/false);
 }
 
 StatusOr<std::string> KeepJsonKeys(std::string_view base, const std::vector<std::string>& keys) {
-  return Filter(base, keys, /*keep=*/true);
+  return FilterMembers(base, keys, /*keep=*/true);
 }
 
 void AppendJsonString(std::string_view text, std::string* out) {

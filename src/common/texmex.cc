@@ -19,7 +19,7 @@ namespace {
 
 static_assert(std::endian::native == std::endian::little);
 
-constexpr size_t kHeaderBytes = sizeof(int32_t);
+constexpr size_t kDimensionBytes = sizeof(int32_t);
 // Far above any real data set; keeps a garbage header from overflowing sizes.
 constexpr int32_t kWidthMax = 1 << 20;
 
@@ -42,7 +42,7 @@ int32_t HeaderAt(const MappedFile& file, size_t offset) {
 // Checks that the file is whole records of one width.
 StatusOr<Shape> CheckRecords(const MappedFile& file, const std::string& path,
                              size_t component_bytes) {
-  if (file.size() < kHeaderBytes) {
+  if (file.size() < kDimensionBytes) {
     return InvalidArgument(fmt::format("{}: no record in {} bytes", path, file.size()));
   }
   const int32_t width = HeaderAt(file, 0);
@@ -50,7 +50,7 @@ StatusOr<Shape> CheckRecords(const MappedFile& file, const std::string& path,
     return InvalidArgument(
         fmt::format("{}: record 0 says it has {} components; not a TEXMEX file?", path, width));
   }
-  const size_t record_bytes = kHeaderBytes + static_cast<size_t>(width) * component_bytes;
+  const size_t record_bytes = kDimensionBytes + static_cast<size_t>(width) * component_bytes;
   for (size_t offset = 0, row = 0; offset < file.size(); offset += record_bytes, ++row) {
     if (file.size() - offset < record_bytes) {
       return InvalidArgument(fmt::format("{}: record {} is torn: {} of {} bytes", path, row,
@@ -114,12 +114,12 @@ void VectorFile::CopyRow(size_t row, std::span<float> out) const {
   VECTRON_CHECK(row < count_);
   VECTRON_CHECK(out.size() == dimension_);
   const size_t component_bytes = bytes_ ? sizeof(uint8_t) : sizeof(float);
-  const char* record = file_->data() + row * (kHeaderBytes + dimension_ * component_bytes);
+  const char* record = file_->data() + row * (kDimensionBytes + dimension_ * component_bytes);
   if (!bytes_) {
-    std::memcpy(out.data(), record + kHeaderBytes, dimension_ * sizeof(float));
+    std::memcpy(out.data(), record + kDimensionBytes, dimension_ * sizeof(float));
     return;
   }
-  const auto* components = reinterpret_cast<const uint8_t*>(record + kHeaderBytes);
+  const auto* components = reinterpret_cast<const uint8_t*>(record + kDimensionBytes);
   for (uint32_t i = 0; i < dimension_; ++i) out[i] = components[i];
 }
 
@@ -134,8 +134,8 @@ StatusOr<IdFile> IdFile::Open(const std::string& path) {
 
 std::span<const int32_t> IdFile::Row(size_t row) const {
   VECTRON_CHECK(row < count_);
-  const char* record = file_->data() + row * (kHeaderBytes + width_ * sizeof(int32_t));
-  return {reinterpret_cast<const int32_t*>(record + kHeaderBytes), width_};
+  const char* record = file_->data() + row * (kDimensionBytes + width_ * sizeof(int32_t));
+  return {reinterpret_cast<const int32_t*>(record + kDimensionBytes), width_};
 }
 
 StatusOr<std::unique_ptr<IdFileWriter>> IdFileWriter::Create(const std::string& path) {

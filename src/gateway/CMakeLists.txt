@@ -44,7 +44,6 @@ vectron_library(vectron_gateway_grpc
     grpc/payload_cut.cc
     grpc/search_response.cc
   DEPS vectron_gateway vectron_rpc vectron_proto_v1)
-vectron_use_grpc_pch(vectron_gateway_grpc)
 
 vectron_test(gateway_test
   SOURCES
@@ -69,7 +68,6 @@ if(VECTRON_BUILD_TESTS AND NOT VECTRON_SANITIZE MATCHES "thread")
       grpc/grpc_service_test.cc
       grpc/search_response_test.cc
     DEPS vectron_gateway_grpc vectron_proto_status)
-  vectron_use_grpc_pch(gateway_grpc_test)
 endif()
 
 add_subdirectory(rest)

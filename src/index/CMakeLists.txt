@@ -64,6 +64,10 @@ elseif(CMAKE_SYSTEM_PROCESSOR MATCHES "aarch64|arm64")
     COMPILE_OPTIONS "-march=armv8.2-a+dotprod")
 endif()
 
+if(VECTRON_BUILD_TESTS)
+  set_source_files_properties(testing/fixtures.cc PROPERTIES COMPILE_DEFINITIONS
+    "VECTRON_SOURCE_DIR=\"${CMAKE_SOURCE_DIR}\"")
+endif()
 vectron_test(index_test
   SOURCES
     checkpoint/checkpoint_test.cc
@@ -95,10 +99,6 @@ vectron_test(index_test
   ONE_THREAD
   SHARDS 4
   TIMEOUT 600)
-if(VECTRON_BUILD_TESTS)
-  set_source_files_properties(testing/fixtures.cc PROPERTIES COMPILE_DEFINITIONS
-    "VECTRON_SOURCE_DIR=\"${CMAKE_SOURCE_DIR}\"")
-endif()
 
 vectron_test(index_threads_test
   SOURCES

@@ -7,7 +7,7 @@ namespace vectron::index {
 namespace {
 
 // Floats are no more exact than this part of themselves.
-constexpr double kRounding = 1e-6;
+constexpr double kGuardRounding = 1e-6;
 
 }  // namespace
 
@@ -31,7 +31,7 @@ double CodeNoise::Loss(const float* nearest, size_t count, double bound) const {
   double lost = 0;
   for (size_t i = 0; i < count; ++i) {
     // Without noise, what lies at the bound is as good as what was left out.
-    if (deviation_ <= kRounding * std::abs(nearest[i])) continue;
+    if (deviation_ <= kGuardRounding * std::abs(nearest[i])) continue;
     lost += PartBeyond((end - nearest[i]) / deviation_);
   }
   return lost / static_cast<double>(count);

@@ -16,16 +16,16 @@ using testing::SearchOrDie;
 using testing::TrueDistance;
 using testing::Vectors;
 
-constexpr size_t kDimension = 12;
+constexpr size_t kScaledDimension = 12;
 constexpr uint32_t kK = 10;
 
-struct Case {
+struct MagnitudeCase {
   Metric metric;
   float vectors_size;
   float query_size;
 };
 
-void PrintTo(const Case& c, std::ostream* out) {
+void PrintTo(const MagnitudeCase& c, std::ostream* out) {
   *out << "metric " << static_cast<int>(c.metric) << ", vectors of " << c.vectors_size
        << ", queries of " << c.query_size;
 }
@@ -37,7 +37,7 @@ Vectors OfSize(Vectors vectors, float size) {
   return vectors;
 }
 
-class Magnitudes : public ::testing::TestWithParam<Case> {
+class Magnitudes : public ::testing::TestWithParam<MagnitudeCase> {
  protected:
   // The part of the kK nearest that are among the hits, which must be in order, with their
   // distances: those that a float can hold.
@@ -67,14 +67,14 @@ class Magnitudes : public ::testing::TestWithParam<Case> {
   }
 
   const Vectors vectors_ =
-      OfSize(testing::ClusteredVectors(1100, kDimension, 1), GetParam().vectors_size);
+      OfSize(testing::ClusteredVectors(1100, kScaledDimension, 1), GetParam().vectors_size);
   const Vectors queries_ =
-      OfSize(testing::ClusteredVectors(15, kDimension, 2), GetParam().query_size);
+      OfSize(testing::ClusteredVectors(15, kScaledDimension, 2), GetParam().query_size);
 };
 
 TEST_P(Magnitudes, NearestComeFirst) {
   for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
-    IndexOptions options{.dimension = kDimension,
+    IndexOptions options{.dimension = kScaledDimension,
                          .metric = GetParam().metric,
                          .quantization = quantization,
                          .m = 6,
@@ -94,8 +94,8 @@ TEST_P(Magnitudes, NearestComeFirst) {
   }
 }
 
-std::vector<Case> Cases() {
-  std::vector<Case> cases;
+std::vector<MagnitudeCase> Cases() {
+  std::vector<MagnitudeCase> cases;
   for (const Metric metric : kMetrics) {
     for (const float size : {1e-30f, 1e-18f, 1.0f, 1e15f}) {
       cases.push_back({metric, size, size});

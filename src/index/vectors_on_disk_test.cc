@@ -16,12 +16,12 @@ using testing::TempFile;
 using testing::Vectors;
 using vectron::testing::SmallFiles;
 
-constexpr uint32_t kDimension = 256;  // a kilobyte
+constexpr uint32_t kDiskDimension = 256;  // a kilobyte
 
 class VectorsOnDisk : public ::testing::Test {
  protected:
   IndexOptions OnDisk(Quantization quantization = Quantization::kSq8) const {
-    return {.dimension = kDimension,
+    return {.dimension = kDiskDimension,
             .quantization = quantization,
             .m = 8,
             .ef_construction = 20,
@@ -36,7 +36,7 @@ class VectorsOnDisk : public ::testing::Test {
 };
 
 void ExpectAlike(const VectorIndex& a, const VectorIndex& b) {
-  for (const auto& query : ClusteredVectors(20, kDimension, 3)) {
+  for (const auto& query : ClusteredVectors(20, kDiskDimension, 3)) {
     for (const bool exact : {false, true}) {
       EXPECT_EQ(SearchOrDie(a, query, {.exact = exact}), SearchOrDie(b, query, {.exact = exact}));
     }
@@ -46,7 +46,7 @@ void ExpectAlike(const VectorIndex& a, const VectorIndex& b) {
 }
 
 TEST_F(VectorsOnDisk, AreFoundAsThoseInMemoryAre) {
-  const Vectors vectors = ClusteredVectors(1500, kDimension, 1);
+  const Vectors vectors = ClusteredVectors(1500, kDiskDimension, 1);
   for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
     const auto on_disk = testing::MakeIndex(OnDisk(quantization));
     const auto in_memory = testing::MakeIndex(InMemory(OnDisk(quantization)));
@@ -55,12 +55,12 @@ TEST_F(VectorsOnDisk, AreFoundAsThoseInMemoryAre) {
       LinkAll(*index);
       for (size_t i = 0; i < 200; ++i) index->Delete(slots[i]);
       testing::ConsolidateAll(*index);
-      testing::PutAll(*index, ClusteredVectors(100, kDimension, 2));
+      testing::PutAll(*index, ClusteredVectors(100, kDiskDimension, 2));
       LinkAll(*index);
     }
     ExpectAlike(*on_disk, *in_memory);
     const IndexStats stats = on_disk->Stats();
-    const uint64_t bytes = vectors.size() * kDimension * sizeof(float);
+    const uint64_t bytes = vectors.size() * kDiskDimension * sizeof(float);
     EXPECT_GE(stats.mapped_bytes, bytes);
     EXPECT_LE(stats.mapped_bytes, 2 * bytes);
     EXPECT_EQ(stats.cold_bytes, 0u);
@@ -72,7 +72,7 @@ TEST_F(VectorsOnDisk, AreFoundAsThoseInMemoryAre) {
 // A crash runs no destructor: what has no name it cannot leave behind.
 TEST_F(VectorsOnDisk, AreInNoFileThatCouldBeLeftBehind) {
   const auto index = testing::MakeIndex(OnDisk());
-  testing::PutAll(*index, ClusteredVectors(100, kDimension, 1));
+  testing::PutAll(*index, ClusteredVectors(100, kDiskDimension, 1));
   EXPECT_GT(index->Stats().mapped_bytes, 0u);
   EXPECT_TRUE(std::filesystem::is_empty(dir_.path()));
 }
@@ -81,8 +81,8 @@ TEST_F(VectorsOnDisk, AreInNoFileThatCouldBeLeftBehind) {
 TEST_F(VectorsOnDisk, ComeBackFromACheckpointWhereverTheyWere) {
   constexpr size_t kCount = 20'000;
   const auto vector_of = [](size_t i) {
-    std::vector<float> vector(kDimension, static_cast<float>(i % 100));
-    vector[i % kDimension] = static_cast<float>(i) / 8;
+    std::vector<float> vector(kDiskDimension, static_cast<float>(i % 100));
+    vector[i % kDiskDimension] = static_cast<float>(i) / 8;
     return vector;
   };
   for (const bool was_on_disk : {false, true}) {
@@ -102,7 +102,7 @@ TEST_F(VectorsOnDisk, ComeBackFromACheckpointWhereverTheyWere) {
 
 TEST_F(VectorsOnDisk, AFullDiskRefusesVectorsAndKeepsThoseThatAreThere) {
   const auto index = testing::CreateOrDie(OnDisk());
-  const Vectors vectors = ClusteredVectors(5000, kDimension, 1);
+  const Vectors vectors = ClusteredVectors(5000, kDiskDimension, 1);
   size_t count = 0;
   {
     const SmallFiles full(2 << 20);
@@ -129,7 +129,7 @@ TEST_F(VectorsOnDisk, ADirectoryThatIsNotThereIsNamed) {
   IndexOptions options = OnDisk();
   options.vectors_dir = dir_.Join("missing");
   const Status status =
-      testing::CreateOrDie(options)->Put(std::vector<float>(kDimension, 1), 0).status();
+      testing::CreateOrDie(options)->Put(std::vector<float>(kDiskDimension, 1), 0).status();
   EXPECT_EQ(ReasonOf(status), Reason::kInternal);
   EXPECT_NE(status.message().find(options.vectors_dir), std::string::npos) << status;
 }

@@ -9,7 +9,7 @@
 namespace vectron::placement {
 namespace {
 
-constexpr std::chrono::milliseconds kRetryDelay{10};
+constexpr std::chrono::milliseconds kProposalRetryDelay{10};
 
 Status ShuttingDown() { return MakeError(Reason::kShuttingDown, "placement is shutting down"); }
 
@@ -88,9 +88,10 @@ void GroupClient::TryRead(const std::shared_ptr<ReadCall>& call) {
           if (!catalog->cluster_id.empty()) return call->answer(std::move(catalog));
           status = MakeError(Reason::kUnavailable, "the cluster is being initialised");
         }
-        const bool in_time = self->environment_.clock->Now() + kRetryDelay < call->deadline;
+        const bool in_time = self->environment_.clock->Now() + kProposalRetryDelay < call->deadline;
         if (!self->IsTransient(status) || !in_time) return call->answer(std::move(status));
-        self->environment_.timers->RunAfter(kRetryDelay, [self, call] { self->TryRead(call); });
+        self->environment_.timers->RunAfter(kProposalRetryDelay,
+                                            [self, call] { self->TryRead(call); });
       });
 }
 
@@ -122,9 +123,9 @@ void GroupClient::OnProposed(const std::shared_ptr<ChangeCall>& call,
   if (applied.ok()) return Finish(call, DecodeResult(applied->result));
   const Status& status = applied.status();
   if (IsOutcomeUnknown(status)) call->maybe_done = true;
-  const bool in_time = environment_.clock->Now() + kRetryDelay < call->deadline;
+  const bool in_time = environment_.clock->Now() + kProposalRetryDelay < call->deadline;
   if (IsTransient(status) && in_time) {
-    environment_.timers->RunAfter(kRetryDelay,
+    environment_.timers->RunAfter(kProposalRetryDelay,
                                   [self = shared_from_this(), call] { self->TryChange(call); });
     return;
   }

@@ -17,15 +17,11 @@ vectron_library(vectron_rpc
     urgency.cc
   DEPS vectron_common gRPC::grpc++ protobuf::libprotobuf vectron_nghttp2
   PRIVATE_DEPS vectron_proto_grpc vectron_proto_status absl::strings absl::synchronization)
-vectron_use_grpc_pch(vectron_rpc)
 
 vectron_test(rpc_test
   SOURCES connection_acceptor_test.cc grpc_server_test.cc grpc_wire_test.cc http2_session_test.cc
           status_test.cc
   DEPS vectron_rpc vectron_proto_grpc vectron_proto_status)
-if(VECTRON_BUILD_TESTS)
-  vectron_use_grpc_pch(rpc_test)
-endif()
 
 add_subdirectory(client)
 add_subdirectory(peer)

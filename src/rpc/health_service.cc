@@ -8,12 +8,12 @@ namespace vectron::rpc {
 namespace {
 
 namespace health = ::grpc::health::v1;
-using Request = health::HealthCheckRequest;
-using Response = health::HealthCheckResponse;
+using HealthRequest = health::HealthCheckRequest;
+using HealthResponse = health::HealthCheckResponse;
 constexpr char kService[] = "grpc.health.v1.Health";
 
-Response::ServingStatus StatusOf(bool serving) {
-  return serving ? Response::SERVING : Response::NOT_SERVING;
+HealthResponse::ServingStatus StatusOf(bool serving) {
+  return serving ? HealthResponse::SERVING : HealthResponse::NOT_SERVING;
 }
 
 StringSet WithServer(const std::vector<std::string>& services) {
@@ -25,7 +25,7 @@ StringSet WithServer(const std::vector<std::string>& services) {
 }  // namespace
 
 // Sends the status when it begins and, whenever it changed since it was sent, again.
-class HealthService::Watcher final : public StreamCall<Request, Response>,
+class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResponse>,
                                      public std::enable_shared_from_this<Watcher> {
  public:
   explicit Watcher(HealthService* service) : service_(*service) {}
@@ -67,12 +67,12 @@ class HealthService::Watcher final : public StreamCall<Request, Response>,
   // The status may have changed.
   void Update() {
     const bool serving = service_.IsServing();
-    Response response;
+    HealthResponse response;
     bool finish = false;
     {
       MutexLock lock(mutex_);
       if (!ready_ || finished_ || writing_) return;
-      const auto now = known_ ? StatusOf(serving) : Response::SERVICE_UNKNOWN;
+      const auto now = known_ ? StatusOf(serving) : HealthResponse::SERVICE_UNKNOWN;
       finish = ended_;
       if (finish) {
         finished_ = true;
@@ -91,26 +91,27 @@ class HealthService::Watcher final : public StreamCall<Request, Response>,
 
  private:
   HealthService& service_;
-  Request request_;
+  HealthRequest request_;
   Mutex mutex_;
   bool known_ ABSL_GUARDED_BY(mutex_) = false;
   bool ready_ ABSL_GUARDED_BY(mutex_) = false;  // the request was read
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
   bool ended_ ABSL_GUARDED_BY(mutex_) = false;
   bool finished_ ABSL_GUARDED_BY(mutex_) = false;
-  Response::ServingStatus sent_ ABSL_GUARDED_BY(mutex_) = Response::UNKNOWN;
+  HealthResponse::ServingStatus sent_ ABSL_GUARDED_BY(mutex_) = HealthResponse::UNKNOWN;
 };
 
 HealthService::HealthService(const std::vector<std::string>& services)
     : Service(kService), names_(WithServer(services)) {
-  AddUnary<Request, Response>("Check", [this](UnaryCall<Request, Response>* call) {
-    if (!Knows(call->request().service())) {
-      return call->Finish({grpc::StatusCode::NOT_FOUND,
-                           fmt::format("there is no service '{}'", call->request().service())});
-    }
-    call->response()->set_status(StatusOf(IsServing()));
-    call->Finish(grpc::Status::OK);
-  });
+  AddUnary<HealthRequest, HealthResponse>(
+      "Check", [this](UnaryCall<HealthRequest, HealthResponse>* call) {
+        if (!Knows(call->request().service())) {
+          return call->Finish({grpc::StatusCode::NOT_FOUND,
+                               fmt::format("there is no service '{}'", call->request().service())});
+        }
+        call->response()->set_status(StatusOf(IsServing()));
+        call->Finish(grpc::Status::OK);
+      });
   AddMethod("Watch", [this] { return std::make_shared<Watcher>(this); });
 }
 

@@ -16,7 +16,7 @@ namespace {
 using ::testing::HasSubstr;
 namespace fs = std::filesystem;
 
-std::string Message(const Status& status) { return std::string(status.message()); }
+std::string ErrorText(const Status& status) { return std::string(status.message()); }
 
 class ShardRecoveryTest : public ShardFixture {
  protected:
@@ -200,7 +200,7 @@ TEST_F(ShardRecoveryTest, AStoreWhoseStateTablesOrSizesAreDamagedIsRefusedByName
   const auto expect_refused = [&](const fs::path& file) {
     const Status status = TryStart();
     EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << file << ": " << status;
-    EXPECT_THAT(Message(status), HasSubstr(file.string()));
+    EXPECT_THAT(ErrorText(status), HasSubstr(file.string()));
   };
   const std::string store = StateDir() + "/store";
   for (const fs::path& table : FilesEnding(store, ".sst")) {
@@ -219,7 +219,7 @@ TEST_F(ShardRecoveryTest, AStoreWhoseStateTablesOrSizesAreDamagedIsRefusedByName
   for (const fs::path& table : FilesEnding(store, ".sst")) FlipByte(table, 3);
   const Status status = TryStart();
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
-  EXPECT_THAT(Message(status), HasSubstr(store));
+  EXPECT_THAT(ErrorText(status), HasSubstr(store));
   for (const fs::path& table : FilesEnding(store, ".sst")) FlipByte(table, 3);
   Start();
   ExpectEqualToModel();
@@ -251,8 +251,8 @@ TEST_F(ShardRecoveryTest, ScrubFindsDamageAndTheShardServesNoMore) {
 
   const auto expect_damage = [&](const Status& status) {
     EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
-    EXPECT_THAT(Message(status), HasSubstr(blob.string()));
-    EXPECT_THAT(Message(status), HasSubstr("at offset 30"));
+    EXPECT_THAT(ErrorText(status), HasSubstr(blob.string()));
+    EXPECT_THAT(ErrorText(status), HasSubstr("at offset 30"));
   };
   expect_damage(scrub_all());
   expect_damage(shard_->Damage());
@@ -293,7 +293,7 @@ TEST_F(ShardRecoveryTest, AReadThatMeetsDamageIsCorruptionAndEndsTheService) {
   };
   EXPECT_TRUE(get(1).ok());
   EXPECT_EQ(ReasonOf(get(0)), Reason::kCorruption) << get(0);
-  EXPECT_THAT(Message(get(0)), HasSubstr(StateDir() + "/store"));
+  EXPECT_THAT(ErrorText(get(0)), HasSubstr(StateDir() + "/store"));
   EXPECT_EQ(ReasonOf(get(1)), Reason::kCorruption);
   EXPECT_EQ(ReasonOf(shard_->Damage()), Reason::kCorruption);
   Kill();
@@ -309,7 +309,7 @@ TEST_F(ShardRecoveryTest, ASnapshotIsVerifiedWholeBeforeItIsAdopted) {
   FlipByte(FilesEnding(dir_.Join("snapshot"), ".blob").front(), 30 + 200);
   const Status status = shard_->RestoreSnapshot(dir_.Join("snapshot"));
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
-  EXPECT_THAT(Message(status), HasSubstr("at offset 30"));
+  EXPECT_THAT(ErrorText(status), HasSubstr("at offset 30"));
   ExpectEqualToModel();
 }
 
@@ -327,7 +327,7 @@ TEST_F(ShardRecoveryTest, AMissingStoreIsNotTakenForAnEmptyOne) {
   fs::rename(store, store + ".away");
   const Status status = TryStart();
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
-  EXPECT_THAT(Message(status), HasSubstr(store + "/CURRENT is missing"));
+  EXPECT_THAT(ErrorText(status), HasSubstr(store + "/CURRENT is missing"));
   fs::remove_all(store);
   fs::rename(store + ".away", store);
   Start();
@@ -348,7 +348,7 @@ TEST_F(ShardRecoveryTest, AShardThatMustExistIsNotMade) {
     for (int i = 0; i < 2; ++i) {
       const Status status = TryStart();
       EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
-      EXPECT_THAT(Message(status), HasSubstr(path + " is missing"));
+      EXPECT_THAT(ErrorText(status), HasSubstr(path + " is missing"));
     }
     EXPECT_FALSE(fs::exists(path));
     fs::rename(away, path);
@@ -388,7 +388,7 @@ TEST_F(ShardRecoveryTest, AStoreOfANewerFormatIsRefused) {
   }
   const Status status = TryStart();
   EXPECT_EQ(ReasonOf(status), Reason::kIncompatibleFormat) << status;
-  EXPECT_THAT(Message(status), HasSubstr(dir));
+  EXPECT_THAT(ErrorText(status), HasSubstr(dir));
 }
 
 // What the cluster map says now may be newer than its log, or older.
@@ -436,7 +436,7 @@ TEST_F(ShardRecoveryTest, AStoreOfTheFirstFormatIsCompleted) {
   options_.description.vectors[1].dimension = 4;
   const Status status = TryStart();
   EXPECT_EQ(ReasonOf(status), Reason::kIncompatibleFormat);
-  EXPECT_THAT(Message(status), HasSubstr("\"small\""));
+  EXPECT_THAT(ErrorText(status), HasSubstr("\"small\""));
   options_ = original;
   options_.description.vectors.pop_back();
   EXPECT_EQ(ReasonOf(TryStart()), Reason::kIncompatibleFormat);

@@ -15,9 +15,9 @@ using ::testing::AllOf;
 using ::testing::HasSubstr;
 namespace fs = std::filesystem;
 
-constexpr Family kMeta = 0;
-constexpr Family kRecords = 1;
-constexpr Family kVectors = 2;
+constexpr Family kMetaFamily = 0;
+constexpr Family kRecordsFamily = 1;
+constexpr Family kVectorsFamily = 2;
 constexpr int kKeyCount = 300;
 constexpr size_t kVectorBytes = 2000;
 
@@ -29,10 +29,10 @@ class FileScrubTest : public ::testing::Test {
   FileScrubTest() : resources_(std::make_shared<SharedResources>(SharedResources::Options())) {
     options_.dir = dir_.Join("db");
     options_.durability = Durability::kFlush;
-    options_.families = {{"meta", FamilyProfile::kMeta, 1 << 20},
-                         {"records", FamilyProfile::kRecords, 4 << 20},
-                         {"vectors", FamilyProfile::kVectors, 4 << 20}};
-    options_.families[kVectors].blob_bytes_min = 256;
+    options_.families = {{"meta", FamilyProfile::kMetaFamily, 1 << 20},
+                         {"records", FamilyProfile::kRecordsFamily, 4 << 20},
+                         {"vectors", FamilyProfile::kVectorsFamily, 4 << 20}};
+    options_.families[kVectorsFamily].blob_bytes_min = 256;
     EXPECT_TRUE(TryOpen().ok());
     Fill('a');
   }
@@ -46,10 +46,10 @@ class FileScrubTest : public ::testing::Test {
 
   void Fill(char content) {
     WriteBatch batch(*database_);
-    batch.Put(kMeta, "state", std::string(1, content));
+    batch.Put(kMetaFamily, "state", std::string(1, content));
     for (int i = 0; i < kKeyCount; ++i) {
-      batch.Put(kRecords, KeyOf(i), "record" + std::to_string(i));
-      batch.Put(kVectors, KeyOf(i), std::string(kVectorBytes, content));
+      batch.Put(kRecordsFamily, KeyOf(i), "record" + std::to_string(i));
+      batch.Put(kVectorsFamily, KeyOf(i), std::string(kVectorBytes, content));
     }
     ASSERT_TRUE(database_->Write(batch).ok());
     ASSERT_TRUE(database_->Flush().ok());
@@ -146,15 +146,15 @@ TEST_F(FileScrubTest, AReadOfWhatIsDamagedIsCorruptionAndOfTheRestIsNot) {
   const StoredFile blob = BlobFile();
   Flip(blob.path, 30 + 100);  // the first value
   ASSERT_TRUE(TryOpen().ok());
-  const auto damaged = database_->Get(kVectors, KeyOf(0));
+  const auto damaged = database_->Get(kVectorsFamily, KeyOf(0));
   EXPECT_EQ(ReasonOf(damaged.status()), Reason::kCorruption) << damaged.status();
   EXPECT_THAT(std::string(damaged.status().message()), HasSubstr(options_.dir));
-  EXPECT_EQ(**database_->Get(kVectors, KeyOf(1)), std::string(kVectorBytes, 'a'));
+  EXPECT_EQ(**database_->Get(kVectorsFamily, KeyOf(1)), std::string(kVectorBytes, 'a'));
   for (const StoredFile& file : Files()) {
     if (!file.is_blob) Flip(file.path, 5);  // in the first block, and there is but one
   }
   ASSERT_TRUE(TryOpen().ok());
-  EXPECT_EQ(ReasonOf(database_->Get(kRecords, KeyOf(7)).status()), Reason::kCorruption);
+  EXPECT_EQ(ReasonOf(database_->Get(kRecordsFamily, KeyOf(7)).status()), Reason::kCorruption);
 }
 
 TEST_F(FileScrubTest, OpenRefusesFilesThatAreMissingCutOffOrWithoutAnEnd) {
@@ -188,10 +188,10 @@ TEST_F(FileScrubTest, FilesThatAreDeletedMeanwhileAreNotMissed) {
   auto scrub = FileScrub::Begin(*database_);
   ASSERT_TRUE(scrub.ok()) << scrub.status();
   Fill('b');
-  for (const Family family : {kMeta, kRecords, kVectors}) {
+  for (const Family family : {kMetaFamily, kRecordsFamily, kVectorsFamily}) {
     ASSERT_TRUE(database_->CompactRange(family, "", "").ok());
   }
-  ASSERT_TRUE(database_->CollectGarbage(kVectors, 0).ok());
+  ASSERT_TRUE(database_->CollectGarbage(kVectorsFamily, 0).ok());
   while (true) {
     const auto piece = (*scrub)->Step(1 << 20);
     ASSERT_TRUE(piece.ok()) << piece.status();

@@ -13,7 +13,7 @@
 namespace vectron::cmd {
 namespace {
 
-using Replica = v1::VerifyShardResponse::Replica;
+using VerifiedReplica = v1::VerifyShardResponse::Replica;
 
 enum class Outcome { kEqual, kIncomplete, kDifferent };
 
@@ -21,7 +21,7 @@ enum class Outcome { kEqual, kIncomplete, kDifferent };
 Outcome OutcomeOf(const v1::VerifyShardResponse& response) {
   if (response.equal()) return Outcome::kEqual;
   const std::string* hash = nullptr;
-  for (const Replica& replica : response.replicas()) {
+  for (const VerifiedReplica& replica : response.replicas()) {
     if (!replica.failure().empty()) {
       if (replica.failure().find(ReasonName(Reason::kCorruption)) != std::string::npos) {
         return Outcome::kDifferent;
@@ -34,7 +34,7 @@ Outcome OutcomeOf(const v1::VerifyShardResponse& response) {
   return Outcome::kIncomplete;
 }
 
-const char* NameOf(Outcome outcome) {
+const char* OutcomeName(Outcome outcome) {
   switch (outcome) {
     case Outcome::kEqual:
       return "equal";
@@ -109,12 +109,12 @@ std::string ComparisonText(const std::vector<ComparedShard>& shards) {
   Table table({"SHARD", "COLLECTION", "LOG INDEX", "NODE", "POINTS", "CONTENT", "REPLICAS"});
   std::string failures;
   for (const ComparedShard& shard : shards) {
-    const char* outcome = NameOf(OutcomeOf(shard.replicas));
+    const char* outcome = OutcomeName(OutcomeOf(shard.replicas));
     if (!shard.failure.empty()) {
       failures +=
           fmt::format("shard {} of '{}': {}\n", shard.shard, shard.collection, shard.failure);
     }
-    for (const Replica& replica : shard.replicas.replicas()) {
+    for (const VerifiedReplica& replica : shard.replicas.replicas()) {
       const bool failed = !replica.failure().empty();
       table.Add({std::to_string(shard.shard), shard.collection,
                  std::to_string(shard.replicas.log_index()), std::to_string(replica.node_id()),
@@ -140,7 +140,7 @@ std::string ComparisonJson(const std::vector<ComparedShard>& shards) {
     json.Field("equal", shard.replicas.equal());
     if (!shard.failure.empty()) json.Field("failure", shard.failure);
     json.BeginArray("replicas");
-    for (const Replica& replica : shard.replicas.replicas()) {
+    for (const VerifiedReplica& replica : shard.replicas.replicas()) {
       json.BeginElement();
       json.Field("node_id", uint64_t{replica.node_id()});
       json.Field("replica_id", uint64_t{replica.replica_id()});

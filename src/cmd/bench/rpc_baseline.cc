@@ -12,7 +12,7 @@
 namespace vectron::cmd {
 namespace {
 
-constexpr std::chrono::milliseconds kConnectTimeout{10'000};
+constexpr std::chrono::milliseconds kBaselineConnectTimeout{10'000};
 constexpr std::chrono::milliseconds kCallTimeout{10'000};
 constexpr char kHealthCheck[] = "/grpc.health.v1.Health/Check";
 
@@ -29,7 +29,7 @@ class BaselineClient {
     }
   }
 
-  Status WaitConnected() { return client_.WaitConnected(kConnectTimeout); }
+  Status WaitConnected() { return client_.WaitConnected(kBaselineConnectTimeout); }
 
   Status Call() {
     grpc::ClientContext context;

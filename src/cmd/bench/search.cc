@@ -19,7 +19,7 @@
 namespace vectron::cmd {
 namespace {
 
-constexpr std::chrono::milliseconds kConnectTimeout{10'000};
+constexpr std::chrono::milliseconds kSearchConnectTimeout{10'000};
 
 // What a search of one query answered, kept once for each query.
 struct Answer {
@@ -54,7 +54,8 @@ class Searcher {
   }
 
   Status WaitConnected() {
-    for (auto& client : clients_) VECTRON_RETURN_IF_ERROR(client->WaitConnected(kConnectTimeout));
+    for (auto& client : clients_)
+      VECTRON_RETURN_IF_ERROR(client->WaitConnected(kSearchConnectTimeout));
     return OkStatus();
   }
 

@@ -163,10 +163,11 @@ std::vector<Peer> Enrolment::FindPeers(const Identity& identity) {
                           hello->node != NodeId() && hello->node != identity.node;
     if (!is_other) continue;
     // Of several names for one place, that which the cluster has for it.
-    const bool is_known = std::any_of(
-        identity.neighbours.begin(), identity.neighbours.end(), [&](const Peer& neighbour) {
-          return neighbour.node == hello->node && neighbour.address == address;
-        });
+    const bool is_known =
+        std::any_of(identity.neighbours.begin(), identity.neighbours.end(),
+                    [&hello = hello, &address = address](const Peer& neighbour) {
+                      return neighbour.node == hello->node && neighbour.address == address;
+                    });
     if (is_known) found.erase(hello->node);
     found.try_emplace(hello->node, Peer{hello->node, hello->store, address});
   }

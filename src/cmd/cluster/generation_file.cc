@@ -13,8 +13,8 @@
 namespace vectron::cmd {
 namespace {
 
-constexpr std::string_view kMagic = "VTRNGENR";
-constexpr uint32_t kFormat = 1;
+constexpr std::string_view kGenerationMagic = "VTRNGENR";
+constexpr uint32_t kGenerationFormat = 1;
 // A copy that is younger than this, and than the last start, is not told from the original. Each
 // generation is an entry in placement's log.
 constexpr std::chrono::minutes kPeriod{5};
@@ -26,7 +26,7 @@ StatusOr<GenerationFile::State> GenerationFile::Load(const std::string& path) {
   // None yet: there is nothing that placement would have to hear of first.
   if (!file.has_value()) return State{{}, true};
   VECTRON_ASSIGN_OR_RETURN(const std::string_view text,
-                           UnwrapChecked(kMagic, kFormat, *file, path));
+                           UnwrapChecked(kGenerationMagic, kGenerationFormat, *file, path));
   State state;
   std::istringstream words{std::string(text)};
   words >> state.generation.number >> state.generation.mark >> state.generation.previous_mark >>
@@ -57,7 +57,7 @@ void GenerationFile::OnKnown(const rpc::StoreGeneration& generation) {
 bool GenerationFile::Save(const State& state) {
   const rpc::StoreGeneration& generation = state.generation;
   const Status saved = WriteFileAtomically(
-      path_, WrapWithChecksum(kMagic, kFormat,
+      path_, WrapWithChecksum(kGenerationMagic, kGenerationFormat,
                               fmt::format("{} {} {} {:d}\n", generation.number, generation.mark,
                                           generation.previous_mark, state.is_known)));
   if (!saved.ok()) VECTRON_LOG_WARN("counting the generation: {}", saved.ToString());

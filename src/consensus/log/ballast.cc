@@ -7,14 +7,14 @@
 namespace vectron::consensus {
 namespace {
 
-constexpr uint64_t kBytesMax = 8 << 20;
+constexpr uint64_t kBallastBytesMax = 8 << 20;
 
 }  // namespace
 
 Ballast::Ballast(const std::string& path, uint64_t reserve_bytes, LogFileSystem* file_system)
     : path_(path),
       dir_(path.substr(0, path.rfind('/'))),
-      bytes_(std::min(reserve_bytes / 32, kBytesMax)),
+      bytes_(std::min(reserve_bytes / 32, kBallastBytesMax)),
       file_system_(file_system) {
   const auto names = file_system->List(dir_);
   MutexLock lock(mutex_);

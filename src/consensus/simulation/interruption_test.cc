@@ -69,7 +69,7 @@ std::vector<Member> Members(const std::vector<uint64_t>& voters,
 }
 
 // The leader stays.
-Status ChangeMembers(SimCluster* cluster, std::vector<Member> members) {
+Status SetMembers(SimCluster* cluster, std::vector<Member> members) {
   std::optional<StatusOr<LogIndex>> answer;
   cluster->host(cluster->LeaderOf(kGroup))
       .ChangeMembers(kGroup, {std::move(members)}, cluster->clock().Now() + seconds(5),
@@ -127,7 +127,7 @@ TEST_F(InterruptionTest, LearnerHearsNothingOfATermThatPowerLossTakesBack) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.StartJoining(2, kGroup);
-  ASSERT_TRUE(ChangeMembers(&cluster, Members({1}, {2})).ok());
+  ASSERT_TRUE(SetMembers(&cluster, Members({1}, {2})).ok());
   // With it the log's record of the membership is synced.
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 2); }));
@@ -245,7 +245,7 @@ TEST_F(InterruptionTest, ChangeOfMembersIsCommittedAfterACrashToo) {
   // It answers for as long as the change takes, and gets no snapshot meanwhile.
   cluster.SetDurations(leader, {.snapshots = SimCluster::kForever});
   cluster.Restart(slow);
-  ASSERT_TRUE(ChangeMembers(&cluster, Members({id(leader), id(slow)}, {})).ok());
+  ASSERT_TRUE(SetMembers(&cluster, Members({id(leader), id(slow)}, {})).ok());
   ASSERT_EQ(cluster.machine(slow, kGroup).restore_count(), 0);
   cluster.Crash(slow);
   cluster.SetDurations(leader, {});
@@ -265,12 +265,12 @@ TEST_F(InterruptionTest, OlderChangesLeaveTheMembershipOfASnapshotAlone) {
   const NodeId slow_node(static_cast<uint64_t>(slow));
   cluster.StartJoining(4, kGroup);
   cluster.SetDurations(slow, {.apply = SimCluster::kForever});
-  ASSERT_TRUE(ChangeMembers(&cluster, Members({1, 2, 3}, {4})).ok());
+  ASSERT_TRUE(SetMembers(&cluster, Members({1, 2, 3}, {4})).ok());
   cluster.Run(milliseconds(200));
   // It knows that 4 learns, and will apply that; meanwhile 4 becomes a voter.
   cluster.network().Isolate(slow_node, true);
   const LogIndex last = cluster.host(slow).GetStatus(kGroup)->last_index;
-  ASSERT_TRUE(ChangeMembers(&cluster, Members({1, 2, 3, 4}, {})).ok());
+  ASSERT_TRUE(SetMembers(&cluster, Members({1, 2, 3, 4}, {})).ok());
   ASSERT_TRUE(WriteUntilLogPasses(&cluster, last));
   cluster.network().Isolate(slow_node, false);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.network().snapshot_count() == 1; }));
@@ -287,7 +287,7 @@ TEST_F(InterruptionTest, LearnerGetsASnapshotThatTakesLongToSave) {
   ASSERT_TRUE(WriteUntilLogPasses(&cluster, LogIndex(1)));
   cluster.SetDurations(1, {.snapshots = seconds(2)});
   cluster.StartJoining(2, kGroup);
-  ASSERT_TRUE(ChangeMembers(&cluster, Members({1}, {2})).ok());
+  ASSERT_TRUE(SetMembers(&cluster, Members({1}, {2})).ok());
   cluster.Run(seconds(1));
   EXPECT_EQ(cluster.network().snapshot_count(), 0u);
   EXPECT_TRUE(AllCatchUp(&cluster));
@@ -304,7 +304,7 @@ TEST_F(InterruptionTest, LogKeepsWhatIsNotDurableWhileASnapshotIsSaved) {
   for (int i = 0; i < 8; ++i) ASSERT_TRUE(cluster.Write(kGroup, Large(i)).has_value());
   cluster.SetDurations(1, {.snapshots = seconds(10)});
   cluster.StartJoining(2, kGroup);
-  ASSERT_TRUE(ChangeMembers(&cluster, Members({1}, {2})).ok());
+  ASSERT_TRUE(SetMembers(&cluster, Members({1}, {2})).ok());
   cluster.Run(seconds(8));
   ASSERT_EQ(cluster.network().snapshot_count(), 0u);
   ASSERT_LE(FirstIndex(&cluster, 1), Next(cluster.machine(1, kGroup).DurableIndex()));

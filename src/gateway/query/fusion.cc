@@ -17,7 +17,7 @@ float ScoreOfRank(size_t rank, uint32_t k, float weight) {
 }
 
 // Moves the scores so that three deviations around their mean become 0 to 1.
-void Normalize(RankedHits* list) {
+void NormalizeScores(RankedHits* list) {
   std::vector<ScoredRecord>& hits = list->hits;
   double sum = 0;
   for (const ScoredRecord& hit : hits) sum += hit.score;
@@ -45,7 +45,7 @@ std::vector<ScoredRecord> Fuse(const FusionQuery& query, std::vector<RankedHits>
   absl::flat_hash_map<PointId, size_t> places;
   for (size_t i = 0; i < lists.size(); ++i) {
     const bool by_rank = query.kind == FusionQuery::Kind::kRrf;
-    if (!by_rank) Normalize(&lists[i]);
+    if (!by_rank) NormalizeScores(&lists[i]);
     const float weight = i < query.weights.size() ? query.weights[i] : 1;
     for (size_t rank = 0; rank < lists[i].hits.size(); ++rank) {
       ScoredRecord& hit = lists[i].hits[rank];

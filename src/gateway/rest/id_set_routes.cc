@@ -72,7 +72,7 @@ void Get(const RestContext& context, const CallPtr& call) {
                          }));
 }
 
-void List(const RestContext& context, const CallPtr& call) {
+void ListSets(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   context.gateway->Tally(call->param(0), {IdSetTally{}}, std::move(options),
@@ -87,7 +87,7 @@ void List(const RestContext& context, const CallPtr& call) {
                          }));
 }
 
-void Scroll(const RestContext& context, const CallPtr& call) {
+void ScrollIdSet(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, ScrollQuery query,
@@ -110,13 +110,14 @@ void Scroll(const RestContext& context, const CallPtr& call) {
 
 void AddIdSetRoutes(const RestContext& context, Router* router) {
   const auto add = RouteAdder(context, router);
-  add("GET", "/collections/{collection_name}/id-sets", RouteBody::kNone, List);
+  add("GET", "/collections/{collection_name}/id-sets", RouteBody::kNone, ListSets);
   add("GET", "/collections/{collection_name}/id-sets/{name}", RouteBody::kNone, Get);
   add("PUT", "/collections/{collection_name}/id-sets/{name}", RouteBody::kJson, Put);
   add("DELETE", "/collections/{collection_name}/id-sets/{name}", RouteBody::kNone, Delete);
   add("POST", "/collections/{collection_name}/id-sets/{name}/add", RouteBody::kJson, Add);
   add("POST", "/collections/{collection_name}/id-sets/{name}/remove", RouteBody::kJson, Remove);
-  add("POST", "/collections/{collection_name}/id-sets/{name}/scroll", RouteBody::kJson, Scroll);
+  add("POST", "/collections/{collection_name}/id-sets/{name}/scroll", RouteBody::kJson,
+      ScrollIdSet);
 }
 
 }  // namespace vectron::gateway::rest

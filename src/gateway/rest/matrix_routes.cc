@@ -48,9 +48,9 @@ void WriteOffsets(const Matrix& matrix, JsonWriter* json) {
   json->End(']').End('}');
 }
 
-using Write = void (*)(const Matrix&, JsonWriter*);
+using MatrixWriter = void (*)(const Matrix&, JsonWriter*);
 
-void Send(const CallPtr& call, const Matrix& matrix, Write write) {
+void Send(const CallPtr& call, const Matrix& matrix, MatrixWriter write) {
   AddSessionHeader(call, matrix.token);
   std::string out;
   JsonWriter json(&out);
@@ -58,7 +58,7 @@ void Send(const CallPtr& call, const Matrix& matrix, Write write) {
   call->SendOk(std::move(out));
 }
 
-void Run(const RestContext& context, const CallPtr& call, Write write) {
+void Run(const RestContext& context, const CallPtr& call, MatrixWriter write) {
   VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, const MatrixQuery request,
@@ -71,7 +71,7 @@ void Run(const RestContext& context, const CallPtr& call, Write write) {
 }  // namespace
 
 void AddMatrixRoutes(const RestContext& context, Router* router) {
-  const auto add = [&](const char* pattern, Write write) {
+  const auto add = [&](const char* pattern, MatrixWriter write) {
     router->Add("POST", pattern, RouteBody::kJson,
                 [=, &context](const CallPtr& call) { Run(context, call, write); });
   };

@@ -15,7 +15,7 @@ void WriteIds(std::string_view key, const std::vector<PointId>& ids, JsonWriter*
   json->End(']');
 }
 
-void WriteCompleted(uint64_t operation, JsonWriter* json) {
+void WriteOperationResult(uint64_t operation, JsonWriter* json) {
   json->Begin('{').Key("operation_id").Value(operation);
   json->Key("status").Value("completed").End('}');
 }
@@ -37,12 +37,12 @@ void AddSessionHeader(const CallPtr& call, const SessionToken& token) {
 void SendCompleted(const CallPtr& call, uint64_t operation) {
   std::string out;
   JsonWriter json(&out);
-  WriteCompleted(operation, &json);
+  WriteOperationResult(operation, &json);
   call->SendOk(std::move(out));
 }
 
 void WriteCompleted(const WriteReport& report, JsonWriter* json) {
-  WriteCompleted(OperationOf(report), json);
+  WriteOperationResult(OperationOf(report), json);
 }
 
 void SendWriteReport(const CallPtr& call, const WriteReport& report) {

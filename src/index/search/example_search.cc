@@ -38,7 +38,7 @@ constexpr int kStraySprings = 8;
 // Of the nearest to a target so many are looked at for those on the right side of all pairs, each
 // time more by a factor.
 constexpr uint32_t kByTargetMax = 4'096;
-constexpr uint32_t kDeeper = 4;
+constexpr uint32_t kExampleDepthFactor = 4;
 
 struct Scored {
   Slot slot = kNoSlot;
@@ -189,7 +189,8 @@ class ExampleSearch {
   // Ever farther from the target, until what is there cannot be among the best.
   Status LookByTarget() {
     const Metric metric = index_.options().metric;
-    for (uint32_t depth = Around() * kDeeper; depth <= kByTargetMax; depth *= kDeeper) {
+    for (uint32_t depth = Around() * kExampleDepthFactor; depth <= kByTargetMax;
+         depth *= kExampleDepthFactor) {
       Roaring met;
       VECTRON_ASSIGN_OR_RETURN(const float farthest, LookAround(query_.vectors()[0], depth, &met));
       VECTRON_RETURN_IF_ERROR(ScoreMet(met));

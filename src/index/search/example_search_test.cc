@@ -17,8 +17,8 @@ using testing::LabelOf;
 using testing::TrueDistance;
 using testing::Vectors;
 
-constexpr size_t kDimension = 16;
-constexpr size_t kCount = 4'000;
+constexpr size_t kExampleDimension = 16;
+constexpr size_t kPointCount = 4'000;
 
 double SimilarityOf(Metric metric, const std::vector<float>& a, const std::vector<float>& b) {
   const double distance = TrueDistance(metric, a, b);
@@ -71,18 +71,18 @@ class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kin
   // `scanned_components_max` 0: the graph is walked.
   void Fill(uint64_t scanned_components_max) {
     IndexOptions options;
-    options.dimension = kDimension;
+    options.dimension = kExampleDimension;
     options.metric = std::get<0>(GetParam());
     options.scanned_components_max = scanned_components_max;
     index_ = testing::CreateOrDie(options);
-    vectors_ = testing::ClusteredVectors(kCount, kDimension, 1);
+    vectors_ = testing::ClusteredVectors(kPointCount, kExampleDimension, 1);
     testing::PutAll(*index_, vectors_);
     testing::LinkAll(*index_);
   }
   Examples SomeExamples(Random* random) const {
     Examples examples;
     examples.scoring.kind = std::get<1>(GetParam());
-    const auto some = [&] { return vectors_[random->Below(kCount)]; };
+    const auto some = [&] { return vectors_[random->Below(kPointCount)]; };
     for (int i = 0; i < 3; ++i) examples.scoring.positives.push_back({some()});
     for (int i = 0; i < 3; ++i) examples.scoring.negatives.push_back({some()});
     if (examples.scoring.kind == Kind::kDiscover) examples.target = some();
@@ -94,7 +94,7 @@ class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kin
                 const std::function<bool(size_t)>& passes) const {
     const Metric metric = std::get<0>(GetParam());
     std::vector<double> scores;
-    for (size_t i = 0; i < kCount; ++i) {
+    for (size_t i = 0; i < kPointCount; ++i) {
       if (passes(i)) scores.push_back(TrueScore(metric, examples, vectors_[i]));
     }
     std::sort(scores.rbegin(), scores.rend());
@@ -134,12 +134,13 @@ TEST_P(ExampleSearchTest, WalksFindTheBest) {
   double all = 0;
   double half = 0;
   Roaring even;
-  for (uint32_t slot = 0; slot < kCount; slot += 2) even.add(slot);
+  for (uint32_t slot = 0; slot < kPointCount; slot += 2) even.add(slot);
   for (int i = 0; i < kQueries; ++i) {
     const Examples examples = SomeExamples(&random);
     all += Recall(examples, {.k = 10}, [](size_t) { return true; });
-    half += Recall(examples, {.k = 10, .filter_slots = &even.roaring, .filter_count = kCount / 2},
-                   [](size_t slot) { return slot % 2 == 0; });
+    half +=
+        Recall(examples, {.k = 10, .filter_slots = &even.roaring, .filter_count = kPointCount / 2},
+               [](size_t slot) { return slot % 2 == 0; });
   }
   EXPECT_GT(all / kQueries, 0.95);
   EXPECT_GT(half / kQueries, 0.95);

@@ -7,7 +7,7 @@ namespace vectron::index {
 namespace {
 
 constexpr uint32_t kFirstDepth = 32;
-constexpr uint32_t kDeeper = 4;
+constexpr uint32_t kSubsetDepthFactor = 4;
 constexpr uint32_t kDepthMax = uint32_t{1} << 31;  // there are no more slots
 
 }  // namespace
@@ -16,7 +16,7 @@ StatusOr<std::vector<Hit>> VectorIndex::SearchWithin(std::span<const float> quer
                                                      const SearchOptions& options) const {
   if (std::isnan(radius)) return InvalidArgument("the radius is not a number");
   SearchOptions deeper = options;
-  for (uint64_t depth = kFirstDepth;; depth *= kDeeper) {
+  for (uint64_t depth = kFirstDepth;; depth *= kSubsetDepthFactor) {
     deeper.k = static_cast<uint32_t>(std::min<uint64_t>({options.k, depth, kDepthMax}));
     // The border of what is within should be found as surely as its middle.
     deeper.ef = std::max(options.ef, deeper.k / 2 * 3);

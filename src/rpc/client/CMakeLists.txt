@@ -7,11 +7,7 @@ vectron_library(vectron_rpc_client
     client_session.cc
     resolver.cc
   DEPS vectron_common vectron_rpc)
-vectron_use_grpc_pch(vectron_rpc_client)
 
 vectron_test(rpc_client_test
   SOURCES client_channel_test.cc
   DEPS vectron_rpc_client)
-if(VECTRON_BUILD_TESTS)
-  vectron_use_grpc_pch(rpc_client_test)
-endif()

@@ -25,7 +25,6 @@ vectron_library(vectron_peer
     worker_stubs.cc
   DEPS vectron_common vectron_rpc vectron_rpc_client
   PRIVATE_DEPS vectron_xxhash)
-vectron_use_grpc_pch(vectron_peer)
 
 vectron_test(peer_test
   SOURCES convert_test.cc peer_directory_test.cc peer_server_test.cc placement_client_test.cc
@@ -35,7 +34,3 @@ vectron_test(peer_raft_test
   SOURCES raft/message_queue_test.cc raft/raft_transport_test.cc raft/snapshot_files_test.cc
           raft/snapshot_transfer_test.cc
   DEPS vectron_peer)
-if(VECTRON_BUILD_TESTS)
-  vectron_use_grpc_pch(peer_test)
-  vectron_use_grpc_pch(peer_raft_test)
-endif()

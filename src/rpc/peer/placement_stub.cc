@@ -5,7 +5,7 @@
 namespace vectron::rpc {
 namespace {
 
-constexpr std::chrono::seconds kHeartbeatTime{2};
+constexpr std::chrono::seconds kHeartbeatTimeout{2};
 
 }  // namespace
 
@@ -53,8 +53,8 @@ void PlacementStub::Register(RegisterRequest request, Deadline deadline,
 }
 
 void PlacementStub::Heartbeat(HeartbeatRequest request, Callback<HeartbeatResponse> done) {
-  Call("/vectron.internal.Placement/Heartbeat", Kind::kRead, SystemClock().Now() + kHeartbeatTime,
-       request, std::move(done));
+  Call("/vectron.internal.Placement/Heartbeat", Kind::kRead,
+       SystemClock().Now() + kHeartbeatTimeout, request, std::move(done));
 }
 
 void PlacementStub::GetStatus(Deadline deadline, Callback<ClusterStatus> done) {

@@ -352,7 +352,7 @@ StatusOr<std::vector<ParsedQuery>> ParseMany(std::string_view body, const Limits
 // A collection's name, or {"collection","with_payload","with_vectors"}.
 Status ReadGroupLookup(JsonReader* json, std::optional<ParsedGroups::Lookup>* lookup) {
   if (json->TryNull()) return OkStatus();
-  ParsedGroups::Lookup& from = lookup->emplace();
+  ParsedGroups::Lookup& from = lookup->emplace(ParsedGroups::Lookup{});
   if (json->Peek() == Kind::kString) return json->ReadString(&from.collection);
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key == "collection") return json->ReadString(&from.collection);
