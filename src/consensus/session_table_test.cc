@@ -22,7 +22,7 @@ void ApplyChanges(const std::vector<SessionChange>& changes, Stored* stored) {
   }
 }
 
-class SessionTableTest : public testing::Test {
+class SessionTableTest : public ::testing::Test {
  protected:
   explicit SessionTableTest(const SessionTable::Options& options = Small())
       : options_(options), table_(options) {}

@@ -29,9 +29,9 @@ class FileScrubTest : public ::testing::Test {
   FileScrubTest() : resources_(std::make_shared<SharedResources>(SharedResources::Options())) {
     options_.dir = dir_.Join("db");
     options_.durability = Durability::kFlush;
-    options_.families = {{"meta", FamilyProfile::kMetaFamily, 1 << 20},
-                         {"records", FamilyProfile::kRecordsFamily, 4 << 20},
-                         {"vectors", FamilyProfile::kVectorsFamily, 4 << 20}};
+    options_.families = {{"meta", FamilyProfile::kMeta, 1 << 20},
+                         {"records", FamilyProfile::kRecords, 4 << 20},
+                         {"vectors", FamilyProfile::kVectors, 4 << 20}};
     options_.families[kVectorsFamily].blob_bytes_min = 256;
     EXPECT_TRUE(TryOpen().ok());
     Fill('a');

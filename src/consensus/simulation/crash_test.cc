@@ -21,7 +21,7 @@ namespace {
 
 using testing::TestMachine;
 
-constexpr GroupId kGroup{7};
+constexpr GroupId kCrashGroup{7};
 constexpr int kWriters = 4;
 
 struct Process {
@@ -42,7 +42,7 @@ Process Open(const std::string& dir) {
   if (!host.ok()) return process;
   process.machine = std::make_shared<TestMachine>(dir + "/machine");
   GroupOptions group;
-  group.group = kGroup;
+  group.group = kCrashGroup;
   group.self = ReplicaId(1);
   group.initial_members = {{ReplicaId(1), NodeId(1), false}};
   if ((*host)->StartGroup(group, process.machine).ok()) process.host = std::move(*host);
@@ -62,7 +62,7 @@ std::string CommandOf(uint32_t number) {
     for (uint32_t i = number; i < number + kWriters; ++i) {
       auto done = std::make_shared<std::promise<bool>>();
       answers.push_back(done->get_future());
-      process.host->Propose(kGroup, {{9, i + 1, 0}, CommandOf(i)}, kNoDeadline,
+      process.host->Propose(kCrashGroup, {{9, i + 1, 0}, CommandOf(i)}, kNoDeadline,
                             [done, i, ack_fd](const StatusOr<Applied>& result) {
                               if (result.ok() && write(ack_fd, &i, sizeof(i)) != sizeof(i)) {
                                 _exit(4);
@@ -111,7 +111,7 @@ TEST(CrashTest, AcknowledgedWritesSurviveKill) {
   Process process = Open(dir.path());
   ASSERT_NE(process.host, nullptr);
   std::promise<StatusOr<LogIndex>> read_index;
-  process.host->ReadIndex(kGroup, kNoDeadline,
+  process.host->ReadIndex(kCrashGroup, kNoDeadline,
                           [&](StatusOr<LogIndex> result) { read_index.set_value(result); });
   ASSERT_TRUE(read_index.get_future().get().ok());
   for (const uint32_t number : acknowledged) {
