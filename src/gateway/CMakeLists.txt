@@ -6,6 +6,7 @@ vectron_library(vectron_gateway
     filtered_write.cc
     gateway.cc
     merge.cc
+    partial_write.cc
     query/example_vectors.cc
     query/formula.cc
     query/fusion.cc

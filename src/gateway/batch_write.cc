@@ -8,6 +8,7 @@
 
 #include "gateway/filtered_write.h"
 #include "gateway/merge.h"
+#include "gateway/partial_write.h"
 
 namespace vectron::gateway {
 namespace {
@@ -20,16 +21,21 @@ struct Batch {
   Callback<BatchReport> done;
   RouteAnswer route;
   BatchReport report = {};
+  uint64_t changed_count = 0;
 
   void Take(StatusOr<WriteReport> written) {
     report.status = written.ok() ? written->status : written.status();
-    if (report.status.ok()) {
+    if (written.ok()) {  // a failed operation may be partly committed
       AddSeen(written->token, &report.token);
+      changed_count += written->changed_count;
+    }
+    if (report.status.ok()) {
       report.done.push_back(*std::move(written));
     } else if (!report.done.empty()) {
-      report.status =
-          Annotate(report.status,
-                   fmt::format("operations[{}] (those before it are done)", report.done.size()));
+      report.status = PartialWriteError(
+          report.status,
+          fmt::format("operations[{}] (those before it are done)", report.done.size()),
+          changed_count);
     }
   }
 };
@@ -59,6 +65,10 @@ void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
   if (request.filter.empty()) {
     return gateway->Write(std::move(collection), std::move(request.op), std::move(options),
                           std::move(done));
+  }
+  if (options.write_session.session != 0) {
+    return done(InvalidArgument(
+        "a write by filter cannot use a write session: it is not applied exactly once"));
   }
   WriteByFilter(gateway, std::move(collection), std::move(request.op), std::move(request.filter),
                 std::move(options), std::move(done));

@@ -21,7 +21,7 @@ void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
 struct BatchReport {
   std::vector<WriteReport> done;
   Status status;       // of the one behind these, if that failed
-  SessionToken token;  // of those that are done
+  SessionToken token;  // covers everything committed, also by a failed operation
 };
 using RouteAnswer = std::function<Callback<WriteReport>(Callback<WriteReport>)>;
 // One after the other, each seeing those before it. The first that fails ends it. Each is a write

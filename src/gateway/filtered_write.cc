@@ -1,5 +1,7 @@
 #include "gateway/filtered_write.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <atomic>
 #include <map>
@@ -11,6 +13,7 @@
 
 #include "common/payload/json_writer.h"
 #include "gateway/merge.h"
+#include "gateway/partial_write.h"
 
 namespace vectron::gateway {
 namespace {
@@ -49,7 +52,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     }
     gateway_.Scroll(collection_, std::move(query), {}, options_,
                     [self = shared_from_this()](StatusOr<RecordsReport> page) {
-                      if (!page.ok()) return self->done_(page.status());
+                      if (!page.ok()) return self->Fail(page.status());
                       if (self->left_out_.empty()) self->from_ = page->next;
                       self->page_ = *std::move(page);
                       self->page_.records.empty() ? self->Advance() : self->Run();
@@ -89,11 +92,13 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
 
   void Take(const std::vector<PointId>& ids, StatusOr<WriteReport> report) {
     const Status& status = report.ok() ? report->status : report.status();
+    if (report.ok()) {  // some shards may have committed even if the page failed
+      AddSeen(report->token, &report_.token);
+      report_.changed_count += report->changed_count;
+    }
     // Their payloads are too much for one write: fewer at a time.
     if (ReasonOf(status) == Reason::kLimitExceeded && ids.size() > 1) return Repeat(ids);
-    if (!status.ok()) return done_(std::move(report));
-    AddSeen(report->token, &report_.token);
-    report_.changed_count += report->changed_count;
+    if (!status.ok()) return Fail(status);
     report->changed_count >= ids.size() ? Advance() : RepeatDisturbed(ids);
   }
 
@@ -101,9 +106,17 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   // again, fewer at a time, so that less happens meanwhile.
   void RepeatDisturbed(const std::vector<PointId>& ids) {
     if (++disturbed_count_ <= kDisturbedMax) return Repeat(ids);
-    done_(MakeError(Reason::kUnavailable,
-                    "the points that pass the filter are written too often by others; some of "
-                    "them are done"));
+    Fail(MakeError(Reason::kUnavailable, "concurrent writes keep changing the matching points"));
+  }
+
+  void Fail(const Status& cause) {
+    if (report_.changed_count == 0) return done_(cause);
+    report_.status = PartialWriteError(
+        cause,
+        fmt::format("the write by filter is partly done ({} point changes); repeat it to finish",
+                    report_.changed_count),
+        report_.changed_count);
+    done_(std::move(report_));
   }
 
   void Repeat(const std::vector<PointId>& ids) {

@@ -1,11 +1,20 @@
 #include "gateway/filtered_write.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "gateway/batch_write.h"
 #include "gateway/testing/gateway_fixture.h"
 
 namespace vectron::gateway {
 namespace {
+
+void ExpectPartial(const Status& status, uint64_t changed_count) {
+  EXPECT_THAT(DetailsOf(status),
+              ::testing::IsSupersetOf(ErrorDetails{
+                  {"applied", "partial"}, {"changed_count", std::to_string(changed_count)}}))
+      << status;
+}
 
 class FilteredWriteTest : public GatewayFixture {
  protected:
@@ -40,6 +49,41 @@ TEST_F(FilteredWriteTest, AnErrorEndsIt) {
   const auto refused = WriteWhere("{}", ClearPayload{});  // of which the cluster here knows nothing
   EXPECT_EQ(ReasonOf(refused.ok() ? refused->status : refused.status()), Reason::kUnsupported);
   EXPECT_EQ(Count(), 10u);
+}
+
+TEST_F(FilteredWriteTest, FailedBatchCountsTheShardsThatCommitted) {
+  const rpc::CollectionInfo info = Create(Config(2));
+  const auto fail_after_first = [&](Callback<WriteReport> next) -> Callback<WriteReport> {
+    return [&, next = std::move(next)](StatusOr<WriteReport> report) mutable {
+      if (report->status.ok()) cluster_.Inject(info.shards[1].id, {Internal("injected")});
+      next(std::move(report));
+    };
+  };
+  const auto report = Await<BatchReport>([&](auto done) {
+    RunWrites(gateway_.get(), kName, {{Line(0, 10)}, {Line(10, 50)}}, {}, std::move(done),
+              fail_after_first);
+  });
+  ASSERT_TRUE(report.ok());
+  EXPECT_GT(Count(), 10u);
+  ExpectPartial(report->status, Count());
+}
+
+TEST_F(FilteredWriteTest, OnlyAWriteThatChangedDataIsReportedAsPartial) {
+  const rpc::CollectionInfo info = Create(Config(2));
+  for (const auto& shard : info.shards) cluster_.Inject(shard.id, {Internal("injected")});
+  EXPECT_THAT(DetailsOf(Write(Line(0, 40))->status), ::testing::IsEmpty());
+  cluster_.Inject(info.shards[0].id, {Internal("injected")});
+  const Status status = Write(Line(0, 40))->status;
+  ExpectPartial(status, Count());
+}
+
+TEST_F(FilteredWriteTest, RejectsAWriteSession) {
+  Create(Config(1));
+  const auto report = Await<WriteReport>([&](auto done) {
+    RunWrite(gateway_.get(), kName, {DeletePoints{}, "{}"},
+             {.write_session = {.session = 1, .sequence = 1}}, std::move(done));
+  });
+  EXPECT_EQ(ReasonOf(report.status()), Reason::kInvalidArgument);
 }
 
 }  // namespace

@@ -78,10 +78,10 @@ Status GiveUp(const rpc::ShardInfo& shard, const Status& last, bool is_write, bo
                                  shard.id.value(), MessageOf(last)));
   }
   if (is_write && maybe_done && ReasonOf(last) != Reason::kOutcomeForgotten) {
-    return MakeError(Reason::kOutcomeUnknown,
-                     fmt::format("shard {}: the write may or may not have been done; a retry under "
-                                 "the same session and sequence is safe (last error: {})",
-                                 shard.id.value(), MessageOf(last)));
+    return MakeError(
+        Reason::kOutcomeUnknown,
+        fmt::format("shard {}: the write may or may not have been done (last error: {})",
+                    shard.id.value(), MessageOf(last)));
   }
   switch (ReasonOf(last)) {
     case Reason::kNotLeader:

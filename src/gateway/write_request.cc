@@ -8,6 +8,7 @@
 #include "common/payload/filter_analysis.h"
 #include "common/validation.h"
 #include "gateway/merge.h"
+#include "gateway/partial_write.h"
 #include "gateway/strict_mode.h"
 
 namespace vectron::gateway {
@@ -42,13 +43,20 @@ std::string Describe(const std::vector<PointId>& ids) {
 
 // `worst` is the failure to report; the lists are complete.
 Status Summarize(const WriteReport& report, const Status& worst) {
-  const bool mixed = !report.done.empty() || (!report.not_done.empty() && !report.unknown.empty());
+  const bool is_partial = !report.token.seen.empty();  // some shard committed its part
+  if (is_partial && report.done.empty()) {             // a change of an id set names no points
+    return PartialWriteError(worst, "only some shards have done it; repeat it",
+                             report.changed_count);
+  }
+  const bool mixed = is_partial || (!report.not_done.empty() && !report.unknown.empty());
   if (!mixed) return worst;
   const auto& failed = IsOutcomeUnknown(worst) ? report.unknown : report.not_done;
   const size_t total = report.done.size() + report.not_done.size() + report.unknown.size();
-  return Annotate(worst, fmt::format("{} of {} points are done, {} not done, {} unknown; {}",
-                                     report.done.size(), total, report.not_done.size(),
-                                     report.unknown.size(), Describe(failed)));
+  const std::string progress =
+      fmt::format("{} of {} points are done, {} not done, {} unknown; {}", report.done.size(),
+                  total, report.not_done.size(), report.unknown.size(), Describe(failed));
+  return is_partial ? PartialWriteError(worst, progress, report.changed_count)
+                    : Annotate(worst, progress);
 }
 
 }  // namespace
@@ -122,11 +130,6 @@ void WriteKind::Finish(Core& core, const std::vector<Part<WriteKind>*>& parts) {
       std::move(ids.begin(), ids.end(), std::back_inserter(list));
     }
     report.status = Summarize(report, *worst);
-    const auto is_done = [](const Part<WriteKind>* part) { return part->outcome.ok(); };
-    if (report.done.empty() && std::any_of(parts.begin(), parts.end(), is_done)) {
-      // A set of ids.
-      report.status = Annotate(report.status, "only some shards have done it; repeat it");
-    }
   }
   const Status outcome = report.status;
   reply_.Answer(std::move(report), outcome);

@@ -8,6 +8,7 @@
 
 #include "common/payload/filter_analysis.h"
 #include "common/payload/json_writer.h"
+#include "gateway/partial_write.h"
 #include "gateway/rest/call_options.h"
 #include "gateway/rest/dialect/collection_json.h"
 #include "gateway/rest/dialect/payload_index_json.h"
@@ -153,8 +154,11 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
           context.gateway->Count(
               call->param(0), filter,
               {.deadline = options.deadline, .origin = RequestOptions::Origin::kQuery},
-              Then<uint64_t>(call,
-                             [call, map_version](uint64_t) { SendCompleted(call, map_version); }));
+              ThenAlways<uint64_t>(call, [call, map_version](const StatusOr<uint64_t>& built) {
+                if (built.ok()) return SendCompleted(call, map_version);
+                call->SendError(PartialWriteError(
+                    built.status(), "the index was created, but building it is not done yet", 0));
+              }));
         });
   }
   context.gateway->ChangeCluster(

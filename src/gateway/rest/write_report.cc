@@ -48,6 +48,8 @@ void WriteCompleted(const WriteReport& report, JsonWriter* json) {
 void SendWriteReport(const CallPtr& call, const WriteReport& report) {
   AddSessionHeader(call, report.token);
   if (!report.status.ok()) {
+    // Empty lists would read as "nothing was done" for a write that names no ids.
+    if (report.not_done.empty() && report.unknown.empty()) return call->SendError(report.status);
     std::string out;
     JsonWriter json(&out);
     json.Begin('{');

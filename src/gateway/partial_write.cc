@@ -1,0 +1,16 @@
+#include "gateway/partial_write.h"
+
+#include <string>
+
+namespace vectron::gateway {
+
+Status PartialWriteError(const Status& cause, std::string_view progress, uint64_t changed_count) {
+  ErrorDetails details = DetailsOf(cause);
+  details.emplace_back("applied", "partial");
+  details.emplace_back("changed_count", std::to_string(changed_count));
+  // Details are only serialized with a reason, which transport errors lack.
+  const Reason reason = ReasonOf(cause) == Reason::kNone ? Reason::kInternal : ReasonOf(cause);
+  return Annotate(MakeError(reason, std::string(cause.message()), details), progress);
+}
+
+}  // namespace vectron::gateway
