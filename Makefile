@@ -39,6 +39,15 @@ asan tsan: ## unit tests under a sanitizer
 	@ninja -C build/$@ -j $(JOBS)
 	@ctest --preset $@ -LE style -j 1
 
+.PHONY: chaos
+chaos: ## random faults on a real cluster, histories checked (root); MINUTES=5 SEED=<n> NODES=3
+	@scripts/install-deps build test
+	@cmake --preset debug $(QUIET)
+	@ninja -C build/debug -j $(JOBS) vectron check_history
+	@scripts/test-environment $(VENV)
+	@PYTHONPATH=python $(VENV)/bin/python tests/cluster/chaos.py $(if $(SEED),--seed $(SEED)) \
+		$(if $(MINUTES),--minutes $(MINUTES)) $(if $(NODES),--nodes $(NODES))
+
 neon: ## the kernels for 64-bit ARM, tested under an emulator
 	@scripts/install-deps neon
 	@scripts/check-neon

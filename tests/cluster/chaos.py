@@ -1,0 +1,281 @@
+"""Injects faults into a real cluster in random order and checks what its clients saw.
+
+Each round starts a workload of point and metadata operations, injects one fault, and checks that
+
+  - the nodes that still have a quorum serve reads and writes while the fault lasts;
+  - no node exits on its own, and the cluster becomes healthy after the fault;
+  - the round's history is linearizable;
+  - every ledger write acknowledged in any round still exists, and all replicas are equal.
+
+The seed fixes the faults and their targets, but not the timing. Needs root and iproute2.
+"""
+
+import argparse
+import concurrent.futures
+import contextlib
+import http.client
+import itertools
+import pathlib
+import random
+import signal
+import sys
+import tempfile
+import threading
+import time
+
+import fault_cluster
+import workload
+
+from vectron_tools import expensive_requests
+
+AVAILABILITY_TIMEOUT_S = 30
+RECOVERY_TIMEOUT_S = 120
+VECTORS = {"size": workload.DIMENSION, "distance": "Euclid"}
+CONNECTION_ERRORS = (OSError, http.client.HTTPException)
+
+
+class Faults:
+    """Each public method injects one fault and returns the nodes that must keep serving."""
+
+    def __init__(self, cluster, rng):
+        self._cluster = cluster
+        self._rng = rng
+        self._nodes = rng.sample(cluster.nodes, len(cluster.nodes))
+        self._target, *self._others = self._nodes
+        half = len(self._nodes) // 2
+        self._minority, self._majority = self._nodes[:half], self._nodes[half:]
+
+    def kill(self):
+        for node in self._minority:
+            node.kill9()
+        return self._majority
+
+    def kill_all(self):
+        for node in self._nodes:
+            node.kill9()
+        return []
+
+    def stop(self):
+        assert self._target.stop() == 0
+        return self._others
+
+    def pause(self):
+        self._target.pause()
+        return self._others
+
+    def pause_majority(self):
+        for node in self._majority:
+            node.pause()
+        return []
+
+    def wipe(self):
+        self._target.wipe()
+        return self._others
+
+    def partition(self):
+        self._cluster.isolate(*self._minority)
+        return self._majority
+
+    def cut_link(self):
+        self._cluster.cut_link(*self._nodes[:2], one_way=self._rng.random() < 0.5)
+        return self._nodes
+
+    def slow_link(self):
+        self._cluster.slow_link(self._target)
+        return self._nodes
+
+    def restart_with_broken_dns(self):
+        self._cluster.break_dns(self._rng.choice(self._cluster.DNS_FAULTS))
+        self._target.kill9()
+        self._target.spawn()
+        return self._nodes
+
+    def swap_addresses_with_stale_dns(self):
+        self._cluster.break_dns("stale")
+        self._cluster.swap_addresses(*self._nodes[:self._rng.randint(1, len(self._nodes))])
+        return self._nodes
+
+    def full_disk(self):
+        self._cluster.fill_disk(self._target)
+        return self._nodes
+
+    def foreign_node(self):
+        self._cluster.replace_with_foreign_node(self._target)
+        self._others[0].kill9()
+        self._others[0].spawn()
+        return self._others
+
+    def compact_and_kill(self):
+        self._target.client("admin", "compact", "--collection", Ledger.NAME)
+        return self.kill()
+
+    def expensive_requests(self):
+        expensive_requests.load(self._target, shard_number=2)
+        requests = expensive_requests.amplified(self._rng) + expensive_requests.filtered(self._rng)
+        for request in self._rng.sample(requests, 5):
+            code, response = self._target.http(request.method, request.path + "?timeout=2",
+                                               request.body)
+            assert code != 500, (request.name, response)
+        return self._nodes
+
+
+FAULTS = [name for name in vars(Faults) if not name.startswith("_")]
+
+
+def request(node, method, path, body=None):
+    """Retries until the request succeeds and returns its result."""
+    deadline = time.monotonic() + AVAILABILITY_TIMEOUT_S
+    while True:
+        try:
+            code, response = node.http(method, path, body, timeout_s=AVAILABILITY_TIMEOUT_S)
+        except CONNECTION_ERRORS as error:
+            code, response = None, error
+        if code == 200:
+            return response["result"]
+        assert time.monotonic() < deadline, f"{node.name}: {method} {path}: {code} {response}"
+        time.sleep(0.2)
+
+
+def create_collection(cluster, name):
+    # A replica on every node, so that any majority of nodes is a quorum of every shard.
+    request(cluster.nodes[0], "PUT", f"/collections/{name}",
+            {"vectors": VECTORS, "shard_number": 3, "replication_factor": len(cluster.nodes)})
+
+
+class Ledger:
+    """An append-only collection that lives through all rounds."""
+
+    NAME = "ledger"
+    PATH = f"/collections/{NAME}/points"
+    BATCH_SIZE = 12
+
+    def __init__(self, cluster):
+        self.acknowledged = []
+        self._nodes = cluster.nodes
+        self._first_ids = itertools.count(0, self.BATCH_SIZE)
+        create_collection(cluster, self.NAME)
+
+    @contextlib.contextmanager
+    def appending(self):
+        """Appends through every node in the background."""
+        stop = threading.Event()
+
+        def append(node):
+            while not stop.wait(0.5):
+                ids, body = self._next_batch()
+                with contextlib.suppress(*CONNECTION_ERRORS):
+                    if node.http("PUT", self.PATH, body)[0] == 200:
+                        self.acknowledged.extend(ids)
+
+        with concurrent.futures.ThreadPoolExecutor(len(self._nodes)) as pool:
+            results = pool.map(append, self._nodes)
+            try:
+                yield
+            finally:
+                stop.set()
+            list(results)
+
+    def check_available(self, node):
+        node.wait_ports()
+        ids, body = self._next_batch()
+        request(node, "PUT", self.PATH, body)
+        self.acknowledged.extend(ids)
+        self.check_present(node, ids)
+
+    def check_present(self, node, ids):
+        for start in range(0, len(ids), 5_000):
+            page = ids[start:start + 5_000]
+            found = request(node, "POST", self.PATH, {"ids": page, "with_payload": True})
+            lost = set(page) - {point["payload"]["id"] for point in found}
+            assert not lost, f"{node.name} lost acknowledged points: {sorted(lost)[:20]}"
+
+    def _next_batch(self):
+        first = next(self._first_ids)
+        ids = list(range(first, first + self.BATCH_SIZE))
+        return ids, {"points": [{"id": i, "vector": [i % 97, i % 89, i % 83, 1],
+                                 "payload": {"id": i}} for i in ids]}
+
+
+def run_round(cluster, ledger, fault, rng, checker):
+    """Returns the number of operations in the checked history."""
+    first = cluster.nodes[0]
+    # The checker assumes that every register starts empty.
+    for collection in request(first, "GET", "/collections")["collections"]:
+        if collection["name"] != Ledger.NAME:
+            request(first, "DELETE", f"/collections/{collection['name']}")
+    create_collection(cluster, workload.COLLECTION)
+
+    load = workload.Workload(cluster.nodes, seed=rng.getrandbits(32), metadata=True).start()
+    try:
+        with ledger.appending():
+            time.sleep(rng.uniform(1, 3))
+            serving = getattr(Faults(cluster, rng), fault)()
+            time.sleep(rng.choice([0.5, 2, 5, 20]))
+            for node in serving:
+                ledger.check_available(node)
+            for node in cluster.nodes:  # healing would restart a crashed node and hide the crash
+                assert node.process.poll() in (None, 0, -signal.SIGKILL), node.log_tail()
+            cluster.heal()
+            time.sleep(2)
+    finally:
+        load.stop()
+        (cluster.folder / "history.jsonl").write_text("\n".join(load.lines))
+
+    assert load.writes, f"no write succeeded: {load.failures[-3:]}"
+    load.check(checker)
+    wait_healthy(cluster)
+    ledger.check_present(rng.choice(cluster.nodes), ledger.acknowledged)
+    cluster.check_replicas()
+    return len(load.lines)
+
+
+def wait_healthy(cluster):
+    deadline = time.monotonic() + RECOVERY_TIMEOUT_S
+    while unhealthy := [shard for shard in cluster.shards() if shard["condition"] != "well"]:
+        assert time.monotonic() < deadline, f"the cluster did not recover: {unhealthy}"
+        time.sleep(0.5)
+    assert cluster.running == cluster.nodes, "a node exited"
+
+
+def schedule(faults, rng):
+    """Yields every fault once in random order, and repeats."""
+    while True:
+        yield from rng.sample(faults, len(faults))
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--build", type=pathlib.Path, default="build/debug",
+                        help="directory with vectron and tests/check_history")
+    parser.add_argument("--minutes", type=float, default=5)
+    parser.add_argument("--seed", type=int, default=random.randrange(10**6))
+    parser.add_argument("--nodes", type=int, choices=(3, 5), default=3)
+    parser.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS)
+    args = parser.parse_args()
+
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up as for Ctrl-C
+    rng = random.Random(args.seed)
+    folder = tempfile.mkdtemp(prefix=f"chaos-{args.seed}-", dir=args.build)
+    print(f"seed {args.seed}; logs and the last history are in {folder}", flush=True)
+    try:
+        cluster = fault_cluster.FaultCluster(args.build / "vectron", folder, args.nodes)
+    except fault_cluster.NotPermitted as reason:
+        sys.exit(f"chaos needs root to create namespaces and mounts: {reason}")
+    with cluster:
+        ledger = Ledger(cluster.up())
+        start = time.monotonic()
+        counts = []
+        for fault in schedule(args.faults, rng):
+            minutes = (time.monotonic() - start) / 60
+            if counts and minutes >= args.minutes:
+                break
+            print(f"{minutes:5.1f} min  {fault:32}", end="", flush=True)
+            counts.append(run_round(cluster, ledger, fault, rng, args.build / "tests/check_history"))
+            print(f"{counts[-1]:8,} operations", flush=True)
+    print(f"passed: {len(counts)} faults, {sum(counts):,} linearizable operations, "
+          f"{len(ledger.acknowledged):,} ledger points intact")
+
+
+if __name__ == "__main__":
+    main()
