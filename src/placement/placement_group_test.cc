@@ -23,7 +23,7 @@ using std::chrono::seconds;
 using testing::Config;
 using testing::Founders;
 
-Deadline In(Duration delay) { return SystemClock().Now() + delay; }
+Deadline DeadlineIn(Duration delay) { return SystemClock().Now() + delay; }
 
 class PlacementGroupTest : public ::testing::Test {
  protected:
@@ -142,7 +142,7 @@ class PlacementGroupTest : public ::testing::Test {
   }
   rpc::ClusterMapPtr MapAt(NodeId node) {
     const auto map = SyncCall<rpc::ClusterMapPtr>(
-        [&](auto done) { At(node).GetMap(In(seconds(20)), std::move(done)); });
+        [&](auto done) { At(node).GetMap(DeadlineIn(seconds(20)), std::move(done)); });
     EXPECT_TRUE(map.ok()) << map.status();
     return map.value_or(std::make_shared<rpc::ClusterMap>());
   }
@@ -151,7 +151,7 @@ class PlacementGroupTest : public ::testing::Test {
     const NodeId leader = Leader();
     if (leader == NodeId()) return std::make_shared<rpc::ClusterMap>();
     const auto map = SyncCall<rpc::ClusterMapPtr>(
-        [&](auto done) { At(leader).GetMap(In(milliseconds(300)), std::move(done)); });
+        [&](auto done) { At(leader).GetMap(DeadlineIn(milliseconds(300)), std::move(done)); });
     return map.value_or(std::make_shared<rpc::ClusterMap>());
   }
 
@@ -197,7 +197,7 @@ class PlacementGroupTest : public ::testing::Test {
     std::atomic<bool> done = false;
     Thread caller("caller", ThreadPriority::kNormal, [&] {
       const auto info = AskLeader<rpc::CollectionInfo>([&](Placement& placement, auto answer) {
-        placement.CreateCollection(Config(name, 2), In(seconds(10)), std::move(answer));
+        placement.CreateCollection(Config(name, 2), DeadlineIn(seconds(10)), std::move(answer));
       });
       // The answer to a creation whose leader ended may be lost; then it exists.
       EXPECT_TRUE(info.ok() || ReasonOf(info.status()) == Reason::kCollectionExists)
@@ -236,7 +236,7 @@ class PlacementGroupTest : public ::testing::Test {
     rpc::RegisterRequest request;
     request.store = StoreId(store);
     const auto response = AskLeader<rpc::RegisterResponse>([&](Placement& placement, auto answer) {
-      placement.Register(request, In(seconds(10)), std::move(answer));
+      placement.Register(request, DeadlineIn(seconds(10)), std::move(answer));
     });
     ASSERT_TRUE(response.ok()) << response.status();
     StartHost(response->node);
@@ -300,14 +300,14 @@ TEST_F(PlacementGroupTest, FollowersServeTheMapAndNameTheLeader) {
   EXPECT_TRUE(MapAt(follower)->collections.contains("a"));
 
   const auto created = SyncCall<rpc::CollectionInfo>([&](auto done) {
-    At(follower).CreateCollection(Config("b"), In(seconds(5)), std::move(done));
+    At(follower).CreateCollection(Config("b"), DeadlineIn(seconds(5)), std::move(done));
   });
   EXPECT_EQ(LeaderHint(created.status()), leader) << created.status();
   const auto status = SyncCall<rpc::ClusterStatus>(
-      [&](auto done) { At(follower).GetStatus(In(seconds(5)), std::move(done)); });
+      [&](auto done) { At(follower).GetStatus(DeadlineIn(seconds(5)), std::move(done)); });
   EXPECT_EQ(LeaderHint(status.status()), leader);
   const auto drained = SyncCall<uint64_t>([&](auto done) {
-    At(follower).ChangeCluster(rpc::DrainNode{leader}, In(seconds(5)), std::move(done));
+    At(follower).ChangeCluster(rpc::DrainNode{leader}, DeadlineIn(seconds(5)), std::move(done));
   });
   EXPECT_EQ(LeaderHint(drained.status()), leader);
   const auto beat = SyncCall<rpc::HeartbeatResponse>([&](auto done) {
@@ -315,13 +315,13 @@ TEST_F(PlacementGroupTest, FollowersServeTheMapAndNameTheLeader) {
   });
   EXPECT_EQ(LeaderHint(beat.status()), leader);
   const auto registered = SyncCall<rpc::RegisterResponse>([&](auto done) {
-    At(follower).Register({.store = StoreId(9)}, In(seconds(5)), std::move(done));
+    At(follower).Register({.store = StoreId(9)}, DeadlineIn(seconds(5)), std::move(done));
   });
   EXPECT_EQ(LeaderHint(registered.status()), leader);
 
   // A watcher there hears of what the leader changes.
   auto watched = std::make_shared<std::atomic<uint64_t>>(0);
-  At(follower).WatchMap(version, In(seconds(20)),
+  At(follower).WatchMap(version, DeadlineIn(seconds(20)),
                         [watched](const auto& map) { *watched = map.ok() ? (*map)->version : 1; });
   Create("b");
   EXPECT_TRUE(WaitUntil([&] { return *watched > version; }));
@@ -332,13 +332,15 @@ TEST_F(PlacementGroupTest, WatchersAreSentAwayByAMemberThatHearsNoNews) {
   Found(3);
   Create("a");
   const auto sends_away = [&](NodeId node) {
-    const auto map = SyncCall<rpc::ClusterMapPtr>(
-        [&](auto done) { At(node).WatchMap(UINT64_MAX, In(seconds(20)), std::move(done)); });
+    const auto map = SyncCall<rpc::ClusterMapPtr>([&](auto done) {
+      At(node).WatchMap(UINT64_MAX, DeadlineIn(seconds(20)), std::move(done));
+    });
     return ReasonOf(map.status()) == Reason::kUnavailable;
   };
   const NodeId removed = Leader();
   const auto answer = AskLeader<uint64_t>([&](Placement& placement, auto done) {
-    placement.ChangeCluster(rpc::RemovePlacementMember{removed}, In(seconds(10)), std::move(done));
+    placement.ChangeCluster(rpc::RemovePlacementMember{removed}, DeadlineIn(seconds(10)),
+                            std::move(done));
   });
   ASSERT_TRUE(answer.ok()) << answer.status();
   ASSERT_TRUE(BeatUntil([&] { return Voters().size() == 2; }));
@@ -351,7 +353,7 @@ TEST_F(PlacementGroupTest, WatchersAreSentAwayByAMemberThatHearsNoNews) {
   network_.Isolate(cut_off, false);
   EXPECT_TRUE(WaitUntil([&] {
     const auto map = SyncCall<rpc::ClusterMapPtr>([&](auto done) {
-      At(cut_off).WatchMap(UINT64_MAX, In(milliseconds(100)), std::move(done));
+      At(cut_off).WatchMap(UINT64_MAX, DeadlineIn(milliseconds(100)), std::move(done));
     });
     return map.ok();
   }));
@@ -398,7 +400,8 @@ TEST_F(PlacementGroupTest, ALeaderThatIsToGoHandsOver) {
   Create("a");
   const NodeId leader = Leader();
   const auto removed = AskLeader<uint64_t>([&](Placement& placement, auto answer) {
-    placement.ChangeCluster(rpc::RemovePlacementMember{leader}, In(seconds(10)), std::move(answer));
+    placement.ChangeCluster(rpc::RemovePlacementMember{leader}, DeadlineIn(seconds(10)),
+                            std::move(answer));
   });
   ASSERT_TRUE(removed.ok()) << removed.status();
   ASSERT_TRUE(BeatUntil([&] { return Voters().size() == 2; }));
@@ -417,7 +420,8 @@ TEST_F(PlacementGroupTest, ALeaderThatIsToGoHandsOver) {
   for (int i = 0; i < 2; ++i) EXPECT_EQ(Placement::Destroy(dir, process.host.get()), OkStatus());
   ASSERT_TRUE(BeatUntil([&] { return !has_tombstone(); }));
   const auto added = AskLeader<uint64_t>([&](Placement& placement, auto answer) {
-    placement.ChangeCluster(rpc::AddPlacementMember{leader}, In(seconds(10)), std::move(answer));
+    placement.ChangeCluster(rpc::AddPlacementMember{leader}, DeadlineIn(seconds(10)),
+                            std::move(answer));
   });
   ASSERT_TRUE(added.ok()) << added.status();
   ASSERT_TRUE(BeatUntil([&] {

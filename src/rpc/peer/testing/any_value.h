@@ -53,7 +53,7 @@ class ValueFiller {
 
   template <typename T>
   void Fill(std::optional<T>* value) {
-    if (random_.Below(2) == 0) Fill(&value->emplace());
+    if (random_.Below(2) == 0) Fill(&value->emplace(T{}));
   }
   template <typename First, typename Second>
   void Fill(std::pair<First, Second>* value) {
