@@ -18,6 +18,7 @@ vectron_library(vectron_cmd
     admin/cluster_report.cc
     admin/collection_report.cc
     admin/comparison.cc
+    admin/decommission.cc
     admin/group_health.cc
     admin/order.cc
     admin/outlook.cc
@@ -26,6 +27,7 @@ vectron_library(vectron_cmd
     cluster/formation.cc
     cluster/generation_file.cc
     cluster/identity.cc
+    cluster/readiness.cc
     config.cc
     data_dir.cc
     exit_codes.cc
@@ -36,7 +38,7 @@ vectron_library(vectron_cmd
     version.cc
     web_origin.cc
   DEPS vectron_common vectron_proto_v1 vectron_rpc
-  PRIVATE_DEPS yaml-cpp vectron_xxhash CLI11::CLI11 vectron_placement)
+  PRIVATE_DEPS yaml-cpp vectron_xxhash CLI11::CLI11 vectron_placement vectron_proto_grpc vectron_storage)
 add_dependencies(vectron_cmd vectron_revision)
 if(TARGET generated_sources)
   add_dependencies(generated_sources vectron_revision)
@@ -82,11 +84,13 @@ target_link_libraries(vectron PRIVATE vectron_bench vectron_cmd vectron_serve CL
 vectron_test(cmd_test
   SOURCES
     admin/cluster_report_test.cc
+    admin/decommission_test.cc
     admin/outlook_test.cc
     bench/bench_test.cc
     cluster/formation_test.cc
     cluster/generation_file_test.cc
     cluster/identity_test.cc
+    cluster/readiness_test.cc
     config_test.cc
     data_dir_test.cc
     file_budget_test.cc

@@ -177,12 +177,18 @@ Status ParseInternalListen(std::string_view value, ServeConfig* config) {
   return OkStatus();
 }
 
-Status ParseInsecure(std::string_view value, ServeConfig* config) {
-  if (value != "true" && value != "false") {
-    return InvalidArgument(fmt::format("'{}' is not true or false", value));
-  }
-  config->insecure = value == "true";
-  return OkStatus();
+Setting Flag(std::string_view name, std::string_view help, bool ServeConfig::*field) {
+  return {.name = name,
+          .value_name = "",
+          .help = help,
+          .parse = [field](std::string_view value, ServeConfig* config) -> Status {
+            if (value != "true" && value != "false") {
+              return InvalidArgument(fmt::format("'{}' is not true or false", value));
+            }
+            config->*field = value == "true";
+            return OkStatus();
+          },
+          .show = [](const ServeConfig&) { return std::string(); }};
 }
 
 Status ParseLabel(std::string_view value, ServeConfig* config) {
@@ -243,11 +249,17 @@ std::vector<Setting> ProcessSettings() {
        },
        .show = [](const ServeConfig&) { return std::string(); }},
       Addresses("peers",
-                "internal addresses of the processes that found a cluster, this one's "
-                "among them; the same for all",
+                "internal addresses of the founding nodes, the same for all; a node that is not "
+                "listed joins them",
                 &ServeConfig::peers),
       Addresses("join", "internal addresses of any processes of a running cluster, to join it",
                 &ServeConfig::join),
+      Addresses("discovery",
+                "a load balancer in front of the nodes' internal ports, through which a starting "
+                "node learns their IP addresses before DNS has them",
+                &ServeConfig::discovery),
+      Flag("rejoin", "if this node was drained and removed, join again as a new node",
+           &ServeConfig::rejoin),
       {.name = "cors-origin",
        .value_name = "ORIGIN",
        .help = "web pages that may use REST, e.g. https://app.example, or * for all; may be "
@@ -263,11 +275,9 @@ std::vector<Setting> ProcessSettings() {
        .help = "what this process does",
        .parse = ParseRoles,
        .show = ShowRoles},
-      {.name = "insecure",
-       .value_name = "",
-       .help = "listen where other machines get: there is no authentication and no encryption",
-       .parse = ParseInsecure,
-       .show = [](const ServeConfig&) { return std::string(); }},
+      Flag("insecure",
+           "listen where other machines get: there is no authentication and no encryption",
+           &ServeConfig::insecure),
       {.name = "label",
        .value_name = "KEY=VALUE",
        .help = "says where this process runs; may be repeated",
@@ -299,6 +309,9 @@ std::vector<Setting> ProcessSettings() {
        .show = [](const ServeConfig& config) { return config.log_level; }},
       Count("drain-seconds", "how long a stop waits for requests under way",
             &ServeConfig::drain_seconds, 0, 3600),
+      Count("shutdown-delay-seconds",
+            "how long to keep serving after SIGTERM, so that load balancers can drop the node",
+            &ServeConfig::shutdown_delay_seconds, 0, 3600),
       Count("search-threads", "threads that search; 0: one a core", &ServeConfig::search_threads, 0,
             1024),
       Count("index-threads", "threads that link vectors into graphs; 0: one a core",
@@ -349,6 +362,16 @@ StatusOr<std::vector<std::string>> FileValue(const Setting& setting, const YAML:
                                               : "must be a single value");
   }
   return values;
+}
+
+// For a Service called NAME, Kubernetes sets NAME_SERVICE_HOST, NAME_SERVICE_PORT* and NAME_PORT*.
+bool IsServiceLink(const std::string& name, const StringMap<std::string>& environment) {
+  for (const char* suffix : {"_SERVICE_", "_PORT"}) {
+    for (size_t at = name.find(suffix); at != std::string::npos; at = name.find(suffix, at + 1)) {
+      if (environment.contains(name.substr(0, at) + "_SERVICE_HOST")) return true;
+    }
+  }
+  return false;
 }
 
 StatusOr<SettingValues> ReadMapping(const std::string& path, const YAML::Node& root) {
@@ -440,7 +463,8 @@ EnvironmentSettings ReadEnvironment(const StringMap<std::string>& environment) {
         setting.repeatable ? SplitCommas(found->second) : std::vector<std::string>{found->second};
   }
   for (const auto& [name, value] : environment) {
-    if (name.rfind("VECTRON_", 0) == 0 && !known.contains(name)) result.unknown.push_back(name);
+    if (!name.starts_with("VECTRON_") || known.contains(name)) continue;
+    if (!IsServiceLink(name, environment)) result.unknown.push_back(name);
   }
   std::sort(result.unknown.begin(), result.unknown.end());
   return result;
@@ -457,7 +481,7 @@ const ListenAddress& InternalAddressOf(const ServeConfig& config) {
 Status CheckAdvertised(const ServeConfig& config) {
   if (!config.internal_is_wanted) return OkStatus();
   const ListenAddress& address = InternalAddressOf(config);
-  if (address.host != "0.0.0.0" && address.host != "::") return OkStatus();
+  if (!address.is_wildcard()) return OkStatus();
   return InvalidArgument(fmt::format(
       "other processes cannot reach this one at {}, which means every address of a machine: say "
       "with --advertise HOST:PORT where they do",
@@ -475,13 +499,21 @@ Status CheckTogether(ServeConfig* config) {
     return InvalidArgument("--peers founds a cluster, --join joins one: give one of them");
   }
   const std::string self = InternalAddressOf(*config).ToString();
+  // Pods share one command line: those added after the founders join them.
   if (!peers.empty() && !std::binary_search(peers.begin(), peers.end(), self)) {
-    return InvalidArgument(fmt::format(
-        "--peers ({}) must have this process among them, which is {} (--internal-listen or "
-        "--advertise)",
-        fmt::join(peers, ","), self));
+    const bool is_stateful = config->roles.placement || config->roles.worker;
+    if (is_stateful && !config->internal_is_wanted && config->advertise.port == 0) {
+      return InvalidArgument(
+          fmt::format("this node's default address {} is not among --peers ({}): set "
+                      "--internal-listen or --advertise",
+                      self, fmt::join(peers, ",")));
+    }
+    config->join.swap(peers);
   }
   if (!config->join.empty() || !peers.empty()) config->internal_is_wanted = true;
+  if (config->rejoin && config->join.empty() && peers.empty()) {
+    return InvalidArgument("--rejoin needs --peers or --join");
+  }
   if (config->roles == rpc::Roles{false, false, false}) {
     return InvalidArgument("--roles must have one at least");
   }

@@ -21,6 +21,7 @@ struct ListenAddress {
 
   // HOST:PORT, with brackets around an IPv6 host.
   std::string ToString() const;
+  bool is_wildcard() const { return host == "0.0.0.0" || host == "::"; }
   bool operator==(const ListenAddress&) const = default;
 };
 
@@ -37,17 +38,20 @@ struct ServeConfig {
   bool internal_is_wanted = false;
   // Where others reach internal_listen; no port: there.
   ListenAddress advertise;
-  std::vector<std::string> peers;  // to found a cluster with, this process among them; sorted
-  std::vector<std::string> join;   // any of a running cluster
+  std::vector<std::string> peers;      // to found a cluster with, this process among them; sorted
+  std::vector<std::string> join;       // any of a running cluster
+  std::vector<std::string> discovery;  // load balancers in front of the internal ports
+  bool rejoin = false;                 // a drained and removed node restarts as a new node
   rpc::Roles roles;
   bool insecure = false;  // may listen where others than this machine's users get
   // Of the web pages whose browsers may use REST: normalised, or "*" alone for all.
   std::vector<std::string> cors_origins;
   std::vector<std::pair<std::string, std::string>> labels;
   std::string log_level = "info";
-  int drain_seconds = 10;  // how long SIGTERM waits for requests under way
-  int search_threads = 0;  // 0: as many as cores
-  int index_threads = 0;   // 0: as many as cores
+  int drain_seconds = 10;          // how long SIGTERM waits for requests under way
+  int shutdown_delay_seconds = 0;  // how long the node keeps serving, unready, after SIGTERM
+  int search_threads = 0;          // 0: as many as cores
+  int index_threads = 0;           // 0: as many as cores
   uint64_t disk_reserve_bytes = 512ull << 20;
   Limits limits;
 };
@@ -85,8 +89,7 @@ StatusOr<SettingValues> ReadConfigFile(const std::string& path);
 // What the variables VECTRON_* in `environment` set.
 struct EnvironmentSettings {
   SettingValues values;
-  // Names that begin with VECTRON_ but are no setting. Not an error: container
-  // platforms put such variables (VECTRON_SERVICE_HOST ...) into every process.
+  // Names that begin with VECTRON_ but are neither a setting nor a Kubernetes service link.
   std::vector<std::string> unknown;
 };
 EnvironmentSettings ReadEnvironment(const StringMap<std::string>& environment);

@@ -110,6 +110,11 @@ TEST(ConfigTest, ClusterSettingsMustFitTogether) {
   EXPECT_TRUE(resolve({{"peers", {"db1:6335,db2:6335"}}, {"advertise", {"db2:6335"}}}).ok());
 
   EXPECT_NE(error({{"peers", {"10.0.0.1:6335"}}}).find("127.0.0.1:6335"), std::string::npos);
+  const auto unlisted = resolve({{"peers", {"10.0.0.1:6335"}}, {"advertise", {"db4:6335"}}});
+  ASSERT_TRUE(unlisted.ok()) << unlisted.status();
+  EXPECT_TRUE(unlisted->peers.empty());
+  EXPECT_EQ(unlisted->join, std::vector<std::string>{"10.0.0.1:6335"});
+
   EXPECT_NE(error({{"peers", {"a:1,a:1"}}}).find("twice"), std::string::npos);
   EXPECT_EQ(error({{"peers", {"a:0"}}}), "--peers: 'a:0' has no port");
   EXPECT_NE(error({{"peers", {"127.0.0.1:6335"}}, {"join", {"a:1"}}}).find("one of them"),
@@ -156,6 +161,9 @@ TEST(ConfigTest, EnvironmentGivesSettingsAndReportsWhatItDoesNotKnow) {
   const auto read = ReadEnvironment({{"VECTRON_LABEL", "zone=a, rack=7 "},
                                      {"VECTRON_CONFIG", "x.yaml"},
                                      {"VECTRON_DATADIR", "/x"},
+                                     {"VECTRON_SERVICE_HOST", "10.0.0.1"},
+                                     {"VECTRON_SERVICE_PORT_HTTP", "6333"},
+                                     {"VECTRON_PORT_6333_TCP_PORT", "6333"},
                                      {"HOME", "/root"}});
   EXPECT_EQ(read.values.at("label"), (std::vector<std::string>{"zone=a", "rack=7"}));
   EXPECT_EQ(read.values.size(), 1u);

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "common/atomic_file.h"
+#include "storage/files.h"
 
 namespace vectron::cmd {
 namespace {
@@ -151,6 +152,7 @@ StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path) {
         absolute + "/FORMAT", fmt::format("{}{}\n", kFormatPrefix, kFormatVersion)));
   }
   VECTRON_RETURN_IF_ERROR(CheckFormat(absolute));
+  if (fs::exists(absolute + "/ERASE", error)) VECTRON_RETURN_IF_ERROR(dir->Erase());
   VECTRON_RETURN_IF_ERROR(CheckLogExists(*dir));
   return dir;
 }
@@ -159,6 +161,22 @@ DataDir::~DataDir() { close(lock_fd_); }
 
 Status DataDir::WritePorts(const std::string& json) {
   return WriteFileAtomically(path_ + "/ports.json", json);
+}
+
+Status DataDir::Erase() {
+  const std::string marker = path_ + "/ERASE";
+  VECTRON_RETURN_IF_ERROR(WriteFileAtomically(marker, ""));
+  std::error_code error;
+  for (fs::directory_iterator it(path_, error), end; !error && it != end; it.increment(error)) {
+    const std::string name = it->path().filename();
+    if (name == "LOCK" || name == "FORMAT" || name == "ERASE" || name == "lost+found") continue;
+    fs::remove_all(it->path(), error);
+    if (error) return SystemError(it->path(), "cannot delete", error.value());
+  }
+  if (error) return SystemError(path_, "cannot list", error.value());
+  VECTRON_RETURN_IF_ERROR(storage::SyncDirectory(path_));
+  if (unlink(marker.c_str()) != 0) return SystemError(marker, "cannot delete", errno);
+  return storage::SyncDirectory(path_);
 }
 
 bool IsDataDirInUse(const Status& status) {

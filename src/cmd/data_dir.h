@@ -11,6 +11,7 @@ namespace vectron::cmd {
 //
 //   LOCK        locked while a process uses the directory; holds its pid
 //   FORMAT      the version of all that is below
+//   ERASE       present only while Erase is incomplete
 //   identity    which node of which cluster this is (cluster/identity.h)
 //   ports.json  pid and addresses of the process that runs (made anew each time)
 //   raft/       the log of all Raft groups
@@ -35,6 +36,9 @@ class DataDir {
 
   // Writes `json` to ports.json, atomically.
   Status WritePorts(const std::string& json);
+
+  // Deletes the node's identity and data. After a crash, the next Open completes the deletion.
+  Status Erase();
 
  private:
   DataDir(std::string path, int lock_fd) : path_(std::move(path)), lock_fd_(lock_fd) {}

@@ -3,6 +3,9 @@
 #include <fmt/format.h>
 #include <grpcpp/grpcpp.h>
 
+#include <algorithm>
+#include <future>
+
 #include "cmd/cluster/enrolment.h"
 #include "cmd/cluster/generation_file.h"
 #include "cmd/cluster/last_map.h"
@@ -11,6 +14,7 @@
 #include "cmd/cluster/placement_seat.h"
 #include "common/logging.h"
 #include "common/random.h"
+#include "common/sync_call.h"
 #include "common/thread.h"
 #include "consensus/host.h"
 #include "gateway/gateway.h"
@@ -27,6 +31,9 @@ namespace {
 
 // Elections of placement, and starts of all its members at once, take less.
 constexpr std::chrono::seconds kPlacementPatience{10};
+constexpr std::chrono::seconds kProbeTimeout{1};
+constexpr std::chrono::milliseconds kDiscoveryPeriod{250};
+constexpr std::chrono::seconds kPlacementTimeout{2};
 
 consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& dir, NodeId self) {
   consensus::HostOptions options;
@@ -66,21 +73,49 @@ bool MayPass(const Status& status) {
          reason != Reason::kInvalidArgument;
 }
 
+// HOST:PORT for clients. A wildcard is no destination: the advertised host replaces it.
+std::string ClientAddress(const std::string& bound, const ServeConfig& config) {
+  StatusOr<ListenAddress> address = ParseListenAddress(bound);
+  if (!address.ok() || !address->is_wildcard()) return bound;
+  address->host = config.advertise.port != 0 ? config.advertise.host : config.internal_listen.host;
+  return address->ToString();
+}
+
+StatusOr<rpc::ClusterMapPtr> FetchMap(rpc::PlacementApi* placement) {
+  return SyncCall<rpc::ClusterMapPtr>([placement](auto done) {
+    placement->GetMap(SystemClock().Now() + kPlacementTimeout, std::move(done));
+  });
+}
+
 }  // namespace
 
-Node::Node(const ServeConfig& config, const DataDir& dir)
+bool IsStatelessGateway(const ServeConfig& config) {
+  // A gateway that is a founder, or is registered already, remains a node of the catalog.
+  return !config.roles.placement && !config.roles.worker && !config.join.empty() &&
+         !HasIdentity(config.data_dir);
+}
+
+Node::Node(const ServeConfig& config, const DataDir* dir)
     : config_(config),
       dir_(dir),
+      is_stateless_(IsStatelessGateway(config)),
       files_(FileBudget::Of(OpenFilesMax(), config.limits.connections_max)),
       metrics_(std::make_unique<MetricsRegistry>()),
       housekeeper_(std::make_unique<Housekeeper>(&SystemClock(), metrics_.get())),
-      front_(std::make_unique<gateway::StartingGateway>()) {}
+      front_(std::make_unique<gateway::StartingGateway>()),
+      ready_gauge_(prometheus::BuildGauge()
+                       .Name("vectron_ready")
+                       .Help("1 while /readyz reports ready")
+                       .Register(*metrics_)
+                       .Add({})) {}
 
 Node::~Node() = default;
 
-StatusOr<std::unique_ptr<Node>> Node::Listen(const ServeConfig& config, const DataDir& dir) {
+StatusOr<std::unique_ptr<Node>> Node::Listen(const ServeConfig& config, const DataDir* dir) {
   std::unique_ptr<Node> node(new Node(config, dir));
-  VECTRON_ASSIGN_OR_RETURN(node->identity_, LoadIdentity(dir.path()));
+  if (!node->is_stateless_) {
+    VECTRON_ASSIGN_OR_RETURN(node->identity_, LoadIdentity(dir->path()));
+  }
   VECTRON_RETURN_IF_ERROR(node->ListenAll());
   VECTRON_ASSIGN_OR_RETURN(node->network_, PeerNetwork::Start(config, node->identity_));
   return node;
@@ -90,17 +125,28 @@ rpc::NodeInfo Node::Self() const {
   rpc::NodeInfo self;
   self.node = identity_.node;
   self.store = identity_.store;
-  self.addresses = {network_->internal_address(), http_address(), grpc_address()};
+  self.addresses = {network_->internal_address(), ClientAddress(http_address(), config_),
+                    ClientAddress(grpc_address(), config_)};
   self.roles = config_.roles;
   self.labels = config_.labels;
   return self;
 }
 
+void Node::DiscoverPeers() {
+  const TimePoint now = SystemClock().Now();
+  if (now < next_discovery_) return;
+  next_discovery_ = now + kDiscoveryPeriod;
+  for (const std::string& address : config_.discovery) {
+    rpc::AskHello(network_->channels(), address, now + kProbeTimeout, [](const auto&) {});
+  }
+}
+
 Status Node::Enrol() {
+  DiscoverPeers();
   if (enrolment_ == nullptr) {
     rpc::PeerServer* server = network_->server();
     enrolment_ = std::make_unique<Enrolment>(
-        Enrolment::Options{dir_.path(), config_.peers, config_.join, Self()},
+        Enrolment::Options{is_stateless_ ? "" : dir_->path(), config_.peers, config_.join, Self()},
         Enrolment::Environment{&SystemClock(), network_->channels(), network_->placement(),
                                server == nullptr ? nullptr : &server->hello()});
   }
@@ -112,16 +158,20 @@ Status Node::Enrol() {
 Status Node::Open() {
   const Clock* clock = &SystemClock();
   opened_ = clock->Now();
-  VECTRON_ASSIGN_OR_RETURN(generation_, GenerationFile::Open(dir_.path(), clock));
-  last_map_ = LoadLastMap(dir_.path());
+  if (is_stateless_) {
+    view_ = std::make_unique<OwnView>(NodeId(), clock, nullptr);
+    return OkStatus();
+  }
+  VECTRON_ASSIGN_OR_RETURN(generation_, GenerationFile::Open(dir_->path(), clock));
+  last_map_ = LoadLastMap(dir_->path());
   VECTRON_RETURN_IF_ERROR(network_->StartTransport(identity_, metrics_.get()));
   VECTRON_ASSIGN_OR_RETURN(
       host_, consensus::Host::Open(
-                 HostOptionsOf(config_, dir_, identity_.node),
+                 HostOptionsOf(config_, *dir_, identity_.node),
                  {.clock = clock, .transport = network_->transport(), .metrics = metrics_.get()}));
   view_ = std::make_unique<OwnView>(identity_.node, clock, host_.get());
   placement_ = std::make_unique<PlacementSeat>(
-      SeatOptionsOf(dir_, files_),
+      SeatOptionsOf(*dir_, files_),
       PlacementSeat::Environment{
           {clock, host_.get(), metrics_.get(),
            [channels = network_->channels()](const auto& address, Deadline deadline, auto done) {
@@ -135,7 +185,7 @@ Status Node::Open() {
           network_->server()},
       identity_);
   VECTRON_RETURN_IF_ERROR(placement_->Start());
-  worker::WorkerOptions options = WorkerOptionsOf(config_, dir_, files_);
+  worker::WorkerOptions options = WorkerOptionsOf(config_, *dir_, files_);
   const rpc::NodeInfo self = Self();
   options.node = self.node;
   options.store = self.store;
@@ -178,13 +228,17 @@ void Node::ResumeIfAlone() {
 }
 
 Status Node::Tend() {
+  if (is_stateless_) {
+    view_->OnMap(network_->placement()->Map());  // kept current by the gateway's watch
+    return OkStatus();
+  }
   generation_->Tend();
   const rpc::ClusterMapPtr map = view_->Map();
   // A cluster of one has placement here.
   const bool is_news =
       map != nullptr && (last_map_ == nullptr || map->version != last_map_->version);
   if (is_news && map->nodes.size() > 1) {
-    const Status saved = SaveLastMap(dir_.path(), map);
+    const Status saved = SaveLastMap(dir_->path(), map);
     if (!saved.ok()) VECTRON_LOG_WARN("keeping the cluster's map: {}", saved.ToString());
     if (saved.ok()) last_map_ = map;
   }
@@ -192,9 +246,10 @@ Status Node::Tend() {
   return ReasonOf(membership) == Reason::kInvalidArgument ? membership : OkStatus();
 }
 
-Status Node::Ready() {
-  Status status = worker_->Settled();
-  if (MayPass(status)) {
+Status Node::Started() {
+  DiscoverPeers();
+  Status status = is_stateless_ ? FetchMap(network_->placement()).status() : worker_->Settled();
+  if (!is_stateless_ && MayPass(status)) {
     ResumeIfAlone();
     // Why it waits, where that is known.
     const std::string trouble = view_->PlacementTrouble();
@@ -206,6 +261,15 @@ Status Node::Ready() {
   return status;
 }
 
+bool Node::IsDecommissioned() {
+  if (is_stateless_ || !host_->LocalReplicas().empty()) return false;
+  const StatusOr<rpc::ClusterMapPtr> map = FetchMap(network_->placement());
+  return map.ok() &&
+         std::any_of((*map)->nodes.begin(), (*map)->nodes.end(), [this](const auto& node) {
+           return node.store == identity_.store && node.state == rpc::NodeState::kRemoved;
+         });
+}
+
 void Node::Serve() {
   gateway_ = gateway::MakeGateway({
       .placement = network_->placement(),
@@ -215,12 +279,88 @@ void Node::Serve() {
       .find_worker = [this](NodeId node) -> rpc::WorkerApi* {
         return node == identity_.node ? worker_.get() : network_->workers()->Find(node);
       },
-      .known_status = [this] { return view_->Describe(worker_->Replicas()); },
+      .known_status =
+          [this] {
+            return view_->Describe(is_stateless_ ? std::vector<rpc::ReplicaReport>()
+                                                 : worker_->Replicas());
+          },
       .seed = RandomSeed(),
       .limits = config_.limits,
   });
   front_->Open(gateway_.get());
-  grpc_server_->SetServing(true);
+  const auto placement_status = [this] {
+    return SyncCall<rpc::ClusterStatus>([this](auto done) {
+      network_->placement()->GetStatus(SystemClock().Now() + kPlacementTimeout, std::move(done));
+    });
+  };
+  readiness_checker_ = std::make_unique<ReadinessChecker>(
+      identity_.node, config_.roles,
+      ReadinessChecker::Environment{&SystemClock(), [this] { return view_->Describe({}); },
+                                    placement_status,
+                                    [this](const auto& probes) { return ProbeReplicas(probes); }});
+}
+
+std::vector<Status> Node::ProbeReplicas(const std::vector<ReadinessChecker::Probe>& probes) {
+  const Deadline deadline = SystemClock().Now() + kProbeTimeout;
+  const auto promises = std::make_shared<std::vector<std::promise<Status>>>(probes.size());
+  std::vector<std::future<Status>> pending;
+  for (const ReadinessChecker::Probe& probe : probes) {
+    const std::shared_ptr<std::promise<Status>> result(promises, &(*promises)[pending.size()]);
+    pending.push_back(result->get_future());
+    if (probe.node == identity_.node) {
+      host_->ReadIndex(probe.group, deadline, [result](const StatusOr<LogIndex>& index) {
+        result->set_value(index.status());
+      });
+    } else {
+      rpc::CountRequest request;
+      request.route.shard = ShardId(probe.group.value());
+      request.route.version = probe.range_version;
+      request.read.deadline = deadline;
+      network_->workers()
+          ->Find(probe.node)
+          ->Count(std::move(request), [result](const auto& response) {
+            // An overloaded worker is reachable, and other gateways would do no better.
+            const bool is_busy = ReasonOf(response.status()) == Reason::kOverloaded;
+            result->set_value(is_busy ? OkStatus() : response.status());
+          });
+    }
+  }
+  std::vector<Status> results;
+  for (std::future<Status>& result : pending) {
+    const bool is_done =
+        result.wait_for(deadline - SystemClock().Now()) == std::future_status::ready;
+    results.push_back(is_done ? result.get() : MakeError(Reason::kDeadlineExceeded, "timed out"));
+  }
+  return results;
+}
+
+Status Node::UpdateReadiness() {
+  StatusOr<std::string> readiness = readiness_checker_->Check();
+  if (readiness.ok() && !is_stateless_) {
+    const Status replicas = worker_->Ready();
+    if (!replicas.ok()) *readiness += std::string(replicas.message()) + "\n";
+  }
+  PublishReadiness(readiness);
+  if (!readiness.ok()) DiscoverPeers();
+  return readiness.status();
+}
+
+void Node::AnnounceShutdown() {
+  rest_server_->DisableKeepAlive();
+  PublishReadiness(MakeError(Reason::kShuttingDown, "the node is shutting down"));
+}
+
+void Node::PublishReadiness(StatusOr<std::string> readiness) {
+  grpc_server_->SetServing(readiness.ok());
+  ready_gauge_.Set(readiness.ok() ? 1 : 0);
+  MutexLock lock(mutex_);
+  readiness_ = std::move(readiness);
+}
+
+StatusOr<std::string> Node::Readiness() const {
+  MutexLock lock(mutex_);
+  if (readiness_.has_value()) return *readiness_;
+  return front_->Starting();
 }
 
 Status Node::ListenAll() {
@@ -250,6 +390,7 @@ Status Node::ListenAll() {
   rest_options.http.listen = config_.http_listen.ToString();
   rest_options.http.cors = gateway::rest::CorsPolicy(config_.cors_origins);
   rest_options.http.drain_timeout = std::chrono::seconds(config_.drain_seconds);
+  rest_options.readiness = [this] { return Readiness(); };
   rest_options.limits = config_.limits;
   rest_options.limits.connections_max = files_.connections_max;
   rest_server_ = std::make_unique<gateway::rest::RestServer>(rest_options, front_.get(),

@@ -8,6 +8,7 @@
 #include <cstdlib>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "cmd/cluster/identity.h"
 #include "cmd/config.h"
@@ -100,17 +101,23 @@ std::string PortsJson(const Node& node) {
   return json.Finish();
 }
 
-void Announce(const Node& node, const DataDir& dir) {
+void Announce(const Node& node, const DataDir* dir) {
+  const Identity& identity = node.identity();
+  const std::string address = node.internal_address();
+  const std::string member =
+      identity.node == NodeId()
+          ? fmt::format("stateless gateway of cluster {}", identity.cluster_id)
+          : fmt::format("{} of cluster {}, for others at {}", identity.node.value(),
+                        identity.cluster_id, address.empty() ? "no address" : address);
   fmt::print(
       "vectron {} is ready, pid {}\n"
       "  data   {}\n"
       "  REST   http://{}\n"
       "  gRPC   {}\n"
-      "  node   {} of cluster {}, for others at {}\n"
+      "  node   {}\n"
       "Ctrl-C or SIGTERM stops it.\n",
-      Version(), getpid(), dir.path(), node.http_address(), node.grpc_address(),
-      node.identity().node.value(), node.identity().cluster_id,
-      node.internal_address().empty() ? "no address" : node.internal_address());
+      Version(), getpid(), dir == nullptr ? "none" : dir->path(), node.http_address(),
+      node.grpc_address(), member);
   std::fflush(stdout);
 }
 
@@ -130,14 +137,14 @@ StatusOr<bool> WaitEnrolled(Node* node, StopSignals* signals) {
   }
 }
 
-// Until the shards serve again, as far as that is for this process to bring about. True: ready;
+// Until the shards serve again, as far as that is for this process to bring about. True: started;
 // false: a signal came.
-StatusOr<bool> WaitReady(Node* node, StopSignals* signals) {
+StatusOr<bool> WaitStarted(Node* node, StopSignals* signals) {
   constexpr std::chrono::milliseconds kPoll{10};
   constexpr std::chrono::seconds kSayEvery{5};
   TimePoint next_say = SystemClock().Now() + kSayEvery;
   for (;;) {
-    const Status status = node->Ready();
+    const Status status = node->Started();
     if (status.ok()) return true;
     const Reason reason = ReasonOf(status);
     if (reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat) return status;
@@ -152,12 +159,22 @@ StatusOr<bool> WaitReady(Node* node, StopSignals* signals) {
 }
 
 // Until a signal comes, or the cluster has no place for the process any more.
-StatusOr<int> WaitStopped(Node* node, StopSignals* signals) {
-  constexpr std::chrono::seconds kPeriod{1};
+StatusOr<int> WaitStopped(Node* node, const DataDir* dir, StopSignals* signals) {
+  constexpr std::chrono::milliseconds kReadyPeriod{1000};
+  constexpr std::chrono::milliseconds kUnreadyPeriod{200};
+  constexpr std::chrono::seconds kLogPeriod{5};
+  bool is_announced = false;
+  TimePoint next_log;
   for (;;) {
     const Status status = node->Tend();
     if (!status.ok()) return Corruption(std::string(status.message()));  // as at the start
-    const int signal = signals->Wait(kPeriod);
+    const Status ready = node->UpdateReadiness();
+    if (ready.ok() && !std::exchange(is_announced, true)) Announce(*node, dir);
+    if (!ready.ok() && SystemClock().Now() >= next_log) {
+      VECTRON_LOG_INFO("not ready: {}", std::string(ready.message()));
+      next_log = SystemClock().Now() + kLogPeriod;
+    }
+    const int signal = signals->Wait(ready.ok() ? kReadyPeriod : kUnreadyPeriod);
     if (signal != 0) return signal;
   }
 }
@@ -171,24 +188,51 @@ Status CheckRoles(const ServeConfig& config) {
   return InvalidArgument("--roles: a process without --peers or --join has all three");
 }
 
+struct StartedNode {
+  std::unique_ptr<Node> node;
+  bool is_interrupted = false;  // by a signal
+};
+
+// Brings a node to the point where it can serve. `dir` may be null for a stateless gateway.
+StatusOr<StartedNode> StartNode(const ServeConfig& config, DataDir* dir, StopSignals* signals) {
+  for (;;) {
+    VECTRON_ASSIGN_OR_RETURN(auto node, Node::Listen(config, dir));
+    const auto write_ports = [&] {
+      return dir == nullptr ? OkStatus() : dir->WritePorts(PortsJson(*node));
+    };
+    Status ports = write_ports();
+    if (!ports.ok() && ReasonOf(ports) != Reason::kDiskFull) return ports;
+    VECTRON_ASSIGN_OR_RETURN(const bool enrolled, WaitEnrolled(node.get(), signals));
+    if (!enrolled) return StartedNode{std::move(node), true};
+    VECTRON_RETURN_IF_ERROR(node->Open());
+    if (!ports.ok()) ports = write_ports();  // that made some room
+    if (!ports.ok()) VECTRON_LOG_WARN("{}", std::string(ports.message()));
+    const StatusOr<bool> started = WaitStarted(node.get(), signals);
+    if (started.ok()) return StartedNode{std::move(node), !*started};
+    if (!config.rejoin || dir == nullptr || !node->IsDecommissioned()) return started.status();
+    VECTRON_LOG_INFO("node {} was decommissioned; joining as a new node",
+                     node->identity().node.value());
+    node->Stop(std::chrono::milliseconds::zero());
+    node.reset();
+    VECTRON_RETURN_IF_ERROR(dir->Erase());
+  }
+}
+
 // Runs until a signal ends it.
 Status Serve(const ServeConfig& config) {
   VECTRON_RETURN_IF_ERROR(CheckRoles(config));
   SetUpProcess();
   StopSignals signals;
   MakeMemoryHeir();
-  VECTRON_ASSIGN_OR_RETURN(const auto dir, DataDir::Open(config.data_dir));
-  VECTRON_ASSIGN_OR_RETURN(const auto node, Node::Listen(config, *dir));
-  Status ports = dir->WritePorts(PortsJson(*node));
-  if (!ports.ok() && ReasonOf(ports) != Reason::kDiskFull) return ports;
-  VECTRON_ASSIGN_OR_RETURN(const bool enrolled, WaitEnrolled(node.get(), &signals));
-  if (!enrolled) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(node->Open());
-  if (!ports.ok()) ports = dir->WritePorts(PortsJson(*node));  // that made some room
-  if (!ports.ok()) VECTRON_LOG_WARN("{}", std::string(ports.message()));
-  VECTRON_ASSIGN_OR_RETURN(const bool ready, WaitReady(node.get(), &signals));
+  // A stateless gateway uses a directory only if it is given one, for ports.json.
+  std::unique_ptr<DataDir> dir;
+  if (!IsStatelessGateway(config) || config.data_dir != ServeConfig().data_dir) {
+    VECTRON_ASSIGN_OR_RETURN(dir, DataDir::Open(config.data_dir));
+  }
+  VECTRON_ASSIGN_OR_RETURN(const StartedNode started, StartNode(config, dir.get(), &signals));
+  Node* const node = started.node.get();
   Status why = OkStatus();
-  if (ready) {
+  if (!started.is_interrupted) {
     node->Serve();
     for (const ListenAddress& address :
          {config.http_listen, config.grpc_listen, config.internal_listen}) {
@@ -198,8 +242,7 @@ Status Serve(const ServeConfig& config) {
           "authentication",
           address.ToString());
     }
-    Announce(*node, *dir);
-    const StatusOr<int> signal = WaitStopped(node.get(), &signals);
+    const StatusOr<int> signal = WaitStopped(node, dir.get(), &signals);
     why = signal.status();
     const char* reason = "the cluster has no place for this process";
     if (signal.ok()) reason = *signal == SIGINT ? "SIGINT" : "SIGTERM";
@@ -207,6 +250,10 @@ Status Serve(const ServeConfig& config) {
     std::fflush(stdout);
   }
   signals.EndAtNextOne();
+  if (!started.is_interrupted) {
+    node->AnnounceShutdown();
+    SleepUntil(SystemClock().Now() + std::chrono::seconds(config.shutdown_delay_seconds));
+  }
   node->Stop(std::chrono::seconds(config.drain_seconds));
   fmt::print("Stopped.\n");
   return why;

@@ -17,6 +17,8 @@ class StartingGateway final : public Gateway {
   void SetProgress(std::string progress);
   // From now on every request is `gateway`'s, which outlives the requests. Once.
   void Open(Gateway* gateway);
+  // The error that requests get before Open.
+  Status Starting() const;
 
   void CreateCollection(CollectionConfig config, Deadline deadline,
                         Callback<rpc::CollectionInfo> done) override;
@@ -54,7 +56,6 @@ class StartingGateway final : public Gateway {
   // The gateway, or null once `done` was told that there is none yet.
   template <typename T>
   Gateway* OpenOr(Callback<T>* done);
-  Status Starting() const;
 
   std::atomic<Gateway*> gateway_{nullptr};
   mutable Mutex mutex_;

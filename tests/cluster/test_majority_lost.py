@@ -65,10 +65,11 @@ def test_the_last_of_three_tells_what_is_missing(cluster, make_collection):
     survivor, *others = cluster.nodes
     for node in others:
         node.kill9()
-    time.sleep(1)
+    wait_for(lambda: "no majority" in str(survivor.http("GET", "/readyz")))
     addresses = [node.internal_address for node in others]
     begin = time.monotonic()
-    code, text = survivor.http("GET", "/readyz")
+    code, answer = survivor.http("GET", "/readyz")
+    text = answer["status"]["error"]
     assert code == 503 and "no majority" in text and all(a in text for a in addresses), text
     code, answer = survivor.http("GET", "/cluster")
     assert code == 200 and len(answer["result"]["peers"]) == 3

@@ -14,6 +14,7 @@
 #include "cmd/admin/cluster_report.h"
 #include "cmd/admin/collection_report.h"
 #include "cmd/admin/comparison.h"
+#include "cmd/admin/decommission.h"
 #include "cmd/admin/order.h"
 #include "cmd/exit_codes.h"
 #include "common/collection.h"
@@ -35,12 +36,21 @@ struct Arguments {
   uint32_t factor = 0;
   bool no_wait = false;
   bool accept_data_loss = false;
+  DecommissionOptions decommission;
 };
 
 Status RunStatus(const Arguments& arguments) {
   Client client(arguments.options.server);
   VECTRON_ASSIGN_OR_RETURN(const auto status, FetchStatus(arguments.options, &client));
   fmt::print("{}", arguments.options.json ? StatusJson(status) : StatusText(status));
+  return OkStatus();
+}
+
+Status RunReady(const Arguments& arguments) {
+  Client client(arguments.options.server);
+  VECTRON_ASSIGN_OR_RETURN(const bool is_ready, FetchReadiness(arguments.options, &client));
+  if (!is_ready) return MakeError(Reason::kUnavailable, "not ready; GET /readyz gives the reason");
+  fmt::print("{}\n", arguments.options.json ? R"({"ready": true})" : "ready");
   return OkStatus();
 }
 
@@ -227,6 +237,23 @@ void Require(CLI::App* command, const std::string& flag, uint64_t* value, const 
   command->add_option(flag, *value, help)->type_name("N")->required()->check(IsId());
 }
 
+void AddDecommission(Commands* commands) {
+  const auto [command, arguments] = commands->Add(
+      "decommission", "Scale down: drain nodes, then remove them from the cluster",
+      [](const Arguments& given) { return Decommission(given.options, given.decommission); });
+  DecommissionOptions& options = arguments->decommission;
+  CLI::Option* node = command->add_option("--node", options.nodes, "node id; may be repeated")
+                          ->type_name("N")
+                          ->check(IsId());
+  CLI::Option* statefulset =
+      command->add_option("--statefulset", options.statefulset, "select this StatefulSet's pods")
+          ->type_name("NAME")
+          ->excludes(node);
+  statefulset->needs(command->add_option("--replicas", options.replicas, "how many pods remain")
+                         ->needs(statefulset));
+  command->add_flag("--drain-only", options.drain_only, "do not remove the drained nodes");
+}
+
 void AddOrders(Commands* commands) {
   {
     const auto [command, arguments] =
@@ -290,6 +317,7 @@ void AddAdminCommand(CLI::App* app, int* exit_code) {
       "not end\nthem: the cluster goes on by itself. Asking again does no harm.");
   Commands commands(admin, exit_code);
   commands.Add("status", "What is in trouble, the nodes, and who has the metadata", RunStatus);
+  commands.Add("ready", "Exit with 0 if the node is ready: a container health check", RunReady);
   commands.Add("collections", "Collections and their sizes", RunCollections);
   const auto [shards, arguments] =
       commands.Add("shards", "Every replica of every shard, those in trouble first", RunShards);
@@ -302,6 +330,7 @@ void AddAdminCommand(CLI::App* app, int* exit_code) {
       ->type_name("N")
       ->check(IsId());
   AddOrders(&commands);
+  AddDecommission(&commands);
 }
 
 }  // namespace vectron::cmd

@@ -1,5 +1,10 @@
 #include "cmd/admin/cluster_client.h"
 
+#include <grpcpp/generic/generic_stub.h>
+
+#include <future>
+
+#include "grpc/health/v1/health.pb.h"
 #include "rpc/status.h"
 
 namespace vectron::cmd {
@@ -38,6 +43,22 @@ StatusOr<std::vector<CollectionRow>> FetchCollections(const AdminOptions& option
     rows.push_back({response.collection(), response.stats()});
   }
   return rows;
+}
+
+StatusOr<bool> FetchReadiness(const AdminOptions& options, Client* client) {
+  using Request = grpc::health::v1::HealthCheckRequest;
+  using Response = grpc::health::v1::HealthCheckResponse;
+  VECTRON_RETURN_IF_ERROR(client->WaitConnected(options.timeout()));
+  grpc::ClientContext context;
+  SetTimeout(&context, options.timeout());
+  const Request request;
+  Response response;
+  const auto done = std::make_shared<std::promise<grpc::Status>>();
+  grpc::TemplatedGenericStub<Request, Response>(client->channel())
+      .UnaryCall(&context, "/grpc.health.v1.Health/Check", {}, &request, &response,
+                 [done](const grpc::Status& status) { done->set_value(status); });
+  VECTRON_RETURN_IF_ERROR(rpc::FromGrpcStatus(done->get_future().get()));
+  return response.status() == Response::SERVING;
 }
 
 Status SendChange(const AdminOptions& options, const v1::ChangeClusterRequest& request,

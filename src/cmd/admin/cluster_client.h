@@ -29,6 +29,7 @@ struct CollectionRow {
 // Each waits for the server, if need be, and then for its answer, for `timeout` each.
 StatusOr<v1::ClusterStatusResponse> FetchStatus(const AdminOptions& options, Client* client);
 StatusOr<std::vector<CollectionRow>> FetchCollections(const AdminOptions& options, Client* client);
+StatusOr<bool> FetchReadiness(const AdminOptions& options, Client* client);
 Status SendChange(const AdminOptions& options, const v1::ChangeClusterRequest& request,
                   Client* client, v1::ChangeClusterResponse* response);
 

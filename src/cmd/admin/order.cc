@@ -58,6 +58,23 @@ std::string ProgressText(const Order& order, size_t left, size_t most) {
   return fmt::format("{}: {} of {} {} still to go", order.wish, left, most, what);
 }
 
+void PrintOutcome(const AdminOptions& options, const Order& order, uint64_t map_version,
+                  bool is_done) {
+  if (options.json) {
+    JsonWriter json;
+    json.Field("done", is_done);
+    json.Field("map_version", map_version);
+    fmt::print("{}", json.Finish());
+  } else if (is_done) {
+    fmt::print("{}\n", order.result);
+  } else {
+    fmt::print("The cluster has begun to {}. `vectron admin status` tells how far it is.\n",
+               order.wish);
+  }
+}
+
+}  // namespace
+
 Status WaitUntilDone(const AdminOptions& options, const Order& order, Client* client) {
   StatusLine line;
   const Farewell farewell(
@@ -85,23 +102,6 @@ Status WaitUntilDone(const AdminOptions& options, const Order& order, Client* cl
     SleepUntil(now + kLookEvery);
   }
 }
-
-void PrintOutcome(const AdminOptions& options, const Order& order, uint64_t map_version,
-                  bool is_done) {
-  if (options.json) {
-    JsonWriter json;
-    json.Field("done", is_done);
-    json.Field("map_version", map_version);
-    fmt::print("{}", json.Finish());
-  } else if (is_done) {
-    fmt::print("{}\n", order.result);
-  } else {
-    fmt::print("The cluster has begun to {}. `vectron admin status` tells how far it is.\n",
-               order.wish);
-  }
-}
-
-}  // namespace
 
 Status GiveOrder(const AdminOptions& options, const Order& order, bool waits) {
   Client client(options.server);

@@ -16,6 +16,9 @@ struct Order {
   std::string result;
 };
 
+// Waits, showing progress, for an accepted order that takes time.
+Status WaitUntilDone(const AdminOptions& options, const Order& order, Client* client);
+
 // Gives the order, and then, if `waits`, stays until the cluster is there. On a terminal it shows
 // on stderr how far that is; without one only what it is that the cluster waits for. Whoever ends
 // it meanwhile is told that the cluster goes on by itself.

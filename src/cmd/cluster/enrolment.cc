@@ -48,7 +48,8 @@ struct Enrolment::Answers {
   Mutex mutex;
   // What those that were asked said last; nothing while they do not answer.
   std::map<std::string, std::optional<rpc::ProcessHello>> hellos ABSL_GUARDED_BY(mutex);
-  int pending_count ABSL_GUARDED_BY(mutex) = 0;  // questions under way
+  std::map<std::string, Status> errors ABSL_GUARDED_BY(mutex);  // of the last call to each
+  int pending_count ABSL_GUARDED_BY(mutex) = 0;                 // questions under way
   bool is_registering ABSL_GUARDED_BY(mutex) = false;
   std::optional<StatusOr<rpc::RegisterResponse>> registered ABSL_GUARDED_BY(mutex);
 };
@@ -60,6 +61,7 @@ Enrolment::Enrolment(Options options, const Environment& environment)
 
 Status Enrolment::Poll(Identity* identity) {
   VECTRON_RETURN_IF_ERROR(CheckProtocols());
+  if (identity->store == StoreId()) return Attach(identity);
   if (identity->node != NodeId()) return CheckCluster(*identity);
   if (!options_.join.empty()) return Join(options_.join, identity);
   if (!options_.peers.empty()) return Found(identity);
@@ -91,6 +93,7 @@ void Enrolment::AskOthers(const std::vector<std::string>& addresses) {
                   [answers = answers_, address](StatusOr<rpc::ProcessHello> hello) {
                     MutexLock lock(answers->mutex);
                     --answers->pending_count;
+                    answers->errors[address] = hello.status();
                     std::optional<rpc::ProcessHello>& answer = answers->hellos[address];
                     answer = hello.ok() ? std::optional(*std::move(hello)) : std::nullopt;
                   });
@@ -202,7 +205,7 @@ Status Enrolment::Found(Identity* identity) {
   if (const auto* join = std::get_if<vectron::cmd::Join>(&step)) {
     return Join({join->address}, identity);
   }
-  return MakeError(Reason::kUnavailable, std::get<Wait>(step).reason);
+  return Waiting(std::get<Wait>(step).reason);
 }
 
 Status Enrolment::BeginPledged(Identity* identity) {
@@ -233,8 +236,8 @@ Status Enrolment::Join(const std::vector<std::string>& addresses, Identity* iden
   }
   if (!registered.has_value()) {
     if (members.empty()) {
-      return MakeError(Reason::kUnavailable,
-                       fmt::format("no cluster answers at {}", fmt::join(addresses, ", ")));
+      return Waiting(fmt::format("no cluster answers at {} for {} to join",
+                                 fmt::join(addresses, ", "), options_.self.addresses.internal));
     }
     environment_.placement->AddAddresses(std::move(members));
     Register(identity->store);
@@ -250,6 +253,39 @@ Status Enrolment::Join(const std::vector<std::string>& addresses, Identity* iden
   identity->cluster_id = (*registered)->cluster_id;
   identity->founders.clear();
   return Save(*identity);
+}
+
+Status Enrolment::Attach(Identity* identity) {
+  AskOthers(options_.join);
+  std::map<std::string, std::vector<rpc::ProcessHello>> clusters;
+  size_t count = 0;  // of those that responded, or still may
+  {
+    MutexLock lock(answers_->mutex);
+    for (const auto& [address, hello] : answers_->hellos) {
+      const bool is_member = hello.has_value() && !hello->placement_addresses.empty();
+      if (is_member) clusters[hello->cluster_id].push_back(*hello);
+      count += is_member || !answers_->errors.contains(address) ? 1 : 0;
+    }
+  }
+  // By majority: a node of another cluster may have taken over one of the addresses.
+  for (const auto& [cluster_id, members] : clusters) {
+    if (2 * members.size() <= count) continue;
+    identity->cluster_id = cluster_id;
+    environment_.channels->SetCluster(cluster_id);
+    environment_.placement->AddAddresses(members.front().placement_addresses);
+    return OkStatus();
+  }
+  return Waiting(fmt::format("{} at {}",
+                             clusters.size() > 1 ? "several clusters answer" : "no cluster answers",
+                             fmt::join(options_.join, ", ")));
+}
+
+Status Enrolment::Waiting(std::string reason) const {
+  MutexLock lock(answers_->mutex);
+  for (const auto& [address, error] : answers_->errors) {
+    if (!error.ok()) reason += fmt::format("; {}: {}", address, std::string(error.message()));
+  }
+  return MakeError(Reason::kUnavailable, reason);
 }
 
 void Enrolment::Register(StoreId store) {

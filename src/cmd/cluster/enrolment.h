@@ -58,6 +58,10 @@ class Enrolment {
   Status Found(Identity* identity);
   Status BeginPledged(Identity* identity);
   Status Join(const std::vector<std::string>& addresses, Identity* identity);
+  // A stateless gateway only learns which cluster it serves, and where placement is.
+  Status Attach(Identity* identity);
+  // UNAVAILABLE with `reason` and the last error of each unreachable peer.
+  Status Waiting(std::string reason) const;
   void Register(StoreId store);
   void AskOthers(const std::vector<std::string>& addresses);
   // What this process says of itself from now on; then the same on disk.

@@ -12,7 +12,7 @@ namespace vectron::cmd {
 
 // Which process a data directory is, kept in its file `identity` from the first start on.
 struct Identity {
-  StoreId store;  // random
+  StoreId store;  // random; 0 for a stateless gateway, whose identity is never saved
   // Of the cluster that it belongs to; 0 and empty until it does.
   NodeId node;
   std::string cluster_id;

@@ -32,10 +32,16 @@ rpc::ClusterMapPtr OwnView::Map() const {
   return map_;
 }
 
+StatusOr<consensus::GroupStatus> OwnView::LocalGroup(GroupId id) const {
+  if (host_ == nullptr) return absl::NotFoundError("this process hosts no replicas");
+  return host_->GetStatus(id);
+}
+
 OwnView::Silence OwnView::Silent() const {
   Silence silent;
+  if (host_ == nullptr) return silent;
   const TimePoint now = clock_.Now();
-  for (const consensus::SilentPeer& peer : host_.SilentPeers()) {
+  for (const consensus::SilentPeer& peer : host_->SilentPeers()) {
     silent.emplace(peer.node, now - peer.since);
   }
   return silent;
@@ -49,7 +55,7 @@ std::string OwnView::PlacementTrouble() const {
 std::string OwnView::PlacementTrouble(const rpc::ClusterMap* map, const Silence& silent) const {
   // A member knows the others from its log, also before there is a map.
   std::vector<NodeId> members;
-  const auto group = host_.GetStatus(kPlacementGroup);
+  const auto group = LocalGroup(kPlacementGroup);
   if (group.ok()) {
     for (const consensus::Member& member : group->members) {
       if (!member.learner) members.push_back(member.node);
@@ -83,7 +89,7 @@ rpc::ClusterStatus::Group OwnView::DescribeGroup(
     const std::vector<rpc::ReplicaReport>& own_replicas, const Silence& silent) const {
   rpc::ClusterStatus::Group out;
   out.group = id;
-  const auto own = host_.GetStatus(id);
+  const auto own = LocalGroup(id);
   const auto report =
       std::find_if(own_replicas.begin(), own_replicas.end(),
                    [id](const rpc::ReplicaReport& known) { return GroupOf(known.shard) == id; });

@@ -16,9 +16,9 @@ namespace vectron::cmd {
 // of the others is silent. For when placement cannot be asked. Thread-safe.
 class OwnView {
  public:
-  // Both outlive it.
+  // Both outlive it. `host` is null for a stateless gateway, which knows only the map.
   OwnView(NodeId self, const Clock* clock, const consensus::Host* host)
-      : self_(self), clock_(*clock), host_(*host) {}
+      : self_(self), clock_(*clock), host_(host) {}
 
   void OnMap(rpc::ClusterMapPtr map);
   rpc::ClusterMapPtr Map() const;  // null: none yet
@@ -35,6 +35,7 @@ class OwnView {
   using Silence = std::map<NodeId, Duration>;  // for how long
 
   Silence Silent() const;
+  StatusOr<consensus::GroupStatus> LocalGroup(GroupId id) const;
   std::string PlacementTrouble(const rpc::ClusterMap* map, const Silence& silent) const;
   rpc::ClusterStatus::Group DescribeGroup(GroupId id,
                                           const std::vector<rpc::ShardReplica>& replicas,
@@ -43,7 +44,7 @@ class OwnView {
 
   const NodeId self_;
   const Clock& clock_;
-  const consensus::Host& host_;
+  const consensus::Host* const host_;
   mutable Mutex mutex_;
   rpc::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);  // null: none yet
 };

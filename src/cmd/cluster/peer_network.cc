@@ -34,7 +34,8 @@ StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& con
                                                                &network->directory_);
   network->workers_ =
       std::make_unique<rpc::WorkerStubs>(network->channels_.get(), &network->directory_);
-  VECTRON_RETURN_IF_ERROR(network->Listen(identity));
+  // Nobody calls a stateless gateway, which has no store.
+  if (identity.store != StoreId()) VECTRON_RETURN_IF_ERROR(network->Listen(identity));
   return network;
 }
 

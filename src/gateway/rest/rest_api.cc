@@ -21,7 +21,8 @@ RestServer::RestServer(const RestOptions& options, Gateway* gateway, MetricsRegi
                .registry = registry,
                .clock = clock,
                .limits = options.limits,
-               .default_timeout = options.default_timeout},
+               .default_timeout = options.default_timeout,
+               .readiness = options.readiness},
       router_(registry, clock),
       server_(
           MakeHttpOptions(options, &router_),

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -13,10 +14,14 @@
 
 namespace vectron::gateway::rest {
 
+// For /readyz: warnings, one per line, or the reason why the node is not ready. Must not block.
+using ReadinessSource = std::function<StatusOr<std::string>()>;
+
 struct RestOptions {
   HttpServerOptions http;
   Limits limits;  // its request_bytes_max and connections_max win over those of `http`
   std::chrono::milliseconds default_timeout{60'000};  // of requests that name none
+  ReadinessSource readiness = [] { return std::string(); };
 };
 
 // What the handlers work with. All of it outlives the server.
@@ -26,6 +31,7 @@ struct RestContext {
   const Clock* clock = nullptr;
   Limits limits;
   Duration default_timeout;
+  ReadinessSource readiness = nullptr;
 };
 
 // Adds routes whose handlers get the context, which outlives the router.
@@ -51,6 +57,7 @@ class RestServer {
 
   Status Start();
   uint16_t port() const;
+  void DisableKeepAlive() { server_.DisableKeepAlive(); }
   void Stop();
 
   const Router& router() const { return router_; }

@@ -27,25 +27,16 @@ TEST_F(RestApiTest, SaysWhoItIs) {
   EXPECT_EQ(Do("GET", "/healthz").body, "healthz check passed");
   EXPECT_EQ(Do("GET", "/livez").status, 200);
   EXPECT_EQ(Do("GET", "/readyz").status, 200);
-  rpc::ClusterStatus status;
-  status.placement_trouble = "no majority";
-  gateway_.ShowCluster(status);
-  EXPECT_EQ(Do("GET", "/readyz").status, 503);
-  EXPECT_EQ(Do("GET", "/readyz").body, "no majority\n");
-  // Where shards go on, the process does: load balancers look here.
-  status.groups.resize(3);
-  status.groups[1].collection = status.groups[2].collection = "c";
-  status.groups[1].group = GroupId(16);
-  status.groups[1].waits_for = "only 1 of 3 members are alive";
-  gateway_.ShowCluster(status);
+}
+
+TEST_F(RestApiTest, ReportsReadinessApartFromLiveness) {
+  RestOptions options;
+  options.readiness = [] { return std::string("shard 16 cannot serve\n"); };
+  Start(options);
   EXPECT_EQ(Do("GET", "/readyz").status, 200);
-  EXPECT_EQ(Do("GET", "/readyz").body,
-            "ready, but\ncollections cannot be made or changed: no majority\n"
-            "shard 16 cannot serve: only 1 of 3 members are alive\n");
-  status.groups.pop_back();
-  gateway_.ShowCluster(status);
-  EXPECT_EQ(Do("GET", "/readyz").status, 503);
-  gateway_.FailWith(MakeError(Reason::kUnavailable, "no leader"));
+  EXPECT_EQ(Do("GET", "/readyz").body, "ready, but\nshard 16 cannot serve\n");
+  options.readiness = [] { return MakeError(Reason::kUnavailable, "no leader"); };
+  Start(options);
   EXPECT_EQ(Error("GET", "/readyz"), "503 no leader");
   EXPECT_EQ(Do("GET", "/livez").status, 200);
 }

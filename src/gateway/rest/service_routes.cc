@@ -1,7 +1,3 @@
-#include <fmt/format.h>
-
-#include <algorithm>
-
 #include "common/metrics.h"
 #include "common/payload/json_writer.h"
 #include "gateway/rest/call_options.h"
@@ -16,8 +12,6 @@ namespace {
 // when the minor versions are more than one apart.
 constexpr std::string_view kDialectVersion = "1.19.0";
 
-constexpr std::chrono::seconds kReadyTimeout{1};
-
 void SendText(const CallPtr& call, int status, std::string body, std::string content_type) {
   call->Send({.status = status, .content_type = std::move(content_type), .body = std::move(body)});
 }
@@ -31,44 +25,10 @@ void SendVersion(const CallPtr& call) {
   call->Send(std::move(response));
 }
 
-// Without placement nothing changes, but what there is can be read and written, where shards have
-// their majorities: to call all processes unready would make an outage of it.
-bool IsReady(const rpc::ClusterStatus& status) {
-  if (status.placement_trouble.empty()) return true;
-  return std::any_of(status.groups.begin(), status.groups.end(), [](const auto& group) {
-    return !group.collection.empty() && group.waits_for.empty();
-  });
-}
-
-// What is missing is named, and so are shards whose data are damaged: they do not make the others
-// unready.
-std::string Readiness(const rpc::ClusterStatus& status) {
-  std::string text;
-  if (!status.placement_trouble.empty()) {
-    text = fmt::format("collections cannot be made or changed: {}\n", status.placement_trouble);
-    for (const rpc::ClusterStatus::Group& group : status.groups) {
-      if (group.collection.empty() || group.waits_for.empty()) continue;
-      text += fmt::format("shard {} cannot serve: {}\n", group.group.value(), group.waits_for);
-    }
-  }
-  for (const rpc::ClusterStatus::Node& node : status.nodes) {
-    for (const rpc::ReplicaReport& replica : node.replicas) {
-      if (replica.failure.empty()) continue;
-      text += fmt::format("shard {} cannot serve: {}\n", replica.shard.value(), replica.failure);
-    }
-  }
-  return text.empty() ? "all shards are ready" : "ready, but\n" + text;
-}
-
 void SendReadiness(const RestContext& context, const CallPtr& call) {
-  context.gateway->ClusterStatus(
-      call->request().received_at + kReadyTimeout,
-      Then<rpc::ClusterStatus>(call, [call](const rpc::ClusterStatus& status) {
-        if (!IsReady(status)) {
-          return SendText(call, 503, status.placement_trouble + "\n", "text/plain");
-        }
-        SendText(call, 200, Readiness(status), "text/plain");
-      }));
+  const StatusOr<std::string> warnings = context.readiness();
+  if (!warnings.ok()) return call->SendError(warnings.status());
+  SendText(call, 200, warnings->empty() ? "ready" : "ready, but\n" + *warnings, "text/plain");
 }
 
 }  // namespace

@@ -208,6 +208,11 @@ void PlacementClient::SetLastMap(ClusterMapPtr map) {
   last_map_ = std::move(map);
 }
 
+ClusterMapPtr PlacementClient::Map() {
+  MutexLock lock(mutex_);
+  return map_;
+}
+
 Callback<ClusterMapPtr> PlacementClient::Reading(Callback<ClusterMapPtr> done) {
   return [this, done = std::move(done)](StatusOr<ClusterMapPtr> map) mutable {
     if (map.ok() && *map != nullptr) OnMap(*map);
@@ -218,8 +223,8 @@ Callback<ClusterMapPtr> PlacementClient::Reading(Callback<ClusterMapPtr> done) {
 void PlacementClient::OnMap(const ClusterMapPtr& map) {
   MutexLock lock(mutex_);
   last_map_ = nullptr;
-  if (map->version <= map_version_) return;
-  map_version_ = map->version;
+  if (map->version <= (map_ == nullptr ? 0 : map_->version)) return;
+  map_ = map;
   nodes_.clear();
   for (const ShardReplica& replica : map->placement.replicas) nodes_.push_back(replica.node);
   members_ = nullptr;

@@ -45,6 +45,8 @@ class PlacementClient final : public PlacementApi {
 
   // An old map, for those who have none while no member answers.
   void SetLastMap(ClusterMapPtr map);
+  // The newest map that any call has returned; null before the first.
+  ClusterMapPtr Map();
 
   void CreateCollection(CollectionConfig config, Deadline deadline,
                         Callback<CollectionInfo> done) override;
@@ -89,7 +91,7 @@ class PlacementClient final : public PlacementApi {
   std::vector<std::string> addresses_ ABSL_GUARDED_BY(mutex_);
   std::optional<NodeId> self_ ABSL_GUARDED_BY(mutex_);  // if it has a member
   ClusterMapPtr last_map_ ABSL_GUARDED_BY(mutex_);      // null: none was set
-  uint64_t map_version_ ABSL_GUARDED_BY(mutex_) = 0;
+  ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
   std::vector<NodeId> nodes_ ABSL_GUARDED_BY(mutex_);  // of the members, by the map
   std::shared_ptr<const Members> members_ ABSL_GUARDED_BY(mutex_);
   uint64_t directory_version_ ABSL_GUARDED_BY(mutex_) = 0;  // that they were made by

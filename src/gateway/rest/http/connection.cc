@@ -422,7 +422,7 @@ void HttpConnection::Write(HttpResponse response) {
         0);
     context_->options.on_refused(response.status);
   }
-  if (context_->draining.load()) keep_alive_ = false;
+  if (!context_->allows_keep_alive.load()) keep_alive_ = false;
   out_head_ = fmt::format("HTTP/1.1 {} {}\r\n", response.status, HttpStatusText(response.status));
   if (response.status != 204) {
     out_head_ += fmt::format("Content-Length: {}\r\nContent-Type: {}\r\n", response.body.size(),

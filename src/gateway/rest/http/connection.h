@@ -36,6 +36,7 @@ struct HttpConnectionContext {
   std::atomic<size_t> bodies_bytes{0};
   std::atomic<size_t> answers_bytes{0};
   std::atomic<bool> draining{false};
+  std::atomic<bool> allows_keep_alive{true};
   Mutex mutex;
   CondVar gone;
 };

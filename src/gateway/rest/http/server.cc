@@ -156,8 +156,11 @@ Status HttpServer::Start() {
   return OkStatus();
 }
 
+void HttpServer::DisableKeepAlive() { context_->allows_keep_alive.store(false); }
+
 void HttpServer::Stop() {
   if (loops_.empty()) return;
+  DisableKeepAlive();
   context_->draining.store(true);
   loops_[0]->Post([acceptor = std::move(acceptor_)] { acceptor->Close(); });
   for (const auto& loop : loops_) {

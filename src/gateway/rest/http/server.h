@@ -72,6 +72,9 @@ class HttpServer {
   uint16_t port() const { return port_; }
   size_t connection_count() const;
 
+  // Sends "Connection: close" with every later response, so that clients reconnect elsewhere.
+  void DisableKeepAlive();
+
   // Accepts no more, closes idle connections, lets requests finish until the drain
   // timeout, closes the rest, joins the threads. A request is one that has arrived whole:
   // who sends or reads too slowly for the drain patience is hung up on. Exchanges may
