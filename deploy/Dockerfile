@@ -1,0 +1,22 @@
+# From the repository root: docker build -f deploy/Dockerfile -t vectron:0.1.0 .
+FROM debian:12 AS build
+WORKDIR /src
+COPY scripts/install-deps scripts/
+RUN scripts/install-deps build && apt-get install -y --no-install-recommends ca-certificates make
+COPY . .
+RUN make build && deploy/stage-rootfs build/release/vectron /rootfs
+
+# deploy/build-image replaces this stage with one made from a local binary.
+FROM scratch AS rootfs
+COPY --from=build /rootfs /
+
+FROM scratch
+COPY --from=rootfs /system /
+COPY --from=rootfs --chown=65532:65532 /state /var/lib
+LABEL org.opencontainers.image.title="Vectron" \
+      org.opencontainers.image.description="A distributed vector database"
+USER 65532:65532
+ENV VECTRON_HTTP_LISTEN=0.0.0.0:6333 VECTRON_GRPC_LISTEN=0.0.0.0:6334
+EXPOSE 6333 6334 6335
+ENTRYPOINT ["/usr/bin/vectron"]
+CMD ["serve", "--data-dir=/var/lib/vectron"]

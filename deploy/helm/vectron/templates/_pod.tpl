@@ -1,0 +1,76 @@
+{{/* The pod template of a component. */}}
+{{- define "vectron.pod" -}}
+{{- $values := index .root.Values .component -}}
+{{- $stateful := ne .component "gateway" -}}
+metadata:
+  labels: {{- include "vectron.selector" . | nindent 4 }}
+  {{- with $values.podAnnotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  {{- include "vectron.podBase" . | nindent 2 }}
+  terminationGracePeriodSeconds: {{ .root.Values.terminationGracePeriodSeconds }}
+  {{- with $values.affinity }}
+  affinity: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  topologySpreadConstraints:
+    {{- if hasKey $values "topologySpreadConstraints" }}
+    {{- toYaml $values.topologySpreadConstraints | nindent 4 }}
+    {{- else }}
+    {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
+    - topologyKey: {{ . }}
+      maxSkew: 1
+      whenUnsatisfiable: {{ eq . "kubernetes.io/hostname" | ternary "DoNotSchedule" "ScheduleAnyway" }}
+      nodeTaintsPolicy: Honor
+      labelSelector:
+        matchLabels: {{- include "vectron.selector" $ | nindent 10 }}
+    {{- end }}
+    {{- end }}
+  containers:
+    - name: vectron
+      {{- include "vectron.containerBase" .root | nindent 6 }}
+      args:
+        - serve
+        - --insecure
+        - --peers={{ include "vectron.peers" .root }}
+        - --discovery={{ include "vectron.fullname" .root }}-discovery:6335
+        - --shutdown-delay-seconds={{ .root.Values.shutdownDelaySeconds }}
+        {{- if ne .component "combined" }}
+        - --roles={{ .component }}
+        {{- end }}
+        {{- if $stateful }}
+        - --data-dir=/var/lib/vectron
+        - --internal-listen=0.0.0.0:6335
+        - --advertise=$(POD_NAME).{{ include "vectron.fullname" .root }}-peers:6335
+        - --label=host=$(NODE_NAME)
+        - --rejoin
+        {{- end }}
+        {{- range $flag, $value := mergeOverwrite (deepCopy .root.Values.settings) ($values.settings | default dict) }}
+        {{- range kindIs "slice" $value | ternary $value (list $value) }}
+        - {{ printf "--%s=%v" $flag (kindIs "float64" . | ternary (int64 .) .) | quote }}
+        {{- end }}
+        {{- end }}
+      env:
+        - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+        - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+      ports:
+        - {name: http, containerPort: 6333}
+        - {name: grpc, containerPort: 6334}
+        {{- if $stateful }}
+        - {name: internal, containerPort: 6335}
+        {{- end }}
+      # No startup probe: /livez responds from the start, however long recovery takes.
+      livenessProbe:
+        httpGet: {path: /livez, port: http}
+        timeoutSeconds: 5
+        failureThreshold: 6
+      readinessProbe:
+        httpGet: {path: /readyz, port: http}
+        periodSeconds: 2
+        timeoutSeconds: 2
+      resources: {{- toYaml $values.resources | nindent 8 }}
+      {{- if $stateful }}
+      volumeMounts:
+        - {name: data, mountPath: /var/lib/vectron}
+      {{- end }}
+{{- end }}

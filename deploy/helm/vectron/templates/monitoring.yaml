@@ -1,0 +1,25 @@
+{{- $labels := merge (include "vectron.labels" . | fromYaml) .Values.monitoring.labels }}
+{{- if .Values.monitoring.serviceMonitor.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "vectron.fullname" . }}
+  labels: {{- toYaml $labels | nindent 4 }}
+spec:
+  selector:
+    matchLabels: {{- include "vectron.selector" (dict "root" . "component" "peers") | nindent 6 }}
+  endpoints:
+    - port: http
+      interval: {{ .Values.monitoring.serviceMonitor.interval }}
+{{- end }}
+{{- if .Values.monitoring.prometheusRule.enabled }}
+{{- $scope := printf "namespace=%q,job=\"%s-peers\"" .Release.Namespace (include "vectron.fullname" .) }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ include "vectron.fullname" . }}
+  labels: {{- toYaml $labels | nindent 4 }}
+spec: {{- .Files.Get "alerts.yaml" | replace "job=\"vectron\"" $scope | fromYaml | toYaml | nindent 2 }}
+{{- end }}

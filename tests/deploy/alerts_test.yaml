@@ -1,0 +1,24 @@
+rule_files: [../../deploy/helm/vectron/alerts.yaml]
+tests:
+  - name: a leader change and client errors raise no alert
+    interval: 1m
+    input_series:
+      - {series: 'vectron_placement_leader{job="vectron",instance="a"}', values: 1x9 0x10}
+      - {series: 'vectron_placement_leader{job="vectron",instance="b"}', values: 0x9 1x10}
+      - {series: 'vectron_gateway_requests_total{job="vectron",reason="INVALID_ARGUMENT"}', values: 0+9x20}
+    promql_expr_test:
+      - {expr: "count_over_time(ALERTS[20m])", eval_time: 20m, exp_samples: []}
+  - name: an outage raises alerts
+    interval: 1m
+    input_series:
+      - {series: 'vectron_placement_leader{job="vectron"}', values: 0x20}
+      - {series: 'vectron_ready{job="vectron"}', values: 0x20}
+      - {series: 'vectron_gateway_requests_total{job="vectron",reason="OK"}', values: 0+90x20}
+      - {series: 'vectron_gateway_requests_total{job="vectron",reason="UNAVAILABLE"}', values: 0+9x20}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="VectronNoPlacementLeader"}', value: 1}
+          - {labels: '{alertname="VectronNodeNotReady"}', value: 1}
+          - {labels: '{alertname="VectronRequestsFailing"}', value: 1}

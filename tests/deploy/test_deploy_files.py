@@ -1,0 +1,80 @@
+"""Quick checks of deploy/ that need no container runtime. tests/kubernetes runs the chart."""
+
+import re
+import shutil
+import subprocess
+import time
+
+import jsonschema
+import pytest
+import yaml
+
+from vectron_tools import ROOT
+
+DEPLOY = ROOT / "deploy"
+CHART = DEPLOY / "helm/vectron"
+
+
+def load(path):
+    return yaml.safe_load(path.read_text())
+
+
+def check(*command):
+    done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+def test_default_values_match_the_schema():
+    jsonschema.validate(load(CHART / "values.yaml"), load(CHART / "values.schema.json"))
+
+
+def test_chart_and_compose_name_this_version(run):
+    version = run("--version").stdout.split()[1]
+    assert load(CHART / "Chart.yaml")["appVersion"] == version
+    assert f"vectron:{version}" in load(DEPLOY / "compose.yaml")["x-node"]["image"]
+
+
+@pytest.mark.parametrize("path, command", [
+    ("compose.yaml", ["serve"]),
+    ("helm/vectron/templates/_pod.tpl", ["serve"]),
+    ("helm/vectron/templates/scale-down-hooks.yaml", ["admin", "decommission"]),
+])
+def test_manifests_use_existing_flags(run, path, command):
+    used = set(re.findall(r"- (--[a-z-]+)", (DEPLOY / path).read_text()))
+    assert used and used <= set(re.findall(r"--[a-z-]+", run(*command, "--help").stdout))
+
+
+def test_alerts_fire_when_they_should():
+    promtool = check(ROOT / "scripts/find-promtool").splitlines()[0]
+    check(promtool, "check", "rules", "--lint-fatal", CHART / "alerts.yaml")
+    check(promtool, "test", "rules", ROOT / "tests/deploy/alerts_test.yaml")
+
+
+def test_alerts_use_existing_metrics(make_server):
+    server = make_server("--config", DEPLOY / "systemd/vectron.yaml").start()
+    server.http("GET", "/collections")
+    used = set(re.findall(r"vectron_\w+", (CHART / "alerts.yaml").read_text()))
+    deadline = time.monotonic() + 30  # some gauges appear with the worker's first periodic update
+    while missing := used - set(re.findall(r"# TYPE (\w+)", server.http("GET", "/metrics")[1])):
+        assert time.monotonic() < deadline, missing
+        time.sleep(0.2)
+
+
+@pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="systemd is not installed")
+def test_systemd_unit_is_valid_and_hardened(binary, tmp_path):
+    unit = tmp_path / "vectron.service"
+    text = (DEPLOY / "systemd" / unit.name).read_text()
+    unit.write_text(text.replace("/usr/local/bin/vectron", str(binary)))
+    assert unit.name not in check("systemd-analyze", "verify", unit)
+    check("systemd-analyze", "security", "--offline=true", "--threshold=20", unit)
+
+
+def test_image_files_include_every_library(binary, tmp_path):
+    check(DEPLOY / "stage-rootfs", binary, tmp_path)
+    root = tmp_path / "system"
+    folders = ":".join({str(path.parent) for path in root.rglob("*.so*")})
+    listing = check(next(root.rglob("ld-linux*")), "--library-path", folders, "--list",
+                    root / "usr/bin/vectron")
+    libraries = re.findall(r"=> (\S+)", listing)
+    assert libraries and all(path.startswith(str(root)) for path in libraries), listing
