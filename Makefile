@@ -2,13 +2,14 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help build test demo lint asan tsan neon bench format clean
+.PHONY: help build test demo lint asan tsan neon image test-kubernetes bench format clean
 
 JOBS ?= $(shell nproc)
 VENV := build/venv
+IMAGE ?= localhost/vectron:$(shell sed -n 's/^appVersion: //p' deploy/helm/vectron/Chart.yaml)
 
 help: ## what there is
-	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-8s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## a release build: build/release/vectron
 	@scripts/install-deps build
@@ -27,6 +28,15 @@ demo: ## real data through the whole database; DATA=<folder> for a TEXMEX set
 	@scripts/install-deps build demo
 	@$(MAKE) --no-print-directory build
 	@scripts/demo $(if $(DATA),--data "$(DATA)")
+
+image: $(if $(VECTRON_BINARY),,build) ## build/vectron-image.tar; VECTRON_BINARY=<file> packs that binary
+	@scripts/install-deps image
+	@deploy/build-image "$(or $(VECTRON_BINARY),build/release/vectron)" build/vectron-image.tar "$(IMAGE)"
+
+test-kubernetes: $(if $(CONTEXT),,image) ## the Helm chart under load; CONTEXT=<name> IMAGE=<name:tag> for your own cluster
+	@scripts/install-deps example
+	@scripts/test-environment $(VENV)
+	@VECTRON_KUBE_CONTEXT="$(CONTEXT)" VECTRON_IMAGE="$(IMAGE)" PYTHON=$(VENV)/bin/python scripts/test-kubernetes
 
 lint: ## formatting, layers, clang-tidy and thread-safety analysis
 	@scripts/install-deps build lint
