@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Measures what users of three processes notice when one of them fails, and what replicas cost:
+# Measures what users of three processes notice when one of them fails, and what idle shards cost:
 # prints a table, writes build/bench/cluster.json.
 #
-#   bench/cluster.sh [--quick] [--kills N] [--data FOLDER] [--binary build/release/vectron]
+#   bench/cluster.sh [--quick] [--kills N] [--binary build/release/vectron]
 set -euo pipefail
 exec "$(dirname "$0")/../scripts/run-tool" bench.cluster "$@"

@@ -5,10 +5,9 @@ import json
 import pathlib
 import random
 import statistics
-import threading
 import time
 
-from vectron_tools import BUILD_DIR, cluster_load, local_cluster, texmex
+from vectron_tools import BUILD_DIR, cluster_load, local_cluster
 from vectron_tools.bench.figures import BenchFailed, report, say
 
 COLLECTION = "bench"
@@ -19,45 +18,6 @@ POINTS = 20_000
 # slowest shard.
 WRITE_POINTS = 64
 SETTLE_SECONDS = 3
-
-
-class Metadata:
-    """Changes an index wish again and again, and remembers when that was answered."""
-
-    def __init__(self, nodes):
-        self.nodes = nodes
-        self.answered = []
-        self._stop = threading.Event()
-        self._thread = threading.Thread(target=self._run, daemon=True)
-
-    def start(self):
-        self._thread.start()
-        return self
-
-    def stop(self):
-        self._stop.set()
-        self._thread.join(60)
-        return self
-
-    def _run(self):
-        number = 0
-        while not self._stop.is_set():
-            number += 1
-            field = f"field_{number % 50}"
-            schema = "keyword" if number // 50 % 2 else "integer"
-            try:
-                status, _ = self.nodes[number % len(self.nodes)].http(
-                    "PUT", f"/collections/{COLLECTION}/index",
-                    {"field_name": field, "field_schema": schema}, timeout_s=10)
-                if status == 200:
-                    self.answered.append(time.monotonic())
-            except OSError:
-                pass  # that process is gone: the next one
-            time.sleep(0.005)
-
-    def gap(self, begin, end):
-        moments = [begin, *[moment for moment in self.answered if begin <= moment <= end], end]
-        return max(after - before for before, after in zip(moments, moments[1:]))
 
 
 class Bench:
@@ -78,22 +38,23 @@ class Bench:
             self.failures(cluster)
             cluster.down()
         self.idle_shards()
-        if self.arguments.data:
-            self.ingest()
         return self.result
 
     # Failures ---------------------------------------------------------------
 
     def fill(self, cluster):
         status, answer = cluster.nodes[0].http(
-            "PUT", f"/collections/{COLLECTION}",
-            {"vectors": {"size": DIMENSION, "distance": "Euclid"}, "shard_number": SHARDS})
+            "PUT",
+            f"/collections/{COLLECTION}",
+            {"vectors": {"size": DIMENSION, "distance": "Euclid"}, "shard_number": SHARDS},
+        )
         if status != 200:
             raise BenchFailed(f"creating the collection: {answer}")
         for first in range(0, POINTS, 1000):
             points = [self.point(first + i) for i in range(1000)]
-            status, answer = cluster.nodes[0].http("PUT", f"/collections/{COLLECTION}/points",
-                                                   {"points": points})
+            status, answer = cluster.nodes[0].http(
+                "PUT", f"/collections/{COLLECTION}/points", {"points": points}
+            )
             if status != 200:
                 raise BenchFailed(f"storing points: {answer}")
 
@@ -103,24 +64,30 @@ class Bench:
     def load(self, cluster):
         def write(_):
             numbers = self.rng.sample(range(POINTS), WRITE_POINTS)
-            return ("PUT", f"/collections/{COLLECTION}/points?wait=true",
-                    {"points": [self.point(number) for number in numbers]})
+            return (
+                "PUT",
+                f"/collections/{COLLECTION}/points?wait=true",
+                {"points": [self.point(number) for number in numbers]},
+            )
 
         def search(rng):
-            return ("POST", f"/collections/{COLLECTION}/points/query",
-                    {"query": [rng.random() for _ in range(DIMENSION)], "limit": 10})
+            return (
+                "POST",
+                f"/collections/{COLLECTION}/points/query",
+                {"query": [rng.random() for _ in range(DIMENSION)], "limit": 10},
+            )
 
         def check(answer):
             return "" if len(answer["result"]["points"]) == 10 else "not ten points"
 
-        return cluster_load.Load(cluster.nodes, write, search, check, writes_per_second=50,
-                                 searches_per_second=200)
+        return cluster_load.Load(
+            cluster.nodes, write, search, check, writes_per_second=50, searches_per_second=200
+        )
 
     def event(self, cluster, name, cause, mend):
         """Under load, `cause(cluster)` happens to a process, which `mend(node)` brings back."""
         cluster.wait_whole()
         load = self.load(cluster).start()
-        metadata = Metadata(cluster.nodes).start()
         time.sleep(1)
         begin = time.monotonic()
         node = cause(cluster)
@@ -129,43 +96,52 @@ class Bench:
         end = time.monotonic()
         time.sleep(0.5)
         load.stop()
-        metadata.stop()
         if load.wrong:
             raise BenchFailed(f"{name}: a wrong answer: {load.wrong[0]}")
         hung = node if name == "pause" else None
-        measured = {"write_s": load.longest("write", begin, end, hung),
-                    "search_s": load.longest("search", begin, end, hung),
-                    "metadata_s": metadata.gap(begin, end), "failed": len(load.failures),
-                    "requests": len(load.requests),
-                    "errors": sorted({request.error for request in load.failures})[:5]}
+        measured = {
+            "write_s": load.longest("write", begin, end, hung),
+            "search_s": load.longest("search", begin, end, hung),
+            "failed": len(load.failures),
+            "requests": len(load.requests),
+            "errors": sorted({request.error for request in load.failures})[:5],
+        }
         say(f"{name}: {json.dumps(measured)}")
         self.result.setdefault(name, []).append(measured)
 
     def failures(self, cluster):
-        def placement_leader(cluster):
-            return cluster.node_of(cluster.running[0].admin("status")["placement_leader_node_id"])
-
         def then(choose, act):
             def cause(cluster):
                 node = choose(cluster)
                 act(node)
                 return node
+
             return cause
 
         for _ in range(self.arguments.kills):
-            self.event(cluster, "kill", then(local_cluster.Cluster.leader_of_most, lambda node: node.kill9()),
-                       lambda node: node.start())
+            self.event(
+                cluster,
+                "kill",
+                then(local_cluster.Cluster.leader_of_most, lambda node: node.kill9()),
+                lambda node: node.start(),
+            )
         for _ in range(max(1, self.arguments.kills // 4)):
             # What the load costs by itself: where clients and three processes share few cores, that
             # may be most of it.
             self.event(cluster, "calm", lambda _: None, lambda _: None)
-            self.event(cluster, "kill_placement_leader",
-                       then(placement_leader, lambda node: node.kill9()), lambda node: node.start())
-            self.event(cluster, "pause", then(local_cluster.Cluster.leader_of_most, lambda node: node.pause()),
-                       lambda node: node.resume())
+            self.event(
+                cluster,
+                "pause",
+                then(local_cluster.Cluster.leader_of_most, lambda node: node.pause()),
+                lambda node: node.resume(),
+            )
         for node in list(cluster.nodes):
-            self.event(cluster, "stop", then(lambda _, node=node: node, lambda node: node.stop()),
-                       lambda node: node.start())
+            self.event(
+                cluster,
+                "stop",
+                then(lambda _, node=node: node, lambda node: node.stop()),
+                lambda node: node.start(),
+            )
 
     # What replicas cost -----------------------------------------------------
 
@@ -175,9 +151,11 @@ class Bench:
         with self.cluster("idle") as cluster:
             before = [node.memory_bytes() for node in cluster.nodes]
             status, answer = cluster.nodes[0].http(
-                "PUT", f"/collections/{COLLECTION}?timeout=120",
+                "PUT",
+                f"/collections/{COLLECTION}?timeout=120",
                 {"vectors": {"size": 4, "distance": "Euclid"}, "shard_number": count},
-                timeout_s=180)
+                timeout_s=180,
+            )
             if status != 200:
                 raise BenchFailed(f"creating {count} shards: {answer}")
             time.sleep(10)
@@ -185,33 +163,16 @@ class Bench:
             cpu = [node.cpu_seconds() for node in cluster.nodes]
             time.sleep(10)
             cpu = [node.cpu_seconds() - was for node, was in zip(cluster.nodes, cpu)]
-            self.result["idle"] = {"shards": count, "cores": max(cpu) / 10,
-                                   "bytes_a_replica": max(memory) / count}
-
-    def ingest(self):
-        """The same data with one replica and with three."""
-        data = texmex.find_texmex(self.arguments.data)
-        for factor in (1, 3):
-            with self.cluster(f"factor-{factor}") as cluster:
-                reader = texmex.VectorReader(data.base)
-                status, answer = cluster.nodes[0].http(
-                    "PUT", f"/collections/{COLLECTION}",
-                    {"vectors": {"size": reader.dimension, "distance": "Euclid"},
-                     "shard_number": 6, "replication_factor": factor})
-                reader.close()
-                if status != 200:
-                    raise BenchFailed(f"creating the collection: {answer}")
-                stored = cluster.nodes[0].bench(
-                    "ingest", "--collection", COLLECTION, "--input", data.base, "--clients", 8,
-                    "--batch", 1000, "--wait-indexed", timeout_s=7200, progress=True)
-                self.result[f"ingest_{factor}"] = {
-                    "points": stored["acked_points"], "acked_s": stored["acked_seconds"],
-                    "indexed_s": stored["indexed_seconds"],
-                    "cpu_s": sum(node.cpu_seconds() for node in cluster.nodes)}
+            self.result["idle"] = {
+                "shards": count,
+                "cores": max(cpu) / 10,
+                "bytes_a_replica": max(memory) / count,
+            }
 
 
 def rows_of(result):
     """(what, measured, goal, whether it was met; None: it is only told)"""
+
     def times(events, key):
         seconds = [event[key] for event in events]
         return statistics.median(seconds), max(seconds)
@@ -235,39 +196,40 @@ def rows_of(result):
 
     row("calm", "nothing happens: a write takes at most", "write_s")
     row("calm", "the same: a search", "search_s")
-    row("calm", "the same: no metadata changes for", "metadata_s")
-    row("kill", "kill -9 of who leads most: a write takes at most", "write_s", .15, .5)
-    row("kill", "the same: a search", "search_s", .15, .5)
+    row("kill", "kill -9 of who leads most: a write takes at most", "write_s", 0.15, 0.5)
+    row("kill", "the same: a search", "search_s", 0.15, 0.5)
     failed("kill", "the same: failed")
-    row("kill_placement_leader", "kill -9 of placement's leader: no metadata changes for",
-        "metadata_s", .15, None)
-    failed("kill_placement_leader", "the same: failed")
-    row("pause", "a process hangs: a write at the others takes at most", "write_s", .6, 1.2)
+    row("pause", "a process hangs: a write at the others takes at most", "write_s", 0.6, 1.2)
     failed("pause", "the same: failed")
     failed("stop", "SIGTERM of each process in turn: failed")
     idle = result["idle"]
-    rows.append((f"{idle['shards']} idle shards, three replicas: processor of a process",
-                 f"{100 * idle['cores']:.1f}% of a core", "2%", idle["cores"] <= .02))
-    rows.append(("the same: memory of a replica", f"{idle['bytes_a_replica'] / 1000:.0f} KB",
-                 "100 KB", idle["bytes_a_replica"] <= 100_000))
-    for factor in (1, 3):
-        stored = result.get(f"ingest_{factor}")
-        if stored:
-            rows.append((f"{stored['points']:,} vectors, {factor} replica{'s'[:factor - 1]}",
-                         f"acknowledged {stored['acked_s']:.1f} s, indexed {stored['indexed_s']:.1f} "
-                         f"s, processor {stored['cpu_s']:.0f} s", "", None))
+    rows.append(
+        (
+            f"{idle['shards']} idle shards, three replicas: processor of a process",
+            f"{100 * idle['cores']:.1f}% of a core",
+            "2%",
+            idle["cores"] <= 0.02,
+        )
+    )
+    rows.append(
+        (
+            "the same: memory of a replica",
+            f"{idle['bytes_a_replica'] / 1000:.0f} KB",
+            "100 KB",
+            idle["bytes_a_replica"] <= 100_000,
+        )
+    )
     return rows
 
 
 def parse_arguments():
-    parser = argparse.ArgumentParser(prog="bench/cluster.sh",
-                                     description="Measure three processes of Vectron.")
+    parser = argparse.ArgumentParser(
+        prog="bench/cluster.sh", description="Measure three processes of Vectron."
+    )
     parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
     parser.add_argument("--kills", type=int, default=20, help="kill -9 so often")
-    parser.add_argument("--data", help="a TEXMEX set, to store with one replica and with three")
     parser.add_argument("--quick", action="store_true", help="few events, to see that it works")
-    parser.add_argument("--out", type=pathlib.Path,
-                        default=BUILD_DIR / "bench" / "cluster.json")
+    parser.add_argument("--out", type=pathlib.Path, default=BUILD_DIR / "bench" / "cluster.json")
     arguments = parser.parse_args()
     if arguments.quick:
         arguments.kills = min(arguments.kills, 3)
