@@ -66,6 +66,22 @@ bench: ## bench/standalone.sh on DATA=<folder> (a TEXMEX set)
 	@$(MAKE) --no-print-directory build
 	@bench/standalone.sh "$(DATA)"
 
+.PHONY: compare compare-publish
+COMPARE_TOOLS ?= build/compare-tools
+COMPARE_RUN = PYTHON="$(COMPARE_TOOLS)/venv/bin/python" scripts/run-tool
+
+compare: $(if $(VECTRON),,build) ## compare with Milvus, Weaviate and Qdrant; see docs/comparison.md
+	@scripts/install-deps compare
+	@scripts/compare-environment "$(COMPARE_TOOLS)"
+	@$(COMPARE_RUN) compare --tools "$(COMPARE_TOOLS)" $(if $(DATA),--data "$(DATA)") \
+	  $(if $(filter 1,$(FULL)),--profile full) $(if $(filter 1,$(INTERIM)),--profile interim) \
+	  $(if $(filter 1,$(RESUME)),--resume) $(if $(VECTRON),--binary "vectron=$(VECTRON)") \
+	  $(if $(WEAVIATE),--binary "weaviate=$(WEAVIATE)") $(if $(QDRANT),--binary "qdrant=$(QDRANT)") $(ARGS)
+
+compare-publish: ## copy the last comparison, or RESULTS=<results.json>, into the docs
+	@scripts/compare-environment "$(COMPARE_TOOLS)"
+	@$(COMPARE_RUN) compare.report $(RESULTS)
+
 format: ## rewrite the sources as .clang-format says
 	@git ls-files '*.cc' '*.h' | xargs clang-format-14 -i
 

@@ -1,0 +1,144 @@
+"""Each system's official Helm chart and the values that the comparison sets."""
+
+import pathlib
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from .. import ROOT
+from . import MissingDependency
+from .targets import ALL_ROLES
+from .util import run
+
+
+class PodKind(NamedTuple):
+    pattern: str  # of the pod's name
+    roles: tuple
+    ports: tuple  # HTTP, then gRPC
+
+
+@dataclass(frozen=True)
+class Chart:
+    """Values are given in the notation of `helm --set`."""
+
+    name: str
+    pods: tuple
+    single: dict
+    cluster: dict  # the fewest values that make the deployment highly available
+    measured: dict = field(default_factory=dict)  # added when the chart is installed
+    faults: dict = field(default_factory=dict)  # added for the fault experiment
+    required: dict = field(default_factory=dict)  # examples of values that a user must supply
+    preparation: tuple = ()  # commands that precede the installation
+    repository: str | None = None
+    version: str | None = None
+    path: pathlib.Path | None = None
+
+    def download(self):
+        """Fetches the pinned version to `path` unless it exists. Raises CompareError."""
+        if not self.path.exists():
+            self.path.parent.mkdir(parents=True, exist_ok=True)
+            run(
+                "helm",
+                "pull",
+                self.name,
+                f"--repo={self.repository}",
+                f"--version={self.version}",
+                f"--destination={self.path.parent}",
+                timeout_s=30,
+            )
+
+    def locate(self):
+        if not self.path.exists():
+            raise MissingDependency(f"no Helm chart (--chart {self.name}=PATH)")
+        return self.path
+
+    def values_for(self, cell):
+        values = (
+            self.cluster | self.measured
+            if cell.topology == "cluster"
+            else self.measured | self.single
+        )
+        return values | (self.faults if cell.experiment == "faults" else {})
+
+    def install_steps(self):
+        """Returns the commands that lead from an empty cluster to a highly available release."""
+        source = (
+            f"{self.name} --repo {self.repository}"
+            if self.repository
+            else f"deploy/helm/{self.name}"
+        )
+        flags = self.set_flags(self.required | self.cluster)
+        return [*self.preparation, " ".join(["helm install", self.name, source, *flags])]
+
+    @staticmethod
+    def set_flags(values):
+        return [f"--set={name}={value}" for name, value in values.items()]
+
+
+CHARTS = {
+    "vectron": Chart(
+        name="vectron",
+        path=ROOT / "deploy" / "helm" / "vectron",
+        # No image is published, so users build and push their own.
+        preparation=("docker build -f deploy/Dockerfile -t IMAGE .", "docker push IMAGE"),
+        required={"image.repository": "registry.example/vectron"},
+        single={"combined.replicas": 1},
+        cluster={},
+        faults={"topology": "separate"},
+        pods=(
+            PodKind(r"vectron-\d+", ALL_ROLES, (6333, 6334)),
+            PodKind(r"vectron-gateway-.*", ("client",), (6333, 6334)),
+            PodKind(r"vectron-placement-\d+", ("control",), (6333,)),
+            PodKind(r"vectron-worker-\d+", ("data",), (6333,)),
+        ),
+    ),
+    "milvus": Chart(
+        name="milvus",
+        repository="https://zilliztech.github.io/milvus-helm",
+        version="5.0.19",
+        single={
+            "cluster.enabled": "false",
+            "etcd.replicaCount": 1,
+            "minio.mode": "standalone",
+            "pulsarv3.enabled": "false",
+        },
+        cluster={
+            "proxy.replicas": 2,
+            "mixCoordinator.replicas": 2,
+            "mixCoordinator.activeStandby.enabled": "true",
+            "queryNode.replicas": 2,
+            "dataNode.replicas": 2,
+            "streamingNode.replicas": 2,
+            "pulsarv3.enabled": "false",
+            "woodpecker.enabled": "true",
+        },
+        measured={"queryNode.replicas": 3, "streamingNode.replicas": 3},
+        pods=(
+            PodKind(r"milvus-(proxy|standalone)-.*", ("client",), (9091, 19530)),
+            PodKind(r"milvus-etcd-\d+", ("control",), (2379,)),
+            PodKind(r"milvus-querynode-.*", ("data",), (9091, 21123)),
+        ),
+    ),
+    "weaviate": Chart(
+        name="weaviate",
+        repository="https://weaviate.github.io/weaviate-helm",
+        version="17.8.3",
+        single={},
+        cluster={"replicas": 3},
+        # The default Services would expose an unauthenticated server through a load balancer.
+        measured={
+            "env.DISABLE_TELEMETRY": "true",
+            "service.type": "ClusterIP",
+            "grpcService.type": "ClusterIP",
+        },
+        pods=(PodKind(r"weaviate-\d+", ALL_ROLES, (8080, 50051)),),
+    ),
+    "qdrant": Chart(
+        name="qdrant",
+        repository="https://qdrant.github.io/qdrant-helm",
+        version="1.19.0",
+        single={},
+        cluster={"replicaCount": 3},
+        measured={"config.telemetry_disabled": "true"},
+        pods=(PodKind(r"qdrant-\d+", ALL_ROLES, (6333,)),),
+    ),
+}

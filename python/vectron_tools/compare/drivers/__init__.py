@@ -1,0 +1,162 @@
+"""One driver per system: the same operations on one collection, in that system's protocol."""
+
+import abc
+import importlib
+import itertools
+import json
+import secrets
+from dataclasses import dataclass
+
+import grpc
+
+from .. import MissingDependency, RequestError
+from ..util import http
+
+ADMIN_TIMEOUT_S = 60
+_CHANNEL_OPTIONS = [
+    ("grpc.enable_http_proxy", 0),
+    ("grpc.use_local_subchannel_pool", 1),
+    ("grpc.max_reconnect_backoff_ms", 1000),
+]
+
+
+def find(system):
+    """Returns a system's driver class. Only now is its client package imported."""
+    try:
+        return getattr(importlib.import_module(f".{system}", __name__), f"{system.title()}Driver")
+    except ModuleNotFoundError as error:
+        raise MissingDependency(f"the Python module {error.name} is not installed") from None
+
+
+def gauge_is_set(node, name):
+    """Tells whether a Prometheus gauge without labels has the value 1 on a node."""
+    return f"{name} 1" in http("GET", node.http, "/metrics").decode().splitlines()
+
+
+@dataclass(frozen=True)
+class Options:
+    dimension: int
+    replicas: int = 1  # also the number of shards and of data nodes
+    quantized: bool = False
+
+
+class Driver(abc.ABC):
+    """Sends requests to its nodes in rotation, without retries; failures raise RequestError.
+
+    Encoding is separate from sending so that it can precede a measurement. Methods with a
+    timeout parameter and the encoders are thread-safe. Vectors are float32 arrays.
+    """
+
+    def __init__(self, nodes, options):
+        self.options = options
+        # Unique, because a server given by its address may hold other collections.
+        self.collection = f"Compare{secrets.token_hex(4)}"
+        self.ef = None
+        self._channels = []
+        self.connect(nodes)
+
+    def connect(self, nodes):
+        """Directs further requests to `nodes`."""
+        self.close()
+        self._addresses = itertools.cycle([node.http for node in nodes])
+        self._channels = [
+            grpc.insecure_channel(node.grpc, _CHANNEL_OPTIONS) for node in nodes if node.grpc
+        ]
+        self._stubs = {}
+
+    def close(self):
+        for channel in self._channels:
+            channel.close()
+
+    def rpc(self, method, request, timeout_s):
+        """Calls a unary gRPC method with a message or its bytes; returns the response's bytes."""
+        if method not in self._stubs:
+            self._stubs[method] = itertools.cycle([c.unary_unary(method) for c in self._channels])
+        if not isinstance(request, bytes):
+            request = request.SerializeToString()
+        try:
+            return next(self._stubs[method])(request, timeout=timeout_s)
+        except grpc.RpcError as error:
+            raise RequestError(f"{method}: {error.code().name}: {error.details()}") from None
+
+    def rest(self, method, path, body=None, timeout_s=ADMIN_TIMEOUT_S, missing_ok=False):
+        """Returns the decoded JSON response, or None if it is empty."""
+        response = http(method, next(self._addresses), path, body, timeout_s, missing_ok)
+        return json.loads(response) if response else None
+
+    @abc.abstractmethod
+    def configuration(self):
+        """Returns the version, index, consistency, durability and replicas for the report."""
+
+    @abc.abstractmethod
+    def is_formed(self):
+        """Tells whether enough nodes have joined to create the collection."""
+
+    @abc.abstractmethod
+    def create_collection(self):
+        """Creates the collection, with Euclidean distance."""
+
+    @abc.abstractmethod
+    def drop_collection(self):
+        """Deletes the collection."""
+
+    @abc.abstractmethod
+    def encode_write(self, first_id, vectors):
+        """Returns the request that stores (n, d) `vectors` under consecutive ids."""
+
+    @abc.abstractmethod
+    def write(self, request, timeout_s):
+        """Returns once the whole batch is acknowledged."""
+
+    def finish_load(self):
+        """Does what the system requires after a bulk load. It counts as indexing time."""
+
+    @abc.abstractmethod
+    def is_indexed(self):
+        """Tells whether all replicas have finished indexing and can be searched."""
+
+    def optimize(self):
+        """Completes background work that would disturb searches. It is not timed."""
+
+    @abc.abstractmethod
+    def count(self):
+        """Returns the exact number of stored vectors."""
+
+    def set_ef(self, ef):
+        """Sets the HNSW search breadth for requests encoded afterwards; None is the default."""
+        self.ef = ef
+
+    @abc.abstractmethod
+    def encode_search(self, vector):
+        """Returns the request for the ids of the K nearest neighbours of a (d,) vector."""
+
+    @abc.abstractmethod
+    def search(self, request, timeout_s):
+        """Returns a response for `result_ids`."""
+
+    @abc.abstractmethod
+    def result_ids(self, response):
+        """Returns the integer ids in a search response."""
+
+    @abc.abstractmethod
+    def existing(self, ids, timeout_s):
+        """Returns the set of those `ids` that a strong or quorum read finds."""
+
+    @abc.abstractmethod
+    def change_schema(self, text, timeout_s):
+        """Stores `text` in the collection's definition, which requires the control plane."""
+
+    @abc.abstractmethod
+    def is_healthy(self):
+        """Tells whether every replica serves, so that any one process may be killed."""
+
+    @abc.abstractmethod
+    def is_control_leader(self, node):
+        """Tells whether `node` leads the consensus group that holds the metadata."""
+
+    def deregister(self, node, control_nodes):
+        """Shortens the healing that follows the observation of a fault, if the system allows."""
+
+    def busiest(self, nodes):
+        """Returns the data node whose loss matters most."""
+        return nodes[-1]

@@ -1,0 +1,185 @@
+"""Milvus through the protobufs of pymilvus."""
+
+import base64
+import functools
+import json
+import math
+
+from google.protobuf import message_factory
+from pymilvus.grpc_gen import common_pb2, milvus_pb2, schema_pb2
+
+from .. import K, RequestError
+from ..util import http, wait_for
+from . import ADMIN_TIMEOUT_S, Driver, gauge_is_set
+
+_SERVICE = milvus_pb2.DESCRIPTOR.services_by_name["MilvusService"]
+_HNSW = {"M": 16, "efConstruction": 200}
+
+
+def _pairs(**values):
+    return [{"key": key, "value": str(value)} for key, value in values.items()]
+
+
+class MilvusDriver(Driver):
+    def _send(self, method, request, timeout_s):
+        response_class = message_factory.GetMessageClass(
+            _SERVICE.methods_by_name[method].output_type
+        )
+        response = response_class.FromString(
+            self.rpc(f"/{_SERVICE.full_name}/{method}", request, timeout_s)
+        )
+        status = getattr(response, "status", response)
+        if status.error_code or status.code:
+            raise RequestError(f"{method}: {status.reason}")
+        return response
+
+    def _call(self, method, timeout_s=ADMIN_TIMEOUT_S, **fields):
+        """Calls a method, naming the collection if the request has a field for it."""
+        descriptor = _SERVICE.methods_by_name[method].input_type
+        fields |= {
+            name: self.collection
+            for name in ("collection_name", "collectionName")
+            if name in descriptor.fields_by_name
+        }
+        return self._send(method, message_factory.GetMessageClass(descriptor)(**fields), timeout_s)
+
+    def configuration(self):
+        return {
+            "version": self._call("GetVersion").version.removeprefix("v"),
+            "index": "HNSW M={M} efConstruction={efConstruction}, float32".format(**_HNSW),
+            "consistency": "searches Bounded, reads by id Strong",
+            "durability": "appended to the message queue",
+            "replicas": self.options.replicas,
+        }
+
+    def is_formed(self):
+        return self._call("CheckHealth").isHealthy
+
+    def create_collection(self):
+        schema = schema_pb2.CollectionSchema(
+            name=self.collection,
+            fields=[
+                {"name": "id", "data_type": "Int64", "is_primary_key": True},
+                {
+                    "name": "vector",
+                    "data_type": "FloatVector",
+                    "type_params": _pairs(dim=self.options.dimension),
+                },
+            ],
+        )
+        self._call(
+            "CreateCollection",
+            schema=schema.SerializeToString(),
+            shards_num=self.options.replicas,
+            consistency_level="Bounded",
+        )
+
+    def drop_collection(self):
+        self._call("DropCollection")
+
+    def encode_write(self, first_id, vectors):
+        request = milvus_pb2.InsertRequest(collection_name=self.collection, num_rows=len(vectors))
+        ids = request.fields_data.add(type="Int64", field_name="id").scalars.long_data.data
+        ids.extend(range(first_id, first_id + len(vectors)))
+        column = request.fields_data.add(type="FloatVector", field_name="vector").vectors
+        column.dim = self.options.dimension
+        column.float_vector.data.extend(vectors.ravel().tolist())
+        return request.SerializeToString()
+
+    def write(self, request, timeout_s):
+        self._send("Insert", request, timeout_s)
+
+    def finish_load(self):
+        """Flushes, indexes and loads: the order that Milvus recommends for a bulk load."""
+        flush = self._call("Flush", collection_names=[self.collection])
+        state = {
+            "segmentIDs": flush.coll_segIDs[self.collection].data,
+            "flush_ts": flush.coll_flush_ts[self.collection],
+        }
+        wait_for("the flush", lambda: self._call("GetFlushState", **state).flushed, math.inf)
+        parameters = _pairs(index_type="HNSW", metric_type="L2", params=json.dumps(_HNSW))
+        self._call("CreateIndex", field_name="vector", extra_params=parameters)
+        wait_for("the index", lambda: self._index().state == common_pb2.Finished, math.inf)
+        self._call("LoadCollection", replica_number=self.options.replicas)
+
+    def _index(self):
+        return self._call("DescribeIndex").index_descriptions[0]
+
+    def is_indexed(self):
+        return self._call("GetLoadingProgress").progress == 100
+
+    def optimize(self):
+        """Merges segments now; Milvus would otherwise merge and re-index them during searches."""
+        collection_id = self._call("DescribeCollection").collectionID
+        while True:
+            compaction = self._call("ManualCompaction", collectionID=collection_id)
+            wait_for("compaction", functools.partial(self._is_compacted, compaction), math.inf)
+            if compaction.compactionPlanCount <= 0:
+                return
+
+    def _is_compacted(self, compaction):
+        if compaction.compactionPlanCount > 0:
+            state = self._call("GetCompactionState", compactionID=compaction.compactionID).state
+            if state != common_pb2.Completed:
+                return False
+        stored, served = (
+            {segment.segmentID for segment in self._call(method).infos}
+            for method in ("GetPersistentSegmentInfo", "GetQuerySegmentInfo")
+        )
+        return stored == served and not self._index().pending_index_rows
+
+    def _query(self, expression, field, timeout_s):
+        response = self._call(
+            "Query", timeout_s, expr=expression, output_fields=[field], consistency_level="Strong"
+        )
+        return [value for column in response.fields_data for value in column.scalars.long_data.data]
+
+    def count(self):
+        return self._query("", "count(*)", ADMIN_TIMEOUT_S)[0]
+
+    def encode_search(self, vector):
+        group = common_pb2.PlaceholderGroup()
+        group.placeholders.add(tag="$0", type="FloatVector", values=[vector.tobytes()])
+        parameters = json.dumps({"ef": self.ef} if self.ef else {})
+        return milvus_pb2.SearchRequest(
+            collection_name=self.collection,
+            placeholder_group=group.SerializeToString(),
+            dsl_type="BoolExprV1",
+            nq=1,
+            search_params=_pairs(anns_field="vector", topk=K, metric_type="L2", params=parameters),
+            use_default_consistency=True,
+        ).SerializeToString()
+
+    def search(self, request, timeout_s):
+        return self._send("Search", request, timeout_s)
+
+    def result_ids(self, response):
+        return response.results.ids.int_id.data
+
+    def existing(self, ids, timeout_s):
+        return set(self._query(f"id in {list(ids)}", "id", timeout_s))
+
+    def change_schema(self, text, timeout_s):
+        self._call("AlterCollection", timeout_s, properties=_pairs(probe=text))
+
+    def is_healthy(self):
+        replicas = self._call("GetReplicas", with_shard_nodes=True).replicas
+        leaders = sum(len(replica.shard_replicas) for replica in replicas)
+        return leaders == self.options.replicas**2 and self.is_formed()
+
+    def deregister(self, node, control_nodes):
+        """Deletes a killed query node's session, which would block its replacement for 30 s."""
+        if "data" not in node.roles:
+            return
+        etcd = control_nodes[0].http
+        bounds = {
+            "key": b"by-dev/meta/session/querynode-",
+            "range_end": b"by-dev/meta/session/querynode.",
+        }
+        request = {name: base64.b64encode(key).decode() for name, key in bounds.items()}
+        for session in json.loads(http("POST", etcd, "/v3/kv/range", request)).get("kvs", []):
+            if json.loads(base64.b64decode(session["value"]))["Address"] == node.grpc:
+                http("POST", etcd, "/v3/kv/deleterange", {"key": session["key"]})
+
+    def is_control_leader(self, node):
+        return gauge_is_set(node, "etcd_server_is_leader")

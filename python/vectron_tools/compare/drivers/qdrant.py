@@ -1,0 +1,87 @@
+"""Qdrant through REST, the default transport of its Python client."""
+
+import json
+
+from .. import K
+from ..util import http
+from . import ADMIN_TIMEOUT_S, Driver
+
+
+class QdrantDriver(Driver):
+    def _call(self, method, path="", body=None, timeout_s=ADMIN_TIMEOUT_S):
+        return self.rest(method, f"/collections/{self.collection}{path}", body, timeout_s)["result"]
+
+    def configuration(self):
+        hnsw = self._call("GET")["config"]["hnsw_config"]
+        return {
+            "version": self.rest("GET", "/")["version"],
+            "index": f"HNSW M={hnsw['m']} efConstruction={hnsw['ef_construct']}, "
+            + ("8-bit codes" if self.options.quantized else "float32"),
+            "consistency": "writes and reads by id majority, searches one replica",
+            "durability": "in the WAL and applied (wait=true)",
+            "replicas": self.options.replicas,
+        }
+
+    def is_formed(self):
+        return (
+            self.options.replicas == 1
+            or len(self.rest("GET", "/cluster")["result"].get("peers", ())) >= self.options.replicas
+        )
+
+    def create_collection(self):
+        definition = {
+            "vectors": {"size": self.options.dimension, "distance": "Euclid"},
+            "shard_number": self.options.replicas,
+            "replication_factor": self.options.replicas,
+            "write_consistency_factor": self.options.replicas // 2 + 1,
+        }
+        if self.options.quantized:
+            definition["quantization_config"] = {"scalar": {"type": "int8", "always_ram": True}}
+        self._call("PUT", body=definition)
+
+    def drop_collection(self):
+        self._call("DELETE")
+
+    def encode_write(self, first_id, vectors):
+        batch = {"ids": list(range(first_id, first_id + len(vectors))), "vectors": vectors.tolist()}
+        return json.dumps({"batch": batch}, separators=(",", ":")).encode()
+
+    def write(self, request, timeout_s):
+        self._call("PUT", "/points?wait=true", request, timeout_s)
+
+    def is_indexed(self):
+        """Asks each node in turn. Segments below Qdrant's indexing threshold stay unindexed."""
+        return all(self._call("GET")["status"] == "green" for _ in range(self.options.replicas))
+
+    def count(self):
+        return self._call("POST", "/points/count", {"exact": True})["count"]
+
+    def encode_search(self, vector):
+        parameters = {"hnsw_ef": self.ef} if self.ef else {}
+        return json.dumps({"query": vector.tolist(), "limit": K, "params": parameters}).encode()
+
+    def search(self, request, timeout_s):
+        return self._call("POST", "/points/query", request, timeout_s)
+
+    def result_ids(self, response):
+        return [point["id"] for point in response["points"]]
+
+    def existing(self, ids, timeout_s):
+        points = self._call("POST", "/points?consistency=majority", {"ids": list(ids)}, timeout_s)
+        return {point["id"] for point in points}
+
+    def change_schema(self, text, timeout_s):
+        self._call("PATCH", body={"metadata": {"probe": text}}, timeout_s=timeout_s)
+
+    def is_healthy(self):
+        cluster = self._call("GET", "/cluster")
+        return all(
+            shard["state"] == "Active"
+            for shard in cluster["local_shards"] + cluster["remote_shards"]
+        )
+
+    def is_control_leader(self, node):
+        return (
+            json.loads(http("GET", node.http, "/cluster"))["result"]["raft_info"]["role"]
+            == "Leader"
+        )

@@ -1,0 +1,148 @@
+"""Vectron through its native gRPC interface."""
+
+import collections
+import functools
+import json
+import sys
+import tempfile
+
+from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
+
+from ... import ROOT
+from .. import K
+from ..util import run
+from . import ADMIN_TIMEOUT_S, Driver, gauge_is_set
+
+
+@functools.cache
+def _service():
+    """Compiles vectron.proto into a private pool, which cannot clash with generated stubs."""
+    pool = descriptor_pool.DescriptorPool()
+    with tempfile.NamedTemporaryFile() as output:
+        run(
+            sys.executable,
+            "-m",
+            "grpc_tools.protoc",
+            f"-I{ROOT / 'proto'}",
+            "--include_imports",
+            f"-o{output.name}",
+            "vectron/v1/vectron.proto",
+        )
+        for file in descriptor_pb2.FileDescriptorSet.FromString(output.read()).file:
+            pool.Add(file)
+    return pool.FindServiceByName("vectron.v1.Vectron")
+
+
+def _encode(method, **fields):
+    descriptor = _service().methods_by_name[method].input_type
+    return message_factory.GetMessageClass(descriptor)(**fields).SerializeToString()
+
+
+def _decode(method, response):
+    descriptor = _service().methods_by_name[method].output_type
+    return message_factory.GetMessageClass(descriptor).FromString(response)
+
+
+class VectronDriver(Driver):
+    def _call(self, method, timeout_s=ADMIN_TIMEOUT_S, **fields):
+        return _decode(
+            method, self.rpc(f"/vectron.v1.Vectron/{method}", _encode(method, **fields), timeout_s)
+        )
+
+    def configuration(self):
+        hnsw = self._call("GetCollection", name=self.collection).collection.config.vectors[0].hnsw
+        return {
+            "version": self.rest("GET", "/")["vectron_version"],
+            "index": f"HNSW M={hnsw.m} efConstruction={hnsw.ef_construction}, 8-bit codes",
+            "consistency": "linearizable",
+            "durability": "Raft log fsynced on a quorum",
+            "replicas": self.options.replicas,
+        }
+
+    def is_formed(self):
+        worker = _service().file.enum_types_by_name["Role"].values_by_name["ROLE_WORKER"].number
+        nodes = self._call("ClusterStatus").workers
+        return sum(node.alive and worker in node.roles for node in nodes) >= self.options.replicas
+
+    def create_collection(self):
+        config = {
+            "name": self.collection,
+            "vectors": [{"dimension": self.options.dimension, "metric": "METRIC_L2"}],
+            "shard_count": self.options.replicas,
+            "replication_factor": self.options.replicas,
+        }
+        self._call("CreateCollection", config=config)
+
+    def drop_collection(self):
+        self._call("DropCollection", name=self.collection)
+
+    def encode_write(self, first_id, vectors):
+        points = [
+            {"id": {"number": number}, "vector": vector}
+            for number, vector in enumerate(vectors.tolist(), first_id)
+        ]
+        return _encode("StoreVector", collection=self.collection, points=points)
+
+    def write(self, request, timeout_s):
+        self.rpc("/vectron.v1.Vectron/StoreVector", request, timeout_s)
+
+    def is_indexed(self):
+        info = self._call("GetCollection", name=self.collection)
+        if info.stats.pending_count or self.options.replicas == 1:
+            return not info.stats.pending_count
+        # Those statistics cover one replica per shard. Heartbeats report on all of them.
+        shards = {shard.id for shard in info.collection.shards}
+        linked = sum(
+            replica.stats.linked_count
+            for node in self._call("ClusterStatus").workers
+            for replica in node.replicas
+            if replica.shard_id in shards
+        )
+        return linked >= info.stats.point_count * self.options.replicas
+
+    def count(self):
+        return self._call("Count", collection=self.collection).count
+
+    def encode_search(self, vector):
+        query = {"vector": vector.tolist(), "k": K, "ef": self.ef}
+        return _encode("Search", collection=self.collection, queries=[query])
+
+    def search(self, request, timeout_s):
+        return self.rpc("/vectron.v1.Vectron/Search", request, timeout_s)
+
+    def result_ids(self, response):
+        return [point.id.number for point in _decode("Search", response).results[0].points]
+
+    def existing(self, ids, timeout_s):
+        ids = [{"number": number} for number in ids]
+        response = self._call("GetVectors", timeout_s, collection=self.collection, ids=ids)
+        return {point.id.number for point in response.points}
+
+    def change_schema(self, text, timeout_s):
+        self._call(
+            "ChangeCollection",
+            timeout_s,
+            name=self.collection,
+            metadata=json.dumps({"probe": text}),
+        )
+
+    def is_healthy(self):
+        status = self._call("ClusterStatus")
+        return not status.placement_trouble and all(
+            group.HasField("leader_node_id")
+            and sum(r.live and not r.lag for r in group.replicas) >= self.options.replicas
+            for group in status.groups
+        )
+
+    def is_control_leader(self, node):
+        return gauge_is_set(node, "vectron_placement_leader")
+
+    def busiest(self, nodes):
+        """Returns the worker that leads the most shards."""
+        status = self._call("ClusterStatus")
+        leaders = collections.Counter(
+            group.leader_node_id for group in status.groups if group.collection == self.collection
+        )
+        worker = max(status.workers, key=lambda worker: leaders[worker.node_id])
+        pod_name = worker.internal_address.partition(".")[0]
+        return next((n for n in nodes if n.http == worker.http_address or n.name == pod_name), None)

@@ -1,0 +1,144 @@
+"""Weaviate through the protobufs of weaviate-client, and REST where that client uses REST."""
+
+import json
+import uuid
+import warnings
+
+from .. import K, RequestError
+from ..util import http, wait_for
+from . import ADMIN_TIMEOUT_S, Driver
+
+with warnings.catch_warnings(record=True):  # The client changes the global warning filters.
+    from weaviate.proto.v1 import aggregate_pb2, batch_pb2, search_get_pb2
+
+
+def _uuid(number):
+    # The high bit avoids leading zero bytes, which Weaviate drops from binary ids.
+    return str(uuid.UUID(int=1 << 127 | number))
+
+
+class WeaviateDriver(Driver):
+    def configuration(self):
+        index = self._definition["vectorIndexConfig"]
+        return {
+            "version": self.rest("GET", "/v1/meta")["version"],
+            "index": f"HNSW maxConnections={index['maxConnections']} "
+            f"efConstruction={index['efConstruction']}, "
+            + ("RQ codes" if index.get("rq", {}).get("enabled") else "float32"),
+            "consistency": "writes and reads by id QUORUM, searches ONE",
+            "durability": "WAL written on a quorum, no fsync",
+            "replicas": self.options.replicas,
+        }
+
+    def is_formed(self):
+        cluster = self.rest("GET", "/v1/cluster/statistics", timeout_s=5)
+        ready = [node for node in cluster["statistics"] if node.get("ready")]
+        return cluster["synchronized"] and len(ready) >= self.options.replicas
+
+    def create_collection(self):
+        definition = {
+            "class": self.collection,
+            "vectorizer": "none",
+            "vectorIndexType": "hnsw",
+            "vectorIndexConfig": {
+                "distance": "l2-squared",
+                "rq": {"enabled": self.options.quantized},
+            },
+            "shardingConfig": {"desiredCount": self.options.replicas},
+            "replicationConfig": {"factor": self.options.replicas},
+        }
+        self.rest("POST", "/v1/schema", definition)
+        wait_for("the new shards", self.is_healthy)
+        self._definition = self.rest("GET", f"/v1/schema/{self.collection}")
+
+    def drop_collection(self):
+        self.rest("DELETE", f"/v1/schema/{self.collection}")
+
+    def encode_write(self, first_id, vectors):
+        request = batch_pb2.BatchObjectsRequest(consistency_level="CONSISTENCY_LEVEL_QUORUM")
+        for number, vector in enumerate(vectors, first_id):
+            request.objects.add(
+                collection=self.collection, uuid=_uuid(number), vector_bytes=vector.tobytes()
+            )
+        return request.SerializeToString()
+
+    def write(self, request, timeout_s):
+        response = self.rpc("/weaviate.v1.Weaviate/BatchObjects", request, timeout_s)
+        if errors := batch_pb2.BatchObjectsReply.FromString(response).errors:
+            raise RequestError(f"{len(errors)} objects were rejected: {errors[0].error}")
+
+    def is_indexed(self):
+        nodes = self.rest("GET", f"/v1/nodes/{self.collection}?output=verbose", timeout_s=5)[
+            "nodes"
+        ]
+        ready = sum(
+            shard["vectorIndexingStatus"] in ("READY", "LAZY_LOADING")
+            and not shard["vectorQueueLength"]
+            for node in nodes
+            for shard in node.get("shards") or []
+        )
+        return ready == self.options.replicas**2
+
+    def count(self):
+        request = aggregate_pb2.AggregateRequest(collection=self.collection, objects_count=True)
+        response = self.rpc("/weaviate.v1.Weaviate/Aggregate", request, ADMIN_TIMEOUT_S)
+        return aggregate_pb2.AggregateReply.FromString(response).single_result.objects_count
+
+    def set_ef(self, ef):
+        """In Weaviate ef belongs to the collection; -1 selects the default, dynamic ef."""
+        self._definition["vectorIndexConfig"]["ef"] = ef or -1
+        self.rest("PUT", f"/v1/schema/{self.collection}", self._definition)
+        wait_for("all nodes to apply the new ef", self.is_healthy)
+
+    def _encode_query(self, **fields):
+        return search_get_pb2.SearchRequest(
+            collection=self.collection,
+            metadata={"uuid": True},
+            properties={},
+            uses_127_api=True,
+            **fields,
+        ).SerializeToString()
+
+    def encode_search(self, vector):
+        return self._encode_query(limit=K, near_vector={"vector_bytes": vector.tobytes()})
+
+    def search(self, request, timeout_s):
+        return self.rpc("/weaviate.v1.Weaviate/Search", request, timeout_s)
+
+    def result_ids(self, response):
+        return [
+            int(result.metadata.id[-12:], 16)
+            for result in search_get_pb2.SearchReply.FromString(response).results
+        ]
+
+    def existing(self, ids, timeout_s):
+        # A filter finds many ids at once but asks one replica. Only GET reads from a quorum.
+        found = set()
+        if len(ids) > 1:
+            filters = {
+                "operator": "OPERATOR_CONTAINS_ANY",
+                "target": {"property": "_id"},
+                "value_text_array": {"values": [_uuid(number) for number in ids]},
+            }
+            request = self._encode_query(limit=len(ids), filters=filters)
+            found.update(self.result_ids(self.search(request, timeout_s)))
+        for number in set(ids) - found:
+            path = f"/v1/objects/{self.collection}/{_uuid(number)}?consistency_level=QUORUM"
+            if self.rest("GET", path, timeout_s=timeout_s, missing_ok=True):
+                found.add(number)
+        return found
+
+    def change_schema(self, text, timeout_s):
+        self.rest(
+            "PUT",
+            f"/v1/schema/{self.collection}",
+            self._definition | {"description": text},
+            timeout_s,
+        )
+
+    def is_healthy(self):
+        return self.is_formed() and self.is_indexed()
+
+    def is_control_leader(self, node):
+        members = json.loads(http("GET", node.http, "/v1/cluster/statistics"))["statistics"]
+        return all(member.get("leaderId") == node.name for member in members)

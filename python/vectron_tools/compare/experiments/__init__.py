@@ -1,0 +1,1 @@
+"""The four experiments. Each `measure` returns the JSON result of one cell."""

@@ -1,0 +1,170 @@
+"""Experiment 3: availability and correctness while one process is killed."""
+
+import contextlib
+import math
+import time
+
+from .. import CompareError, RequestError
+from ..load import Load
+from ..plan import FAULTS
+from ..usage import Usage
+from ..util import wait_for
+
+KINDS = ("write", "search", "read", "schema")
+_SCHEMA_RATE_MAX = 2  # requests per second
+REQUEST_TIMEOUT_S = 2
+_WRITE_BATCH = 20  # misses one of three shards with probability below 0.001
+_IDS_PER_CELL = 10**7
+_KILL_AT_S = 0.98  # 20 ms before a request of every kind is due
+_REPAIR_TIMEOUT_S = 30
+
+
+def recovery_s(samples, fault_time, stable_s):
+    """Returns the time from the fault to the first success that no failure follows.
+
+    Only requests scheduled after the fault count as evidence. Returns None unless they have
+    kept succeeding for `stable_s`.
+    """
+    since = max([fault_time] + [s.scheduled for s in samples if s.error])
+    successes = [s for s in samples if s.scheduled > since]
+    if not successes or max(s.scheduled for s in successes) - since < stable_s:
+        return None
+    return min(s.finished for s in successes) - fault_time
+
+
+class Workload:
+    """One thread-safe method per kind of request. Writes insert new ids from `first_id` on."""
+
+    def __init__(self, driver, schema_driver, data, first_id):
+        self.acknowledged = []
+        self._driver = driver
+        self._schema_driver = schema_driver
+        self._data = data
+        self._first_id = first_id
+
+    def write(self, index):
+        first = self._first_id + index * _WRITE_BATCH
+        ids = range(first, first + _WRITE_BATCH)
+        # Midpoints of pairs, because exact duplicates are a worst case for graph indexes.
+        rows = self._data.base
+        vectors = (
+            rows[[i % len(rows) for i in ids]] + rows[first // _IDS_PER_CELL % len(rows)]
+        ) / 2
+        self._driver.write(self._driver.encode_write(first, vectors), REQUEST_TIMEOUT_S)
+        self.acknowledged.extend(ids)
+
+    def search(self, index):
+        query = self._data.queries[index % len(self._data.queries)]
+        self._driver.search(self._driver.encode_search(query), REQUEST_TIMEOUT_S)
+
+    def read(self, _index):
+        """Reads the most recently acknowledged id and returns True if the response is stale."""
+        return not self._driver.existing(self.acknowledged[-1:] or [0], REQUEST_TIMEOUT_S)
+
+    def schema(self, index):
+        self._schema_driver.change_schema(str(self._first_id + index), REQUEST_TIMEOUT_S)
+
+    def count_lost(self, repair_timeout_s=_REPAIR_TIMEOUT_S):
+        """Returns how many acknowledged ids are still missing after time for replica repair."""
+        missing = set(self.acknowledged)
+        deadline = time.monotonic() + repair_timeout_s
+        while True:
+            expired = time.monotonic() >= deadline
+            ids = sorted(missing)
+            try:
+                for start in range(0, len(ids), 500):
+                    missing -= self._driver.existing(ids[start : start + 500], 30)
+            except RequestError:
+                if expired:
+                    raise
+            if expired or not missing:
+                return len(missing)
+            time.sleep(0.5)
+
+
+def _choose_victim(deployment, driver, fault):
+    leader = next(filter(driver.is_control_leader, deployment.nodes("control")), None)
+    if leader is None or fault == "control":
+        return leader
+    return driver.busiest([node for node in deployment.nodes("data") if node != leader])
+
+
+def _observe(deployment, workload, victim, profile):
+    """Runs the load, kills `victim` (if any), and returns (samples by kind, time of the kill)."""
+    rates = dict.fromkeys(KINDS, profile.fault_rate)
+    rates["schema"] = min(profile.fault_rate, _SCHEMA_RATE_MAX)
+    start = time.monotonic() + 0.1
+    with contextlib.ExitStack() as stack:
+        loads = {
+            kind: stack.enter_context(
+                Load(
+                    getattr(workload, kind), rate * (REQUEST_TIMEOUT_S + 1), rate=rate, start=start
+                )
+            )
+            for kind, rate in rates.items()
+        }
+        time.sleep(max(0, start + _KILL_AT_S - time.monotonic()))
+        fault_time = time.monotonic()
+        if victim:
+            deployment.kill(victim)
+        while time.monotonic() < fault_time + profile.outage_seconds and any(
+            recovery_s(list(load.samples), fault_time, profile.stable_seconds) is None
+            for load in loads.values()
+        ):
+            time.sleep(0.1)
+        for load in loads.values():
+            load.stop()
+    return {kind: load.samples for kind, load in loads.items()}, fault_time
+
+
+def _summarize(samples, fault_time, stable_s):
+    return {
+        "recovery_s": recovery_s(samples, fault_time, stable_s),
+        "requests": len(samples),
+        "failed": sum(bool(s.error) for s in samples),
+        "first_error": next((s.error for s in samples if s.error), None),
+        "slowest_s": max((s.latency_s for s in samples if not s.error), default=None),
+        # Pairs of scheduled time since the fault and latency, which is None for a failure.
+        "timeline": [
+            (round(s.scheduled - fault_time, 3), None if s.error else round(s.latency_s, 4))
+            for s in samples
+        ],
+    }
+
+
+def measure(deployment, driver, schema_driver, data, cell, profile):
+    """Measures one repetition of `cell.fault` and leaves the cluster healthy again.
+
+    Schema changes go to the collection of `schema_driver`. On the loaded collection they would
+    invalidate caches and make data requests depend on the control plane.
+    """
+    wait_for("a healthy cluster", driver.is_healthy)
+    victim = None
+    if cell.fault != "none":
+        victim = wait_for("a leader", lambda: _choose_victim(deployment, driver, cell.fault))
+    # One surviving endpoint: the client's own failover is not under test.
+    endpoint = next(node for node in deployment.nodes("client") if node != victim)
+    driver.connect([endpoint])
+    schema_driver.connect([endpoint])
+    kinds = ("none", *FAULTS)
+    number = cell.repetition * len(kinds) + kinds.index(cell.fault)
+    workload = Workload(driver, schema_driver, data, cell.size + number * _IDS_PER_CELL)
+    wait_for("a first read", lambda: driver.existing([0], REQUEST_TIMEOUT_S))
+    with Usage(deployment.pids()) as usage:
+        samples, fault_time = _observe(deployment, workload, victim, profile)
+    if not workload.acknowledged:
+        raise CompareError(f"no write was acknowledged: {samples['write'][0].error}")
+    if victim:
+        driver.deregister(victim, deployment.nodes("control"))
+        deployment.restart(victim)
+        wait_for("the cluster to heal", driver.is_healthy, math.inf)
+    return {
+        "victim": victim and victim.name,
+        "kinds": {
+            kind: _summarize(samples[kind], fault_time, profile.stable_seconds) for kind in KINDS
+        },
+        "stale_reads": sum(bool(sample.response) for sample in samples["read"]),
+        "acknowledged_writes": len(workload.acknowledged),
+        "lost_writes": workload.count_lost(),
+        **usage.result,
+    }

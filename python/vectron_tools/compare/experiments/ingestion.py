@@ -1,0 +1,50 @@
+"""Experiment 1: bulk loading, to the last acknowledgement and to a complete index."""
+
+import math
+import time
+
+from .. import CompareError, RequestError
+from ..load import Load
+from ..usage import Usage
+from ..util import wait_for
+
+_REQUEST_TIMEOUT_S = 3600
+_ATTEMPTS_MAX = 10
+
+
+def measure(deployment, driver, data, cell):
+    """Loads the first `cell.size` vectors into the empty collection and verifies their count."""
+    vectors = data.base[: cell.size]
+    requests = [
+        driver.encode_write(start, vectors[start : start + cell.batch])
+        for start in range(0, cell.size, cell.batch)
+    ]
+
+    def send(index):
+        # Servers reject writes to apply backpressure, so bulk loaders back off and retry.
+        for retries in range(_ATTEMPTS_MAX):
+            try:
+                driver.write(requests[index], _REQUEST_TIMEOUT_S)
+                return retries
+            except RequestError as error:
+                last_error = error
+                time.sleep(0.1 * 2**retries)
+        raise CompareError(f"a batch failed {_ATTEMPTS_MAX} times: {last_error}")
+
+    with Usage(deployment.pids()) as usage:
+        with Usage([]) as sending:
+            samples = Load(send, cell.clients, len(requests)).run("ingestion")
+        driver.finish_load()
+        wait_for("the index", driver.is_indexed, math.inf)
+        indexed = time.monotonic()
+    wait_for(f"a count of {cell.size} vectors", lambda: driver.count() == cell.size, 60)
+    started = min(sample.scheduled for sample in samples)
+    return {
+        "acknowledged_s": max(sample.finished for sample in samples) - started,
+        "indexed_s": indexed - started,
+        "active_clients": min(cell.clients, len(requests)),
+        "retries": sum(sample.response for sample in samples),
+        "disk_bytes": deployment.disk_bytes(),
+        **usage.result,
+        "generator_limited": sending.result["generator_limited"],
+    }

@@ -1,0 +1,62 @@
+"""Experiment 4: the size of a minimal highly available deployment, from its rendered chart."""
+
+import re
+
+import yaml
+
+from ..util import run
+
+
+def count_values(values):
+    """Returns the number of leaves in a tree of Helm values."""
+    return sum(map(count_values, values.values())) if isinstance(values, dict) and values else 1
+
+
+def count_manifests(rendered):
+    """Counts what the output of `helm template` keeps running. Hooks and Jobs are left out.
+
+    An external dependency is a subchart that runs pods.
+    """
+    counts = dict.fromkeys(("pods", "workloads", "services", "volumes", "configuration_files"), 0)
+    dependencies = set()
+    for text in re.split(r"^---\s*$", rendered, flags=re.MULTILINE):
+        manifest = yaml.safe_load(text)
+        if not manifest or "helm.sh/hook" in (manifest["metadata"].get("annotations") or {}):
+            continue
+        match manifest["kind"]:
+            case "Deployment" | "StatefulSet" if replicas := manifest["spec"].get("replicas", 1):
+                counts["workloads"] += 1
+                counts["pods"] += replicas
+                counts["volumes"] += replicas * len(
+                    manifest["spec"].get("volumeClaimTemplates") or []
+                )
+                dependencies.update(re.findall(r"# Source: [^/]+/charts/([^/]+)/", text))
+            case "PersistentVolumeClaim":
+                counts["volumes"] += 1
+            case "Service":
+                counts["services"] += 1
+            case "ConfigMap":
+                counts["configuration_files"] += len(manifest.get("data") or {})
+    return counts | {"dependencies": sorted(dependencies)}
+
+
+def measure(chart):
+    """Renders a charts.Chart with its values for high availability."""
+    path = chart.locate()
+    metadata = yaml.safe_load(run("helm", "show", "chart", path))
+    return {
+        "chart_version": metadata["version"],
+        "server_version": metadata["appVersion"],
+        "steps": chart.install_steps(),
+        "values_set": chart.required | chart.cluster,
+        "values_offered": count_values(yaml.safe_load(run("helm", "show", "values", path))),
+        **count_manifests(
+            run(
+                "helm",
+                "template",
+                chart.name,
+                path,
+                *chart.set_flags(chart.required | chart.cluster),
+            )
+        ),
+    }

@@ -1,0 +1,91 @@
+"""Experiment 2: latency at fixed rates, and throughput against recall."""
+
+import functools
+import math
+
+from .. import CompareError, K
+from ..load import Load, summarize
+from ..usage import Usage
+
+RATES = (100, 500, 1000)
+RECALL_TARGETS = (0.95, 0.99)
+_CURVE_EFS = (10, 16, 32, 64, 128, 256)
+_EF_MAX = 2048
+_CLOSED_LOOP_CLIENTS = 8
+_OPEN_LOOP_CLIENTS = 64
+_REQUEST_TIMEOUT_S = 10
+_REQUESTS_MAX = 10_000
+
+
+def smallest_ef(recall_at, target):
+    """Returns the smallest ef, within 10%, whose recall reaches `target`; None if none does."""
+    low = high = K
+    while recall_at(high) < target:
+        if high >= _EF_MAX:
+            return None
+        low, high = high, 2 ** high.bit_length()
+    while high - low > max(1, high // 10):
+        middle = (low + high) // 2
+        low, high = (low, middle) if recall_at(middle) >= target else (middle, high)
+    return high
+
+
+def measure(deployment, driver, data, cell, profile):
+    """Searches the loaded collection. Recall and latency come from the same responses."""
+    truth = [set(row) for row in data.truth(cell.size).tolist()]
+
+    @functools.lru_cache(maxsize=1)
+    def prepare(ef):
+        driver.set_ef(ef)
+        return [driver.encode_search(query) for query in data.queries]
+
+    def run(ef, count, rate=None):
+        requests = prepare(ef)
+        load = Load(
+            lambda index: driver.search(requests[index % len(requests)], _REQUEST_TIMEOUT_S),
+            _OPEN_LOOP_CLIENTS if rate else _CLOSED_LOOP_CLIENTS,
+            count,
+            rate,
+        )
+        with Usage(deployment.pids()) as usage:
+            samples = load.run(f"search, ef {ef or 'default'}")
+        found = [
+            len(truth[s.index % len(truth)].intersection(driver.result_ids(s.response)))
+            for s in samples
+            if not s.error
+        ]
+        if not found:
+            raise CompareError(f"every search failed: {samples[0].error}")
+        result = {"ef": ef, "rate": rate, "recall": sum(found) / (K * len(found))}
+        result |= summarize(samples) | usage.result
+        if result["p99_ms"] and result["send_lag_p99_ms"] > result["p99_ms"] / 2:
+            result["generator_limited"] = True
+        return result
+
+    @functools.cache
+    def one_pass(ef):
+        return run(ef, len(truth))
+
+    @functools.cache
+    def throughput(ef):
+        passes = math.ceil(min(5, profile.rate_seconds / 4) / one_pass(ef)["seconds"])
+        return one_pass(ef) if passes == 1 else run(ef, passes * len(truth))
+
+    @functools.cache
+    def fixed_rate(ef, rate):
+        return run(ef, min(_REQUESTS_MAX, math.ceil(rate * profile.rate_seconds)), rate)
+
+    driver.optimize()
+    run(None, len(truth))  # warm-up
+    curve = [throughput(ef) for ef in _CURVE_EFS]
+    efs, unreached = {"default": None}, []
+    for target in RECALL_TARGETS:
+        if ef := smallest_ef(lambda ef: one_pass(ef)["recall"], target):
+            efs[str(target)] = ef
+        else:
+            unreached.append(target)
+    settings = {
+        name: {"closed_loop": throughput(ef), "open_loop": [fixed_rate(ef, rate) for rate in RATES]}
+        for name, ef in efs.items()
+    }
+    return {"curve": curve, "settings": settings, "unreached": unreached}

@@ -1,0 +1,111 @@
+"""Which cells a run measures, and in which order."""
+
+import itertools
+from dataclasses import dataclass, field, replace
+
+EXPERIMENTS = ("ingestion", "search", "faults", "operations")
+TOPOLOGIES = ("single", "cluster")
+FAULTS = ("control", "data")
+REFERENCE = (8, 1000)  # clients and batch size of the load that precedes a search
+GRID = tuple(itertools.product((1, 8, 32), (100, 1000, 5000)))
+
+
+def _option(default, description):
+    return field(default=default, metadata={"help": description})
+
+
+@dataclass(frozen=True)
+class Profile:
+    """The scale of a run. Each field is also a command-line option."""
+
+    size: int = _option(20_000, "vectors for single-node search and the 8 x 1,000 ingestion")
+    grid_size: int = _option(10_000, "vectors for the ingestion grid")
+    cluster_size: int = _option(10_000, "vectors for cluster search and the 8 x 1,000 ingestion")
+    fault_size: int = _option(3_000, "vectors loaded before faults are injected")
+    queries: int = _option(500, "distinct queries")
+    rate_seconds: float = _option(2, "duration of each fixed-rate search run")
+    repetitions: int = _option(2, "repetitions of each fault")
+    fault_rate: int = _option(10, "writes, searches and reads per second each, during faults")
+    stable_seconds: float = _option(3, "time without a failure that ends a fault's observation")
+    outage_seconds: float = _option(60, "longest observation of a fault")
+    cell_timeout: float = _option(300, "seconds after which a cell fails")
+
+
+_FULL = Profile(
+    size=1_000_000,
+    grid_size=1_000_000,
+    cluster_size=1_000_000,
+    fault_size=200_000,
+    queries=10_000,
+    rate_seconds=100,
+    repetitions=5,
+    stable_seconds=40,
+    outage_seconds=180,
+    cell_timeout=4 * 3600,
+)
+PROFILES = {
+    "small": Profile(),
+    "interim": replace(_FULL, grid_size=200_000, cluster_size=200_000),
+    "full": _FULL,
+}
+
+
+@dataclass(frozen=True)
+class Cell:
+    """The unit that is measured, stored and resumed."""
+
+    experiment: str
+    system: str
+    topology: str = "cluster"
+    size: int = 0
+    clients: int = REFERENCE[0]
+    batch: int = REFERENCE[1]
+    fault: str = "none"
+    repetition: int = 1
+
+    @property
+    def key(self):
+        parts = [self.experiment, self.system]
+        if self.experiment != "operations":
+            parts += [self.topology, self.size]
+        if self.experiment == "ingestion":
+            parts.append(f"{self.clients}x{self.batch}")
+        if self.experiment == "faults":
+            parts += [self.fault, self.repetition]
+        return "-".join(map(str, parts))
+
+
+def plan(profile, vector_count, systems, experiments, topologies, grid_topologies):
+    """Returns groups of cells; the cells of a group share one deployment.
+
+    Systems take turns group by group, so drift in the machine's speed affects them alike. The
+    headline figures come first, so a run that is cut short is still useful.
+    """
+
+    def groups_of(system):
+        def cell(experiment, topology, size, *load, **fault):
+            return Cell(experiment, system, topology, min(size, vector_count), *load, **fault)
+
+        yield [Cell("operations", system)]
+        yield [cell(name, "single", profile.size) for name in ("ingestion", "search")]
+        baseline = cell("faults", "cluster", profile.fault_size)
+        yield [baseline] + [
+            replace(baseline, fault=fault, repetition=number + 1)
+            for number in range(profile.repetitions)
+            for fault in FAULTS
+        ]
+        yield [cell(name, "cluster", profile.cluster_size) for name in ("ingestion", "search")]
+        for topology, load in itertools.product(grid_topologies, GRID):
+            yield [cell("ingestion", topology, profile.grid_size, *load)]
+
+    def selected(cell):
+        return cell.experiment in experiments and (
+            cell.experiment == "operations" or cell.topology in topologies
+        )
+
+    groups, seen = [], set()
+    for group in itertools.chain.from_iterable(zip(*map(groups_of, systems))):
+        if cells := [cell for cell in group if selected(cell) and cell not in seen]:
+            groups.append(cells)
+            seen.update(cells)
+    return groups

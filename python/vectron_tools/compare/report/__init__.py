@@ -1,0 +1,65 @@
+"""Presents a results document as a self-contained HTML page or as part of the documentation."""
+
+import base64
+import re
+
+import markdown
+
+from .. import CompareError
+from . import sections
+
+_STYLE = """
+body { font: 15px/1.5 system-ui, sans-serif; max-width: 75rem; margin: 2rem auto; padding: 0 1rem }
+table { border-collapse: collapse; margin: 1rem 0; font-variant-numeric: tabular-nums }
+th, td { border-bottom: 1px solid #ddd; padding: .2rem .6rem; text-align: left }
+img { max-width: 100% }
+"""
+
+
+def write_html(document, path):
+    def embed(_name, png):
+        return "data:image/png;base64," + base64.b64encode(png).decode()
+
+    body = markdown.markdown(sections.results(document, embed), extensions=["tables"])
+    path.write_text(
+        f'<!doctype html><html lang="en"><meta charset="utf-8"><title>Vectron compared</title>'
+        f"<style>{_STYLE}</style><h1>Vectron compared</h1>{body}</html>\n",
+        encoding="utf-8",
+    )
+
+
+def publish(document, root):
+    """Rewrites the marked parts of docs/comparison.md and README.md, and docs/comparison/*.png."""
+    images = {}
+
+    def link(name, png):
+        images[f"{name}.png"] = png
+        return f"comparison/{name}.png"
+
+    results = sections.results(document, link)
+    summary = sections.summary(document)
+    if "recall-throughput.png" in images:
+        summary = (
+            "![Throughput against recall](docs/comparison/recall-throughput.png)\n\n" + summary
+        )
+    _replace_marked(root / "docs" / "comparison.md", results)
+    _replace_marked(root / "README.md", summary)
+    directory = root / "docs" / "comparison"
+    directory.mkdir(exist_ok=True)
+    for stale in directory.glob("*.png"):
+        stale.unlink()
+    for name, png in images.items():
+        (directory / name).write_bytes(png)
+
+
+def _replace_marked(path, content):
+    begin, end = "<!-- begin comparison results -->", "<!-- end comparison results -->"
+    text, count = re.subn(
+        f"{begin}.*{end}",
+        lambda _: f"{begin}\n\n{content}\n\n{end}",
+        path.read_text(encoding="utf-8"),
+        flags=re.DOTALL,
+    )
+    if not count:
+        raise CompareError(f"{path} lacks the markers {begin} and {end}")
+    path.write_text(text, encoding="utf-8")

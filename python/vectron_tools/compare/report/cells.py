@@ -1,0 +1,61 @@
+"""Selection and grouping of the cells in a results document."""
+
+import collections
+import math
+
+from .. import SYSTEMS
+
+FAULT_NAMES = {"none": "no fault", "control": "control leader killed", "data": "data node killed"}
+
+
+def measured(document, experiment):
+    """Returns an experiment's successful cells in presentation order."""
+    return sorted(
+        (
+            c
+            for c in document["cells"].values()
+            if c["experiment"] == experiment and c["status"] == "ok"
+        ),
+        key=lambda c: (
+            c["topology"] != "single",
+            -c["size"],
+            c["clients"],
+            c["batch"],
+            list(FAULT_NAMES).index(c["fault"]),
+            SYSTEMS.index(c["system"]),
+        ),
+    )
+
+
+def group_by(cells, key):
+    groups = collections.defaultdict(list)
+    for cell in cells:
+        groups[key(cell)].append(cell)
+    return dict(groups)
+
+
+def system(cell):
+    return cell["system"].title()
+
+
+def versioned(cell):
+    return f"{system(cell)} {cell['configuration']['version']}"
+
+
+def scale(cell):
+    nodes = "one node" if cell["topology"] == "single" else "three nodes"
+    return f"{nodes}, {cell['size']:,} vectors"
+
+
+def load(cell):
+    return f"{cell['clients']} × {cell['batch']:,}"
+
+
+def fault(cell):
+    return FAULT_NAMES[cell["fault"]]
+
+
+def recovery_s(cell, *kinds):
+    """Returns when the last of these kinds of request recovered; infinity if one never did."""
+    times = [cell["result"]["kinds"][kind]["recovery_s"] for kind in kinds]
+    return math.inf if None in times else max(times)

@@ -1,0 +1,113 @@
+"""The figures on which systems are ranked, for the summary and the list of Vectron's losses."""
+
+import math
+import statistics
+from dataclasses import dataclass
+
+from ..plan import REFERENCE
+from .cells import fault, group_by, load, measured, recovery_s, scale, system
+
+
+@dataclass(frozen=True)
+class Metric:
+    title: str
+    system: str
+    value: float
+    runs: list  # the results that it derives from
+    headline: str | None = None  # the row of the summary that it can fill
+    higher_is_better: bool = False
+
+
+def metrics(document):
+    """Returns lists of comparable metrics, one metric per system, by title."""
+    found = [*_ingestion(document), *_search(document), *_faults(document), *_operations(document)]
+    return group_by(found, lambda metric: metric.title)
+
+
+def vectron_loses(group):
+    scores = {m.system: m.value if m.higher_is_better else -m.value for m in group}
+    return "Vectron" in scores and scores["Vectron"] < max(scores.values())
+
+
+def _ingestion(document):
+    for cell in measured(document, "ingestion"):
+        run = cell["result"]
+        reference = (cell["clients"], cell["batch"]) == REFERENCE
+        figures = [
+            ("Last acknowledgement, s", "acknowledged_s", 1),
+            ("Loaded and indexed, s", "indexed_s", 1),
+        ]
+        if reference and run["server_cpu_s"] is not None:
+            figures += [
+                ("Ingestion CPU, s", "server_cpu_s", 1),
+                ("Peak memory, MB", "peak_memory_bytes", 1e6),
+                ("Disk, MB", "disk_bytes", 1e6),
+            ]
+        for title, field, unit in figures:
+            headline = "ingestion" if reference and field == "indexed_s" else None
+            yield Metric(
+                f"{title} ({scale(cell)}, {load(cell)})",
+                system(cell),
+                run[field] / unit,
+                [run],
+                headline,
+            )
+
+
+def _search(document):
+    for cell in measured(document, "search"):
+        for recall, runs in cell["result"]["settings"].items():
+            if recall == "default":
+                continue  # The defaults differ in recall, so their speeds are not comparable.
+            suffix = f"recall ≥ {recall} ({scale(cell)})"
+            run = runs["closed_loop"]
+            yield Metric(
+                f"Searches/s at {suffix}",
+                system(cell),
+                run["qps"],
+                [run],
+                "search",
+                higher_is_better=True,
+            )
+            for run in runs["open_loop"]:
+                yield Metric(
+                    f"p99 in ms at {run['rate']:,} QPS and {suffix}",
+                    system(cell),
+                    run["p99_ms"] or math.inf,
+                    [run],
+                )
+
+
+def _faults(document):
+    cells = [cell for cell in measured(document, "faults") if cell["fault"] != "none"]
+    for group in group_by(cells, lambda c: (scale(c), fault(c), system(c))).values():
+        cell, runs = group[0], [cell["result"] for cell in group]
+        prefix = fault(cell).capitalize()
+        for title, kinds, headline in (
+            ("reads and writes", ("write", "search", "read"), cell["fault"]),
+            ("schema changes", ("schema",), None),
+        ):
+            median = statistics.median(recovery_s(c, *kinds) for c in group)
+            yield Metric(
+                f"{prefix}: median s until {title} succeed ({scale(cell)})",
+                system(cell),
+                median,
+                runs,
+                headline,
+            )
+        for field in ("stale_reads", "lost_writes"):
+            yield Metric(
+                f"{prefix}: {field.replace('_', ' ')} ({scale(cell)})",
+                system(cell),
+                sum(run[field] for run in runs),
+                runs,
+            )
+
+
+def _operations(document):
+    for cell in measured(document, "operations"):
+        result = cell["result"]
+        yield Metric("Pods for high availability", system(cell), result["pods"], [], "operations")
+        yield Metric("Kubernetes Services", system(cell), result["services"], [])
+        yield Metric("Installation steps", system(cell), len(result["steps"]), [])
+        yield Metric("Helm values to set", system(cell), len(result["values_set"]), [])

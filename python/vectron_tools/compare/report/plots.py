@@ -1,0 +1,149 @@
+"""The report's plots. Each function takes the cells of one experiment and returns a PNG."""
+
+import io
+
+from matplotlib import ticker
+from matplotlib.figure import Figure
+
+from ..experiments.faults import KINDS, REQUEST_TIMEOUT_S
+from .cells import fault, group_by, load, recovery_s, scale, system, versioned
+
+# From the Okabe-Ito palette, which colour-blind readers can distinguish.
+_COLOURS = {"vectron": "#0072b2", "milvus": "#e69f00", "weaviate": "#009e73", "qdrant": "#cc79a7"}
+
+
+def _grid(rows, columns, row_height=3.4, **options):
+    figure = Figure(figsize=(11, row_height * rows + 0.5), layout="constrained")
+    axes = figure.subplots(rows, columns, squeeze=False, **options)
+    for panel in axes.flat:
+        panel.spines[["top", "right"]].set_visible(False)
+        panel.grid(axis="y", alpha=0.3)
+        panel.set_axisbelow(True)
+    return figure, axes
+
+
+def _log_scale(panel, label, steps=(1, 2, 5)):
+    panel.set(yscale="log", ylabel=label)
+    panel.yaxis.set_major_locator(ticker.LogLocator(subs=steps))
+    panel.yaxis.set_major_formatter("{x:,.10g}")
+    panel.yaxis.set_minor_locator(ticker.NullLocator())
+
+
+def _style(cell):
+    return {"color": _COLOURS[cell["system"]], "label": versioned(cell)}
+
+
+def _png(figure):
+    legend = {
+        label: handle
+        for panel in figure.axes
+        for handle, label in zip(*panel.get_legend_handles_labels())
+    }
+    if legend:
+        figure.legend(legend.values(), legend, loc="outside lower center", ncols=5, frameon=False)
+    output = io.BytesIO()
+    figure.savefig(output, format="png", dpi=100)
+    return output.getvalue()
+
+
+def ingestion(cells):
+    scales = group_by(cells, scale)
+    figure, axes = _grid(len(scales), 2, 2.6)
+    for row, (title, group) in zip(axes, scales.items()):
+        loads, systems = list(group_by(group, load)), list(group_by(group, system))
+        width = 0.8 / len(systems)
+        for panel, phase in zip(row, ("acknowledged", "indexed")):
+            for cell in group:
+                x = loads.index(load(cell)) - 0.4 + width * (systems.index(system(cell)) + 0.5)
+                panel.bar(x, cell["size"] / cell["result"][f"{phase}_s"], width, **_style(cell))
+            panel.set_xticks(range(len(loads)), [x.replace("× ", "×\n") for x in loads], fontsize=8)
+            panel.set(title=f"{phase}: {title}", xlabel="clients × batch size", ylabel="vectors/s")
+            panel.yaxis.set_major_formatter("{x:,.0f}")
+    return _png(figure)
+
+
+def recall_throughput(cells):
+    scales = group_by(cells, scale)
+    figure, axes = _grid(1, len(scales), sharey=True)
+    for panel, (title, group) in zip(axes.flat, scales.items()):
+        for cell in group:
+            curve = cell["result"]["curve"]
+            panel.plot(
+                [r["recall"] for r in curve], [r["qps"] for r in curve], "o-", **_style(cell)
+            )
+            for run in curve:
+                if run["generator_limited"]:
+                    panel.plot(
+                        run["recall"],
+                        run["qps"],
+                        "k^",
+                        fillstyle="none",
+                        markersize=11,
+                        label="limited by the generator",
+                    )
+        panel.set(title=title, xlabel="recall@10")
+        _log_scale(panel, "searches/s, 8 clients")
+    return _png(figure)
+
+
+def latency(cells):
+    scales = group_by(cells, scale)
+    titles = {"default": "default settings", "0.95": "recall ≥ 0.95", "0.99": "recall ≥ 0.99"}
+    figure, axes = _grid(len(scales), len(titles), sharex=True, sharey=True)
+    for row, (title, group) in zip(axes, scales.items()):
+        for panel, setting in zip(row, titles):
+            for cell in group:
+                runs = cell["result"]["settings"].get(setting, {}).get("open_loop", [])
+                for field, line in (("p50_ms", ".:"), ("p99_ms", "o-")):
+                    panel.plot(
+                        [r["rate"] for r in runs], [r[field] for r in runs], line, **_style(cell)
+                    )
+            panel.set(title=f"{title}\n{titles[setting]}", xlabel="offered searches/s")
+            _log_scale(panel, "p99 (solid), p50 (dotted), ms", (1,))
+    return _png(figure)
+
+
+def availability(cells):
+    """Plots every request of the repetition with the median recovery time."""
+    systems, faults = group_by(cells, versioned), list(group_by(cells, fault))
+    figure, axes = _grid(len(systems), len(faults), 2.4, sharex="col", sharey=True)
+    for row, (name, group) in zip(axes, systems.items()):
+        for title, runs in group_by(group, fault).items():
+            panel = row[faults.index(title)]
+            cell = sorted(runs, key=lambda c: recovery_s(c, *KINDS))[len(runs) // 2]
+            for i, (kind, result) in enumerate(cell["result"]["kinds"].items()):
+                succeeded = [(t, 1000 * s) for t, s in result["timeline"] if s is not None]
+                failed = [
+                    (t, 2000 * REQUEST_TIMEOUT_S * 1.7**i)
+                    for t, s in result["timeline"]
+                    if s is None
+                ]
+                if succeeded:
+                    panel.plot(*zip(*succeeded), ".", color=f"C{i}", markersize=4, label=kind)
+                if failed:
+                    panel.plot(*zip(*failed), "x", color=f"C{i}", markersize=4)
+            panel.axvline(0, color="black", linewidth=0.8)
+            panel.axhline(
+                1000 * REQUEST_TIMEOUT_S,
+                color="grey",
+                linestyle="--",
+                linewidth=0.8,
+                label="timeout (× above it: failed)",
+            )
+            panel.set_title(f"{name}: {title}", fontsize=10)
+            panel.set_xlabel("seconds since the fault")
+            _log_scale(panel, "latency, ms", (1,))
+    return _png(figure)
+
+
+def operations(cells):
+    figure, axes = _grid(1, 3, 2)
+    for panel, field in zip(axes.flat, ("pods", "services", "volumes")):
+        bars = panel.bar(
+            [system(c) for c in cells],
+            [c["result"][field] for c in cells],
+            color=[_COLOURS[c["system"]] for c in cells],
+        )
+        panel.bar_label(bars)
+        panel.set(title=field, yticks=[], ymargin=0.15)
+    return _png(figure)

@@ -1,0 +1,248 @@
+"""The report as Markdown. Every size and version in it comes from the results document."""
+
+import html
+import math
+import statistics
+
+from .. import SYSTEMS
+from . import plots
+from .cells import fault, group_by, load, measured, recovery_s, scale, system, versioned
+from .metrics import metrics, vectron_loses
+
+_MARKS = {
+    "generator_limited": ("†", "The load generator limited this run."),
+    "machine_busy": ("‡", "Other programs used over a quarter of the machine during this run."),
+}
+
+
+def _number(value, unit=1):
+    if value is None:
+        return "–"
+    if math.isinf(value):
+        return "timeout"
+    scaled = value / unit
+    return f"{scaled:,.0f}" if scaled >= 100 else f"{scaled:.3g}"
+
+
+def _marks(*runs):
+    return "".join(mark for field, (mark, _) in _MARKS.items() if any(run[field] for run in runs))
+
+
+def _table(rows):
+    """Formats dictionaries with equal keys as a table, followed by notes for its marks."""
+    lines = [rows[0].keys(), ["---"] * len(rows[0]), *(row.values() for row in rows)]
+    text = "\n".join(
+        "| "
+        + " | ".join(html.escape(str(value), quote=False).replace("|", "\\|") for value in line)
+        + " |"
+        for line in lines
+    )
+    notes = " ".join(f"{mark} {note}" for mark, note in _MARKS.values() if mark in text)
+    return f"{text}\n\n{notes}".strip()
+
+
+def _metric_table(groups):
+    present = {metric.system for group in groups for metric in group}
+    blank = {name.title(): "not run" for name in SYSTEMS if name.title() in present}
+    return _table(
+        [
+            {"": group[0].title}
+            | blank
+            | {m.system: _number(m.value) + _marks(*m.runs) for m in group}
+            for group in groups
+        ]
+    )
+
+
+def _configurations(cells):
+    configurations = {versioned(cell): cell["configuration"] for cell in cells}
+    return _table(
+        [
+            {
+                "System": name,
+                "Replicas": c["replicas"],
+                "Consistency": c["consistency"],
+                "Durability at acknowledgement": c["durability"],
+                "Index": c["index"],
+            }
+            for name, c in configurations.items()
+        ]
+    )
+
+
+def _ingestion_rows(cells):
+    for cell in cells:
+        run = cell["result"]
+        active = run["active_clients"]
+        yield {
+            "Clients × batch": load(cell)
+            + (f" ({active} active)" if active < cell["clients"] else ""),
+            "System": system(cell) + _marks(run),
+            "Last ack, s": _number(run["acknowledged_s"]),
+            "Acked/s": _number(cell["size"] / run["acknowledged_s"]),
+            "Indexed, s": _number(run["indexed_s"]),
+            "Indexed/s": _number(cell["size"] / run["indexed_s"]),
+            "CPU, s": _number(run["server_cpu_s"]),
+            "Peak memory, MB": _number(run["peak_memory_bytes"], 1e6),
+            "Disk, MB": _number(run["disk_bytes"], 1e6),
+            "Retries": run["retries"],
+            "Generator CPU, s": _number(run["generator_cpu_s"]),
+        }
+
+
+def _search_rows(cells):
+    for cell in cells:
+        for setting, runs in cell["result"]["settings"].items():
+            for run in (*runs["open_loop"], runs["closed_loop"]):
+                row = {
+                    "System": system(cell) + _marks(run),
+                    "Setting": f"recall {setting}, ef {run['ef']}" if run["ef"] else setting,
+                    "Offered QPS": _number(run["rate"]) if run["rate"] else "closed loop",
+                    "Achieved QPS": _number(run["qps"]),
+                    "p50, ms": _number(run["p50_ms"] or math.inf),
+                    "p99, ms": _number(run["p99_ms"] or math.inf),
+                    "Recall@10": f"{run['recall']:.3f}",
+                    "Failed": f"{run['failed']:,} / {run['requests']:,}",
+                    "Server cores": _number(run["server_cpu_s"], run["seconds"]),
+                    "Generator cores": f"{run['generator_cpu_s'] / run['seconds']:.2f}",
+                }
+                yield row
+        for target in cell["result"]["unreached"]:
+            yield dict.fromkeys(row, "–") | {
+                "System": system(cell),
+                "Setting": f"recall {target} not reached",
+            }
+
+
+def _recovery(cells, *kinds):
+    times = sorted(round(recovery_s(cell, *kinds), 2) for cell in cells)
+    spread = f" ({_number(times[0])}–{_number(times[-1])})" if len(times) > 1 else ""
+    return _number(statistics.median(times)) + spread
+
+
+def _fault_rows(cells):
+    def total(results, field):
+        values = [result[field] for result in results]
+        return None if None in values else sum(values)
+
+    for (title, name), group in group_by(cells, lambda c: (fault(c), system(c))).items():
+        runs = [cell["result"] for cell in group]
+        kinds = [kind for run in runs for kind in run["kinds"].values()]
+        yield {
+            "Fault": title,
+            "System": name + _marks(*runs),
+            "Runs": len(runs),
+            "Writes, s": _recovery(group, "write"),
+            "Reads, s": _recovery(group, "search", "read"),
+            "Schema changes, s": _recovery(group, "schema"),
+            "Slowest success, s": _number(max(kind["slowest_s"] or 0 for kind in kinds)),
+            "Failed requests": f"{total(kinds, 'failed'):,} / {total(kinds, 'requests'):,}",
+            "Stale reads": total(runs, "stale_reads"),
+            "Lost writes": f"{total(runs, 'lost_writes'):,} / "
+            f"{total(runs, 'acknowledged_writes'):,}",
+            "Server cores": _number(total(runs, "server_cpu_s"), total(runs, "seconds")),
+            "Generator cores": f"{total(runs, 'generator_cpu_s') / total(runs, 'seconds'):.2f}",
+        }
+
+
+def _operations_rows(cells):
+    for cell in cells:
+        result = cell["result"]
+        yield {
+            "System": system(cell),
+            "Chart (server)": f"{result['chart_version']} ({result['server_version']})",
+            "Steps": len(result["steps"]),
+            "Values set": len(result["values_set"]),
+            "Values offered": result["values_offered"],
+            "Configuration files": result["configuration_files"],
+            "Workloads": result["workloads"],
+            "Pods": result["pods"],
+            "Services": result["services"],
+            "Volumes": result["volumes"],
+            "External dependencies": ", ".join(result["dependencies"]) or "none",
+        }
+
+
+def _missing_rows(document):
+    missing = [cell for cell in document["cells"].values() if cell["status"] != "ok"]
+    groups = group_by(missing, lambda c: (system(c), c["status"], c["reason"].partition("\n")[0]))
+    for (name, status, reason), cells in groups.items():
+        experiments = group_by(cells, lambda c: f"{c['experiment']} ({c['topology']})")
+        yield {
+            "System": name,
+            "Cells": ", ".join(f"{len(group)} {title}" for title, group in experiments.items()),
+            "Status": status,
+            "Reason": reason,
+        }
+
+
+_EXPERIMENTS = {
+    "ingestion": ("1. Ingestion", _ingestion_rows, [plots.ingestion]),
+    "search": ("2. Search", _search_rows, [plots.recall_throughput, plots.latency]),
+    "faults": ("3. Fault tolerance", _fault_rows, [plots.availability]),
+    "operations": ("4. Operational complexity", _operations_rows, [plots.operations]),
+}
+
+
+def summary(document):
+    """Returns the table of up to five headline figures and the conditions of the run."""
+    headlines = {}
+    for group in metrics(document).values():
+        if group[0].headline:
+            headlines.setdefault(group[0].headline, group)
+    if not headlines:
+        return "No headline figure was measured."
+    settings, data = document["settings"], document["settings"]["data"]
+    versions = group_by((c for c in document["cells"].values() if "configuration" in c), versioned)
+    conditions = "Counted from rendered Helm charts. The timed experiments were not run."
+    if versions:
+        conditions = (
+            f"Measured on {document['date']} with {', '.join(versions)} on {settings['target']} "
+            f"({settings['machine']}). Data: {html.escape(data['name'])}, {data['dimension']} "
+            f"dimensions, {data['queries']:,} queries; each figure names how many of its "
+            f"{data['vectors']:,} vectors were loaded."
+        )
+        if settings["external"]:
+            conditions += f" Running elsewhere: {', '.join(settings['external'])}."
+    return f"{_metric_table(list(headlines.values()))}\n\n{conditions}"
+
+
+def _experiment(document, experiment, image_url):
+    title, rows, plotters = _EXPERIMENTS[experiment]
+    yield f"### {title}"
+    cells = measured(document, experiment)
+    if not cells:
+        yield "Not run."
+        return
+    for plot in plotters:
+        name = plot.__name__.replace("_", "-")
+        yield f"![{name}]({image_url(name, plot(cells))})"
+    if experiment == "operations":
+        yield _table(list(rows(cells)))
+        yield "\n".join(
+            f"- {system(c)} sets "
+            + ", ".join(f"`{name}={value}`" for name, value in c["result"]["values_set"].items())
+            + "."
+            for c in cells
+        )
+        return
+    if experiment == "faults":
+        yield (
+            "Load: {fault_rate} writes, searches and reads by id per second each. "
+            "Times run from the fault to recovery: median (range). Observation ended after "
+            "{stable_seconds:g} s without a failure, or as a timeout after {outage_seconds:g} s."
+        ).format(**document["settings"])
+    for name, group in group_by(cells, scale).items():
+        yield from (f"#### {name.capitalize()}", _configurations(group), _table(list(rows(group))))
+
+
+def results(document, image_url):
+    """Returns all sections. `image_url(name, png)` stores a plot and returns its URL."""
+    parts = [summary(document)]
+    if losses := [group for group in metrics(document).values() if vectron_loses(group)]:
+        parts += ["### Where Vectron loses", _metric_table(losses)]
+    for experiment in _EXPERIMENTS:
+        parts += _experiment(document, experiment, image_url)
+    if missing := list(_missing_rows(document)):
+        parts += ["### Not measured", _table(missing)]
+    return "\n\n".join(parts)

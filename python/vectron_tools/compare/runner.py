@@ -1,0 +1,166 @@
+"""Measures the cells of a plan and contains their failures."""
+
+import contextlib
+import errno
+import math
+import shutil
+import signal
+import time
+import traceback
+
+from tqdm import tqdm
+
+from . import CompareError, MissingDependency, drivers
+from .experiments import faults, ingestion, operations, search
+from .util import wait_for
+
+_FREE_BYTES_MIN = 256 * 2**20
+
+
+class _Abort(BaseException):
+    """Ends a cell. It is no Exception, so that the interrupted code cannot swallow it."""
+
+
+@contextlib.contextmanager
+def _watchdog(find_problem):
+    """Raises _Abort in the main thread, wherever it waits, once `find_problem()` returns a text."""
+
+    def check(*_):
+        if problem := find_problem():
+            raise _Abort(problem)
+
+    previous = signal.signal(signal.SIGALRM, check)
+    signal.setitimer(signal.ITIMER_REAL, 1, 1)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        signal.signal(signal.SIGALRM, previous)
+
+
+class Runner:
+    """Runs cells in the main thread; `deployment_for(cell)` returns an unstarted Deployment.
+
+    A cell that fails is recorded and its deployment is discarded. The next cell gets a new one.
+    """
+
+    def __init__(self, *, profile, data, results, deployment_for, charts, directory, quantized):
+        self._profile = profile
+        self._data = data
+        self._results = results
+        self._deployment_for = deployment_for
+        self._charts = charts
+        self._directory = directory
+        self._quantized = quantized
+        self._cleanup = contextlib.ExitStack()
+        self._deployment = None
+        self._driver = None
+        self._schema_driver = None
+
+    def run(self, groups, time_limit_s=math.inf):
+        """Measures unfinished cells until the time limit. Raises OSError if the disk is full."""
+        deadline = time.monotonic() + time_limit_s
+        groups = [[c for c in group if self._results.status(c) != "ok"] for group in groups]
+        cells = [cell for group in groups for cell in group]
+        self._results.record(cells, "pending", reason="the run ended before these cells")
+        with tqdm(total=len(cells), unit="cell", disable=None) as bar:
+            for group in groups:
+                try:
+                    self._run_group(group, deadline, bar)
+                finally:
+                    self._tear_down()
+
+    def _run_group(self, group, deadline, bar):
+        start_failure = None
+        for cell in group:
+            started = time.monotonic()
+            if started >= deadline:
+                return
+            if self._disk_is_full():
+                raise OSError(errno.ENOSPC, "the disk is full", str(self._directory))
+            bar.set_description(cell.key)
+            outcome = start_failure or self._attempt(
+                cell, min(deadline, started + self._profile.cell_timeout)
+            )
+            if outcome["status"] != "ok":
+                if self._driver is None:
+                    start_failure = outcome
+                self._tear_down()  # before recording, because it frees disk space
+                if time.monotonic() >= deadline:
+                    return
+            seconds = time.monotonic() - started
+            self._results.record([cell], **outcome, wall_s=seconds)
+            bar.write(
+                f"{cell.key}: {outcome['status']} ({seconds:.0f} s) {outcome.get('reason', '')}"
+            )
+            bar.update()
+
+    def _attempt(self, cell, deadline):
+        try:
+            with _watchdog(lambda: self._find_problem(deadline)):
+                result = self._measure(cell)
+            if problem := self._find_problem():
+                raise CompareError(problem)
+            return {"status": "ok", **result}
+        except MissingDependency as error:
+            return {"status": "skipped", "reason": str(error)}
+        except (_Abort, Exception) as error:
+            if not isinstance(error, _Abort | CompareError | OSError):
+                traceback.print_exc()
+            # A crashed server explains a failed request better than the request's own error.
+            return {"status": "failed", "reason": self._find_problem() or str(error) or repr(error)}
+
+    def _disk_is_full(self):
+        return shutil.disk_usage(self._directory).free < _FREE_BYTES_MIN
+
+    def _find_problem(self, deadline=math.inf):
+        if self._disk_is_full():
+            return "the disk is full"
+        if time.monotonic() > deadline:
+            return f"timed out after {self._profile.cell_timeout:g} s (--cell-timeout)"
+        return self._deployment and self._deployment.crash()
+
+    def _measure(self, cell):
+        if cell.experiment == "operations":
+            return {"result": operations.measure(self._charts[cell.system])}
+        if self._driver is None:
+            self._deploy(cell)
+            # Loading the collection is the ingestion experiment, which always leads its group.
+            result = ingestion.measure(self._deployment, self._driver, self._data, cell)
+        if cell.experiment == "search":
+            result = search.measure(self._deployment, self._driver, self._data, cell, self._profile)
+        elif cell.experiment == "faults":
+            result = faults.measure(
+                self._deployment, self._driver, self._schema_driver, self._data, cell, self._profile
+            )
+        return {"configuration": self._driver.configuration(), "result": result}
+
+    def _deploy(self, cell):
+        self._deployment = self._deployment_for(cell)
+        driver_class = drivers.find(cell.system)
+        self._cleanup.callback(self._deployment.close)
+        self._deployment.start()
+        if cell.experiment == "faults":
+            self._schema_driver = self._create_collection(driver_class, cell)
+        self._driver = self._create_collection(driver_class, cell)
+
+    def _create_collection(self, driver_class, cell):
+        options = drivers.Options(
+            dimension=self._data.dimension,
+            replicas=3 if cell.topology == "cluster" else 1,
+            quantized=cell.system in self._quantized,
+        )
+        driver = driver_class(self._deployment.nodes("client"), options)
+        self._cleanup.callback(driver.close)
+        wait_for("all nodes to join", driver.is_formed)
+        driver.create_collection()
+        if self._deployment.outlives_run:
+            self._cleanup.callback(driver.drop_collection)
+        return driver
+
+    def _tear_down(self):
+        self._deployment = self._driver = None
+        try:
+            self._cleanup.close()
+        except CompareError as error:
+            tqdm.write(f"cleanup failed: {error}")

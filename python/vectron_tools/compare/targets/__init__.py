@@ -1,0 +1,77 @@
+"""Where a system runs: in local processes, in Kubernetes, or at an address given by the user."""
+
+import abc
+from dataclasses import dataclass
+
+from .. import CompareError
+from ..util import accepts_connections
+
+ALL_ROLES = ("client", "control", "data")
+
+
+@dataclass(frozen=True)
+class Node:
+    """A process or pod, with its addresses as HOST:PORT.
+
+    Roles: "client" accepts requests, "control" is a member of the metadata consensus group, and
+    "data" serves shards.
+    """
+
+    name: str
+    roles: tuple
+    http: str
+    grpc: str | None = None
+
+
+class Deployment(abc.ABC):
+    """One instance of a system. Not thread-safe; failures raise CompareError."""
+
+    outlives_run = False
+
+    @abc.abstractmethod
+    def nodes(self, role):
+        """Returns the current nodes that have a role."""
+
+    def start(self):
+        """Returns when every node is ready."""
+
+    def close(self):
+        """Removes whatever `start` created, even if it failed part-way."""
+
+    def crash(self):
+        """Describes a process that has exited unexpectedly, if any. Must not block."""
+
+    def pids(self):
+        """Returns the ids of the processes that can be measured on this machine."""
+        return []
+
+    def disk_bytes(self):
+        """Returns the disk space in use, or None if it is unknown."""
+
+
+class ManagedDeployment(Deployment):
+    """A deployment that the harness owns and may inject faults into."""
+
+    @abc.abstractmethod
+    def kill(self, node):
+        """Ends a node without a graceful shutdown."""
+
+    @abc.abstractmethod
+    def restart(self, node):
+        """Returns when a killed node is ready again, with its data."""
+
+
+class ExternalDeployment(Deployment):
+    """A running server. The harness only creates, uses and drops a collection of its own."""
+
+    outlives_run = True
+
+    def __init__(self, http, grpc=None):
+        self._node = Node("external", ("client",), http, grpc)
+
+    def nodes(self, role):
+        return [self._node] if role in self._node.roles else []
+
+    def start(self):
+        if not accepts_connections(self._node.http):
+            raise CompareError(f"cannot connect to {self._node.http}")

@@ -1,0 +1,33 @@
+"""A private network namespace, because Milvus and Weaviate listen on all interfaces."""
+
+import os
+import sys
+
+from .. import CompareError
+from ..util import run
+
+_MARKER = "COMPARE_IN_NETWORK_NAMESPACE"
+
+
+def is_isolated():
+    return _MARKER in os.environ
+
+
+def isolate():
+    """Restarts this program in a namespace that has only loopback; there, the call returns.
+
+    The namespace disappears with its last process. Raises CompareError if it cannot be created.
+    """
+    if is_isolated():
+        run("ip", "link", "set", "lo", "up")
+        return
+    unshare = ["unshare", "--net", *(["--map-root-user"] if os.geteuid() else [])]
+    try:
+        run(*unshare, "true")
+    except CompareError as error:
+        raise CompareError(
+            f"cannot create a network namespace (see --no-isolation): {error}"
+        ) from None
+    os.execvpe(
+        "unshare", [*unshare, sys.executable, *sys.orig_argv[1:]], os.environ | {_MARKER: "1"}
+    )

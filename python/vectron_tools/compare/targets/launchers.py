@@ -1,0 +1,76 @@
+"""The local processes of the systems that consist of one binary. Timeouts keep their defaults."""
+
+from . import ALL_ROLES, Node
+from .local import ProcessSpec, free_addresses, free_ports
+
+
+def _node_count(cell):
+    return 3 if cell.topology == "cluster" else 1
+
+
+def vectron(binary, cell):
+    """Identical nodes, except that faults get separate placement drivers, workers and a gateway."""
+    members = [(f"vectron-{i}", ALL_ROLES, []) for i in range(_node_count(cell))]
+    if cell.experiment == "faults":
+        layout = (("placement", "control", 3), ("worker", "data", 3), ("gateway", "client", 1))
+        members = [
+            (f"{name}-{i}", (role,), [f"--roles={name}"])
+            for name, role, count in layout
+            for i in range(count)
+        ]
+    internal = free_addresses(len(members))
+    founders = ",".join(internal[:3])
+    for (name, roles, flags), address in zip(members, internal):
+        node = Node(name, roles, *free_addresses(2))
+        command = [binary, "serve", "--data-dir=data", f"--internal-listen={address}", *flags]
+        command += [f"--http-listen={node.http}", f"--grpc-listen={node.grpc}"]
+        if len(members) > 1:
+            command += ["--peers" if "control" in roles else "--join", founders]
+        yield ProcessSpec(node, command, "/readyz")
+
+
+def weaviate(binary, cell):
+    members = {f"weaviate-{i}": free_ports(6) for i in range(_node_count(cell))}
+    for name, (gossip, data, raft, raft_rpc, http, grpc) in members.items():
+        environment = {
+            "AUTHENTICATION_ANONYMOUS_ACCESS_ENABLED": "true",
+            "DISABLE_TELEMETRY": "true",
+            "GO_PROFILING_DISABLE": "true",
+            "PERSISTENCE_DATA_PATH": "data",
+            "GRPC_PORT": grpc,
+            "CLUSTER_HOSTNAME": name,
+            "CLUSTER_IN_LOCALHOST": "true",
+            "CLUSTER_ADVERTISE_ADDR": "127.0.0.1",
+            "CLUSTER_GOSSIP_BIND_PORT": gossip,
+            "CLUSTER_DATA_BIND_PORT": data,
+            "CLUSTER_JOIN": ",".join(f"127.0.0.1:{ports[0]}" for ports in members.values()),
+            "RAFT_PORT": raft,
+            "RAFT_INTERNAL_RPC_PORT": raft_rpc,
+            "RAFT_JOIN": ",".join(f"{member}:{ports[2]}" for member, ports in members.items()),
+            "RAFT_BOOTSTRAP_EXPECT": len(members),
+        }
+        node = Node(name, ALL_ROLES, f"127.0.0.1:{http}", f"127.0.0.1:{grpc}")
+        command = [binary, "--scheme=http", "--host=127.0.0.1", f"--port={http}"]
+        yield ProcessSpec(node, command, "/v1/.well-known/ready", environment)
+
+
+def qdrant(binary, cell):
+    peer_ports = free_ports(_node_count(cell))
+    for i, peer_port in enumerate(peer_ports):
+        http, grpc = free_ports(2)
+        command = [binary, "--disable-telemetry"]
+        environment = {
+            "QDRANT__SERVICE__HOST": "127.0.0.1",
+            "QDRANT__SERVICE__HTTP_PORT": http,
+            "QDRANT__SERVICE__GRPC_PORT": grpc,
+        }
+        if len(peer_ports) > 1:
+            environment |= {
+                "QDRANT__CLUSTER__ENABLED": "true",
+                "QDRANT__CLUSTER__P2P__PORT": peer_port,
+            }
+            command.append(f"--uri=http://127.0.0.1:{peer_port}")
+        if i > 0:
+            command.append(f"--bootstrap=http://127.0.0.1:{peer_ports[0]}")
+        node = Node(f"qdrant-{i}", ALL_ROLES, f"127.0.0.1:{http}")
+        yield ProcessSpec(node, command, "/readyz", environment, stage=i)

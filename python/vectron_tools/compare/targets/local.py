@@ -1,0 +1,135 @@
+"""Runs a system as child processes of the harness."""
+
+import contextlib
+import itertools
+import math
+import os
+import shutil
+import socket
+import subprocess
+from dataclasses import dataclass, field
+
+from .. import CompareError
+from ..util import accepts_connections, http, run, wait_for
+from . import ManagedDeployment, Node
+
+# Below the ephemeral range, where an outgoing connection could take a killed server's port.
+_PORT_BLOCKS = itertools.cycle(range(20_000, 30_000, 20))
+
+
+def free_ports(count):
+    """Returns up to 20 consecutive unused ports."""
+    for first in itertools.islice(_PORT_BLOCKS, 500):
+        with contextlib.suppress(OSError):
+            for port in range(first, first + count):
+                socket.create_server(("127.0.0.1", port)).close()
+            return range(first, first + count)
+    raise CompareError("no free ports")
+
+
+def free_addresses(count):
+    return [f"127.0.0.1:{port}" for port in free_ports(count)]
+
+
+@dataclass
+class ProcessSpec:
+    """How to run a node. Relative paths refer to its own working directory."""
+
+    node: Node
+    command: list
+    ready_path: str | None  # on node.http; with None, accepting a connection is enough
+    environment: dict = field(default_factory=dict)
+    files: dict = field(default_factory=dict)  # contents by name
+    setup: list | None = None  # a command that precedes the first start
+    stage: int = 0  # the node starts when all nodes of lower stages are ready
+
+
+class LocalDeployment(ManagedDeployment):
+    """Processes without capabilities, which the kernel kills if the harness dies.
+
+    `directory` holds their data and is deleted on close. `log_directory` is kept.
+    """
+
+    def __init__(self, specs, directory, log_directory):
+        self._specs = {spec.node.name: spec for spec in specs}
+        self._directory = directory
+        self._log_directory = log_directory
+        self._processes = {}
+
+    def nodes(self, role):
+        return [spec.node for spec in self._specs.values() if role in spec.node.roles]
+
+    def start(self):
+        for directory in (self._directory, self._log_directory):
+            shutil.rmtree(directory, ignore_errors=True)
+            directory.mkdir(parents=True)
+        for stage in sorted({spec.stage for spec in self._specs.values()}):
+            specs = [spec for spec in self._specs.values() if spec.stage == stage]
+            for spec in specs:
+                home = self._directory / spec.node.name
+                home.mkdir()
+                for name, text in spec.files.items():
+                    (home / name).write_text(text)
+                if spec.setup:
+                    run("env", "--chdir", home, *spec.setup)
+                self._spawn(spec)
+            for spec in specs:
+                self._wait_ready(spec)
+
+    def close(self):
+        for name in list(self._processes):
+            self.kill(self._specs[name].node)
+        shutil.rmtree(self._directory, ignore_errors=True)
+
+    def kill(self, node):
+        process = self._processes.pop(node.name)
+        process.kill()
+        process.wait()
+
+    def restart(self, node):
+        self._spawn(self._specs[node.name])
+        self._wait_ready(self._specs[node.name])
+
+    def crash(self):
+        for name, process in self._processes.items():
+            if process.poll() is not None:
+                log = self._log_directory / f"{name}.log"
+                tail = log.read_bytes()[-1000:].decode(errors="replace")
+                return f"{name} exited with status {process.returncode}\nThe end of {log}:\n{tail}"
+        return None
+
+    def pids(self):
+        return [process.pid for process in self._processes.values()]
+
+    def disk_bytes(self):
+        total = 0
+        for directory, _, names in os.walk(self._directory):
+            for name in names:
+                with contextlib.suppress(FileNotFoundError):
+                    total += 512 * os.lstat(os.path.join(directory, name)).st_blocks
+        return total
+
+    def _spawn(self, spec):
+        launcher = ["setpriv", "--pdeathsig=KILL"]
+        if os.geteuid() == 0:
+            launcher += ["--bounding-set=-all", "--inh-caps=-all"]
+        home = self._directory / spec.node.name
+        environment = {"PATH": os.environ["PATH"], "HOME": home} | spec.environment
+        with open(self._log_directory / f"{spec.node.name}.log", "ab") as log:
+            self._processes[spec.node.name] = subprocess.Popen(
+                [*launcher, *map(str, spec.command)],
+                cwd=home,
+                env={name: str(value) for name, value in environment.items()},
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                process_group=0,
+            )
+
+    def _wait_ready(self, spec):
+        def is_ready():
+            if spec.ready_path is None:
+                return accepts_connections(spec.node.http)
+            return http("GET", spec.node.http, spec.ready_path) is not None
+
+        wait_for(f"{spec.node.name} to start", is_ready, math.inf)

@@ -1,0 +1,81 @@
+"""CPU and memory use of the servers, the load generator and the rest of the machine."""
+
+import contextlib
+import os
+import threading
+import time
+
+import psutil
+
+_SAMPLE_INTERVAL_S = 0.2
+
+
+def generator_limited(generator_cores, machine_cores, core_count):
+    """Tells whether the generator held a run back, given the average numbers of busy cores.
+
+    Python runs on one core at most. On a saturated machine it also takes CPU from the servers.
+    """
+    saturated = machine_cores > 0.8 * core_count
+    return generator_cores > 0.8 or (saturated and generator_cores > 0.25 * core_count)
+
+
+def _machine_cpu_s():
+    times = psutil.cpu_times()
+    return times.user + times.nice + times.system
+
+
+class Usage:
+    """Measures while the context is open and leaves a JSON object in `result`.
+
+    `pids` are the servers' processes. If there are none, the servers are remote and their
+    figures are None. A process that exits counts up to its last sample.
+    """
+
+    def __init__(self, pids):
+        self.result = None
+        self._processes = [psutil.Process(pid) for pid in pids]
+        self._cpu_s = {}
+        self._peak_bytes = 0
+        self._stopped = threading.Event()
+        self._thread = threading.Thread(target=self._sample_until_stopped, daemon=True)
+
+    def __enter__(self):
+        self._before = self._counters()
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self._stopped.set()
+        self._thread.join()
+        seconds, generator, server, machine = (
+            after - before for before, after in zip(self._before, self._counters())
+        )
+        local = bool(self._processes)
+        self.result = {
+            "seconds": seconds,
+            "server_cpu_s": server if local else None,
+            "peak_memory_bytes": self._peak_bytes if local else None,
+            "generator_cpu_s": generator,
+            "generator_limited": generator_limited(
+                generator / seconds, machine / seconds, os.cpu_count()
+            ),
+            "machine_busy": local
+            and machine - server - generator > 0.25 * os.cpu_count() * seconds,
+        }
+
+    def _counters(self):
+        self._sample()
+        return time.monotonic(), time.process_time(), sum(self._cpu_s.values()), _machine_cpu_s()
+
+    def _sample(self):
+        resident_bytes = 0
+        for process in self._processes:
+            with contextlib.suppress(psutil.NoSuchProcess):
+                times = process.cpu_times()
+                self._cpu_s[process.pid] = times.user + times.system
+                resident_bytes += process.memory_info().rss
+        self._peak_bytes = max(self._peak_bytes, resident_bytes)
+
+    def _sample_until_stopped(self):
+        while not self._stopped.wait(_SAMPLE_INTERVAL_S):
+            self._sample()

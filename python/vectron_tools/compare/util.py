@@ -1,0 +1,82 @@
+"""HTTP requests, external commands and polling."""
+
+import json
+import shutil
+import socket
+import subprocess
+import time
+
+import urllib3
+
+from . import CompareError, MissingDependency, RequestError
+
+_POOL = urllib3.PoolManager(num_pools=32, maxsize=128, retries=False)
+
+
+def http(method, address, path, body=None, timeout_s=10, missing_ok=False):
+    """Sends `body` (bytes or a JSON value) to HOST:PORT once and returns the response's bytes.
+
+    Returns None for status 404 if `missing_ok`. Raises RequestError for any other failure.
+    """
+    url = f"http://{address}{path}"
+    if body is not None and not isinstance(body, bytes):
+        body = json.dumps(body).encode()
+    try:
+        response = _POOL.request(
+            method, url, body=body, timeout=timeout_s, headers={"Content-Type": "application/json"}
+        )
+    except urllib3.exceptions.HTTPError as error:
+        raise RequestError(f"{method} {url}: {error}") from None
+    if missing_ok and response.status == 404:
+        return None
+    if response.status >= 300:
+        raise RequestError(
+            f"{method} {url}: {response.status} {response.data[:300].decode(errors='replace')}"
+        )
+    return response.data
+
+
+def accepts_connections(address):
+    """Tells whether a TCP connection to HOST:PORT succeeds."""
+    try:
+        socket.create_connection(tuple(address.rsplit(":", 1)), timeout=5).close()
+    except OSError:
+        return False
+    return True
+
+
+def find_program(name):
+    """Returns the path of a program on PATH, or raises MissingDependency."""
+    path = shutil.which(name)
+    if path is None:
+        raise MissingDependency(f"{name} is not installed")
+    return path
+
+
+def run(program, *arguments, stdin="", timeout_s=120):
+    """Returns a command's standard output. Raises CompareError with its output if it fails."""
+    command = [find_program(program), *map(str, arguments)]
+    try:
+        done = subprocess.run(
+            command, input=stdin, capture_output=True, text=True, timeout=timeout_s
+        )
+    except subprocess.TimeoutExpired:
+        raise CompareError(f"{program} timed out after {timeout_s} s") from None
+    if done.returncode != 0:
+        raise CompareError(f"{program} failed: {(done.stderr or done.stdout).strip()[-2000:]}")
+    return done.stdout
+
+
+def wait_for(what, condition, timeout_s=180, interval_s=0.1):
+    """Polls until `condition()` is truthy and returns that value. RequestError means "not yet"."""
+    deadline = time.monotonic() + timeout_s
+    while True:
+        detail = ""
+        try:
+            if value := condition():
+                return value
+        except RequestError as error:
+            detail = f": {error}"
+        if time.monotonic() > deadline:
+            raise CompareError(f"timed out after {timeout_s} s waiting for {what}{detail}")
+        time.sleep(interval_s)
