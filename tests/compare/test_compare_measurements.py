@@ -1,0 +1,189 @@
+"""The parts of the comparison harness that need no server."""
+
+import subprocess
+import sys
+import threading
+import time
+
+import numpy as np
+import pytest
+
+from vectron_tools import ROOT, texmex
+from vectron_tools.compare import CompareError, RequestError, dataset, plan
+from vectron_tools.compare.experiments import faults, operations, search
+from vectron_tools.compare.load import Load, Sample, summarize
+from vectron_tools.compare.results import Results
+from vectron_tools.compare.usage import generator_limited
+
+
+def test_package_passes_ruff():
+    subprocess.run([sys.executable, "-m", "ruff", "check"], cwd=ROOT / "python", check=True)
+
+
+def test_open_loop_charges_a_stall_to_the_requests_queued_behind_it():
+    load = Load(lambda i: time.sleep(0.3 if i == 0 else 0), 1, 10, rate=100, queue_timeout_s=600)
+    samples = load.run("test")
+    assert np.diff([s.scheduled for s in samples]) == pytest.approx([0.01] * 9, abs=1e-6)
+    assert all(s.latency_s >= 0.2 and not s.error for s in samples)
+
+
+def test_requests_that_wait_too_long_fail_unsent():
+    samples = Load(lambda _: time.sleep(0.3), 1, 5, rate=100, queue_timeout_s=0.1).run("test")
+    assert [bool(s.error) for s in samples[1:]] == [True] * 4
+
+
+def test_closed_loop_uses_all_clients_and_records_request_errors():
+    together = threading.Barrier(4, timeout=60)
+
+    def send(index):
+        together.wait()
+        if index == 5:
+            raise RequestError("rejected")
+        return index
+
+    samples = Load(send, 4, 8).run("test")
+    assert [s.error or s.response for s in samples] == [0, 1, 2, 3, 4, "rejected", 6, 7]
+
+
+def test_a_driver_bug_is_not_counted_as_a_failed_request():
+    with pytest.raises(ZeroDivisionError):
+        Load(lambda index: 1 / index, 2, 10).run("test")
+
+
+def test_fast_failures_do_not_improve_percentiles():
+    samples = [Sample(i, 0, 2) for i in range(98)] + [Sample(98, 0, 0, error="rejected")] * 2
+    result = summarize(samples)
+    assert [result[name] for name in ("p50_ms", "p99_ms", "qps", "failed")] == [2000, None, 49, 2]
+
+
+@pytest.mark.parametrize(
+    ("generator", "machine", "cores", "limited"),
+    [(0.9, 3, 16, True), (0.6, 1.9, 2, True), (0.6, 1, 2, False), (0.2, 2, 2, False)],
+)
+def test_generator_limit(generator, machine, cores, limited):
+    assert generator_limited(generator, machine, cores) == limited
+
+
+@pytest.mark.parametrize(
+    ("outcomes", "expected"),
+    [
+        ("........", 0.75),
+        ("x.......", 0.75),
+        (".xx.....", 2.75),
+        ("...x.x...", 5.75),
+        (".xxxxxx.", None),
+        (".xxxxxxx", None),
+    ],
+)
+def test_recovery_ends_after_the_last_failure(outcomes, expected):
+    samples = [Sample(t, t, t + 0.25, error=c.strip(".") or None) for t, c in enumerate(outcomes)]
+    assert faults.recovery_s(samples, fault_time=0.5, stable_s=2) == expected
+
+
+def test_workload_detects_stale_reads_and_lost_writes():
+    class Store:
+        ids = set()
+
+        def encode_write(self, first_id, vectors):
+            return range(first_id, first_id + len(vectors))
+
+        def write(self, request, timeout_s):
+            if self.ids:
+                raise RequestError("rejected")
+            self.ids.update(request)
+
+        def existing(self, ids, timeout_s):
+            return self.ids.intersection(ids)
+
+    store = Store()
+    workload = faults.Workload(store, None, dataset.synthetic(50, 1), first_id=100)
+    workload.write(0)
+    with pytest.raises(RequestError):
+        workload.write(1)
+    assert (workload.read(0), workload.count_lost(0)) == (False, 0)
+    store.ids -= {min(store.ids), max(store.ids)}
+    assert (workload.read(1), workload.count_lost(0)) == (True, 2)
+
+
+@pytest.mark.parametrize("needed", [10, 11, 16, 37, 900])
+def test_matched_recall_uses_nearly_the_smallest_ef(needed):
+    assert needed <= search.smallest_ef(lambda ef: ef / needed, 1) <= 1.1 * needed
+
+
+def test_unreachable_recall_has_no_ef():
+    assert search.smallest_ef(lambda ef: 0.9, 0.95) is None
+
+
+def test_a_prefix_has_its_own_ground_truth(tmp_path):
+    texmex.write_fvecs(tmp_path / "sift_base.fvecs", [[x, 0] for x in range(30)])
+    texmex.write_fvecs(tmp_path / "sift_query.fvecs", [[100, 0]])
+    np.array([10, *range(29, 19, -1)], "<i4").tofile(tmp_path / "sift_groundtruth.ivecs")
+    data = dataset.load_texmex(tmp_path, 5)
+    assert data.truth(30).tolist() == [list(range(29, 19, -1))]
+    assert data.truth(20).tolist() == [list(range(19, 9, -1))]
+
+
+@pytest.mark.parametrize(
+    ("name", "words", "message"),
+    [
+        ("base.fvecs", [], "invalid dimension"),
+        ("base.fvecs", [2, 0, 0, 2], "truncated"),
+        ("base.fvecs", [2, 0, 0, 3, 0, 0], "records differ"),
+        ("base.fvecs", [2, 0, -1], "not finite"),
+        ("query.fvecs", [1, 0], "queries differ"),
+        ("groundtruth.ivecs", [10, *range(25, 35)], "does not match"),
+    ],
+)
+def test_malformed_data_is_rejected(tmp_path, name, words, message):
+    texmex.write_fvecs(tmp_path / "base.fvecs", [[0, 0]] * 30)
+    texmex.write_fvecs(tmp_path / "query.fvecs", [[0, 0]])
+    np.array(words, "<i4").tofile(tmp_path / name)
+    with pytest.raises(texmex.DataError, match=message):
+        dataset.load_texmex(tmp_path, 5)
+
+
+def test_full_plan_alternates_systems_and_uses_true_sizes():
+    systems = ["vectron", "milvus"]
+    groups = plan.plan(
+        plan.PROFILES["full"], 7000, systems, plan.EXPERIMENTS, plan.TOPOLOGIES, plan.TOPOLOGIES
+    )
+    assert [group[0].system for group in groups] == systems * (len(groups) // 2)
+    cells = [cell for group in groups for cell in group if cell.system == "milvus"]
+    assert len({cell.key for cell in cells}) == len(cells) == 18 + 2 + 11 + 1
+    assert {cell.size for cell in cells if cell.experiment != "operations"} == {7000}
+
+
+def test_results_of_different_settings_are_never_mixed(tmp_path):
+    path, cell = tmp_path / "results.json", plan.Cell("search", "vectron")
+    Results(path, {"data": "a"}, resume=False).record([cell], "ok")
+    assert Results(path, {"data": "a"}, resume=True).status(cell) == "ok"
+    with pytest.raises(CompareError, match="data was a, not b"):
+        Results(path, {"data": "b"}, resume=True)
+    assert Results(path, {"data": "b"}, resume=False).status(cell) == "pending"
+    assert cell.key in (tmp_path / "results.previous.json").read_text()
+
+
+def test_manifest_counts():
+    rendered = """---
+# Source: db/charts/etcd/templates/a.yaml
+{kind: StatefulSet, metadata: {}, spec: {replicas: 3, volumeClaimTemplates: [{}, {}]}}
+---
+# Source: db/charts/unused/templates/a.yaml
+{kind: Deployment, metadata: {}, spec: {replicas: 0}}
+---
+{kind: Deployment, metadata: {}, spec: {}}
+---
+{kind: Service, metadata: {}}
+---
+{kind: ConfigMap, metadata: {}, data: {a: x, b: y}}
+---
+{kind: ConfigMap, metadata: {annotations: {helm.sh/hook: test}}, data: {c: z}}
+"""
+    assert operations.count_manifests(rendered) == {
+        "pods": 4,
+        "workloads": 2,
+        "services": 1,
+        "volumes": 6,
+        "configuration_files": 2,
+        "dependencies": ["etcd"],
+    }

@@ -1,0 +1,130 @@
+"""The comparison harness as a command, against real Vectron processes."""
+
+import contextlib
+import copy
+import json
+import os
+import signal
+import subprocess
+import sys
+
+import psutil
+import pytest
+
+from vectron_tools import ROOT
+from vectron_tools.compare import report
+from vectron_tools.compare.util import wait_for
+
+TINY = (
+    "--size=200 --fault-size=100 --queries=10 --rate-seconds=0.02 --grid=none --repetitions=1 "
+    "--fault-rate=2 --stable-seconds=1 --systems=vectron --topologies=single --experiments=ingestion"
+).split()
+
+
+@contextlib.contextmanager
+def started(binary, out, *flags):
+    command = [ROOT / "scripts" / "run-tool", "compare", "--no-isolation", *TINY]
+    command += [f"--binary=vectron={binary}", f"--out={out}", *flags]
+    with subprocess.Popen(command, env=os.environ | {"PYTHON": sys.executable}) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def compare(binary, out, *flags, status=0):
+    with started(binary, out, *flags) as process:
+        assert process.wait(600) == status
+    return json.loads((out / "results.json").read_text())
+
+
+def script(path, command):
+    path.write_text(f"#!/bin/sh\n{command}\n")
+    path.chmod(0o755)
+    return path
+
+
+@pytest.fixture(scope="module")
+def finished(binary, tmp_path_factory):
+    out = tmp_path_factory.mktemp("compare")
+    flags = ["--systems=vectron,weaviate", "--topologies=single,cluster", "--cluster-size=100"]
+    return out, compare(binary, out, *flags, "--experiments=ingestion,search,faults")
+
+
+def test_timed_experiments_measure_vectron_and_skip_a_missing_peer(finished):
+    out, document = finished
+    cells = document["cells"]
+    assert {(c["system"], c["status"]) for c in cells.values()} == {
+        ("vectron", "ok"),
+        ("weaviate", "skipped"),
+    }
+    ingestion = cells["ingestion-vectron-single-200-8x1000"]["result"]
+    assert 0 < ingestion["acknowledged_s"] <= ingestion["indexed_s"]
+    assert min(ingestion["peak_memory_bytes"], ingestion["disk_bytes"]) > 200 * 128 * 4
+    runs = cells["search-vectron-cluster-100"]["result"]["settings"]["0.99"]["open_loop"]
+    assert [(run["rate"], run["recall"]) for run in runs] == [(100, 1), (500, 1), (1000, 1)]
+    for fault, victim in (("control", "placement"), ("data", "worker")):
+        result = cells[f"faults-vectron-cluster-100-{fault}-1"]["result"]
+        assert result["victim"].startswith(victim)
+        assert result["kinds"]["write"]["recovery_s"] > 0
+        assert (result["stale_reads"], result["lost_writes"]) == (0, 0)
+    page = (out / "report.html").read_text()
+    assert page.count("data:image/png") == 4 and "--binary weaviate=PATH" in page
+    assert not (out / "server-data.tmp").exists()
+
+
+def test_publishing_states_sizes_and_losses_and_keeps_the_prose(finished, tmp_path):
+    ours = finished[1]["cells"]["ingestion-vectron-single-200-8x1000"]
+    theirs = copy.deepcopy(ours) | {"system": "milvus"}
+    theirs["result"]["acknowledged_s"] /= 2
+    theirs["result"]["indexed_s"] *= 2
+    (tmp_path / "docs").mkdir()
+    for name in ("README.md", "docs/comparison.md"):
+        (tmp_path / name).write_text((ROOT / name).read_text() + "Closing words.")
+    report.publish(finished[1] | {"cells": {"a": ours, "b": theirs}}, tmp_path)
+    text = (tmp_path / "docs" / "comparison.md").read_text()
+    losses = text.split("### Where Vectron loses")[1].split("###")[0]
+    assert "Last acknowledgement" in losses and "indexed" not in losses
+    assert text.endswith("Closing words.") and "(comparison/ingestion.png)" in text
+    assert (tmp_path / "docs" / "comparison" / "ingestion.png").exists()
+    assert "one node, 200 vectors" in (tmp_path / "README.md").read_text()
+
+
+def test_qdrant_driver_on_the_compatible_rest_api(binary, server, tmp_path):
+    address = f"--address=qdrant={server.host}:{server.http_port}"
+    document = compare(binary, tmp_path, address, "--systems=qdrant", "--experiments=search")
+    run = document["cells"]["search-qdrant-single-200"]["result"]["curve"][-1]
+    assert (run["recall"], run["server_cpu_s"]) == (1, None)
+    assert server.http("GET", "/collections")[1]["result"]["collections"] == []
+
+
+def test_a_server_that_hangs_fails_its_cell(tmp_path):
+    hanging = script(tmp_path / "hanging", "exec sleep 600")
+    (cell,) = compare(hanging, tmp_path, "--cell-timeout=0.5", status=1)["cells"].values()
+    assert cell["status"] == "failed" and "timed out" in cell["reason"]
+
+
+def has_exited(process):
+    try:
+        return process.status() == psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return True
+
+
+@pytest.mark.parametrize(("number", "status"), [(signal.SIGTERM, 130), (signal.SIGKILL, -9)])
+def test_an_interrupted_run_leaves_no_server_and_resumes(binary, tmp_path, number, status):
+    peer = script(tmp_path / "peer", f"touch {tmp_path}/started; exec sleep 600")
+    flags = ["--systems=vectron,qdrant", f"--binary=qdrant={peer}"]
+    with started(binary, tmp_path, *flags) as process:
+        wait_for("the peer to start", (tmp_path / "started").exists)
+        (child,) = psutil.Process(process.pid).children()
+        process.send_signal(number)
+        assert process.wait(120) == status
+    wait_for("the peer to exit", lambda: has_exited(child))
+    kept, pending = json.loads((tmp_path / "results.json").read_text())["cells"].values()
+    assert (kept["status"], pending["status"]) == ("ok", "pending")
+
+    script(peer, "echo bad configuration; exit 3")
+    first, second = compare(binary, tmp_path, *flags, "--resume", status=1)["cells"].values()
+    assert first == kept
+    assert "exited with status 3" in second["reason"] and "bad configuration" in second["reason"]
