@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cmath>
 #include <limits>
+#include <queue>
 #include <roaring/roaring.hh>
 #include <utility>
 
@@ -336,9 +337,9 @@ namespace {
 
 // By what a search for each example finds, which is exact: find(example, options) -> hits.
 template <typename Find>
-StatusOr<std::vector<ScoredHit>> ScoreWhatIsFound(uint64_t live_count, Metric metric,
-                                                  const ExampleQuery& query,
-                                                  const SearchOptions& options, Find find) {
+StatusOr<std::vector<Scored>> ScoreWhatIsFound(uint64_t live_count, Metric metric,
+                                               const ExampleQuery& query,
+                                               const SearchOptions& options, Find find) {
   SearchOptions all = options;
   all.k = static_cast<uint32_t>(std::clamp<uint64_t>(live_count, 1, kSlotsMax));
   all.after.reset();
@@ -359,7 +360,33 @@ StatusOr<std::vector<ScoredHit>> ScoreWhatIsFound(uint64_t live_count, Metric me
   for (const auto& [place, of_hit] : distances) {
     scored.push_back({place.first, place.second, query.Score(metric, of_hit)});
   }
-  return ScoredOrder(options).Best(std::move(scored));
+  return scored;
+}
+
+// Adds up to k vectors that share no term with any example. They all have the same score, which can
+// beat that of vectors near a negative example.
+void AddUnrelated(const SparseIndex& index, const ExampleQuery& query, const SearchOptions& options,
+                  std::vector<Scored>* scored) {
+  const ScoredOrder order(options);
+  const float score = query.Score(Metric::kDot, std::vector<float>(query.vectors().size()));
+  const auto is_better = [&](const Scored& hit) {
+    return hit.score > score && order.IsWanted(hit);
+  };
+  if (std::count_if(scored->begin(), scored->end(), is_better) >= options.k) return;
+  Roaring related;
+  for (const Scored& hit : *scored) related.add(hit.slot);
+  std::priority_queue<Scored, std::vector<Scored>, ScoredOrder> best(order);  // the worst on top
+  index.ForEachLive([&](Slot slot, uint64_t label) {
+    const Scored hit{slot, label, score};
+    if (related.contains(slot) || !order.IsWanted(hit)) return;
+    if (options.filter_slots != nullptr && !roaring_bitmap_contains(options.filter_slots, slot))
+      return;
+    if (best.size() == options.k && !order(hit, best.top())) return;
+    if (options.filter && !options.filter(slot)) return;
+    best.push(hit);
+    if (best.size() > options.k) best.pop();
+  });
+  for (; !best.empty(); best.pop()) scored->push_back(best.top());
 }
 
 }  // namespace
@@ -368,19 +395,27 @@ StatusOr<std::vector<ScoredHit>> SearchByExamples(const SparseIndex& index,
                                                   std::span<const std::vector<TermWeight>> examples,
                                                   const ExampleQuery& query,
                                                   const SearchOptions& options) {
-  return ScoreWhatIsFound(index.Stats().live_count, Metric::kDot, query, options,
-                          [&](size_t i, const SearchOptions& all) -> StatusOr<std::vector<Hit>> {
-                            if (examples[i].empty()) return std::vector<Hit>();
-                            return index.Search(examples[i], all);
-                          });
+  const auto find = [&](size_t i, const SearchOptions& all) -> StatusOr<std::vector<Hit>> {
+    if (examples[i].empty()) return std::vector<Hit>();
+    return index.Search(examples[i], all);
+  };
+  VECTRON_ASSIGN_OR_RETURN(
+      std::vector<Scored> scored,
+      ScoreWhatIsFound(index.Stats().live_count, Metric::kDot, query, options, find));
+  AddUnrelated(index, query, options, &scored);
+  return ScoredOrder(options).Best(std::move(scored));
 }
 
 StatusOr<std::vector<ScoredHit>> SearchByExamples(const MultiIndex& index,
                                                   const ExampleQuery& query,
                                                   const SearchOptions& options) {
-  return ScoreWhatIsFound(
-      index.Stats().live_count, index.options().metric, query, options,
-      [&](size_t i, const SearchOptions& all) { return index.Search(query.vectors()[i], all); });
+  const auto find = [&](size_t i, const SearchOptions& all) {
+    return index.Search(query.vectors()[i], all);
+  };
+  VECTRON_ASSIGN_OR_RETURN(
+      std::vector<Scored> scored,
+      ScoreWhatIsFound(index.Stats().live_count, index.options().metric, query, options, find));
+  return ScoredOrder(options).Best(std::move(scored));
 }
 
 }  // namespace vectron::index

@@ -49,8 +49,8 @@ StatusOr<std::vector<ScoredHit>> SearchByExamples(const VectorIndex& index,
                                                   const ExampleQuery& query,
                                                   const SearchOptions& options);
 
-// The same over sparse vectors, `examples` being query.vectors() with their terms. Whatever shares
-// a term with one of them is scored.
+// The same over sparse vectors, `examples` being query.vectors() with their terms. All are scored,
+// including those that share no term with any example.
 StatusOr<std::vector<ScoredHit>> SearchByExamples(const SparseIndex& index,
                                                   std::span<const std::vector<TermWeight>> examples,
                                                   const ExampleQuery& query,
