@@ -66,8 +66,7 @@ float Similarity(Metric metric, const QueryVector& a, const QueryVector& b) {
   if (!a.indices.empty() || !b.indices.empty()) return SparseDot(a, b);
   switch (metric) {
     case Metric::kL2:
-      return -std::sqrt(
-          SumOver(a.values, b.values, [](float x, float y) { return (x - y) * (x - y); }));
+      return -SumOver(a.values, b.values, [](float x, float y) { return (x - y) * (x - y); });
     case Metric::kManhattan:
       return -SumOver(a.values, b.values, [](float x, float y) { return std::abs(x - y); });
     default:

@@ -13,8 +13,8 @@ namespace vectron::gateway {
 // To length 1; what is zero stays so.
 void Normalize(QueryVector* vector);
 
-// The larger the nearer: for distances, the negated distance. Under cosine both have length 1.
-// They have the same dimension.
+// Larger is nearer: distances are negated, and squared for l2, as in ExampleScoring. The vectors
+// have the same dimension and, for cosine, length 1.
 float Similarity(Metric metric, const QueryVector& a, const QueryVector& b);
 
 // The sum of weighted vectors. INVALID_ARGUMENT if their dimensions differ, or some are sparse and

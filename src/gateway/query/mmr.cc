@@ -33,6 +33,7 @@ std::vector<Candidate> CandidatesOf(const std::vector<ScoredRecord>& hits,
     if (config.metric == Metric::kCosine) Normalize(&candidate.vector);
     const bool is_distance = IsBetterScore(config.metric, 0, 1);
     candidate.relevance = is_distance ? -hits[i].score : hits[i].score;
+    if (config.metric == Metric::kL2) candidate.relevance *= hits[i].score;  // as in Similarity
   }
   return candidates;
 }
