@@ -11,12 +11,13 @@ vectron_library(vectron_common
     json_scanner.cc
     logging.cc
     metrics.cc
+    payload/datetime.cc
     payload/edit.cc
     payload/filter.cc
     payload/filter_analysis.cc
+    payload/filter_v1.cc
     payload/index.cc
     payload/matches.cc
-    payload/order.cc
     payload/path.cc
     payload/uuid.cc
     payload/value_test.cc
@@ -25,6 +26,7 @@ vectron_library(vectron_common
     texmex.cc
     text/analysis_json.cc
     text/bm25.cc
+    text/ngrams.cc
     text/stopwords.cc
     text/text_analyzer.cc
     text/unicode.cc
@@ -46,6 +48,7 @@ vectron_test(common_test
     disk_room_test.cc
     error_test.cc
     json_object_test.cc
+    payload/datetime_test.cc
     payload/edit_test.cc
     payload/filter_analysis_test.cc
     payload/filter_test.cc

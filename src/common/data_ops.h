@@ -177,7 +177,8 @@ struct SearchExplanation {
 };
 
 // What points are ordered by: a number, or a time in microseconds since 1970 in UTC.
-using OrderValue = std::variant<int64_t, double>;
+// uint64_t is used for integers above INT64_MAX.
+using OrderValue = std::variant<int64_t, double, uint64_t>;
 
 // A stored point, as far as Select asked for it.
 struct Record {
@@ -235,6 +236,8 @@ struct ScrollPage {
 struct FieldTally {
   PayloadPath path;     // to strings, whole numbers or booleans
   uint32_t limit = 10;  // the most frequent values; 0: all
+  // Count all spellings of a UUID under its canonical form. Set by the gateway.
+  bool merges_uuids = false;
 };
 struct IndexTally {
   std::string vector_name;
@@ -248,7 +251,8 @@ struct TallyQuery {
   std::variant<FieldTally, IndexTally, IdSetTally> of;
   std::string filter = {};  // as in SearchQuery; none of an IdSetTally
 };
-using TallyValue = std::variant<std::string, int64_t, bool>;
+// uint64_t is used only for integers above INT64_MAX.
+using TallyValue = std::variant<std::string, int64_t, bool, uint64_t>;
 struct TallyResult {
   // Points that pass the filter, and, of an IndexTally, have the vector.
   uint64_t point_count = 0;

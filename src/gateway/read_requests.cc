@@ -243,7 +243,7 @@ void SearchKind::Begin(Core&, const CollectionView& collection) {
   for (size_t i = 0; i < queries_.size(); ++i) {
     if (queries_[i].filter.empty()) continue;
     std::string filter = queries_[i].filter;
-    if (!AddTextAnalysis(collection->payload_schema, &filter)) continue;
+    if (!AddIndexOptions(collection->payload_schema, &filter)) continue;
     if (changed.empty()) changed = queries_.all();
     changed[i].filter = std::move(filter);
   }
@@ -441,7 +441,7 @@ Status ScrollKind::Validate(const rpc::CollectionInfo& info, const Limits& limit
 }
 
 void ScrollKind::Begin(Core&, const CollectionView& collection) {
-  AddTextAnalysis(collection->payload_schema, &query_.filter);
+  AddIndexOptions(collection->payload_schema, &query_.filter);
   // What passed a filter may not by the time that it is fetched. (In other orders than that of ids
   // this is looked at.)
   fetch_records_ = collection->shards.size() > 1 && select_.anything() &&

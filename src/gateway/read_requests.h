@@ -166,7 +166,7 @@ class StatsKind : public RequestBase {
     return ParseFilter(filter_).status();
   }
   void Begin(Core&, const CollectionView& collection) {
-    AddTextAnalysis(collection->payload_schema, &filter_);
+    AddIndexOptions(collection->payload_schema, &filter_);
   }
   Everything TakeWhole() const { return {}; }
   std::vector<std::pair<const rpc::ShardInfo*, Everything>> Split(

@@ -113,6 +113,7 @@ bool IsFor(const PayloadIndex& index, const ValueTest& test) {
     if (text->kind == MatchText::Kind::kPrefix) {
       return index.type == Type::kKeyword && index.prefix.value_or(false);
     }
+    if (text->kind == MatchText::Kind::kSubstring) return index.type == Type::kKeyword;
     if (index.type != Type::kText) return false;
     return text->kind != MatchText::Kind::kPhrase || index.text.phrase_matching.value_or(false);
   }

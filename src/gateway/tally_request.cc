@@ -34,9 +34,11 @@ Status TallyKind::Validate(const rpc::CollectionInfo& info, const Limits& limits
 }
 
 void TallyKind::Begin(Core&, const CollectionView& collection) {
-  AddTextAnalysis(collection->payload_schema, &query_.filter);
+  AddIndexOptions(collection->payload_schema, &query_.filter);
   auto* of = std::get_if<FieldTally>(&query_.of);
-  if (of == nullptr || collection->shards.size() == 1) return;
+  if (of == nullptr) return;
+  of->merges_uuids = HasUuidIndex(collection->payload_schema, of->path);
+  if (collection->shards.size() == 1) return;
   // The most frequent values of all need not be among those of each shard.
   limit_ = std::exchange(of->limit, 0);
 }

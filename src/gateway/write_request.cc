@@ -80,7 +80,7 @@ void WriteKind::Begin(Core& core, const CollectionView& collection) {
   std::visit(
       [&](auto& op) {
         if constexpr (requires { op.condition; }) {
-          AddTextAnalysis(collection->payload_schema, &op.condition);
+          AddIndexOptions(collection->payload_schema, &op.condition);
         }
       },
       op_);

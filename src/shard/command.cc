@@ -17,7 +17,9 @@ namespace {
 
 static_assert(std::endian::native == std::endian::little, "floats are stored as they are");
 
-constexpr uint32_t kCommandFormat = 8;
+constexpr uint32_t kCommandFormat = 9;
+// The first whose conditions have the semantics of FilterVersion::kV2.
+constexpr uint32_t kFilterV2Format = 9;
 constexpr uint32_t kIdSetFormat = 8;
 // The first with sparse vectors, and with writes of vectors or on conditions.
 constexpr uint32_t kSparseFormat = 7;
@@ -89,13 +91,13 @@ struct Encoder {
       return is_sparse ? kSparseFormat : 1;
     out->set_mode(static_cast<uint32_t>(op.mode));
     out->set_condition(op.condition);
-    return kSparseFormat;
+    return op.condition.empty() ? kSparseFormat : kFilterV2Format;
   }
   uint32_t operator()(const UpdateVectors& op) const {
     EncodePoints(op.points, command->mutable_update_vectors());
     command->mutable_update_vectors()->set_condition(op.condition);
     command->set_change_bytes_max(terms.change_bytes_max);
-    return kSparseFormat;
+    return op.condition.empty() ? kSparseFormat : kFilterV2Format;
   }
   uint32_t operator()(const DeleteVectors& op) const {
     EncodeIds(op.ids, command->mutable_delete_vectors());
@@ -348,6 +350,8 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   }
   decoded.null_member =
       message->format() >= kNullRemovesFormat ? NullMember::kRemoves : NullMember::kSets;
+  decoded.filter_version =
+      message->format() >= kFilterV2Format ? FilterVersion::kV2 : FilterVersion::kV1;
   CommandTerms& terms = decoded.terms;
   terms.payload_bytes_max =
       message->has_payload_bytes_max() ? message->payload_bytes_max() : kUnsaidPayloadBytesMax;

@@ -9,6 +9,7 @@
 #include "common/error.h"
 #include "common/json_object.h"
 #include "common/limits.h"
+#include "common/payload/filter.h"
 #include "shard/description.h"
 
 // What a shard's log entries and their results hold (vectron/internal/shard.proto).
@@ -35,7 +36,8 @@ struct CommandTerms {
 struct Command {
   std::optional<WriteOp> op;  // there may be nothing but a description
   CommandTerms terms;
-  NullMember null_member = NullMember::kRemoves;  // of a SetPayload
+  NullMember null_member = NullMember::kRemoves;           // of a SetPayload
+  FilterVersion filter_version = FilterVersion::kCurrent;  // of the condition, if any
 };
 
 // The log entry of a write that was validated.

@@ -74,7 +74,7 @@ TEST(CommandTest, WhatIsNoCommandIsCorruption) {
 
 TEST(CommandTest, ANewerFormatIsNotCorruption) {
   vectron::internal::ShardCommand command;
-  command.set_format(9);
+  command.set_format(1'000);
   EXPECT_EQ(DecodeReason(command), Reason::kIncompatibleFormat);
 }
 

@@ -73,6 +73,7 @@ Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult
   change_bytes_max_ = command.terms.change_bytes_max;
   not_after_ = command.terms.not_after;
   null_member_ = command.null_member;
+  filter_version_ = command.filter_version;
   return std::visit(
       [&](auto&& typed) { return ApplyOp(index, std::forward<decltype(typed)>(typed), result); },
       *std::move(command.op));
@@ -201,7 +202,7 @@ void WriteStage::PutVector(const Staged& point, size_t number, const NamedVector
 StatusOr<WriteStage::Choice> WriteStage::Choose(std::span<const size_t> positions,
                                                 const std::string& condition) {
   Choice choice;
-  const StatusOr<Filter> filter = ParseFilter(condition);
+  const StatusOr<Filter> filter = ParseFilter(condition, filter_version_);
   if (!filter.ok()) {
     choice.refused = Annotate(filter.status(), "the condition");
     return choice;

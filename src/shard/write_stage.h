@@ -168,6 +168,7 @@ class WriteStage {
   uint64_t change_bytes_max_ = 0;
   uint64_t not_after_ = 0;
   NullMember null_member_ = NullMember::kRemoves;
+  FilterVersion filter_version_ = FilterVersion::kCurrent;
   std::vector<Staged> points_;
   size_t vector_bytes_ = 0;                         // of their vectors
   absl::flat_hash_map<PointId, size_t> positions_;  // in points_

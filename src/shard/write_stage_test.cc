@@ -11,6 +11,7 @@
 #include "common/mutex.h"
 #include "shard/command.h"
 #include "shard/testing/shard_fixture.h"
+#include "vectron/internal/shard.pb.h"
 
 // What a batch of entries holds in memory, and what becomes of those that are refused or
 // that the disk has no room for.
@@ -88,6 +89,21 @@ class WriteStageTest : public ShardFixture {
     }
   }
 };
+
+TEST_F(WriteStageTest, OldLogEntriesReplayWithOldFilterSemantics) {
+  ASSERT_TRUE(Write(Points(1, 1, R"({"t":1800000000000000001})")).ok());
+  UpsertPoints update = Points(1, 1, "{}");
+  update.condition = R"({"must":{"key":"t","range":{"lte":1800000000000000000}}})";
+  EXPECT_EQ(*Write(update), 0u);
+
+  internal::ShardCommand old;
+  ASSERT_TRUE(old.ParseFromString(EncodeCommand(update)));
+  old.set_format(7);
+  log_.push_back({{}, old.SerializeAsString()});
+  const auto applied = ApplyLog(last().value(), last().value());
+  ASSERT_TRUE(applied.ok()) << applied.status();
+  EXPECT_EQ(*DecodeOutcome(*applied->front()), 1u);
+}
 
 TEST_F(WriteStageTest, WhatAChangeLeavesOnSeveralPointsIsBoundedByItsEntry) {
   // More than are read at once.

@@ -206,8 +206,8 @@ def test_texts_are_read_as_their_index_says(client, make_collection):
     def index(**options):
         client.create_payload_index(name, "title", models.TextIndexParams(type="text", **options))
 
-    assert found(models.MatchText(text="Rob")) == [0, 1]
-    assert found(models.MatchText(text="robot")) == []
+    assert found(models.MatchText(text="Rob")) == []
+    assert found(models.MatchText(text="robot")) == [0, 1]
     index(stopwords="english", stemmer={"type": "snowball", "language": "english"})
     assert found(models.MatchText(text="the ROBOTS")) == [0, 1]
     assert found(models.MatchTextAny(text_any="of the dream questions")) == [1, 2, 5]

@@ -81,7 +81,9 @@ def test_hits_and_groups_are_the_same_from_any_number_of_shards(ask, kind):
         hits = ask("points/query", KINDS[kind], shards)["result"]["points"]
         groups = ask("points/query/groups", KINDS[kind] | {"group_by": "group", "limit": 4},
                      shards)["result"]["groups"]
-        assert hits and [len({hit["id"] for hit in group["hits"]}) for group in groups] == [3] * 4
+        assert hits and len(groups) == 4
+        if "prefetch" not in KINDS[kind]:  # otherwise there may be too few candidates
+            assert [len({hit["id"] for hit in group["hits"]}) for group in groups] == [3] * 4
         return scores(hits), [(group["id"], scores(group["hits"])) for group in groups]
 
     assert answer(1) == answer(4) == answer(16)
@@ -94,13 +96,18 @@ def test_facets_are_the_same_from_any_number_of_shards(db, v1):
             (0, 16), (1, 16), (2, 16), (3, 16), (4, 16), (5, 15)]
 
 
-def test_groups_over_a_fusion_have_the_scores_of_one_ranking(ask):
-    fused = {"prefetch": DENSE | {"limit": 200}, "query": {"fusion": "rrf"}, "limit": 200}
-    ranking = set(scores(ask("points/query", fused)["result"]["points"]))
-    grouped = fused | {"prefetch": DENSE | {"limit": 2}, "limit": 8, "group_by": "group"}
-    groups = ask("points/query/groups", grouped)["result"]["groups"]
-    assert len(groups) == 8
-    assert {hit for group in groups for hit in scores(group["hits"])} <= ranking
+@pytest.mark.parametrize("prefetch_limit", [1, 20, 200])
+@pytest.mark.parametrize("kind", ["rrf", "dbsf", "rescore", "formula", "order"])
+def test_groups_over_prefetches_follow_the_ungrouped_ranking(ask, kind, prefetch_limit):
+    query = KINDS[kind] | {"prefetch": [one | {"limit": prefetch_limit} for one in (DENSE, TEXT)]}
+    ranking = {}
+    for hit in ask("points/query", query | {"limit": 1000})["result"]["points"]:
+        ranking.setdefault(hit["id"] % 13, {}).setdefault(hit["id"], hit)
+    for limit, size in (1, 1), (2, 15), (20, 3):
+        groups = ask("points/query/groups",
+                     query | {"group_by": "group", "limit": limit, "group_size": size})
+        assert [(group["id"], scores(group["hits"])) for group in groups["result"]["groups"]] == [
+            (value, scores(hits.values())[:size]) for value, hits in ranking.items()][:limit]
 
 
 @pytest.mark.parametrize("query", [*KINDS.values(), {"query": {"sample": "random"}}])

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/payload/filter_analysis.h"
+#include "common/payload/filter_v1.h"
 #include "common/payload/uuid.h"
 #include "common/payload/value_test.h"
 #include "common/string_map.h"
@@ -26,6 +27,8 @@ constexpr size_t kMembersMax = 256;
 
 class FilterParser {
  public:
+  explicit FilterParser(FilterVersion version) : version_(version) {}
+
   StatusOr<Filter> Parse(std::string_view json) {
     // As payloads are read: a bound may be a whole number that no 64 bits hold.
     PayloadParser parser;
@@ -37,6 +40,7 @@ class FilterParser {
     // First, as conditions ask for it.
     VECTRON_RETURN_IF_ERROR(
         ReadMembers(root, "filter", [&](std::string_view key, Value member, std::string at) {
+          if (key == kFilterUuidFieldsKey) return ReadUuidFields(member, at);
           return key == kFilterAnalysisKey ? ReadAnalysis(member, at) : OkStatus();
         }));
     VECTRON_RETURN_IF_ERROR(ReadFilter(root, "filter", 0, &filter));
@@ -141,6 +145,15 @@ class FilterParser {
     });
   }
 
+  Status ReadUuidFields(Value value, const std::string& where) {
+    return ReadValues(value, where, [&](Value each) {
+      std::string_view path;
+      if (each.get(path) != simdjson::SUCCESS) return InvalidArgument("expected a string");
+      uuid_fields_.emplace(path);
+      return OkStatus();
+    });
+  }
+
   Status ReadFilter(Value value, const std::string& where, size_t depth, Filter* filter) {
     if (depth > kFilterDepthMax) {
       return MakeError(
@@ -152,7 +165,8 @@ class FilterParser {
       if (key == "must_not") return ReadConditions(member, at, depth, &filter->must_not);
       if (key == "should") return ReadConditions(member, at, depth, &filter->should);
       if (key == "min_should") return ReadMinShould(member, at, depth, filter);
-      if (key == kFilterAnalysisKey && depth == 0) return OkStatus();  // was read before
+      const bool is_option = key == kFilterAnalysisKey || key == kFilterUuidFieldsKey;
+      if (is_option && depth == 0) return OkStatus();  // was read before
       return Unknown(where, key);
     });
   }
@@ -317,9 +331,11 @@ class FilterParser {
           return Unknown(where, key);
         }));
     if (field->path.steps.empty()) return Wrong(where, "the 'key' is null");
+    field->version = version_;
     for (ValueTest& test : field->tests) {
+      if (auto* values = std::get_if<MatchValues>(&test)) PrepareValues(field->path, values);
       auto* const match = std::get_if<MatchText>(&test);
-      if (match != nullptr) VECTRON_RETURN_IF_ERROR(FindTokens(field->path, where, match));
+      if (match != nullptr) VECTRON_RETURN_IF_ERROR(PrepareText(field->path, where, match));
     }
     const int kind_count = (field->tests.empty() ? 0 : 1) + (field->count.has_value() ? 1 : 0) +
                            (field->is_empty.has_value() ? 1 : 0) +
@@ -353,20 +369,17 @@ class FilterParser {
       if (key == "any" || key == "except") {
         auto& match = Add<MatchValues>(field);
         if (key == "except") match.kind = MatchValues::Kind::kExcept;
-        VECTRON_RETURN_IF_ERROR(ReadValues(member, at, [&](Value each) {
+        return ReadValues(member, at, [&](Value each) {
           if (each.is_bool()) return InvalidArgument("expected a string or a whole number");
           return ReadMatchValue(each, &match);
-        }));
-        std::sort(match.strings.begin(), match.strings.end());
-        std::sort(match.integers.begin(), match.integers.end());
-        return OkStatus();
+        });
       }
       auto& match = Add<MatchText>(field);
       if (key == "prefix") {
         match.kind = MatchText::Kind::kPrefix;
-        return ReadText(member, at, &match.text);
-      }
-      if (key == "text_any") {
+      } else if (key == "substring") {
+        match.kind = MatchText::Kind::kSubstring;
+      } else if (key == "text_any") {
         match.kind = MatchText::Kind::kAny;
       } else if (key == "phrase") {
         match.kind = MatchText::Kind::kPhrase;
@@ -377,28 +390,45 @@ class FilterParser {
     });
   }
 
-  Status FindTokens(const PayloadPath& path, const std::string& where, MatchText* match) const {
-    using Kind = MatchText::Kind;
-    if (match->kind == Kind::kPrefix) return OkStatus();
+  void PrepareValues(const PayloadPath& path, MatchValues* match) const {
+    if (!uuid_fields_.empty() && uuid_fields_.contains(outer_path_ + path.ToString())) {
+      match->compares_uuids = true;
+      for (std::string& text : match->strings) text = CanonicalUuidValue(text).value_or(text);
+    }
+    std::sort(match->strings.begin(), match->strings.end());
+    std::sort(match->integers.begin(), match->integers.end());
+  }
+
+  static void Tokenize(MatchText* match) {
+    using Role = TextAnalyzer::Role;
+    static const auto kDefaultAnalyzer = std::make_shared<const TextAnalyzer>(TextAnalysis());
+    if (!match->has_index) match->analyzer = kDefaultAnalyzer;
+    const TextAnalyzer& analyzer = *match->analyzer;
+    const bool is_phrase = match->kind == MatchText::Kind::kPhrase;
+    if (is_phrase) match->phrase = analyzer.Tokens(match->text, Role::kPhrase);
+    // A multilingual phrase consists of characters, which are not among the stored tokens.
+    const bool is_multilingual = analyzer.analysis().tokenizer == Tokenizer::kMultilingual;
+    match->tokens =
+        is_phrase && !is_multilingual ? match->phrase : analyzer.Tokens(match->text, Role::kWanted);
+  }
+
+  Status PrepareText(const PayloadPath& path, const std::string& where, MatchText* match) const {
+    if (!match->uses_tokens()) return OkStatus();
+    const bool is_phrase = match->kind == MatchText::Kind::kPhrase;
     const auto found = analyzers_.find(outer_path_ + path.ToString());
     if (found != analyzers_.end()) {
+      match->has_index = true;
       match->analyzer = found->second;
-      if (match->kind != Kind::kPhrase) {
-        match->tokens = match->analyzer->Tokens(match->text, TextAnalyzer::Role::kWanted);
-      } else if (match->analyzer->analysis().phrase_matching.value_or(false)) {
-        match->tokens = match->analyzer->Tokens(match->text, TextAnalyzer::Role::kStored);
-      } else {
+      if (is_phrase && !match->analyzer->analysis().phrase_matching.value_or(false)) {
         return Wrong(where, "a phrase needs a text index with phrase_matching");
       }
-    } else if (match->kind == Kind::kAny) {
-      match->tokens = TextAnalyzer({.tokenizer = Tokenizer::kWhitespace, .lowercase = false})
-                          .Tokens(match->text, TextAnalyzer::Role::kWanted);
     }
-    if (match->tokens.size() > kFilterTokensMax) {
+    version_ == FilterVersion::kV1 ? filter_v1::Tokenize(match) : Tokenize(match);
+    if (std::max(match->tokens.size(), match->phrase.size()) > kFilterTokensMax) {
       return MakeError(Reason::kLimitExceeded, fmt::format("{}: the text has more than {} tokens",
                                                            where, kFilterTokensMax));
     }
-    if (match->kind == Kind::kPhrase) return OkStatus();
+    if (version_ == FilterVersion::kV1) return OkStatus();  // keeps a phrase in `tokens`
     std::sort(match->tokens.begin(), match->tokens.end());
     match->tokens.erase(std::unique(match->tokens.begin(), match->tokens.end()),
                         match->tokens.end());
@@ -406,13 +436,12 @@ class FilterParser {
   }
 
   static Status ReadMatchValue(Value value, MatchValues* match) {
-    int64_t integer = 0;
     std::string_view text;
     bool boolean = false;
     if (value.get(text) == simdjson::SUCCESS) {
       match->strings.emplace_back(text);
-    } else if (value.get(integer) == simdjson::SUCCESS) {
-      match->integers.push_back(integer);
+    } else if (value.is_int64() || value.is_uint64()) {
+      match->integers.push_back(*NumberOf(value));
     } else if (value.get(boolean) == simdjson::SUCCESS) {
       match->boolean = boolean;
     } else {
@@ -432,7 +461,7 @@ class FilterParser {
   }
 
   // Of numbers or of times.
-  static Status ReadRange(Value value, const std::string& where, FieldCondition* field) {
+  Status ReadRange(Value value, const std::string& where, FieldCondition* field) const {
     NumberRange numbers;
     TimeRange times;
     bool has_times = false;
@@ -443,10 +472,12 @@ class FilterParser {
           std::string_view text;
           if (member.get(text) != simdjson::SUCCESS) {
             has_numbers = true;
-            return ReadNumber(member, at, &BoundOf(key, &numbers)->emplace());
+            *BoundOf(key, &numbers) = NumberOf(member);
+            return member.is_number() ? OkStatus() : Wrong(at, "expected a number");
           }
           has_times = true;
-          *BoundOf(key, &times.bounds) = ParseTimeUs(text);
+          *BoundOf(key, &times.bounds) =
+              version_ == FilterVersion::kV1 ? filter_v1::ParseTimeUs(text) : ParseTimeUs(text);
           if (BoundOf(key, &times.bounds)->has_value()) return OkStatus();
           return Wrong(at, "expected a number, or a date such as 2023-02-08T10:49:00Z");
         }));
@@ -526,8 +557,10 @@ class FilterParser {
     return polygon->exterior.empty() ? Wrong(where, "the 'exterior' is missing") : OkStatus();
   }
 
+  const FilterVersion version_;
   size_t condition_count_ = 0;
   size_t value_count_ = 0;
+  StringSet uuid_fields_;
   StringMap<std::shared_ptr<const TextAnalyzer>> analyzers_;  // by path
   std::string outer_path_;                                    // "a[]." for what is nested in "a"
 };
@@ -550,9 +583,9 @@ bool Filter::empty() const {
   return must.empty() && must_not.empty() && should.empty() && min_should_count == 0;
 }
 
-StatusOr<Filter> ParseFilter(std::string_view json) {
+StatusOr<Filter> ParseFilter(std::string_view json, FilterVersion version) {
   if (json.empty()) return Filter();
-  return FilterParser().Parse(json);
+  return FilterParser(version).Parse(json);
 }
 
 }  // namespace vectron

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/error.h"
+#include "common/payload/number.h"
 #include "common/payload/path.h"
 #include "common/point.h"
 
@@ -19,6 +20,14 @@
 namespace vectron {
 
 class TextAnalyzer;
+
+// The semantics of a filter. Conditional writes are evaluated when their Raft log entry is applied,
+// so any change to what matches needs a new version and a new shard command format (ADR 52).
+enum class FilterVersion : uint8_t {
+  kV1 = 1,  // see filter_v1.h; supported by Matches only
+  kV2 = 2,
+  kCurrent = kV2,
+};
 
 template <typename T>
 struct Bounds {
@@ -34,37 +43,44 @@ struct Bounds {
 };
 
 // A value that is one of these, or, of kExcept, one that is none of them, whatever else it may be
-// (but not null). Strings equal strings, whole numbers whole numbers.
+// (but not null). Numbers are compared by value: 2.0 equals 2.
 struct MatchValues {
   enum class Kind : uint8_t { kAny, kExcept };
   Kind kind = Kind::kAny;
   std::vector<std::string> strings;  // these two in order
-  std::vector<int64_t> integers;
+  std::vector<ExactNumber> integers;
   std::optional<bool> boolean;  // of kAny
+  // The field has a uuid index: all spellings of a UUID are equal, and `strings` are canonical.
+  bool compares_uuids = false;
 
-  bool HasString(std::string_view text) const {
-    return std::binary_search(strings.begin(), strings.end(), text);
-  }
-  bool HasInteger(int64_t value) const {
+  bool HasString(std::string_view text) const;
+  bool HasInteger(ExactNumber value) const {
     return std::binary_search(integers.begin(), integers.end(), value);
   }
 };
 
-// A string with all these tokens, any of them, or all in this order side by side, if the field has
-// a text index: its options are the `analyzer`. Without one: a string that has `text` in it, or, of
-// kAny, one of the words between its white space, letter by letter.
-//
-// kPrefix: a string that begins with `text`.
+// A full-text or partial match on the strings of a field.
 struct MatchText {
-  enum class Kind : uint8_t { kAll, kAny, kPhrase, kPrefix };
+  enum class Kind : uint8_t {
+    kAll,     // every token occurs in some string
+    kAny,     // at least one token does
+    kPhrase,  // one string has all tokens, adjacent and in order
+    kPrefix,  // these two compare `text` byte by byte
+    kSubstring,
+  };
   Kind kind = Kind::kAll;
   std::string text;
+
+  // The rest is set only if uses_tokens().
+  bool has_index = false;  // whether `analyzer` is that of a text index, or the default
   std::shared_ptr<const TextAnalyzer> analyzer;
-  // Or words; of kPhrase in the text's order, otherwise sorted and each once. None of kPrefix.
-  std::vector<std::string> tokens;
+  std::vector<std::string> tokens;  // sorted and unique
+  std::vector<std::string> phrase;  // kPhrase: the sequence to find
+
+  bool uses_tokens() const { return kind != Kind::kPrefix && kind != Kind::kSubstring; }
 };
 
-using NumberRange = Bounds<double>;
+using NumberRange = Bounds<ExactNumber>;
 // Of a string that is a date, with or without a time: microseconds since 1970 in UTC.
 struct TimeRange {
   Bounds<int64_t> bounds;
@@ -101,6 +117,7 @@ struct FieldCondition {
   std::optional<Bounds<uint64_t>> count;
   std::optional<bool> is_empty;
   std::optional<bool> is_null;
+  FilterVersion version = FilterVersion::kCurrent;
 };
 
 struct HasId {
@@ -151,8 +168,9 @@ inline constexpr size_t kFilterDepthMax = 32;
 inline constexpr size_t kFilterTokensMax = 4'096;  // of one text
 
 // INVALID_ARGUMENT, saying where it is wrong; LIMIT_EXCEEDED. "" and "null" are an empty filter.
-// Beside the conditions there may be "text_analysis" (see payload/filter_analysis.h).
-StatusOr<Filter> ParseFilter(std::string_view json);
+// The filter may carry index options (see payload/filter_analysis.h).
+StatusOr<Filter> ParseFilter(std::string_view json,
+                             FilterVersion version = FilterVersion::kCurrent);
 
 // Who has the stored sets of ids that filters name.
 class IdSets {

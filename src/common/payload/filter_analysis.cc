@@ -1,14 +1,12 @@
 #include "common/payload/filter_analysis.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <map>
 #include <set>
 #include <utility>
 #include <variant>
 #include <vector>
 
-#include "common/json_object.h"
 #include "common/payload/filter.h"
 #include "common/payload/json_writer.h"
 #include "common/text/analysis_json.h"
@@ -16,49 +14,77 @@
 namespace vectron {
 namespace {
 
-// The fields whose texts are looked at without an analysis.
-std::set<std::string> TextFields(const Filter& filter) {
-  const auto lacks_analysis = [](const ValueTest& test) {
-    const auto* const match = std::get_if<MatchText>(&test);
-    return match != nullptr && match->kind != MatchText::Kind::kPrefix &&
-           match->analyzer == nullptr;
-  };
-  std::set<std::string> paths;
+// Returns null if `path` has no index of this type. "a" and "a[]" name the same values.
+const PayloadIndex* FindIndex(const PayloadSchema& schema, const std::string& path,
+                              PayloadType type) {
+  const std::string alias = path.ends_with("[]") ? path.substr(0, path.size() - 2) : path + "[]";
+  for (const auto it : {schema.find(path), schema.find(alias)}) {
+    if (it != schema.end() && it->second.type == type) return &it->second;
+  }
+  return nullptr;
+}
+
+struct IndexOptions {
+  std::map<std::string, const TextAnalysis*> text_fields;
+  std::set<std::string> uuid_fields;
+};
+
+IndexOptions MissingOptions(const PayloadSchema& schema, const Filter& filter) {
+  IndexOptions options;
   ForEachCondition(filter, "", [&](const Condition& condition, const std::string& outer) {
     const auto* const field = std::get_if<FieldCondition>(&condition.body);
     if (field == nullptr) return;
-    if (std::any_of(field->tests.begin(), field->tests.end(), lacks_analysis)) {
-      paths.insert(outer + field->path.ToString());
+    const std::string path = outer + field->path.ToString();
+    for (const ValueTest& test : field->tests) {
+      const auto* const text = std::get_if<MatchText>(&test);
+      if (text != nullptr && text->uses_tokens() && !text->has_index) {
+        const PayloadIndex* const index = FindIndex(schema, path, PayloadType::kText);
+        if (index != nullptr) options.text_fields[path] = &index->text;
+      }
+      const auto* const values = std::get_if<MatchValues>(&test);
+      if (values != nullptr && !values->compares_uuids &&
+          FindIndex(schema, path, PayloadType::kUuid) != nullptr) {
+        options.uuid_fields.insert(path);
+      }
     }
   });
-  return paths;
+  return options;
 }
 
 }  // namespace
 
-bool AddTextAnalysis(const PayloadSchema& schema, std::string* filter) {
-  const auto is_text = [](const auto& field) { return field.second.type == PayloadType::kText; };
-  if (std::none_of(schema.begin(), schema.end(), is_text)) return false;
+bool AddIndexOptions(const PayloadSchema& schema, std::string* filter) {
+  const auto has_options = [](const auto& field) {
+    return field.second.type == PayloadType::kText || field.second.type == PayloadType::kUuid;
+  };
+  if (std::none_of(schema.begin(), schema.end(), has_options)) return false;
   const StatusOr<Filter> parsed = ParseFilter(*filter);
   if (!parsed.ok() || parsed->empty()) return false;
-  std::string analysis;
-  for (const std::string& path : TextFields(*parsed)) {
-    auto field = schema.find(path);
-    // An array stands for its elements.
-    if (field == schema.end() && path.ends_with("[]"))
-      field = schema.find(path.substr(0, path.size() - 2));
-    if (field == schema.end() || !is_text(*field)) continue;
-    analysis.push_back(analysis.empty() ? '{' : ',');
-    AppendJsonString(path, &analysis);
-    analysis.append(":{");
-    AppendTextOptions(field->second.text, &analysis);
-    analysis.push_back('}');
+  const IndexOptions options = MissingOptions(schema, *parsed);
+  std::string members;
+  JsonWriter json(&members);
+  if (!options.text_fields.empty()) {
+    json.Key(kFilterAnalysisKey).Begin('{');
+    for (const auto& [path, analysis] : options.text_fields) {
+      json.Key(path).Begin('{');
+      AppendTextOptions(*analysis, &members);
+      json.End('}');
+    }
+    json.End('}');
   }
-  if (analysis.empty()) return false;
-  // A filter with conditions is an object, and has a member.
-  const size_t begin = filter->find('{') + 1;
-  filter->insert(begin, fmt::format(R"("{}":{}}},)", kFilterAnalysisKey, analysis));
+  if (!options.uuid_fields.empty()) {
+    json.Key(kFilterUuidFieldsKey).Begin('[');
+    for (const std::string& path : options.uuid_fields) json.Value(path);
+    json.End(']');
+  }
+  if (members.empty()) return false;
+  // A filter with conditions is an object with at least one member.
+  filter->insert(filter->find('{') + 1, members + ",");
   return true;
+}
+
+bool HasUuidIndex(const PayloadSchema& schema, const PayloadPath& path) {
+  return FindIndex(schema, path.ToString(), PayloadType::kUuid) != nullptr;
 }
 
 std::string FilterOverIndexes(const PayloadSchema& schema) {
@@ -76,7 +102,7 @@ std::string FilterOverIndexes(const PayloadSchema& schema) {
     json.End('}');
   }
   json.End(']').End('}');
-  AddTextAnalysis(schema, &filter);
+  AddIndexOptions(schema, &filter);
   return filter;
 }
 

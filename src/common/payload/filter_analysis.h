@@ -4,17 +4,22 @@
 #include <string_view>
 
 #include "common/payload/index.h"
+#include "common/payload/path.h"
 
 namespace vectron {
 
-// A filter's member that says how the texts of fields are read, by path:
-//   {"text_analysis":{"title":{"tokenizer":"word","stemmer":{...}}},"must":[...]}
-// Shards know nothing of a collection's indexes: so what a condition means comes with it.
+// Text and uuid indexes affect what a condition matches. Shards do not know a collection's indexes,
+// so the gateway adds their options to the filter, by field path:
+//   {"text_analysis":{"title":{"tokenizer":"word"}},"uuid_fields":["owner"],"must":[...]}
 inline constexpr std::string_view kFilterAnalysisKey = "text_analysis";
+inline constexpr std::string_view kFilterUuidFieldsKey = "uuid_fields";
 
-// Adds it to `filter`, as ParseFilter reads it, for the text conditions on fields with a text index
-// in `schema`. Leaves alone what has it, or what ParseFilter refuses. Returns whether it added any.
-bool AddTextAnalysis(const PayloadSchema& schema, std::string* filter);
+// Adds the options that the conditions of `filter` need, and returns whether it changed `filter`.
+// Idempotent. Leaves an invalid filter unchanged.
+bool AddIndexOptions(const PayloadSchema& schema, std::string* filter);
+
+// Whether the strings at `path` are compared as UUIDs.
+bool HasUuidIndex(const PayloadSchema& schema, const PayloadPath& path);
 
 // A filter that looks at every field in `schema`, texts by their words: whoever can answer it has
 // all that other filters on them need. "" if there are none.

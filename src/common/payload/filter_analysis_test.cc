@@ -17,7 +17,7 @@ PayloadIndex TextIndex(TextAnalysis text = {}) {
 
 // As a shard answers, which gets the text of the filter only.
 bool Passes(const PayloadSchema& schema, std::string filter, std::string_view payload) {
-  AddTextAnalysis(schema, &filter);
+  AddIndexOptions(schema, &filter);
   const auto parsed = ParseFilter(filter);
   EXPECT_TRUE(parsed.ok()) << parsed.status() << filter;
   if (!parsed.ok()) return false;
@@ -41,6 +41,30 @@ TEST(FilterAnalysisTest, AnIndexSaysHowItsFieldIsRead) {
   EXPECT_FALSE(Title({}, R"("text":"ROBO")", "Little Lost Robot"));
 }
 
+TEST(FilterAnalysisTest, MultilingualFindsWordsMissingFromTheDictionary) {
+  for (const uint32_t min_len : {1, 2}) {
+    const TextAnalysis analysis{
+        .tokenizer = Tokenizer::kMultilingual, .min_token_len = min_len, .phrase_matching = true};
+    for (const std::string word : {"缓存", "并发", "内存", "线程", "日志", "集群", "算法", "向量",
+                                   "数据库", "服务器", "分布式"}) {
+      for (const char* kind : {"text", "text_any", "phrase"}) {
+        const std::string match = fmt::format(R"("{}":"{}")", kind, word);
+        for (const std::string& text :
+             {word, "我们使用" + word + "来加速", "GPU" + word + "在这里"}) {
+          EXPECT_TRUE(Title(analysis, match, text)) << min_len << match << text;
+        }
+        EXPECT_FALSE(Title(analysis, match, "缓慢的存款")) << min_len << match;
+      }
+    }
+    EXPECT_FALSE(Title(analysis, R"("text":"索引")", "搜索引擎"));
+    EXPECT_TRUE(Title(analysis, R"("text":"缓存的作用")", "缓存的主要作用"));
+    EXPECT_FALSE(Title(analysis, R"("text":"缓存的作用")", "日志的作用"));
+    EXPECT_FALSE(Title(analysis, R"("phrase":"缓存的作用")", "缓存的主要作用"));
+  }
+  EXPECT_TRUE(Title({.tokenizer = Tokenizer::kMultilingual, .min_token_len = 3},
+                    R"("text":"数据库")", "向量数据库"));
+}
+
 TEST(FilterAnalysisTest, PhrasesNeedAnIndexThatHasThem) {
   const TextAnalysis phrases{.phrase_matching = true};
   EXPECT_TRUE(Title(phrases, R"("phrase":"Quick, brown")", "a quick brown cat"));
@@ -50,7 +74,7 @@ TEST(FilterAnalysisTest, PhrasesNeedAnIndexThatHasThem) {
   EXPECT_FALSE(Title(phrases, R"("phrase":"")", "a quick brown cat"));
 
   std::string filter = R"({"must":[{"key":"title","match":{"phrase":"a b"}}]})";
-  AddTextAnalysis({{"title", TextIndex()}}, &filter);
+  AddIndexOptions({{"title", TextIndex()}}, &filter);
   const auto refused = ParseFilter(filter);
   EXPECT_THAT(std::string(refused.status().message()),
               HasSubstr("filter.must[0]: a phrase needs a text index with phrase_matching"));
@@ -62,7 +86,8 @@ TEST(FilterAnalysisTest, FieldsOfNestedObjectsHaveTheirs) {
   const std::string filter =
       R"({"should":[{"nested":{"filter":{"must":[{"key":"name","match":{"text":"MITTE"}}]},"key":"parts"}}]})";
   EXPECT_TRUE(Passes(schema, filter, R"({"parts":[{"name":"Berlin Mitte"}]})"));
-  EXPECT_FALSE(Passes({}, filter, R"({"parts":[{"name":"Berlin Mitte"}]})"));
+  EXPECT_FALSE(Passes({{"parts[].name", TextIndex({.lowercase = false})}}, filter,
+                      R"({"parts":[{"name":"Berlin Mitte"}]})"));
 }
 
 TEST(FilterAnalysisTest, OnlyWhatNeedsItIsChanged) {
@@ -72,15 +97,15 @@ TEST(FilterAnalysisTest, OnlyWhatNeedsItIsChanged) {
         R"({"must":[{"key":"title","match":{"prefix":"a"}}]})",
         R"({"must":[{"key":"title","match":{"value":"a"}}]})"}) {
     std::string changed = filter;
-    AddTextAnalysis(schema, &changed);
+    AddIndexOptions(schema, &changed);
     EXPECT_EQ(changed, filter);
   }
   // A request that is sent again has it already.
   std::string filter = R"({"must":[{"key":"title","match":{"text":"a"}}]})";
-  AddTextAnalysis(schema, &filter);
+  AddIndexOptions(schema, &filter);
   EXPECT_THAT(filter, HasSubstr(R"({"text_analysis":{"title":{"tokenizer":"word"}},"must")"));
   std::string again = filter;
-  AddTextAnalysis(schema, &again);
+  AddIndexOptions(schema, &again);
   EXPECT_EQ(again, filter);
 }
 

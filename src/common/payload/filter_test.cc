@@ -62,13 +62,48 @@ TEST(FilterTest, HugeIntegersAreNumbers) {
   EXPECT_FALSE(Passes(R"({"must":[{"key":"n","range":{"gte":100000000000000000000}}]})", kHuge));
 }
 
-TEST(FilterTest, TextsMatchByWhatIsInThem) {
-  EXPECT_TRUE(Field("tags", R"("match":{"text":"um Is"})"));
-  EXPECT_FALSE(Field("tags", R"("match":{"text":"island"})"));
-  EXPECT_TRUE(Field("tags", R"("match":{"phrase":"Museum"})"));
-  EXPECT_TRUE(Field("tags", R"("match":{"text_any":"nothing Isl"})"));
+TEST(FilterTest, VersionOneKeepsItsResults) {
+  const struct {
+    const char* test;
+    const char* value;
+    bool v1;
+    bool current;
+    const char* analysis = "";
+  } cases[] = {
+      {R"("range":{"lte":1800000000000000000})", "1800000000000000001", true, false},
+      {R"("range":{"lt":18446744073709551615})", "18446744073709551614", false, true},
+      {R"("match":{"value":2})", "2.0", false, true},
+      {R"("match":{"except":[2]})", "2.0", true, false},
+      {R"("match":{"value":2})", "[1,2]", true, true},
+      {R"("range":{"gt":"2024-01-01"})", R"("2024-03-01t00:00:00z")", false, true},
+      {R"("range":{"gt":"2024-01-01"})", R"("2024-03-01")", true, true},
+      {R"("match":{"text":"good coffee"})", R"("Good cheap coffee")", false, true},
+      {R"("match":{"text_any":"x offe"})", R"("coffee")", true, false},
+      {R"("match":{"text":"red pear"})", R"(["red apple","green pear"])", false, true, R"("a":{})"},
+      {R"("match":{"phrase":"b a"})", R"("B, A")", true, true, R"("a":{"phrase_matching":true})"},
+      {R"("match":{"text":"缓存"})", R"("缓存")", false, true,
+       R"("a":{"tokenizer":"multilingual","min_token_len":2})"},
+  };
+  for (const auto& each : cases) {
+    const std::string filter = fmt::format(R"({{"text_analysis":{{{}}},"must":{{"key":"a",{}}}}})",
+                                           each.analysis, each.test);
+    const std::string payload = fmt::format(R"({{"a":{}}})", each.value);
+    EXPECT_EQ(*Matches(*ParseFilter(filter, FilterVersion::kV1), {.payload = payload}), each.v1)
+        << filter;
+    EXPECT_EQ(Passes(filter, payload), each.current) << filter;
+  }
+}
+
+TEST(FilterTest, UnindexedTextMatchesByTokens) {
+  EXPECT_TRUE(Field("tags", R"("match":{"text":"island, OLD"})"));
+  EXPECT_FALSE(Field("tags", R"("match":{"text":"um Is"})"));
+  EXPECT_TRUE(Field("tags", R"("match":{"substring":"um Is"})"));
+  EXPECT_FALSE(Field("tags", R"("match":{"substring":"island"})"));
+  EXPECT_TRUE(Field("tags", R"("match":{"phrase":"museum island"})"));
+  EXPECT_FALSE(Field("tags", R"("match":{"phrase":"old museum"})"));
+  EXPECT_TRUE(Field("tags", R"("match":{"text_any":"nothing island"})"));
+  EXPECT_FALSE(Field("tags", R"("match":{"text_any":"nothing Isl"})"));
   EXPECT_FALSE(Field("tags", R"("match":{"text_any":" "})"));
-  EXPECT_FALSE(Field("tags", R"("match":{"text_any":"nothing island"})"));
   EXPECT_TRUE(Field("name", R"("match":{"prefix":"Ber"})"));
   EXPECT_FALSE(Field("people", R"("match":{"text":""})"));
 }

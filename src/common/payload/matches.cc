@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/payload/filter.h"
+#include "common/payload/filter_v1.h"
 #include "common/payload/parsed_match.h"
 #include "common/payload/value_test.h"
 
@@ -71,14 +72,11 @@ class Matcher {
     if (condition.is_null.has_value()) {
       return *condition.is_null == std::any_of(values.begin(), values.end(), HasNull);
     }
-    const auto passes = [&](PayloadValue value) {
-      return std::any_of(condition.tests.begin(), condition.tests.end(),
-                         [&](const ValueTest& test) { return Passes(test, value); });
-    };
-    return std::any_of(values.begin(), values.end(), [&](PayloadValue value) {
-      simdjson::dom::array array;
-      if (value.get(array) != simdjson::SUCCESS) return passes(value);
-      return std::any_of(array.begin(), array.end(), passes);
+    FlattenArrays(&values);
+    return std::any_of(condition.tests.begin(), condition.tests.end(), [&](const ValueTest& test) {
+      if (condition.version != FilterVersion::kV1) return AnyPasses(test, values);
+      return std::any_of(values.begin(), values.end(),
+                         [&](PayloadValue value) { return filter_v1::Passes(test, value); });
     });
   }
 

@@ -1,10 +1,19 @@
 #pragma once
 
+#include <variant>
+
 #include "common/data_ops.h"
+#include "common/payload/number.h"
 
 namespace vectron {
 
-// Whether `a` is the smaller number, exactly: large integers are no doubles.
-bool IsOrderedBefore(const OrderValue& a, const OrderValue& b);
+inline ExactNumber ToExactNumber(const OrderValue& value) {
+  return std::visit([](auto number) { return static_cast<ExactNumber>(number); }, value);
+}
+
+// Compares by numeric value, whatever the types are.
+inline bool IsOrderedBefore(const OrderValue& a, const OrderValue& b) {
+  return ToExactNumber(a) < ToExactNumber(b);
+}
 
 }  // namespace vectron

@@ -1,5 +1,7 @@
 #include "common/payload/uuid.h"
 
+#include <absl/strings/ascii.h>
+
 namespace vectron {
 
 std::optional<std::string> CanonicalUuid(std::string_view text) {
@@ -27,6 +29,12 @@ std::optional<std::string> CanonicalUuid(std::string_view text) {
     canonical.push_back(c);
   }
   return canonical;
+}
+
+std::optional<std::string> CanonicalUuidValue(std::string_view text) {
+  constexpr size_t kUrnBytes = 45;
+  if (text.size() != kUrnBytes) return CanonicalUuid(text);
+  return CanonicalUuid(absl::AsciiStrToLower(std::string(text)));
 }
 
 }  // namespace vectron

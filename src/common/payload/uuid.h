@@ -11,4 +11,8 @@ namespace vectron {
 // interfaces take ids through it, so that a point has one name on both.
 std::optional<std::string> CanonicalUuid(std::string_view text);
 
+// The same for payload values, which may also spell "urn:uuid:" in upper case. Point ids may not:
+// a stored string id of that form would become unreachable.
+std::optional<std::string> CanonicalUuidValue(std::string_view text);
+
 }  // namespace vectron

@@ -1,13 +1,14 @@
 #include "common/payload/value_test.h"
 
-#include <absl/time/time.h>
-
 #include <algorithm>
 #include <charconv>
 #include <cmath>
+#include <cstring>
 #include <system_error>
+#include <utility>
 
 #include "common/check.h"
+#include "common/payload/uuid.h"
 #include "common/text/text_analyzer.h"
 
 namespace vectron {
@@ -61,46 +62,50 @@ bool IsInside(const std::vector<GeoPoint>& ring, const GeoPoint& point) {
   return is_inside;
 }
 
-bool HasTokens(const MatchText& test, std::string_view text) {
+// Whether the strings among `values` together contain the tokens: all of them, or one for kAny.
+bool HasTokens(const MatchText& test, std::span<const PayloadValue> values) {
   const std::vector<std::string>& wanted = test.tokens;
-  if (wanted.empty()) return false;  // all of them were stop words, perhaps
-  if (test.kind == MatchText::Kind::kPhrase) {
-    const auto tokens = test.analyzer->Tokens(text, TextAnalyzer::Role::kStored);
-    return std::search(tokens.begin(), tokens.end(), wanted.begin(), wanted.end()) != tokens.end();
-  }
+  if (wanted.empty()) return false;  // for example, only stop words
+  const size_t required_count = test.kind == MatchText::Kind::kAny ? 1 : wanted.size();
   std::vector<bool> found(wanted.size());
   size_t found_count = 0;
-  test.analyzer->ForEachToken(text, TextAnalyzer::Role::kStored, [&](std::string_view token) {
-    const auto at = std::lower_bound(wanted.begin(), wanted.end(), token);
-    if (at == wanted.end() || *at != token || found[at - wanted.begin()]) return;
-    found[at - wanted.begin()] = true;
-    ++found_count;
-  });
-  return test.kind == MatchText::Kind::kAny ? found_count > 0 : found_count == wanted.size();
+  for (const PayloadValue value : values) {
+    std::string_view text;
+    if (value.get(text) != simdjson::SUCCESS) continue;
+    test.analyzer->ForEachToken(text, TextAnalyzer::Role::kStored, [&](std::string_view token) {
+      const auto at = std::lower_bound(wanted.begin(), wanted.end(), token);
+      if (at == wanted.end() || *at != token || found[at - wanted.begin()]) return;
+      found[at - wanted.begin()] = true;
+      ++found_count;
+    });
+    if (found_count >= required_count) return true;
+  }
+  return false;
 }
 
 bool PassesOne(const MatchValues& match, PayloadValue value) {
   std::string_view text;
-  int64_t integer = 0;
   bool boolean = false;
-  const bool is_text = value.get(text) == simdjson::SUCCESS;
-  const bool is_integer = value.get(integer) == simdjson::SUCCESS;
-  const bool is_listed = (is_text && match.HasString(text)) ||
-                         (is_integer && match.HasInteger(integer)) ||
+  const std::optional<ExactNumber> integer = IntegerOf(value);
+  const bool is_listed = (value.get(text) == simdjson::SUCCESS && match.HasString(text)) ||
+                         (integer.has_value() && match.HasInteger(*integer)) ||
                          (value.get(boolean) == simdjson::SUCCESS && match.boolean == boolean);
   return match.kind == MatchValues::Kind::kAny ? is_listed : !is_listed && !value.is_null();
 }
 bool PassesOne(const MatchText& match, PayloadValue value) {
   std::string_view text;
-  return value.get(text) == simdjson::SUCCESS && Passes(match, text);
+  return value.get(text) == simdjson::SUCCESS && HasSequence(match, text) &&
+         (!match.uses_tokens() || HasTokens(match, {&value, 1}));
 }
 bool PassesOne(const NumberRange& range, PayloadValue value) {
-  double number = 0;
-  return value.is_number() && value.get(number) == simdjson::SUCCESS && range.Contain(number);
+  const std::optional<ExactNumber> number = NumberOf(value);
+  return number.has_value() && range.Contain(*number);
 }
 bool PassesOne(const TimeRange& range, PayloadValue value) {
   std::string_view text;
-  return value.get(text) == simdjson::SUCCESS && Passes(range, text);
+  if (value.get(text) != simdjson::SUCCESS) return false;
+  const std::optional<int64_t> time = ParseTimeUs(text);
+  return time.has_value() && range.bounds.Contain(*time);
 }
 template <typename Area>
 bool PassesOne(const Area& area, PayloadValue value) {
@@ -161,39 +166,58 @@ void CollectValues(PayloadValue payload, const PayloadPath& path,
   Collect(payload, path.steps, 0, values);
 }
 
-bool Passes(const ValueTest& test, PayloadValue value) {
-  return std::visit([&](const auto& one) { return PassesOne(one, value); }, test);
-}
-
-bool Passes(const MatchText& test, std::string_view text) {
-  using Kind = MatchText::Kind;
-  if (test.kind == Kind::kPrefix) return text.substr(0, test.text.size()) == test.text;
-  if (test.analyzer != nullptr) return HasTokens(test, text);
-  const auto is_in_text = [text](std::string_view part) {
-    return text.find(part) != std::string_view::npos;
-  };
-  if (test.kind != Kind::kAny) return is_in_text(test.text);
-  return std::any_of(test.tokens.begin(), test.tokens.end(), is_in_text);
-}
-
-bool Passes(const TimeRange& test, std::string_view text) {
-  const std::optional<int64_t> time = ParseTimeUs(text);
-  return time.has_value() && test.bounds.Contain(*time);
-}
-
-std::optional<int64_t> ParseTimeUs(std::string_view text) {
-  // Most values of a payload are something else.
-  if (text.size() < 10 || text[0] < '0' || text[0] > '9') return std::nullopt;
-  for (const char* const format :
-       {"%Y-%m-%dT%H:%M:%E*S%Ez", "%Y-%m-%d %H:%M:%E*S%Ez", "%Y-%m-%dT%H:%M:%E*S",
-        "%Y-%m-%d %H:%M:%E*S", "%Y-%m-%dT%H:%M", "%Y-%m-%d %H:%M", "%Y-%m-%d"}) {
-    absl::Time time;
-    std::string error;
-    if (absl::ParseTime(format, absl::string_view(text.data(), text.size()), &time, &error)) {
-      return absl::ToUnixMicros(time);
+void FlattenArrays(std::vector<PayloadValue>* values) {
+  const auto is_array = [](PayloadValue value) { return value.is_array(); };
+  if (std::none_of(values->begin(), values->end(), is_array)) return;
+  for (const PayloadValue value : std::exchange(*values, {})) {
+    simdjson::dom::array array;
+    if (value.get(array) != simdjson::SUCCESS) {
+      values->push_back(value);
+      continue;
     }
+    for (const PayloadValue element : array) values->push_back(element);
   }
+}
+
+bool MatchValues::HasString(std::string_view text) const {
+  const std::optional<std::string> uuid = compares_uuids ? CanonicalUuidValue(text) : std::nullopt;
+  if (uuid.has_value()) text = *uuid;
+  return std::binary_search(strings.begin(), strings.end(), text);
+}
+
+bool AnyPasses(const ValueTest& test, std::span<const PayloadValue> values) {
+  const auto* const match = std::get_if<MatchText>(&test);
+  if (match != nullptr && match->uses_tokens() && match->kind != MatchText::Kind::kPhrase) {
+    return HasTokens(*match, values);
+  }
+  return std::any_of(values.begin(), values.end(), [&](PayloadValue value) {
+    return std::visit([&](const auto& one) { return PassesOne(one, value); }, test);
+  });
+}
+
+bool HasSequence(const MatchText& test, std::string_view text) {
+  if (test.kind == MatchText::Kind::kPrefix) return text.starts_with(test.text);
+  if (test.kind == MatchText::Kind::kSubstring) {
+    // Unlike string_view::find, memmem takes linear time on repetitive input.
+    return memmem(text.data(), text.size(), test.text.data(), test.text.size()) != nullptr;
+  }
+  VECTRON_CHECK(test.kind == MatchText::Kind::kPhrase);
+  const auto tokens = test.analyzer->Tokens(text, TextAnalyzer::Role::kPhrase);
+  return std::search(tokens.begin(), tokens.end(), test.phrase.begin(), test.phrase.end()) !=
+         tokens.end();
+}
+
+std::optional<ExactNumber> NumberOf(PayloadValue value) {
+  if (int64_t number = 0; value.get(number) == simdjson::SUCCESS) return number;
+  if (uint64_t number = 0; value.get(number) == simdjson::SUCCESS) return number;
+  if (double number = 0; value.get(number) == simdjson::SUCCESS) return number;
   return std::nullopt;
+}
+
+std::optional<ExactNumber> IntegerOf(PayloadValue value) {
+  const bool is_double = value.type() == simdjson::dom::element_type::DOUBLE;
+  if (is_double && !IsIntegral(value.get_double().value_unsafe())) return std::nullopt;
+  return NumberOf(value);
 }
 
 std::optional<GeoPoint> GeoPointOf(PayloadValue value) {

@@ -4,11 +4,13 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "common/error.h"
+#include "common/payload/datetime.h"
 #include "common/payload/filter.h"
 #include "common/payload/path.h"
 
@@ -33,13 +35,19 @@ class PayloadParser {
 void CollectValues(PayloadValue payload, const PayloadPath& path,
                    std::vector<PayloadValue>* values);
 
-// Of one value that is no array.
-bool Passes(const ValueTest& test, PayloadValue value);
-bool Passes(const MatchText& test, std::string_view text);
-bool Passes(const TimeRange& test, std::string_view text);
+// Replaces each array by its elements, one level deep.
+void FlattenArrays(std::vector<PayloadValue>* values);
 
-// Of RFC 3339, and shorter: the time zone may be missing (UTC), the time of day too.
-std::optional<int64_t> ParseTimeUs(std::string_view text);
+// Whether a field with these (flattened) values passes. One value must pass on its own, except
+// that the tokens of MatchText::Kind::kAll may be spread over several.
+bool AnyPasses(const ValueTest& test, std::span<const PayloadValue> values);
+// Whether `text` has the prefix, substring or phrase. `test` must be of one of these kinds.
+bool HasSequence(const MatchText& test, std::string_view text);
+
+// The value of a JSON number; nullopt for other types.
+std::optional<ExactNumber> NumberOf(PayloadValue value);
+// The same, but only if it equals a signed or unsigned 64-bit integer: 2 and 2.0, not 2.5.
+std::optional<ExactNumber> IntegerOf(PayloadValue value);
 
 // Of {"lat": 52.5, "lon": 13.4}; nullopt for other values.
 std::optional<GeoPoint> GeoPointOf(PayloadValue value);

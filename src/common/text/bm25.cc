@@ -134,12 +134,17 @@ StatusOr<Bm25Embedding> EmbedBm25(std::string_view text, const Bm25Options& opti
   const bool is_query = role == Bm25Role::kQuery;
   absl::btree_map<uint32_t, uint32_t> counts;
   size_t len = 0;
-  TextAnalyzer::For(options.text)
-      ->ForEachToken(text, is_query ? TextAnalyzer::Role::kWanted : TextAnalyzer::Role::kStored,
-                     [&](std::string_view token) {
-                       ++counts[IndexOf(token)];
-                       ++len;
-                     });
+  const auto analyzer = TextAnalyzer::For(options.text);
+  const auto text_role = is_query ? TextAnalyzer::Role::kWanted : TextAnalyzer::Role::kStored;
+  const auto count_token = [&](std::string_view token) { ++counts[IndexOf(token)]; };
+  analyzer->ForEachToken(text, text_role, count_token, TextAnalyzer::Segmentation::kDictionary);
+  for (const auto& [index, count] : counts) len += count;
+  // A minimum length drops the fragments of unknown words, so n-grams must stand in for them. They
+  // do not add to the document's length, which keeps its weights comparable with stored vectors.
+  if (options.text.tokenizer == Tokenizer::kMultilingual && options.text.min_token_len > 1U) {
+    counts.clear();
+    analyzer->ForEachToken(text, text_role, count_token, TextAnalyzer::Segmentation::kWithNgrams);
+  }
   Bm25Embedding embedding;
   embedding.indices.reserve(counts.size());
   embedding.values.reserve(counts.size());

@@ -9,11 +9,15 @@
 #include <memory>
 
 #include "common/check.h"
+#include "common/text/ngrams.h"
 #include "common/text/stopwords.h"
 #include "common/text/unicode.h"
 
 namespace vectron {
 namespace {
+
+// Bounds the factor by which n-grams enlarge a text.
+constexpr size_t kNgramLenMax = 8;
 
 // Calls visit(part) for each run of characters that `is_part` takes.
 template <typename IsPart, typename Visit>
@@ -94,8 +98,8 @@ sb_stemmer* StemmerOf(const std::string& language) {
 
 class TextAnalyzer::Run {
  public:
-  Run(const TextAnalyzer& analyzer, Role role, Visit visit)
-      : analyzer_(analyzer), role_(role), visit_(visit) {
+  Run(const TextAnalyzer& analyzer, Role role, Segmentation segmentation, Visit visit)
+      : analyzer_(analyzer), role_(role), segmentation_(segmentation), visit_(visit) {
     const auto& stemmer = analyzer.analysis_.stemmer;
     if (stemmer.has_value() && *stemmer != "none") stemmer_ = StemmerOf(*stemmer);
   }
@@ -109,6 +113,7 @@ class TextAnalyzer::Run {
       case Tokenizer::kMultilingual:
         return Split(text, IsWordCharacter, [&](std::string_view word) {
           if (!HasSpacelessScript(word)) return take(word);
+          if (segmentation_ == Segmentation::kWithNgrams) return TakeUnspaced(word);
           WordBreaker::OfThisThread().ForEachWord(word, take);
         });
       default:
@@ -117,6 +122,43 @@ class TextAnalyzer::Run {
   }
 
  private:
+  // `text` has no spaces but may mix scripts.
+  void TakeUnspaced(std::string_view text) {
+    std::vector<std::string_view> segments;
+    WordBreaker::OfThisThread().ForEachWord(text, [&](std::string_view word) {
+      if (HasSpacelessScript(word)) return segments.push_back(word);
+      TakeSegments(segments);
+      segments.clear();
+      TakeWord(word);
+    });
+    TakeSegments(segments);
+  }
+
+  void TakeSegments(TextSegments segments) {
+    const auto take = [this](std::string_view word) { TakeWord(word); };
+    const auto is_stopword = [this](std::string_view word) {
+      return analyzer_.stopwords_.contains(word);
+    };
+    if (role_ == Role::kPhrase) {
+      for (std::string_view rest : segments) {
+        if (is_stopword(rest)) continue;
+        for (; !rest.empty(); TakeCharacter(&rest)) visit_(FirstCharacters(rest, 1));
+      }
+      return;
+    }
+    const size_t n = std::clamp<size_t>(analyzer_.len_min_, 2, kNgramLenMax);
+    if (role_ == Role::kStored) {
+      std::for_each(segments.begin(), segments.end(), take);
+      return ForEachStoredNgram(segments, n, take);
+    }
+    if (std::all_of(segments.begin(), segments.end(), is_stopword)) return;
+    // So short a query is one word, whether or not the dictionary has it.
+    const std::string_view whole = JoinSegments(segments);
+    if (CountCharacters(whole) == n && n <= analyzer_.len_max_) return take(whole);
+    std::for_each(segments.begin(), segments.end(), take);
+    if (analyzer_.len_min_ > 1) ForEachQueryNgram(segments, n, take);
+  }
+
   void TakeWord(std::string_view word) {
     token_.assign(word);
     analyzer_.Simplify(&token_);
@@ -147,6 +189,7 @@ class TextAnalyzer::Run {
 
   const TextAnalyzer& analyzer_;
   const Role role_;
+  const Segmentation segmentation_;
   const Visit visit_;
   sb_stemmer* stemmer_ = nullptr;
   std::string token_;
@@ -188,14 +231,17 @@ void TextAnalyzer::Simplify(std::string* word) const {
   if (lowercase_) ToLower(word);
 }
 
-void TextAnalyzer::ForEachToken(std::string_view text, Role role, Visit visit) const {
+void TextAnalyzer::ForEachToken(std::string_view text, Role role, Visit visit,
+                                Segmentation segmentation) const {
   std::string composed;
-  Run(*this, role, visit).TakeText(ComposeAccents(text, &composed));
+  Run(*this, role, segmentation, visit).TakeText(ComposeAccents(text, &composed));
 }
 
-std::vector<std::string> TextAnalyzer::Tokens(std::string_view text, Role role) const {
+std::vector<std::string> TextAnalyzer::Tokens(std::string_view text, Role role,
+                                              Segmentation segmentation) const {
   std::vector<std::string> tokens;
-  ForEachToken(text, role, [&](std::string_view token) { tokens.emplace_back(token); });
+  ForEachToken(
+      text, role, [&](std::string_view token) { tokens.emplace_back(token); }, segmentation);
   return tokens;
 }
 

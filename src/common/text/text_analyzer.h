@@ -25,9 +25,19 @@ namespace vectron {
 // Thread-safe.
 class TextAnalyzer {
  public:
-  // These two differ for kPrefix only: a stored word becomes all its beginnings, a wanted one is
-  // itself such a beginning.
-  enum class Role : uint8_t { kStored, kWanted };
+  // What the tokens are for. Matters only to the kPrefix and kMultilingual tokenizers.
+  enum class Role : uint8_t {
+    kStored,  // every token by which the text can be found, including prefixes and n-grams
+    kWanted,  // the tokens that a query requires
+    // The sequence that phrase matching compares. Scripts without spaces yield single characters,
+    // because their word boundaries depend on context.
+    kPhrase,
+  };
+  // How kMultilingual tokenizes scripts without spaces.
+  enum class Segmentation : uint8_t {
+    kDictionary,  // compatible with stored BM25 vectors and old log entries
+    kWithNgrams,  // also finds words that the dictionary lacks; see ngrams.h
+  };
   using Visit = absl::FunctionRef<void(std::string_view)>;
 
   // No token of kPrefix is longer, so that a text of one endless word stays what it is.
@@ -41,9 +51,11 @@ class TextAnalyzer {
 
   const TextAnalysis& analysis() const { return analysis_; }
 
-  // In the order of the text. A token lives until `visit` returns.
-  void ForEachToken(std::string_view text, Role role, Visit visit) const;
-  std::vector<std::string> Tokens(std::string_view text, Role role) const;
+  // In the order of the text, except for n-grams. A token lives until `visit` returns.
+  void ForEachToken(std::string_view text, Role role, Visit visit,
+                    Segmentation segmentation = Segmentation::kWithNgrams) const;
+  std::vector<std::string> Tokens(std::string_view text, Role role,
+                                  Segmentation segmentation = Segmentation::kWithNgrams) const;
 
  private:
   class Run;  // over one text

@@ -114,11 +114,14 @@ TEST(TextAnalyzerTest, BeginningsOfWordsAreFoundByOne) {
 
 TEST(TextAnalyzerTest, WordsAreFoundWhereNoSpacesAre) {
   const TextAnalysis analysis{.tokenizer = Tokenizer::kMultilingual};
-  EXPECT_THAT(Stored(analysis, "本日の日付は"), ElementsAre("本日", "の", "日付", "は"));
-  EXPECT_THAT(Stored(analysis, "北京大学的学生"), ElementsAre("北京", "大学", "的", "学生"));
-  EXPECT_THAT(Stored(analysis, "สวัสดีครับ"), ElementsAre("สวัสดี", "ครับ"));
+  EXPECT_THAT(Wanted(analysis, "本日の日付は"), ElementsAre("本日", "の", "日付", "は"));
+  EXPECT_THAT(Wanted(analysis, "北京大学的学生"), ElementsAre("北京", "大学", "的", "学生"));
+  EXPECT_THAT(Wanted(analysis, "สวัสดีครับ"), ElementsAre("สวัสดี", "ครับ"));
   EXPECT_THAT(Stored(analysis, "L'avion, 한국어 텍스트"),
               ElementsAre("l", "avion", "한국어", "텍스트"));
+  // Stored text also has the pairs around single characters.
+  EXPECT_THAT(Stored(analysis, "北京大学的学生"),
+              ElementsAre("北京", "大学", "的", "学生", "学的", "的学"));
   // Without it they are one word.
   EXPECT_THAT(Stored({}, "本日の日付は"), ElementsAre("本日の日付は"));
 }
@@ -129,7 +132,7 @@ TEST(TextAnalyzerTest, ThreadsShareAnAnalyzer) {
   for (int i = 0; i < 4; ++i) {
     threads.emplace_back([&] {
       for (int k = 0; k < 200; ++k) {
-        ASSERT_THAT(analyzer.Tokens("running 本日の", kStored), ElementsAre("run", "本日", "の"));
+        ASSERT_THAT(analyzer.Tokens("running 本日の", kWanted), ElementsAre("run", "本日", "の"));
       }
     });
   }

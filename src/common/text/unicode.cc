@@ -112,6 +112,13 @@ bool IsOfSpacelessScript(int32_t character) {
   }
 }
 
+bool IsIdeographic(std::string_view text) {
+  while (!text.empty()) {
+    if (!u_hasBinaryProperty(TakeCharacter(&text), UCHAR_IDEOGRAPHIC)) return false;
+  }
+  return true;
+}
+
 std::string_view ComposeAccents(std::string_view text, std::string* buffer) {
   if (IsAscii(text)) return text;
   UErrorCode error = U_ZERO_ERROR;

@@ -21,6 +21,8 @@ bool IsWordCharacter(int32_t character);
 bool IsWhiteSpace(int32_t character);
 // Of Chinese, Japanese, Thai, Lao, Khmer or Burmese, which put no spaces between words.
 bool IsOfSpacelessScript(int32_t character);
+// Whether all characters are ideographs, such as Chinese characters.
+bool IsIdeographic(std::string_view text);
 
 // With accents in one character with their letters (NFC), as most texts have them. Points into
 // `text` or `*buffer`.

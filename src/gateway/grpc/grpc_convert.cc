@@ -126,6 +126,8 @@ void FillContent(Record record, Message* out) {
   if (record.order_value.has_value()) {
     if (const auto* integer = std::get_if<int64_t>(&*record.order_value)) {
       out->mutable_order_value()->set_integer(*integer);
+    } else if (const auto* large = std::get_if<uint64_t>(&*record.order_value)) {
+      out->mutable_order_value()->set_unsigned_integer(*large);
     } else {
       out->mutable_order_value()->set_number(std::get<double>(*record.order_value));
     }

@@ -104,6 +104,12 @@ class FilterWriter {
       case Field::kRange:
         json_.Key("range");
         return WriteBounds(field.range(), field.path());
+      case Field::kIntegerRange:
+        json_.Key("range");
+        return WriteBounds(field.integer_range(), field.path());
+      case Field::kUnsignedRange:
+        json_.Key("range");
+        return WriteBounds(field.unsigned_range(), field.path());
       case Field::kTimeRange:
         return WriteTimes(field.time_range(), field.path());
       case Field::kGeoBox:
@@ -140,7 +146,8 @@ class FilterWriter {
   Status WriteValues(std::string_view kind, const v1::ValueList& values) {
     json_.Key("match").Begin('{');
     if (values.has_boolean()) {
-      if (kind != "any" || !values.strings().empty() || !values.integers().empty()) {
+      if (kind != "any" || !values.strings().empty() || !values.integers().empty() ||
+          !values.unsigned_integers().empty()) {
         return InvalidArgument("a boolean stands alone in any_of");
       }
       json_.Key("value").Value(values.boolean()).End('}');
@@ -149,6 +156,7 @@ class FilterWriter {
     json_.Key(kind).Begin('[');
     for (const std::string& text : values.strings()) json_.Value(text);
     for (const int64_t integer : values.integers()) json_.Value(integer);
+    for (const uint64_t integer : values.unsigned_integers()) json_.Value(integer);
     json_.End(']').End('}');
     return OkStatus();
   }
@@ -168,6 +176,9 @@ class FilterWriter {
         break;
       case v1::TEXT_MATCH_KIND_PREFIX:
         kind = "prefix";
+        break;
+      case v1::TEXT_MATCH_KIND_SUBSTRING:
+        kind = "substring";
         break;
       default:
         return InvalidArgument(

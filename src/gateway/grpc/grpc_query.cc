@@ -279,6 +279,8 @@ void FillFieldValue(const TallyValue& value, v1::FieldValue* out) {
     out->set_text(*text);
   } else if (const auto* integer = std::get_if<int64_t>(&value)) {
     out->set_integer(*integer);
+  } else if (const auto* large = std::get_if<uint64_t>(&value)) {
+    out->set_unsigned_integer(*large);
   } else {
     out->set_boolean(std::get<bool>(value));
   }
@@ -364,6 +366,9 @@ StatusOr<OrderBy> ToOrderBy(const v1::OrderBy& message) {
   switch (message.start_from().value_case()) {
     case v1::OrderValue::kInteger:
       order.start_from = message.start_from().integer();
+      break;
+    case v1::OrderValue::kUnsignedInteger:
+      order.start_from = message.start_from().unsigned_integer();
       break;
     case v1::OrderValue::kNumber:
       order.start_from = message.start_from().number();

@@ -225,19 +225,10 @@ StatusOr<double> FormulaScorer::Evaluate(const Expression& term, const Subject& 
 
 StatusOr<PayloadValue> FormulaScorer::ValueAt(const PayloadPath& path,
                                               const Subject& subject) const {
-  std::vector<PayloadValue> found;
-  CollectValues(subject.payload, path, &found);
   std::vector<PayloadValue> values;
-  for (const PayloadValue value : found) {
-    simdjson::dom::array array;
-    if (value.get(array) != simdjson::SUCCESS) {
-      if (!value.is_null()) values.push_back(value);
-      continue;
-    }
-    for (const PayloadValue element : array) {
-      if (!element.is_null()) values.push_back(element);
-    }
-  }
+  CollectValues(subject.payload, path, &values);
+  FlattenArrays(&values);
+  std::erase_if(values, [](PayloadValue value) { return value.is_null(); });
   if (values.size() == 1) return values.front();
   const std::string name = path.ToString();
   if (values.size() > 1) {

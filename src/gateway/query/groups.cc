@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/json_object.h"
+#include "common/payload/json_writer.h"
 #include "common/payload/uuid.h"
 #include "gateway/query/query_filter.h"
 
@@ -14,12 +15,13 @@ namespace vectron::gateway {
 
 bool GroupCollector::Place(PayloadValue value) {
   std::string_view text;
-  int64_t number = 0;
   TallyValue key;
   if (value.get(text) == simdjson::SUCCESS) {
-    key = std::string(text);
-  } else if (value.get(number) == simdjson::SUCCESS) {
-    key = number;
+    const auto uuid = options_.merges_uuids ? CanonicalUuidValue(text) : std::nullopt;
+    key = uuid.value_or(std::string(text));
+  } else if (const std::optional<ExactNumber> integer = IntegerOf(value)) {
+    key = *integer > INT64_MAX ? TallyValue(static_cast<uint64_t>(*integer))
+                               : TallyValue(static_cast<int64_t>(*integer));
   } else {
     return false;
   }
@@ -28,7 +30,7 @@ bool GroupCollector::Place(PayloadValue value) {
   std::vector<size_t>& hits = groups_[it->second].hits;
   const size_t hit = hits_.size() - 1;
   const bool is_there = !hits.empty() && hits.back() == hit;  // it has the value twice
-  if (is_there || hits.size() == group_size_) return is_there;
+  if (is_there || hits.size() == options_.group_size) return is_there;
   hits.push_back(hit);
   return true;
 }
@@ -38,18 +40,12 @@ Status GroupCollector::Add(const std::vector<ScoredRecord>& hits) {
   for (const ScoredRecord& hit : hits) {
     if (!seen_.insert(hit.record.id).second) continue;
     VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser_.Parse(hit.record.payload));
-    CollectValues(payload, path_, &found);
+    CollectValues(payload, options_.path, &found);
     if (found.empty()) continue;
     hits_.push_back(hit);
     bool is_placed = false;
-    for (const PayloadValue value : found) {
-      simdjson::dom::array array;
-      if (value.get(array) != simdjson::SUCCESS) {
-        is_placed |= Place(value);
-        continue;
-      }
-      for (const PayloadValue element : array) is_placed |= Place(element);
-    }
+    FlattenArrays(&found);
+    for (const PayloadValue value : found) is_placed |= Place(value);
     if (!is_placed) hits_.pop_back();
   }
   return OkStatus();
@@ -57,34 +53,31 @@ Status GroupCollector::Add(const std::vector<ScoredRecord>& hits) {
 
 bool GroupCollector::is_complete() const {
   return has_enough() &&
-         std::all_of(groups_.begin(), groups_.begin() + static_cast<ptrdiff_t>(group_count_),
-                     [this](const Group& group) { return group.hits.size() == group_size_; });
+         std::all_of(
+             groups_.begin(), groups_.begin() + static_cast<ptrdiff_t>(options_.group_count),
+             [this](const Group& group) { return group.hits.size() == options_.group_size; });
 }
 
 std::string GroupCollector::MatchOf(const char* how,
                                     const std::vector<const Group*>& groups) const {
   std::string filter = R"({"must":[{"key":)";
-  AppendJsonString(path_.ToString(), &filter);
+  AppendJsonString(options_.path.ToString(), &filter);
   filter.append(R"(,"match":{")").append(how).append(R"(":[)");
+  JsonWriter json(&filter);
   for (const Group* group : groups) {
-    if (filter.back() != '[') filter.push_back(',');
-    if (const auto* text = std::get_if<std::string>(&group->value)) {
-      AppendJsonString(*text, &filter);
-    } else {
-      filter += std::to_string(std::get<int64_t>(group->value));
-    }
+    std::visit([&](const auto& value) { json.Value(value); }, group->value);
   }
   return filter + "]}}]}";
 }
 
 std::string GroupCollector::NextFilter() const {
   std::string has_value = R"({"must_not":[{"is_empty":{"key":)";
-  AppendJsonString(path_.ToString(), &has_value);
+  AppendJsonString(options_.path.ToString(), &has_value);
   std::vector<std::string> filters = {has_value + "}}]}"};
   if (!seen_.empty()) filters.push_back(WithoutIds({seen_.begin(), seen_.end()}));
   std::vector<const Group*> listed;
   for (size_t i = 0; i < (has_enough() ? best_count() : groups_.size()); ++i) {
-    const bool is_full = groups_[i].hits.size() == group_size_;
+    const bool is_full = groups_[i].hits.size() == options_.group_size;
     if (is_full != has_enough()) listed.push_back(&groups_[i]);
   }
   if (!listed.empty()) filters.push_back(MatchOf(has_enough() ? "any" : "except", listed));
@@ -94,10 +87,10 @@ std::string GroupCollector::NextFilter() const {
 StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool has_payload,
                                                                 size_t bytes_max) {
   const auto is_better = [this](size_t a, size_t b) {
-    if (ranking_ == Ranking::kAsFound) return false;
+    if (options_.ranking == Ranking::kAsFound) return false;
     const float score = hits_[a].score;
     const float other = hits_[b].score;
-    return ranking_ == Ranking::kSmallerFirst ? score < other : score > other;
+    return options_.ranking == Ranking::kSmallerFirst ? score < other : score > other;
   };
   groups_.resize(best_count());
   // A search for what is left may find better ones than the first did.
@@ -131,6 +124,7 @@ std::optional<PointId> PointIdOf(const TallyValue& value) {
   if (const auto* number = std::get_if<int64_t>(&value); number != nullptr && *number >= 0) {
     return PointId(static_cast<uint64_t>(*number));
   }
+  if (const auto* large = std::get_if<uint64_t>(&value)) return PointId(*large);
   const auto* text = std::get_if<std::string>(&value);
   if (text == nullptr) return std::nullopt;
   auto id = PointId::FromString(CanonicalUuid(*text).value_or(*text));

@@ -19,18 +19,24 @@ class GroupCollector {
   // How hits compare that came one after the other.
   enum class Ranking { kAsFound, kSmallerFirst, kLargerFirst };
 
-  GroupCollector(PayloadPath path, Ranking ranking, size_t group_count, size_t group_size)
-      : path_(std::move(path)),
-        ranking_(ranking),
-        group_count_(group_count),
-        group_size_(group_size) {}
+  struct Options {
+    PayloadPath path;
+    bool merges_uuids = false;  // all spellings of a UUID form one group
+    Ranking ranking = Ranking::kAsFound;
+    size_t group_count = 0;
+    size_t group_size = 0;
+  };
+
+  explicit GroupCollector(Options options) : options_(std::move(options)) {}
 
   // With their payloads, best first. CORRUPTION: one is no JSON.
   Status Add(const std::vector<ScoredRecord>& hits);
 
   // Whether there are as many groups as wanted; and whether the best ones are full, too.
-  bool has_enough() const { return groups_.size() >= group_count_; }
+  bool has_enough() const { return groups_.size() >= options_.group_count; }
   bool is_complete() const;
+  // The number of points that are in a group.
+  size_t point_count() const { return hits_.size(); }
   // What may still be of use: other points than before, of groups that are not full. Once there
   // are enough groups, of the best ones only.
   std::string NextFilter() const;
@@ -48,12 +54,9 @@ class GroupCollector {
   // Puts the last of hits_ into the group of the value. False: it is full, or the value has none.
   bool Place(PayloadValue value);
   std::string MatchOf(const char* how, const std::vector<const Group*>& groups) const;
-  size_t best_count() const { return std::min(group_count_, groups_.size()); }
+  size_t best_count() const { return std::min(options_.group_count, groups_.size()); }
 
-  const PayloadPath path_;
-  const Ranking ranking_;
-  const size_t group_count_;
-  const size_t group_size_;
+  const Options options_;
   std::vector<ScoredRecord> hits_;  // each once, in however many groups it is
   std::vector<Group> groups_;       // as they were found, which is by their best hits
   std::map<TallyValue, size_t> places_;

@@ -71,8 +71,17 @@ std::string PrefetchFilter(const QueryNode& node) {
 
 // Says in a formula's conditions how texts are read, as searches do in their filters.
 void AddAnalysis(const PayloadSchema& schema, Expression* formula) {
-  AddTextAnalysis(schema, &formula->condition);
+  AddIndexOptions(schema, &formula->condition);
   for (Expression& operand : formula->operands) AddAnalysis(schema, &operand);
+}
+
+// How many hits the query needs from the shards.
+uint32_t CandidateCount(const QueryTree& tree) {
+  const auto* nearest = std::get_if<NearestQuery>(&tree.query);
+  if (nearest != nullptr && nearest->mmr.has_value() && nearest->mmr->candidate_count > 0) {
+    return nearest->mmr->candidate_count;
+  }
+  return tree.limit + tree.offset;
 }
 
 Status CheckMmrCost(const QueryTree& tree, const VectorConfig& config) {
@@ -84,8 +93,8 @@ Status CheckMmrCost(const QueryTree& tree, const VectorConfig& config) {
         fmt::format("mmr compares points by one vector each, and '{}' is several", config.name));
   }
   constexpr uint64_t kSparseComponents = 256;
-  const uint64_t chosen = uint64_t{tree.limit} + tree.offset;
-  const uint64_t candidates = std::max<uint64_t>(chosen, nearest->mmr->candidate_count);
+  const uint64_t candidates = CandidateCount(tree);
+  const uint64_t chosen = std::min(uint64_t{tree.limit} + tree.offset, candidates);
   const uint64_t components = config.is_sparse() ? kSparseComponents : config.dimension;
   if (chosen * candidates <= kMmrComponentsMax / components) return OkStatus();
   return MakeError(Reason::kLimitExceeded,
@@ -289,10 +298,10 @@ Select QueryRun::SelectFor(const QueryNode& node) const {
 void QueryRun::AddSearch(QueryNode* node) {
   const QueryTree& tree = *node->tree;
   SearchQuery query = *node->search;
-  query.k = tree.limit + tree.offset;
-  if (const auto* nearest = std::get_if<NearestQuery>(&tree.query)) {
-    if (nearest->mmr.has_value()) query.k = std::max(query.k, nearest->mmr->candidate_count);
-  }
+  query.k = CandidateCount(tree);
+  // With MMR, the offset applies to the reranked hits, and all pages need the same candidates.
+  const auto* nearest = std::get_if<NearestQuery>(&tree.query);
+  if (nearest != nullptr && nearest->mmr.has_value()) query.offset = 0;
   std::string filter = FilterOf(*node);
   if (!node->prefetches.empty()) {
     filter = AllOf({WithIds(IdsOf(node->prefetches)), filter});
@@ -414,6 +423,7 @@ void QueryRun::TakeHits(QueryNode* node, std::vector<ScoredRecord> hits) {
   if (nearest != nullptr && nearest->mmr.has_value()) {
     const auto config = FindVectorConfig(config_, tree.vector_name);
     if (config.ok()) {
+      if (hits.size() > CandidateCount(tree)) hits.resize(CandidateCount(tree));  // unused spares
       hits = ChooseDiverse(std::move(hits), **config, nearest->mmr->diversity,
                            size_t{tree.limit} + tree.offset);
     }

@@ -1,7 +1,9 @@
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <utility>
 
+#include "common/payload/filter_analysis.h"
 #include "common/validation.h"
 #include "gateway/merge.h"
 #include "gateway/query/groups.h"
@@ -14,15 +16,17 @@ namespace {
 
 using Ranking = GroupCollector::Ranking;
 
-// What a fusion gives a hit depends on the others: among what earlier rounds left, the first would
-// have the best score again. So each round begins anew, with longer lists. There may be too few
-// groups, or too few points in one, however long these are: rounds are few.
-constexpr uint32_t kFusedWidening = 4;
-constexpr int kFusedRoundsMax = 3;
+// Enough for the candidates of most queries to be grouped in one round.
+constexpr uint32_t kFirstCandidateCount = 128;
+// Bounds the scan of a field whose values, such as fractions, cannot be grouped.
+constexpr int kEmptyRoundsMax = 12;
 
-bool HasFusion(const QueryTree& tree) {
-  return std::holds_alternative<FusionQuery>(tree.query) ||
-         std::any_of(tree.prefetches.begin(), tree.prefetches.end(), HasFusion);
+// Whether the query ranks a limited set of candidates. Another filter would change that set and the
+// fused scores, so later rounds read more of the same ranking instead of excluding full groups.
+bool HasFixedCandidates(const QueryTree& tree) {
+  const auto* nearest = std::get_if<NearestQuery>(&tree.query);
+  return !tree.prefetches.empty() ||
+         (nearest != nullptr && nearest->mmr.has_value() && nearest->mmr->candidate_count > 0);
 }
 
 // How the hits of a query compare by their scores.
@@ -44,14 +48,6 @@ uint32_t Times(uint32_t a, uint32_t b, uint32_t max) {
   return static_cast<uint32_t>(std::min<uint64_t>(uint64_t{a} * b, max));
 }
 
-// So that enough is left for the groups.
-void WidenPrefetches(uint32_t factor, uint32_t limit_max, QueryTree* tree) {
-  for (QueryTree& prefetch : tree->prefetches) {
-    prefetch.limit = Times(prefetch.limit, factor, limit_max);
-    WidenPrefetches(factor, limit_max, &prefetch);
-  }
-}
-
 class GroupRun : public std::enable_shared_from_this<GroupRun> {
  public:
   GroupRun(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
@@ -69,34 +65,37 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
         collection_, options_.deadline,
         [self = shared_from_this()](const StatusOr<rpc::CollectionInfo>& info) {
           if (!info.ok()) return self->reply_(info.status());
-          self->ranking_ = RankingOf(self->query_.query, info->config);
-          self->hit_count_ = self->query_.query.limit;
-          self->Begin(self->query_.group_size);
+          self->Begin(*info);
         });
   }
 
  private:
-  // Without any group, and with so many times as many hits.
-  void Begin(uint32_t factor) {
-    narrower_ = std::exchange(
-        groups_, std::make_unique<GroupCollector>(query_.group_by, ranking_, query_.query.limit,
-                                                  query_.group_size));
-    hit_count_ = Times(hit_count_, factor, limits_.k_max);
-    WidenPrefetches(factor, limits_.k_max, &query_.query);
+  void Begin(const rpc::CollectionInfo& info) {
+    const QueryTree& tree = query_.query;
+    grouping_ = {.path = query_.group_by,
+                 .merges_uuids = HasUuidIndex(info.payload_schema, query_.group_by),
+                 .ranking = RankingOf(tree, info.config),
+                 .group_count = tree.limit,
+                 .group_size = query_.group_size};
+    groups_.emplace(grouping_);
+    hit_count_ = Times(tree.limit, query_.group_size, limits_.k_max);
+    if (HasFixedCandidates(tree)) {
+      hit_count_ = std::max(hit_count_, std::min(kFirstCandidateCount, limits_.k_max));
+    }
     Search();
   }
 
   void Search() {
     QueryTree tree = query_.query;
     tree.limit = hit_count_;
-    tree.filter = AllOf({tree.filter, groups_->NextFilter()});
+    if (!HasFixedCandidates(tree)) tree.filter = AllOf({tree.filter, groups_->NextFilter()});
     Select select = select_;
     select.payload = true;
     std::vector<QueryTree> trees;
     trees.push_back(std::move(tree));
     gateway_->Query(collection_, std::move(trees), std::move(select), options_,
                     [self = shared_from_this()](StatusOr<SearchReport> report) {
-                      if (!report.ok()) return self->Fail(report.status());
+                      if (!report.ok()) return self->reply_(report.status());
                       self->TakeHits(*std::move(report));
                     });
   }
@@ -104,31 +103,20 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
   void TakeHits(SearchReport found) {
     const std::vector<ScoredRecord>& hits = found.results.front();
     AddSeen(found.token, &report_.token);
+    const bool is_fixed = HasFixedCandidates(query_.query);
+    if (is_fixed) groups_.emplace(grouping_);  // these hits supersede those of the last round
+    const size_t grouped_count = groups_->point_count();
     const Status status = groups_->Add(hits);
     if (!status.ok()) return reply_(status);
     report_.explanations.insert(report_.explanations.end(), found.explanations.begin(),
                                 found.explanations.end());
-    if (groups_->is_complete() || ++round_ == kGroupRoundsMax) return Finish();
-    if (HasFusion(query_.query)) {
-      const bool has_grown = hits.size() > std::exchange(fused_count_, hits.size());
-      return has_grown && round_ < kFusedRoundsMax ? Begin(kFusedWidening) : Finish();
+    if (groups_->is_complete() || hits.size() < hit_count_) return Finish();
+    if (is_fixed && hit_count_ == limits_.k_max) return Finish();
+    if (groups_->point_count() == grouped_count && ++empty_rounds_ == kEmptyRoundsMax) {
+      return Finish();
     }
-    // Prefetches bring no more than their limits at once, whatever there is.
-    const bool is_all =
-        hits.empty() || (hits.size() < hit_count_ && query_.query.prefetches.empty());
-    if (is_all) return Finish();
     hit_count_ = Times(hit_count_, 2, limits_.k_max);
     Search();
-  }
-
-  // Limits that only our own widening exceeds are no error of the client's.
-  void Fail(const Status& status) {
-    const Reason reason = ReasonOf(status);
-    const bool is_too_wide =
-        reason == Reason::kResponseTooLarge || reason == Reason::kLimitExceeded;
-    if (narrower_ == nullptr || !is_too_wide) return reply_(status);
-    groups_ = std::move(narrower_);
-    Finish();
   }
 
   void Finish() {
@@ -141,16 +129,14 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
   Gateway* const gateway_;
   const Limits limits_;
   const std::string collection_;
-  GroupQuery query_;
+  const GroupQuery query_;
   const Select select_;
   const RequestOptions options_;
   Reply<GroupsReport> reply_;
-  Ranking ranking_ = Ranking::kAsFound;
-  std::unique_ptr<GroupCollector> groups_;
-  std::unique_ptr<GroupCollector> narrower_;  // of before it began anew
-  uint32_t hit_count_ = 0;                    // of the next search
-  size_t fused_count_ = 0;                    // hits of the last one
-  int round_ = 0;
+  GroupCollector::Options grouping_;
+  std::optional<GroupCollector> groups_;
+  uint32_t hit_count_ = 0;  // the limit of the next round
+  int empty_rounds_ = 0;
   GroupsReport report_;
 };
 

@@ -14,9 +14,8 @@ namespace vectron::gateway {
 void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> queries, Select select, RequestOptions options,
                 Reply<SearchReport> reply);
-// Searches again, without the groups that are full, until there are enough, or no more hits; at
-// most kGroupRoundsMax times.
-inline constexpr int kGroupRoundsMax = 12;
+// Repeats the query until the best groups are full or no hits are left. With prefetches or an MMR
+// candidate limit, groups contain only those candidates, ranked as without grouping.
 void RunGroups(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
                Select select, RequestOptions options, Reply<GroupsReport> reply);
 

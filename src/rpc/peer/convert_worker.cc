@@ -275,7 +275,8 @@ struct Schema<CountResponse> {
 
 template <>
 struct Schema<FieldTally> {
-  static constexpr auto kFields = FieldsOf<FieldTally>(&FieldTally::path, &FieldTally::limit);
+  static constexpr auto kFields =
+      FieldsOf<FieldTally>(&FieldTally::path, &FieldTally::limit, &FieldTally::merges_uuids);
 };
 
 template <>

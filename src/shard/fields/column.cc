@@ -5,7 +5,9 @@
 #include <limits>
 #include <optional>
 #include <string_view>
-#include <type_traits>
+
+#include "common/check.h"
+#include "common/payload/uuid.h"
 
 namespace vectron::shard {
 namespace {
@@ -17,20 +19,19 @@ constexpr size_t kTextsMax = 4;
 template <typename Value>
 void AddRange(const OrderedValues<Value>& values, const NumberRange& range, Pace* pace,
               ::Roaring* found) {
-  const auto floor = [](double bound) {
-    constexpr double kEnd = 0x1p63;
-    if constexpr (std::is_same_v<Value, double>) return bound;
-    return bound >= kEnd    ? std::numeric_limits<Value>::max()
-           : bound <= -kEnd ? std::numeric_limits<Value>::lowest()
-                            : static_cast<Value>(std::floor(bound));
-  };
-  const double low = std::max(range.gte.value_or(-HUGE_VAL), range.gt.value_or(-HUGE_VAL));
-  const double high = std::min(range.lte.value_or(HUGE_VAL), range.lt.value_or(HUGE_VAL));
-  if (!(low <= high)) return;
-  // Large whole numbers are as doubles what others are: those beside the bounds are asked, too.
+  const ExactNumber low = std::max(range.gte.value_or(-HUGE_VALL), range.gt.value_or(-HUGE_VALL));
+  const ExactNumber high = std::min(range.lte.value_or(HUGE_VALL), range.lt.value_or(HUGE_VALL));
+  if (low > high) return;
   values.AddRange(
-      floor(std::nextafter(low, -HUGE_VAL)), floor(std::nextafter(high, HUGE_VAL)),
-      [&](Value value) { return range.Contain(static_cast<double>(value)); },
+      SaturatingCast<Value>(low), SaturatingCast<Value>(high),
+      [&](Value value) { return range.Contain(static_cast<ExactNumber>(value)); },
+      [pace] { return pace->GoesOn(); }, found);
+}
+
+template <typename Value>
+void AddEqual(const OrderedValues<Value>& values, Value value, Pace* pace, ::Roaring* found) {
+  values.AddRange(
+      value, value, [value](Value other) { return other == value; },
       [pace] { return pace->GoesOn(); }, found);
 }
 
@@ -42,28 +43,31 @@ void Column::Add(PayloadValue payload, const PayloadPath& path, uint32_t number)
   for (const PayloadValue value : values) {
     counts_[CountOf(value)].add(number);
     if (HasNull(value)) nulls_.add(number);
-    simdjson::dom::array array;
-    if (value.get(array) != simdjson::SUCCESS) {
-      AddValue(value, number);
-      continue;
-    }
-    for (const PayloadValue element : array) AddValue(element, number);
   }
+  FlattenArrays(&values);
+  size_t string_count = 0;
+  for (const PayloadValue value : values) {
+    AddValue(value, number);
+    if (value.is_string()) ++string_count;
+  }
+  has_multiple_strings_ |= string_count > 1;
 }
 
 void Column::AddValue(PayloadValue value, uint32_t number) {
   std::string_view text;
-  int64_t integer = 0;
-  double fraction = 0;
   bool boolean = false;
   if (value.get(text) == simdjson::SUCCESS) {
     AddString(text, number);
-  } else if (value.get(integer) == simdjson::SUCCESS) {
-    integers_.Insert(integer, number);
   } else if (value.get(boolean) == simdjson::SUCCESS) {
     booleans_[boolean ? 1 : 0].add(number);
-  } else if (value.get(fraction) == simdjson::SUCCESS) {
-    fractions_.Insert(fraction, number);
+  } else if (value.is_number()) {
+    if (const std::optional<ExactNumber> integer = IntegerOf(value)) {
+      *integer > INT64_MAX ? large_integers_.Insert(static_cast<uint64_t>(*integer), number)
+                           : integers_.Insert(static_cast<int64_t>(*integer), number);
+    }
+    if (value.type() == simdjson::dom::element_type::DOUBLE) {
+      fractions_.Insert(value.get_double().value_unsafe(), number);
+    }
   } else if (!value.is_null()) {
     others_.add(number);
     if (const std::optional<GeoPoint> place = GeoPointOf(value)) places_.Add(*place, number);
@@ -80,6 +84,9 @@ void Column::AddString(std::string_view text, uint32_t number) {
   }
   it->second.add(number);
   if (const std::optional<int64_t> time = ParseTimeUs(text)) times_.Insert(*time, number);
+  if (const auto uuid = CanonicalUuidValue(text); uuid.has_value() && *uuid != text) {
+    uuid_variants_[*uuid].add(number);
+  }
 }
 
 void Column::SetPostings(TextPostings postings) {
@@ -94,6 +101,13 @@ const TextPostings* Column::PostingsFor(const MatchText& match) const {
   const auto it = std::find_if(texts_.begin(), texts_.end(),
                                [&](const TextPostings& postings) { return postings.IsFor(match); });
   return it == texts_.end() ? nullptr : &*it;
+}
+
+bool Column::CanFind(const FieldCondition& condition) const {
+  return std::all_of(condition.tests.begin(), condition.tests.end(), [&](const ValueTest& test) {
+    const auto* const match = std::get_if<MatchText>(&test);
+    return match == nullptr || !match->uses_tokens() || PostingsFor(*match) != nullptr;
+  });
 }
 
 template <typename IsMeant>
@@ -127,53 +141,86 @@ Column::Numbers Column::Find(const FieldCondition& condition, const Numbers& all
 }
 
 void Column::FindBy(const MatchValues& match, Pace* pace, Found* found) const {
-  if (match.kind == MatchValues::Kind::kAny) {
-    for (const std::string& text : match.strings) {
-      const auto having = strings_.find(text);
-      if (having != strings_.end()) found->numbers |= having->second;
-    }
-    for (const int64_t value : match.integers) {
-      integers_.AddRange(
-          value, value, [value](int64_t other) { return other == value; },
-          [pace] { return pace->GoesOn(); }, &found->numbers);
-    }
-    if (match.boolean.has_value()) found->numbers |= having(*match.boolean);
-    return;
+  if (match.kind == MatchValues::Kind::kExcept) return FindExcept(match, pace, found);
+  for (const std::string& text : match.strings) {
+    const auto having = strings_.find(text);
+    if (having != strings_.end()) found->numbers |= having->second;
+    if (!match.compares_uuids) continue;
+    const auto variants = uuid_variants_.find(text);
+    if (variants != uuid_variants_.end()) found->numbers |= variants->second;
   }
+  for (const ExactNumber value : match.integers) {
+    if (value > INT64_MAX) {
+      AddEqual(large_integers_, static_cast<uint64_t>(value), pace, &found->numbers);
+    } else {
+      AddEqual(integers_, static_cast<int64_t>(value), pace, &found->numbers);
+    }
+  }
+  if (match.boolean.has_value()) found->numbers |= having(*match.boolean);
+}
+
+void Column::FindExcept(const MatchValues& match, Pace* pace, Found* found) const {
   for (const auto& [text, having] : strings_) {
     if (!pace->GoesOn()) return;
     if (!match.HasString(text)) found->numbers |= having;
   }
-  integers_.Ascend(std::numeric_limits<int64_t>::min(), [&](int64_t value, uint32_t number) {
-    if (!match.HasInteger(value)) found->listed.push_back(number);
+  const auto take_unlisted = [&](auto value, uint32_t number) {
+    if (!match.HasInteger(static_cast<ExactNumber>(value))) found->listed.push_back(number);
+    return pace->GoesOn();
+  };
+  integers_.Ascend(INT64_MIN, take_unlisted);
+  large_integers_.Ascend(0, take_unlisted);
+  fractions_.Ascend(-HUGE_VAL, [&](double value, uint32_t number) {
+    if (!IsIntegral(value)) found->listed.push_back(number);
     return pace->GoesOn();
   });
-  AddRange(fractions_, NumberRange(), pace, &found->numbers);
   found->numbers |= booleans_[0] | booleans_[1] | others_;
 }
 
+Column::Numbers Column::WithStrings(const ::Roaring& strings, Pace* pace) const {
+  std::vector<uint32_t> listed;
+  for (const uint32_t index : strings) {
+    if (!pace->GoesOn()) break;
+    const Numbers& having = strings_in_order_[index]->second;
+    listed.insert(listed.end(), having.begin(), having.end());
+  }
+  return SetOf(std::move(listed));
+}
+
 void Column::FindBy(const MatchText& match, Pace* pace, Found* found) const {
-  const auto take = [found](const String& string) {
+  const auto verify = [&](const String& string) {
+    if (!HasSequence(match, string.first)) return;
     found->listed.insert(found->listed.end(), string.second.begin(), string.second.end());
   };
-  const TextPostings* const postings = PostingsFor(match);
-  if (postings == nullptr) {
+  if (!match.uses_tokens()) {
     for (const String& string : strings_) {
       if (!pace->GoesOn()) return;
-      if (Passes(match, string.first)) take(string);
+      verify(string);
     }
     return;
   }
-  const bool is_phrase = match.kind == MatchText::Kind::kPhrase;
-  for (const uint32_t index : postings->Find(match)) {
-    if (!pace->GoesOn()) return;
-    const String& string = *strings_in_order_[index];
-    if (!is_phrase || Passes(match, string.first)) take(string);
+  const TextPostings* const postings = PostingsFor(match);
+  VECTRON_CHECK(postings != nullptr);
+  if (match.kind == MatchText::Kind::kPhrase) {
+    for (const uint32_t index : postings->Find(match)) {
+      if (!pace->GoesOn()) return;
+      verify(*strings_in_order_[index]);
+    }
+  } else if (match.kind == MatchText::Kind::kAny || !has_multiple_strings_) {
+    found->numbers |= WithStrings(postings->Find(match), pace);
+  } else if (!match.tokens.empty()) {
+    // The tokens may be in different strings of a point: intersect points rather than strings.
+    Numbers with_all = WithStrings(postings->FindToken(match.tokens[0]), pace);
+    for (size_t i = 1; i < match.tokens.size() && !with_all.isEmpty(); ++i) {
+      with_all &= WithStrings(postings->FindToken(match.tokens[i]), pace);
+    }
+    found->numbers |= with_all;
   }
 }
 
 void Column::FindBy(const NumberRange& range, Pace* pace, Found* found) const {
   AddRange(integers_, range, pace, &found->numbers);
+  AddRange(large_integers_, range, pace, &found->numbers);
   AddRange(fractions_, range, pace, &found->numbers);
 }
 

@@ -35,6 +35,8 @@ class Column {
 
   // What the payload of a version has there.
   void Add(PayloadValue payload, const PayloadPath& path, uint32_t number);
+  // Whether the column has the text postings that the condition needs. Find requires it.
+  bool CanFind(const FieldCondition& condition) const;
   // Those of `all` that the condition holds for, and maybe versions that `all` has not. Ends early,
   // with some of them, when `pace` does.
   Numbers Find(const FieldCondition& condition, const Numbers& all, Pace* pace) const;
@@ -47,13 +49,17 @@ class Column {
   const std::vector<const String*>& strings_in_order() const { return strings_in_order_; }
 
   const Strings& strings() const { return strings_; }
+  // By canonical UUID, the versions that have it in another spelling.
+  const StringMap<Numbers>& uuid_variants() const { return uuid_variants_; }
   const OrderedValues<int64_t>& integers() const { return integers_; }
+  const OrderedValues<uint64_t>& large_integers() const { return large_integers_; }
   const OrderedValues<double>& fractions() const { return fractions_; }
   const OrderedValues<int64_t>& times() const { return times_; }
   const Numbers& having(bool value) const { return booleans_[value ? 1 : 0]; }
   // How many values there are, of which one that several points have may count several times.
   size_t value_count() const {
-    return strings_.size() + integers_.size() + fractions_.size() + times_.size() + places_.size();
+    return strings_.size() + integers_.size() + large_integers_.size() + fractions_.size() +
+           times_.size() + places_.size();
   }
   // About what they take.
   size_t value_bytes() const { return string_bytes_ + kBytesPerValue * value_count(); }
@@ -67,12 +73,16 @@ class Column {
   template <typename IsMeant>
   Numbers WithCount(const IsMeant& is_meant) const;
 
+  // The versions that have one of `strings`, which are positions in strings_in_order_.
+  Numbers WithStrings(const ::Roaring& strings, Pace* pace) const;
+
   // What one test finds goes to either.
   struct Found {
     Numbers numbers;
     std::vector<uint32_t> listed;  // in any order
   };
   void FindBy(const MatchValues& match, Pace* pace, Found* found) const;
+  void FindExcept(const MatchValues& match, Pace* pace, Found* found) const;
   void FindBy(const MatchText& match, Pace* pace, Found* found) const;
   void FindBy(const NumberRange& range, Pace* pace, Found* found) const;
   void FindBy(const TimeRange& range, Pace* pace, Found* found) const;
@@ -84,10 +94,14 @@ class Column {
   Strings strings_;
   size_t string_bytes_ = 0;
   std::vector<const String*> strings_in_order_;
-  std::vector<TextPostings> texts_;  // by analysis; of all strings
+  std::vector<TextPostings> texts_;    // by analysis; of all strings
+  bool has_multiple_strings_ = false;  // some version has more than one
+  StringMap<Numbers> uuid_variants_;
+  // A number such as 2.0 is stored twice: it matches as an integer and is returned as a double.
   OrderedValues<int64_t> integers_;
-  OrderedValues<double> fractions_;  // and what no int64 holds
-  OrderedValues<int64_t> times_;     // strings that are dates: microseconds
+  OrderedValues<uint64_t> large_integers_;  // above INT64_MAX
+  OrderedValues<double> fractions_;
+  OrderedValues<int64_t> times_;  // strings that are dates: microseconds
   GeoColumn places_;
   Numbers booleans_[2];
   Numbers others_;                             // objects, and arrays in arrays

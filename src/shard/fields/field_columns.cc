@@ -150,11 +150,7 @@ bool FieldColumns::Covers(const Filter& filter, const PayloadPath* path,
   bool has_all = path == nullptr || column_at(*path) != nullptr || gets_none(*path);
   ForEachField(filter, [&](const FieldCondition& field) {
     const Column* const column = column_at(field.path);
-    has_all = has_all && (column != nullptr || gets_none(field.path));
-    if (column == nullptr) return;
-    ForEachTextMatch(field, [&](const MatchText& match) {
-      has_all = has_all && column->PostingsFor(match) != nullptr;
-    });
+    has_all = has_all && (column != nullptr ? column->CanFind(field) : gets_none(field.path));
   });
   return has_all;
 }
@@ -437,7 +433,7 @@ std::optional<FieldColumns::Numbers> FieldColumns::FindInColumns(const Condition
   const std::shared_lock lock(mutex_);
   if (const auto* field = std::get_if<FieldCondition>(&condition.body)) {
     const Column* const column = ColumnAt(field->path.ToString(), search.moment);
-    if (column == nullptr) return std::nullopt;
+    if (column == nullptr || !column->CanFind(*field)) return std::nullopt;
     return column->Find(*field, search.moment.visible, search.pace);
   }
   if (const auto* has_id = std::get_if<HasId>(&condition.body)) {

@@ -190,7 +190,7 @@ TEST_F(FilteredShardTest, AnswersAreThoseOfThePayloadsWhileTheseChange) {
     PayloadSchema schema = {{"x", text}};
     text.text.max_token_len = 1 + random_.Below(6);
     schema["y"] = text;
-    AddTextAnalysis(schema, &filter);
+    AddIndexOptions(schema, &filter);
     const std::set<PointId> expected = ByPayloads(filter);
     ASSERT_EQ(ByScrolling(filter), expected) << filter;
     ASSERT_EQ(*shard_->Count(filter), expected.size()) << filter;

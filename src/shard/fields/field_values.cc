@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <cmath>
+#include <iterator>
 #include <limits>
 #include <mutex>
 #include <utility>
 
 #include "common/payload/order.h"
+#include "common/payload/uuid.h"
 #include "common/random.h"
 #include "shard/fields/field_columns.h"
 
@@ -74,41 +76,45 @@ class FrequentValues {
   std::vector<Counted> kept_;  // with a limit: a heap, the last in front
 };
 
+Status CountStrings(const Column& column, const FieldTally& tally, const Column::Numbers& selected,
+                    Pace* pace, FrequentValues* frequent) {
+  for (const auto& [text, having] : column.strings()) {
+    if (!pace->GoesOn()) return pace->status();
+    const auto uuid = tally.merges_uuids ? CanonicalUuidValue(text) : std::nullopt;
+    if (uuid.has_value() && column.uuid_variants().contains(*uuid)) continue;  // counted below
+    VECTRON_RETURN_IF_ERROR(frequent->Add(text, having.and_cardinality(selected)));
+  }
+  if (!tally.merges_uuids) return OkStatus();
+  for (auto [uuid, having] : column.uuid_variants()) {
+    if (!pace->GoesOn()) return pace->status();
+    const auto canonical = column.strings().find(uuid);
+    if (canonical != column.strings().end()) having |= canonical->second;
+    VECTRON_RETURN_IF_ERROR(frequent->Add(uuid, having.and_cardinality(selected)));
+  }
+  return OkStatus();
+}
+
+template <typename Integer>
+Status CountIntegers(const OrderedValues<Integer>& values, const Column::Numbers& selected,
+                     Pace* pace, FrequentValues* frequent) {
+  Integer value = 0;
+  uint64_t count = 0;
+  Status added;
+  values.Ascend(std::numeric_limits<Integer>::min(), [&](Integer next, uint32_t number) {
+    if (next != value) added = frequent->Add(value, std::exchange(count, 0));
+    value = next;
+    if (selected.contains(number)) ++count;
+    return added.ok() && pace->GoesOn();
+  });
+  VECTRON_RETURN_IF_ERROR(added);
+  VECTRON_RETURN_IF_ERROR(pace->status());
+  return frequent->Add(value, count);
+}
+
 struct Entry {
   OrderValue value;
   uint32_t number = 0;
 };
-
-// An integer or a double no later in the order than `start`, and nearly it.
-void SetBelow(const OrderValue& start, int64_t* below) {
-  if (const auto* integer = std::get_if<int64_t>(&start)) {
-    *below = *integer;
-    return;
-  }
-  const double whole = std::floor(std::get<double>(start));
-  constexpr double kEnd = 0x1p63;
-  *below = whole >= kEnd   ? std::numeric_limits<int64_t>::max()
-           : whole < -kEnd ? std::numeric_limits<int64_t>::min()
-                           : static_cast<int64_t>(whole);
-}
-void SetBelow(const OrderValue& start, double* below) {
-  const auto* const fraction = std::get_if<double>(&start);
-  *below = fraction != nullptr
-               ? *fraction
-               : std::nextafter(static_cast<double>(std::get<int64_t>(start)), -HUGE_VAL);
-}
-// The other way round.
-void SetAbove(const OrderValue& start, int64_t* above) {
-  SetBelow(start, above);
-  const bool is_whole = std::holds_alternative<int64_t>(start);
-  if (!is_whole && *above < std::numeric_limits<int64_t>::max()) ++*above;
-}
-void SetAbove(const OrderValue& start, double* above) {
-  const auto* const fraction = std::get_if<double>(&start);
-  *above = fraction != nullptr
-               ? *fraction
-               : std::nextafter(static_cast<double>(std::get<int64_t>(start)), HUGE_VAL);
-}
 
 // The first `count_max` that are selected, and what equals the last of them.
 template <typename Value>
@@ -131,15 +137,9 @@ Status TakeFirst(const OrderedValues<Value>& values, const OrderBy& order,
     ++count;
     return true;
   };
-  if (order.is_descending) {
-    Value from = std::numeric_limits<Value>::max();
-    if (order.start_from.has_value()) SetAbove(*order.start_from, &from);
-    values.Descend(from, take);
-  } else {
-    Value from = std::numeric_limits<Value>::lowest();
-    if (order.start_from.has_value()) SetBelow(*order.start_from, &from);
-    values.Ascend(from, take);
-  }
+  const OrderValue start = order.start_from.value_or(order.is_descending ? HUGE_VAL : -HUGE_VAL);
+  const auto from = SaturatingCast<Value>(ToExactNumber(start));
+  order.is_descending ? values.Descend(from, take) : values.Ascend(from, take);
   return pace->status();
 }
 
@@ -174,24 +174,9 @@ StatusOr<TallyResult> FieldColumns::Tally(const FieldTally& tally, const Numbers
   FrequentValues frequent(tally.limit, bytes_max);
   const auto count_all = [&](const Column& column) -> Status {
     Pace pace(go_on);
-    for (const auto& [text, having] : column.strings()) {
-      if (!pace.GoesOn()) return pace.status();
-      VECTRON_RETURN_IF_ERROR(frequent.Add(text, having.and_cardinality(selected)));
-    }
-    int64_t value = 0;
-    uint64_t count = 0;
-    Status added;
-    column.integers().Ascend(std::numeric_limits<int64_t>::min(),
-                             [&](int64_t next, uint32_t number) {
-                               if (next != value)
-                                 added = frequent.Add(value, std::exchange(count, 0));
-                               value = next;
-                               if (selected.contains(number)) ++count;
-                               return added.ok() && pace.GoesOn();
-                             });
-    VECTRON_RETURN_IF_ERROR(added);
-    VECTRON_RETURN_IF_ERROR(pace.status());
-    VECTRON_RETURN_IF_ERROR(frequent.Add(value, count));
+    VECTRON_RETURN_IF_ERROR(CountStrings(column, tally, selected, &pace, &frequent));
+    VECTRON_RETURN_IF_ERROR(CountIntegers(column.integers(), selected, &pace, &frequent));
+    VECTRON_RETURN_IF_ERROR(CountIntegers(column.large_integers(), selected, &pace, &frequent));
     for (const bool truth : {false, true}) {
       const Numbers& having = column.having(truth);
       VECTRON_RETURN_IF_ERROR(frequent.Add(truth, having.and_cardinality(selected)));
@@ -214,20 +199,28 @@ StatusOr<std::vector<FieldColumns::Place>> FieldColumns::InOrder(const OrderBy& 
   const auto put_in_order = [&](const Column& column) -> Status {
     std::vector<Entry> entries;
     Pace pace(go_on);
-    VECTRON_RETURN_IF_ERROR(
-        TakeFirst(column.integers(), order, selected, count_max, &pace, &entries));
-    VECTRON_RETURN_IF_ERROR(
-        TakeFirst(column.fractions(), order, selected, count_max, &pace, &entries));
-    VECTRON_RETURN_IF_ERROR(TakeFirst(column.times(), order, selected, count_max, &pace, &entries));
-    const size_t count = std::min(entries.size(), count_max);
-    std::partial_sort(entries.begin(), entries.begin() + static_cast<std::ptrdiff_t>(count),
-                      entries.end(), [&](const Entry& a, const Entry& b) {
-                        if (IsOrderedBefore(a.value, b.value)) return !order.is_descending;
-                        if (IsOrderedBefore(b.value, a.value)) return order.is_descending;
-                        return ids_[a.number] < ids_[b.number];
-                      });
-    for (size_t i = 0; i < count; ++i)
-      places.push_back({entries[i].value, ids_[entries[i].number]});
+    const auto is_before = [&](const Entry& a, const Entry& b) {
+      const ExactNumber x = ToExactNumber(a.value);
+      const ExactNumber y = ToExactNumber(b.value);
+      return x != y ? (x < y) != order.is_descending : ids_[a.number] < ids_[b.number];
+    };
+    const auto merge = [&](const auto& values) -> Status {
+      std::vector<Entry> more;
+      VECTRON_RETURN_IF_ERROR(TakeFirst(values, order, selected, count_max, &pace, &more));
+      const auto end = more.begin() + static_cast<ptrdiff_t>(std::min(more.size(), count_max));
+      std::partial_sort(more.begin(), end, more.end(), is_before);
+      const std::vector<Entry> earlier = std::exchange(entries, {});
+      std::set_union(earlier.begin(), earlier.end(), more.begin(), end, std::back_inserter(entries),
+                     is_before);
+      return OkStatus();
+    };
+    // Doubles first: 2.0 is also among the integers, and the union keeps the earlier entry.
+    VECTRON_RETURN_IF_ERROR(merge(column.fractions()));
+    VECTRON_RETURN_IF_ERROR(merge(column.integers()));
+    VECTRON_RETURN_IF_ERROR(merge(column.large_integers()));
+    VECTRON_RETURN_IF_ERROR(merge(column.times()));
+    if (entries.size() > count_max) entries.resize(count_max);
+    for (const Entry& entry : entries) places.push_back({entry.value, ids_[entry.number]});
     return OkStatus();
   };
   VECTRON_RETURN_IF_ERROR(WithColumn(order.path, selected, moment, go_on, put_in_order));

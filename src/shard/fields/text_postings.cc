@@ -30,4 +30,9 @@ void TextPostings::Add(std::string_view string) {
   return found;
 }
 
+::Roaring TextPostings::FindToken(std::string_view token) const {
+  const auto it = having_.find(token);
+  return it == having_.end() ? ::Roaring() : it->second;
+}
+
 }  // namespace vectron::shard

@@ -30,8 +30,10 @@ class TextPostings {
   // The next string.
   void Add(std::string_view string);
   size_t string_count() const { return string_count_; }
-  // Those that have the tokens. That is what it asks for; of kPhrase it is less than that.
+  // The strings that have all of the tokens, or one for kAny. Ignores their order.
   ::Roaring Find(const MatchText& match) const;
+  // The strings that have this token.
+  ::Roaring FindToken(std::string_view token) const;
 
  private:
   std::shared_ptr<const TextAnalyzer> analyzer_;

@@ -3,7 +3,7 @@
 #include <charconv>
 #include <string>
 
-#include "common/payload/value_test.h"
+#include "common/payload/datetime.h"
 #include "gateway/rest/dialect/fields.h"
 
 namespace vectron::gateway::rest {
@@ -25,17 +25,13 @@ Status ReadStart(JsonReader* json, std::optional<OrderValue>* start) {
   std::string_view text;
   VECTRON_RETURN_IF_ERROR(json->ReadRaw(&text));
   const char* const end = text.data() + text.size();
-  int64_t integer = 0;
-  if (const auto read = std::from_chars(text.data(), end, integer);
-      read.ec == std::errc() && read.ptr == end) {
-    *start = integer;
-    return OkStatus();
-  }
-  double fraction = 0;
-  const auto read = std::from_chars(text.data(), end, fraction);
-  if (read.ec != std::errc() || read.ptr != end) return json->Error("the number is out of range");
-  *start = fraction;
-  return OkStatus();
+  const auto read_as = [&](auto number) {
+    const auto read = std::from_chars(text.data(), end, number);
+    *start = number;
+    return read.ec == std::errc() && read.ptr == end;
+  };
+  if (read_as(int64_t{0}) || read_as(uint64_t{0}) || read_as(0.0)) return OkStatus();
+  return json->Error("the number is out of range");
 }
 
 Status ReadDirection(JsonReader* json, bool* is_descending) {

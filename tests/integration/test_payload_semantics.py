@@ -1,0 +1,150 @@
+"""Integers, UUIDs and text mean the same in every operation, over REST and gRPC."""
+
+import operator
+import uuid
+
+import grpc
+import pytest
+
+T = 1_800_000_000_000_000_000
+INTEGERS = [-2**63, -2**63 + 1, -T - 1, -T, 0, 2**53, 2**53 + 1, T, T + 1, T + 2,
+            2**63 - 1, 2**63, 2**63 + 1, 2**64 - 2, 2**64 - 1]
+BOUNDS = {"gt": operator.gt, "gte": operator.ge, "lt": operator.lt, "lte": operator.le}
+
+
+class Collection:
+    """Point i has values[i] in the field `v`, and again in the nested field `items[].v`."""
+
+    def __init__(self, server, values, index=None):
+        self.server = server
+        self.name = uuid.uuid4().hex
+        self.call("", {"vectors": {"size": 1, "distance": "Euclid"}, "shard_number": 2}, "PUT")
+        for field in ("v", "items[].v") if index else ():
+            self.call("/index", {"field_name": field, "field_schema": index}, "PUT")
+        self.call("/points", {"points": [
+            {"id": i, "vector": [i], "payload": {"v": value, "items": [{"v": value}]}}
+            for i, value in enumerate(values)]}, "PUT")
+
+    def call(self, route, body, method="POST"):
+        status, response = self.server.http(method, f"/collections/{self.name}{route}", body)
+        assert status == 200, response
+        return response["result"]
+
+    def scroll(self, field="id", **body):
+        return [one[field] for one in self.call("/points/scroll", body | {"limit": 99})["points"]]
+
+    def find(self, **test):
+        """Matching ids. The nested form reads payloads instead of columns, and must agree."""
+        condition = {"should": {"key": "v", **test}}
+        ids = self.scroll(filter=condition)
+        nested = {"must": {"nested": {"key": "items", "filter": condition}}}
+        assert self.scroll(filter=nested) == ids
+        return ids
+
+    def facet(self):
+        hits = self.call("/facet", {"key": "v", "limit": 99})["hits"]
+        return [(hit["value"], hit["count"]) for hit in hits]
+
+    def groups(self, limit=99, size=9):
+        body = {"query": [0], "group_by": "v", "limit": limit, "group_size": size}
+        return [(group["id"], [hit["id"] for hit in group["hits"]])
+                for group in self.call("/points/query/groups", body)["groups"]]
+
+
+@pytest.mark.parametrize("index", [None, "integer"])
+def test_integers_are_exact_over_rest(shared_server, index):
+    points = Collection(shared_server, INTEGERS, index)
+    for bound in [*INTEGERS, float(T), 2.0**63, 2.0**64, -.5, 1e300, -1e300]:
+        for name, holds in BOUNDS.items():
+            assert points.find(range={name: bound}) == [
+                i for i, value in enumerate(INTEGERS) if holds(value, bound)], (name, bound)
+        order = {"key": "v", "start_from": bound}
+        assert points.scroll("order_value", order_by=order) == [v for v in INTEGERS if v >= bound]
+        assert points.scroll("order_value", order_by=order | {"direction": "desc"}) == [
+            v for v in reversed(INTEGERS) if v <= bound]
+    for i, value in enumerate(INTEGERS):
+        assert points.find(match={"value": value}) == [i]
+        assert points.find(match={"except": [v for v in INTEGERS if v != value]}) == [i]
+    assert points.facet() == [(value, 1) for value in INTEGERS]
+    assert points.groups() == [(value, [i]) for i, value in enumerate(INTEGERS)]
+    points.call("/points/delete", {"filter": {"must": {"key": "v", "range": {"lte": T}}}})
+    assert points.scroll("order_value", order_by="v") == [v for v in INTEGERS if v > T]
+
+
+def test_integers_are_exact_over_grpc(shared_server, grpc_api):
+    name = Collection(shared_server, INTEGERS).name
+    v1 = grpc_api.messages
+
+    def unwrap(message):
+        return getattr(message, message.WhichOneof("value"))
+
+    with grpc.insecure_channel(shared_server.grpc_address) as channel:
+        db = grpc_api.stub(channel)
+
+        def count(**test):
+            condition = {"must": [{"field": {"path": "v", **test}}]}
+            return db.Count(v1.CountRequest(collection=name, filter=condition)).count
+
+        for i, value in enumerate(INTEGERS):
+            kind = "integer" if value < 2**63 else "unsigned_integer"
+            range_kind = "integer_range" if value < 2**63 else "unsigned_range"
+            assert count(**{range_kind: {"lt": value}}) == i
+            assert count(range={"lte": float(value)}) == sum(v <= float(value) for v in INTEGERS)
+            assert count(any_of={kind + "s": [value]}) == 1
+            query = {"order_by": {"path": "v", "start_from": {kind: value}}, "limit": 99}
+            [result] = db.QueryPoints(v1.QueryPointsRequest(collection=name, queries=[query])).results
+            assert [unwrap(hit.order_value) for hit in result.points] == INTEGERS[i:]
+        counts = db.Facet(v1.FacetRequest(collection=name, path="v", limit=99)).counts
+        groups = db.QueryGroups(
+            v1.QueryGroupsRequest(collection=name, group_by="v", query={"limit": 99})).groups
+        for listed in counts, groups:
+            assert [unwrap(one.value) for one in listed] == INTEGERS
+
+
+def test_an_integral_float_equals_the_integer(shared_server):
+    points = Collection(shared_server, [2, 2.0, [2, 2.0], 2.5])
+    assert points.find(match={"value": 2}) == [0, 1, 2]
+    assert points.find(match={"except": [2]}) == [3]
+    assert points.facet() == [(2, 3)]
+    assert points.groups() == [(2, [0, 1, 2])]
+    assert points.scroll(order_by="v") == [0, 1, 2, 3]
+
+
+def test_a_uuid_index_equates_spellings(shared_server):
+    one, other = uuid.UUID(int=0xabc), uuid.UUID(int=0xdef)
+    values = [str(one), str(one).upper(), [one.hex, one.urn.upper()], f"{{{other}}}", "none"]
+    points = Collection(shared_server, values, "uuid")
+    assert points.find(match={"value": one.hex}) == [0, 1, 2]
+    assert points.find(match={"any": [other.urn, "none"]}) == [3, 4]
+    assert points.find(match={"except": [one.urn]}) == [3, 4]
+    assert points.facet() == [(str(one), 3), (str(other), 1), ("none", 1)]
+    assert points.groups(limit=2, size=1) == [(str(one), [0]), (str(other), [3])]
+
+    keywords = Collection(shared_server, values, "keyword")
+    assert keywords.find(match={"value": str(one)}) == [0]
+    assert len(keywords.facet()) == 6
+
+
+@pytest.mark.parametrize("index", [None, {"type": "text", "phrase_matching": True}])
+def test_text_tokens_span_array_elements_but_phrases_do_not(shared_server, index):
+    points = Collection(shared_server, [["red apple", "green pear"], "Good cheap coffee"], index)
+    assert points.find(match={"text": "red pear"}) == [0]
+    assert points.find(match={"text": "good coffee"}) == [1]
+    assert points.find(match={"text": "red coffee"}) == []
+    assert points.find(match={"phrase": "Green pear"}) == [0]
+    assert points.find(match={"phrase": "apple green"}) == []
+
+
+def test_bm25_finds_a_word_missing_from_the_dictionary(shared_server):
+    def document(text):
+        return {"text": text, "model": "qdrant/bm25",
+                "options": {"tokenizer": "multilingual", "min_token_len": 2}}
+
+    path = "/collections/bm25"
+    shared_server.http("PUT", path, {"sparse_vectors": {"words": {}}})
+    shared_server.http("PUT", path + "/points", {"points": [
+        {"id": i, "vector": {"words": document(text)}}
+        for i, text in enumerate(["我们使用缓存来加速", "缓慢的存款"])]})
+    _, response = shared_server.http("POST", path + "/points/query",
+                                     {"query": document("缓存"), "using": "words"})
+    assert [hit["id"] for hit in response["result"]["points"]] == [0]
