@@ -1,0 +1,215 @@
+"""Random points, filters and queries, determined by a seed.
+
+Value pools are small so that conditions often land exactly on stored values. Inputs that would hit
+an intended difference (test_qdrant_edge.py) are not generated.
+"""
+
+import datetime
+import random
+import uuid
+
+from engines import DIMENSION, METRICS
+
+POINT_COUNT = 100
+LARGE = 1_800_000_000_000_000_000
+WORDS = ("red Red pear pears apple running runs the a café CAFÉ cafe über Straße мир Мир "
+         "it's x-ray 42 3.14 snake_case").split()
+CHINESE_WORDS = "缓存 内存 线程 日志 集群 算法 网络 学生".split()
+
+# Vectron must return the same results with and without these.
+OPTIONAL_INDEXES = {
+    "keyword": "keyword", "integer": "integer", "float": "float", "bool": "bool", "geo": "geo",
+    "datetime": "datetime", "text": {"type": "text", "phrase_matching": True},
+    "items[].keyword": "keyword",
+}
+
+
+class Generator(random.Random):
+    def __init__(self, seed):
+        super().__init__(seed)
+        # These define what a condition matches, so every collection has them.
+        self.required_indexes = {
+            "uuid": "uuid",
+            "chinese": {"type": "text", "tokenizer": "multilingual", "min_token_len": 2},
+            **{name: self._text_index(name) for name in ("word", "whitespace", "prefix")}}
+        self._fields = [name for name in (*OPTIONAL_INDEXES, *self.required_indexes, "mixed")
+                        if "." not in name]
+
+    def _some(self, make, low, high):
+        return [make() for _ in range(self.randint(low, high))]
+
+    def _subset(self, options):
+        return {key: value for key, value in options.items() if self.random() < .5}
+
+    def _text_index(self, tokenizer):
+        return {"type": "text", "tokenizer": tokenizer, "phrase_matching": True} | self._subset({
+            "lowercase": False, "ascii_folding": True, "min_token_len": 2, "max_token_len": 5,
+            "stopwords": {"custom": ["the", "a"]},
+            "stemmer": {"type": "snowball", "language": "english"}})
+
+    def value(self, field):
+        match field:
+            case "keyword":
+                return self.choice(["", "a", "A", "ab", "b a", "é", "1", 'q"\\'])
+            case "integer":
+                return self.choice([0, 0, LARGE, -LARGE, 2**53]) + self.randint(-2, 2)
+            case "float":
+                return self.choice([self.randint(-3, 3), self.randint(-9, 9) / 10, 1e30])
+            case "bool":
+                return self.random() < .5
+            case "geo":
+                # Qdrant does not preserve the last digit of a full-precision float.
+                return {"lat": round(self.uniform(-80, 80), 8),
+                        "lon": round(self.uniform(-180, 180), 8)}
+            case "datetime":
+                return self._datetime()
+            case "uuid":
+                one = uuid.UUID(int=0xabcdef << self.randrange(4))
+                return self.choice([str(one), str(one).upper(), one.hex, one.urn, f"{{{one}}}"])
+            case "chinese":
+                return "，".join(self.sample(CHINESE_WORDS, self.randint(1, 2)))
+            case "mixed":
+                return self.choice([None, 1, 2, 1.5, True, "1", "a", {}, {"a": 1}, [1], []])
+        return self.choice([" ", ", "]).join(self.choices(WORDS, k=self.randint(1, 4)))
+
+    def _datetime(self):
+        zone = datetime.timezone(datetime.timedelta(hours=self.choice([0, 0, 9, -3.5])))
+        time = datetime.datetime(self.choice([1969, 2024]), 3, self.randint(1, 2),
+                                 microsecond=self.randrange(3), tzinfo=datetime.timezone.utc)
+        return time.astimezone(zone).strftime("%Y-%m-%d" + self.choice([
+            "", " %H:%M", "T%H:%M", " %H:%M:%S", "T%H:%M:%S.%f", "T%H:%M:%S.%f%z", " %H:%M:%S %z",
+            "t%H:%M:%Sz", "T%H:%M:%S.%f999Z", " %H:%M:%S UTC", "T%H:%M:%S+01", "T%H:%M:%S-01:30"]))
+
+    def _object(self, fields):
+        def stored(field):
+            shapes = [self.value(field), self._some(lambda: self.value(field), 0, 3), None]
+            return self.choices(shapes, weights=[6, 3, 1])[0]
+
+        return {field: stored(field) for field in fields if self.random() < .85}
+
+    def _vector(self, using):
+        if using != "sparse":
+            return [self.gauss(0, 1) for _ in range(DIMENSION)]
+        indices = sorted(self.sample(range(12), self.randint(1, 3)))
+        return {"indices": indices, "values": [self.uniform(.1, 2) for _ in indices]}
+
+    def point(self, point_id):
+        items = self._some(lambda: self._object(["keyword", "float", "mixed"]), 0, 3)
+        names = self.sample([*METRICS, "sparse"], self.randint(4, 5))
+        return {"id": point_id, "vector": {name: self._vector(name) for name in names},
+                "payload": self._object(self._fields) | {"items": items}}
+
+    def _bounds(self, make):
+        names = self.choice([["gt"], ["gte"], ["lt"], ["lte"], ["gt", "lte"], ["gte", "lt"]])
+        return {name: make() for name in names}
+
+    def _match(self, make):
+        kind = self.choice(["value", "any", "except"])
+        return {"match": {kind: make() if kind == "value" else self._some(make, 1, 3)}}
+
+    def _area(self):
+        a, b, c = sorted(self._some(lambda: self.value("geo"), 3, 3), key=lambda at: -at["lat"])
+        c["lon"] = (a["lon"] + self.uniform(10, 200) + 180) % 360 - 180
+        return self.choice([{"geo_radius": {"center": b, "radius": self.uniform(1e5, 9e6)}},
+                            {"geo_bounding_box": {"top_left": a, "bottom_right": c}},
+                            {"geo_polygon": {"exterior": {"points": [a, b, c, a]}}}])
+
+    def _test(self, field):
+        def make():
+            return self.value(field)
+
+        match field:
+            case "keyword" if self.random() < .3:
+                return {"match": {self.choice(["prefix", "substring"]): make()}}
+            case "integer" if self.random() < .5:
+                return {"range": self._bounds(lambda: float(make()) + self.choice([0, .5]))}
+            case "keyword" | "integer" | "uuid":
+                return self._match(make)
+            case "float" | "datetime":
+                return {"range": self._bounds(make)}
+            case "bool":
+                return {"match": {"value": make()}}
+            case "geo":
+                return self._area()
+            case "chinese":
+                return {"match": {self.choice(["text", "text_any"]): make()}}
+            case "mixed":
+                return self._test(self.choice(["keyword", "integer", "float", "bool"]))
+        words = self._some(lambda: self.choice(WORDS)[:self.choice([3, None, None])], 1, 2)
+        return {"match": {self.choice(["text", "text_any", "phrase"]): " ".join(words)}}
+
+    def _field_condition(self, keys):
+        key = self.choice(keys)
+        if self.random() < .8:
+            return {"key": key, **self._test(key.split(".")[-1])}
+        return self.choice([{"is_empty": {"key": key}}, {"is_null": {"key": key}},
+                            {"key": key, "values_count": self._bounds(lambda: self.randrange(4))}])
+
+    def _clauses(self, make):
+        names = self.sample(["must", "should", "must_not", "min_should"], self.choice([1, 1, 2]))
+        return {name: {"conditions": self._some(make, 3, 4), "min_count": 2}
+                if name == "min_should" else self._some(make, 1, 2) for name in names}
+
+    def condition(self, depth=1):
+        match self.randrange(20):
+            case 0:
+                return {"has_id": self.sample(range(POINT_COUNT), 30)}
+            case 1:
+                return {"has_vector": self.choice([*METRICS, "sparse"])}
+            case 2 | 3:
+                inner = self._clauses(lambda: self._field_condition(["float", "mixed"]))
+                return {"nested": {"key": "items", "filter": inner}}
+            case 4 | 5 if depth > 0:
+                return self.filter(depth - 1)
+        return self._field_condition([*self._fields, "items[].keyword", "items[1].float"])
+
+    def filter(self, depth=1):
+        return self._clauses(lambda: self.condition(depth))
+
+    def write(self):
+        """(operation name, body)"""
+        ids = self.sample(range(POINT_COUNT), 15)
+        some = {"filter": {"must": [{"has_id": ids}, self.filter()]}}
+        field = self.choice(self._fields)
+        return self.choice([
+            ("upsert", {"points": [*map(self.point, ids)], "update_filter": self.filter()}),
+            ("set_payload", some | {"payload": {field: self.value(field)}}),
+            ("delete_payload", some | {"keys": [field]}),
+            ("delete", some)])
+
+    def nearest(self, names=(*METRICS, "sparse")):
+        using = self.choice(names)
+        # Wrapped in `must`, so that Qdrant intersects it with the filters of prefetches.
+        return self._subset({"filter": {"must": [self.filter()]}}) | {
+            "query": {"nearest": self._vector(using)}, "using": using, "limit": self.randint(1, 20)}
+
+    def query(self, kind):
+        # The embedded engine has no MMR over sparse vectors.
+        body = self.nearest(METRICS) if kind == "mmr" else self.nearest()
+
+        def vector():
+            return self._vector(body["using"])
+
+        pairs = self._some(lambda: {"positive": vector(), "negative": vector()}, 1, 2)
+        match kind:
+            case "nearest":
+                return body | self._subset({"score_threshold": self.uniform(0, 2)})
+            case "best_score" | "sum_scores":
+                return body | {"query": {"recommend": {
+                    "positive": self._some(vector, 1, 2), "negative": self._some(vector, 0, 2),
+                    "strategy": kind}}}
+            case "discover":
+                return body | {"query": {"discover": {"target": vector(), "context": pairs}}}
+            case "context":
+                return body | {"query": {"context": pairs}}
+            case "mmr":
+                mmr = {"diversity": self.uniform(.1, .9), "candidates_limit": self.randint(1, 40)}
+                return body | {"query": body["query"] | {"mmr": mmr}}
+            case "rescore":
+                return body | {"prefetch": self._some(self.nearest, 1, 2)}
+        del body["using"]
+        names = ("Cosine", "Dot", "sparse") if kind == "dbsf" else (*METRICS, "sparse")
+        return body | {"prefetch": [self.nearest(names), self.nearest(names)], "query": {
+            "rrf": {"rrf": {"k": self.choice([2, 60])} | self._subset({"weights": [1, 2.5]})},
+            "dbsf": {"fusion": "dbsf"},
+            "formula": {"formula": {"sum": ["$score", self._field_condition(self._fields)]}}}[kind]}

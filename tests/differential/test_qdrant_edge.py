@@ -1,0 +1,179 @@
+"""Compares Vectron with Qdrant's embedded engine on random payloads, filters and queries.
+
+Qdrant, with payload indexes, is the reference. Vectron must agree both with the indexes on one
+shard and without them on three. VECTRON_DIFFERENTIAL_SEEDS="7 8 9" selects other seeds.
+"""
+
+import contextlib
+import os
+
+import pytest
+from engines import Qdrant, Vectron
+from generator import LARGE, OPTIONAL_INDEXES, POINT_COUNT, Generator
+
+SEEDS = [int(seed) for seed in os.environ.get("VECTRON_DIFFERENTIAL_SEEDS", "1 2").split()]
+ALL = {"limit": 1000, "with_payload": False}
+
+# The intended differences follow. Both sides of each are asserted, so the list cannot go stale.
+# name: (index, stored value, test, whether Vectron matches). Qdrant says the opposite.
+VALUE_DIFFERENCES = {
+    # Qdrant's result depends on the index. Vectron gives the indexed result in both cases ...
+    "large integer": (None, LARGE + 1, {"range": {"lte": LARGE}}, False),
+    "integral float": (None, 2.0, {"match": {"value": 2}}, True),
+    "tokens across an array": (None, ["red", "pear"], {"match": {"text": "red pear"}}, True),
+    # ... except that an index never hides values of another type.
+    "value of another type": ("integer", 1.5, {"range": {"gt": 1}}, True),
+    # Qdrant's geo index misses points in a box that spans almost all longitudes.
+    "very wide box": ("geo", {"lat": 1, "lon": 0}, {"geo_bounding_box": {
+        "top_left": {"lat": 33, "lon": -66.8}, "bottom_right": {"lat": -74, "lon": -68.5}}}, True),
+    # Qdrant rounds bounds to doubles, so a delete can remove neighbouring values.
+    "large bound": ("integer", LARGE, {"range": {"gte": LARGE + 1}}, False),
+    # Valid ISO 8601 that Qdrant ignores.
+    "zone without seconds": (None, "2024-03-01T09:00Z", {"range": {"gt": "2024-01-01"}}, True),
+    # The bounding box of a set of points should contain all of them.
+    "edge of a box": (None, {"lat": 1, "lon": 1}, {"geo_bounding_box": {
+        "top_left": {"lat": 2, "lon": 1}, "bottom_right": {"lat": 0, "lon": 2}}}, True),
+    # Qdrant's multilingual tokenizer drops numbers, and accents even if told not to.
+    "multilingual number": ({"type": "text", "tokenizer": "multilingual"},
+                            "error 404", {"match": {"text": "404"}}, True),
+    "multilingual accent": ({"type": "text", "tokenizer": "multilingual", "ascii_folding": False},
+                            "café", {"match": {"text": "cafe"}}, False),
+}
+
+# name: (query, Vectron's ids, Qdrant's ids), where point 1 is nearer than point 2.
+NEAREST = {"query": {"nearest": [0, 0, 0, 0]}, "using": "Euclid", "limit": 2}
+QUERY_DIFFERENCES = {
+    # Qdrant fuses distances as if they were similarities, and ranks the farthest point first.
+    "dbsf": ({"prefetch": [NEAREST], "query": {"fusion": "dbsf"}, "limit": 2}, [1, 2], [2, 1]),
+    # Qdrant concatenates the two `should` lists, and returns points that fail either filter.
+    "should in query and prefetch": (NEAREST | {
+        "prefetch": [NEAREST | {"filter": {"should": [{"has_id": [1]}]}}],
+        "filter": {"should": [{"has_id": [2]}]}}, [], [1, 2]),
+    # With an index, Qdrant overlooks an empty field if another object of the array has a value.
+    "nested is_empty": (NEAREST | {"filter": {"must": [{"nested": {
+        "key": "items", "filter": {"must": [{"is_empty": {"key": "v"}}]}}}]}}, [1, 2], []),
+}
+
+
+@pytest.mark.parametrize("name", VALUE_DIFFERENCES)
+def test_intended_value_difference(shared_server, tmp_path, name):
+    index, value, test, matches = VALUE_DIFFERENCES[name]
+    indexes = {"v": index} if index else {}
+    for engine, expected in ((Vectron(shared_server, indexes), matches),
+                             (Qdrant(tmp_path, indexes), not matches)):
+        with contextlib.closing(engine):
+            engine.write("upsert", {"points": [{"id": 1, "vector": {}, "payload": {"v": value}}]})
+            assert engine.count({"filter": {"must": [{"key": "v", **test}]}}) == expected, engine
+
+
+@pytest.mark.parametrize("name", QUERY_DIFFERENCES)
+def test_intended_query_difference(shared_server, tmp_path, name):
+    body, ours, theirs = QUERY_DIFFERENCES[name]
+    indexes = {"items[].v": "integer"}
+    points = [{"id": i, "vector": {"Euclid": [i, 0, 0, 0]}, "payload": {"items": [{"v": i}, {}]}}
+              for i in (1, 2)]
+    for engine, ids in (Vectron(shared_server, indexes), ours), (Qdrant(tmp_path, indexes), theirs):
+        with contextlib.closing(engine):
+            engine.write("upsert", {"points": points})
+            assert [point_id for point_id, _ in engine.query(body)] == ids, engine
+
+
+@pytest.fixture(scope="module", params=SEEDS)
+def seed(request):
+    return request.param
+
+
+@pytest.fixture(scope="module")
+def engines(shared_server, tmp_path_factory, seed):
+    """Qdrant, then the Vectron collections, after the same random writes."""
+    generate = Generator(seed)
+    indexes = OPTIONAL_INDEXES | generate.required_indexes
+    opened = [Qdrant(tmp_path_factory.mktemp("qdrant"), indexes), Vectron(shared_server, indexes),
+              Vectron(shared_server, generate.required_indexes, shard_count=3)]
+    writes = [("upsert", {"points": [*map(generate.point, range(POINT_COUNT))]}),
+              *(generate.write() for _ in range(30))]
+    for engine in opened:
+        for kind, body in writes:
+            engine.write(kind, body)
+    yield opened
+    for engine in opened:
+        engine.close()
+
+
+@pytest.fixture
+def generate(request):
+    """Seeded by the test's name, which includes the seed, so that a test can be rerun alone."""
+    return Generator(request.node.name)
+
+
+def agreed(engines, method, body):
+    """The result on which all engines agree."""
+    expected, *results = [getattr(engine, method)(body) for engine in engines]
+    for result in results:
+        assert result == expected, str(body)
+    return expected
+
+
+def test_filtered_writes_leave_the_same_payloads(engines):
+    assert len(agreed(engines, "scroll", ALL | {"with_payload": True})) > POINT_COUNT / 3
+
+
+def test_filters(engines, generate):
+    total = agreed(engines, "count", {})
+    # Single conditions come first, because their failures are easier to read.
+    filters = [{"must": [generate.condition(depth=0)]} for _ in range(400)]
+    filters += [generate.filter() for _ in range(200)]
+    counts = [len(agreed(engines, "scroll", ALL | {"filter": one})) for one in filters]
+    assert sum(0 < count < total for count in counts) > len(filters) / 2
+
+
+def test_facets(engines, generate):
+    for key in ["keyword", "integer", "bool", "uuid", "items[].keyword"] * 8:
+        agreed(engines, "facet",
+               {"key": key, "limit": generate.choice([2, 100]), "filter": generate.filter()})
+
+
+def test_order_by(engines, generate):
+    qdrant, *collections = engines
+    for key in ["integer", "float", "datetime"] * 15:
+        order = {"key": key, "direction": generate.choice(["asc", "desc"]),
+                 "start_from": generate.choice([None, generate.value(key)])}
+        body = ALL | {"order_by": order, "filter": generate.filter()}
+        sign = 1 if order["direction"] == "asc" else -1
+        # Qdrant leaves the order of ties open.
+        expected = sorted(set(qdrant.scroll(body)), key=lambda row: (sign * row[1], row[0]))
+        limit = generate.choice([5, 1000])
+        assert agreed(collections, "scroll", body | {"limit": limit}) == expected[:limit], str(body)
+
+
+@pytest.mark.parametrize("kind", ["nearest", "best_score", "sum_scores", "discover", "context",
+                                  "mmr", "rescore", "rrf", "dbsf", "formula"])
+def test_queries(engines, generate, kind):
+    qdrant, *collections = engines
+    for _ in range(30):
+        body = generate.query(kind)
+        ranking = qdrant.query(body | {"limit": POINT_COUNT})
+        offset = generate.choice([0, 0, 3])
+        expected = [score for _, score in ranking[offset:offset + body["limit"]]]
+        for collection in collections:
+            hits = dict(collection.query(body | {"offset": offset}))
+            # Ties may be ordered differently, so compare the score at each rank and of each point.
+            scores = pytest.approx(list(hits.values()), rel=1e-4, abs=1e-4)
+            assert expected == scores, str(body)
+            assert [dict(ranking).get(point_id) for point_id in hits] == scores, str(body)
+
+
+def test_groups_follow_the_ranking(engines, generate):
+    qdrant, *collections = engines
+    payloads = {row[0]: row[2] for row in qdrant.scroll(ALL | {"with_payload": True})}
+    for kind in ["nearest", "rescore", "mmr"] * 10:
+        body = generate.query(kind)
+        key, size = generate.choice(["keyword", "integer"]), generate.randint(1, 4)
+        groups = {}
+        for point_id, _ in qdrant.query(body | {"limit": POINT_COUNT}):
+            values = payloads[point_id].get(key)
+            for value in dict.fromkeys(values if isinstance(values, list) else [values]):
+                groups.setdefault(value, []).append(point_id)
+        expected = [(value, ids[:size]) for value, ids in groups.items() if value is not None]
+        body |= {"group_by": key, "group_size": size}
+        assert agreed(collections, "groups", body) == expected[:body["limit"]], str(body)
