@@ -128,12 +128,13 @@ TEST(RetryTest, OnlyWhatIsSafeAndOfUseIsRepeated) {
     EXPECT_EQ(judge(Reason::kShardNotFound, is_write), Verdict::kReroute);
     EXPECT_EQ(judge(Reason::kShuttingDown, is_write), Verdict::kRetry);
     EXPECT_EQ(judge(Reason::kShuttingDown, is_write, 1), Verdict::kFinal);
-    for (Reason reason : {Reason::kInvalidArgument, Reason::kOverloaded, Reason::kDiskFull,
-                          Reason::kDeadlineExceeded, Reason::kInternal, Reason::kPointNotFound,
-                          Reason::kLimitExceeded}) {
+    for (Reason reason : {Reason::kInvalidArgument, Reason::kOverloaded, Reason::kDeadlineExceeded,
+                          Reason::kInternal, Reason::kPointNotFound, Reason::kLimitExceeded}) {
       EXPECT_EQ(judge(reason, is_write), Verdict::kFinal) << ReasonName(reason);
     }
   }
+  EXPECT_EQ(judge(Reason::kDiskFull, true), Verdict::kRetry);
+  EXPECT_EQ(judge(Reason::kDiskFull, true, 1), Verdict::kFinal);
   EXPECT_EQ(judge(Reason::kOutcomeUnknown, true), Verdict::kRetry);
   EXPECT_EQ(Judge(Corruption("damaged"), false, 3), Verdict::kRetry);
   EXPECT_EQ(Judge(Corruption("damaged"), false, 1), Verdict::kFinal);

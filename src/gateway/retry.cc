@@ -26,6 +26,7 @@ Verdict Judge(const Status& status, bool is_write, size_t replica_count) {
     case Reason::kOutcomeUnknown:
       // The session makes it safe: what was done once is not done again.
       return is_write ? Verdict::kRetry : Verdict::kFinal;
+    case Reason::kDiskFull:  // placement moves leaders off a full disk
     case Reason::kShuttingDown:
     case Reason::kCorruption:
     case Reason::kIncompatibleFormat:

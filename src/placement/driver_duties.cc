@@ -225,6 +225,7 @@ void Driver::RunScheduler() {
   look_again_ = false;
   const CatalogPtr catalog = machine_->Current();
   UpdateReplicas update;
+  std::optional<ReplicaId> next_leader;
   {
     MutexLock lock(mutex_);
     next_schedule_ = Now() + kSchedulePeriod;
@@ -235,7 +236,9 @@ void Driver::RunScheduler() {
     lags_.Look(view, Now());
     ShowShards(view, plan, lags_.Longest(Now()));
     update = std::move(plan.update);
+    next_leader = plan.placement_leader;
   }
+  if (next_leader.has_value()) environment_.host->TransferLeadership(kPlacementGroup, *next_leader);
   if (update.empty()) {
     updating_ = false;
     return;

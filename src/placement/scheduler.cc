@@ -18,6 +18,27 @@ using Replica = ClusterView::Replica;
 // Whether taking one from the first and giving it to the second is worth it.
 bool IsUneven(size_t more, size_t less) { return more >= less + 2 + less / 10; }
 
+// Whether the leader's disk is full or hung while a quorum of the group has healthy disks.
+bool ShouldLeaveDisk(const ClusterView& view, const Group& group) {
+  if (!view.nodes()[group.replicas[group.leader->replica].node].has_disk_trouble) return false;
+  const size_t healthy =
+      std::count_if(group.replicas.begin(), group.replicas.end(), [&](const Replica& replica) {
+        return replica.is_member() && replica.live && !view.nodes()[replica.node].has_disk_trouble;
+      });
+  return 2 * healthy > group.voter_count();
+}
+
+std::optional<ReplicaId> NextPlacementLeader(const ClusterView& view) {
+  const Group& group = view.groups().front();
+  if (!group.leader.has_value() || !ShouldLeaveDisk(view, group)) return std::nullopt;
+  for (const Replica& replica : group.replicas) {
+    const ClusterView::Node& node = view.nodes()[replica.node];
+    if (replica.is_member() && node.alive && node.heard && !node.has_disk_trouble)
+      return replica.info.replica;
+  }
+  return std::nullopt;
+}
+
 class Planner {
  public:
   Planner(const ClusterView& view, const SchedulerOptions& options, const std::vector<Pin>& pins)
@@ -326,8 +347,8 @@ class Planner {
   Plan plan_;
 };
 
-// Hands leaders over: to where an operator wants them, off nodes that are drained, and from those
-// that lead many shards to those that lead few.
+// Hands leaders over: to where an operator wants them, off drained nodes and bad disks, and from
+// those that lead many shards to those that lead few.
 class LeaderPlanner {
  public:
   LeaderPlanner(const ClusterView& view, const SchedulerOptions& options)
@@ -343,7 +364,7 @@ class LeaderPlanner {
         if (transfers_.size() >= options_.transfers_max) return std::move(transfers_);
         if (group.is_placement() || !group.leader.has_value() || group.is_changing()) continue;
         const auto pin = pinned.find(group.group);
-        if (pin == pinned.end()) {
+        if (pin == pinned.end() || ShouldLeaveDisk(view_, group)) {
           Consider(group, is_urgent);
         } else if (is_urgent) {
           Follow(group, pin->second);
@@ -369,6 +390,7 @@ class LeaderPlanner {
 
   void Follow(const Group& group, NodeId wanted) {
     for (const Replica& replica : group.replicas) {
+      if (view_.nodes()[replica.node].has_disk_trouble) continue;
       if (replica.info.node == wanted && CanLead(group, replica, /*is_urgent=*/true)) {
         Transfer(group, replica);
       }
@@ -377,7 +399,8 @@ class LeaderPlanner {
 
   void Consider(const Group& group, bool is_urgent) {
     const size_t from = group.replicas[group.leader->replica].node;
-    const bool must_go = !view_.nodes()[from].Takes(/*of_placement=*/false);
+    const bool must_go =
+        !view_.nodes()[from].Takes(/*of_placement=*/false) || ShouldLeaveDisk(view_, group);
     if (must_go != is_urgent) return;
     const Replica* best = nullptr;
     for (const Replica& replica : group.replicas) {
@@ -443,6 +466,7 @@ Plan MakePlan(const ClusterView& view, const SchedulerOptions& options,
               const std::vector<Pin>& pins) {
   Plan plan = Planner(view, options, pins).Run();
   plan.transfers = LeaderPlanner(view, options).Run(pins);
+  plan.placement_leader = NextPlacementLeader(view);
   return plan;
 }
 

@@ -42,6 +42,7 @@ struct Plan {
   // To be told to the shard's present leader, until it has happened.
   std::vector<std::pair<NodeId, rpc::LeaderTransfer>> transfers;
   std::vector<Waiting> waiting;
+  std::optional<ReplicaId> placement_leader;  // that should take over placement's own group
 };
 
 // What brings the cluster nearer to what it shall be, a few steps at a time: pure. In this order:

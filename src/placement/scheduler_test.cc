@@ -126,6 +126,20 @@ TEST_F(SchedulerTest, AWorkerWhoseDiskIsFullGetsNothing) {
   EXPECT_FALSE(Load().contains(full));
 }
 
+TEST_F(SchedulerTest, LeadersLeaveAFullDiskOnlyForAHealthyQuorum) {
+  AddWorkers(3);
+  cluster_->Create(Config("a", 6, 3));
+  ExpectSettled();
+  const auto leaders_after_filling = [&](NodeId node) {
+    cluster_->FillDisk(node);
+    cluster_->Run(seconds(10));
+    return std::count_if(Shards().begin(), Shards().end(),
+                         [&](const auto& shard) { return cluster_->LeaderOf(shard.id) == node; });
+  };
+  EXPECT_EQ(leaders_after_filling(NodeId(2)), 0);
+  EXPECT_GT(leaders_after_filling(NodeId(3)), 0);
+}
+
 TEST_F(SchedulerTest, ANewWorkerInThePlaceOfADeadOneTakesNothingFromTheLiving) {
   AddWorkers(4);
   cluster_->Create(Config("a", 16, 3));
