@@ -56,6 +56,7 @@ vectron_test(common_test
     payload/path_test.cc
     payload/uuid_test.cc
     point_test.cc
+    retry_window_test.cc
     texmex_test.cc
     text/bm25_test.cc
     text/text_analyzer_test.cc

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/check.h"
+#include "common/retry_window.h"
 #include "gateway/core.h"
 #include "gateway/retry.h"
 
@@ -35,6 +36,8 @@ struct Part {
 
   uint32_t attempts = 0;
   uint32_t damaged_count = 0;  // of the last attempts, in a row
+  RetryWindow retry_window;
+  Status disk_full;  // the last DISK_FULL, if any
   size_t first_replica = 0;
   NodeId target;                 // of the attempt under way
   std::optional<NodeId> leader;  // that a refusal named
@@ -52,7 +55,7 @@ struct RequestBase {
 using ShardPointers = std::vector<const rpc::ShardInfo*>;
 
 // One request on its way: finds its collection, splits it over the shards, sends the
-// parts, tries again what is safe to try again until the deadline, follows shards
+// parts, tries again what is safe to try again for a RetryWindow, follows shards
 // that were split meanwhile, and finishes when every part has its outcome. Lives,
 // as a shared_ptr that its callbacks hold, until then.
 //
@@ -99,6 +102,8 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
  private:
   using Response = typename Kind::Response;
   using PartType = Part<Kind>;
+
+  static constexpr std::chrono::seconds kRefreshTimeout{1};
 
   void OnLookedUp(CollectionId known, const Status& refusal, StatusOr<rpc::ClusterMapPtr> map) {
     if (!map.ok()) {
@@ -208,6 +213,8 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     }
     const Status& status = part->outcome.status();
     if (Kind::kIsWrite && IsOutcomeUnknown(status)) part->maybe_done = true;
+    if (ReasonOf(status) == Reason::kDiskFull) part->disk_full = status;
+    part->retry_window.RecordFailure(status, core_.clock().Now());
     switch (Judge(status, Kind::kIsWrite, part->shard->replicas.size())) {
       case Verdict::kFinal:
         return Conclude(part);
@@ -235,7 +242,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
   void SendLater(PartType* part) {
     const size_t laps = part->attempts / std::max<size_t>(part->shard->replicas.size(), 1);
     const TimePoint when = core_.clock().Now() + core_.Backoff(static_cast<uint32_t>(laps));
-    if (when >= part_deadline_) return GiveUpOn(part);
+    if (when >= part_deadline_ || part->retry_window.IsExhausted()) return GiveUpOn(part);
     core_.timers().RunAt(when, [held = std::shared_ptr<PartType>(this->shared_from_this(), part)] {
       held->owner->Send(held.get());
     });
@@ -245,7 +252,9 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     if (kind_.options.allow_partial && part->attempts > part->shard->replicas.size() + 2) {
       return GiveUpOn(part);
     }
-    core_.routing().RefreshPast(part->collection.map->version, part_deadline_,
+    // Another replica may serve the part even if placement is down.
+    const Deadline deadline = std::min(part_deadline_, core_.clock().Now() + kRefreshTimeout);
+    core_.routing().RefreshPast(part->collection.map->version, deadline,
                                 [held = std::shared_ptr<PartType>(this->shared_from_this(), part)](
                                     StatusOr<rpc::ClusterMapPtr> map) {
                                   FanOut* self = held->owner;
@@ -290,6 +299,9 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
   }
 
   void GiveUpOn(PartType* part) {
+    // A follower's redirect says less than the leader's rejection.
+    if (LeaderHint(part->outcome.status()) && !part->disk_full.ok())
+      part->outcome = part->disk_full;
     part->outcome = GiveUp(*part->shard, part->outcome.status(), Kind::kIsWrite, part->maybe_done);
     Finished();
   }

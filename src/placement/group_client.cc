@@ -10,6 +10,8 @@ namespace vectron::placement {
 namespace {
 
 constexpr std::chrono::milliseconds kProposalRetryDelay{10};
+// A member that may be cut off waits this long for a leader; the caller then tries the others.
+constexpr std::chrono::milliseconds kLeaderWait{1'500};
 
 Status ShuttingDown() { return MakeError(Reason::kShuttingDown, "placement is shutting down"); }
 
@@ -29,6 +31,7 @@ RoomUse RoomUseOf(const Command& command) {
 }  // namespace
 
 struct GroupClient::ReadCall {
+  TimePoint start;
   Deadline deadline;
   Answer<CatalogPtr> answer;
 };
@@ -47,6 +50,7 @@ struct GroupClient::ChangeCall {
   const std::string command;
   const RoomUse room;
   WriteSession session;
+  TimePoint start;
   const Deadline deadline;
   bool maybe_done = false;  // an earlier attempt's outcome is unknown
   Answer<CommandResult> answer;
@@ -69,12 +73,19 @@ bool GroupClient::IsTransient(const Status& status) const {
   }
 }
 
+bool GroupClient::HasTimeToRetry(TimePoint start, Deadline deadline) const {
+  const TimePoint next = environment_.clock->Now() + kProposalRetryDelay;
+  if (next >= deadline) return false;
+  return next < start + kLeaderWait || environment_.host->SilentPeers().empty();
+}
+
 void GroupClient::Read(Deadline deadline, Callback<CatalogPtr> done) {
   if (environment_.host->TryReadIndex(kPlacementGroup).has_value()) {
     CatalogPtr catalog = environment_.machine->Current();
     if (!catalog->cluster_id.empty()) return done(std::move(catalog));
   }
-  TryRead(std::make_shared<ReadCall>(ReadCall{deadline, Answer(std::move(done))}));
+  TryRead(std::make_shared<ReadCall>(
+      ReadCall{environment_.clock->Now(), deadline, Answer(std::move(done))}));
 }
 
 void GroupClient::TryRead(const std::shared_ptr<ReadCall>& call) {
@@ -88,7 +99,7 @@ void GroupClient::TryRead(const std::shared_ptr<ReadCall>& call) {
           if (!catalog->cluster_id.empty()) return call->answer(std::move(catalog));
           status = MakeError(Reason::kUnavailable, "the cluster is being initialised");
         }
-        const bool in_time = self->environment_.clock->Now() + kProposalRetryDelay < call->deadline;
+        const bool in_time = self->HasTimeToRetry(call->start, call->deadline);
         if (!self->IsTransient(status) || !in_time) return call->answer(std::move(status));
         self->environment_.timers->RunAfter(kProposalRetryDelay,
                                             [self, call] { self->TryRead(call); });
@@ -97,6 +108,7 @@ void GroupClient::TryRead(const std::shared_ptr<ReadCall>& call) {
 
 void GroupClient::Change(const Command& command, Deadline deadline, Callback<CommandResult> done) {
   auto call = std::make_shared<ChangeCall>(command, deadline, std::move(done));
+  call->start = environment_.clock->Now();
   {
     MutexLock lock(mutex_);
     call->session = {session_, next_sequence_++, 0};
@@ -123,7 +135,7 @@ void GroupClient::OnProposed(const std::shared_ptr<ChangeCall>& call,
   if (applied.ok()) return Finish(call, DecodeResult(applied->result));
   const Status& status = applied.status();
   if (IsOutcomeUnknown(status)) call->maybe_done = true;
-  const bool in_time = environment_.clock->Now() + kProposalRetryDelay < call->deadline;
+  const bool in_time = HasTimeToRetry(call->start, call->deadline);
   if (IsTransient(status) && in_time) {
     environment_.timers->RunAfter(kProposalRetryDelay,
                                   [self = shared_from_this(), call] { self->TryChange(call); });

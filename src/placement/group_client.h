@@ -54,6 +54,8 @@ class GroupClient : public std::enable_shared_from_this<GroupClient> {
                   const StatusOr<consensus::Applied>& applied);
   // True if the group may answer otherwise soon.
   bool IsTransient(const Status& status) const;
+  // Whether a call that began at `start` has time for another attempt on this member.
+  bool HasTimeToRetry(TimePoint start, Deadline deadline) const;
   void Finish(const std::shared_ptr<ChangeCall>& call, StatusOr<CommandResult> result);
 
   const Environment environment_;

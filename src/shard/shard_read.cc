@@ -8,6 +8,7 @@
 #include <optional>
 #include <utility>
 
+#include "common/retry_window.h"
 #include "index/search/result_page.h"
 #include "index/search_trace.h"
 #include "shard/record.h"
@@ -71,10 +72,9 @@ Status Shard::CheckServeable(const State& state) const {
         fmt::format("this replica of shard {} has yet to get the shard from its leader",
                     options_.shard.value()));
   }
-  return MakeError(
-      Reason::kUnavailable,
-      fmt::format("shard {} is replaying its log (at {} of {})", options_.shard.value(),
-                  state.applied().value(), state.serveable_from.value()));
+  return Recovering(fmt::format("shard {} is replaying its log (at {} of {})",
+                                options_.shard.value(), state.applied().value(),
+                                state.serveable_from.value()));
 }
 
 Status Shard::Noted(const State& state, Status status) const {

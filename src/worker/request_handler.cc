@@ -7,6 +7,7 @@
 
 #include "common/answer.h"
 #include "common/payload/filter.h"
+#include "common/retry_window.h"
 #include "common/validation.h"
 #include "shard/command.h"
 
@@ -246,7 +247,7 @@ Status RequestHandler::CheckCaughtUp(const HostedShard& hosted) const {
   if (hosted.info.replicas.size() == 1) return OkStatus();
   const auto group = environment_.host->GetStatus(hosted.group());
   if (!group.ok() || !group->is_behind) return OkStatus();
-  return MakeError(Reason::kUnavailable, "this replica is catching up");
+  return Recovering("this replica is catching up");
 }
 
 void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
@@ -445,7 +446,7 @@ void RequestHandler::Count(rpc::CountRequest request, Callback<rpc::CountRespons
                           LogIndex index) -> StatusOr<rpc::CountResponse> {
     const shard::Shard& shard = *hosted.shard;
     if (!shard.Serveable()) {
-      return MakeError(Reason::kUnavailable, "the shard is being replayed");
+      return Recovering("the shard is being replayed");
     }
     ShardStats stats = shard.Stats();
     stats.unindexed_count = shard.CountUnprepared(*hosted.index_filter);

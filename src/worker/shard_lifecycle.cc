@@ -8,6 +8,7 @@
 #include "common/check.h"
 #include "common/logging.h"
 #include "common/payload/filter_analysis.h"
+#include "common/retry_window.h"
 #include "worker/membership_keeper.h"
 
 namespace vectron::worker {
@@ -420,13 +421,13 @@ Status ShardLifecycle::WhyNotServing(ShardId shard) const {
   if (entry == nullptr) {
     // Before the first map nothing is known: the caller may try again.
     if (map_version_ == 0) {
-      return MakeError(Reason::kUnavailable, "the worker has not seen the cluster map yet");
+      return Recovering("the worker has not seen the cluster map yet");
     }
     return MakeError(Reason::kShardNotFound,
                      fmt::format("shard {} is not on this worker", shard.value()));
   }
   if (entry->state != State::kFailed) {
-    return MakeError(Reason::kUnavailable, fmt::format("shard {} is being opened", shard.value()));
+    return Recovering(fmt::format("shard {} is being opened", shard.value()));
   }
   const std::string context = fmt::format("shard {} cannot serve", shard.value());
   if (IsPermanent(entry->failure)) return Annotate(entry->failure, context);
