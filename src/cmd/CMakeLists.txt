@@ -66,6 +66,7 @@ vectron_library(vectron_bench
 # The database itself.
 vectron_library(vectron_serve
   SOURCES
+    cluster/address_file.cc
     cluster/enrolment.cc
     cluster/last_map.cc
     cluster/own_view.cc
@@ -87,6 +88,7 @@ vectron_test(cmd_test
     admin/decommission_test.cc
     admin/outlook_test.cc
     bench/bench_test.cc
+    cluster/address_file_test.cc
     cluster/formation_test.cc
     cluster/generation_file_test.cc
     cluster/identity_test.cc

@@ -233,6 +233,7 @@ Status Node::Tend() {
     return OkStatus();
   }
   generation_->Tend();
+  network_->PersistAddresses().IgnoreError();  // retried by the next call
   const rpc::ClusterMapPtr map = view_->Map();
   // A cluster of one has placement here.
   const bool is_news =
@@ -255,7 +256,8 @@ Status Node::Started() {
     const std::string trouble = view_->PlacementTrouble();
     if (!trouble.empty()) status = MakeError(Reason::kUnavailable, trouble);
     // The others may all be at other addresses than before.
-    for (const Peer& peer : enrolment_->FindPeers(identity_)) network_->Relocate(peer);
+    for (const Peer& peer : enrolment_->FindPeers(identity_, network_->directory()))
+      network_->Relocate(peer);
   }
   if (!status.ok()) front_->SetProgress(std::string(status.message()));
   return status;

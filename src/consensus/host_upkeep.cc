@@ -53,7 +53,8 @@ void HostImpl::AskPeers() {
   if (environment_.transport == nullptr) return;
   const PeerMonitor::Changes changes = peers_.Tick(environment_.clock->Now());
   for (const NodeId peer : changes.to_ask) {
-    environment_.transport->Send(peer, {{kHostGroup, std::string(PeerMonitor::kQuestion)}});
+    environment_.transport->Send(
+        peer, {{kHostGroup, std::string(PeerMonitor::kQuestion), /*is_urgent=*/true}});
   }
   for (const NodeId peer : changes.silent) {
     for (const auto& worker : workers_) worker->PostPeerLost(peer);

@@ -53,6 +53,7 @@ class TransportReceiver {
  public:
   virtual ~TransportReceiver() = default;
 
+  // `messages` is empty when only part of a large message has arrived.
   virtual void OnMessages(NodeId from, std::vector<GroupMessage> messages) = 0;
 
   // `from` begins to send a snapshot of `bytes`. Where to put its files: a path where nothing

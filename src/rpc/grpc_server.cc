@@ -54,7 +54,7 @@ GrpcServer::GrpcServer(const GrpcServerOptions& options, const std::vector<Servi
   for (const Service* service : services) AddMethods(*service, &methods_);
   AddMethods(health_, &methods_);
   AddMethods(reflection_, &methods_);
-  if (options.urgent_service != nullptr) AddMethods(*options.urgent_service, &urgent_methods_);
+  for (const Service* service : options.urgent_services) AddMethods(*service, &urgent_methods_);
 }
 
 void GrpcServer::AddMethods(const Service& service, Methods* methods) {
@@ -66,7 +66,7 @@ Status GrpcServer::Build(const GrpcServerOptions& options) {
   listening.listen = options.listen;
   listening.connections_max = options.connections_max;
   listening.unacknowledged_max = options.keepalive_timeout;
-  listening.awaits_bytes = options.urgent_service != nullptr;
+  listening.awaits_bytes = !options.urgent_services.empty();
   listening.on_refused = options.on_connection_refused;
   VECTRON_ASSIGN_OR_RETURN(acceptor_, ConnectionAcceptor::Listen(std::move(listening)));
   ServerLoop::Environment environment{
@@ -86,7 +86,7 @@ Status GrpcServer::Build(const GrpcServerOptions& options) {
     loops_.push_back(std::make_unique<ServerLoop>(fmt::format("grpc-{}", i), environment));
     VECTRON_RETURN_IF_ERROR(loops_.back()->Start());
   }
-  if (options.urgent_service != nullptr) {
+  if (!options.urgent_services.empty()) {
     environment.methods = &urgent_methods_;
     loops_.push_back(
         std::make_unique<ServerLoop>("grpc-urgent", environment, ThreadPriority::kRealtime));

@@ -23,9 +23,9 @@ struct GrpcServerOptions {
   std::string listen;  // HOST:PORT; port 0 takes a free one
   // Threads that read requests and send answers; 0: one for each four cores.
   int thread_count = 0;
-  // One of the services, or null. Clients that ask for it (ClientConnectionOptions::is_urgent) have
+  // Some of the services. Clients that ask for it (ClientConnectionOptions::is_urgent) have
   // a thread that serves nothing else and goes before others: what they send must be little work.
-  const Service* urgent_service = nullptr;
+  std::vector<const Service*> urgent_services = {};
   // More are told so, and closed.
   size_t connections_max = 4'096;
   std::function<void()> on_connection_refused = [] {};

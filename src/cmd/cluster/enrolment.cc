@@ -18,7 +18,7 @@ namespace vectron::cmd {
 namespace {
 
 constexpr std::chrono::milliseconds kAskPeriod{100};
-constexpr std::chrono::milliseconds kAskTimeout{1000};
+constexpr std::chrono::milliseconds kAskTimeout{1500};  // outlasts a connect, whose error says more
 constexpr std::chrono::seconds kRegisterTimeout{5};
 
 Candidate CandidateOf(const std::string& address, const rpc::ProcessHello& hello) {
@@ -48,7 +48,7 @@ struct Enrolment::Answers {
   Mutex mutex;
   // What those that were asked said last; nothing while they do not answer.
   std::map<std::string, std::optional<rpc::ProcessHello>> hellos ABSL_GUARDED_BY(mutex);
-  std::map<std::string, Status> errors ABSL_GUARDED_BY(mutex);  // of the last call to each
+  std::map<std::string, Status> errors ABSL_GUARDED_BY(mutex);  // by address
   int pending_count ABSL_GUARDED_BY(mutex) = 0;                 // questions under way
   bool is_registering ABSL_GUARDED_BY(mutex) = false;
   std::optional<StatusOr<rpc::RegisterResponse>> registered ABSL_GUARDED_BY(mutex);
@@ -60,7 +60,7 @@ Enrolment::Enrolment(Options options, const Environment& environment)
       answers_(std::make_shared<Answers>()) {}
 
 Status Enrolment::Poll(Identity* identity) {
-  VECTRON_RETURN_IF_ERROR(CheckProtocols());
+  VECTRON_RETURN_IF_ERROR(CheckProtocols(*identity));
   if (identity->store == StoreId()) return Attach(identity);
   if (identity->node != NodeId()) return CheckCluster(*identity);
   if (!options_.join.empty()) return Join(options_.join, identity);
@@ -78,7 +78,8 @@ Status Enrolment::Save(const Identity& identity) {
   return OkStatus();
 }
 
-void Enrolment::AskOthers(const std::vector<std::string>& addresses) {
+void Enrolment::AskOthers(const std::vector<std::string>& addresses,
+                          const rpc::ExpectedPeer& expected) {
   const TimePoint now = environment_.clock->Now();
   if (now < next_question_) return;
   next_question_ = now + kAskPeriod;
@@ -89,14 +90,16 @@ void Enrolment::AskOthers(const std::vector<std::string>& addresses) {
       answers_->hellos.try_emplace(address);
       ++answers_->pending_count;
     }
-    rpc::AskHello(environment_.channels, address, now + kAskTimeout,
-                  [answers = answers_, address](StatusOr<rpc::ProcessHello> hello) {
-                    MutexLock lock(answers->mutex);
-                    --answers->pending_count;
-                    answers->errors[address] = hello.status();
-                    std::optional<rpc::ProcessHello>& answer = answers->hellos[address];
-                    answer = hello.ok() ? std::optional(*std::move(hello)) : std::nullopt;
-                  });
+    rpc::AskHello(
+        environment_.channels, address, now + kAskTimeout,
+        [answers = answers_, address](StatusOr<rpc::ProcessHello> hello) {
+          MutexLock lock(answers->mutex);
+          --answers->pending_count;
+          answers->errors[address] = hello.status();
+          std::optional<rpc::ProcessHello>& answer = answers->hellos[address];
+          answer = hello.ok() ? std::optional(*std::move(hello)) : std::nullopt;
+        },
+        expected);
   }
 }
 
@@ -107,7 +110,7 @@ Status Enrolment::CheckCluster(const Identity& identity) {
     if (peer.node == identity.node) addresses.push_back(peer.address);
   }
   if (environment_.channels == nullptr) return OkStatus();
-  if (next_question_ == TimePoint()) AskOthers(addresses);
+  if (next_question_ == TimePoint()) AskOthers(addresses, {});
   MutexLock lock(answers_->mutex);
   for (const auto& [address, hello] : answers_->hellos) {
     if (hello.has_value()) VECTRON_RETURN_IF_ERROR(CheckOther(address, *hello, identity));
@@ -117,10 +120,11 @@ Status Enrolment::CheckCluster(const Identity& identity) {
   return MakeError(Reason::kUnavailable, "looking whether the others are of the same cluster");
 }
 
-Status Enrolment::CheckProtocols() const {
+Status Enrolment::CheckProtocols(const Identity& identity) const {
   MutexLock lock(answers_->mutex);
   for (const auto& [address, hello] : answers_->hellos) {
     if (!hello.has_value() || hello->protocol == rpc::kPeerProtocol) continue;
+    if (identity.node != NodeId() && hello->cluster_id != identity.cluster_id) continue;
     return MakeError(
         Reason::kIncompatibleFormat,
         fmt::format(
@@ -140,6 +144,9 @@ Status Enrolment::CheckOther(const std::string& address, const rpc::ProcessHello
         "this one an empty data directory",
         options_.dir, address, identity.node.value(), identity.cluster_id));
   }
+  // To a node with peers, a foreign node at one address is just one unreachable peer. Only a
+  // standalone node that is told to join another cluster is certainly misconfigured.
+  if (identity.founders.size() != 1 || identity.known_nodes().size() > 1) return OkStatus();
   const bool is_named =
       std::find(options_.peers.begin(), options_.peers.end(), address) != options_.peers.end() ||
       std::find(options_.join.begin(), options_.join.end(), address) != options_.join.end();
@@ -152,35 +159,31 @@ Status Enrolment::CheckOther(const std::string& address, const rpc::ProcessHello
                   options_.dir, identity.cluster_id, address, hello.cluster_id));
 }
 
-std::vector<Peer> Enrolment::FindPeers(const Identity& identity) {
+std::vector<Peer> Enrolment::FindPeers(const Identity& identity,
+                                       const rpc::PeerDirectory& directory) {
   if (environment_.channels == nullptr) return {};
   std::set<std::string> addresses(options_.peers.begin(), options_.peers.end());
   addresses.insert(options_.join.begin(), options_.join.end());
   // One that has moved may be where another one was.
-  for (const Peer& peer : identity.neighbours) addresses.insert(peer.address);
-  AskOthers({addresses.begin(), addresses.end()});
-  std::map<NodeId, Peer> found;
+  if (directory.Retired().empty()) {
+    for (const Peer& peer : identity.neighbours) addresses.insert(peer.address);
+  }
+  AskOthers({addresses.begin(), addresses.end()}, {.is_member = true});
+  std::vector<Peer> peers;
   MutexLock lock(answers_->mutex);
-  for (const auto& [address, hello] : answers_->hellos) {
+  for (const std::string& address : addresses) {
+    const std::optional<rpc::ProcessHello>& hello = answers_->hellos[address];
     const bool is_other = hello.has_value() && hello->cluster_id == identity.cluster_id &&
                           hello->node != NodeId() && hello->node != identity.node;
-    if (!is_other) continue;
-    // Of several names for one place, that which the cluster has for it.
-    const bool is_known =
-        std::any_of(identity.neighbours.begin(), identity.neighbours.end(),
-                    [&hello = hello, &address = address](const Peer& neighbour) {
-                      return neighbour.node == hello->node && neighbour.address == address;
-                    });
-    if (is_known) found.erase(hello->node);
-    found.try_emplace(hello->node, Peer{hello->node, hello->store, address});
+    // The dialled name may be an alias, or another node's name in stale DNS.
+    if (!is_other || hello->address.empty()) continue;
+    peers.push_back({hello->node, hello->store, hello->address});
   }
-  std::vector<Peer> peers;
-  for (const auto& [node, peer] : found) peers.push_back(peer);
   return peers;
 }
 
 Status Enrolment::Found(Identity* identity) {
-  AskOthers(options_.peers);
+  AskOthers(options_.peers, {.advertises_address = true});
   std::map<std::string, std::optional<Candidate>> others;
   {
     MutexLock lock(answers_->mutex);
@@ -217,7 +220,7 @@ Status Enrolment::BeginPledged(Identity* identity) {
 }
 
 Status Enrolment::Join(const std::vector<std::string>& addresses, Identity* identity) {
-  AskOthers(addresses);
+  AskOthers(addresses, {.advertises_address = options_.join.empty(), .is_member = true});
   std::vector<std::string> members;
   std::optional<StatusOr<rpc::RegisterResponse>> registered;
   {
@@ -256,7 +259,7 @@ Status Enrolment::Join(const std::vector<std::string>& addresses, Identity* iden
 }
 
 Status Enrolment::Attach(Identity* identity) {
-  AskOthers(options_.join);
+  AskOthers(options_.join, {.is_member = true});
   std::map<std::string, std::vector<rpc::ProcessHello>> clusters;
   size_t count = 0;  // of those that responded, or still may
   {
@@ -283,7 +286,7 @@ Status Enrolment::Attach(Identity* identity) {
 Status Enrolment::Waiting(std::string reason) const {
   MutexLock lock(answers_->mutex);
   for (const auto& [address, error] : answers_->errors) {
-    if (!error.ok()) reason += fmt::format("; {}: {}", address, std::string(error.message()));
+    if (!error.ok()) reason += fmt::format("; {}", std::string(error.message()));
   }
   return MakeError(Reason::kUnavailable, reason);
 }

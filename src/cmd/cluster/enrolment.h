@@ -42,7 +42,7 @@ class Enrolment {
 
   // For a process that is in its cluster and does not get to its others: which of them were found
   // at the addresses that it was started with, or where any of them was. Asks again now and then.
-  std::vector<Peer> FindPeers(const Identity& identity);
+  std::vector<Peer> FindPeers(const Identity& identity, const rpc::PeerDirectory& directory);
 
  private:
   // Of calls whose answers come when they want.
@@ -52,7 +52,7 @@ class Enrolment {
   // has the same data directory, or a copy of it. Asks once.
   Status CheckCluster(const Identity& identity);
   // That all that answered so far speak as this one does.
-  Status CheckProtocols() const;
+  Status CheckProtocols(const Identity& identity) const;
   Status CheckOther(const std::string& address, const rpc::ProcessHello& hello,
                     const Identity& identity) const;
   Status Found(Identity* identity);
@@ -63,7 +63,7 @@ class Enrolment {
   // UNAVAILABLE with `reason` and the last error of each unreachable peer.
   Status Waiting(std::string reason) const;
   void Register(StoreId store);
-  void AskOthers(const std::vector<std::string>& addresses);
+  void AskOthers(const std::vector<std::string>& addresses, const rpc::ExpectedPeer& expected);
   // What this process says of itself from now on; then the same on disk.
   Status Save(const Identity& identity);
 

@@ -26,6 +26,10 @@ struct Identity {
   // The cluster's processes, as they were when this one last heard: to find them again.
   std::vector<Peer> neighbours;
 
+  const std::vector<Peer>& known_nodes() const {
+    return neighbours.empty() ? founders : neighbours;
+  }
+
   bool operator==(const Identity&) const = default;
 };
 

@@ -20,28 +20,37 @@ PeerNetwork::~PeerNetwork() { Stop(); }
 StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& config,
                                                           const Identity& identity) {
   std::unique_ptr<PeerNetwork> network(new PeerNetwork(config));
+  // A stateless gateway has no data directory, and nobody calls it.
+  const bool is_stateless = identity.store == StoreId();
+  if (!is_stateless) {
+    VECTRON_ASSIGN_OR_RETURN(network->saved_, LoadAddresses(config.data_dir));
+  }
+  for (const auto& [host, ip] : network->saved_.ips) {
+    network->identity_->resolver().Learn(host, ip, rpc::Resolver::Source::kObserved);
+  }
   rpc::PeerChannels::Options channels;
+  channels.identity = network->identity_;
   channels.channel.connection.keepalive_interval = kSilence;
   channels.channel.connection.keepalive_timeout = kPatience;
   VECTRON_ASSIGN_OR_RETURN(network->channels_, rpc::PeerChannels::Start(channels));
   rpc::PlacementClientOptions placement;
   placement.addresses = config.join;
   placement.addresses.insert(placement.addresses.end(), config.peers.begin(), config.peers.end());
-  for (const std::vector<Peer>* known : {&identity.founders, &identity.neighbours}) {
-    for (const Peer& peer : *known) placement.addresses.push_back(peer.address);
-  }
   network->placement_ = std::make_unique<rpc::PlacementClient>(placement, network->channels_.get(),
                                                                &network->directory_);
   network->workers_ =
       std::make_unique<rpc::WorkerStubs>(network->channels_.get(), &network->directory_);
-  // Nobody calls a stateless gateway, which has no store.
-  if (identity.store != StoreId()) VECTRON_RETURN_IF_ERROR(network->Listen(identity));
+  if (!is_stateless) VECTRON_RETURN_IF_ERROR(network->Listen(identity));
+  network->identity_->SetSelf({identity.cluster_id, identity.store, network->internal_address()});
   return network;
 }
 
 Status PeerNetwork::Listen(const Identity& identity) {
   rpc::PeerServerOptions options;
   options.listen = config_.internal_listen.ToString();
+  relay_ = std::make_unique<rpc::RelayService>(channels_.get(), &directory_);
+  options.relay = relay_.get();
+  options.identity = identity_.get();
   auto server = rpc::PeerServer::Start(options, HelloOf(identity, config_.peers, config_.roles));
   if (!server.ok() && config_.internal_is_wanted) return server.status();
   if (!server.ok()) {
@@ -57,14 +66,35 @@ Status PeerNetwork::Listen(const Identity& identity) {
 
 Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* metrics) {
   channels_->SetCluster(identity.cluster_id);
+  VECTRON_RETURN_IF_ERROR(RetireOldAddresses(identity));
   rpc::RaftTransportOptions options;
+  options.identity = identity_;
   options.self = {identity.cluster_id, {identity.node, identity.store}, internal_address()};
   // Until there is a map.
-  directory_.Update(NodesOf(identity.neighbours.empty() ? identity.founders : identity.neighbours));
+  directory_.Update(NodesOf(identity.known_nodes()));
   // Where it was before, another process may be by now, which has to be asked as any other.
   directory_.Relocate(identity.node, identity.store, internal_address());
   VECTRON_ASSIGN_OR_RETURN(transport_, rpc::RaftTransport::Start(options, {&directory_, metrics}));
   if (server_ != nullptr) server_->raft().Attach(transport_.get());
+  return OkStatus();
+}
+
+Status PeerNetwork::RetireOldAddresses(const Identity& identity) {
+  const auto retired = AddressesToRetire(identity, internal_address(),
+                                         config_.join.empty() ? config_.peers : config_.join);
+  directory_.Retire(retired.empty() ? saved_.retired : retired);
+  if (retired.empty()) return OkStatus();
+  VECTRON_LOG_WARN(
+      "this node and all its seeds have new addresses: assuming that the cluster was moved or "
+      "restored, and not contacting the previous addresses");
+  return PersistAddresses();
+}
+
+Status PeerNetwork::PersistAddresses() {
+  SavedAddresses current{identity_->resolver().Observed(), directory_.Retired()};
+  if (current == saved_) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(SaveAddresses(config_.data_dir, current));
+  saved_ = std::move(current);
   return OkStatus();
 }
 

@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "cmd/cluster/address_file.h"
 #include "cmd/cluster/identity.h"
 #include "cmd/config.h"
 #include "common/error.h"
@@ -33,6 +34,10 @@ class PeerNetwork {
   // Another process of the cluster answers there, whatever the map says.
   void Relocate(const Peer& peer);
 
+  // Saves what was learned about peers' addresses, if it has changed. DISK_FULL, INTERNAL.
+  Status PersistAddresses();
+  const rpc::PeerDirectory& directory() const { return directory_; }
+
   // Where others reach this process; empty if nobody does.
   std::string internal_address() const;
   rpc::PeerServer* server() { return server_.get(); }  // null: nobody reaches this process
@@ -49,12 +54,16 @@ class PeerNetwork {
   explicit PeerNetwork(const ServeConfig& config) : config_(config) {}
 
   Status Listen(const Identity& identity);
+  Status RetireOldAddresses(const Identity& identity);
 
   const ServeConfig config_;
+  const std::shared_ptr<rpc::IdentityService> identity_ = std::make_shared<rpc::IdentityService>();
+  SavedAddresses saved_;
   rpc::PeerDirectory directory_;
   std::unique_ptr<rpc::PeerChannels> channels_;
   std::unique_ptr<rpc::PlacementClient> placement_;
   std::unique_ptr<rpc::WorkerStubs> workers_;
+  std::unique_ptr<rpc::RelayService> relay_;
   std::unique_ptr<rpc::PeerServer> server_;
   std::unique_ptr<rpc::RaftTransport> transport_;
 };

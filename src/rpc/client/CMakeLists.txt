@@ -6,6 +6,7 @@ vectron_library(vectron_rpc_client
     client_loop.cc
     client_session.cc
     resolver.cc
+    socket.cc
   DEPS vectron_common vectron_rpc)
 
 vectron_test(rpc_client_test

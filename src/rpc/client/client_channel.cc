@@ -1,17 +1,23 @@
 #include "rpc/client/client_channel.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <utility>
 
+#include "common/answer.h"
 #include "rpc/client/client_loop.h"
+#include "rpc/client/unary_client_call.h"
+#include "rpc/status.h"
 
 namespace vectron::rpc {
 namespace {
 
 // How late a call that waits for a connection may learn that its time is over.
 constexpr std::chrono::milliseconds kSweepPeriod{10};
+// The head start of one address over the next.
+constexpr std::chrono::milliseconds kDialStagger{50};
 
 // Of a call that was not sent.
 CallEnd NotSent(const Status& why) {
@@ -42,9 +48,7 @@ void ClientChannel::Start(std::shared_ptr<ClientCall> call) {
     bool is_ready = false;
     bool connects = false;
     Status status = Enqueue(call, connection, &is_ready, &connects);
-    if (connects && !loop_.Post([self = shared_from_this()] { self->Connect(); })) {
-      OnFailed(ShuttingDown());
-    }
+    if (connects) PostConnect();
     if (!status.ok()) return call->OnEnd(NotSent(status));
     if (!is_ready) return;
   }
@@ -70,61 +74,118 @@ Status ClientChannel::Enqueue(const std::shared_ptr<ClientCall>& call, const Con
   return OkStatus();
 }
 
+bool ClientChannel::CheckHealth() {
+  {
+    MutexLock lock(mutex_);
+    if (failure_.ok()) return true;
+    const bool is_due = SystemClock().Now() - failed_at_ >= options_.retry_delay;
+    if (is_closed_ || !is_due || std::exchange(is_connecting_, true)) return false;
+  }
+  PostConnect();
+  return false;
+}
+
 void ClientChannel::Close() {
   {
     MutexLock lock(mutex_);
     is_closed_ = true;
   }
   loop_.Post([self = shared_from_this()] {
-    Connection connection = self->attempt_;
-    {
-      MutexLock lock(self->mutex_);
-      if (connection == nullptr) connection = self->connection_;
-    }
-    self->addresses_.clear();
-    if (connection != nullptr) self->loop_.Close(connection.get());
+    self->EndAttempt();
+    self->OnFailed(MakeError(Reason::kUnavailable, self->address() + ": the channel is closed"));
+    MutexLock lock(self->mutex_);
+    if (self->connection_ != nullptr) self->CloseLater(self->connection_);
   });
+}
+
+void ClientChannel::PostConnect() {
+  if (!loop_.Post([self = shared_from_this()] { self->Connect(); })) OnFailed(ShuttingDown());
 }
 
 void ClientChannel::Connect() {
+  options_.resolver->Refresh(where_.host);
+  attempt_ = Attempt{.lookup_deadline = SystemClock().Now() + options_.connection.connect_timeout};
+  Advance();
   if (!std::exchange(sweeps_, true)) SweepWaiting();
-  StatusOr<std::vector<SocketAddress>> addresses = Resolve(where_, /*is_numeric_only=*/true);
-  if (addresses.ok()) return OnResolved(std::move(addresses));
-  const bool runs = loop_.RunBlocking([self = shared_from_this()] {
-    auto found = Resolve(self->where_, /*is_numeric_only=*/false);
-    if (self->loop_.Post([self, found = std::move(found)] { self->OnResolved(found); })) return;
-    self->OnFailed(ShuttingDown());
-  });
-  if (!runs) OnFailed(MakeError(Reason::kUnavailable, "too many hosts are being looked up"));
 }
 
-void ClientChannel::OnResolved(StatusOr<std::vector<SocketAddress>> addresses) {
-  if (!addresses.ok()) return OnFailed(addresses.status());
-  addresses_ = *std::move(addresses);
-  std::reverse(addresses_.begin(), addresses_.end());
-  ConnectNext(MakeError(Reason::kUnavailable, "the host has no address"));
-}
-
-void ClientChannel::ConnectNext(Status last_failure) {
-  while (!addresses_.empty()) {
-    StatusOr<OwnedFd> socket = BeginConnect(addresses_.back());
-    addresses_.pop_back();
-    if (socket.ok()) {
-      attempt_ = std::make_shared<ClientConnection>(options_.connection, &loop_, *std::move(socket),
-                                                    weak_from_this());
-      last_failure = loop_.Add(attempt_);
-      if (last_failure.ok()) return;
-      attempt_ = nullptr;
-    } else {
-      last_failure = Annotate(socket.status(), address());
-    }
+void ClientChannel::Advance() {
+  if (!attempt_.has_value()) return;
+  const TimePoint now = SystemClock().Now();
+  const Resolver::Candidates candidates = options_.resolver->Find(where_.host);
+  for (const std::string& ip : candidates.ips) {
+    if (!attempt_->pending.empty() && now < attempt_->next_dial) return;
+    if (attempt_->dialled_ips.insert(ip).second) Dial(ip);
   }
-  OnFailed(last_failure);
+  if (!attempt_->pending.empty()) return;
+  std::vector<std::string>& errors = attempt_->errors;
+  // Slow DNS must not delay failover from a server that is down, so only a host without any known
+  // address waits for its lookup. The next attempt uses the result.
+  if (errors.empty() && candidates.is_lookup_pending && now < attempt_->lookup_deadline) return;
+  if (!candidates.lookup_status.ok()) errors.emplace_back(candidates.lookup_status.message());
+  if (errors.empty()) errors.emplace_back("DNS lookup timed out");
+  const std::string message = fmt::format("{}: {}", address(), fmt::join(errors, "; "));
+  EndAttempt();
+  OnFailed(MakeError(Reason::kUnavailable, message));
+}
+
+void ClientChannel::Dial(const std::string& ip) {
+  attempt_->next_dial = SystemClock().Now() + kDialStagger;
+  StatusOr<OwnedFd> socket = BeginConnect(ip, where_.port);
+  if (!socket.ok()) return RecordDialError(ip, std::string(socket.status().message()));
+  auto connection = std::make_shared<ClientConnection>(options_.connection, &loop_,
+                                                       *std::move(socket), weak_from_this());
+  const Status added = loop_.Add(connection);
+  if (!added.ok()) return RecordDialError(ip, std::string(added.message()));
+  attempt_->pending.emplace(std::move(connection), ip);
+}
+
+void ClientChannel::RecordDialError(const std::string& ip, std::string_view error) {
+  attempt_->errors.push_back(ip == where_.host ? std::string(error)
+                                               : fmt::format("at {}: {}", ip, error));
+}
+
+void ClientChannel::EndAttempt() {
+  if (!attempt_.has_value()) return;
+  for (const auto& [connection, ip] : attempt_->pending) CloseLater(connection);
+  attempt_.reset();
+}
+
+// The loop may be in the middle of handling this connection's events.
+void ClientChannel::CloseLater(const Connection& connection) {
+  loop_.Post([&loop = loop_, connection] { loop.Close(connection.get()); });
+}
+
+bool ClientChannel::IsPending(const Connection& connection) const {
+  return attempt_.has_value() && attempt_->pending.contains(connection);
 }
 
 void ClientChannel::OnReady(const Connection& connection) {
-  attempt_ = nullptr;
-  addresses_.clear();
+  if (!IsPending(connection)) return;
+  const ClientHandshake* const handshake = options_.handshake.get();
+  if (handshake == nullptr) return OnVerified(connection, OkStatus());
+  const auto call = std::make_shared<UnaryClientCall>(
+      ClientCall::Options{.method = handshake->method(),
+                          .deadline = SystemClock().Now() + options_.connection.connect_timeout},
+      handshake->Request(LocalIp(connection->fd())),
+      [self = shared_from_this(), connection, handshake, ip = attempt_->pending[connection]](
+          const CallEnd& end, std::string bytes) {
+        StatusOr<std::string> response = std::move(bytes);
+        if (!end.status.ok()) response = FromGrpcStatus(end.status);
+        self->OnVerified(connection, handshake->Verify(ip, response));
+      });
+  if (!connection->Start(call)) CloseLater(connection);
+}
+
+void ClientChannel::OnVerified(const Connection& connection, const Status& verdict) {
+  if (!IsPending(connection)) return;
+  const std::string ip = attempt_->pending.extract(connection).mapped();
+  if (!verdict.ok()) {
+    RecordDialError(ip, std::string(verdict.message()));
+    CloseLater(connection);
+    return Advance();
+  }
+  EndAttempt();
   std::vector<std::shared_ptr<ClientCall>> calls;
   bool is_closed = false;
   {
@@ -135,15 +196,14 @@ void ClientChannel::OnReady(const Connection& connection) {
     if (!is_closed) connection_ = connection;
     std::swap(calls, waiting_);
   }
-  // Not within the connection's own call.
-  if (is_closed) loop_.Post([&loop = loop_, connection] { loop.Close(connection.get()); });
+  if (is_closed) CloseLater(connection);
   for (auto& call : calls) Start(std::move(call));
 }
 
 void ClientChannel::OnOver(const Connection& connection, const Status& why) {
-  if (connection == attempt_) {
-    attempt_ = nullptr;
-    return ConnectNext(why);
+  if (IsPending(connection)) {
+    RecordDialError(attempt_->pending.extract(connection).mapped(), connection->why_over());
+    return Advance();
   }
   MutexLock lock(mutex_);
   if (connection_ != connection) return;
@@ -168,6 +228,7 @@ void ClientChannel::OnFailed(const Status& why) {
 }
 
 void ClientChannel::SweepWaiting() {
+  Advance();
   const TimePoint now = SystemClock().Now();
   std::vector<std::pair<std::shared_ptr<ClientCall>, grpc::Status>> over;
   {
@@ -182,7 +243,11 @@ void ClientChannel::SweepWaiting() {
     });
   }
   for (auto& [call, why] : over) call->OnEnd({std::move(why), /*maybe_served=*/false});
-  loop_.PostAfter(kSweepPeriod, [self = shared_from_this()] { self->SweepWaiting(); });
+  // A loop that stops drops its timers, and the waiting calls must still end.
+  auto next = std::make_shared<Answer<bool>>([self = shared_from_this()](StatusOr<bool> fired) {
+    fired.ok() ? self->SweepWaiting() : self->OnFailed(ShuttingDown());
+  });
+  loop_.PostAfter(kSweepPeriod, [next] { (*next)(true); });
 }
 
 }  // namespace vectron::rpc

@@ -301,7 +301,7 @@ TEST_F(ClientChannelTest, UrgentClientsDoNotWaitForWhatOthersAsk) {
     while (!is_over) changed.Wait(mutex);
   });
   const auto server = *GrpcServer::Start(
-      {.listen = "127.0.0.1:0", .thread_count = 1, .urgent_service = &echo_}, {&echo_, &busy});
+      {.listen = "127.0.0.1:0", .thread_count = 1, .urgent_services = {&echo_}}, {&echo_, &busy});
   Thread other("other", ThreadPriority::kNormal, [&] {
     EXPECT_TRUE(
         Call(MakeChannel(server->address()), "x", {.method = "/test.Busy/Work"}).end.status.ok());

@@ -9,12 +9,15 @@
 #include <utility>
 
 #include "rpc/client/client_loop.h"
+#include "rpc/client/socket.h"
 
 namespace vectron::rpc {
 namespace {
 
 // Of one connection, before others have their turn.
 constexpr int kReceivesPerTurn = 16;
+// Added to the keepalive timeout: enough for a ping that is retransmitted.
+constexpr int kPingRoundTrips = 4;
 
 }  // namespace
 
@@ -27,7 +30,8 @@ ClientConnection::ClientConnection(const ClientConnectionOptions& options, Clien
       session_(options.address, options.is_urgent),
       sender_(socket_.get()),
       opened_at_(SystemClock().Now()),
-      heard_at_(opened_at_) {}
+      heard_at_(opened_at_),
+      pinged_at_(opened_at_) {}
 
 ClientConnection::~ClientConnection() = default;
 
@@ -156,8 +160,9 @@ bool ClientConnection::OnTick(TimePoint now, bool has_slept) {
     is_drained = !has_calls && !session.TakesCalls();
     if (!has_calls && !options_.is_always_watched) return;
     if (is_pinged_) {
-      is_silent = now - pinged_at_ >= options_.keepalive_timeout;
-    } else if (now - heard_at_ >= options_.keepalive_interval) {
+      is_silent = IsPingOverdue(now);
+    } else if (now - pinged_at_ >= options_.keepalive_interval) {
+      // Even while data arrives: the server's own ping may be stuck behind a large response.
       session.Ping();
       is_pinged_ = true;
       pinged_at_ = now;
@@ -173,10 +178,16 @@ bool ClientConnection::OnTick(TimePoint now, bool has_slept) {
   return !is_drained || Fail("the server takes no more calls");
 }
 
+bool ClientConnection::IsPingOverdue(TimePoint now) {
+  const SendProgress progress = SendProgressOf(socket_.get());
+  const uint64_t before = std::exchange(acknowledged_bytes_, progress.acknowledged_bytes);
+  // The kernel of a hung server acknowledges data too, but only until its buffer is full.
+  if (progress.has_backlog && progress.acknowledged_bytes > before) pinged_at_ = now;
+  return now - pinged_at_ >= options_.keepalive_timeout + kPingRoundTrips * progress.round_trip;
+}
+
 Status ClientConnection::WhyOver() const {
-  return MakeError(Reason::kUnavailable,
-                   fmt::format("{}: {}", options_.address,
-                               why_over_.empty() ? "the connection broke" : why_over_));
+  return MakeError(Reason::kUnavailable, fmt::format("{}: {}", options_.address, why_over()));
 }
 
 void ClientConnection::Close() {

@@ -23,13 +23,13 @@ struct ClientConnectionOptions {
   std::string address;  // HOST:PORT, for messages and for the server
   // From the first attempt to the server's first words.
   std::chrono::milliseconds connect_timeout{1'000};
-  // A server that was silent for the first is asked for a sign of life, and given up if there is
-  // none within the second.
+  // The server is pinged at this interval, and considered lost if nothing arrives within the
+  // timeout. Time that a ping spends behind data on a slow link does not count.
   std::chrono::milliseconds keepalive_interval{1'000};
   std::chrono::milliseconds keepalive_timeout{2'000};
   // Also without calls under way.
   bool is_always_watched = false;
-  // What is sent cannot wait behind the requests of others (GrpcServerOptions::urgent_service).
+  // What is sent cannot wait behind the requests of others (GrpcServerOptions::urgent_services).
   bool is_urgent = false;
 };
 
@@ -71,6 +71,7 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   bool is_unsettled = false;
   // Over because the server fell silent, so that a new connection promises nothing.
   bool is_given_up() const { return is_given_up_; }
+  std::string why_over() const { return why_over_.empty() ? "the connection broke" : why_over_; }
 
  private:
   // Acts on the session, sends what comes of it, now or later, then tells the calls.
@@ -81,6 +82,7 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   bool Receive(std::span<char> buffer);
   bool Fail(std::string_view why);
   Status WhyOver() const;
+  bool IsPingOverdue(TimePoint now);
 
   const ClientConnectionOptions options_;
   ClientLoop& loop_;
@@ -103,7 +105,8 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   bool is_heard_ = false;  // since the last tick
   TimePoint heard_at_;     // at the tick after that
   TimePoint pinged_at_;
-  bool is_pinged_ = false;  // since it was heard
+  uint64_t acknowledged_bytes_ = 0;  // by TCP, when a ping was last checked
+  bool is_pinged_ = false;           // since it was heard
 };
 
 }  // namespace vectron::rpc

@@ -27,7 +27,6 @@ constexpr milliseconds kIdleTickMax{250};
 constexpr milliseconds kDozeAfter{200};
 // A tick that is so late says nothing about the servers.
 constexpr milliseconds kSleptAfter{200};
-constexpr int kBlockingThreads = 2;
 
 thread_local const ClientLoop* this_loop = nullptr;
 
@@ -54,15 +53,12 @@ ClientLoop::ClientLoop(const Options& options, OwnedFd poll, OwnedFd wake)
 ClientLoop::~ClientLoop() { Stop(); }
 
 void ClientLoop::Stop() {
-  std::unique_ptr<ThreadPool> blocking;
   {
     MutexLock lock(mutex_);
     stops_ = true;
-    blocking = std::move(blocking_);
   }
   Wake();
   thread_.Join();
-  if (blocking != nullptr) blocking->Stop();
 }
 
 bool ClientLoop::IsThisThread() const { return this_loop == this; }
@@ -84,16 +80,6 @@ bool ClientLoop::PostAfter(Duration delay, std::function<void()> task) {
   const TimePoint when = SystemClock().Now() + delay;
   return Post(
       [this, when, task = std::move(task)]() mutable { timers_.emplace(when, std::move(task)); });
-}
-
-bool ClientLoop::RunBlocking(std::function<void()> task) {
-  MutexLock lock(mutex_);
-  if (stops_) return false;
-  if (blocking_ == nullptr) {
-    blocking_ = std::make_unique<ThreadPool>(
-        ThreadPool::Options{.name = "rpc-blocking", .thread_count = kBlockingThreads});
-  }
-  return blocking_->TrySubmit(std::move(task));
 }
 
 // Connections ------------------------------------------------------------------

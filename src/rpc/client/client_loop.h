@@ -14,7 +14,6 @@
 #include "common/error.h"
 #include "common/mutex.h"
 #include "common/thread.h"
-#include "common/thread_pool.h"
 #include "rpc/client/client_connection.h"
 #include "rpc/owned_fd.h"
 
@@ -44,9 +43,6 @@ class ClientLoop {
   // the task is dropped.
   bool Post(std::function<void()> task);
   bool PostAfter(Duration delay, std::function<void()> task);
-  // Runs `task`, which may block for long, on a thread for such things. False if there are too
-  // many already.
-  bool RunBlocking(std::function<void()> task);
   bool IsThisThread() const;
 
   // For its connections ----------------------------------------------------
@@ -82,7 +78,6 @@ class ClientLoop {
   std::vector<std::function<void()>> tasks_ ABSL_GUARDED_BY(mutex_);
   bool stops_ ABSL_GUARDED_BY(mutex_) = false;
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
-  std::unique_ptr<ThreadPool> blocking_ ABSL_GUARDED_BY(mutex_);  // made when it is needed
 
   // Calls whose callers may cease to wait: they are looked at often.
   std::atomic<int64_t> watched_calls_{0};

@@ -120,7 +120,7 @@ bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
   const ClientCall::Options& options = call->options_;
   absl::InlinedVector<nghttp2_nv, 8> headers = {
       Header(":method", "POST", kKept),       Header(":scheme", "http", kKept),
-      Header(":path", options.method, kKept), Header(":authority", authority_, kKept),
+      Header(":path", options.method, kName), Header(":authority", authority_, kKept),
       Header("te", "trailers", kKept),        Header("content-type", "application/grpc", kKept),
   };
   if (!options.cluster_id.empty()) {

@@ -1,50 +1,64 @@
 #include "rpc/client/resolver.h"
 
-#include <fmt/format.h>
-#include <netdb.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
-
-#include <cerrno>
-#include <cstring>
-#include <memory>
-#include <string>
+#include "common/detached_thread.h"
 
 namespace vectron::rpc {
+namespace {
 
-StatusOr<std::vector<SocketAddress>> Resolve(const HostPort& where, bool is_numeric_only) {
-  addrinfo hints{};
-  hints.ai_family = AF_UNSPEC;
-  hints.ai_socktype = SOCK_STREAM;
-  hints.ai_flags = AI_NUMERICSERV | (is_numeric_only ? AI_NUMERICHOST : 0);
-  addrinfo* found = nullptr;
-  const int failed =
-      getaddrinfo(where.host.c_str(), std::to_string(where.port).c_str(), &hints, &found);
-  const std::unique_ptr<addrinfo, void (*)(addrinfo*)> list(found, [](addrinfo* info) {
-    if (info != nullptr) freeaddrinfo(info);
+constexpr std::chrono::milliseconds kLookupInterval{250};
+constexpr size_t kLearnedHostsMax = 4'096;
+constexpr size_t kHostBytesMax = 255;
+
+}  // namespace
+
+void Resolver::Refresh(const std::string& host) {
+  if (IsIpAddress(host)) return;
+  MutexLock lock(mutex_);
+  Entry& entry = hosts_[host];
+  if (entry.dns.is_lookup_pending || SystemClock().Now() < entry.next_lookup) return;
+  entry.dns.is_lookup_pending = RunDetached([weak = weak_from_this(), look_up = look_up_, host] {
+    auto ips = look_up(host);
+    if (const auto self = weak.lock()) self->OnLookup(host, std::move(ips));
   });
-  if (failed != 0) {
-    return MakeError(Reason::kUnavailable,
-                     fmt::format("the host {} is not known: {}", where.host, gai_strerror(failed)));
-  }
-  std::vector<SocketAddress> addresses;
-  for (const addrinfo* info = list.get(); info != nullptr; info = info->ai_next) {
-    SocketAddress& address = addresses.emplace_back();
-    std::memcpy(&address.address, info->ai_addr, info->ai_addrlen);
-    address.length = info->ai_addrlen;
-  }
-  return addresses;
 }
 
-StatusOr<OwnedFd> BeginConnect(const SocketAddress& to) {
-  OwnedFd fd(socket(to.address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, IPPROTO_TCP));
-  constexpr int kOn = 1;
-  if (fd) setsockopt(fd.get(), IPPROTO_TCP, TCP_NODELAY, &kOn, sizeof(kOn));
-  if (!fd || (connect(fd.get(), reinterpret_cast<const sockaddr*>(&to.address), to.length) != 0 &&
-              errno != EINPROGRESS)) {
-    return MakeError(Reason::kUnavailable, std::strerror(errno));
+void Resolver::OnLookup(const std::string& host, StatusOr<std::vector<std::string>> ips) {
+  MutexLock lock(mutex_);
+  Entry& entry = hosts_[host];
+  entry.next_lookup = SystemClock().Now() + kLookupInterval;
+  entry.dns.is_lookup_pending = false;
+  entry.dns.lookup_status = ips.status();
+  if (ips.ok()) entry.dns.ips = *std::move(ips);
+}
+
+Resolver::Candidates Resolver::Find(const std::string& host) const {
+  if (IsIpAddress(host)) return {.ips = {host}};
+  MutexLock lock(mutex_);
+  const auto found = hosts_.find(host);
+  if (found == hosts_.end()) return {};
+  Candidates candidates = found->second.dns;
+  candidates.ips.insert(candidates.ips.begin(), found->second.observed_ip);
+  candidates.ips.push_back(found->second.reported_ip);
+  std::erase(candidates.ips, "");
+  return candidates;
+}
+
+void Resolver::Learn(const std::string& host, const std::string& ip, Source source) {
+  if (host.size() > kHostBytesMax || ip.size() > kHostBytesMax) return;
+  if (IsIpAddress(host) || !IsIpAddress(ip)) return;
+  MutexLock lock(mutex_);
+  if (hosts_.size() >= kLearnedHostsMax && !hosts_.contains(host)) return;
+  Entry& entry = hosts_[host];
+  (source == Source::kObserved ? entry.observed_ip : entry.reported_ip) = ip;
+}
+
+Resolver::HostIps Resolver::Observed() const {
+  HostIps observed;
+  MutexLock lock(mutex_);
+  for (const auto& [host, entry] : hosts_) {
+    if (!entry.observed_ip.empty()) observed.emplace_back(host, entry.observed_ip);
   }
-  return fd;
+  return observed;
 }
 
 }  // namespace vectron::rpc

@@ -1,25 +1,63 @@
 #pragma once
 
-#include <sys/socket.h>
-
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
 #include <vector>
 
+#include "common/clock.h"
 #include "common/error.h"
-#include "rpc/host_port.h"
-#include "rpc/owned_fd.h"
+#include "common/mutex.h"
+#include "rpc/client/socket.h"
 
 namespace vectron::rpc {
 
-struct SocketAddress {
-  sockaddr_storage address{};
-  socklen_t length = 0;
+// Suggests IP addresses for host names without ever blocking. It combines what peers said with the
+// last successful DNS response, which is served stale while DNS fails (RFC 8767). Any suggestion
+// may be wrong, so callers verify whom they reached. Thread-safe; must be owned by a shared_ptr.
+class Resolver : public std::enable_shared_from_this<Resolver> {
+ public:
+  using LookUp = std::function<StatusOr<std::vector<std::string>>(const std::string& host)>;
+  using HostIps = std::vector<std::pair<std::string, std::string>>;
+
+  struct Candidates {
+    std::vector<std::string> ips;  // best first; may repeat
+    bool is_lookup_pending = false;
+    Status lookup_status;  // of the last finished lookup
+  };
+  enum class Source {
+    kObserved,  // on a connection with that host
+    kReported,  // by another node
+  };
+
+  // `look_up` may block and may outlive the resolver.
+  explicit Resolver(LookUp look_up = LookUpHost) : look_up_(std::move(look_up)) {}
+
+  // Starts a DNS lookup unless one is pending or has just finished. Each host gets its own thread,
+  // so a slow name does not delay the others.
+  void Refresh(const std::string& host);
+  Candidates Find(const std::string& host) const;
+
+  // Replaces the IP address of `host` from that source. Ignores malformed input.
+  void Learn(const std::string& host, const std::string& ip, Source source);
+  // Sorted by host.
+  HostIps Observed() const;
+
+ private:
+  struct Entry {
+    std::string observed_ip;
+    std::string reported_ip;
+    Candidates dns;
+    TimePoint next_lookup;
+  };
+
+  void OnLookup(const std::string& host, StatusOr<std::vector<std::string>> ips);
+
+  const LookUp look_up_;
+  mutable Mutex mutex_;
+  std::map<std::string, Entry> hosts_ ABSL_GUARDED_BY(mutex_);
 };
-
-// What a host's name stands for, best first. UNAVAILABLE if nobody knows it. Asks name servers,
-// which may take many seconds, unless `is_numeric_only`: then names are unknown.
-StatusOr<std::vector<SocketAddress>> Resolve(const HostPort& where, bool is_numeric_only);
-
-// A socket that is being connected. UNAVAILABLE if that fails at once.
-StatusOr<OwnedFd> BeginConnect(const SocketAddress& to);
 
 }  // namespace vectron::rpc

@@ -6,6 +6,7 @@ vectron_library(vectron_peer
     peer_channel.cc
     peer_channels.cc
     peer_directory.cc
+    peer_identity.cc
     peer_server.cc
     placement_client.cc
     placement_service.cc
@@ -21,6 +22,7 @@ vectron_library(vectron_peer
     raft/snapshot_receiver.cc
     raft/snapshot_sender.cc
     raft/stream_messages.cc
+    relay_service.cc
     worker_service.cc
     worker_stubs.cc
   DEPS vectron_common vectron_rpc vectron_rpc_client

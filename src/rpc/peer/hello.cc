@@ -15,25 +15,28 @@ namespace wire {
 template <>
 struct Schema<ProcessHello> {
   using H = ProcessHello;
-  static constexpr auto kFields = FieldsOf<H>(
-      &H::store, &H::version, &H::node, &H::cluster_id, &H::founders, &H::founder_stores,
-      &H::placement_addresses, &H::roles, &H::founder_roles, &H::instance, &H::protocol);
+  static constexpr auto kFields =
+      FieldsOf<H>(&H::store, &H::version, &H::node, &H::cluster_id, &H::founders,
+                  &H::founder_stores, &H::placement_addresses, &H::roles, &H::founder_roles,
+                  &H::instance, &H::protocol, &H::address);
 };
 
 }  // namespace wire
 
 VECTRON_TRAVELS(ProcessHello);
 
-HelloService::HelloService(ProcessHello hello)
+HelloService::HelloService(ProcessHello hello, const IdentityService* identity)
     : ValueService("vectron.internal.Hello"), hello_(std::move(hello)) {
-  AddCall<Nothing, ProcessHello>("Hello", [this](ValueCall<Nothing, ProcessHello>* call, Nothing) {
-    ProcessHello now;
-    {
-      MutexLock lock(mutex_);
-      now = hello_;
-    }
-    call->Finish(std::move(now));
-  });
+  AddCall<Nothing, ProcessHello>("Hello",
+                                 [this, identity](ValueCall<Nothing, ProcessHello>* call, Nothing) {
+                                   ProcessHello now;
+                                   {
+                                     MutexLock lock(mutex_);
+                                     now = hello_;
+                                   }
+                                   if (identity != nullptr) now.address = identity->Self().address;
+                                   call->Finish(std::move(now));
+                                 });
 }
 
 void HelloService::Set(ProcessHello hello) {
@@ -50,8 +53,8 @@ Status HelloService::CheckCaller(const std::string& cluster_id) const {
 }
 
 void AskHello(PeerChannels* channels, const std::string& address, Deadline deadline,
-              Callback<ProcessHello> done) {
-  const auto channel = channels->To(address);
+              Callback<ProcessHello> done, const ExpectedPeer& expected) {
+  const auto channel = channels->To(address, expected);
   if (!channel.ok()) return done(channel.status());
   channels->Call(channel->get(), {.method = "/vectron.internal.Hello/Hello", .deadline = deadline},
                  Nothing(), std::move(done));

@@ -34,6 +34,8 @@ struct ProcessHello {
   uint64_t instance = 0;
   // kPeerProtocol, as far as it is said.
   uint32_t protocol = 1;
+  // Advertised HOST:PORT; filled in by the service.
+  std::string address;
 
   bool operator==(const ProcessHello&) const = default;
 };
@@ -41,7 +43,8 @@ struct ProcessHello {
 // Thread-safe.
 class HelloService final : public ValueService {
  public:
-  explicit HelloService(ProcessHello hello);
+  // `identity` may be null, and outlives the service.
+  explicit HelloService(ProcessHello hello, const IdentityService* identity = nullptr);
 
   // What is said from now on.
   void Set(ProcessHello hello);
@@ -59,6 +62,6 @@ class HelloService final : public ValueService {
 // Asks the process that listens at `address`. INVALID_ARGUMENT if that is none; UNAVAILABLE,
 // DEADLINE_EXCEEDED.
 void AskHello(PeerChannels* channels, const std::string& address, Deadline deadline,
-              Callback<ProcessHello> done);
+              Callback<ProcessHello> done, const ExpectedPeer& expected = {});
 
 }  // namespace vectron::rpc

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <memory>
+#include <string>
 
 #include "common/ids.h"
 #include "common/mutex.h"
@@ -9,26 +10,41 @@
 
 namespace vectron::rpc {
 
-// The channel to a node, which follows its address. Thread-safe.
-class PeerChannel {
+// Sends calls to one node, wherever it currently listens. While the direct connection fails, calls
+// go through another node that has proved, by forwarding a probe, that it reaches the target
+// (ADR 51). A dead target therefore costs only probes. Calls are never retried here.
+// Thread-safe; must be owned by a shared_ptr.
+class PeerChannel : public std::enable_shared_from_this<PeerChannel> {
  public:
   // Both outlive the channel.
   PeerChannel(PeerChannels* channels, const PeerDirectory* directory, NodeId node)
       : channels_(*channels), directory_(*directory), node_(node) {}
 
-  // UNAVAILABLE if the node is not known, or was removed.
-  StatusOr<std::shared_ptr<ClientChannel>> Get();
+  // As PeerChannels::CallBytes. UNAVAILABLE if the node is unknown or was removed.
+  void Call(const PeerCallOptions& options, std::string request, Callback<std::string> done);
 
  private:
-  StatusOr<std::shared_ptr<ClientChannel>> Look();
+  using Channel = std::shared_ptr<ClientChannel>;
+  struct Route {
+    StoreId store;
+    Channel direct;
+    Channel relay;  // null: none is known to reach the node
+  };
+
+  StatusOr<Route> CurrentRoute();
+  // Checks the current relay, or looks for one. Rate-limited.
+  void ProbeRelays(const Route& route);
+  void Probe(const Channel& relay, StoreId store);
 
   PeerChannels& channels_;
   const PeerDirectory& directory_;
   const NodeId node_;
 
   Mutex mutex_;
-  uint64_t version_ ABSL_GUARDED_BY(mutex_) = 0;  // of the directory, as the channel has it
-  StatusOr<std::shared_ptr<ClientChannel>> channel_ ABSL_GUARDED_BY(mutex_);
+  uint64_t version_ ABSL_GUARDED_BY(mutex_) = 0;  // of the directory that `route_` reflects
+  Route route_ ABSL_GUARDED_BY(mutex_);
+  TimePoint next_probe_ ABSL_GUARDED_BY(mutex_);
+  size_t probe_round_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace vectron::rpc

@@ -68,21 +68,33 @@ void PeerChannels::Stop() {
 void PeerChannels::SetCluster(std::string cluster_id) {
   VECTRON_CHECK(!has_cluster_);
   cluster_id_ = std::move(cluster_id);
+  PeerIdentity self = identity().Self();
+  self.cluster_id = cluster_id_;
+  identity().SetSelf(std::move(self));
   has_cluster_.store(true, std::memory_order_release);
 }
 
-StatusOr<std::shared_ptr<ClientChannel>> PeerChannels::To(const std::string& address) {
-  MutexLock lock(mutex_);
-  const auto known = channels_.find(address);
-  if (known != channels_.end()) {
-    if (auto channel = known->second.lock()) return channel;
-  }
+StatusOr<std::shared_ptr<ClientChannel>> PeerChannels::To(const std::string& address,
+                                                          const ExpectedPeer& expected) {
   ClientChannelOptions options = options_.channel;
   options.connection.address = address;
-  VECTRON_ASSIGN_OR_RETURN(
-      auto channel, ClientChannel::Make(options, loops_[next_loop_++ % loops_.size()].get()));
-  absl::erase_if(channels_, [](const auto& entry) { return entry.second.expired(); });
-  channels_[address] = channel;
+  return options_.identity->MakeChannel(options, expected,
+                                        loops_[next_loop_++ % loops_.size()].get());
+}
+
+StatusOr<std::shared_ptr<ClientChannel>> PeerChannels::ToNode(const NodeInfo& node) {
+  const bool is_removed = node.state == NodeState::kRemoved;
+  MutexLock lock(mutex_);
+  if (is_removed || node.addresses.internal.empty()) {
+    channels_.erase({node.node, node.store});
+    return MakeError(Reason::kUnavailable, fmt::format("node {} {}", node.node.value(),
+                                                       is_removed ? "was removed from the cluster"
+                                                                  : "has no known address"));
+  }
+  std::shared_ptr<ClientChannel>& channel = channels_[{node.node, node.store}];
+  if (channel == nullptr || channel->address() != node.addresses.internal) {
+    VECTRON_ASSIGN_OR_RETURN(channel, To(node.addresses.internal, {.store = node.store}));
+  }
   return channel;
 }
 

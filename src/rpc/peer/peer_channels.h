@@ -3,6 +3,7 @@
 #include <atomic>
 #include <chrono>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -13,12 +14,13 @@
 #include "common/clock.h"
 #include "common/error.h"
 #include "common/mutex.h"
-#include "common/string_map.h"
 #include "common/thread_pool.h"
 #include "rpc/client/client_channel.h"
 #include "rpc/client/client_loop.h"
 #include "rpc/client/unary_client_call.h"
 #include "rpc/peer/convert.h"
+#include "rpc/peer/peer_identity.h"
+#include "rpc/placement_api.h"
 
 namespace vectron::rpc {
 
@@ -31,12 +33,13 @@ struct PeerCallOptions {
 };
 
 // Makes the calls of this process to others: owns the threads that wait for the answers, and a
-// channel to each address. Thread-safe.
+// channel to each node. Thread-safe.
 class PeerChannels {
  public:
   struct Options {
     int thread_count = 0;  // 0: one for each four cores
     ClientChannelOptions channel;
+    std::shared_ptr<IdentityService> identity = std::make_shared<IdentityService>();
   };
 
   static StatusOr<std::unique_ptr<PeerChannels>> Start(const Options& options);
@@ -49,8 +52,13 @@ class PeerChannels {
   // From now on, calls say that they come from this cluster: processes of others refuse them. Once.
   void SetCluster(std::string cluster_id);
 
-  // The channel to HOST:PORT, which all who ask for it share. INVALID_ARGUMENT if it is no address.
-  StatusOr<std::shared_ptr<ClientChannel>> To(const std::string& address);
+  IdentityService& identity() { return *options_.identity; }
+
+  // A new channel to HOST:PORT. INVALID_ARGUMENT if the address is malformed.
+  StatusOr<std::shared_ptr<ClientChannel>> To(const std::string& address,
+                                              const ExpectedPeer& expected = {});
+  // The shared direct channel to a node. UNAVAILABLE if it was removed or has no address.
+  StatusOr<std::shared_ptr<ClientChannel>> ToNode(const NodeInfo& node);
 
   // Runs `task`, which must not block, on a thread of ours; drops it if that has stopped, or stops
   // before.
@@ -62,19 +70,25 @@ class PeerChannels {
   template <typename Request, typename Response>
   void Call(ClientChannel* channel, const PeerCallOptions& options, const Request& request,
             Callback<Response> done) {
-    CallBytes(channel, options, Encode(request),
-              [done = std::move(done), options](StatusOr<std::string> bytes) mutable {
-                if (!bytes.ok()) return done(bytes.status());
-                StatusOr<Response> response = Decode<Response>(*bytes);
-                done(response.ok() ? std::move(response) : Garbled(response.status(), options));
-              });
+    CallBytes(channel, options, Encode(request), Decoding(options, std::move(done)));
+  }
+  // The same for an encoded request and response.
+  void CallBytes(ClientChannel* channel, const PeerCallOptions& options, std::string request,
+                 Callback<std::string> done);
+
+  // Adapts `done` to take an encoded response.
+  template <typename Response>
+  static Callback<std::string> Decoding(const PeerCallOptions& options, Callback<Response> done) {
+    return [done = std::move(done), options](StatusOr<std::string> bytes) mutable {
+      if (!bytes.ok()) return done(bytes.status());
+      StatusOr<Response> response = Decode<Response>(*bytes);
+      done(response.ok() ? std::move(response) : Garbled(response.status(), options));
+    };
   }
 
  private:
   explicit PeerChannels(const Options& options);
 
-  void CallBytes(ClientChannel* channel, const PeerCallOptions& options, std::string request,
-                 Callback<std::string> done);
   static Status Garbled(const Status& why, const PeerCallOptions& options);
 
   const Options options_;
@@ -83,10 +97,11 @@ class PeerChannels {
   // Reads large answers, so that small ones do not wait behind them.
   ThreadPool large_;
   std::vector<std::unique_ptr<ClientLoop>> loops_;
+  std::atomic<size_t> next_loop_{0};
 
   Mutex mutex_;
-  size_t next_loop_ ABSL_GUARDED_BY(mutex_) = 0;
-  StringMap<std::weak_ptr<ClientChannel>> channels_ ABSL_GUARDED_BY(mutex_);
+  std::map<std::pair<NodeId, StoreId>, std::shared_ptr<ClientChannel>> channels_
+      ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::rpc

@@ -17,6 +17,8 @@ namespace vectron::rpc {
 // map's nodes, or what is known before there is a map. Thread-safe.
 class PeerDirectory {
  public:
+  using NodeAddressMap = std::map<NodeId, std::string>;
+
   // Takes the place of all that was known.
   void Update(const std::vector<NodeInfo>& nodes);
   // Takes the place of what was known of this node.
@@ -24,6 +26,12 @@ class PeerDirectory {
   // Somebody found the node's process there, and not where the map says. Counts until the map says
   // something else. False if it is no news, or of a node that is not known as this store.
   bool Relocate(NodeId node, StoreId store, const std::string& internal_address);
+
+  // Hides these addresses, whatever the map says: this may be a restored copy of a cluster whose
+  // original runs there. An entry ends when the map has another address for the node. All end when
+  // Relocate confirms one, which shows that the cluster has not moved.
+  void Retire(NodeAddressMap addresses);
+  NodeAddressMap Retired() const;
 
   // Also of nodes that were removed.
   std::optional<NodeInfo> Find(NodeId node) const;
@@ -38,7 +46,12 @@ class PeerDirectory {
     std::string to;
   };
 
+  bool IsRetired(NodeId node, const std::string& address) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  NodeInfo Visible(NodeInfo node) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
   mutable Mutex mutex_;
+  NodeAddressMap retired_ ABSL_GUARDED_BY(mutex_);
   std::map<NodeId, NodeInfo> nodes_ ABSL_GUARDED_BY(mutex_);
   std::map<NodeId, Move> moves_ ABSL_GUARDED_BY(mutex_);
   std::atomic<uint64_t> version_{1};

@@ -9,18 +9,23 @@ namespace vectron::rpc {
 
 StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(const PeerServerOptions& options,
                                                         ProcessHello hello) {
-  std::unique_ptr<PeerServer> server(new PeerServer(std::move(hello)));
+  std::unique_ptr<PeerServer> server(new PeerServer(std::move(hello), options.identity));
   GrpcServerOptions grpc;
   grpc.listen = options.listen;
   grpc.thread_count = std::max(2, UsableCores() / 4);
   // Who leads must not seem dead because the machine is busy, or searches are long.
-  grpc.urgent_service = &server->raft_;
+  grpc.urgent_services = {&server->raft_};
   grpc.message_bytes_max = options.message_bytes_max;
   grpc.keepalive_interval = options.keepalive_interval;
   grpc.keepalive_timeout = options.keepalive_timeout;
-  VECTRON_ASSIGN_OR_RETURN(server->server_,
-                           GrpcServer::Start(grpc, {&server->hello_, &server->worker_,
-                                                    &server->placement_, &server->raft_}));
+  std::vector<Service*> services = {&server->hello_, &server->worker_, &server->placement_,
+                                    &server->raft_};
+  if (options.relay != nullptr) services.push_back(options.relay);
+  if (options.identity != nullptr) {
+    services.push_back(options.identity);
+    grpc.urgent_services.push_back(options.identity);
+  }
+  VECTRON_ASSIGN_OR_RETURN(server->server_, GrpcServer::Start(grpc, services));
   return server;
 }
 

@@ -7,8 +7,10 @@
 #include "common/error.h"
 #include "rpc/grpc_server.h"
 #include "rpc/peer/hello.h"
+#include "rpc/peer/peer_identity.h"
 #include "rpc/peer/placement_service.h"
 #include "rpc/peer/raft/raft_service.h"
+#include "rpc/peer/relay_service.h"
 #include "rpc/peer/worker_service.h"
 
 namespace vectron::rpc {
@@ -18,9 +20,12 @@ struct PeerServerOptions {
   // The largest write, and what its form adds.
   size_t message_bytes_max = 128 << 20;
   // A process that is silent for the first is asked for a sign of life, and lost if there is none
-  // within the second.
+  // within the second. This only frees resources: clients detect failures, and much sooner.
   std::chrono::milliseconds keepalive_interval{500};
-  std::chrono::milliseconds keepalive_timeout{500};
+  std::chrono::milliseconds keepalive_timeout{5'000};
+  // Served as well unless null; they outlive the server.
+  IdentityService* identity = nullptr;
+  RelayService* relay = nullptr;
 };
 
 // What this process offers to the others of its cluster, on its internal address. It says who it is
@@ -44,7 +49,8 @@ class PeerServer {
   void Shutdown(std::chrono::milliseconds grace) { server_->Shutdown(grace); }
 
  private:
-  explicit PeerServer(ProcessHello hello) : hello_(std::move(hello)) {}
+  PeerServer(ProcessHello hello, const IdentityService* identity)
+      : hello_(std::move(hello), identity) {}
 
   HelloService hello_;
   WorkerService worker_{&hello_};

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/answer.h"
+#include "common/retry_window.h"
 #include "rpc/peer/peer_channel.h"
 #include "rpc/peer/placement_stub.h"
 
@@ -119,6 +120,8 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
     {
       MutexLock lock(mutex_);
       --under_way_;
+      if (goes_on && kind_ != Kind::kWatch)
+        window_.RecordFailure(response.status(), SystemClock().Now());
       if (goes_on && (!is_late || failure_.ok())) {
         failure_ = response.status();
         leader_ = LeaderHint(failure_);
@@ -143,10 +146,17 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
   // None could answer: in a moment one may.
   void BeginAgain() {
     Status failure;
+    bool is_exhausted = false;
     {
       MutexLock lock(mutex_);
       members_ = nullptr;
       failure = failure_;
+      is_exhausted = window_.IsExhausted();
+    }
+    if (is_exhausted) {
+      return Finish(MakeError(Reason::kUnavailable,
+                              fmt::format("placement has no reachable leader (last error: {})",
+                                          std::string(failure.message()))));
     }
     // A watch waits in any case.
     const Duration delay = client_.options_.retry_delay * (kind_ == Kind::kWatch ? 10 : 1);
@@ -170,6 +180,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
   int under_way_ ABSL_GUARDED_BY(mutex_) = 0;
   int attempt_count_ ABSL_GUARDED_BY(mutex_) = 0;
   Status failure_ ABSL_GUARDED_BY(mutex_);  // the last
+  RetryWindow window_ ABSL_GUARDED_BY(mutex_);
   std::optional<NodeId> leader_ ABSL_GUARDED_BY(mutex_);
 };
 
@@ -246,6 +257,11 @@ std::shared_ptr<const PlacementClient::Members> PlacementClient::MakeMembers() {
   if (self_.has_value() && std::find(nodes.begin(), nodes.end(), *self_) == nodes.end()) {
     nodes.insert(nodes.begin(), *self_);
   }
+  // There may be no map yet, or the members may have changed since.
+  for (const NodeInfo& info : directory_.All()) {
+    if (!info.roles.placement || info.state == NodeState::kRemoved) continue;
+    if (std::find(nodes.begin(), nodes.end(), info.node) == nodes.end()) nodes.push_back(info.node);
+  }
   std::vector<std::string> addresses;
   for (const NodeId node : nodes) {
     members.push_back(MemberOf(node));
@@ -266,7 +282,7 @@ PlacementClient::Member PlacementClient::MemberOf(NodeId node) {
   std::shared_ptr<PlacementApi>& stub = stubs_[name];
   if (stub == nullptr) {
     auto channel = std::make_shared<PeerChannel>(&channels_, &directory_, node);
-    stub = std::make_shared<PlacementStub>(&channels_, [channel] { return channel->Get(); });
+    stub = std::make_shared<PlacementStub>(std::bind_front(&PeerChannel::Call, channel));
   }
   return {std::move(name), node, stub};
 }
@@ -275,8 +291,12 @@ PlacementClient::Member PlacementClient::MemberAt(const std::string& address) {
   std::shared_ptr<PlacementApi>& stub = stubs_[address];
   if (stub == nullptr) {
     // Looked up now, so that the channel lives on with the stub.
-    stub = std::make_shared<PlacementStub>(&channels_,
-                                           [channel = channels_.To(address)] { return channel; });
+    stub = std::make_shared<PlacementStub>(
+        [&channels = channels_, channel = channels_.To(address, {.is_member = true})](
+            const PeerCallOptions& options, std::string request, Callback<std::string> done) {
+          if (!channel.ok()) return done(channel.status());
+          channels.CallBytes(channel->get(), options, std::move(request), std::move(done));
+        });
   }
   return {address, std::nullopt, stub};
 }

@@ -25,7 +25,7 @@ struct PlacementClientOptions {
 };
 
 // Placement, wherever it is led: asks one member after the other, the one that answered last (but
-// for watches) first, goes where NOT_LEADER points, and goes on until the deadline with what may be
+// for watches) first, goes where NOT_LEADER points, and goes on for a RetryWindow with what may be
 // asked again. That is all but a change whose outcome is unknown. Thread-safe.
 //
 // It reads the maps that it hands on: who the members are, and, for the directory, the nodes.

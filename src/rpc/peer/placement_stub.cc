@@ -12,11 +12,9 @@ constexpr std::chrono::seconds kHeartbeatTimeout{2};
 template <typename Request, typename Response>
 void PlacementStub::Call(std::string_view method, Kind kind, Deadline deadline,
                          const Request& request, Callback<Response> done) {
-  const auto channel = find_();
-  if (!channel.ok()) return done(channel.status());
-  channels_.Call(channel->get(),
-                 {.method = method, .deadline = deadline, .is_change = kind == Kind::kChange},
-                 request, std::move(done));
+  const PeerCallOptions options{
+      .method = method, .deadline = deadline, .is_change = kind == Kind::kChange};
+  send_(options, Encode(request), PeerChannels::Decoding(options, std::move(done)));
 }
 
 void PlacementStub::CreateCollection(CollectionConfig config, Deadline deadline,

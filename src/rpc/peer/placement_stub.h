@@ -13,12 +13,10 @@ namespace vectron::rpc {
 // whose answer is lost OUTCOME_UNKNOWN; a heartbeat has two seconds. Thread-safe.
 class PlacementStub final : public PlacementApi {
  public:
-  // Where the process is found at the moment.
-  using FindChannel = std::function<StatusOr<std::shared_ptr<ClientChannel>>()>;
+  // Delivers an encoded request to the member, as PeerChannels::CallBytes does.
+  using Send = std::function<void(const PeerCallOptions&, std::string, Callback<std::string>)>;
 
-  // `channels` outlives the stub.
-  PlacementStub(PeerChannels* channels, FindChannel find)
-      : channels_(*channels), find_(std::move(find)) {}
+  explicit PlacementStub(Send send) : send_(std::move(send)) {}
 
   void CreateCollection(CollectionConfig config, Deadline deadline,
                         Callback<CollectionInfo> done) override;
@@ -38,8 +36,7 @@ class PlacementStub final : public PlacementApi {
   void Call(std::string_view method, Kind kind, Deadline deadline, const Request& request,
             Callback<Response> done);
 
-  PeerChannels& channels_;
-  const FindChannel find_;
+  const Send send_;
 };
 
 }  // namespace vectron::rpc

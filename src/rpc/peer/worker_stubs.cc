@@ -9,7 +9,7 @@ namespace vectron::rpc {
 class WorkerStubs::Stub final : public WorkerApi {
  public:
   Stub(WorkerStubs* stubs, NodeId node)
-      : channels_(stubs->channels_), channel_(&stubs->channels_, &stubs->directory_, node) {}
+      : channel_(std::make_shared<PeerChannel>(&stubs->channels_, &stubs->directory_, node)) {}
 
   void Write(WriteRequest request, Callback<WriteResult> done) override {
     Call({.method = "/vectron.internal.Worker/Write",
@@ -50,13 +50,10 @@ class WorkerStubs::Stub final : public WorkerApi {
   }
   template <typename Request, typename Response>
   void Call(const PeerCallOptions& options, const Request& request, Callback<Response> done) {
-    const auto channel = channel_.Get();
-    if (!channel.ok()) return done(channel.status());
-    channels_.Call(channel->get(), options, request, std::move(done));
+    channel_->Call(options, Encode(request), PeerChannels::Decoding(options, std::move(done)));
   }
 
-  PeerChannels& channels_;
-  PeerChannel channel_;
+  const std::shared_ptr<PeerChannel> channel_;
 };
 
 WorkerStubs::WorkerStubs(PeerChannels* channels, const PeerDirectory* directory)

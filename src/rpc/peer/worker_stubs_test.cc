@@ -7,6 +7,7 @@
 
 #include "common/sync_call.h"
 #include "rpc/grpc_server.h"
+#include "rpc/peer/relay_service.h"
 #include "rpc/peer/testing/any_value.h"
 #include "rpc/peer/testing/patient_channels.h"
 #include "rpc/peer/worker_service.h"
@@ -125,7 +126,8 @@ class WorkerStubsTest : public ::testing::Test {
  protected:
   void SetUp() override {
     service_.Attach(&worker_);
-    server_ = *GrpcServer::Start({.listen = "127.0.0.1:0", .thread_count = 2}, {&service_});
+    server_ = *GrpcServer::Start({.listen = "127.0.0.1:0", .thread_count = 2},
+                                 {&service_, identity_.get()});
     network_ = std::make_unique<TcpProxy>(PortOf(server_->address()));
     channels_ = *PeerChannels::Start(vectron::testing::PatientChannels());
     SetAddress(network_->address());
@@ -152,6 +154,7 @@ class WorkerStubsTest : public ::testing::Test {
   FakeWorker worker_;
   HelloService hello_{ProcessHello()};
   WorkerService service_{&hello_};
+  const std::shared_ptr<IdentityService> identity_ = std::make_shared<IdentityService>();
   std::unique_ptr<GrpcServer> server_;
   std::unique_ptr<TcpProxy> network_;
   std::unique_ptr<PeerChannels> channels_;
@@ -267,6 +270,43 @@ TEST_F(WorkerStubsTest, AWriteThatWasNotSentIsNotDone) {
   stub_ = stubs_->Find(kNode);
   SetAddress(server_->address());
   EXPECT_TRUE(Call(&WorkerApi::Write, WriteRequest()).ok());
+}
+
+TEST_F(WorkerStubsTest, AnotherNodeAtTheAddressReceivesNoRequest) {
+  identity_->SetSelf({.store = StoreId(1)});
+  directory_.Set(
+      {.node = kNode, .store = StoreId(2), .addresses = {.internal = server_->address()}});
+  const Status status = Call(&WorkerApi::Write, WriteRequest{.not_after = 7}).status();
+  EXPECT_EQ(ReasonOf(status), Reason::kUnavailable);
+  EXPECT_THAT(std::string(status.message()), HasSubstr("unexpected node"));
+  EXPECT_EQ(worker_.write.not_after, 0u);
+}
+
+TEST_F(WorkerStubsTest, AForwardedCallKeepsItsResultAndItsUnknownOutcome) {
+  PeerDirectory relay_directory;
+  relay_directory.Set(*directory_.Find(kNode));
+  const auto relay_channels = *PeerChannels::Start(vectron::testing::PatientChannels());
+  RelayService relay(relay_channels.get(), &relay_directory);
+  const auto relay_server = *GrpcServer::Start({.listen = "127.0.0.1:0"}, {&relay});
+  directory_.Set(
+      {.node = NodeId(6), .store = StoreId(6), .addresses = {.internal = relay_server->address()}});
+  SetAddress("127.0.0.1:1");
+
+  const Deadline deadline = SystemClock().Now() + seconds(60);
+  StatusOr<GetResponse> response;
+  while (!(response = Call(&WorkerApi::Get, GetRequest())).ok()) {
+    ASSERT_LT(SystemClock().Now(), deadline) << response.status();
+    SleepUntil(SystemClock().Now() + milliseconds(5));
+  }
+  EXPECT_TRUE(Same(*response, worker_.get_response));
+
+  worker_.waits = true;
+  Thread breaker("breaker", ThreadPriority::kNormal, [&] {
+    worker_.WaitForWrite();
+    network_->Break();
+  });
+  EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, WriteRequest()).status()), Reason::kOutcomeUnknown);
+  breaker.Join();
 }
 
 TEST_F(WorkerStubsTest, AServiceWithoutAWorkerSaysSo) {

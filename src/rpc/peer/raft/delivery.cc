@@ -22,7 +22,8 @@ void Delivery::OnBroken(NodeId node) {
 void Delivery::Deliver(NodeId from, std::vector<consensus::GroupMessage> messages) {
   MutexLock lock(mutex_);
   living_.insert(from);
-  if (receiver_ != nullptr && !messages.empty()) receiver_->OnMessages(from, std::move(messages));
+  // Even without a complete message: part of a large one shows that the peer is alive.
+  if (receiver_ != nullptr) receiver_->OnMessages(from, std::move(messages));
 }
 
 StatusOr<std::string> Delivery::Offer(NodeId from, GroupId group, const std::string& name,

@@ -14,6 +14,7 @@ namespace {
 constexpr std::chrono::seconds kSteadyAfter{1};
 // How often the directory is asked for a peer that is not in it.
 constexpr std::chrono::milliseconds kUnknownDelay{100};
+constexpr std::chrono::seconds kWarningInterval{30};
 
 }  // namespace
 
@@ -130,7 +131,8 @@ StatusOr<std::shared_ptr<ClientChannel>> PeerLink::ChannelTo(const NodeInfo& pee
                         .is_urgent = true};
   // The link itself waits between its attempts.
   options.failure_memory = std::chrono::milliseconds(0);
-  VECTRON_ASSIGN_OR_RETURN(channel_, ClientChannel::Make(options, environment_.loop));
+  VECTRON_ASSIGN_OR_RETURN(channel_, environment_.identity->MakeChannel(
+                                         options, {.store = peer.store}, environment_.loop));
   return channel_;
 }
 
@@ -160,7 +162,12 @@ void PeerLink::OnEnd(const CallEnd& end) {
       VECTRON_LOG_WARN("node {} at {} refuses this process: {}", node_.value(), channel_->address(),
                        std::string(why.message()));
     }
+    channel_ = nullptr;  // the next attempt resolves the address again
     return DialAfter(options_.refused_delay);
+  }
+  if (delay_ >= options_.reconnect_delay_max && now >= next_warning_) {
+    next_warning_ = now + kWarningInterval;
+    VECTRON_LOG_WARN("cannot reach node {}: {}", node_.value(), std::string(why.message()));
   }
   DialAfter(delay_);
   delay_ = std::min<Duration>(2 * delay_, options_.reconnect_delay_max);

@@ -11,6 +11,7 @@
 #include "rpc/client/client_channel.h"
 #include "rpc/client/client_loop.h"
 #include "rpc/peer/peer_directory.h"
+#include "rpc/peer/peer_identity.h"
 #include "rpc/peer/raft/delivery.h"
 #include "rpc/peer/raft/handshake.h"
 #include "rpc/peer/raft/message_queue.h"
@@ -40,6 +41,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     ClientLoop* loop = nullptr;
     const PeerDirectory* directory = nullptr;
     Delivery* delivery = nullptr;
+    IdentityService* identity = nullptr;
   };
 
   // To `node`, from `self`.
@@ -83,6 +85,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   Duration delay_;
   bool is_welcome_ = false;
   TimePoint welcome_at_;
+  TimePoint next_warning_;
   OccasionalLog refusals_;
 };
 

@@ -46,7 +46,7 @@ StatusOr<std::unique_ptr<RaftTransport>> RaftTransport::Start(const RaftTranspor
   transport->snapshots_out_ = std::make_unique<SnapshotSender>(
       options.self, options.send,
       SnapshotSender::Environment{transport->snapshot_loop_.get(), environment.directory,
-                                  &transport->snapshot_files_});
+                                  &transport->snapshot_files_, options.identity.get()});
   RaftTransport* const started = transport.get();
   started->message_loop_->Post([started] { started->FollowDirectory(); });
   started->snapshot_loop_->Post([started] { started->TidySnapshots(); });
@@ -109,7 +109,9 @@ std::shared_ptr<PeerLink> RaftTransport::LinkTo(NodeId node) {
   if (link == nullptr) {
     link = std::make_shared<PeerLink>(
         options_.self, options_.link,
-        PeerLink::Environment{message_loop_.get(), environment_.directory, &delivery_}, node);
+        PeerLink::Environment{message_loop_.get(), environment_.directory, &delivery_,
+                              options_.identity.get()},
+        node);
     link->Start();
   }
   return link;
@@ -176,10 +178,19 @@ Status RaftTransport::Check(const StreamHello& hello) {
 
 Status RaftTransport::Admit(const std::shared_ptr<IncomingCall>& stream, const StreamHello& hello) {
   VECTRON_RETURN_IF_ERROR(Check(hello));
+  std::shared_ptr<IncomingCall> previous;
   {
     MutexLock lock(mutex_);
     if (is_stopped_) return MakeError(Reason::kShuttingDown, "the process is shutting down");
+    for (const auto& [other, from] : incoming_) {
+      if (from == hello.from.node) previous = other;
+    }
     incoming_.emplace(stream, hello.from.node);
+  }
+  // Left to time out, the abandoned stream would later report a healthy peer as lost.
+  if (previous != nullptr) {
+    OnBroken(previous, hello.from.node);
+    previous->End({grpc::StatusCode::UNAVAILABLE, "replaced by a newer stream"});
   }
   delivery_.OnStream(hello.from.node);
   if (!hello.address.empty() &&

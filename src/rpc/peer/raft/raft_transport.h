@@ -12,6 +12,7 @@
 #include "consensus/transport.h"
 #include "rpc/client/client_loop.h"
 #include "rpc/peer/peer_directory.h"
+#include "rpc/peer/peer_identity.h"
 #include "rpc/peer/raft/delivery.h"
 #include "rpc/peer/raft/incoming_call.h"
 #include "rpc/peer/raft/peer_link.h"
@@ -25,6 +26,7 @@ struct RaftTransportOptions {
   PeerLinkOptions link;
   SnapshotSenderOptions send;
   SnapshotReceiverOptions receive;
+  std::shared_ptr<IdentityService> identity = std::make_shared<IdentityService>();
 };
 
 // Carries the messages of all Raft groups between this process and the others of its cluster: one

@@ -158,7 +158,7 @@ StatusOr<std::shared_ptr<ClientChannel>> SnapshotSender::Transfer::ChannelTo(con
   options.connection.address = peer.addresses.internal;
   // The transfer itself waits between its attempts.
   options.failure_memory = std::chrono::milliseconds(0);
-  return ClientChannel::Make(options, environment_.loop);
+  return environment_.identity->MakeChannel(options, {.store = peer.store}, environment_.loop);
 }
 
 void SnapshotSender::Transfer::DialLater() {

@@ -14,6 +14,7 @@
 #include "rpc/client/client_channel.h"
 #include "rpc/client/client_loop.h"
 #include "rpc/peer/peer_directory.h"
+#include "rpc/peer/peer_identity.h"
 #include "rpc/peer/raft/handshake.h"
 
 namespace vectron::rpc {
@@ -37,7 +38,8 @@ class SnapshotSender {
   struct Environment {
     ClientLoop* loop = nullptr;
     const PeerDirectory* directory = nullptr;
-    ThreadPool* files = nullptr;  // reads them
+    ThreadPool* files = nullptr;  // reads the snapshots
+    IdentityService* identity = nullptr;
   };
   using Done = std::function<void(Status)>;
 

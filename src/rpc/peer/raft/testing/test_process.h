@@ -23,7 +23,7 @@ class RecordingReceiver final : public consensus::TransportReceiver {
  public:
   void OnMessages(NodeId from, std::vector<consensus::GroupMessage> messages) override {
     MutexLock lock(mutex_);
-    ++call_count_;
+    if (!messages.empty()) ++call_count_;
     for (auto& message : messages) messages_[from].push_back(std::move(message));
     changed_.NotifyAll();
   }

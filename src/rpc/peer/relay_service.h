@@ -1,0 +1,39 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "common/ids.h"
+#include "rpc/peer/peer_channels.h"
+#include "rpc/peer/peer_directory.h"
+#include "rpc/peer/value_call.h"
+
+namespace vectron::rpc {
+
+inline constexpr std::string_view kForwardMethod = "/vectron.internal.Relay/Forward";
+
+// The response is the target's encoded response, as a string.
+struct ForwardRequest {
+  NodeId node;
+  StoreId store;  // node ids repeat across clusters
+  std::string method;
+  std::string request;  // encoded
+  bool is_change = false;
+};
+
+// Forwards unary calls for nodes that cannot reach their target directly (see PeerChannel). A call
+// takes at most one extra hop and keeps its deadline, its cancellation and the distinction between
+// UNAVAILABLE and OUTCOME_UNKNOWN. Thread-safe.
+class RelayService final : public ValueService {
+ public:
+  // Both outlive the service.
+  RelayService(PeerChannels* channels, const PeerDirectory* directory);
+
+ private:
+  void Forward(ValueCall<ForwardRequest, std::string>* call, ForwardRequest request);
+
+  PeerChannels& channels_;
+  const PeerDirectory& directory_;
+};
+
+}  // namespace vectron::rpc
