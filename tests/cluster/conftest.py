@@ -1,8 +1,9 @@
 """Several processes as one cluster, and clients that write down what they see."""
 
+import contextlib
 import pathlib
 
-import network
+import fault_cluster
 import pytest
 import workload
 
@@ -17,9 +18,8 @@ def make_cluster(binary, tmp_path):
     """
     clusters = []
 
-    def make(node_count=3, *args, name="cluster", places=(), own_args=()):
-        cluster = local_cluster.Cluster(binary, tmp_path / name, args, places=places,
-                                        own_args=own_args)
+    def make(node_count=3, *args, name="cluster", own_args=()):
+        cluster = local_cluster.Cluster(binary, tmp_path / name, args, own_args=own_args)
         clusters.append(cluster)
         return cluster.up(node_count)
 
@@ -34,13 +34,19 @@ def cluster(make_cluster):
 
 
 @pytest.fixture
-def cable():
-    """A network.Network of three."""
-    try:
-        with network.Network(3) as made:
-            yield made
-    except network.NotPermitted as reason:
-        pytest.skip(f"no networks can be made here: {reason}")
+def make_fault_cluster(binary, tmp_path):
+    """make_fault_cluster(node_count, *args, ...) -> a FaultCluster, running unless start=False."""
+    with contextlib.ExitStack() as clusters:
+
+        def make(node_count=3, *args, name="cluster", start=True, **options):
+            try:
+                cluster = clusters.enter_context(fault_cluster.FaultCluster(
+                    binary, tmp_path / name, node_count, args, **options))
+            except fault_cluster.NotPermitted as reason:
+                pytest.skip(f"cannot create namespaces or mounts: {reason}")
+            return cluster.up() if start else cluster
+
+        yield make
 
 
 @pytest.fixture(scope="session")

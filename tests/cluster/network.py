@@ -1,80 +1,131 @@
-"""A network for the processes of a cluster, that can be cut between any two of them.
+"""A private network for a test cluster: one namespace per host, joined by a bridge. Needs root.
 
-Each has a network namespace of its own, joined to the tests' by a bridge. Needs root.
+Hosts are numbered from 0. Each has a fixed client IP, which faults leave alone, and a peer IP, which
+has a DNS name and can change. Both ranges are reserved for network tests (RFC 2544).
 """
 
-import os
-import shutil
+import contextlib
 import subprocess
 
+from name_server import NameServer
 
-class NotPermitted(Exception):
-    """This machine does not let us make networks; says why."""
+BRIDGE_SUFFIX = 254
+UNUSED_SUFFIX = 253
+UNUSED_MAC = "02:00:00:00:00:01"
+
+
+def run(command):
+    """Runs a command given as a list, or as a string of words."""
+    words = command.split() if isinstance(command, str) else command
+    return subprocess.run(words, check=True, capture_output=True, text=True).stdout
 
 
 class Network:
-    def __init__(self, host_count):
-        self._id = os.getpid()
-        self._bridge = f"vtbr{self._id}"
-        self._hosts = list(range(1, host_count + 1))
-        self._made = []  # commands that take it away again
+    """Keeps its resolv.conf in `folder`. `close` removes everything that was created."""
 
-    def __enter__(self):
-        if shutil.which("ip") is None:
-            raise NotPermitted("there is no `ip`")
-        try:
-            self._make()
-        except subprocess.CalledProcessError as error:
-            self.__exit__()
-            raise NotPermitted(f"{' '.join(error.cmd)}: {error.stderr.strip()}") from None
-        return self
+    def __init__(self, folder):
+        self._peer_ips = []
+        self._throttled = set()
+        self._resolv_conf = folder / "resolv.conf"
+        self._subnet = self._create_bridge()
+        self._bridge = f"vtbr{self._subnet}"
+        with contextlib.ExitStack() as cleanup:
+            cleanup.callback(run, f"ip link del {self._bridge}")
+            bridge_ip = f"198.18.{self._subnet}.{BRIDGE_SUFFIX}"
+            run(f"ip address add {bridge_ip}/24 dev {self._bridge}")
+            self._resolv_conf.write_text(f"nameserver {bridge_ip}\n")
+            self.dns = NameServer(bridge_ip, self._peer_ip(UNUSED_SUFFIX))
+            cleanup.callback(self.dns.close)
+            self._cleanup = cleanup.pop_all()
 
-    def __exit__(self, *_):
-        for command in reversed(self._made):
-            subprocess.run(["ip", *command], check=False, capture_output=True)
-        self._made = []
+    def close(self):
+        self._cleanup.close()
 
-    def places(self):
-        """Where the processes are, as local_cluster.Cluster wants it."""
-        return [{"host": self._address(host),
-                 "launcher": ["ip", "netns", "exec", self._namespace(host)]}
-                for host in self._hosts]
+    def add_host(self):
+        """Returns the new host's number."""
+        host = len(self._peer_ips)
+        name = self._namespace(host)
+        run(f"ip netns add {name}")
+        self._cleanup.callback(run, f"ip netns del {name}")
+        run(f"ip link add {name} type veth peer name eth0 netns {name}")
+        self._cleanup.callback(run, f"ip link del {name}")
+        run(f"ip link set {name} master {self._bridge} up")
+        self._ip(host, f"address add {self._client_ip(host)}/24 dev eth0")
+        self._ip(host, "link set eth0 up")
+        self._ip(host, "link set lo up")
+        self._peer_ips.append(None)
+        self.assign_peer_ips({host: self.free_peer_ip()})
+        return host
 
-    def cut(self, one, other):
-        """What these two, counted from 0, send to each other gets lost."""
-        for here, there in ((one + 1, other + 1), (other + 1, one + 1)):
-            _ip("-n", self._namespace(here), "route", "replace", "blackhole", self._address(there))
+    def name(self, host):
+        return f"host-{host}.test"
 
-    def cut_off(self, one):
-        for host in self._hosts:
-            if host != one + 1:
-                self.cut(one, host - 1)
+    def place(self, host):
+        """The keywords that make a vectron_process.Server run on this host."""
+        # `ip netns exec` also creates a mount namespace, so only the server sees this mount.
+        script = 'mount --bind "$0" /etc/resolv.conf && exec "$@"'
+        return {"host": self._client_ip(host),
+                "launcher": ["ip", "netns", "exec", self._namespace(host),
+                             "sh", "-c", script, str(self._resolv_conf)]}
+
+    def peer_ip(self, host):
+        return self._peer_ips[host]
+
+    def free_peer_ip(self):
+        """An address above all that are in use, or else the first free one."""
+        used = [int(ip.rpartition(".")[2]) for ip in self._peer_ips if ip]
+        suffixes = [*range(max(used, default=0) + 1, UNUSED_SUFFIX), *range(1, UNUSED_SUFFIX)]
+        return self._peer_ip(next(suffix for suffix in suffixes if suffix not in used))
+
+    def assign_peer_ips(self, ips):
+        """Applies a dict of host to peer IP, and updates DNS."""
+        for host, ip in ips.items():
+            if self._peer_ips[host]:
+                self._ip(host, f"address del {self._peer_ips[host]}/24 dev eth0")
+            self._ip(host, f"address add {ip}/24 dev eth0")
+            self._peer_ips[host] = self.dns.records[self.name(host)] = ip
+        for host in range(len(self._peer_ips)):
+            self._ip(host, "neigh flush dev eth0")
+
+    def drop_packets(self, source, target):
+        """Silently, so that the sender sees timeouts and no errors."""
+        self._ip(source, f"neigh replace {self._peer_ips[target]} lladdr {UNUSED_MAC} dev eth0 "
+                         "nud permanent")
+
+    def throttle(self, host, mbit_per_s, queue_ms):
+        """Limits everything that the host sends."""
+        run(f"tc -n {self._namespace(host)} qdisc replace dev eth0 root tbf "
+            f"rate {mbit_per_s}mbit burst 32kb latency {queue_ms}ms")
+        self._throttled.add(host)
 
     def heal(self):
-        for here in self._hosts:
-            _ip("-n", self._namespace(here), "route", "flush", "type", "blackhole")
+        self.dns.set_fault(None)
+        for host in range(len(self._peer_ips)):
+            self._ip(host, "neigh flush dev eth0 nud permanent")
+        while self._throttled:
+            run(f"tc -n {self._namespace(self._throttled.pop())} qdisc del dev eth0 root")
 
-    def _make(self):
-        _ip("link", "add", self._bridge, "type", "bridge")
-        self._made.append(["link", "del", self._bridge])
-        _ip("address", "add", self._address(254) + "/24", "dev", self._bridge)
-        _ip("link", "set", self._bridge, "up")
-        for host in self._hosts:
-            namespace, outside = self._namespace(host), f"vt{self._id}.{host}"
-            _ip("netns", "add", namespace)
-            self._made.append(["netns", "del", namespace])  # and with it both ends of the cable
-            _ip("link", "add", outside, "type", "veth", "peer", "name", "eth0", "netns", namespace)
-            _ip("link", "set", outside, "master", self._bridge, "up")
-            _ip("-n", namespace, "address", "add", self._address(host) + "/24", "dev", "eth0")
-            _ip("-n", namespace, "link", "set", "eth0", "up")
-            _ip("-n", namespace, "link", "set", "lo", "up")
+    @staticmethod
+    def _create_bridge():
+        """Returns the subnet that the bridge's name reserves against concurrent test runs."""
+        for subnet in range(256):
+            try:
+                # Without a MAC address of its own, a bridge changes it as hosts are added.
+                run(f"ip link add vtbr{subnet} address 02:00:00:00:00:fe up type bridge")
+                return subnet
+            except subprocess.CalledProcessError as error:
+                if "exists" not in error.stderr:
+                    raise
+        raise RuntimeError("all test subnets are in use")
+
+    def _ip(self, host, command):
+        run(f"ip -n {self._namespace(host)} {command}")
 
     def _namespace(self, host):
-        return f"vectron-test-{self._id}-{host}"
+        return f"vectron{self._subnet}-{host}"
 
-    def _address(self, host):
-        return f"198.18.{self._id % 256}.{host}"  # kept free for tests of networks: RFC 2544
+    def _client_ip(self, host):
+        return f"198.18.{self._subnet}.{host + 1}"
 
-
-def _ip(*command):
-    subprocess.run(["ip", *command], check=True, capture_output=True, text=True)
+    def _peer_ip(self, suffix):
+        return f"198.19.{self._subnet}.{suffix}"

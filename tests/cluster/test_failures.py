@@ -5,6 +5,7 @@ be explained by some order of all that was asked.
 """
 
 import contextlib
+import itertools
 import pathlib
 import time
 
@@ -107,19 +108,19 @@ def test_nobody_notices_that_processes_are_stopped_in_turn(busy, check_history):
     run_and_check(cluster, load, check_history)
 
 
-def test_the_network_is_cut_and_healed(cable, make_cluster, make_collection, check_history):
-    cluster = make_cluster(3, "--insecure", places=cable.places())
+def test_the_network_is_cut_and_healed(make_fault_cluster, make_collection, check_history):
+    cluster = make_fault_cluster()
     make_collection(cluster.nodes[0])
     with under_load(cluster) as load:
-        for node in range(3):
-            cable.cut_off(node)
+        for node in cluster.nodes:
+            cluster.isolate(node)
             time.sleep(1.5)
-            cable.heal()
+            cluster.heal()
             time.sleep(0.5)
         # Two do not hear of each other, but both of the third.
-        for node in range(3):
-            cable.cut(node, (node + 1) % 3)
+        for one, other in itertools.combinations(cluster.nodes, 2):
+            cluster.cut_link(one, other)
             time.sleep(1.5)
-            cable.heal()
+            cluster.heal()
             time.sleep(0.5)
         run_and_check(cluster, load, check_history)

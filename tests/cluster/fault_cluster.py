@@ -1,0 +1,143 @@
+"""A test cluster with injectable network, DNS and disk faults. Needs root and iproute2."""
+
+import contextlib
+import shutil
+import subprocess
+
+from name_server import NameServer
+from network import Network, run
+
+from vectron_tools import local_cluster
+
+PORTS = {"http": 6333, "grpc": 6334, "internal": 6335}
+DISK_BYTES = 1 << 30  # of each node's tmpfs
+
+
+class NotPermitted(Exception):
+    """This machine does not allow namespaces or mounts."""
+
+
+class Node(local_cluster.Node):
+    """A node on host `number` of a Network, which peers know by its DNS name."""
+
+    def __init__(self, binary, folder, name, network, number, args):
+        self.number = number
+        self._address = f"{network.name(number)}:{PORTS['internal']}"
+        args = ["--insecure", "--internal-listen", f"0.0.0.0:{PORTS['internal']}",
+                "--advertise", self._address, *args]
+        super().__init__(binary, folder, name, PORTS, args, **network.place(number))
+
+    @property
+    def internal_address(self):
+        return self._address
+
+
+class FaultCluster(local_cluster.Cluster):
+    """A context manager; `up` starts the nodes. Every fault lasts until `heal`.
+
+    Clients always reach every running node at the same address. `own_args` has extra flags for each
+    node. Nodes can also be killed, paused and wiped, as in any local cluster.
+    """
+
+    DNS_FAULTS = NameServer.FAULTS
+
+    def __init__(self, binary, folder, node_count=3, args=(), own_args=()):
+        super().__init__(binary, folder, args, own_args=own_args)
+        self.folder.mkdir(parents=True, exist_ok=True)
+        self._faults = contextlib.ExitStack()
+        self._cleanup = contextlib.ExitStack()
+        try:
+            self._network = Network(self.folder)
+            self._cleanup.callback(self._network.close)
+            hosts = [self._network.add_host() for _ in range(node_count)]
+            peers = ",".join(f"{self._network.name(host)}:{PORTS['internal']}" for host in hosts)
+            for host in hosts:
+                own = own_args[host] if host < len(own_args) else []
+                self._add_node(host, ["--peers", peers, *own])
+        except (OSError, subprocess.CalledProcessError) as error:
+            self._cleanup.close()
+            raise NotPermitted(f"{error} {getattr(error, 'stderr', '')}") from error
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        """Removes everything but the logs."""
+        with self._cleanup:
+            self._faults.close()
+
+    def cut_link(self, one, other, one_way=False):
+        """Drops packets from `one` to `other` and, unless `one_way`, back."""
+        self._network.drop_packets(one.number, other.number)
+        if not one_way:
+            self._network.drop_packets(other.number, one.number)
+
+    def isolate(self, *nodes):
+        """Partitions `nodes` from the rest."""
+        for one in nodes:
+            for other in self.nodes:
+                if other not in nodes:
+                    self.cut_link(one, other)
+
+    def slow_link(self, node, mbit_per_s=20, queue_ms=100):
+        """Limits what `node` sends; packets that would queue for longer are dropped."""
+        self._network.throttle(node.number, mbit_per_s, queue_ms)
+
+    def break_dns(self, fault):
+        """One of DNS_FAULTS."""
+        self._network.dns.set_fault(fault)
+
+    def swap_addresses(self, *nodes):
+        """Restarts `nodes`, each at the next one's IP, or a single node at a new IP.
+
+        Does not wait for readiness. The addresses stay after `heal`.
+        """
+        ips = [self._network.peer_ip(node.number) for node in nodes]
+        ips = ips[1:] + ips[:1] if len(nodes) > 1 else [self._network.free_peer_ip()]
+        for node in nodes:
+            node.kill9()
+        self._network.assign_peer_ips({node.number: ip for node, ip in zip(nodes, ips)})
+        for node in nodes:
+            node.spawn()
+
+    def fill_disk(self, node, free_bytes=16 << 20):
+        """Shrinks the node's disk; the default leaves less than the disk reserve."""
+        self._resize_disk(node, shutil.disk_usage(node.data_dir).used + free_bytes)
+        self._faults.callback(self._resize_disk, node, DISK_BYTES)
+
+    def replace_with_foreign_node(self, node):
+        """Kills `node`, and returns a node of another cluster that has its peer address."""
+        node.kill9()
+        # Other client ports keep a running workload away from it.
+        ports = ["--http-listen", f"{node.host}:0", "--grpc-listen", f"{node.host}:0"]
+        foreign = Node(self.binary, self.folder, f"foreign-{node.name}", self._network,
+                       node.number, ports)
+        self._faults.callback(foreign.wipe)
+        return foreign.start()
+
+    def heal(self):
+        """Ends all faults, resumes or restarts all nodes, and waits until they are ready."""
+        self._faults.close()
+        self._network.heal()
+        for node in self.running:
+            node.resume()
+        self.up()
+        for node in self.nodes:
+            node.wait_ready()
+
+    def _append(self, ports, args):
+        return self._add_node(self._network.add_host(), args)
+
+    def _add_node(self, host, args):
+        node = Node(self.binary, self.folder, f"node-{host + 1}", self._network, host,
+                    [*args, *self.extra_args])
+        node.data_dir.mkdir()
+        run(["mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "tmpfs", node.data_dir])
+        self._cleanup.callback(run, ["umount", "--lazy", node.data_dir])
+        self._cleanup.callback(node.kill9)
+        self.nodes.append(node)
+        return node
+
+    @staticmethod
+    def _resize_disk(node, size_bytes):
+        run(["mount", "-o", f"remount,size={size_bytes}", node.data_dir])

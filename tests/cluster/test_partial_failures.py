@@ -1,0 +1,190 @@
+"""A fault of one link, one disk or DNS causes no outage, and hopeless requests fail early."""
+
+import concurrent.futures
+import os
+import shutil
+import time
+
+import pytest
+import workload
+from test_formation import get, put
+
+from vectron_tools import local_cluster
+
+COLLECTION = f"/collections/{workload.COLLECTION}"
+SETTINGS = {"vectors": {"size": workload.DIMENSION, "distance": "Dot"}}
+BATCH = 30  # points; enough to touch every shard
+
+
+def wait_until(condition, timeout_s=60):
+    deadline = time.monotonic() + timeout_s
+    while not condition():
+        assert time.monotonic() < deadline, "timed out"
+        time.sleep(0.1)
+
+
+def request(node, method, path, body=None):
+    status, response = node.http(method, path, body)
+    assert status == 200, (node.name, response)
+    return response["result"]
+
+
+def batch(value):
+    return {"points": [{"id": point, "vector": [1, 2, 3, 4], "payload": {"value": value}}
+                       for point in range(BATCH)]}
+
+
+def assert_serving(nodes):
+    """Each node writes to and reads from every shard, without retries by the client."""
+    for node in nodes:
+        value = os.urandom(4).hex()
+        request(node, "PUT", COLLECTION + "/points", batch(value))
+        hits = request(node, "POST", COLLECTION + "/points/query",
+                       {"query": [1, 1, 1, 1], "limit": BATCH, "with_payload": True})["points"]
+        assert [hit["payload"]["value"] for hit in hits] == [value] * BATCH
+
+
+def placement_leader(cluster):
+    return cluster.node_of(request(cluster.running[0], "GET", "/cluster")["raft_info"]["leader"])
+
+
+@pytest.fixture
+def faulty(make_fault_cluster, make_collection):
+    """Three nodes, each leading one shard."""
+    cluster = make_fault_cluster()
+    make_collection(cluster.nodes[0], shards=3)
+    cluster.wait_whole()
+    assert_serving(cluster.nodes)
+    return cluster
+
+
+def test_nodes_swap_addresses_while_dns_stays_stale(faulty):
+    faulty.break_dns("stale")
+    faulty.swap_addresses(*faulty.nodes)
+    for node in faulty.nodes:
+        node.wait_ready()
+    assert_serving(faulty.nodes)
+
+
+def test_a_node_restarts_at_a_new_address_under_every_dns_fault(faulty):
+    node = faulty.nodes[0]
+    wait_until((node.data_dir / "addresses").exists)
+    for fault in faulty.DNS_FAULTS:
+        faulty.break_dns(fault)
+        faulty.swap_addresses(node)
+        node.wait_ready()
+        assert_serving(faulty.nodes)
+        faulty.check_replicas()
+
+
+def test_the_cluster_restarts_without_dns(faulty):
+    wait_until(lambda: all((node.data_dir / "addresses").exists() for node in faulty.nodes))
+    faulty.break_dns("down")
+    faulty.down()
+    assert_serving(faulty.up().nodes)
+
+
+@pytest.mark.parametrize("fault", ["slow", "several"])
+def test_a_new_cluster_logs_dns_errors_and_forms_despite_bad_dns(make_fault_cluster,
+                                                                 make_collection, fault):
+    cluster = make_fault_cluster(start=False)
+    cluster.break_dns("nxdomain")
+    first = cluster.nodes[0]
+    first.spawn()
+    wait_until(lambda: "DNS lookup failed" in first.log())
+    cluster.break_dns(fault)
+    cluster.up()
+    first.wait_ready()
+    make_collection(first)
+    assert_serving(cluster.nodes)
+
+
+def test_requests_are_forwarded_around_a_cut_link_to_the_placement_leader(faulty):
+    leader = placement_leader(faulty)
+    other = next(node for node in faulty.nodes if node is not leader)
+    faulty.cut_link(leader, other)
+    assert_serving(faulty.nodes)
+    wait_until(lambda: "cannot reach node" in other.log())
+    for node in faulty.nodes:
+        request(node, "PUT", "/collections/new", SETTINGS)
+        assert request(node, "DELETE", "/collections/new")
+    faulty.heal()
+    faulty.check_replicas()
+
+
+def test_unreplicated_shards_stay_reachable_across_a_one_way_cut(make_fault_cluster,
+                                                                 make_collection):
+    cluster = make_fault_cluster()
+    make_collection(cluster.nodes[0], shards=3, replication_factor=1)
+    cluster.cut_link(*cluster.nodes[:2], one_way=True)
+    assert_serving(cluster.nodes)
+
+
+def test_leaders_leave_a_full_disk(faulty):
+    full = placement_leader(faulty)
+    faulty.fill_disk(full)
+    wait_until(lambda: placement_leader(faulty) is not full)
+    assert_serving(faulty.nodes)
+    request(full, "PUT", "/collections/new", SETTINGS)
+    faulty.heal()
+    faulty.check_replicas()
+
+
+def test_a_member_restarts_beside_a_foreign_node(faulty):
+    replaced, *members = faulty.nodes
+    faulty.replace_with_foreign_node(replaced)
+    members[0].restart()
+    assert_serving(members)
+    faulty.heal()
+    assert_serving(faulty.nodes)
+
+
+def test_a_restored_copy_never_contacts_the_original(cluster, make_collection, tmp_path):
+    make_collection(cluster.nodes[0])
+    put(cluster.nodes[0], 1, "backup")
+    cluster.wait_whole()
+    cluster.down()
+    # Only two nodes are restored, so the copy's catalog keeps the third one's address.
+    copy = local_cluster.Cluster(cluster.binary, tmp_path / "copy")
+    for node in cluster.nodes[:2]:
+        shutil.copytree(node.data_dir, copy.folder / node.name)
+    try:
+        copy.up(2)
+        put(copy.nodes[0], 1, "copy")
+        cluster.up()
+        copy.nodes[0].restart()
+        assert get(copy.nodes[0], 1) == "copy"
+        copy.nodes[1].kill9()
+        assert copy.nodes[0].http("DELETE", COLLECTION + "?timeout=3")[0] != 200
+        assert [get(node, 1) for node in cluster.nodes] == ["backup"] * 3
+        cluster.check_replicas()
+    finally:
+        copy.delete()
+
+
+def test_requests_without_a_quorum_fail_long_before_their_timeout(faulty):
+    node = faulty.leader_of_most()
+    faulty.isolate(node)
+    requests = [("PUT", COLLECTION + "/points", batch("lost")),
+                ("GET", COLLECTION + "/points/1", None),
+                ("GET", "/collections/unknown/points/1", None),
+                ("PUT", "/collections/new", SETTINGS)]
+    with concurrent.futures.ThreadPoolExecutor(len(requests)) as pool:
+        results = [pool.submit(node.http, method, path + "?timeout=300", body, timeout_s=40)
+                   for method, path, body in requests]
+    for result in results:
+        assert result.result()[0] in (503, 504), result.result()
+
+
+def test_a_write_that_outlasts_the_retry_window_on_a_slow_link_succeeds(make_fault_cluster,
+                                                                        make_collection):
+    cluster = make_fault_cluster()
+    make_collection(cluster.nodes[0], shards=1)
+    cluster.wait_whole()
+    leader = cluster.leader_of_most()
+    gateway = next(node for node in cluster.nodes if node is not leader)
+    for node in cluster.nodes:
+        cluster.slow_link(node, mbit_per_s=20)
+    term = cluster.shards()[0]["term"]
+    request(gateway, "PUT", COLLECTION + "/points", batch("x" * (8_000_000 // BATCH)))
+    assert cluster.shards()[0]["term"] <= term + 1  # a busy machine may cause one election
