@@ -13,10 +13,10 @@
 namespace vectron::cmd {
 namespace {
 
-constexpr std::string_view kMagic = "VTRNADDR";
-constexpr uint32_t kFormat = 1;
+constexpr std::string_view kAddressesMagic = "VTRNADDR";
+constexpr uint32_t kAddressesFormat = 1;
 
-std::string PathIn(const std::string& dir) { return dir + "/addresses"; }
+std::string AddressesPath(const std::string& dir) { return dir + "/addresses"; }
 
 // Changes when the directory is copied (FORMAT is written once, so it keeps its inode) or when a
 // volume snapshot is mounted where short host names mean something else.
@@ -34,11 +34,12 @@ std::string NamingScope(const std::string& dir) {
 }  // namespace
 
 StatusOr<SavedAddresses> LoadAddresses(const std::string& dir) {
-  const std::string path = PathIn(dir);
+  const std::string path = AddressesPath(dir);
   SavedAddresses saved;
   VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
   if (!file.has_value()) return saved;
-  VECTRON_ASSIGN_OR_RETURN(const auto text, UnwrapChecked(kMagic, kFormat, *file, path));
+  VECTRON_ASSIGN_OR_RETURN(const auto text,
+                           UnwrapChecked(kAddressesMagic, kAddressesFormat, *file, path));
   std::istringstream in{std::string(text)};
   std::string scope;
   std::getline(in, scope);
@@ -66,7 +67,8 @@ Status SaveAddresses(const std::string& dir, const SavedAddresses& addresses) {
   for (const auto& [node, address] : addresses.retired) {
     out << "retired " << node.value() << ' ' << std::quoted(address) << '\n';
   }
-  return WriteFileAtomically(PathIn(dir), WrapWithChecksum(kMagic, kFormat, out.str()));
+  return WriteFileAtomically(AddressesPath(dir),
+                             WrapWithChecksum(kAddressesMagic, kAddressesFormat, out.str()));
 }
 
 rpc::PeerDirectory::NodeAddressMap AddressesToRetire(const Identity& identity,
