@@ -21,6 +21,15 @@ size_t BytesOf(const GroupMessage& message) { return message.bytes.size() + kMes
 
 }  // namespace
 
+// A leader that probes a follower repeats its append after every heartbeat response. Heartbeats
+// overtake appends, so on a slow link the copies would pile up faster than they are sent.
+bool MessageQueue::IsLargeDuplicate(const GroupMessage& message) const {
+  return message.bytes.size() > kFrameBytes &&
+         std::any_of(others_.begin(), others_.end(), [&](const GroupMessage& queued) {
+           return queued.group == message.group && queued.bytes == message.bytes;
+         });
+}
+
 bool MessageQueue::HasRoomFor(const GroupMessage& message) const {
   const size_t count = urgent_.size() + others_.size();
   if (message.bytes.size() > limits_.message_bytes_max) return false;
@@ -34,7 +43,7 @@ MessageQueue::Pushed MessageQueue::Push(std::vector<GroupMessage> messages) {
   Pushed pushed;
   MutexLock lock(mutex_);
   for (GroupMessage& message : messages) {
-    if (!is_open_ || !HasRoomFor(message)) {
+    if (!is_open_ || !HasRoomFor(message) || IsLargeDuplicate(message)) {
       ++pushed.dropped_count;
       continue;
     }

@@ -40,6 +40,8 @@ class MessageQueue {
   void Close();
 
  private:
+  bool IsLargeDuplicate(const consensus::GroupMessage& message) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasRoomFor(const consensus::GroupMessage& message) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 

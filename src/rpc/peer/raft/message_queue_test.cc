@@ -45,6 +45,15 @@ TEST(MessageQueueTest, MessagesOfAnySizeArriveInOrder) {
   }
 }
 
+TEST(MessageQueueTest, ARetransmissionIsDroppedWhileTheOriginalWaits) {
+  MessageQueue queue({});
+  FrameReader reader(64 << 20);
+  const GroupMessage append = Message(1, 1 << 20);
+  EXPECT_EQ(queue.Push({append, Message(2, 1 << 20), append}).dropped_count, 1u);
+  EXPECT_EQ(Drain(&queue, &reader).size(), 2u);
+  EXPECT_EQ(queue.Push({append}).dropped_count, 0u);
+}
+
 TEST(MessageQueueTest, AnUrgentMessageOvertakesTheRestOfALargeOne) {
   MessageQueue queue({});
   FrameReader reader(64 << 20);
