@@ -1,10 +1,13 @@
 // What is deleted or replaced: it is not found again, and its slots and memory come back.
 
 #include <gtest/gtest.h>
+#include <sys/mman.h>
 
 #include <vector>
 
+#include "common/testing/temp_dir.h"
 #include "index/free_slots.h"
+#include "index/hnsw_index.h"
 #include "index/testing/fixtures.h"
 #include "index/vector_index.h"
 
@@ -94,6 +97,27 @@ TEST(Deletion, MemoryThatWasNeededForAWhileGoesBack) {
     }
   }
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(50, 8, 2, 1), 200), 0.97);
+}
+
+TEST(Deletion, DeletedVectorsLeaveTheirFileAndTheSlotsAreReused) {
+  if (madvise(nullptr, 0, MADV_POPULATE_WRITE) != 0) GTEST_SKIP() << "needs Linux 5.14";
+  const vectron::testing::TempDir dir;
+  IndexOptions options = {.dimension = 2048};
+  options.vectors_dir = dir.path();
+  HnswIndex index(options);
+  const Vectors vectors = ClusteredVectors(256, options.dimension, 1);
+  for (int round = 0; round < 2; ++round) {
+    const auto slots = PutAll(index, vectors);
+    for (size_t i = 0; i < slots.size(); ++i) {
+      ASSERT_EQ(index.GetVector(slots[i]).value(), vectors[i]);
+      index.Delete(slots[i]);
+    }
+    LinkAll(index);
+    ConsolidateAll(index);
+    std::vector<float> scratch;
+    for (const Slot slot : slots) ASSERT_EQ(*index.core().vectors.Vector(slot, &scratch), 0);
+  }
+  EXPECT_EQ(index.Stats().slot_count, 256u);
 }
 
 TEST(Deletion, EverythingDeletedLeavesAnEmptyIndexThatWorks) {

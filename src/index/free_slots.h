@@ -20,18 +20,27 @@ namespace vectron::index {
 // Thread-safe.
 class FreeSlots {
  public:
-  // The links of so many, of 16 each, are a huge page.
+  // The default and largest group. Its link lists, at m = 16, fill one huge page.
   static constexpr uint64_t kGroupSlots = 16'384;
 
   // Gives back the memory of slots [first, first + count), which nobody uses or takes meanwhile;
   // returns how many bytes that were. Called without a lock.
   using Release = std::function<uint64_t(uint64_t first, uint64_t count)>;
 
-  explicit FreeSlots(Release release) : release_(std::move(release)) {}
+  explicit FreeSlots(Release release, uint64_t group_slots = kGroupSlots)
+      : release_(std::move(release)), group_slots_(group_slots) {}
 
   // One of the first group that has any.
   std::optional<Slot> Take();
   void Add(std::span<const Slot> slots);
+
+  // The slots of those partly free groups whose occupants fit into the holes of lower groups.
+  // Moving the occupants to slots from Take() lets these groups be released.
+  struct Range {
+    uint64_t begin = 0;
+    uint64_t end = 0;  // exclusive
+  };
+  std::vector<Range> PlanEvacuation();
 
   // Given back and not used again yet.
   uint64_t released_bytes() const { return released_bytes_.load(std::memory_order_relaxed); }
@@ -43,9 +52,10 @@ class FreeSlots {
   };
 
   const Release release_;
+  const uint64_t group_slots_;
   std::atomic<uint64_t> released_bytes_{0};
   Mutex mutex_;
-  std::vector<Group> groups_ ABSL_GUARDED_BY(mutex_);  // by slot / kGroupSlots
+  std::vector<Group> groups_ ABSL_GUARDED_BY(mutex_);  // by slot / group_slots_
   // Numbers of groups of which some slots are free, and of those whose memory went back. One whose
   // memory is about to go is in neither.
   std::set<uint64_t> in_use_ ABSL_GUARDED_BY(mutex_);

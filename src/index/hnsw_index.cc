@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
 #include <cstring>
 #include <utility>
@@ -57,6 +58,12 @@ class ThreadScratch {
   Scratch* scratch_ = nullptr;
 };
 
+// Memory is released in groups of about 1 MiB of vectors.
+uint64_t SlotsPerGroup(uint64_t dimension) {
+  const uint64_t slots = std::bit_floor((uint64_t{1} << 20) / (dimension * sizeof(float)));
+  return std::clamp(slots, kSlotsAtOnce, FreeSlots::kGroupSlots);
+}
+
 Status ValidateOptions(const IndexOptions& options) {
   if (options.dimension < 1 || options.dimension > kDimensionMax) {
     return InvalidArgument(
@@ -98,6 +105,7 @@ class HnswIndex::Cutting final : public VectorIndex::Watermark {
   }
 
   const CheckpointCut& cut() const { return *cut_; }
+  uint64_t sequence() const { return place_->first; }
 
  private:
   const std::shared_ptr<Cuts> cuts_;
@@ -138,11 +146,13 @@ HnswIndex::HnswIndex(const IndexOptions& options)
                      [this] { return core_.MakeRepairScorer(); }, [this] { return OldestCut(); },
                      [this] { return InCuts(); }, core_.slot_count, core_.linked_count,
                      core_.dead_count, core_.hindered_count}),
-      free_([this](uint64_t first, uint64_t count) {
-        const EpochManager::Guard guard = core_.epochs.Enter();
-        return core_.vectors.Discard(first, count) + core_.codes.Discard(first, count) +
-               core_.graph.Discard(first, count);
-      }) {}
+      free_(
+          [this](uint64_t first, uint64_t count) {
+            const EpochManager::Guard guard = core_.epochs.Enter();
+            return core_.vectors.Discard(first, count) + core_.codes.Discard(first, count) +
+                   core_.graph.Discard(first, count);
+          },
+          SlotsPerGroup(options.dimension)) {}
 
 HnswIndex::~HnswIndex() = default;
 
@@ -162,7 +172,10 @@ Status HnswIndex::MakeRoom(uint64_t count) {
 }
 
 StatusOr<Slot> HnswIndex::TakeSlot() {
-  if (const auto free = free_.Take()) return *free;
+  if (const auto free = free_.Take()) {
+    if (core_.vectors.PrepareReuse(*free)) return *free;
+    free_.Add({&*free, 1});  // MakeRoom has allocated disk space for a new slot
+  }
   const uint64_t slot = core_.slot_count.load(std::memory_order_relaxed);
   if (slot >= core_.options.slots_max) {
     return MakeError(Reason::kOverloaded, fmt::format("the index has used all of its {} slots",
@@ -261,15 +274,31 @@ void HnswIndex::LinkOne(const Tail::Claimed& claimed, LinkScratch* scratch) {
 }
 
 bool HnswIndex::Consolidate() {
-  if (core_.SlotCount() == 0) return false;
+  if (core_.SlotCount() == 0 || !consolidate_mutex_.TryLock()) return false;
   std::vector<Slot> freed;
   const bool worked = consolidator_.Step(&freed);
   core_.epochs.Collect();
-  if (freed.empty()) return worked;
   // The lowest first: a shrunken index stays in few pages.
   std::sort(freed.begin(), freed.end(), std::greater<>());
   free_.Add(freed);
+  consolidate_mutex_.Unlock();
   return worked;
+}
+
+bool HnswIndex::PurgeDeleted(const Watermark& watermark) {
+  MutexLock lock(consolidate_mutex_);
+  return consolidator_.Expedite(static_cast<const Cutting&>(watermark).sequence());
+}
+
+std::vector<uint64_t> HnswIndex::FragmentedLabels() {
+  const EpochManager::Guard guard = core_.epochs.Enter();
+  std::vector<uint64_t> labels;
+  for (const FreeSlots::Range& range : free_.PlanEvacuation()) {
+    for (uint64_t slot = range.begin; slot < std::min(range.end, core_.SlotCount()); ++slot) {
+      if (core_.live.Test(static_cast<Slot>(slot))) labels.push_back(core_.labels[slot]);
+    }
+  }
+  return labels;
 }
 
 uint64_t HnswIndex::OldestCut() const {

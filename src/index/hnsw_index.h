@@ -44,6 +44,8 @@ class HnswIndex final : public VectorIndex {
   std::unique_ptr<Watermark> Cut() override;
   Status WriteCheckpoint(const Watermark& watermark, const std::string& path,
                          uint64_t bytes_per_second_max) const override;
+  bool PurgeDeleted(const Watermark& watermark) override;
+  std::vector<uint64_t> FragmentedLabels() override;
   IndexStats Stats() const override;
   void ForEachLive(const std::function<void(Slot slot, uint64_t label)>& visit) const override;
 
@@ -74,6 +76,7 @@ class HnswIndex final : public VectorIndex {
 
   uint64_t sequence_ = 1;  // apply thread: numbers deletions and cuts
 
+  Mutex consolidate_mutex_;  // held while slots pass from consolidator_ to free_
   FreeSlots free_;
 
   // The watermarks that are alive, by their sequence numbers. Shared with them: one may

@@ -223,6 +223,13 @@ class VectorIndex {
   virtual Status WriteCheckpoint(const Watermark& watermark, const std::string& path,
                                  uint64_t bytes_per_second_max) const = 0;
 
+  // True once every vector deleted before `watermark` has left the graph, so that no later
+  // checkpoint holds it. Until then, each call makes Consolidate ignore its threshold. Any thread.
+  virtual bool PurgeDeleted(const Watermark& watermark) = 0;
+  // Labels of the vectors that keep sparsely used memory from being released. Putting each again
+  // and deleting its old slot packs the index. Any thread.
+  virtual std::vector<uint64_t> FragmentedLabels() = 0;
+
   virtual IndexStats Stats() const = 0;
 
   // Calls `visit` for each live slot in ascending order.

@@ -205,14 +205,21 @@ void VectorStore::ReadAhead(uint64_t first, uint64_t count) const {
   }
 }
 
+bool VectorStore::PrepareReuse(Slot slot) {
+  return disk_dir_.empty() || FillHole(At(slot), float_stride_);
+}
+
 uint64_t VectorStore::Discard(uint64_t first, uint64_t count) {
-  if (!disk_dir_.empty()) return 0;
   uint64_t bytes = 0;
   for (uint64_t slot = first; slot < first + count;) {
     const uint64_t beside = std::min(first + count - slot, mask_ + 1 - (slot & mask_));
     std::byte* row = At(static_cast<Slot>(slot));
-    bytes += IsBytes(row) ? index::Discard(row - kBytesMark, beside * byte_stride_)
-                          : index::Discard(row, beside * float_stride_);
+    if (disk_dir_.empty()) {
+      bytes += IsBytes(row) ? index::Discard(row - kBytesMark, beside * byte_stride_)
+                            : index::Discard(row, beside * float_stride_);
+    } else {
+      PunchHole(row, beside * float_stride_);
+    }
     slot += beside;
   }
   return bytes;

@@ -83,8 +83,10 @@ class VectorStore {
   void ReadAhead(uint64_t first, uint64_t count) const;
 
   // Forgets the vectors of slots [first, first + count): see SlabArray::Discard. Under an epoch
-  // guard. What is on disk keeps its place there.
+  // guard. Vectors on disk free their disk space, which the result does not count.
   uint64_t Discard(uint64_t first, uint64_t count);
+  // Before writing to a slot that may have been discarded. False if the disk is full.
+  bool PrepareReuse(Slot slot);
 
   // What the reserved slots occupy, in whole pages. Any thread.
   uint64_t memory_bytes() const;

@@ -67,13 +67,24 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
   return worked || freed_unlinked;
 }
 
+bool Consolidator::Expedite(uint64_t sequence) {
+  MutexLock lock(mutex_);
+  if (oldest_doomed_ < sequence || !unlinked_.empty()) return false;
+  const auto is_older = [sequence](const Dead& dead) { return dead.sequence < sequence; };
+  if (std::any_of(held_.begin(), held_.end(), is_older)) return false;
+  MutexLock dead_lock(dead_mutex_);
+  is_expedited_ = std::any_of(dead_.begin(), dead_.end(), is_older);
+  return !is_expedited_;
+}
+
 bool Consolidator::Begin() {
   const uint64_t linked_count = context_.linked_count.load(std::memory_order_relaxed);
   const uint64_t dead =
       context_.dead_count.load(std::memory_order_relaxed) - held_.size() - unlinked_.size();
   const uint64_t hindered = context_.hindered_count.load(std::memory_order_relaxed);
   const bool in_the_way = hindered > 0 && hindered * kListsPerHindered >= linked_count;
-  if (dead == 0 || (!in_the_way && dead * kDeadPart < linked_count)) return false;
+  const bool is_urgent = std::exchange(is_expedited_, false) || in_the_way;
+  if (dead == 0 || (!is_urgent && dead * kDeadPart < linked_count)) return false;
   context_.hindered_count.store(0, std::memory_order_relaxed);
   TakeDead();
   if (doomed_.empty()) return false;
@@ -111,6 +122,7 @@ void Consolidator::TakeDead() {
       held_.push_back(dead);
     } else if (context_.graph.State(dead.slot) & Graph::kSettled) {
       doomed_.push_back(dead.slot);
+      oldest_doomed_ = std::min(oldest_doomed_, dead.sequence);
     } else {
       left.push_back(dead);
     }
@@ -199,6 +211,7 @@ void Consolidator::Free(std::vector<Slot>* freed) {
   context_.hindered_count.store(0, std::memory_order_relaxed);  // by these, mostly
   freed->insert(freed->end(), doomed_.begin(), doomed_.end());
   doomed_.clear();
+  oldest_doomed_ = kNoCut;
 }
 
 void Consolidator::Sweep() {

@@ -61,6 +61,10 @@ class Consolidator {
   // True if it did something. Freed slots are appended to `freed`.
   bool Step(std::vector<Slot>* freed);
 
+  // True if no slot deleted before `sequence` is left in the graph. Otherwise makes the next pass
+  // start however few nodes are dead.
+  bool Expedite(uint64_t sequence);
+
  private:
   static constexpr uint64_t kUnlinkedMin = 4096;
 
@@ -95,6 +99,8 @@ class Consolidator {
   Mutex mutex_;
   Phase phase_ ABSL_GUARDED_BY(mutex_) = Phase::kIdle;
   std::vector<Slot> doomed_ ABSL_GUARDED_BY(mutex_);
+  uint64_t oldest_doomed_ ABSL_GUARDED_BY(mutex_) = kNoCut;  // lowest sequence in doomed_
+  bool is_expedited_ ABSL_GUARDED_BY(mutex_) = false;
   std::vector<Dead> held_ ABSL_GUARDED_BY(mutex_);  // by cuts, the oldest of which is:
   uint64_t held_since_ ABSL_GUARDED_BY(mutex_) = kNoCut;
   uint64_t epoch_ ABSL_GUARDED_BY(mutex_) = 0;      // waited for

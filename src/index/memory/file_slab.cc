@@ -34,6 +34,12 @@ int OpenUnnamed(const std::string& dir) {
   return named;
 }
 
+bool CanFillHoles() {
+  static const bool is_supported = static_cast<size_t>(sysconf(_SC_PAGESIZE)) == kPageBytes &&
+                                   madvise(nullptr, 0, MADV_POPULATE_WRITE) == 0;
+  return is_supported;
+}
+
 }  // namespace
 
 FileSlab::FileSlab(size_t bytes) : bytes_(RoundUp(bytes, kPageBytes)) {
@@ -67,6 +73,18 @@ Status FileSlab::Extend(size_t bytes, const std::string& dir) {
   madvise(to, added, MADV_RANDOM);
   mapped_bytes_ = wanted;
   return OkStatus();
+}
+
+void PunchHole(std::byte* start, size_t bytes) {
+  const auto address = reinterpret_cast<uintptr_t>(start);
+  const size_t before = RoundUp(address, kPageBytes) - address;
+  if (before >= bytes || !CanFillHoles()) return;
+  madvise(start + before, (bytes - before) / kPageBytes * kPageBytes, MADV_REMOVE);
+}
+
+bool FillHole(std::byte* start, size_t bytes) {
+  const size_t before = reinterpret_cast<uintptr_t>(start) % kPageBytes;
+  return !CanFillHoles() || madvise(start - before, before + bytes, MADV_POPULATE_WRITE) == 0;
 }
 
 void ReadAhead(const std::byte* start, size_t bytes) {

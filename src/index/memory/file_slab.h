@@ -37,4 +37,11 @@ class FileSlab {
 // Has the system read [start, start + bytes), of a FileSlab, from disk. Does not wait.
 void ReadAhead(const std::byte* start, size_t bytes);
 
+// Frees the disk space of the whole pages in a range of a FileSlab. Does nothing where the kernel
+// (before Linux 5.14) or the file system lacks support.
+void PunchHole(std::byte* start, size_t bytes);
+// Allocates disk space for a range that may be in a hole. False if the disk is full: writing to
+// the range would then raise SIGBUS.
+bool FillHole(std::byte* start, size_t bytes);
+
 }  // namespace vectron::index
