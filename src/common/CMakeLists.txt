@@ -10,6 +10,7 @@ vectron_library(vectron_common
     json_object.cc
     json_scanner.cc
     logging.cc
+    memory_limit.cc
     metrics.cc
     payload/datetime.cc
     payload/edit.cc
@@ -49,6 +50,7 @@ vectron_test(common_test
     error_test.cc
     json_object_test.cc
     payload/datetime_test.cc
+    memory_limit_test.cc
     payload/edit_test.cc
     payload/filter_analysis_test.cc
     payload/filter_test.cc
