@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <memory>
@@ -12,6 +13,7 @@
 #include "common/disk_room.h"
 #include "common/error.h"
 #include "common/ids.h"
+#include "common/memory_limit.h"
 #include "common/metrics.h"
 #include "consensus/state_machine.h"
 #include "consensus/transport.h"
@@ -118,7 +120,10 @@ struct HostOptions {
   // instead: where there are many groups, each gets its share.
   uint64_t log_bytes_total = 16ull << 30;
   size_t log_cache_bytes = 256 << 20;  // of entries kept for replicas that lag a little
-  int snapshots_max = 4;               // saved for others at a time
+  // Bounds both the messages of peers that wait for a step worker and the committed entries that
+  // wait to be applied. Beyond it entries are dropped, and their leader sends them again.
+  size_t backlog_bytes_max = 256 << 20;
+  int snapshots_max = 4;  // saved for others at a time
   // Proposals are refused with DISK_FULL when less is free, those that make room later than others
   // (common/disk_room.h). A part of it is taken as a file of the log's (log/ballast.h), for what
   // has to be written when the disk is full.
@@ -132,6 +137,7 @@ struct HostEnvironment {
   Transport* transport = nullptr;  // may be null where every group has one voter
   MetricsRegistry* metrics = nullptr;
   LogFileSystem* file_system = nullptr;  // of the log; null: the machine's
+  const MemoryLimit* memory = nullptr;   // null: no limit
 };
 
 // Runs the Raft groups of one process (DESIGN, "Consensus"). Thread-safe.
@@ -166,6 +172,7 @@ class Host {
   virtual Status DestroyGroup(GroupId group) = 0;
 
   // Answers once applied. Errors: NOT_LEADER, UNAVAILABLE, OVERLOADED, DISK_FULL,
+  // MEMORY_FULL (of this node or any other voter),
   // LIMIT_EXCEEDED (nothing was done), OUTCOME_UNKNOWN (also at `deadline`), or the
   // error that the state machine gave.
   virtual void Propose(GroupId group, Proposal proposal, Deadline deadline,
@@ -183,6 +190,16 @@ class Host {
   // Answers once `index` is applied here: for session consistency.
   virtual void WaitApplied(GroupId group, LogIndex index, Deadline deadline,
                            Callback<LogIndex> done) = 0;
+
+  // Asks to truncate the group's log up to `index`, even if silent replicas will need a snapshot.
+  // Does not block. OK once that is done and no snapshot of the group is on disk here; until then
+  // UNAVAILABLE, naming the obstacle.
+  virtual Status ReleaseLog(GroupId group, LogIndex index) = 0;
+  // Rewrites the log files without the truncated and abandoned entries of all groups. Blocks;
+  // writes continue. DISK_FULL, SHUTTING_DOWN; CANCELLED once `cancelled` is set.
+  virtual Status PurgeLog(const std::atomic<bool>& cancelled) = 0;
+  // Whether the log files may hold entries of a destroyed group, or ones that a snapshot replaced.
+  virtual bool HasAbandonedEntries() const = 0;
 
   // NOT_FOUND if the group does not run here.
   virtual StatusOr<GroupStatus> GetStatus(GroupId group) const = 0;

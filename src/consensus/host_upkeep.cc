@@ -27,6 +27,7 @@ void HostImpl::Upkeep() {
   CheckDisk();
   SurveyGroups();
   AskPeers();
+  AnnounceMemoryPressure();
 }
 
 void HostImpl::CheckDisk() {
@@ -58,6 +59,19 @@ void HostImpl::AskPeers() {
   }
   for (const NodeId peer : changes.silent) {
     for (const auto& worker : workers_) worker->PostPeerLost(peer);
+  }
+}
+
+void HostImpl::AnnounceMemoryPressure() {
+  if (environment_.transport == nullptr || environment_.memory == nullptr ||
+      !IsDue(&next_memory_check_ns_, environment_.clock->Now(), options_.heartbeat / 2)) {
+    return;
+  }
+  const MemoryPressure pressure = environment_.memory->Pressure();
+  if (pressure == MemoryPressure::kNormal) return;
+  for (const NodeId peer : peers_.Watched()) {
+    environment_.transport->Send(
+        peer, {{kHostGroup, PeerMonitor::PressureMessage(pressure), /*is_urgent=*/true}});
   }
 }
 

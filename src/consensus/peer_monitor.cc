@@ -33,6 +33,9 @@ PeerMonitor::Changes PeerMonitor::Tick(TimePoint now) {
   if (now < next_tick_) return changes;
   next_tick_ = now + options_.interval;
   for (auto& [id, peer] : peers_) {
+    if (peer.pressure_ticks > 0 && --peer.pressure_ticks == 0) {
+      peer.pressure = MemoryPressure::kNormal;
+    }
     // Who was heard since the last tick needs no question.
     if (++peer.unheard_ticks > 1) changes.to_ask.push_back(id);
     if (peer.unheard_ticks > options_.unheard_ticks_max && !std::exchange(peer.is_silent, true)) {
@@ -61,6 +64,30 @@ std::map<NodeId, TimePoint> PeerMonitor::Silent() const {
     if (peer.is_silent) silent.emplace(id, peer.silent_since);
   }
   return silent;
+}
+
+void PeerMonitor::OnPressureMessage(NodeId peer, std::string_view message) {
+  for (const MemoryPressure pressure : {MemoryPressure::kFull, MemoryPressure::kCritical}) {
+    if (message != PressureMessage(pressure)) continue;
+    MutexLock lock(mutex_);
+    const auto known = peers_.find(peer);
+    if (known == peers_.end()) return;
+    known->second.pressure = pressure;
+    known->second.pressure_ticks = 3 * options_.unheard_ticks_max;
+  }
+}
+
+MemoryPressure PeerMonitor::PressureOf(NodeId peer) const {
+  MutexLock lock(mutex_);
+  const auto known = peers_.find(peer);
+  return known == peers_.end() ? MemoryPressure::kNormal : known->second.pressure;
+}
+
+std::vector<NodeId> PeerMonitor::Watched() const {
+  std::vector<NodeId> watched;
+  MutexLock lock(mutex_);
+  for (const auto& [id, peer] : peers_) watched.push_back(id);
+  return watched;
 }
 
 }  // namespace vectron::consensus

@@ -2,11 +2,13 @@
 
 #include <map>
 #include <set>
+#include <string>
 #include <string_view>
 #include <vector>
 
 #include "common/clock.h"
 #include "common/ids.h"
+#include "common/memory_limit.h"
 #include "common/mutex.h"
 
 namespace vectron::consensus {
@@ -55,11 +57,23 @@ class PeerMonitor {
   // Those that are, and since when it is known.
   std::map<NodeId, TimePoint> Silent() const;
 
+  // A host under memory pressure keeps sending this message to all that it watches. The pressure
+  // expires when the messages stop, so a lost message or a dead peer cannot block writes for good.
+  static std::string PressureMessage(MemoryPressure pressure) {
+    return {'m', static_cast<char>(pressure)};
+  }
+  // Ignores other messages.
+  void OnPressureMessage(NodeId peer, std::string_view message);
+  MemoryPressure PressureOf(NodeId peer) const;
+  std::vector<NodeId> Watched() const;
+
  private:
   struct Peer {
     int unheard_ticks = 0;
     bool is_silent = false;
     TimePoint silent_since;
+    MemoryPressure pressure = MemoryPressure::kNormal;
+    int pressure_ticks = 0;  // until `pressure` expires
   };
 
   const Options options_;

@@ -36,13 +36,22 @@ SnapshotFolders::FolderPtr SnapshotFolders::TryMake(GroupId group, uint64_t inca
                         next_.fetch_add(1, std::memory_order_relaxed)));
 }
 
-StatusOr<std::string> SnapshotFolders::Adopt(const std::string& path) {
-  std::string adopted =
-      fmt::format("{}/arrived-{}", root_, next_.fetch_add(1, std::memory_order_relaxed));
+StatusOr<std::string> SnapshotFolders::Adopt(GroupId group, const std::string& path) {
+  std::string adopted = fmt::format("{}/{}-arrived-{}", root_, group.value(),
+                                    next_.fetch_add(1, std::memory_order_relaxed));
   std::error_code error;
   std::filesystem::rename(path, adopted, error);
   if (error) return Internal(fmt::format("moving {}: {}", path, error.message()));
   return adopted;
+}
+
+bool SnapshotFolders::HasAny(GroupId group) const {
+  const std::string prefix = fmt::format("{}-", group.value());
+  std::error_code error;
+  for (std::filesystem::directory_iterator it(root_, error), end; it != end; it.increment(error)) {
+    if (it->path().filename().string().starts_with(prefix)) return true;
+  }
+  return error && error != std::errc::no_such_file_or_directory;
 }
 
 void SnapshotFolders::Remove(std::string path) {

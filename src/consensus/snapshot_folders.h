@@ -44,7 +44,9 @@ class SnapshotFolders {
   FolderPtr TryMake(GroupId group, uint64_t incarnation);
   // Moves what arrived at `path` to where no further attempt to send the same can touch it: the
   // sender may not have heard that it is here.
-  StatusOr<std::string> Adopt(const std::string& path);
+  StatusOr<std::string> Adopt(GroupId group, const std::string& path);
+  // Whether a snapshot of the group, outgoing or incoming, is on disk: a folder "<group>-...".
+  bool HasAny(GroupId group) const;
   // Deletes in the background what is at `path`.
   void Remove(std::string path);
 

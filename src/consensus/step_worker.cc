@@ -7,8 +7,10 @@
 namespace vectron::consensus {
 namespace {
 
-// Messages of peers that wait for the next round; raft sends again what is dropped.
-constexpr size_t kInboxBytes = 256 << 20;
+// Heartbeats and votes may exceed the bound on the inbox by this much: entries must not crowd them
+// out.
+constexpr size_t kSmallMessageBytes = 256;
+constexpr size_t kSmallMessageSlackBytes = 128 << 20;
 // After a pause, what piled up is heard before more time passes.
 constexpr int kTicksPerRound = 2;
 // Sleeping groups look after those who wait for them so seldom.
@@ -59,7 +61,9 @@ void StepWorker::PostMessage(std::shared_ptr<Replica> replica, NodeId from, size
                              Action action) {
   MutexLock lock(mutex_);
   if (closed_) return;
-  if (inbox_.message_bytes > 0 && inbox_.message_bytes + bytes > kInboxBytes) return;
+  const size_t bytes_max = services_.options->backlog_bytes_max +
+                           (bytes <= kSmallMessageBytes ? kSmallMessageSlackBytes : 0);
+  if (inbox_.message_bytes > 0 && inbox_.message_bytes + bytes > bytes_max) return;
   inbox_.message_bytes += bytes;
   inbox_.items.push_back({std::move(replica), from, bytes, std::move(action)});
   if (inbox_.items.size() == 1) wake_.NotifyOne();

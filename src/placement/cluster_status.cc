@@ -61,8 +61,9 @@ rpc::ClusterStatus::Group DescribeGroup(const ClusterView::Group& group) {
 std::string DescribeDiskTrouble(const ClusterView::Group& group, const ClusterView& view) {
   for (const ClusterView::Replica& replica : group.replicas) {
     if (!view.nodes()[replica.node].has_disk_trouble) continue;
-    return fmt::format("the disk of node {} is full or hangs: mend that, or drain the node",
-                       replica.info.node.value());
+    return fmt::format(
+        "the disk of node {} is full or hangs, or its memory is full: fix that, or drain the node",
+        replica.info.node.value());
   }
   return {};
 }

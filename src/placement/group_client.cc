@@ -152,7 +152,7 @@ void GroupClient::Finish(const std::shared_ptr<ChangeCall>& call, StatusOr<Comma
   const Reason reason = result.ok() ? Reason::kNone : ReasonOf(result.status());
   const bool not_done = reason == Reason::kNotLeader || reason == Reason::kUnavailable ||
                         reason == Reason::kOverloaded || reason == Reason::kDiskFull ||
-                        reason == Reason::kShuttingDown;
+                        reason == Reason::kMemoryFull || reason == Reason::kShuttingDown;
   // The last attempt did nothing, but an earlier one may have.
   if (call->maybe_done && not_done) {
     result = OutcomeUnknown(std::string(result.status().message()));

@@ -13,6 +13,8 @@ namespace {
 
 // That one write may let go of by copying what is alive in them: each takes some syncs.
 constexpr int kCopiedSegmentsMax = 4;
+// Copied by one step of a purge, during which the writes of all groups wait.
+constexpr uint64_t kPurgeStepBytes = 4 << 20;
 
 }  // namespace
 
@@ -89,6 +91,9 @@ Status LogStore::ApplyPayload(std::string_view payload, Location location) {
 }
 
 Status LogStore::ApplyOp(const LogOpView& op, Location location) {
+  if (op.kind == LogOpKind::kDestroy || op.kind == LogOpKind::kInstall) {
+    segments_.at(location.segment).abandons_entries = true;
+  }
   if (op.kind == LogOpKind::kDestroy) {
     const auto it = groups_.find(op.group);
     if (it == groups_.end()) return OkStatus();
@@ -164,8 +169,9 @@ Status LogStore::ApplyBlock(const LogOpView& op, Location location, GroupLog* lo
   Retain(chunk, log);
   // Appends go to the end. A copied block takes the place of its original, which is
   // not there any more when its segment was deleted before this one was read.
-  auto place = log->chunks.end();
-  while (place != log->chunks.begin() && std::prev(place)->first >= chunk.first) --place;
+  const auto place =
+      std::partition_point(log->chunks.begin(), log->chunks.end(),
+                           [&](const Chunk& other) { return other.first < chunk.first; });
   if (place != log->chunks.end() && place->first == chunk.first) {
     Release(*place, log);
     *place = chunk;
@@ -247,6 +253,36 @@ Status LogStore::Write(const LogBatch& batch) {
     DeleteDeadSegments();
   }
   return OkStatus();
+}
+
+StatusOr<bool> LogStore::PurgeStep(uint64_t last) {
+  VECTRON_RETURN_IF_ERROR(failed_);
+  if (newest_segment() <= last) {
+    const Status started = StartSegment();
+    if (ReasonOf(started) != Reason::kDiskFull) failed_ = started;
+    VECTRON_RETURN_IF_ERROR(started);
+  }
+  LogBatch batch;
+  VECTRON_RETURN_IF_ERROR(CopyOldest(&batch, kPurgeStepBytes));
+  batch.RequireSync();
+  VECTRON_RETURN_IF_ERROR(Write(batch));  // deletes segments without live entries
+  {
+    MutexLock lock(mutex_);
+    if (segments_.begin()->first <= last) return false;
+  }
+  VECTRON_RETURN_IF_ERROR(file_system_->SyncDir(options_.dir));
+  return true;
+}
+
+uint64_t LogStore::newest_segment() const {
+  MutexLock lock(mutex_);
+  return segments_.empty() ? 0 : segments_.rbegin()->first;
+}
+
+bool LogStore::HasAbandonedEntries() const {
+  MutexLock lock(mutex_);
+  return std::any_of(segments_.begin(), segments_.end(),
+                     [](const auto& segment) { return segment.second.abandons_entries; });
 }
 
 Status LogStore::WriteRecord(const LogBatch& batch) {
@@ -430,11 +466,13 @@ bool LogStore::IsOldestWorthCopying() const {
          total > 2 * live + options_.segment_bytes;
 }
 
-Status LogStore::CopyOldest(LogBatch* batch) const {
+Status LogStore::CopyOldest(LogBatch* batch, uint64_t bytes_max) const {
+  std::shared_ptr<LogFile> file;
   std::vector<std::pair<GroupId, Chunk>> chunks;
   {
     MutexLock lock(mutex_);
     const uint64_t oldest = segments_.begin()->first;
+    file = segments_.begin()->second.file;
     for (const auto& [group, log] : groups_) {
       for (const Chunk& chunk : log.chunks) {
         if (chunk.segment == oldest) chunks.emplace_back(group, chunk);
@@ -445,7 +483,8 @@ Status LogStore::CopyOldest(LogBatch* batch) const {
     return std::pair(a.first, a.second.first) < std::pair(b.first, b.second.first);
   });
   for (const auto& [group, chunk] : chunks) {
-    VECTRON_ASSIGN_OR_RETURN(std::string block, ReadChunk(group, chunk));
+    if (batch->bytes() >= bytes_max) break;
+    VECTRON_ASSIGN_OR_RETURN(std::string block, ReadChunk(group, chunk, *file));
     batch->Block(LogOpKind::kRewrite, group, chunk.first, chunk.last, chunk.term, std::move(block));
   }
   return OkStatus();
@@ -467,16 +506,9 @@ void LogStore::DeleteDeadSegments() {
   }
 }
 
-std::shared_ptr<LogFile> LogStore::FileOf(uint64_t segment) const {
-  MutexLock lock(mutex_);
-  const auto it = segments_.find(segment);
-  return it == segments_.end() ? nullptr : it->second.file;
-}
-
-StatusOr<std::string> LogStore::ReadChunk(GroupId group, const Chunk& chunk) const {
-  const std::shared_ptr<LogFile> file = FileOf(chunk.segment);
-  if (file == nullptr) return absl::NotFoundError("these entries were truncated");
-  VECTRON_ASSIGN_OR_RETURN(std::string block, file->Read(chunk.offset, chunk.bytes));
+StatusOr<std::string> LogStore::ReadChunk(GroupId group, const Chunk& chunk,
+                                          const LogFile& file) const {
+  VECTRON_ASSIGN_OR_RETURN(std::string block, file.Read(chunk.offset, chunk.bytes));
   Whiten(chunk.segment, chunk.offset, block.data(), block.size());
   if (block.size() != chunk.bytes || ChecksumOf(block) != chunk.checksum) {
     return Corruption(
@@ -500,6 +532,8 @@ StatusOr<std::string> LogStore::ReadChunk(GroupId group, const Chunk& chunk) con
 StatusOr<EntryBlock> LogStore::Read(GroupId group, LogIndex first, LogIndex last,
                                     size_t bytes_max) const {
   std::vector<Chunk> chunks;
+  // Held open: the writer may copy the entries and delete their segment during the read.
+  std::map<uint64_t, std::shared_ptr<LogFile>> files;
   {
     MutexLock lock(mutex_);
     const auto it = groups_.find(group);
@@ -511,6 +545,7 @@ StatusOr<EntryBlock> LogStore::Read(GroupId group, LogIndex first, LogIndex last
         bytes += chunk->bytes;
         if (!chunks.empty() && bytes > bytes_max) break;
         chunks.push_back(*chunk);
+        files.try_emplace(chunk->segment, segments_.at(chunk->segment).file);
       }
     }
   }
@@ -527,7 +562,7 @@ StatusOr<EntryBlock> LogStore::Read(GroupId group, LogIndex first, LogIndex last
   result.first = first;
   result.last = chunks.back().last;
   for (const Chunk& chunk : chunks) {
-    VECTRON_ASSIGN_OR_RETURN(std::string block, ReadChunk(group, chunk));
+    VECTRON_ASSIGN_OR_RETURN(std::string block, ReadChunk(group, chunk, *files.at(chunk.segment)));
     if (result.bytes.empty()) {
       result.bytes = std::move(block);
     } else {

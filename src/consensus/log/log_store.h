@@ -57,7 +57,7 @@ struct EntryBlock {
 // the oldest one, it is deleted. Live entries that alone keep an old segment from
 // being deleted are copied to the newest one.
 //
-// Threads: Write by one thread at a time; everything else by any.
+// Threads: Write and PurgeStep by one thread at a time; everything else by any.
 class LogStore {
  public:
   struct Options {
@@ -87,6 +87,14 @@ class LogStore {
   // with it.
   Status Write(const LogBatch& batch);
 
+  // One bounded step towards deleting all segments up to `last`, and with them the bytes of
+  // truncated entries: copies a few MiB of live entries to a newer segment. True when they are
+  // gone. Errors as of Write and Read.
+  StatusOr<bool> PurgeStep(uint64_t last);
+  uint64_t newest_segment() const;
+  // Whether segments may hold entries of a destroyed group, or entries that a snapshot replaced.
+  bool HasAbandonedEntries() const;
+
   // Notes where the log ends: no truncation from here on goes unnoticed. Nothing is written
   // after it. What it cannot do it logs.
   void Close();
@@ -110,6 +118,7 @@ class LogStore {
     uint64_t size = 0;
     uint64_t live_bytes = 0;
     uint64_t live_chunks = 0;
+    bool abandons_entries = false;  // records a destroyed group or an installed snapshot
   };
   // A block of entries of one term, or what is left of it.
   struct Chunk {
@@ -195,10 +204,10 @@ class LogStore {
   Status NoteEnd();
   LogBatch CheckpointBatch() const;
   bool IsOldestWorthCopying() const;
-  Status CopyOldest(LogBatch* batch) const;
+  // Stops once `batch` has `bytes_max`.
+  Status CopyOldest(LogBatch* batch, uint64_t bytes_max = UINT64_MAX) const;
   void DeleteDeadSegments();
-  StatusOr<std::string> ReadChunk(GroupId group, const Chunk& chunk) const;
-  std::shared_ptr<LogFile> FileOf(uint64_t segment) const;
+  StatusOr<std::string> ReadChunk(GroupId group, const Chunk& chunk, const LogFile& file) const;
 
   const Options options_;
   LogFileSystem* const file_system_;

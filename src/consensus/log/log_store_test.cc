@@ -106,6 +106,48 @@ class LogStoreTest : public ::testing::Test {
   std::unique_ptr<LogStore> store_;
 };
 
+TEST_F(LogStoreTest, PurgeRemovesDeadEntriesAndKeepsLiveOnesThroughAnyCrash) {
+  const std::string secret(10'000, 's');
+  Open();
+  Append(kA, 1, 1, {secret, "a"});
+  Append(kB, 1, 1, {secret});
+  Append(kA, 3, 2, {"b"});
+  LogBatch batch;
+  batch.Truncate(kA, LogIndex(1), Term(1));
+  batch.Destroy(kB);
+  Write(std::move(batch));
+  const LogDisk::Image before = disk_.Copy();
+  bool is_purged = false;
+  for (uint64_t changes = 0; !is_purged; ++changes) {
+    ASSERT_LT(changes, 100u);
+    disk_.Restore(before);
+    Open();
+    ASSERT_TRUE(store_->HasAbandonedEntries());
+    disk_.FailAfter(changes);
+    is_purged = store_->PurgeStep(store_->newest_segment()).value_or(false);
+    disk_.FailAfter(UINT64_MAX);
+    disk_.Restore(disk_.AfterPowerLoss(0)->Copy());
+    Open();
+    ASSERT_EQ(Read(kA, 2, 3), "a b") << changes;
+  }
+  EXPECT_LT(store_->disk_bytes(), secret.size());
+  EXPECT_FALSE(store_->HasAbandonedEntries());
+}
+
+TEST_F(LogStoreTest, WritesAndRestartsMayComeBetweenTheStepsOfAPurge) {
+  const std::string large(3 << 20, 'x');
+  Open();
+  for (uint64_t index = 1; index <= 5; ++index) Append(kA, index, 1, {large});
+  const uint64_t last = store_->newest_segment();
+  ASSERT_FALSE(store_->PurgeStep(last).value());
+  Append(kA, 5, 2, {"new", "newer"});
+  Open();
+  ASSERT_TRUE(store_->PurgeStep(last).value());
+  Open();
+  for (uint64_t index = 1; index <= 4; ++index) EXPECT_TRUE(Read(kA, index, index) == large);
+  EXPECT_EQ(Read(kA, 5, 6), "new newer");
+}
+
 TEST_F(LogStoreTest, EntriesAndStateSurviveReopening) {
   Open();
   Append(kA, 1, 1, {"a", "b", "c"});

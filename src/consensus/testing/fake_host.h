@@ -43,6 +43,9 @@ class FakeHost : public Host {
   std::optional<LogIndex> TryReadIndex(GroupId group) const override;
   void WaitApplied(GroupId group, LogIndex index, Deadline deadline,
                    Callback<LogIndex> done) override;
+  Status ReleaseLog(GroupId, LogIndex) override { return OkStatus(); }
+  Status PurgeLog(const std::atomic<bool>&) override { return OkStatus(); }
+  bool HasAbandonedEntries() const override { return false; }
   StatusOr<GroupStatus> GetStatus(GroupId group) const override;
   std::vector<SilentPeer> SilentPeers() const override { return {}; }
   void TransferLeadership(GroupId group, ReplicaId to) override;
