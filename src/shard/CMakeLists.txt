@@ -2,6 +2,7 @@ vectron_library(vectron_shard
   SOURCES
     checkpoint_policy.cc
     command.cc
+    compaction.cc
     description.cc
     fields/column.cc
     fields/field_columns.cc
@@ -37,6 +38,7 @@ vectron_test(shard_test
   SOURCES
     checkpoint_policy_test.cc
     command_test.cc
+    compaction_test.cc
     fields/field_columns_test.cc
     fields/field_values_test.cc
     fields/ordered_values_test.cc

@@ -95,6 +95,8 @@ class DenseIndex final : public IndexOf<VectorIndex> {
     const bool linked = index_->LinkPending(count_max) > 0;
     return index_->Consolidate() || linked;
   }
+  bool PurgeDeleted(const Watermark& watermark) override { return index_->PurgeDeleted(watermark); }
+  std::vector<uint64_t> FragmentedLabels() override { return index_->FragmentedLabels(); }
 };
 
 std::vector<TermWeight> TermsOf(VectorView vector) {

@@ -72,6 +72,9 @@ class NamedIndex {
       std::span<const uint32_t> indices, const index::SearchOptions& filter) const = 0;
   // Links up to `count_max` and repairs; false when there was nothing to do.
   virtual bool DoWork(size_t count_max) = 0;
+  // As in VectorIndex. The other kinds free deleted vectors unasked and never write them.
+  virtual bool PurgeDeleted(const Watermark&) { return true; }
+  virtual std::vector<uint64_t> FragmentedLabels() { return {}; }
   virtual Status WriteCheckpoint(const Watermark& watermark, const std::string& path,
                                  uint64_t bytes_per_second_max) const = 0;
   virtual index::IndexStats Stats() const = 0;

@@ -275,6 +275,30 @@ Status PointIndex::Put(size_t number, const PointId& id, VectorView vector) {
   return Replace(number, hash, kNoSlot, label, vector, nullptr);
 }
 
+Status PointIndex::Relocate(size_t number, const PointId& id, VectorView vector,
+                            SlotObserver* observer) {
+  const uint32_t hash = IdTable::HashOf(id);
+  const Slot old = FindSlot(fields_[number], id, hash);
+  if (old == kNoSlot) return OkStatus();
+  return Replace(number, hash, old, fields_[number].index->Label(old), vector, observer);
+}
+
+bool PointIndex::PurgeDeleted(const Cut& cut) {
+  bool is_done = true;
+  for (size_t number = 0; number < fields_.size(); ++number) {
+    is_done &= fields_[number].index->PurgeDeleted(*cut.watermarks[number]);
+  }
+  return is_done;
+}
+
+std::vector<PointId> PointIndex::FragmentedPoints(size_t number) {
+  std::vector<PointId> ids;
+  for (const uint64_t label : fields_[number].index->FragmentedLabels()) {
+    ids.push_back(pool_.Resolve(label));
+  }
+  return ids;
+}
+
 void PointIndex::Reclaim() {
   if (pool_.HasRetired()) pool_.Reclaim(gate_->TryAdvance());
 }

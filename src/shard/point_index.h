@@ -83,6 +83,8 @@ class PointIndex {
   Status Reconcile(const PointId& id, std::span<const NamedVector> vectors);
   // Puts one vector of a point that has none of this number. For building from a store.
   Status Put(size_t number, const PointId& id, VectorView vector);
+  // Moves one vector of a point, which has the value `vector`, to the lowest free slot.
+  Status Relocate(size_t number, const PointId& id, VectorView vector, SlotObserver* observer);
   void Reserve(size_t number, size_t count) { fields_[number].ids.Reserve(count); }
   // Frees what readers no longer see; cheap when there is nothing.
   void Reclaim();
@@ -114,6 +116,10 @@ class PointIndex {
   }
   // Links and repairs; false when there was nothing to do.
   bool DoWork(size_t count_max);
+  // See VectorIndex::PurgeDeleted.
+  bool PurgeDeleted(const Cut& cut);
+  // The points to Relocate so that the memory of deleted vectors can be released.
+  std::vector<PointId> FragmentedPoints(size_t number);
   index::IndexStats Stats(size_t number) const { return fields_[number].index->Stats(); }
   // Over all named vectors. change_count: since it was made or loaded.
   CheckpointPolicy::Observed Observe() const;

@@ -1,5 +1,6 @@
 #include "shard/shard.h"
 
+#include <absl/strings/numbers.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -8,6 +9,7 @@
 #include <utility>
 #include <variant>
 
+#include "common/atomic_file.h"
 #include "common/check.h"
 #include "common/logging.h"
 #include "shard/command.h"
@@ -24,6 +26,11 @@ using consensus::CommittedEntry;
 // Entries are applied together, by one batch, until they hold this much: what is stored of
 // their points may be many times what they have in the log.
 constexpr size_t kStageBytes = 32 << 20;
+
+constexpr std::chrono::milliseconds kPollPeriod{1};
+// Both waits are bounded because a checkpoint or a verification may pin the memory for long.
+constexpr std::chrono::seconds kReliefTimeout{1};
+constexpr std::chrono::seconds kUnloadTimeout{10};
 
 // Whether a file of a snapshot may be written to once it is there.
 bool IsMutable(const std::string& name) {
@@ -55,8 +62,7 @@ std::vector<PointId> TouchedIds(const WriteOp& write) {
 Shard::Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory)
     : options_(std::move(options)),
       environment_(std::move(environment)),
-      directory_(std::move(directory)),
-      last_garbage_check_(environment_.clock->Now()) {}
+      directory_(std::move(directory)) {}
 
 StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
                                              const ShardEnvironment& environment) {
@@ -159,7 +165,27 @@ LogIndex Shard::DurableIndex() const {
                   LogIndex(state.checkpoint_applied.load(std::memory_order_acquire)));
 }
 
+// Overwrites are applied much faster than the old vectors leave the graph. Nothing else slows a
+// replay down, so it could need twice the memory that the shard had before the restart.
+void Shard::RelieveMemory() {
+  if (environment_.memory == nullptr) return;
+  const std::shared_ptr<State> state = SharedState();
+  const auto has_backlog = [&] {
+    for (size_t number = 0; number < state->store->schema().size(); ++number) {
+      const index::IndexStats stats = state->index->Stats(number);
+      if (stats.deleted_count > stats.live_count / 8) return true;
+    }
+    return false;
+  };
+  const Deadline deadline = SystemClock().Now() + kReliefTimeout;
+  while (environment_.memory->Pressure() == MemoryPressure::kCritical && has_backlog() &&
+         SystemClock().Now() < deadline) {
+    if (!DoIndexWork(kRecordsPerRead)) SleepUntil(SystemClock().Now() + kPollPeriod);
+  }
+}
+
 StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> entries) {
+  RelieveMemory();
   MutexLock lock(apply_mutex_);
   std::shared_ptr<State> state = SharedState();
   VECTRON_RETURN_IF_ERROR(state->Damage());
@@ -402,14 +428,50 @@ Status Shard::ApplyToIndex(State& state, const WriteStage& stage) {
 }
 
 Status Shard::RestoreSnapshot(const std::string& dir) {
+  const std::string context = fmt::format("shard {}: snapshot {}", options_.shard.value(), dir);
+  MemoryLimit* const memory = environment_.memory;
+  VECTRON_ASSIGN_OR_RETURN(const auto noted, ReadWholeFile(dir + kIndexBytesFile));
+  uint64_t bytes = 0;
+  // Snapshots of earlier versions do not state their size.
+  const bool reserves = memory != nullptr && absl::SimpleAtoi(noted.value_or(""), &bytes);
+  if (reserves) {
+    if (!memory->Fits(bytes)) VECTRON_RETURN_IF_ERROR(UnloadIndex());
+    VECTRON_RETURN_IF_ERROR(Annotate(memory->Reserve(bytes), context));
+  }
   MutexLock lock(apply_mutex_);
-  return Annotate(
+  const Status status =
       ReplaceState([&](const std::string& next) -> StatusOr<std::shared_ptr<State>> {
         VECTRON_RETURN_IF_ERROR(storage::CloneTree(dir, next, IsMutable));
         const State::First first{std::make_shared<const Description>(options_.description), {}};
         return State::Open(next, State::Mode::kAdopt, first, options_, environment_, &gate_);
-      }),
-      fmt::format("shard {}: snapshot {}", options_.shard.value(), dir));
+      });
+  if (reserves) memory->Unreserve(bytes);
+  return Annotate(status, context);
+}
+
+Status Shard::UnloadIndex() {
+  std::weak_ptr<State> loaded;
+  {
+    MutexLock lock(apply_mutex_);
+    const std::shared_ptr<State> old = SharedState();
+    auto empty =
+        std::make_shared<State>(old->path, old->store, options_, environment_.clock->Now());
+    VECTRON_ASSIGN_OR_RETURN(empty->index,
+                             PointIndex::Create(old->store->schema(), &gate_, old->path));
+    empty->Publish(old->store_state);
+    empty->index_applied = old->index_applied.load();
+    // Keeps reads, writes and checkpoints away from the empty index.
+    empty->serveable_from = Next(old->stored());
+    empty->failure =
+        MakeError(Reason::kUnavailable, "the index was unloaded to restore a snapshot");
+    loaded = SwapState(std::move(empty));
+  }
+  const Deadline deadline = SystemClock().Now() + kUnloadTimeout;
+  while (!loaded.expired() && SystemClock().Now() < deadline) {
+    SleepUntil(SystemClock().Now() + kPollPeriod);
+  }
+  ReleaseFreeHeap();
+  return OkStatus();
 }
 
 Status Shard::ReplaceState(const MakeState& make) {
@@ -421,17 +483,18 @@ Status Shard::ReplaceState(const MakeState& make) {
     storage::RemoveTree(path).IgnoreError();
     return status;
   }
+  SwapState(*std::move(next))->replaced = true;
+  return OkStatus();
+}
+
+std::shared_ptr<Shard::State> Shard::SwapState(std::shared_ptr<State> next) {
   std::shared_ptr<State> old = SharedState();
-  SetState(*std::move(next));
+  SetState(std::move(next));
   // Two epochs on, nobody reads the old state.
   const uint64_t epoch = gate_.Epoch();
-  Mutex mutex;
-  CondVar never;
-  MutexLock wait_lock(mutex);
-  while (gate_.TryAdvance() < epoch + 2) never.WaitFor(mutex, std::chrono::milliseconds(1));
-  old->replaced = true;
+  while (gate_.TryAdvance() < epoch + 2) SleepUntil(SystemClock().Now() + kPollPeriod);
   old->store->database().CancelManualCompactions();
-  return OkStatus();
+  return old;
 }
 
 }  // namespace vectron::shard

@@ -19,11 +19,13 @@
 #include "common/data_ops.h"
 #include "common/error.h"
 #include "common/ids.h"
+#include "common/memory_limit.h"
 #include "common/mutex.h"
 #include "common/payload/filter.h"
 #include "common/thread_pool.h"
 #include "consensus/state_machine.h"
 #include "shard/description.h"
+#include "shard/garbage.h"
 #include "shard/reader_gate.h"
 #include "shard/state_directory.h"
 #include "shard/state_hash.h"
@@ -60,9 +62,7 @@ struct ShardOptions {
   uint64_t checkpoint_changed_min = 20'000;
   std::chrono::milliseconds checkpoint_wait_max{120'000};
   uint64_t checkpoint_bytes_per_second_max = 0;  // 0: no limit
-  // Blob files are rewritten when more than this part of their bytes is garbage.
-  double blob_garbage_fraction_max = 0.5;
-  size_t write_buffer_bytes = 24 << 20;  // of the vectors; the other families have less
+  size_t write_buffer_bytes = 24 << 20;          // of the vectors; the other families have less
 };
 
 // How long a read may go on, and how much it may bring.
@@ -87,6 +87,7 @@ struct ShardEnvironment {
   // What reads and writes may come to wait for. At normal priority: on a busy machine the
   // background hardly gets on. Null: `background` does it.
   ThreadPool* awaited = nullptr;
+  MemoryLimit* memory = nullptr;  // null: no limit
 };
 
 // One shard of a collection as a replicated state machine (DESIGN, "A shard's state
@@ -126,6 +127,9 @@ class Shard : public consensus::StateMachine {
       std::span<const consensus::CommittedEntry> entries) override;
   void RequestFlush() override;
   StatusOr<LogIndex> SaveSnapshot(const std::string& dir) override;
+  // If the old and the new index do not fit into memory together, frees the old one first and
+  // serves no reads meanwhile. MEMORY_FULL if the new one does not fit even then; the shard has to
+  // be opened again after that.
   Status RestoreSnapshot(const std::string& dir) override;
 
   // --- reads; UNAVAILABLE before ServeableIndex() is applied ---
@@ -185,9 +189,10 @@ class Shard : public consensus::StateMachine {
   // Links up to `count_max` vectors and repairs links around deleted ones. False
   // when there was nothing to do. Any number of threads.
   bool DoIndexWork(size_t count_max);
-  // Starts what is due: a checkpoint, the collection of garbage, a retry after a
-  // full disk. To be called about once a second.
+  // Starts what is due: a checkpoint, a retry after a full disk. To be called about once a second.
   void Tick();
+  // What a Compaction would reclaim.
+  Garbage garbage() const;
   // What this filter needs is there before anybody asks, or soon, and what only the one before
   // needed goes. "" is none. To be called about once a second: it costs little when nothing is
   // missing.
@@ -226,8 +231,9 @@ class Shard : public consensus::StateMachine {
   const ShardOptions& options() const { return options_; }
 
  private:
+  friend class Compaction;
   struct State;  // what a snapshot replaces: the store and the index
-  enum class CheckpointRule { kAlways, kIfDue };
+  enum class CheckpointRule { kAlways, kIfChanged, kIfDue };
 
   Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory);
 
@@ -310,10 +316,16 @@ class Shard : public consensus::StateMachine {
   // What `make` makes takes the place of the present state, on disk and here, or nothing changes.
   Status ReplaceState(const MakeState& make) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
 
+  // Makes `next` the state in memory. Returns the previous one, once no read uses it.
+  std::shared_ptr<State> SwapState(std::shared_ptr<State> next)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
+  // Frees the index. The files stay as they are; nothing is served until a snapshot is restored.
+  Status UnloadIndex();
+  // Under critical memory pressure, frees replaced vectors before more entries are applied.
+  void RelieveMemory();
   Status Checkpoint(CheckpointRule rule);
   void StartFlush();
   void RunFlushes();
-  void CollectGarbage();
   // Runs `task` on the pool unless one of ours is queued or runs.
   void StartBackground(std::function<void()> task, ThreadPool* pool);
   void StartBackground(std::function<void()> task) {
@@ -355,7 +367,6 @@ class Shard : public consensus::StateMachine {
   bool closing_ ABSL_GUARDED_BY(background_mutex_) = false;
   // RequestFlush came while something ran.
   bool flush_wanted_ ABSL_GUARDED_BY(background_mutex_) = false;
-  std::atomic<TimePoint> last_garbage_check_;
 };
 
 }  // namespace vectron::shard

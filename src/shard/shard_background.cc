@@ -12,11 +12,6 @@
 // What a shard does beside its log: linking, flushing, checkpoints, snapshots.
 
 namespace vectron::shard {
-namespace {
-
-constexpr std::chrono::minutes kGarbageCheckInterval{1};
-
-}  // namespace
 
 bool Shard::DoIndexWork(size_t count_max) {
   const auto guard = gate_.Enter();
@@ -75,9 +70,9 @@ Status Shard::Checkpoint(CheckpointRule rule) {
     VECTRON_RETURN_IF_ERROR(state->failure);
     applied = LogIndex(state->index_applied.load());
     observed = state->index->Observe();
-    unchanged = policy.IsUnchanged(observed);
+    unchanged = rule != CheckpointRule::kAlways && policy.IsUnchanged(observed);
     const bool wanted =
-        rule == CheckpointRule::kAlways || policy.IsDue(observed, environment_.clock->Now());
+        rule != CheckpointRule::kIfDue || policy.IsDue(observed, environment_.clock->Now());
     if (!unchanged && wanted) cut = state->index->MakeCut();
   }
   // Before the index: an index that is ahead of its store would be of no use.
@@ -112,23 +107,13 @@ void Shard::Tick() {
     StartBackground([state] { state->store->database().Resume().IgnoreError(); });
     return;
   }
-  if (state->checkpoint_policy.IsDue(state->index->Observe(), now)) {
-    StartFlush();
-  } else if (now - last_garbage_check_.load(std::memory_order_relaxed) >= kGarbageCheckInterval) {
-    last_garbage_check_.store(now, std::memory_order_relaxed);
-    StartBackground([this] { CollectGarbage(); });
-  }
+  if (state->checkpoint_policy.IsDue(state->index->Observe(), now)) StartFlush();
 }
 
-void Shard::CollectGarbage() {
+Garbage Shard::garbage() const {
   const std::shared_ptr<State> state = SharedState();
-  for (const storage::Family family : {Store::kVectors, Store::kPoints}) {
-    const auto collected =
-        state->store->database().CollectGarbage(family, options_.blob_garbage_fraction_max);
-    if (!collected.ok()) {
-      VECTRON_LOG_WARN("shard {}: {}", options_.shard.value(), collected.status().ToString());
-    }
-  }
+  MutexLock lock(state->hash_mutex);
+  return state->published_garbage;
 }
 
 StatusOr<Shard::ScrubPiece> Shard::Scrub(uint64_t bytes_max) {
@@ -151,7 +136,7 @@ Status Shard::Close() {
     while (background_running_) background_done_.Wait(background_mutex_);
   }
   VECTRON_RETURN_IF_ERROR(Damage());
-  return Checkpoint(CheckpointRule::kAlways);
+  return Checkpoint(CheckpointRule::kIfChanged);
 }
 
 StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
@@ -169,6 +154,8 @@ StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
     cut = state->index->MakeCut();
     VECTRON_RETURN_IF_ERROR(state->store->database().Checkpoint(dir + "/store"));
   }
+  VECTRON_RETURN_IF_ERROR(
+      WriteFileAtomically(dir + kIndexBytesFile, std::to_string(Stats().index_bytes)));
   IndexCheckpoints checkpoints(dir + "/index");
   VECTRON_RETURN_IF_ERROR(
       checkpoints.Write(*state->index, *cut, applied, options_.checkpoint_bytes_per_second_max));

@@ -129,7 +129,9 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const Se
   }
   const index::SearchTrace trace;
   for (int attempt = 1;; ++attempt) {
-    const LogIndex seen = filtering != nullptr ? filtering->moment->applied : state.applied();
+    LogIndex seen = filtering != nullptr ? filtering->moment->applied : state.applied();
+    const uint64_t relocations =
+        filtering != nullptr ? filtering->relocations_ended : state.relocations_ended.load();
     options.k = query.k + SparesOf(attempt);
     options.filter_slots = slots.has_value() ? &slots->roaring : nullptr;
     if (filtering != nullptr && !slots.has_value()) {
@@ -152,6 +154,8 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const Se
         auto neighbours,
         is_behind ? index::SearchBehind(page, options, find, comes_before) : find(options));
     explainer->EndSearch(trace);
+    // Any point may have changed its slot: treat all as rewritten.
+    if (state.relocations_begun > relocations) seen = LogIndex();
     // What was written since the moment passed unseen.
     const bool is_unsure = (filtering != nullptr || query.examples.has_value()) &&
                            LogIndex(state.store_reach.load()) > seen;

@@ -108,6 +108,7 @@ struct Shard::Filtering {
   Filter filter;
   std::shared_ptr<FieldColumns> columns;
   FieldColumns::MomentPtr moment;
+  uint64_t relocations_ended = 0;       // of the state, read before `moment` was taken
   const PayloadPath* values = nullptr;  // if not null: those there are looked at, too
   std::function<Status()> go_on;        // the read's limits
   bool declares = false;                // its fields are those that have a payload index

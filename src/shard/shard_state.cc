@@ -93,6 +93,7 @@ void Shard::State::Publish(const StoreState& state, std::span<const StateHash> n
   store_applied.store(state.applied().value(), std::memory_order_release);
   MutexLock lock(hash_mutex);
   published_hash = state.hash;
+  published_garbage = state.garbage;
   marks.insert(marks.end(), new_marks.begin(), new_marks.end());
   while (marks.size() > kMarksMax) marks.pop_front();
 }

@@ -24,7 +24,10 @@
 
 namespace vectron::shard {
 
-// What a shard holds and a snapshot replaces as a whole. Used by shard*.cc only.
+// In a snapshot: the memory that its index needs, in bytes, as a decimal number.
+inline constexpr char kIndexBytesFile[] = "/INDEX_BYTES";
+
+// What a shard holds and a snapshot replaces as a whole. Private to Shard and Compaction.
 struct Shard::State {
   enum class Mode {
     kCreate,
@@ -40,7 +43,7 @@ struct Shard::State {
                                                const First& first, const ShardOptions& options,
                                                const ShardEnvironment& environment,
                                                ReaderGate* gate);
-  State(std::string state_path, std::unique_ptr<Store> opened, const ShardOptions& options,
+  State(std::string state_path, std::shared_ptr<Store> opened, const ShardOptions& options,
         TimePoint now)
       : path(std::move(state_path)),
         store(std::move(opened)),
@@ -82,7 +85,7 @@ struct Shard::State {
   // Constant.
   OpenTimes open_times;
   const std::string path;
-  std::unique_ptr<Store> store;
+  std::shared_ptr<Store> store;
   std::unique_ptr<PointIndex> index;
   LogIndex replay_from;     // what the index had applied when it was opened
   LogIndex serveable_from;  // what the store had applied when it was opened
@@ -104,12 +107,17 @@ struct Shard::State {
   std::atomic<uint64_t> index_applied{0};
   std::atomic<uint64_t> point_count{0};
   std::atomic<bool> replaced{false};
+  // Batches of vectors that a compaction has moved to other slots, which no log index reflects. A
+  // search overlapped one if more have begun at its end than had ended at its start.
+  std::atomic<uint64_t> relocations_begun{0};
+  std::atomic<uint64_t> relocations_ended{0};
   // An entry that was applied in this life says what the shard is.
   std::atomic<bool> is_described_in_log{false};
   // Of Shard::Scrub.
   std::unique_ptr<storage::FileScrub> scrub;
   mutable Mutex hash_mutex;
   StateHash published_hash ABSL_GUARDED_BY(hash_mutex);
+  Garbage published_garbage ABSL_GUARDED_BY(hash_mutex);
   std::deque<StateHash> marks ABSL_GUARDED_BY(hash_mutex);  // the last few
 
   // What filters need; null until there was one. Replaced and changed under Shard::apply_mutex_.

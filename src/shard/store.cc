@@ -20,6 +20,7 @@ constexpr uint64_t kFirstStoreFormat = 1;  // did not have all of the descriptio
 constexpr std::string_view kFormatKey = "format";
 constexpr std::string_view kDescriptionKey = "schema";
 constexpr std::string_view kStateKey = "state";
+constexpr std::string_view kGarbageKey = "garbage";
 constexpr std::string_view kSessionPrefix = "session/";
 
 // Vectors from this size on are not rewritten by compaction.
@@ -143,13 +144,22 @@ StatusOr<DescriptionPtr> Store::ReadDescription(uint64_t format, const Options& 
 
 StatusOr<StoreState> Store::ReadState() const {
   VECTRON_ASSIGN_OR_RETURN(const auto value, database_->Get(kMeta, kStateKey));
-  return DecodeState(value.value_or(""), database_->dir());
+  VECTRON_ASSIGN_OR_RETURN(StoreState state, DecodeState(value.value_or(""), database_->dir()));
+  VECTRON_ASSIGN_OR_RETURN(const auto garbage, database_->Get(kMeta, kGarbageKey));
+  // Earlier versions did not count garbage: assume some, so that the store is compacted once.
+  VECTRON_ASSIGN_OR_RETURN(
+      const auto counts,
+      DecodeNumbers<2>(garbage.value_or(EncodeNumbers({{1, 1}})), database_->dir()));
+  state.garbage = {counts[0], counts[1]};
+  return state;
 }
 
 void Store::PutState(const StoreState& state, storage::WriteBatch* batch) {
   batch->Put(kMeta, kStateKey,
              EncodeNumbers({{state.hash.index.value(), state.hash.point_count, state.hash.low,
                              state.hash.high, state.vectorless_count}}));
+  batch->Put(kMeta, kGarbageKey,
+             EncodeNumbers({{state.garbage.record_bytes, state.garbage.vector_count}}));
 }
 
 StatusOr<consensus::SessionTable> Store::ReadSessions() const {

@@ -15,6 +15,7 @@
 #include "common/mutex.h"
 #include "consensus/session_table.h"
 #include "shard/description.h"
+#include "shard/garbage.h"
 #include "shard/record.h"
 #include "shard/schema.h"
 #include "shard/state_hash.h"
@@ -22,12 +23,13 @@
 
 namespace vectron::shard {
 
-// What the store says of itself, kept under one key of its meta family and written
+// What the store says of itself, kept in its meta family and written
 // with every batch.
 struct StoreState {
   StateHash hash;  // with the applied index and the number of points
   // Points without any vector, which no index knows.
   uint64_t vectorless_count = 0;
+  Garbage garbage;
 
   LogIndex applied() const { return hash.index; }
 };

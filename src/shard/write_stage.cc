@@ -142,6 +142,7 @@ Status WriteStage::VisitRecords(std::span<const size_t> positions, Visit&& visit
         known.is_known = true;
         known.exists = view.has_value();
         if (known.exists) known.header = view->header;
+        if (known.exists) known.size_bytes = record->size();
         if (known.exists) known.hash = HashPoint(point.key, *record);
       }
       VECTRON_RETURN_IF_ERROR(visit(point, view));
@@ -153,6 +154,7 @@ Status WriteStage::VisitRecords(std::span<const size_t> positions, Visit&& visit
 void WriteStage::Forget(const Staged& point) {
   if (!point.record.exists) return;
   state_.hash.Remove(point.record.hash);
+  state_.garbage.record_bytes += point.record.size_bytes;
   if (point.record.header.vector_mask == 0) --state_.vectorless_count;
 }
 
@@ -165,6 +167,7 @@ void WriteStage::Put(Staged& point, const RecordHeader& header, std::string_view
   record.exists = true;
   record.changed = true;
   record.header = header;
+  record.size_bytes = record.in_batch.size;
   record.hash = HashPoint(point.key, batch_.ValueAt(record.in_batch));
   state_.hash.Add(record.hash);
   if (header.vector_mask == 0) ++state_.vectorless_count;
@@ -175,7 +178,7 @@ void WriteStage::Remove(Staged& point) {
   batch_.Delete(Store::kPoints, point.key);
   for (size_t number = 0; number < store_.schema().size(); ++number) {
     if (!point.record.header.Has(number)) continue;
-    batch_.Delete(Store::kVectors, VectorKey(number, point.key));
+    DeleteVector(point, number);
   }
   point.record.exists = false;
   point.record.changed = true;
@@ -197,6 +200,12 @@ void WriteStage::PutVector(const Staged& point, size_t number, const NamedVector
   const std::string_view bytes = VectorBytes(vector, &joined);
   vector_bytes_ += bytes.size();
   batch_.Put(Store::kVectors, VectorKey(number, point.key), bytes);
+  if (point.record.exists && point.record.header.Has(number)) ++state_.garbage.vector_count;
+}
+
+void WriteStage::DeleteVector(const Staged& point, size_t number) {
+  batch_.Delete(Store::kVectors, VectorKey(number, point.key));
+  ++state_.garbage.vector_count;
 }
 
 StatusOr<WriteStage::Choice> WriteStage::Choose(std::span<const size_t> positions,
@@ -276,7 +285,7 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
     }
     for (size_t number = 0; exists && number < schema.size(); ++number) {
       if (staged.record.header.Has(number) && !header.Has(number)) {
-        batch_.Delete(Store::kVectors, VectorKey(number, staged.key));
+        DeleteVector(staged, number);
       }
     }
     Put(staged, header, point.payload);
@@ -369,7 +378,7 @@ Status WriteStage::ApplyOp(LogIndex index, DeleteVectors op, Result* result) {
     for (const size_t number : numbers) {
       if (!header->Has(number)) continue;
       header->vector_mask &= static_cast<uint16_t>(~BitOf(number));
-      batch_.Delete(Store::kVectors, VectorKey(number, point.key));
+      DeleteVector(point, number);
       EraseVector(store_.schema().vector(number).name, &point.vectors);
     }
   };
@@ -392,6 +401,10 @@ Status WriteStage::ApplyOp(LogIndex, DeletePoints op, Result* result) {
 
 Status WriteStage::ApplyOp(LogIndex index, ChangeIdSet op, Result* result) {
   VECTRON_CHECK(!id_set_change_.has_value() && points_.empty());
+  // An estimate: the size of a set that is replaced or dropped is not known here.
+  if (op.kind != ChangeIdSet::Kind::kAdd) {
+    state_.garbage.record_bytes += (op.ids.size() + 1) * sizeof(uint64_t);
+  }
   id_set_change_ = std::move(op);
   return StageIdSetChange(store_.database(), index, &*id_set_change_, &batch_, &state_.hash,
                           result);

@@ -86,6 +86,7 @@ class WriteStage {
     bool changed = false;
     RecordHeader header;                       // if exists
     PointHash hash;                            // if exists
+    size_t size_bytes = 0;                     // if exists
     storage::WriteBatch::ValuePlace in_batch;  // if exists and changed; else it is in the store
   };
   struct Staged {
@@ -151,6 +152,7 @@ class WriteStage {
   bool MayBeStored(const Staged& point) const;
 
   void PutVector(const Staged& point, size_t number, const NamedVector& vector);
+  void DeleteVector(const Staged& point, size_t number);
   // `payload` is not in the batch.
   void Put(Staged& point, const RecordHeader& header, std::string_view payload);
   void Remove(Staged& point);

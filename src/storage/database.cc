@@ -462,22 +462,52 @@ Status Database::CompactRange(Family family, std::string_view begin, std::string
                                      end.empty() ? nullptr : &end_slice));
 }
 
-StatusOr<bool> Database::CollectGarbage(Family family, double garbage_fraction) {
+Status Database::Purge(Family family, std::atomic<bool>* cancelled) {
+  using Properties = rocksdb::DB::Properties;
   rocksdb::ColumnFamilyHandle* const handle = HandleIfMade(family);
-  if (handle == nullptr) return false;
-  const uint64_t total = IntProperty(db_.get(), handle, rocksdb::DB::Properties::kLiveBlobFileSize);
-  const uint64_t garbage =
-      IntProperty(db_.get(), handle, rocksdb::DB::Properties::kLiveBlobFileGarbageSize);
-  if (static_cast<double>(garbage) <= garbage_fraction * static_cast<double>(total)) return false;
+  if (handle == nullptr) return OkStatus();
+  const auto bytes = [&](const std::string& name) { return IntProperty(db_.get(), handle, name); };
   rocksdb::CompactRangeOptions options;
-  // Only keys and references to blobs are compacted; live blobs are copied out of
-  // all files, old and new, which then go.
+  options.exclusive_manual_compaction = false;
+  options.canceled = cancelled;
+  const auto compact = [&](uint64_t blob_bytes) -> Status {
+    // With a margin: a compaction that runs out of room stops all writes to the database.
+    const uint64_t needed = (bytes(Properties::kLiveSstFilesSize) + blob_bytes) / 4 * 5;
+    VECTRON_ASSIGN_OR_RETURN(const uint64_t free_bytes, FreeBytes());
+    if (free_bytes >= needed)
+      return FromRocks(db_->CompactRange(options, handle, nullptr, nullptr));
+    return MakeError(Reason::kDiskFull,
+                     fmt::format("compacting {} needs {} free bytes, the disk has {}", options_.dir,
+                                 needed, free_bytes));
+  };
+  // The first pass rewrites no blobs. It drops blob files without live values, measures the rest,
+  // and moves all tables to the last level, where the second pass is certain to rewrite them.
+  VECTRON_RETURN_IF_ERROR(compact(0));
   options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForce;
   options.blob_garbage_collection_policy = rocksdb::BlobGarbageCollectionPolicy::kForce;
   options.blob_garbage_collection_age_cutoff = 1.0;
-  const rocksdb::Status done = db_->CompactRange(options, handle, nullptr, nullptr);
-  if (!done.ok()) return FromRocks(done);
-  return true;
+  const uint64_t blob_bytes = bytes(Properties::kLiveBlobFileSize);
+  return compact(blob_bytes - std::min(blob_bytes, bytes(Properties::kLiveBlobFileGarbageSize)));
+}
+
+uint64_t Database::LatestSequence() const { return db_->GetLatestSequenceNumber(); }
+
+bool Database::HasSnapshotBefore(uint64_t sequence) const {
+  const uint64_t oldest =
+      IntProperty(db_.get(), Handle(0), rocksdb::DB::Properties::kOldestSnapshotSequence);
+  return oldest != 0 && oldest < sequence;
+}
+
+StatusOr<std::set<std::string>> Database::ListUnusedFiles() const {
+  std::vector<std::string> names;
+  VECTRON_RETURN_IF_ERROR(FromRocks(db_->GetEnv()->GetChildren(options_.dir, &names)));
+  std::set<std::string> paths;
+  for (const std::string& name : names) {
+    if (name.ends_with(".sst") || name.ends_with(".blob")) paths.insert(options_.dir + "/" + name);
+  }
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<StoredFile> files, ListFiles());
+  for (const StoredFile& file : files) paths.erase(file.path);
+  return paths;
 }
 
 void Database::CancelManualCompactions() { db_->DisableManualCompaction(); }

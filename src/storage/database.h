@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -53,7 +54,7 @@ struct FamilyOptions {
   size_t write_buffer_bytes = 8 << 20;
   int write_buffer_count_max = 3;
   // Values from this size on go to blob files, which compaction does not rewrite;
-  // 0: none do. See Database::CollectGarbage.
+  // 0: none do. See Database::Purge.
   size_t blob_bytes_min = 0;
   size_t blob_file_bytes = 64 << 20;
 };
@@ -276,11 +277,17 @@ class Database {
   Status DropFilesInRange(Family family, std::string_view begin, std::string_view end);
   // Compacts the range [begin, end); "" for no bound.
   Status CompactRange(Family family, std::string_view begin, std::string_view end);
-  // Rewrites the live values of blob files if more than `garbage_fraction` of the
-  // family's blob bytes are garbage. Slow: for a background thread. True if it did.
-  StatusOr<bool> CollectGarbage(Family family, double garbage_fraction);
-  // Makes CompactRange and CollectGarbage, running or to come, return at once: before
-  // closing.
+  // Rewrites all table and blob files of the family without the values that were deleted or
+  // overwritten, except those that a snapshot still sees. Slow: for a background thread. Setting
+  // `cancelled` aborts it. DISK_FULL, before the disk fills, if the live values have no room.
+  Status Purge(Family family, std::atomic<bool>* cancelled);
+  // Grows with every write.
+  uint64_t LatestSequence() const;
+  bool HasSnapshotBefore(uint64_t sequence) const;
+  // Paths of table and blob files that exist but are not in ListFiles(): obsolete ones that a
+  // reader still uses, and new ones that are being written.
+  StatusOr<std::set<std::string>> ListUnusedFiles() const;
+  // Makes CompactRange and Purge, running or to come, return at once: before closing.
   void CancelManualCompactions();
 
   // Why writes are refused; OK when they are not.

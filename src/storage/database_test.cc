@@ -205,7 +205,7 @@ TEST_F(DatabaseTest, FamiliesThatNothingIsInAreMadeWhenTheyAreNeeded) {
   EXPECT_TRUE(is_empty(kRecords));
   EXPECT_TRUE(db->CompactRange(kRecords, "", "").ok());
   EXPECT_TRUE(db->DropFilesInRange(kRecords, "a", "b").ok());
-  EXPECT_FALSE(*db->CollectGarbage(kVectors, 0.5));
+  EXPECT_TRUE(db->Purge(kVectors, nullptr).ok());
   ASSERT_TRUE(db->Flush().ok());
   db.reset();
 
@@ -359,7 +359,6 @@ TEST_F(DatabaseTest, BlobFilesAreRewrittenOnlyOnceGarbageDominates) {
     ASSERT_TRUE(db->Flush().ok());
   };
   write_all('a');
-  EXPECT_FALSE(*db->CollectGarbage(kVectors, 0.5));
   for (const char fill : {'b', 'c'}) {
     write_all(fill);
     ASSERT_TRUE(db->CompactRange(kVectors, "", "").ok());
@@ -373,7 +372,7 @@ TEST_F(DatabaseTest, BlobFilesAreRewrittenOnlyOnceGarbageDominates) {
   ASSERT_TRUE(db->Flush().ok());
   ASSERT_TRUE(db->CompactRange(kVectors, "", "").ok());
   EXPECT_GT(db->Stats().blob_garbage_bytes, 140'000u);
-  EXPECT_TRUE(*db->CollectGarbage(kVectors, 0.5));
+  EXPECT_TRUE(db->Purge(kVectors, nullptr).ok());
   EXPECT_LT(db->Stats().blob_bytes, 60'000u);
   EXPECT_EQ(Read(*db, kVectors, "key199"), std::string(1000, 'c'));
   EXPECT_EQ(Read(*db, kVectors, "key0"), "<none>");

@@ -191,7 +191,7 @@ TEST_F(FileScrubTest, FilesThatAreDeletedMeanwhileAreNotMissed) {
   for (const Family family : {kMetaFamily, kRecordsFamily, kVectorsFamily}) {
     ASSERT_TRUE(database_->CompactRange(family, "", "").ok());
   }
-  ASSERT_TRUE(database_->CollectGarbage(kVectorsFamily, 0).ok());
+  ASSERT_TRUE(database_->Purge(kVectorsFamily, nullptr).ok());
   while (true) {
     const auto piece = (*scrub)->Step(1 << 20);
     ASSERT_TRUE(piece.ok()) << piece.status();

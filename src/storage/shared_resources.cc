@@ -62,6 +62,8 @@ SharedResources::SharedResources(const Options& options)
 
 SharedResources::~SharedResources() = default;
 
+void SharedResources::DropCachedBlocks() const { block_cache_->EraseUnRefEntries(); }
+
 SharedResources::Stats SharedResources::GetStats() const {
   Stats stats;
   stats.wal_written_bytes = statistics_->getTickerCount(rocksdb::WAL_FILE_BYTES);

@@ -52,6 +52,10 @@ class SharedResources {
   };
   Stats GetStats() const;
 
+  // Frees all cached blocks that are not in use. Blocks of deleted files otherwise stay cached
+  // until other reads evict them.
+  void DropCachedBlocks() const;
+
  private:
   friend class Database;
   friend class FileScrub;

@@ -82,6 +82,7 @@ void Shard::PrepareFilter(const std::string& filter) {
 }
 
 Status Shard::SetMoment(State& state, Filtering* filtering) const {
+  filtering->relocations_ended = state.relocations_ended;
   std::vector<std::string> sets;
   ForEachIdSet(filtering->filter, [&](const std::string& name) { sets.push_back(name); });
   filtering->columns = state.Columns();

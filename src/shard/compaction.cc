@@ -1,0 +1,173 @@
+#include "shard/compaction.h"
+
+#include <algorithm>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "shard/shard_state.h"
+
+namespace vectron::shard {
+namespace {
+
+// Vectors that are moved while writes wait.
+constexpr size_t kBatchCount = 32;
+constexpr std::chrono::milliseconds kCompactionPollPeriod{5};
+
+}  // namespace
+
+Compaction::Compaction(Shard* shard, std::atomic<bool>* cancelled)
+    : shard_(*shard), state_(shard->SharedState()), cancelled_(cancelled) {}
+
+Status Compaction::Run() {
+  VECTRON_RETURN_IF_ERROR(Begin());
+  auto rule = Shard::CheckpointRule::kIfChanged;
+  if (garbage_.vector_count > 0) {
+    // A checkpoint that is up to date may still hold deleted vectors as graph nodes.
+    rule = Shard::CheckpointRule::kAlways;
+    VECTRON_RETURN_IF_ERROR(PurgeIndex());
+    for (size_t vector = 0; vector < state_->store->schema().size(); ++vector) {
+      VECTRON_RETURN_IF_ERROR(DefragmentIndex(vector));
+    }
+    VECTRON_RETURN_IF_ERROR(PurgeIndex());
+  }
+  // The checkpoint comes first: until it is written, a restart needs the memory that was just
+  // freed. If it lacks disk space, purging the store may make room for the next attempt.
+  Status status = shard_.Checkpoint(rule);
+  if (!garbage_.empty()) status.Update(PurgeStore());
+  VECTRON_RETURN_IF_ERROR(CheckActive());
+  return shard_.Noted(*state_, status);
+}
+
+Status Compaction::Begin() {
+  MutexLock lock(shard_.apply_mutex_);
+  VECTRON_RETURN_IF_ERROR(CheckActive());
+  VECTRON_RETURN_IF_ERROR(state_->failure);
+  VECTRON_RETURN_IF_ERROR(shard_.CheckServeable(*state_));
+  index_ = state_->applied();
+  garbage_ = state_->store_state.garbage;
+  store_sequence_ = state_->store->database().LatestSequence();
+  const std::shared_ptr<FieldColumns> columns = state_->Columns();
+  if (columns == nullptr) return OkStatus();
+  // Renews their store snapshot, which an idle shard would hold indefinitely.
+  columns->EndWrites(index_);
+  // Columns shrink only by being rebuilt, which delays filtered reads. Apply does that once they
+  // are mostly garbage; under memory pressure it pays earlier.
+  const MemoryLimit* const memory = shard_.environment_.memory;
+  if (memory != nullptr && memory->Pressure() != MemoryPressure::kNormal &&
+      garbage_.vector_count >= state_->point_count / 16) {
+    MutexLock columns_lock(state_->columns_mutex);
+    state_->columns = nullptr;
+    state_->prepared_filter.clear();
+  }
+  return OkStatus();
+}
+
+Status Compaction::PurgeIndex() {
+  PointIndex::CutPtr cut;
+  {
+    MutexLock lock(shard_.apply_mutex_);
+    cut = state_->index->MakeCut();
+  }
+  while (!state_->index->PurgeDeleted(*cut)) {
+    VECTRON_RETURN_IF_ERROR(CheckActive());
+    if (!shard_.DoIndexWork(kBatchCount)) SleepUntil(SystemClock().Now() + kCompactionPollPeriod);
+  }
+  return OkStatus();
+}
+
+Status Compaction::DefragmentIndex(size_t vector) {
+  std::vector<PointId> ids;
+  {
+    const auto guard = shard_.gate_.Enter();
+    ids = state_->index->FragmentedPoints(vector);
+  }
+  for (size_t first = 0; first < ids.size(); first += kBatchCount) {
+    VECTRON_RETURN_IF_ERROR(CheckActive());
+    const size_t count = std::min(kBatchCount, ids.size() - first);
+    VECTRON_RETURN_IF_ERROR(Relocate(vector, std::span(ids).subspan(first, count)));
+    // Links as many as were moved: unlinked vectors slow searches and writes.
+    shard_.DoIndexWork(count);
+  }
+  return OkStatus();
+}
+
+Status Compaction::Relocate(size_t vector, std::span<const PointId> ids) {
+  MutexLock lock(shard_.apply_mutex_);
+  VECTRON_RETURN_IF_ERROR(state_->failure);
+  const std::shared_ptr<FieldColumns> columns = state_->Columns();
+  ++state_->relocations_begun;
+  Status status;
+  for (const PointId& id : ids) status.Update(RelocateOne(vector, id, columns.get()));
+  if (columns != nullptr) columns->EndWrites(state_->applied());
+  ++state_->relocations_ended;
+  return status;
+}
+
+// To the index and the columns, this is an overwrite with the same content.
+Status Compaction::RelocateOne(size_t vector, const PointId& id, FieldColumns* columns) {
+  const Store& store = *state_->store;
+  const std::string key = id.Key();
+  VECTRON_ASSIGN_OR_RETURN(const auto records, store.ReadRecords({&key, 1}, nullptr));
+  if (!records.front().has_value()) return OkStatus();  // deleted since it was chosen
+  VECTRON_ASSIGN_OR_RETURN(const RecordView record, DecodeRecord(*records.front()));
+  const std::string& name = store.schema().vector(vector).name;
+  VECTRON_ASSIGN_OR_RETURN(const auto values,
+                           store.ReadVectors(key, record.header, {&name, 1}, nullptr));
+  if (values.empty()) return OkStatus();
+  if (columns != nullptr) {
+    columns->Put(id, record.payload);
+    state_->index->TellSlots(id, columns);
+  }
+  return state_->index->Relocate(vector, id, values.front(), columns);
+}
+
+Status Compaction::PurgeStore() {
+  storage::Database& database = state_->store->database();
+  VECTRON_RETURN_IF_ERROR(WaitUntil([&] { return !database.HasSnapshotBefore(store_sequence_); }));
+  for (const storage::Family family : {Store::kVectors, Store::kPoints, Store::kIdSets}) {
+    if (family == Store::kVectors && garbage_.vector_count == 0) continue;
+    VECTRON_RETURN_IF_ERROR(database.Purge(family, cancelled_));
+  }
+  // Running reads keep the replaced files on disk.
+  VECTRON_ASSIGN_OR_RETURN(std::set<std::string> remaining, database.ListUnusedFiles());
+  return WaitUntil([&]() -> StatusOr<bool> {
+    VECTRON_ASSIGN_OR_RETURN(const std::set<std::string> unused, database.ListUnusedFiles());
+    std::erase_if(remaining, [&](const std::string& path) { return !unused.contains(path); });
+    return remaining.empty();
+  });
+}
+
+Status Compaction::Commit() {
+  storage::Database& database = state_->store->database();
+  {
+    MutexLock lock(shard_.apply_mutex_);
+    VECTRON_RETURN_IF_ERROR(CheckActive());
+    StoreState next = state_->store_state;
+    next.garbage.record_bytes -= garbage_.record_bytes;
+    next.garbage.vector_count -= garbage_.vector_count;
+    storage::WriteBatch batch(database);
+    Store::PutState(next, &batch);
+    VECTRON_RETURN_IF_ERROR(database.Write(batch));
+    state_->Publish(next);
+  }
+  return database.Flush();
+}
+
+Status Compaction::CheckActive() const {
+  if (shard_.SharedState() != state_) {
+    return MakeError(Reason::kUnavailable, "the replica restored a snapshot during the compaction");
+  }
+  return *cancelled_ ? MakeError(Reason::kCancelled, "the compaction was cancelled") : OkStatus();
+}
+
+Status Compaction::WaitUntil(const std::function<StatusOr<bool>()>& condition) {
+  while (true) {
+    VECTRON_ASSIGN_OR_RETURN(const bool holds, condition());
+    if (holds) return OkStatus();
+    VECTRON_RETURN_IF_ERROR(CheckActive());
+    SleepUntil(SystemClock().Now() + kCompactionPollPeriod);
+  }
+}
+
+}  // namespace vectron::shard

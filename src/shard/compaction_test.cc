@@ -1,0 +1,154 @@
+#include "shard/compaction.h"
+
+#include <gtest/gtest.h>
+
+#include <filesystem>
+#include <thread>
+
+#include "common/atomic_file.h"
+#include "shard/testing/shard_fixture.h"
+
+namespace vectron::shard {
+namespace {
+
+class CompactionTest : public ShardFixture {
+ protected:
+  void Compact() {
+    std::atomic<bool> cancelled = false;
+    Compaction compaction(shard_.get(), &cancelled);
+    ASSERT_EQ(compaction.Run(), OkStatus());
+    EXPECT_GE(shard_->DurableIndex(), compaction.index());
+    ASSERT_EQ(compaction.Commit(), OkStatus());
+  }
+
+  void Fill(uint64_t count) {
+    std::vector<Point> points;
+    for (uint64_t id = 0; id < count; ++id) points.push_back(MakePoint(PointId(id), &random_));
+    ASSERT_TRUE(Upsert(points).ok());
+    LinkAll();
+  }
+
+  bool AnyFileHolds(std::string_view bytes) const {
+    for (const auto& entry : std::filesystem::recursive_directory_iterator(options_.dir)) {
+      if (!entry.is_regular_file()) continue;
+      if (ReadWholeFile(entry.path()).value().value_or("").find(bytes) != std::string::npos)
+        return true;
+    }
+    return false;
+  }
+
+  Random random_{5};
+};
+
+TEST_F(CompactionTest, RemovesOneDeletedPointFromAllFilesAfterARestart) {
+  const std::string secret = "Zq7KpX2vLm9RtB4w";
+  const std::vector<float> values = {.11f, .23f, .37f, .41f, .53f, .67f, .71f, .83f};
+  const std::string_view vector(reinterpret_cast<const char*>(values.data()), 8 * sizeof(float));
+  Start();
+  ASSERT_TRUE(Upsert({{.id = PointId(999),
+                       .vectors = {{"", values}},
+                       .payload = R"({"s":")" + secret + R"("})"}})
+                  .ok());
+  Fill(300);
+  MakeDurable();
+  EXPECT_TRUE(shard_->garbage().empty());
+  ASSERT_TRUE(Write(DeletePoints{{PointId(999)}}).ok());
+  MakeDurable();
+  Kill();
+  Start();
+  EXPECT_EQ(shard_->garbage().vector_count, 1u);
+  ASSERT_TRUE(AnyFileHolds(secret) && AnyFileHolds(vector));
+
+  Compact();
+  EXPECT_FALSE(AnyFileHolds(secret));
+  EXPECT_FALSE(AnyFileHolds(vector));
+  LosePower();
+  Start();
+  EXPECT_TRUE(shard_->garbage().empty());
+  ExpectEqualToModel();
+}
+
+TEST_F(CompactionTest, FreesScatteredVectorsWithoutDisturbingFilteredSearches) {
+  constexpr uint64_t kCount = 2000;
+  VectorConfig& config = options_.description.vectors[0];
+  config.dimension = 2048;
+  config.hnsw.m = 4;
+  config.hnsw.ef_construction = 8;
+  Start();
+  Fill(kCount);
+  const uint64_t full_bytes = shard_->Stats().index_bytes;
+  DeletePoints most;
+  for (uint64_t id = 0; id < kCount; ++id) {
+    if (id % 4 != 0) most.ids.emplace_back(id);
+  }
+  ASSERT_TRUE(Write(most).ok());
+  // A narrow filter is answered from a list of slots, a wide one by testing each slot.
+  const auto search = [&] {
+    std::vector<PointId> ids;
+    for (const std::string bound : {"200", "900"}) {
+      SearchQuery query;
+      query.vector.assign(config.dimension, 0.5f);
+      query.k = kCount;
+      query.exact = true;
+      query.filter = R"({"must":[{"key":"n","range":{"lt":)" + bound + "}}]}";
+      const auto hits = shard_->Search(query, {}).value();
+      for (const ScoredRecord& hit : hits) ids.push_back(hit.record.id);
+    }
+    std::sort(ids.begin(), ids.end());
+    return ids;
+  };
+  const std::vector<PointId> expected = search();
+  ASSERT_GT(expected.size(), 100u);
+
+  std::atomic<bool> is_done = false;
+  std::thread compactor([&] {
+    Compact();
+    is_done = true;
+  });
+  while (!is_done) EXPECT_TRUE(search() == expected);
+  compactor.join();
+  EXPECT_TRUE(search() == expected);
+  EXPECT_LT(shard_->Stats().index_bytes, full_bytes / 2);
+  ExpectEqualToModel();
+}
+
+TEST_F(CompactionTest, KeepsWritesThatRunBesideIt) {
+  Start();
+  for (int round = 0; round < 5; ++round) {
+    std::thread compactor([&] { Compact(); });
+    for (int i = 0; i < 200; ++i) Write(SomeWrite(&random_)).IgnoreError();
+    compactor.join();
+    LosePower();
+    Start();
+    ExpectEqualToModel();
+  }
+}
+
+using RestoreUnderMemoryLimitTest = CompactionTest;
+
+TEST_F(RestoreUnderMemoryLimitTest, FreesTheOldIndexFirstAndFailsIfThatIsNotEnough) {
+  Start();
+  Fill(100);
+  const std::string snapshot = dir_.Join("snapshot");
+  ASSERT_TRUE(shard_->SaveSnapshot(snapshot).ok());
+  for (const bool is_enough : {false, true}) {
+    constexpr uint64_t kLimit = 1 << 30;
+    MemoryLimit memory(kLimit, [&] {
+      const ShardStats stats = shard_->Stats();
+      return is_enough && stats.linked_count + stats.pending_count == 0 ? 0 : kLimit;
+    });
+    ShardEnvironment environment = Environment();
+    environment.memory = &memory;
+    Kill();
+    shard_ = Shard::Open(options_, environment).value();
+    EXPECT_EQ(ReasonOf(shard_->RestoreSnapshot(snapshot)),
+              is_enough ? Reason::kNone : Reason::kMemoryFull);
+    EXPECT_EQ(shard_->Serveable(), is_enough);
+    Kill();
+    Start();
+    ExpectEqualToModel();
+  }
+}
+
+}  // namespace
+}  // namespace vectron::shard

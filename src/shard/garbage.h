@@ -1,0 +1,17 @@
+#pragma once
+
+#include <cstdint>
+
+namespace vectron::shard {
+
+// What was deleted or overwritten in a replica since its last compaction. Stored with every write,
+// so it survives restarts. Local to the replica: not part of the state hash.
+struct Garbage {
+  uint64_t record_bytes = 0;  // uncompressed
+  uint64_t vector_count = 0;
+
+  bool empty() const { return record_bytes == 0 && vector_count == 0; }
+  bool operator==(const Garbage&) const = default;
+};
+
+}  // namespace vectron::shard
