@@ -48,6 +48,7 @@ class IdleWorker final : public rpc::WorkerApi {
   void Count(rpc::CountRequest, Callback<rpc::CountResponse>) override {}
   void Tally(rpc::TallyRequest, Callback<rpc::TallyResponse>) override {}
   void Mark(rpc::MarkRequest, Callback<rpc::MarkResult>) override {}
+  void Compact(rpc::CompactRequest, Callback<rpc::CompactResult>) override {}
   void Verify(rpc::VerifyRequest, Callback<rpc::ContentHash>) override {}
 };
 

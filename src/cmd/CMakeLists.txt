@@ -17,6 +17,7 @@ vectron_library(vectron_cmd
     admin/cluster_client.cc
     admin/cluster_report.cc
     admin/collection_report.cc
+    admin/compact.cc
     admin/comparison.cc
     admin/decommission.cc
     admin/group_health.cc

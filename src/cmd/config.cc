@@ -294,6 +294,21 @@ std::vector<Setting> ProcessSettings() {
          return OkStatus();
        },
        .show = [](const ServeConfig& config) { return ShowBytes(config.disk_reserve_bytes); }},
+      {.name = "memory-limit-bytes",
+       .value_name = "BYTES",
+       .help = "memory that the process may use: near it, writes that add data are rejected; "
+               "auto: the cgroup's limit, or else the machine's memory",
+       .parse = [](std::string_view value, ServeConfig* config) -> Status {
+         config->memory_limit_bytes = 0;
+         if (value == "auto") return OkStatus();
+         VECTRON_ASSIGN_OR_RETURN(config->memory_limit_bytes,
+                                  ParseBytes(value, 128 << 20, uint64_t{1} << 50));
+         return OkStatus();
+       },
+       .show =
+           [](const ServeConfig& config) {
+             return config.memory_limit_bytes == 0 ? "auto" : ShowBytes(config.memory_limit_bytes);
+           }},
       {.name = "log-level",
        .value_name = "LEVEL",
        .help = "trace, debug, info, warn, error or off",

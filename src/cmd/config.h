@@ -53,6 +53,7 @@ struct ServeConfig {
   int search_threads = 0;          // 0: as many as cores
   int index_threads = 0;           // 0: as many as cores
   uint64_t disk_reserve_bytes = 512ull << 20;
+  uint64_t memory_limit_bytes = 0;  // 0: the cgroup's limit, or else the machine's memory
   Limits limits;
 };
 

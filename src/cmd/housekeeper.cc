@@ -10,10 +10,14 @@
 #include <fstream>
 #include <string>
 
+#include "common/logging.h"
+
 namespace vectron::cmd {
 namespace {
 
-constexpr std::chrono::seconds kInterval{5};
+constexpr std::chrono::seconds kInterval{1};
+// Counting open files and free heap blocks is too slow for every round.
+constexpr uint64_t kRoundsPerSurvey = 5;
 // Less than this is not worth the system calls.
 constexpr size_t kTrimBytesMin = 64 << 20;
 // By so much there must be more of it than after the last time, or more of the process: what was
@@ -52,9 +56,14 @@ double CpuSeconds() {
 
 }  // namespace
 
-Housekeeper::Housekeeper(const Clock* clock, MetricsRegistry* metrics)
+Housekeeper::Housekeeper(const Clock* clock, const MemoryLimit* memory, MetricsRegistry* metrics)
     : start_(clock->Now()),
       clock_(clock),
+      memory_(*memory),
+      used_bytes_(
+          AddGauge(metrics, "vectron_memory_used_bytes", "Memory that counts against the limit")),
+      pressure_(AddGauge(metrics, "vectron_memory_pressure",
+                         "0: normal; 1: writes that add data are rejected; 2: critical")),
       resident_bytes_(AddGauge(metrics, "vectron_process_resident_memory_bytes",
                                "Memory of the process that is in RAM")),
       cpu_seconds_(prometheus::BuildCounter()
@@ -65,7 +74,13 @@ Housekeeper::Housekeeper(const Clock* clock, MetricsRegistry* metrics)
       open_files_(AddGauge(metrics, "vectron_process_open_files", "Open file descriptors")),
       uptime_seconds_(
           AddGauge(metrics, "vectron_process_uptime_seconds", "Time since the process started")),
-      thread_("housekeeper", ThreadPriority::kBackground, [this] { Run(); }) {}
+      thread_("housekeeper", ThreadPriority::kBackground, [this] { Run(); }) {
+  AddGauge(metrics, "vectron_memory_limit_bytes", "The memory limit of the process")
+      .Set(static_cast<double>(memory->limit_bytes()));
+  AddGauge(metrics, "vectron_memory_full_bytes",
+           "Usage from which writes that add data are rejected")
+      .Set(static_cast<double>(memory->full_bytes()));
+}
 
 Housekeeper::~Housekeeper() {
   {
@@ -77,13 +92,29 @@ Housekeeper::~Housekeeper() {
 }
 
 void Housekeeper::Run() {
-  for (;;) {
-    UpdateMetrics();
-    TrimHeap();
+  for (uint64_t round = 0;; ++round) {
+    WatchMemory();
+    if (round % kRoundsPerSurvey == 0) {
+      UpdateMetrics();
+      TrimHeap();
+    }
     MutexLock lock(mutex_);
     if (!stopping_) wake_.WaitFor(mutex_, kInterval);
     if (stopping_) return;
   }
+}
+
+void Housekeeper::WatchMemory() {
+  if (memory_.Pressure() != MemoryPressure::kNormal) ReleaseFreeHeap();
+  const MemoryPressure pressure = memory_.Pressure();
+  const uint64_t used = memory_.UsedBytes();
+  const bool is_full = pressure != MemoryPressure::kNormal;
+  if (is_full != (pressure_.Value() > 0)) {
+    VECTRON_LOG_WARN("{} of {} MiB of memory are in use: writes that add data are {}", used >> 20,
+                     memory_.limit_bytes() >> 20, is_full ? "rejected" : "accepted again");
+  }
+  used_bytes_.Set(static_cast<double>(used));
+  pressure_.Set(static_cast<int>(pressure));
 }
 
 void Housekeeper::TrimHeap() {
@@ -96,7 +127,7 @@ void Housekeeper::TrimHeap() {
   const bool is_more = free_bytes >= trimmed_free_bytes_ + kGrowthBytesMin ||
                        resident >= trimmed_resident_bytes_ + kGrowthBytesMin;
   if (!is_more) return;
-  malloc_trim(0);
+  ReleaseFreeHeap();
   trimmed_free_bytes_ = free_bytes;
   trimmed_resident_bytes_ = ResidentBytes();
 #endif

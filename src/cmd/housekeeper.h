@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "common/clock.h"
+#include "common/memory_limit.h"
 #include "common/metrics.h"
 #include "common/mutex.h"
 #include "common/thread.h"
@@ -16,8 +17,8 @@ namespace vectron::cmd {
 // megabytes of it, which would count as the database's for good.
 class Housekeeper {
  public:
-  // Neither is owned; both outlive it.
-  Housekeeper(const Clock* clock, MetricsRegistry* metrics);
+  // None is owned; all outlive it.
+  Housekeeper(const Clock* clock, const MemoryLimit* memory, MetricsRegistry* metrics);
   ~Housekeeper();
   Housekeeper(const Housekeeper&) = delete;
   Housekeeper& operator=(const Housekeeper&) = delete;
@@ -26,9 +27,13 @@ class Housekeeper {
   void Run();
   void UpdateMetrics();
   void TrimHeap();
+  void WatchMemory();
 
   const TimePoint start_;
   const Clock* const clock_;
+  const MemoryLimit& memory_;
+  prometheus::Gauge& used_bytes_;
+  prometheus::Gauge& pressure_;
   prometheus::Gauge& resident_bytes_;
   prometheus::Counter& cpu_seconds_;
   prometheus::Gauge& open_files_;

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <grpcpp/grpcpp.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <future>
@@ -12,6 +13,7 @@
 #include "cmd/cluster/own_view.h"
 #include "cmd/cluster/peer_network.h"
 #include "cmd/cluster/placement_seat.h"
+#include "common/cgroup.h"
 #include "common/logging.h"
 #include "common/random.h"
 #include "common/sync_call.h"
@@ -35,12 +37,36 @@ constexpr std::chrono::seconds kProbeTimeout{1};
 constexpr std::chrono::milliseconds kDiscoveryPeriod{250};
 constexpr std::chrono::seconds kPlacementTimeout{2};
 
-consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& dir, NodeId self) {
+// Each cache, and each queue of requests or entries, gets at most this part of the memory limit.
+constexpr uint64_t kCacheDivisor = 16;
+constexpr uint64_t kQueueDivisor = 32;
+
+uint64_t MemoryLimitOf(const ServeConfig& config) {
+  if (config.memory_limit_bytes != 0) return config.memory_limit_bytes;
+  const auto machine_bytes = static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE));
+  return std::min(machine_bytes, ReadCgroupLimits().memory_bytes.value_or(machine_bytes));
+}
+
+// A request is parsed before it can be rejected, so the largest one must fit into the headroom.
+ServeConfig FitToMemory(ServeConfig config, const MemoryLimit& memory) {
+  memory.Cap(&config.limits.request_bytes_max, kQueueDivisor);
+  memory.Cap(&config.limits.response_bytes_max, kQueueDivisor);
+  VECTRON_LOG_INFO("memory limit {} MiB: data is accepted up to {} MiB, requests up to {} bytes",
+                   memory.limit_bytes() >> 20, memory.full_bytes() >> 20,
+                   config.limits.request_bytes_max);
+  return config;
+}
+
+consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& dir, NodeId self,
+                                     const MemoryLimit& memory) {
   consensus::HostOptions options;
   options.self = self;
   options.dir = dir.raft_path();
   options.apply_thread_count = UsableCores();
   options.disk_reserve_bytes = config.disk_reserve_bytes;
+  memory.Cap(&options.inflight_bytes_max, kQueueDivisor);
+  memory.Cap(&options.backlog_bytes_max, kQueueDivisor);
+  memory.Cap(&options.log_cache_bytes, kQueueDivisor);
   options.seed = RandomSeed();
   return options;
 }
@@ -55,7 +81,7 @@ PlacementSeat::Options SeatOptionsOf(const DataDir& dir, const FileBudget& files
 }
 
 worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& dir,
-                                      const FileBudget& files) {
+                                      const FileBudget& files, const MemoryLimit& memory) {
   worker::WorkerOptions options;
   options.dir = dir.shards_path();
   options.disk_reserve_bytes = config.disk_reserve_bytes;
@@ -63,6 +89,9 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
   options.store_open_files_max = files.store_open_files_max;
   options.search_concurrency = config.search_threads;
   options.index_thread_count = config.index_threads;
+  memory.Cap(&options.block_cache_bytes, kCacheDivisor);
+  memory.Cap(&options.write_buffer_bytes, kCacheDivisor);
+  memory.Cap(&options.delayed_write_bytes_max, kQueueDivisor);
   return options;
 }
 
@@ -96,12 +125,13 @@ bool IsStatelessGateway(const ServeConfig& config) {
 }
 
 Node::Node(const ServeConfig& config, const DataDir* dir)
-    : config_(config),
+    : memory_(MemoryLimitOf(config)),
+      config_(FitToMemory(config, memory_)),
       dir_(dir),
       is_stateless_(IsStatelessGateway(config)),
       files_(FileBudget::Of(OpenFilesMax(), config.limits.connections_max)),
       metrics_(std::make_unique<MetricsRegistry>()),
-      housekeeper_(std::make_unique<Housekeeper>(&SystemClock(), metrics_.get())),
+      housekeeper_(std::make_unique<Housekeeper>(&SystemClock(), &memory_, metrics_.get())),
       front_(std::make_unique<gateway::StartingGateway>()),
       ready_gauge_(prometheus::BuildGauge()
                        .Name("vectron_ready")
@@ -166,9 +196,11 @@ Status Node::Open() {
   last_map_ = LoadLastMap(dir_->path());
   VECTRON_RETURN_IF_ERROR(network_->StartTransport(identity_, metrics_.get()));
   VECTRON_ASSIGN_OR_RETURN(
-      host_, consensus::Host::Open(
-                 HostOptionsOf(config_, *dir_, identity_.node),
-                 {.clock = clock, .transport = network_->transport(), .metrics = metrics_.get()}));
+      host_, consensus::Host::Open(HostOptionsOf(config_, *dir_, identity_.node, memory_),
+                                   {.clock = clock,
+                                    .transport = network_->transport(),
+                                    .metrics = metrics_.get(),
+                                    .memory = &memory_}));
   view_ = std::make_unique<OwnView>(identity_.node, clock, host_.get());
   placement_ = std::make_unique<PlacementSeat>(
       SeatOptionsOf(*dir_, files_),
@@ -185,7 +217,7 @@ Status Node::Open() {
           network_->server()},
       identity_);
   VECTRON_RETURN_IF_ERROR(placement_->Start());
-  worker::WorkerOptions options = WorkerOptionsOf(config_, *dir_, files_);
+  worker::WorkerOptions options = WorkerOptionsOf(config_, *dir_, files_, memory_);
   const rpc::NodeInfo self = Self();
   options.node = self.node;
   options.store = self.store;
@@ -207,7 +239,8 @@ Status Node::Open() {
                     .on_map = on_map,
                     .destroyed = [this] { return placement_->Destroyed(); },
                     .generation = [this] { return generation_->Current(); },
-                    .on_generation = [this](const auto& known) { generation_->OnKnown(known); }}));
+                    .on_generation = [this](const auto& known) { generation_->OnKnown(known); },
+                    .memory = &memory_}));
   if (network_->server() != nullptr) network_->server()->worker().Attach(worker_.get());
   return OkStatus();
 }
@@ -379,6 +412,8 @@ Status Node::ListenAll() {
   grpc_options.listen = config_.grpc_listen.ToString();
   grpc_options.message_bytes_max = config_.limits.request_bytes_max;
   grpc_options.connections_max = files_.connections_max;
+  memory_.Cap(&grpc_options.received_bytes_max, kQueueDivisor);
+  memory_.Cap(&grpc_options.answers_bytes_max, kQueueDivisor);
   prometheus::Counter& refused = prometheus::BuildCounter()
                                      .Name("vectron_grpc_connections_refused_total")
                                      .Help("gRPC connections beyond --connections-max")
@@ -393,6 +428,8 @@ Status Node::ListenAll() {
   rest_options.http.cors = gateway::rest::CorsPolicy(config_.cors_origins);
   rest_options.http.drain_timeout = std::chrono::seconds(config_.drain_seconds);
   rest_options.readiness = [this] { return Readiness(); };
+  memory_.Cap(&rest_options.http.bodies_bytes_max, kQueueDivisor);
+  memory_.Cap(&rest_options.http.answers_bytes_max, kQueueDivisor);
   rest_options.limits = config_.limits;
   rest_options.limits.connections_max = files_.connections_max;
   rest_server_ = std::make_unique<gateway::rest::RestServer>(rest_options, front_.get(),

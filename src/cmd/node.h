@@ -12,6 +12,7 @@
 #include "cmd/housekeeper.h"
 #include "common/clock.h"
 #include "common/error.h"
+#include "common/memory_limit.h"
 #include "common/metrics.h"
 #include "common/mutex.h"
 #include "rpc/placement_api.h"
@@ -118,7 +119,8 @@ class Node {
   void PublishReadiness(StatusOr<std::string> readiness);
   StatusOr<std::string> Readiness() const;  // thread-safe
 
-  const ServeConfig config_;
+  MemoryLimit memory_;
+  const ServeConfig config_;  // with request limits that fit memory_
   const DataDir* const dir_;
   const bool is_stateless_;
   const FileBudget files_;

@@ -5,6 +5,7 @@ vectron_library(vectron_gateway
     core.cc
     filtered_write.cc
     gateway.cc
+    mark_request.cc
     merge.cc
     partial_write.cc
     query/example_vectors.cc
@@ -27,7 +28,6 @@ vectron_library(vectron_gateway
     starting_gateway.cc
     strict_mode.cc
     tally_request.cc
-    verify_request.cc
     write_request.cc
     write_sessions.cc
   DEPS vectron_common)

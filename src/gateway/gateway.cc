@@ -8,13 +8,13 @@
 #include "gateway/cluster_change.h"
 #include "gateway/core.h"
 #include "gateway/fan_out.h"
+#include "gateway/mark_request.h"
 #include "gateway/query/query_plan.h"
 #include "gateway/query/run_matrix.h"
 #include "gateway/query/run_query.h"
 #include "gateway/read_requests.h"
 #include "gateway/strict_mode.h"
 #include "gateway/tally_request.h"
-#include "gateway/verify_request.h"
 #include "gateway/write_request.h"
 
 namespace vectron::gateway {
@@ -57,6 +57,8 @@ class GatewayImpl final : public Gateway {
   void ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) override;
   void ChangeCluster(rpc::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
+  void CompactShard(std::string collection, ShardId shard, RequestOptions options,
+                    Callback<CompactReport> done) override;
   void VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                    Callback<VerifyReport> done) override;
   NodeId node() const override { return core_.options().node; }
@@ -315,13 +317,21 @@ void GatewayImpl::ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> 
   });
 }
 
+void GatewayImpl::CompactShard(std::string collection, ShardId shard, RequestOptions options,
+                               Callback<CompactReport> done) {
+  const Deadline end = WithDefault(options.deadline, core_.options().verify_timeout);
+  options.deadline = std::min(end, WriteDeadline(kNoDeadline));
+  RunRequest(&core_, MarkKind(std::move(collection), shard, end, std::move(options),
+                              Metered(Operation::kCompactShard, std::move(done))));
+}
+
 void GatewayImpl::VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                               Callback<VerifyReport> done) {
   const Deadline end = WithDefault(options.deadline, core_.options().verify_timeout);
   // What takes long is reading; the mark before it is a write like others.
   options.deadline = std::min(end, WriteDeadline(kNoDeadline));
-  RunRequest(&core_, VerifyKind(std::move(collection), shard, end, std::move(options),
-                                Metered(Operation::kVerifyShard, std::move(done))));
+  RunRequest(&core_, MarkKind(std::move(collection), shard, end, std::move(options),
+                              Metered(Operation::kVerifyShard, std::move(done))));
 }
 
 }  // namespace

@@ -119,6 +119,16 @@ struct VerifyReport {
   std::vector<Replica> replicas;
 };
 
+// The outcome of compacting each replica of a shard up to one index of its log.
+struct CompactReport {
+  LogIndex index;
+  struct Replica {
+    rpc::ShardReplica info;
+    StatusOr<rpc::CompactResult> result;  // an error: why it may still hold deleted data
+  };
+  std::vector<Replica> replicas;
+};
+
 // What clients of either interface can ask: validates, routes by the cached
 // ClusterMap, fans out, retries what is safe to retry (NOT_LEADER, STALE_EPOCH,
 // SHARD_NOT_FOUND, lost answers under the same write session), merges. The gRPC
@@ -178,6 +188,10 @@ class Gateway {
   // hour. INVALID_ARGUMENT if the collection has no such shard; COLLECTION_NOT_FOUND.
   virtual void VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                            Callback<VerifyReport> done) = 0;
+  // Has every replica of the shard remove deleted data from its files. The report includes removed
+  // replicas whose files still exist. Timeout and errors as for VerifyShard.
+  virtual void CompactShard(std::string collection, ShardId shard, RequestOptions options,
+                            Callback<CompactReport> done) = 0;
 
   // The process that answers; 0 while it does not know yet.
   virtual NodeId node() const = 0;

@@ -20,7 +20,8 @@ constexpr std::array<const char*, kOperationCount> kOperationNames = {"create_co
                                                                       "query",
                                                                       "cluster_status",
                                                                       "change_cluster",
-                                                                      "verify_shard"};
+                                                                      "verify_shard",
+                                                                      "compact_shard"};
 
 // The reason, or for errors of other origin the name of their code.
 std::string LabelOf(const Status& status) {

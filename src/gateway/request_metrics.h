@@ -28,8 +28,9 @@ enum class Operation {
   kClusterStatus,
   kChangeCluster,
   kVerifyShard,
+  kCompactShard,
 };
-inline constexpr size_t kOperationCount = 16;
+inline constexpr size_t kOperationCount = 17;
 
 // What the gateway tells about its work:
 //   vectron_gateway_requests_total{operation, reason}   reason "OK" or the error's

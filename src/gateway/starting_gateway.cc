@@ -150,6 +150,13 @@ void StartingGateway::VerifyShard(std::string collection, ShardId shard, Request
   }
 }
 
+void StartingGateway::CompactShard(std::string collection, ShardId shard, RequestOptions options,
+                                   Callback<CompactReport> done) {
+  if (Gateway* gateway = OpenOr(&done)) {
+    gateway->CompactShard(std::move(collection), shard, std::move(options), std::move(done));
+  }
+}
+
 NodeId StartingGateway::node() const {
   const Gateway* const gateway = gateway_.load(std::memory_order_acquire);
   return gateway == nullptr ? NodeId() : gateway->node();

@@ -48,6 +48,8 @@ class StartingGateway final : public Gateway {
   void ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) override;
   void ChangeCluster(rpc::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
+  void CompactShard(std::string collection, ShardId shard, RequestOptions options,
+                    Callback<CompactReport> done) override;
   void VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                    Callback<VerifyReport> done) override;
   NodeId node() const override;

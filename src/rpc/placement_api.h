@@ -155,7 +155,7 @@ struct HeartbeatRequest {
   std::vector<ReplicaReport> replicas;
   // Tombstones of that map of which nothing is left here.
   std::vector<Tombstone> destroyed = {};
-  bool has_disk_trouble = false;  // it is full, or hangs
+  bool has_disk_trouble = false;  // the disk is full or hangs, or the memory is full
 };
 
 // Asks the leader of a shard to hand over. Of no use, and no harm, in another term.

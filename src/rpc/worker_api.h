@@ -153,6 +153,16 @@ struct ContentHash {
   bool operator==(const ContentHash&) const = default;
 };
 
+struct CompactRequest {
+  ShardRoute route;
+  ReadOptions read;  // only the deadline and the cancellation apply
+  LogIndex mark;
+};
+
+struct CompactResult {
+  uint64_t store_bytes = 0;  // after the compaction
+};
+
 // What a worker offers to gateways; implemented by worker::Worker in the same
 // process and by a gRPC stub for another one. Thread-safe. A call may answer
 // inline, after having done the work on the caller's thread.
@@ -176,6 +186,9 @@ class WorkerApi {
   // Any replica: what it held at the mark, once it has read all that it holds now and found it
   // intact; may take minutes. CORRUPTION if it is not.
   virtual void Verify(VerifyRequest request, Callback<ContentHash> done) = 0;
+  // Any replica: removes from its files all that was deleted or overwritten before the mark. May
+  // take minutes. DISK_FULL if there is no room to rewrite the live data.
+  virtual void Compact(CompactRequest request, Callback<CompactResult> done) = 0;
 };
 
 }  // namespace vectron::rpc

@@ -1,6 +1,8 @@
 vectron_library(vectron_worker
   SOURCES
     cluster_link.cc
+    compaction_schedule.cc
+    compactor.cc
     index_threads.cc
     membership_keeper.cc
     replica_folders.cc
@@ -19,6 +21,7 @@ if(VECTRON_BUILD_TESTS)
     SOURCES
       bounds_test.cc
       cluster_test.cc
+      compaction_schedule_test.cc
       shard_lifecycle_test.cc
       worker_test.cc
     DEPS vectron_worker vectron_consensus_testing vectron_fake_host vectron_storage_testing)

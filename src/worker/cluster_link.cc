@@ -209,7 +209,7 @@ std::vector<rpc::ReplicaReport> ClusterLink::Replicas() const {
 void ClusterLink::SendHeartbeat(std::map<ShardId, Seen> seen) {
   rpc::HeartbeatRequest request;
   request.node = options_.self.node;
-  request.has_disk_trouble = environment_.is_disk_full();
+  request.has_disk_trouble = environment_.is_full();
   // Read before the table: replicas that this map has tombstones of have left it.
   request.map_version = environment_.lifecycle->map_version();
   for (const HostedShardPtr& hosted : environment_.table->All()) {

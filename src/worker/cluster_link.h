@@ -43,7 +43,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     std::function<std::vector<rpc::Tombstone>()> destroyed;
     std::function<rpc::StoreGeneration()> generation;
     std::function<void(const rpc::StoreGeneration&)> on_generation;
-    std::function<bool()> is_disk_full;
+    std::function<bool()> is_full;
   };
 
   ClusterLink(Options options, const Environment& environment);

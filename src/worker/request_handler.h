@@ -10,6 +10,7 @@
 #include "common/thread_pool.h"
 #include "consensus/host.h"
 #include "rpc/worker_api.h"
+#include "worker/compactor.h"
 #include "worker/index_threads.h"
 #include "worker/request_tracker.h"
 #include "worker/search_executor.h"
@@ -42,6 +43,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
     std::shared_ptr<ShardLifecycle> lifecycle;
     SearchExecutor* executor = nullptr;
     ThreadPool* background = nullptr;
+    Compactor* compactor = nullptr;
     WriteGate* gate = nullptr;
     IndexThreads* index_threads = nullptr;
     WorkerMetrics* metrics = nullptr;
@@ -58,6 +60,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   void Count(rpc::CountRequest request, Callback<rpc::CountResponse> done);
   void Tally(rpc::TallyRequest request, Callback<rpc::TallyResponse> done);
   void Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> done);
+  void Compact(rpc::CompactRequest request, Callback<rpc::CompactResult> done);
   void Verify(rpc::VerifyRequest request, Callback<rpc::ContentHash> done);
 
  private:

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -5,7 +6,7 @@
 #include "shard/command.h"
 #include "worker/request_handler.h"
 
-// Comparing the replicas of a shard: RequestHandler's requests for that.
+// Requests that address every replica of a shard at a mark in its log: verify and compact.
 
 namespace vectron::worker {
 
@@ -37,6 +38,26 @@ void RequestHandler::Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> do
                                  return (*answer)(self->WhyDropped(applied.status(), shard));
                                (*answer)(rpc::MarkResult{applied->index});
                              });
+}
+
+void RequestHandler::Compact(rpc::CompactRequest request, Callback<rpc::CompactResult> done) {
+  // The request's own deadline allows for a long compaction, not for a replica that is cut off.
+  constexpr std::chrono::seconds kCatchUpTimeout{30};
+  RequestTracker::Ticket entered = environment_.tracker->Enter();
+  const bool is_open = static_cast<bool>(entered);
+  auto finish = Counted(Operation::kCompact, std::move(entered), std::move(done));
+  if (!is_open) return finish(ShuttingDown());
+  const StatusOr<HostedShardPtr> hosted = FindShard(request.route);
+  if (!hosted.ok()) return finish(hosted.status());
+  environment_.host->WaitApplied(
+      (*hosted)->group(), request.mark,
+      std::min(request.read.deadline, environment_.clock->Now() + kCatchUpTimeout),
+      [self = shared_from_this(), request,
+       finish = std::move(finish)](const StatusOr<LogIndex>& applied) mutable {
+        if (!applied.ok())
+          return finish(Annotate(applied.status(), "the replica has not caught up"));
+        self->environment_.compactor->Compact(request.route.shard, request.read, std::move(finish));
+      });
 }
 
 void RequestHandler::Verify(rpc::VerifyRequest request, Callback<rpc::ContentHash> done) {

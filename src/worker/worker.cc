@@ -11,6 +11,7 @@
 #include "common/thread_pool.h"
 #include "common/timer_queue.h"
 #include "worker/cluster_link.h"
+#include "worker/compactor.h"
 #include "worker/index_threads.h"
 #include "worker/membership_keeper.h"
 #include "worker/request_handler.h"
@@ -67,6 +68,9 @@ class WorkerImpl final : public Worker {
   void Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> done) override {
     handler_->Mark(request, std::move(done));
   }
+  void Compact(rpc::CompactRequest request, Callback<rpc::CompactResult> done) override {
+    handler_->Compact(request, std::move(done));
+  }
   void Verify(rpc::VerifyRequest request, Callback<rpc::ContentHash> done) override {
     handler_->Verify(request, std::move(done));
   }
@@ -79,6 +83,8 @@ class WorkerImpl final : public Worker {
   void RunDuties();
   // The shards' background work, the gauges.
   void TendShards();
+  // Whether the disk or the memory takes no more data.
+  bool IsFull() const;
   void ScheduleDuties();
 
   const WorkerOptions options_;
@@ -88,6 +94,7 @@ class WorkerImpl final : public Worker {
   // In the order in which they depend on those before them.
   const std::shared_ptr<storage::SharedResources> resources_;
   ShardTable table_;
+  Compactor compactor_;
   Scrubber scrubber_;
   ThreadPool background_;  // the shards' flushes, checkpoints and scrubs
   ThreadPool columns_;     // what their payload indexes have in memory
@@ -122,6 +129,8 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
     : options_(options),
       environment_(environment),
       resources_(std::make_shared<storage::SharedResources>(ResourceOptions(options))),
+      compactor_({environment.clock, &table_, environment.host, resources_.get(),
+                  environment.memory, environment.metrics}),
       scrubber_(
           {options.scrub_bytes_per_second_max, options.scrub_first_delay, options.scrub_interval},
           &table_, &background_, environment.clock),
@@ -143,17 +152,18 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   lifecycle_ = std::make_shared<ShardLifecycle>(
       ShardLifecycle::Options{options.node, options.dir, options.lifecycle_thread_count,
                               options.tail_scan_max},
-      ShardLifecycle::Environment{environment.host,
-                                  &timers_,
-                                  &table_,
-                                  {environment.clock, resources_, &background_, &columns_},
-                                  [this] { return gate_->CheckRoom(RoomUse::kGrowth); }});
+      ShardLifecycle::Environment{
+          environment.host,
+          &timers_,
+          &table_,
+          {environment.clock, resources_, &background_, &columns_, environment.memory},
+          [this] { return gate_->CheckRoom(RoomUse::kGrowth); }});
   link_ = std::make_shared<ClusterLink>(
       ClusterLink::Options{IdentityOf(options), options.heartbeat, options.poll},
-      ClusterLink::Environment{
-          environment.clock, environment.host, environment.placement, &timers_, &table_, lifecycle_,
-          keeper_, environment.on_map, environment.destroyed, environment.generation,
-          environment.on_generation, [this] { return !gate_->CheckRoom(RoomUse::kGrowth).ok(); }});
+      ClusterLink::Environment{environment.clock, environment.host, environment.placement, &timers_,
+                               &table_, lifecycle_, keeper_, environment.on_map,
+                               environment.destroyed, environment.generation,
+                               environment.on_generation, [this] { return IsFull(); }});
   RequestHandler::Environment handler;
   handler.clock = environment.clock;
   handler.host = environment.host;
@@ -161,6 +171,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   handler.lifecycle = lifecycle_;
   handler.executor = &executor_;
   handler.background = &background_;
+  handler.compactor = &compactor_;
   handler.gate = gate_.get();
   handler.index_threads = &index_threads_;
   handler.metrics = &metrics_;
@@ -215,6 +226,12 @@ Status WorkerImpl::Check(const HostedShard& hosted) const {
   return MakeError(Reason::kUnavailable, fmt::format("{} is being replayed", name));
 }
 
+bool WorkerImpl::IsFull() const {
+  return !gate_->CheckRoom(RoomUse::kGrowth).ok() ||
+         (environment_.memory != nullptr &&
+          environment_.memory->Pressure() != MemoryPressure::kNormal);
+}
+
 void WorkerImpl::ScheduleDuties() {
   // The timers stop before anything that the duties use.
   timers_.RunAfter(kDutyPeriod, [this] {
@@ -244,12 +261,14 @@ void WorkerImpl::TendShards() {
     }
     if (!why.ok()) lifecycle_->Fail(hosted->info.id, why);
   }
+  compactor_.Tick();
   metrics_.Update(
       {table_, *lifecycle_, executor_, *gate_, scrubber_, *environment_.host, *resources_});
 }
 
 void WorkerImpl::Shut(Deadline deadline, ShardLifecycle::StopMode mode) {
   if (stopped_.exchange(true)) return;
+  compactor_.Stop();
   const bool drained = tracker_->CloseAndWait(*environment_.clock, deadline);
   if (!drained && mode == ShardLifecycle::StopMode::kMakeDurable) {
     VECTRON_LOG_WARN("worker: stopping with requests under way");

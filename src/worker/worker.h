@@ -83,6 +83,7 @@ struct WorkerEnvironment {
   // that placement knows it. Either may be null; neither may block.
   std::function<rpc::StoreGeneration()> generation;
   std::function<void(const rpc::StoreGeneration&)> on_generation;
+  MemoryLimit* memory = nullptr;  // null: no limit
 };
 
 // Hosts shards (DESIGN, "Roles and processes"): runs the replicas that the cluster

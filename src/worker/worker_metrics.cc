@@ -21,6 +21,8 @@ const char* NameOf(Operation operation) {
       return "tally";
     case Operation::kMark:
       return "mark";
+    case Operation::kCompact:
+      return "compact";
     case Operation::kVerify:
       return "verify";
   }

@@ -17,8 +17,18 @@
 
 namespace vectron::worker {
 
-enum class Operation : size_t { kWrite, kSearch, kGet, kScroll, kCount, kTally, kMark, kVerify };
-inline constexpr size_t kOperationCount = 8;
+enum class Operation : size_t {
+  kWrite,
+  kSearch,
+  kGet,
+  kScroll,
+  kCount,
+  kTally,
+  kMark,
+  kVerify,
+  kCompact
+};
+inline constexpr size_t kOperationCount = 9;
 
 // What /metrics shows of the worker. Sums over the shards: their number has no bound.
 // Thread-safe.

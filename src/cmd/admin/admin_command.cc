@@ -13,6 +13,7 @@
 #include "cmd/admin/cluster_client.h"
 #include "cmd/admin/cluster_report.h"
 #include "cmd/admin/collection_report.h"
+#include "cmd/admin/compact.h"
 #include "cmd/admin/comparison.h"
 #include "cmd/admin/decommission.h"
 #include "cmd/admin/order.h"
@@ -73,6 +74,10 @@ Status RunShards(const Arguments& arguments) {
 
 Status RunVerify(const Arguments& arguments) {
   return CompareReplicas(arguments.options, arguments.collection, arguments.shard);
+}
+
+Status RunCompact(const Arguments& arguments) {
+  return CompactCollection(arguments.options, arguments.collection);
 }
 
 Order Move(const Arguments& arguments) {
@@ -329,6 +334,10 @@ void AddAdminCommand(CLI::App* app, int* exit_code) {
   verify->add_option("--shard", chosen->shard, "only this one: its id, as `shards` shows it")
       ->type_name("N")
       ->check(IsId());
+  const auto [compact, target] =
+      commands.Add("compact", "Remove deleted data from the files of all replicas now", RunCompact,
+                   kVerifyTimeoutSeconds);
+  compact->add_option("--collection", target->collection, "its name")->required();
   AddOrders(&commands);
   AddDecommission(&commands);
 }

@@ -98,6 +98,21 @@ void FillVerifyReport(const VerifyReport& report, v1::VerifyShardResponse* out) 
   }
 }
 
+void FillCompactReport(const CompactReport& report, v1::CompactShardResponse* out) {
+  out->set_log_index(report.index.value());
+  for (const CompactReport::Replica& replica : report.replicas) {
+    v1::CompactShardResponse::Replica* message = out->add_replicas();
+    message->set_node_id(replica.info.node.value());
+    message->set_replica_id(replica.info.replica.value());
+    if (replica.result.ok()) {
+      message->set_store_bytes(replica.result->store_bytes);
+    } else {
+      message->set_failure(
+          replica.result.status().ToString(absl::StatusToStringMode::kWithNoExtraData));
+    }
+  }
+}
+
 StatusOr<rpc::ClusterChange> ToClusterChange(const v1::ChangeClusterRequest& request) {
   using Request = v1::ChangeClusterRequest;
   switch (request.change_case()) {

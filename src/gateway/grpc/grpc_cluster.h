@@ -12,6 +12,7 @@ namespace vectron::gateway {
 void FillClusterStatus(const rpc::ClusterStatus& status, ::vectron::v1::ClusterStatusResponse* out);
 
 void FillVerifyReport(const VerifyReport& report, ::vectron::v1::VerifyShardResponse* out);
+void FillCompactReport(const CompactReport& report, ::vectron::v1::CompactShardResponse* out);
 
 // INVALID_ARGUMENT if the request has no change that is known here.
 StatusOr<rpc::ClusterChange> ToClusterChange(const ::vectron::v1::ChangeClusterRequest& request);

@@ -44,6 +44,7 @@ using DropCollectionCall = Call<v1::DropCollectionRequest, v1::DropCollectionRes
 using CreateIndexCall = Call<v1::CreatePayloadIndexRequest, v1::CreatePayloadIndexResponse>;
 using DropIndexCall = Call<v1::DropPayloadIndexRequest, v1::DropPayloadIndexResponse>;
 using ClusterStatusCall = Call<v1::ClusterStatusRequest, v1::ClusterStatusResponse>;
+using CompactShardCall = Call<v1::CompactShardRequest, v1::CompactShardResponse>;
 using VerifyShardCall = Call<v1::VerifyShardRequest, v1::VerifyShardResponse>;
 using ChangeClusterCall = Call<v1::ChangeClusterRequest, v1::ChangeClusterResponse>;
 
@@ -83,6 +84,7 @@ class GrpcService final : public rpc::Service {
     Add("DropPayloadIndex", &GrpcService::DropPayloadIndex);
     Add("ClusterStatus", &GrpcService::ClusterStatus);
     Add("ChangeCluster", &GrpcService::ChangeCluster);
+    Add("CompactShard", &GrpcService::CompactShard);
     Add("VerifyShard", &GrpcService::VerifyShard);
   }
 
@@ -400,6 +402,14 @@ class GrpcService final : public rpc::Service {
                            Answer<uint64_t>(call, [call](uint64_t version) {
                              call->response()->set_map_version(version);
                            }));
+  }
+
+  void CompactShard(CompactShardCall* call) {
+    const v1::CompactShardRequest& request = call->request();
+    gateway_.CompactShard(request.collection(), ShardId(request.shard_id()), ReadOptionsOf(*call),
+                          Answer<CompactReport>(call, [call](const CompactReport& report) {
+                            FillCompactReport(report, call->response());
+                          }));
   }
 
   void VerifyShard(VerifyShardCall* call) {

@@ -110,6 +110,10 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
     done(result);
   }
 
+  void Compact(rpc::CompactRequest, Callback<rpc::CompactResult> done) override {
+    done(rpc::CompactResult());
+  }
+
   // A replica that is held back holds something else, and does not wait for the mark.
   void Verify(rpc::VerifyRequest request, Callback<rpc::ContentHash> done) override {
     StatusOr<rpc::ContentHash> result;

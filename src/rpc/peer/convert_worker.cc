@@ -331,6 +331,17 @@ struct Schema<VerifyRequest> {
 };
 
 template <>
+struct Schema<CompactRequest> {
+  using R = CompactRequest;
+  static constexpr auto kFields = FieldsOf<R>(&R::route, &R::read, &R::mark);
+};
+
+template <>
+struct Schema<CompactResult> {
+  static constexpr auto kFields = FieldsOf<CompactResult>(&CompactResult::store_bytes);
+};
+
+template <>
 struct Schema<ContentHash> {
   using H = ContentHash;
   static constexpr auto kFields = FieldsOf<H>(&H::point_count, &H::low, &H::high);
@@ -350,6 +361,8 @@ VECTRON_TRAVELS(CountRequest);
 VECTRON_TRAVELS(CountResponse);
 VECTRON_TRAVELS(TallyRequest);
 VECTRON_TRAVELS(TallyResponse);
+VECTRON_TRAVELS(CompactRequest);
+VECTRON_TRAVELS(CompactResult);
 VECTRON_TRAVELS(MarkRequest);
 VECTRON_TRAVELS(MarkResult);
 VECTRON_TRAVELS(VerifyRequest);

@@ -12,6 +12,7 @@ WorkerService::WorkerService(const HelloService* hello)
   Add("Scroll", &WorkerApi::Scroll);
   Add("Count", &WorkerApi::Count);
   Add("Tally", &WorkerApi::Tally);
+  Add("Compact", &WorkerApi::Compact);
   Add("Mark", &WorkerApi::Mark);
   Add("Verify", &WorkerApi::Verify);
 }

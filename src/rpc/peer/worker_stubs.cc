@@ -38,6 +38,9 @@ class WorkerStubs::Stub final : public WorkerApi {
           .is_change = true},
          request, std::move(done));
   }
+  void Compact(CompactRequest request, Callback<CompactResult> done) override {
+    Read("/vectron.internal.Worker/Compact", request, std::move(done));
+  }
   void Verify(VerifyRequest request, Callback<ContentHash> done) override {
     Read("/vectron.internal.Worker/Verify", request, std::move(done));
   }

@@ -64,6 +64,10 @@ class FakeWorker final : public WorkerApi {
     mark = request;
     done(mark_result);
   }
+  void Compact(CompactRequest request, Callback<CompactResult> done) override {
+    compact = request;
+    Answer(request.read, compact_result, std::move(done));
+  }
   void Verify(VerifyRequest request, Callback<ContentHash> done) override {
     verify = request;
     Answer(request.read, content_hash, std::move(done));
@@ -89,6 +93,7 @@ class FakeWorker final : public WorkerApi {
   CountRequest count;
   TallyRequest tally;
   MarkRequest mark;
+  CompactRequest compact;
   VerifyRequest verify;
   WriteResult write_result = AnyValue<WriteResult>(1);
   SearchResponse search_response = AnyValue<SearchResponse>(2);
@@ -97,6 +102,7 @@ class FakeWorker final : public WorkerApi {
   CountResponse count_response = AnyValue<CountResponse>(5);
   TallyResponse tally_response = AnyValue<TallyResponse>(6);
   MarkResult mark_result = AnyValue<MarkResult>(6);
+  CompactResult compact_result = AnyValue<CompactResult>(8);
   ContentHash content_hash = AnyValue<ContentHash>(7);
 
  private:
@@ -187,6 +193,7 @@ TEST_F(WorkerStubsTest, EveryCallArrivesWhole) {
   check(&WorkerApi::Count, AnyValue<CountRequest>(15), worker_.count, worker_.count_response);
   check(&WorkerApi::Tally, AnyValue<TallyRequest>(17), worker_.tally, worker_.tally_response);
   check(&WorkerApi::Mark, AnyValue<MarkRequest>(16), worker_.mark, worker_.mark_result);
+  check(&WorkerApi::Compact, AnyValue<CompactRequest>(18), worker_.compact, worker_.compact_result);
   check(&WorkerApi::Verify, AnyValue<VerifyRequest>(17), worker_.verify, worker_.content_hash);
 }
 

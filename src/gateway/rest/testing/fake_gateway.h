@@ -55,6 +55,9 @@ class FakeGateway final : public Gateway {
   void VerifyShard(std::string, ShardId, RequestOptions, Callback<VerifyReport> done) override {
     done(MakeError(Reason::kUnsupported, "there are no replicas here"));
   }
+  void CompactShard(std::string, ShardId, RequestOptions, Callback<CompactReport> done) override {
+    done(MakeError(Reason::kUnsupported, "there are no replicas here"));
+  }
   NodeId node() const override { return NodeId(1); }
 
   // Everything is answered with `status`, until it is OK again.

@@ -1,0 +1,124 @@
+#include "gateway/mark_request.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+
+namespace vectron::gateway {
+namespace {
+
+// Sends `request` to all replicas, and calls `done` with a Report of their responses.
+template <typename Report, typename Request, typename Response, typename Done>
+void AskReplicas(Core& core, std::vector<rpc::ShardReplica> replicas,
+                 void (rpc::WorkerApi::*method)(Request, Callback<Response>),
+                 const Request& request, Done done) {
+  struct Pending {
+    Pending(size_t its_count, Done its_done) : count(its_count), done(std::move(its_done)) {}
+    Report report;
+    std::atomic<size_t> count;
+    Done done;
+  };
+  const auto pending = std::make_shared<Pending>(replicas.size(), std::move(done));
+  pending->report.index = request.mark;
+  pending->report.replicas.resize(replicas.size());
+  for (size_t i = 0; i < replicas.size(); ++i) {
+    const auto respond = [pending, i, replica = replicas[i]](StatusOr<Response> response) {
+      pending->report.replicas[i] = {replica, std::move(response)};
+      if (--pending->count == 0) pending->done(std::move(pending->report));
+    };
+    const NodeId node = replicas[i].node;
+    if (rpc::WorkerApi* const worker = core.options().find_worker(node)) {
+      (worker->*method)(request, respond);
+    } else {
+      respond(MakeError(Reason::kUnavailable, fmt::format("node {} is not known", node.value())));
+    }
+  }
+}
+
+// Adds a failure for each copy of the shard that `map` knows and the compaction did not reach.
+void AddMissedReplicas(const rpc::ClusterMap& map, ShardId shard, CompactReport* report) {
+  const auto add = [&](ReplicaId replica, NodeId node, std::string_view why) {
+    for (const CompactReport::Replica& asked : report->replicas) {
+      if (asked.info.replica == replica) return;
+    }
+    CompactReport::Replica& missed = report->replicas.emplace_back();
+    missed.info.replica = replica;
+    missed.info.node = node;
+    missed.result = MakeError(Reason::kUnavailable, why);
+  };
+  for (const rpc::Tombstone& removed : map.tombstones) {
+    if (removed.group != GroupOf(shard)) continue;
+    add(removed.replica, removed.node, "the node has not yet deleted this former replica");
+  }
+  for (const auto& [name, collection] : map.collections) {
+    for (const rpc::ShardInfo& info : collection.shards) {
+      if (info.id != shard) continue;
+      for (const rpc::ShardReplica& replica : info.replicas) {
+        add(replica.replica, replica.node, "the replica was added during the compaction");
+      }
+    }
+  }
+}
+
+}  // namespace
+
+MarkKind::MarkKind(std::string collection, ShardId shard, Deadline end, RequestOptions options,
+                   AnyReply reply)
+    : RequestBase{std::move(collection), std::move(options)},
+      shard_(shard),
+      end_(end),
+      reply_(std::move(reply)) {}
+
+Status MarkKind::Validate(const rpc::CollectionInfo& info, const Limits&) const {
+  const bool has_it =
+      std::any_of(info.shards.begin(), info.shards.end(),
+                  [this](const rpc::ShardInfo& shard) { return shard.id == shard_; });
+  if (has_it) return OkStatus();
+  return InvalidArgument(
+      fmt::format("collection '{}' has no shard {}", info.config.name, shard_.value()));
+}
+
+// Should it have been split on the way: one part of it.
+std::vector<std::pair<const rpc::ShardInfo*, ShardId>> MarkKind::Split(
+    ShardId wanted, const ShardPointers& shards) const {
+  const auto it = std::find_if(shards.begin(), shards.end(),
+                               [wanted](const auto* shard) { return shard->id == wanted; });
+  return {{it == shards.end() ? shards.front() : *it, wanted}};
+}
+
+void MarkKind::Send(rpc::WorkerApi& worker, const Part<MarkKind>& part, Deadline deadline,
+                    Callback<rpc::MarkResult> done) const {
+  worker.Mark({part.Route(), deadline}, std::move(done));
+}
+
+void MarkKind::Finish(Core& core, const std::vector<Part<MarkKind>*>& parts) {
+  const Part<MarkKind>& part = *parts.front();
+  if (!part.outcome.ok()) return Fail(core, part.outcome.status());
+  rpc::ReadOptions read;
+  read.deadline = end_;
+  read.cancelled = options.cancelled;
+  const LogIndex mark = part.outcome->index;
+  if (auto* verified = std::get_if<Reply<VerifyReport>>(&reply_)) {
+    return AskReplicas<VerifyReport>(core, part.shard->replicas, &rpc::WorkerApi::Verify,
+                                     {part.Route(), read, mark}, std::move(*verified));
+  }
+  auto compacted =
+      [&core, shard = shard_, end = end_,
+       reply = std::get<Reply<CompactReport>>(std::move(reply_))](CompactReport report) mutable {
+        constexpr std::chrono::seconds kMapTimeout{10};
+        core.routing().Refresh(
+            std::min(end, core.clock().Now() + kMapTimeout),
+            [shard, report = std::move(report),
+             reply = std::move(reply)](const StatusOr<rpc::ClusterMapPtr>& map) mutable {
+              if (!map.ok())
+                return reply(Annotate(map.status(), "cannot confirm the list of replicas"));
+              AddMissedReplicas(**map, shard, &report);
+              reply(std::move(report));
+            });
+      };
+  AskReplicas<CompactReport>(core, part.shard->replicas, &rpc::WorkerApi::Compact,
+                             {part.Route(), read, mark}, std::move(compacted));
+}
+
+}  // namespace vectron::gateway

@@ -1,0 +1,210 @@
+#include "worker/compactor.h"
+
+#include <prometheus/counter.h>
+#include <prometheus/gauge.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "common/answer.h"
+#include "common/logging.h"
+#include "shard/compaction.h"
+
+namespace vectron::worker {
+namespace {
+
+// Replicas that are compacted within this time share one purge of the log.
+constexpr std::chrono::seconds kRunTime{10};
+// After an automatic run the thread rests for a multiple of the run's duration.
+constexpr int kRestFactor = 4;
+constexpr Duration kRestMax = std::chrono::minutes(1);
+// Lets the shards of a dropped collection share one purge of the log.
+constexpr std::chrono::seconds kAbandonedDelay{10};
+// How long lagging replicas and snapshot transfers are waited for. A requested compaction outlasts
+// the minute for which an interrupted transfer is kept.
+constexpr std::chrono::seconds kAutomaticLogTimeout{10};
+constexpr std::chrono::seconds kRequestedLogTimeout{90};
+constexpr std::chrono::milliseconds kPollPeriod{50};
+
+prometheus::Counter& CompactionCounter(MetricsRegistry* metrics, const char* outcome) {
+  return prometheus::BuildCounter()
+      .Name("vectron_compactions_total")
+      .Help("Compactions of shard replicas, by outcome")
+      .Register(*metrics)
+      .Add({{"outcome", outcome}});
+}
+
+}  // namespace
+
+struct Compactor::Job {
+  ShardId shard;
+  rpc::ReadOptions read;
+  HostedShardPtr hosted;  // null if the shard has left this worker
+  std::atomic<bool> cancelled{false};
+  std::optional<shard::Compaction> compaction;
+  Status status;
+};
+
+Compactor::Compactor(const Environment& environment)
+    : environment_(environment),
+      completed_(CompactionCounter(environment.metrics, "completed")),
+      failed_(CompactionCounter(environment.metrics, "failed")),
+      with_garbage_(prometheus::BuildGauge()
+                        .Name("vectron_worker_shards_with_garbage")
+                        .Help("Shard replicas that still hold deleted or overwritten data")
+                        .Register(*environment.metrics)
+                        .Add({})),
+      log_clean_at_(environment.clock->Now()),
+      thread_(
+          {.name = "compactor", .queue_count_max = 64, .priority = ThreadPriority::kBackground}) {}
+
+Compactor::~Compactor() { Stop(); }
+
+void Compactor::Stop() {
+  {
+    MutexLock lock(mutex_);
+    stopping_ = true;
+    for (Job* job : jobs_) job->cancelled = true;
+  }
+  thread_.Stop();
+}
+
+bool Compactor::IsWanted(const Job& job) const {
+  const HostedShardPtr current = environment_.table->Find(job.shard);
+  return !stopping_ && current != nullptr && current->shard == job.hosted->shard &&
+         environment_.clock->Now() < job.read.deadline &&
+         (job.read.cancelled == nullptr || !*job.read.cancelled);
+}
+
+void Compactor::Tick() {
+  const TimePoint now = environment_.clock->Now();
+  const bool is_memory_full =
+      environment_.memory != nullptr && environment_.memory->Pressure() != MemoryPressure::kNormal;
+  MutexLock lock(mutex_);
+  for (Job* job : jobs_) {
+    if (!IsWanted(*job)) job->cancelled = true;
+  }
+  if (!environment_.host->HasAbandonedEntries()) log_clean_at_ = now;
+  bool has_work = now - log_clean_at_ >= kAbandonedDelay;
+  std::map<ShardId, Replica> previous = std::exchange(replicas_, {});
+  for (const HostedShardPtr& hosted : environment_.table->All()) {
+    const shard::Garbage garbage = hosted->shard->garbage();
+    if (garbage.empty() || !hosted->shard->Serveable()) continue;
+    Replica& replica = replicas_[hosted->info.id] = previous[hosted->info.id];
+    const ShardStats stats = hosted->shard->Stats();
+    const CompactionSchedule::Observed observed{
+        .garbage = garbage,
+        .vector_count = stats.linked_count + stats.pending_count,
+        .store_bytes = stats.store_bytes + hosted->shard->StoreStats().memtable_bytes,
+        .is_memory_full = is_memory_full};
+    if (!replica.due_since && replica.schedule.IsDue(observed, now)) replica.due_since = now;
+    has_work |= replica.due_since.has_value();
+  }
+  with_garbage_.Set(static_cast<double>(replicas_.size()));
+  if (has_work && now >= next_run_ && thread_.TrySubmit([this] { RunDue(); })) {
+    next_run_ = TimePoint::max();
+  }
+}
+
+std::optional<ShardId> Compactor::TakeDue() {
+  MutexLock lock(mutex_);
+  for (const Job* job : jobs_) replicas_.erase(job->shard);
+  std::optional<std::pair<TimePoint, ShardId>> oldest;
+  for (const auto& [shard, replica] : replicas_) {
+    if (replica.due_since && (!oldest || *replica.due_since < oldest->first)) {
+      oldest.emplace(*replica.due_since, shard);
+    }
+  }
+  if (!oldest) return std::nullopt;
+  replicas_.erase(oldest->second);
+  return oldest->second;
+}
+
+void Compactor::RunDue() {
+  const TimePoint begin = environment_.clock->Now();
+  std::vector<std::unique_ptr<Job>> jobs;
+  while (!stopping_ && environment_.clock->Now() - begin < kRunTime) {
+    const std::optional<ShardId> shard = TakeDue();
+    if (!shard) break;
+    jobs.push_back(Begin(*shard, {}, kAutomaticLogTimeout));
+  }
+  Finish(jobs);
+  const TimePoint end = environment_.clock->Now();
+  MutexLock lock(mutex_);
+  log_clean_at_ = end;  // also delays the retry of a purge that failed
+  next_run_ = end + std::min(kRestFactor * (end - begin), kRestMax);
+}
+
+void Compactor::Compact(ShardId shard, const rpc::ReadOptions& read,
+                        Callback<rpc::CompactResult> done) {
+  auto answer = std::make_shared<Answer<rpc::CompactResult>>(std::move(done));
+  const bool queued = thread_.TrySubmit([this, shard, read, answer] {
+    std::vector<std::unique_ptr<Job>> jobs;
+    const Job& job = *jobs.emplace_back(Begin(shard, read, kRequestedLogTimeout));
+    Finish(jobs);
+    if (!job.status.ok()) return (*answer)(job.status);
+    (*answer)(rpc::CompactResult{job.hosted->shard->Stats().store_bytes});
+  });
+  if (!queued && !stopping_)
+    (*answer)(MakeError(Reason::kOverloaded, "too many compactions are queued"));
+}
+
+std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const rpc::ReadOptions& read,
+                                                 Duration log_timeout) {
+  auto job = std::make_unique<Job>();
+  job->shard = shard;
+  job->read = read;
+  job->hosted = environment_.table->Find(shard);
+  if (job->hosted == nullptr) {
+    job->status = MakeError(Reason::kShardNotFound, "the replica has left this worker");
+    return job;
+  }
+  {
+    MutexLock lock(mutex_);
+    job->cancelled = !IsWanted(*job);
+    jobs_.insert(job.get());
+  }
+  job->status = job->compaction.emplace(job->hosted->shard.get(), &job->cancelled).Run();
+  if (!job->status.ok()) {
+    job->compaction.reset();  // it may hold a state that a snapshot has replaced
+    return job;
+  }
+  const Deadline deadline = environment_.clock->Now() + log_timeout;
+  while (true) {
+    job->status = environment_.host->ReleaseLog(GroupOf(shard), job->compaction->index());
+    if (ReasonOf(job->status) != Reason::kUnavailable || job->cancelled ||
+        environment_.clock->Now() >= deadline) {
+      return job;
+    }
+    SleepUntil(SystemClock().Now() + kPollPeriod);
+  }
+}
+
+void Compactor::Finish(const std::vector<std::unique_ptr<Job>>& jobs) {
+  Status purged;
+  if (environment_.host->HasAbandonedEntries() ||
+      std::any_of(jobs.begin(), jobs.end(), [](const auto& job) { return job->status.ok(); })) {
+    purged = environment_.host->PurgeLog(stopping_);
+    if (!purged.ok()) VECTRON_LOG_WARN("cannot purge the Raft log: {}", purged.ToString());
+  }
+  for (const std::unique_ptr<Job>& job : jobs) {
+    job->status.Update(purged);
+    if (job->status.ok()) job->status = job->compaction->Commit();
+    if (job->status.ok()) {
+      completed_.Increment();
+      VECTRON_LOG_INFO("shard {}: compacted up to log index {}", job->shard.value(),
+                       job->compaction->index().value());
+    } else if (!job->cancelled) {
+      failed_.Increment();
+      VECTRON_LOG_WARN("shard {}: compaction failed: {}", job->shard.value(),
+                       job->status.ToString());
+    }
+    MutexLock lock(mutex_);
+    jobs_.erase(job.get());
+    replicas_.erase(job->shard);
+  }
+  environment_.resources->DropCachedBlocks();
+  ReleaseFreeHeap();
+}
+
+}  // namespace vectron::worker

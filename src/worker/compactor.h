@@ -1,0 +1,79 @@
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "common/memory_limit.h"
+#include "common/metrics.h"
+#include "common/thread_pool.h"
+#include "consensus/host.h"
+#include "rpc/worker_api.h"
+#include "worker/compaction_schedule.h"
+#include "worker/shard_table.h"
+
+namespace vectron::worker {
+
+// Reclaims the disk and memory of deleted data (ADR 54): compacts replicas when they are due or an
+// operator asks, and then purges the shared Raft log. Works on one replica at a time, on its own
+// background thread. Thread-safe.
+class Compactor {
+ public:
+  // Nothing is owned. Only `memory` may be null.
+  struct Environment {
+    const Clock* clock = nullptr;
+    const ShardTable* table = nullptr;
+    consensus::Host* host = nullptr;
+    const storage::SharedResources* resources = nullptr;
+    const MemoryLimit* memory = nullptr;
+    MetricsRegistry* metrics = nullptr;
+  };
+
+  explicit Compactor(const Environment& environment);
+  ~Compactor();
+
+  // Starts what is due and cancels what is no longer wanted. About once a second.
+  void Tick();
+  // Compacts what the replica has applied, after the work that is already queued. Errors: those of
+  // shard::Compaction::Run, Host::ReleaseLog and Host::PurgeLog; OVERLOADED.
+  void Compact(ShardId shard, const rpc::ReadOptions& read, Callback<rpc::CompactResult> done);
+  // Cancels all work and joins the thread. Idempotent.
+  void Stop();
+
+ private:
+  struct Job;
+
+  void RunDue();
+  // The replica that has been due for longest, if any is.
+  std::optional<ShardId> TakeDue();
+  // Compacts the replica and truncates its log. The outcome is the job's status.
+  std::unique_ptr<Job> Begin(ShardId shard, const rpc::ReadOptions& read, Duration log_timeout);
+  // Purges the log, once for all jobs, and commits those that have succeeded.
+  void Finish(const std::vector<std::unique_ptr<Job>>& jobs);
+  bool IsWanted(const Job& job) const;
+
+  const Environment environment_;
+  prometheus::Counter& completed_;
+  prometheus::Counter& failed_;
+  prometheus::Gauge& with_garbage_;
+  std::atomic<bool> stopping_{false};
+
+  struct Replica {
+    CompactionSchedule schedule;
+    std::optional<TimePoint> due_since;
+  };
+  Mutex mutex_;
+  std::map<ShardId, Replica> replicas_ ABSL_GUARDED_BY(mutex_);  // those with garbage
+  std::set<Job*> jobs_ ABSL_GUARDED_BY(mutex_);                  // between Begin and Finish
+  // When the log was last seen without abandoned entries.
+  TimePoint log_clean_at_ ABSL_GUARDED_BY(mutex_);
+  // The earliest start of the next automatic run; the end of time while one is queued or runs.
+  TimePoint next_run_ ABSL_GUARDED_BY(mutex_);
+
+  ThreadPool thread_;  // last: it uses the rest
+};
+
+}  // namespace vectron::worker

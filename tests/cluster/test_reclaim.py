@@ -1,0 +1,220 @@
+"""The memory limit of a process, and the removal of deleted data from memory and files."""
+
+import contextlib
+import functools
+import http.client
+import json
+import random
+import time
+
+import numpy
+import pytest
+
+MIB = 1 << 20
+LIMIT = 192 * MIB
+LIMIT_ARGS = ["--memory-limit-bytes", str(LIMIT)]
+DIMENSION = 2048
+BATCH = 100
+BATCHES_IN_LIMIT = LIMIT // (BATCH * DIMENSION * 4)
+
+
+def wait_for(condition, timeout_s=180):
+    deadline = time.monotonic() + timeout_s
+    while not condition():
+        assert time.monotonic() < deadline, "timed out"
+        time.sleep(0.2)
+
+
+def call(node, method, path, body=None):
+    status, response = node.http(method, "/collections/" + path, body)
+    assert status == 200, response
+    return response["result"]
+
+
+def create(node, name, size=DIMENSION, shards=1):
+    call(node, "PUT", name, {"vectors": {"size": size, "distance": "Euclid"},
+                             "shard_number": shards, "hnsw_config": {"m": 4, "ef_construct": 8}})
+
+
+def metric(node, name):
+    lines = node.http("GET", "/metrics")[1].splitlines()
+    return next(float(line.split()[1]) for line in lines if line.startswith(name + " "))
+
+
+@functools.cache
+def vector_tails():
+    rows = numpy.random.default_rng(1).integers(0, 9, (BATCH, DIMENSION - 2))
+    return [",".join(map(str, row)) for row in rows]
+
+
+def upsert(node, batch, name="big"):
+    """(status, response) of writing one batch of distinct vectors; waits out 429."""
+    points = ",".join(f'{{"id":{batch * BATCH + i},"vector":[0.5,{batch / 100},{tail}]}}'
+                      for i, tail in enumerate(vector_tails()))
+    for _ in range(600):
+        with contextlib.closing(http.client.HTTPConnection(node.host, node.http_port, 90)) as link:
+            link.request("PUT", f"/collections/{name}/points", f'{{"points":[{points}]}}',
+                         {"Content-Type": "application/json"})
+            response = link.getresponse()
+            if response.status != 429:
+                return response.status, json.load(response)
+        time.sleep(0.2)
+    pytest.fail("the server stays overloaded")
+
+
+def fill(node):
+    """Writes until that is rejected. Returns the number of points and the error message."""
+    for batch in range(BATCHES_IN_LIMIT):
+        status, response = upsert(node, batch)
+        if status != 200:
+            assert (status, response["status"]["reason"]) == (507, "MEMORY_FULL"), response
+            return batch * BATCH, response["status"]["error"]
+    pytest.fail("more data was accepted than fits into the limit")
+
+
+def delete(node, ids, name="big"):
+    ids = list(ids)
+    for first in range(0, len(ids), 5000):
+        call(node, "POST", f"{name}/points/delete", {"points": ids[first:first + 5000]})
+
+
+def assert_stayed_within_limit(node):
+    assert node.memory_bytes("VmHWM") - node.memory_bytes("RssFile") < LIMIT
+
+
+def unmask(segment, data):
+    """The content of a Raft log segment, which is stored XORed with a stream (Whiten)."""
+    words = numpy.frombuffer(data + bytes(-len(data) % 8), numpy.uint64)
+    mask = numpy.arange(1, len(words) + 1, dtype=numpy.uint64) * 0x9E3779B97F4A7C15
+    mask += segment * 0xD1342543DE82EF95 % 2**64
+    mask = (mask ^ (mask >> 30)) * 0xBF58476D1CE4E5B9
+    mask = (mask ^ (mask >> 27)) * 0x94D049BB133111EB
+    return (words ^ mask ^ (mask >> 31)).tobytes()
+
+
+def contents(node):
+    """(path, content) of each file in the data directory, except the ballast."""
+    for path in node.data_dir.rglob("*"):
+        if path.is_file() and not path.name.startswith("ballast"):
+            with contextlib.suppress(FileNotFoundError):
+                data = path.read_bytes()
+                is_segment = path.suffix == ".log" and len(path.stem) == 16
+                yield path, unmask(int(path.stem, 16), data) if is_segment else data
+
+
+def secret(seed, size=100):
+    return random.Random(seed).randbytes(size).hex()
+
+
+def file_types_holding(node, text):
+    # In pieces: compression may split the text.
+    pieces = [text[i:i + 20].encode() for i in range(0, 100, 20)]
+    return {path.suffix for path, data in contents(node) if any(p in data for p in pieces)}
+
+
+def put_texts(node, name, texts):
+    call(node, "PUT", f"{name}/points", {"points": [
+        {"id": i, "vector": [i, 1], "payload": {"text": text}} for i, text in enumerate(texts)]})
+
+
+def test_a_full_node_serves_restarts_and_accepts_writes_after_deletes(make_server):
+    node = make_server(*LIMIT_ARGS).start()
+    for name in ("big", "other", "dropped"):
+        create(node, name)
+    count, error = fill(node)
+    assert "--memory-limit-bytes" in error and count * DIMENSION * 4 > LIMIT / 8
+    assert metric(node, "vectron_memory_limit_bytes") == LIMIT
+    assert len(call(node, "POST", "big/points/query", {"query": [1] * DIMENSION})["points"]) == 10
+    call(node, "DELETE", "dropped")
+    assert_stayed_within_limit(node)
+
+    node.kill9()
+    node.start()
+    assert call(node, "POST", "big/points/count", {})["count"] == count
+
+    # Scattered deletes make room for another collection, too.
+    delete(node, (i for i in range(count) if i % 4))
+    for batch in range(count // BATCH // 2):
+        wait_for(lambda batch=batch: upsert(node, batch, "other")[0] == 200)
+    assert_stayed_within_limit(node)
+
+
+def test_a_follower_with_less_memory_than_its_leader_stays_within_it(make_cluster):
+    cluster = make_cluster(own_args=[[], [], LIMIT_ARGS])
+    node, _, small = cluster.nodes
+    create(node, "big")
+    cluster.wait_whole()
+    shard = cluster.shards()[0]
+    ids = {cluster.node_of(r["node_id"]): r["node_id"] for r in shard["replicas"]}
+    node.client("admin", "transfer-leader", "--shard", shard["shard_id"], "--to", ids[node])
+    # While it is down, the others accept more than it can hold.
+    small.stop()
+    for batch in range(BATCHES_IN_LIMIT):
+        assert upsert(node, batch)[0] == 200
+    small.spawn()
+    small.wait_ports()
+    wait_for(lambda: metric(small, "vectron_memory_pressure") > 0)
+
+    def is_rejected_for_the_follower():
+        status, response = upsert(node, 0)
+        return status == 507 and f"node {ids[small]} " in response["status"]["error"]
+
+    wait_for(is_rejected_for_the_follower)
+    delete(node, range(40 * BATCH, BATCHES_IN_LIMIT * BATCH))
+    wait_for(lambda: upsert(node, 0)[0] == 200)
+    cluster.check_replicas(timeout_s=180)
+    assert_stayed_within_limit(small)
+
+
+def test_an_idle_node_reclaims_deleted_and_dropped_data(make_server):
+    deleting, dropping = make_server(name="deleting").start(), make_server(name="dropping").start()
+    create(dropping, "c", size=2)
+    put_texts(dropping, "c", [secret(1)])
+    assert file_types_holding(dropping, secret(1))
+    call(dropping, "DELETE", "c")
+
+    create(deleting, "big")
+    empty_bytes = deleting.memory_bytes("RssAnon")
+    for batch in range(60):
+        assert upsert(deleting, batch)[0] == 200
+    data_bytes = 60 * BATCH * DIMENSION * 4
+    delete(deleting, range(60 * BATCH))
+    wait_for(lambda: metric(deleting, 'vectron_compactions_total{outcome="completed"}') > 0)
+    wait_for(lambda: deleting.memory_bytes("RssAnon") < empty_bytes + data_bytes / 2)
+    wait_for(lambda: sum(len(data) for _, data in contents(deleting)) < MIB)
+    wait_for(lambda: not file_types_holding(dropping, secret(1)))
+
+
+def test_compact_erases_payloads_everywhere_or_names_the_missing_replica(cluster):
+    node, _, absent = cluster.nodes
+    texts = [secret(0), secret(1, 5000), secret(2), secret(3, 5000), secret(4)]
+    create(node, "c", size=2, shards=2)
+    create(node, "bystander", size=2)
+    put_texts(node, "c", texts)
+    node.admin("compact", "--collection", "c")
+    put_texts(node, "c", texts)
+    put_texts(node, "bystander", ["only in the log"])
+    cluster.check_replicas()
+    for each in cluster.nodes:
+        assert file_types_holding(each, texts[0]) >= {".sst"}
+        assert file_types_holding(each, texts[1]) >= {".blob"}
+
+    absent_id = next(r["node_id"] for r in cluster.shards()[0]["replicas"]
+                     if cluster.node_of(r["node_id"]) is absent)
+    absent.kill9()
+    delete(node, [0, 1], "c")
+    call(node, "POST", "c/points/payload", {"points": [2, 3], "payload": {"text": "new"}})
+    failed = node.client("admin", "compact", "--collection", "c", check=False)
+    assert failed.returncode != 0
+    assert failed.stderr.count(f"on node {absent_id}:") == 2, failed.stderr
+
+    absent.start()
+    cluster.wait_whole()
+    assert len(node.admin("compact", "--collection", "c")["replicas"]) == 6
+    for each in cluster.nodes:
+        each.kill9()
+        assert not any(file_types_holding(each, text) for text in texts[:4])
+    cluster.up()
+    assert call(node, "GET", "c/points/4")["payload"]["text"] == texts[4]
+    assert call(node, "GET", "bystander/points/0")["payload"]["text"] == "only in the log"
+    cluster.check_replicas()
