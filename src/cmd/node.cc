@@ -62,7 +62,8 @@ consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& d
   consensus::HostOptions options;
   options.self = self;
   options.dir = dir.raft_path();
-  options.apply_thread_count = UsableCores();
+  // At least two, so that one busy shard does not block the rest of its collection.
+  options.apply_thread_count = std::max(2, UsableCores());
   options.disk_reserve_bytes = config.disk_reserve_bytes;
   memory.Cap(&options.inflight_bytes_max, kQueueDivisor);
   memory.Cap(&options.backlog_bytes_max, kQueueDivisor);
@@ -236,6 +237,7 @@ Status Node::Open() {
                     .host = host_.get(),
                     .placement = network_->placement(),
                     .metrics = metrics_.get(),
+                    .request_memory = request_memory_,
                     .on_map = on_map,
                     .destroyed = [this] { return placement_->Destroyed(); },
                     .generation = [this] { return generation_->Current(); },
@@ -321,6 +323,7 @@ void Node::Serve() {
           },
       .seed = RandomSeed(),
       .limits = config_.limits,
+      .request_memory = request_memory_,
   });
   front_->Open(gateway_.get());
   const auto placement_status = [this] {

@@ -10,6 +10,7 @@
 #include "cmd/data_dir.h"
 #include "cmd/file_budget.h"
 #include "cmd/housekeeper.h"
+#include "common/budget.h"
 #include "common/clock.h"
 #include "common/error.h"
 #include "common/memory_limit.h"
@@ -124,6 +125,8 @@ class Node {
   const DataDir* const dir_;
   const bool is_stateless_;
   const FileBudget files_;
+  const std::shared_ptr<RequestMemoryPool> request_memory_ =
+      std::make_shared<RequestMemoryPool>(config_.limits.total_request_memory_bytes_max);
   Identity identity_;
   // In the order of their making; destroyed in the opposite one, so that what
   // answers a call outlives what waits for the answer.

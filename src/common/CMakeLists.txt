@@ -1,12 +1,14 @@
 vectron_library(vectron_common
   SOURCES
     atomic_file.cc
+    budget.cc
     cgroup.cc
     check.cc
     clock.cc
     collection.cc
     disk_room.cc
     error.cc
+    fair_executor.cc
     json_object.cc
     json_scanner.cc
     logging.cc
@@ -24,6 +26,7 @@ vectron_library(vectron_common
     payload/value_test.cc
     point.cc
     random.cc
+    select.cc
     texmex.cc
     text/analysis_json.cc
     text/bm25.cc
@@ -44,10 +47,12 @@ vectron_library(vectron_common
 vectron_test(common_test
   SOURCES
     atomic_file_test.cc
+    budget_test.cc
     cgroup_test.cc
     collection_test.cc
     disk_room_test.cc
     error_test.cc
+    fair_executor_test.cc
     json_object_test.cc
     payload/datetime_test.cc
     memory_limit_test.cc
@@ -59,6 +64,7 @@ vectron_test(common_test
     payload/uuid_test.cc
     point_test.cc
     retry_window_test.cc
+    select_test.cc
     texmex_test.cc
     text/bm25_test.cc
     text/text_analyzer_test.cc

@@ -109,8 +109,13 @@ struct Select {
   bool payload = false;
   bool vectors = false;
   std::vector<std::string> vector_names;  // of `vectors`; empty: all
+  // Of `payload`: the only paths needed (see SelectPaths), or else those not needed. The response
+  // may have more, so front ends apply the client's exact selection.
+  std::vector<PayloadPath> payload_include = {};
+  std::vector<PayloadPath> payload_exclude = {};
 
   bool anything() const { return payload || vectors; }
+  bool operator==(const Select&) const = default;
 };
 
 // What vectors are compared with.
@@ -203,6 +208,19 @@ struct ScoredRecord {
   Record record;
   float score = 0;  // as users see it: see Metric
 };
+
+// Approximate size in memory, as a request's budget is charged.
+inline size_t MemoryBytes(const Record& record) {
+  return sizeof(ScoredRecord) + (record.id.is_number() ? 0 : record.id.text().size()) +
+         record.vectors.size() * sizeof(NamedVector) + ContentBytes(record);
+}
+inline size_t MemoryBytes(const ScoredRecord& hit) { return MemoryBytes(hit.record); }
+template <typename T>
+size_t MemoryBytes(const std::vector<T>& items) {
+  size_t bytes = 0;
+  for (const T& item : items) bytes += MemoryBytes(item);
+  return bytes;
+}
 
 // By the numbers and dates that a field has. A point that has several is there once for each, one
 // that has none is not.

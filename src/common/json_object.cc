@@ -7,6 +7,7 @@
 #include <cmath>
 #include <utility>
 
+#include "common/budget.h"
 #include "common/check.h"
 #include "common/json_scanner.h"
 #include "common/string_map.h"
@@ -71,11 +72,13 @@ Status ForEachMember(std::string_view text, size_t depth_max, Visit visit) {
 StatusOr<std::vector<Member>> Members(std::string_view text) {
   std::vector<Member> members;
   if (text.empty()) return members;
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(text.size() * work::kParsedByte));
   VECTRON_RETURN_IF_ERROR(CheckUtf8(text));
   VECTRON_RETURN_IF_ERROR(
       ForEachMember(text, kDepthMax, [&](std::string_view key, std::string_view member) {
         members.push_back({UnescapeJsonString(key), member});
       }));
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(members.size() * work::kLookup));
   return members;
 }
 
@@ -93,6 +96,9 @@ std::string Join(const std::vector<Member>& members) {
 StatusOr<std::string> FilterMembers(std::string_view base, const std::vector<std::string>& keys,
                                     bool keep) {
   VECTRON_ASSIGN_OR_RETURN(std::vector<Member> members, Members(base));
+  for (const std::string& key : keys) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + key.size()));
+  }
   const StringSet set(keys.begin(), keys.end());
   std::erase_if(members, [&](const Member& member) { return set.contains(member.key) != keep; });
   return Join(members);

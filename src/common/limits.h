@@ -1,6 +1,5 @@
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 
@@ -21,17 +20,16 @@ struct Limits {
   // changes.
   size_t request_bytes_max = 64 << 20;
   size_t response_bytes_max = 64 << 20;  // payloads and vectors of the points in one answer
-  size_t batch_results_max = 1'000'000;  // k, added up over the queries of one request
   uint32_t k_max = 16'384;               // limit + offset of a search
   uint32_t ef_max = 65'536;
-  uint32_t scroll_limit_max = 10'000;  // points in one page
-  size_t connections_max = 4'096;      // of one interface
+  size_t connections_max = 4'096;  // of one interface
 
-  // Ids in one request of a gateway to a worker: a client's, or all that a search or a page
-  // found, which may be of one shard.
-  size_t fetch_points_max() const {
-    return std::max({batch_points_max, batch_results_max, size_t{scroll_limit_max}});
-  }
+  // Budgets (common/budget.h). A shard applies nothing else while it applies a write, so writes
+  // get much less work than reads.
+  uint64_t read_work_max = 100'000'000'000;
+  uint64_t write_work_max = 1'000'000'000;  // on each shard
+  size_t request_memory_bytes_max = 256 << 20;
+  size_t total_request_memory_bytes_max = 512 << 20;  // of all requests in flight in a process
 };
 
 }  // namespace vectron

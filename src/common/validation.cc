@@ -194,15 +194,13 @@ Status ValidateIdsUpTo(size_t count_max, const std::vector<PointId>& ids) {
   return OkStatus();
 }
 
-Status ValidateCondition(std::string_view condition, size_t point_count) {
-  const StatusOr<Filter> filter = ParseFilter(condition);
-  const Status status =
-      filter.ok() ? CheckMatchCost(CountConditions(*filter), point_count) : filter.status();
+Status ValidateCondition(std::string_view condition) {
+  const Status status = ParseFilter(condition).status();
   return status.ok() ? status : Annotate(status, "the condition");
 }
 
 Status Validate(const CollectionConfig& config, const UpsertPoints& op, const Limits& limits) {
-  VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition, op.points.size()));
+  VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition));
   VECTRON_RETURN_IF_ERROR(ValidateCount("points", op.points.size(), limits.batch_points_max));
   for (size_t i = 0; i < op.points.size(); ++i) {
     Status status = ValidatePoint(config, op.points[i], limits);
@@ -248,13 +246,7 @@ Status Validate(const CollectionConfig&, const OverwritePayload& op, const Limit
 Status Validate(const CollectionConfig&, const DeletePayloadKeys& op, const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(ValidateIds(op.ids, limits));
   const uint64_t key_count = op.keys.size() + op.paths.size();
-  VECTRON_RETURN_IF_ERROR(ValidateCount("payload keys", key_count, limits.batch_points_max));
-  // Each is looked for in each payload, while the shard's other writes wait.
-  constexpr uint64_t kLookupsMax = 10'000'000;
-  if (key_count * op.ids.size() <= kLookupsMax) return OkStatus();
-  return MakeError(Reason::kLimitExceeded,
-                   fmt::format("{} payload keys of {} points are more than {}; name fewer at once",
-                               key_count, op.ids.size(), kLookupsMax));
+  return ValidateCount("payload keys", key_count, limits.batch_points_max);
 }
 
 Status Validate(const CollectionConfig&, const ClearPayload& op, const Limits& limits) {
@@ -262,7 +254,7 @@ Status Validate(const CollectionConfig&, const ClearPayload& op, const Limits& l
 }
 
 Status Validate(const CollectionConfig& config, const UpdateVectors& op, const Limits& limits) {
-  VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition, op.points.size()));
+  VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition));
   VECTRON_RETURN_IF_ERROR(ValidateCount("points", op.points.size(), limits.batch_points_max));
   for (size_t i = 0; i < op.points.size(); ++i) {
     const Point& point = op.points[i];
@@ -360,11 +352,8 @@ Status ValidateSelect(const CollectionConfig& config, const Select& select) {
   return OkStatus();
 }
 
-Status ValidateScroll(const ScrollQuery& query, const Limits& limits) {
+Status ValidateScroll(const ScrollQuery& query) {
   if (query.limit == 0) return InvalidArgument("limit is 0, it must be at least 1");
-  if (query.limit > limits.scroll_limit_max) {
-    return LimitExceeded("limit", query.limit, limits.scroll_limit_max);
-  }
   VECTRON_RETURN_IF_ERROR(ParseFilter(query.filter).status());
   const bool is_ordered = query.order_by.has_value() || query.sample_seed.has_value();
   if (!query.id_set.empty() && (is_ordered || !query.filter.empty())) {
@@ -387,17 +376,13 @@ Status ValidateScroll(const ScrollQuery& query, const Limits& limits) {
   return status.ok() ? status : Annotate(status, "the start of the page");
 }
 
-Status ValidateTally(const CollectionConfig& config, const TallyQuery& query,
-                     const Limits& limits) {
+Status ValidateTally(const CollectionConfig& config, const TallyQuery& query) {
   VECTRON_RETURN_IF_ERROR(ParseFilter(query.filter).status());
   const auto* of = std::get_if<IndexTally>(&query.of);
   if (of == nullptr) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, FindVectorConfig(config, of->vector_name));
   if (!vector->is_sparse()) {
     return InvalidArgument(fmt::format("{} is not sparse", VectorLabel(of->vector_name)));
-  }
-  if (of->indices.size() > limits.batch_results_max) {
-    return LimitExceeded("the number of indices", of->indices.size(), limits.batch_results_max);
   }
   return OkStatus();
 }
@@ -410,9 +395,7 @@ Status ValidateIds(const std::vector<PointId>& ids, const Limits& limits) {
   return ValidateIdsUpTo(limits.batch_points_max, ids);
 }
 
-Status ValidateFetch(const std::vector<PointId>& ids, const Limits& limits) {
-  return ValidateIdsUpTo(limits.fetch_points_max(), ids);
-}
+Status ValidateFetch(const std::vector<PointId>& ids) { return ValidateIdsUpTo(SIZE_MAX, ids); }
 
 Status PointNotFound(const PointId& id) {
   return MakeError(Reason::kPointNotFound, fmt::format("there is no point {}", id.ToString()),

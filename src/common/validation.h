@@ -14,13 +14,13 @@ Status ValidateWrite(const CollectionConfig& config, const WriteOp& op, const Li
 Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query,
                       const Limits& limits);
 Status ValidateSelect(const CollectionConfig& config, const Select& select);
-Status ValidateScroll(const ScrollQuery& query, const Limits& limits);
-Status ValidateTally(const CollectionConfig& config, const TallyQuery& query, const Limits& limits);
+Status ValidateScroll(const ScrollQuery& query);
+Status ValidateTally(const CollectionConfig& config, const TallyQuery& query);
 // As the name of a collection.
 Status ValidateIdSetName(std::string_view name);
 Status ValidateIds(const std::vector<PointId>& ids, const Limits& limits);
 // The worker's check of ids whose records a gateway fetches.
-Status ValidateFetch(const std::vector<PointId>& ids, const Limits& limits);
+Status ValidateFetch(const std::vector<PointId>& ids);
 
 // POINT_NOT_FOUND, with the id among its details for the dialects that say it in words of their
 // own.

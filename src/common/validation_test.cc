@@ -247,13 +247,12 @@ TEST(ValidationTest, ChecksWhatIsSelected) {
 }
 
 TEST(ValidationTest, ChecksScrolls) {
-  EXPECT_TRUE(ValidateScroll({.limit = 10'000}, Limits{}).ok());
-  EXPECT_EQ(ValidateScroll({.limit = 0}, Limits{}).message(), "limit is 0, it must be at least 1");
-  EXPECT_EQ(ReasonOf(ValidateScroll({.limit = 10'001}, Limits{})), Reason::kLimitExceeded);
-  EXPECT_FALSE(ValidateScroll({.from = PointId(std::string())}, Limits{}).ok());
+  EXPECT_TRUE(ValidateScroll({.limit = UINT32_MAX}).ok());
+  EXPECT_EQ(ValidateScroll({.limit = 0}).message(), "limit is 0, it must be at least 1");
+  EXPECT_FALSE(ValidateScroll({.from = PointId(std::string())}).ok());
   ScrollQuery ordered;
   ordered.order_by = {.path = {}, .is_descending = false, .start_from = double{kNaN}};
-  EXPECT_THAT(MessageOf(ValidateScroll(ordered, Limits{})), HasSubstr("not a finite number"));
+  EXPECT_THAT(MessageOf(ValidateScroll(ordered)), HasSubstr("not a finite number"));
 }
 
 }  // namespace

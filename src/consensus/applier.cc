@@ -41,13 +41,13 @@ std::string EncodeSession(const WriteSession& session) {
 
 void Applier::Push(const std::shared_ptr<Replica>& replica, ApplyTask task) {
   if (replica->Push(std::move(task))) {
-    executor_->Submit([this, replica] { Run(replica); });
+    executor_->SubmitFor(replica->tenant(), [this, replica] { Run(replica); });
   }
 }
 
 void Applier::Resume(const std::shared_ptr<Replica>& replica) {
   if (replica->Resume()) {
-    executor_->Submit([this, replica] { Run(replica); });
+    executor_->SubmitFor(replica->tenant(), [this, replica] { Run(replica); });
   }
 }
 
@@ -56,6 +56,10 @@ void Applier::Run(const std::shared_ptr<Replica>& replica) {
   if (tasks.empty()) return;
   const bool is_restore = !tasks.front().snapshot_dir.empty();
   const Status status = is_restore ? Restore(replica, tasks.front()) : ApplyTasks(replica, tasks);
+  if (!is_restore && ReasonOf(status) == Reason::kDeadlineExceeded) {  // the machine yields
+    replica->PutBack(std::move(tasks));
+    return Resume(replica);
+  }
   if (ReasonOf(status) == Reason::kDiskFull) {
     VECTRON_LOG_WARN("group {}: applying waits for room: {}", replica->group().value(),
                      std::string(status.message()));
@@ -69,7 +73,7 @@ void Applier::Run(const std::shared_ptr<Replica>& replica) {
     report_({replica, replica->applied(), {}, is_restore, status});
   }
   // Again, so that other replicas have their turn.
-  executor_->Submit([this, replica] { Run(replica); });
+  executor_->SubmitFor(replica->tenant(), [this, replica] { Run(replica); });
 }
 
 Status Applier::Restore(const std::shared_ptr<Replica>& replica, const ApplyTask& task) {

@@ -9,33 +9,34 @@
 namespace vectron::consensus {
 namespace {
 
-class QueueExecutor : public Executor {
+class ThreadedExecutor final : public Executor {
  public:
-  QueueExecutor(const std::string& name, int thread_count, ThreadPriority priority) {
-    for (int i = 0; i < thread_count; ++i) {
-      threads_.push_back(std::make_unique<Thread>(name, priority, [this] { Run(); }));
-    }
-  }
-  ~QueueExecutor() override { Stop(); }
+  explicit ThreadedExecutor(FairExecutor::Options options) : threads_(std::move(options)) {}
 
-  void Submit(std::function<void()> task) override {
+  void SubmitFor(Tenant tenant, std::function<void()> task) override {
+    (void)threads_.TrySubmit(tenant, std::move(task));  // fails only after Stop
+  }
+  void Stop() override { threads_.Stop(); }
+  bool RunOne() override { return false; }
+  size_t QueueLength() const override { return threads_.queue_length(); }
+
+ private:
+  FairExecutor threads_;
+};
+
+class ManualExecutor final : public Executor {
+ public:
+  void SubmitFor(Tenant, std::function<void()> task) override {
     MutexLock lock(mutex_);
-    if (stopping_) return;
-    queue_.push_back(std::move(task));
-    wake_.NotifyOne();
+    if (!stopping_) queue_.push_back(std::move(task));
   }
 
   void Stop() override {
-    {
-      MutexLock lock(mutex_);
-      stopping_ = true;
-      wake_.NotifyAll();
-    }
-    for (const auto& thread : threads_) thread->Join();
+    MutexLock lock(mutex_);
+    stopping_ = true;
   }
 
   bool RunOne() override {
-    if (!threads_.empty()) return false;
     std::function<void()> task;
     {
       MutexLock lock(mutex_);
@@ -53,32 +54,18 @@ class QueueExecutor : public Executor {
   }
 
  private:
-  void Run() {
-    while (true) {
-      std::function<void()> task;
-      {
-        MutexLock lock(mutex_);
-        while (queue_.empty() && !stopping_) wake_.Wait(mutex_);
-        if (queue_.empty()) return;
-        task = std::move(queue_.front());
-        queue_.pop_front();
-      }
-      task();
-    }
-  }
-
   mutable Mutex mutex_;
-  CondVar wake_;
   std::deque<std::function<void()>> queue_ ABSL_GUARDED_BY(mutex_);
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  std::vector<std::unique_ptr<Thread>> threads_;
 };
 
 }  // namespace
 
 std::unique_ptr<Executor> MakeExecutor(const std::string& name, int thread_count,
                                        ThreadPriority priority) {
-  return std::make_unique<QueueExecutor>(name, thread_count, priority);
+  if (thread_count == 0) return std::make_unique<ManualExecutor>();
+  return std::make_unique<ThreadedExecutor>(
+      FairExecutor::Options{.name = name, .concurrency = thread_count, .priority = priority});
 }
 
 }  // namespace vectron::consensus

@@ -4,16 +4,19 @@
 #include <memory>
 #include <string>
 
+#include "common/fair_executor.h"
 #include "common/thread.h"
 
 namespace vectron::consensus {
 
-// Runs tasks, in the order of submission. Thread-safe. Tasks must not throw.
+// Starts each tenant's tasks in the order of submission (see FairExecutor). Thread-safe. Tasks must
+// not throw.
 class Executor {
  public:
   virtual ~Executor() = default;
 
-  virtual void Submit(std::function<void()> task) = 0;
+  virtual void SubmitFor(Tenant tenant, std::function<void()> task) = 0;
+  void Submit(std::function<void()> task) { SubmitFor(kSystemTenant, std::move(task)); }
   // Runs what is queued, then joins. Later tasks are dropped. Idempotent.
   virtual void Stop() = 0;
   // Without threads of its own: runs one task; false if there is none. Executors

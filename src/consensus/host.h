@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/disk_room.h"
 #include "common/error.h"
+#include "common/fair_executor.h"
 #include "common/ids.h"
 #include "common/memory_limit.h"
 #include "common/metrics.h"
@@ -42,6 +43,8 @@ struct GroupOptions {
   // Forced recovery: what the log has of this replica, whose group lost its majority for good, is
   // `self`'s from now on, and `self` the only member. Ignored once that is done. 0: of none.
   ReplicaId successor_of = {};
+  // Groups of one tenant cannot keep those of another from applying their entries.
+  Tenant tenant = kSystemTenant;
 };
 
 // A replica that the log has something of.

@@ -5,6 +5,16 @@
 #include "common/check.h"
 
 namespace vectron::consensus {
+namespace {
+
+void AbandonProposals(const ApplyTask& task) {
+  for (const PlacedProposal& proposal : task.proposals) {
+    proposal.waiter->Answer(
+        MakeError(Reason::kOutcomeUnknown, "the group stopped before the write was applied"));
+  }
+}
+
+}  // namespace
 
 void Replica::SetApplied(LogIndex index) {
   std::vector<WaiterPtr<LogIndex>> due;
@@ -127,15 +137,17 @@ bool Replica::Push(ApplyTask task) {
 }
 
 void Replica::PutBack(std::vector<ApplyTask> tasks) {
-  MutexLock lock(mutex_);
-  applying_ = false;
-  stalled_ = true;
-  if (closed_) tasks.clear();
-  for (; !tasks.empty(); tasks.pop_back()) {
-    AddQueued(tasks.back().block.size());
-    queue_.push_front(std::move(tasks.back()));
+  {
+    MutexLock lock(mutex_);
+    applying_ = false;
+    stalled_ = true;
+    for (; !closed_ && !tasks.empty(); tasks.pop_back()) {
+      AddQueued(tasks.back().block.size());
+      queue_.push_front(std::move(tasks.back()));
+    }
+    idle_.NotifyAll();
   }
-  idle_.NotifyAll();
+  for (const ApplyTask& task : tasks) AbandonProposals(task);
 }
 
 bool Replica::Resume() {
@@ -192,12 +204,7 @@ void Replica::Close(const Status& why) {
     idle_.NotifyAll();
   }
   for (const auto& waiter : waiters) waiter->Answer(why);
-  for (const ApplyTask& task : dropped) {
-    for (const PlacedProposal& proposal : task.proposals) {
-      proposal.waiter->Answer(
-          MakeError(Reason::kOutcomeUnknown, "the group stopped before the write was applied"));
-    }
-  }
+  for (const ApplyTask& task : dropped) AbandonProposals(task);
 }
 
 void Replica::AwaitIdle() {

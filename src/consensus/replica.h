@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/fair_executor.h"
 #include "common/ids.h"
 #include "common/mutex.h"
 #include "consensus/host.h"
@@ -41,10 +42,11 @@ struct ApplyTask {
 class Replica {
  public:
   // `queued_bytes_total`: of all replicas of the process.
-  Replica(GroupId group, ReplicaId self, std::shared_ptr<StateMachine> machine,
+  Replica(GroupId group, ReplicaId self, Tenant tenant, std::shared_ptr<StateMachine> machine,
           std::atomic<size_t>* queued_bytes_total)
       : group_(group),
         self_(self),
+        tenant_(tenant),
         machine_(std::move(machine)),
         queued_bytes_total_(queued_bytes_total) {
     applied_ = machine_->AppliedIndex().value();
@@ -52,6 +54,7 @@ class Replica {
 
   GroupId group() const { return group_; }
   ReplicaId self() const { return self_; }
+  Tenant tenant() const { return tenant_; }
   StateMachine& machine() const { return *machine_; }
 
   LogIndex applied() const { return LogIndex(applied_.load(std::memory_order_acquire)); }
@@ -115,6 +118,7 @@ class Replica {
 
   const GroupId group_;
   const ReplicaId self_;
+  const Tenant tenant_;
   std::shared_ptr<StateMachine> machine_;
   std::atomic<uint64_t> applied_{0};
   std::atomic<uint64_t> readable_from_{UINT64_MAX};

@@ -50,6 +50,7 @@ class StateMachine {
   // stops the group, reports it, and nothing more is applied; but after DISK_FULL
   // (entries up to AppliedIndex() are applied, the others are not) it comes again with
   // the same entries, until there is room.
+  // DEADLINE_EXCEEDED yields the thread after some progress: the same entries are passed again.
   virtual StatusOr<std::vector<ApplyResult>> Apply(std::span<const CommittedEntry> entries) = 0;
 
   // Asks for DurableIndex() to move on to what is applied now, in the background;

@@ -17,8 +17,28 @@ Core::Core(GatewayOptions options)
 }
 
 Core::~Core() {
+  compute_.Stop();
   routing_->Stop();
   timers_.Stop();
+}
+
+const std::shared_ptr<Budget>& Core::BudgetOf(RequestOptions* request) const {
+  if (request->budget == nullptr) {
+    request->budget = std::make_shared<Budget>(
+        Budget::Options{.work_max = limits().read_work_max,
+                        .memory_bytes_max = limits().request_memory_bytes_max,
+                        .pool = options_.request_memory,
+                        .clock = options_.clock,
+                        .deadline = request->deadline,
+                        .cancelled = request->cancelled});
+  }
+  return request->budget;
+}
+
+void Core::Compute(Tenant tenant, std::shared_ptr<Budget> budget, FairExecutor::Task stage) {
+  auto is_abandoned = [budget = std::move(budget)] { return !budget->Check().ok(); };
+  if (compute_.TrySubmit(tenant, std::move(stage), std::move(is_abandoned))) return;
+  stage();  // NOLINT(bugprone-use-after-move): a stopped executor does not take it
 }
 
 Duration Core::Backoff(uint32_t attempt) {

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 
+#include "common/fair_executor.h"
 #include "common/mutex.h"
 #include "common/random.h"
 #include "common/timer_queue.h"
@@ -54,6 +55,11 @@ class Core {
   TimerQueue& timers() { return timers_; }
   LeaderHints& leaders() { return leaders_; }
 
+  // The request's budget, which is created if it has none yet.
+  const std::shared_ptr<Budget>& BudgetOf(RequestOptions* request) const;
+  // Runs a stage of a query on a compute thread. The stage must check `budget` first.
+  void Compute(Tenant tenant, std::shared_ptr<Budget> budget, FairExecutor::Task stage);
+
   // How long to wait before attempt `attempt` (the first is 0): grows, with some
   // randomness so that requests which failed together do not return together.
   Duration Backoff(uint32_t attempt);
@@ -73,6 +79,7 @@ class Core {
   Random random_ ABSL_GUARDED_BY(mutex_);
   TimerQueue timers_;
   const std::shared_ptr<RoutingTable> routing_;
+  FairExecutor compute_{{.name = "query", .concurrency = UsableCores()}};
 };
 
 }  // namespace vectron::gateway

@@ -13,6 +13,7 @@
 #include "common/check.h"
 #include "common/retry_window.h"
 #include "gateway/core.h"
+#include "gateway/memory_bytes.h"
 #include "gateway/retry.h"
 
 namespace vectron::gateway {
@@ -50,6 +51,11 @@ struct Part {
 struct RequestBase {
   std::string collection;
   RequestOptions options;  // with a deadline
+
+  // How much of the request is copied for each shard, and how much more for one on another node.
+  // Kinds for which that can be large define their own.
+  size_t BytesPerShard() const { return 0; }
+  size_t BytesPerRemoteShard() const { return 0; }
 };
 
 using ShardPointers = std::vector<const rpc::ShardInfo*>;
@@ -78,7 +84,8 @@ using ShardPointers = std::vector<const rpc::ShardInfo*>;
 template <typename Kind>
 class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
  public:
-  FanOut(Core* core, Kind kind) : core_(*core), kind_(std::move(kind)) {}
+  FanOut(Core* core, Kind kind)
+      : core_(*core), kind_(std::move(kind)), memory_(core->BudgetOf(&kind_.options)) {}
 
   void Run() {
     CollectionView collection = core_.routing().Lookup(kind_.collection);
@@ -129,6 +136,11 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
       // Leaves time to answer with what the other shards gave.
       part_deadline_ = now + (part_deadline_ - now) / 10 * 9;
     }
+    Status fits = ChargeCopies(collection->shards);
+    if (!fits.ok()) return kind_.Fail(core_, std::move(fits));
+    // Reads that are small on each shard still add up on the caller's thread.
+    constexpr size_t kInlineShardsMax = 8;
+    if (collection->shards.size() > kInlineShardsMax) kind_.options.caller_is_wanted = true;
     kind_.Begin(core_, collection);
     ShardPointers shards;
     shards.reserve(collection->shards.size());
@@ -137,6 +149,15 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     VECTRON_CHECK(!parts_.empty());
     pending_.store(parts_.size(), std::memory_order_relaxed);
     SendAll(&parts_);
+  }
+
+  Status ChargeCopies(const std::vector<rpc::ShardInfo>& shards) {
+    if (shards.size() == 1) return OkStatus();
+    const size_t remote_count = std::count_if(shards.begin(), shards.end(), [&](const auto& shard) {
+      return shard.replicas.size() != 1 || shard.replicas[0].node != core_.options().node;
+    });
+    return memory_.Add(shards.size() * kind_.BytesPerShard() +
+                       remote_count * kind_.BytesPerRemoteShard());
   }
 
   void MakeParts(const CollectionView& collection, typename Kind::Cargo cargo,
@@ -203,8 +224,19 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     return true;
   }
 
+  // Charges a read's response to the budget. One that does not fit is dropped at once.
+  StatusOr<Response> Charged(StatusOr<Response> response) {
+    if constexpr (requires { response->work_used; }) {
+      if (!response.ok()) return response;
+      memory_.budget()->AddWork(response->work_used);
+      VECTRON_RETURN_IF_ERROR(memory_.budget()->CheckWork());
+      VECTRON_RETURN_IF_ERROR(memory_.Add(MemoryBytes(*response)));
+    }
+    return response;
+  }
+
   void OnAnswer(PartType* part, StatusOr<Response> answer) {
-    part->outcome = std::move(answer);
+    part->outcome = Charged(std::move(answer));
     if (part->outcome.ok()) {
       if (Kind::kIsWrite && part->shard->replicas.size() > 1) {
         core_.leaders().Set(part->shard->id, part->target);
@@ -319,6 +351,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
 
   void Finished() {
     if (pending_.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
+    memory_.Release();  // the merged report is charged instead
     // A read of a collection that has a successor by now is one of the successor; what a
     // write was meant for is gone. Ends at the deadline at the latest.
     if (!Kind::kIsWrite && successor_found_.exchange(false, std::memory_order_relaxed)) {
@@ -343,6 +376,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
 
   Core& core_;
   Kind kind_;
+  MemoryCharge memory_;  // of the parts and their responses
   Deadline part_deadline_ = kNoDeadline;
   std::vector<PartType> parts_;  // not resized while any of them is on its way
   // Of earlier beginnings: whoever sent the last of them may not have returned yet.

@@ -9,6 +9,7 @@
 #include "gateway/core.h"
 #include "gateway/fan_out.h"
 #include "gateway/mark_request.h"
+#include "gateway/memory_bytes.h"
 #include "gateway/query/query_plan.h"
 #include "gateway/query/run_matrix.h"
 #include "gateway/query/run_query.h"
@@ -67,6 +68,25 @@ class GatewayImpl final : public Gateway {
   template <typename T>
   Reply<T> Metered(Operation operation, Callback<T> done) {
     return Reply<T>(&core_.metrics(), operation, std::move(done));
+  }
+
+  // Gives a read its budget, and returns a callback that charges the report to it. A read that
+  // already has a budget is part of a query, which continues on a compute thread rather than on
+  // the network thread that delivers the response.
+  template <typename Report>
+  Callback<Report> Budgeted(std::string_view collection, RequestOptions* options,
+                            Callback<Report> done) {
+    const bool is_part = options->budget != nullptr;
+    return [this, is_part, tenant = TenantOf(collection), budget = core_.BudgetOf(options),
+            done = std::move(done)](StatusOr<Report> report) mutable {
+      if (report.ok()) {
+        if (Status fits = ChargeReport(budget, &*report); !fits.ok()) report = std::move(fits);
+      }
+      if (!is_part) return done(std::move(report));
+      core_.Compute(tenant, budget, [done = std::move(done), report = std::move(report)]() mutable {
+        done(std::move(report));
+      });
+    };
   }
 
   Deadline WithDefault(Deadline deadline, milliseconds timeout) const {
@@ -216,6 +236,7 @@ void GatewayImpl::Write(std::string collection, WriteOp op, RequestOptions optio
 void GatewayImpl::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
                          RequestOptions options, Callback<SearchReport> done) {
   options.deadline = ReadDeadline(options.deadline);
+  done = Budgeted(collection, &options, std::move(done));
   RunRequest(&core_, SearchKind(std::move(collection), std::move(queries), std::move(select),
                                 std::move(options), Metered(Operation::kSearch, std::move(done))));
 }
@@ -223,6 +244,7 @@ void GatewayImpl::Search(std::string collection, std::vector<SearchQuery> querie
 void GatewayImpl::Get(std::string collection, std::vector<PointId> ids, Select select,
                       RequestOptions options, Callback<RecordsReport> done) {
   options.deadline = ReadDeadline(options.deadline);
+  done = Budgeted(collection, &options, std::move(done));
   RunRequest(&core_,
              GetKind(std::move(collection), std::move(ids), std::move(select), std::move(options),
                      [reply = Metered(Operation::kGet, std::move(done))](
@@ -232,6 +254,7 @@ void GatewayImpl::Get(std::string collection, std::vector<PointId> ids, Select s
 void GatewayImpl::Scroll(std::string collection, ScrollQuery query, Select select,
                          RequestOptions options, Callback<RecordsReport> done) {
   options.deadline = ReadDeadline(options.deadline);
+  done = Budgeted(collection, &options, std::move(done));
   RunRequest(&core_, ScrollKind(std::move(collection), std::move(query), std::move(select),
                                 std::move(options), Metered(Operation::kScroll, std::move(done))));
 }
@@ -253,6 +276,7 @@ void GatewayImpl::Count(std::string collection, std::string filter, RequestOptio
 void GatewayImpl::Tally(std::string collection, TallyQuery query, RequestOptions options,
                         Callback<TallyReport> done) {
   options.deadline = ReadDeadline(options.deadline);
+  done = Budgeted(collection, &options, std::move(done));
   RunRequest(&core_, TallyKind(std::move(collection), std::move(query), std::move(options),
                                Metered(Operation::kTally, std::move(done))));
 }
@@ -260,20 +284,28 @@ void GatewayImpl::Tally(std::string collection, TallyQuery query, RequestOptions
 void GatewayImpl::Query(std::string collection, std::vector<QueryTree> queries, Select select,
                         RequestOptions options, Callback<SearchReport> done) {
   options.deadline = ReadDeadline(options.deadline);
-  auto reply = Metered(Operation::kQuery, std::move(done));
-  if (!std::all_of(queries.begin(), queries.end(), IsPlainSearch)) {
-    Status status = AdmitWhole(&collection, &options, [&](const StrictModeCheck& strict) {
-      return strict.Queries(queries);
-    });
-    if (!status.ok()) return reply(std::move(status));
+  if (std::all_of(queries.begin(), queries.end(), IsPlainSearch)) {
+    return RunQueries(this, core_.limits(), std::move(collection), std::move(queries),
+                      std::move(select), std::move(options),
+                      Metered(Operation::kQuery, std::move(done)));
   }
-  RunQueries(this, core_.limits(), std::move(collection), std::move(queries), std::move(select),
-             std::move(options), std::move(reply));
+  auto reply = Metered(Operation::kQuery, Budgeted(collection, &options, std::move(done)));
+  Status status = AdmitWhole(&collection, &options, [&](const StrictModeCheck& strict) {
+    return strict.Queries(queries);
+  });
+  if (!status.ok()) return reply(std::move(status));
+  core_.Compute(TenantOf(collection), options.budget,
+                [this, collection, options, queries = std::move(queries),
+                 select = std::move(select), reply = std::move(reply)]() mutable {
+                  RunQueries(this, core_.limits(), std::move(collection), std::move(queries),
+                             std::move(select), std::move(options), std::move(reply));
+                });
 }
 
 void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select select,
                               RequestOptions options, Callback<GroupsReport> done) {
   options.deadline = ReadDeadline(options.deadline);
+  done = Budgeted(collection, &options, std::move(done));
   auto reply = Metered(Operation::kQuery, std::move(done));
   Status status = AdmitWhole(&collection, &options,
                              [&](const StrictModeCheck& strict) { return strict.Groups(query); });
@@ -285,6 +317,7 @@ void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select s
 void GatewayImpl::QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
                               Callback<Matrix> done) {
   options.deadline = ReadDeadline(options.deadline);
+  done = Budgeted(collection, &options, std::move(done));
   Status status = AdmitWhole(&collection, &options, [&](const StrictModeCheck& strict) {
     return strict.Read(uint64_t{query.sample_count} * query.limit, query.filter);
   });

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/budget.h"
 #include "common/callback.h"
 #include "common/clock.h"
 #include "common/collection.h"
@@ -46,6 +47,8 @@ struct RequestOptions {
   // for the filter of a write.
   enum class Origin : uint8_t { kClient, kFilteredWrite, kQuery };
   Origin origin = Origin::kClient;
+  // Set by the gateway. All reads that make up a query share it.
+  std::shared_ptr<Budget> budget = nullptr;
 };
 
 // How a write ended. If every shard did it, `status` is OK and the lists are
@@ -59,6 +62,9 @@ struct WriteReport {
   SessionToken token;
 };
 
+// Keeps a report charged to its request's budget until the front end has encoded it. May be null.
+using ReportMemory = std::shared_ptr<MemoryCharge>;
+
 struct SearchReport {
   std::vector<std::vector<ScoredRecord>> results;  // one a query, best first
   std::vector<ShardId> missing_shards;             // only with allow_partial
@@ -70,12 +76,14 @@ struct SearchReport {
     SearchExplanation search;
   };
   std::vector<Explanation> explanations = {};
+  ReportMemory memory = nullptr;
 };
 
 struct Matrix {
   std::vector<PointId> ids;                        // in order
   std::vector<std::vector<ScoredRecord>> nearest;  // to each of them, without itself
   SessionToken token;
+  ReportMemory memory = nullptr;
 };
 
 struct GroupsReport {
@@ -86,11 +94,13 @@ struct GroupsReport {
   std::vector<Group> groups;  // by their best hits
   SessionToken token;
   std::vector<SearchReport::Explanation> explanations = {};
+  ReportMemory memory = nullptr;
 };
 
 struct TallyReport {
   TallyResult result;  // of all shards
   SessionToken token;
+  ReportMemory memory = nullptr;
 };
 
 struct RecordsReport {
@@ -98,6 +108,7 @@ struct RecordsReport {
   std::optional<PointId> next;  // of scroll
   SessionToken token;
   std::vector<SearchReport::Explanation> explanations = {};
+  ReportMemory memory = nullptr;
 };
 
 struct CollectionReport {
@@ -211,6 +222,7 @@ struct GatewayOptions {
   std::function<rpc::ClusterStatus()> known_status = nullptr;
   uint64_t seed = 0;  // of the write session's id: RandomSeed()
   Limits limits;
+  std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // null: no shared limit
   // Of requests that come without a deadline.
   std::chrono::milliseconds write_timeout{30'000};
   std::chrono::milliseconds read_timeout{10'000};

@@ -73,14 +73,6 @@ class ResponseMeter {
   size_t count_ = 0;
 };
 
-Status CheckSize(const std::vector<std::vector<ScoredRecord>>& results, const Limits& limits) {
-  ResponseMeter meter(limits);
-  for (const auto& result : results) {
-    for (const ScoredRecord& hit : result) VECTRON_RETURN_IF_ERROR(meter.Add(hit.record));
-  }
-  return OkStatus();
-}
-
 // Puts the records that were fetched into the results, which hold up to where each hit's shard
 // had been read. False if a record is gone or was written since: its score is another's.
 StatusOr<bool> FillResults(const std::vector<Record>& fetched, const Limits& limits,
@@ -160,7 +152,9 @@ void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
             return page->reply(std::move(page->report));
           }
           std::vector<PointId>& ids = page->found.ids;
-          const bool is_too_large = ReasonOf(fetched.status()) == Reason::kResponseTooLarge;
+          const Reason reason = ReasonOf(fetched.status());
+          const bool is_too_large =
+              reason == Reason::kResponseTooLarge || reason == Reason::kLimitExceeded;
           if (is_too_large && !is_ordered && ids.size() > 1) {
             const size_t half = ids.size() / 2;
             page->report.next = ids[half];
@@ -184,11 +178,22 @@ std::vector<std::pair<const rpc::ShardInfo*, Everything>> ToEveryShard(
   return parts;
 }
 
+Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
+                         const Limits& limits) {
+  ResponseMeter meter(limits);
+  for (const auto& result : results) {
+    for (const ScoredRecord& hit : result) VECTRON_RETURN_IF_ERROR(meter.Add(hit.record));
+  }
+  return OkStatus();
+}
+
 rpc::ReadOptions ReadFor(ShardId shard, const RequestOptions& options, Deadline deadline) {
   rpc::ReadOptions read{.consistency = options.consistency,
                         .deadline = deadline,
                         .cancelled = options.cancelled,
-                        .caller_is_wanted = options.caller_is_wanted};
+                        .caller_is_wanted = options.caller_is_wanted,
+                        .work_max = options.budget->work_left(),
+                        .memory_bytes_max = options.budget->memory_bytes_left()};
   if (options.consistency != Consistency::kSession) return read;
   bool found = false;
   for (const auto& [seen, index] : options.session.seen) {
@@ -221,18 +226,12 @@ Status SearchKind::Validate(const rpc::CollectionInfo& info, const Limits& limit
   VECTRON_RETURN_IF_ERROR(CheckStrictly(info, options, [this](const StrictModeCheck& strict) {
     return strict.Searches(queries_.all());
   }));
-  uint64_t results = 0;
+  const BudgetScope scope(options.budget.get());
   for (size_t i = 0; i < queries_.size(); ++i) {
     Status status = ValidateSearch(config, queries_[i], limits);
     if (!status.ok()) {
       return queries_.size() == 1 ? status : Annotate(status, fmt::format("query {}", i));
     }
-    results += queries_[i].k;
-  }
-  if (results > limits.batch_results_max) {
-    return MakeError(Reason::kLimitExceeded,
-                     fmt::format("the queries' k add up to {}, the limit is {}", results,
-                                 limits.batch_results_max));
   }
   return OkStatus();
 }
@@ -259,6 +258,12 @@ void SearchKind::Send(rpc::WorkerApi& worker, const Part<SearchKind>& part, Dead
                 std::move(done));
 }
 
+size_t SearchKind::BytesPerRemoteShard() const {
+  size_t bytes = 0;
+  for (const SearchQuery& query : queries_) bytes += MemoryBytes(query);
+  return bytes;
+}
+
 void SearchKind::Finish(Core& core, const std::vector<Part<SearchKind>*>& parts) {
   SearchReport report;
   const Part<SearchKind>* answered = nullptr;
@@ -279,7 +284,8 @@ void SearchKind::Finish(Core& core, const std::vector<Part<SearchKind>*>& parts)
   Merge(parts, &report);
   if (fetch_winners_) return FetchWinners(core, answered->collection->id, std::move(report));
   // Each shard has held its own part to the limit.
-  const Status fits = parts.size() > 1 ? CheckSize(report.results, core.limits()) : OkStatus();
+  const Status fits =
+      parts.size() > 1 ? CheckResponseSize(report.results, core.limits()) : OkStatus();
   if (!fits.ok()) return reply_(fits);
   reply_(std::move(report));
 }
@@ -325,6 +331,7 @@ void SearchKind::FetchWinners(Core& core, CollectionId id, SearchReport report) 
   }
   ids = WithoutRepetitions(std::move(ids));
   if (ids.empty()) return reply_(std::move(report));
+  if (Status fits = ChargeReport(options.budget, &report); !fits.ok()) return reply_(fits);
   RequestOptions second = AtLeastAsNewAs(report.token, options);
   if (options.allow_partial) {
     // Leaves time to begin again without the shard that does not answer.
@@ -431,17 +438,22 @@ ScrollKind::ScrollKind(std::string collection, ScrollQuery query, Select select,
       reply_(std::move(reply)),
       attempt_(attempt) {}
 
-Status ScrollKind::Validate(const rpc::CollectionInfo& info, const Limits& limits) const {
+Status ScrollKind::Validate(const rpc::CollectionInfo& info, const Limits&) const {
   VECTRON_RETURN_IF_ERROR(ValidateSelect(info.config, select_));
   VECTRON_RETURN_IF_ERROR(CheckStrictly(info, options, [this](const StrictModeCheck& strict) {
     if (options.origin != RequestOptions::Origin::kClient) return strict.Update(query_.filter);
     return strict.Read(query_.limit, query_.filter);
   }));
-  return ValidateScroll(query_, limits);
+  return ValidateScroll(query_);
 }
 
 void ScrollKind::Begin(Core&, const CollectionView& collection) {
   AddIndexOptions(collection->payload_schema, &query_.filter);
+  // A page ends early rather than exceed the budget. A query has no next page, and needs it all.
+  if (options.origin != RequestOptions::Origin::kQuery) {
+    page_memory_bytes_max_ =
+        options.budget->memory_bytes_left() / 2 / collection->shards.size() + 1;
+  }
   // What passed a filter may not by the time that it is fetched. (In other orders than that of ids
   // this is looked at.)
   fetch_records_ = collection->shards.size() > 1 && select_.anything() &&
@@ -451,7 +463,7 @@ void ScrollKind::Begin(Core&, const CollectionView& collection) {
 void ScrollKind::Send(rpc::WorkerApi& worker, const Part<ScrollKind>& part, Deadline deadline,
                       Callback<rpc::ScrollResponse> done) const {
   worker.Scroll({part.Route(), ReadFor(part.shard->id, options, deadline), query_,
-                 fetch_records_ ? Select{} : select_},
+                 fetch_records_ ? Select{} : select_, page_memory_bytes_max_},
                 std::move(done));
 }
 

@@ -43,6 +43,10 @@ inline constexpr int kAttemptCountMax = 3;
 
 std::vector<std::pair<const rpc::ShardInfo*, Everything>> ToEveryShard(const ShardPointers& shards);
 
+// RESPONSE_TOO_LARGE if the hits have more than Limits::response_bytes_max together.
+Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
+                         const Limits& limits);
+
 // How the part for `shard` is to be read.
 rpc::ReadOptions ReadFor(ShardId shard, const RequestOptions& options, Deadline deadline);
 
@@ -69,6 +73,8 @@ class SearchKind : public RequestBase {
   }
   void Send(rpc::WorkerApi& worker, const Part<SearchKind>& part, Deadline deadline,
             Callback<rpc::SearchResponse> done) const;
+  size_t BytesPerShard() const { return MemoryBytes(select_); }
+  size_t BytesPerRemoteShard() const;
   void Finish(Core& core, const std::vector<Part<SearchKind>*>& parts);
   void Fail(Core& core, Status status);
 
@@ -106,6 +112,7 @@ class GetKind : public RequestBase {
       std::vector<PointId> ids, const ShardPointers& shards) const;
   void Send(rpc::WorkerApi& worker, const Part<GetKind>& part, Deadline deadline,
             Callback<rpc::GetResponse> done) const;
+  size_t BytesPerShard() const { return MemoryBytes(select_); }
   void Finish(Core& core, const std::vector<Part<GetKind>*>& parts);
   void Fail(Core&, Status status) { done_(std::move(status)); }
 
@@ -136,6 +143,7 @@ class ScrollKind : public RequestBase {
   }
   void Send(rpc::WorkerApi& worker, const Part<ScrollKind>& part, Deadline deadline,
             Callback<rpc::ScrollResponse> done) const;
+  size_t BytesPerShard() const { return query_.filter.size() + MemoryBytes(select_); }
   void Finish(Core& core, const std::vector<Part<ScrollKind>*>& parts);
   void Fail(Core&, Status status) { reply_(std::move(status)); }
 
@@ -149,6 +157,7 @@ class ScrollKind : public RequestBase {
   Reply<RecordsReport> reply_;
   int attempt_ = 1;
   bool fetch_records_ = false;
+  std::optional<uint64_t> page_memory_bytes_max_;  // of each shard
 };
 
 // The shards' statistics, summed.
@@ -175,6 +184,7 @@ class StatsKind : public RequestBase {
   }
   void Send(rpc::WorkerApi& worker, const Part<StatsKind>& part, Deadline deadline,
             Callback<rpc::CountResponse> done) const;
+  size_t BytesPerShard() const { return filter_.size(); }
   void Finish(Core& core, const std::vector<Part<StatsKind>*>& parts);
   void Fail(Core&, Status status) { done_(std::move(status)); }
 

@@ -25,12 +25,12 @@ TallyKind::TallyKind(std::string collection, TallyQuery query, RequestOptions op
       query_(std::move(query)),
       reply_(std::move(reply)) {}
 
-Status TallyKind::Validate(const rpc::CollectionInfo& info, const Limits& limits) const {
+Status TallyKind::Validate(const rpc::CollectionInfo& info, const Limits&) const {
   VECTRON_RETURN_IF_ERROR(CheckStrictly(info, options, [this](const StrictModeCheck& strict) {
     const auto* field = std::get_if<FieldTally>(&query_.of);
     return strict.Read(field == nullptr ? 0 : field->limit, query_.filter);
   }));
-  return ValidateTally(info.config, query_, limits);
+  return ValidateTally(info.config, query_);
 }
 
 void TallyKind::Begin(Core&, const CollectionView& collection) {

@@ -27,6 +27,7 @@ class TallyKind : public RequestBase {
   }
   void Send(rpc::WorkerApi& worker, const Part<TallyKind>& part, Deadline deadline,
             Callback<rpc::TallyResponse> done) const;
+  size_t BytesPerShard() const { return query_.filter.size(); }
   void Finish(Core& core, const std::vector<Part<TallyKind>*>& parts);
   void Fail(Core&, Status status) { reply_(std::move(status)); }
 

@@ -108,6 +108,21 @@ void WriteKind::Send(rpc::WorkerApi& worker, const Part<WriteKind>& part, Deadli
   worker.Write({part.Route(), session_, part.cargo, deadline, not_after}, std::move(done));
 }
 
+size_t WriteKind::BytesPerShard() const {
+  return std::visit(
+      [](const auto& op) {
+        size_t bytes = 0;
+        if constexpr (requires { op.condition; }) bytes += op.condition.size();
+        if constexpr (requires { op.keys; }) {
+          for (const std::string& key : op.keys) bytes += key.size();
+          for (const PayloadPath& path : op.paths)
+            bytes += path.steps.size() * sizeof(path.steps[0]);
+        }
+        return bytes;
+      },
+      op_);
+}
+
 void WriteKind::Finish(Core& core, const std::vector<Part<WriteKind>*>& parts) {
   if (ticket_.identity.session != 0) core.sessions().End(ticket_);
   WriteReport report;

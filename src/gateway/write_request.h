@@ -24,6 +24,7 @@ class WriteKind : public RequestBase {
                                                                const ShardPointers& shards) const;
   void Send(rpc::WorkerApi& worker, const Part<WriteKind>& part, Deadline deadline,
             Callback<WriteResult> done) const;
+  size_t BytesPerShard() const;
   void Finish(Core& core, const std::vector<Part<WriteKind>*>& parts);
   void Fail(Core& core, Status status);
 

@@ -31,6 +31,9 @@ struct ReadOptions {
   // The calling thread has other requests to see to: a worker in the same process does
   // not work on it.
   bool caller_is_wanted = false;
+  // What is left of the request's budget. The worker's own limits apply as well.
+  std::optional<uint64_t> work_max = {};
+  std::optional<uint64_t> memory_bytes_max = {};
 };
 
 struct WriteRequest {
@@ -70,11 +73,13 @@ struct SearchRequest {
 
 // Of every answer to a read: it shows all entries up to `read_index`, and none after
 // `seen_index`. What lies between was applied while the read was executed; it may show.
+// `work_used` is what the gateway charges to the request's budget.
 struct SearchResponse {
   LogIndex read_index;
   LogIndex seen_index;
   std::vector<std::vector<ScoredRecord>> results;    // one a query, best first
   std::vector<SearchExplanation> explanations = {};  // one a query, if any of them asked for it
+  uint64_t work_used = 0;
 };
 
 struct GetRequest {
@@ -88,6 +93,7 @@ struct GetResponse {
   LogIndex read_index;
   LogIndex seen_index;
   std::vector<Record> records;  // those that exist, in the order of `ids`
+  uint64_t work_used = 0;
 };
 
 struct ScrollRequest {
@@ -95,12 +101,15 @@ struct ScrollRequest {
   ReadOptions read;
   ScrollQuery query;
   Select select;
+  // A page in id order ends once its records have so many MemoryBytes.
+  std::optional<uint64_t> page_memory_bytes_max = {};
 };
 
 struct ScrollResponse {
   LogIndex read_index;
   LogIndex seen_index;
   ScrollPage page;
+  uint64_t work_used = 0;
 };
 
 struct CountRequest {
@@ -114,6 +123,7 @@ struct CountResponse {
   LogIndex read_index;
   LogIndex seen_index;
   ShardStats stats;
+  uint64_t work_used = 0;
 };
 
 struct TallyRequest {
@@ -126,6 +136,7 @@ struct TallyResponse {
   LogIndex read_index;
   LogIndex seen_index;
   TallyResult tally;
+  uint64_t work_used = 0;
 };
 
 // Puts a mark into the shard's log, by which its replicas can be compared.

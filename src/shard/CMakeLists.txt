@@ -54,6 +54,7 @@ vectron_test(shard_test
     shard_test.cc
     testing/shard_fixture.cc
     vectors_on_disk_test.cc
+    write_budget_test.cc
     write_stage_test.cc
   DEPS vectron_shard vectron_proto_internal vectron_storage_testing
   TIMEOUT 300)

@@ -18,6 +18,7 @@ namespace {
 static_assert(std::endian::native == std::endian::little, "floats are stored as they are");
 
 constexpr uint32_t kCommandFormat = 9;
+constexpr uint32_t kWorkBudgetFormat = 9;
 // The first whose conditions have the semantics of FilterVersion::kV2.
 constexpr uint32_t kFilterV2Format = 9;
 constexpr uint32_t kIdSetFormat = 8;
@@ -240,6 +241,13 @@ StatusOr<WriteOp> DecodeIdSetChange(const pb::ChangeIdSet& message) {
   return WriteOp(std::move(op));
 }
 
+// Other writes only store or remove what they name, and keep a format that older replicas know.
+bool ChargesWork(const WriteOp& op) {
+  if (const auto* upsert = std::get_if<UpsertPoints>(&op)) return !upsert->condition.empty();
+  return std::holds_alternative<SetPayload>(op) || std::holds_alternative<DeletePayloadKeys>(op) ||
+         std::holds_alternative<UpdateVectors>(op) || std::holds_alternative<DeleteVectors>(op);
+}
+
 StatusOr<WriteOp> DecodeOp(const pb::ShardCommand& command) {
   switch (command.op_case()) {
     case pb::ShardCommand::kUpsertPoints:
@@ -309,6 +317,10 @@ std::string EncodeCommand(const WriteOp& op, const CommandTerms& terms) {
     command->set_range_version(terms.range_version);
     format = std::max(format, kRangeVersionFormat);
   }
+  if (terms.work_max != UINT64_MAX && ChargesWork(op)) {
+    command->set_work_max(terms.work_max);
+    format = std::max(format, kWorkBudgetFormat);
+  }
   if (terms.not_after != 0) {
     command->set_not_after(terms.not_after);
     format = std::max(format, kNotAfterFormat);
@@ -359,6 +371,7 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
       message->has_change_bytes_max() ? message->change_bytes_max() : kUnsaidChangeBytesMax;
   terms.range_version = message->range_version();
   terms.not_after = message->not_after();
+  if (message->has_work_max()) terms.work_max = message->work_max();
   if (message->has_description()) {
     VECTRON_ASSIGN_OR_RETURN(Description description, DecodeDescription(message->description()));
     terms.description = std::make_shared<const Description>(std::move(description));

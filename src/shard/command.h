@@ -23,6 +23,9 @@ struct CommandTerms {
   // What the payloads of several points may have together after a SetPayload,
   // OverwritePayload or DeletePayloadKeys, or have where their vectors are changed.
   uint64_t change_bytes_max = Limits{}.request_bytes_max;
+  // Work units (common/budget.h) that applying it may take; beyond them it fails with
+  // LIMIT_EXCEEDED and changes nothing. Unlimited in entries of older formats.
+  uint64_t work_max = UINT64_MAX;
   // By which version of the shard's range the write was routed: it fails with STALE_EPOCH at
   // another. 0: at none.
   uint64_t range_version = 0;

@@ -193,7 +193,7 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
   std::vector<ApplyResult> results;
   if (entries.empty()) return results;
   VECTRON_CHECK(entries.front().index <= Next(state->applied()));
-  // The disk ran full in the middle of an earlier call with these entries.
+  // An earlier call with these entries yielded, or found the disk full.
   while (!entries.empty() && entries.front().index <= state->applied()) {
     const auto before = unreported_.find(entries.front().index);
     results.push_back(before == unreported_.end() ? ApplyResult(std::string()) : before->second);
@@ -210,8 +210,12 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
     results.insert(results.end(), old_count, ApplyResult(std::string()));
     if (state->serveable()) SayServeable(*state);
   }
+  turn_work_ = 0;
   for (entries = entries.subspan(old_count); !entries.empty();) {
-    StatusOr<std::vector<ApplyResult>> some = ApplyNext(&state, entries);
+    StatusOr<std::vector<ApplyResult>> some =
+        turn_work_ < options_.apply_turn_work_max
+            ? ApplyNext(&state, entries)
+            : MakeError(Reason::kDeadlineExceeded, "the shard yields its turn");
     if (!some.ok()) {
       uint64_t index = entries.front().index.value() - results.size();
       for (ApplyResult& result : results) unreported_[LogIndex(index++)] = std::move(result);
@@ -312,6 +316,7 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplySome(State& state,
                                                     std::span<const CommittedEntry> entries) {
   WriteStage stage(*state.store, *state.index, state.store_state);
   StatusOr<std::vector<ApplyResult>> results = StageSome(state, entries, &stage);
+  turn_work_ += stage.work_used();
   Status status = results.status();
   // Once the store has it, the index must follow.
   if (status.ok()) status = MakeRoom(state, stage);
@@ -339,7 +344,8 @@ StatusOr<std::vector<ApplyResult>> Shard::StageSome(State& state,
   std::vector<ApplyResult> results;
   std::vector<consensus::SessionChange> session_changes;
   for (const CommittedEntry& entry : entries) {
-    if (stage->held_bytes() >= kStageBytes) break;
+    if (stage->held_bytes() >= kStageBytes || stage->work_used() >= options_.apply_turn_work_max)
+      break;
     if (entry.command.empty()) {
       results.emplace_back(std::string());
       continue;

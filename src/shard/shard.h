@@ -62,18 +62,21 @@ struct ShardOptions {
   uint64_t checkpoint_changed_min = 20'000;
   std::chrono::milliseconds checkpoint_wait_max{120'000};
   uint64_t checkpoint_bytes_per_second_max = 0;  // 0: no limit
-  size_t write_buffer_bytes = 24 << 20;          // of the vectors; the other families have less
+  // Apply yields between entries after so many work units, so that a backlog of expensive writes
+  // does not hold up other shards, a checkpoint, a drop or a shutdown.
+  uint64_t apply_turn_work_max = 250'000'000;
+  size_t write_buffer_bytes = 24 << 20;  // of the vectors; the other families have less
 };
 
-// How long a read may go on, and how much it may bring.
+// How much a read may return. Its work, deadline and cancellation are those of the calling
+// thread's budget (common/budget.h).
 struct ReadLimits {
-  Deadline deadline = kNoDeadline;
-  // If not null: set by whoever no longer wants the answer.
-  const std::atomic<bool>* cancelled = nullptr;
   // ContentBytes of the records, together.
   size_t bytes_max = std::numeric_limits<size_t>::max();
   // A single record may have more: there is no less to ask for.
   bool one_in_any_case = true;
+  // A page in id order ends once its records have so many MemoryBytes.
+  size_t page_memory_bytes_max = std::numeric_limits<size_t>::max();
   // How far searches look that do not say it; 0: as the shard was made.
   uint32_t ef = 0;
 };
@@ -150,7 +153,7 @@ class Shard : public consensus::StateMachine {
   StatusOr<ScrollPage> Scroll(const ScrollQuery& query, const Select& select,
                               const ReadLimits& limits = {}) const;
   // Of the points that pass a filter (as in SearchQuery).
-  StatusOr<uint64_t> Count(const std::string& filter, const ReadLimits& limits = {}) const;
+  StatusOr<uint64_t> Count(const std::string& filter) const;
   // RESPONSE_TOO_LARGE where the values would have more bytes than `limits` allows.
   StatusOr<TallyResult> Tally(const TallyQuery& query, const ReadLimits& limits = {}) const;
   ShardStats Stats() const;
@@ -249,8 +252,7 @@ class Shard : public consensus::StateMachine {
   // What read(state, filtering) gives, called under a Guard; `filtering` is null where `filter` is
   // "". It has the values at a path, if that is not null.
   template <typename Read>
-  auto ReadFrom(const std::string& filter, const ReadLimits& limits, Read&& read,
-                const PayloadPath* values = nullptr) const;
+  auto ReadFrom(const std::string& filter, Read&& read, const PayloadPath* values = nullptr) const;
   // Chooses the moment that the filter is answered for, between two writes. Makes the columns that
   // are missing, which reads all points, whoever may have ceased to wait: it need not be done
   // again. Not under a Guard: it may wait for writes, and they for readers.
@@ -280,8 +282,7 @@ class Shard : public consensus::StateMachine {
   StatusOr<TallyResult> TallyField(const FieldTally& tally, const std::string& filter,
                                    const ReadLimits& limits) const;
   // Where points are written meanwhile, each of them is counted or not.
-  StatusOr<TallyResult> TallyIndices(const IndexTally& of, const std::string& filter,
-                                     const ReadLimits& limits) const;
+  StatusOr<TallyResult> TallyIndices(const IndexTally& of, const std::string& filter) const;
   StatusOr<ScrollPage> ScrollIdSet(const ScrollQuery& query, const ReadLimits& limits) const;
   StatusOr<TallyResult> TallyIdSets(const IdSetTally& of, const ReadLimits& limits) const;
   // To the log, once: what it took until reads are served.
@@ -360,6 +361,7 @@ class Shard : public consensus::StateMachine {
   StateDirectory directory_ ABSL_GUARDED_BY(apply_mutex_);
   // Of the entries that the last call of Apply applied, if it failed after them.
   std::map<LogIndex, consensus::ApplyResult> unreported_ ABSL_GUARDED_BY(apply_mutex_);
+  uint64_t turn_work_ ABSL_GUARDED_BY(apply_mutex_) = 0;  // of the current call of Apply
 
   Mutex background_mutex_;
   CondVar background_done_;

@@ -88,7 +88,7 @@ StatusOr<std::vector<ScoredRecord>> Shard::Search(const SearchQuery& query, cons
                                                   const ReadLimits& limits,
                                                   SearchExplanation* explanation) const {
   Explainer explainer(*environment_.clock, explanation);
-  return ReadFrom(query.filter, limits, [&](const State& state, const Filtering* filtering) {
+  return ReadFrom(query.filter, [&](const State& state, const Filtering* filtering) {
     return SearchIn(state, query, filtering, select, limits, &explainer);
   });
 }
@@ -105,8 +105,6 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const Se
   options.k = query.k;
   options.ef = BeamOf(query, limits.ef, config);
   options.exact = query.exact;
-  options.deadline = limits.deadline;
-  options.cancelled = limits.cancelled;
 
   // A winner may be deleted or moved away before its payload is read. Then another
   // point may belong in its place, so the search is done again, with some to spare: what
@@ -117,8 +115,7 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const Se
   FieldColumns::Numbers selected;
   if (filtering != nullptr) {
     const FieldColumns& columns = *filtering->columns;
-    VECTRON_ASSIGN_OR_RETURN(
-        selected, columns.Select(filtering->filter, *filtering->moment, filtering->go_on));
+    VECTRON_ASSIGN_OR_RETURN(selected, columns.Select(filtering->filter, *filtering->moment));
     explainer->SetMatching(selected.cardinality());
     explainer->EndPhase("filter");
     if (selected.isEmpty()) return std::vector<ScoredRecord>();
@@ -216,7 +213,7 @@ StatusOr<bool> Shard::FillRecords(const State& state, const SearchQuery& query, 
   // Not as they were when the search began: who was taken off a list before the point got what it
   // has now does not see that.
   const IdSetReader id_sets(&state.store->database(), snapshot.get());
-  ReadMeter meter(limits, *environment_.clock);
+  ReadMeter meter(limits);
   std::vector<std::string> keys;
   keys.reserve(results->size());
   for (const ScoredRecord& result : *results) keys.push_back(result.record.id.Key());
@@ -234,7 +231,6 @@ StatusOr<bool> Shard::FillRecords(const State& state, const SearchQuery& query, 
         complete = false;
         continue;
       }
-      VECTRON_RETURN_IF_ERROR(meter.Check());
       ScoredRecord& result = (*results)[i];
       VECTRON_ASSIGN_OR_RETURN(const RecordView view, DecodeRecord(*record));
       // The store is written before the index, so a record that is no newer than what
@@ -302,7 +298,7 @@ StatusOr<std::vector<Record>> Shard::Get(std::span<const PointId> ids, const Sel
 StatusOr<std::vector<Record>> Shard::GetFrom(const State& state, std::span<const PointId> ids,
                                              const Select& select, const ReadLimits& limits) const {
   const auto snapshot = state.store->database().NewSnapshot();
-  ReadMeter meter(limits, *environment_.clock);
+  ReadMeter meter(limits);
   std::vector<Record> found;
   std::vector<std::string> keys;
   for (size_t first = 0; first < ids.size(); first += kRecordsPerRead) {
@@ -312,7 +308,6 @@ StatusOr<std::vector<Record>> Shard::GetFrom(const State& state, std::span<const
     VECTRON_ASSIGN_OR_RETURN(const auto records, state.store->ReadRecords(keys, snapshot.get()));
     for (size_t i = 0; i < some.size(); ++i) {
       if (!records[i].has_value()) continue;
-      VECTRON_RETURN_IF_ERROR(meter.Check());
       VECTRON_ASSIGN_OR_RETURN(Record record, state.store->MakeRecord(some[i], keys[i], *records[i],
                                                                       select, snapshot.get()));
       VECTRON_RETURN_IF_ERROR(meter.AddOrFail(record));
@@ -337,7 +332,7 @@ StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& selec
   const bool is_ordered = query.order_by.has_value() || query.sample_seed.has_value();
   VECTRON_ASSIGN_OR_RETURN(ScrollPage page, is_ordered
                                                 ? ScrollOrdered(query, select, limits, &explainer)
-                                                : ReadFrom(query.filter, limits, by_ids));
+                                                : ReadFrom(query.filter, by_ids));
   explainer.EndPhase("records");
   if (query.explain) page.explanation = std::move(explanation);
   return page;
@@ -347,19 +342,19 @@ StatusOr<ScrollPage> Shard::ScrollFiltered(const State& state, const ScrollQuery
                                            const Filtering& filtering, const Select& select,
                                            const ReadLimits& limits, Explainer* explainer) const {
   const storage::Snapshot* const snapshot = filtering.moment->store.get();
-  VECTRON_ASSIGN_OR_RETURN(
-      const FieldColumns::Numbers selected,
-      filtering.columns->Select(filtering.filter, *filtering.moment, filtering.go_on));
+  VECTRON_ASSIGN_OR_RETURN(const FieldColumns::Numbers selected,
+                           filtering.columns->Select(filtering.filter, *filtering.moment));
   explainer->SetMatching(selected.cardinality());
   explainer->EndPhase("filter");
-  std::vector<PointId> ids =
-      filtering.columns->PointsOf(selected, query.from, size_t{query.limit} + 1);
+  const size_t limit =
+      std::min<size_t>(query.limit, limits.page_memory_bytes_max / sizeof(Record) + 1);
+  std::vector<PointId> ids = filtering.columns->PointsOf(selected, query.from, limit + 1);
   ScrollPage page;
-  if (ids.size() > query.limit) {
+  if (ids.size() > limit) {
     page.next = std::move(ids.back());
     ids.pop_back();
   }
-  ReadMeter meter(limits, *environment_.clock);
+  ReadMeter meter(limits);
   std::vector<std::string> keys;
   for (size_t first = 0; first < ids.size(); first += kRecordsPerRead) {
     const size_t end = std::min(first + kRecordsPerRead, ids.size());
@@ -372,40 +367,34 @@ StatusOr<ScrollPage> Shard::ScrollFiltered(const State& state, const ScrollQuery
         page.next = std::move(ids[i]);
         return page;
       }
-      VECTRON_RETURN_IF_ERROR(meter.Check());
       VECTRON_ASSIGN_OR_RETURN(Record record,
                                state.store->MakeRecord(std::move(ids[i]), keys[i - first],
                                                        *records[i - first], select, snapshot));
-      meter.Add(record);
+      VECTRON_RETURN_IF_ERROR(meter.Add(record));
       page.records.push_back(std::move(record));
     }
   }
   return page;
 }
 
-StatusOr<uint64_t> Shard::Count(const std::string& filter, const ReadLimits& limits) const {
+StatusOr<uint64_t> Shard::Count(const std::string& filter) const {
   return ReadFrom(
-      filter, limits, [&](const State& state, const Filtering* filtering) -> StatusOr<uint64_t> {
+      filter, [&](const State& state, const Filtering* filtering) -> StatusOr<uint64_t> {
         if (filtering == nullptr) return state.point_count.load(std::memory_order_relaxed);
-        VECTRON_ASSIGN_OR_RETURN(
-            const FieldColumns::Numbers selected,
-            filtering->columns->Select(filtering->filter, *filtering->moment, filtering->go_on));
+        VECTRON_ASSIGN_OR_RETURN(const FieldColumns::Numbers selected,
+                                 filtering->columns->Select(filtering->filter, *filtering->moment));
         return selected.cardinality();
       });
 }
 
-StatusOr<TallyResult> Shard::TallyIndices(const IndexTally& of, const std::string& filter,
-                                          const ReadLimits& limits) const {
+StatusOr<TallyResult> Shard::TallyIndices(const IndexTally& of, const std::string& filter) const {
   const auto tally = [&](const State& state, const Filtering* filtering) -> StatusOr<TallyResult> {
     VECTRON_ASSIGN_OR_RETURN(const size_t number, state.store->schema().Require(of.vector_name));
     index::SearchOptions options;
-    options.deadline = limits.deadline;
-    options.cancelled = limits.cancelled;
     FieldColumns::Numbers selected;
     if (filtering != nullptr) {
       const FieldColumns& columns = *filtering->columns;
-      VECTRON_ASSIGN_OR_RETURN(
-          selected, columns.Select(filtering->filter, *filtering->moment, filtering->go_on));
+      VECTRON_ASSIGN_OR_RETURN(selected, columns.Select(filtering->filter, *filtering->moment));
       options.filter = [&, number](index::Slot slot) {
         return columns.Holds(selected, number, slot);
       };
@@ -419,7 +408,7 @@ StatusOr<TallyResult> Shard::TallyIndices(const IndexTally& of, const std::strin
     }
     return result;
   };
-  return ReadFrom(filter, limits, tally);
+  return ReadFrom(filter, tally);
 }
 
 StatusOr<ScrollPage> Shard::ScrollIn(const State& state, const ScrollQuery& query,
@@ -429,7 +418,7 @@ StatusOr<ScrollPage> Shard::ScrollIn(const State& state, const ScrollQuery& quer
   options.read.snapshot = snapshot.get();
   if (query.from.has_value()) options.lower = query.from->Key();
   const auto it = state.store->database().NewIterator(Store::kPoints, std::move(options));
-  ReadMeter meter(limits, *environment_.clock);
+  ReadMeter meter(limits);
   ScrollPage page;
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     VECTRON_ASSIGN_OR_RETURN(PointId id, PointId::FromKey(it->key()));
@@ -437,11 +426,10 @@ StatusOr<ScrollPage> Shard::ScrollIn(const State& state, const ScrollQuery& quer
       page.next = std::move(id);
       return page;
     }
-    VECTRON_RETURN_IF_ERROR(meter.Check());
     VECTRON_ASSIGN_OR_RETURN(
         Record record,
         state.store->MakeRecord(std::move(id), it->key(), it->value(), select, snapshot.get()));
-    meter.Add(record);
+    VECTRON_RETURN_IF_ERROR(meter.Add(record));
     page.records.push_back(std::move(record));
   }
   VECTRON_RETURN_IF_ERROR(it->status());

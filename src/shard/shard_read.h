@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 
+#include "common/budget.h"
 #include "common/clock.h"
 #include "common/data_ops.h"
 #include "common/error.h"
@@ -22,30 +23,23 @@
 
 namespace vectron::shard {
 
-// Holds a read to its limits.
+// Holds a read to its limits, and charges its records to this thread's budget.
 class ReadMeter {
  public:
-  ReadMeter(const ReadLimits& limits, const Clock& clock) : limits_(limits), clock_(clock) {}
+  explicit ReadMeter(const ReadLimits& limits) : limits_(limits) {}
 
-  // Whether it may go on. Looks at the clock now and then.
-  Status Check() {
-    if (limits_.cancelled != nullptr && limits_.cancelled->load(std::memory_order_relaxed)) {
-      return MakeError(Reason::kCancelled, "the read was cancelled");
-    }
-    constexpr size_t kChecksPerLook = 64;
-    if (checks_++ % kChecksPerLook != 0 || limits_.deadline == kNoDeadline) return OkStatus();
-    if (clock_.Now() < limits_.deadline) return OkStatus();
-    return MakeError(Reason::kDeadlineExceeded, "the read's deadline passed");
+  bool full() const {
+    return bytes_ >= limits_.bytes_max || memory_.bytes() >= limits_.page_memory_bytes_max;
   }
-
-  bool full() const { return bytes_ >= limits_.bytes_max; }
-  void Add(const Record& record) {
+  Status Add(const Record& record) {
     bytes_ += ContentBytes(record);
     ++records_;
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + ContentBytes(record)));
+    return memory_.Add(MemoryBytes(record));
   }
   // The same where a record too many is an error.
   Status AddOrFail(const Record& record) {
-    Add(record);
+    VECTRON_RETURN_IF_ERROR(Add(record));
     if (bytes_ <= limits_.bytes_max) return OkStatus();
     if (records_ == 1 && limits_.one_in_any_case) return OkStatus();
     return MakeError(Reason::kResponseTooLarge,
@@ -56,8 +50,7 @@ class ReadMeter {
 
  private:
   const ReadLimits& limits_;
-  const Clock& clock_;
-  size_t checks_ = 0;
+  MemoryCharge memory_;
   size_t bytes_ = 0;
   size_t records_ = 0;
 };
@@ -110,7 +103,6 @@ struct Shard::Filtering {
   FieldColumns::MomentPtr moment;
   uint64_t relocations_ended = 0;       // of the state, read before `moment` was taken
   const PayloadPath* values = nullptr;  // if not null: those there are looked at, too
-  std::function<Status()> go_on;        // the read's limits
   bool declares = false;                // its fields are those that have a payload index
 };
 
@@ -118,17 +110,14 @@ struct Shard::Filtering {
 inline std::string FilterOrAll(const std::string& filter) { return filter.empty() ? "{}" : filter; }
 
 template <typename Read>
-auto Shard::ReadFrom(const std::string& filter, const ReadLimits& limits, Read&& read,
-                     const PayloadPath* values) const {
+auto Shard::ReadFrom(const std::string& filter, Read&& read, const PayloadPath* values) const {
   using Result = decltype(read(CurrentState(), nullptr));
-  ReadMeter meter(limits, *environment_.clock);
   Filtering filtering;
   filtering.values = values;
   if (!filter.empty()) {
     StatusOr<Filter> parsed = ParseFilter(filter);
     if (!parsed.ok()) return Result(parsed.status());
     filtering.filter = *std::move(parsed);
-    filtering.go_on = [&meter] { return meter.Check(); };
   }
   for (;;) {
     if (!filter.empty()) {

@@ -6,8 +6,10 @@
 #include <cstring>
 #include <utility>
 
+#include "common/budget.h"
 #include "common/check.h"
 #include "common/logging.h"
+#include "common/select.h"
 #include "shard/sets/id_set_store.h"
 
 namespace vectron::shard {
@@ -253,7 +255,8 @@ StatusOr<Record> Store::MakeRecord(PointId id, std::string_view key, std::string
   Record made;
   made.id = std::move(id);
   made.version = view->header.version;
-  if (select.payload) made.payload = view->payload;
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + record.size()));
+  VECTRON_ASSIGN_OR_RETURN(made.payload, ProjectPayload(view->payload, select));
   if (select.vectors) {
     VECTRON_ASSIGN_OR_RETURN(made.vectors,
                              ReadVectors(key, view->header, select.vector_names, snapshot));

@@ -7,6 +7,7 @@
 #include <utility>
 #include <variant>
 
+#include "common/budget.h"
 #include "common/check.h"
 #include "common/json_object.h"
 #include "common/payload/edit.h"
@@ -74,9 +75,17 @@ Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult
   not_after_ = command.terms.not_after;
   null_member_ = command.null_member;
   filter_version_ = command.filter_version;
-  return std::visit(
-      [&](auto&& typed) { return ApplyOp(index, std::forward<decltype(typed)>(typed), result); },
-      *std::move(command.op));
+  // No deadline and no pool: every replica must reach the same outcome.
+  Budget budget({.work_max = command.terms.work_max});
+  Status status;
+  {
+    const BudgetScope scope(&budget);
+    status = std::visit(
+        [&](auto&& typed) { return ApplyOp(index, std::forward<decltype(typed)>(typed), result); },
+        *std::move(command.op));
+  }
+  if (command.terms.work_max != UINT64_MAX) work_used_ += budget.work_used();
+  return status;
 }
 
 std::vector<size_t> WriteStage::Enter(std::span<const PointId> ids) {
@@ -219,8 +228,10 @@ StatusOr<WriteStage::Choice> WriteStage::Choose(std::span<const size_t> position
   const ConditionIdSets id_sets(store_);
   VECTRON_RETURN_IF_ERROR(id_sets.Check(*filter, &choice.refused));
   if (!choice.refused.ok()) return choice;
+  Status over_budget;
   const auto look = [&](const Staged& point, const std::optional<RecordView>& present) -> Status {
     bool passes = present.has_value();
+    if (passes) ChargeWork(work::kRecord + present->payload.size());
     if (passes && !filter->empty()) {
       FilterSubject subject = SubjectOf(point.id, *present, store_.schema());
       subject.id_sets = &id_sets;
@@ -230,12 +241,19 @@ StatusOr<WriteStage::Choice> WriteStage::Choose(std::span<const size_t> position
       if (!matched.ok()) choice.refused = Annotate(matched.status(), point.id.ToString());
       passes = matched.value_or(false);
     }
+    over_budget = CheckBudget();
+    VECTRON_RETURN_IF_ERROR(over_budget);
     choice.passes.push_back(passes);
     if (!present.has_value() && !choice.missing.has_value()) choice.missing = point.id;
     if (passes) choice.payload_bytes += present->payload.size();
     return OkStatus();
   };
-  VECTRON_RETURN_IF_ERROR(VisitRecords(positions, look));
+  const Status visited = VisitRecords(positions, look);
+  if (over_budget.ok()) {
+    VECTRON_RETURN_IF_ERROR(visited);
+  } else {
+    choice.refused = over_budget;
+  }
   return choice;
 }
 
@@ -297,6 +315,32 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
   return OkStatus();
 }
 
+Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* refused) {
+  // They are read, hashed, and compared with the index. The price also bounds their memory.
+  constexpr uint64_t kWorkPerByte = 4;
+  std::vector<std::pair<Staged*, std::vector<NamedVector>>> loaded;
+  for (const size_t position : positions) {
+    Staged& point = points_[position];
+    if (!point.vectors_changed) {
+      VECTRON_ASSIGN_OR_RETURN(auto vectors,
+                               store_.ReadVectors(point.key, point.record.header, {}, nullptr));
+      loaded.emplace_back(&point, std::move(vectors));
+    }
+    // Staged vectors cost the same as stored ones: replicas batch entries differently.
+    for (const NamedVector& vector : point.vectors_changed ? point.vectors : loaded.back().second) {
+      ChargeWork(ContentBytes(vector) * kWorkPerByte);
+    }
+    *refused = CheckBudget();
+    if (!refused->ok()) return OkStatus();
+  }
+  for (auto& [point, vectors] : loaded) {
+    for (const NamedVector& vector : vectors) vector_bytes_ += ContentBytes(vector);
+    point->vectors = std::move(vectors);
+    point->vectors_changed = true;
+  }
+  return OkStatus();
+}
+
 // First all that may be refused, so that nothing has to be taken back.
 template <typename Alter>
 Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched,
@@ -321,15 +365,15 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched
   for (size_t i = 0; i < touched.size(); ++i) {
     if (choice.passes[i] && !IsLeftOut(points_[touched[i]].record)) chosen.push_back(touched[i]);
   }
+  VECTRON_RETURN_IF_ERROR(LoadVectors(chosen, &refused));
+  if (!refused.ok()) {
+    *result = std::move(refused);
+    return OkStatus();
+  }
   const auto write = [&](Staged& point, const std::optional<RecordView>& present) -> Status {
     const std::string payload(present->payload);  // which may be in the batch
     RecordHeader header = present->header;
     header.version = index.value();
-    if (!point.vectors_changed) {
-      VECTRON_ASSIGN_OR_RETURN(point.vectors, store_.ReadVectors(point.key, header, {}, nullptr));
-      point.vectors_changed = true;
-      for (const NamedVector& vector : point.vectors) vector_bytes_ += ContentBytes(vector);
-    }
     alter(point, &header);
     header.vectors_hash = HashVectors(point.vectors);
     Put(point, header, payload);
@@ -449,6 +493,7 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
     const StatusOr<std::string> payload = new_payload(present->payload);
     refused = payload.ok() ? CheckPayload(*payload, present->payload, before.size(), written_bytes)
                            : payload.status();
+    refused.Update(CheckBudget());
     if (!refused.ok()) {
       return refused = Annotate(refused, fmt::format("point {}", point.id.ToString()));
     }

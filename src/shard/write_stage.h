@@ -50,6 +50,9 @@ class WriteStage {
     return batch_.size_bytes() + vector_bytes_ + points_.size() * kPointBytes;
   }
 
+  // Work units of the staged entries that have a budget.
+  uint64_t work_used() const { return work_used_; }
+
   // To be written, after the state and the sessions were added.
   storage::WriteBatch& batch() { return batch_; }
   const StoreState& state() const { return state_; }
@@ -120,6 +123,9 @@ class WriteStage {
   StatusOr<Choice> Choose(std::span<const size_t> positions, const std::string& condition);
   // The first point whose vectors are not of the schema.
   Status CheckVectors(std::span<const Point> points) const;
+  // Stages the current vectors of existing points, or sets `refused` and stages none if they
+  // exceed the budget.
+  Status LoadVectors(std::span<const size_t> positions, Status* refused);
   // `alter`: (Staged&, RecordHeader*) changes its vectors and which it has, there and in the
   // batch.
   template <typename Alter>
@@ -165,6 +171,7 @@ class WriteStage {
   std::vector<StateHash> marks_;
   std::optional<ChangeIdSet> id_set_change_;
   storage::WriteBatch batch_;
+  uint64_t work_used_ = 0;
   // Of the command that is applied.
   uint64_t payload_bytes_max_ = 0;
   uint64_t change_bytes_max_ = 0;

@@ -8,7 +8,6 @@ vectron_library(vectron_worker
     replica_folders.cc
     request_handler.cc
     scrubber.cc
-    search_executor.cc
     shard_lifecycle.cc
     verify_requests.cc
     worker.cc

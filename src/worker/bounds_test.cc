@@ -4,7 +4,6 @@
 #include <future>
 
 #include "common/clock.h"
-#include "worker/search_executor.h"
 #include "worker/write_gate.h"
 
 // The parts that keep a worker within its bounds, each by itself.
@@ -14,66 +13,6 @@ namespace {
 
 using std::chrono::milliseconds;
 using std::chrono::seconds;
-
-TEST(SearchExecutorTest, RunsOnTheCallersThreadWhileThereIsRoom) {
-  SearchExecutor executor({2, 4});
-  {
-    const auto first = executor.TryEnter();
-    const auto second = executor.TryEnter();
-    EXPECT_TRUE(first);
-    EXPECT_TRUE(second);
-    EXPECT_FALSE(executor.TryEnter());
-    EXPECT_EQ(executor.running_count(), 2u);
-  }
-  EXPECT_TRUE(executor.TryEnter());
-}
-
-TEST(SearchExecutorTest, TheQueueIsBoundedAndWaitsForASlot) {
-  SearchExecutor executor({1, 2});
-  std::atomic<int> ran{0};
-  auto slot = std::make_unique<SearchExecutor::Slot>(executor.TryEnter());
-  EXPECT_TRUE(executor.TryEnqueue([&] { ++ran; }));
-  EXPECT_TRUE(executor.TryEnqueue([&] { ++ran; }));
-  EXPECT_FALSE(executor.TryEnqueue([&] { ++ran; }));
-  EXPECT_EQ(executor.queue_length(), 2u);
-  EXPECT_EQ(ran, 0);
-  slot.reset();
-  executor.Stop();
-  EXPECT_EQ(ran, 2);
-  EXPECT_FALSE(executor.TryEnqueue([] {}));
-}
-
-TEST(SearchExecutorTest, NeverMoreAtOnceThanAllowed) {
-  SearchExecutor executor({2, 1000});
-  std::atomic<int> running{0};
-  std::atomic<int> most{0};
-  std::atomic<int> done{0};
-  const auto work = [&] {
-    const int now = ++running;
-    int seen = most;
-    while (seen < now && !most.compare_exchange_weak(seen, now)) {
-    }
-    --running;
-    ++done;
-  };
-  std::vector<std::future<void>> callers;
-  for (int t = 0; t < 4; ++t) {
-    callers.push_back(std::async(std::launch::async, [&] {
-      for (int i = 0; i < 500; ++i) {
-        if (const auto slot = executor.TryEnter()) {
-          work();
-        } else {
-          while (!executor.TryEnqueue(work)) {
-          }
-        }
-      }
-    }));
-  }
-  for (auto& caller : callers) caller.get();
-  executor.Stop();
-  EXPECT_EQ(done, 2000);
-  EXPECT_LE(most, 2);
-}
 
 class WriteGateTest : public ::testing::Test {
  protected:

@@ -81,6 +81,8 @@ Status ValidateSearches(const CollectionConfig& config, const rpc::SearchRequest
 // its client has gone.
 constexpr uint64_t kSmallSearchNodes = 1'024;
 constexpr size_t kSmallReadPoints = 256;
+// Covers the scan of a full backlog of unindexed vectors (WorkerOptions::tail_scan_max).
+constexpr uint64_t kSmallReadWork = 8'000'000;
 
 // How far a search looks. Not as the shard was made: the collection may have another one by now.
 uint32_t EfOf(const CollectionConfig& collection, const SearchQuery& query) {
@@ -127,10 +129,6 @@ LogIndex ServedIndex(const shard::Shard& shard, const rpc::ScrollRequest& reques
 template <typename Request>
 LogIndex ServedIndex(const shard::Shard& shard, const Request&) {
   return shard.AppliedIndex();
-}
-
-shard::ReadLimits LimitsOf(const rpc::ReadOptions& read, size_t bytes_max) {
-  return {.deadline = read.deadline, .cancelled = read.cancelled, .bytes_max = bytes_max};
 }
 
 RoomUse RoomUseOf(const WriteOp& op) {
@@ -255,6 +253,7 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
   const shard::CommandTerms terms{
       .payload_bytes_max = limits_.payload_bytes_max,
       .change_bytes_max = limits_.request_bytes_max,
+      .work_max = limits_.write_work_max,
       .range_version = call->request.route.version,
       .not_after = call->request.not_after,
       .description = shard.IsDescribedInLog() ? nullptr : shard.description()};
@@ -305,6 +304,43 @@ void RequestHandler::AwaitReadPoint(const HostedShard& hosted, const rpc::ReadOp
                   });
 }
 
+template <typename Response, typename Body>
+std::optional<StatusOr<Response>> RequestHandler::Attempt(const rpc::ReadOptions& read,
+                                                          bool is_small, const Body& body) const {
+  const uint64_t work_max = std::min(limits_.read_work_max, read.work_max.value_or(UINT64_MAX));
+  Budget budget({.work_max = is_small ? std::min(work_max, kSmallReadWork) : work_max,
+                 .memory_bytes_max = std::min<size_t>(limits_.request_memory_bytes_max,
+                                                      read.memory_bytes_max.value_or(SIZE_MAX)),
+                 .pool = environment_.request_memory,
+                 .clock = environment_.clock,
+                 .deadline = read.deadline,
+                 .cancelled = read.cancelled});
+  StatusOr<Response> response = RunWithBudget(&budget, body);
+  if (is_small && budget.work_used() > kSmallReadWork) return std::nullopt;
+  if (response.ok()) response->work_used = budget.work_used();
+  return response;
+}
+
+template <typename Call, typename Run>
+void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index,
+                             bool is_small) {
+  // Small reads are a tenant of their own, so they do not wait for the collection's large ones.
+  const Tenant tenant = TenantOf(call->hosted->collection->name) + (is_small ? 1 : 0);
+  const bool queued = environment_.executor->TrySubmit(
+      tenant,
+      [self = shared_from_this(), call, run, index, is_small] {
+        auto response = run(*call->hosted, call->request, index, is_small);
+        if (!response.has_value()) return self->Enqueue(call, run, index, /*is_small=*/false);
+        call->answer(*std::move(response));
+      },
+      [&read = call->request.read, clock = environment_.clock] {
+        return !WhyNotNow(read, clock->Now()).ok();
+      });
+  if (queued) return;
+  call->answer(MakeError(Reason::kOverloaded, "too many searches wait on this worker",
+                         {{"retry_after_ms", "50"}}));
+}
+
 template <typename Request, typename Response, typename Validate, typename Execute>
 void RequestHandler::Read(Operation operation, Request request, Callback<Response> done,
                           Validate validate, Execute execute) {
@@ -321,25 +357,32 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   StatusOr<HostedShardPtr> found = FindShard(request.route);
   if (!found.ok()) return refuse(found.status());
   const HostedShardPtr hosted = *std::move(found);
-  Status status = validate(*hosted, request);
-  if (!status.ok()) return refuse(std::move(status));
-  status = WhyNotNow(request.read, begin);
+  Status status = WhyNotNow(request.read, begin);
   if (status.ok()) status = CheckCaughtUp(*hosted);
   if (!status.ok()) return refuse(std::move(status));
 
-  // Whose the range is was decided before the read point.
-  const auto run = [execute](const HostedShard& at, const Request& r,
-                             LogIndex index) -> StatusOr<Response> {
-    VECTRON_RETURN_IF_ERROR(at.shard->CheckRoute(r.route.version));
-    return execute(at, r, index);
+  const auto run = [this, validate, execute](const HostedShard& at, const Request& r,
+                                             LogIndex index, bool is_small) {
+    return Attempt<Response>(r.read, is_small, [&]() -> StatusOr<Response> {
+      // Whose the range is was decided before the read point.
+      VECTRON_RETURN_IF_ERROR(at.shard->CheckRoute(r.route.version));
+      // Not earlier: it parses filters, which is too slow for a network thread.
+      VECTRON_RETURN_IF_ERROR(validate(at, r));
+      return execute(at, r, index);
+    });
   };
+  bool is_small = IsSmall(request, *hosted->collection);
   const std::optional<LogIndex> now = ReadPointNow(*hosted, request);
-  if (now.has_value() && !request.read.caller_is_wanted && IsSmall(request, *hosted->collection)) {
+  // Statistics take the lock of the payload index, which a long filter may hold.
+  constexpr bool kMayBlock = std::is_same_v<Request, rpc::CountRequest>;
+  if (now.has_value() && !request.read.caller_is_wanted && !kMayBlock && is_small) {
     // The fast path: no other thread, no allocation of ours.
-    if (const SearchExecutor::Slot slot = environment_.executor->TryEnter()) {
-      StatusOr<Response> response = run(*hosted, request, *now);
-      report(response.status());
-      return done(std::move(response));
+    if (const FairExecutor::Slot slot = environment_.executor->TryEnter()) {
+      if (auto response = run(*hosted, request, *now, is_small)) {
+        report(response->status());
+        return done(*std::move(response));
+      }
+      is_small = false;
     }
   }
   Callback<Response> finish = [self = shared_from_this(), operation, begin,
@@ -351,15 +394,8 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   using Call = ReadCall<Request, Response>;
   auto call = std::make_shared<Call>(
       Call{std::move(ticket), std::move(request), hosted, Answer(std::move(finish))});
-  const auto run_at = [self = shared_from_this(), call, run](LogIndex index) {
-    const bool queued = self->environment_.executor->TryEnqueue([self, call, run, index] {
-      Status status = WhyNotNow(call->request.read, self->environment_.clock->Now());
-      if (!status.ok()) return call->answer(std::move(status));
-      call->answer(run(*call->hosted, call->request, index));
-    });
-    if (queued) return;
-    call->answer(MakeError(Reason::kOverloaded, "too many searches wait on this worker",
-                           {{"retry_after_ms", "50"}}));
+  const auto run_at = [self = shared_from_this(), call, run, is_small](LogIndex index) {
+    self->Enqueue(call, run, index, is_small);
   };
   if (now.has_value()) return run_at(*now);
   AwaitReadPoint(*hosted, call->request.read,
@@ -383,7 +419,8 @@ void RequestHandler::Search(rpc::SearchRequest request, Callback<rpc::SearchResp
     rpc::SearchResponse response;
     response.read_index = index;
     response.results.reserve(r.queries.size());
-    shard::ReadLimits limits = LimitsOf(r.read, bytes_max);
+    shard::ReadLimits limits = {.bytes_max = bytes_max};
+    MemoryCharge memory;
     const bool explains = std::any_of(r.queries.begin(), r.queries.end(),
                                       [](const SearchQuery& query) { return query.explain; });
     for (const SearchQuery& query : r.queries) {
@@ -395,6 +432,8 @@ void RequestHandler::Search(rpc::SearchRequest request, Callback<rpc::SearchResp
         limits.bytes_max -= std::min(limits.bytes_max, ContentBytes(hit.record));
         limits.one_in_any_case = false;
       }
+      VECTRON_RETURN_IF_ERROR(memory.Add(MemoryBytes(hits)));
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
       response.results.push_back(std::move(hits));
     }
     response.seen_index = r.select.anything() ? shard.SeenIndex() : shard.StoredIndex();
@@ -405,8 +444,8 @@ void RequestHandler::Search(rpc::SearchRequest request, Callback<rpc::SearchResp
 }
 
 void RequestHandler::Get(rpc::GetRequest request, Callback<rpc::GetResponse> done) {
-  const auto validate = [this](const HostedShard& hosted, const rpc::GetRequest& r) {
-    VECTRON_RETURN_IF_ERROR(ValidateFetch(r.ids, limits_));
+  const auto validate = [](const HostedShard& hosted, const rpc::GetRequest& r) {
+    VECTRON_RETURN_IF_ERROR(ValidateFetch(r.ids));
     VECTRON_RETURN_IF_ERROR(ValidateSelect(*hosted.collection, r.select));
     return CheckRange(r.ids, hosted);
   };
@@ -414,7 +453,7 @@ void RequestHandler::Get(rpc::GetRequest request, Callback<rpc::GetResponse> don
                            const HostedShard& hosted, const rpc::GetRequest& r,
                            LogIndex index) -> StatusOr<rpc::GetResponse> {
     const shard::Shard& shard = *hosted.shard;
-    VECTRON_ASSIGN_OR_RETURN(auto records, shard.Get(r.ids, r.select, LimitsOf(r.read, bytes_max)));
+    VECTRON_ASSIGN_OR_RETURN(auto records, shard.Get(r.ids, r.select, {.bytes_max = bytes_max}));
     return rpc::GetResponse{index, shard.SeenIndex(), std::move(records)};
   };
   Read<rpc::GetRequest, rpc::GetResponse>(Operation::kGet, std::move(request), std::move(done),
@@ -422,16 +461,17 @@ void RequestHandler::Get(rpc::GetRequest request, Callback<rpc::GetResponse> don
 }
 
 void RequestHandler::Scroll(rpc::ScrollRequest request, Callback<rpc::ScrollResponse> done) {
-  const auto validate = [this](const HostedShard& hosted, const rpc::ScrollRequest& r) {
-    const Status status = ValidateScroll(r.query, limits_);
+  const auto validate = [](const HostedShard& hosted, const rpc::ScrollRequest& r) {
+    const Status status = ValidateScroll(r.query);
     return status.ok() ? ValidateSelect(*hosted.collection, r.select) : status;
   };
   const auto execute = [bytes_max = limits_.response_bytes_max](
                            const HostedShard& hosted, const rpc::ScrollRequest& r,
                            LogIndex index) -> StatusOr<rpc::ScrollResponse> {
     const shard::Shard& shard = *hosted.shard;
-    VECTRON_ASSIGN_OR_RETURN(auto page,
-                             shard.Scroll(r.query, r.select, LimitsOf(r.read, bytes_max)));
+    shard::ReadLimits limits = {.bytes_max = bytes_max};
+    limits.page_memory_bytes_max = r.page_memory_bytes_max.value_or(SIZE_MAX);
+    VECTRON_ASSIGN_OR_RETURN(auto page, shard.Scroll(r.query, r.select, limits));
     return rpc::ScrollResponse{index, shard.SeenIndex(), std::move(page)};
   };
   Read<rpc::ScrollRequest, rpc::ScrollResponse>(Operation::kScroll, std::move(request),
@@ -451,7 +491,7 @@ void RequestHandler::Count(rpc::CountRequest request, Callback<rpc::CountRespons
     ShardStats stats = shard.Stats();
     stats.unindexed_count = shard.CountUnprepared(*hosted.index_filter);
     if (!r.filter.empty()) {
-      VECTRON_ASSIGN_OR_RETURN(stats.point_count, shard.Count(r.filter, LimitsOf(r.read, 0)));
+      VECTRON_ASSIGN_OR_RETURN(stats.point_count, shard.Count(r.filter));
     }
     return rpc::CountResponse{index, shard.SeenIndex(), stats};
   };
@@ -460,14 +500,14 @@ void RequestHandler::Count(rpc::CountRequest request, Callback<rpc::CountRespons
 }
 
 void RequestHandler::Tally(rpc::TallyRequest request, Callback<rpc::TallyResponse> done) {
-  const auto validate = [this](const HostedShard& hosted, const rpc::TallyRequest& r) {
-    return ValidateTally(*hosted.collection, r.query, limits_);
+  const auto validate = [](const HostedShard& hosted, const rpc::TallyRequest& r) {
+    return ValidateTally(*hosted.collection, r.query);
   };
   const auto execute = [bytes_max = limits_.response_bytes_max](
                            const HostedShard& hosted, const rpc::TallyRequest& r,
                            LogIndex index) -> StatusOr<rpc::TallyResponse> {
     const shard::Shard& shard = *hosted.shard;
-    VECTRON_ASSIGN_OR_RETURN(TallyResult tally, shard.Tally(r.query, LimitsOf(r.read, bytes_max)));
+    VECTRON_ASSIGN_OR_RETURN(TallyResult tally, shard.Tally(r.query, {.bytes_max = bytes_max}));
     return rpc::TallyResponse{index, shard.SeenIndex(), std::move(tally)};
   };
   Read<rpc::TallyRequest, rpc::TallyResponse>(Operation::kTally, std::move(request),

@@ -5,7 +5,9 @@
 #include <memory>
 #include <utility>
 
+#include "common/budget.h"
 #include "common/clock.h"
+#include "common/fair_executor.h"
 #include "common/limits.h"
 #include "common/thread_pool.h"
 #include "consensus/host.h"
@@ -13,7 +15,6 @@
 #include "worker/compactor.h"
 #include "worker/index_threads.h"
 #include "worker/request_tracker.h"
-#include "worker/search_executor.h"
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
 #include "worker/worker_metrics.h"
@@ -30,7 +31,8 @@ Status WhyNotNow(const rpc::ReadOptions& read, TimePoint now);
 // A write: shard, route, ids' range, contents -> room and tail (WriteGate) -> the group's
 // log -> the shard's outcome. A read: shard, route, contents -> read point -> the shard,
 // on the caller's thread where it is a small one and the read point is known at once, else
-// on the executor's: the host's threads are not for searching.
+// on the executor's: the host's threads are not for searching. A read that looks small gets
+// a small budget first. If it exceeds that, it starts again among its collection's large reads.
 //
 // Thread-safe. Requests hold it by shared_ptr while they run.
 class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
@@ -41,7 +43,8 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
     consensus::Host* host = nullptr;
     const ShardTable* table = nullptr;
     std::shared_ptr<ShardLifecycle> lifecycle;
-    SearchExecutor* executor = nullptr;
+    FairExecutor* executor = nullptr;
+    std::shared_ptr<RequestMemoryPool> request_memory;
     ThreadPool* background = nullptr;
     Compactor* compactor = nullptr;
     WriteGate* gate = nullptr;
@@ -98,6 +101,13 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   template <typename Request, typename Response, typename Validate, typename Execute>
   void Read(Operation operation, Request request, Callback<Response> done, Validate validate,
             Execute execute);
+  // Runs `body` within the read's budget. Returns nothing if `is_small` turns out to be wrong.
+  template <typename Response, typename Body>
+  std::optional<StatusOr<Response>> Attempt(const rpc::ReadOptions& read, bool is_small,
+                                            const Body& body) const;
+  // Queues an attempt at `run(shard, request, index, is_small)` and responds with its result.
+  template <typename Call, typename Run>
+  void Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index, bool is_small);
   // The read point, if it needs no waiting.
   template <typename Request>
   std::optional<LogIndex> ReadPointNow(const HostedShard& hosted, const Request& request) const;

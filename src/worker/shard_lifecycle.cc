@@ -281,6 +281,7 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key, con
   consensus::GroupOptions group;
   group.group = GroupOf(key.shard);
   group.self = key.replica;
+  group.tenant = TenantOf(wanted.collection->name);
   group.successor_of = wanted.successor_of;
   // A replica that was added later learns the members from its leader.
   if (is_first) group.initial_members = WantedMembers(wanted.info);

@@ -7,6 +7,7 @@
 
 #include "common/atomic_file.h"
 #include "common/check.h"
+#include "common/fair_executor.h"
 #include "common/logging.h"
 #include "common/thread_pool.h"
 #include "common/timer_queue.h"
@@ -17,7 +18,6 @@
 #include "worker/request_handler.h"
 #include "worker/request_tracker.h"
 #include "worker/scrubber.h"
-#include "worker/search_executor.h"
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
 #include "worker/worker_metrics.h"
@@ -100,7 +100,7 @@ class WorkerImpl final : public Worker {
   ThreadPool columns_;     // what their payload indexes have in memory
   WorkerMetrics metrics_;
   const std::shared_ptr<RequestTracker> tracker_ = std::make_shared<RequestTracker>();
-  SearchExecutor executor_;
+  FairExecutor executor_;
   IndexThreads index_threads_;
   std::unique_ptr<WriteGate> gate_;
   TimePoint next_tending_;  // of the timers' thread
@@ -140,7 +140,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
                    .priority = ThreadPriority::kBackground}),
       columns_({.name = "columns", .thread_count = 1, .queue_count_max = 1 << 16}),
       metrics_(environment.metrics),
-      executor_({OrCores(options.search_concurrency), options.search_queue_max}),
+      executor_({"search", OrCores(options.search_concurrency), options.search_queue_max}),
       index_threads_(&table_, OrCores(options.index_thread_count)),
       timers_("worker", *environment.clock),
       keeper_(std::make_shared<MembershipKeeper>(MembershipKeeper::Options{}, environment.clock,
@@ -170,6 +170,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   handler.table = &table_;
   handler.lifecycle = lifecycle_;
   handler.executor = &executor_;
+  handler.request_memory = environment_.request_memory;
   handler.background = &background_;
   handler.compactor = &compactor_;
   handler.gate = gate_.get();

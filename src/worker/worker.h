@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/budget.h"
 #include "common/clock.h"
 #include "common/error.h"
 #include "common/ids.h"
@@ -36,7 +37,7 @@ struct WorkerOptions {
 
   // Searches that run at once; 0: as many as there are cores.
   int search_concurrency = 0;
-  // Searches that wait for their turn; beyond it they are refused (OVERLOADED).
+  // Searches of one collection that wait for their turn; beyond it they are refused (OVERLOADED).
   size_t search_queue_max = 1024;
   // Link vectors into graphs, at background priority; 0: as many as there are cores.
   int index_thread_count = 0;
@@ -74,6 +75,7 @@ struct WorkerEnvironment {
   // Of this process, or a stub of another one's.
   rpc::PlacementApi* placement = nullptr;
   MetricsRegistry* metrics = nullptr;
+  std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // null: no shared limit
   // For the process, which follows the same map. Either may be null; neither may block.
   // Called with each new map, after the worker took it.
   std::function<void(const rpc::ClusterMapPtr&)> on_map;

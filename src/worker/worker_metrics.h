@@ -6,11 +6,11 @@
 
 #include "common/clock.h"
 #include "common/error.h"
+#include "common/fair_executor.h"
 #include "common/metrics.h"
 #include "consensus/host.h"
 #include "storage/shared_resources.h"
 #include "worker/scrubber.h"
-#include "worker/search_executor.h"
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
 #include "worker/write_gate.h"
@@ -41,7 +41,7 @@ class WorkerMetrics {
   struct Sources {
     const ShardTable& table;
     const ShardLifecycle& lifecycle;
-    const SearchExecutor& searches;
+    const FairExecutor& searches;
     const WriteGate& gate;
     const Scrubber& scrubber;
     const consensus::Host& host;

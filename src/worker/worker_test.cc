@@ -470,8 +470,6 @@ TEST_F(WorkerTest, SearchesWhoseCallerHasGoneEnd) {
 // All that a search or a page found may be of one shard.
 TEST_F(WorkerTest, AFetchMayBeOfMoreIdsThanAClientMayName) {
   options_.limits.batch_points_max = 2;
-  options_.limits.scroll_limit_max = 3;
-  options_.limits.batch_results_max = 4;
   StartWith({Collection("c", {16})});
   const auto get = [&](uint64_t count) {
     std::vector<PointId> ids;
@@ -482,7 +480,6 @@ TEST_F(WorkerTest, AFetchMayBeOfMoreIdsThanAClientMayName) {
         .status();
   };
   EXPECT_TRUE(get(4).ok()) << get(4);
-  EXPECT_EQ(ReasonOf(get(5)), Reason::kLimitExceeded);
 }
 
 TEST_F(WorkerTest, AnswersAreBoundedInBytes) {

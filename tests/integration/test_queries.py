@@ -191,13 +191,8 @@ def test_what_would_hold_the_server_up_is_refused(ask):
     many = {"should": [{"key": "n", "match": {"value": n}} for n in range(3000)]}
     assert "too many members" in refusal(
         "points/count", {"filter": {"text_analysis": {str(n): {} for n in range(60_000)}}})
-    assert "6000 conditions for each of 200 points" in refusal("points/query", {
-        "prefetch": DENSE | {"limit": 200}, "query": {"formula": {"sum": [many, many]}}})
-    assert "3000 conditions for each of 400 points" in refusal("points/batch", {"operations": [
-        {"upsert": {"points": [{"id": n, "vector": {}} for n in range(400)],
-                    "update_filter": many}}]})
-    assert "has got its copy" in refusal("points/query", KINDS["rrf"] | {
-        "prefetch": [DENSE] * 100, "filter": {"must": {"key": "n", "match": {"value": "x" * 10**6}}}})
+    assert "values and tokens" in refusal("points/count", {"filter": {
+        "should": [{"key": "n", "match": {"text": "a " * 4000}}] * 251}})
     # The same filter on all parts counts once.
     same = {"filter": many}
     assert ask("points/query", KINDS["rrf"] | same | {"prefetch": [DENSE | same, TEXT | same],

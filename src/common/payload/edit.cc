@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/budget.h"
 #include "common/check.h"
 #include "common/json_scanner.h"
 #include "common/string_map.h"
@@ -130,6 +131,7 @@ class Merger {
 
   // Appends `value` with them.
   Status Append(std::string_view value, std::span<const Step> steps, std::string* out) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + value.size() * work::kParsedByte));
     const auto every = std::find_if(steps.begin(), steps.end(), [](const Step& step) {
       return step.kind == Step::Kind::kEveryElement;
     });
@@ -205,10 +207,14 @@ class Pruner {
       : text_(text), scanner_(text, kDepthMax), takes_(takes) {}
 
   StatusOr<std::string> Prune(std::span<const PayloadPath> paths) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(text_.size() * work::kParsedByte));
     Fork root;
     for (const PayloadPath& path : paths) {
       Fork* at = &root;
-      for (const Step& step : path.steps) at = at->Add(step);
+      for (const Step& step : path.steps) {
+        VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + step.key.size()));
+        at = at->Add(step);
+      }
       at->is_end = true;
     }
     scanner_.SkipSpace();
@@ -260,6 +266,7 @@ class Pruner {
       VECTRON_RETURN_IF_ERROR(scanner_.Take(':', "':'"));
       scanner_.SkipSpace();
       const std::string key = UnescapeJsonString(raw);
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(ways.size() * (work::kLookup + key.size())));
       Ways onward;
       bool is_named = false;
       for (const Fork* way : ways) {
@@ -280,6 +287,7 @@ class Pruner {
     out_.push_back('[');
     scanner_.SkipSpace();
     for (uint64_t i = 0; scanner_.Peek() != ']'; ++i) {
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(ways.size() * work::kLookup));
       Ways onward;
       bool is_named = false;
       for (const Fork* way : ways) {

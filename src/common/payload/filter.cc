@@ -7,6 +7,7 @@
 #include <cmath>
 #include <utility>
 
+#include "common/budget.h"
 #include "common/payload/filter_analysis.h"
 #include "common/payload/filter_v1.h"
 #include "common/payload/uuid.h"
@@ -94,6 +95,7 @@ class FilterParser {
     if (value.get(array) != simdjson::SUCCESS) return Wrong(where, "expected an array");
     size_t i = 0;
     for (const Value element : array) {
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
       if (++value_count_ > kFilterValuesMax) {
         return MakeError(Reason::kLimitExceeded,
                          fmt::format("a filter lists more than {} values; a stored set of ids may "
@@ -187,6 +189,7 @@ class FilterParser {
   Status ReadConditions(Value value, const std::string& where, size_t depth,
                         std::vector<Condition>* conditions) {
     const auto read = [&](Value each, const std::string& at) -> Status {
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord));
       if (++condition_count_ > kFilterConditionsMax) {
         return MakeError(Reason::kLimitExceeded,
                          fmt::format("a filter has more than {} conditions", kFilterConditionsMax));
@@ -404,16 +407,24 @@ class FilterParser {
     static const auto kDefaultAnalyzer = std::make_shared<const TextAnalyzer>(TextAnalysis());
     if (!match->has_index) match->analyzer = kDefaultAnalyzer;
     const TextAnalyzer& analyzer = *match->analyzer;
+    // Keeps just enough tokens to tell that there are too many.
+    const auto tokens_as = [&](Role role) {
+      std::vector<std::string> tokens;
+      analyzer.ForEachToken(match->text, role, [&](std::string_view token) {
+        if (tokens.size() <= kFilterTokensMax) tokens.emplace_back(token);
+      });
+      return tokens;
+    };
     const bool is_phrase = match->kind == MatchText::Kind::kPhrase;
-    if (is_phrase) match->phrase = analyzer.Tokens(match->text, Role::kPhrase);
+    if (is_phrase) match->phrase = tokens_as(Role::kPhrase);
     // A multilingual phrase consists of characters, which are not among the stored tokens.
     const bool is_multilingual = analyzer.analysis().tokenizer == Tokenizer::kMultilingual;
-    match->tokens =
-        is_phrase && !is_multilingual ? match->phrase : analyzer.Tokens(match->text, Role::kWanted);
+    match->tokens = is_phrase && !is_multilingual ? match->phrase : tokens_as(Role::kWanted);
   }
 
-  Status PrepareText(const PayloadPath& path, const std::string& where, MatchText* match) const {
+  Status PrepareText(const PayloadPath& path, const std::string& where, MatchText* match) {
     if (!match->uses_tokens()) return OkStatus();
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(match->text.size() * work::kTokenizedByte));
     const bool is_phrase = match->kind == MatchText::Kind::kPhrase;
     const auto found = analyzers_.find(outer_path_ + path.ToString());
     if (found != analyzers_.end()) {
@@ -429,6 +440,12 @@ class FilterParser {
                                                            where, kFilterTokensMax));
     }
     if (version_ == FilterVersion::kV1) return OkStatus();  // keeps a phrase in `tokens`
+    value_count_ += std::max(match->tokens.size(), match->phrase.size());
+    if (value_count_ > kFilterValuesMax) {
+      return MakeError(
+          Reason::kLimitExceeded,
+          fmt::format("a filter has more than {} values and tokens", kFilterValuesMax));
+    }
     std::sort(match->tokens.begin(), match->tokens.end());
     match->tokens.erase(std::unique(match->tokens.begin(), match->tokens.end()),
                         match->tokens.end());
@@ -585,6 +602,7 @@ bool Filter::empty() const {
 
 StatusOr<Filter> ParseFilter(std::string_view json, FilterVersion version) {
   if (json.empty()) return Filter();
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(json.size() * work::kParsedByte));
   return FilterParser(version).Parse(json);
 }
 

@@ -209,11 +209,6 @@ void ForEachIdSet(const Filter& filter, const Visit& visit) {
   });
 }
 
-size_t CountConditions(const Filter& filter);
-// For who holds points to conditions one by one and cannot stop in between: LIMIT_EXCEEDED if that
-// would take more than about a second.
-Status CheckMatchCost(size_t condition_count, size_t point_count);
-
 // What a filter sees of a point.
 struct FilterSubject {
   const PointId* id = nullptr;  // null: nothing has an id here
@@ -221,7 +216,7 @@ struct FilterSubject {
   std::vector<std::string_view> vector_names;
   const IdSets* id_sets = nullptr;  // null: filters that name one are refused
 };
-// CORRUPTION for a payload that is no JSON; what `id_sets` says.
+// CORRUPTION for a payload that is no JSON; what `id_sets` says; the error of this thread's budget.
 StatusOr<bool> Matches(const Filter& filter, const FilterSubject& subject);
 
 }  // namespace vectron

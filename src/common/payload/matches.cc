@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/budget.h"
 #include "common/payload/filter.h"
 #include "common/payload/filter_v1.h"
 #include "common/payload/parsed_match.h"
@@ -30,6 +31,7 @@ class Matcher {
 
  private:
   bool Holds(const Condition& condition) {
+    if (!ChargeWork(work::kLookup)) return false;
     return std::visit([this](const auto& body) { return HoldsOne(body); }, condition.body);
   }
   bool HoldsOne(const Filter& filter) { return Holds(filter); }
@@ -38,6 +40,7 @@ class Matcher {
            std::binary_search(condition.ids.begin(), condition.ids.end(), *subject_.id);
   }
   bool HoldsOne(const HasIdSet& condition) {
+    ChargeWork(work::kRecord);
     StatusOr<bool> has =
         MakeError(Reason::kUnsupported,
                   fmt::format("has_id_set \"{}\" is not supported here", condition.name));
@@ -54,7 +57,8 @@ class Matcher {
     std::vector<PayloadValue> objects;
     CollectValues(payload_, nested.path, &objects);
     return std::any_of(objects.begin(), objects.end(), [&](PayloadValue object) {
-      return object.is_object() && Matcher({}, object, &failure_).Holds(nested.filter);
+      return ChargeWork(work::kStep) && object.is_object() &&
+             Matcher({}, object, &failure_).Holds(nested.filter);
     });
   }
   bool HoldsOne(const FieldCondition& condition) {
@@ -87,22 +91,6 @@ class Matcher {
 
 }  // namespace
 
-size_t CountConditions(const Filter& filter) {
-  size_t count = 0;
-  ForEachCondition(filter, "", [&](const Condition&, const std::string&) { ++count; });
-  return count;
-}
-
-Status CheckMatchCost(size_t condition_count, size_t point_count) {
-  constexpr size_t kMatchesMax = 1'000'000;
-  if (condition_count * point_count <= kMatchesMax) return OkStatus();
-  return MakeError(
-      Reason::kLimitExceeded,
-      fmt::format(
-          "{} conditions for each of {} points are more than {} in all; take fewer points at once",
-          condition_count, point_count, kMatchesMax));
-}
-
 StatusOr<bool> Matches(const Filter& filter, const FilterSubject& subject) {
   thread_local PayloadParser parser;
   VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(subject.payload));
@@ -114,6 +102,7 @@ StatusOr<bool> MatchesParsed(const Filter& filter, const FilterSubject& subject,
   Status failure;
   const bool holds = Matcher(subject, payload, &failure).Holds(filter);
   VECTRON_RETURN_IF_ERROR(failure);
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kStep));
   return holds;
 }
 

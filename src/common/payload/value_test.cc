@@ -7,6 +7,7 @@
 #include <system_error>
 #include <utility>
 
+#include "common/budget.h"
 #include "common/check.h"
 #include "common/payload/uuid.h"
 #include "common/text/text_analyzer.h"
@@ -30,6 +31,7 @@ void Collect(PayloadValue value, const std::vector<Step>& steps, size_t taken,
     const PayloadValue* found = nullptr;
     PayloadValue last;
     for (const auto member : object) {
+      ChargeWork(work::kStep);
       if (member.key != step.key) continue;
       last = member.value;
       found = &last;
@@ -41,6 +43,7 @@ void Collect(PayloadValue value, const std::vector<Step>& steps, size_t taken,
   if (value.get(array) != simdjson::SUCCESS) return;
   uint64_t i = 0;
   for (const PayloadValue element : array) {
+    ChargeWork(work::kStep);
     const bool is_meant = step.kind == Step::Kind::kEveryElement || i == step.element;
     if (is_meant) Collect(element, steps, taken + 1, values);
     ++i;
@@ -51,6 +54,7 @@ double Radians(double degrees) { return degrees * (M_PI / 180); }
 
 // Whether a line from the point to the east crosses the ring an odd number of times.
 bool IsInside(const std::vector<GeoPoint>& ring, const GeoPoint& point) {
+  if (!ChargeWork(ring.size() * work::kStep)) return false;
   bool is_inside = false;
   for (size_t i = 1; i < ring.size(); ++i) {
     const GeoPoint& a = ring[i - 1];
@@ -72,7 +76,9 @@ bool HasTokens(const MatchText& test, std::span<const PayloadValue> values) {
   for (const PayloadValue value : values) {
     std::string_view text;
     if (value.get(text) != simdjson::SUCCESS) continue;
+    if (!ChargeWork(text.size() * work::kTokenizedByte)) return false;
     test.analyzer->ForEachToken(text, TextAnalyzer::Role::kStored, [&](std::string_view token) {
+      ChargeWork(work::kLookup);
       const auto at = std::lower_bound(wanted.begin(), wanted.end(), token);
       if (at == wanted.end() || *at != token || found[at - wanted.begin()]) return;
       found[at - wanted.begin()] = true;
@@ -104,6 +110,7 @@ bool PassesOne(const NumberRange& range, PayloadValue value) {
 bool PassesOne(const TimeRange& range, PayloadValue value) {
   std::string_view text;
   if (value.get(text) != simdjson::SUCCESS) return false;
+  ChargeWork(text.size() * work::kParsedByte);
   const std::optional<int64_t> time = ParseTimeUs(text);
   return time.has_value() && range.bounds.Contain(*time);
 }
@@ -145,6 +152,7 @@ std::string WithoutHugeIntegers(std::string_view json) {
 }  // namespace
 
 StatusOr<PayloadValue> PayloadParser::Parse(std::string_view payload) {
+  ChargeWork(payload.size() * work::kParsedByte);
   const auto parse = [this](std::string_view text, PayloadValue* value) {
     text_.assign(text);
     text_.resize(text.size() + simdjson::SIMDJSON_PADDING);
@@ -177,6 +185,7 @@ void FlattenArrays(std::vector<PayloadValue>* values) {
     }
     for (const PayloadValue element : array) values->push_back(element);
   }
+  ChargeWork(values->size() * work::kStep);
 }
 
 bool MatchValues::HasString(std::string_view text) const {
@@ -186,6 +195,7 @@ bool MatchValues::HasString(std::string_view text) const {
 }
 
 bool AnyPasses(const ValueTest& test, std::span<const PayloadValue> values) {
+  if (!ChargeWork(values.size() * work::kLookup)) return false;
   const auto* const match = std::get_if<MatchText>(&test);
   if (match != nullptr && match->uses_tokens() && match->kind != MatchText::Kind::kPhrase) {
     return HasTokens(*match, values);
@@ -198,13 +208,20 @@ bool AnyPasses(const ValueTest& test, std::span<const PayloadValue> values) {
 bool HasSequence(const MatchText& test, std::string_view text) {
   if (test.kind == MatchText::Kind::kPrefix) return text.starts_with(test.text);
   if (test.kind == MatchText::Kind::kSubstring) {
+    if (!ChargeWork(text.size() * work::kParsedByte)) return false;
     // Unlike string_view::find, memmem takes linear time on repetitive input.
     return memmem(text.data(), text.size(), test.text.data(), test.text.size()) != nullptr;
   }
   VECTRON_CHECK(test.kind == MatchText::Kind::kPhrase);
+  if (!ChargeWork(text.size() * work::kTokenizedByte)) return false;
   const auto tokens = test.analyzer->Tokens(text, TextAnalyzer::Role::kPhrase);
-  return std::search(tokens.begin(), tokens.end(), test.phrase.begin(), test.phrase.end()) !=
-         tokens.end();
+  for (auto start = tokens.begin(); start != tokens.end(); ++start) {
+    const auto [wanted, stored] =
+        std::mismatch(test.phrase.begin(), test.phrase.end(), start, tokens.end());
+    if (!ChargeWork(work::kLookup + static_cast<uint64_t>(stored - start) * work::kStep)) break;
+    if (wanted == test.phrase.end()) return true;
+  }
+  return false;
 }
 
 std::optional<ExactNumber> NumberOf(PayloadValue value) {
@@ -223,8 +240,9 @@ std::optional<ExactNumber> IntegerOf(PayloadValue value) {
 std::optional<GeoPoint> GeoPointOf(PayloadValue value) {
   simdjson::dom::object object;
   GeoPoint point;
-  if (value.get(object) != simdjson::SUCCESS ||
-      object.at_key("lat").get(point.lat) != simdjson::SUCCESS ||
+  if (value.get(object) != simdjson::SUCCESS) return std::nullopt;
+  ChargeWork(object.size() * work::kStep);
+  if (object.at_key("lat").get(point.lat) != simdjson::SUCCESS ||
       object.at_key("lon").get(point.lon) != simdjson::SUCCESS) {
     return std::nullopt;
   }
@@ -260,6 +278,7 @@ uint64_t CountOf(PayloadValue value) {
   if (value.get(array) != simdjson::SUCCESS) return value.is_null() ? 0 : 1;
   uint64_t count = 0;
   for (auto it = array.begin(); it != array.end(); ++it) ++count;
+  ChargeWork(count * work::kStep);
   return count;
 }
 
@@ -272,6 +291,7 @@ bool HasNull(PayloadValue value) {
   simdjson::dom::array array;
   if (value.get(array) != simdjson::SUCCESS) return value.is_null();
   for (const PayloadValue element : array) {
+    ChargeWork(work::kStep);
     if (element.is_null()) return true;
   }
   return false;

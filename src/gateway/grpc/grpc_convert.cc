@@ -8,6 +8,7 @@
 
 #include "common/payload/index_message.h"
 #include "common/payload/uuid.h"
+#include "common/select.h"
 #include "common/text/analysis_json.h"
 #include "common/validation.h"
 #include "gateway/grpc/grpc_filter.h"
@@ -278,9 +279,18 @@ StatusOr<std::vector<PayloadPath>> ToPaths(const RepeatedPtrField<std::string>& 
 }
 
 Select ToSelect(const v1::Select& select) {
-  return {.payload = select.payload(),
-          .vectors = select.vectors(),
-          .vector_names = {select.vector_names().begin(), select.vector_names().end()}};
+  Select selected;
+  // PayloadCut reports invalid paths.
+  if (auto paths = ToPaths(select.payload_include(), "payload_include"); paths.ok())
+    selected = SelectPaths(*std::move(paths));
+  if (auto paths = ToPaths(select.payload_exclude(), "payload_exclude"); paths.ok())
+    selected.payload_exclude = *std::move(paths);
+  // With both, exclusions refer to the included payload, so they cannot be applied first.
+  if (!selected.payload_include.empty()) selected.payload_exclude.clear();
+  selected.payload = select.payload();
+  selected.vectors = select.vectors();
+  selected.vector_names = {select.vector_names().begin(), select.vector_names().end()};
+  return selected;
 }
 
 WriteSession ToWriteSession(const v1::WriteSession& session) {

@@ -448,7 +448,10 @@ class GrpcService final : public rpc::Service {
     return [call, &select, then = std::move(then)](StatusOr<Report> report) mutable {
       if (!report.ok()) return Refuse(call, report.status());
       const StatusOr<PayloadCut> cut = PayloadCut::Of(select);
-      const Status status = cut.ok() ? cut->Apply(&*report) : cut.status();
+      if (!cut.ok()) return Refuse(call, cut.status());
+      const Status status =
+          RunWithBudget(report->memory == nullptr ? nullptr : report->memory->budget(),
+                        [&] { return cut->Apply(&*report); });
       if (!status.ok()) return Refuse(call, status);
       then(*std::move(report));
     };

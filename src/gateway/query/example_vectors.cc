@@ -7,6 +7,8 @@
 #include <map>
 #include <variant>
 
+#include "common/budget.h"
+
 namespace vectron::gateway {
 namespace {
 
@@ -41,6 +43,7 @@ QueryVector SumOfSparse(const WeightedVectors& terms) {
   std::map<uint32_t, float> sums;
   for (const auto& [vector, weight] : terms) {
     for (size_t i = 0; i < vector.indices.size(); ++i) {
+      if (!ChargeWork(work::kLookup)) return {};
       sums[vector.indices[i]] += weight * vector.values[i];
     }
   }

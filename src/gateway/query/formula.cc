@@ -7,8 +7,10 @@
 #include <optional>
 #include <utility>
 
+#include "common/budget.h"
 #include "common/json_object.h"
 #include "common/payload/parsed_match.h"
+#include "common/select.h"
 #include "gateway/query/fusion.h"
 
 namespace vectron::gateway {
@@ -87,16 +89,25 @@ struct FormulaScorer::Subject {
   const std::vector<const float*>& scores;
 };
 
-bool NeedsPayload(const Expression& formula) {
-  switch (formula.op) {
-    case Op::kField:
-    case Op::kTimeField:
-    case Op::kCondition:
-    case Op::kGeoDistance:
-      return true;
-    default:
-      return std::any_of(formula.operands.begin(), formula.operands.end(), NeedsPayload);
-  }
+Select InputsOf(const Expression& formula) {
+  std::vector<PayloadPath> paths;
+  // Whole top-level fields, so that every condition sees the structure that is stored.
+  const auto add = [&paths](const PayloadPath& path) {
+    if (!path.steps.empty()) paths.push_back({{path.steps.front()}});
+  };
+  add(formula.path);
+  ForEachCondition(ParseFilter(formula.condition).value_or(Filter()), "",
+                   [&](const Condition& condition, const std::string& outer) {
+                     if (!outer.empty()) return;
+                     if (const auto* field = std::get_if<FieldCondition>(&condition.body))
+                       add(field->path);
+                     if (const auto* nested = std::get_if<Nested>(&condition.body))
+                       add(nested->path);
+                   });
+  Select inputs = SelectPaths(std::move(paths));
+  for (const Expression& operand : formula.operands)
+    inputs = UnionOf(std::move(inputs), InputsOf(operand));
+  return inputs;
 }
 
 StatusOr<FormulaScorer> FormulaScorer::Make(const FormulaQuery& query, size_t prefetch_count) {
@@ -127,7 +138,6 @@ Status FormulaScorer::Check(const Expression& term, size_t depth, size_t prefetc
       break;
     case Op::kCondition: {
       VECTRON_ASSIGN_OR_RETURN(Filter filter, ParseFilter(term.condition));
-      condition_count_ += CountConditions(filter);
       bool names_id_set = false;
       bool asks_for_vectors = false;  // hits do not say which they have
       ForEachCondition(filter, "", [&](const Condition& condition, const std::string&) {
@@ -184,6 +194,8 @@ StatusOr<float> FormulaScorer::Score(const Record& record,
 }
 
 StatusOr<double> FormulaScorer::Evaluate(const Expression& term, const Subject& subject) const {
+  // Any term may search the defaults.
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + query_.defaults.size() * work::kStep));
   switch (term.op) {
     case Op::kConstant:
       return term.constant.value_or(0);
@@ -306,17 +318,18 @@ StatusOr<std::vector<ScoredRecord>> ScoreByFormula(
   std::vector<ScoredRecord> scored;
   std::vector<std::vector<const float*>> scores;  // of each of them
   absl::flat_hash_map<PointId, size_t> places;
+  MemoryCharge memory;
   for (size_t i = 0; i < prefetches.size(); ++i) {
     for (const ScoredRecord& hit : prefetches[i]) {
       const auto [it, is_new] = places.emplace(hit.record.id, scored.size());
       if (is_new) {
+        VECTRON_RETURN_IF_ERROR(memory.Add(MemoryBytes(hit) + prefetches.size() * sizeof(float*)));
         scored.push_back(hit);
         scores.emplace_back(prefetches.size(), nullptr);
       }
       scores[it->second][i] = &hit.score;
     }
   }
-  VECTRON_RETURN_IF_ERROR(CheckMatchCost(scorer.condition_count(), scored.size()));
   for (size_t i = 0; i < scored.size(); ++i) {
     VECTRON_ASSIGN_OR_RETURN(scored[i].score, scorer.Score(scored[i].record, scores[i]));
   }

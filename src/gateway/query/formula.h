@@ -19,8 +19,8 @@ inline constexpr size_t kFormulaDepthMax = 64;
 // By which FormulaQuery::defaults has a prefetch's score.
 std::string ScoreName(uint32_t prefetch);
 
-// Whether it looks at more than scores and constants.
-bool NeedsPayload(const Expression& formula);
+// The payload fields that the formula reads.
+Select InputsOf(const Expression& formula);
 
 // Gives the hits of prefetches their scores by a formula. For one thread.
 class FormulaScorer {
@@ -31,9 +31,6 @@ class FormulaScorer {
   // `scores`: that the point had in each prefetch, null where it was not found. INVALID_ARGUMENT
   // if the formula has no finite value for it, or a field no number and no default.
   StatusOr<float> Score(const Record& record, const std::vector<const float*>& scores);
-
-  // In all of its terms.
-  size_t condition_count() const { return condition_count_; }
 
  private:
   struct Subject;
@@ -53,7 +50,6 @@ class FormulaScorer {
 
   const FormulaQuery& query_;
   size_t term_count_ = 0;
-  size_t condition_count_ = 0;
   absl::flat_hash_map<const Expression*, Filter> conditions_;
   std::unique_ptr<PayloadParser> defaults_parser_;
   PayloadValue defaults_;  // an object by the names of fields and scores

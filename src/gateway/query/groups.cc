@@ -45,8 +45,20 @@ Status GroupCollector::Add(const std::vector<ScoredRecord>& hits) {
     hits_.push_back(hit);
     bool is_placed = false;
     FlattenArrays(&found);
-    for (const PayloadValue value : found) is_placed |= Place(value);
-    if (!is_placed) hits_.pop_back();
+    size_t bytes = MemoryBytes(hit);
+    for (const PayloadValue value : found) {
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
+      const size_t group_count = groups_.size();
+      if (!Place(value)) continue;
+      is_placed = true;
+      // A new group is in groups_ and in places_, with a list of hits.
+      bytes += groups_.size() > group_count ? 3 * sizeof(Group) : sizeof(size_t);
+    }
+    if (is_placed) {
+      VECTRON_RETURN_IF_ERROR(memory_.Add(bytes));
+    } else {
+      hits_.pop_back();
+    }
   }
   return OkStatus();
 }
@@ -114,6 +126,7 @@ StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool has_payload
                                      "vectors; ask for fewer, or leave out what is not needed",
                                      bytes_max));
       }
+      VECTRON_RETURN_IF_ERROR(memory_.Add(MemoryBytes(hits_[hit])));
       shown.hits.push_back(hits_[hit]);
     }
   }

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "common/budget.h"
 #include "common/payload/path.h"
 #include "common/payload/value_test.h"
 #include "gateway/gateway.h"
@@ -25,11 +26,12 @@ class GroupCollector {
     Ranking ranking = Ranking::kAsFound;
     size_t group_count = 0;
     size_t group_size = 0;
+    std::shared_ptr<Budget> budget = nullptr;  // for the groups and their hits
   };
 
   explicit GroupCollector(Options options) : options_(std::move(options)) {}
 
-  // With their payloads, best first. CORRUPTION: one is no JSON.
+  // With their payloads, best first. CORRUPTION: one is no JSON. Also the budget's errors.
   Status Add(const std::vector<ScoredRecord>& hits);
 
   // Whether there are as many groups as wanted; and whether the best ones are full, too.
@@ -62,6 +64,7 @@ class GroupCollector {
   std::map<TallyValue, size_t> places_;
   std::set<PointId> seen_;
   PayloadParser parser_;
+  MemoryCharge memory_{options_.budget};
 };
 
 // For looking groups up in another collection: a group's value as an id, if it can be one.

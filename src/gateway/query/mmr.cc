@@ -5,6 +5,7 @@
 #include <limits>
 #include <utility>
 
+#include "common/budget.h"
 #include "gateway/query/example_vectors.h"
 
 namespace vectron::gateway {
@@ -55,6 +56,8 @@ std::vector<ScoredRecord> ChooseDiverse(std::vector<ScoredRecord> hits, const Ve
     best = 0;
     for (size_t i = 0; i < candidates.size(); ++i) {
       Candidate& candidate = candidates[i];
+      const size_t sparse_size = candidate.vector.indices.size() + taken.vector.indices.size();
+      if (!ChargeWork(work::Comparison(taken.vector.values.size()) + sparse_size)) return chosen;
       candidate.similarity_max = std::max(
           candidate.similarity_max, Similarity(config.metric, candidate.vector, taken.vector));
       const float score =

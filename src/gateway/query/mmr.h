@@ -8,14 +8,11 @@
 
 namespace vectron::gateway {
 
-// Comparing so many components of candidates takes a good part of a second.
-inline constexpr uint64_t kMmrComponentsMax = uint64_t{1} << 30;
-
 // Chooses `count` of the candidates, one after the other: each time the one for which
 //   (1 - diversity) * similarity to the query - diversity * that to the most similar chosen one
 // is largest (see Mmr). They have the vector `config` is of, and keep their scores; for distances
 // the similarity is the negated distance, squared for l2. Compares count * candidates.size() pairs
-// of vectors.
+// of vectors. Stops early if this thread's budget runs out.
 std::vector<ScoredRecord> ChooseDiverse(std::vector<ScoredRecord> candidates,
                                         const VectorConfig& config, float diversity, size_t count);
 

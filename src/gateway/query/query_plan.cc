@@ -6,6 +6,7 @@
 #include <cmath>
 #include <utility>
 
+#include "common/budget.h"
 #include "gateway/query/example_vectors.h"
 #include "gateway/query/formula.h"
 
@@ -103,12 +104,6 @@ class Planner {
                                      "than {} deep",
                                      kQueryNodesMax - 1, kQueryDepthMax - 1));
     }
-    hit_count_ += uint64_t{tree->limit} + tree->offset;
-    if (status.ok() && hit_count_ > limits_.batch_results_max) {
-      status = MakeError(Reason::kLimitExceeded, fmt::format("the limits add up to more than {}",
-                                                             limits_.batch_results_max));
-    }
-    if (status.ok()) status = CountFilterCopies(*node);
     if (!status.ok()) return AtPlace(status, *node, query_count_);
     for (size_t i = 0; i < tree->prefetches.size(); ++i) {
       VECTRON_ASSIGN_OR_RETURN(QueryNode* const prefetch,
@@ -124,23 +119,9 @@ class Planner {
   std::vector<std::unique_ptr<QueryNode>> Take() { return std::move(nodes_); }
 
  private:
-  // A prefetch gets the filters of the queries above it, and these get its own.
-  Status CountFilterCopies(const QueryNode& node) {
-    for (const QueryNode* above = node.parent; above != nullptr; above = above->parent) {
-      copied_bytes_ += above->tree->filter.size() + node.tree->filter.size();
-    }
-    if (copied_bytes_ <= limits_.request_bytes_max) return OkStatus();
-    return MakeError(
-        Reason::kLimitExceeded,
-        fmt::format("the filters have more than {} bytes when each prefetch has got its copy",
-                    limits_.request_bytes_max));
-  }
-
   const size_t query_count_;
   const Limits& limits_;
   size_t node_count_ = 0;
-  uint64_t hit_count_ = 0;
-  uint64_t copied_bytes_ = 0;
   std::vector<std::unique_ptr<QueryNode>> nodes_;
 };
 
@@ -229,14 +210,10 @@ Status PlanFeedback(const VectorConfig& config, const FeedbackQuery& query, Quer
                      fmt::format("relevance feedback is not supported for the metric {}",
                                  MetricName(config.metric)));
   }
-  constexpr size_t kFeedbackMax = 1'024;  // each is compared with all others
-  if (query.examples.size() > kFeedbackMax) {
-    return MakeError(Reason::kLimitExceeded, fmt::format("the feedback has {} examples, at most {}",
-                                                         query.examples.size(), kFeedbackMax));
-  }
   WeightedVectors terms;
   terms.emplace_back(DirectionOf(config, VectorOf(query.target)), query.target_weight);
   for (const FeedbackQuery::Example& better : query.examples) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(query.examples.size() * work::kLookup));
     float weight = 0;
     for (const FeedbackQuery::Example& other : query.examples) {
       const float difference = better.score - other.score;

@@ -23,7 +23,8 @@ struct QueryNode {
 
   // Of one that compares vectors: what shards are asked.
   std::optional<SearchQuery> search;
-  float score_factor = 1;  // of their scores
+  float score_factor = 1;      // of their scores
+  Select formula_inputs = {};  // what its formula reads of each hit
 
   bool is_done = false;
   std::vector<ScoredRecord> hits;

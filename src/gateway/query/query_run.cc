@@ -9,7 +9,9 @@
 
 #include "common/payload/filter_analysis.h"
 #include "common/random.h"
+#include "common/select.h"
 #include "common/validation.h"
+#include "gateway/memory_bytes.h"
 #include "gateway/merge.h"
 #include "gateway/query/example_vectors.h"
 #include "gateway/query/formula.h"
@@ -18,29 +20,18 @@
 #include "gateway/query/mmr.h"
 #include "gateway/query/query_filter.h"
 #include "gateway/query/vector_lookup.h"
+#include "gateway/read_requests.h"
 
 namespace vectron::gateway {
 namespace {
 
 // So many hits more are asked for, rather than points excluded by a filter.
 constexpr size_t kSparesMax = 64;
+// Reads in flight for one request. More would fill the workers' queues, and keep running after
+// the budget is spent.
+constexpr size_t kStageCallsMax = 16;
 
 bool IsDistance(Metric metric) { return IsBetterScore(metric, 0, 1); }
-
-// The sum of both.
-Select Union(const Select& a, const Select& b) {
-  Select both{.payload = a.payload || b.payload, .vectors = a.vectors || b.vectors};
-  const bool is_all =
-      (a.vectors && a.vector_names.empty()) || (b.vectors && b.vector_names.empty());
-  if (!both.vectors || is_all) return both;
-  std::set_union(a.vector_names.begin(), a.vector_names.end(), b.vector_names.begin(),
-                 b.vector_names.end(), std::back_inserter(both.vector_names));
-  return both;
-}
-
-bool IsSame(const Select& a, const Select& b) {
-  return a.payload == b.payload && a.vectors == b.vectors && a.vector_names == b.vector_names;
-}
 
 // Leaves what was asked for: the rest was needed on the way.
 void Trim(const Select& select, Record* record) {
@@ -84,7 +75,7 @@ uint32_t CandidateCount(const QueryTree& tree) {
   return tree.limit + tree.offset;
 }
 
-Status CheckMmrCost(const QueryTree& tree, const VectorConfig& config) {
+Status CheckMmrSupport(const QueryTree& tree, const VectorConfig& config) {
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   if (nearest == nullptr || !nearest->mmr.has_value()) return OkStatus();
   if (config.is_multi()) {
@@ -92,15 +83,7 @@ Status CheckMmrCost(const QueryTree& tree, const VectorConfig& config) {
         Reason::kUnsupported,
         fmt::format("mmr compares points by one vector each, and '{}' is several", config.name));
   }
-  constexpr uint64_t kSparseComponents = 256;
-  const uint64_t candidates = CandidateCount(tree);
-  const uint64_t chosen = std::min(uint64_t{tree.limit} + tree.offset, candidates);
-  const uint64_t components = config.is_sparse() ? kSparseComponents : config.dimension;
-  if (chosen * candidates <= kMmrComponentsMax / components) return OkStatus();
-  return MakeError(Reason::kLimitExceeded,
-                   fmt::format("mmr compares {} hits with {} candidates, which is too much for {} "
-                               "dimensions; ask for fewer",
-                               chosen, candidates, components));
+  return OkStatus();
 }
 
 // Calls visit(indices, values) for all vectors of a search.
@@ -137,13 +120,14 @@ void QueryRun::Start(std::vector<std::unique_ptr<QueryNode>> nodes) {
                   self->payload_schema_ = std::move(found->info.payload_schema);
                   self->named_ = std::move(found->named);
                   self->report_.token = std::move(found->token);
+                  self->lookup_memory_ = std::move(found->memory);
                   self->PlanSearches();
                 });
 }
 
 void QueryRun::PlanSearches() {
   for (const auto& node : nodes_) {
-    const Status status = PlanOne(node.get());
+    const Status status = RunWithBudget(budget(), [&] { return PlanOne(node.get()); });
     if (!status.ok()) return Fail(AtPlace(status, *node, trees_.size()));
   }
   idf_calls_.empty() ? RunStage() : WeighByFrequency();
@@ -157,10 +141,11 @@ Status QueryRun::PlanOne(QueryNode* node) {
   }
   if (auto* formula = std::get_if<FormulaQuery>(&node->tree->query)) {
     AddAnalysis(payload_schema_, &formula->formula);
+    node->formula_inputs = InputsOf(formula->formula);
   }
   if (!ComparesVectors(tree)) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config, FindVectorConfig(config_, tree.vector_name));
-  VECTRON_RETURN_IF_ERROR(CheckMmrCost(tree, *config));
+  VECTRON_RETURN_IF_ERROR(CheckMmrSupport(tree, *config));
   VECTRON_RETURN_IF_ERROR(PlanSearch(*config, node));
   if (!config->weighs_by_idf) {
     if (tree.idf_corpus.empty()) return OkStatus();
@@ -177,6 +162,7 @@ Status QueryRun::PlanOne(QueryNode* node) {
 
 QueryRun::IdfCall& QueryRun::IdfCallFor(const QueryNode& node) {
   const QueryTree& tree = *node.tree;
+  ChargeWork(idf_calls_.size() * work::kStep);
   for (IdfCall& call : idf_calls_) {
     if (call.vector_name == tree.vector_name && call.corpus == tree.idf_corpus) return call;
   }
@@ -211,16 +197,25 @@ void QueryRun::WeighByFrequency() {
 }
 
 void QueryRun::RunStage() {
+  const Status status = RunWithBudget(budget(), [this] { return PlanStage(); });
+  if (!status.ok()) return Fail(status);
+  searches_.empty() && scrolls_.empty() ? FetchRecords(0) : SendStage();
+}
+
+Status QueryRun::PlanStage() {
   searches_.clear();
   scrolls_.clear();
+  stage_memory_.Release();
   for (const auto& node : nodes_) {
+    if (searches_.size() + scrolls_.size() == kStageCallsMax) break;
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kStep));
     const bool is_ready =
         !node->is_done && std::all_of(node->prefetches.begin(), node->prefetches.end(),
                                       [](const QueryNode* prefetch) { return prefetch->is_done; });
     const Status status = is_ready ? Advance(node.get()) : OkStatus();
-    if (!status.ok()) return Fail(AtPlace(status, *node, trees_.size()));
+    if (!status.ok()) return AtPlace(status, *node, trees_.size());
   }
-  searches_.empty() && scrolls_.empty() ? FetchRecords() : SendStage();
+  return OkStatus();
 }
 
 Status QueryRun::Advance(QueryNode* node) {
@@ -236,10 +231,9 @@ Status QueryRun::Advance(QueryNode* node) {
       VECTRON_RETURN_IF_ERROR(ValidateSearch(config_, *node->search, limits_));
     }
     node->is_done = true;
-  } else {
-    node->search.has_value() ? AddSearch(node) : AddScroll(node);
+    return OkStatus();
   }
-  return OkStatus();
+  return node->search.has_value() ? AddSearch(node) : AddScroll(node);
 }
 
 Status QueryRun::Merge(QueryNode* node) {
@@ -265,8 +259,7 @@ Status QueryRun::Merge(QueryNode* node) {
   if (const std::optional<float> threshold = node->tree->score_threshold; threshold.has_value()) {
     std::erase_if(hits, [&](const ScoredRecord& hit) { return hit.score < *threshold; });
   }
-  TakeHits(node, std::move(hits));
-  return OkStatus();
+  return TakeHits(node, std::move(hits));
 }
 
 const std::vector<PointId>& QueryRun::NamedBy(const QueryNode& node) const {
@@ -286,16 +279,15 @@ Select QueryRun::SelectFor(const QueryNode& node) const {
   // Through what only puts hits together, they go up as they are.
   const QueryNode* at = &node;
   for (; at->parent != nullptr && IsMerge(*at->parent->tree); at = at->parent) {
-    const auto* formula = std::get_if<FormulaQuery>(&at->parent->tree->query);
-    select.payload |= formula != nullptr && NeedsPayload(formula->formula);
+    select = UnionOf(std::move(select), at->parent->formula_inputs);
   }
-  if (at->parent == nullptr && (at == &node || reads_with_hits_)) select = Union(select, select_);
+  if (at->parent == nullptr && (at == &node || reads_with_hits_)) select = UnionOf(select, select_);
   const auto* nearest = std::get_if<NearestQuery>(&node.tree->query);
   if (nearest == nullptr || !nearest->mmr.has_value()) return select;
-  return Union(select, {.vectors = true, .vector_names = {node.tree->vector_name}});
+  return UnionOf(select, {.vectors = true, .vector_names = {node.tree->vector_name}});
 }
 
-void QueryRun::AddSearch(QueryNode* node) {
+Status QueryRun::AddSearch(QueryNode* node) {
   const QueryTree& tree = *node->tree;
   SearchQuery query = *node->search;
   query.k = CandidateCount(tree);
@@ -314,11 +306,14 @@ void QueryRun::AddSearch(QueryNode* node) {
     filter = AllOf({WithoutIds(named), filter});
   }
   query.filter = std::move(filter);
+  VECTRON_RETURN_IF_ERROR(stage_memory_.Add(MemoryBytes(query)));
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + MemoryBytes(query)));
   Select select = SelectFor(*node);
   // One that will be refused is sent alone, so that the error has its place.
   const bool is_alone = !ValidateSearch(config_, query, limits_).ok();
   auto call = std::find_if(searches_.begin(), searches_.end(), [&](const SearchCall& other) {
-    return !is_alone && !other.is_alone && IsSame(other.select, select);
+    return !is_alone && !other.is_alone && other.select == select &&
+           other.queries.size() < limits_.batch_queries_max;
   });
   if (call == searches_.end()) {
     call = searches_.emplace(call);
@@ -327,9 +322,10 @@ void QueryRun::AddSearch(QueryNode* node) {
   }
   call->queries.push_back(std::move(query));
   call->nodes.push_back(node);
+  return OkStatus();
 }
 
-void QueryRun::AddScroll(QueryNode* node) {
+Status QueryRun::AddScroll(QueryNode* node) {
   const QueryTree& tree = *node->tree;
   ScrollCall& call = scrolls_.emplace_back();
   call.node = node;
@@ -345,11 +341,12 @@ void QueryRun::AddScroll(QueryNode* node) {
   } else if (std::holds_alternative<SampleQuery>(tree.query)) {
     call.query.sample_seed = RandomSeed();
   }
+  return stage_memory_.Add(call.query.filter.size());
 }
 
 void QueryRun::SendStage() {
   auto calls = Gathering::Begin([self = shared_from_this()](Status status) {
-    if (status.ok()) status = self->TakeStage();
+    if (status.ok()) status = RunWithBudget(self->budget(), [&] { return self->TakeStage(); });
     status.ok() ? self->RunStage() : self->Fail(status);
   });
   for (SearchCall& call : searches_) {
@@ -370,6 +367,9 @@ void QueryRun::SendStage() {
 }
 
 Status QueryRun::TakeStage() {
+  // TakeHits charges what is kept of the reports.
+  for (SearchCall& call : searches_) call.report.memory.reset();
+  for (ScrollCall& call : scrolls_) call.report.memory.reset();
   for (SearchCall& call : searches_) {
     AddSeen(call.report.token, &report_.token);
     for (const ShardId shard : call.report.missing_shards) {
@@ -383,7 +383,7 @@ Status QueryRun::TakeStage() {
       report_.explanations.push_back(std::move(explanation));
     }
     for (size_t i = 0; i < call.nodes.size(); ++i) {
-      TakeHits(call.nodes[i], std::move(call.report.results[i]));
+      VECTRON_RETURN_IF_ERROR(TakeHits(call.nodes[i], std::move(call.report.results[i])));
     }
   }
   for (ScrollCall& call : scrolls_) {
@@ -404,7 +404,7 @@ Status QueryRun::TakeStage() {
                        "the points asked for have too many bytes of payload and vectors; ask for "
                        "fewer at once, or leave out what is not needed");
     }
-    TakeHits(call.node, std::move(hits));
+    VECTRON_RETURN_IF_ERROR(TakeHits(call.node, std::move(hits)));
   }
   // What comes next sees at least this.
   options_.consistency = Consistency::kSession;
@@ -412,7 +412,8 @@ Status QueryRun::TakeStage() {
   return OkStatus();
 }
 
-void QueryRun::TakeHits(QueryNode* node, std::vector<ScoredRecord> hits) {
+Status QueryRun::TakeHits(QueryNode* node, std::vector<ScoredRecord> hits) {
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
   const QueryTree& tree = *node->tree;
   const std::vector<PointId>& named = NamedBy(*node);
   std::erase_if(hits, [&](const ScoredRecord& hit) {
@@ -430,25 +431,30 @@ void QueryRun::TakeHits(QueryNode* node, std::vector<ScoredRecord> hits) {
   }
   hits.erase(hits.begin(), hits.begin() + std::min<ptrdiff_t>(tree.offset, std::ssize(hits)));
   if (hits.size() > tree.limit) hits.resize(tree.limit);
+  hits.shrink_to_fit();
   node->hits = std::move(hits);
   node->is_done = true;
+  return hits_memory_.Add(MemoryBytes(node->hits));
 }
 
-void QueryRun::FetchRecords() {
+void QueryRun::FetchRecords(size_t first) {
   fetches_.clear();
-  for (const auto& node : nodes_) {
+  size_t next = first;
+  while (next < nodes_.size() && fetches_.size() < kStageCallsMax) {
+    const auto& node = nodes_[next++];
     const bool is_bare = node->parent == nullptr && IsMerge(*node->tree) && !node->hits.empty();
     if (is_bare && !reads_with_hits_ && select_.anything()) fetches_.push_back({node.get(), {}});
   }
   if (fetches_.empty()) return Answer();
-  const size_t fetched_max = std::min<size_t>(limits_.scroll_limit_max, limits_.batch_points_max);
   const bool fits = std::all_of(fetches_.begin(), fetches_.end(), [&](const FetchCall& call) {
-    return call.root->hits.size() <= fetched_max;
+    return call.root->hits.size() <= limits_.batch_points_max;
   });
   if (!fits) return ReadWithHits();
-  auto calls = Gathering::Begin([self = shared_from_this()](const Status& status) {
+  auto calls = Gathering::Begin([self = shared_from_this(), next](const Status& status) {
     if (!status.ok()) return self->Fail(Annotate(status, "fetching the points found"));
-    self->TakeRecords() ? self->Answer() : self->ReadWithHits();
+    const StatusOr<bool> is_complete = self->TakeRecords();
+    if (!is_complete.ok()) return self->Fail(is_complete.status());
+    *is_complete ? self->FetchRecords(next) : self->ReadWithHits();
   });
   for (FetchCall& call : fetches_) {
     std::vector<PointId> ids = IdsOf({call.root});
@@ -465,8 +471,10 @@ void QueryRun::FetchRecords() {
 }
 
 // False if some of them are gone, or pass no more.
-bool QueryRun::TakeRecords() {
+StatusOr<bool> QueryRun::TakeRecords() {
   for (FetchCall& call : fetches_) {
+    call.report.memory.reset();
+    VECTRON_RETURN_IF_ERROR(hits_memory_.Add(MemoryBytes(call.report)));
     absl::flat_hash_map<PointId, Record*> records;
     for (Record& record : call.report.records) records.emplace(record.id, &record);
     for (ScoredRecord& hit : call.root->hits) {
@@ -481,6 +489,8 @@ bool QueryRun::TakeRecords() {
 
 void QueryRun::ReadWithHits() {
   reads_with_hits_ = true;
+  fetches_.clear();
+  hits_memory_.Release();
   for (const auto& node : nodes_) {
     node->is_done = false;
     node->hits.clear();
@@ -495,6 +505,8 @@ void QueryRun::Answer() {
     for (ScoredRecord& hit : node->hits) Trim(select_, &hit.record);
     report_.results[node->place] = std::move(node->hits);
   }
+  if (Status fits = CheckResponseSize(report_.results, limits_); !fits.ok()) return Fail(fits);
+  hits_memory_.Release();  // the report is charged instead
   reply_(std::move(report_));
 }
 

@@ -58,23 +58,27 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
   };
 
   void Fail(const Status& status) { reply_(status); }
+  Budget* budget() const { return options_.budget.get(); }
+
   void PlanSearches();
   Status PlanOne(QueryNode* node);
   void WeighByFrequency();
   IdfCall& IdfCallFor(const QueryNode& node);
 
   void RunStage();
+  Status PlanStage();
   // Of a query whose prefetches are done: finishes it, or adds it to the stage's calls.
   Status Advance(QueryNode* node);
   Status Merge(QueryNode* node);
-  void AddSearch(QueryNode* node);
-  void AddScroll(QueryNode* node);
+  Status AddSearch(QueryNode* node);
+  Status AddScroll(QueryNode* node);
   void SendStage();
   Status TakeStage();
-  void TakeHits(QueryNode* node, std::vector<ScoredRecord> hits);
+  Status TakeHits(QueryNode* node, std::vector<ScoredRecord> hits);
 
-  void FetchRecords();
-  bool TakeRecords();
+  // For the next few queries, from nodes_[first] on.
+  void FetchRecords(size_t first);
+  StatusOr<bool> TakeRecords();
   // From the first stage on.
   void ReadWithHits();
   void Answer();
@@ -103,6 +107,10 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
   std::vector<ScrollCall> scrolls_;
   std::vector<FetchCall> fetches_;
   SearchReport report_;
+
+  ReportMemory lookup_memory_;
+  MemoryCharge stage_memory_{options_.budget};  // of the calls in flight
+  MemoryCharge hits_memory_{options_.budget};
 };
 
 }  // namespace vectron::gateway

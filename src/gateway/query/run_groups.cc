@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/payload/filter_analysis.h"
+#include "common/select.h"
 #include "common/validation.h"
 #include "gateway/merge.h"
 #include "gateway/query/groups.h"
@@ -76,7 +77,8 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
                  .merges_uuids = HasUuidIndex(info.payload_schema, query_.group_by),
                  .ranking = RankingOf(tree, info.config),
                  .group_count = tree.limit,
-                 .group_size = query_.group_size};
+                 .group_size = query_.group_size,
+                 .budget = options_.budget};
     groups_.emplace(grouping_);
     hit_count_ = Times(tree.limit, query_.group_size, limits_.k_max);
     if (HasFixedCandidates(tree)) {
@@ -89,8 +91,7 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
     QueryTree tree = query_.query;
     tree.limit = hit_count_;
     if (!HasFixedCandidates(tree)) tree.filter = AllOf({tree.filter, groups_->NextFilter()});
-    Select select = select_;
-    select.payload = true;
+    Select select = UnionOf(select_, SelectPaths({query_.group_by}));
     std::vector<QueryTree> trees;
     trees.push_back(std::move(tree));
     gateway_->Query(collection_, std::move(trees), std::move(select), options_,
@@ -106,7 +107,7 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
     const bool is_fixed = HasFixedCandidates(query_.query);
     if (is_fixed) groups_.emplace(grouping_);  // these hits supersede those of the last round
     const size_t grouped_count = groups_->point_count();
-    const Status status = groups_->Add(hits);
+    const Status status = RunWithBudget(options_.budget.get(), [&] { return groups_->Add(hits); });
     if (!status.ok()) return reply_(status);
     report_.explanations.insert(report_.explanations.end(), found.explanations.begin(),
                                 found.explanations.end());
@@ -123,6 +124,7 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
     auto groups = groups_->Take(select_.payload, limits_.response_bytes_max);
     if (!groups.ok()) return reply_(groups.status());
     report_.groups = *std::move(groups);
+    groups_.reset();  // the report is charged instead
     reply_(std::move(report_));
   }
 

@@ -39,13 +39,19 @@ void Measure(Gateway* gateway, const std::string& collection, const MatrixQuery&
   Matrix matrix;
   matrix.token = std::move(sampled.token);
   if (sample.size() < 2) return done(std::move(matrix));
+  // Each query names all sampled ids in its filter.
+  const auto memory = std::make_shared<MemoryCharge>(options.budget);
+  size_t filter_bytes = 0;
+  for (const ScoredRecord& hit : sample) filter_bytes += hit.record.id.ToString().size();
+  if (Status fits = memory->Add(sample.size() * filter_bytes); !fits.ok()) return done(fits);
   std::vector<QueryTree> trees = NearestQueries(request, std::move(sample), &matrix);
   gateway->Query(collection, std::move(trees), {}, std::move(options),
-                 [limit = request.limit, matrix = std::move(matrix),
+                 [limit = request.limit, memory, matrix = std::move(matrix),
                   done = std::move(done)](StatusOr<SearchReport> report) mutable {
                    if (!report.ok()) return done(report.status());
                    AddSeen(report->token, &matrix.token);
                    matrix.nearest = std::move(report->results);
+                   matrix.memory = std::move(report->memory);
                    for (size_t i = 0; i < matrix.ids.size(); ++i) {
                      std::vector<ScoredRecord>& hits = matrix.nearest[i];
                      std::erase_if(hits, [&](const ScoredRecord& hit) {

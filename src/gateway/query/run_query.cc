@@ -47,7 +47,7 @@ void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> queries, Select select, RequestOptions options,
                 Reply<SearchReport> reply) {
   const bool are_plain = std::all_of(queries.begin(), queries.end(), IsPlainSearch);
-  auto nodes = PlanQueries(&queries, limits);
+  auto nodes = RunWithBudget(options.budget.get(), [&] { return PlanQueries(&queries, limits); });
   if (!nodes.ok()) return reply(nodes.status());
   if (are_plain) {
     return SearchDirectly(gateway, std::move(collection), std::move(queries), std::move(select),

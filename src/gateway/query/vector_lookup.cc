@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/validation.h"
+#include "gateway/memory_bytes.h"
 #include "gateway/merge.h"
 #include "gateway/query/gathering.h"
 
@@ -25,6 +26,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
         options_(std::move(options)),
         done_(std::move(done)) {
     result_.named.resize(query_count);
+    result_.memory = std::make_shared<MemoryCharge>(options_.budget);
   }
 
   void Start() {
@@ -77,7 +79,8 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
       });
     }
     auto calls = Gathering::Begin([self = shared_from_this()](Status status) {
-      if (status.ok()) status = self->TakeVectors();
+      if (status.ok())
+        status = RunWithBudget(self->options_.budget.get(), [&] { return self->TakeVectors(); });
       status.ok() ? self->done_(std::move(self->result_)) : self->done_(status);
     });
     for (auto& [name, place] : places_) {
@@ -133,15 +136,18 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
                                        list.values.size() / list.count, config->dimension));
   }
 
-  static StatusOr<QueryVector> Find(const Place& place, const PointId& id,
-                                    const std::string& name) {
+  StatusOr<QueryVector> Find(const Place& place, const PointId& id, const std::string& name) {
     const auto it = place.records.find(id);
     if (it == place.records.end()) {
       return PointNotFound(id);
     }
     VECTRON_RETURN_IF_ERROR(FindVectorConfig(place.info.config, name).status());
     for (const NamedVector& vector : it->second->vectors) {
-      if (vector.name == name) return QueryVector{vector.values, vector.indices};
+      if (vector.name != name) continue;
+      constexpr size_t kCopies = 2;  // in the query, and in the search planned from it
+      VECTRON_RETURN_IF_ERROR(result_.memory->Add(kCopies * ContentBytes(vector)));
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(ContentBytes(vector)));
+      return QueryVector{vector.values, vector.indices};
     }
     return InvalidArgument(fmt::format("point {} has no vector '{}'", id.ToString(), name));
   }

@@ -15,6 +15,7 @@ struct LookedUp {
   // Of each query: the points of this collection whose vectors it names; they are no hits.
   std::vector<std::vector<PointId>> named;
   SessionToken token;
+  ReportMemory memory;  // of the vectors that replaced ids
 };
 
 // Puts vectors in the place of the points that the queries name (see VectorInput), which may be in

@@ -9,6 +9,18 @@ double Call::SecondsSinceReceived() const {
   return std::chrono::duration<double>(clock_->Now() - request().received_at).count();
 }
 
+void Call::Run(const MemoryCharge* report, FairExecutor::Task step) {
+  constexpr size_t kInlineBytesMax = 64 << 10;
+  // A projection that was expensive in the shard is expensive here, too.
+  constexpr uint64_t kInlineWorkMax = 2'000'000;
+  const bool is_large_report =
+      report != nullptr &&
+      (report->bytes() > kInlineBytesMax || report->budget()->work_used() > kInlineWorkMax);
+  if (!is_large_report && request().body.size() <= kInlineBytesMax)
+    return exchange_->Run(std::move(step));
+  (void)codec_->TrySubmit(TenantOf(params_.empty() ? "" : params_.front()), std::move(step));
+}
+
 void Call::SendOk(std::string result, std::string_view extra) {
   Send(MakeOkResponse(std::move(result), SecondsSinceReceived(), extra));
 }

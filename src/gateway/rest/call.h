@@ -7,9 +7,11 @@
 #include <utility>
 #include <vector>
 
+#include "common/budget.h"
 #include "common/callback.h"
 #include "common/clock.h"
 #include "common/error.h"
+#include "common/fair_executor.h"
 #include "gateway/rest/http/types.h"
 
 namespace vectron::gateway::rest {
@@ -24,18 +26,23 @@ class Call {
 
   // `metrics` and `clock` outlive the call.
   Call(HttpExchangePtr exchange, std::vector<std::string> params, QueryParams query,
-       RouteMetrics* metrics, const Clock* clock)
+       RouteMetrics* metrics, const Clock* clock, std::shared_ptr<FairExecutor> codec)
       : exchange_(std::move(exchange)),
         params_(std::move(params)),
         query_(std::move(query)),
         metrics_(metrics),
-        clock_(clock) {}
+        clock_(clock),
+        codec_(std::move(codec)) {}
 
   const HttpRequest& request() const { return exchange_->request(); }
   HttpExchange& exchange() const { return *exchange_; }
   // The path's parameter number `index`, in the order of the route's pattern.
   const std::string& param(size_t index) const { return params_.at(index); }
   const QueryParams& query() const { return query_; }
+
+  // Runs a step of the handler: on the connection's thread, or on a codec thread if the request or
+  // the `report` to encode (may be null) is large. Dropped once the server has stopped.
+  void Run(const MemoryCharge* report, FairExecutor::Task step);
 
   // `result` is JSON. `extra`: see MakeOkResponse.
   void SendOk(std::string result, std::string_view extra = {});
@@ -53,6 +60,7 @@ class Call {
   const QueryParams query_;
   RouteMetrics* const metrics_;
   const Clock* const clock_;
+  const std::shared_ptr<FairExecutor> codec_;
   std::vector<std::pair<std::string, std::string>> headers_;
 };
 
@@ -70,16 +78,22 @@ void Guarded(const CallPtr& call, Body body) {
 }
 
 // The callback for a Gateway call on behalf of `call`: hands what it brings to
-// `next`(StatusOr<T>) on the connection's thread, not on the one that brought it; or to
+// `next`(StatusOr<T>) through Call::Run, not on the thread that brought it; or to
 // nobody, once the server has stopped.
 template <typename T, typename Next>
 Callback<T> ThenAlways(CallPtr call, Next next) {
   return [call = std::move(call), next = std::move(next)](StatusOr<T> result) mutable {
-    HttpExchange& exchange = call->exchange();
-    exchange.Run(
-        [call = std::move(call), next = std::move(next), result = std::move(result)]() mutable {
-          Guarded(call, [&] { next(std::move(result)); });
-        });
+    std::shared_ptr<MemoryCharge> memory;
+    if constexpr (requires { result->memory; }) {
+      if (result.ok()) memory = result->memory;
+    }
+    const CallPtr running = std::move(call);
+    running->Run(memory.get(),
+                 [running, memory, next = std::move(next), result = std::move(result)]() mutable {
+                   // Encoders return the budget's error.
+                   const BudgetScope scope(memory == nullptr ? nullptr : memory->budget());
+                   Guarded(running, [&] { next(std::move(result)); });
+                 });
   };
 }
 

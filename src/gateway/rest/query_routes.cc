@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/payload/json_writer.h"
+#include "common/select.h"
 #include "gateway/rest/call_options.h"
 #include "gateway/rest/dialect/fields.h"
 #include "gateway/rest/dialect/query_json.h"
@@ -31,19 +32,9 @@ enum class Shape {
 // What the answers to all queries together need.
 Select UnionOfSelects(const std::vector<ParsedQuery>& queries) {
   Select all;
-  bool every_vector = false;
   for (const ParsedQuery& query : queries) {
-    all.payload |= query.payload.enabled();
-    if (!query.vectors.enabled) continue;
-    all.vectors = true;
-    every_vector |= query.vectors.names.empty();
-    all.vector_names.insert(all.vector_names.end(), query.vectors.names.begin(),
-                            query.vectors.names.end());
+    all = UnionOf(std::move(all), MakeSelect(query.payload, query.vectors));
   }
-  if (every_vector) all.vector_names.clear();
-  std::sort(all.vector_names.begin(), all.vector_names.end());
-  all.vector_names.erase(std::unique(all.vector_names.begin(), all.vector_names.end()),
-                         all.vector_names.end());
   return all;
 }
 

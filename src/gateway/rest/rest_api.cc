@@ -46,6 +46,9 @@ Status RestServer::Start() { return server_.Start(); }
 
 uint16_t RestServer::port() const { return server_.port(); }
 
-void RestServer::Stop() { server_.Stop(); }
+void RestServer::Stop() {
+  server_.Stop();
+  router_.Stop();
+}
 
 }  // namespace vectron::gateway::rest

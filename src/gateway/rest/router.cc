@@ -53,7 +53,9 @@ struct Router::Entry {
 Router::Router(MetricsRegistry* registry, const Clock* clock)
     : registry_(registry),
       clock_(clock),
-      other_(std::make_unique<RouteMetrics>(registry, "other")) {}
+      other_(std::make_unique<RouteMetrics>(registry, "other")),
+      codec_(std::make_shared<FairExecutor>(
+          FairExecutor::Options{.name = "rest-codec", .concurrency = UsableCores()})) {}
 
 Router::~Router() = default;
 
@@ -138,10 +140,10 @@ void Router::Route(const HttpExchangePtr& exchange) {
     if (IsParam(entry->segments[i])) params.push_back(std::move(target->segments[i]));
   }
   const auto call = std::make_shared<Call>(exchange, std::move(params), std::move(target->query),
-                                           entry->metrics.get(), clock_);
+                                           entry->metrics.get(), clock_, codec_);
   const Status typed = entry->body == RouteBody::kJson ? CheckContentType(request) : OkStatus();
   if (!typed.ok()) return call->SendError(typed);
-  Guarded(call, [&] { entry->handler(call); });
+  call->Run(nullptr, [call, entry] { Guarded(call, [&] { entry->handler(call); }); });
 }
 
 std::vector<std::string> Router::Offered() const {

@@ -32,6 +32,9 @@ class Router {
   // Answers 404, 405 and OPTIONS itself; HEAD is served by GET's handler.
   void Route(const HttpExchangePtr& exchange);
 
+  // Waits for the handlers on codec threads. Call it after the HTTP server has stopped.
+  void Stop() { codec_->Stop(); }
+
   // Counts a response that the server gave without routing the request.
   void CountRefused(int status) { other_->Count(status); }
 
@@ -50,6 +53,8 @@ class Router {
   const Clock* const clock_;
   std::vector<std::unique_ptr<Entry>> entries_;
   std::unique_ptr<RouteMetrics> other_;  // what matches no route
+  // Parses large requests and encodes large responses. Connections bound its queues.
+  const std::shared_ptr<FairExecutor> codec_;
 };
 
 }  // namespace vectron::gateway::rest

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/select.h"
 #include "gateway/testing/exact_scores.h"
 
 namespace vectron::gateway {
@@ -11,7 +12,7 @@ namespace {
 
 Record Choose(const Point& point, uint64_t version, const Select& select) {
   Record record{.id = point.id, .version = version};
-  if (select.payload) record.payload = point.payload;
+  record.payload = *ProjectPayload(point.payload, select);
   for (const NamedVector& vector : point.vectors) {
     const auto& names = select.vector_names;
     const bool named =

@@ -7,6 +7,7 @@
 #include <limits>
 #include <roaring/roaring.hh>
 
+#include "common/budget.h"
 #include "common/check.h"
 #include "index/graph/walk.h"
 #include "index/multi/multi_checkpoint.h"
@@ -149,6 +150,7 @@ float MultiIndex::Distance(std::span<const float> query, std::span<const float> 
     lengths.push_back(length_of(vectors.data() + j));
   float sum = 0;
   for (size_t i = 0; i < query.size(); i += size) {
+    if (!ChargeWork(lengths.size() * work::Comparison(size))) break;
     const float length = length_of(query.data() + i);
     float nearest = std::numeric_limits<float>::infinity();
     for (size_t j = 0; j < vectors.size(); j += size) {

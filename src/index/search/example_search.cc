@@ -10,6 +10,7 @@
 #include <roaring/roaring.hh>
 #include <utility>
 
+#include "common/budget.h"
 #include "common/random.h"
 #include "index/search_trace.h"
 
@@ -120,14 +121,19 @@ class ExampleSearch {
     std::vector<Scored> found;
     std::vector<float> distances;  // `width` for each that was found
     std::vector<size_t> known;     // how many of them are there
+    MemoryCharge memory;
     for (size_t i = 0; i < width; ++i) {
       VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits,
                                index_.Search(query_.vectors()[i], passing));
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
+      if (i == 0) {
+        VECTRON_RETURN_IF_ERROR(memory.Add(hits.size() * width * sizeof(float)));
+        distances.resize(hits.size() * width);
+      }
       for (const Hit& hit : hits) {
         if (i == 0) {
           places.emplace(hit.slot, found.size());
           found.push_back({hit.slot, hit.label});
-          distances.resize(distances.size() + width);
           known.push_back(0);
         }
         const auto place = places.find(hit.slot);
@@ -347,10 +353,13 @@ StatusOr<std::vector<Scored>> ScoreWhatIsFound(uint64_t live_count, Metric metri
   const size_t example_count = query.vectors().size();
   // Where a sparse vector shares no index with an example, their product is 0.
   absl::flat_hash_map<std::pair<Slot, uint64_t>, std::vector<float>> distances;
+  MemoryCharge memory;
   for (size_t i = 0; i < example_count; ++i) {
     VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits, find(i, all));
     for (const Hit& hit : hits) {
       auto& of_hit = distances[{hit.slot, hit.label}];
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
+      if (of_hit.empty()) VECTRON_RETURN_IF_ERROR(memory.Add(example_count * sizeof(float)));
       of_hit.resize(example_count);
       of_hit[i] = hit.distance;
     }

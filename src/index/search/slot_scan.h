@@ -21,6 +21,7 @@ bool ScanSlots(const Scorer& scorer, const Prepared& query, const WalkLimit& lim
   // Bytes of rows, and batches at the most, between two looks at the clock.
   constexpr size_t kBytesPerLook = size_t{2} << 20;
   constexpr size_t kBatchesPerLookMax = 32;
+  constexpr size_t kBytesPerWorkUnit = 32;
   struct Batch {
     size_t count = 0;
     std::array<Slot, kBatch> slots;
@@ -35,7 +36,8 @@ bool ScanSlots(const Scorer& scorer, const Prepared& query, const WalkLimit& lim
   uint64_t compared = 0;
   for (size_t until_look = batches_per_look;; --until_look) {
     if (until_look == 0) {
-      if (limit.Passed()) return false;
+      if (limit.Passed(batches_per_look * kBatch * scorer.row_bytes() / kBytesPerWorkUnit))
+        return false;
       until_look = batches_per_look;
     }
     coming->count = next(kBatch, coming->slots.data());

@@ -7,6 +7,7 @@
 #include <numeric>
 #include <utility>
 
+#include "common/budget.h"
 #include "index/search_trace.h"
 
 namespace vectron::index {
@@ -40,7 +41,7 @@ StatusOr<std::vector<Hit>> SparseSearcher::Run(SparseView query) {
     if (postings->block_count() > 0) terms_.push_back({PostingCursor(postings), entry.weight});
   }
   for (uint64_t first = terms_.empty() ? PostingCursor::kEnd : 0; first <= kNoSlot;) {
-    VECTRON_RETURN_IF_ERROR(CheckLimit(limit_));
+    if (limit_.Passed(terms_.size() * work::kLookup)) return GivenUp(limit_);
     first = SearchWindow(first);
   }
   std::sort(best_.begin(), best_.end(), order_);
@@ -136,6 +137,7 @@ uint64_t SparseSearcher::Accumulate(uint64_t first, size_t from) {
   uint64_t next = PostingCursor::kEnd;
   for (size_t i = from; i < terms_.size(); ++i) {
     Term& term = terms_[i];
+    if (!ChargeWork(term.block_count * work::kLookup)) break;
     const double weight = term.weight;
     next = std::min(next, term.cursor.VisitUpTo(first + kWindow, [&](const Posting& posting) {
       const uint64_t place = posting.slot - first;
@@ -164,6 +166,7 @@ void SparseSearcher::Complete(size_t count) {
   for (size_t i = 0; i < count; ++i) rest += terms_[i].most;
   // Those that can add the most first: the sooner it is known which cannot be hits.
   for (size_t i = count; i-- > 0 && !candidates_.empty();) {
+    if (!ChargeWork(candidates_.size() * work::kStep)) return candidates_.clear();
     Term& term = terms_[i];
     rest -= term.most;
     size_t kept = 0;
@@ -209,6 +212,7 @@ void SparseSearcher::Offer(const Candidate& candidate) {
 }
 
 double SparseSearcher::SumInOrder(Slot slot) const {
+  if (!ChargeWork(query_.size() * work::kLookup)) return 0;
   double sum = 0;
   for (const TermWeight& entry : query_) {
     const Posting* const posting = core_.terms.PostingsOf(entry.term)->FindPosting(slot);

@@ -142,14 +142,16 @@ template <>
 struct Schema<ReadOptions> {
   using R = ReadOptions;
   // The deadline travels as the call's timeout, the end of the caller's wish as that of the call.
-  static constexpr auto kFields = FieldsOf<R>(&R::consistency, &R::min_index, Local(&R::deadline),
-                                              Local(&R::cancelled), Local(&R::caller_is_wanted));
+  static constexpr auto kFields =
+      FieldsOf<R>(&R::consistency, &R::min_index, Local(&R::deadline), Local(&R::cancelled),
+                  Local(&R::caller_is_wanted), &R::work_max, &R::memory_bytes_max);
 };
 
 template <>
 struct Schema<Select> {
   static constexpr auto kFields =
-      FieldsOf<Select>(&Select::payload, &Select::vectors, &Select::vector_names);
+      FieldsOf<Select>(&Select::payload, &Select::vectors, &Select::vector_names,
+                       &Select::payload_include, &Select::payload_exclude);
 };
 
 template <>
@@ -234,7 +236,7 @@ template <>
 struct Schema<SearchResponse> {
   using R = SearchResponse;
   static constexpr auto kFields =
-      FieldsOf<R>(&R::read_index, &R::seen_index, &R::results, &R::explanations);
+      FieldsOf<R>(&R::read_index, &R::seen_index, &R::results, &R::explanations, &R::work_used);
 };
 
 template <>
@@ -246,19 +248,22 @@ struct Schema<GetRequest> {
 template <>
 struct Schema<GetResponse> {
   using R = GetResponse;
-  static constexpr auto kFields = FieldsOf<R>(&R::read_index, &R::seen_index, &R::records);
+  static constexpr auto kFields =
+      FieldsOf<R>(&R::read_index, &R::seen_index, &R::records, &R::work_used);
 };
 
 template <>
 struct Schema<ScrollRequest> {
   using R = ScrollRequest;
-  static constexpr auto kFields = FieldsOf<R>(&R::route, &R::read, &R::query, &R::select);
+  static constexpr auto kFields =
+      FieldsOf<R>(&R::route, &R::read, &R::query, &R::select, &R::page_memory_bytes_max);
 };
 
 template <>
 struct Schema<ScrollResponse> {
   using R = ScrollResponse;
-  static constexpr auto kFields = FieldsOf<R>(&R::read_index, &R::seen_index, &R::page);
+  static constexpr auto kFields =
+      FieldsOf<R>(&R::read_index, &R::seen_index, &R::page, &R::work_used);
 };
 
 template <>
@@ -270,7 +275,8 @@ struct Schema<CountRequest> {
 template <>
 struct Schema<CountResponse> {
   using R = CountResponse;
-  static constexpr auto kFields = FieldsOf<R>(&R::read_index, &R::seen_index, &R::stats);
+  static constexpr auto kFields =
+      FieldsOf<R>(&R::read_index, &R::seen_index, &R::stats, &R::work_used);
 };
 
 template <>
@@ -310,7 +316,8 @@ struct Schema<TallyRequest> {
 template <>
 struct Schema<TallyResponse> {
   using R = TallyResponse;
-  static constexpr auto kFields = FieldsOf<R>(&R::read_index, &R::seen_index, &R::tally);
+  static constexpr auto kFields =
+      FieldsOf<R>(&R::read_index, &R::seen_index, &R::tally, &R::work_used);
 };
 
 template <>

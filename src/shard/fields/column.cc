@@ -17,22 +17,21 @@ constexpr size_t kTextsMax = 4;
 
 // The numbers whose values are in the range.
 template <typename Value>
-void AddRange(const OrderedValues<Value>& values, const NumberRange& range, Pace* pace,
-              ::Roaring* found) {
+void AddRange(const OrderedValues<Value>& values, const NumberRange& range, ::Roaring* found) {
   const ExactNumber low = std::max(range.gte.value_or(-HUGE_VALL), range.gt.value_or(-HUGE_VALL));
   const ExactNumber high = std::min(range.lte.value_or(HUGE_VALL), range.lt.value_or(HUGE_VALL));
   if (low > high) return;
   values.AddRange(
       SaturatingCast<Value>(low), SaturatingCast<Value>(high),
       [&](Value value) { return range.Contain(static_cast<ExactNumber>(value)); },
-      [pace] { return pace->GoesOn(); }, found);
+      [] { return ChargeWork(work::kRecord); }, found);
 }
 
 template <typename Value>
-void AddEqual(const OrderedValues<Value>& values, Value value, Pace* pace, ::Roaring* found) {
+void AddEqual(const OrderedValues<Value>& values, Value value, ::Roaring* found) {
   values.AddRange(
       value, value, [value](Value other) { return other == value; },
-      [pace] { return pace->GoesOn(); }, found);
+      [] { return ChargeWork(work::kRecord); }, found);
 }
 
 }  // namespace
@@ -119,8 +118,7 @@ Column::Numbers Column::WithCount(const IsMeant& is_meant) const {
   return found;
 }
 
-Column::Numbers Column::Find(const FieldCondition& condition, const Numbers& all,
-                             Pace* pace) const {
+Column::Numbers Column::Find(const FieldCondition& condition, const Numbers& all) const {
   if (condition.count.has_value()) {
     Numbers found = WithCount([&](uint64_t count) { return condition.count->Contain(count); });
     // What is missing counts as none.
@@ -134,15 +132,17 @@ Column::Numbers Column::Find(const FieldCondition& condition, const Numbers& all
   if (condition.is_null.has_value()) return *condition.is_null ? nulls_ : all - nulls_;
   Found found;
   for (const ValueTest& test : condition.tests) {
-    std::visit([&](const auto& one) { FindBy(one, pace, &found); }, test);
+    std::visit([&](const auto& one) { FindBy(one, &found); }, test);
   }
-  if (!found.listed.empty()) found.numbers |= SetOf(std::move(found.listed));
+  if (!found.listed.empty() && ChargeWork(found.listed.size() * work::kStep))
+    found.numbers |= SetOf(std::move(found.listed));
   return std::move(found.numbers);
 }
 
-void Column::FindBy(const MatchValues& match, Pace* pace, Found* found) const {
-  if (match.kind == MatchValues::Kind::kExcept) return FindExcept(match, pace, found);
+void Column::FindBy(const MatchValues& match, Found* found) const {
+  if (match.kind == MatchValues::Kind::kExcept) return FindExcept(match, found);
   for (const std::string& text : match.strings) {
+    if (!ChargeWork(work::kLookup)) return;
     const auto having = strings_.find(text);
     if (having != strings_.end()) found->numbers |= having->second;
     if (!match.compares_uuids) continue;
@@ -150,51 +150,52 @@ void Column::FindBy(const MatchValues& match, Pace* pace, Found* found) const {
     if (variants != uuid_variants_.end()) found->numbers |= variants->second;
   }
   for (const ExactNumber value : match.integers) {
+    if (!ChargeWork(work::kLookup)) return;
     if (value > INT64_MAX) {
-      AddEqual(large_integers_, static_cast<uint64_t>(value), pace, &found->numbers);
+      AddEqual(large_integers_, static_cast<uint64_t>(value), &found->numbers);
     } else {
-      AddEqual(integers_, static_cast<int64_t>(value), pace, &found->numbers);
+      AddEqual(integers_, static_cast<int64_t>(value), &found->numbers);
     }
   }
   if (match.boolean.has_value()) found->numbers |= having(*match.boolean);
 }
 
-void Column::FindExcept(const MatchValues& match, Pace* pace, Found* found) const {
+void Column::FindExcept(const MatchValues& match, Found* found) const {
   for (const auto& [text, having] : strings_) {
-    if (!pace->GoesOn()) return;
+    if (!ChargeWork(work::kLookup)) return;
     if (!match.HasString(text)) found->numbers |= having;
   }
   const auto take_unlisted = [&](auto value, uint32_t number) {
     if (!match.HasInteger(static_cast<ExactNumber>(value))) found->listed.push_back(number);
-    return pace->GoesOn();
+    return ChargeWork(work::kLookup);
   };
   integers_.Ascend(INT64_MIN, take_unlisted);
   large_integers_.Ascend(0, take_unlisted);
   fractions_.Ascend(-HUGE_VAL, [&](double value, uint32_t number) {
     if (!IsIntegral(value)) found->listed.push_back(number);
-    return pace->GoesOn();
+    return ChargeWork(work::kLookup);
   });
   found->numbers |= booleans_[0] | booleans_[1] | others_;
 }
 
-Column::Numbers Column::WithStrings(const ::Roaring& strings, Pace* pace) const {
+Column::Numbers Column::WithStrings(const ::Roaring& strings) const {
   std::vector<uint32_t> listed;
   for (const uint32_t index : strings) {
-    if (!pace->GoesOn()) break;
     const Numbers& having = strings_in_order_[index]->second;
+    if (!ChargeWork(work::kLookup + having.cardinality() * work::kStep)) break;
     listed.insert(listed.end(), having.begin(), having.end());
   }
   return SetOf(std::move(listed));
 }
 
-void Column::FindBy(const MatchText& match, Pace* pace, Found* found) const {
+void Column::FindBy(const MatchText& match, Found* found) const {
   const auto verify = [&](const String& string) {
     if (!HasSequence(match, string.first)) return;
     found->listed.insert(found->listed.end(), string.second.begin(), string.second.end());
   };
   if (!match.uses_tokens()) {
     for (const String& string : strings_) {
-      if (!pace->GoesOn()) return;
+      if (!ChargeWork(work::kLookup)) return;
       verify(string);
     }
     return;
@@ -203,35 +204,35 @@ void Column::FindBy(const MatchText& match, Pace* pace, Found* found) const {
   VECTRON_CHECK(postings != nullptr);
   if (match.kind == MatchText::Kind::kPhrase) {
     for (const uint32_t index : postings->Find(match)) {
-      if (!pace->GoesOn()) return;
+      if (!ChargeWork(work::kLookup)) return;
       verify(*strings_in_order_[index]);
     }
   } else if (match.kind == MatchText::Kind::kAny || !has_multiple_strings_) {
-    found->numbers |= WithStrings(postings->Find(match), pace);
+    found->numbers |= WithStrings(postings->Find(match));
   } else if (!match.tokens.empty()) {
     // The tokens may be in different strings of a point: intersect points rather than strings.
-    Numbers with_all = WithStrings(postings->FindToken(match.tokens[0]), pace);
+    Numbers with_all = WithStrings(postings->FindToken(match.tokens[0]));
     for (size_t i = 1; i < match.tokens.size() && !with_all.isEmpty(); ++i) {
-      with_all &= WithStrings(postings->FindToken(match.tokens[i]), pace);
+      with_all &= WithStrings(postings->FindToken(match.tokens[i]));
     }
     found->numbers |= with_all;
   }
 }
 
-void Column::FindBy(const NumberRange& range, Pace* pace, Found* found) const {
-  AddRange(integers_, range, pace, &found->numbers);
-  AddRange(large_integers_, range, pace, &found->numbers);
-  AddRange(fractions_, range, pace, &found->numbers);
+void Column::FindBy(const NumberRange& range, Found* found) const {
+  AddRange(integers_, range, &found->numbers);
+  AddRange(large_integers_, range, &found->numbers);
+  AddRange(fractions_, range, &found->numbers);
 }
 
-void Column::FindBy(const TimeRange& range, Pace* pace, Found* found) const {
+void Column::FindBy(const TimeRange& range, Found* found) const {
   constexpr int64_t kMin = std::numeric_limits<int64_t>::min();
   constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
   const Bounds<int64_t>& bounds = range.bounds;
   times_.AddRange(
       std::max(bounds.gte.value_or(kMin), bounds.gt.value_or(kMin)),
       std::min(bounds.lte.value_or(kMax), bounds.lt.value_or(kMax)),
-      [&](int64_t time) { return bounds.Contain(time); }, [pace] { return pace->GoesOn(); },
+      [&](int64_t time) { return bounds.Contain(time); }, [] { return ChargeWork(work::kRecord); },
       &found->numbers);
 }
 

@@ -12,13 +12,13 @@
 #include <utility>
 #include <vector>
 
+#include "common/budget.h"
 #include "common/payload/filter.h"
 #include "common/payload/path.h"
 #include "common/payload/value_test.h"
 #include "common/string_map.h"
 #include "shard/fields/geo_column.h"
 #include "shard/fields/ordered_values.h"
-#include "shard/fields/pace.h"
 #include "shard/fields/text_postings.h"
 
 namespace vectron::shard {
@@ -38,8 +38,8 @@ class Column {
   // Whether the column has the text postings that the condition needs. Find requires it.
   bool CanFind(const FieldCondition& condition) const;
   // Those of `all` that the condition holds for, and maybe versions that `all` has not. Ends early,
-  // with some of them, when `pace` does.
-  Numbers Find(const FieldCondition& condition, const Numbers& all, Pace* pace) const;
+  // with some of them, when this thread's budget runs out.
+  Numbers Find(const FieldCondition& condition, const Numbers& all) const;
 
   // Texts are found by their words from now on, without reading them all. `postings` may lack the
   // last strings; of those that were given, the oldest go.
@@ -74,21 +74,21 @@ class Column {
   Numbers WithCount(const IsMeant& is_meant) const;
 
   // The versions that have one of `strings`, which are positions in strings_in_order_.
-  Numbers WithStrings(const ::Roaring& strings, Pace* pace) const;
+  Numbers WithStrings(const ::Roaring& strings) const;
 
   // What one test finds goes to either.
   struct Found {
     Numbers numbers;
     std::vector<uint32_t> listed;  // in any order
   };
-  void FindBy(const MatchValues& match, Pace* pace, Found* found) const;
-  void FindExcept(const MatchValues& match, Pace* pace, Found* found) const;
-  void FindBy(const MatchText& match, Pace* pace, Found* found) const;
-  void FindBy(const NumberRange& range, Pace* pace, Found* found) const;
-  void FindBy(const TimeRange& range, Pace* pace, Found* found) const;
+  void FindBy(const MatchValues& match, Found* found) const;
+  void FindExcept(const MatchValues& match, Found* found) const;
+  void FindBy(const MatchText& match, Found* found) const;
+  void FindBy(const NumberRange& range, Found* found) const;
+  void FindBy(const TimeRange& range, Found* found) const;
   template <typename Area>
-  void FindBy(const Area& area, Pace* pace, Found* found) const {
-    places_.Find(area, pace, &found->listed);
+  void FindBy(const Area& area, Found* found) const {
+    places_.Find(area, &found->listed);
   }
 
   Strings strings_;

@@ -14,6 +14,9 @@ constexpr size_t kGoneBytesMin = 64 << 20;
 // the payloads.
 constexpr size_t kColumnsMax = 64;
 
+// The work of an operation on the set.
+uint64_t SetWork(const FieldColumns::Numbers& set) { return work::kRecord + set.getSizeInBytes(); }
+
 // What holds of every point that passes: some object has each value that one of them must have.
 std::vector<Condition> ImpliedBy(const Nested& nested) {
   std::vector<Condition> implied;
@@ -213,11 +216,11 @@ Status FieldColumns::Advance(const Moment& moment, Draft* draft) const {
   } else {
     Numbers before;
     before.addRange(0, draft->end_);
-    VECTRON_RETURN_IF_ERROR(ForEachRecord(
-        moment.visible - before, moment, [] { return OkStatus(); },
-        [&](uint32_t number, const PointId&, const RecordView& record) {
-          return add(number, record.payload);
-        }));
+    VECTRON_RETURN_IF_ERROR(
+        ForEachRecord(moment.visible - before, moment,
+                      [&](uint32_t number, const PointId&, const RecordView& record) {
+                        return add(number, record.payload);
+                      }));
   }
   draft->end_ = moment.end;
   for (auto& [path, postings] : draft->texts_) {
@@ -362,83 +365,90 @@ std::vector<PointId> FieldColumns::PointsOf(const Numbers& selected,
   return ids;
 }
 
-StatusOr<FieldColumns::Numbers> FieldColumns::Select(const Filter& filter, const Moment& moment,
-                                                     const GoOn& go_on) const {
-  Pace pace(go_on);
-  VECTRON_ASSIGN_OR_RETURN(Numbers selected, Find(filter, moment.visible, {moment, go_on, &pace}));
-  VECTRON_RETURN_IF_ERROR(pace.status());
+StatusOr<FieldColumns::Numbers> FieldColumns::Select(const Filter& filter,
+                                                     const Moment& moment) const {
+  VECTRON_ASSIGN_OR_RETURN(Numbers selected, Find(filter, moment.visible, moment));
+  VECTRON_RETURN_IF_ERROR(CheckBudget());
   return selected;
 }
 
 StatusOr<FieldColumns::Numbers> FieldColumns::Find(const Filter& filter, Numbers among,
-                                                   const Search& search) const {
+                                                   const Moment& moment) const {
   // What the columns answer goes first: the rest then looks at fewer payloads.
   std::vector<const Condition*> rest;
   for (const Condition& condition : filter.must) {
-    VECTRON_RETURN_IF_ERROR(search.go_on());
-    if (const std::optional<Numbers> found = FindInColumns(condition, search)) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(among)));
+    if (const std::optional<Numbers> found = FindInColumns(condition, moment)) {
       among &= *found;
     } else {
       rest.push_back(&condition);
     }
   }
   for (const Condition* condition : rest) {
-    VECTRON_ASSIGN_OR_RETURN(among, Find(*condition, among, search));
+    VECTRON_ASSIGN_OR_RETURN(among, Find(*condition, among, moment));
   }
   for (const Condition& condition : filter.must_not) {
-    VECTRON_ASSIGN_OR_RETURN(const Numbers found, Find(condition, among, search));
+    VECTRON_ASSIGN_OR_RETURN(const Numbers found, Find(condition, among, moment));
     among -= found;
   }
   if (!filter.should.empty()) {
     Numbers any;
     for (const Condition& condition : filter.should) {
-      VECTRON_ASSIGN_OR_RETURN(const Numbers found, Find(condition, among, search));
+      VECTRON_ASSIGN_OR_RETURN(const Numbers found, Find(condition, among, moment));
       any |= found;
     }
     among &= any;
   }
   if (filter.min_should_count == 0) return among;
+  MemoryCharge memory;
   // By how many of the conditions hold: at_least[i] for more than i.
   std::vector<Numbers> at_least(
       std::min<uint64_t>(filter.min_should_count, filter.min_should.size() + 1));
   for (const Condition& condition : filter.min_should) {
-    VECTRON_ASSIGN_OR_RETURN(const Numbers found, Find(condition, among, search));
-    for (size_t i = at_least.size(); i-- > 1;) at_least[i] |= at_least[i - 1] & found;
+    VECTRON_ASSIGN_OR_RETURN(const Numbers found, Find(condition, among, moment));
+    for (size_t i = at_least.size(); i-- > 1;) {
+      if (at_least[i - 1].isEmpty()) continue;
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(found)));
+      if (at_least[i].isEmpty() && at_least[i - 1].intersect(found))
+        VECTRON_RETURN_IF_ERROR(memory.Add(among.getSizeInBytes()));
+      at_least[i] |= at_least[i - 1] & found;
+    }
     at_least[0] |= found;
   }
   return among & at_least.back();
 }
 
 StatusOr<FieldColumns::Numbers> FieldColumns::Find(const Condition& condition, const Numbers& among,
-                                                   const Search& search) const {
-  VECTRON_RETURN_IF_ERROR(search.go_on());
+                                                   const Moment& moment) const {
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(among)));
   if (const auto* filter = std::get_if<Filter>(&condition.body)) {
-    return Find(*filter, among, search);
+    return Find(*filter, among, moment);
   }
   if (const auto* slice = std::get_if<Slice>(&condition.body)) {
-    return FindSlice(*slice, among, search);
+    return FindSlice(*slice, among);
   }
-  if (const std::optional<Numbers> found = FindInColumns(condition, search)) return among & *found;
+  if (const std::optional<Numbers> found = FindInColumns(condition, moment)) return among & *found;
   Numbers possible = among;
   if (const auto* nested = std::get_if<Nested>(&condition.body)) {
     for (const Condition& implied : ImpliedBy(*nested)) {
-      if (const std::optional<Numbers> found = FindInColumns(implied, search)) possible &= *found;
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(among)));
+      if (const std::optional<Numbers> found = FindInColumns(implied, moment)) possible &= *found;
     }
   }
-  return FindInPayloads(condition, possible, search);
+  return FindInPayloads(condition, possible, moment);
 }
 
 std::optional<FieldColumns::Numbers> FieldColumns::FindInColumns(const Condition& condition,
-                                                                 const Search& search) const {
+                                                                 const Moment& moment) const {
   const std::shared_lock lock(mutex_);
   if (const auto* field = std::get_if<FieldCondition>(&condition.body)) {
-    const Column* const column = ColumnAt(field->path.ToString(), search.moment);
+    const Column* const column = ColumnAt(field->path.ToString(), moment);
     if (column == nullptr || !column->CanFind(*field)) return std::nullopt;
-    return column->Find(*field, search.moment.visible, search.pace);
+    return column->Find(*field, moment.visible);
   }
   if (const auto* has_id = std::get_if<HasId>(&condition.body)) {
     std::vector<uint32_t> numbers;
-    for (const PointId& id : has_id->ids) numbers.push_back(VersionAt(id, search.moment));
+    for (const PointId& id : has_id->ids) numbers.push_back(VersionAt(id, moment));
     return SetOf(std::move(numbers));
   }
   if (const auto* vector = std::get_if<HasVector>(&condition.body)) {
@@ -446,35 +456,34 @@ std::optional<FieldColumns::Numbers> FieldColumns::FindInColumns(const Condition
     return number.ok() ? having_[*number] : Numbers();
   }
   if (const auto* set = std::get_if<HasIdSet>(&condition.body)) {
-    return *search.moment.id_sets.at(set->name);
+    return *moment.id_sets.at(set->name);
   }
   return std::nullopt;
 }
 
 StatusOr<FieldColumns::Numbers> FieldColumns::FindInPayloads(const Condition& condition,
                                                              const Numbers& among,
-                                                             const Search& search) const {
+                                                             const Moment& moment) const {
   Filter filter;
   filter.must.push_back(condition);
   const Schema& schema = store_.schema();
   Numbers found;
-  VECTRON_RETURN_IF_ERROR(
-      ForEachRecord(among, search.moment, search.go_on,
-                    [&](uint32_t number, const PointId& id, const RecordView& record) -> Status {
-                      VECTRON_ASSIGN_OR_RETURN(const bool matches,
-                                               Matches(filter, SubjectOf(id, record, schema)));
-                      if (matches) found.add(number);
-                      return OkStatus();
-                    }));
+  VECTRON_RETURN_IF_ERROR(ForEachRecord(
+      among, moment, [&](uint32_t number, const PointId& id, const RecordView& record) -> Status {
+        VECTRON_ASSIGN_OR_RETURN(const bool matches,
+                                 Matches(filter, SubjectOf(id, record, schema)));
+        if (matches) found.add(number);
+        return OkStatus();
+      }));
   return found;
 }
 
-StatusOr<FieldColumns::Numbers> FieldColumns::FindSlice(const Slice& slice, const Numbers& among,
-                                                        const Search& search) const {
+StatusOr<FieldColumns::Numbers> FieldColumns::FindSlice(const Slice& slice,
+                                                        const Numbers& among) const {
   std::vector<uint32_t> found;
   const std::shared_lock lock(mutex_);
   for (const uint32_t number : among) {
-    if (!search.pace->GoesOn()) break;
+    if (!ChargeWork(work::kLookup)) break;
     if (slice.Has(ids_[number])) found.push_back(number);
   }
   return SetOf(std::move(found));

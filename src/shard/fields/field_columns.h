@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/budget.h"
 #include "common/data_ops.h"
 #include "common/error.h"
 #include "common/payload/filter.h"
@@ -24,7 +25,6 @@
 #include "index/vector_index.h"
 #include "shard/fields/column.h"
 #include "shard/fields/fair_shared_mutex.h"
-#include "shard/fields/pace.h"
 #include "shard/id_table.h"
 #include "shard/point_index.h"
 #include "shard/record.h"
@@ -48,7 +48,6 @@ FilterSubject SubjectOf(const PointId& id, const RecordView& record, const Schem
 class FieldColumns final : public PointIndex::SlotObserver {
  public:
   using Numbers = Column::Numbers;
-  using GoOn = Pace::GoOn;
 
   // The shard between two writes: a filter answers for it.
   struct Moment {
@@ -110,8 +109,8 @@ class FieldColumns final : public PointIndex::SlotObserver {
   // Adds what was written up to this moment: the first time, that is everything.
   Status Advance(const Moment& moment, Draft* draft) const;
 
-  // The versions that pass. Errors of the store, and of `go_on`.
-  StatusOr<Numbers> Select(const Filter& filter, const Moment& moment, const GoOn& go_on) const;
+  // The versions that pass. Errors of the store, and of this thread's budget.
+  StatusOr<Numbers> Select(const Filter& filter, const Moment& moment) const;
   // Whether what is in the slot is one of `selected`, or came after the moment.
   bool Passes(const Numbers& selected, const Moment& moment, size_t vector,
               index::Slot slot) const {
@@ -133,18 +132,17 @@ class FieldColumns final : public PointIndex::SlotObserver {
   // How many of `selected` have what at a path: each counts once for a value. RESPONSE_TOO_LARGE if
   // that takes more than `bytes_max`.
   StatusOr<TallyResult> Tally(const FieldTally& tally, const Numbers& selected,
-                              const Moment& moment, size_t bytes_max, const GoOn& go_on) const;
+                              const Moment& moment, size_t bytes_max) const;
   struct Place {
     OrderValue value;
     PointId id;
   };
   // The first `count_max` by the numbers and dates at a path, ties by id.
   StatusOr<std::vector<Place>> InOrder(const OrderBy& order, const Numbers& selected,
-                                       const Moment& moment, size_t count_max,
-                                       const GoOn& go_on) const;
+                                       const Moment& moment, size_t count_max) const;
   // The same by a number that `seed` and the id make.
-  StatusOr<std::vector<Place>> Sample(uint64_t seed, const Numbers& selected, size_t count_max,
-                                      const GoOn& go_on) const;
+  StatusOr<std::vector<Place>> Sample(uint64_t seed, const Numbers& selected,
+                                      size_t count_max) const;
 
  private:
   struct PathColumn {
@@ -165,8 +163,7 @@ class FieldColumns final : public PointIndex::SlotObserver {
 
   // Calls visit(number, id, record) for each of these versions, as it is stored.
   template <typename Visit>
-  Status ForEachRecord(const Numbers& numbers, const Moment& moment, const GoOn& go_on,
-                       Visit&& visit) const;
+  Status ForEachRecord(const Numbers& numbers, const Moment& moment, Visit&& visit) const;
   // Whether a path may get a column, beside those there are and `drafted`. `mutex_` is held.
   bool HasRoom(const std::string& path, const Columns& drafted) const;
   // The column of a path, if it has all versions of the moment.
@@ -175,24 +172,18 @@ class FieldColumns final : public PointIndex::SlotObserver {
   // `selected` alone. `mutex_` is held while it runs.
   template <typename Use>
   Status WithColumn(const PayloadPath& path, const Numbers& selected, const Moment& moment,
-                    const GoOn& go_on, Use&& use) const;
+                    Use&& use) const;
 
-  // One filter on its way.
-  struct Search {
-    const Moment& moment;
-    const GoOn& go_on;
-    Pace* pace;
-  };
   // Which of `among` the condition holds for.
-  StatusOr<Numbers> Find(const Filter& filter, Numbers among, const Search& search) const;
+  StatusOr<Numbers> Find(const Filter& filter, Numbers among, const Moment& moment) const;
   StatusOr<Numbers> Find(const Condition& condition, const Numbers& among,
-                         const Search& search) const;
+                         const Moment& moment) const;
   // By what the columns have; nothing if they do not have what it takes.
-  std::optional<Numbers> FindInColumns(const Condition& condition, const Search& search) const;
-  StatusOr<Numbers> FindSlice(const Slice& slice, const Numbers& among, const Search& search) const;
+  std::optional<Numbers> FindInColumns(const Condition& condition, const Moment& moment) const;
+  StatusOr<Numbers> FindSlice(const Slice& slice, const Numbers& among) const;
   // By looking at each payload.
   StatusOr<Numbers> FindInPayloads(const Condition& condition, const Numbers& among,
-                                   const Search& search) const;
+                                   const Moment& moment) const;
 
   const Store& store_;
 
@@ -234,22 +225,23 @@ class FieldColumns::Draft {
 };
 
 template <typename Visit>
-Status FieldColumns::ForEachRecord(const Numbers& numbers, const Moment& moment, const GoOn& go_on,
+Status FieldColumns::ForEachRecord(const Numbers& numbers, const Moment& moment,
                                    Visit&& visit) const {
   std::vector<std::pair<uint32_t, PointId>> points;
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(numbers.cardinality() * work::kStep));
   {
     const std::shared_lock lock(mutex_);
     for (const uint32_t number : numbers) points.emplace_back(number, ids_[number]);
   }
   std::vector<std::string> keys;
   for (size_t first = 0; first < points.size(); first += kRecordsPerRead) {
-    VECTRON_RETURN_IF_ERROR(go_on());
     const size_t count = std::min(kRecordsPerRead, points.size() - first);
     keys.clear();
     for (size_t i = first; i < first + count; ++i) keys.push_back(points[i].second.Key());
     VECTRON_ASSIGN_OR_RETURN(const auto records, store_.ReadRecords(keys, moment.store.get()));
     for (size_t i = 0; i < count; ++i) {
       if (!records[i].has_value()) continue;
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + records[i]->size()));
       VECTRON_ASSIGN_OR_RETURN(const RecordView record, DecodeRecord(*records[i]));
       const auto& [number, id] = points[first + i];
       VECTRON_RETURN_IF_ERROR(visit(number, id, record));

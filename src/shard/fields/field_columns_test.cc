@@ -8,6 +8,7 @@
 #include <iterator>
 #include <set>
 
+#include "common/budget.h"
 #include "common/payload/filter_analysis.h"
 #include "shard/testing/shard_fixture.h"
 
@@ -293,9 +294,10 @@ TEST_F(FilteredShardTest, AnIndexGetsItsColumnWhateverWasAskedAndLosesItWhenDrop
 
 TEST_F(FilteredShardTest, BadFiltersAreRefused) {
   EXPECT_EQ(ReasonOf(shard_->Count("{").status()), Reason::kInvalidArgument);
-  ReadLimits passed{.deadline = SystemClock().Now()};
+  Budget passed({.clock = &SystemClock(), .deadline = SystemClock().Now()});
+  const BudgetScope scope(&passed);
   ASSERT_TRUE(Upsert({MakePoint(PointId(1), &random_)}).ok());
-  EXPECT_EQ(ReasonOf(shard_->Count(R"({"must":[{"key":"a","is_null":true}]})", passed).status()),
+  EXPECT_EQ(ReasonOf(shard_->Count(R"({"must":[{"key":"a","is_null":true}]})").status()),
             Reason::kDeadlineExceeded);
 }
 

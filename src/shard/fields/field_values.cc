@@ -77,16 +77,16 @@ class FrequentValues {
 };
 
 Status CountStrings(const Column& column, const FieldTally& tally, const Column::Numbers& selected,
-                    Pace* pace, FrequentValues* frequent) {
+                    FrequentValues* frequent) {
   for (const auto& [text, having] : column.strings()) {
-    if (!pace->GoesOn()) return pace->status();
+    if (!ChargeWork(work::kLookup)) return CheckBudget();
     const auto uuid = tally.merges_uuids ? CanonicalUuidValue(text) : std::nullopt;
     if (uuid.has_value() && column.uuid_variants().contains(*uuid)) continue;  // counted below
     VECTRON_RETURN_IF_ERROR(frequent->Add(text, having.and_cardinality(selected)));
   }
   if (!tally.merges_uuids) return OkStatus();
   for (auto [uuid, having] : column.uuid_variants()) {
-    if (!pace->GoesOn()) return pace->status();
+    if (!ChargeWork(work::kLookup)) return CheckBudget();
     const auto canonical = column.strings().find(uuid);
     if (canonical != column.strings().end()) having |= canonical->second;
     VECTRON_RETURN_IF_ERROR(frequent->Add(uuid, having.and_cardinality(selected)));
@@ -96,7 +96,7 @@ Status CountStrings(const Column& column, const FieldTally& tally, const Column:
 
 template <typename Integer>
 Status CountIntegers(const OrderedValues<Integer>& values, const Column::Numbers& selected,
-                     Pace* pace, FrequentValues* frequent) {
+                     FrequentValues* frequent) {
   Integer value = 0;
   uint64_t count = 0;
   Status added;
@@ -104,10 +104,10 @@ Status CountIntegers(const OrderedValues<Integer>& values, const Column::Numbers
     if (next != value) added = frequent->Add(value, std::exchange(count, 0));
     value = next;
     if (selected.contains(number)) ++count;
-    return added.ok() && pace->GoesOn();
+    return added.ok() && ChargeWork(work::kLookup);
   });
   VECTRON_RETURN_IF_ERROR(added);
-  VECTRON_RETURN_IF_ERROR(pace->status());
+  VECTRON_RETURN_IF_ERROR(CheckBudget());
   return frequent->Add(value, count);
 }
 
@@ -119,12 +119,12 @@ struct Entry {
 // The first `count_max` that are selected, and what equals the last of them.
 template <typename Value>
 Status TakeFirst(const OrderedValues<Value>& values, const OrderBy& order,
-                 const FieldColumns::Numbers& selected, size_t count_max, Pace* pace,
+                 const FieldColumns::Numbers& selected, size_t count_max,
                  std::vector<Entry>* entries) {
   size_t count = 0;
   Value last{};
   const auto take = [&](Value value, uint32_t number) {
-    if (!pace->GoesOn() || (count >= count_max && value != last)) return false;
+    if (!ChargeWork(work::kLookup) || (count >= count_max && value != last)) return false;
     if (!selected.contains(number)) return true;
     if (order.start_from.has_value()) {
       const OrderValue& start = *order.start_from;
@@ -140,14 +140,14 @@ Status TakeFirst(const OrderedValues<Value>& values, const OrderBy& order,
   const OrderValue start = order.start_from.value_or(order.is_descending ? HUGE_VAL : -HUGE_VAL);
   const auto from = SaturatingCast<Value>(ToExactNumber(start));
   order.is_descending ? values.Descend(from, take) : values.Ascend(from, take);
-  return pace->status();
+  return CheckBudget();
 }
 
 }  // namespace
 
 template <typename Use>
 Status FieldColumns::WithColumn(const PayloadPath& path, const Numbers& selected,
-                                const Moment& moment, const GoOn& go_on, Use&& use) const {
+                                const Moment& moment, Use&& use) const {
   {
     const std::shared_lock lock(mutex_);
     const Column* const column = ColumnAt(path.ToString(), moment);
@@ -157,33 +157,31 @@ Status FieldColumns::WithColumn(const PayloadPath& path, const Numbers& selected
   }
   Column column;
   PayloadParser parser;
+  MemoryCharge memory;
   VECTRON_RETURN_IF_ERROR(ForEachRecord(
-      selected, moment, go_on,
-      [&](uint32_t number, const PointId&, const RecordView& record) -> Status {
+      selected, moment, [&](uint32_t number, const PointId&, const RecordView& record) -> Status {
         VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(record.payload));
         column.Add(payload, path, number);
-        return OkStatus();
+        return memory.Add(column.value_bytes() - std::min(column.value_bytes(), memory.bytes()));
       }));
   const std::shared_lock lock(mutex_);
   return use(column);
 }
 
 StatusOr<TallyResult> FieldColumns::Tally(const FieldTally& tally, const Numbers& selected,
-                                          const Moment& moment, size_t bytes_max,
-                                          const GoOn& go_on) const {
+                                          const Moment& moment, size_t bytes_max) const {
   FrequentValues frequent(tally.limit, bytes_max);
   const auto count_all = [&](const Column& column) -> Status {
-    Pace pace(go_on);
-    VECTRON_RETURN_IF_ERROR(CountStrings(column, tally, selected, &pace, &frequent));
-    VECTRON_RETURN_IF_ERROR(CountIntegers(column.integers(), selected, &pace, &frequent));
-    VECTRON_RETURN_IF_ERROR(CountIntegers(column.large_integers(), selected, &pace, &frequent));
+    VECTRON_RETURN_IF_ERROR(CountStrings(column, tally, selected, &frequent));
+    VECTRON_RETURN_IF_ERROR(CountIntegers(column.integers(), selected, &frequent));
+    VECTRON_RETURN_IF_ERROR(CountIntegers(column.large_integers(), selected, &frequent));
     for (const bool truth : {false, true}) {
       const Numbers& having = column.having(truth);
       VECTRON_RETURN_IF_ERROR(frequent.Add(truth, having.and_cardinality(selected)));
     }
     return OkStatus();
   };
-  VECTRON_RETURN_IF_ERROR(WithColumn(tally.path, selected, moment, go_on, count_all));
+  VECTRON_RETURN_IF_ERROR(WithColumn(tally.path, selected, moment, count_all));
   TallyResult result;
   result.point_count = selected.cardinality();
   result.counts = frequent.Take();
@@ -193,12 +191,11 @@ StatusOr<TallyResult> FieldColumns::Tally(const FieldTally& tally, const Numbers
 StatusOr<std::vector<FieldColumns::Place>> FieldColumns::InOrder(const OrderBy& order,
                                                                  const Numbers& selected,
                                                                  const Moment& moment,
-                                                                 size_t count_max,
-                                                                 const GoOn& go_on) const {
+                                                                 size_t count_max) const {
   std::vector<Place> places;
   const auto put_in_order = [&](const Column& column) -> Status {
     std::vector<Entry> entries;
-    Pace pace(go_on);
+    MemoryCharge memory;
     const auto is_before = [&](const Entry& a, const Entry& b) {
       const ExactNumber x = ToExactNumber(a.value);
       const ExactNumber y = ToExactNumber(b.value);
@@ -206,8 +203,10 @@ StatusOr<std::vector<FieldColumns::Place>> FieldColumns::InOrder(const OrderBy& 
     };
     const auto merge = [&](const auto& values) -> Status {
       std::vector<Entry> more;
-      VECTRON_RETURN_IF_ERROR(TakeFirst(values, order, selected, count_max, &pace, &more));
+      VECTRON_RETURN_IF_ERROR(TakeFirst(values, order, selected, count_max, &more));
       const auto end = more.begin() + static_cast<ptrdiff_t>(std::min(more.size(), count_max));
+      VECTRON_RETURN_IF_ERROR(
+          memory.Add(std::min(more.size(), count_max) * (sizeof(Entry) + sizeof(Place))));
       std::partial_sort(more.begin(), end, more.end(), is_before);
       const std::vector<Entry> earlier = std::exchange(entries, {});
       std::set_union(earlier.begin(), earlier.end(), more.begin(), end, std::back_inserter(entries),
@@ -223,19 +222,17 @@ StatusOr<std::vector<FieldColumns::Place>> FieldColumns::InOrder(const OrderBy& 
     for (const Entry& entry : entries) places.push_back({entry.value, ids_[entry.number]});
     return OkStatus();
   };
-  VECTRON_RETURN_IF_ERROR(WithColumn(order.path, selected, moment, go_on, put_in_order));
+  VECTRON_RETURN_IF_ERROR(WithColumn(order.path, selected, moment, put_in_order));
   return places;
 }
 
 StatusOr<std::vector<FieldColumns::Place>> FieldColumns::Sample(uint64_t seed,
                                                                 const Numbers& selected,
-                                                                size_t count_max,
-                                                                const GoOn& go_on) const {
-  Pace pace(go_on);
+                                                                size_t count_max) const {
   std::vector<std::pair<int64_t, uint32_t>> first;  // a heap, the last in front
   const std::shared_lock lock(mutex_);
   for (const uint32_t number : selected) {
-    if (!pace.GoesOn()) return pace.status();
+    if (!ChargeWork(work::kLookup)) return CheckBudget();
     const uint64_t random = Random(seed + ids_[number].RingHash()).Next();
     const std::pair<int64_t, uint32_t> entry(static_cast<int64_t>(random >> 1), number);
     if (first.size() == count_max) {

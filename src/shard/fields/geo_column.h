@@ -8,9 +8,9 @@
 #include <tuple>
 #include <vector>
 
+#include "common/budget.h"
 #include "common/payload/filter.h"
 #include "common/payload/value_test.h"
-#include "shard/fields/pace.h"
 
 namespace vectron::shard {
 
@@ -23,7 +23,7 @@ class GeoColumn {
   void Add(const GeoPoint& place, uint32_t number);
   // Adds the versions with a place in the area to `numbers`, in no order.
   template <typename Area>
-  void Find(const Area& area, Pace* pace, std::vector<uint32_t>* numbers) const;
+  void Find(const Area& area, std::vector<uint32_t>* numbers) const;
   size_t size() const { return places_.size(); }
 
  private:
@@ -56,11 +56,11 @@ class GeoColumn {
 };
 
 template <typename Area>
-void GeoColumn::Find(const Area& area, Pace* pace, std::vector<uint32_t>* numbers) const {
+void GeoColumn::Find(const Area& area, std::vector<uint32_t>* numbers) const {
   const auto find_between = [&](int32_t strip, double west, double east) {
     for (auto it = places_.lower_bound({strip, 0, {-90, west}});
          it != places_.end() && it->strip == strip && it->at.lon <= east; ++it) {
-      if (!pace->GoesOn()) return;
+      if (!ChargeWork(work::kLookup)) return;
       if (Contains(area, it->at)) numbers->push_back(it->number);
     }
   };

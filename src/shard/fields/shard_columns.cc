@@ -3,6 +3,7 @@
 #include <memory>
 #include <utility>
 
+#include "common/budget.h"
 #include "common/logging.h"
 #include "shard/shard_read.h"
 
@@ -27,6 +28,7 @@ Status Shard::PrepareFiltering(Filtering* filtering) const {
         columns.Covers(filtering->filter, filtering->values, *filtering->moment)) {
       return OkStatus();
     }
+    VECTRON_RETURN_IF_ERROR(CheckBudget());
     VECTRON_RETURN_IF_ERROR(MakeColumns(*state, *filtering));
   }
 }
@@ -51,7 +53,6 @@ uint64_t Shard::CountUnprepared(const std::string& filter) const {
 
 Status Shard::Declare(const std::string& filter, Filtering* filtering) const {
   VECTRON_ASSIGN_OR_RETURN(filtering->filter, ParseFilter(filter));
-  filtering->go_on = [] { return OkStatus(); };
   filtering->declares = true;
   return PrepareFiltering(filtering);
 }
@@ -121,7 +122,7 @@ Status Shard::MakeColumns(State& state, const Filtering& filtering) const {
     if (state.is_making_columns) {
       while (state.is_making_columns) {
         state.columns_made.WaitFor(state.columns_mutex, std::chrono::milliseconds(2));
-        VECTRON_RETURN_IF_ERROR(filtering.go_on());
+        VECTRON_RETURN_IF_ERROR(CheckBudget());
       }
       return OkStatus();
     }
@@ -135,6 +136,9 @@ Status Shard::MakeColumns(State& state, const Filtering& filtering) const {
 }
 
 Status Shard::MakeColumnsNow(State& state, const Filtering& filtering) const {
+  // Columns serve all later requests. If a timeout discarded them, a large shard might never get
+  // any.
+  const BudgetScope unlimited(nullptr);
   FieldColumns& columns = *filtering.columns;
   if (filtering.declares) columns.Declare(filtering.filter);
   FieldColumns::Draft draft = columns.Begin(filtering.filter, filtering.values);

@@ -14,19 +14,17 @@ StatusOr<ScrollPage> Shard::ScrollOrdered(const ScrollQuery& query, const Select
   const auto read = [&](const State& state, const Filtering* filtering) -> StatusOr<ScrollPage> {
     const FieldColumns& columns = *filtering->columns;
     const FieldColumns::Moment& moment = *filtering->moment;
-    const FieldColumns::GoOn& go_on = filtering->go_on;
     VECTRON_ASSIGN_OR_RETURN(const FieldColumns::Numbers selected,
-                             columns.Select(filtering->filter, moment, go_on));
+                             columns.Select(filtering->filter, moment));
     explainer->SetMatching(selected.cardinality());
     explainer->EndPhase("filter");
-    VECTRON_ASSIGN_OR_RETURN(
-        std::vector<FieldColumns::Place> places,
-        query.order_by.has_value()
-            ? columns.InOrder(*query.order_by, selected, moment, query.limit, go_on)
-            : columns.Sample(*query.sample_seed, selected, query.limit, go_on));
+    VECTRON_ASSIGN_OR_RETURN(std::vector<FieldColumns::Place> places,
+                             query.order_by.has_value()
+                                 ? columns.InOrder(*query.order_by, selected, moment, query.limit)
+                                 : columns.Sample(*query.sample_seed, selected, query.limit));
     explainer->EndPhase("order");
     // No page follows that could bring the rest: what is too much is an error.
-    ReadMeter meter(limits, *environment_.clock);
+    ReadMeter meter(limits);
     ScrollPage page;
     std::vector<std::string> keys;
     for (size_t first = 0; first < places.size(); first += kRecordsPerRead) {
@@ -37,7 +35,6 @@ StatusOr<ScrollPage> Shard::ScrollOrdered(const ScrollQuery& query, const Select
                                state.store->ReadRecords(keys, moment.store.get()));
       for (size_t i = first; i < end; ++i) {
         if (!records[i - first].has_value()) continue;
-        VECTRON_RETURN_IF_ERROR(meter.Check());
         VECTRON_ASSIGN_OR_RETURN(
             Record record,
             state.store->MakeRecord(std::move(places[i].id), keys[i - first], *records[i - first],
@@ -49,7 +46,7 @@ StatusOr<ScrollPage> Shard::ScrollOrdered(const ScrollQuery& query, const Select
     }
     return page;
   };
-  return ReadFrom(FilterOrAll(query.filter), limits, read,
+  return ReadFrom(FilterOrAll(query.filter), read,
                   query.order_by.has_value() ? &query.order_by->path : nullptr);
 }
 

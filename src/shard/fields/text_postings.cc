@@ -2,6 +2,8 @@
 
 #include <string>
 
+#include "common/budget.h"
+
 namespace vectron::shard {
 
 void TextPostings::Add(std::string_view string) {
@@ -21,6 +23,7 @@ void TextPostings::Add(std::string_view string) {
       if (is_any) continue;
       return {};
     }
+    if (!ChargeWork(work::kLookup + found.getSizeInBytes())) break;
     if (is_any || i == 0) {
       found |= it->second;
     } else {

@@ -12,20 +12,20 @@ StatusOr<ScrollPage> Shard::ScrollIdSet(const ScrollQuery& query, const ReadLimi
     const auto snapshot = state.store->database().NewSnapshot();
     const IdSetReader reader(&state.store->database(), snapshot.get());
     VECTRON_ASSIGN_OR_RETURN(const IdSetInfo set, reader.Require(query.id_set));
-    ReadMeter meter(limits, *environment_.clock);
+    ReadMeter meter(limits);
     ScrollPage page;
     VECTRON_RETURN_IF_ERROR(reader.ForEachId(set, query.from, [&](PointId id) -> StatusOr<bool> {
-      VECTRON_RETURN_IF_ERROR(meter.Check());
-      if (page.records.size() == query.limit) {
+      if (page.records.size() == query.limit || meter.full()) {
         page.next = std::move(id);
         return false;
       }
       page.records.emplace_back().id = std::move(id);
+      VECTRON_RETURN_IF_ERROR(meter.Add(page.records.back()));
       return true;
     }));
     return page;
   };
-  return ReadFrom("", limits, read);
+  return ReadFrom("", read);
 }
 
 StatusOr<TallyResult> Shard::TallyIdSets(const IdSetTally& of, const ReadLimits& limits) const {
@@ -50,7 +50,7 @@ StatusOr<TallyResult> Shard::TallyIdSets(const IdSetTally& of, const ReadLimits&
         }));
     return result;
   };
-  return ReadFrom("", limits, read);
+  return ReadFrom("", read);
 }
 
 }  // namespace vectron::shard

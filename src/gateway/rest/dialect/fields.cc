@@ -6,9 +6,11 @@
 #include <charconv>
 #include <utility>
 
+#include "common/budget.h"
 #include "common/payload/edit.h"
 #include "common/payload/filter.h"
 #include "common/payload/uuid.h"
+#include "common/select.h"
 
 namespace vectron::gateway::rest {
 namespace {
@@ -197,12 +199,21 @@ Status ReadVectorSelector(JsonReader* json, VectorSelector* selector) {
   }
   VECTRON_RETURN_IF_ERROR(
       json->ReadArray([&] { return json->ReadString(&selector->names.emplace_back()); }));
-  selector->enabled = !selector->names.empty();
+  // They are searched for each vector of each record.
+  std::vector<std::string>& names = selector->names;
+  std::sort(names.begin(), names.end());
+  names.erase(std::unique(names.begin(), names.end()), names.end());
+  selector->enabled = !names.empty();
   return OkStatus();
 }
 
 Select MakeSelect(const PayloadSelector& payload, const VectorSelector& vectors) {
-  return {.payload = payload.enabled(), .vectors = vectors.enabled, .vector_names = vectors.names};
+  Select select{.payload = payload.enabled()};
+  if (payload.mode == PayloadSelector::Mode::kInclude) select = SelectPaths(payload.paths);
+  if (payload.mode == PayloadSelector::Mode::kExclude) select.payload_exclude = payload.paths;
+  select.vectors = vectors.enabled;
+  select.vector_names = vectors.names;
+  return select;
 }
 
 Status ReadFilter(JsonReader* json, std::string* filter) {
@@ -245,6 +256,7 @@ Status ReadUint32(JsonReader* json, uint32_t low, uint32_t high, uint32_t* value
 
 Status WriteRecordParts(const Record& record, const PayloadSelector& payload,
                         const VectorSelector& vectors, JsonWriter* json) {
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(MemoryBytes(record) * work::kParsedByte));
   if (payload.enabled()) {
     VECTRON_ASSIGN_OR_RETURN(const std::string selected, SelectPayload(record.payload, payload));
     json->Key("payload").Raw(selected);

@@ -12,6 +12,7 @@
 #include "common/payload/edit.h"
 #include "common/payload/filter.h"
 #include "common/payload/path.h"
+#include "common/select.h"
 #include "common/validation.h"
 #include "gateway/cluster_change.h"
 #include "gateway/query/run_matrix.h"
@@ -296,7 +297,7 @@ void FakeGateway::Write(std::string collection, WriteOp op, RequestOptions optio
 Record FakeGateway::MakeRecord(const Collection& collection, const Point& point,
                                const Select& select) {
   Record record{.id = point.id, .version = collection.versions.at(point.id)};
-  if (select.payload) record.payload = point.payload;
+  record.payload = *ProjectPayload(point.payload, select);
   if (!select.vectors) return record;
   for (const NamedVector& vector : point.vectors) {
     const auto& names = select.vector_names;
@@ -373,7 +374,7 @@ void FakeGateway::Scroll(std::string collection, ScrollQuery query, Select selec
   Answer<RecordsReport>(std::move(done), [&]() -> StatusOr<RecordsReport> {
     last_options_ = options;
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
-    VECTRON_RETURN_IF_ERROR(ValidateScroll(query, Limits{}));
+    VECTRON_RETURN_IF_ERROR(ValidateScroll(query));
     VECTRON_ASSIGN_OR_RETURN(const Filter wanted, ParseFilter(query.filter));
     RecordsReport report;
     if (!query.id_set.empty()) {

@@ -1,0 +1,68 @@
+#pragma once
+
+#include <memory>
+#include <vector>
+
+#include "common/budget.h"
+#include "gateway/gateway.h"
+#include "rpc/worker_api.h"
+
+// The approximate heap size of what a gateway holds for a request, as its budget is charged.
+
+namespace vectron::gateway {
+
+using vectron::MemoryBytes;
+
+inline size_t MemoryBytes(const QueryVector& vector) {
+  return vector.values.size() * sizeof(float) + vector.indices.size() * sizeof(uint32_t);
+}
+
+inline size_t MemoryBytes(const SearchQuery& query) {
+  size_t bytes = query.filter.size() + query.vector.size() * sizeof(float) +
+                 query.indices.size() * sizeof(uint32_t);
+  if (!query.examples.has_value()) return bytes;
+  for (const QueryVector& vector : query.examples->positives) bytes += MemoryBytes(vector);
+  for (const QueryVector& vector : query.examples->negatives) bytes += MemoryBytes(vector);
+  return bytes;
+}
+
+inline size_t MemoryBytes(const Select& select) {
+  size_t bytes = select.vector_names.size() * sizeof(std::string);
+  for (const auto* paths : {&select.payload_include, &select.payload_exclude}) {
+    for (const PayloadPath& path : *paths) {
+      for (const PayloadPath::Step& step : path.steps) bytes += sizeof(step) + step.key.size();
+    }
+  }
+  return bytes;
+}
+
+inline size_t MemoryBytes(const TallyResult& tally) {
+  size_t bytes = 0;
+  for (const auto& count : tally.counts) {
+    const auto* const text = std::get_if<std::string>(&count.first);
+    bytes += sizeof(count) + (text == nullptr ? 0 : text->size());
+  }
+  return bytes;
+}
+
+inline size_t MemoryBytes(const rpc::SearchResponse& r) { return MemoryBytes(r.results); }
+inline size_t MemoryBytes(const rpc::GetResponse& r) { return MemoryBytes(r.records); }
+inline size_t MemoryBytes(const rpc::ScrollResponse& r) { return MemoryBytes(r.page.records); }
+inline size_t MemoryBytes(const rpc::CountResponse&) { return 0; }
+inline size_t MemoryBytes(const rpc::TallyResponse& r) { return MemoryBytes(r.tally); }
+
+inline size_t MemoryBytes(const SearchReport& r) { return MemoryBytes(r.results); }
+inline size_t MemoryBytes(const RecordsReport& r) { return MemoryBytes(r.records); }
+inline size_t MemoryBytes(const TallyReport& r) { return MemoryBytes(r.result); }
+inline size_t MemoryBytes(const Matrix& r) { return MemoryBytes(r.nearest); }
+inline size_t MemoryBytes(const GroupsReport::Group& group) { return MemoryBytes(group.hits); }
+inline size_t MemoryBytes(const GroupsReport& r) { return MemoryBytes(r.groups); }
+
+// Charges the report to `budget` for as long as it lives, replacing an earlier charge.
+template <typename Report>
+Status ChargeReport(std::shared_ptr<Budget> budget, Report* report) {
+  report->memory = std::make_shared<MemoryCharge>(std::move(budget));
+  return report->memory->Add(MemoryBytes(*report));
+}
+
+}  // namespace vectron::gateway

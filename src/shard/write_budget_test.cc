@@ -1,0 +1,111 @@
+#include <gtest/gtest.h>
+
+#include <numeric>
+
+#include "shard/command.h"
+#include "shard/testing/shard_fixture.h"
+
+namespace vectron::shard {
+namespace {
+
+class WriteBudgetTest : public ShardFixture {
+ protected:
+  enum class Batching { kSeparate, kTogether };
+
+  WriteBudgetTest() { Start(); }
+
+  static std::vector<Point> TwoPoints(const std::string& payload, float component) {
+    const std::vector<NamedVector> vectors = {{"", std::vector<float>(8, component)}};
+    return {{PointId(1), vectors, payload}, {PointId(2), vectors, payload}};
+  }
+  static WriteOp UpsertIf(const std::string& condition) {
+    return UpsertPoints{TwoPoints("{}", 2), UpdateMode::kUpsert, R"({"must":[)" + condition + "]}"};
+  }
+
+  // Resets two points and applies `op` to them. Checks that a rejected write changes nothing.
+  bool Fits(const WriteOp& op, uint64_t work_max, Batching batching) {
+    const UpsertPoints reset{TwoPoints(
+        R"({"t":"red green pear","a":[{"n":1},{"n":2}],"g":{"lat":1,"lon":2},"d":"2024-03-01"})",
+        1)};
+    log_.push_back({{}, EncodeCommand(reset)});
+    const uint64_t reset_index = last().value();
+    uint64_t first = reset_index;
+    if (batching == Batching::kSeparate) {
+      EXPECT_TRUE(ApplyLog(first, first).ok());
+      ++first;
+    }
+    log_.push_back({{}, EncodeCommand(op, {.work_max = work_max})});
+    const Status status = ApplyLog(first, last().value()).value().back().status();
+    EXPECT_EQ(ReasonOf(status), status.ok() ? Reason::kNone : Reason::kLimitExceeded) << status;
+    for (const Record& record : ScrollAll(*shard_)) {
+      EXPECT_EQ(record.version, status.ok() ? last().value() : reset_index);
+    }
+    return status.ok();
+  }
+
+  // The smallest budget that `op` fits.
+  uint64_t CostOf(const WriteOp& op, Batching batching) {
+    uint64_t low = 0;
+    for (uint64_t high = 1 << 16; low < high;) {
+      const uint64_t middle = std::midpoint(low, high);
+      Fits(op, middle, batching) ? high = middle : low = middle + 1;
+    }
+    return low;
+  }
+};
+
+// These costs decide the outcome of entries in existing logs. If one changes, replicas of different
+// versions diverge: introduce a new command format instead of updating the number.
+TEST_F(WriteBudgetTest, CostsAreFixedAndIndependentOfBatching) {
+  const std::vector<PointId> ids = {PointId(1), PointId(2)};
+  const std::vector<WriteOp> writes = {
+      UpsertIf(R"({"key":"t","match":{"text":"pear"}})"),
+      UpsertIf(R"({"key":"t","match":{"phrase":"green pear"}})"),
+      UpsertIf(R"({"key":"d","range":{"gt":"2020-01-01"}})"),
+      UpsertIf(R"({"nested":{"key":"a","filter":{"must":[{"key":"n","match":{"any":[2,3]}}]}}})"),
+      UpsertIf(R"({"key":"g","geo_polygon":{"exterior":{"points":[{"lat":0,"lon":0},)"
+               R"({"lat":9,"lon":0},{"lat":0,"lon":9},{"lat":0,"lon":0}]}}})"),
+      SetPayload{ids, R"({"m":1})", *PayloadPath::Parse("a[]")},
+      DeletePayloadKeys{ids, {"t"}, {*PayloadPath::Parse("a[].n")}},
+      UpdateVectors{TwoPoints("", 2)},
+  };
+  for (const Batching batching : {Batching::kSeparate, Batching::kTogether}) {
+    std::vector<uint64_t> costs;
+    for (const WriteOp& write : writes) costs.push_back(CostOf(write, batching));
+    EXPECT_EQ(costs, (std::vector<uint64_t>{0}));
+  }
+  const StateHash before = shard_->CurrentStateHash();
+  Kill();
+  Start();
+  EXPECT_TRUE(shard_->CurrentStateHash() == before);
+}
+
+TEST_F(WriteBudgetTest, ApplyYieldsBetweenExpensiveEntriesAndKeepsTheirResults) {
+  Kill();
+  options_.apply_turn_work_max = 1;
+  Start();
+  ASSERT_TRUE(Upsert(TwoPoints("{}", 1)).ok());
+  for (const uint64_t work_max : {1'000, 1, 1'000}) {
+    log_.push_back({{}, EncodeCommand(SetPayload{{PointId(1)}, "{}"}, {.work_max = work_max})});
+  }
+  for (const uint64_t applied : {2, 3}) {
+    EXPECT_EQ(ReasonOf(ApplyLog(2, 4).status()), Reason::kDeadlineExceeded);
+    EXPECT_EQ(shard_->AppliedIndex(), LogIndex(applied));
+  }
+  const auto results = ApplyLog(2, 4).value();
+  EXPECT_EQ(results.at(0).value(), EncodeOutcome(1));
+  EXPECT_EQ(ReasonOf(results.at(1).status()), Reason::kLimitExceeded);
+  EXPECT_EQ(results.at(2).value(), EncodeOutcome(1));
+}
+
+TEST_F(WriteBudgetTest, EntriesWithoutABudgetAreUnlimited) {
+  const WriteOp write = SetPayload{{PointId(1)}, "{}"};
+  EXPECT_EQ(DecodeCommand(EncodeCommand(write))->terms.work_max, UINT64_MAX);
+}
+
+TEST_F(WriteBudgetTest, PlainUpsertsNeedNoBudget) {
+  EXPECT_TRUE(Fits(UpsertPoints{TwoPoints("{}", 2)}, 1, Batching::kSeparate));
+}
+
+}  // namespace
+}  // namespace vectron::shard

@@ -1,0 +1,58 @@
+"""Expensive requests stop on every node when their client does, and replicas agree on budgets."""
+
+import http.client
+import json
+import random
+import time
+
+from vectron_tools import expensive_requests as expensive
+
+
+def wait_for_searches(cluster, is_expected):
+    """Waits until the number of running searches on all workers together is as expected."""
+    deadline = time.monotonic() + 20
+    while True:
+        running = sum(float(line.split()[1]) for node in cluster.nodes
+                      for line in node.http("GET", "/metrics")[1].splitlines()
+                      if line.startswith("vectron_worker_searches_running"))
+        if is_expected(running):
+            return
+        assert time.monotonic() < deadline, f"{running} searches are running"
+        time.sleep(0.1)
+
+
+def test_reads_stop_on_timeout_and_disconnect(make_cluster):
+    cluster = make_cluster(3, "--search-threads", "1", "--read-work-max", str(10**15))
+    # With one replica, the worker is remote for two of the three gateways.
+    expensive.load(cluster.nodes[0], shard_number=1, replication_factor=1)
+    path = expensive.COLLECTION + "/points/query/batch"
+    endless = {"searches": [{"query": expensive.LARGE_IDS[-1], "using": "multi"}] * 10}
+    with expensive.Probe(cluster.nodes) as probe:
+        clients = [http.client.HTTPConnection(node.host, node.http_port) for node in cluster.nodes]
+        for client in clients:
+            client.request("POST", path + "?timeout=3600", json.dumps(endless))
+        wait_for_searches(cluster, lambda running: running > 0)
+        for node in cluster.nodes:  # these time out in the queue
+            assert node.http("POST", path + "?timeout=1", endless, timeout_s=20)[0] == 504
+        probe.check()
+        assert cluster.nodes[0].http("GET", expensive.COLLECTION + "/points/100")[0] == 200
+        for client in clients:
+            client.close()
+    wait_for_searches(cluster, lambda running: running == 0)
+    assert cluster.nodes[0].http("POST", path + "?timeout=1", endless, timeout_s=20)[0] == 504
+    wait_for_searches(cluster, lambda running: running == 0)
+
+
+def test_every_replica_rejects_a_write_over_budget(make_cluster):
+    cluster = make_cluster(3, "--write-work-max", "10000000")
+    node = cluster.nodes[0]
+    expensive.load(node, shard_number=1)
+    points = [{"id": i, "vector": {}} for i in [*expensive.LARGE_IDS, 99]]
+    for name, condition in expensive.filters(random.Random(1)).items():
+        code, response = node.http("PUT", expensive.COLLECTION + "/points",
+                                   {"points": points, "update_filter": condition})
+        assert code == 400 and "work budget" in response["status"]["error"], (name, response)
+    assert node.http("GET", expensive.COLLECTION + "/points/99")[0] == 404
+    cluster.nodes[1].kill9()
+    cluster.nodes[1].start()
+    cluster.check_replicas()

@@ -1,0 +1,77 @@
+"""Expensive requests are bounded by their budgets, and harmless ones are not rejected."""
+
+import concurrent.futures
+import os
+import pathlib
+import random
+
+import pytest
+
+from vectron_tools import expensive_requests as expensive
+
+
+def test_generated_requests_stay_within_budget_beside_a_probe(make_server):
+    """VECTRON_EXPENSIVE_SEED chooses other sizes and another sample of the filtered requests."""
+    rng = random.Random(os.environ.get("VECTRON_EXPENSIVE_SEED", "1"))
+    server = make_server("--read-work-max", "50000000", "--write-work-max", "20000000",
+                         "--total-request-memory-bytes-max", "64MiB").start()
+    expensive.load(server, shard_number=2)
+    requests = expensive.amplified(rng) + rng.sample(expensive.filtered(rng), 12)
+    rng.shuffle(requests)
+
+    def send(request):
+        code, response = server.http(request.method, request.path, request.body)
+        error = "" if code == 200 else response["status"]["error"]
+        is_bounded = code == 400 and ("budget" in error or "bytes of payload" in error)
+        assert code in (200, 429) or is_bounded, (request.name, request.path, code, error)
+
+    before = server.memory_bytes("VmHWM")
+    with expensive.Probe([server]), concurrent.futures.ThreadPoolExecutor(3) as clients:
+        list(clients.map(send, requests))
+    if "san.so" not in pathlib.Path(f"/proc/{server.pid}/maps").read_text():  # no sanitizer
+        assert server.memory_bytes("VmHWM") - before < 700 << 20
+    # Failed requests returned their memory.
+    assert server.http("POST", expensive.COLLECTION + "/points/query",
+                       {"limit": 1_000, "with_payload": True})[0] == 200
+
+
+@pytest.mark.parametrize("shard_count", [1, 3])
+def test_only_selected_fields_and_existing_points_count(make_server, shard_count):
+    server = make_server("--response-bytes-max", "64KiB",
+                         "--request-memory-bytes-max", "1MiB").start()
+    server.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"},
+                                          "shard_number": shard_count})
+
+    def call(route, body, method="POST"):
+        code, response = server.http(method, "/collections/c/points" + route, body)
+        assert code == 200, response
+        return response["result"]
+
+    ids = list(range(70))
+    call("", {"points": [{"id": i, "vector": [-i, 1], "payload": {"k": i, "blob": "x" * 20_000}}
+                         for i in ids]}, "PUT")
+    nearest = {"query": [1, 0], "limit": 10_000}
+    for selector in ({"with_payload": ["k"]}, {"with_payload": {"exclude": ["blob"]}}):
+        groups = call("/query/groups", nearest | selector | {"group_by": "k"})["groups"]
+        for points in (
+                call("", selector | {"ids": ids}),
+                call("/scroll", selector | {"limit": 100_000})["points"],
+                call("/scroll", selector | {"limit": 100_000, "order_by": "k"})["points"],
+                call("/query", selector | nearest)["points"],
+                call("/query", selector | {"prefetch": nearest, "limit": 100,
+                                           "query": {"formula": {"neg": "k"}}})["points"],
+                [group["hits"][0] for group in groups]):
+            assert [point["payload"] for point in points] == [{"k": i} for i in ids]
+    one = nearest | {"filter": {"must": [{"has_id": [1]}]}}
+    for query in (one, {"prefetch": one, "query": {"fusion": "rrf"}}, {"filter": one["filter"]}):
+        results = call("/query/batch", {"searches": [query | {"with_payload": ["k"]}] * 101})
+        assert [result["points"][0]["payload"] for result in results] == [{"k": 1}] * 101
+
+    # A page that exceeds the memory budget ends early.
+    call("", {"points": [{"id": i, "vector": {}} for i in range(10_000)]}, "PUT")
+    pages, offset = [], 0
+    while offset is not None:
+        page = call("/scroll", {"limit": 100_000, "offset": offset})
+        pages.append([point["id"] for point in page["points"]])
+        offset = page["next_page_offset"]
+    assert len(pages) > 1 and sum(pages, []) == list(range(10_000))
