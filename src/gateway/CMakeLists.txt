@@ -1,6 +1,8 @@
 vectron_library(vectron_gateway
   SOURCES
     batch_write.cc
+    catalog_check.cc
+    catalog_snapshot.cc
     cluster_change.cc
     core.cc
     filtered_write.cc
@@ -49,6 +51,7 @@ vectron_library(vectron_gateway_grpc
 vectron_test(gateway_test
   SOURCES
     testing/fake_cluster.cc
+    catalog_snapshot_test.cc
     filtered_write_test.cc
     gateway_reads_test.cc
     gateway_test.cc

@@ -6,6 +6,7 @@
 #include <memory>
 #include <utility>
 
+#include "gateway/catalog_snapshot.h"
 #include "gateway/filtered_write.h"
 #include "gateway/merge.h"
 #include "gateway/partial_write.h"
@@ -77,6 +78,7 @@ void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
 void RunWrites(Gateway* gateway, std::string collection, std::vector<WriteRequest> requests,
                RequestOptions options, Callback<BatchReport> done, RouteAnswer route) {
   options.write_session = {};
+  EnsureSnapshot(CatalogSnapshot::Pin::kOnceConfirmed, &options.catalog);
   GoOn(std::make_shared<Batch>(Batch{gateway, std::move(collection), std::move(requests),
                                      std::move(options), std::move(done), std::move(route)}));
 }

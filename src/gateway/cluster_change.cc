@@ -48,6 +48,8 @@ Status Normalize(rpc::TransferLeadership* change) {
 
 Status Normalize(rpc::RecoverShard* change) { return CheckShard(change->shard); }
 
+Status Normalize(rpc::ForceDropCollection* change) { return ValidateCollectionName(change->name); }
+
 Status Normalize(rpc::SetPayloadIndex* change) {
   VECTRON_ASSIGN_OR_RETURN(const PayloadPath path, PayloadPath::Parse(change->field));
   change->field = path.ToString();
@@ -81,6 +83,17 @@ Status Normalize(Change* change) {
 
 Status NormalizeClusterChange(rpc::ClusterChange* change) {
   return std::visit([](auto& body) { return Normalize(&body); }, *change);
+}
+
+void ForceDropCollection(Gateway* gateway, std::string name, Deadline deadline,
+                         Callback<bool> done) {
+  gateway->ChangeCluster(rpc::ForceDropCollection{std::move(name)}, deadline,
+                         [done = std::move(done)](const StatusOr<uint64_t>& version) mutable {
+                           if (version.ok()) return done(true);
+                           if (ReasonOf(version.status()) == Reason::kCollectionNotFound)
+                             return done(false);
+                           done(version.status());
+                         });
 }
 
 }  // namespace vectron::gateway

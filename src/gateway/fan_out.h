@@ -12,6 +12,7 @@
 
 #include "common/check.h"
 #include "common/retry_window.h"
+#include "gateway/catalog_check.h"
 #include "gateway/core.h"
 #include "gateway/memory_bytes.h"
 #include "gateway/retry.h"
@@ -32,6 +33,9 @@ struct Part {
   // Of a write: an attempt ended without an answer, so it may have been, or still
   // be, done.
   bool maybe_done = false;
+  CatalogStamp stamp;
+  // Why the part shows that the request's metadata is outdated, if it does.
+  enum class Outdated : uint8_t { kNo, kFenced, kDropped } outdated = Outdated::kNo;
   // Stand for this part since its shard was split.
   std::vector<Part> children;
 
@@ -44,7 +48,7 @@ struct Part {
   std::optional<NodeId> leader;  // that a refusal named
   FanOut<Kind>* owner = nullptr;
 
-  rpc::ShardRoute Route() const { return {shard->id, shard->epoch.version}; }
+  rpc::ShardRoute Route() const { return {shard->id, shard->epoch.version, stamp}; }
 };
 
 // What a Kind derives from.
@@ -65,8 +69,8 @@ using ShardPointers = std::vector<const rpc::ShardInfo*>;
 // that were split meanwhile, and finishes when every part has its outcome. Lives,
 // as a shared_ptr that its callbacks hold, until then.
 //
-// A read whose collection was replaced by one of the same name meanwhile begins again:
-// Validate, Begin and TakeWhole are then called once more.
+// A request whose metadata turns out to be outdated restarts with current metadata, unless it has
+// written something: Validate, Begin and TakeWhole are then called again.
 //
 // A part is touched by one thread at a time: whoever delivers the answer to its
 // current attempt. `Kind` is the kind of request, derived from RequestBase:
@@ -79,50 +83,55 @@ using ShardPointers = std::vector<const rpc::ShardInfo*>;
 //   Cargo TakeWhole();                         what is to be split
 //   std::vector<std::pair<const rpc::ShardInfo*, Cargo>> Split(Cargo, const ShardPointers&);
 //   void Send(rpc::WorkerApi&, const Part<Kind>&, Deadline, Callback<Response>);
+//   void PutBack(std::vector<Cargo>);          optional: undoes TakeWhole before a restart
 //   void Finish(Core&, const std::vector<Part<Kind>*>&);  all parts have outcomes
-//   void Fail(Core&, Status);                             instead: nothing was sent
+//   void Fail(Core&, Status);                             instead: nothing was done
 template <typename Kind>
 class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
  public:
   FanOut(Core* core, Kind kind)
-      : core_(*core), kind_(std::move(kind)), memory_(core->BudgetOf(&kind_.options)) {}
+      : core_(*core), kind_(std::move(kind)), memory_(core->BudgetOf(&kind_.options)) {
+    EnsureSnapshot(CatalogSnapshot::Pin::kNever, &kind_.options.catalog);
+  }
 
   void Run() {
-    CollectionView collection = core_.routing().Lookup(kind_.collection);
-    Status refusal = OkStatus();
-    if (collection) {
-      refusal = kind_.Validate(*collection.info, core_.limits());
-      if (refusal.ok()) return Begin(std::move(collection));
+    CatalogSnapshot::Resolution resolved = catalog().Resolve(kind_.collection, core_.routing());
+    Status refusal;
+    if (resolved.is_usable) {
+      refusal = kind_.Validate(*resolved.collection.info, core_.limits());
+      stamp_ = resolved.stamp;
+      if (refusal.ok()) return Begin(std::move(resolved.collection));
+    } else if (resolved.collection) {
+      catalog().Invalidate();
+      refusal = MetadataChanged();
     } else {
       refusal = ValidateCollectionName(kind_.collection);
       if (!refusal.ok()) return kind_.Fail(core_, std::move(refusal));
+      refusal = CollectionNotFound(kind_.collection);
     }
-    // No such collection, or the request does not fit it: unless our map is old.
-    const CollectionId known = collection ? collection->id : CollectionId();
-    core_.routing().Refresh(kind_.options.deadline,
-                            [self = this->shared_from_this(), known,
-                             refusal = std::move(refusal)](StatusOr<rpc::ClusterMapPtr> map) {
-                              self->OnLookedUp(known, refusal, std::move(map));
-                            });
+    if (resolved.is_confirmed || catalog().is_pinned())
+      return kind_.Fail(core_, std::move(refusal));
+    // Current metadata may allow what the cached map refuses.
+    ConfirmName(&core_, kind_.collection, kind_.options,
+                [self = this->shared_from_this()](const StatusOr<bool>& confirmed) {
+                  confirmed.ok() ? self->Run() : self->kind_.Fail(self->core_, confirmed.status());
+                });
   }
 
  private:
   using Response = typename Kind::Response;
   using PartType = Part<Kind>;
+  using Outdated = typename PartType::Outdated;
 
   static constexpr std::chrono::seconds kRefreshTimeout{1};
 
-  void OnLookedUp(CollectionId known, const Status& refusal, StatusOr<rpc::ClusterMapPtr> map) {
-    if (!map.ok()) {
-      return kind_.Fail(
-          core_, refusal.ok() ? Annotate(map.status(), "looking for the collection") : refusal);
-    }
-    CollectionView collection = FindIn(*std::move(map), kind_.collection);
-    if (!collection) return kind_.Fail(core_, CollectionNotFound(kind_.collection));
-    Status status =
-        collection->id == known ? refusal : kind_.Validate(*collection.info, core_.limits());
-    if (!status.ok()) return kind_.Fail(core_, std::move(status));
-    Begin(std::move(collection));
+  CatalogSnapshot& catalog() { return *kind_.options.catalog; }
+
+  Status MetadataChanged() const {
+    return MakeError(
+        Reason::kUnavailable,
+        fmt::format("collection '{}' was changed or replaced during the request; send it again",
+                    kind_.collection));
   }
 
   void Begin(CollectionView collection) {
@@ -142,6 +151,11 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     constexpr size_t kInlineShardsMax = 8;
     if (collection->shards.size() > kInlineShardsMax) kind_.options.caller_is_wanted = true;
     kind_.Begin(core_, collection);
+    if (stamp_.version == 0) {
+      // A later stage of a long request: replicas may have moved since its snapshot.
+      CollectionView latest = FindSame(core_.routing().Map(), *collection.info);
+      if (latest) collection = std::move(latest);
+    }
     ShardPointers shards;
     shards.reserve(collection->shards.size());
     for (const rpc::ShardInfo& shard : collection->shards) shards.push_back(&shard);
@@ -170,6 +184,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
       part.shard = shard;
       part.cargo = std::move(piece);
       part.owner = this;
+      part.stamp = stamp_;
       if (!Kind::kIsWrite && shard->replicas.size() > 1) part.first_replica = FirstToRead(*shard);
     }
   }
@@ -244,6 +259,13 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
       return Finished();
     }
     const Status& status = part->outcome.status();
+    if (IsFenced(status)) {
+      core_.metrics().Retried(status);
+      part->maybe_done = false;
+      part->outdated = Outdated::kFenced;
+      part->outcome = MetadataChanged();
+      return Finished();
+    }
     if (Kind::kIsWrite && IsOutcomeUnknown(status)) part->maybe_done = true;
     if (ReasonOf(status) == Reason::kDiskFull) part->disk_full = status;
     part->retry_window.RecordFailure(status, core_.clock().Now());
@@ -297,18 +319,11 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
   }
 
   void OnRerouted(PartType* part, rpc::ClusterMapPtr map) {
-    CollectionView collection = FindIn(std::move(map), kind_.collection);
+    CollectionView collection = FindSame(map, *part->collection.info);
     if (!collection) {
-      part->outcome = CollectionNotFound(kind_.collection);
-      return Conclude(part);
-    }
-    if (collection->id != part->collection->id) {
-      successor_found_.store(true, std::memory_order_relaxed);
-      part->outcome = MakeError(
-          Reason::kUnavailable,
-          fmt::format("collection '{}' was dropped and created again meanwhile; send the request "
-                      "again",
-                      kind_.collection));
+      part->outdated = Outdated::kDropped;
+      part->outcome =
+          FindIn(map, kind_.collection) ? MetadataChanged() : CollectionNotFound(kind_.collection);
       return Conclude(part);
     }
     ShardPointers shards;
@@ -352,16 +367,51 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
   void Finished() {
     if (pending_.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
     memory_.Release();  // the merged report is charged instead
-    // A read of a collection that has a successor by now is one of the successor; what a
-    // write was meant for is gone. Ends at the deadline at the latest.
-    if (!Kind::kIsWrite && successor_found_.exchange(false, std::memory_order_relaxed)) {
-      replaced_parts_.push_back(std::exchange(parts_, {}));
-      return Run();
-    }
     std::vector<PartType*> leaves;
     leaves.reserve(parts_.size());
     CollectLeaves(&parts_, &leaves);
+    bool any_ok = false;
+    bool any_in_doubt = false;
+    bool any_outdated = false;
+    for (const PartType* part : leaves) {
+      any_ok |= part->outcome.ok();
+      any_in_doubt |= part->maybe_done;
+      any_outdated |= part->outdated != Outdated::kNo;
+    }
+    const bool has_effects = Kind::kIsWrite && (any_ok || any_in_doubt);
+    if (any_outdated && !has_effects) {
+      catalog().Invalidate();
+      if (!catalog().is_pinned()) return Restart(leaves);
+    } else if (any_ok) {
+      catalog().Confirm(kind_.collection);
+      if (any_outdated && ResendFenced(leaves)) return;
+    }
     kind_.Finish(core_, leaves);
+  }
+
+  void Restart(const std::vector<PartType*>& leaves) {
+    if constexpr (requires { &Kind::PutBack; }) {
+      std::vector<typename Kind::Cargo> pieces;
+      for (PartType* part : leaves) pieces.push_back(std::move(part->cargo));
+      kind_.PutBack(std::move(pieces));
+    }
+    replaced_parts_.push_back(std::exchange(parts_, {}));
+    Run();
+  }
+
+  // One shard applied the write before its fence, so the change was not committed yet when the
+  // request began. The other parts follow into the same collection. False if there are none.
+  bool ResendFenced(std::vector<PartType*> parts) {
+    std::erase_if(parts, [](const PartType* part) { return part->outdated != Outdated::kFenced; });
+    const auto self = this->shared_from_this();
+    stamp_ = {};
+    pending_.store(parts.size(), std::memory_order_relaxed);
+    for (PartType* part : parts) {
+      part->stamp = {};
+      part->outdated = Outdated::kNo;
+      Send(part);
+    }
+    return !parts.empty();
   }
 
   static void CollectLeaves(std::vector<PartType>* parts, std::vector<PartType*>* leaves) {
@@ -382,7 +432,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
   // Of earlier beginnings: whoever sent the last of them may not have returned yet.
   std::vector<std::vector<PartType>> replaced_parts_;
   std::atomic<size_t> pending_{0};
-  std::atomic<bool> successor_found_{false};  // by one of the parts
+  CatalogStamp stamp_;  // for new parts
 };
 
 template <typename Kind>

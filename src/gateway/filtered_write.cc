@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "common/payload/json_writer.h"
+#include "gateway/catalog_snapshot.h"
 #include "gateway/merge.h"
 #include "gateway/partial_write.h"
 
@@ -158,17 +159,10 @@ void WriteByFilter(Gateway* gateway, std::string collection, WriteOp op, std::st
   // Each page is a write of its own.
   options.write_session = {};
   options.origin = RequestOptions::Origin::kFilteredWrite;
-  const Deadline deadline = options.deadline;
-  // By its own name, so that all pages are of one collection, whoever has the alias meanwhile.
-  gateway->FindCollection(
-      std::move(collection), deadline,
-      [gateway, op = std::move(op), filter = std::move(filter), options = std::move(options),
-       done = std::move(done)](StatusOr<rpc::CollectionInfo> found) mutable {
-        if (!found.ok()) return done(found.status());
-        std::make_shared<FilteredWrite>(gateway, std::move(found->config.name), std::move(op),
-                                        std::move(filter), std::move(options), std::move(done))
-            ->Run();
-      });
+  EnsureSnapshot(CatalogSnapshot::Pin::kOnceConfirmed, &options.catalog);
+  std::make_shared<FilteredWrite>(gateway, std::move(collection), std::move(op), std::move(filter),
+                                  std::move(options), std::move(done))
+      ->Run();
 }
 
 }  // namespace vectron::gateway

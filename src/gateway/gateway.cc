@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "gateway/catalog_check.h"
 #include "gateway/cluster_change.h"
 #include "gateway/core.h"
 #include "gateway/fan_out.h"
@@ -30,12 +31,12 @@ class GatewayImpl final : public Gateway {
  public:
   explicit GatewayImpl(GatewayOptions options) : core_(std::move(options)) {}
 
-  void CreateCollection(CollectionConfig config, Deadline deadline,
+  void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
                         Callback<rpc::CollectionInfo> done) override;
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
   void ListCollections(Deadline deadline, Callback<std::vector<rpc::CollectionInfo>> done) override;
   void GetCollection(std::string name, Deadline deadline, Callback<CollectionReport> done) override;
-  void FindCollection(std::string name, Deadline deadline,
+  void FindCollection(std::string name, RequestOptions options,
                       Callback<rpc::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, RequestOptions options,
              Callback<WriteReport> done) override;
@@ -109,30 +110,51 @@ class GatewayImpl final : public Gateway {
                       const StatusOr<rpc::ClusterMapPtr>&) mutable { reply(std::move(answer)); });
   }
 
-  // Of requests that consist of others: those are not held to the strict mode again, and all are
-  // for the same collection, whoever has the alias meanwhile.
-  template <typename Check>
-  Status AdmitWhole(std::string* collection, RequestOptions* options, const Check& check) {
-    const CollectionView view = core_.routing().Lookup(*collection);
-    // The parts will look for it, and are then held to its limits one by one.
-    if (!view) return OkStatus();
-    *collection = view->config.name;
-    Status status = CheckStrictly(*view.info, *options, check);
-    options->origin = RequestOptions::Origin::kQuery;
-    return status;
+  void SendChange(rpc::ClusterChange change, Deadline deadline, Reply<uint64_t> reply);
+  void SetPayloadIndex(rpc::SetPayloadIndex change, Deadline deadline, Reply<uint64_t> reply);
+
+  // The collection in the request's snapshot, which may still have to be confirmed.
+  StatusOr<CollectionView> Resolve(const std::string& name, const RequestOptions& options) {
+    VECTRON_RETURN_IF_ERROR(ValidateCollectionName(name));
+    CollectionView view = options.catalog->Resolve(name, core_.routing()).collection;
+    if (!view) return CollectionNotFound(name);
+    return view;
+  }
+
+  // Calls run(request, options, done) for a multi-stage read, possibly again with newer metadata.
+  // Strict mode applies to the whole, through check(strict, request), and not to its stages.
+  template <typename T, typename Request, typename Check, typename Run>
+  void RunStages(const std::string& collection, Request request, RequestOptions options,
+                 Check check, Run run, Callback<T> done) {
+    EnsureSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
+    auto attempt = [this, collection, request = std::move(request), check, run = std::move(run)](
+                       RequestOptions stage, Callback<T> finish) {
+      const StatusOr<CollectionView> view = Resolve(collection, stage);
+      if (!view.ok()) return finish(view.status());
+      const Status allowed = CheckStrictly(*view->info, stage, [&](const StrictModeCheck& strict) {
+        return check(strict, request);
+      });
+      if (!allowed.ok()) return finish(allowed);
+      stage.origin = RequestOptions::Origin::kQuery;
+      run(request, std::move(stage), std::move(finish));
+    };
+    std::make_shared<SnapshotRead<T>>(&core_, std::move(options), std::move(attempt),
+                                      std::move(done))
+        ->Run();
   }
 
   Core core_;
 };
 
-void GatewayImpl::CreateCollection(CollectionConfig config, Deadline deadline,
+void GatewayImpl::CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
                                    Callback<rpc::CollectionInfo> done) {
   auto reply = Metered(Operation::kCreateCollection, std::move(done));
-  Status status = ValidateCollectionConfig(config);
+  Status status = ValidateCollectionConfig(settings.config);
+  if (status.ok()) status = ParseStrictMode(settings.notes.strict_mode).status();
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
   core_.placement().CreateCollection(
-      std::move(config), deadline,
+      std::move(settings), deadline,
       [this, deadline, reply = std::move(reply)](StatusOr<rpc::CollectionInfo> info) mutable {
         if (!info.ok()) return reply(std::move(info));
         AnswerWithNewMap(deadline, *std::move(info), std::move(reply));
@@ -158,15 +180,31 @@ void GatewayImpl::ChangeCluster(rpc::ClusterChange change, Deadline deadline,
   auto reply = Metered(index != nullptr ? Operation::kSetPayloadIndex : Operation::kChangeCluster,
                        std::move(done));
   Status status = NormalizeClusterChange(&change);
-  if (status.ok() && index != nullptr) {
-    // Placement goes by the names of collections alone, and gets the one that has the alias.
-    RequestOptions options;
-    status = AdmitWhole(&index->collection, &options, [&](const StrictModeCheck& strict) {
-      return index->index.has_value() ? strict.NewIndex(index->field) : OkStatus();
-    });
-  }
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
+  if (index != nullptr) return SetPayloadIndex(std::move(*index), deadline, std::move(reply));
+  SendChange(std::move(change), deadline, std::move(reply));
+}
+
+// Placement resolves no aliases and does not interpret strict mode.
+void GatewayImpl::SetPayloadIndex(rpc::SetPayloadIndex change, Deadline deadline,
+                                  Reply<uint64_t> reply) {
+  auto send = [this, change = std::move(change), deadline,
+               reply = std::move(reply)](StatusOr<rpc::ClusterMapPtr> map) mutable {
+    if (!map.ok()) return reply(map.status());
+    const CollectionView view = FindIn(*std::move(map), change.collection);
+    if (!view) return reply(CollectionNotFound(change.collection));
+    const Status allowed = CheckStrictly(*view.info, {}, [&](const StrictModeCheck& strict) {
+      return change.index.has_value() ? strict.NewIndex(change.field) : OkStatus();
+    });
+    if (!allowed.ok()) return reply(allowed);
+    change.collection = view->config.name;
+    SendChange(std::move(change), deadline, std::move(reply));
+  };
+  ReadCurrentMap(&core_, deadline, std::move(send));
+}
+
+void GatewayImpl::SendChange(rpc::ClusterChange change, Deadline deadline, Reply<uint64_t> reply) {
   core_.placement().ChangeCluster(
       std::move(change), deadline,
       [this, deadline, reply = std::move(reply)](StatusOr<uint64_t> version) mutable {
@@ -175,14 +213,10 @@ void GatewayImpl::ChangeCluster(rpc::ClusterChange change, Deadline deadline,
       });
 }
 
-// By the map at hand where placement decides nothing: no collection is made or dropped then, and
-// what asks for their points goes by it, too.
 void GatewayImpl::ListCollections(Deadline deadline,
                                   Callback<std::vector<rpc::CollectionInfo>> done) {
-  rpc::ClusterMapPtr known = core_.routing().Map();
-  auto list = [known, reply = Metered(Operation::kListCollections, std::move(done))](
+  auto list = [reply = Metered(Operation::kListCollections, std::move(done))](
                   StatusOr<rpc::ClusterMapPtr> map) mutable {
-    if (!map.ok() && known != nullptr) map = std::move(known);
     if (!map.ok()) return reply(map.status());
     std::vector<rpc::CollectionInfo> infos;
     for (const auto& [name, info] : (*map)->collections) infos.push_back(info);
@@ -190,40 +224,40 @@ void GatewayImpl::ListCollections(Deadline deadline,
               [](const auto& a, const auto& b) { return a.config.name < b.config.name; });
     reply(std::move(infos));
   };
-  deadline = ReadDeadline(deadline);
-  if (known != nullptr) {
-    const auto& known_status = core_.options().known_status;
-    if (known_status && !known_status().placement_trouble.empty()) {
-      return list(std::move(known));
-    }
-    deadline = std::min(deadline, core_.clock().Now() + kPlacementPatience);
-  }
-  core_.routing().Refresh(deadline, std::move(list));
+  ReadCurrentMap(&core_, ReadDeadline(deadline), std::move(list));
 }
 
 void GatewayImpl::GetCollection(std::string name, Deadline deadline,
                                 Callback<CollectionReport> done) {
-  RequestOptions options{.deadline = ReadDeadline(deadline), .consistency = Consistency::kEventual};
-  RunRequest(&core_, StatsKind(std::move(name), "", std::move(options),
-                               [reply = Metered(Operation::kGetCollection, std::move(done))](
-                                   StatusOr<CollectionReport> report) mutable {
-                                 reply(std::move(report));
-                               }));
-}
-
-void GatewayImpl::FindCollection(std::string name, Deadline deadline,
-                                 Callback<rpc::CollectionInfo> done) {
-  auto reply = Metered(Operation::kFindCollection, std::move(done));
-  if (const CollectionView known = core_.routing().Lookup(name)) return reply(*known.info);
+  auto reply = Metered(Operation::kGetCollection, std::move(done));
   Status status = ValidateCollectionName(name);
   if (!status.ok()) return reply(std::move(status));
-  core_.routing().Refresh(ReadDeadline(deadline), [name, reply = std::move(reply)](
-                                                      StatusOr<rpc::ClusterMapPtr> map) mutable {
-    if (!map.ok()) return reply(Annotate(map.status(), "looking for the collection"));
-    const CollectionView found = FindIn(*std::move(map), name);
-    if (!found) return reply(CollectionNotFound(name));
-    reply(*found.info);
-  });
+  RequestOptions options{.deadline = ReadDeadline(deadline)};
+  EnsureSnapshot(CatalogSnapshot::Pin::kNever, &options.catalog);
+  ConfirmName(
+      &core_, name, options,
+      [this, name, options, reply = std::move(reply)](const StatusOr<bool>& confirmed) mutable {
+        if (!confirmed.ok()) return reply(confirmed.status());
+        // Statistics are available without a quorum.
+        options.consistency = Consistency::kEventual;
+        RunRequest(&core_, StatsKind(name, "", std::move(options), std::move(reply)));
+      });
+}
+
+void GatewayImpl::FindCollection(std::string name, RequestOptions options,
+                                 Callback<rpc::CollectionInfo> done) {
+  auto reply = Metered(Operation::kFindCollection, std::move(done));
+  auto find = [this, name = std::move(name)](const RequestOptions& in,
+                                             Callback<rpc::CollectionInfo> finish) {
+    const StatusOr<CollectionView> view = Resolve(name, in);
+    view.ok() ? finish(*view->info) : finish(view.status());
+  };
+  if (options.catalog != nullptr) return find(options, std::move(reply));
+  options.deadline = ReadDeadline(options.deadline);
+  EnsureSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
+  std::make_shared<SnapshotRead<rpc::CollectionInfo>>(&core_, std::move(options), std::move(find),
+                                                      std::move(reply))
+      ->Run();
 }
 
 void GatewayImpl::Write(std::string collection, WriteOp op, RequestOptions options,
@@ -290,16 +324,20 @@ void GatewayImpl::Query(std::string collection, std::vector<QueryTree> queries, 
                       Metered(Operation::kQuery, std::move(done)));
   }
   auto reply = Metered(Operation::kQuery, Budgeted(collection, &options, std::move(done)));
-  Status status = AdmitWhole(&collection, &options, [&](const StrictModeCheck& strict) {
-    return strict.Queries(queries);
-  });
-  if (!status.ok()) return reply(std::move(status));
-  core_.Compute(TenantOf(collection), options.budget,
-                [this, collection, options, queries = std::move(queries),
-                 select = std::move(select), reply = std::move(reply)]() mutable {
-                  RunQueries(this, core_.limits(), std::move(collection), std::move(queries),
-                             std::move(select), std::move(options), std::move(reply));
-                });
+  const auto run = [this, collection, select](std::vector<QueryTree> trees,
+                                              const RequestOptions& stage,
+                                              Callback<SearchReport> finish) {
+    core_.Compute(TenantOf(collection), stage.budget,
+                  [=, this, trees = std::move(trees), finish = std::move(finish)]() mutable {
+                    RunQueries(this, core_.limits(), collection, std::move(trees), select, stage,
+                               std::move(finish));
+                  });
+  };
+  if (options.origin == RequestOptions::Origin::kQuery) {
+    return run(std::move(queries), options, std::move(reply));
+  }
+  RunStages<SearchReport>(collection, std::move(queries), std::move(options),
+                          std::mem_fn(&StrictModeCheck::Queries), run, std::move(reply));
 }
 
 void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select select,
@@ -307,22 +345,32 @@ void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select s
   options.deadline = ReadDeadline(options.deadline);
   done = Budgeted(collection, &options, std::move(done));
   auto reply = Metered(Operation::kQuery, std::move(done));
-  Status status = AdmitWhole(&collection, &options,
-                             [&](const StrictModeCheck& strict) { return strict.Groups(query); });
-  if (!status.ok()) return reply(std::move(status));
-  RunGroups(this, core_.limits(), std::move(collection), std::move(query), std::move(select),
-            std::move(options), std::move(reply));
+  const auto run = [this, collection, select](const GroupQuery& groups, const RequestOptions& stage,
+                                              Callback<GroupsReport> finish) {
+    auto search = [=, this, finish = std::move(finish)](bool /*is_confirmed*/) mutable {
+      RunGroups(this, core_.limits(), collection, groups, select, stage, std::move(finish));
+    };
+    if (groups.lookup_collection.empty()) return search(true);
+    // The lookup comes too late for a restart. If this fails, SnapshotRead asks placement.
+    ConfirmWithShards(&core_, groups.lookup_collection, stage, std::move(search));
+  };
+  RunStages<GroupsReport>(collection, std::move(query), std::move(options),
+                          std::mem_fn(&StrictModeCheck::Groups), run, std::move(reply));
 }
 
 void GatewayImpl::QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
                               Callback<Matrix> done) {
   options.deadline = ReadDeadline(options.deadline);
   done = Budgeted(collection, &options, std::move(done));
-  Status status = AdmitWhole(&collection, &options, [&](const StrictModeCheck& strict) {
-    return strict.Read(uint64_t{query.sample_count} * query.limit, query.filter);
-  });
-  if (!status.ok()) return done(std::move(status));
-  RunMatrix(this, collection, query, std::move(options), std::move(done));
+  RunStages<Matrix>(
+      collection, std::move(query), std::move(options),
+      [](const StrictModeCheck& strict, const MatrixQuery& matrix) {
+        return strict.Read(uint64_t{matrix.sample_count} * matrix.limit, matrix.filter);
+      },
+      [this, collection](const MatrixQuery& matrix, RequestOptions stage, auto finish) {
+        RunMatrix(this, collection, matrix, std::move(stage), std::move(finish));
+      },
+      std::move(done));
 }
 
 void GatewayImpl::ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) {

@@ -25,6 +25,8 @@
 
 namespace vectron::gateway {
 
+class CatalogSnapshot;
+
 struct RequestOptions {
   // kNoDeadline: the gateway's default.
   Deadline deadline = kNoDeadline;
@@ -49,6 +51,8 @@ struct RequestOptions {
   Origin origin = Origin::kClient;
   // Set by the gateway. All reads that make up a query share it.
   std::shared_ptr<Budget> budget = nullptr;
+  // The metadata that all stages of one client request share. Null: the request takes its own.
+  std::shared_ptr<CatalogSnapshot> catalog = nullptr;
 };
 
 // How a write ended. If every shard did it, `status` is OK and the lists are
@@ -148,17 +152,18 @@ class Gateway {
  public:
   virtual ~Gateway() = default;
 
-  virtual void CreateCollection(CollectionConfig config, Deadline deadline,
+  virtual void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
                                 Callback<rpc::CollectionInfo> done) = 0;
   virtual void DropCollection(std::string name, Deadline deadline, Callback<bool> done) = 0;
+  // Linearizable; UNAVAILABLE without placement.
   virtual void ListCollections(Deadline deadline,
                                Callback<std::vector<rpc::CollectionInfo>> done) = 0;
-  // COLLECTION_NOT_FOUND only after asking placement.
+  // The metadata is confirmed by placement, or by the collection's shards while placement is down.
   virtual void GetCollection(std::string name, Deadline deadline,
                              Callback<CollectionReport> done) = 0;
-  // The same from the cached routing, without the shards' sums: for handlers that
-  // need the settings to read a request.
-  virtual void FindCollection(std::string name, Deadline deadline,
+  // The same without the shards' sums. With `options.catalog` it only reads that snapshot, whose
+  // owner confirms it.
+  virtual void FindCollection(std::string name, RequestOptions options,
                               Callback<rpc::CollectionInfo> done) = 0;
 
   // The callback's Status is for requests refused whole before anything was sent

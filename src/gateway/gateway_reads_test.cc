@@ -138,7 +138,7 @@ TEST_F(GatewayReadsTest, AReadOfACollectionThatWasReplacedIsOneOfItsSuccessor) {
     ASSERT_TRUE(*Await<bool>(
         [&](auto done) { cluster_.DropCollection(kName, kNoDeadline, std::move(done)); }));
     ASSERT_TRUE(Await<rpc::CollectionInfo>([&](auto done) {
-                  cluster_.CreateCollection(Config(2), kNoDeadline, std::move(done));
+                  cluster_.CreateCollection({Config(2)}, kNoDeadline, std::move(done));
                 }).ok());
     // Each with the map of the one before.
     switch (round) {

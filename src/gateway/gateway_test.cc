@@ -252,28 +252,6 @@ TEST_F(GatewayTest, TheStatusIsWhatThisProcessKnowsWherePlacementDecidesNothing)
   trouble = "no majority";
   EXPECT_EQ(status()->cluster_id, "as known here");
   EXPECT_EQ(status()->placement_trouble, trouble);
-
-  // So are the collections, which nobody can change then.
-  Create(Config(1));
-  const auto names = [&] {
-    std::vector<std::string> found;
-    const auto list = Await<std::vector<rpc::CollectionInfo>>(
-        [&](auto done) { gateway->ListCollections(kNoDeadline, std::move(done)); });
-    for (const rpc::CollectionInfo& info : *list) found.push_back(info.config.name);
-    return found;
-  };
-  trouble.clear();
-  EXPECT_THAT(names(), ElementsAre(kName));
-  trouble = "no majority";
-  const int asked = cluster_.get_map_count();
-  EXPECT_THAT(names(), ElementsAre(kName));
-  EXPECT_EQ(cluster_.get_map_count(), asked);
-  // Who has no member of placement beside it learns of the trouble only by asking.
-  trouble.clear();
-  cluster_.FailMaps(MakeError(Reason::kDeadlineExceeded, "no answer"));
-  EXPECT_THAT(names(), ElementsAre(kName));
-  cluster_.FailMaps(OkStatus());
-  cluster_.ReleaseWatchers();
 }
 
 TEST_F(GatewayTest, ADamagedShardIsPartOfWhatACollectionIs) {
@@ -328,7 +306,7 @@ TEST_F(GatewayTest, UnknownCollectionIsAskedForBeforeItIsDenied) {
   // Created elsewhere, and the news is late.
   cluster_.HoldWatchers();
   ASSERT_TRUE(Await<rpc::CollectionInfo>([&](auto done) {
-                cluster_.CreateCollection(Config(2), kNoDeadline, std::move(done));
+                cluster_.CreateCollection({Config(2)}, kNoDeadline, std::move(done));
               }).ok());
   EXPECT_TRUE(Write(Line(0, 10))->status.ok());
   EXPECT_EQ(Count(), 10u);
@@ -381,12 +359,12 @@ TEST_F(GatewayTest, ADroppedCollectionIsGoneAndItsSuccessorIsFound) {
     cluster_.DropCollection(kName, kNoDeadline, std::move(done));
   };
   ASSERT_TRUE(*Await<bool>(drop));
-  EXPECT_EQ(ReasonOf(Write(Line(0, 1))->status), Reason::kCollectionNotFound);
+  EXPECT_EQ(ReasonOf(Write(Line(0, 1)).status()), Reason::kCollectionNotFound);
 
   // Again under its name with other settings, which our map does not know.
   CollectionConfig other = Config(2);
   const auto create = [&](auto done) {
-    cluster_.CreateCollection(other, kNoDeadline, std::move(done));
+    cluster_.CreateCollection({other}, kNoDeadline, std::move(done));
   };
   ASSERT_TRUE(Await<rpc::CollectionInfo>(create).ok());
   ASSERT_TRUE(Write(Line(0, 1))->status.ok());
@@ -399,9 +377,7 @@ TEST_F(GatewayTest, ADroppedCollectionIsGoneAndItsSuccessorIsFound) {
 
 TEST_F(GatewayTest, ItsOwnChangesOfCollectionsAreSeenAtOnce) {
   cluster_.HoldWatchers();
-  const auto find = [&](auto done) {
-    gateway_->FindCollection(kName, kNoDeadline, std::move(done));
-  };
+  const auto find = [&](auto done) { gateway_->FindCollection(kName, {}, std::move(done)); };
   EXPECT_EQ(ReasonOf(Await<rpc::CollectionInfo>(find).status()), Reason::kCollectionNotFound);
   Create(Config(2));
   EXPECT_TRUE(Await<rpc::CollectionInfo>(find).ok());
@@ -411,7 +387,7 @@ TEST_F(GatewayTest, ItsOwnChangesOfCollectionsAreSeenAtOnce) {
   EXPECT_THAT(report->info.shards, SizeIs(2));
   EXPECT_EQ(report->stats.point_count, 0u);
   const auto again = Await<rpc::CollectionInfo>(
-      [&](auto done) { gateway_->CreateCollection(Config(2), kNoDeadline, std::move(done)); });
+      [&](auto done) { gateway_->CreateCollection({Config(2)}, kNoDeadline, std::move(done)); });
   EXPECT_EQ(ReasonOf(again.status()), Reason::kCollectionExists);
   const auto drop = [&](auto done) {
     gateway_->DropCollection(kName, kNoDeadline, std::move(done));

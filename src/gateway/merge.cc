@@ -74,6 +74,19 @@ std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> SplitWrite(WriteOp op,
   return parts;
 }
 
+WriteOp JoinWrite(std::vector<WriteOp> pieces) {
+  WriteOp whole = std::move(pieces.front());
+  std::visit(
+      [&]<typename Op>(Op& typed) {
+        for (size_t i = 1; i < pieces.size(); ++i) {
+          for (auto& item : ItemsOf(std::get<Op>(pieces[i])))
+            ItemsOf(typed).push_back(std::move(item));
+        }
+      },
+      whole);
+  return whole;
+}
+
 std::vector<std::pair<const rpc::ShardInfo*, std::vector<PointId>>> SplitIds(
     std::vector<PointId> ids, const ShardPointers& shards) {
   std::vector<std::pair<const rpc::ShardInfo*, std::vector<PointId>>> parts;

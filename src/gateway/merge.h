@@ -19,6 +19,8 @@ std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> SplitWrite(WriteOp op,
                                                                   const ShardPointers& shards);
 std::vector<std::pair<const rpc::ShardInfo*, std::vector<PointId>>> SplitIds(
     std::vector<PointId> ids, const ShardPointers& shards);
+// Undoes SplitWrite, except for the order of points of different shards. `pieces` is not empty.
+WriteOp JoinWrite(std::vector<WriteOp> pieces);
 
 // The ids of the points that a write is about, each once, in order.
 std::vector<PointId> IdsOf(const WriteOp& op);

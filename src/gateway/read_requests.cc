@@ -246,15 +246,19 @@ void SearchKind::Begin(Core&, const CollectionView& collection) {
     if (changed.empty()) changed = queries_.all();
     changed[i].filter = std::move(filter);
   }
-  if (!changed.empty()) queries_ = std::move(changed);
+  sent_queries_ = changed.empty() ? queries_ : rpc::SharedQueries(std::move(changed));
+  ef_search_.clear();
+  for (const VectorConfig& vector : collection->config.vectors) {
+    ef_search_.push_back(vector.hnsw.ef_search);
+  }
   fetch_winners_ =
       collection->shards.size() > 1 && select_.anything() && attempt_ < kAttemptCountMax;
 }
 
 void SearchKind::Send(rpc::WorkerApi& worker, const Part<SearchKind>& part, Deadline deadline,
                       Callback<rpc::SearchResponse> done) const {
-  worker.Search({part.Route(), ReadFor(part.shard->id, options, deadline), queries_,
-                 fetch_winners_ ? Select{} : select_},
+  worker.Search({part.Route(), ReadFor(part.shard->id, options, deadline), sent_queries_,
+                 fetch_winners_ ? Select{} : select_, ef_search_},
                 std::move(done));
 }
 
@@ -448,7 +452,8 @@ Status ScrollKind::Validate(const rpc::CollectionInfo& info, const Limits&) cons
 }
 
 void ScrollKind::Begin(Core&, const CollectionView& collection) {
-  AddIndexOptions(collection->payload_schema, &query_.filter);
+  sent_query_ = query_;
+  AddIndexOptions(collection->payload_schema, &sent_query_.filter);
   // A page ends early rather than exceed the budget. A query has no next page, and needs it all.
   if (options.origin != RequestOptions::Origin::kQuery) {
     page_memory_bytes_max_ =
@@ -462,7 +467,7 @@ void ScrollKind::Begin(Core&, const CollectionView& collection) {
 
 void ScrollKind::Send(rpc::WorkerApi& worker, const Part<ScrollKind>& part, Deadline deadline,
                       Callback<rpc::ScrollResponse> done) const {
-  worker.Scroll({part.Route(), ReadFor(part.shard->id, options, deadline), query_,
+  worker.Scroll({part.Route(), ReadFor(part.shard->id, options, deadline), sent_query_,
                  fetch_records_ ? Select{} : select_, page_memory_bytes_max_},
                 std::move(done));
 }
@@ -527,13 +532,13 @@ StatsKind::StatsKind(std::string collection, std::string filter, RequestOptions 
 
 void StatsKind::Send(rpc::WorkerApi& worker, const Part<StatsKind>& part, Deadline deadline,
                      Callback<rpc::CountResponse> done) const {
-  worker.Count({part.Route(), ReadFor(part.shard->id, options, deadline), filter_},
+  worker.Count({part.Route(), ReadFor(part.shard->id, options, deadline), sent_filter_},
                std::move(done));
 }
 
 void StatsKind::Finish(Core&, const std::vector<Part<StatsKind>*>& parts) {
   CollectionReport report;
-  report.info = *parts[0]->collection.info;
+  report.info = *collection_.info;
   for (const Part<StatsKind>* part : parts) {
     if (const Status& status = part->outcome.status(); !status.ok()) {
       // What lasts is part of the answer.

@@ -86,6 +86,8 @@ class SearchKind : public RequestBase {
   void BeginAgainLater(Core& core);
 
   rpc::SharedQueries queries_;
+  rpc::SharedQueries sent_queries_ = queries_;  // with the index options of the current attempt
+  std::vector<uint32_t> ef_search_;
   Select select_;
   Reply<SearchReport> reply_;
   int attempt_ = 1;
@@ -153,6 +155,7 @@ class ScrollKind : public RequestBase {
                      RecordsReport report);
 
   ScrollQuery query_;
+  ScrollQuery sent_query_;  // with the index options of the current attempt
   Select select_;
   Reply<RecordsReport> reply_;
   int attempt_ = 1;
@@ -175,7 +178,9 @@ class StatsKind : public RequestBase {
     return ParseFilter(filter_).status();
   }
   void Begin(Core&, const CollectionView& collection) {
-    AddIndexOptions(collection->payload_schema, &filter_);
+    collection_ = collection;
+    sent_filter_ = filter_;
+    AddIndexOptions(collection->payload_schema, &sent_filter_);
   }
   Everything TakeWhole() const { return {}; }
   std::vector<std::pair<const rpc::ShardInfo*, Everything>> Split(
@@ -189,7 +194,9 @@ class StatsKind : public RequestBase {
   void Fail(Core&, Status status) { done_(std::move(status)); }
 
  private:
+  CollectionView collection_;
   std::string filter_;
+  std::string sent_filter_;  // with the index options of the current attempt
   Callback<CollectionReport> done_;
 };
 

@@ -33,6 +33,11 @@ CollectionView FindIn(rpc::ClusterMapPtr map, std::string_view name) {
   return view;
 }
 
+CollectionView FindSame(rpc::ClusterMapPtr map, const rpc::CollectionInfo& collection) {
+  CollectionView view = FindIn(std::move(map), collection.config.name);
+  return view && view->id == collection.id ? view : CollectionView();
+}
+
 RoutingTable::RoutingTable(const Options& options)
     : options_(options), watch_backoff_(kBackoffMin) {}
 

@@ -25,6 +25,9 @@ struct CollectionView {
 // By its name, or an alias.
 CollectionView FindIn(rpc::ClusterMapPtr map, std::string_view name);
 
+// The same collection in another map, whatever its aliases are there. Empty if it was dropped.
+CollectionView FindSame(rpc::ClusterMapPtr map, const rpc::CollectionInfo& collection);
+
 // The gateway's copy of the cluster's map, kept new by watching placement's. What it
 // says may be outdated at any moment: workers refuse what was routed by an old
 // epoch, and RefreshPast then brings a newer map. Thread-safe.
@@ -47,8 +50,6 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
 
   // Null before the first map arrived.
   rpc::ClusterMapPtr Map() const;
-  // By the map at hand.
-  CollectionView Lookup(std::string_view name) const { return FindIn(Map(), name); }
 
   // Asks placement, so that the answer shows every change made before the call.
   void Refresh(Deadline deadline, Callback<rpc::ClusterMapPtr> done);

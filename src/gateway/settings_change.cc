@@ -8,7 +8,7 @@
 namespace vectron::gateway {
 namespace {
 
-constexpr int kAttemptsMax = 8;
+constexpr int kAttemptsMax = 64;
 
 struct Change {
   Gateway& gateway;
@@ -25,15 +25,16 @@ void Order(const std::shared_ptr<Change>& change, const rpc::CollectionSettings&
   rpc::CollectionSettings to = from;
   Status status = change->alter(&to);
   if (!status.ok()) return change->done(std::move(status));
-  change->gateway.ChangeCluster(rpc::ChangeSettings{from, std::move(to)}, change->deadline,
-                                [change](StatusOr<uint64_t> version) {
-                                  // Most likely they are others by now.
-                                  const bool may_go_on =
-                                      ReasonOf(version.status()) == Reason::kUnavailable;
-                                  if (may_go_on && ++change->attempts < kAttemptsMax)
-                                    return Try(change);
-                                  change->done(std::move(version));
-                                });
+  change->gateway.ChangeCluster(
+      rpc::ChangeSettings{from, std::move(to)}, change->deadline,
+      [change](StatusOr<uint64_t> version) {
+        if (ReasonOf(version.status()) != Reason::kStaleEpoch) {
+          return change->done(std::move(version));
+        }
+        if (++change->attempts < kAttemptsMax) return Try(change);
+        change->done(
+            MakeError(Reason::kUnavailable, "too many concurrent changes of the settings"));
+      });
 }
 
 void Try(const std::shared_ptr<Change>& change) {

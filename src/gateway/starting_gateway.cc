@@ -31,10 +31,10 @@ Gateway* StartingGateway::OpenOr(Callback<T>* done) {
   return gateway;
 }
 
-void StartingGateway::CreateCollection(CollectionConfig config, Deadline deadline,
+void StartingGateway::CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
                                        Callback<rpc::CollectionInfo> done) {
   if (Gateway* gateway = OpenOr(&done)) {
-    gateway->CreateCollection(std::move(config), deadline, std::move(done));
+    gateway->CreateCollection(std::move(settings), deadline, std::move(done));
   }
 }
 
@@ -56,10 +56,10 @@ void StartingGateway::GetCollection(std::string name, Deadline deadline,
   }
 }
 
-void StartingGateway::FindCollection(std::string name, Deadline deadline,
+void StartingGateway::FindCollection(std::string name, RequestOptions options,
                                      Callback<rpc::CollectionInfo> done) {
   if (Gateway* gateway = OpenOr(&done)) {
-    gateway->FindCollection(std::move(name), deadline, std::move(done));
+    gateway->FindCollection(std::move(name), std::move(options), std::move(done));
   }
 }
 

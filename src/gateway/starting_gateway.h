@@ -20,12 +20,12 @@ class StartingGateway final : public Gateway {
   // The error that requests get before Open.
   Status Starting() const;
 
-  void CreateCollection(CollectionConfig config, Deadline deadline,
+  void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
                         Callback<rpc::CollectionInfo> done) override;
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
   void ListCollections(Deadline deadline, Callback<std::vector<rpc::CollectionInfo>> done) override;
   void GetCollection(std::string name, Deadline deadline, Callback<CollectionReport> done) override;
-  void FindCollection(std::string name, Deadline deadline,
+  void FindCollection(std::string name, RequestOptions options,
                       Callback<rpc::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, RequestOptions options,
              Callback<WriteReport> done) override;

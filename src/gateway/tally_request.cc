@@ -34,8 +34,10 @@ Status TallyKind::Validate(const rpc::CollectionInfo& info, const Limits&) const
 }
 
 void TallyKind::Begin(Core&, const CollectionView& collection) {
-  AddIndexOptions(collection->payload_schema, &query_.filter);
-  auto* of = std::get_if<FieldTally>(&query_.of);
+  sent_query_ = query_;
+  AddIndexOptions(collection->payload_schema, &sent_query_.filter);
+  limit_ = 0;
+  auto* of = std::get_if<FieldTally>(&sent_query_.of);
   if (of == nullptr) return;
   of->merges_uuids = HasUuidIndex(collection->payload_schema, of->path);
   if (collection->shards.size() == 1) return;
@@ -45,7 +47,8 @@ void TallyKind::Begin(Core&, const CollectionView& collection) {
 
 void TallyKind::Send(rpc::WorkerApi& worker, const Part<TallyKind>& part, Deadline deadline,
                      Callback<rpc::TallyResponse> done) const {
-  worker.Tally({part.Route(), ReadFor(part.shard->id, options, deadline), query_}, std::move(done));
+  worker.Tally({part.Route(), ReadFor(part.shard->id, options, deadline), sent_query_},
+               std::move(done));
 }
 
 void TallyKind::Finish(Core&, const std::vector<Part<TallyKind>*>& all) {

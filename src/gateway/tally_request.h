@@ -33,6 +33,7 @@ class TallyKind : public RequestBase {
 
  private:
   TallyQuery query_;
+  TallyQuery sent_query_;  // with the index options of the current attempt
   Reply<TallyReport> reply_;
   uint32_t limit_ = 0;  // of a FieldTally; 0: none
 };

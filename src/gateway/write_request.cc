@@ -30,6 +30,16 @@ Status ValidateSession(const WriteSession& session) {
   return OkStatus();
 }
 
+// Null for a kind of write that has none.
+std::string* ConditionOf(WriteOp* op) {
+  return std::visit(
+      [](auto& body) -> std::string* {
+        if constexpr (requires { body.condition; }) return &body.condition;
+        return nullptr;
+      },
+      *op);
+}
+
 // "point 3", "points 3, "a", 17 and 4 more".
 std::string Describe(const std::vector<PointId>& ids) {
   constexpr size_t kShown = 5;
@@ -77,17 +87,19 @@ Status WriteKind::Validate(const rpc::CollectionInfo& info, const Limits& limits
 }
 
 void WriteKind::Begin(Core& core, const CollectionView& collection) {
-  std::visit(
-      [&](auto& op) {
-        if constexpr (requires { op.condition; }) {
-          AddIndexOptions(collection->payload_schema, &op.condition);
-        }
-      },
-      op_);
-  session_ = options.write_session;
+  if (std::string* condition = ConditionOf(&op_)) {
+    condition_ = *condition;
+    AddIndexOptions(collection->payload_schema, condition);
+  }
+  if (session_.session == 0) session_ = options.write_session;
   if (session_.session != 0) return;
   ticket_ = core.sessions().Begin();
   session_ = ticket_.identity;
+}
+
+void WriteKind::PutBack(std::vector<WriteOp> pieces) {
+  op_ = JoinWrite(std::move(pieces));
+  if (std::string* condition = ConditionOf(&op_)) *condition = std::move(condition_);
 }
 
 std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> WriteKind::Split(
@@ -150,6 +162,9 @@ void WriteKind::Finish(Core& core, const std::vector<Part<WriteKind>*>& parts) {
   reply_.Answer(std::move(report), outcome);
 }
 
-void WriteKind::Fail(Core&, Status status) { reply_(std::move(status)); }
+void WriteKind::Fail(Core& core, Status status) {
+  if (ticket_.identity.session != 0) core.sessions().End(ticket_);
+  reply_(std::move(status));
+}
 
 }  // namespace vectron::gateway

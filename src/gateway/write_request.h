@@ -20,6 +20,7 @@ class WriteKind : public RequestBase {
   Status Validate(const rpc::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
   WriteOp TakeWhole() { return std::move(op_); }
+  void PutBack(std::vector<WriteOp> pieces);
   std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> Split(WriteOp op,
                                                                const ShardPointers& shards) const;
   void Send(rpc::WorkerApi& worker, const Part<WriteKind>& part, Deadline deadline,
@@ -30,6 +31,7 @@ class WriteKind : public RequestBase {
 
  private:
   WriteOp op_;
+  std::string condition_;  // of op_, as the client sent it
   Reply<WriteReport> reply_;
   WriteSession session_;
   WriteSessions::Ticket ticket_;  // unless the client has a session of its own

@@ -9,6 +9,8 @@ vectron_library(vectron_placement
     driver.cc
     driver_duties.cc
     driver_requests.cc
+    fenced_change.cc
+    fencing.cc
     group_client.cc
     labels.cc
     lag_meter.cc
@@ -31,6 +33,7 @@ if(VECTRON_BUILD_TESTS)
       catalog_test.cc
       cluster_change_test.cc
       collection_plan_test.cc
+      fencing_test.cc
       lag_meter_test.cc
       liveness_test.cc
       operator_orders_test.cc

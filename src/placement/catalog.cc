@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/json_object.h"
+#include "placement/fencing.h"
 
 namespace vectron::placement {
 namespace {
@@ -280,9 +281,20 @@ StatusOr<CommandResult> Apply(const ChangeAliases& command, int64_t, Catalog* ca
   return CommandResult{0, ++catalog->map_version};
 }
 
+Status CheckNote(std::string_view what, std::string_view json) {
+  if (json.empty()) return OkStatus();
+  return Annotate(ValidateJsonObject(json, {.bytes_max = rpc::kCollectionNotesBytesMax}), what);
+}
+
+Status CheckNotes(const rpc::CollectionNotes& notes) {
+  VECTRON_RETURN_IF_ERROR(CheckNote("metadata", notes.metadata));
+  return CheckNote("strict_mode_config", notes.strict_mode);
+}
+
 StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, Catalog* catalog) {
   if (catalog->cluster_id.empty()) return NotInitialised();
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(command.config));
+  VECTRON_RETURN_IF_ERROR(CheckNotes(command.notes));
   if (command.config.replication_factor == 0) return NoReplicationFactor();
   const auto existing = catalog->collections.find(command.config.name);
   if (existing != catalog->collections.end()) {
@@ -299,6 +311,7 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
   info.id = catalog->next_collection;
   catalog->next_collection = CollectionId(info.id.value() + 1);
   info.config = command.config;
+  info.notes = command.notes;
   info.config.shard_count = static_cast<uint32_t>(command.placements.size());
   info.created_at_ms = time_ms;
   const std::vector<HashRange> ranges = SplitHashSpace(info.config.shard_count);
@@ -357,18 +370,12 @@ Status CheckSameShards(const CollectionConfig& from, const CollectionConfig& to)
       fmt::format("collection '{}' cannot get such settings any more", from.name));
 }
 
-Status CheckNote(std::string_view what, std::string_view json) {
-  if (json.empty()) return OkStatus();
-  return Annotate(ValidateJsonObject(json, {.bytes_max = rpc::kCollectionNotesBytesMax}), what);
-}
-
 StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* catalog) {
   const auto found = catalog->collections.find(command.from.config.name);
   if (found == catalog->collections.end()) return CollectionNotFound(command.from.config.name);
   VECTRON_RETURN_IF_ERROR(CheckSameShards(command.from.config, command.to.config));
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(command.to.config));
-  VECTRON_RETURN_IF_ERROR(CheckNote("metadata", command.to.notes.metadata));
-  VECTRON_RETURN_IF_ERROR(CheckNote("strict_mode_config", command.to.notes.strict_mode));
+  VECTRON_RETURN_IF_ERROR(CheckNotes(command.to.notes));
   if (command.to.config.replication_factor == 0) return NoReplicationFactor();
   rpc::CollectionInfo& info = found->second;
   const rpc::CollectionSettings present{info.config, info.notes};
@@ -539,11 +546,55 @@ StatusOr<CommandResult> Apply(const RecoverShard& command, int64_t, Catalog* cat
   return CommandResult{heir.replica.value(), ++catalog->map_version};
 }
 
+StatusOr<CommandResult> Apply(const RaiseFences& command, int64_t, Catalog* catalog) {
+  const uint64_t version = catalog->map_version + 1;
+  for (const auto& [name, scope] : command.scopes) {
+    const auto found = catalog->collections.find(name);
+    if (found == catalog->collections.end() || found->second.changing >= scope) continue;
+    found->second.changing = scope;
+    for (rpc::ShardInfo& shard : found->second.shards) {
+      shard.fence.RaiseTo({scope == FenceScope::kAll ? version : 0, version});
+    }
+    catalog->map_version = version;
+  }
+  return CommandResult{0, catalog->map_version};
+}
+
+// Returns whether any mark was cleared.
+bool ClearMarks(const FenceVersions& fences, Catalog* catalog) {
+  bool cleared = false;
+  for (const auto& [name, version] : fences) {
+    const auto found = catalog->collections.find(name);
+    if (found == catalog->collections.end() || found->second.fence_version() != version) continue;
+    cleared |= std::exchange(found->second.changing, FenceScope::kNone) != FenceScope::kNone;
+  }
+  return cleared;
+}
+
+StatusOr<CommandResult> Apply(const AbortChanges& command, int64_t, Catalog* catalog) {
+  if (ClearMarks(command.fences, catalog)) ++catalog->map_version;
+  return CommandResult{0, catalog->map_version};
+}
+
+StatusOr<CommandResult> ApplyBody(const Command& command, Catalog* catalog) {
+  return std::visit([&](const auto& body) { return Apply(body, command.time_ms, catalog); },
+                    command.body);
+}
+
 }  // namespace
 
 StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog) {
-  return std::visit([&](const auto& body) { return Apply(body, command.time_ms, catalog); },
-                    command.body);
+  if (!command.enforced_fences.has_value()) return ApplyBody(command, catalog);
+  Catalog changed = *catalog;
+  VECTRON_ASSIGN_OR_RETURN(const CommandResult result, ApplyBody(command, &changed));
+  VECTRON_ASSIGN_OR_RETURN(const FenceVersions needed,
+                           RaisedFences(RequiredFences(*catalog, changed), *catalog));
+  if (needed != *command.enforced_fences) {
+    return MakeError(Reason::kStaleEpoch, "the change needs other fences by now");
+  }
+  ClearMarks(needed, &changed);
+  *catalog = std::move(changed);
+  return result;
 }
 
 Status CollectionExists(const CollectionConfig& config, const CollectionConfig& existing) {

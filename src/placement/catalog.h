@@ -82,6 +82,7 @@ struct CreateCollection {
   // The workers that get a replica, one list a shard, in the order of the ranges; fewer than
   // the replication factor where there are not so many.
   std::vector<std::vector<NodeId>> placements;
+  rpc::CollectionNotes notes = {};
 
   bool operator==(const CreateCollection&) const = default;
 };
@@ -147,6 +148,24 @@ struct RecoverShard {
   bool operator==(const RecoverShard&) const = default;
 };
 
+// Both by collection name.
+using FenceScopes = std::map<std::string, FenceScope>;
+using FenceVersions = std::map<std::string, uint64_t>;
+
+// Marks collections as changing and raises their shards' fences to the new map version.
+struct RaiseFences {
+  FenceScopes scopes;
+
+  bool operator==(const RaiseFences&) const = default;
+};
+
+// Clears the marks of collections that still have these fences. The fences stay.
+struct AbortChanges {
+  FenceVersions fences;
+
+  bool operator==(const AbortChanges&) const = default;
+};
+
 using rpc::ChangeAliases;
 using rpc::ChangeSettings;
 using rpc::SetPayloadIndex;
@@ -155,8 +174,11 @@ struct Command {
   int64_t time_ms = 0;  // wall time at the proposer
   std::variant<InitCluster, RegisterNode, SetNodeState, CreateCollection, DropCollection,
                SetReplicationFactor, ChangePlacement, UpdateReplicas, SetPayloadIndex, RecoverShard,
-               ChangeSettings, ChangeAliases>
+               ChangeSettings, ChangeAliases, RaiseFences, AbortChanges>
       body;
+  // If set, the command fails with STALE_EPOCH unless these are exactly the fences that it needs;
+  // success clears their collections' marks.
+  std::optional<FenceVersions> enforced_fences = {};
 
   bool operator==(const Command&) const = default;
 };

@@ -46,6 +46,8 @@ void ToProto(const rpc::CollectionInfo& info, pb::Collection* out) {
     s->set_version(shard.epoch.version);
     s->set_conf_version(shard.epoch.conf_version);
     ToProto(shard.replicas, s->mutable_replicas());
+    s->set_fence_by_name(shard.fence.by_name);
+    s->set_fence_by_alias(shard.fence.by_alias);
   }
   out->set_created_at_ms(info.created_at_ms);
   for (const auto& [field, index] : info.payload_schema) {
@@ -54,6 +56,7 @@ void ToProto(const rpc::CollectionInfo& info, pb::Collection* out) {
     FillPayloadIndex(index, entry->mutable_index());
   }
   for (const std::string& alias : info.aliases) out->add_aliases(alias);
+  out->set_changing(static_cast<uint32_t>(info.changing));
 }
 
 StatusOr<rpc::CollectionInfo> FromProto(const pb::Collection& in) {
@@ -67,6 +70,7 @@ StatusOr<rpc::CollectionInfo> FromProto(const pb::Collection& in) {
   if (info.config.replication_factor == 0) return Malformed("replication factor");
   info.created_at_ms = in.created_at_ms();
   info.aliases = {in.aliases().begin(), in.aliases().end()};
+  VECTRON_ASSIGN_OR_RETURN(info.changing, FenceScopeOf(in.changing()));
   for (const pb::PayloadField& entry : in.payload_schema()) {
     VECTRON_ASSIGN_OR_RETURN(info.payload_schema[entry.field()], FromProto(entry.index()));
   }
@@ -77,6 +81,7 @@ StatusOr<rpc::CollectionInfo> FromProto(const pb::Collection& in) {
     shard.collection = info.id;
     shard.range = {s.first(), s.last()};
     shard.epoch = {s.version(), s.conf_version()};
+    shard.fence = {s.fence_by_name(), s.fence_by_alias()};
     VECTRON_ASSIGN_OR_RETURN(shard.replicas, FromProto(s.replicas()));
     if (s.first() != expected_first || s.last() < s.first()) return Malformed("shard range");
     expected_first = s.last() + 1;  // 0 after the last one

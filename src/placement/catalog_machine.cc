@@ -12,8 +12,8 @@ namespace {
 
 constexpr std::string_view kMagic = "VTRNCATL";
 // 2 has payload indexes, and names of collections that the first knew for malformed; 3 has the
-// generations of the nodes' directories, and changes of members that are taken back.
-constexpr uint32_t kFormat = 3;
+// generations of the nodes' directories, and changes of members that are taken back; 4 has fences.
+constexpr uint32_t kFormat = 4;
 constexpr uint32_t kFirstFormat = 1;
 constexpr std::string_view kFileName = "/catalog";
 
@@ -76,6 +76,18 @@ rpc::ClusterMapPtr CatalogMachine::Map() const {
 
 StatusOr<std::vector<consensus::ApplyResult>> CatalogMachine::Apply(
     std::span<const consensus::CommittedEntry> entries) {
+  // Skipping a command that other replicas understand would diverge silently, so the replica stops.
+  // Decoding comes first to leave the state untouched in that case.
+  std::vector<Command> commands(entries.size());
+  for (size_t i = 0; i < entries.size(); ++i) {
+    if (entries[i].command.empty()) continue;
+    StatusOr<Command> command = DecodeCommand(entries[i].command);
+    if (!command.ok()) {
+      return Annotate(command.status(),
+                      fmt::format("placement log index {}", entries[i].index.value()));
+    }
+    commands[i] = *std::move(command);
+  }
   std::vector<consensus::ApplyResult> results;
   results.reserve(entries.size());
   rpc::ClusterMapPtr changed;
@@ -83,9 +95,9 @@ StatusOr<std::vector<consensus::ApplyResult>> CatalogMachine::Apply(
   {
     MutexLock lock(mutex_);
     Catalog next = *catalog_;
-    for (const consensus::CommittedEntry& entry : entries) {
-      results.push_back(ApplyEntry(entry, &next));
-      applied_ = entry.index;
+    for (size_t i = 0; i < entries.size(); ++i) {
+      results.push_back(ApplyEntry(entries[i], commands[i], &next));
+      applied_ = entries[i].index;
     }
     if (next.map_version != catalog_->map_version) map_ = changed = MakeClusterMap(next);
     // Not all of it is a part of the map.
@@ -98,14 +110,11 @@ StatusOr<std::vector<consensus::ApplyResult>> CatalogMachine::Apply(
 }
 
 consensus::ApplyResult CatalogMachine::ApplyEntry(const consensus::CommittedEntry& entry,
-                                                  Catalog* next) {
+                                                  const Command& command, Catalog* next) {
   if (entry.command.empty()) return std::string();
   if (auto before = sessions_.Find(entry.session)) return *std::move(before);
   consensus::ApplyResult result = std::string();
-  const StatusOr<Command> command = DecodeCommand(entry.command);
-  if (!command.ok()) {
-    result = command.status();
-  } else if (const auto applied = ApplyCommand(*command, next); applied.ok()) {
+  if (const auto applied = ApplyCommand(command, next); applied.ok()) {
     result = EncodeResult(*applied);
   } else {
     result = applied.status();

@@ -56,8 +56,8 @@ class CatalogMachine : public consensus::StateMachine {
   explicit CatalogMachine(Options options);
 
   // The result of one entry; `next` is what the batch has made of the catalogue.
-  consensus::ApplyResult ApplyEntry(const consensus::CommittedEntry& entry, Catalog* next)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  consensus::ApplyResult ApplyEntry(const consensus::CommittedEntry& entry, const Command& command,
+                                    Catalog* next) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Replaces the whole state.
   Status Load(CheckpointState state);
   CheckpointState Save() const;

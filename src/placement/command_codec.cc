@@ -61,7 +61,7 @@ StatusOr<SetNodeState> Decode(const pb::SetNodeState& in) {
 
 void Encode(const CreateCollection& command, pb::Command* out) {
   pb::CreateCollection* body = out->mutable_create_collection();
-  ToProto(command.config, body->mutable_settings());
+  ToProto(rpc::CollectionSettings{command.config, command.notes}, body->mutable_settings());
   for (const std::vector<NodeId>& nodes : command.placements) {
     pb::ShardPlacement* placement = body->add_placements();
     for (const NodeId node : nodes) placement->add_nodes(node.value());
@@ -69,8 +69,8 @@ void Encode(const CreateCollection& command, pb::Command* out) {
 }
 
 StatusOr<CreateCollection> Decode(const pb::CreateCollection& in) {
-  CreateCollection command;
-  VECTRON_ASSIGN_OR_RETURN(command.config, FromProto(in.settings()));
+  VECTRON_ASSIGN_OR_RETURN(rpc::CollectionSettings settings, SettingsFromProto(in.settings()));
+  CreateCollection command{std::move(settings.config), {}, std::move(settings.notes)};
   for (const pb::ShardPlacement& placement : in.placements()) {
     std::vector<NodeId>& nodes = command.placements.emplace_back();
     for (const uint64_t node : placement.nodes()) nodes.push_back(NodeId(node));
@@ -203,6 +203,43 @@ StatusOr<ChangeAliases> Decode(const pb::ChangeAliases& in) {
   return command;
 }
 
+void Encode(const RaiseFences& command, pb::Command* out) {
+  pb::RaiseFences* body = out->mutable_raise_fences();
+  for (const auto& [collection, scope] : command.scopes) {
+    pb::RaiseFences::Entry* entry = body->add_entries();
+    entry->set_collection(collection);
+    entry->set_scope(static_cast<uint32_t>(scope));
+  }
+}
+
+StatusOr<RaiseFences> Decode(const pb::RaiseFences& in) {
+  RaiseFences command;
+  for (const pb::RaiseFences::Entry& entry : in.entries()) {
+    VECTRON_ASSIGN_OR_RETURN(command.scopes[entry.collection()], FenceScopeOf(entry.scope()));
+  }
+  return command;
+}
+
+void ToProto(const FenceVersions& fences, pb::FenceVersions* out) {
+  for (const auto& [collection, version] : fences) {
+    pb::FenceVersions::Entry* entry = out->add_entries();
+    entry->set_collection(collection);
+    entry->set_version(version);
+  }
+}
+
+FenceVersions FromProto(const pb::FenceVersions& in) {
+  FenceVersions fences;
+  for (const auto& entry : in.entries()) fences[entry.collection()] = entry.version();
+  return fences;
+}
+
+void Encode(const AbortChanges& command, pb::Command* out) {
+  ToProto(command.fences, out->mutable_abort_changes());
+}
+
+StatusOr<AbortChanges> Decode(const pb::FenceVersions& in) { return AbortChanges{FromProto(in)}; }
+
 template <typename Message>
 Status DecodeInto(const Message& in, Command* command) {
   auto body = Decode(in);
@@ -237,6 +274,10 @@ Status DecodeBody(const pb::Command& in, Command* command) {
       return DecodeInto(in.change_settings(), command);
     case pb::Command::kChangeAliases:
       return DecodeInto(in.change_aliases(), command);
+    case pb::Command::kRaiseFences:
+      return DecodeInto(in.raise_fences(), command);
+    case pb::Command::kAbortChanges:
+      return DecodeInto(in.abort_changes(), command);
     case pb::Command::COMMAND_NOT_SET:
       break;
   }
@@ -249,12 +290,20 @@ std::string EncodeCommand(const Command& command) {
   pb::Command out;
   out.set_time_ms(command.time_ms);
   std::visit([&](const auto& body) { Encode(body, &out); }, command.body);
+  if (command.enforced_fences.has_value()) {
+    ToProto(*command.enforced_fences, out.mutable_enforced_fences());
+  }
   return Serialize(out);
 }
 
 StatusOr<Command> DecodeCommand(std::string_view bytes) {
-  VECTRON_ASSIGN_OR_RETURN(const pb::Command in, Parse<pb::Command>(bytes, "command"));
+  VECTRON_ASSIGN_OR_RETURN(pb::Command in, Parse<pb::Command>(bytes, "command"));
+  // Ignoring a field that other replicas act on would make this one diverge.
+  const size_t size = in.ByteSizeLong();
+  in.DiscardUnknownFields();
+  if (in.ByteSizeLong() != size) return Malformed("command (of a later version?)");
   Command command;
+  if (in.has_enforced_fences()) command.enforced_fences = FromProto(in.enforced_fences());
   command.time_ms = in.time_ms();
   VECTRON_RETURN_IF_ERROR(DecodeBody(in, &command));
   return command;

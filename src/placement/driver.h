@@ -12,6 +12,7 @@
 #include "common/timer_queue.h"
 #include "placement/catalog_machine.h"
 #include "placement/cluster_view.h"
+#include "placement/fenced_change.h"
 #include "placement/group_client.h"
 #include "placement/lag_meter.h"
 #include "placement/liveness.h"
@@ -35,7 +36,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
   Status Start();
   void Stop(bool with_checkpoint);
 
-  void CreateCollection(CollectionConfig config, Deadline deadline,
+  void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
                         Callback<rpc::CollectionInfo> done);
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done);
   void GetMap(Deadline deadline, Callback<rpc::ClusterMapPtr> done);
@@ -48,7 +49,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
 
  private:
   struct CreateCall {
-    CollectionConfig config;
+    rpc::CollectionSettings settings;
     Deadline deadline;
     Answer<rpc::CollectionInfo> answer;
   };
@@ -122,6 +123,8 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void RunScheduler();
   void OnUpdated(uint64_t known_version, const StatusOr<CommandResult>& result);
   void AnswerPending();
+  // Clears the marks that failed changes and earlier leaders left behind.
+  void AbortAbandonedChanges();
   void UpdateGauges(bool is_leader);
   void ShowShards(const ClusterView& view, const Plan& plan, Duration lag);
   ClusterView MakeView(const Catalog& catalog) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -134,6 +137,9 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void BeginCreation(const std::shared_ptr<CreateCall>& call);
   void PlanCreation(const std::shared_ptr<CreateCall>& call, const CatalogPtr& catalog);
   void OnCreated(const std::shared_ptr<CreateCall>& call, const StatusOr<CommandResult>& result);
+  // Proposes `body` once the fences that it needs, if any, are enforced.
+  void CommitFenced(decltype(Command::body) body, const Catalog& catalog, FencedChange::Mode mode,
+                    Deadline deadline, Callback<CommandResult> done);
   void Decide(const std::shared_ptr<ChangeCall>& call);
   // Nothing was done, for a reason that may pass before the deadline.
   void DecideLater(const std::shared_ptr<ChangeCall>& call, const Status& why);
@@ -161,6 +167,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
   std::atomic<bool> in_a_hurry_{false};
   std::atomic<bool> catching_up_{false};
   std::atomic<bool> changing_members_{false};
+  std::atomic<bool> aborting_{false};
   std::atomic<bool> updating_{false};    // an UpdateReplicas is on its way
   std::atomic<bool> look_again_{false};  // something changed meanwhile
 

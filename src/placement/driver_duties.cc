@@ -77,6 +77,7 @@ void Driver::RunDuties() {
       is_due = Now() >= next_schedule_;
     }
     if (is_due) Lead();
+    AbortAbandonedChanges();
   }
   AnswerPending();
   UpdateGauges(is_leader);
@@ -88,6 +89,7 @@ void Driver::CheckWatchers(const StatusOr<consensus::GroupStatus>& group) {
     return watchers_->SetTrouble(
         MakeError(Reason::kUnavailable, "this process is no member of placement any more"));
   }
+  if (!group->health.ok()) return watchers_->SetTrouble(group->health);
   if (group->leader.has_value()) last_led_ = Now();
   const bool is_left_alone = Now() - last_led_ > kLeaderlessMax;
   watchers_->SetTrouble(
@@ -259,13 +261,31 @@ void Driver::OnUpdated(uint64_t known_version, const StatusOr<CommandResult>& re
 }
 
 void Driver::AnswerPending() {
-  const CatalogPtr catalog = machine_->Current();
   PendingChanges::Answers answers;
   {
     MutexLock lock(mutex_);
-    if (pending_.size() > 0) answers = pending_.Collect(*catalog, liveness_, Now());
+    if (pending_.size() == 0) return;
+    // Read under the lock, so that the catalog is as new as every waiting change.
+    answers = pending_.Collect(*machine_->Current(), liveness_, Now());
+    if (!leadership_.has_value()) {
+      // Heartbeats go to the new leader now, and so will the caller.
+      const auto failed = pending_.FailFences(NotLeader(kPlacementGroup, std::nullopt));
+      answers.insert(answers.end(), failed.begin(), failed.end());
+    }
   }
   for (const std::function<void()>& answer : answers) answer();
+}
+
+// Hitting a change between two of its steps is harmless: it starts over.
+void Driver::AbortAbandonedChanges() {
+  AbortChanges abort;
+  {
+    MutexLock lock(mutex_);
+    abort.fences = pending_.AbandonedFences(*machine_->Current());
+  }
+  if (abort.fences.empty() || aborting_.exchange(true)) return;
+  client_->Change(Timed(std::move(abort)), Now() + kUpdateTimeout,
+                  [self = shared_from_this()](const auto&) { self->aborting_ = false; });
 }
 
 void Driver::ShowShards(const ClusterView& view, const Plan& plan, Duration lag) {

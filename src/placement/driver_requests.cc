@@ -18,6 +18,7 @@ constexpr std::chrono::seconds kHearingTime{3};
 // What an operator put somewhere is not moved for the sake of balance before this.
 constexpr std::chrono::hours kPinTime{1};
 constexpr std::chrono::minutes kTransferTimeMax{1};
+constexpr std::chrono::minutes kFenceTimeMax{1};
 // How long a new process may take to answer at the address that it gives.
 constexpr std::chrono::seconds kCallBackTimeMax{2};
 
@@ -32,11 +33,12 @@ Status ValidateRegistration(const rpc::RegisterRequest& request) {
   return ValidateLabels(request.labels);
 }
 
-// Of a collection that names none.
+// For a collection that names none. Draining workers count: a drain is usually temporary, and the
+// factor is permanent.
 uint32_t DefaultReplicationFactor(const Catalog& catalog) {
   const auto workers =
       std::count_if(catalog.nodes.begin(), catalog.nodes.end(), [](const auto& node) {
-        return node.second.roles.worker && node.second.state == rpc::NodeState::kUp;
+        return node.second.roles.worker && node.second.state != rpc::NodeState::kRemoved;
       });
   return workers >= 3 ? 3 : 1;
 }
@@ -84,13 +86,13 @@ Status Driver::RefuseIfBusy() {
                    {{"retry_after_ms", "1000"}});
 }
 
-void Driver::CreateCollection(CollectionConfig config, Deadline deadline,
+void Driver::CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
                               Callback<rpc::CollectionInfo> done) {
-  Status status = ValidateCollectionConfig(config);
+  Status status = ValidateCollectionConfig(settings.config);
   if (status.ok()) status = RefuseIfBusy();
   if (!status.ok()) return done(std::move(status));
   BeginCreation(std::make_shared<CreateCall>(
-      CreateCall{std::move(config), deadline, Answer(std::move(done))}));
+      CreateCall{std::move(settings), deadline, Answer(std::move(done))}));
 }
 
 void Driver::BeginCreation(const std::shared_ptr<CreateCall>& call) {
@@ -102,9 +104,9 @@ void Driver::BeginCreation(const std::shared_ptr<CreateCall>& call) {
 }
 
 void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const CatalogPtr& catalog) {
-  const auto existing = catalog->collections.find(call->config.name);
+  const auto existing = catalog->collections.find(call->settings.config.name);
   if (existing != catalog->collections.end()) {
-    return call->answer(CollectionExists(call->config, existing->second.config));
+    return call->answer(CollectionExists(call->settings.config, existing->second.config));
   }
   const Status leader = CheckLeader();  // only the leader knows who is alive
   if (!leader.ok()) return call->answer(leader);
@@ -113,7 +115,7 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
                                   fmt::format("the cluster has {} collections, which is the limit",
                                               catalog->collections.size())));
   }
-  CollectionConfig config = call->config;
+  CollectionConfig config = call->settings.config;
   if (config.replication_factor == 0) {
     config.replication_factor = DefaultReplicationFactor(*catalog);
   }
@@ -130,7 +132,8 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
     return;
   }
   if (!placements.ok()) return call->answer(placements.status());
-  auto body = vectron::placement::CreateCollection{std::move(config), *std::move(placements)};
+  auto body = vectron::placement::CreateCollection{std::move(config), *std::move(placements),
+                                                   call->settings.notes};
   client_->Change(Timed(std::move(body)), call->deadline,
                   [self = shared_from_this(), call](const StatusOr<CommandResult>& result) {
                     self->OnCreated(call, result);
@@ -144,10 +147,18 @@ void Driver::OnCreated(const std::shared_ptr<CreateCall>& call,
     return BeginCreation(call);
   }
   if (!result.ok()) return call->answer(result.status());
+  auto answer = [call](StatusOr<rpc::CollectionInfo> info) {
+    // SHUTTING_DOWN would claim that nothing was done, and the retry would get COLLECTION_EXISTS.
+    if (ReasonOf(info.status()) == Reason::kShuttingDown) {
+      info = MakeError(Reason::kOutcomeUnknown,
+                       "the collection was created, but placement stopped before it was ready");
+    }
+    call->answer(std::move(info));
+  };
   {
     MutexLock lock(mutex_);
-    pending_.AddCreation(call->config.name, CollectionId(result->id), call->deadline,
-                         [call](auto info) { call->answer(std::move(info)); });
+    pending_.AddCreation(call->settings.config.name, CollectionId(result->id), call->deadline,
+                         std::move(answer));
   }
   timers_.RunAt(call->deadline, [self = shared_from_this()] { self->AnswerPending(); });
   AnswerPending();
@@ -158,33 +169,45 @@ void Driver::DropCollection(std::string name, Deadline deadline, Callback<bool> 
   if (status.ok()) status = RefuseIfBusy();
   if (!status.ok()) return done(std::move(status));
   auto answer = std::make_shared<Answer<bool>>(std::move(done));
-  const auto self = shared_from_this();
-  const auto wait = [self, answer, deadline](const StatusOr<CommandResult>& result) {
-    if (!result.ok()) return (*answer)(result.status());
-    if (result->id == 0) return (*answer)(false);
-    const Deadline until = std::min(deadline, self->Now() + self->options_.drop_wait_max);
-    std::vector<NodeId> nodes;
-    const CatalogPtr catalog = self->machine_->Current();
-    for (const auto& [node, info] : catalog->nodes) {
-      if (info.roles.worker && info.state != rpc::NodeState::kRemoved) nodes.push_back(node);
-    }
+  client_->Read(deadline, [self = shared_from_this(), answer, name = std::move(name),
+                           deadline](const StatusOr<CatalogPtr>& catalog) {
+    if (!catalog.ok()) return (*answer)(catalog.status());
+    if (!(*catalog)->collections.contains(name)) return (*answer)(false);
+    const Status leader = self->CheckLeader();  // only the leader hears of fences
+    if (!leader.ok()) return (*answer)(leader);
+    self->CommitFenced(vectron::placement::DropCollection{name}, **catalog,
+                       FencedChange::Mode::kAbort, deadline,
+                       [answer](const StatusOr<CommandResult>& result) {
+                         if (!result.ok()) return (*answer)(result.status());
+                         (*answer)(result->id != 0);
+                       });
+  });
+}
+
+void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog,
+                          FencedChange::Mode mode, Deadline deadline,
+                          Callback<CommandResult> done) {
+  // Leaves time to commit, or to tell the caller that nothing was changed.
+  const Duration wait_max =
+      mode == FencedChange::Mode::kForce ? options_.fence_timeout : kFenceTimeMax;
+  const Deadline until = Now() + std::min((deadline - Now()) / 4 * 3, wait_max);
+  auto await_fences = [self = shared_from_this(), until](FenceScopes scopes,
+                                                         Callback<FenceVersions> enforced) {
     {
       MutexLock lock(self->mutex_);
-      self->pending_.AddDrop(std::move(nodes), result->map_version, until,
-                             [answer](auto dropped) { (*answer)(std::move(dropped)); });
+      if (!self->stopped_) {
+        self->pending_.AddFences(std::move(scopes), self->Now() + self->options_.fence_timeout,
+                                 until, std::exchange(enforced, nullptr));
+      }
     }
+    if (enforced) return enforced(MakeError(Reason::kShuttingDown, "placement is shutting down"));
     self->timers_.RunAt(until, [self] { self->AnswerPending(); });
     self->AnswerPending();
   };
-  client_->Read(deadline, [self, answer, name = std::move(name), deadline,
-                           wait](const StatusOr<CatalogPtr>& catalog) {
-    if (!catalog.ok()) return (*answer)(catalog.status());
-    if (!(*catalog)->collections.contains(name)) return (*answer)(false);
-    // Whoever answers has to know which workers serve it still.
-    const Status leader = self->CheckLeader();
-    if (!leader.ok()) return (*answer)(leader);
-    self->client_->Change(self->Timed(vectron::placement::DropCollection{name}), deadline, wait);
-  });
+  std::make_shared<FencedChange>(
+      FencedChange::Environment{environment_.clock, client_, std::move(await_fences)},
+      Timed(std::move(body)), mode, deadline, std::move(done))
+      ->Start(catalog);
 }
 
 void Driver::GetMap(Deadline deadline, Callback<rpc::ClusterMapPtr> done) {
@@ -231,19 +254,24 @@ void Driver::CarryOut(const std::shared_ptr<ChangeCall>& call, const Catalog& ca
     return may_change ? DecideLater(call, order.status()) : call->answer(order.status());
   }
   if (!order->command.has_value()) return OnCarriedOut(call, order->pin, catalog.map_version);
-  const bool must_change = std::holds_alternative<UpdateReplicas>(*order->command);
-  client_->Change(Timed(*std::move(order->command)), call->deadline,
-                  [self = shared_from_this(), call, must_change,
-                   pin = order->pin](const StatusOr<CommandResult>& result) {
-                    const bool is_late = ReasonOf(result.status()) == Reason::kStaleEpoch ||
-                                         (result.ok() && must_change && result->id == 0);
-                    if (is_late) {
-                      return self->DecideLater(call, MakeError(Reason::kUnavailable,
-                                                               "the cluster changes all the time"));
-                    }
-                    if (!result.ok()) return call->answer(result.status());
-                    self->OnCarriedOut(call, pin, result->map_version);
-                  });
+  const bool must_change =
+      std::holds_alternative<UpdateReplicas>(*order->command) ||
+      std::holds_alternative<vectron::placement::DropCollection>(*order->command);
+  const auto mode = std::holds_alternative<rpc::ForceDropCollection>(call->change)
+                        ? FencedChange::Mode::kForce
+                        : FencedChange::Mode::kAbort;
+  CommitFenced(*std::move(order->command), catalog, mode, call->deadline,
+               [self = shared_from_this(), call, must_change,
+                pin = order->pin](const StatusOr<CommandResult>& result) {
+                 const bool is_late = ReasonOf(result.status()) == Reason::kStaleEpoch ||
+                                      (result.ok() && must_change && result->id == 0);
+                 if (is_late) {
+                   return self->DecideLater(
+                       call, MakeError(Reason::kUnavailable, "the cluster changes all the time"));
+                 }
+                 if (!result.ok()) return call->answer(result.status());
+                 self->OnCarriedOut(call, pin, result->map_version);
+               });
 }
 
 void Driver::DecideLater(const std::shared_ptr<ChangeCall>& call, const Status& why) {

@@ -109,6 +109,9 @@ void GroupClient::TryRead(const std::shared_ptr<ReadCall>& call) {
 void GroupClient::Change(const Command& command, Deadline deadline, Callback<CommandResult> done) {
   auto call = std::make_shared<ChangeCall>(command, deadline, std::move(done));
   call->start = environment_.clock->Now();
+  // An undecodable entry would stop every replica.
+  const Status decodable = DecodeCommand(call->command).status();
+  if (!decodable.ok()) return call->answer(InvalidArgument(std::string(decodable.message())));
   {
     MutexLock lock(mutex_);
     call->session = {session_, next_sequence_++, 0};

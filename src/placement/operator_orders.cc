@@ -86,8 +86,13 @@ StatusOr<Order> Decide(const rpc::ChangeSettings& change, const ClusterView& vie
   if (present == change.to) return Order{};  // asked again
   if (present == change.from) return Order{change, {}};
   return MakeError(
-      Reason::kUnavailable,
+      Reason::kStaleEpoch,
       fmt::format("the settings of collection '{}' were changed by somebody else", name));
+}
+
+StatusOr<Order> Decide(const rpc::ForceDropCollection& change, const ClusterView& view) {
+  if (!view.catalog().collections.contains(change.name)) return CollectionNotFound(change.name);
+  return Order{DropCollection{change.name}, {}};
 }
 
 StatusOr<Order> Decide(const rpc::ChangeAliases& change, const ClusterView&) {

@@ -8,6 +8,8 @@
 #include <optional>
 #include <utility>
 
+#include "placement/fencing.h"
+
 namespace vectron::placement {
 namespace {
 
@@ -34,11 +36,28 @@ std::optional<StatusOr<rpc::CollectionInfo>> CreationOutcome(const std::string& 
                   unled->id.value()));
 }
 
-bool NobodyServes(const std::vector<NodeId>& nodes, uint64_t map_version, const Liveness& liveness,
-                  TimePoint now) {
-  return std::all_of(nodes.begin(), nodes.end(), [&](NodeId node) {
-    return !liveness.IsAlive(node, now) || liveness.MapVersion(node) >= map_version;
-  });
+// Nothing while a shard may still commit its fence.
+std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes,
+                                                    Deadline leaderless_deadline, Deadline deadline,
+                                                    const Catalog& catalog,
+                                                    const Liveness& liveness, TimePoint now) {
+  StatusOr<FenceVersions> fences = RaisedFences(scopes, catalog);
+  if (!fences.ok()) return fences;
+  bool is_complete = true;
+  for (const auto& [name, scope] : scopes) {
+    for (const rpc::ShardInfo& shard : catalog.collections.at(name).shards) {
+      if (EnforcesFence(shard, liveness)) continue;
+      is_complete = false;
+      if (now < deadline && (now < leaderless_deadline || liveness.HasLeader(shard, now))) continue;
+      return FenceFailed(
+          fmt::format("nothing was changed: shard {} of collection '{}' did not confirm the change "
+                      "in time. If it has lost its quorum for good, recover the shard or drop the "
+                      "collection with force=true",
+                      shard.id.value(), name));
+    }
+  }
+  if (!is_complete) return std::nullopt;
+  return fences;
 }
 
 // Nothing while the old leader leads.
@@ -70,9 +89,29 @@ void PendingChanges::AddCreation(std::string name, CollectionId id, Deadline dea
   creations_.push_back({std::move(name), id, deadline, Answer(std::move(done))});
 }
 
-void PendingChanges::AddDrop(std::vector<NodeId> nodes, uint64_t map_version, Deadline deadline,
-                             Callback<bool> done) {
-  drops_.push_back({std::move(nodes), map_version, deadline, Answer(std::move(done))});
+void PendingChanges::AddFences(FenceScopes scopes, Deadline leaderless_deadline, Deadline deadline,
+                               Callback<FenceVersions> done) {
+  fence_waits_.push_back(
+      {std::move(scopes), leaderless_deadline, deadline, Answer(std::move(done))});
+}
+
+FenceVersions PendingChanges::AbandonedFences(const Catalog& catalog) const {
+  FenceVersions fences;
+  for (const auto& [name, info] : catalog.collections) {
+    if (info.changing != FenceScope::kNone) fences[name] = info.fence_version();
+  }
+  for (const FenceWait& wait : fence_waits_) {
+    for (const auto& [name, scope] : wait.scopes) fences.erase(name);
+  }
+  return fences;
+}
+
+PendingChanges::Answers PendingChanges::FailFences(const Status& status) {
+  Answers answers;
+  for (FenceWait& wait : std::exchange(fence_waits_, {})) {
+    answers.push_back(Answering<FenceVersions>(std::move(wait.answer), status));
+  }
+  return answers;
 }
 
 void PendingChanges::AddTransfer(ShardId shard, NodeId node, Deadline deadline,
@@ -94,15 +133,15 @@ PendingChanges::Answers PendingChanges::Collect(const Catalog& catalog, const Li
     }
   }
   creations_ = std::move(creations);
-  std::vector<Drop> drops;
-  for (Drop& drop : drops_) {
-    if (now >= drop.deadline || NobodyServes(drop.nodes, drop.map_version, liveness, now)) {
-      answers.push_back(Answering<bool>(std::move(drop.answer), true));
+  for (FenceWait& wait : std::exchange(fence_waits_, {})) {
+    auto outcome =
+        FenceOutcome(wait.scopes, wait.leaderless_deadline, wait.deadline, catalog, liveness, now);
+    if (outcome.has_value()) {
+      answers.push_back(Answering(std::move(wait.answer), *std::move(outcome)));
     } else {
-      drops.push_back(std::move(drop));
+      fence_waits_.push_back(std::move(wait));
     }
   }
-  drops_ = std::move(drops);
   std::vector<Transfer> transfers;
   for (Transfer& transfer : transfers_) {
     auto outcome =

@@ -14,8 +14,8 @@
 
 namespace vectron::placement {
 
-// Creations that wait until every shard has a leader, drops that wait until no
-// worker serves the shards, and transfers of leadership that wait until they are made. Not
+// Creations that wait until every shard has a leader, metadata changes that wait for
+// their fences, and transfers of leadership that wait until they are made. Not
 // thread-safe: its owner calls Collect when something changed, and runs what it returns without
 // holding locks.
 class PendingChanges {
@@ -24,9 +24,15 @@ class PendingChanges {
 
   void AddCreation(std::string name, CollectionId id, Deadline deadline,
                    Callback<rpc::CollectionInfo> done);
-  // Until those of `nodes` that are alive have reported on a map of `map_version`.
-  void AddDrop(std::vector<NodeId> nodes, uint64_t map_version, Deadline deadline,
-               Callback<bool> done);
+  // Until every shard of the collections enforces its fence; answers with those fences.
+  // STALE_EPOCH if a collection loses its mark. FenceFailed at `deadline`, or from
+  // `leaderless_deadline` on if an outstanding shard has no leader.
+  void AddFences(FenceScopes scopes, Deadline leaderless_deadline, Deadline deadline,
+                 Callback<FenceVersions> done);
+  // Collections that are marked as changing although no change waits for them.
+  FenceVersions AbandonedFences(const Catalog& catalog) const;
+  // Takes out all changes that wait for fences, to fail with `status`.
+  Answers FailFences(const Status& status);
 
   // Until `node` leads the shard. Answers with the map's version then.
   void AddTransfer(ShardId shard, NodeId node, Deadline deadline, Callback<uint64_t> done);
@@ -34,7 +40,7 @@ class PendingChanges {
   // Takes out what is complete or at its deadline.
   Answers Collect(const Catalog& catalog, const Liveness& liveness, TimePoint now);
 
-  size_t size() const { return creations_.size() + drops_.size() + transfers_.size(); }
+  size_t size() const { return creations_.size() + fence_waits_.size() + transfers_.size(); }
 
  private:
   struct Creation {
@@ -43,11 +49,11 @@ class PendingChanges {
     Deadline deadline;
     Answer<rpc::CollectionInfo> answer;
   };
-  struct Drop {
-    std::vector<NodeId> nodes;
-    uint64_t map_version;
+  struct FenceWait {
+    FenceScopes scopes;
+    Deadline leaderless_deadline;
     Deadline deadline;
-    Answer<bool> answer;
+    Answer<FenceVersions> answer;
   };
 
   struct Transfer {
@@ -58,7 +64,7 @@ class PendingChanges {
   };
 
   std::vector<Creation> creations_;
-  std::vector<Drop> drops_;
+  std::vector<FenceWait> fence_waits_;
   std::vector<Transfer> transfers_;
 };
 

@@ -20,9 +20,9 @@ class PlacementImpl final : public Placement {
 
   void Stop() override { driver_->Stop(/*with_checkpoint=*/true); }
 
-  void CreateCollection(CollectionConfig config, Deadline deadline,
+  void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
                         Callback<rpc::CollectionInfo> done) override {
-    driver_->CreateCollection(std::move(config), deadline, std::move(done));
+    driver_->CreateCollection(std::move(settings), deadline, std::move(done));
   }
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override {
     driver_->DropCollection(std::move(name), deadline, std::move(done));

@@ -45,8 +45,8 @@ struct PlacementOptions {
   std::chrono::milliseconds worker_alive_timeout{5000};
   // After this long its replicas are replaced.
   std::chrono::milliseconds repair_after{30'000};
-  // DropCollection waits at most this long for workers to stop serving.
-  std::chrono::milliseconds drop_wait_max{5000};
+  // How long a metadata change waits for the fence of a shard without a leader.
+  std::chrono::milliseconds fence_timeout{5000};
   size_t watcher_count_max = 4096;  // calls of WatchMap that wait
   size_t change_count_max = 1024;   // creations, drops and orders under way
   size_t collection_count_max = 10'000;

@@ -197,7 +197,7 @@ class PlacementGroupTest : public ::testing::Test {
     std::atomic<bool> done = false;
     Thread caller("caller", ThreadPriority::kNormal, [&] {
       const auto info = AskLeader<rpc::CollectionInfo>([&](Placement& placement, auto answer) {
-        placement.CreateCollection(Config(name, 2), DeadlineIn(seconds(10)), std::move(answer));
+        placement.CreateCollection({Config(name, 2)}, DeadlineIn(seconds(10)), std::move(answer));
       });
       // The answer to a creation whose leader ended may be lost; then it exists.
       EXPECT_TRUE(info.ok() || ReasonOf(info.status()) == Reason::kCollectionExists)
@@ -300,7 +300,7 @@ TEST_F(PlacementGroupTest, FollowersServeTheMapAndNameTheLeader) {
   EXPECT_TRUE(MapAt(follower)->collections.contains("a"));
 
   const auto created = SyncCall<rpc::CollectionInfo>([&](auto done) {
-    At(follower).CreateCollection(Config("b"), DeadlineIn(seconds(5)), std::move(done));
+    At(follower).CreateCollection({Config("b")}, DeadlineIn(seconds(5)), std::move(done));
   });
   EXPECT_EQ(LeaderHint(created.status()), leader) << created.status();
   const auto status = SyncCall<rpc::ClusterStatus>(

@@ -116,6 +116,9 @@ TEST_F(PlacementTest, TheReplicationFactorFollowsFromTheWorkersUnlessNamed) {
   const rpc::CollectionInfo three = Created(Config("three", 1, 0));
   EXPECT_EQ(three.config.replication_factor, 3u);
   EXPECT_EQ(three.shards[0].replicas.size(), 3u);
+  ASSERT_TRUE(Submit(rpc::DrainNode{NodeId(3)}).ok());
+  Create(Config("draining", 1, 0), milliseconds(500)).IgnoreError();
+  EXPECT_EQ(Map()->collections.at("draining").config.replication_factor, 3u);
 }
 
 TEST_F(PlacementTest, RegistrationErrorsAreClear) {
@@ -159,46 +162,51 @@ TEST_F(PlacementTest, NewProcessesAreTakenInWhereTheyCanBeReached) {
   EXPECT_TRUE(Register(RequestOf(1, "", "db1:6335")).ok());
 }
 
-TEST_F(PlacementTest, DropWaitsUntilNobodyServesTheShards) {
+TEST_F(PlacementTest, DropBecomesVisibleOnlyAfterItsFence) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   EXPECT_EQ(*Drop("a"), false);
   Created(Config("a"));
-  const uint64_t version = Map()->version;
   auto dropped = std::async(std::launch::async, [&] { return Drop("a"); });
-  while (Map()->collections.contains("a")) {
-  }
+  while (Map()->collections.at("a").changing == FenceScope::kNone) std::this_thread::yield();
+  ASSERT_TRUE(Heartbeat({NodeId(1), Map()->version, {}}).ok());  // the map alone is not enough
   EXPECT_EQ(dropped.wait_for(milliseconds(50)), std::future_status::timeout);
-  ASSERT_TRUE(Heartbeat({NodeId(1), version, {}}).ok());  // has not seen the drop yet
-  EXPECT_EQ(dropped.wait_for(milliseconds(50)), std::future_status::timeout);
-  ASSERT_TRUE(Heartbeat({NodeId(1), Map()->version, {}}).ok());
-  EXPECT_EQ(*dropped.get(), true);
+  EXPECT_TRUE(Map()->collections.contains("a"));
+  EXPECT_EQ(*WithFences([&] { return dropped.get(); }), true);
   EXPECT_EQ(*Drop("a"), false);
 }
 
-TEST_F(PlacementTest, DropDoesNotWaitForWorkersThatAreGone) {
-  options_.worker_alive_timeout = milliseconds(100);
+TEST_F(PlacementTest, DropWithoutAQuorumNeedsForce) {
+  options_.fence_timeout = milliseconds(1);
   Crash();
   StartProcess();
   ASSERT_TRUE(Register(RequestOf(1)).ok());
-  Created(Config("a"));
-  const TimePoint begin = SystemClock().Now();
-  EXPECT_EQ(*Drop("a"), true);
-  EXPECT_LT(SystemClock().Now() - begin, seconds(3));
+  auto created = StartCreate(Config("a"));  // never gets a leader
+  EXPECT_TRUE(IsFenceFailure(Drop("a").status()));
+  EXPECT_TRUE(Map()->collections.contains("a"));
+  EXPECT_TRUE(Submit(rpc::ForceDropCollection{"a"}).ok());
+  EXPECT_EQ(ReasonOf(created.get().status()), Reason::kCollectionNotFound);
 }
 
-TEST_F(PlacementTest, DropDuringCreationEndsTheCreation) {
+TEST_F(PlacementTest, ANewLeaderAbortsAnInterruptedChange) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
-  auto created = StartCreate(Config("a"));
-  auto dropped = std::async(std::launch::async, [&] { return Drop("a"); });
-  EXPECT_EQ(ReasonOf(created.get().status()), Reason::kCollectionNotFound);
-  ASSERT_TRUE(Heartbeat({NodeId(1), Map()->version, {}}).ok());
-  EXPECT_EQ(*dropped.get(), true);
+  Created(Config("a"));
+  placement_->DropCollection("a", In(seconds(60)),
+                             [](auto dropped) { EXPECT_FALSE(dropped.ok()); });
+  while (Map()->collections.at("a").changing == FenceScope::kNone) std::this_thread::yield();
+  Crash();
+  StartProcess();
+  const Deadline deadline = In(seconds(30));
+  while (Map()->collections.at("a").changing != FenceScope::kNone) {
+    ASSERT_LT(SystemClock().Now(), deadline);
+    std::this_thread::yield();
+  }
+  EXPECT_GT(Map()->collections.at("a").fence_version(), 0u);
 }
 
 // Many creations and drops of few names at once: each name is created once between two
 // drops, and the map ends as the answers say.
 TEST_F(PlacementTest, RacesOfCreationAndDrop) {
-  options_.drop_wait_max = milliseconds(1);
+  options_.fence_timeout = milliseconds(1);
   Crash();
   StartProcess();
   ASSERT_TRUE(Register(RequestOf(1)).ok());
@@ -219,7 +227,7 @@ TEST_F(PlacementTest, RacesOfCreationAndDrop) {
           if (reason == Reason::kOutcomeUnknown || reason == Reason::kCollectionNotFound) {
             ++balance[n];
           }
-        } else if (*Drop(name)) {
+        } else if (Submit(rpc::ForceDropCollection{name}).ok()) {
           --balance[n];
         }
       }
@@ -235,15 +243,9 @@ TEST_F(PlacementTest, AllMetadataSurvivesRestarts) {
   ASSERT_TRUE(Register(RequestOf(1, "", "h:1", {{"zone", "a"}})).ok());
   Created(Config("kept", 3));
   Created(Config("dropped", 1));
-  auto drop = std::async(std::launch::async, [&] { return Drop("dropped"); });
-  while (Map()->collections.contains("dropped")) {
-  }
-  HeartbeatAsLeader(NodeId(1));
-  ASSERT_EQ(*drop.get(), true);
-  const auto indexed = SyncCall<uint64_t>([&](auto done) {
-    placement_->ChangeCluster(
-        rpc::SetPayloadIndex{"kept", "a.b[]", PayloadIndex{.type = PayloadType::kUuid}},
-        In(seconds(10)), std::move(done));
+  ASSERT_EQ(*WithFences([&] { return Drop("dropped"); }), true);
+  const auto indexed = WithFences([&] {
+    return Submit(rpc::SetPayloadIndex{"kept", "a.b[]", PayloadIndex{.type = PayloadType::kUuid}});
   });
   const rpc::ClusterMapPtr before = Map();
   EXPECT_EQ(*indexed, before->version);
@@ -351,7 +353,7 @@ TEST_F(PlacementTest, StopAnswersWhatWaits) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   auto created = StartCreate(Config("a"));
   placement_->Stop();
-  EXPECT_EQ(ReasonOf(created.get().status()), Reason::kShuttingDown);
+  EXPECT_EQ(ReasonOf(created.get().status()), Reason::kOutcomeUnknown);
   EXPECT_EQ(ReasonOf(Create(Config("b")).status()), Reason::kShuttingDown);
   EXPECT_FALSE(host_->IsRunning(kPlacementGroup));
 }
@@ -435,15 +437,15 @@ TEST_F(PlacementTest, CheckpointsOfOlderFormatsAreRead) {
   const std::string path = dir_ + "/catalog";
   constexpr std::string_view kMagic = "VTRNCATL";
   const auto content = *ReadWholeFile(path);
-  const auto payload = UnwrapChecked(kMagic, 3, *content, path);
+  const auto payload = UnwrapChecked(kMagic, 4, *content, path);
   ASSERT_TRUE(payload.ok()) << payload.status();
-  for (const uint32_t older : {1, 2}) {
+  for (const uint32_t older : {1, 2, 3}) {
     ASSERT_TRUE(WriteFileAtomically(path, WrapWithChecksum(kMagic, older, *payload)).ok());
     StartProcess();
     EXPECT_EQ(Map()->cluster_id, cluster_id);
     Crash();
   }
-  ASSERT_TRUE(WriteFileAtomically(path, WrapWithChecksum(kMagic, 4, *payload)).ok());
+  ASSERT_TRUE(WriteFileAtomically(path, WrapWithChecksum(kMagic, 5, *payload)).ok());
   host_ = std::make_unique<SlowHost>(NodeId(1), disk_);
   const auto newer = Placement::Start(options_, {&SystemClock(), host_.get(), metrics_.get()});
   EXPECT_EQ(ReasonOf(newer.status()), Reason::kIncompatibleFormat);
@@ -477,6 +479,18 @@ TEST_F(PlacementTest, TheMachineAppliesARetryOnceEvenAfterACheckpoint) {
   const auto results = machine->Apply({&retry, 1});
   EXPECT_EQ(DecodeResult(*(*results)[0])->id, 2u);
   EXPECT_EQ(machine->Current()->nodes.size(), 2u);
+}
+
+TEST_F(PlacementTest, TheMachineStopsAtACommandThatItCannotDecode) {
+  auto machine = *CatalogMachine::Open({.dir = dir_ + "/machine", .on_map = {}});
+  const std::string init = EncodeCommand({1, InitCluster{"c1", testing::Founders(1)}});
+  const std::string unknown_field = "\xf8\x07\x01";
+  for (const std::string& bad : {std::string("\xff"), unknown_field, init + unknown_field}) {
+    const consensus::CommittedEntry entries[] = {Entry(1, init, 1), Entry(2, bad, 2)};
+    EXPECT_FALSE(machine->Apply(entries).ok());
+    EXPECT_EQ(machine->AppliedIndex(), LogIndex(0));
+    EXPECT_EQ(*machine->Current(), Catalog());
+  }
 }
 
 TEST_F(PlacementTest, ASnapshotCarriesAllOfTheState) {

@@ -66,6 +66,11 @@ void ToProto(const rpc::CollectionSettings& settings, pb::CollectionSettings* ou
   out->set_strict_mode(settings.notes.strict_mode);
 }
 
+StatusOr<FenceScope> FenceScopeOf(uint32_t value) {
+  if (value > static_cast<uint32_t>(FenceScope::kAll)) return Malformed("fence scope");
+  return static_cast<FenceScope>(value);
+}
+
 StatusOr<rpc::CollectionSettings> SettingsFromProto(const pb::CollectionSettings& in) {
   rpc::CollectionSettings settings;
   VECTRON_ASSIGN_OR_RETURN(settings.config, FromProto(in));

@@ -32,6 +32,8 @@ StatusOr<CollectionConfig> FromProto(const pb::CollectionSettings& in);
 void ToProto(const rpc::CollectionSettings& settings, pb::CollectionSettings* out);
 StatusOr<rpc::CollectionSettings> SettingsFromProto(const pb::CollectionSettings& in);
 
+StatusOr<FenceScope> FenceScopeOf(uint32_t value);
+
 // A value of a later version is not taken for one of ours.
 StatusOr<PayloadIndex> FromProto(const vectron::internal::PayloadIndex& in);
 

@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/collection.h"
 #include "common/data_ops.h"
+#include "common/fence.h"
 #include "common/ids.h"
 #include "common/payload/index.h"
 #include "common/string_map.h"
@@ -44,6 +45,8 @@ struct ShardInfo {
   // conf_version names the membership that `replicas` ask for: all but those that leave.
   Epoch epoch;
   std::vector<ShardReplica> replicas;
+  // The shard's leader commits it to the log. The same for all shards of a collection.
+  Fence fence = {};
 
   bool operator==(const ShardInfo&) const = default;
 };
@@ -66,6 +69,10 @@ struct CollectionInfo {
   PayloadSchema payload_schema;
   CollectionNotes notes;
   std::vector<std::string> aliases = {};  // other names that it is found by, in order
+  // A change is being prepared: requests in this scope must not be resolved from a cached map.
+  FenceScope changing = FenceScope::kNone;
+
+  uint64_t fence_version() const { return shards.front().fence.version(); }
 
   bool operator==(const CollectionInfo&) const = default;
 };
@@ -144,7 +151,8 @@ struct ReplicaReport {
   // Of a leader: the membership that its group has reached (Epoch::conf_version).
   uint64_t conf_version = 0;
   ShardStats stats;
-  std::string failure = {};  // why it cannot serve (the rest is then empty); empty: it does
+  std::string failure = {};    // why it cannot serve (the rest is then empty); empty: it does
+  uint64_t fence_version = 0;  // of the last fence that it applied
 };
 
 struct HeartbeatRequest {
@@ -251,13 +259,13 @@ struct SetPayloadIndex {
 
 struct CollectionSettings {
   CollectionConfig config;
-  CollectionNotes notes;
+  CollectionNotes notes = {};
 
   bool operator==(const CollectionSettings&) const = default;
 };
 
 // Gives a collection other settings: of its config, those that shards are not made with.
-// INVALID_ARGUMENT for others; UNAVAILABLE if they are not `from` any more.
+// INVALID_ARGUMENT for others; STALE_EPOCH if they are not `from` any more.
 struct ChangeSettings {
   CollectionSettings from;
   CollectionSettings to;
@@ -321,10 +329,15 @@ struct AddPlacementMember {
 struct RemovePlacementMember {
   NodeId node;
 };
+// Drops a collection even if a shard cannot commit the fence. Replicas that are cut off rather than
+// lost keep serving gateways on their side until they reach placement. COLLECTION_NOT_FOUND.
+struct ForceDropCollection {
+  std::string name;
+};
 using ClusterChange =
     std::variant<SetReplicationFactor, MoveReplica, TransferLeadership, DrainNode, UndrainNode,
                  RemoveNode, AddPlacementMember, RemovePlacementMember, SetPayloadIndex,
-                 RecoverShard, ChangeSettings, ChangeAliases>;
+                 RecoverShard, ChangeSettings, ChangeAliases, ForceDropCollection>;
 
 // What the placement driver offers to workers and gateways; implemented by
 // placement::Placement in the same process and by a gRPC stub for another one.
@@ -336,10 +349,10 @@ class PlacementApi {
 
   // Answers when every shard of the new collection has a leader. COLLECTION_EXISTS
   // (its message says whether with the same settings); INVALID_ARGUMENT.
-  virtual void CreateCollection(CollectionConfig config, Deadline deadline,
+  virtual void CreateCollection(CollectionSettings settings, Deadline deadline,
                                 Callback<CollectionInfo> done) = 0;
-  // False if there was none of that name. Answers when no worker that is alive serves
-  // the collection's shards any more (or at `deadline`; the collection is gone then too).
+  // False if there was none of that name. Like every change that invalidates cached metadata, it
+  // needs a quorum in each shard of the collection: FenceFailed otherwise.
   virtual void DropCollection(std::string name, Deadline deadline, Callback<bool> done) = 0;
 
   // Linearizable: shows every change answered before the call.

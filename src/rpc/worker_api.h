@@ -10,6 +10,7 @@
 #include "common/callback.h"
 #include "common/clock.h"
 #include "common/data_ops.h"
+#include "common/fence.h"
 #include "common/ids.h"
 
 namespace vectron::rpc {
@@ -19,6 +20,7 @@ namespace vectron::rpc {
 struct ShardRoute {
   ShardId shard;
   uint64_t version = 0;
+  CatalogStamp catalog = {};
 };
 
 struct ReadOptions {
@@ -69,6 +71,9 @@ struct SearchRequest {
   ReadOptions read;
   SharedQueries queries;
   Select select;
+  // The ef_search of each of the collection's vectors, as the request resolved it; the worker's own
+  // map may lag. Empty: the worker's.
+  std::vector<uint32_t> ef_search = {};
 };
 
 // Of every answer to a read: it shows all entries up to `read_index`, and none after

@@ -21,6 +21,7 @@ constexpr uint32_t kCommandFormat = 9;
 constexpr uint32_t kWorkBudgetFormat = 9;
 // The first whose conditions have the semantics of FilterVersion::kV2.
 constexpr uint32_t kFilterV2Format = 9;
+constexpr uint32_t kFenceFormat = 9;
 constexpr uint32_t kIdSetFormat = 8;
 // The first with sparse vectors, and with writes of vectors or on conditions.
 constexpr uint32_t kSparseFormat = 7;
@@ -321,6 +322,11 @@ std::string EncodeCommand(const WriteOp& op, const CommandTerms& terms) {
     command->set_work_max(terms.work_max);
     format = std::max(format, kWorkBudgetFormat);
   }
+  if (terms.catalog.version != 0) {
+    command->set_catalog_version(terms.catalog.version);
+    command->set_via_alias(terms.catalog.via_alias);
+    format = std::max(format, kFenceFormat);
+  }
   if (terms.not_after != 0) {
     command->set_not_after(terms.not_after);
     format = std::max(format, kNotAfterFormat);
@@ -344,6 +350,15 @@ std::string EncodeDescriptionCommand(const DescriptionPtr& description) {
   return encoded;
 }
 
+std::string EncodeFenceCommand(const Fence& fence, const Description& description) {
+  pb::ShardCommand command;
+  EncodeDescription(description, command.mutable_description());
+  command.mutable_fence()->set_by_name(fence.by_name);
+  command.mutable_fence()->set_by_alias(fence.by_alias);
+  command.set_format(kFenceFormat);
+  return command.SerializeAsString();
+}
+
 StatusOr<Command> DecodeCommand(std::string_view command) {
   google::protobuf::Arena arena;
   auto* message = google::protobuf::Arena::CreateMessage<pb::ShardCommand>(&arena);
@@ -357,6 +372,9 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   }
   if (message->format() == 0) return Malformed("no format");
   Command decoded;
+  // An unknown operation next to a description would otherwise pass for a mark.
+  if (!message->GetReflection()->GetUnknownFields(*message).empty())
+    return Malformed("an unknown field");
   if (message->op_case() != pb::ShardCommand::OP_NOT_SET || !message->has_description()) {
     VECTRON_ASSIGN_OR_RETURN(decoded.op, DecodeOp(*message));
   }
@@ -372,6 +390,10 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   terms.range_version = message->range_version();
   terms.not_after = message->not_after();
   if (message->has_work_max()) terms.work_max = message->work_max();
+  terms.catalog = {message->catalog_version(), message->via_alias()};
+  if (message->has_fence()) {
+    decoded.fence = Fence{message->fence().by_name(), message->fence().by_alias()};
+  }
   if (message->has_description()) {
     VECTRON_ASSIGN_OR_RETURN(Description description, DecodeDescription(message->description()));
     terms.description = std::make_shared<const Description>(std::move(description));

@@ -7,6 +7,7 @@
 
 #include "common/data_ops.h"
 #include "common/error.h"
+#include "common/fence.h"
 #include "common/json_object.h"
 #include "common/limits.h"
 #include "common/payload/filter.h"
@@ -34,6 +35,8 @@ struct CommandTerms {
   uint64_t not_after = 0;
   // What the shard is, while its log may not say so yet; else null.
   DescriptionPtr description;
+  // Checked against the fence at apply time.
+  CatalogStamp catalog = {};
 };
 
 struct Command {
@@ -41,12 +44,15 @@ struct Command {
   CommandTerms terms;
   NullMember null_member = NullMember::kRemoves;           // of a SetPayload
   FilterVersion filter_version = FilterVersion::kCurrent;  // of the condition, if any
+  std::optional<Fence> fence = {};                         // instead of `op`
 };
 
 // The log entry of a write that was validated.
 std::string EncodeCommand(const WriteOp& op, const CommandTerms& terms = {});
 // One that only says what the shard is: a mark for Shard::Verify, too.
 std::string EncodeDescriptionCommand(const DescriptionPtr& description);
+// Raises the fence. It may be the first command in the log, so it carries the description.
+std::string EncodeFenceCommand(const Fence& fence, const Description& description);
 
 // CORRUPTION for what EncodeCommand cannot have made, INCOMPATIBLE_FORMAT for what a
 // newer version made.

@@ -153,6 +153,13 @@ Status Shard::CheckRouteIn(const State& state, uint64_t range_version) const {
                   options_.shard.value(), present, range_version));
 }
 
+Fence Shard::fence() const {
+  const auto guard = gate_.Enter();
+  const State& state = CurrentState();
+  const uint64_t by_alias = state.fence_by_alias;
+  return {state.fence_by_name, by_alias};
+}
+
 bool Shard::IsDescribedInLog() const {
   const auto guard = gate_.Enter();
   return CurrentState().is_described_in_log.load(std::memory_order_relaxed);
@@ -357,7 +364,7 @@ StatusOr<std::vector<ApplyResult>> Shard::StageSome(State& state,
     VECTRON_ASSIGN_OR_RETURN(Command command, Decode(entry));
     if (command.terms.description != nullptr) state.is_described_in_log = true;
     if (!command.op.has_value()) {
-      stage->Mark(entry.index);
+      command.fence.has_value() ? stage->RaiseFence(*command.fence) : stage->Mark(entry.index);
       results.emplace_back(EncodeOutcome(0));
       continue;
     }
@@ -367,6 +374,7 @@ StatusOr<std::vector<ApplyResult>> Shard::StageSome(State& state,
     if (is_of_set && !results.empty()) break;
     const uint64_t range_version = command.terms.range_version;
     Status routed = range_version == 0 ? OkStatus() : CheckRouteIn(state, range_version);
+    if (!stage->state().fence.Admits(command.terms.catalog)) routed = Fenced();
     if (!routed.ok()) {
       // Not remembered: routed anew, the write comes again under its sequence.
       results.emplace_back(std::move(routed));

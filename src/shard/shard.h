@@ -18,6 +18,7 @@
 #include "common/collection.h"
 #include "common/data_ops.h"
 #include "common/error.h"
+#include "common/fence.h"
 #include "common/ids.h"
 #include "common/memory_limit.h"
 #include "common/mutex.h"
@@ -167,6 +168,8 @@ class Shard : public consensus::StateMachine {
   // OK for a request that was routed by the version that the range has. STALE_EPOCH for an older
   // one; UNAVAILABLE for one that this replica has yet to hear of.
   Status CheckRoute(uint64_t range_version) const;
+  // The highest fence applied so far.
+  Fence fence() const;
   // Whether a replica that begins with the log finds it there. Until this is so, entries should
   // carry the description.
   bool IsDescribedInLog() const;

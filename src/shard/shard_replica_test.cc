@@ -129,5 +129,36 @@ TEST_F(ShardReplicaTest, AWriteThatWasRoutedByAnotherVersionOfTheRangeChangesNot
   EXPECT_EQ(ReasonOf(shard_->CheckRoute(2)), Reason::kStaleEpoch);
 }
 
+TEST_F(ShardReplicaTest, AFenceRejectsOlderWritesAndSurvivesARestart) {
+  Start();
+  const auto write = [&](uint64_t id, CatalogStamp stamp) {
+    const WriteOp op = UpsertPoints{{{PointId(id), {{"small", {1, 2, 3}}}, ""}}};
+    log_.push_back({{.session = 5, .sequence = id}, EncodeCommand(op, {.catalog = stamp})});
+  };
+  write(1, {4, false});
+  Log(EncodeFenceCommand({5, 8}, *Described()));
+  Log(EncodeFenceCommand({2, 2}, *Described()));  // late
+  write(1, {4, false});                           // a retry learns that it was applied
+  write(2, {4, false});
+  write(3, {7, true});
+  write(4, {7, false});
+  write(2, {});  // confirmed since
+  const auto applied = ApplyLog(1, 8);
+  ASSERT_TRUE(applied.ok()) << applied.status();
+  for (size_t i = 0; i < 8; ++i) EXPECT_EQ(IsFenced((*applied)[i].status()), i == 4 || i == 5) << i;
+  EXPECT_EQ(shard_->Stats().point_count, 3u);
+  MakeDurable();
+  Kill();
+  Start();
+  EXPECT_EQ(shard_->fence(), (Fence{5, 8}));
+}
+
+TEST_F(ShardReplicaTest, AnUnknownOperationStopsTheReplica) {
+  Start();
+  Log(EncodeDescriptionCommand(Described()) + "\xf8\x07\x01");
+  EXPECT_FALSE(ApplyLog(1, 1).ok());
+  EXPECT_EQ(shard_->AppliedIndex(), LogIndex(0));
+}
+
 }  // namespace
 }  // namespace vectron::shard

@@ -88,6 +88,8 @@ void Shard::State::SetDamage(const Status& damage) const {
 
 void Shard::State::Publish(const StoreState& state, std::span<const StateHash> new_marks) {
   store_state = state;
+  fence_by_name = state.fence.by_name;
+  fence_by_alias = state.fence.by_alias;
   point_count.store(state.hash.point_count, std::memory_order_relaxed);
   store_reach.store(state.applied().value(), std::memory_order_release);
   store_applied.store(state.applied().value(), std::memory_order_release);

@@ -106,6 +106,9 @@ struct Shard::State {
   std::atomic<uint64_t> store_reach{0};
   std::atomic<uint64_t> index_applied{0};
   std::atomic<uint64_t> point_count{0};
+  // Written in this order and read in the opposite one, so a fence is never behind its version.
+  std::atomic<uint64_t> fence_by_name{0};
+  std::atomic<uint64_t> fence_by_alias{0};
   std::atomic<bool> replaced{false};
   // Batches of vectors that a compaction has moved to other slots, which no log index reflects. A
   // search overlapped one if more have begun at its end than had ended at its start.

@@ -16,7 +16,7 @@ namespace vectron::shard {
 namespace {
 
 // Raised when what is stored changes its meaning; older versions then refuse it.
-constexpr uint64_t kStoreFormat = 2;
+constexpr uint64_t kStoreFormat = 3;
 constexpr uint64_t kFirstStoreFormat = 1;  // did not have all of the description
 
 constexpr std::string_view kFormatKey = "format";
@@ -45,10 +45,14 @@ StatusOr<std::array<uint64_t, kCount>> DecodeNumbers(std::string_view value,
 }
 
 StatusOr<StoreState> DecodeState(std::string_view value, const std::string& dir) {
-  VECTRON_ASSIGN_OR_RETURN(const auto numbers, DecodeNumbers<5>(value, dir));
+  std::string padded(value);
+  // Formats 1 and 2 had no fence.
+  if (padded.size() == 5 * sizeof(uint64_t)) padded.resize(7 * sizeof(uint64_t));
+  VECTRON_ASSIGN_OR_RETURN(const auto numbers, DecodeNumbers<7>(padded, dir));
   StoreState state;
   state.hash = {LogIndex(numbers[0]), numbers[1], numbers[2], numbers[3]};
   state.vectorless_count = numbers[4];
+  state.fence = {numbers[5], numbers[6]};
   return state;
 }
 
@@ -159,7 +163,8 @@ StatusOr<StoreState> Store::ReadState() const {
 void Store::PutState(const StoreState& state, storage::WriteBatch* batch) {
   batch->Put(kMeta, kStateKey,
              EncodeNumbers({{state.hash.index.value(), state.hash.point_count, state.hash.low,
-                             state.hash.high, state.vectorless_count}}));
+                             state.hash.high, state.vectorless_count, state.fence.by_name,
+                             state.fence.by_alias}}));
   batch->Put(kMeta, kGarbageKey,
              EncodeNumbers({{state.garbage.record_bytes, state.garbage.vector_count}}));
 }

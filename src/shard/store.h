@@ -11,6 +11,7 @@
 
 #include "common/data_ops.h"
 #include "common/error.h"
+#include "common/fence.h"
 #include "common/ids.h"
 #include "common/mutex.h"
 #include "consensus/session_table.h"
@@ -30,6 +31,7 @@ struct StoreState {
   // Points without any vector, which no index knows.
   uint64_t vectorless_count = 0;
   Garbage garbage;
+  Fence fence;
 
   LogIndex applied() const { return hash.index; }
 };

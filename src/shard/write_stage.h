@@ -57,6 +57,7 @@ class WriteStage {
   storage::WriteBatch& batch() { return batch_; }
   const StoreState& state() const { return state_; }
   void SetApplied(LogIndex index) { state_.hash.index = index; }
+  void RaiseFence(const Fence& fence) { state_.fence.RaiseTo(fence); }
   // Remembers the hash of all points as it is here, between two writes.
   void Mark(LogIndex index) {
     marks_.push_back(state_.hash);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/logging.h"
+#include "shard/command.h"
 
 namespace vectron::worker {
 namespace {
@@ -143,10 +144,35 @@ bool ClusterLink::TakeMap(const StatusOr<rpc::ClusterMapPtr>& map) {
   if ((*map)->version <= environment_.lifecycle->map_version()) return false;
   environment_.lifecycle->Apply(*map);
   if (environment_.on_map) environment_.on_map(*map);
+  InspectSoon();
   return true;
 }
 
-void ClusterLink::Poll() {
+void ClusterLink::Poll() { Later(Inspect(), &ClusterLink::Poll); }
+
+void ClusterLink::InspectSoon() {
+  if (std::exchange(is_inspection_queued_, true)) return;
+  environment_.timers->RunAfter(Duration::zero(), [self = shared_from_this()] {
+    self->is_inspection_queued_ = false;
+    if (!self->stopped_) self->Inspect();
+  });
+}
+
+void ClusterLink::CommitFence(const HostedShard& hosted) {
+  if (hosted.shard->fence().version() >= hosted.info.fence.version()) return;
+  const shard::DescriptionPtr description = hosted.shard->description();
+  if (description == nullptr || !fencing_.insert(hosted.info.id).second) return;
+  environment_.host->Propose(
+      hosted.group(),
+      {{}, shard::EncodeFenceCommand(hosted.info.fence, *description), RoomUse::kEssential},
+      environment_.clock->Now() + kCallTimeout,
+      OnTimers([shard = hosted.info.id](ClusterLink& self, const auto& applied) {
+        self.fencing_.erase(shard);
+        if (applied.ok()) self.InspectSoon();  // otherwise the next poll retries
+      }));
+}
+
+Duration ClusterLink::Inspect() {
   std::map<ShardId, Seen> seen;
   bool all_led = true;
   for (const HostedShardPtr& hosted : environment_.table->All()) {
@@ -155,6 +181,7 @@ void ClusterLink::Poll() {
     all_led &= status.ok() && status->leader.has_value();
     if (!status.ok()) continue;
     now = SeenOf(*hosted, *status);
+    if (status->is_leader) CommitFence(*hosted);
     if (environment_.clock->Now() < map_is_fresh_until_) environment_.keeper->Tend(hosted, *status);
   }
   const size_t seen_count = seen.size();
@@ -162,6 +189,7 @@ void ClusterLink::Poll() {
                         environment_.lifecycle->map_version() != reported_map_version_ ||
                         Destroyed() != reported_destroyed_;
   const bool is_due = environment_.clock->Now() >= next_heartbeat_;
+  has_unsent_news_ = has_news && heartbeat_under_way_;
   if (Registered().ok() && (has_news || is_due) && !heartbeat_under_way_.exchange(true)) {
     SendHeartbeat(std::move(seen));
   }
@@ -171,7 +199,7 @@ void ClusterLink::Poll() {
                         environment_.keeper->IsIdle();
   const auto quiet_poll =
       std::clamp(static_cast<int>(seen_count) * kQuietPollPerReplica, kQuietPoll, kQuietPollMax);
-  Later(is_quiet ? std::max(options_.poll, quiet_poll) : options_.poll, &ClusterLink::Poll);
+  return is_quiet ? std::max(options_.poll, quiet_poll) : options_.poll;
 }
 
 std::vector<rpc::Tombstone> ClusterLink::Destroyed() const {
@@ -184,8 +212,8 @@ std::vector<rpc::Tombstone> ClusterLink::Destroyed() const {
 
 ClusterLink::Seen ClusterLink::SeenOf(const HostedShard& hosted,
                                       const consensus::GroupStatus& status) {
-  return {status.is_leader, status.term, ReachedConfVersion(hosted.info, status),
-          status.is_stalled};
+  return {status.is_leader, status.term, ReachedConfVersion(hosted.info, status), status.is_stalled,
+          hosted.shard->fence().version()};
 }
 
 rpc::ReplicaReport ClusterLink::ReportOf(const HostedShard& hosted, const Seen& seen) {
@@ -194,7 +222,8 @@ rpc::ReplicaReport ClusterLink::ReportOf(const HostedShard& hosted, const Seen& 
           .is_leader = seen.is_leader,
           .term = seen.term,
           .conf_version = seen.conf_version,
-          .stats = hosted.shard->Stats()};
+          .stats = hosted.shard->Stats(),
+          .fence_version = seen.fence_version};
 }
 
 std::vector<rpc::ReplicaReport> ClusterLink::Replicas() const {
@@ -242,6 +271,7 @@ void ClusterLink::OnHeartbeat(const StatusOr<rpc::HeartbeatResponse>& response) 
     self->heartbeat_under_way_ = false;
     if (self->stopped_) return;
     if (response.ok()) {
+      if (self->has_unsent_news_) self->InspectSoon();
       const uint64_t known = self->environment_.lifecycle->map_version();
       const uint64_t before = std::exchange(self->newest_map_version_, response->map_version);
       if (response->map_version <= known) {

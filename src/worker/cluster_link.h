@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -64,6 +65,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     Term term;
     uint64_t conf_version = 0;
     bool is_stalled = false;
+    uint64_t fence_version = 0;
     bool operator==(const Seen&) const = default;
   };
   static Seen SeenOf(const HostedShard& hosted, const consensus::GroupStatus& status);
@@ -85,6 +87,12 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   // False if it is not this cluster's, or older than what is known.
   bool TakeMap(const StatusOr<rpc::ClusterMapPtr>& map);
   void Poll();
+  // Tends the replicas and sends a heartbeat if one is due. Returns the time until the next poll.
+  Duration Inspect();
+  // Inspects without waiting for the next poll. Calls are coalesced.
+  void InspectSoon();
+  // Proposes the map's fence to a shard that is led here, unless its log has it.
+  void CommitFence(const HostedShard& hosted);
   // Tombstones of which nothing is left here.
   std::vector<rpc::Tombstone> Destroyed() const;
   void SendHeartbeat(std::map<ShardId, Seen> seen);
@@ -97,6 +105,9 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   // On the timers' thread only.
   std::string cluster_id_;
   bool is_registering_ = false;
+  bool is_inspection_queued_ = false;
+  bool has_unsent_news_ = false;   // found while a heartbeat was in flight
+  std::set<ShardId> fencing_;      // with a fence proposal in flight
   uint64_t known_generation_ = 0;  // to placement
   std::map<ShardId, Seen> reported_;
   uint64_t reported_map_version_ = 0;

@@ -60,6 +60,13 @@ Status CheckRange(const std::vector<PointId>& ids, const HostedShard& hosted) {
   return OkStatus();
 }
 
+// The map's fence can be ahead of the log's: briefly, on a full disk, or after a forced recovery.
+// Such a write must wait, because only apply can tell whether an earlier attempt of it succeeded.
+Status CheckPendingFence(const CatalogStamp& stamp, const HostedShard& hosted) {
+  if (hosted.info.fence.Admits(stamp) || !hosted.shard->fence().Admits(stamp)) return OkStatus();
+  return MakeError(Reason::kUnavailable, "the shard is committing a metadata change");
+}
+
 Status ValidateSearches(const CollectionConfig& config, const rpc::SearchRequest& request,
                         const Limits& limits) {
   if (request.queries.empty()) return InvalidArgument("a search needs at least one query");
@@ -85,10 +92,13 @@ constexpr size_t kSmallReadPoints = 256;
 constexpr uint64_t kSmallReadWork = 8'000'000;
 
 // How far a search looks. Not as the shard was made: the collection may have another one by now.
-uint32_t EfOf(const CollectionConfig& collection, const SearchQuery& query) {
+uint32_t EfOf(const CollectionConfig& collection, const rpc::SearchRequest& request,
+              const SearchQuery& query) {
   if (query.ef != 0) return query.ef;
   const auto vector = FindVectorConfig(collection, query.vector_name);
-  return vector.ok() ? (*vector)->hnsw.ef_search : 0;
+  if (!vector.ok()) return 0;
+  const auto number = static_cast<size_t>(*vector - collection.vectors.data());
+  return number < request.ef_search.size() ? request.ef_search[number] : (*vector)->hnsw.ef_search;
 }
 
 bool IsSmall(const rpc::SearchRequest& request, const CollectionConfig& collection) {
@@ -98,7 +108,7 @@ bool IsSmall(const rpc::SearchRequest& request, const CollectionConfig& collecti
     // What a sparse one costs is up to the lists of its indices, and not to how much it asks for.
     if (!query.indices.empty()) return false;
     nodes += std::max(query.k, query.ef);
-    if (query.ef == 0) nodes += EfOf(collection, query);
+    if (query.ef == 0) nodes += EfOf(collection, request, query);
   }
   return nodes <= kSmallSearchNodes;
 }
@@ -210,6 +220,7 @@ void RequestHandler::Write(rpc::WriteRequest request, Callback<WriteResult> done
   if (!hosted.ok()) return finish(hosted.status());
   Status status = ValidateWrite(*(*hosted)->collection, request.op, limits_);
   if (status.ok()) status = CheckRange(request.op, **hosted);
+  if (status.ok()) status = CheckPendingFence(request.route.catalog, **hosted);
   if (!status.ok()) return finish(std::move(status));
   StatusOr<Duration> delay = Admit(request.op, **hosted, request.deadline);
   // What is scarce here is no matter of a write that another process takes: the host says which.
@@ -256,7 +267,8 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
       .work_max = limits_.write_work_max,
       .range_version = call->request.route.version,
       .not_after = call->request.not_after,
-      .description = shard.IsDescribedInLog() ? nullptr : shard.description()};
+      .description = shard.IsDescribedInLog() ? nullptr : shard.description(),
+      .catalog = call->request.route.catalog};
   consensus::Proposal proposal{call->request.session, shard::EncodeCommand(call->request.op, terms),
                                RoomUseOf(call->request.op)};
   call->request.op = WriteOp();  // its memory
@@ -357,6 +369,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   StatusOr<HostedShardPtr> found = FindShard(request.route);
   if (!found.ok()) return refuse(found.status());
   const HostedShardPtr hosted = *std::move(found);
+  if (!hosted->info.fence.Admits(request.route.catalog)) return refuse(Fenced());
   Status status = WhyNotNow(request.read, begin);
   if (status.ok()) status = CheckCaughtUp(*hosted);
   if (!status.ok()) return refuse(std::move(status));
@@ -366,6 +379,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
     return Attempt<Response>(r.read, is_small, [&]() -> StatusOr<Response> {
       // Whose the range is was decided before the read point.
       VECTRON_RETURN_IF_ERROR(at.shard->CheckRoute(r.route.version));
+      if (!at.shard->fence().Admits(r.route.catalog)) return Fenced();
       // Not earlier: it parses filters, which is too slow for a network thread.
       VECTRON_RETURN_IF_ERROR(validate(at, r));
       return execute(at, r, index);
@@ -426,7 +440,7 @@ void RequestHandler::Search(rpc::SearchRequest request, Callback<rpc::SearchResp
     for (const SearchQuery& query : r.queries) {
       SearchExplanation* const explanation =
           explains ? &response.explanations.emplace_back() : nullptr;
-      limits.ef = EfOf(*hosted.collection, query);
+      limits.ef = EfOf(*hosted.collection, r, query);
       VECTRON_ASSIGN_OR_RETURN(auto hits, shard.Search(query, r.select, limits, explanation));
       for (const ScoredRecord& hit : hits) {
         limits.bytes_max -= std::min(limits.bytes_max, ContentBytes(hit.record));

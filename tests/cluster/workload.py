@@ -10,6 +10,8 @@ import subprocess
 import threading
 import time
 
+from metadata_workload import MetadataWorkload
+
 COLLECTION = "history"
 POINTS = list(range(1, 33))
 DIMENSION = 4
@@ -17,9 +19,10 @@ DIMENSION = 4
 
 class Workload:
     """Runs from `start` to `stop`. Every client has a node of its own and keeps to it; `nodes` are
-    vectron_process.Servers. A request that has no answer after `patience_s` counts as lost."""
+    vectron_process.Servers. A request that has no answer after `patience_s` counts as lost.
+    With `metadata`, a MetadataWorkload runs too and adds to the same history."""
 
-    def __init__(self, nodes, clients=6, seed=1, patience_s=30):
+    def __init__(self, nodes, clients=6, seed=1, patience_s=30, metadata=False):
         self.nodes = nodes
         self.clients = clients
         self.seed = seed
@@ -33,10 +36,14 @@ class Workload:
         self._stop = threading.Event()
         self._threads = []
         self._client = threading.local()  # whose thread runs
+        self.metadata = (MetadataWorkload(nodes, seed, self._remember, self.wrong, self._stop)
+                         if metadata else None)
 
     def start(self):
         self._threads = [threading.Thread(target=self._run, args=(number,), daemon=True)
                          for number in range(self.clients)]
+        if self.metadata:
+            self._threads += self.metadata.threads()
         for thread in self._threads:
             thread.start()
         return self

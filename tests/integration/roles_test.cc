@@ -112,8 +112,9 @@ class RolesTest : public ::testing::Test {
   }
 
   StatusOr<rpc::CollectionInfo> Create(const CollectionConfig& config) {
-    return SyncCall<rpc::CollectionInfo>(
-        [&](auto done) { placement_->CreateCollection(config, In(seconds(20)), std::move(done)); });
+    return SyncCall<rpc::CollectionInfo>([&](auto done) {
+      placement_->CreateCollection({config}, In(seconds(20)), std::move(done));
+    });
   }
   StatusOr<bool> Drop(const std::string& name) {
     return SyncCall<bool>(

@@ -6,6 +6,8 @@
 
 #include "common/payload/index_message.h"
 #include "common/validation.h"
+#include "gateway/catalog_snapshot.h"
+#include "gateway/cluster_change.h"
 #include "gateway/grpc/grpc_cluster.h"
 #include "gateway/grpc/grpc_convert.h"
 #include "gateway/grpc/grpc_filter.h"
@@ -212,6 +214,8 @@ class GrpcService final : public rpc::Service {
     if (!status.ok()) return Refuse(call, status);
     StatusOr<GroupQuery> query = ToGroupQuery(call->request());
     if (!query.ok()) return Refuse(call, query.status());
+    query->lookup_collection = call->request().lookup().collection();
+    EnsureSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
     const v1::Select& select = call->request().select();
     gateway_.QueryGroups(
         call->request().collection(), *std::move(query), ToSelect(select), options,
@@ -321,7 +325,7 @@ class GrpcService final : public rpc::Service {
     StatusOr<CollectionConfig> config = ToCollectionConfig(call->request().config());
     if (!config.ok()) return Refuse(call, config.status());
     gateway_.CreateCollection(
-        *std::move(config), call->DeadlineBy(*options_.clock),
+        {*std::move(config)}, call->DeadlineBy(*options_.clock),
         Answer<rpc::CollectionInfo>(call, [call](const rpc::CollectionInfo& info) {
           FillCollection(info, call->response()->mutable_collection());
         }));
@@ -354,7 +358,7 @@ class GrpcService final : public rpc::Service {
     };
     const auto find = [this, call, deadline, name](StatusOr<uint64_t> version) {
       if (!version.ok()) return Refuse(call, version.status());
-      gateway_.FindCollection(name, deadline,
+      gateway_.FindCollection(name, {.deadline = deadline},
                               Answer<rpc::CollectionInfo>(call, [call](const auto& info) {
                                 FillCollection(info, call->response()->mutable_collection());
                               }));
@@ -363,9 +367,12 @@ class GrpcService final : public rpc::Service {
   }
 
   void DropCollection(DropCollectionCall* call) {
-    gateway_.DropCollection(
-        call->request().name(), call->DeadlineBy(*options_.clock),
-        Answer<bool>(call, [call](bool existed) { call->response()->set_existed(existed); }));
+    const std::string& name = call->request().name();
+    const Deadline deadline = call->DeadlineBy(*options_.clock);
+    auto done =
+        Answer<bool>(call, [call](bool existed) { call->response()->set_existed(existed); });
+    if (!call->request().force()) return gateway_.DropCollection(name, deadline, std::move(done));
+    ForceDropCollection(&gateway_, name, deadline, std::move(done));
   }
 
   void CreatePayloadIndex(CreateIndexCall* call) {

@@ -100,7 +100,7 @@ void VisitSparse(SearchQuery* search, const Visit& visit) {
 
 QueryRun::QueryRun(Gateway* gateway, const Limits& limits, std::string collection,
                    std::vector<QueryTree> trees, Select select, RequestOptions options,
-                   Reply<SearchReport> reply)
+                   Callback<SearchReport> reply)
     : gateway_(gateway),
       limits_(limits),
       collection_(std::move(collection)),

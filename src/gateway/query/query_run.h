@@ -7,7 +7,6 @@
 
 #include "gateway/gateway.h"
 #include "gateway/query/query_plan.h"
-#include "gateway/request_metrics.h"
 
 namespace vectron::gateway {
 
@@ -25,7 +24,7 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
   // `gateway` outlives it.
   QueryRun(Gateway* gateway, const Limits& limits, std::string collection,
            std::vector<QueryTree> trees, Select select, RequestOptions options,
-           Reply<SearchReport> reply);
+           Callback<SearchReport> reply);
 
   void Start(std::vector<std::unique_ptr<QueryNode>> nodes);
 
@@ -94,7 +93,7 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
   std::vector<QueryTree> trees_;
   Select select_;  // its names are in order
   RequestOptions options_;
-  Reply<SearchReport> reply_;
+  Callback<SearchReport> reply_;
 
   std::vector<std::unique_ptr<QueryNode>> nodes_;  // prefetches first
   CollectionConfig config_;

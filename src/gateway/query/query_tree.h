@@ -165,6 +165,9 @@ struct GroupQuery {
   QueryTree query;       // its limit is of the groups
   PayloadPath group_by;  // to strings and whole numbers; an array stands for its elements
   uint32_t group_size = 3;
+  // The collection in which the caller will look up the groups, with the same
+  // RequestOptions::catalog; empty if none.
+  std::string lookup_collection = {};
 };
 
 // The nearest to each point of a random sample, among the sample.

@@ -52,7 +52,7 @@ uint32_t Times(uint32_t a, uint32_t b, uint32_t max) {
 class GroupRun : public std::enable_shared_from_this<GroupRun> {
  public:
   GroupRun(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
-           Select select, RequestOptions options, Reply<GroupsReport> reply)
+           Select select, RequestOptions options, Callback<GroupsReport> reply)
       : gateway_(gateway),
         limits_(limits),
         collection_(std::move(collection)),
@@ -63,7 +63,7 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
 
   void Start() {
     gateway_->FindCollection(
-        collection_, options_.deadline,
+        collection_, options_,
         [self = shared_from_this()](const StatusOr<rpc::CollectionInfo>& info) {
           if (!info.ok()) return self->reply_(info.status());
           self->Begin(*info);
@@ -134,7 +134,7 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
   const GroupQuery query_;
   const Select select_;
   const RequestOptions options_;
-  Reply<GroupsReport> reply_;
+  Callback<GroupsReport> reply_;
   GroupCollector::Options grouping_;
   std::optional<GroupCollector> groups_;
   uint32_t hit_count_ = 0;  // the limit of the next round
@@ -145,7 +145,7 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
 }  // namespace
 
 void RunGroups(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
-               Select select, RequestOptions options, Reply<GroupsReport> reply) {
+               Select select, RequestOptions options, Callback<GroupsReport> reply) {
   if (query.query.limit == 0 || query.group_size == 0) {
     return reply(InvalidArgument("limit and group_size must be at least 1"));
   }

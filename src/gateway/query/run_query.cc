@@ -10,7 +10,7 @@ namespace vectron::gateway {
 namespace {
 
 void SearchDirectly(Gateway* gateway, std::string collection, std::vector<QueryTree> trees,
-                    Select select, RequestOptions options, Reply<SearchReport> reply) {
+                    Select select, RequestOptions options, Callback<SearchReport> reply) {
   std::vector<SearchQuery> searches;
   std::vector<uint32_t> offsets;
   for (QueryTree& tree : trees) {
@@ -45,7 +45,7 @@ void SearchDirectly(Gateway* gateway, std::string collection, std::vector<QueryT
 
 void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> queries, Select select, RequestOptions options,
-                Reply<SearchReport> reply) {
+                Callback<SearchReport> reply) {
   const bool are_plain = std::all_of(queries.begin(), queries.end(), IsPlainSearch);
   auto nodes = RunWithBudget(options.budget.get(), [&] { return PlanQueries(&queries, limits); });
   if (!nodes.ok()) return reply(nodes.status());

@@ -5,7 +5,6 @@
 
 #include "common/limits.h"
 #include "gateway/gateway.h"
-#include "gateway/request_metrics.h"
 
 namespace vectron::gateway {
 
@@ -13,10 +12,10 @@ namespace vectron::gateway {
 // Plain searches for vectors go on to Gateway::Search as they are.
 void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> queries, Select select, RequestOptions options,
-                Reply<SearchReport> reply);
+                Callback<SearchReport> reply);
 // Repeats the query until the best groups are full or no hits are left. With prefetches or an MMR
 // candidate limit, groups contain only those candidates, ranked as without grouping.
 void RunGroups(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
-               Select select, RequestOptions options, Reply<GroupsReport> reply);
+               Select select, RequestOptions options, Callback<GroupsReport> reply);
 
 }  // namespace vectron::gateway

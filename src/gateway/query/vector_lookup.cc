@@ -38,7 +38,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
     for (auto& [name, place] : places_) {
       const bool is_searched = name == collection_;
       gateway_->FindCollection(
-          name, options_.deadline,
+          name, options_,
           calls->Into(&place.info, [name = name, is_searched](const Status& status) {
             if (is_searched || ReasonOf(status) != Reason::kCollectionNotFound) return status;
             return MakeError(Reason::kCollectionNotFound,

@@ -18,6 +18,7 @@ std::optional<QueryParam> ParamFromName(std::string_view name) {
   if (name == "consistency") return QueryParam::kConsistency;
   if (name == "allow_partial") return QueryParam::kAllowPartial;
   if (name == "wait") return QueryParam::kWait;
+  if (name == "force") return QueryParam::kForce;
   if (name == "ordering") return QueryParam::kOrdering;
   return std::nullopt;
 }
@@ -83,6 +84,7 @@ Status Apply(QueryParam param, const std::string& name, const std::string& value
       VECTRON_ASSIGN_OR_RETURN(options->allow_partial, ParseBool(name, value));
       return OkStatus();
     }
+    case QueryParam::kForce:
     case QueryParam::kWait:
       // Every answer waits until the write is applied on a majority's log.
       return ParseBool(name, value).status();
@@ -121,6 +123,12 @@ StatusOr<RequestOptions> ParseCallOptions(const Call& call,
     VECTRON_ASSIGN_OR_RETURN(options.session, ParseSessionToken(call.request().session_token));
   }
   return options;
+}
+
+bool HasFlag(const Call& call, std::string_view name) {
+  return std::any_of(call.query().begin(), call.query().end(), [&](const auto& param) {
+    return param.first == name && param.second == "true";
+  });
 }
 
 std::string FormatSessionToken(const SessionToken& token) {

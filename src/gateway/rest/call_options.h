@@ -12,7 +12,7 @@
 
 namespace vectron::gateway::rest {
 
-enum class QueryParam { kTimeout, kConsistency, kAllowPartial, kWait, kOrdering };
+enum class QueryParam { kTimeout, kConsistency, kAllowPartial, kWait, kOrdering, kForce };
 
 inline constexpr std::initializer_list<QueryParam> kReadParams = {QueryParam::kTimeout,
                                                                   QueryParam::kConsistency};
@@ -27,6 +27,9 @@ inline constexpr std::initializer_list<QueryParam> kTimeoutParam = {QueryParam::
 StatusOr<RequestOptions> ParseCallOptions(const Call& call,
                                           std::initializer_list<QueryParam> allowed,
                                           Duration default_timeout);
+
+// Whether the URL has `name`=true.
+bool HasFlag(const Call& call, std::string_view name);
 
 // A session token as the header Vectron-Session carries it: "17:42,18:3" (shard:index).
 std::string FormatSessionToken(const SessionToken& token);

@@ -8,6 +8,7 @@
 
 #include "common/payload/filter_analysis.h"
 #include "common/payload/json_writer.h"
+#include "gateway/cluster_change.h"
 #include "gateway/partial_write.h"
 #include "gateway/rest/call_options.h"
 #include "gateway/rest/dialect/collection_json.h"
@@ -75,13 +76,14 @@ void CountIndexed(const RestContext& context, const CallPtr& call, Deadline dead
       report.stats.unindexed_count > kAwaitedMax) {
     return call->SendOk(WriteCollectionInfo(report, shown->counts));
   }
-  context.gateway->Count(call->param(0), FilterByPresence(field->first), {.deadline = deadline},
-                         ThenAlways<uint64_t>(call, [&context, call, deadline, shown,
-                                                     field](const StatusOr<uint64_t>& count) {
-                           // A collection is shown also while shards fail.
-                           shown->counts[field->first] = count.value_or(0);
-                           CountIndexed(context, call, deadline, shown, std::next(field));
-                         }));
+  context.gateway->Count(
+      report.info.config.name, FilterByPresence(field->first), {.deadline = deadline},
+      ThenAlways<uint64_t>(
+          call, [&context, call, deadline, shown, field](const StatusOr<uint64_t>& count) {
+            // A collection is shown also while shards fail.
+            shown->counts[field->first] = count.value_or(0);
+            CountIndexed(context, call, deadline, shown, std::next(field));
+          }));
 }
 
 void GetCollection(const RestContext& context, const CallPtr& call) {
@@ -99,20 +101,10 @@ void CreateCollection(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
   VECTRON_ASSIGN_OR_SEND(call, rpc::CollectionSettings settings,
                          ParseCreateCollection(call->param(0), call->request().body));
-  const rpc::CollectionNotes notes = settings.notes;
   context.gateway->CreateCollection(
-      std::move(settings.config), deadline,
-      Then<rpc::CollectionInfo>(
-          call, [&context, call, deadline, notes](const rpc::CollectionInfo&) {
-            if (notes == rpc::CollectionNotes()) return call->SendOk("true");
-            ChangeSettings(
-                context.gateway, call->param(0),
-                [notes](rpc::CollectionSettings* made) {
-                  made->notes = notes;
-                  return OkStatus();
-                },
-                deadline, Then<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
-          }));
+      std::move(settings), deadline,
+      Then<rpc::CollectionInfo>(call,
+                                [call](const rpc::CollectionInfo&) { call->SendOk("true"); }));
 }
 
 void UpdateCollection(const RestContext& context, const CallPtr& call) {
@@ -125,10 +117,14 @@ void UpdateCollection(const RestContext& context, const CallPtr& call) {
 }
 
 void DropCollection(const RestContext& context, const CallPtr& call) {
-  VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
-  context.gateway->DropCollection(call->param(0), deadline, Then<bool>(call, [call](bool dropped) {
-                                    call->SendOk(dropped ? "true" : "false");
-                                  }));
+  VECTRON_ASSIGN_OR_SEND(
+      call, const RequestOptions options,
+      ParseCallOptions(*call, {QueryParam::kTimeout, QueryParam::kForce}, context.default_timeout));
+  auto done = Then<bool>(call, [call](bool dropped) { call->SendOk(dropped ? "true" : "false"); });
+  if (HasFlag(*call, "force")) {
+    return ForceDropCollection(context.gateway, call->param(0), options.deadline, std::move(done));
+  }
+  context.gateway->DropCollection(call->param(0), options.deadline, std::move(done));
 }
 
 // Both changes of a payload index are answered as writes are.
@@ -142,11 +138,7 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, FieldIndexRequest request,
                          ParseCreateFieldIndex(call->request().body));
   Callback<uint64_t> answer = AnswerWithUpdate(call);
-  const auto& query = call->query();
-  const bool waits = std::any_of(query.begin(), query.end(), [](const auto& param) {
-    return param.first == "wait" && param.second == "true";
-  });
-  if (waits) {
+  if (HasFlag(*call, "wait")) {
     // Whoever counts by the field has the index made.
     std::string filter = FilterOverIndexes({{request.field, request.index}});
     answer = Then<uint64_t>(
@@ -176,7 +168,7 @@ void DeleteFieldIndex(const RestContext& context, const CallPtr& call) {
 void CollectionExists(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
   context.gateway->FindCollection(
-      call->param(0), deadline,
+      call->param(0), {.deadline = deadline},
       ThenAlways<rpc::CollectionInfo>(call, [call](const StatusOr<rpc::CollectionInfo>& found) {
         if (found.ok()) return call->SendOk(R"({"exists":true})");
         if (ReasonOf(found.status()) != Reason::kCollectionNotFound) {
@@ -190,7 +182,7 @@ void CollectionExists(const RestContext& context, const CallPtr& call) {
 
 void SendNothing(const RestContext& context, const CallPtr& call, Deadline deadline) {
   context.gateway->FindCollection(
-      call->param(0), deadline,
+      call->param(0), {.deadline = deadline},
       Then<rpc::CollectionInfo>(call, [call](const rpc::CollectionInfo&) { call->SendOk("[]"); }));
 }
 

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/payload/json_writer.h"
+#include "gateway/catalog_snapshot.h"
 #include "gateway/merge.h"
 #include "gateway/query/groups.h"
 #include "gateway/rest/call_options.h"
@@ -91,6 +92,8 @@ void Run(const RestContext& context, const CallPtr& call, StatusOr<ParsedGroups>
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, ParsedGroups request, std::move(parsed));
   GroupQuery query = std::move(request.query);
+  if (request.lookup.has_value()) query.lookup_collection = request.lookup->collection;
+  EnsureSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
   const Select select = MakeSelect(request.payload, request.vectors);
   context.gateway->QueryGroups(
       call->param(0), std::move(query), select, options,

@@ -422,8 +422,9 @@ int FakeCluster::search_count() { return search_count_; }
 
 int FakeCluster::scroll_count() { return scroll_count_; }
 
-void FakeCluster::CreateCollection(CollectionConfig config, Deadline,
+void FakeCluster::CreateCollection(rpc::CollectionSettings settings, Deadline,
                                    Callback<rpc::CollectionInfo> done) {
+  CollectionConfig& config = settings.config;
   rpc::ClusterMap map;
   rpc::CollectionInfo info;
   bool exists = false;
@@ -436,6 +437,7 @@ void FakeCluster::CreateCollection(CollectionConfig config, Deadline,
       if (config.replication_factor == 0) config.replication_factor = 1;
       info.id = CollectionId(next_id_++);
       info.config = config;
+      info.notes = settings.notes;
       for (const HashRange& range : SplitHashSpace(config.shard_count)) {
         rpc::ShardInfo shard{.id = ShardId(next_id_++), .collection = info.id, .range = range};
         shard.epoch = {1, 1};
@@ -484,6 +486,21 @@ void FakeCluster::GetMap(Deadline, Callback<rpc::ClusterMapPtr> done) {
     if (!map_error_.ok()) map = map_error_;
   }
   done(std::move(map));
+}
+
+void FakeCluster::FenceShard(ShardId shard) {
+  MutexLock lock(mutex_);
+  shards_.at(shard).info.fence = {map_->version + 1, map_->version + 1};
+}
+
+void FakeCluster::EditMap(const std::function<void(rpc::ClusterMap&)>& edit) {
+  rpc::ClusterMap map;
+  {
+    MutexLock lock(mutex_);
+    map = *map_;
+  }
+  edit(map);
+  Publish(std::move(map));
 }
 
 void FakeCluster::FailMaps(Status error) {
@@ -577,6 +594,10 @@ FakeCluster::Shard* FakeCluster::Find(NodeId node, const rpc::ShardRoute& route,
   }
   if (is_write && it->second.leader != node) {
     *status = NotLeader(GroupOf(route.shard), it->second.leader);
+    return nullptr;
+  }
+  if (!it->second.info.fence.Admits(route.catalog)) {
+    *status = Fenced();
     return nullptr;
   }
   return &it->second;

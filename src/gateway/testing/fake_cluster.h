@@ -53,6 +53,9 @@ class FakeCluster final : public rpc::PlacementApi {
   void HoldWrites();
   void ReleaseWrites();
   size_t held_write_count();
+  // The two steps of a metadata change: the shard rejects all maps so far; the map is edited.
+  void FenceShard(ShardId shard);
+  void EditMap(const std::function<void(rpc::ClusterMap&)>& edit);
   // Splits a shard in the middle of its range; both halves know what it knew.
   void Split(const std::string& collection, ShardId shard);
 
@@ -67,7 +70,7 @@ class FakeCluster final : public rpc::PlacementApi {
   int search_count();
   int scroll_count();
 
-  void CreateCollection(CollectionConfig config, Deadline deadline,
+  void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
                         Callback<rpc::CollectionInfo> done) override;
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
   void GetMap(Deadline deadline, Callback<rpc::ClusterMapPtr> done) override;

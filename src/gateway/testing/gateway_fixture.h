@@ -52,7 +52,7 @@ class GatewayFixture : public ::testing::Test {
 
   rpc::CollectionInfo Create(const CollectionConfig& config) {
     const auto info = Await<rpc::CollectionInfo>(
-        [&](auto done) { gateway_->CreateCollection(config, kNoDeadline, std::move(done)); });
+        [&](auto done) { gateway_->CreateCollection({config}, kNoDeadline, std::move(done)); });
     EXPECT_TRUE(info.ok()) << info.status();
     return *info;
   }

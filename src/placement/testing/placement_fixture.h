@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/sync_call.h"
+#include "common/thread.h"
 #include "consensus/testing/fake_host.h"
 #include "placement/placement.h"
 #include "placement/testing/catalog_fixture.h"
@@ -76,12 +77,12 @@ class PlacementFixture : public ::testing::Test {
   StatusOr<rpc::CollectionInfo> Create(CollectionConfig config,
                                        Duration timeout = std::chrono::seconds(10)) {
     return SyncCall<rpc::CollectionInfo>(
-        [&](auto done) { placement_->CreateCollection(config, In(timeout), std::move(done)); });
+        [&](auto done) { placement_->CreateCollection({config}, In(timeout), std::move(done)); });
   }
   std::future<StatusOr<rpc::CollectionInfo>> StartCreate(
       CollectionConfig config, Duration timeout = std::chrono::seconds(10)) {
     auto promise = std::make_shared<std::promise<StatusOr<rpc::CollectionInfo>>>();
-    placement_->CreateCollection(std::move(config), In(timeout),
+    placement_->CreateCollection({std::move(config)}, In(timeout),
                                  [promise](auto info) { promise->set_value(std::move(info)); });
     return promise->get_future();
   }
@@ -114,10 +115,28 @@ class PlacementFixture : public ::testing::Test {
         for (const rpc::ShardReplica& replica : shard.replicas) {
           if (replica.node != node) continue;
           request.replicas.push_back(LeaderOf(shard.id, replica.replica));
+          request.replicas.back().fence_version = shard.fence.version();
         }
       }
     }
     ASSERT_TRUE(Heartbeat(request).ok());
+  }
+  StatusOr<uint64_t> Submit(const rpc::ClusterChange& change) {
+    return SyncCall<uint64_t>([&](auto done) {
+      placement_->ChangeCluster(change, In(std::chrono::seconds(10)), std::move(done));
+    });
+  }
+  // Runs `call` while node 1 commits every fence.
+  template <typename Call>
+  auto WithFences(Call call) {
+    std::packaged_task task(call);
+    auto result = task.get_future();
+    Thread caller("caller", ThreadPriority::kNormal, [&] { task(); });
+    while (result.wait_for(std::chrono::milliseconds(1)) != std::future_status::ready) {
+      HeartbeatAsLeader(NodeId(1));
+    }
+    caller.Join();
+    return result.get();
   }
   // A collection, ready.
   rpc::CollectionInfo Created(const CollectionConfig& config) {

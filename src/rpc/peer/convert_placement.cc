@@ -28,6 +28,11 @@ struct EnumRange<ReplicaState> {
   static constexpr ReplicaState kLast = ReplicaState::kLeaving;
 };
 template <>
+struct EnumRange<FenceScope> {
+  static constexpr FenceScope kFirst = FenceScope::kNone;
+  static constexpr FenceScope kLast = FenceScope::kAll;
+};
+template <>
 struct EnumRange<NodeState> {
   static constexpr NodeState kFirst = NodeState::kUp;
   static constexpr NodeState kLast = NodeState::kRemoved;
@@ -98,10 +103,15 @@ struct Schema<ShardReplica> {
 };
 
 template <>
+struct Schema<Fence> {
+  static constexpr auto kFields = FieldsOf<Fence>(&Fence::by_name, &Fence::by_alias);
+};
+
+template <>
 struct Schema<ShardInfo> {
   using I = ShardInfo;
   static constexpr auto kFields =
-      FieldsOf<I>(&I::id, &I::collection, &I::range, &I::epoch, &I::replicas);
+      FieldsOf<I>(&I::id, &I::collection, &I::range, &I::epoch, &I::replicas, &I::fence);
 };
 
 template <>
@@ -113,8 +123,9 @@ struct Schema<CollectionNotes> {
 template <>
 struct Schema<CollectionInfo> {
   using I = CollectionInfo;
-  static constexpr auto kFields = FieldsOf<I>(&I::id, &I::config, &I::shards, &I::created_at_ms,
-                                              &I::payload_schema, &I::notes, &I::aliases);
+  static constexpr auto kFields =
+      FieldsOf<I>(&I::id, &I::config, &I::shards, &I::created_at_ms, &I::payload_schema, &I::notes,
+                  &I::aliases, &I::changing);
 };
 
 // The cluster ------------------------------------------------------------------
@@ -154,8 +165,9 @@ struct Schema<ClusterMap> {
 template <>
 struct Schema<ReplicaReport> {
   using R = ReplicaReport;
-  static constexpr auto kFields = FieldsOf<R>(&R::shard, &R::replica, &R::is_leader, &R::term,
-                                              &R::conf_version, &R::stats, &R::failure);
+  static constexpr auto kFields =
+      FieldsOf<R>(&R::shard, &R::replica, &R::is_leader, &R::term, &R::conf_version, &R::stats,
+                  &R::failure, &R::fence_version);
 };
 
 template <>
@@ -270,6 +282,11 @@ struct Schema<ChangeSettings> {
 };
 
 template <>
+struct Schema<ForceDropCollection> {
+  static constexpr auto kFields = FieldsOf<ForceDropCollection>(&ForceDropCollection::name);
+};
+
+template <>
 struct Schema<AliasChange> {
   using C = AliasChange;
   static constexpr auto kFields = FieldsOf<C>(&C::alias, &C::collection, &C::instead_of);
@@ -293,7 +310,7 @@ struct Schema<Change> {
 }  // namespace wire
 
 VECTRON_TRAVELS(Nothing);
-VECTRON_TRAVELS(CollectionConfig);
+VECTRON_TRAVELS(CollectionSettings);
 VECTRON_TRAVELS(CollectionInfo);
 VECTRON_TRAVELS(ClusterMapPtr);
 VECTRON_TRAVELS(ClusterChange);

@@ -21,7 +21,7 @@ class RoundTripTest : public ::testing::Test {};
 using Types = ::testing::Types<WriteRequest, WriteResult, SearchRequest, SearchResponse, GetRequest,
                                GetResponse, ScrollRequest, ScrollResponse, CountRequest,
                                CountResponse, MarkRequest, MarkResult, VerifyRequest, ContentHash,
-                               CollectionConfig, CollectionInfo, ClusterMapPtr, ClusterChange,
+                               CollectionSettings, CollectionInfo, ClusterMapPtr, ClusterChange,
                                RegisterRequest, RegisterResponse, HeartbeatRequest,
                                HeartbeatResponse, ClusterStatus, std::string, uint64_t, bool>;
 TYPED_TEST_SUITE(RoundTripTest, Types);

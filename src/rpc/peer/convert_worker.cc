@@ -118,8 +118,15 @@ struct Schema<WriteSession> {
 };
 
 template <>
+struct Schema<CatalogStamp> {
+  using S = CatalogStamp;
+  static constexpr auto kFields = FieldsOf<S>(&S::version, &S::via_alias);
+};
+
+template <>
 struct Schema<ShardRoute> {
-  static constexpr auto kFields = FieldsOf<ShardRoute>(&ShardRoute::shard, &ShardRoute::version);
+  static constexpr auto kFields =
+      FieldsOf<ShardRoute>(&ShardRoute::shard, &ShardRoute::version, &ShardRoute::catalog);
 };
 
 template <>
@@ -229,7 +236,8 @@ struct Schema<ScrollPage> {
 template <>
 struct Schema<SearchRequest> {
   using R = SearchRequest;
-  static constexpr auto kFields = FieldsOf<R>(&R::route, &R::read, &R::queries, &R::select);
+  static constexpr auto kFields =
+      FieldsOf<R>(&R::route, &R::read, &R::queries, &R::select, &R::ef_search);
 };
 
 template <>

@@ -17,6 +17,7 @@ constexpr std::chrono::seconds kHeartbeatTime{2};
 
 // Whether another member may do better, or the same one soon.
 bool IsTransient(const Status& status) {
+  if (IsFenceFailure(status)) return false;
   switch (ReasonOf(status)) {
     case Reason::kNotLeader:
     case Reason::kUnavailable:
@@ -26,6 +27,8 @@ bool IsTransient(const Status& status) {
     case Reason::kOverloaded:
     case Reason::kDeadlineExceeded:
     case Reason::kUnknownRoute:
+    case Reason::kCorruption:  // that member has stopped applying its log
+    case Reason::kIncompatibleFormat:
       return true;
     default:
       return false;
@@ -318,12 +321,12 @@ void PlacementClient::Start(Kind kind, Deadline deadline,
       ->AskNext();
 }
 
-void PlacementClient::CreateCollection(CollectionConfig config, Deadline deadline,
+void PlacementClient::CreateCollection(CollectionSettings settings, Deadline deadline,
                                        Callback<CollectionInfo> done) {
   Start<CollectionInfo>(
       Kind::kChange, deadline,
-      [config = std::move(config), deadline](PlacementApi& api, auto answer) {
-        api.CreateCollection(config, deadline, std::move(answer));
+      [settings = std::move(settings), deadline](PlacementApi& api, auto answer) {
+        api.CreateCollection(settings, deadline, std::move(answer));
       },
       std::move(done));
 }

@@ -48,7 +48,7 @@ class PlacementClient final : public PlacementApi {
   // The newest map that any call has returned; null before the first.
   ClusterMapPtr Map();
 
-  void CreateCollection(CollectionConfig config, Deadline deadline,
+  void CreateCollection(CollectionSettings settings, Deadline deadline,
                         Callback<CollectionInfo> done) override;
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
   void GetMap(Deadline deadline, Callback<ClusterMapPtr> done) override;

@@ -27,8 +27,9 @@ Deadline In(Duration time) { return SystemClock().Now() + time; }
 // Answers each call with the same, and remembers what it was asked.
 class FakePlacement final : public PlacementApi {
  public:
-  void CreateCollection(CollectionConfig config, Deadline, Callback<CollectionInfo> done) override {
-    Answer(config, info, std::move(done));
+  void CreateCollection(CollectionSettings settings, Deadline,
+                        Callback<CollectionInfo> done) override {
+    Answer(settings.config, info, std::move(done));
   }
   void DropCollection(std::string name, Deadline, Callback<bool> done) override {
     Answer(name, true, std::move(done));
@@ -174,7 +175,7 @@ TEST_F(PlacementClientTest, EveryCallArrivesWhole) {
   };
   const auto config = AnyValue<CollectionConfig>(11);
   check(config, there.info,
-        [&](auto done) { client_->CreateCollection(config, kNoDeadline, std::move(done)); });
+        [&](auto done) { client_->CreateCollection({config}, kNoDeadline, std::move(done)); });
   check(std::string("name"), true,
         [&](auto done) { client_->DropCollection("name", kNoDeadline, std::move(done)); });
   check(uint64_t{5}, there.map,

@@ -23,9 +23,9 @@ void PlacementService::Add(std::string_view name, Ask ask) {
 PlacementService::PlacementService(const HelloService* hello)
     : ValueService("vectron.internal.Placement"), hello_(*hello) {
   using Api = PlacementApi;
-  Add<CollectionConfig, CollectionInfo>(
-      "CreateCollection", [](Api& api, CollectionConfig config, Deadline deadline, auto done) {
-        api.CreateCollection(std::move(config), deadline, std::move(done));
+  Add<CollectionSettings, CollectionInfo>(
+      "CreateCollection", [](Api& api, CollectionSettings settings, Deadline deadline, auto done) {
+        api.CreateCollection(std::move(settings), deadline, std::move(done));
       });
   Add<std::string, bool>("DropCollection",
                          [](Api& api, std::string name, Deadline deadline, auto done) {

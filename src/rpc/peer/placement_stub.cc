@@ -17,9 +17,9 @@ void PlacementStub::Call(std::string_view method, Kind kind, Deadline deadline,
   send_(options, Encode(request), PeerChannels::Decoding(options, std::move(done)));
 }
 
-void PlacementStub::CreateCollection(CollectionConfig config, Deadline deadline,
+void PlacementStub::CreateCollection(CollectionSettings settings, Deadline deadline,
                                      Callback<CollectionInfo> done) {
-  Call("/vectron.internal.Placement/CreateCollection", Kind::kChange, deadline, config,
+  Call("/vectron.internal.Placement/CreateCollection", Kind::kChange, deadline, settings,
        std::move(done));
 }
 

@@ -18,7 +18,7 @@ class PlacementStub final : public PlacementApi {
 
   explicit PlacementStub(Send send) : send_(std::move(send)) {}
 
-  void CreateCollection(CollectionConfig config, Deadline deadline,
+  void CreateCollection(CollectionSettings settings, Deadline deadline,
                         Callback<CollectionInfo> done) override;
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
   void GetMap(Deadline deadline, Callback<ClusterMapPtr> done) override;

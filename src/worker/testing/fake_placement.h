@@ -124,7 +124,8 @@ class FakePlacement : public rpc::PlacementApi {
     return is_settled;
   }
 
-  void CreateCollection(CollectionConfig, Deadline, Callback<rpc::CollectionInfo> done) override {
+  void CreateCollection(rpc::CollectionSettings, Deadline,
+                        Callback<rpc::CollectionInfo> done) override {
     done(Unsupported());
   }
   void DropCollection(std::string, Deadline, Callback<bool> done) override { done(Unsupported()); }

@@ -52,8 +52,7 @@ struct FakeGateway::NamedSets final : IdSets {
   const Collection& collection;
 };
 
-FakeGateway::FakeGateway()
-    : metrics_(&registry_, &SystemClock()), pool_({.name = "fake", .thread_count = 1}) {}
+FakeGateway::FakeGateway() : pool_({.name = "fake", .thread_count = 1}) {}
 
 FakeGateway::~FakeGateway() { Release(); }
 
@@ -126,9 +125,10 @@ StatusOr<FakeGateway::Collection*> FakeGateway::Find(const std::string& name) {
   return CollectionNotFound(name);
 }
 
-void FakeGateway::CreateCollection(CollectionConfig config, Deadline,
+void FakeGateway::CreateCollection(rpc::CollectionSettings settings, Deadline,
                                    Callback<rpc::CollectionInfo> done) {
   Answer<rpc::CollectionInfo>(std::move(done), [&]() -> StatusOr<rpc::CollectionInfo> {
+    CollectionConfig& config = settings.config;
     VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(config));
     if (collections_.contains(config.name)) {
       return MakeError(Reason::kCollectionExists,
@@ -138,6 +138,7 @@ void FakeGateway::CreateCollection(CollectionConfig config, Deadline,
     if (config.shard_count == 0) config.shard_count = 1;
     created.info.shards.resize(config.shard_count);
     created.info.config = config;
+    created.info.notes = settings.notes;
     return created.info;
   });
 }
@@ -166,7 +167,8 @@ void FakeGateway::GetCollection(std::string name, Deadline, Callback<CollectionR
   });
 }
 
-void FakeGateway::FindCollection(std::string name, Deadline, Callback<rpc::CollectionInfo> done) {
+void FakeGateway::FindCollection(std::string name, RequestOptions,
+                                 Callback<rpc::CollectionInfo> done) {
   Answer<rpc::CollectionInfo>(std::move(done), [&]() -> StatusOr<rpc::CollectionInfo> {
     VECTRON_ASSIGN_OR_RETURN(const Collection* collection, Find(name));
     return collection->info;
@@ -430,13 +432,13 @@ void FakeGateway::Tally(std::string collection, TallyQuery query, RequestOptions
 void FakeGateway::Query(std::string collection, std::vector<QueryTree> queries, Select select,
                         RequestOptions options, Callback<SearchReport> done) {
   RunQueries(this, Limits{}, std::move(collection), std::move(queries), std::move(select),
-             std::move(options), {&metrics_, Operation::kQuery, std::move(done)});
+             std::move(options), std::move(done));
 }
 
 void FakeGateway::QueryGroups(std::string collection, GroupQuery query, Select select,
                               RequestOptions options, Callback<GroupsReport> done) {
   RunGroups(this, Limits{}, std::move(collection), std::move(query), std::move(select),
-            std::move(options), {&metrics_, Operation::kQuery, std::move(done)});
+            std::move(options), std::move(done));
 }
 
 void FakeGateway::QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
@@ -456,7 +458,7 @@ void FakeGateway::ChangeCluster(rpc::ClusterChange change, Deadline, Callback<ui
       VECTRON_RETURN_IF_ERROR(NormalizeClusterChange(&change));
       rpc::CollectionInfo& info = changed->info;
       if (rpc::CollectionSettings{info.config, info.notes} != settings->from) {
-        return MakeError(Reason::kUnavailable, "somebody else changed them");
+        return MakeError(Reason::kStaleEpoch, "somebody else changed them");
       }
       info.config = settings->to.config;
       info.notes = settings->to.notes;

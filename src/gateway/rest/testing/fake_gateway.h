@@ -9,7 +9,6 @@
 #include "common/mutex.h"
 #include "common/thread_pool.h"
 #include "gateway/gateway.h"
-#include "gateway/request_metrics.h"
 
 namespace vectron::gateway::rest {
 
@@ -21,12 +20,12 @@ class FakeGateway final : public Gateway {
   FakeGateway();
   ~FakeGateway() override;
 
-  void CreateCollection(CollectionConfig config, Deadline deadline,
+  void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
                         Callback<rpc::CollectionInfo> done) override;
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
   void ListCollections(Deadline deadline, Callback<std::vector<rpc::CollectionInfo>> done) override;
   void GetCollection(std::string name, Deadline deadline, Callback<CollectionReport> done) override;
-  void FindCollection(std::string name, Deadline deadline,
+  void FindCollection(std::string name, RequestOptions options,
                       Callback<rpc::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, RequestOptions options,
              Callback<WriteReport> done) override;
@@ -97,8 +96,6 @@ class FakeGateway final : public Gateway {
   static Record MakeRecord(const Collection& collection, const Point& point, const Select& select);
   SessionToken Token() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
-  MetricsRegistry registry_;
-  RequestMetrics metrics_;
   Mutex mutex_;
   CondVar released_;
   bool held_ ABSL_GUARDED_BY(mutex_) = false;

@@ -14,7 +14,7 @@
 namespace vectron::rpc {
 
 // Raised when processes of two versions would misunderstand each other.
-inline constexpr uint32_t kPeerProtocol = 2;
+inline constexpr uint32_t kPeerProtocol = 3;
 
 struct PeerId {
   NodeId node;

@@ -41,6 +41,7 @@ class ValueFiller {
   void Fill(Quantization* value) { FillEnum(value, 1, 2); }
   void Fill(Consistency* value) { FillEnum(value, 0, 2); }
   void Fill(rpc::ReplicaState* value) { FillEnum(value, 1, 3); }
+  void Fill(FenceScope* value) { FillEnum(value, 0, 2); }
   void Fill(rpc::NodeState* value) { FillEnum(value, 1, 3); }
   void Fill(PayloadPath::Step::Kind* value) { FillEnum(value, 0, 2); }
   void Fill(PayloadType* value) { FillEnum(value, 1, 8); }

@@ -1,0 +1,83 @@
+#include "gateway/catalog_check.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "gateway/read_requests.h"
+
+namespace vectron::gateway {
+namespace {
+
+// Outlasts a placement election.
+constexpr std::chrono::seconds kMapTimeout{8};
+// For a source of confirmation that has an alternative.
+constexpr std::chrono::seconds kFallbackAfter{2};
+
+Deadline FallbackDeadline(const Core& core, Deadline deadline) {
+  const TimePoint now = core.clock().Now();
+  return now + std::min<Duration>((deadline - now) / 3, kFallbackAfter);
+}
+
+void ConfirmWithPlacement(Core* core, std::shared_ptr<CatalogSnapshot> catalog, Deadline deadline,
+                          Callback<bool> done) {
+  ReadCurrentMap(core, deadline,
+                 [catalog = std::move(catalog),
+                  done = std::move(done)](StatusOr<rpc::ClusterMapPtr> map) mutable {
+                   if (!map.ok()) return done(map.status());
+                   done(catalog->Replace(*std::move(map)));
+                 });
+}
+
+}  // namespace
+
+void ReadCurrentMap(Core* core, Deadline deadline, Callback<rpc::ClusterMapPtr> done) {
+  core->routing().Refresh(
+      std::min(deadline, core->clock().Now() + kMapTimeout),
+      [done = std::move(done)](StatusOr<rpc::ClusterMapPtr> map) mutable {
+        if (map.ok()) return done(std::move(map));
+        done(MakeError(Reason::kUnavailable,
+                       fmt::format("cannot read the current collection metadata from placement: {}",
+                                   std::string(map.status().message()))));
+      });
+}
+
+void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions& options,
+                       absl::AnyInvocable<void(bool)> done) {
+  const CatalogSnapshot::Resolution resolved = options.catalog->Resolve(name, core->routing());
+  if (resolved.is_confirmed || !resolved.is_usable) return done(resolved.is_confirmed);
+  // A pinned copy, so that the probe does not turn to placement itself.
+  const auto copy =
+      std::make_shared<CatalogSnapshot>(CatalogSnapshot::Pin::kAlways, resolved.collection.map);
+  RequestOptions probe = options;
+  probe.deadline = FallbackDeadline(*core, options.deadline);
+  probe.allow_partial = true;
+  probe.catalog = copy;
+  RunRequest(core, StatsKind(name, "", std::move(probe),
+                             [name, copy, catalog = options.catalog,
+                              done = std::move(done)](const StatusOr<CollectionReport>&) mutable {
+                               const bool is_confirmed = !copy->FindUnconfirmed().has_value();
+                               if (is_confirmed) catalog->Confirm(name);
+                               done(is_confirmed);
+                             }));
+}
+
+void ConfirmName(Core* core, const std::string& name, const RequestOptions& options,
+                 Callback<bool> done) {
+  if (!options.catalog->Resolve(name, core->routing()).is_usable) {
+    return ConfirmWithPlacement(core, options.catalog, options.deadline, std::move(done));
+  }
+  auto or_shards = [core, name, options, done = std::move(done)](StatusOr<bool> replaced) mutable {
+    if (replaced.ok()) return done(std::move(replaced));
+    ConfirmWithShards(
+        core, name, options, [core, options, done = std::move(done)](bool is_confirmed) mutable {
+          if (is_confirmed) return done(false);
+          // Both may have been electing a leader.
+          ConfirmWithPlacement(core, options.catalog, options.deadline, std::move(done));
+        });
+  };
+  ConfirmWithPlacement(core, options.catalog, FallbackDeadline(*core, options.deadline),
+                       std::move(or_shards));
+}
+
+}  // namespace vectron::gateway

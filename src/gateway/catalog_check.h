@@ -1,0 +1,68 @@
+#pragma once
+
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "gateway/catalog_snapshot.h"
+#include "gateway/core.h"
+#include "gateway/retry.h"
+
+// Confirms a request's CatalogSnapshot when its own shard requests did not. In all functions
+// `options` has a deadline and a snapshot.
+
+namespace vectron::gateway {
+
+// Reads the map linearizably. UNAVAILABLE within seconds if placement does not answer.
+void ReadCurrentMap(Core* core, Deadline deadline, Callback<rpc::ClusterMapPtr> done);
+
+// Confirms `name` if one of its shards admits an empty read, and reports whether one did.
+void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions& options,
+                       absl::AnyInvocable<void(bool)> done);
+
+// Confirms `name` with placement, or with its shards while placement is down. True if that replaced
+// the snapshot, so that earlier work must be repeated. UNAVAILABLE if neither can confirm it.
+void ConfirmName(Core* core, const std::string& name, const RequestOptions& options,
+                 Callback<bool> done);
+
+// Runs a multi-stage read on one snapshot, and again if that snapshot turns out to be outdated.
+// Errors are confirmed too: a query that the old strict mode rejects may be legal now.
+template <typename T>
+class SnapshotRead : public std::enable_shared_from_this<SnapshotRead<T>> {
+ public:
+  using Attempt = absl::AnyInvocable<void(RequestOptions, Callback<T>)>;
+
+  SnapshotRead(Core* core, RequestOptions options, Attempt attempt, Callback<T> done)
+      : core_(core),
+        options_(std::move(options)),
+        attempt_(std::move(attempt)),
+        done_(std::move(done)) {}
+
+  void Run() {
+    attempt_(options_, [self = this->shared_from_this()](StatusOr<T> result) {
+      self->Finish(std::move(result));
+    });
+  }
+
+ private:
+  void Finish(StatusOr<T> result) {
+    const std::optional<std::string> name = options_.catalog->FindUnconfirmed();
+    const bool is_outage = IsShardFailure(result.status()) && !options_.catalog->is_invalid();
+    if (!name.has_value() || is_outage || absl::IsCancelled(result.status())) {
+      return done_(std::move(result));
+    }
+    ConfirmName(core_, *name, options_,
+                [self = this->shared_from_this(),
+                 result = std::move(result)](const StatusOr<bool>& replaced) mutable {
+                  if (!replaced.ok()) return self->done_(replaced.status());
+                  *replaced ? self->Run() : self->Finish(std::move(result));
+                });
+  }
+
+  Core* const core_;
+  const RequestOptions options_;
+  Attempt attempt_;
+  Callback<T> done_;
+};
+
+}  // namespace vectron::gateway

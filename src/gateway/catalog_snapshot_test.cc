@@ -1,0 +1,139 @@
+#include <gtest/gtest.h>
+
+#include "gateway/batch_write.h"
+#include "gateway/testing/gateway_fixture.h"
+
+namespace vectron::gateway {
+namespace {
+
+// kName is an alias of "blue", and the gateway's watch delivers no further map.
+class StaleGatewayTest : public GatewayFixture {
+ protected:
+  void SetUp() override {
+    GatewayFixture::SetUp();
+    for (const char* name : {"blue", "green"}) {
+      CollectionConfig config = Config(2);
+      config.name = name;
+      Create(config);
+    }
+    cluster_.HoldWatchers();
+    cluster_.EditMap([](auto& map) { map.collections.at("blue").aliases = {kName}; });
+    ASSERT_EQ(List(), OkStatus());
+  }
+  void TearDown() override { cluster_.ReleaseWatchers(); }
+
+  // Also refreshes the gateway's map.
+  Status List() {
+    return Await<std::vector<rpc::CollectionInfo>>(
+               [&](auto done) { gateway_->ListCollections(kNoDeadline, std::move(done)); })
+        .status();
+  }
+  Status Find() {
+    return Await<rpc::CollectionInfo>(
+               [&](auto done) { gateway_->FindCollection(kName, {}, std::move(done)); })
+        .status();
+  }
+  StatusOr<SearchReport> NearPoint(uint64_t id) {
+    QueryTree tree;
+    tree.query = NearestQuery{PointId(id)};
+    return Await<SearchReport>(
+        [&](auto done) { gateway_->Query(kName, {tree}, {}, {}, std::move(done)); });
+  }
+
+  ShardId Blue(size_t number) { return cluster_.Info("blue").shards[number].id; }
+  void FenceBlue() {
+    for (const size_t number : {0, 1}) cluster_.FenceShard(Blue(number));
+  }
+  void MoveAlias() {
+    cluster_.EditMap([](auto& map) {
+      map.collections.at("green").aliases = std::exchange(map.collections.at("blue").aliases, {});
+    });
+  }
+  void Switch() {
+    FenceBlue();
+    MoveAlias();
+  }
+  void SetStrictMode(const std::string& json) {
+    FenceBlue();
+    cluster_.EditMap([&](auto& map) { map.collections.at("blue").notes.strict_mode = json; });
+  }
+  size_t PointsIn(const std::string& name) {
+    const rpc::CollectionInfo info = cluster_.Info(name);
+    return cluster_.IdsOn(info.shards[0].id).size() + cluster_.IdsOn(info.shards[1].id).size();
+  }
+};
+
+TEST_F(StaleGatewayTest, AFencedWriteGoesToTheNewCollection) {
+  Switch();
+  EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
+  EXPECT_EQ(PointsIn("blue"), 0u);
+  EXPECT_EQ(PointsIn("green"), 20u);
+}
+
+TEST_F(StaleGatewayTest, AWriteThatOneShardAdmittedStaysInItsCollection) {
+  cluster_.FenceShard(Blue(0));
+  MoveAlias();
+  EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
+  EXPECT_EQ(PointsIn("blue"), 20u);
+  EXPECT_EQ(PointsIn("green"), 0u);
+}
+
+TEST_F(StaleGatewayTest, AMapThatAnnouncesAChangeIsNotTrusted) {
+  FenceBlue();
+  cluster_.EditMap([](auto& map) { map.collections.at("blue").changing = FenceScope::kAliases; });
+  EXPECT_EQ(Write(Line(0, 5))->status, OkStatus());
+  MoveAlias();
+  EXPECT_EQ(Count(), 0u);
+  EXPECT_EQ(PointsIn("blue"), 5u);
+}
+
+TEST_F(StaleGatewayTest, ABatchStaysInOneCollection) {
+  int step = 0;
+  const auto report = Await<BatchReport>([&](auto done) {
+    RunWrites(gateway_.get(), kName, {{Line(0, 10)}, {Line(10, 10)}}, {}, std::move(done),
+              [&](Callback<WriteReport> take) {
+                if (++step == 2) Switch();
+                EXPECT_EQ(List(), OkStatus());
+                return take;
+              });
+  });
+  EXPECT_EQ(report->status, OkStatus());
+  EXPECT_EQ(PointsIn("blue"), 20u);
+}
+
+TEST_F(StaleGatewayTest, AMultiStageQueryStaysInOneCollection) {
+  ASSERT_EQ(Write(Line(0, 20))->status, OkStatus());
+  cluster_.AfterRead(Blue(0), [&] { Switch(); });
+  const uint64_t id = cluster_.IdsOn(Blue(0)).front().number();
+  EXPECT_EQ(NearPoint(id)->results[0].size(), 10u);
+  EXPECT_EQ(ReasonOf(NearPoint(id).status()), Reason::kPointNotFound);
+}
+
+TEST_F(StaleGatewayTest, StrictModeAppliesAtOnceInBothDirections) {
+  ASSERT_EQ(Write(Line(0, 20))->status, OkStatus());
+  const std::function<Status()> reads[] = {[&] { return NearPoint(1).status(); },
+                                           [&] { return Scroll({.limit = 10}).status(); }};
+  for (const auto& read : reads) {
+    SetStrictMode(R"({"enabled":true,"max_query_limit":2})");
+    EXPECT_EQ(ReasonOf(read()), Reason::kInvalidArgument);
+    SetStrictMode("");
+    EXPECT_EQ(read(), OkStatus());
+  }
+}
+
+TEST_F(StaleGatewayTest, WithoutPlacementItServesOnlyWhatShardsConfirm) {
+  cluster_.FailMaps(MakeError(Reason::kUnavailable, "down"));
+  EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
+  EXPECT_EQ(NearPoint(1).status(), OkStatus());
+  EXPECT_EQ(Find(), OkStatus());
+  EXPECT_EQ(ReasonOf(Write(UpsertPoints{{MakePoint(1, {1})}}).status()), Reason::kInvalidArgument);
+  Switch();
+  for (const Status& status :
+       {Write(Line(20, 5)).status(), NearPoint(1).status(), Find(), List()}) {
+    EXPECT_EQ(ReasonOf(status), Reason::kUnavailable) << status;
+  }
+  EXPECT_EQ(PointsIn("blue"), 20u);
+}
+
+}  // namespace
+}  // namespace vectron::gateway

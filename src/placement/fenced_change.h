@@ -1,0 +1,47 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "common/answer.h"
+#include "placement/catalog.h"
+#include "placement/group_client.h"
+
+namespace vectron::placement {
+
+// Commits one catalog command linearizably (docs/adr/0048): raises the fences that it needs, waits
+// until the shards enforce them, and only then proposes it. Starts over when a concurrent change
+// gets in between. Abandoning it at any step is safe; the leader releases leftover marks.
+//
+// One step runs at a time, and the pending callback owns the object.
+class FencedChange : public std::enable_shared_from_this<FencedChange> {
+ public:
+  struct Environment {
+    const Clock* clock = nullptr;
+    std::shared_ptr<GroupClient> client;
+    // Answers as PendingChanges::AddFences does.
+    std::function<void(FenceScopes, Callback<FenceVersions>)> await_fences;
+  };
+  // What to do when a shard does not commit its fence.
+  enum class Mode { kAbort, kForce };
+
+  // `done` gets the command's result, an error of GroupClient, or FenceFailed.
+  FencedChange(Environment environment, Command command, Mode mode, Deadline deadline,
+               Callback<CommandResult> done);
+
+  // `catalog` is the result of a linearizable read.
+  void Start(const Catalog& catalog);
+
+ private:
+  void AwaitFences(FenceScopes scopes);
+  void Commit(std::optional<FenceVersions> fences);
+  void Restart();
+
+  const Environment environment_;
+  const Command command_;
+  const Mode mode_;
+  const Deadline deadline_;
+  Answer<CommandResult> answer_;
+};
+
+}  // namespace vectron::placement

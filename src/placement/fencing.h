@@ -1,0 +1,25 @@
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "placement/catalog.h"
+#include "placement/liveness.h"
+
+// Which fences a metadata change needs, and whether they are in place. Pure functions; the protocol
+// is described in docs/adr/0048 and run by FencedChange.
+
+namespace vectron::placement {
+
+// The collections whose cached metadata becomes wrong when `before` turns into `after`. New names
+// need no fence, because gateways never trust their cache about a missing name.
+FenceScopes RequiredFences(const Catalog& before, const Catalog& after);
+
+// The fence versions of the collections in `scopes`. STALE_EPOCH unless each of them is marked as
+// changing with at least that scope.
+StatusOr<FenceVersions> RaisedFences(const FenceScopes& scopes, const Catalog& catalog);
+
+// Whether heartbeats show that the shard rejects requests older than its fence.
+bool EnforcesFence(const rpc::ShardInfo& shard, const Liveness& liveness);
+
+}  // namespace vectron::placement

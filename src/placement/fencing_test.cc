@@ -1,0 +1,76 @@
+#include "placement/fencing.h"
+
+#include <gtest/gtest.h>
+
+#include "placement/catalog_codec.h"
+#include "placement/testing/catalog_fixture.h"
+
+namespace vectron::placement {
+namespace {
+
+class FencingTest : public ::testing::Test {
+ protected:
+  using Body = decltype(Command::body);
+
+  FencingTest() {
+    for (const char* name : {"blue", "green"}) {
+      testing::Must({1, CreateCollection{testing::Config(name), {{NodeId(1)}}}}, &catalog_);
+    }
+    testing::Must({1, PointAliasAt("blue")}, &catalog_);
+  }
+
+  static ChangeAliases PointAliasAt(const std::string& name) { return {{{"live", name}}}; }
+
+  FenceScopes Needs(Body body) const {
+    Catalog changed = catalog_;
+    testing::Must({1, std::move(body)}, &changed);
+    return RequiredFences(catalog_, changed);
+  }
+  // Through the log's and the checkpoint's encodings.
+  Status Commit(Body body, std::optional<FenceVersions> fences = {}) {
+    catalog_ = DecodeCheckpoint(EncodeCheckpoint({LogIndex(1), catalog_, {}}))->catalog;
+    return ApplyCommand(*DecodeCommand(EncodeCommand({1, std::move(body), std::move(fences)})),
+                        &catalog_)
+        .status();
+  }
+  FenceVersions Raise(const FenceScopes& scopes) {
+    EXPECT_EQ(Commit(RaiseFences{scopes}), OkStatus());
+    return *RaisedFences(scopes, catalog_);
+  }
+
+  const FenceScopes all_ = {{"blue", FenceScope::kAll}};
+  const FenceScopes aliases_ = {{"blue", FenceScope::kAliases}};
+  Catalog catalog_ = testing::ClusterOf(1);
+};
+
+TEST_F(FencingTest, OnlyChangesThatInvalidateCachesNeedFences) {
+  const CollectionConfig& config = catalog_.collections.at("blue").config;
+  EXPECT_EQ(Needs(DropCollection{"blue"}), all_);
+  EXPECT_EQ(Needs(SetPayloadIndex{"blue", "f", PayloadIndex{}}), all_);
+  EXPECT_EQ(Needs(ChangeSettings{{config}, {config, {"", R"({"enabled":true})"}}}), all_);
+  EXPECT_EQ(Needs(PointAliasAt("green")), aliases_);
+  EXPECT_TRUE(Needs(ChangeAliases{{{"new", "blue"}}}).empty());
+  EXPECT_TRUE(Needs(SetReplicationFactor{"blue", 3}).empty());
+}
+
+TEST_F(FencingTest, AFenceServesOneChangeOfItsScope) {
+  EXPECT_EQ(ReasonOf(Commit(PointAliasAt("green"), FenceVersions())), Reason::kStaleEpoch);
+  const FenceVersions fences = Raise(aliases_);
+  EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, fences)), Reason::kStaleEpoch);
+  EXPECT_EQ(Commit(PointAliasAt("green"), fences), OkStatus());
+  EXPECT_EQ(catalog_.collections.at("blue").changing, FenceScope::kNone);
+  EXPECT_EQ(ReasonOf(Commit(PointAliasAt("blue"), fences)), Reason::kStaleEpoch);
+}
+
+TEST_F(FencingTest, LateCommandsOfAnAbortedChangeHaveNoEffect) {
+  const FenceVersions aborted = Raise(all_);
+  ASSERT_EQ(Commit(AbortChanges{aborted}), OkStatus());
+  EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, aborted)), Reason::kStaleEpoch);
+  const FenceVersions current = Raise(all_);
+  EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, aborted)), Reason::kStaleEpoch);
+  ASSERT_EQ(Commit(AbortChanges{aborted}), OkStatus());
+  EXPECT_EQ(Commit(DropCollection{"blue"}, current), OkStatus());
+}
+
+}  // namespace
+}  // namespace vectron::placement

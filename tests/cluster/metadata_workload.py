@@ -1,0 +1,182 @@
+"""Clients that change and observe collection metadata, as part of a workload.Workload's history.
+
+Each piece of metadata is a register that the history checker treats like a point. Every collection
+has one vector whose name is a unique number, so a successful request that names that vector proves
+which collection served it.
+"""
+
+import collections
+import contextlib
+import http.client
+import itertools
+import json
+import random
+import re
+import threading
+import time
+import traceback
+
+RECREATED, ALIAS, SETTINGS = "meta_recreated", "meta_alias", "meta_settings"
+# The registers' point numbers in the history.
+REGISTERS = {RECREATED: 1001, ALIAS: 1002, "strict_mode": 1003, "index": 1004}
+TIMEOUT_S = 4
+
+Response = collections.namedtuple("Response", "status body begin end")  # status None: lost
+
+
+class MetadataWorkload:
+    """`record(entry)` takes history entries and `wrong` impossible responses; `stop` is an Event."""
+
+    def __init__(self, nodes, seed, record, wrong, stop):
+        self.changes = collections.Counter()  # acknowledged, by register
+        self._nodes = nodes
+        self._seed = seed
+        self._record = record
+        self._wrong = wrong
+        self._stop = stop
+        self._values = itertools.count(1)
+        self._targets = {}  # collections created for the alias -> whether a switch is in doubt
+        self._last_seen = {}  # (node name, collection or alias) -> value
+
+    def threads(self):
+        """One writer for each register and one observer for each node, not started yet."""
+        writers = [self._recreate, self._switch_alias, self._set_strict_mode, self._set_index]
+        clients = [(self._nodes, [writer], 0.2) for writer in writers]
+        observers = [self._describe, self._query, self._write_batch, self._list_aliases,
+                     self._read_settings, self._exceed_limit]
+        clients += [([node], observers, 0.01) for node in self._nodes]
+        return [threading.Thread(target=self._run, args=(number, *client), daemon=True)
+                for number, client in enumerate(clients)]
+
+    def _run(self, number, nodes, operations, pause_s):
+        rng = random.Random(f"{self._seed}/{number}")
+        try:
+            while not self._stop.wait(pause_s):
+                rng.choice(operations)(rng.choice(nodes), rng)
+        except Exception:  # a dead client must fail the check
+            self._wrong.append(traceback.format_exc())
+
+    # Writers ----------------------------------------------------------------
+
+    def _recreate(self, node, _):
+        self._changed(RECREATED, None, self._ask(node, "DELETE", f"/collections/{RECREATED}"))
+        value = next(self._values)
+        self._changed(RECREATED, value, self._create(node, RECREATED, value))
+
+    def _switch_alias(self, node, _):
+        value = next(self._values)
+        name = f"meta_target_{value}"
+        self._targets[name] = False
+        if self._create(node, name, value).status != 200:
+            return
+        action = {"create_alias": {"alias_name": ALIAS, "collection_name": name}}
+        switched = self._ask(node, "POST", "/collections/aliases", {"actions": [action]})
+        self._changed(ALIAS, value, switched)
+        if switched.status != 200:
+            self._targets[name] = True
+            return
+        # The previous target stays, so that a stale gateway could still use it.
+        for old, is_in_doubt in list(self._targets.items())[:-2]:
+            dropped = self._ask(node, "DELETE", f"/collections/{old}")
+            if is_in_doubt:  # the alias may have moved there late, and is dropped with it
+                self._changed(ALIAS, None, dropped._replace(status=None))
+            if dropped.status == 200:
+                del self._targets[old]
+
+    def _set_strict_mode(self, node, _):
+        value = next(self._values)
+        response = self._ask(node, "PATCH", f"/collections/{SETTINGS}",
+                             {"strict_mode_config": {"enabled": True, "max_query_limit": value}})
+        self._changed("strict_mode", value, response)
+        if response.status == 404:
+            self._create(node, SETTINGS, value)
+
+    def _set_index(self, node, _):
+        value = next(self._values)
+        body = {"field_name": "text", "field_schema": {"type": "text", "max_token_len": value}}
+        self._changed("index", value, self._ask(node, "PUT", f"/collections/{SETTINGS}/index", body))
+
+    def _create(self, node, name, value):
+        return self._ask(node, "PUT", f"/collections/{name}",
+                         {"vectors": {str(value): {"size": 1, "distance": "Dot"}}, "shard_number": 2})
+
+    # Observers --------------------------------------------------------------
+
+    def _describe(self, node, rng):
+        name = rng.choice([RECREATED, ALIAS])
+        response = self._ask(node, "GET", f"/collections/{name}")
+        if response.status == 200:
+            (self._last_seen[node.name, name],) = response.body["result"]["config"]["params"]["vectors"]
+        self._served(name, self._last_seen.get((node.name, name)), response)
+
+    def _query(self, node, rng):
+        name, vector = self._guess(node, rng)
+        stage = {"query": [1], "using": vector}
+        self._served(name, vector, self._ask(node, "POST", f"/collections/{name}/points/query",
+                                             {**stage, "prefetch": [stage]}))
+
+    def _write_batch(self, node, rng):
+        name, vector = self._guess(node, rng)
+        upsert = {"upsert": {"points": [{"id": i, "vector": {vector: [1]}} for i in range(8)]}}
+        response = self._ask(node, "POST", f"/collections/{name}/points/batch",
+                             {"operations": [upsert, upsert]})
+        if response.status == 400 and "operations[1]" in response.body["status"]["error"]:
+            self._wrong.append(("a batch saw two collections", response))
+        self._served(name, vector, response)
+
+    def _list_aliases(self, node, _):
+        response = self._ask(node, "GET", "/aliases")
+        if response.status == 200:
+            values = {alias["alias_name"]: alias["collection_name"].rpartition("_")[2]
+                      for alias in response.body["result"]["aliases"]}
+            self._saw(ALIAS, values.get(ALIAS), response)
+
+    def _read_settings(self, node, _):
+        response = self._ask(node, "GET", f"/collections/{SETTINGS}")
+        if response.status == 200:
+            info = response.body["result"]
+            strict_mode = info["config"].get("strict_mode_config") or {}
+            self._saw("strict_mode", strict_mode.get("max_query_limit"), response)
+            index = info["payload_schema"].get("text")
+            self._saw("index", index and index["params"]["max_token_len"], response)
+
+    def _exceed_limit(self, node, _):
+        response = self._ask(node, "POST", f"/collections/{SETTINGS}/points/scroll", {"limit": 10**6})
+        if limit := re.search(r"Limit exceeded \d+ > (\d+)", str(response.body)):
+            self._saw("strict_mode", limit[1], response)
+
+    def _guess(self, node, rng):
+        name = rng.choice([RECREATED, ALIAS])
+        return name, self._last_seen.get((node.name, name), "unknown")
+
+    # The history ------------------------------------------------------------
+
+    def _ask(self, node, method, path, body=None):
+        begin = time.monotonic_ns()
+        status = answer = None
+        connection = http.client.HTTPConnection(node.host, node.fixed_ports["http"],
+                                                timeout=2 * TIMEOUT_S)
+        with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
+            if not self._stop.is_set():
+                connection.request(method, f"{path}?timeout={TIMEOUT_S}", body and json.dumps(body),
+                                   {"Content-Type": "application/json"})
+                response = connection.getresponse()
+                status, answer = response.status, json.loads(response.read())
+        return Response(status, answer, begin, time.monotonic_ns())
+
+    def _changed(self, register, value, response):
+        # These promise that nothing was changed, and the checker holds them to it.
+        if response.status in (404, 409, 503):
+            return
+        is_done = response.status == 200
+        self.changes[register] += is_done
+        self._record({"point": REGISTERS[register], **({"write": value} if value else {"delete": True}),
+                      "begin": response.begin, "end": response.end if is_done else None})
+
+    def _served(self, name, vector, response):
+        if response.status in (200, 404):
+            self._saw(name, vector if response.status == 200 else None, response)
+
+    def _saw(self, register, value, response):
+        self._record({"point": REGISTERS[register], "read": value and int(value),
+                      "begin": response.begin, "end": response.end})

@@ -1,0 +1,90 @@
+"""Metadata changes are linearizable across nodes (docs/adr/0048)."""
+
+import concurrent.futures
+
+import metadata_workload
+import workload
+from test_majority_lost import wait_for
+
+PLACEMENT, WORKER = ["--roles", "placement,gateway"], ["--roles", "worker,gateway"]
+VECTORS = {"vectors": {"size": 1, "distance": "Dot"}}
+
+
+def ok(node, *request):
+    status, answer = node.http(*request)
+    assert status == 200, answer
+    return answer["result"]
+
+
+def upsert(node, name, point):
+    return node.http("PUT", f"/collections/{name}/points?timeout=3",
+                     {"points": [{"id": point, "vector": [1]}]})[0]
+
+
+def point_alias_at(node, name):
+    ok(node, "POST", "/collections/aliases",
+       {"actions": [{"create_alias": {"alias_name": "live", "collection_name": name}}]})
+
+
+def test_the_history_is_linearizable_through_placement_failovers(cluster, check_history):
+    load = workload.Workload(cluster.nodes, clients=0, metadata=True).start()
+
+    def wait_for_changes():
+        before = load.metadata.changes.copy()
+        wait_for(lambda: load.wrong or all(load.metadata.changes[register] >= before[register] + 3
+                                           for register in metadata_workload.REGISTERS), 120)
+
+    try:
+        leader = cluster.node_of(cluster.nodes[0].admin("status")["placement"]["leader_node_id"])
+        wait_for_changes()
+        leader.kill9()
+        wait_for_changes()
+        leader.start()
+        wait_for_changes()
+    finally:
+        load.stop()
+    load.check(check_history)
+
+
+def test_concurrent_changes_of_one_collection_all_take_effect(cluster):
+    ok(cluster.nodes[0], "PUT", "/collections/c", VECTORS)
+
+    def change(number):
+        node = cluster.nodes[number % 3]
+        ok(node, "PATCH", "/collections/c", {"metadata": {f"k{number}": number}})
+        ok(node, "PUT", "/collections/c/index", {"field_name": f"k{number}", "field_schema": "bool"})
+
+    with concurrent.futures.ThreadPoolExecutor(9) as pool:
+        list(pool.map(change, range(9)))
+    info = ok(cluster.nodes[1], "GET", "/collections/c")
+    assert len(info["config"]["metadata"]) == len(info["payload_schema"]) == 9
+
+
+def test_partitions_from_placement(make_fault_cluster):
+    cluster = make_fault_cluster(4, own_args=[PLACEMENT, WORKER, WORKER, WORKER])
+    first, worker, _, gateway = cluster.nodes
+    for name in ("blue", "green"):
+        ok(first, "PUT", f"/collections/{name}", {**VECTORS, "shard_number": 1})
+    point_alias_at(first, "blue")
+    ok(gateway, "GET", "/aliases")
+
+    # A gateway that misses a switch stops serving the alias, and only the alias.
+    wait_for(lambda: upsert(gateway, "live", 1) == 200)
+    gateway.pause()  # or it would reach placement through a worker
+    cluster.cut_link(first, gateway)
+    wait_for(lambda: upsert(worker, "blue", 1) == 200)
+    point_alias_at(first, "green")
+    cluster.isolate(first)
+    gateway.resume()
+    wait_for(lambda: upsert(gateway, "blue", 1) == 200)
+    assert upsert(gateway, "live", 2) >= 500
+    assert ok(worker, "POST", "/collections/blue/points/count", {})["count"] == 1
+
+    # A shard that is cut off keeps serving, so it cannot be dropped without force.
+    status, answer = first.http("DELETE", "/collections/blue?timeout=3")
+    assert status == 503 and "force=true" in answer["status"]["error"], answer
+    wait_for(lambda: upsert(worker, "blue", 3) == 200)
+    assert ok(first, "DELETE", "/collections/green?force=true") is True
+    assert ok(first, "DELETE", "/collections/green?force=true") is False
+    cluster.heal()
+    wait_for(lambda: first.http("GET", "/collections/blue/points/3")[0] == 200)
