@@ -126,6 +126,7 @@ CHARTS = {
         cluster={"replicas": 3},
         # The default Services would expose an unauthenticated server through a load balancer.
         measured={
+            "env.AUTOSCHEMA_ENABLED": "false",
             "env.DISABLE_TELEMETRY": "true",
             "service.type": "ClusterIP",
             "grpcService.type": "ClusterIP",

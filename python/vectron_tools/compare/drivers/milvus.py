@@ -1,7 +1,6 @@
 """Milvus through the protobufs of pymilvus."""
 
 import base64
-import functools
 import json
 import math
 
@@ -110,22 +109,24 @@ class MilvusDriver(Driver):
 
     def optimize(self):
         """Merges segments now; Milvus would otherwise merge and re-index them during searches."""
+        wait_for("automatic compaction", self._is_settled, math.inf)
+        if len(self._segments("GetPersistentSegmentInfo")) <= self.options.replicas:
+            return  # one segment per shard
         collection_id = self._call("DescribeCollection").collectionID
-        while True:
-            compaction = self._call("ManualCompaction", collectionID=collection_id)
-            wait_for("compaction", functools.partial(self._is_compacted, compaction), math.inf)
-            if compaction.compactionPlanCount <= 0:
-                return
+        job = self._call("ManualCompaction", collectionID=collection_id).compactionID
 
-    def _is_compacted(self, compaction):
-        if compaction.compactionPlanCount > 0:
-            state = self._call("GetCompactionState", compactionID=compaction.compactionID).state
-            if state != common_pb2.Completed:
-                return False
-        stored, served = (
-            {segment.segmentID for segment in self._call(method).infos}
-            for method in ("GetPersistentSegmentInfo", "GetQuerySegmentInfo")
-        )
+        def is_compacted():
+            return self._call("GetCompactionState", compactionID=job).state == common_pb2.Completed
+
+        wait_for("compaction", lambda: is_compacted() and self._is_settled(), math.inf)
+
+    def _segments(self, method):
+        return {segment.segmentID for segment in self._call(method).infos}
+
+    def _is_settled(self):
+        """Tells whether the query nodes serve exactly the stored segments, all of them indexed."""
+        stored = self._segments("GetPersistentSegmentInfo")
+        served = self._segments("GetQuerySegmentInfo")
         return stored == served and not self._index().pending_index_rows
 
     def _query(self, expression, field, timeout_s):

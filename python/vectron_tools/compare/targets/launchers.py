@@ -34,6 +34,7 @@ def weaviate(binary, cell):
     for name, (gossip, data, raft, raft_rpc, http, grpc) in members.items():
         environment = {
             "AUTHENTICATION_ANONYMOUS_ACCESS_ENABLED": "true",
+            "AUTOSCHEMA_ENABLED": "false",  # as recommended for production
             "DISABLE_TELEMETRY": "true",
             "GO_PROFILING_DISABLE": "true",
             "PERSISTENCE_DATA_PATH": "data",
