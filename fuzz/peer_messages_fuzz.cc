@@ -67,7 +67,7 @@ constexpr std::array kKinds = {
     KindOf<rpc::GetRequest>(),
     KindOf<rpc::ScrollRequest>(),
     KindOf<rpc::CountRequest>(),
-    KindOf<vectron::CollectionConfig>(),
+    KindOf<rpc::CollectionSettings>(),
     KindOf<rpc::ClusterChange>(),
     KindOf<rpc::RegisterRequest>(),
     KindOf<rpc::HeartbeatRequest>(),

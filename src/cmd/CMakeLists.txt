@@ -100,4 +100,4 @@ vectron_test(cmd_test
     memory_heir_test.cc
     table_test.cc
     web_origin_test.cc
-  DEPS vectron_bench vectron_cmd)
+  DEPS vectron_bench vectron_cmd vectron_serve)

@@ -14,7 +14,7 @@ namespace vectron::index::testing {
 namespace {
 
 // Roughly normal: the sum of uniform variables.
-float Normal(Random& random) {
+float NormalFloat(Random& random) {
   double sum = 0;
   for (int i = 0; i < 6; ++i) sum += random.Uniform() - 0.5;
   return static_cast<float>(sum * std::sqrt(2.0));
@@ -28,14 +28,14 @@ Vectors ClusteredVectors(size_t count, size_t dimension, uint64_t seed, size_t c
   Random centre_random(7);
   Vectors centres(cluster_count, std::vector<float>(dimension));
   for (auto& centre : centres) {
-    for (float& x : centre) x = Normal(centre_random);
+    for (float& x : centre) x = NormalFloat(centre_random);
   }
   Random random(seed);
   Vectors vectors(count, std::vector<float>(dimension));
   for (auto& vector : vectors) {
     const auto& centre = centres[random.Below(cluster_count)];
     for (size_t d = 0; d < dimension; ++d) {
-      vector[d] = (centre[d] + 0.5f * Normal(random)) * scales[d % scales.size()];
+      vector[d] = (centre[d] + 0.5f * NormalFloat(random)) * scales[d % scales.size()];
     }
   }
   return vectors;

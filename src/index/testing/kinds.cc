@@ -12,7 +12,7 @@ using Rows = std::vector<float>;
 
 void AddNormal(size_t dimension, double deviation, Random& random, Rows* rows) {
   for (size_t d = 0; d < dimension; ++d) {
-    rows->push_back(static_cast<float>(deviation * StandardNormal(random)));
+    rows->push_back(static_cast<float>(deviation * Normal(random)));
   }
 }
 
@@ -148,9 +148,9 @@ KindData Averse(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 48;
   KindData data{.metric = Metric::kDot, .dimension = kDimension};
   for (size_t i = 0; i < count; ++i) {
-    const double length = std::exp(StandardNormal(random) / 2);
+    const double length = std::exp(Normal(random) / 2);
     for (size_t d = 0; d < kDimension; ++d) {
-      data.base.push_back(static_cast<float>(length * (1 + StandardNormal(random))));
+      data.base.push_back(static_cast<float>(length * (1 + Normal(random))));
     }
   }
   data.queries = Around(Rows(kDimension, -0.7f), kDimension, 1, query_count, random);
@@ -172,7 +172,7 @@ KindData LogNormal(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 64;
   KindData data{.metric = Metric::kDot, .dimension = kDimension};
   for (size_t i = 0; i < count; ++i) {
-    AddNormal(kDimension, std::exp(StandardNormal(random)), random, &data.base);
+    AddNormal(kDimension, std::exp(Normal(random)), random, &data.base);
   }
   data.queries = NormalRows(query_count, kDimension, 1, random);
   return data;
@@ -237,7 +237,7 @@ constexpr Kind kKinds[] = {
 
 }  // namespace
 
-double StandardNormal(Random& random) {
+double Normal(Random& random) {
   return std::sqrt(-2 * std::log(1 - random.Uniform())) *
          std::cos(6.283185307179586 * random.Uniform());
 }

@@ -173,7 +173,7 @@ TEST_F(PlacementClientTest, EveryCallArrivesWhole) {
     EXPECT_TRUE(Same(*response, expected));
     EXPECT_TRUE(there.WasAsked(request));
   };
-  const auto config = AnyValue<CollectionConfig>(11);
+  const auto config = AnyValue<CollectionSettings>(11);
   check(config, there.info,
         [&](auto done) { client_->CreateCollection({config}, kNoDeadline, std::move(done)); });
   check(std::string("name"), true,
