@@ -49,7 +49,8 @@ Status Driver::Start() {
     if (self == nullptr) return;
     // What is replayed at a start is older than what watchers have seen.
     if (self->ready_) self->watchers_->Publish(map);
-    self->AnswerPending();
+    // Not inside Apply: a waiting change continues with calls to the host.
+    self->timers_.RunAfter(Duration::zero(), [self] { self->AnswerPending(); });
     self->Hurry();
   };
   std::error_code error;

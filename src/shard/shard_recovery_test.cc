@@ -382,7 +382,7 @@ TEST_F(ShardRecoveryTest, AStoreOfANewerFormatIsRefused) {
     auto store = Store::Open({.dir = dir, .write_buffer_bytes = 1 << 20}, resources_);
     ASSERT_TRUE(store.ok()) << store.status();
     storage::WriteBatch batch((*store)->database());
-    batch.Put(Store::kMeta, "format", std::string("\x03\0\0\0\0\0\0\0", 8));
+    batch.Put(Store::kMeta, "format", std::string("\x7f\0\0\0\0\0\0\0", 8));
     ASSERT_TRUE((*store)->database().Write(batch).ok());
     ASSERT_TRUE((*store)->database().Flush().ok());
   }
