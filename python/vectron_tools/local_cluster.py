@@ -95,16 +95,14 @@ class Node(vectron_process.Server):
 
 class Cluster:
     """Processes node-1, node-2 ... with their folders below `folder`. What one program began,
-    another can go on with: the folder remembers it, but for `places`, where the processes are if
-    not all on 127.0.0.1: of each the keywords `host` and `launcher` of vectron_process.Server."""
+    another can go on with: the folder remembers it."""
 
-    def __init__(self, binary, folder, extra_args=(), env=None, places=(), own_args=()):
+    def __init__(self, binary, folder, extra_args=(), env=None, own_args=()):
         self.binary = pathlib.Path(binary).resolve()
         self.folder = pathlib.Path(folder).resolve()
         self.extra_args = list(extra_args)
         self.own_args = list(own_args)  # a list for each of the first processes
         self.env = env
-        self.places = list(places)
         self.nodes = []
         self._load()
 
@@ -116,8 +114,7 @@ class Cluster:
         if not self.nodes:
             free = iter(free_ports(3 * node_count))  # all at once, so that none comes twice
             ports = [dict(zip(("http", "grpc", "internal"), free)) for _ in range(node_count)]
-            hosts = [place["host"] for place in self.places] or ["127.0.0.1"] * node_count
-            peers = ",".join(f"{host}:{each['internal']}" for host, each in zip(hosts, ports))
+            peers = ",".join(f"127.0.0.1:{each['internal']}" for each in ports)
             founding = ["--peers", peers] if node_count > 1 else []
             for each in ports:
                 self._append(each, founding)
@@ -219,10 +216,9 @@ class Cluster:
     # What the folder remembers ------------------------------------------------
 
     def _append(self, ports, args):
-        place = self.places[len(self.nodes)] if self.places else {}
         own_args = self.own_args[len(self.nodes)] if len(self.nodes) < len(self.own_args) else []
         node = Node(self.binary, self.folder, f"node-{len(self.nodes) + 1}", ports,
-                    [*args, *self.extra_args, *own_args], self.env, **place)
+                    [*args, *self.extra_args, *own_args], self.env)
         self.nodes.append(node)
         return node
 

@@ -41,6 +41,12 @@ void HostImpl::CheckDisk() {
     running_ballast_.Take();
     start_ballast_.Take();
   }
+  if (environment_.transport != nullptr && !CheckRoom(RoomUse::kGrowth).ok()) {
+    for (const NodeId peer : peers_.Watched()) {
+      environment_.transport->Send(
+          peer, {{kHostGroup, std::string(PeerMonitor::kDiskFull), /*is_urgent=*/true}});
+    }
+  }
   if (!changed) return;
   const Status growth = room_.Check(RoomUse::kGrowth);
   if (growth.ok()) {

@@ -1,5 +1,6 @@
 #include "consensus/peer_monitor.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace vectron::consensus {
@@ -36,6 +37,7 @@ PeerMonitor::Changes PeerMonitor::Tick(TimePoint now) {
     if (peer.pressure_ticks > 0 && --peer.pressure_ticks == 0) {
       peer.pressure = MemoryPressure::kNormal;
     }
+    if (peer.disk_full_ticks > 0) --peer.disk_full_ticks;
     // Who was heard since the last tick needs no question.
     if (++peer.unheard_ticks > 1) changes.to_ask.push_back(id);
     if (peer.unheard_ticks > options_.unheard_ticks_max && !std::exchange(peer.is_silent, true)) {
@@ -67,14 +69,28 @@ std::map<NodeId, TimePoint> PeerMonitor::Silent() const {
 }
 
 void PeerMonitor::OnPressureMessage(NodeId peer, std::string_view message) {
+  MutexLock lock(mutex_);
+  const auto known = peers_.find(peer);
+  if (known == peers_.end()) return;
+  const int lifetime_ticks = 3 * options_.unheard_ticks_max;
+  if (message == kDiskFull) known->second.disk_full_ticks = lifetime_ticks;
   for (const MemoryPressure pressure : {MemoryPressure::kFull, MemoryPressure::kCritical}) {
     if (message != PressureMessage(pressure)) continue;
-    MutexLock lock(mutex_);
-    const auto known = peers_.find(peer);
-    if (known == peers_.end()) return;
     known->second.pressure = pressure;
-    known->second.pressure_ticks = 3 * options_.unheard_ticks_max;
+    known->second.pressure_ticks = lifetime_ticks;
   }
+}
+
+bool PeerMonitor::HasFullDisk(NodeId peer) const {
+  MutexLock lock(mutex_);
+  const auto known = peers_.find(peer);
+  return known != peers_.end() && known->second.disk_full_ticks > 0;
+}
+
+bool PeerMonitor::HasAnyFullDisk() const {
+  MutexLock lock(mutex_);
+  return std::any_of(peers_.begin(), peers_.end(),
+                     [](const auto& peer) { return peer.second.disk_full_ticks > 0; });
 }
 
 MemoryPressure PeerMonitor::PressureOf(NodeId peer) const {

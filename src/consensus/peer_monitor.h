@@ -62,9 +62,13 @@ class PeerMonitor {
   static std::string PressureMessage(MemoryPressure pressure) {
     return {'m', static_cast<char>(pressure)};
   }
+  // Sent and expired in the same way while a host's disk is below its reserve.
+  static constexpr std::string_view kDiskFull = "d";
   // Ignores other messages.
   void OnPressureMessage(NodeId peer, std::string_view message);
   MemoryPressure PressureOf(NodeId peer) const;
+  bool HasFullDisk(NodeId peer) const;
+  bool HasAnyFullDisk() const;
   std::vector<NodeId> Watched() const;
 
  private:
@@ -73,7 +77,8 @@ class PeerMonitor {
     bool is_silent = false;
     TimePoint silent_since;
     MemoryPressure pressure = MemoryPressure::kNormal;
-    int pressure_ticks = 0;  // until `pressure` expires
+    int pressure_ticks = 0;   // until `pressure` expires
+    int disk_full_ticks = 0;  // until its last kDiskFull expires
   };
 
   const Options options_;

@@ -29,7 +29,10 @@ std::optional<StatusOr<rpc::CollectionInfo>> CreationOutcome(const std::string& 
     return !liveness.HasLeader(shard, now);
   });
   if (unled == shards.end()) return found->second;
-  if (!expired) return std::nullopt;
+  const size_t alive_count =
+      std::count_if(unled->replicas.begin(), unled->replicas.end(),
+                    [&](const auto& replica) { return liveness.IsAlive(replica.node, now); });
+  if (!expired && 2 * alive_count > unled->replicas.size()) return std::nullopt;
   return MakeError(
       Reason::kOutcomeUnknown,
       fmt::format("collection '{}' was created, but is not ready: shard {} has no leader yet", name,

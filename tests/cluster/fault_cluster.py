@@ -10,7 +10,7 @@ from network import Network, run
 from vectron_tools import local_cluster
 
 PORTS = {"http": 6333, "grpc": 6334, "internal": 6335}
-DISK_BYTES = 1 << 30  # of each node's tmpfs
+DISK_BYTES = 4 << 30  # of each node's tmpfs
 
 
 class NotPermitted(Exception):
@@ -100,8 +100,8 @@ class FaultCluster(local_cluster.Cluster):
         for node in nodes:
             node.spawn()
 
-    def fill_disk(self, node, free_bytes=16 << 20):
-        """Shrinks the node's disk; the default leaves less than the disk reserve."""
+    def fill_disk(self, node, free_bytes=256 << 20):
+        """Shrinks the node's disk; the default leaves half of the default disk reserve."""
         self._resize_disk(node, shutil.disk_usage(node.data_dir).used + free_bytes)
         self._faults.callback(self._resize_disk, node, DISK_BYTES)
 

@@ -120,12 +120,22 @@ def test_unreplicated_shards_stay_reachable_across_a_one_way_cut(make_fault_clus
     assert_serving(cluster.nodes)
 
 
-def test_leaders_leave_a_full_disk(faulty):
+def test_one_full_disk_is_tolerated_and_two_reject_only_growth(faulty):
     full = placement_leader(faulty)
     faulty.fill_disk(full)
     wait_until(lambda: placement_leader(faulty) is not full)
     assert_serving(faulty.nodes)
     request(full, "PUT", "/collections/new", SETTINGS)
+
+    second = placement_leader(faulty)
+    faulty.fill_disk(second)
+
+    def is_rejected_by_every_shard():
+        status, response = full.http("PUT", COLLECTION + "/points?timeout=2", batch("rejected"))
+        return status == 507 and not (response.get("result") or {}).get("done")
+
+    wait_until(is_rejected_by_every_shard)
+    request(full, "POST", COLLECTION + "/points/delete", {"points": list(range(BATCH))})
     faulty.heal()
     faulty.check_replicas()
 

@@ -14,6 +14,8 @@ namespace {
 constexpr std::chrono::seconds kSteadyAfter{1};
 // How often the directory is asked for a peer that is not in it.
 constexpr std::chrono::milliseconds kUnknownDelay{100};
+// An unreachable peer is logged after the delay, and then at intervals.
+constexpr std::chrono::seconds kWarningDelay{2};
 constexpr std::chrono::seconds kWarningInterval{30};
 
 }  // namespace
@@ -51,7 +53,8 @@ PeerLink::PeerLink(const ProcessIdentity& self, const PeerLinkOptions& options,
       environment_(environment),
       node_(node),
       queue_(options.queue),
-      delay_(options.reconnect_delay) {}
+      delay_(options.reconnect_delay),
+      next_warning_(SystemClock().Now() + kWarningDelay) {}
 
 PeerLink::~PeerLink() = default;
 
@@ -154,6 +157,7 @@ void PeerLink::OnEnd(const CallEnd& end) {
   const Status why = FromGrpcStatus(end.status);
   if (std::exchange(is_welcome_, false)) {
     environment_.delivery->OnBroken(node_);
+    next_warning_ = now + kWarningDelay;
     VECTRON_LOG_DEBUG("lost node {}: {}", node_.value(), std::string(why.message()));
     if (now - welcome_at_ >= kSteadyAfter) delay_ = options_.reconnect_delay;
   }
@@ -165,7 +169,7 @@ void PeerLink::OnEnd(const CallEnd& end) {
     channel_ = nullptr;  // the next attempt resolves the address again
     return DialAfter(options_.refused_delay);
   }
-  if (delay_ >= options_.reconnect_delay_max && now >= next_warning_) {
+  if (now >= next_warning_) {
     next_warning_ = now + kWarningInterval;
     VECTRON_LOG_WARN("cannot reach node {}: {}", node_.value(), std::string(why.message()));
   }
