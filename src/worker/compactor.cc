@@ -15,8 +15,7 @@ namespace {
 
 // Replicas that are compacted within this time share one purge of the log.
 constexpr std::chrono::seconds kRunTime{10};
-// After an automatic run the thread rests for a multiple of the run's duration.
-constexpr int kRestFactor = 4;
+// After an automatic run the thread rests for as long as the run took, unless memory is full.
 constexpr Duration kRestMax = std::chrono::minutes(1);
 // Lets the shards of a dropped collection share one purge of the log.
 constexpr std::chrono::seconds kAbandonedDelay{10};
@@ -101,7 +100,8 @@ void Compactor::Tick() {
     has_work |= replica.due_since.has_value();
   }
   with_garbage_.Set(static_cast<double>(replicas_.size()));
-  if (has_work && now >= next_run_ && thread_.TrySubmit([this] { RunDue(); })) {
+  const bool may_run = is_memory_full ? next_run_ != TimePoint::max() : now >= next_run_;
+  if (has_work && may_run && thread_.TrySubmit([this] { RunDue(); })) {
     next_run_ = TimePoint::max();
   }
 }
@@ -132,7 +132,7 @@ void Compactor::RunDue() {
   const TimePoint end = environment_.clock->Now();
   MutexLock lock(mutex_);
   log_clean_at_ = end;  // also delays the retry of a purge that failed
-  next_run_ = end + std::min(kRestFactor * (end - begin), kRestMax);
+  next_run_ = end + std::min(end - begin, kRestMax);
 }
 
 void Compactor::Compact(ShardId shard, const rpc::ReadOptions& read,
