@@ -101,7 +101,7 @@ def _operation(kind, body):
         condition = _filter(body["update_filter"]) if "update_filter" in body else None
         return make.upsert_points(points, condition)
     if kind == "set_payload":
-        return make.set_payload_by_filter(_filter(body["filter"]), body["payload"])
+        return make.set_payload_by_filter(_filter(body["filter"]), body["payload"], body.get("key"))
     if kind == "delete_payload":
         return make.delete_payload_by_filter(_filter(body["filter"]), body["keys"])
     assert kind == "delete"
@@ -112,6 +112,9 @@ def _arguments(body):
     arguments = dict(body)
     if "filter" in body:
         arguments["filter"] = _filter(body["filter"])
+    if isinstance(body.get("with_payload"), dict):
+        [(kind, paths)] = body["with_payload"].items()
+        arguments["with_payload"] = getattr(edge.PayloadSelector, kind.title())(paths)
     if order := body.get("order_by"):
         direction = getattr(edge.Direction, order["direction"].title())
         arguments["order_by"] = edge.OrderBy(order["key"], direction, order.get("start_from"))

@@ -166,6 +166,10 @@ class Generator(random.Random):
     def filter(self, depth=1):
         return self._clauses(lambda: self.condition(depth))
 
+    def paths(self):
+        return self.sample(["integer", "uuid", "mixed.a", "items[].float", "items[].mixed.a",
+                            "new", "new.inner.integer", "missing"], 2)
+
     def write(self):
         """(operation name, body)"""
         ids = self.sample(range(POINT_COUNT), 15)
@@ -174,7 +178,9 @@ class Generator(random.Random):
         return self.choice([
             ("upsert", {"points": [*map(self.point, ids)], "update_filter": self.filter()}),
             ("set_payload", some | {"payload": {field: self.value(field)}}),
-            ("delete_payload", some | {"keys": [field]}),
+            ("set_payload", some | {"payload": {"integer": self.value("integer")},
+                                    "key": self.choice(["mixed", "items[0]", "new.inner"])}),
+            ("delete_payload", some | {"keys": self.paths()}),
             ("delete", some)])
 
     def nearest(self, names=(*METRICS, "sparse")):

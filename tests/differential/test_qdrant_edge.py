@@ -127,6 +127,11 @@ def test_filters(engines, generate):
     assert sum(0 < count < total for count in counts) > len(filters) / 2
 
 
+def test_payload_projections(engines, generate):
+    for kind in ["include", "exclude"] * 8:
+        agreed(engines, "scroll", {"limit": 30, "with_payload": {kind: generate.paths()}})
+
+
 def test_facets(engines, generate):
     for key in ["keyword", "integer", "bool", "uuid", "items[].keyword"] * 8:
         agreed(engines, "facet",
