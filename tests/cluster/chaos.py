@@ -30,6 +30,7 @@ from vectron_tools import expensive_requests
 
 AVAILABILITY_TIMEOUT_S = 30
 RECOVERY_TIMEOUT_S = 120
+MEMORY_LIMIT_BYTES = 400 << 20
 VECTORS = {"size": workload.DIMENSION, "distance": "Euclid"}
 CONNECTION_ERRORS = (OSError, http.client.HTTPException)
 
@@ -82,6 +83,10 @@ class Faults:
 
     def slow_link(self):
         self._cluster.slow_link(self._target)
+        create_collection(self._cluster, "bulk")
+        points = [{"id": i, "vector": {}, "payload": {"text": self._rng.randbytes(250_000).hex()}}
+                  for i in range(16)]
+        request(self._target, "PUT", "/collections/bulk/points", {"points": points})
         return self._nodes
 
     def restart_with_broken_dns(self):
@@ -105,8 +110,46 @@ class Faults:
         self._others[0].spawn()
         return self._others
 
+    def drop_in_restored_copy(self):
+        self.kill_all()
+        copies = self._cluster.start_restored_copy(self._majority)
+        self._cluster.up()
+        copies[1].kill9()  # without a quorum of its own, the copy looks for other members
+        code, response = copies[0].http("DELETE", f"/collections/{Ledger.NAME}?timeout=3")
+        assert code != 200, response
+        return self._nodes
+
+    def create_while_draining(self):
+        node_id = max(worker["node_id"] for worker in self._target.admin("status")["workers"]
+                      if worker["internal_address"] == self._target.internal_address)
+        self._target.client("admin", "drain", "--node", node_id, "--no-wait")
+        request(self._target, "PUT", "/collections/drained", {"vectors": VECTORS})
+        self._target.client("admin", "undrain", "--node", node_id)
+        config = request(self._target, "GET", "/collections/drained")["config"]
+        assert config["params"]["replication_factor"] == 3, config
+        return self._nodes
+
+    def full_memory(self):
+        size, batch = 4_096, 100
+        create_collection(self._cluster, "bulk", {"size": size, "distance": "Dot",
+                                                  "hnsw_config": {"m": 4, "ef_construct": 4}})
+        for first in range(0, MEMORY_LIMIT_BYTES // (4 * size), batch):
+            points = [{"id": i, "vector": [i + 0.5] + [1] * (size - 1)}
+                      for i in range(first, first + batch)]
+            code, response = self._target.http("PUT", "/collections/bulk/points", {"points": points})
+            if code == 507:
+                break
+        assert code == 507 and response["status"]["reason"] == "MEMORY_FULL", response
+        self._target.kill9()
+        self._target.start(RECOVERY_TIMEOUT_S)
+        for node in self._nodes:
+            request(node, "GET", "/collections/bulk/points/0")
+            assert node.memory_bytes("RssAnon") < MEMORY_LIMIT_BYTES, node.name
+        request(self._target, "DELETE", "/collections/bulk")
+        return self._nodes
+
     def compact_and_kill(self):
-        self._target.client("admin", "compact", "--collection", Ledger.NAME)
+        self._target.client("admin", "compact", "--collection", workload.COLLECTION)
         return self.kill()
 
     def expensive_requests(self):
@@ -136,14 +179,14 @@ def request(node, method, path, body=None):
         time.sleep(0.2)
 
 
-def create_collection(cluster, name):
+def create_collection(cluster, name, vectors=VECTORS):
     # A replica on every node, so that any majority of nodes is a quorum of every shard.
     request(cluster.nodes[0], "PUT", f"/collections/{name}",
-            {"vectors": VECTORS, "shard_number": 3, "replication_factor": len(cluster.nodes)})
+            {"vectors": vectors, "shard_number": 3, "replication_factor": len(cluster.nodes)})
 
 
 class Ledger:
-    """An append-only collection that lives through all rounds."""
+    """A collection that lives through all rounds, in which each id has one possible value."""
 
     NAME = "ledger"
     PATH = f"/collections/{NAME}/points"
@@ -181,6 +224,9 @@ class Ledger:
         request(node, "PUT", self.PATH, body)
         self.acknowledged.extend(ids)
         self.check_present(node, ids)
+        for _ in range(5):  # once it has recovered, it must serve without client retries
+            code, response = node.http("PUT", self.PATH, body)
+            assert code == 200, (node.name, response)
 
     def check_present(self, node, ids):
         for start in range(0, len(ids), 5_000):
@@ -259,7 +305,8 @@ def main():
     folder = tempfile.mkdtemp(prefix=f"chaos-{args.seed}-", dir=args.build)
     print(f"seed {args.seed}; logs and the last history are in {folder}", flush=True)
     try:
-        cluster = fault_cluster.FaultCluster(args.build / "vectron", folder, args.nodes)
+        cluster = fault_cluster.FaultCluster(args.build / "vectron", folder, args.nodes,
+                                             ["--memory-limit-bytes", str(MEMORY_LIMIT_BYTES)])
     except fault_cluster.NotPermitted as reason:
         sys.exit(f"chaos needs root to create namespaces and mounts: {reason}")
     with cluster:

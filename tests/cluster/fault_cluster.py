@@ -44,13 +44,14 @@ class FaultCluster(local_cluster.Cluster):
     def __init__(self, binary, folder, node_count=3, args=(), own_args=()):
         super().__init__(binary, folder, args, own_args=own_args)
         self.folder.mkdir(parents=True, exist_ok=True)
+        self._copy_hosts = []
         self._faults = contextlib.ExitStack()
         self._cleanup = contextlib.ExitStack()
         try:
             self._network = Network(self.folder)
             self._cleanup.callback(self._network.close)
             hosts = [self._network.add_host() for _ in range(node_count)]
-            peers = ",".join(f"{self._network.name(host)}:{PORTS['internal']}" for host in hosts)
+            peers = self._peer_list(hosts)
             for host in hosts:
                 own = own_args[host] if host < len(own_args) else []
                 self._add_node(host, ["--peers", peers, *own])
@@ -115,6 +116,23 @@ class FaultCluster(local_cluster.Cluster):
         self._faults.callback(foreign.wipe)
         return foreign.start()
 
+    def start_restored_copy(self, nodes):
+        """Starts copies of the stopped `nodes` on other hosts of the network, and returns them."""
+        while len(self._copy_hosts) < len(nodes):
+            self._copy_hosts.append(self._network.add_host())
+        hosts = self._copy_hosts[:len(nodes)]
+        copies = []
+        for node, host in zip(nodes, hosts):
+            copy = Node(self.binary, self.folder, f"copy-{node.name}", self._network, host,
+                        ["--peers", self._peer_list(hosts)])
+            shutil.copytree(node.data_dir, copy.data_dir)
+            copy.spawn()
+            self._faults.callback(copy.wipe)
+            copies.append(copy)
+        for copy in copies:
+            copy.wait_ready()
+        return copies
+
     def heal(self):
         """Ends all faults, resumes or restarts all nodes, and waits until they are ready."""
         self._faults.close()
@@ -124,6 +142,9 @@ class FaultCluster(local_cluster.Cluster):
         self.up()
         for node in self.nodes:
             node.wait_ready()
+
+    def _peer_list(self, hosts):
+        return ",".join(f"{self._network.name(host)}:{PORTS['internal']}" for host in hosts)
 
     def _append(self, ports, args):
         return self._add_node(self._network.add_host(), args)
