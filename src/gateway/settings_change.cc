@@ -43,7 +43,8 @@ void Try(const std::shared_ptr<Change>& change) {
   change->gateway.ListCollections(change->deadline, [change](const StatusOr<Infos>& infos) {
     if (!infos.ok()) return change->done(infos.status());
     const auto found = std::find_if(infos->begin(), infos->end(), [&](const auto& info) {
-      return info.config.name == change->collection;
+      return info.config.name == change->collection ||
+             std::binary_search(info.aliases.begin(), info.aliases.end(), change->collection);
     });
     if (found == infos->end()) return change->done(CollectionNotFound(change->collection));
     Order(change, {found->config, found->notes});

@@ -48,10 +48,11 @@ def test_the_history_is_linearizable_through_placement_failovers(cluster, check_
 
 def test_concurrent_changes_of_one_collection_all_take_effect(cluster):
     ok(cluster.nodes[0], "PUT", "/collections/c", VECTORS)
+    point_alias_at(cluster.nodes[0], "c")
 
     def change(number):
         node = cluster.nodes[number % 3]
-        ok(node, "PATCH", "/collections/c", {"metadata": {f"k{number}": number}})
+        ok(node, "PATCH", "/collections/live", {"metadata": {f"k{number}": number}})
         ok(node, "PUT", "/collections/c/index", {"field_name": f"k{number}", "field_schema": "bool"})
 
     with concurrent.futures.ThreadPoolExecutor(9) as pool:
