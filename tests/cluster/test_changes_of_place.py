@@ -131,7 +131,7 @@ def test_a_build_of_another_patch_version_takes_over_one_by_one(cluster, make_co
     cluster.wait_whole()
 
 
-@pytest.mark.parametrize("protocol", [1, 3])
+@pytest.mark.parametrize("protocol", [1, 127])
 def test_a_process_of_another_protocol_is_refused_by_name(run, tmp_path, protocol):
     grpc = pytest.importorskip("grpc")
     # A ProcessHello as rpc/peer/wire.h writes it: its store, its version, its protocol.
