@@ -45,6 +45,16 @@ def test_closed_loop_uses_all_clients_and_records_request_errors():
     assert [s.error or s.response for s in samples] == [0, 1, 2, 3, 4, "rejected", 6, 7]
 
 
+def test_later_successes_do_not_hide_a_request_in_flight():
+    release, reached_last = threading.Event(), threading.Event()
+    actions = [lambda: release.wait(60), lambda: None, reached_last.set]
+    with Load(lambda index: actions[index](), 2, 3) as load:
+        assert reached_last.wait(60)
+        assert load.completed() == []
+        release.set()
+    assert [sample.index for sample in load.completed()] == [0, 1, 2]
+
+
 def test_a_driver_bug_is_not_counted_as_a_failed_request():
     with pytest.raises(ZeroDivisionError):
         Load(lambda index: 1 / index, 2, 10).run("test")

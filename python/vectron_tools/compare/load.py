@@ -36,11 +36,11 @@ class Load:
     Latency"). A request that has waited `queue_timeout_s` fails unsent.
 
     A RequestError from `send` is recorded in its sample. Any other exception stops the load and
-    is raised when the context closes. `samples` may be copied while the load runs.
+    is raised when the context closes.
     """
 
     def __init__(self, send, clients, count=math.inf, rate=None, start=None, queue_timeout_s=2):
-        self.samples = []
+        self._samples = []
         self._send = send
         self._count = count
         self._rate = rate
@@ -73,14 +73,19 @@ class Load:
         """Sends no further requests; those in flight complete."""
         self._stopped.set()
 
+    def completed(self):
+        """Returns the samples by index, up to the first request that is still in flight."""
+        ordered = sorted(self._samples, key=lambda sample: sample.index)
+        return [sample for index, sample in enumerate(ordered) if sample.index == index]
+
     def run(self, label):
         """Sends all `count` requests with a progress bar and returns their samples by index."""
         with tqdm(total=self._count, desc=label, leave=False, disable=None) as bar, self:
             for thread in self._threads:
                 while thread.is_alive():
                     thread.join(0.5)
-                    bar.update(len(self.samples) - bar.n)
-        return sorted(self.samples, key=lambda sample: sample.index)
+                    bar.update(len(self._samples) - bar.n)
+        return self.completed()
 
     def _begin(self):
         if self._start is None:
@@ -115,7 +120,7 @@ class Load:
                 response = self._send(index)
             except RequestError as failure:
                 error = str(failure)
-        self.samples.append(Sample(index, scheduled, time.monotonic(), response, error, lag_s))
+        self._samples.append(Sample(index, scheduled, time.monotonic(), response, error, lag_s))
 
 
 def percentile_ms(seconds, percent):

@@ -18,7 +18,7 @@ def _option(default, description):
 class Profile:
     """The scale of a run. Each field is also a command-line option."""
 
-    size: int = _option(20_000, "vectors for single-node search and the 8 x 1,000 ingestion")
+    size: int = _option(50_000, "vectors for single-node search and the 8 x 1,000 ingestion")
     grid_size: int = _option(10_000, "vectors for the ingestion grid")
     cluster_size: int = _option(10_000, "vectors for cluster search and the 8 x 1,000 ingestion")
     fault_size: int = _option(3_000, "vectors loaded before faults are injected")

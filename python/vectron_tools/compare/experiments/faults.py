@@ -104,17 +104,16 @@ def _observe(deployment, workload, victim, profile):
             for kind, rate in rates.items()
         }
         time.sleep(max(0, start + _KILL_AT_S - time.monotonic()))
-        fault_time = time.monotonic()
-        if victim:
-            deployment.kill(victim)
-        while time.monotonic() < fault_time + profile.outage_seconds and any(
-            recovery_s(list(load.samples), fault_time, profile.stable_seconds) is None
-            for load in loads.values()
-        ):
+        fault_time = deployment.kill(victim) if victim else time.monotonic()
+        while True:
             time.sleep(0.1)
+            samples = {kind: load.completed() for kind, load in loads.items()}
+            times = [recovery_s(s, fault_time, profile.stable_seconds) for s in samples.values()]
+            if None not in times or time.monotonic() > fault_time + profile.outage_seconds:
+                break
         for load in loads.values():
             load.stop()
-    return {kind: load.samples for kind, load in loads.items()}, fault_time
+    return samples, fault_time
 
 
 def _summarize(samples, fault_time, stable_s):

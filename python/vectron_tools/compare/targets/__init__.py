@@ -54,7 +54,7 @@ class ManagedDeployment(Deployment):
 
     @abc.abstractmethod
     def kill(self, node):
-        """Ends a node without a graceful shutdown."""
+        """Ends a node abruptly and returns the time.monotonic() at which it stopped serving."""
 
     @abc.abstractmethod
     def restart(self, node):

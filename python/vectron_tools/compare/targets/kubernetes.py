@@ -4,6 +4,7 @@ import json
 import math
 import re
 import secrets
+import time
 
 from .. import CompareError
 from ..util import accepts_connections, run, wait_for
@@ -45,7 +46,8 @@ class KubernetesDeployment(ManagedDeployment):
             raise CompareError("cannot connect to the pods; run the harness on a node or in a pod")
 
     def close(self):
-        # Pods that linger in a graceful shutdown would take CPU from the next cell.
+        # The data is discarded, so a graceful shutdown would only delay the next cell.
+        self._kubectl("delete", "statefulsets,deployments,pods", "--all", "--grace-period=1")
         self._kubectl("delete", "namespace", self._namespace, "--ignore-not-found")
 
     def nodes(self, role):
@@ -64,6 +66,12 @@ class KubernetesDeployment(ManagedDeployment):
 
     def kill(self, node):
         self._kubectl("delete", "pod", node.name, "--grace-period=0", "--force", "--wait=false")
+        # The kubelet acts seconds later. Requests that succeed until then prove no recovery.
+        last_seen = time.monotonic()
+        while accepts_connections(node.http):
+            last_seen = time.monotonic()
+            time.sleep(0.01)
+        return last_seen
 
     def restart(self, node):
         self._wait_ready()  # The pod's controller replaces it.

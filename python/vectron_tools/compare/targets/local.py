@@ -7,6 +7,7 @@ import os
 import shutil
 import socket
 import subprocess
+import time
 from dataclasses import dataclass, field
 
 from .. import CompareError
@@ -83,8 +84,10 @@ class LocalDeployment(ManagedDeployment):
 
     def kill(self, node):
         process = self._processes.pop(node.name)
+        killed = time.monotonic()
         process.kill()
         process.wait()
+        return killed
 
     def restart(self, node):
         self._spawn(self._specs[node.name])
