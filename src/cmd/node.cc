@@ -179,7 +179,8 @@ Status Node::Enrol() {
     enrolment_ = std::make_unique<Enrolment>(
         Enrolment::Options{is_stateless_ ? "" : dir_->path(), config_.peers, config_.join, Self()},
         Enrolment::Environment{&SystemClock(), network_->channels(), network_->placement(),
-                               server == nullptr ? nullptr : &server->hello()});
+                               server == nullptr ? nullptr : &server->hello(),
+                               std::bind_front(&PeerNetwork::Retire, network_.get())});
   }
   Status status = enrolment_->Poll(&identity_);
   if (!status.ok()) front_->SetProgress(std::string(status.message()));

@@ -13,6 +13,8 @@ namespace vectron::consensus {
 namespace {
 
 constexpr std::chrono::milliseconds kDiskCheck{100};
+// A log that waits this long for space was not helped by releasing the ballast.
+constexpr std::chrono::seconds kDiskExhaustedAfter{2};
 constexpr std::chrono::seconds kSurvey{1};
 
 bool IsDue(std::atomic<int64_t>* next_ns, TimePoint now, Duration interval) {
@@ -41,10 +43,12 @@ void HostImpl::CheckDisk() {
     running_ballast_.Take();
     start_ballast_.Take();
   }
+  log_blocked_checks_ = log_writer_->disk_full() ? log_blocked_checks_ + 1 : 0;
   if (environment_.transport != nullptr && !CheckRoom(RoomUse::kGrowth).ok()) {
+    const bool is_exhausted = log_blocked_checks_.load() * kDiskCheck >= kDiskExhaustedAfter;
+    const std::string message(is_exhausted ? PeerMonitor::kDiskExhausted : PeerMonitor::kDiskFull);
     for (const NodeId peer : peers_.Watched()) {
-      environment_.transport->Send(
-          peer, {{kHostGroup, std::string(PeerMonitor::kDiskFull), /*is_urgent=*/true}});
+      environment_.transport->Send(peer, {{kHostGroup, message, /*is_urgent=*/true}});
     }
   }
   if (!changed) return;

@@ -1,5 +1,7 @@
 #include "consensus/peer_monitor.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -17,6 +19,18 @@ bool PeerMonitor::OnHeard(NodeId peer) {
   if (known == peers_.end()) return false;
   known->second.unheard_ticks = 0;
   return std::exchange(known->second.is_silent, false);
+}
+
+void PeerMonitor::OnPartialMessage(NodeId peer) {
+  MutexLock lock(mutex_);
+  const auto known = peers_.find(peer);
+  if (known != peers_.end()) known->second.bulk_ticks = options_.unheard_ticks_max;
+}
+
+bool PeerMonitor::IsSendingBulk(NodeId peer) const {
+  MutexLock lock(mutex_);
+  const auto known = peers_.find(peer);
+  return known != peers_.end() && known->second.bulk_ticks > 0;
 }
 
 bool PeerMonitor::OnLost(NodeId peer, TimePoint now) {
@@ -38,6 +52,7 @@ PeerMonitor::Changes PeerMonitor::Tick(TimePoint now) {
       peer.pressure = MemoryPressure::kNormal;
     }
     if (peer.disk_full_ticks > 0) --peer.disk_full_ticks;
+    if (peer.bulk_ticks > 0) --peer.bulk_ticks;
     // Who was heard since the last tick needs no question.
     if (++peer.unheard_ticks > 1) changes.to_ask.push_back(id);
     if (peer.unheard_ticks > options_.unheard_ticks_max && !std::exchange(peer.is_silent, true)) {
@@ -73,7 +88,10 @@ void PeerMonitor::OnPressureMessage(NodeId peer, std::string_view message) {
   const auto known = peers_.find(peer);
   if (known == peers_.end()) return;
   const int lifetime_ticks = 3 * options_.unheard_ticks_max;
-  if (message == kDiskFull) known->second.disk_full_ticks = lifetime_ticks;
+  if (message == kDiskFull || message == kDiskExhausted) {
+    known->second.disk_full_ticks = lifetime_ticks;
+    known->second.is_disk_exhausted = message == kDiskExhausted;
+  }
   for (const MemoryPressure pressure : {MemoryPressure::kFull, MemoryPressure::kCritical}) {
     if (message != PressureMessage(pressure)) continue;
     known->second.pressure = pressure;
@@ -81,10 +99,24 @@ void PeerMonitor::OnPressureMessage(NodeId peer, std::string_view message) {
   }
 }
 
-bool PeerMonitor::HasFullDisk(NodeId peer) const {
+Status PeerMonitor::CheckDiskQuorum(const std::vector<Member>& members, RoomUse use,
+                                    NodeId unusable) const {
+  int margin = 0;  // usable voters less the others
+  std::optional<NodeId> full;
   MutexLock lock(mutex_);
-  const auto known = peers_.find(peer);
-  return known != peers_.end() && known->second.disk_full_ticks > 0;
+  for (const Member& member : members) {
+    if (member.learner) continue;
+    const auto known = peers_.find(member.node);
+    const Peer peer = known == peers_.end() ? Peer() : known->second;
+    const bool is_full =
+        peer.disk_full_ticks > 0 && (use == RoomUse::kGrowth || peer.is_disk_exhausted);
+    if (is_full) full = member.node;
+    margin += is_full || peer.is_silent || member.node == unusable ? -1 : 1;
+  }
+  if (margin > 0 || !full.has_value()) return OkStatus();
+  return MakeError(
+      Reason::kDiskFull,
+      fmt::format("the disk of node {} is full, and there is no quorum without it", full->value()));
 }
 
 bool PeerMonitor::HasAnyFullDisk() const {

@@ -10,6 +10,7 @@
 #include "common/ids.h"
 #include "common/memory_limit.h"
 #include "common/mutex.h"
+#include "consensus/host.h"
 
 namespace vectron::consensus {
 
@@ -45,6 +46,9 @@ class PeerMonitor {
 
   // Something arrived from `peer`. True if it was silent before.
   bool OnHeard(NodeId peer);
+  // Part of a large message arrived. IsSendingBulk is then true for a few ticks.
+  void OnPartialMessage(NodeId peer);
+  bool IsSendingBulk(NodeId peer) const;
   // Its connection broke: silent at once. False if it was already.
   bool OnLost(NodeId peer, TimePoint now);
 
@@ -64,10 +68,14 @@ class PeerMonitor {
   }
   // Sent and expired in the same way while a host's disk is below its reserve.
   static constexpr std::string_view kDiskFull = "d";
+  // The same while its log cannot be written at all.
+  static constexpr std::string_view kDiskExhausted = "D";
   // Ignores other messages.
   void OnPressureMessage(NodeId peer, std::string_view message);
   MemoryPressure PressureOf(NodeId peer) const;
-  bool HasFullDisk(NodeId peer) const;
+  // DISK_FULL if `members` have no quorum for `use` without a peer whose disk is full. Silent peers
+  // do not count, nor does `unusable`, which may be 0.
+  Status CheckDiskQuorum(const std::vector<Member>& members, RoomUse use, NodeId unusable) const;
   bool HasAnyFullDisk() const;
   std::vector<NodeId> Watched() const;
 
@@ -79,6 +87,8 @@ class PeerMonitor {
     MemoryPressure pressure = MemoryPressure::kNormal;
     int pressure_ticks = 0;   // until `pressure` expires
     int disk_full_ticks = 0;  // until its last kDiskFull expires
+    bool is_disk_exhausted = false;
+    int bulk_ticks = 0;  // until its last OnPartialMessage expires
   };
 
   const Options options_;

@@ -163,9 +163,11 @@ def test_a_restored_copy_never_contacts_the_original(cluster, make_collection, t
         put(copy.nodes[0], 1, "copy")
         cluster.up()
         copy.nodes[0].restart()
-        assert get(copy.nodes[0], 1) == "copy"
+        gateway = copy.add(args=["--roles", "gateway"])
+        assert {get(node, 1) for node in copy.nodes for _ in range(20)} == {"copy"}
         copy.nodes[1].kill9()
-        assert copy.nodes[0].http("DELETE", COLLECTION + "?timeout=3")[0] != 200
+        for node in (copy.nodes[0], gateway):
+            assert node.http("DELETE", COLLECTION + "?timeout=3")[0] != 200
         assert [get(node, 1) for node in cluster.nodes] == ["backup"] * 3
         cluster.check_replicas()
     finally:

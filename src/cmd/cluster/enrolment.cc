@@ -48,8 +48,9 @@ struct Enrolment::Answers {
   Mutex mutex;
   // What those that were asked said last; nothing while they do not answer.
   std::map<std::string, std::optional<rpc::ProcessHello>> hellos ABSL_GUARDED_BY(mutex);
-  std::map<std::string, Status> errors ABSL_GUARDED_BY(mutex);  // by address
-  int pending_count ABSL_GUARDED_BY(mutex) = 0;                 // questions under way
+  std::map<std::string, Status> errors ABSL_GUARDED_BY(mutex);        // by address
+  int pending_count ABSL_GUARDED_BY(mutex) = 0;                       // questions under way
+  rpc::PeerDirectory::NodeAddressMap retired ABSL_GUARDED_BY(mutex);  // by any of them
   bool is_registering ABSL_GUARDED_BY(mutex) = false;
   std::optional<StatusOr<rpc::RegisterResponse>> registered ABSL_GUARDED_BY(mutex);
 };
@@ -96,6 +97,10 @@ void Enrolment::AskOthers(const std::vector<std::string>& addresses,
           MutexLock lock(answers->mutex);
           --answers->pending_count;
           answers->errors[address] = hello.status();
+          if (hello.ok()) {
+            answers->retired.insert(hello->retired_addresses.begin(),
+                                    hello->retired_addresses.end());
+          }
           std::optional<rpc::ProcessHello>& answer = answers->hellos[address];
           answer = hello.ok() ? std::optional(*std::move(hello)) : std::nullopt;
         },
@@ -242,6 +247,7 @@ Status Enrolment::Join(const std::vector<std::string>& addresses, Identity* iden
       return Waiting(fmt::format("no cluster answers at {} for {} to join",
                                  fmt::join(addresses, ", "), options_.self.addresses.internal));
     }
+    VECTRON_RETURN_IF_ERROR(AdoptRetiredAddresses());
     environment_.placement->AddAddresses(std::move(members));
     Register(identity->store);
     return MakeError(Reason::kUnavailable, "the cluster is asked to take this process in");
@@ -273,6 +279,7 @@ Status Enrolment::Attach(Identity* identity) {
   // By majority: a node of another cluster may have taken over one of the addresses.
   for (const auto& [cluster_id, members] : clusters) {
     if (2 * members.size() <= count) continue;
+    VECTRON_RETURN_IF_ERROR(AdoptRetiredAddresses());
     identity->cluster_id = cluster_id;
     environment_.channels->SetCluster(cluster_id);
     environment_.placement->AddAddresses(members.front().placement_addresses);
@@ -289,6 +296,15 @@ Status Enrolment::Waiting(std::string reason) const {
     if (!error.ok()) reason += fmt::format("; {}", std::string(error.message()));
   }
   return MakeError(Reason::kUnavailable, reason);
+}
+
+Status Enrolment::AdoptRetiredAddresses() {
+  rpc::PeerDirectory::NodeAddressMap retired;
+  {
+    MutexLock lock(answers_->mutex);
+    retired = answers_->retired;
+  }
+  return retired.empty() ? OkStatus() : environment_.retire(retired);
 }
 
 void Enrolment::Register(StoreId store) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -32,6 +33,7 @@ class Enrolment {
     rpc::PeerChannels* channels = nullptr;
     rpc::PlacementClient* placement = nullptr;
     rpc::HelloService* hello = nullptr;
+    std::function<Status(const rpc::PeerDirectory::NodeAddressMap&)> retire;  // PeerNetwork::Retire
   };
 
   Enrolment(Options options, const Environment& environment);
@@ -62,6 +64,8 @@ class Enrolment {
   Status Attach(Identity* identity);
   // UNAVAILABLE with `reason` and the last error of each unreachable peer.
   Status Waiting(std::string reason) const;
+  // The catalog of a restored cluster may still have addresses of its original.
+  Status AdoptRetiredAddresses();
   void Register(StoreId store);
   void AskOthers(const std::vector<std::string>& addresses, const rpc::ExpectedPeer& expected);
   // What this process says of itself from now on; then the same on disk.

@@ -41,6 +41,8 @@ StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& con
   network->workers_ =
       std::make_unique<rpc::WorkerStubs>(network->channels_.get(), &network->directory_);
   if (!is_stateless) VECTRON_RETURN_IF_ERROR(network->Listen(identity));
+  // Before this node presents itself as a member that others can join.
+  VECTRON_RETURN_IF_ERROR(network->RetireOldAddresses(identity));
   network->identity_->SetSelf({identity.cluster_id, identity.store, network->internal_address()});
   return network;
 }
@@ -49,6 +51,7 @@ Status PeerNetwork::Listen(const Identity& identity) {
   rpc::PeerServerOptions options;
   options.listen = config_.internal_listen.ToString();
   relay_ = std::make_unique<rpc::RelayService>(channels_.get(), &directory_);
+  options.directory = &directory_;
   options.relay = relay_.get();
   options.identity = identity_.get();
   auto server = rpc::PeerServer::Start(options, HelloOf(identity, config_.peers, config_.roles));
@@ -66,7 +69,6 @@ Status PeerNetwork::Listen(const Identity& identity) {
 
 Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* metrics) {
   channels_->SetCluster(identity.cluster_id);
-  VECTRON_RETURN_IF_ERROR(RetireOldAddresses(identity));
   rpc::RaftTransportOptions options;
   options.identity = identity_;
   options.self = {identity.cluster_id, {identity.node, identity.store}, internal_address()};
@@ -82,12 +84,17 @@ Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* me
 Status PeerNetwork::RetireOldAddresses(const Identity& identity) {
   const auto retired = AddressesToRetire(identity, internal_address(),
                                          config_.join.empty() ? config_.peers : config_.join);
-  directory_.Retire(retired.empty() ? saved_.retired : retired);
+  directory_.Retire(saved_.retired);
   if (retired.empty()) return OkStatus();
   VECTRON_LOG_WARN(
       "this node and all its seeds have new addresses: assuming that the cluster was moved or "
       "restored, and not contacting the previous addresses");
-  return PersistAddresses();
+  return Retire(retired);
+}
+
+Status PeerNetwork::Retire(const rpc::PeerDirectory::NodeAddressMap& addresses) {
+  directory_.Retire(addresses);
+  return HasIdentity(config_.data_dir) ? PersistAddresses() : OkStatus();
 }
 
 Status PeerNetwork::PersistAddresses() {

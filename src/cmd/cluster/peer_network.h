@@ -36,6 +36,8 @@ class PeerNetwork {
 
   // Saves what was learned about peers' addresses, if it has changed. DISK_FULL, INTERNAL.
   Status PersistAddresses();
+  // PeerDirectory::Retire, durably unless this is a stateless gateway.
+  Status Retire(const rpc::PeerDirectory::NodeAddressMap& addresses);
   const rpc::PeerDirectory& directory() const { return directory_; }
 
   // Where others reach this process; empty if nobody does.

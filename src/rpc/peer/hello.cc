@@ -18,25 +18,32 @@ struct Schema<ProcessHello> {
   static constexpr auto kFields =
       FieldsOf<H>(&H::store, &H::version, &H::node, &H::cluster_id, &H::founders,
                   &H::founder_stores, &H::placement_addresses, &H::roles, &H::founder_roles,
-                  &H::instance, &H::protocol, &H::address);
+                  &H::instance, &H::protocol, &H::address, &H::retired_addresses);
 };
 
 }  // namespace wire
 
 VECTRON_TRAVELS(ProcessHello);
 
-HelloService::HelloService(ProcessHello hello, const IdentityService* identity)
+HelloService::HelloService(ProcessHello hello, const IdentityService* identity,
+                           const PeerDirectory* directory)
     : ValueService("vectron.internal.Hello"), hello_(std::move(hello)) {
-  AddCall<Nothing, ProcessHello>("Hello",
-                                 [this, identity](ValueCall<Nothing, ProcessHello>* call, Nothing) {
-                                   ProcessHello now;
-                                   {
-                                     MutexLock lock(mutex_);
-                                     now = hello_;
-                                   }
-                                   if (identity != nullptr) now.address = identity->Self().address;
-                                   call->Finish(std::move(now));
-                                 });
+  AddCall<Nothing, ProcessHello>(
+      "Hello", [this, identity, directory](ValueCall<Nothing, ProcessHello>* call, Nothing) {
+        ProcessHello now;
+        {
+          MutexLock lock(mutex_);
+          now = hello_;
+        }
+        if (identity != nullptr) now.address = identity->Self().address;
+        if (directory != nullptr) {
+          for (const auto& [node, address] : directory->Retired()) {
+            now.retired_addresses.emplace_back(node, address);
+            std::erase(now.placement_addresses, address);
+          }
+        }
+        call->Finish(std::move(now));
+      });
 }
 
 void HelloService::Set(ProcessHello hello) {

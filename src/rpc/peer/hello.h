@@ -9,6 +9,7 @@
 #include "common/ids.h"
 #include "common/mutex.h"
 #include "rpc/peer/peer_channels.h"
+#include "rpc/peer/peer_directory.h"
 #include "rpc/peer/value_call.h"
 #include "rpc/placement_api.h"
 
@@ -36,6 +37,8 @@ struct ProcessHello {
   uint32_t protocol = 1;
   // Advertised HOST:PORT; filled in by the service.
   std::string address;
+  // PeerDirectory::Retired, which nodes that join must adopt; filled in by the service.
+  std::vector<std::pair<NodeId, std::string>> retired_addresses;
 
   bool operator==(const ProcessHello&) const = default;
 };
@@ -43,8 +46,9 @@ struct ProcessHello {
 // Thread-safe.
 class HelloService final : public ValueService {
  public:
-  // `identity` may be null, and outlives the service.
-  explicit HelloService(ProcessHello hello, const IdentityService* identity = nullptr);
+  // `identity` and `directory` may be null, and outlive the service.
+  explicit HelloService(ProcessHello hello, const IdentityService* identity = nullptr,
+                        const PeerDirectory* directory = nullptr);
 
   // What is said from now on.
   void Set(ProcessHello hello);

@@ -51,6 +51,7 @@ bool PeerDirectory::Relocate(NodeId node, StoreId store, const std::string& inte
 
 void PeerDirectory::Retire(NodeAddressMap addresses) {
   MutexLock lock(mutex_);
+  addresses.merge(retired_);
   retired_ = std::move(addresses);
   version_.fetch_add(1, std::memory_order_release);
 }

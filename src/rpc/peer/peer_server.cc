@@ -9,7 +9,7 @@ namespace vectron::rpc {
 
 StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(const PeerServerOptions& options,
                                                         ProcessHello hello) {
-  std::unique_ptr<PeerServer> server(new PeerServer(std::move(hello), options.identity));
+  std::unique_ptr<PeerServer> server(new PeerServer(std::move(hello), options));
   GrpcServerOptions grpc;
   grpc.listen = options.listen;
   grpc.thread_count = std::max(2, UsableCores() / 4);

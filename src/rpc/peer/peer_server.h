@@ -26,6 +26,7 @@ struct PeerServerOptions {
   // Served as well unless null; they outlive the server.
   IdentityService* identity = nullptr;
   RelayService* relay = nullptr;
+  const PeerDirectory* directory = nullptr;  // for HelloService
 };
 
 // What this process offers to the others of its cluster, on its internal address. It says who it is
@@ -49,8 +50,8 @@ class PeerServer {
   void Shutdown(std::chrono::milliseconds grace) { server_->Shutdown(grace); }
 
  private:
-  PeerServer(ProcessHello hello, const IdentityService* identity)
-      : hello_(std::move(hello), identity) {}
+  PeerServer(ProcessHello hello, const PeerServerOptions& options)
+      : hello_(std::move(hello), options.identity, options.directory) {}
 
   HelloService hello_;
   WorkerService worker_{&hello_};

@@ -126,8 +126,11 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
       if (goes_on && kind_ != Kind::kWatch)
         window_.RecordFailure(response.status(), SystemClock().Now());
       if (goes_on && (!is_late || failure_.ok())) {
-        failure_ = response.status();
-        leader_ = LeaderHint(failure_);
+        // A seed need not be a member, so its error says less.
+        if (failure_.ok() || member.node.has_value()) {
+          failure_ = response.status();
+        }
+        leader_ = LeaderHint(response.status());
       }
     }
     if (goes_on) return AskNext();

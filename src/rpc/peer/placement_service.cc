@@ -13,7 +13,7 @@ void PlacementService::Add(std::string_view name, Ask ask) {
     const auto placement = placement_.Enter();
     if (!placement) {
       return call->Finish(
-          MakeError(Reason::kUnavailable, "this process has no member of placement"));
+          MakeError(Reason::kUnavailable, "the contacted node is not a placement member"));
     }
     ask(*placement, std::move(request), call->deadline(),
         [call](const StatusOr<Response>& response) { call->Finish(response); });
