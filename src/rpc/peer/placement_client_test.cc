@@ -29,7 +29,7 @@ class FakePlacement final : public PlacementApi {
  public:
   void CreateCollection(CollectionSettings settings, Deadline,
                         Callback<CollectionInfo> done) override {
-    Answer(settings.config, info, std::move(done));
+    Answer(settings, info, std::move(done));
   }
   void DropCollection(std::string name, Deadline, Callback<bool> done) override {
     Answer(name, true, std::move(done));
