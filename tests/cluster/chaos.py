@@ -155,10 +155,10 @@ class Faults:
     def expensive_requests(self):
         expensive_requests.load(self._target, shard_number=2)
         requests = expensive_requests.amplified(self._rng) + expensive_requests.filtered(self._rng)
-        for request in self._rng.sample(requests, 5):
-            code, response = self._target.http(request.method, request.path + "?timeout=2",
-                                               request.body)
-            assert code != 500, (request.name, response)
+        with expensive_requests.Probe(self._nodes):
+            for each in self._rng.sample(requests, 5):
+                code, response = self._target.http(each.method, each.path + "?timeout=2", each.body)
+                assert code != 500, (each.name, response)
         return self._nodes
 
 
