@@ -90,6 +90,22 @@ def test_recovery_ends_after_the_last_failure(outcomes, expected):
     assert faults.recovery_s(samples, fault_time=0.5, stable_s=2) == expected
 
 
+def test_one_lucky_request_does_not_hide_a_stall():
+    def finish(t):
+        return 1.9 if 0.15 < t < 1.9 else t + 0.01
+
+    samples = [Sample(i, i / 10, finish(i / 10)) for i in range(-10, 60)]
+    assert faults.recovery_s(samples, fault_time=0.05, stable_s=2) == pytest.approx(1.85)
+
+
+def test_a_retry_does_not_erase_a_failure(tmp_path):
+    results, cell = Results(tmp_path / "results.json", {}, False), plan.Cell("faults", "vectron")
+    results.record([cell], "failed", reason="crashed")
+    results.record([cell], "pending")
+    results.record([cell], "ok")
+    assert results.document["cells"][cell.key]["earlier_failures"] == ["crashed"]
+
+
 def test_workload_detects_stale_reads_and_lost_writes():
     class Store:
         ids = set()
@@ -170,7 +186,7 @@ def test_results_of_different_settings_are_never_mixed(tmp_path):
     with pytest.raises(CompareError, match="data was a, not b"):
         Results(path, {"data": "b"}, resume=True)
     assert Results(path, {"data": "b"}, resume=False).status(cell) == "pending"
-    assert cell.key in (tmp_path / "results.previous.json").read_text()
+    assert cell.key in next(tmp_path.glob("results.*.json")).read_text()
 
 
 def test_manifest_counts():

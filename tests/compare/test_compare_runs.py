@@ -66,7 +66,7 @@ def test_timed_experiments_measure_vectron_and_skip_a_missing_peer(finished):
     for fault, victim in (("control", "placement"), ("data", "worker")):
         result = cells[f"faults-vectron-cluster-100-{fault}-1"]["result"]
         assert result["victim"].startswith(victim)
-        assert result["kinds"]["write"]["recovery_s"] > 0
+        assert result["kinds"]["write"]["requests"] > 0 and result["healed"]
         assert (result["stale_reads"], result["lost_writes"]) == (0, 0)
     page = (out / "report.html").read_text()
     assert page.count("data:image/png") == 4 and "--binary weaviate=PATH" in page

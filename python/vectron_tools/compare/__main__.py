@@ -1,7 +1,7 @@
 """Compares Vectron with Milvus, Weaviate and Qdrant, and writes results.json and report.html.
 
-Exit status: 0 if every cell was measured or skipped, 1 if a cell failed or was not reached,
-2 for invalid input or a full disk, 130 if interrupted.
+Exit status: 0 if every cell was measured or skipped, 1 if a cell failed or was not reached or
+all were skipped, 2 for invalid input or a full disk, 130 if interrupted.
 """
 
 import argparse
@@ -9,6 +9,7 @@ import collections
 import dataclasses
 import fcntl
 import functools
+import hashlib
 import math
 import os
 import pathlib
@@ -27,6 +28,7 @@ from .runner import Runner
 from .targets import ExternalDeployment, isolation, launchers, milvus
 from .targets.kubernetes import KubernetesDeployment
 from .targets.local import LocalDeployment
+from .usage import CORES
 
 
 def _path(text):
@@ -197,10 +199,13 @@ def _deployment(arguments, charts, cell):
 
 
 def _settings(arguments, profile, data):
+    binary = arguments.binary["vectron"]
     return {
+        "vectron_sha256": binary.exists() and hashlib.sha256(binary.read_bytes()).hexdigest(),
+        "helm_values": ["=".join(pair) for pair in arguments.set],
         "data": data.describe(),
         "target": "Kubernetes" if arguments.kubernetes else "local processes",
-        "machine": f"{os.cpu_count()} {platform.machine()} cores, "
+        "machine": f"{len(CORES)} {platform.machine()} cores, "
         f"{psutil.virtual_memory().total / 2**30:.0f} GiB",
         "external": sorted(arguments.address),
         "quantized": arguments.quantize,
@@ -257,7 +262,7 @@ def _compare(arguments):
                 print("Finished cells are kept. Continue with --resume (make compare RESUME=1).")
             report.write_html(results.document, arguments.out / "report.html")
             print(f"Report: {arguments.out / 'report.html'}")
-    return 1 if unfinished else 0
+    return 1 if unfinished or not statuses["ok"] else 0
 
 
 def main():

@@ -83,6 +83,8 @@ CHARTS = {
         required={"image.repository": "registry.example/vectron"},
         single={"combined.replicas": 1},
         cluster={},
+        # The other charts set no memory limit.
+        measured={f"{name}.resources.limits": "null" for name in ("combined", "worker", "gateway")},
         faults={"topology": "separate"},
         pods=(
             PodKind(r"vectron-\d+", ALL_ROLES, (6333, 6334)),

@@ -26,8 +26,8 @@ class Profile:
     rate_seconds: float = _option(2, "duration of each fixed-rate search run")
     repetitions: int = _option(2, "repetitions of each fault")
     fault_rate: int = _option(10, "writes, searches and reads per second each, during faults")
-    stable_seconds: float = _option(3, "time without a failure that ends a fault's observation")
-    outage_seconds: float = _option(60, "longest observation of a fault")
+    stable_seconds: float = _option(3, "time without disruption that ends a fault's observation")
+    outage_seconds: float = _option(60, "longest observation of a fault, and of healing")
     cell_timeout: float = _option(300, "seconds after which a cell fails")
 
 

@@ -25,7 +25,7 @@ class Results:
     """Replaces the file atomically after each cell, so a crash or a full disk loses only that cell.
 
     `settings` holds whatever must be equal for cells to be comparable; resuming with different
-    settings raises CompareError. A new run keeps the old file as results.previous.json.
+    settings raises CompareError. A new run keeps the old file as results.TIMESTAMP.json.
     """
 
     def __init__(self, path, settings, resume):
@@ -42,7 +42,7 @@ class Results:
                 if (stored := self.document["settings"].get(name)) != value:
                     raise CompareError(f"cannot resume {path}: {name} was {stored}, not {value}")
         elif path.exists():
-            path.replace(path.with_suffix(".previous.json"))
+            path.replace(path.with_suffix(f".{path.stat().st_mtime_ns}.json"))
 
     def status(self, cell):
         """Returns "ok", "failed", "skipped" or "pending"."""
@@ -50,9 +50,12 @@ class Results:
 
     def record(self, cells, status, **fields):
         for cell in cells:
-            self.document["cells"][cell.key] = (
-                dataclasses.asdict(cell) | {"status": status} | fields
-            )
+            previous = self.document["cells"].get(cell.key, {})
+            failures = previous.get("earlier_failures", [])
+            if previous.get("status") == "failed":
+                failures.append(previous["reason"])
+            outcome = {"status": status, "earlier_failures": failures}
+            self.document["cells"][cell.key] = dataclasses.asdict(cell) | outcome | fields
         temporary = self._path.with_suffix(".tmp")
         with open(temporary, "w") as file:
             json.dump(self.document, file, allow_nan=False)

@@ -88,6 +88,8 @@ class Runner:
                 self._tear_down()  # before recording, because it frees disk space
                 if time.monotonic() >= deadline:
                     return
+            elif outcome["result"].get("healed") is False:
+                self._tear_down()
             seconds = time.monotonic() - started
             self._results.record([cell], **outcome, wall_s=seconds)
             bar.write(

@@ -7,7 +7,8 @@ import time
 
 import psutil
 
-_SAMPLE_INTERVAL_S = 0.2
+CORES = os.sched_getaffinity(0)
+_SAMPLE_INTERVAL_S = 0.5
 
 
 def generator_limited(generator_cores, machine_cores, core_count):
@@ -20,18 +21,20 @@ def generator_limited(generator_cores, machine_cores, core_count):
 
 
 def _machine_cpu_s():
-    times = psutil.cpu_times()
-    return times.user + times.nice + times.system
+    times = enumerate(psutil.cpu_times(percpu=True))
+    return sum(t.user + t.nice + t.system for core, t in times if core in CORES)
 
 
 class Usage:
     """Measures while the context is open and leaves a JSON object in `result`.
 
     `pids` are the servers' processes. If there are none, the servers are remote and their
-    figures are None. A process that exits counts up to its last sample.
+    figures are None. A process that exits counts up to its last sample. `memory` samples the
+    proportional set sizes, which is too slow for a latency measurement.
     """
 
-    def __init__(self, pids):
+    def __init__(self, pids, memory=False):
+        self._memory = memory
         self.result = None
         self._processes = [psutil.Process(pid) for pid in pids]
         self._cpu_s = {}
@@ -54,13 +57,12 @@ class Usage:
         self.result = {
             "seconds": seconds,
             "server_cpu_s": server if local else None,
-            "peak_memory_bytes": self._peak_bytes if local else None,
+            "peak_memory_bytes": self._peak_bytes or None,
             "generator_cpu_s": generator,
             "generator_limited": generator_limited(
-                generator / seconds, machine / seconds, os.cpu_count()
+                generator / seconds, machine / seconds, len(CORES)
             ),
-            "machine_busy": local
-            and machine - server - generator > 0.25 * os.cpu_count() * seconds,
+            "machine_busy": local and machine - server - generator > 0.25 * len(CORES) * seconds,
         }
 
     def _counters(self):
@@ -73,7 +75,8 @@ class Usage:
             with contextlib.suppress(psutil.NoSuchProcess):
                 times = process.cpu_times()
                 self._cpu_s[process.pid] = times.user + times.system
-                resident_bytes += process.memory_info().rss
+                if self._memory:
+                    resident_bytes += process.memory_full_info().pss
         self._peak_bytes = max(self._peak_bytes, resident_bytes)
 
     def _sample_until_stopped(self):

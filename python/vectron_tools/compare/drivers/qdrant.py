@@ -58,6 +58,8 @@ class QdrantDriver(Driver):
 
     def encode_search(self, vector):
         parameters = {"hnsw_ef": self.ef} if self.ef else {}
+        if self.options.quantized:
+            parameters["quantization"] = {"rescore": True}
         return json.dumps({"query": vector.tolist(), "limit": K, "params": parameters}).encode()
 
     def search(self, request, timeout_s):

@@ -1,10 +1,10 @@
 """Experiment 3: availability and correctness while one process is killed."""
 
 import contextlib
-import math
+import statistics
 import time
 
-from .. import CompareError, RequestError
+from .. import CompareError, K, RequestError
 from ..load import Load
 from ..plan import FAULTS
 from ..usage import Usage
@@ -17,15 +17,27 @@ _WRITE_BATCH = 20  # misses one of three shards with probability below 0.001
 _IDS_PER_CELL = 10**7
 _KILL_AT_S = 0.98  # 20 ms before a request of every kind is due
 _REPAIR_TIMEOUT_S = 30
+_STALL_S_MIN = 0.25
+_STALL_FACTOR = 4
+
+
+def disrupted(samples, fault_time):
+    """Returns the requests that failed, or that took far longer than usual before the fault.
+
+    A system that holds requests during an outage is as unavailable as one that rejects them.
+    """
+    before = [s.latency_s for s in samples if s.finished < fault_time and not s.error]
+    limit_s = max(_STALL_S_MIN, _STALL_FACTOR * statistics.median(before or [0]))
+    return [s for s in samples if s.error or s.latency_s > limit_s]
 
 
 def recovery_s(samples, fault_time, stable_s):
-    """Returns the time from the fault to the first success that no failure follows.
+    """Returns the time from the fault to the first success that no disrupted request follows.
 
     Only requests scheduled after the fault count as evidence. Returns None unless they have
-    kept succeeding for `stable_s`.
+    been undisrupted for `stable_s`.
     """
-    since = max([fault_time] + [s.scheduled for s in samples if s.error])
+    since = max([fault_time] + [s.scheduled for s in disrupted(samples, fault_time)])
     successes = [s for s in samples if s.scheduled > since]
     if not successes or max(s.scheduled for s in successes) - since < stable_s:
         return None
@@ -55,7 +67,9 @@ class Workload:
 
     def search(self, index):
         query = self._data.queries[index % len(self._data.queries)]
-        self._driver.search(self._driver.encode_search(query), REQUEST_TIMEOUT_S)
+        response = self._driver.search(self._driver.encode_search(query), REQUEST_TIMEOUT_S)
+        if len(self._driver.result_ids(response)) < K:
+            raise RequestError(f"fewer than {K} results")
 
     def read(self, _index):
         """Reads the most recently acknowledged id and returns True if the response is stale."""
@@ -65,7 +79,10 @@ class Workload:
         self._schema_driver.change_schema(str(self._first_id + index), REQUEST_TIMEOUT_S)
 
     def count_lost(self, repair_timeout_s=_REPAIR_TIMEOUT_S):
-        """Returns how many acknowledged ids are still missing after time for replica repair."""
+        """Returns how many acknowledged ids are still missing after time for replica repair.
+
+        Returns None if they cannot be read.
+        """
         missing = set(self.acknowledged)
         deadline = time.monotonic() + repair_timeout_s
         while True:
@@ -76,7 +93,7 @@ class Workload:
                     missing -= self._driver.existing(ids[start : start + 500], 30)
             except RequestError:
                 if expired:
-                    raise
+                    return None
             if expired or not missing:
                 return len(missing)
             time.sleep(0.5)
@@ -121,6 +138,7 @@ def _summarize(samples, fault_time, stable_s):
         "recovery_s": recovery_s(samples, fault_time, stable_s),
         "requests": len(samples),
         "failed": sum(bool(s.error) for s in samples),
+        "disrupted": len(disrupted(samples, fault_time)),
         "first_error": next((s.error for s in samples if s.error), None),
         "slowest_s": max((s.latency_s for s in samples if not s.error), default=None),
         # Pairs of scheduled time since the fault and latency, which is None for a failure.
@@ -131,8 +149,18 @@ def _summarize(samples, fault_time, stable_s):
     }
 
 
+def _heal(deployment, driver, victim, timeout_s):
+    """Returns whether the cluster became healthy again. Not healing is a result, not an error."""
+    try:
+        driver.deregister(victim, deployment.nodes("control"))
+        deployment.restart(victim, timeout_s)
+        return wait_for("the cluster to heal", driver.is_healthy, timeout_s)
+    except CompareError:
+        return False
+
+
 def measure(deployment, driver, schema_driver, data, cell, profile):
-    """Measures one repetition of `cell.fault` and leaves the cluster healthy again.
+    """Measures one repetition of `cell.fault` and restarts the victim.
 
     Schema changes go to the collection of `schema_driver`. On the loaded collection they would
     invalidate caches and make data requests depend on the control plane.
@@ -153,12 +181,11 @@ def measure(deployment, driver, schema_driver, data, cell, profile):
         samples, fault_time = _observe(deployment, workload, victim, profile)
     if not workload.acknowledged:
         raise CompareError(f"no write was acknowledged: {samples['write'][0].error}")
-    if victim:
-        driver.deregister(victim, deployment.nodes("control"))
-        deployment.restart(victim)
-        wait_for("the cluster to heal", driver.is_healthy, math.inf)
+    healed = not victim or _heal(deployment, driver, victim, profile.outage_seconds)
+    workload.acknowledged.extend(range(0, cell.size, max(1, cell.size // 500)))  # preloaded
     return {
         "victim": victim and victim.name,
+        "healed": healed,
         "kinds": {
             kind: _summarize(samples[kind], fault_time, profile.stable_seconds) for kind in KINDS
         },

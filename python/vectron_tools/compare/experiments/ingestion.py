@@ -31,7 +31,7 @@ def measure(deployment, driver, data, cell):
                 time.sleep(0.1 * 2**retries)
         raise CompareError(f"a batch failed {_ATTEMPTS_MAX} times: {last_error}")
 
-    with Usage(deployment.pids()) as usage:
+    with Usage(deployment.pids(), memory=True) as usage:
         with Usage([]) as sending:
             samples = Load(send, cell.clients, len(requests)).run("ingestion")
         driver.finish_load()

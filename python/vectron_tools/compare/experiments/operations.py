@@ -41,22 +41,20 @@ def count_manifests(rendered):
 
 
 def measure(chart):
-    """Renders a charts.Chart with its values for high availability."""
+    """Renders a charts.Chart for high availability, and also as the fault experiment runs it."""
     path = chart.locate()
     metadata = yaml.safe_load(run("helm", "show", "chart", path))
+
+    def render(values):
+        rendered = run("helm", "template", chart.name, path, *chart.set_flags(values))
+        return {"values_set": values} | count_manifests(rendered)
+
+    values = chart.required | chart.cluster
     return {
         "chart_version": metadata["version"],
         "server_version": metadata["appVersion"],
         "steps": chart.install_steps(),
-        "values_set": chart.required | chart.cluster,
         "values_offered": count_values(yaml.safe_load(run("helm", "show", "values", path))),
-        **count_manifests(
-            run(
-                "helm",
-                "template",
-                chart.name,
-                path,
-                *chart.set_flags(chart.required | chart.cluster),
-            )
-        ),
+        "separate_roles": render(values | chart.faults) if chart.faults else None,
+        **render(values),
     }

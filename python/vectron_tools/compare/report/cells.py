@@ -59,3 +59,12 @@ def recovery_s(cell, *kinds):
     """Returns when the last of these kinds of request recovered; infinity if one never did."""
     times = [cell["result"]["kinds"][kind]["recovery_s"] for kind in kinds]
     return math.inf if None in times else max(times)
+
+
+def layouts(cells):
+    """Yields (name, cell, counts) for each deployment that the operations cells rendered."""
+    for cell in cells:
+        result = cell["result"]
+        yield system(cell), cell, result
+        if result["separate_roles"]:
+            yield f"{system(cell)}, separate", cell, result | result["separate_roles"]

@@ -99,7 +99,7 @@ def _faults(document):
             yield Metric(
                 f"{prefix}: {field.replace('_', ' ')} ({scale(cell)})",
                 system(cell),
-                sum(run[field] for run in runs),
+                sum(run[field] or 0 for run in runs),
                 runs,
             )
 
@@ -107,7 +107,14 @@ def _faults(document):
 def _operations(document):
     for cell in measured(document, "operations"):
         result = cell["result"]
-        yield Metric("Pods for high availability", system(cell), result["pods"], [], "operations")
+        pods = (result["separate_roles"] or result)["pods"]
+        yield Metric(
+            "Pods for high availability (Vectron with separate roles)",
+            system(cell),
+            pods,
+            [],
+            "operations",
+        )
         yield Metric("Kubernetes Services", system(cell), result["services"], [])
         yield Metric("Installation steps", system(cell), len(result["steps"]), [])
         yield Metric("Helm values to set", system(cell), len(result["values_set"]), [])

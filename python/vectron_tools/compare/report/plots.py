@@ -6,7 +6,7 @@ from matplotlib import ticker
 from matplotlib.figure import Figure
 
 from ..experiments.faults import KINDS, REQUEST_TIMEOUT_S
-from .cells import fault, group_by, load, recovery_s, scale, system, versioned
+from .cells import fault, group_by, layouts, load, recovery_s, scale, system, versioned
 
 # From the Okabe-Ito palette, which colour-blind readers can distinguish.
 _COLOURS = {"vectron": "#0072b2", "milvus": "#e69f00", "weaviate": "#009e73", "qdrant": "#cc79a7"}
@@ -137,13 +137,15 @@ def availability(cells):
 
 
 def operations(cells):
+    names, cells, counts = zip(*layouts(cells))
     figure, axes = _grid(1, 3, 2)
     for panel, field in zip(axes.flat, ("pods", "services", "volumes")):
         bars = panel.bar(
-            [system(c) for c in cells],
-            [c["result"][field] for c in cells],
+            [name.replace(" ", "\n") for name in names],
+            [count[field] for count in counts],
             color=[_COLOURS[c["system"]] for c in cells],
         )
+        panel.tick_params(labelsize=9)
         panel.bar_label(bars)
         panel.set(title=field, yticks=[], ymargin=0.15)
     return _png(figure)

@@ -6,7 +6,7 @@ import statistics
 
 from .. import SYSTEMS
 from . import plots
-from .cells import fault, group_by, load, measured, recovery_s, scale, system, versioned
+from .cells import fault, group_by, layouts, load, measured, recovery_s, scale, system, versioned
 from .metrics import metrics, vectron_loses
 
 _MARKS = {
@@ -131,25 +131,26 @@ def _fault_rows(cells):
         yield {
             "Fault": title,
             "System": name + _marks(*runs),
-            "Runs": len(runs),
+            "Healed / runs": f"{total(runs, 'healed')} / {len(runs)}",
             "Writes, s": _recovery(group, "write"),
             "Reads, s": _recovery(group, "search", "read"),
             "Schema changes, s": _recovery(group, "schema"),
             "Slowest success, s": _number(max(kind["slowest_s"] or 0 for kind in kinds)),
             "Failed requests": f"{total(kinds, 'failed'):,} / {total(kinds, 'requests'):,}",
+            "Stalled requests": total(kinds, "disrupted") - total(kinds, "failed"),
             "Stale reads": total(runs, "stale_reads"),
-            "Lost writes": f"{total(runs, 'lost_writes'):,} / "
-            f"{total(runs, 'acknowledged_writes'):,}",
+            "Lost writes": f"{sum(run['lost_writes'] or 0 for run in runs):,} / "
+            f"{total(runs, 'acknowledged_writes'):,}"
+            + (" (some unreadable)" if total(runs, "lost_writes") is None else ""),
             "Server cores": _number(total(runs, "server_cpu_s"), total(runs, "seconds")),
             "Generator cores": f"{total(runs, 'generator_cpu_s') / total(runs, 'seconds'):.2f}",
         }
 
 
 def _operations_rows(cells):
-    for cell in cells:
-        result = cell["result"]
+    for name, _, result in layouts(cells):
         yield {
-            "System": system(cell),
+            "System": name,
             "Chart (server)": f"{result['chart_version']} ({result['server_version']})",
             "Steps": len(result["steps"]),
             "Values set": len(result["values_set"]),
@@ -165,6 +166,11 @@ def _operations_rows(cells):
 
 def _missing_rows(document):
     missing = [cell for cell in document["cells"].values() if cell["status"] != "ok"]
+    missing += [
+        cell | {"status": "failed before a retry", "reason": reason}
+        for cell in document["cells"].values()
+        for reason in cell["earlier_failures"]
+    ]
     groups = group_by(missing, lambda c: (system(c), c["status"], c["reason"].partition("\n")[0]))
     for (name, status, reason), cells in groups.items():
         experiments = group_by(cells, lambda c: f"{c['experiment']} ({c['topology']})")
@@ -204,6 +210,16 @@ def summary(document):
         )
         if settings["external"]:
             conditions += f" Running elsewhere: {', '.join(settings['external'])}."
+    for cell in measured(document, "operations"):
+        if cell["result"]["separate_roles"]:
+            conditions += (
+                f" {system(cell)}'s fault experiment uses separate roles; its default, combined "
+                f"topology needs {cell['result']['pods']} pods."
+            )
+    for name, cells in versions.items():
+        conditions += "\n\n- {}: {index}; {consistency}; at acknowledgement: {durability}.".format(
+            name, **cells[0]["configuration"]
+        )
     return f"{_metric_table(list(headlines.values()))}\n\n{conditions}"
 
 
@@ -230,7 +246,7 @@ def _experiment(document, experiment, image_url):
         yield (
             "Load: {fault_rate} writes, searches and reads by id per second each. "
             "Times run from the fault to recovery: median (range). Observation ended after "
-            "{stable_seconds:g} s without a failure, or as a timeout after {outage_seconds:g} s."
+            "{stable_seconds:g} s without disruption, or as a timeout after {outage_seconds:g} s."
         ).format(**document["settings"])
     for name, group in group_by(cells, scale).items():
         yield from (f"#### {name.capitalize()}", _configurations(group), _table(list(rows(group))))

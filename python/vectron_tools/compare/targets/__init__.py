@@ -57,7 +57,7 @@ class ManagedDeployment(Deployment):
         """Ends a node abruptly and returns the time.monotonic() at which it stopped serving."""
 
     @abc.abstractmethod
-    def restart(self, node):
+    def restart(self, node, timeout_s):
         """Returns when a killed node is ready again, with its data."""
 
 

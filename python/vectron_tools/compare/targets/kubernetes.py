@@ -73,8 +73,8 @@ class KubernetesDeployment(ManagedDeployment):
             time.sleep(0.01)
         return last_seen
 
-    def restart(self, node):
-        self._wait_ready()  # The pod's controller replaces it.
+    def restart(self, node, timeout_s):
+        self._wait_ready(timeout_s)  # The pod's controller replaces it.
 
     def _kubectl(self, *arguments):
         return run(
@@ -88,12 +88,12 @@ class KubernetesDeployment(ManagedDeployment):
     def _get(self, kinds):
         return json.loads(self._kubectl("get", kinds, "--output=json"))["items"]
 
-    def _wait_ready(self):
+    def _wait_ready(self, timeout_s=math.inf):
         expected = sum(item["spec"]["replicas"] for item in self._get("statefulsets,deployments"))
         wait_for(
             "the pods",
             lambda: sum(map(_is_ready, self._get("pods"))) >= expected,
-            math.inf,
+            timeout_s,
             interval_s=2,
         )
 

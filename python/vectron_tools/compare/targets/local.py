@@ -89,9 +89,9 @@ class LocalDeployment(ManagedDeployment):
         process.wait()
         return killed
 
-    def restart(self, node):
+    def restart(self, node, timeout_s):
         self._spawn(self._specs[node.name])
-        self._wait_ready(self._specs[node.name])
+        self._wait_ready(self._specs[node.name], timeout_s)
 
     def crash(self):
         for name, process in self._processes.items():
@@ -129,10 +129,10 @@ class LocalDeployment(ManagedDeployment):
                 process_group=0,
             )
 
-    def _wait_ready(self, spec):
+    def _wait_ready(self, spec, timeout_s=math.inf):
         def is_ready():
             if spec.ready_path is None:
                 return accepts_connections(spec.node.http)
             return http("GET", spec.node.http, spec.ready_path) is not None
 
-        wait_for(f"{spec.node.name} to start", is_ready, math.inf)
+        wait_for(f"{spec.node.name} to start", is_ready, timeout_s)
