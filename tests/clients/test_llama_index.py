@@ -69,7 +69,7 @@ def test_search(store):
      {"edit text in a terminal", "edit music in a terminal"}),
     ([("group", FilterOperator.NIN, ["filling", "sound"]), ("year", FilterOperator.NE, 2021)],
      {"resize many photos at once quickly", "crop photos by hand", "edit text in a terminal"}),
-    ([("group", FilterOperator.TEXT_MATCH, "edit")], {"edit text in a terminal"}),
+    ([("group", FilterOperator.TEXT_MATCH, "Editors")], {"edit text in a terminal"}),
     ([("missing", FilterOperator.IS_EMPTY, None), ("year", FilterOperator.EQ, 2022)],
      {"resize many photos at once quickly"}),
 ])

@@ -21,6 +21,7 @@ VALUE_DIFFERENCES = {
     "large integer": (None, LARGE + 1, {"range": {"lte": LARGE}}, False),
     "integral float": (None, 2.0, {"match": {"value": 2}}, True),
     "tokens across an array": (None, ["red", "pear"], {"match": {"text": "red pear"}}, True),
+    "text without spaces": (None, "我们使用缓存来加速", {"match": {"text": "缓存"}}, True),
     # ... except that an index never hides values of another type.
     "value of another type": ("integer", 1.5, {"range": {"gt": 1}}, True),
     # Qdrant's geo index misses points in a box that spans almost all longitudes.

@@ -135,6 +135,14 @@ def test_text_tokens_span_array_elements_but_phrases_do_not(shared_server, index
     assert points.find(match={"phrase": "apple green"}) == []
 
 
+@pytest.mark.parametrize("kind", ["text", "text_any", "phrase"])
+def test_unindexed_text_without_spaces_is_split_into_words(shared_server, kind):
+    points = Collection(shared_server, ["我们使用缓存来加速", "東京都に住む", "Redis缓存v2", "缓慢的存款"])
+    assert points.find(match={kind: "缓存"}) == [0, 2]
+    assert points.find(match={kind: "東京"}) == [1]
+    assert points.find(match={kind: "redis"}) == [2]
+
+
 def test_bm25_finds_a_word_missing_from_the_dictionary(shared_server):
     def document(text):
         return {"text": text, "model": "qdrant/bm25",

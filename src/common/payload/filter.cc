@@ -404,7 +404,9 @@ class FilterParser {
 
   static void Tokenize(MatchText* match) {
     using Role = TextAnalyzer::Role;
-    static const auto kDefaultAnalyzer = std::make_shared<const TextAnalyzer>(TextAnalysis());
+    // The same as the word tokenizer, except that a sentence without spaces is not one token.
+    static const auto kDefaultAnalyzer =
+        std::make_shared<const TextAnalyzer>(TextAnalysis{.tokenizer = Tokenizer::kMultilingual});
     if (!match->has_index) match->analyzer = kDefaultAnalyzer;
     const TextAnalyzer& analyzer = *match->analyzer;
     // Keeps just enough tokens to tell that there are too many.
