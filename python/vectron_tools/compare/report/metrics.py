@@ -89,7 +89,7 @@ def _faults(document):
         ):
             median = statistics.median(recovery_s(c, *kinds) for c in group)
             yield Metric(
-                f"{prefix}: median s until {title} succeed ({scale(cell)})",
+                f"{prefix}: median s until {title} recover ({scale(cell)})",
                 system(cell),
                 median,
                 runs,

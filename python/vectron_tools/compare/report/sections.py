@@ -117,7 +117,8 @@ def _search_rows(cells):
 def _recovery(cells, *kinds):
     times = sorted(round(recovery_s(cell, *kinds), 2) for cell in cells)
     spread = f" ({_number(times[0])}–{_number(times[-1])})" if len(times) > 1 else ""
-    return _number(statistics.median(times)) + spread
+    failed = sum(cell["result"]["kinds"][kind]["failed"] for cell in cells for kind in kinds)
+    return f"{_number(statistics.median(times))}{spread}; {failed:,} failed"
 
 
 def _fault_rows(cells):
@@ -245,7 +246,8 @@ def _experiment(document, experiment, image_url):
     if experiment == "faults":
         yield (
             "Load: {fault_rate} writes, searches and reads by id per second each. "
-            "Times run from the fault to recovery: median (range). Observation ended after "
+            "Times run from the fault until requests neither fail nor stall: median (range). "
+            "Observation ended after "
             "{stable_seconds:g} s without disruption, or as a timeout after {outage_seconds:g} s."
         ).format(**document["settings"])
     for name, group in group_by(cells, scale).items():
