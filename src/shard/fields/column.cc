@@ -36,7 +36,8 @@ void AddEqual(const OrderedValues<Value>& values, Value value, ::Roaring* found)
 
 }  // namespace
 
-void Column::Add(PayloadValue payload, const PayloadPath& path, uint32_t number) {
+bool Column::Add(PayloadValue payload, const PayloadPath& path, uint32_t number,
+                 GrowthGuard* guard) {
   thread_local std::vector<PayloadValue> values;
   CollectValues(payload, path, &values);
   for (const PayloadValue value : values) {
@@ -46,18 +47,18 @@ void Column::Add(PayloadValue payload, const PayloadPath& path, uint32_t number)
   FlattenArrays(&values);
   size_t string_count = 0;
   for (const PayloadValue value : values) {
-    AddValue(value, number);
+    if (!guard->Admit(kBytesPerValue) || !AddValue(value, number, guard)) return false;
     if (value.is_string()) ++string_count;
   }
   has_multiple_strings_ |= string_count > 1;
+  return true;
 }
 
-void Column::AddValue(PayloadValue value, uint32_t number) {
+bool Column::AddValue(PayloadValue value, uint32_t number, GrowthGuard* guard) {
   std::string_view text;
   bool boolean = false;
-  if (value.get(text) == simdjson::SUCCESS) {
-    AddString(text, number);
-  } else if (value.get(boolean) == simdjson::SUCCESS) {
+  if (value.get(text) == simdjson::SUCCESS) return AddString(text, number, guard);
+  if (value.get(boolean) == simdjson::SUCCESS) {
     booleans_[boolean ? 1 : 0].add(number);
   } else if (value.is_number()) {
     if (const std::optional<ExactNumber> integer = IntegerOf(value)) {
@@ -71,29 +72,32 @@ void Column::AddValue(PayloadValue value, uint32_t number) {
     others_.add(number);
     if (const std::optional<GeoPoint> place = GeoPointOf(value)) places_.Add(*place, number);
   }
+  return true;
 }
 
-void Column::AddString(std::string_view text, uint32_t number) {
+bool Column::AddString(std::string_view text, uint32_t number, GrowthGuard* guard) {
   auto it = strings_.find(text);
   if (it == strings_.end()) {
+    if (!guard->Admit(2 * sizeof(String) + text.size())) return false;
     it = strings_.try_emplace(std::string(text)).first;
     string_bytes_ += text.size();
     strings_in_order_.push_back(&*it);
-    for (TextPostings& postings : texts_) postings.Add(text);
+    for (TextPostings& postings : texts_) {
+      if (!postings.Add(text, guard)) return false;
+    }
   }
   it->second.add(number);
   if (const std::optional<int64_t> time = ParseTimeUs(text)) times_.Insert(*time, number);
   if (const auto uuid = CanonicalUuidValue(text); uuid.has_value() && *uuid != text) {
     uuid_variants_[*uuid].add(number);
   }
+  return true;
 }
 
-void Column::SetPostings(TextPostings postings) {
-  for (size_t i = postings.string_count(); i < strings_in_order_.size(); ++i) {
-    postings.Add(strings_in_order_[i]->first);
-  }
+void Column::AddPostings(std::shared_ptr<const TextAnalyzer> analyzer) {
+  VECTRON_CHECK(strings_.empty());
   if (texts_.size() == kTextsMax) texts_.erase(texts_.begin());
-  texts_.push_back(std::move(postings));
+  texts_.emplace_back(std::move(analyzer));
 }
 
 const TextPostings* Column::PostingsFor(const MatchText& match) const {

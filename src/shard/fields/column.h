@@ -18,6 +18,7 @@
 #include "common/payload/value_test.h"
 #include "common/string_map.h"
 #include "shard/fields/geo_column.h"
+#include "shard/fields/growth_guard.h"
 #include "shard/fields/ordered_values.h"
 #include "shard/fields/text_postings.h"
 
@@ -33,20 +34,21 @@ class Column {
   using Strings = absl::node_hash_map<std::string, Numbers, StringHash, std::equal_to<>>;
   using String = Strings::value_type;  // stays where it is
 
-  // What the payload of a version has there.
-  void Add(PayloadValue payload, const PayloadPath& path, uint32_t number);
+  // Adds what the payload of a version has there. False if `guard` refused; the column is then
+  // incomplete and must be discarded.
+  [[nodiscard]] bool Add(PayloadValue payload, const PayloadPath& path, uint32_t number,
+                         GrowthGuard* guard);
   // Whether the column has the text postings that the condition needs. Find requires it.
   bool CanFind(const FieldCondition& condition) const;
   // Those of `all` that the condition holds for, and maybe versions that `all` has not. Ends early,
   // with some of them, when this thread's budget runs out.
   Numbers Find(const FieldCondition& condition, const Numbers& all) const;
 
-  // Texts are found by their words from now on, without reading them all. `postings` may lack the
-  // last strings; of those that were given, the oldest go.
-  void SetPostings(TextPostings postings);
+  // Makes an empty column index its strings by these tokens, too. Keeps only the last few
+  // analyzers.
+  void AddPostings(std::shared_ptr<const TextAnalyzer> analyzer);
+  const std::vector<TextPostings>& postings() const { return texts_; }
   const TextPostings* PostingsFor(const MatchText& match) const;
-  // In the order in which they came.
-  const std::vector<const String*>& strings_in_order() const { return strings_in_order_; }
 
   const Strings& strings() const { return strings_; }
   // By canonical UUID, the versions that have it in another spelling.
@@ -67,8 +69,8 @@ class Column {
  private:
   static constexpr size_t kBytesPerValue = 16;
 
-  void AddValue(PayloadValue value, uint32_t number);
-  void AddString(std::string_view text, uint32_t number);
+  bool AddValue(PayloadValue value, uint32_t number, GrowthGuard* guard);
+  bool AddString(std::string_view text, uint32_t number, GrowthGuard* guard);
   // The versions with a value of which is_meant(CountOf).
   template <typename IsMeant>
   Numbers WithCount(const IsMeant& is_meant) const;

@@ -4,6 +4,8 @@
 #include <mutex>
 #include <utility>
 
+#include "common/logging.h"
+
 namespace vectron::shard {
 namespace {
 
@@ -13,6 +15,8 @@ constexpr size_t kGoneBytesMin = 64 << 20;
 // Of paths without an index: each write has to bring them all up to date. Others are looked at in
 // the payloads.
 constexpr size_t kColumnsMax = 64;
+// An attempt to build a column that did not fit is expensive.
+constexpr std::chrono::minutes kOversizedRetryDelay{5};
 
 // The work of an operation on the set.
 uint64_t SetWork(const FieldColumns::Numbers& set) { return work::kRecord + set.getSizeInBytes(); }
@@ -104,7 +108,7 @@ Status FieldColumns::NumberAll(const PointIndex& index) {
   latest_.Reserve(stored.hash.point_count);
   VECTRON_RETURN_IF_ERROR(ForEachPayload(nullptr, [this](const PointId& id, std::string_view) {
     visible_.add(NewVersion(id));
-    return OkStatus();
+    return ChargeWorkOrFail(work::kRecord);
   }));
   slots_ = std::vector<index::TypedSlabArray<std::atomic<uint32_t>>>(store_.schema().size());
   for (size_t vector = 0; vector < slots_.size(); ++vector) {
@@ -127,9 +131,11 @@ Status FieldColumns::NumberAll(const PointIndex& index) {
 void FieldColumns::Declare(const Filter& filter) {
   std::vector<Columns::node_type> dropped;  // go without the lock
   const std::unique_lock lock(mutex_);
+  if (declared_ != PathsOf(filter)) oversized_.clear();
   for (const std::string& path : std::exchange(declared_, PathsOf(filter))) {
     if (!declared_.contains(path)) dropped.push_back(columns_.extract(path));
   }
+  for (auto& [path, column] : columns_) column.guard = {memory_, declared_.contains(path)};
 }
 
 bool FieldColumns::IsDeclared(const Filter& filter) const {
@@ -138,6 +144,9 @@ bool FieldColumns::IsDeclared(const Filter& filter) const {
 }
 
 bool FieldColumns::HasRoom(const std::string& path, const Columns& drafted) const {
+  const auto oversized = oversized_.find(path);
+  if (oversized != oversized_.end() && clock_.Now() < oversized->second) return false;
+  if (columns_.contains(path)) return true;
   size_t count = 0;
   for (const Columns* columns : {&columns_, &drafted}) {
     for (const auto& [other, column] : *columns) count += declared_.contains(other) ? 0 : 1;
@@ -153,7 +162,7 @@ bool FieldColumns::Covers(const Filter& filter, const PayloadPath* path,
   bool has_all = path == nullptr || column_at(*path) != nullptr || gets_none(*path);
   ForEachField(filter, [&](const FieldCondition& field) {
     const Column* const column = column_at(field.path);
-    has_all = has_all && (column != nullptr ? column->CanFind(field) : gets_none(field.path));
+    has_all = has_all && ((column != nullptr && column->CanFind(field)) || gets_none(field.path));
   });
   return has_all;
 }
@@ -161,35 +170,51 @@ bool FieldColumns::Covers(const Filter& filter, const PayloadPath* path,
 FieldColumns::Draft FieldColumns::Begin(const Filter& filter, const PayloadPath* path) const {
   Draft draft;
   const std::shared_lock lock(mutex_);
-  // The column that is to be there; null if it is there.
-  const auto drafted = [&](const PayloadPath& wanted) -> Column* {
-    const std::string name = wanted.ToString();
-    if (columns_.contains(name)) return nullptr;
-    const auto it = draft.columns_.find(name);
-    if (it != draft.columns_.end()) return &it->second.column;
-    if (!HasRoom(name, draft.columns_)) return nullptr;
-    return &draft.columns_.try_emplace(name, PathColumn{wanted, {}, 0}).first->second.column;
-  };
-  if (path != nullptr) drafted(*path);
-  ForEachField(filter, [&](const FieldCondition& field) {
-    Column* const column = drafted(field.path);
-    const auto there = columns_.find(field.path.ToString());
+  const auto require = [&](const FieldCondition& field) {
+    const std::string name = field.path.ToString();
+    const auto present = columns_.find(name);
+    if (present != columns_.end() && present->second.column.CanFind(field)) return;
+    if (!draft.columns_.contains(name) && !HasRoom(name, draft.columns_)) return;
+    const auto [it, is_new] = draft.columns_.try_emplace(
+        name, PathColumn{field.path, {}, 0, {memory_, declared_.contains(name)}});
+    Column& column = it->second.column;
+    // A column that lacks postings is replaced by one that has them too.
+    if (is_new && present != columns_.end()) {
+      for (const TextPostings& postings : present->second.column.postings())
+        column.AddPostings(postings.analyzer());
+    }
     ForEachTextMatch(field, [&](const MatchText& match) {
-      if (column != nullptr) {
-        if (column->PostingsFor(match) == nullptr) {
-          column->SetPostings(TextPostings(match.analyzer));
-        }
-      } else if (there != columns_.end() && there->second.column.PostingsFor(match) == nullptr) {
-        const auto is_drafted = [&](const auto& text) {
-          return text.first == there->first && text.second.IsFor(match);
-        };
-        if (std::none_of(draft.texts_.begin(), draft.texts_.end(), is_drafted)) {
-          draft.texts_.emplace_back(there->first, match.analyzer);
-        }
-      }
+      if (column.PostingsFor(match) == nullptr) column.AddPostings(match.analyzer);
     });
-  });
+  };
+  if (path != nullptr) require({.path = *path});
+  ForEachField(filter, require);
+  drafted_count_.store(0, std::memory_order_relaxed);
   return draft;
+}
+
+void FieldColumns::AddToAll(PayloadValue payload, uint32_t number, Columns* columns,
+                            std::vector<std::string>* dropped) {
+  for (auto next = columns->begin(); next != columns->end();) {
+    const auto it = next++;
+    PathColumn& entry = it->second;
+    if (entry.column.Add(payload, entry.path, number, &entry.guard)) continue;
+    dropped->push_back(it->first);
+    columns->erase(it);
+    if (CheckBudget().ok()) ReleaseFreeHeap();  // the other columns may fit now
+  }
+}
+
+void FieldColumns::MarkOversized(const std::vector<std::string>& paths) {
+  for (const std::string& path : paths) {
+    VECTRON_LOG_WARN(
+        "{}: the index of field '{}' does not fit the memory limit; filters on it scan the "
+        "payloads",
+        store_.database().dir(), path);
+    const TimePoint now = clock_.Now();
+    absl::erase_if(oversized_, [now](const auto& entry) { return entry.second <= now; });
+    oversized_[path] = now + kOversizedRetryDelay;
+  }
 }
 
 Status FieldColumns::Advance(const Moment& moment, Draft* draft) const {
@@ -197,13 +222,11 @@ Status FieldColumns::Advance(const Moment& moment, Draft* draft) const {
   const auto add = [&](uint32_t number, std::string_view text) -> Status {
     VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(text));
     drafted_count_.fetch_add(1, std::memory_order_relaxed);
-    for (auto& [name, drafted] : draft->columns_) {
-      drafted.column.Add(payload, drafted.path, number);
-    }
-    return OkStatus();
+    AddToAll(payload, number, &draft->columns_, &draft->oversized_);
+    return ChargeWorkOrFail(work::kRecord);
   };
   if (draft->columns_.empty()) {
-    // Texts are those of columns that are there.
+    // Nothing is missing, or nothing fits.
   } else if (draft->end_ == 0) {
     VECTRON_RETURN_IF_ERROR(
         ForEachPayload(moment.store.get(), [&](const PointId& id, std::string_view text) {
@@ -223,16 +246,6 @@ Status FieldColumns::Advance(const Moment& moment, Draft* draft) const {
                       }));
   }
   draft->end_ = moment.end;
-  for (auto& [path, postings] : draft->texts_) {
-    std::vector<const Column::String*> strings;
-    {
-      const std::shared_lock lock(mutex_);
-      const auto& all = columns_.at(path).column.strings_in_order();
-      strings.assign(all.begin() + static_cast<std::ptrdiff_t>(postings.string_count()), all.end());
-    }
-    // They stay as they are.
-    for (const Column::String* string : strings) postings.Add(string->first);
-  }
   return OkStatus();
 }
 
@@ -240,10 +253,10 @@ void FieldColumns::Adopt(Draft draft) {
   const std::unique_lock lock(mutex_);
   for (auto& [name, drafted] : draft.columns_) drafted.since = draft.end_;
   drafted_count_.store(0, std::memory_order_relaxed);
+  // Replaced columns stay in the draft, which is destroyed without the lock.
+  columns_.swap(draft.columns_);
   columns_.merge(draft.columns_);
-  for (auto& [path, postings] : draft.texts_) {
-    columns_.at(path).column.SetPostings(std::move(postings));
-  }
+  MarkOversized(draft.oversized_);
 }
 
 void FieldColumns::Put(const PointId& id, std::string_view payload) {
@@ -254,7 +267,9 @@ void FieldColumns::Put(const PointId& id, std::string_view payload) {
   put_number_ = NewVersion(id);
   visible_.add(put_number_);
   if (!value.ok()) return;
-  for (auto& [name, column] : columns_) column.column.Add(*value, column.path, put_number_);
+  std::vector<std::string> dropped;
+  AddToAll(*value, put_number_, &columns_, &dropped);
+  MarkOversized(dropped);
 }
 
 void FieldColumns::Remove(const PointId& id) {

@@ -61,7 +61,10 @@ class FieldColumns final : public PointIndex::SlotObserver {
   // Columns that are being made, from the payloads of one moment after the other.
   class Draft;
 
-  explicit FieldColumns(const Store* store) : store_(*store) {}
+  // A column that outgrows `memory` (null: no limit) is dropped, and filters on its path read the
+  // payloads instead. All three arguments outlive this object.
+  FieldColumns(const Store* store, const MemoryLimit* memory, const Clock* clock)
+      : store_(*store), memory_(memory), clock_(*clock) {}
 
   // --- writer ---
 
@@ -150,12 +153,18 @@ class FieldColumns final : public PointIndex::SlotObserver {
     Column column;
     // Of all versions that are visible at a moment that does not end before this.
     uint32_t since = 0;
+    GrowthGuard guard;
   };
   using Columns = absl::node_hash_map<std::string, PathColumn>;  // by path
 
   // Calls visit(id, payload) for each point that was stored at the snapshot; null: now.
   template <typename Visit>
   Status ForEachPayload(const storage::Snapshot* snapshot, Visit&& visit) const;
+  // Adds a version to all `columns`. Erases those that it does not fit, and lists their paths.
+  static void AddToAll(PayloadValue payload, uint32_t number, Columns* columns,
+                       std::vector<std::string>* dropped);
+  // `mutex_` is held exclusively.
+  void MarkOversized(const std::vector<std::string>& paths);
   // A number for what becomes of the point now.
   uint32_t NewVersion(const PointId& id);
   // As of the moment; 0 if it was not there.
@@ -186,11 +195,14 @@ class FieldColumns final : public PointIndex::SlotObserver {
                                    const Moment& moment) const;
 
   const Store& store_;
+  const MemoryLimit* const memory_;
+  const Clock& clock_;
 
   // Held by readers while they look at one column, by the writer while it changes them.
   mutable FairSharedMutex mutex_;
   Columns columns_;
   StringSet declared_;
+  StringMap<TimePoint> oversized_;  // by path: when its column may be tried again
   mutable std::atomic<uint64_t> drafted_count_{0};
   std::vector<Numbers> having_;  // by vector: the versions that have it
   IdTable latest_;               // with numbers for slots; deletions have one, too
@@ -220,7 +232,7 @@ class FieldColumns::Draft {
   friend class FieldColumns;
 
   Columns columns_;
-  std::vector<std::pair<std::string, TextPostings>> texts_;  // of columns there are, by path
+  std::vector<std::string> oversized_;  // paths that were given up
   uint32_t end_ = 0;
 };
 

@@ -292,6 +292,18 @@ TEST_F(FilteredShardTest, AnIndexGetsItsColumnWhateverWasAskedAndLosesItWhenDrop
       10u);
 }
 
+TEST_F(FilteredShardTest, ACancelledReadLeavesNoPartialColumn) {
+  std::vector<Point> points;
+  for (uint64_t id = 0; id < 500; ++id) points.push_back({PointId(id), {}, R"({"t":"red pear"})"});
+  ASSERT_TRUE(Upsert(points).ok());
+  ASSERT_EQ(*shard_->Count("{}"), 500u);
+  const std::string filter = R"({"must":[{"key":"t","match":{"text":"pear"}}]})";
+  Budget budget({.work_max = 200'000});
+  EXPECT_FALSE(RunWithBudget(&budget, [&] { return shard_->Count(filter); }).ok());
+  EXPECT_LT(budget.work_used(), 400'000u);
+  EXPECT_EQ(*shard_->Count(filter), 500u);
+}
+
 TEST_F(FilteredShardTest, BadFiltersAreRefused) {
   EXPECT_EQ(ReasonOf(shard_->Count("{").status()), Reason::kInvalidArgument);
   Budget passed({.clock = &SystemClock(), .deadline = SystemClock().Now()});

@@ -161,7 +161,8 @@ Status FieldColumns::WithColumn(const PayloadPath& path, const Numbers& selected
   VECTRON_RETURN_IF_ERROR(ForEachRecord(
       selected, moment, [&](uint32_t number, const PointId&, const RecordView& record) -> Status {
         VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(record.payload));
-        column.Add(payload, path, number);
+        GrowthGuard unlimited;  // the request pays for it
+        if (!column.Add(payload, path, number, &unlimited)) return CheckBudget();
         return memory.Add(column.value_bytes() - std::min(column.value_bytes(), memory.bytes()));
       }));
   const std::shared_lock lock(mutex_);

@@ -95,7 +95,8 @@ Status Shard::SetMoment(State& state, Filtering* filtering) const {
   VECTRON_RETURN_IF_ERROR(state.failure);
   filtering->columns = state.Columns();
   if (filtering->columns == nullptr) {
-    filtering->columns = std::make_shared<FieldColumns>(state.store.get());
+    filtering->columns =
+        std::make_shared<FieldColumns>(state.store.get(), environment_.memory, environment_.clock);
     VECTRON_RETURN_IF_ERROR(filtering->columns->NumberAll(*state.index));
     state.id_sets.Clear();
     MutexLock columns_lock(state.columns_mutex);
@@ -136,9 +137,6 @@ Status Shard::MakeColumns(State& state, const Filtering& filtering) const {
 }
 
 Status Shard::MakeColumnsNow(State& state, const Filtering& filtering) const {
-  // Columns serve all later requests. If a timeout discarded them, a large shard might never get
-  // any.
-  const BudgetScope unlimited(nullptr);
   FieldColumns& columns = *filtering.columns;
   if (filtering.declares) columns.Declare(filtering.filter);
   FieldColumns::Draft draft = columns.Begin(filtering.filter, filtering.values);

@@ -6,12 +6,23 @@
 
 namespace vectron::shard {
 
-void TextPostings::Add(std::string_view string) {
+bool TextPostings::Add(std::string_view string, GrowthGuard* guard) {
+  constexpr size_t kBytesPerToken = 128;  // a bitmap with one member
   const uint32_t number = string_count_++;
+  bool fits = ChargeWork(string.size() * work::kTokenizedByte);
   analyzer_->ForEachToken(string, TextAnalyzer::Role::kStored, [&](std::string_view token) {
-    const auto it = having_.find(token);
-    (it != having_.end() ? it->second : having_[std::string(token)]).add(number);
+    if (!fits) return;
+    if (const auto it = having_.find(token); it != having_.end()) {
+      fits = guard->Admit(sizeof(number));
+      return it->second.add(number);
+    }
+    // Abseil's tables double at a load of 7/8.
+    const size_t capacity = having_.capacity();
+    const size_t new_slots = having_.size() >= capacity - capacity / 8 ? 2 * capacity : 0;
+    fits = guard->Admit(kBytesPerToken + token.size() + new_slots * sizeof(*having_.begin()));
+    if (fits) having_[std::string(token)].add(number);
   });
+  return fits;
 }
 
 ::Roaring TextPostings::Find(const MatchText& match) const {

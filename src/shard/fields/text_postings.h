@@ -11,6 +11,7 @@
 #include "common/payload/index.h"
 #include "common/string_map.h"
 #include "common/text/text_analyzer.h"
+#include "shard/fields/growth_guard.h"
 
 namespace vectron::shard {
 
@@ -27,9 +28,9 @@ class TextPostings {
   bool IsFor(const MatchText& match) const {
     return match.analyzer != nullptr && match.analyzer->analysis() == analyzer_->analysis();
   }
-  // The next string.
-  void Add(std::string_view string);
-  size_t string_count() const { return string_count_; }
+  const std::shared_ptr<const TextAnalyzer>& analyzer() const { return analyzer_; }
+  // Adds the next string. False if `guard` refused; the postings are then incomplete.
+  [[nodiscard]] bool Add(std::string_view string, GrowthGuard* guard);
   // The strings that have all of the tokens, or one for kAny. Ignores their order.
   ::Roaring Find(const MatchText& match) const;
   // The strings that have this token.

@@ -1,0 +1,40 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <utility>
+
+#include "common/budget.h"
+#include "common/memory_limit.h"
+
+namespace vectron::shard {
+
+// Stops a column from growing into the process's memory limit. A column can be a hundred times as
+// large as its payloads, so admitting the write that brings them is not enough. Not thread-safe.
+class GrowthGuard {
+ public:
+  GrowthGuard() = default;  // no limit
+  // A declared index may use part of the headroom. Any other column is only a cache, and stops
+  // well before writes would be rejected. `memory` may be null.
+  GrowthGuard(const MemoryLimit* memory, bool is_declared)
+      : memory_(memory), is_declared_(is_declared) {}
+
+  // Whether about `bytes` more may be allocated. Also false if this thread's budget has run out.
+  bool Admit(size_t bytes) {
+    if (!ChargeWork(work::kLookup)) return false;
+    unmeasured_bytes_ += bytes;
+    if (memory_ == nullptr || unmeasured_bytes_ < kBytesPerMeasurement) return true;
+    const uint64_t needed = std::exchange(unmeasured_bytes_, 0);
+    if (is_declared_) return memory_->Fits(needed);
+    return memory_->UsedBytes() + needed < memory_->full_bytes() / 8 * 7;
+  }
+
+ private:
+  static constexpr size_t kBytesPerMeasurement = 256 << 10;
+
+  const MemoryLimit* memory_ = nullptr;
+  bool is_declared_ = false;
+  size_t unmeasured_bytes_ = 0;
+};
+
+}  // namespace vectron::shard
