@@ -32,10 +32,11 @@ Status Budget::Check() const {
 
 Status Budget::CheckWork() const {
   if (work_used() <= options_.work_max) return OkStatus();
-  return MakeError(Reason::kLimitExceeded,
-                   fmt::format("the request exceeds its work budget of {} units; simplify it, or "
-                               "split it into requests for fewer points",
-                               options_.work_max));
+  return MakeError(
+      Reason::kLimitExceeded,
+      fmt::format("the request exceeds its work budget ({} units available); simplify it, or "
+                  "split it into requests for fewer points",
+                  options_.work_max));
 }
 
 uint64_t Budget::work_left() const {
@@ -54,10 +55,12 @@ Status Budget::Reserve(size_t bytes) {
   if (fits_budget && (fits_pool || own <= kSmallRequestBytes)) return OkStatus();
   Release(bytes);
   if (!fits_budget) {
-    return MakeError(Reason::kLimitExceeded,
-                     fmt::format("the request exceeds its memory budget of {} bytes; use smaller "
-                                 "batches or limits, or select fewer fields",
-                                 options_.memory_bytes_max));
+    return MakeError(
+        Reason::kLimitExceeded,
+        fmt::format("the request exceeds its memory budget ({} bytes available); use smaller "
+                    "batches or limits, or select fewer fields",
+                    options_.memory_bytes_max),
+        {{"budget", "memory"}});
   }
   return MakeError(
       Reason::kOverloaded,

@@ -472,13 +472,13 @@ TEST_F(GatewayReadsTest, BadSearchesAreRefused) {
   };
   EXPECT_EQ(reason({}), Reason::kInvalidArgument);
   EXPECT_EQ(reason(std::vector<SearchQuery>(1025, {.vector = {1, 1}})), Reason::kLimitExceeded);
-  EXPECT_EQ(reason(std::vector<SearchQuery>(100, {.vector = {1, 1}, .k = 16'000})),
-            Reason::kLimitExceeded);
   EXPECT_EQ(Search({{.vector = {1, 1}}, {.vector = {1, 1}, .k = 0}}).status().message(),
             "query 1: k is 0, it must be at least 1");
   const Select select{.vectors = true, .vector_names = {"x"}};
   EXPECT_EQ(ReasonOf(Search({{.vector = {1, 1}}}, select).status()), Reason::kInvalidArgument);
   EXPECT_EQ(cluster_.search_count(), 0);
+  // Only hits that exist count against the budget.
+  EXPECT_EQ(reason(std::vector<SearchQuery>(100, {.vector = {1, 1}, .k = 16'000})), Reason::kNone);
 }
 
 }  // namespace

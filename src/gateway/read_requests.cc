@@ -134,6 +134,12 @@ void ScrollAgain(Core& core, const std::shared_ptr<PageFetch>& page) {
                         page->options, std::move(page->reply), page->attempt + 1));
 }
 
+bool ExceedsMemoryBudget(const Status& status) {
+  const ErrorDetails details = DetailsOf(status);
+  return std::count(details.begin(), details.end(), ErrorDetails::value_type("budget", "memory")) >
+         0;
+}
+
 // Fetches the records of as many of them as one answer may hold.
 void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
   Fetch(core, page->found, page->select, AtLeastAsNewAs(page->report.token, page->options),
@@ -152,9 +158,8 @@ void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
             return page->reply(std::move(page->report));
           }
           std::vector<PointId>& ids = page->found.ids;
-          const Reason reason = ReasonOf(fetched.status());
-          const bool is_too_large =
-              reason == Reason::kResponseTooLarge || reason == Reason::kLimitExceeded;
+          const bool is_too_large = ReasonOf(fetched.status()) == Reason::kResponseTooLarge ||
+                                    ExceedsMemoryBudget(fetched.status());
           if (is_too_large && !is_ordered && ids.size() > 1) {
             const size_t half = ids.size() / 2;
             page->report.next = ids[half];

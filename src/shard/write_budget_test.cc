@@ -72,7 +72,7 @@ TEST_F(WriteBudgetTest, CostsAreFixedAndIndependentOfBatching) {
   for (const Batching batching : {Batching::kSeparate, Batching::kTogether}) {
     std::vector<uint64_t> costs;
     for (const WriteOp& write : writes) costs.push_back(CostOf(write, batching));
-    EXPECT_EQ(costs, (std::vector<uint64_t>{0}));
+    EXPECT_EQ(costs, (std::vector<uint64_t>{4986, 5850, 4146, 5886, 4538, 1396, 3668, 2470}));
   }
   const StateHash before = shard_->CurrentStateHash();
   Kill();

@@ -10,6 +10,10 @@ import pytest
 from vectron_tools import expensive_requests as expensive
 
 
+def has_sanitizer(server):
+    return "san.so" in pathlib.Path(f"/proc/{server.pid}/maps").read_text()
+
+
 def test_generated_requests_stay_within_budget_beside_a_probe(make_server):
     """VECTRON_EXPENSIVE_SEED chooses other sizes and another sample of the filtered requests."""
     rng = random.Random(os.environ.get("VECTRON_EXPENSIVE_SEED", "1"))
@@ -28,7 +32,7 @@ def test_generated_requests_stay_within_budget_beside_a_probe(make_server):
     before = server.memory_bytes("VmHWM")
     with expensive.Probe([server]), concurrent.futures.ThreadPoolExecutor(3) as clients:
         list(clients.map(send, requests))
-    if "san.so" not in pathlib.Path(f"/proc/{server.pid}/maps").read_text():  # no sanitizer
+    if not has_sanitizer(server):
         assert server.memory_bytes("VmHWM") - before < 700 << 20
     # Failed requests returned their memory.
     assert server.http("POST", expensive.COLLECTION + "/points/query",
@@ -58,7 +62,7 @@ def test_only_selected_fields_and_existing_points_count(make_server, shard_count
                 call("/scroll", selector | {"limit": 100_000})["points"],
                 call("/scroll", selector | {"limit": 100_000, "order_by": "k"})["points"],
                 call("/query", selector | nearest)["points"],
-                call("/query", selector | {"prefetch": nearest, "limit": 100,
+                call("/query", selector | {"prefetch": nearest | {"limit": 100_000}, "limit": 100,
                                            "query": {"formula": {"neg": "k"}}})["points"],
                 [group["hits"][0] for group in groups]):
             assert [point["payload"] for point in points] == [{"k": i} for i in ids]
@@ -75,3 +79,31 @@ def test_only_selected_fields_and_existing_points_count(make_server, shard_count
         pages.append([point["id"] for point in page["points"]])
         offset = page["next_page_offset"]
     assert len(pages) > 1 and sum(pages, []) == list(range(10_000))
+
+
+@pytest.mark.parametrize("is_declared", [False, True])
+def test_a_field_index_that_outgrows_memory_falls_back_to_scanning(make_server, is_declared):
+    server = make_server("--memory-limit-bytes", "256MiB").start()
+    if has_sanitizer(server):
+        pytest.skip("a sanitizer's own memory exceeds the limit")
+    server.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"},
+                                          "shard_number": 1})
+    if is_declared:
+        server.http("PUT", "/collections/c/index", {"field_name": "t", "field_schema": "text"})
+    rng = random.Random(1)
+    points = [{"id": i, "vector": {}, "payload": {
+        "t": rng.randbytes(400_000).hex(" ", 3) + " needle" * (i % 2)}} for i in range(8)]
+    assert server.http("PUT", "/collections/c/points", {"points": points})[0] == 200
+    for _ in range(2):
+        _, response = server.http("POST", "/collections/c/points/count",
+                                  {"filter": {"must": {"key": "t", "match": {"text": "needle"}}}})
+        assert response["result"] == {"count": 4}
+        assert server.memory_bytes("VmHWM") - server.memory_bytes("RssFile") < 256 << 20
+        assert "does not fit the memory limit" in server.log()
+        server.restart()
+
+
+def test_deep_paths_are_rejected_while_they_are_parsed(server):
+    code, response = server.http("POST", "/collections/c/points/payload/delete",
+                                 {"points": [1], "keys": ["k" + ".a" * 400] * 400})
+    assert code == 400 and "steps in total" in response["status"]["error"]

@@ -208,11 +208,12 @@ class Pruner {
 
   StatusOr<std::string> Prune(std::span<const PayloadPath> paths) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(text_.size() * work::kParsedByte));
+    constexpr uint64_t kForkWork = 4 * work::kLookup;  // allocates a node and its table
     Fork root;
     for (const PayloadPath& path : paths) {
       Fork* at = &root;
       for (const Step& step : path.steps) {
-        VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + step.key.size()));
+        VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(kForkWork + step.key.size()));
         at = at->Add(step);
       }
       at->is_end = true;

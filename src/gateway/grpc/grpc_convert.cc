@@ -270,9 +270,17 @@ std::vector<PointId> IdsOf(const RepeatedPtrField<v1::Point>& points) {
 StatusOr<std::vector<PayloadPath>> ToPaths(const RepeatedPtrField<std::string>& texts,
                                            const char* field) {
   std::vector<PayloadPath> paths;
+  // Two bytes of a path become a step of 48, before the request has a budget.
+  constexpr size_t kStepsMax = 131'072;
+  size_t step_count = 0;
   for (const std::string& text : texts) {
     StatusOr<PayloadPath> path = PayloadPath::Parse(text);
     if (!path.ok()) return Annotate(path.status(), field);
+    step_count += path->steps.size();
+    if (step_count > kStepsMax) {
+      return MakeError(Reason::kLimitExceeded,
+                       fmt::format("{}: more than {} steps in total", field, kStepsMax));
+    }
     paths.push_back(*std::move(path));
   }
   return paths;

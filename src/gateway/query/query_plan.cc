@@ -75,7 +75,7 @@ Status CheckMmr(const QueryTree& tree, const Limits& limits) {
                                                        mmr.candidate_count, limits.k_max));
 }
 
-Status CheckOne(const QueryTree& tree, const Limits& limits) {
+Status CheckOne(const QueryTree& tree, bool is_prefetch, const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(CheckCombination(tree));
   VECTRON_RETURN_IF_ERROR(CheckFusion(tree));
   VECTRON_RETURN_IF_ERROR(CheckMmr(tree, limits));
@@ -84,7 +84,8 @@ Status CheckOne(const QueryTree& tree, const Limits& limits) {
   }
   if (tree.limit == 0) return InvalidArgument("limit is 0, it must be at least 1");
   const uint64_t k = uint64_t{tree.limit} + tree.offset;
-  if (k <= limits.k_max) return OkStatus();
+  // A prefetch fails only if it finds that many hits.
+  if (k <= (is_prefetch ? UINT32_MAX : limits.k_max)) return OkStatus();
   return MakeError(Reason::kLimitExceeded,
                    fmt::format("limit + offset is {}, at most {}", k, limits.k_max));
 }
@@ -97,7 +98,7 @@ class Planner {
     auto owned = std::make_unique<QueryNode>();
     QueryNode* const node = owned.get();
     *node = {.tree = tree, .parent = parent, .place = place};
-    Status status = CheckOne(*tree, limits_);
+    Status status = CheckOne(*tree, parent != nullptr, limits_);
     if (depth > kQueryDepthMax || ++node_count_ > kQueryNodesMax) {
       status = MakeError(Reason::kLimitExceeded,
                          fmt::format("a query has more than {} prefetches, or they are nested more "

@@ -227,7 +227,7 @@ Status QueryRun::Advance(QueryNode* node) {
   if (is_empty) {
     // What is wrong with it does not depend on there being hits.
     if (node->search.has_value()) {
-      node->search->k = node->tree->limit + node->tree->offset;
+      node->search->k = std::min(CandidateCount(*node->tree), limits_.k_max);
       VECTRON_RETURN_IF_ERROR(ValidateSearch(config_, *node->search, limits_));
     }
     node->is_done = true;
@@ -290,7 +290,7 @@ Select QueryRun::SelectFor(const QueryNode& node) const {
 Status QueryRun::AddSearch(QueryNode* node) {
   const QueryTree& tree = *node->tree;
   SearchQuery query = *node->search;
-  query.k = CandidateCount(tree);
+  query.k = std::min(CandidateCount(tree), limits_.k_max);
   // With MMR, the offset applies to the reranked hits, and all pages need the same candidates.
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   if (nearest != nullptr && nearest->mmr.has_value()) query.offset = 0;
@@ -415,6 +415,11 @@ Status QueryRun::TakeStage() {
 Status QueryRun::TakeHits(QueryNode* node, std::vector<ScoredRecord> hits) {
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
   const QueryTree& tree = *node->tree;
+  if (node->search.has_value() && CandidateCount(tree) > limits_.k_max &&
+      hits.size() >= limits_.k_max) {
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("a prefetch reached the limit of {} hits", limits_.k_max));
+  }
   const std::vector<PointId>& named = NamedBy(*node);
   std::erase_if(hits, [&](const ScoredRecord& hit) {
     return std::binary_search(named.begin(), named.end(), hit.record.id);

@@ -89,7 +89,8 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
       std::sort(names.begin(), names.end());
       names.erase(std::unique(names.begin(), names.end()), names.end());
       const Select select{.vectors = !names.empty(), .vector_names = names};
-      gateway_->Get(name, place.ids, select, options_, calls->Into(&place.found));
+      gateway_->Get(name, WithoutRepetitions(std::move(place.ids)), select, options_,
+                    calls->Into(&place.found));
     }
     calls->Wait();
   }

@@ -1,5 +1,6 @@
 #include "gateway/rest/call.h"
 
+#include "common/memory_limit.h"
 #include "gateway/rest/http/response.h"
 #include "gateway/rest/rest_metrics.h"
 
@@ -18,6 +19,16 @@ void Call::Run(const MemoryCharge* report, FairExecutor::Task step) {
       (report->bytes() > kInlineBytesMax || report->budget()->work_used() > kInlineWorkMax);
   if (!is_large_report && request().body.size() <= kInlineBytesMax)
     return exchange_->Run(std::move(step));
+  // The allocator keeps a freed report in the arena of the search thread, where the encoded
+  // response
+  // cannot reuse it. Without trimming, a burst of large responses stays resident twice.
+  constexpr size_t kTrimmedReportBytes = 16 << 20;
+  if (report != nullptr && report->bytes() > kTrimmedReportBytes) {
+    step = [encode = std::move(step)]() mutable {
+      std::exchange(encode, nullptr)();
+      ReleaseFreeHeap();
+    };
+  }
   (void)codec_->TrySubmit(TenantOf(params_.empty() ? "" : params_.front()), std::move(step));
 }
 

@@ -16,6 +16,8 @@ namespace vectron::gateway::rest {
 namespace {
 
 constexpr size_t kPathsMax = 10'000;
+// Two bytes of a path become a step of 48, before the request has a budget.
+constexpr size_t kBodyPathStepsMax = 131'072;
 // They are prepared anew for each payload of an answer.
 constexpr size_t kSelectedPathsMax = 1'000;
 
@@ -148,6 +150,11 @@ Status ReadPayloadPath(JsonReader* json, PayloadPath* path) {
   }
   StatusOr<PayloadPath> parsed = PayloadPath::Parse(text);
   if (!parsed.ok()) return json->Error(std::string(parsed.status().message()));
+  if (json->CountPathSteps(parsed->steps.size()) > kBodyPathStepsMax) {
+    return MakeError(
+        Reason::kLimitExceeded,
+        fmt::format("the payload paths have more than {} steps in total", kBodyPathStepsMax));
+  }
   *path = *std::move(parsed);
   return OkStatus();
 }

@@ -261,7 +261,7 @@ class QueryReader {
       VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
         Status status;
         if (TryReadTreeMember(key, &prefetch, &status)) return status;
-        if (key == "limit") return ReadUint32(json_, 1, limits_.k_max, &prefetch.limit);
+        if (key == "limit") return ReadUint32(json_, 1, UINT32_MAX, &prefetch.limit);
         return TryReadSetting(key, &prefetch, &status) ? status : json_->UnknownField(key);
       }));
       FinishTree(&prefetch);
@@ -373,7 +373,7 @@ StatusOr<ParsedGroups> ParseGroups(std::string_view body, const Limits& limits, 
     if (key == "group_by") {
       *status = ReadPayloadPath(&json, &groups.query.group_by);
     } else if (key == "group_size") {
-      *status = ReadUint32(&json, 1, limits.k_max, &groups.query.group_size);
+      *status = ReadUint32(&json, 1, UINT32_MAX, &groups.query.group_size);
     } else if (key == "with_lookup") {
       *status = ReadGroupLookup(&json, &groups.lookup);
     } else {
