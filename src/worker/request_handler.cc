@@ -1,8 +1,10 @@
 #include "worker/request_handler.h"
 
+#include <absl/container/flat_hash_set.h>
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "common/answer.h"
@@ -153,6 +155,28 @@ RoomUse RoomUseOf(const WriteOp& op) {
   return removes ? RoomUse::kRemoval : RoomUse::kGrowth;
 }
 
+// The memory that a write's sparse indices take if all are new terms, each with a posting list.
+// That is many times their size in the log entry, by which the host judges a write.
+uint64_t SparseTermBytes(const WriteOp& op) {
+  constexpr uint64_t kBytesPerTerm = 192;
+  std::map<std::string_view, absl::flat_hash_set<uint32_t>> terms;  // by vector name
+  std::visit(
+      [&terms](const auto& body) {
+        if constexpr (requires { body.points; }) {
+          for (const Point& point : body.points) {
+            for (const NamedVector& vector : point.vectors) {
+              if (vector.indices.empty()) continue;
+              terms[vector.name].insert(vector.indices.begin(), vector.indices.end());
+            }
+          }
+        }
+      },
+      op);
+  uint64_t bytes = 0;
+  for (const auto& [name, distinct] : terms) bytes += distinct.size() * kBytesPerTerm;
+  return bytes;
+}
+
 // What a write keeps in memory while it waits, about.
 size_t BytesOf(const WriteOp& op) {
   size_t bytes = sizeof(op);
@@ -260,6 +284,13 @@ Status RequestHandler::CheckCaughtUp(const HostedShard& hosted) const {
 }
 
 void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
+  uint64_t reserved_bytes = SparseTermBytes(call->request.op);
+  if (reserved_bytes > 0 && environment_.memory != nullptr && Leads(*call->hosted)) {
+    const Status reserved = environment_.memory->Reserve(reserved_bytes);
+    if (!reserved.ok()) return call->answer(Annotate(reserved, "indexing these sparse vectors"));
+  } else {
+    reserved_bytes = 0;
+  }
   const shard::Shard& shard = *call->hosted->shard;
   const shard::CommandTerms terms{
       .payload_bytes_max = limits_.payload_bytes_max,
@@ -274,7 +305,8 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
   call->request.op = WriteOp();  // its memory
   environment_.host->Propose(
       call->hosted->group(), std::move(proposal), call->request.deadline,
-      [self = shared_from_this(), call](StatusOr<consensus::Applied> applied) {
+      [self = shared_from_this(), call, reserved_bytes](StatusOr<consensus::Applied> applied) {
+        if (reserved_bytes > 0) self->environment_.memory->Unreserve(reserved_bytes);
         if (!applied.ok()) {
           return call->answer(self->WhyDropped(applied.status(), call->hosted->info.id));
         }

@@ -46,6 +46,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
     FairExecutor* executor = nullptr;
     std::shared_ptr<RequestMemoryPool> request_memory;
     ThreadPool* background = nullptr;
+    MemoryLimit* memory = nullptr;  // null: no limit
     Compactor* compactor = nullptr;
     WriteGate* gate = nullptr;
     IndexThreads* index_threads = nullptr;

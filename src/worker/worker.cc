@@ -172,6 +172,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   handler.executor = &executor_;
   handler.request_memory = environment_.request_memory;
   handler.background = &background_;
+  handler.memory = environment.memory;
   handler.compactor = &compactor_;
   handler.gate = gate_.get();
   handler.index_threads = &index_threads_;
