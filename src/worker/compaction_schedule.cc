@@ -1,6 +1,7 @@
 #include "worker/compaction_schedule.h"
 
 #include <algorithm>
+#include <cmath>
 #include <utility>
 
 namespace vectron::worker {
@@ -15,11 +16,16 @@ constexpr uint64_t kRewrittenBytesPerSecond = 1 << 20;
 // Smaller stores have too little to free to hurry.
 constexpr uint64_t kSmallStoreBytes = 4 << 20;
 
-// Whether a fifth of the vectors, or of the store, is garbage.
-bool FreesMuch(const CompactionSchedule::Observed& replica) {
-  return replica.store_bytes >= kSmallStoreBytes &&
-         (replica.garbage.vector_count * 4 > replica.vector_count ||
-          replica.garbage.record_bytes * 5 > replica.store_bytes);
+constexpr double kLargeFraction = 0.2;
+
+// Of the vectors or of the store, whichever has more garbage.
+double GarbageFraction(const CompactionSchedule::Observed& replica) {
+  const auto fraction = [](uint64_t part, uint64_t whole) {
+    return static_cast<double>(part) / static_cast<double>(std::max<uint64_t>(whole, 1));
+  };
+  const shard::Garbage& garbage = replica.garbage;
+  return std::max(fraction(garbage.vector_count, garbage.vector_count + replica.vector_count),
+                  fraction(garbage.record_bytes, replica.store_bytes));
 }
 
 }  // namespace
@@ -28,12 +34,17 @@ bool CompactionSchedule::IsDue(const Observed& replica, TimePoint now) {
   if (garbage_.empty()) first_seen_ = now;
   if (std::exchange(garbage_, replica.garbage) != replica.garbage) last_grown_ = now;
   if (garbage_.empty()) return false;
-  if (replica.is_memory_full || FreesMuch(replica)) {
+  const double fraction = GarbageFraction(replica);
+  const bool frees_much = replica.store_bytes >= kSmallStoreBytes && fraction >= kLargeFraction;
+  if (replica.is_memory_full || frees_much) {
     const Duration quiet = replica.is_memory_full ? kQuietTimeWhenFull : kQuietTime;
     return now - last_grown_ >= quiet || now - first_seen_ >= kDelay;
   }
   const std::chrono::seconds paced(replica.store_bytes / kRewrittenBytesPerSecond);
-  return now - first_seen_ >= std::max(kDelay, paced);
+  // Half the garbage waits four times as long.
+  const auto by_yield = kDelay * std::pow(kLargeFraction / fraction, 2);
+  const Duration waited = now - first_seen_;
+  return waited >= kDelay && (waited >= paced || waited >= by_yield);
 }
 
 }  // namespace vectron::worker

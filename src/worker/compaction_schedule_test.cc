@@ -24,6 +24,10 @@ TEST(CompactionSchedule, MuchGarbageIsDueSoonEvenIfDeletesContinue) {
   EXPECT_EQ(SecondsUntilDue(300'000, 1), 60);
 }
 
+TEST(CompactionSchedule, ATenthOfGarbageIsDueWithinMinutes) {
+  EXPECT_NEAR(SecondsUntilDue(111'111, 0), 240, 1);
+}
+
 TEST(CompactionSchedule, OneDeleteWaitsUnlessMemoryIsFull) {
   EXPECT_EQ(SecondsUntilDue(1, 0), 1024);
   EXPECT_EQ(SecondsUntilDue(1, 0, true), 1);

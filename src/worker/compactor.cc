@@ -25,6 +25,9 @@ constexpr std::chrono::seconds kAutomaticLogTimeout{10};
 constexpr std::chrono::seconds kRequestedLogTimeout{90};
 constexpr std::chrono::milliseconds kPollPeriod{50};
 
+// The block cache serves all shards: it is emptied only if this much of it may be deleted records.
+constexpr uint64_t kStaleCacheBytes = 16 << 20;
+
 prometheus::Counter& CompactionCounter(MetricsRegistry* metrics, const char* outcome) {
   return prometheus::BuildCounter()
       .Name("vectron_compactions_total")
@@ -181,14 +184,17 @@ std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const rpc::ReadO
 }
 
 void Compactor::Finish(const std::vector<std::unique_ptr<Job>>& jobs) {
+  const bool has_abandoned = environment_.host->HasAbandonedEntries();
+  uint64_t record_bytes = 0;
   Status purged;
-  if (environment_.host->HasAbandonedEntries() ||
+  if (has_abandoned ||
       std::any_of(jobs.begin(), jobs.end(), [](const auto& job) { return job->status.ok(); })) {
     purged = environment_.host->PurgeLog(stopping_);
     if (!purged.ok()) VECTRON_LOG_WARN("cannot purge the Raft log: {}", purged.ToString());
   }
   for (const std::unique_ptr<Job>& job : jobs) {
     job->status.Update(purged);
+    if (job->status.ok()) record_bytes += job->hosted->shard->garbage().record_bytes;
     if (job->status.ok()) job->status = job->compaction->Commit();
     if (job->status.ok()) {
       completed_.Increment();
@@ -203,7 +209,7 @@ void Compactor::Finish(const std::vector<std::unique_ptr<Job>>& jobs) {
     jobs_.erase(job.get());
     replicas_.erase(job->shard);
   }
-  environment_.resources->DropCachedBlocks();
+  if (has_abandoned || record_bytes >= kStaleCacheBytes) environment_.resources->DropCachedBlocks();
   ReleaseFreeHeap();
 }
 

@@ -139,6 +139,19 @@ def test_a_full_node_serves_restarts_and_accepts_writes_after_deletes(make_serve
     assert_stayed_within_limit(node)
 
 
+def test_sparse_vectors_with_ever_new_indices_stay_within_the_limit(make_server):
+    node = make_server(*LIMIT_ARGS).start()
+    call(node, "PUT", "c", {"sparse_vectors": {"s": {}}})
+    statuses = []
+    for first in range(0, 2000, 400):
+        points = [{"id": i, "vector": {"s": {"indices": list(range(i * 1000, (i + 1) * 1000)),
+                                             "values": [1] * 1000}}}
+                  for i in range(first, first + 400)]
+        statuses.append(node.http("PUT", "/collections/c/points", {"points": points})[0])
+    assert (statuses[0], statuses[-1]) == (200, 507), statuses
+    assert_stayed_within_limit(node)
+
+
 def test_a_follower_with_less_memory_than_its_leader_stays_within_it(make_cluster):
     cluster = make_cluster(own_args=[[], [], LIMIT_ARGS])
     node, _, small = cluster.nodes
@@ -191,7 +204,9 @@ def test_compact_erases_payloads_everywhere_or_names_the_missing_replica(cluster
     create(node, "c", size=2, shards=2)
     create(node, "bystander", size=2)
     put_texts(node, "c", texts)
-    node.admin("compact", "--collection", "c")
+    call(node, "POST", "aliases",
+         {"actions": [{"create_alias": {"collection_name": "c", "alias_name": "a"}}]})
+    node.admin("compact", "--collection", "a")
     put_texts(node, "c", texts)
     put_texts(node, "bystander", ["only in the log"])
     cluster.check_replicas()

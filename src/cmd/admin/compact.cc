@@ -37,6 +37,23 @@ v1::CompactShardResponse CompactShard(const AdminOptions& options, const v1::Gro
   return response;
 }
 
+// `name`, or the collection that it is an alias of.
+StatusOr<std::string> ResolveAlias(const AdminOptions& options,
+                                   const v1::ClusterStatusResponse& status, const std::string& name,
+                                   Client* client) {
+  for (const v1::GroupStatus& group : status.groups()) {
+    if (group.collection() == name) return name;
+  }
+  v1::GetCollectionRequest request;
+  request.set_name(name);
+  grpc::ClientContext context;
+  SetTimeout(&context, options.timeout());
+  v1::GetCollectionResponse response;
+  VECTRON_RETURN_IF_ERROR(
+      rpc::FromGrpcStatus(client->stub().GetCollection(&context, request, &response)));
+  return response.collection().config().name();
+}
+
 std::string ToText(const Outcomes& outcomes) {
   Table table({"SHARD", "NODE", "STORE BYTES", "OUTCOME"});
   for (const auto& [shard, response] : outcomes) {
@@ -77,10 +94,12 @@ Status CompactCollection(const AdminOptions& options, const std::string& collect
   AdminOptions quick = options;
   quick.timeout_seconds = std::min(options.timeout_seconds, AdminOptions().timeout_seconds);
   VECTRON_ASSIGN_OR_RETURN(const v1::ClusterStatusResponse status, FetchStatus(quick, &client));
+  VECTRON_ASSIGN_OR_RETURN(const std::string name,
+                           ResolveAlias(quick, status, collection, &client));
   Outcomes outcomes;
   std::string failures;
   for (const v1::GroupStatus& group : status.groups()) {
-    if (collection.empty() || group.collection() != collection) continue;
+    if (name.empty() || group.collection() != name) continue;
     StatusLine line;
     line.Show(fmt::format("compacting shard {} ({} done)", group.shard_id(), outcomes.size()));
     const auto& response = outcomes[group.shard_id()] = CompactShard(options, group, &client);
