@@ -54,9 +54,13 @@ class IdentityService::Handshake final : public ClientHandshake {
     // A release without this handshake. Raft streams and calls still check the cluster id.
     if (ReasonOf(response.status()) == Reason::kUnknownRoute) return OkStatus();
     VECTRON_RETURN_IF_ERROR(response.status());
-    const StatusOr<PeerIdentity> peer = service_->ReadIntroduction(*response, ip);
+    const StatusOr<PeerIdentity> peer = service_->ReadIntroduction(*response, /*ip=*/"");
     // A seed may speak another protocol version, which the Hello call then reports.
     if (!peer.ok()) return expected_.store == StoreId() ? OkStatus() : peer.status();
+    // A call that any node may answer may go through a load balancer, whose IP is not that node's.
+    const bool wants_any_node = expected_.store == StoreId() && !expected_.is_member &&
+                                !expected_.advertises_address && peer->address != address_;
+    if (!wants_any_node) service_->LearnFrom({.sender = *peer}, ip);
     if (IsExpected(*peer)) return OkStatus();
     return MakeError(
         Reason::kUnavailable,

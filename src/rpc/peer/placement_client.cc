@@ -268,15 +268,9 @@ std::shared_ptr<const PlacementClient::Members> PlacementClient::MakeMembers() {
     if (!info.roles.placement || info.state == NodeState::kRemoved) continue;
     if (std::find(nodes.begin(), nodes.end(), info.node) == nodes.end()) nodes.push_back(info.node);
   }
-  std::vector<std::string> addresses;
-  for (const NodeId node : nodes) {
-    members.push_back(MemberOf(node));
-    if (const auto info = directory_.Find(node)) addresses.push_back(info->addresses.internal);
-  }
-  for (const std::string& address : addresses_) {
-    const bool is_known = std::find(addresses.begin(), addresses.end(), address) != addresses.end();
-    if (!is_known) members.push_back(MemberAt(address));
-  }
+  for (const NodeId node : nodes) members.push_back(MemberOf(node));
+  // Also the seeds at known nodes' addresses: all those nodes may have been replaced by now.
+  for (const std::string& address : addresses_) members.push_back(MemberAt(address));
   std::stable_partition(members.begin(), members.end(),
                         [&](const Member& member) { return member.name == preferred; });
   return std::make_shared<const Members>(std::move(members));
