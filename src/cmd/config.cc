@@ -327,6 +327,10 @@ std::vector<Setting> ProcessSettings() {
       Count("shutdown-delay-seconds",
             "how long to keep serving after SIGTERM, so that load balancers can drop the node",
             &ServeConfig::shutdown_delay_seconds, 0, 3600),
+      Count("default-replication-factor",
+            "for collections that name none; set it on every placement node; 0: 3 once the cluster "
+            "has three workers, else 1",
+            &ServeConfig::default_replication_factor, 0, kReplicationFactorMax),
       Count("search-threads", "threads that search; 0: one a core", &ServeConfig::search_threads, 0,
             1024),
       Count("index-threads", "threads that link vectors into graphs; 0: one a core",

@@ -48,10 +48,11 @@ struct ServeConfig {
   std::vector<std::string> cors_origins;
   std::vector<std::pair<std::string, std::string>> labels;
   std::string log_level = "info";
-  int drain_seconds = 10;          // how long SIGTERM waits for requests under way
-  int shutdown_delay_seconds = 0;  // how long the node keeps serving, unready, after SIGTERM
-  int search_threads = 0;          // 0: as many as cores
-  int index_threads = 0;           // 0: as many as cores
+  int drain_seconds = 10;              // how long SIGTERM waits for requests under way
+  int shutdown_delay_seconds = 0;      // how long the node keeps serving, unready, after SIGTERM
+  int default_replication_factor = 0;  // 0: by the number of workers
+  int search_threads = 0;              // 0: as many as cores
+  int index_threads = 0;               // 0: as many as cores
   uint64_t disk_reserve_bytes = 512ull << 20;
   uint64_t memory_limit_bytes = 0;  // 0: the cgroup's limit, or else the machine's memory
   Limits limits;

@@ -40,6 +40,7 @@ constexpr std::chrono::seconds kPlacementTimeout{2};
 // Each cache, and each queue of requests or entries, gets at most this part of the memory limit.
 constexpr uint64_t kCacheDivisor = 16;
 constexpr uint64_t kQueueDivisor = 32;
+constexpr uint64_t kRequestMemoryDivisor = 8;
 
 uint64_t MemoryLimitOf(const ServeConfig& config) {
   if (config.memory_limit_bytes != 0) return config.memory_limit_bytes;
@@ -51,6 +52,7 @@ uint64_t MemoryLimitOf(const ServeConfig& config) {
 ServeConfig FitToMemory(ServeConfig config, const MemoryLimit& memory) {
   memory.Cap(&config.limits.request_bytes_max, kQueueDivisor);
   memory.Cap(&config.limits.response_bytes_max, kQueueDivisor);
+  memory.Cap(&config.limits.total_request_memory_bytes_max, kRequestMemoryDivisor);
   VECTRON_LOG_INFO("memory limit {} MiB: data is accepted up to {} MiB, requests up to {} bytes",
                    memory.limit_bytes() >> 20, memory.full_bytes() >> 20,
                    config.limits.request_bytes_max);
@@ -72,11 +74,14 @@ consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& d
   return options;
 }
 
-PlacementSeat::Options SeatOptionsOf(const DataDir& dir, const FileBudget& files) {
+PlacementSeat::Options SeatOptionsOf(const ServeConfig& config, const DataDir& dir,
+                                     const FileBudget& files) {
   PlacementSeat::Options options;
   options.data_dir = dir.path();
   options.placement.dir = dir.placement_path();
   options.placement.replicas_per_worker_max = files.shard_count_max;
+  options.placement.default_replication_factor =
+      static_cast<uint32_t>(config.default_replication_factor);
   options.placement.seed = RandomSeed();
   return options;
 }
@@ -205,7 +210,7 @@ Status Node::Open() {
                                     .memory = &memory_}));
   view_ = std::make_unique<OwnView>(identity_.node, clock, host_.get());
   placement_ = std::make_unique<PlacementSeat>(
-      SeatOptionsOf(*dir_, files_),
+      SeatOptionsOf(config_, *dir_, files_),
       PlacementSeat::Environment{
           {clock, host_.get(), metrics_.get(),
            [channels = network_->channels()](const auto& address, Deadline deadline, auto done) {

@@ -117,6 +117,9 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
   }
   CollectionConfig config = call->settings.config;
   if (config.replication_factor == 0) {
+    config.replication_factor = options_.default_replication_factor;
+  }
+  if (config.replication_factor == 0) {
     config.replication_factor = DefaultReplicationFactor(*catalog);
   }
   StatusOr<std::vector<std::vector<NodeId>>> placements;

@@ -50,6 +50,7 @@ struct PlacementOptions {
   size_t watcher_count_max = 4096;  // calls of WatchMap that wait
   size_t change_count_max = 1024;   // creations, drops and orders under way
   size_t collection_count_max = 10'000;
+  uint32_t default_replication_factor = 0;  // 0: by the number of workers
   size_t replicas_per_worker_max = 4096;
 };
 

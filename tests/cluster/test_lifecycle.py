@@ -19,14 +19,19 @@ def node_id(node):
     return node.http("GET", "/cluster")[1]["result"]["peer_id"]
 
 
-def test_every_disk_can_be_replaced_as_soon_as_the_previous_node_is_ready(cluster, make_collection):
+def test_every_disk_can_be_replaced_as_soon_as_the_previous_node_is_ready(
+        cluster, make_collection, make_server):
+    # This node is down meanwhile, and returns to a cluster in which it knows no node.
+    absent = make_server("--roles", "placement", "--internal-listen", "127.0.0.1:0", "--join",
+                         ",".join(node.internal_address for node in cluster.nodes)).start()
+    assert absent.stop() == 0
     make_collection(cluster.nodes[0], shards=6)
     points = [{"id": i, "vector": [1, 2, 3, 4], "payload": {"value": os.urandom(2000).hex()}}
               for i in range(300)]
     assert cluster.nodes[0].http("PUT", POINTS, {"points": points})[0] == 200
     for node in cluster.nodes:
         cluster.wipe(node)
-    assert cluster.nodes[0].http("POST", f"{POINTS}/count", {})[1]["result"]["count"] == 300
+    assert absent.start().http("POST", f"{POINTS}/count", {})[1]["result"]["count"] == 300
     cluster.check_replicas()
 
 
@@ -85,6 +90,14 @@ def test_a_gateway_leaves_nothing_behind_and_is_unready_without_its_cluster(
     node.start()
     gateway.wait_ready()
     assert get(gateway, 1) == 11
+
+
+def test_a_collection_created_while_workers_join_gets_all_replicas(make_cluster, make_collection):
+    cluster = make_cluster(1, "--default-replication-factor", "3")
+    make_collection(cluster.nodes[0])
+    cluster.add()
+    cluster.add()
+    cluster.wait_whole(replica_count=3)
 
 
 def test_a_terminating_node_is_unready_but_keeps_serving(make_server, make_collection):

@@ -87,7 +87,9 @@ Status Diagnose(const rpc::ClusterStatus& status, const rpc::Roles& roles, const
   const bool has_worker =
       std::any_of(status.nodes.begin(), status.nodes.end(),
                   [](const auto& node) { return node.alive && node.info.roles.worker; });
-  return has_shards && !has_worker && roles.gateway ? NotReady("no worker is alive") : OkStatus();
+  // A placement node is ready before the first worker, which needs it in order to join.
+  const bool needs_worker = roles.gateway && (has_shards || !roles.placement);
+  return needs_worker && !has_worker ? NotReady("no worker is alive") : OkStatus();
 }
 
 std::string Warnings(const rpc::ClusterStatus& local) {
@@ -147,8 +149,8 @@ Status ReadinessChecker::CheckRecovered(const rpc::ClusterStatus& local) {
       probes.push_back({group.group, self_, group.epoch.version});
     } else if (voters.has_quorum()) {
       reasons.push_back(fmt::format("{} is being re-replicated", NameOf(group.group)));
-    } else if (voters.live_count > 0 && HasReplacedVoter(group, status)) {
-      // Stops a rolling replacement before it destroys the last copy, whose own node stays ready.
+    } else if (status.nodes.back().info.node == self_ && HasReplacedVoter(group, status)) {
+      // Stops a rolling replacement before it destroys more. Only the newest node is held back.
       reasons.push_back(
           fmt::format("{} has lost its quorum and cannot be re-replicated: see `vectron admin "
                       "status`",

@@ -45,7 +45,7 @@ class ReadinessTest : public ::testing::Test {
     failing_.insert(group.group);
   }
 
-  ReadinessChecker Start(uint64_t node) {
+  ReadinessChecker Start(uint64_t node, rpc::Roles roles = {}) {
     const auto placement = [this]() -> StatusOr<rpc::ClusterStatus> {
       ++placement_calls_;
       if (failing_.contains(kPlacementGroup)) return MakeError(Reason::kUnavailable, "timeout");
@@ -58,7 +58,7 @@ class ReadinessTest : public ::testing::Test {
       }
       return results;
     };
-    return {NodeId(node), {}, {&clock_, [this] { return status_; }, placement, probe}};
+    return {NodeId(node), roles, {&clock_, [this] { return status_; }, placement, probe}};
   }
 
   vectron::testing::ManualClock clock_;
@@ -111,6 +111,10 @@ TEST_F(ReadinessTest, ReplacementStopsAtTheLastCopy) {
   status_.nodes[2].info.addresses = {};
   EXPECT_FALSE(Start(4).Check().ok());
   EXPECT_TRUE(Start(1).Check().ok());
+  auto& replicas = status_.groups[1].replicas;
+  replicas = {replicas[2]};  // the only copy was on the wiped disk
+  EXPECT_FALSE(Start(4).Check().ok());
+  EXPECT_TRUE(Start(1).Check().ok());
 }
 
 TEST_F(ReadinessTest, UnavailableShardLeavesEveryNodeReady) {
@@ -140,6 +144,15 @@ TEST_F(ReadinessTest, WithoutPlacementOneShardIsEnough) {
   EXPECT_TRUE(checker.Check().ok());
   LoseQuorum(2);
   EXPECT_EQ(checker.Check().status().message(), "no majority");
+}
+
+TEST_F(ReadinessTest, GatewayWaitsForTheFirstWorker) {
+  const rpc::Roles gateway{.placement = false, .worker = false};
+  status_.groups.resize(1);
+  EXPECT_TRUE(Start(0, gateway).Check().ok());
+  for (auto& node : status_.nodes) node.info.roles.worker = false;
+  EXPECT_FALSE(Start(0, gateway).Check().ok());
+  EXPECT_TRUE(Start(1, {.worker = false}).Check().ok());
 }
 
 TEST_F(ReadinessTest, GatewayCutOffFromHealthyShardsIsNotReady) {
