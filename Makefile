@@ -33,7 +33,8 @@ image: $(if $(VECTRON_BINARY),,build) ## build/vectron-image.tar; VECTRON_BINARY
 	@scripts/install-deps image
 	@deploy/build-image "$(or $(VECTRON_BINARY),build/release/vectron)" build/vectron-image.tar "$(IMAGE)"
 
-test-kubernetes: $(if $(CONTEXT),,image) ## the Helm chart under load; CONTEXT=<name> IMAGE=<name:tag> for your own cluster
+test-kubernetes: ## the Helm chart under load; CONTEXT=<name> IMAGE=<name:tag> for your own cluster
+	@$(if $(CONTEXT),,scripts/local-kubernetes check && $(MAKE) --no-print-directory image)
 	@scripts/install-deps example
 	@scripts/test-environment $(VENV)
 	@VECTRON_KUBE_CONTEXT="$(CONTEXT)" VECTRON_IMAGE="$(IMAGE)" PYTHON=$(VENV)/bin/python scripts/test-kubernetes

@@ -8,6 +8,7 @@ x-node: &node
     - serve
     - --data-dir=/var/lib/vectron
     - --insecure
+    - --default-replication-factor=3
     - --internal-listen=0.0.0.0:6335
     - --peers=node-1:6335,node-2:6335,node-3:6335
   read_only: true

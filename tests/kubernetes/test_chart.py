@@ -37,7 +37,7 @@ def test_alerts_are_scoped_to_the_release():
         assert 'namespace="prod",job="db-vectron-peers"' in rule["expr"]
 
 
-@pytest.mark.parametrize("value", ["topology=ring", "replicas=5", "worker.replicas=0",
+@pytest.mark.parametrize("value", ["topology=ring", "replicas=5", "placement.replicas=1",
                                    "gateway.storage.size=1Gi", "settings.data-dir=/tmp"])
 def test_invalid_values_are_rejected(value):
     with pytest.raises(AssertionError, match="schema"):

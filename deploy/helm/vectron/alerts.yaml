@@ -55,6 +55,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has less than 1 GiB of free disk space."
+      - alert: VectronMemoryFull
+        expr: vectron_memory_pressure{job="vectron"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is near its memory limit and rejects new data."
       - alert: VectronRequestsFailing
         expr: |
           sum by (namespace, job) (rate(vectron_gateway_requests_total{job="vectron",

@@ -23,6 +23,7 @@ combined:
     requests: {cpu: 500m, memory: 2Gi}
     limits: {memory: 2Gi}
 
+# The next three apply only to the separate topology.
 placement:
   replicas: 3
   storage: {size: 5Gi}

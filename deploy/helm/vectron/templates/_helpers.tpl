@@ -2,7 +2,7 @@
 
 {{- define "vectron.fullname" -}}
 {{- $name := contains "vectron" .Release.Name | ternary .Release.Name (print .Release.Name "-vectron") -}}
-{{- $name | replace "." "-" | trunc 40 | trimSuffix "-" -}}
+{{- regexReplaceAll "^([0-9])" $name "v${1}" | replace "." "-" | trunc 40 | trimSuffix "-" -}}
 {{- end }}
 
 {{- define "vectron.name" -}}

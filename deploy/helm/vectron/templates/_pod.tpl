@@ -44,6 +44,11 @@ spec:
         - --advertise=$(POD_NAME).{{ include "vectron.fullname" .root }}-peers:6335
         - --label=host=$(NODE_NAME)
         - --rejoin
+        {{- $workers := eq .root.Values.topology "combined" | ternary .root.Values.combined .root.Values.worker }}
+        {{- if ge (int $workers.replicas) 3 }}
+        # Also for collections that are created before every worker has joined.
+        - --default-replication-factor=3
+        {{- end }}
         {{- end }}
         {{- range $flag, $value := mergeOverwrite (deepCopy .root.Values.settings) ($values.settings | default dict) }}
         {{- range kindIs "slice" $value | ternary $value (list $value) }}
