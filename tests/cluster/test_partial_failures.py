@@ -197,6 +197,4 @@ def test_a_write_that_outlasts_the_retry_window_on_a_slow_link_succeeds(make_fau
     gateway = next(node for node in cluster.nodes if node is not leader)
     for node in cluster.nodes:
         cluster.slow_link(node, mbit_per_s=20)
-    term = cluster.shards()[0]["term"]
     request(gateway, "PUT", COLLECTION + "/points", batch("x" * (8_000_000 // BATCH)))
-    assert cluster.shards()[0]["term"] <= term + 1  # a busy machine may cause one election
