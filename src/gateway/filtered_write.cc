@@ -6,6 +6,7 @@
 #include <atomic>
 #include <map>
 #include <memory>
+#include <set>
 #include <span>
 #include <utility>
 #include <variant>
@@ -56,6 +57,9 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
                       if (!page.ok()) return self->Fail(page.status());
                       if (self->left_out_.empty()) self->from_ = page->next;
                       self->page_ = *std::move(page);
+                      std::erase_if(self->page_.records, [&](const Record& record) {
+                        return self->committed_.contains(record.id);
+                      });
                       self->page_.records.empty() ? self->Advance() : self->Run();
                     });
   }
@@ -96,6 +100,9 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     if (report.ok()) {  // some shards may have committed even if the page failed
       AddSeen(report->token, &report_.token);
       report_.changed_count += report->changed_count;
+      if (report->changed_count >= report->done.size()) {
+        committed_.insert(report->done.begin(), report->done.end());
+      }
     }
     // Their payloads are too much for one write: fewer at a time.
     if (ReasonOf(status) == Reason::kLimitExceeded && ids.size() > 1) return Repeat(ids);
@@ -133,6 +140,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     disturbed_count_ = 0;
     left_out_.erase(left_out_.begin(), left_out_.begin() + static_cast<std::ptrdiff_t>(
                                                                std::min(some_, left_out_.size())));
+    if (left_out_.empty()) committed_.clear();
     if (left_out_.empty() && !from_.has_value()) return done_(std::move(report_));
     Run();
   }
@@ -148,6 +156,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   RecordsReport page_;             // that is to be written
   std::vector<PointId> left_out_;  // of the last one
   size_t some_ = 0;                // of these are looked at together
+  std::set<PointId> committed_;    // points of a failed page that its retries skip
   int disturbed_count_ = 0;
   WriteReport report_;
 };
