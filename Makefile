@@ -9,12 +9,12 @@ VENV := build/venv
 IMAGE ?= localhost/vectron:$(shell sed -n 's/^appVersion: //p' deploy/helm/vectron/Chart.yaml)
 
 help: ## what there is
-	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## a release build: build/release/vectron
 	@scripts/install-deps build
 	@cmake --preset release $(QUIET)
-	@ninja -C build/release -j $(JOBS)
+	@ninja -C build/release -j $(JOBS) vectron
 
 test: ## install what is missing, build with assertions, run every test (clang's analysis: lint)
 	@scripts/install-deps build test lint
@@ -65,6 +65,7 @@ neon: ## the kernels for 64-bit ARM, tested under an emulator
 
 bench: ## bench/standalone.sh on DATA=<folder> (a TEXMEX set)
 	@$(MAKE) --no-print-directory build
+	@ninja -C build/release -j $(JOBS)
 	@bench/standalone.sh "$(DATA)"
 
 .PHONY: compare compare-publish
