@@ -286,7 +286,7 @@ TEST_F(PlacementClientTest, AsksWhoeverIsWhereItsOwnProcessWas) {
   const NodeInfo before{.node = NodeId(1), .addresses = {.internal = At(2).server->address()}};
   directory_.Set(before);
   client_->SetLocal(NodeId(1), &local);
-  EXPECT_EQ(ReasonOf(GetMap(milliseconds(5)).status()), Reason::kNotLeader);
+  EXPECT_TRUE(GetMap().ok()) << "an outdated directory entry must not hide a seed";
   directory_.Relocate(before.node, before.store, "127.0.0.1:1");
   EXPECT_TRUE(GetMap().ok());
 }
