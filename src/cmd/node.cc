@@ -415,8 +415,12 @@ Status Node::ListenAll() {
         "interface and {} shards",
         OpenFilesMax(), files_.connections_max, files_.shard_count_max);
   }
-  grpc_service_ = gateway::MakeGrpcService(
-      {.gateway = front_.get(), .clock = &SystemClock(), .limits = config_.limits});
+  const Budget::Options decode_budget{.memory_bytes_max = config_.limits.request_memory_bytes_max,
+                                      .pool = request_memory_};
+  grpc_service_ = gateway::MakeGrpcService({.gateway = front_.get(),
+                                            .clock = &SystemClock(),
+                                            .limits = config_.limits,
+                                            .decode_budget = decode_budget});
   rpc::GrpcServerOptions grpc_options;
   grpc_options.listen = config_.grpc_listen.ToString();
   grpc_options.message_bytes_max = config_.limits.request_bytes_max;
@@ -439,6 +443,7 @@ Status Node::ListenAll() {
   rest_options.readiness = [this] { return Readiness(); };
   memory_.Cap(&rest_options.http.bodies_bytes_max, kQueueDivisor);
   memory_.Cap(&rest_options.http.answers_bytes_max, kQueueDivisor);
+  rest_options.decode_budget = decode_budget;
   rest_options.limits = config_.limits;
   rest_options.limits.connections_max = files_.connections_max;
   rest_server_ = std::make_unique<gateway::rest::RestServer>(rest_options, front_.get(),

@@ -5,6 +5,7 @@ vectron_library(vectron_gateway
     catalog_snapshot.cc
     cluster_change.cc
     core.cc
+    decode_budget.cc
     filtered_write.cc
     gateway.cc
     mark_request.cc

@@ -103,7 +103,21 @@ def test_a_field_index_that_outgrows_memory_falls_back_to_scanning(make_server, 
         server.restart()
 
 
-def test_deep_paths_are_rejected_while_they_are_parsed(server):
-    code, response = server.http("POST", "/collections/c/points/payload/delete",
-                                 {"points": [1], "keys": ["k" + ".a" * 400] * 400})
-    assert code == 400 and "steps in total" in response["status"]["error"]
+def test_requests_that_expand_when_decoded_are_rejected(make_server):
+    server = make_server("--total-request-memory-bytes-max", "16MiB").start()
+    paths = ["k" + ".a" * 400] * 600
+
+    def batch(query):
+        return "query/batch", {"searches": [{"prefetch": {"query": [1]}, "query": query}] * 500}
+
+    # The collection does not exist, so only the decoder can exceed the budget.
+    for route, body in [
+        ("payload/delete", {"points": [1], "keys": paths}),
+        ("count", {"filter": {"must": [{"is_null": {"key": path}} for path in paths]}}),
+        ("batch", {"operations": [{"delete": {"points": [1] * 1_000}}] * 1_000}),
+        batch({"formula": {"sum": paths[:2]}}),
+        batch({"formula": {"sum": [1] * 500}}),
+        batch({"recommend": {"positive": [1] * 500}}),
+    ]:
+        code, response = server.http("POST", "/collections/c/points/" + route, body)
+        assert code == 400 and "memory budget" in response["status"]["error"], (route, response)

@@ -11,6 +11,7 @@
 #include "common/select.h"
 #include "common/text/analysis_json.h"
 #include "common/validation.h"
+#include "gateway/decode_budget.h"
 #include "gateway/grpc/grpc_filter.h"
 
 namespace vectron::gateway {
@@ -175,6 +176,7 @@ StatusOr<Bm25Embedding> Embed(const v1::Bm25Text& message, Bm25Role role) {
 }
 
 StatusOr<PointId> ToPointId(const v1::PointId& id) {
+  VECTRON_RETURN_IF_ERROR(ChargeDecoded(sizeof(PointId)));
   switch (id.id_case()) {
     case v1::PointId::kNumber:
       return PointId(id.number());
@@ -270,17 +272,9 @@ std::vector<PointId> IdsOf(const RepeatedPtrField<v1::Point>& points) {
 StatusOr<std::vector<PayloadPath>> ToPaths(const RepeatedPtrField<std::string>& texts,
                                            const char* field) {
   std::vector<PayloadPath> paths;
-  // Two bytes of a path become a step of 48, before the request has a budget.
-  constexpr size_t kStepsMax = 131'072;
-  size_t step_count = 0;
   for (const std::string& text : texts) {
-    StatusOr<PayloadPath> path = PayloadPath::Parse(text);
+    StatusOr<PayloadPath> path = DecodePayloadPath(text);
     if (!path.ok()) return Annotate(path.status(), field);
-    step_count += path->steps.size();
-    if (step_count > kStepsMax) {
-      return MakeError(Reason::kLimitExceeded,
-                       fmt::format("{}: more than {} steps in total", field, kStepsMax));
-    }
     paths.push_back(*std::move(path));
   }
   return paths;

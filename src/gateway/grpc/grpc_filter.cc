@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "common/payload/json_writer.h"
+#include "gateway/decode_budget.h"
 #include "gateway/grpc/grpc_convert.h"
 
 namespace vectron::gateway {
@@ -251,12 +252,14 @@ StatusOr<std::string> ToFilter(const v1::Filter& filter) {
                         filter.min_should_count() == 0;
   std::string text;
   if (!is_empty) VECTRON_RETURN_IF_ERROR(FilterWriter(&text).Write(filter));
+  VECTRON_RETURN_IF_ERROR(ChargeDecodedFilter(text));
   return text;
 }
 
 StatusOr<std::string> ToCondition(const v1::Condition& condition) {
   std::string text = R"({"must":[)";
   VECTRON_RETURN_IF_ERROR(FilterWriter(&text).Write(condition));
+  VECTRON_RETURN_IF_ERROR(ChargeDecodedFilter(text));
   return text + "]}";
 }
 

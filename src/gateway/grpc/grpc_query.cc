@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "gateway/decode_budget.h"
 #include "gateway/grpc/grpc_convert.h"
 #include "gateway/grpc/grpc_filter.h"
 #include "gateway/merge.h"
@@ -20,11 +21,12 @@ std::vector<T> ToVector(const google::protobuf::RepeatedField<T>& values) {
 }
 
 StatusOr<PayloadPath> ToPath(const std::string& text) {
-  StatusOr<PayloadPath> path = PayloadPath::Parse(text);
+  StatusOr<PayloadPath> path = DecodePayloadPath(text);
   return path.ok() ? path : Annotate(path.status(), "path");
 }
 
 StatusOr<VectorInput> ToInput(const v1::VectorInput& message) {
+  VECTRON_RETURN_IF_ERROR(ChargeDecoded(sizeof(VectorInput)));
   switch (message.input_case()) {
     case v1::VectorInput::kVector:
       return VectorInput(
@@ -168,6 +170,7 @@ StatusOr<Expression> ToQuotient(const v1::Expression::Quotient& message) {
 }
 
 StatusOr<Expression> ToExpression(const v1::Expression& message) {
+  VECTRON_RETURN_IF_ERROR(ChargeDecoded(sizeof(Expression)));
   using E = v1::Expression;
   using Op = Expression::Op;
   switch (message.expression_case()) {

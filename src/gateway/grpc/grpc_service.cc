@@ -8,6 +8,7 @@
 #include "common/validation.h"
 #include "gateway/catalog_snapshot.h"
 #include "gateway/cluster_change.h"
+#include "gateway/decode_budget.h"
 #include "gateway/grpc/grpc_cluster.h"
 #include "gateway/grpc/grpc_convert.h"
 #include "gateway/grpc/grpc_filter.h"
@@ -93,8 +94,10 @@ class GrpcService final : public rpc::Service {
  private:
   template <typename Request, typename Response>
   void Add(std::string_view name, void (GrpcService::*method)(Call<Request, Response>*)) {
-    AddUnary<Request, Response>(
-        name, [this, method](Call<Request, Response>* call) { (this->*method)(call); });
+    AddUnary<Request, Response>(name, [this, method](Call<Request, Response>* call) {
+      const DecodeScope scope(&options_.decode_budget);
+      (this->*method)(call);
+    });
   }
 
   template <typename Request>

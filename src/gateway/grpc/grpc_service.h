@@ -19,6 +19,7 @@ struct GrpcServiceOptions {
   Limits limits;
   // Messages of one StoreVectors stream that are written at the same time.
   size_t stream_writes_max = 8;
+  Budget::Options decode_budget = {};  // of each request; see DecodeScope
 };
 
 // The service vectron.v1.Vectron (proto/vectron/v1/vectron.proto): turns messages

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "gateway/decode_budget.h"
 #include "gateway/grpc/grpc_filter.h"
 
 namespace vectron::gateway {
@@ -80,7 +81,7 @@ StatusOr<WriteRequest> ToWrite(const v1::DeletePointVectorsRequest& request) {
 StatusOr<WriteRequest> ToWrite(const v1::SetPayloadRequest& request) {
   SetPayload op{.payload = request.payload()};
   if (!request.key().empty()) {
-    StatusOr<PayloadPath> path = PayloadPath::Parse(request.key());
+    StatusOr<PayloadPath> path = DecodePayloadPath(request.key());
     if (!path.ok()) return Annotate(path.status(), "key");
     op.at = *std::move(path);
   }

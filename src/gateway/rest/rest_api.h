@@ -22,6 +22,7 @@ struct RestOptions {
   Limits limits;  // its request_bytes_max and connections_max win over those of `http`
   std::chrono::milliseconds default_timeout{60'000};  // of requests that name none
   ReadinessSource readiness = [] { return std::string(); };
+  Budget::Options decode_budget = {};  // of each request; see DecodeScope
 };
 
 // What the handlers work with. All of it outlives the server.

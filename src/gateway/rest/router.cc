@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/check.h"
+#include "gateway/decode_budget.h"
 #include "gateway/rest/http/media_type.h"
 #include "gateway/rest/http/response.h"
 #include "gateway/rest/http/url.h"
@@ -50,9 +51,10 @@ struct Router::Entry {
   }
 };
 
-Router::Router(MetricsRegistry* registry, const Clock* clock)
+Router::Router(MetricsRegistry* registry, const Clock* clock, Budget::Options decode_budget)
     : registry_(registry),
       clock_(clock),
+      decode_budget_(std::move(decode_budget)),
       other_(std::make_unique<RouteMetrics>(registry, "other")),
       codec_(std::make_shared<FairExecutor>(
           FairExecutor::Options{.name = "rest-codec", .concurrency = UsableCores()})) {}
@@ -143,7 +145,10 @@ void Router::Route(const HttpExchangePtr& exchange) {
                                            entry->metrics.get(), clock_, codec_);
   const Status typed = entry->body == RouteBody::kJson ? CheckContentType(request) : OkStatus();
   if (!typed.ok()) return call->SendError(typed);
-  call->Run(nullptr, [call, entry] { Guarded(call, [&] { entry->handler(call); }); });
+  call->Run(nullptr, [this, call, entry] {
+    const DecodeScope scope(&decode_budget_);
+    Guarded(call, [&] { entry->handler(call); });
+  });
 }
 
 std::vector<std::string> Router::Offered() const {

@@ -19,8 +19,8 @@ enum class RouteBody { kNone, kJson };
 // on it is read only, and thread-safe.
 class Router {
  public:
-  // Both outlive the router.
-  Router(MetricsRegistry* registry, const Clock* clock);
+  // `registry` and `clock` outlive the router.
+  Router(MetricsRegistry* registry, const Clock* clock, Budget::Options decode_budget);
   ~Router();
 
   // `pattern`: "/collections/{name}/points"; a segment in braces matches any one, a
@@ -51,6 +51,7 @@ class Router {
 
   MetricsRegistry* const registry_;
   const Clock* const clock_;
+  const Budget::Options decode_budget_;
   std::vector<std::unique_ptr<Entry>> entries_;
   std::unique_ptr<RouteMetrics> other_;  // what matches no route
   // Parses large requests and encodes large responses. Connections bound its queues.

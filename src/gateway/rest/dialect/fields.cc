@@ -11,13 +11,12 @@
 #include "common/payload/filter.h"
 #include "common/payload/uuid.h"
 #include "common/select.h"
+#include "gateway/decode_budget.h"
 
 namespace vectron::gateway::rest {
 namespace {
 
 constexpr size_t kPathsMax = 10'000;
-// Two bytes of a path become a step of 48, before the request has a budget.
-constexpr size_t kBodyPathStepsMax = 131'072;
 // They are prepared anew for each payload of an answer.
 constexpr size_t kSelectedPathsMax = 1'000;
 
@@ -100,6 +99,7 @@ StatusOr<PointId> PointIdFromText(std::string_view text) {
 }
 
 Status ReadPointId(JsonReader* json, PointId* id) {
+  VECTRON_RETURN_IF_ERROR(ChargeDecoded(sizeof(PointId)));
   switch (json->Peek()) {
     case JsonReader::Kind::kNumber: {
       uint64_t number = 0;
@@ -146,17 +146,12 @@ Status ReadPayloadPath(JsonReader* json, PayloadPath* path) {
   VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
   if (text.find_first_of(".[]\"") == std::string::npos) {
     path->steps = {{.kind = PayloadPath::Step::Kind::kKey, .key = std::move(text)}};
-    return OkStatus();
+    return ChargeDecodedPath(*path);
   }
   StatusOr<PayloadPath> parsed = PayloadPath::Parse(text);
   if (!parsed.ok()) return json->Error(std::string(parsed.status().message()));
-  if (json->CountPathSteps(parsed->steps.size()) > kBodyPathStepsMax) {
-    return MakeError(
-        Reason::kLimitExceeded,
-        fmt::format("the payload paths have more than {} steps in total", kBodyPathStepsMax));
-  }
   *path = *std::move(parsed);
-  return OkStatus();
+  return ChargeDecodedPath(*path);
 }
 
 Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths) {
@@ -226,6 +221,7 @@ Select MakeSelect(const PayloadSelector& payload, const VectorSelector& vectors)
 Status ReadFilter(JsonReader* json, std::string* filter) {
   std::string_view raw;
   VECTRON_RETURN_IF_ERROR(json->ReadRaw(&raw));
+  VECTRON_RETURN_IF_ERROR(ChargeDecodedFilter(raw));
   const StatusOr<Filter> parsed = ParseFilter(raw);
   if (!parsed.ok()) {
     // Errors with details are about what a condition says, not how.

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "common/payload/value_test.h"
+#include "gateway/decode_budget.h"
 #include "gateway/query/formula.h"
 
 namespace vectron::gateway::rest {
@@ -62,6 +63,7 @@ StatusOr<uint32_t> ParseScoreName(std::string_view name) {
 class FormulaParser {
  public:
   Status Read(Value value, size_t depth, Expression* term) {
+    VECTRON_RETURN_IF_ERROR(ChargeDecoded(sizeof(Expression)));
     if (++term_count_ > kFormulaTermsMax || depth > kFormulaDepthMax) {
       return MakeError(Reason::kLimitExceeded,
                        fmt::format("more than {} terms, or nested more than {} deep",
@@ -83,6 +85,7 @@ class FormulaParser {
     }
     term->op = Op::kCondition;
     term->condition = R"({"must":)" + simdjson::minify(value) + "}";
+    VECTRON_RETURN_IF_ERROR(ChargeDecodedFilter(term->condition));
     return ParseFilter(term->condition).status();
   }
 
@@ -94,7 +97,7 @@ class FormulaParser {
   static Status ReadPath(Value value, PayloadPath* path) {
     std::string_view text;
     if (value.get(text) != simdjson::SUCCESS) return InvalidArgument("expected a field's path");
-    VECTRON_ASSIGN_OR_RETURN(*path, PayloadPath::Parse(text));
+    VECTRON_ASSIGN_OR_RETURN(*path, DecodePayloadPath(text));
     return OkStatus();
   }
 
@@ -122,7 +125,7 @@ class FormulaParser {
       return OkStatus();
     }
     term->op = Op::kField;
-    VECTRON_ASSIGN_OR_RETURN(term->path, PayloadPath::Parse(name));
+    VECTRON_ASSIGN_OR_RETURN(term->path, DecodePayloadPath(name));
     return OkStatus();
   }
 
@@ -260,7 +263,7 @@ Status ReadFormulaDefaults(JsonReader* json, std::map<std::string, std::string>*
       VECTRON_ASSIGN_OR_RETURN(const uint32_t prefetch, ParseScoreName(key));
       name = ScoreName(prefetch);
     } else {
-      VECTRON_ASSIGN_OR_RETURN(const PayloadPath path, PayloadPath::Parse(key));
+      VECTRON_ASSIGN_OR_RETURN(const PayloadPath path, DecodePayloadPath(key));
       name = path.ToString();
     }
     std::string_view raw;

@@ -65,12 +65,7 @@ class JsonReader {
   // For one that is known, but not offered; `message` says what about it.
   Status Unsupported(std::string_view message) const;
 
-  // Counts the steps of a payload path. Returns the total for this body.
-  size_t CountPathSteps(size_t count) { return path_step_count_ += count; }
-
  private:
-  size_t path_step_count_ = 0;
-
   // One level of the path to the value at hand.
   struct Step {
     std::string_view key;  // raw, of a member

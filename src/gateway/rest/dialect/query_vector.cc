@@ -2,12 +2,14 @@
 
 #include <utility>
 
+#include "gateway/decode_budget.h"
 #include "gateway/rest/dialect/fields.h"
 #include "gateway/rest/dialect/vector_json.h"
 
 namespace vectron::gateway::rest {
 
 Status ReadVectorInput(JsonReader* json, VectorInput* input) {
+  VECTRON_RETURN_IF_ERROR(ChargeDecoded(sizeof(VectorInput)));
   switch (json->Peek()) {
     case JsonReader::Kind::kArray: {
       VectorList list;
