@@ -15,6 +15,7 @@ _CLOSED_LOOP_CLIENTS = 8
 _OPEN_LOOP_CLIENTS = 64
 _REQUEST_TIMEOUT_S = 10
 _REQUESTS_MAX = 10_000
+_SAMPLE_QUERIES = 2_000  # for the warm-up, the curve and the first estimate of each ef
 
 
 def smallest_ef(recall_at, target):
@@ -33,6 +34,7 @@ def smallest_ef(recall_at, target):
 def measure(deployment, driver, data, cell, profile):
     """Searches the loaded collection. Recall and latency come from the same responses."""
     truth = [set(row) for row in data.truth(cell.size).tolist()]
+    sample = min(len(truth), _SAMPLE_QUERIES)
 
     @functools.lru_cache(maxsize=1)
     def prepare(ef):
@@ -63,24 +65,31 @@ def measure(deployment, driver, data, cell, profile):
         return result
 
     @functools.cache
-    def one_pass(ef):
-        return run(ef, len(truth))
+    def one_pass(ef, count):
+        return run(ef, count)
 
     @functools.cache
-    def throughput(ef):
-        passes = math.ceil(min(5, profile.rate_seconds / 4) / one_pass(ef)["seconds"])
-        return one_pass(ef) if passes == 1 else run(ef, passes * len(truth))
+    def throughput(ef, count=len(truth)):
+        passes = math.ceil(min(5, profile.rate_seconds / 10) / one_pass(ef, count)["seconds"])
+        return one_pass(ef, count) if passes == 1 else run(ef, passes * count)
+
+    def matched_ef(target):
+        """Estimates ef from the sample, then raises it until all queries reach `target`."""
+        ef = smallest_ef(lambda ef: one_pass(ef, sample)["recall"], target)
+        while ef and throughput(ef)["recall"] < target:
+            ef = ef + ef // 10 if ef < _EF_MAX else None
+        return ef
 
     @functools.cache
     def fixed_rate(ef, rate):
         return run(ef, min(_REQUESTS_MAX, math.ceil(rate * profile.rate_seconds)), rate)
 
     driver.optimize()
-    run(None, len(truth))  # warm-up
-    curve = [throughput(ef) for ef in _CURVE_EFS]
+    run(None, sample)  # warm-up
+    curve = [throughput(ef, sample) for ef in _CURVE_EFS]
     efs, unreached = {"default": None}, []
     for target in RECALL_TARGETS:
-        if ef := smallest_ef(lambda ef: one_pass(ef)["recall"], target):
+        if ef := matched_ef(target):
             efs[str(target)] = ef
         else:
             unreached.append(target)
