@@ -123,7 +123,7 @@ def _parse_arguments():
 
     arguments = parser.parse_args()
     if arguments.grid is None:
-        arguments.grid = ["single"] if arguments.profile == "small" else plan.TOPOLOGIES
+        arguments.grid = plan.TOPOLOGIES if arguments.profile == "full" else ["single"]
     arguments.address = dict(arguments.address)
     arguments.binary = {"vectron": BUILD_DIR / "release" / "vectron"} | dict(arguments.binary)
     return arguments
@@ -210,6 +210,7 @@ def _settings(arguments, profile, data):
         "external": sorted(arguments.address),
         "quantized": arguments.quantize,
         "rate_seconds": profile.rate_seconds,
+        "cluster_rate_seconds": profile.cluster_rate_seconds,
         "fault_rate": profile.fault_rate,
         "stable_seconds": profile.stable_seconds,
         "outage_seconds": profile.outage_seconds,

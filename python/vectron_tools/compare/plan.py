@@ -24,6 +24,7 @@ class Profile:
     fault_size: int = _option(3_000, "vectors loaded before faults are injected")
     queries: int = _option(500, "distinct queries")
     rate_seconds: float = _option(2, "duration of each fixed-rate search run")
+    cluster_rate_seconds: float = _option(2, "duration of each fixed-rate search run on a cluster")
     repetitions: int = _option(2, "repetitions of each fault")
     fault_rate: int = _option(10, "writes, searches and reads per second each, during faults")
     stable_seconds: float = _option(3, "time without disruption that ends a fault's observation")
@@ -38,6 +39,7 @@ _FULL = Profile(
     fault_size=200_000,
     queries=10_000,
     rate_seconds=100,
+    cluster_rate_seconds=100,
     repetitions=5,
     stable_seconds=40,
     outage_seconds=180,
@@ -45,7 +47,9 @@ _FULL = Profile(
 )
 PROFILES = {
     "small": Profile(),
-    "interim": replace(_FULL, grid_size=200_000, cluster_size=200_000),
+    "interim": replace(
+        _FULL, grid_size=200_000, cluster_size=200_000, cluster_rate_seconds=10, stable_seconds=10
+    ),
     "full": _FULL,
 }
 

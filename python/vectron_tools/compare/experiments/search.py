@@ -35,6 +35,7 @@ def measure(deployment, driver, data, cell, profile):
     """Searches the loaded collection. Recall and latency come from the same responses."""
     truth = [set(row) for row in data.truth(cell.size).tolist()]
     sample = min(len(truth), _SAMPLE_QUERIES)
+    seconds = profile.rate_seconds if cell.topology == "single" else profile.cluster_rate_seconds
 
     @functools.lru_cache(maxsize=1)
     def prepare(ef):
@@ -70,7 +71,7 @@ def measure(deployment, driver, data, cell, profile):
 
     @functools.cache
     def throughput(ef, count=len(truth)):
-        passes = math.ceil(min(5, profile.rate_seconds / 10) / one_pass(ef, count)["seconds"])
+        passes = math.ceil(min(5, seconds / 10) / one_pass(ef, count)["seconds"])
         return one_pass(ef, count) if passes == 1 else run(ef, passes * count)
 
     def matched_ef(target):
@@ -82,7 +83,7 @@ def measure(deployment, driver, data, cell, profile):
 
     @functools.cache
     def fixed_rate(ef, rate):
-        return run(ef, min(_REQUESTS_MAX, math.ceil(rate * profile.rate_seconds)), rate)
+        return run(ef, min(_REQUESTS_MAX, math.ceil(rate * seconds)), rate)
 
     driver.optimize()
     run(None, sample)  # warm-up
