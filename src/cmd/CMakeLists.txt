@@ -34,7 +34,6 @@ vectron_library(vectron_cmd
     exit_codes.cc
     file_budget.cc
     json_writer.cc
-    memory_heir.cc
     table.cc
     version.cc
     web_origin.cc
@@ -97,7 +96,6 @@ vectron_test(cmd_test
     config_test.cc
     data_dir_test.cc
     file_budget_test.cc
-    memory_heir_test.cc
     table_test.cc
     web_origin_test.cc
   DEPS vectron_bench vectron_cmd vectron_serve)

@@ -16,7 +16,6 @@
 #include "cmd/exit_codes.h"
 #include "cmd/housekeeper.h"
 #include "cmd/json_writer.h"
-#include "cmd/memory_heir.h"
 #include "cmd/node.h"
 #include "cmd/version.h"
 #include "common/logging.h"
@@ -223,7 +222,6 @@ Status Serve(const ServeConfig& config) {
   VECTRON_RETURN_IF_ERROR(CheckRoles(config));
   SetUpProcess();
   StopSignals signals;
-  MakeMemoryHeir();
   // A stateless gateway uses a directory only if it is given one, for ports.json.
   std::unique_ptr<DataDir> dir;
   if (!IsStatelessGateway(config) || config.data_dir != ServeConfig().data_dir) {
