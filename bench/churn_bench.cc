@@ -1,7 +1,6 @@
-// Measures the vector index while it changes: what searches find during ingestion and how long
-// they take, and what replacing all vectors again and again does to recall, memory and
-// the time of a replacement. Says of each whether it is within its limit; the exit code is 2 if
-// one is not.
+// Benchmarks the vector index under concurrent writes. Measures search recall and latency during
+// ingestion, and the effect of repeatedly replacing every vector on recall, memory and replacement
+// cost. Each result is compared with a limit, and the exit code is 2 if any limit is exceeded.
 
 #include <fmt/format.h>
 
@@ -32,42 +31,43 @@ struct Arguments {
   std::string base;
   std::string queries;
   size_t count = 100'000;
-  size_t query_limit = 10'000;  // of 1,000, a loss is uncertain by two thirds of what is allowed
+  // With only 1,000 queries, the error of the recall loss is two thirds of its limit.
+  size_t query_limit = 10'000;
   size_t rounds = 10;
   int threads = 1;
   uint32_t ef = 64;
   double replacement_us_max = 250;
-  // The apply thread links too while more than this waits. With more than `count`, everything is
-  // replaced as fast as it can be put, as a client of the database may do.
+  // The writer helps with graph construction while more than this many vectors are unindexed. A
+  // value above `count` replaces vectors as fast as they can be inserted, as a database client may.
   uint64_t pending_max = 2000;
 };
 
-// Of who finds nothing to do.
+// Sleep interval of an idle thread.
 constexpr Duration kPause = std::chrono::microseconds(200);
 constexpr int kIdleLooks = 100;
 
-// Limits; see Churn::Run.
+// Pass/fail limits; see Churn::Run.
 constexpr double kRecallLossMax = 0.003;
 constexpr double kRecallLossWhileIngestingMax = 0.005;
 constexpr double kMemoryFactorMax = 1.3;
-// A machine may be half as fast as another: of hnswlib's time for an update.
+// Relative to hnswlib's update time, because machine speeds can differ by a factor of two.
 constexpr double kReplacementFactorMax = 0.25;
 
-// Updates of hnswlib's that are timed: each takes about a millisecond.
+// Number of hnswlib updates to time. Each takes about a millisecond.
 constexpr size_t kTheirUpdates = 5'000;
 
 struct State {
   double recall = 0;
   uint64_t memory_bytes = 0;
-  std::vector<double> recalls;  // of each query
+  std::vector<double> recalls;  // Per-query recall.
 };
 
 struct Loss {
   double mean = 0;
-  double error = 0;  // of the mean: one standard deviation
+  double error = 0;  // Standard error of the mean.
 };
 
-// Of what `before` found, over the queries.
+// Returns the mean per-query drop in recall from `before` to `after`.
 Loss LossOf(const State& before, const State& after) {
   const auto count = static_cast<double>(before.recalls.size());
   Loss loss{before.recall - after.recall};
@@ -90,7 +90,7 @@ class Churn {
     for (size_t i = 0; i < queries_.size(); ++i) queries.CopyRow(i, queries_[i]);
   }
 
-  // True if everything is within its limits.
+  // Returns true if all results are within their limits.
   bool Run() {
     StartBackground();
     const double recall_while_ingesting = Ingest();
@@ -108,7 +108,7 @@ class Churn {
       slowest = std::max(slowest, seconds);
       const State state = Report(fmt::format("round {}", round), *index_, seconds);
       memory_bytes = std::max(memory_bytes, state.memory_bytes);
-      // Other vectors have another recall: what was lost shows beside an index of the same.
+      // Recall depends on the data, so compare with a fresh index of the same vectors.
       if (round != 1 && round != arguments_.rounds) continue;
       const Loss now = LossOf(BuildAnew(round), state);
       fmt::print("lost       {:.4f}, give or take {:.4f}\n", now.mean, now.error);
@@ -152,7 +152,7 @@ class Churn {
     return *slot;
   }
 
-  // An index of what is there after `round`.
+  // Builds and measures a fresh index of the vectors that are live after `round`.
   State BuildAnew(size_t round) {
     const auto index = MakeIndex();
     const double start = Seconds(Watch::kProcess);
@@ -165,8 +165,8 @@ class Churn {
     return Report("built anew", *index, seconds / static_cast<double>(arguments_.count));
   }
 
-  // Seconds of processor that hnswlib, with as many of the same vectors, takes to put another in
-  // the place of one, which repairs what led to it.
+  // Returns the CPU seconds that hnswlib takes to replace one vector, including the repair of its
+  // incoming edges, in an index of the same size and data.
   double UpdateTheirs() {
     const index::IndexOptions options;
     HnswlibIndex theirs(options.metric, base_.dimension(), arguments_.count, options.m,
@@ -196,7 +196,7 @@ class Churn {
     for (int i = 0; i < arguments_.threads; ++i) {
       background_.push_back(std::make_unique<Thread>("link", ThreadPriority::kNormal, [this] {
         while (!stop_) {
-          // Waiting must not count as work.
+          // Sleep so that idling is not counted as CPU time.
           if (!Work()) SleepUntil(SystemClock().Now() + kPause);
         }
       }));
@@ -209,7 +209,8 @@ class Churn {
     background_.clear();
   }
 
-  // Until nobody has had anything to do for a while: a look may also find another thread at it.
+  // Waits until there has been no background work for a while. A single idle poll is not enough,
+  // because another thread may be doing the work.
   void Settle() {
     for (int idle = 0; idle < kIdleLooks;) {
       const bool worked = Work();
@@ -218,7 +219,8 @@ class Churn {
     }
   }
 
-  // At full speed, beside searches. Returns what part of the neighbours these found.
+  // Inserts the vectors at full speed while searching concurrently. Returns the recall of those
+  // searches.
   double Ingest() {
     SearchBeside searches(*index_, queries_, arguments_.ef);
     for (size_t i = 0; i < arguments_.count; ++i) {

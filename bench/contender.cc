@@ -58,7 +58,7 @@ Contender BuildTheirs(const BuildOptions& options, const DataSet& data) {
                                                     options.m, options.ef_construction);
   Contender theirs{.name = "hnswlib"};
   const double start = Seconds(options.watch);
-  // Its first element must be there before others are added in parallel.
+  // hnswlib needs its first element before the others are added in parallel.
   index->Add(data.Row(0), 0);
   std::atomic<size_t> next{1};
   RunInParallel("build", options.threads, [&](int) {
@@ -69,7 +69,7 @@ Contender BuildTheirs(const BuildOptions& options, const DataSet& data) {
   theirs.build_seconds = Seconds(options.watch) - start;
   theirs.bytes_per_vector =
       static_cast<double>(index->memory_bytes()) / static_cast<double>(data.count());
-  theirs.hot_bytes_per_vector = theirs.bytes_per_vector;  // its floats are what it walks
+  theirs.hot_bytes_per_vector = theirs.bytes_per_vector;  // Its graph search reads the floats.
   theirs.set_ef = [index](uint32_t ef) { index->SetEf(ef); };
   theirs.search = [index, k = data.k](const float* query, std::vector<uint32_t>* labels) {
     index->Search(query, k, labels);

@@ -16,59 +16,60 @@ namespace vectron::bench {
 struct Point {
   uint32_t ef = 0;
   double recall = 0;
-  double qps = 0;  // on one thread; median of the rounds
+  double qps = 0;  // Single-threaded, median over the rounds.
 };
 
-// What is found with one of the beams that people use.
+// Recall at one commonly used ef.
 struct Found {
   uint32_t ef = 0;
   double recall = 0;
-  double odd = 0;  // the part of the vectors far from all others that are found by themselves
+  double odd = 0;  // Fraction of outliers that are found when used as their own query.
 };
 
-// What more threads bring.
+// Throughput scaling from one search thread to several.
 struct ThreadGain {
   uint32_t ef = 0;
   double one_qps = 0;
-  double many_qps = 0;  // of all together
-  double ratio = 0;     // median of the rounds'
+  double many_qps = 0;  // Total over all threads.
+  double ratio = 0;     // Median of the per-round ratios.
 };
 
 struct BuildOptions {
-  Quantization quantization = Quantization::kSq8;  // of ours
+  Quantization quantization = Quantization::kSq8;  // Applies to Vectron only.
   uint32_t m = 16;
   uint32_t ef_construction = 200;
   int threads = 2;
   Watch watch = Watch::kWall;
-  // Ours scans where that costs no more than a walk, as the database does it.
+  // Whether Vectron scans an index when that is no more expensive than a graph search, as it does
+  // in the database.
   bool scans_small = true;
 };
 
-// One of those that are compared: an index that was built, and what was measured of it.
+// A built index that takes part in the comparison, with its measurements.
 struct Contender {
   std::string name;
   double build_seconds = 0;
-  double put_seconds = 0;  // of which
+  double put_seconds = 0;  // Part of `build_seconds` spent inserting vectors.
   double bytes_per_vector = 0;
-  // Without the floats where searches look at them to rank the best only.
+  // Excludes float vectors that are read only for rescoring.
   double hot_bytes_per_vector = 0;
-  // Sets the beam of the searches that follow; while none runs.
+  // Sets ef for subsequent searches. Must not be called while a search is running.
   std::function<void(uint32_t ef)> set_ef;
-  // The labels of the data's k nearest, in any order. Thread-safe.
+  // Returns the labels of the k nearest vectors in any order. Thread-safe.
   std::function<void(const float* query, std::vector<uint32_t>* labels)> search;
   std::vector<Point> points;
   std::vector<Found> found;
   ThreadGain threads;
 };
 
-// Ours; `index` is given a share in what was built.
+// Builds a Vectron index. `index` receives shared ownership of it.
 Contender BuildOurs(const BuildOptions& options, const DataSet& data,
                     std::shared_ptr<index::VectorIndex>* index);
-// The distribution's hnswlib.
+// Builds an index with the system's hnswlib package.
 Contender BuildTheirs(const BuildOptions& options, const DataSet& data);
 
-// QPS at this recall, between the beams on both sides of it, on a logarithmic scale; NaN
-// outside of what was measured.
+// Returns the QPS at `recall`, interpolated on a logarithmic scale between the two adjacent
+// measurements. Returns NaN if no measurement reached `recall`.
 double QpsAt(const Contender& contender, double recall);
 
 }  // namespace vectron::bench

@@ -26,7 +26,7 @@ Status CheckRow(std::span<const float> row, const std::string& name, size_t i, M
   return OkStatus();
 }
 
-// Of the first `limit` rows; at least one.
+// Returns the row count, capped at `limit`. Fails if it is zero.
 StatusOr<size_t> CountRows(const VectorFile& file, const std::string& name, size_t limit) {
   const size_t count = std::min(file.count(), limit);
   if (count == 0) return InvalidArgument(fmt::format("{}: no vectors", name));
@@ -134,7 +134,7 @@ size_t CountFound(const std::vector<uint32_t>& labels, const std::vector<uint32_
 void FindOdd(const index::VectorIndex& index, DataSet* data) {
   constexpr size_t kLookedAt = 2000;
   constexpr size_t kFarthest = 100;
-  // By inner product, nothing is far from all.
+  // Outliers are not defined for the inner product.
   if (data->metric == Metric::kDot) return;
   index::SearchOptions search;
   search.k = 2;
@@ -178,7 +178,7 @@ std::vector<double> BoundsOf(const DataSet& data) {
 
 size_t CountNear(const DataSet& data, const float* query, const std::vector<uint32_t>& labels,
                  double bound) {
-  constexpr double kRounding = 1e-6;  // contenders measure in floats
+  constexpr double kRounding = 1e-6;  // The contenders compute distances in float.
   const double end = bound + kRounding * std::abs(bound);
   return static_cast<size_t>(std::count_if(labels.begin(), labels.end(), [&](uint32_t label) {
     return DistanceOf(data, query, label) <= end;

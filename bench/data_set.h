@@ -12,27 +12,27 @@
 
 namespace vectron::bench {
 
-// Neighbours that are asked for, wherever recall is measured.
+// Number of neighbors requested when measuring recall.
 inline constexpr size_t kK = 10;
 
-// Which files, and how much of them.
+// The files of a data set, and limits on the number of rows read from them.
 struct DataSetFiles {
   std::string base;
   std::string queries;
-  std::string truth;  // may be empty
+  std::string truth;  // Ground truth file; may be empty.
   size_t base_limit = ~size_t{0};
   size_t query_limit = ~size_t{0};
 };
 
-// A data set in memory. Immutable once its truth is known.
+// An in-memory data set. Immutable once its ground truth has been filled in.
 struct DataSet {
   Metric metric = Metric::kL2;
   size_t dimension = 0;
-  uint32_t k = kK;  // neighbours that are asked for
+  uint32_t k = kK;  // Number of neighbors per query.
   std::vector<float> base;
   std::vector<float> queries;
-  std::vector<std::vector<uint32_t>> truth;  // the k nearest of each query
-  std::vector<uint32_t> odd;                 // rows of the base that lie far from all others
+  std::vector<std::vector<uint32_t>> truth;  // The k nearest rows for each query.
+  std::vector<uint32_t> odd;                 // Rows of `base` that are far from all others.
 
   size_t count() const { return base.size() / dimension; }
   size_t query_count() const { return queries.size() / dimension; }
@@ -40,33 +40,36 @@ struct DataSet {
   const float* Query(size_t i) const { return queries.data() + i * dimension; }
 };
 
-// INVALID_ARGUMENT unless the first `limit` rows of `file`, called `name`, are at least one and all
-// finite, and none is zero under cosine.
+// Validates the first `limit` rows of `file`. Returns INVALID_ARGUMENT, mentioning `name`, if there
+// are no rows, a value is not finite, or a row is zero and the metric is cosine.
 Status CheckRows(const VectorFile& file, const std::string& name, size_t limit, Metric metric);
 
-// For cosine, vectors and queries are made directions: not every contender has cosine. The
-// truth stays empty if there is no file of it or it is of more vectors than are used.
+// Reads a data set. For cosine, vectors and queries are normalized, because not every contender
+// supports that metric. `truth` is left empty if there is no ground truth file or only part of the
+// base is used.
 StatusOr<DataSet> ReadDataSet(const DataSetFiles& files, Metric metric);
 
-// One of the kinds of index/testing/kinds.h. INVALID_ARGUMENT for an unknown name.
+// Generates one of the synthetic data sets of index/testing/kinds.h. Returns INVALID_ARGUMENT for
+// an unknown name.
 StatusOr<DataSet> MakeDataSet(const std::string& kind, size_t count, size_t query_count,
                               uint64_t seed);
 
-// These scan `index`, whose labels are row numbers: for the truth, and, for data that has a far and
-// a near, for vectors that lie far from all others. Of some thousand, those count whose nearest
-// neighbour is farthest.
+// Both functions run exact searches on `index`, whose labels must be row numbers. FindTruth
+// computes the ground truth. FindOutliers samples a few thousand vectors and picks those with the
+// most distant nearest neighbor; it does nothing for the dot product.
 void FindTruth(const index::VectorIndex& index, DataSet* data);
 void FindOdd(const index::VectorIndex& index, DataSet* data);
 
-// How many of `labels` are among the true neighbours.
+// Returns the number of `labels` that are true neighbors.
 size_t CountFound(const std::vector<uint32_t>& labels, const std::vector<uint32_t>& truth);
 
-// How far the k-th true neighbour of each query is: what is as near is as good.
+// Returns the distance to the k-th true neighbor of each query. Any result within that distance
+// counts as correct.
 std::vector<double> BoundsOf(const DataSet& data);
-// The part of the k nearest that was found, by distance; `found` has a row for each query.
+// Returns the distance-based recall. `found` has one row per query.
 double RecallOf(const std::vector<std::vector<uint32_t>>& found, const std::vector<double>& bounds,
                 const DataSet& data);
-// Of one query, or of any vector: how many of `labels` are no farther than `bound`.
+// Returns the number of `labels` within distance `bound` of `query`.
 size_t CountNear(const DataSet& data, const float* query, const std::vector<uint32_t>& labels,
                  double bound);
 double DistanceOf(const DataSet& data, const float* query, uint32_t row);

@@ -1,7 +1,6 @@
-// Measures filtered search: recall and time of each plan, and of what the planner chooses, at
-// falling selectivities, for matches that lie here or there. Says of each cell whether
-// the planner's choice finds enough and takes no longer than it may; the exit code is 2 if one
-// does not.
+// Benchmarks filtered search. Measures the recall and latency of each plan and of the planner's
+// choice, for several selectivities and match layouts. Each combination is checked against a recall
+// and a latency limit, and the exit code is 2 if any fails.
 
 #include <fmt/format.h>
 #include <sys/stat.h>
@@ -41,7 +40,7 @@ constexpr size_t kPlanCount = std::size(kPlans);
 constexpr size_t kChosen = kPlanCount - 1;
 
 constexpr double kRecallMin = 0.95;
-// The planner's time, as a multiple of that of the best plan that finds enough.
+// Limit on the ratio of the chosen plan's latency to that of the fastest plan with enough recall.
 constexpr double kRatioMax = 1.2;
 
 bool HoldsSame(const index::VectorIndex& index, const DataSet& data) {
@@ -55,7 +54,7 @@ bool HoldsSame(const index::VectorIndex& index, const DataSet& data) {
   return same;
 }
 
-// From the checkpoint, if there is one; else it is written.
+// Loads the checkpoint if it exists. Otherwise builds the index and writes the checkpoint.
 StatusOr<std::unique_ptr<index::VectorIndex>> LoadOrBuild(const Arguments& arguments,
                                                           const DataSet& data) {
   index::IndexOptions options;
@@ -87,16 +86,16 @@ struct Outcome {
 };
 using Outcomes = std::array<Outcome, kPlanCount>;
 
-// One cell: a place and a selectivity.
+// Measures one combination of match layout and selectivity.
 class Measurement {
  public:
   Measurement(const Arguments& arguments, const index::VectorIndex& index, const DataSet& data,
               const FilterSets& filters)
       : arguments_(arguments), index_(index), data_(data), filters_(filters) {}
 
-  // The plans take turns, each with all queries, in another order each time, so that none always
-  // finds its caches as the same other one left them. Of each query, the least disturbed
-  // of its searches counts.
+  // Each pass runs all queries with each plan. The order of the plans changes between passes so
+  // that no plan always inherits its CPU cache state from the same predecessor. The fastest run of
+  // each query is used.
   Outcomes Run() const {
     std::array<std::vector<double>, kPlanCount> seconds;
     seconds.fill(std::vector<double>(data_.query_count(), std::numeric_limits<double>::max()));
@@ -177,11 +176,10 @@ class Measurement {
   const index::VectorIndex& index_;
   const DataSet& data_;
   const FilterSets& filters_;
-  mutable std::vector<std::vector<index::Hit>> truth_;  // found when it is first asked for
+  mutable std::vector<std::vector<index::Hit>> truth_;  // Computed lazily.
 };
 
-// A line. True if the choice is good: it finds enough, if any plan does, and is as fast as
-// it must be.
+// Prints one table row. Returns true if the planner's choice meets the recall and latency limits.
 bool Report(Place place, double selectivity, const Outcomes& outcomes) {
   fmt::print("{:<10} {:>7.4f}", PlaceName(place), selectivity);
   double best = std::numeric_limits<double>::infinity();

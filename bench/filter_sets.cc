@@ -26,7 +26,7 @@ double SquaredDistance(const float* a, const float* b, size_t dimension) {
   return sum;
 }
 
-// What is nearest to `pivot`.
+// Returns the `matches` rows nearest to `pivot`.
 Bitmap Around(const DataSet& data, const float* pivot, size_t matches) {
   std::vector<std::pair<double, uint32_t>> order(data.count());
   for (size_t i = 0; i < data.count(); ++i) {

@@ -16,7 +16,7 @@ struct BitmapDeleter {
 };
 using Bitmap = std::unique_ptr<roaring_bitmap_t, BitmapDeleter>;
 
-// Which slots match: for each query one of a few sets.
+// Filter bitmaps of matching slots. Each query is assigned one of them.
 struct FilterSets {
   std::vector<Bitmap> sets;
   std::vector<size_t> set_of_query;
@@ -24,20 +24,20 @@ struct FilterSets {
   const roaring_bitmap_t* OfQuery(size_t query) const { return sets[set_of_query[query]].get(); }
 };
 
-// Where the matches lie.
+// How the matching vectors are distributed in space.
 enum class Place {
-  kScattered,  // anywhere; the same for all queries
-  kVaried,     // anywhere; others from query to query, so that no cache helps
-  kFar,        // together, around that of a few vectors that is farthest from the query
-  kNear,       // together, around that which is nearest to the query
-  kAmid,       // together, around the query itself
+  kScattered,  // Random, and the same for all queries.
+  kVaried,     // Random, and different between queries to defeat caching.
+  kFar,        // Clustered around the pivot that is farthest from the query.
+  kNear,       // Clustered around the pivot that is nearest to the query.
+  kAmid,       // Clustered around the query itself.
 };
 inline constexpr Place kPlaces[] = {Place::kScattered, Place::kVaried, Place::kFar, Place::kNear,
                                     Place::kAmid};
 
 const char* PlaceName(Place place);
 
-// Sets of `matches` of the data's rows.
+// Creates filters that each match `matches` rows of `data`.
 FilterSets MakeFilterSets(Place place, const DataSet& data, size_t matches);
 
 }  // namespace vectron::bench

@@ -8,7 +8,7 @@
 
 namespace vectron::bench {
 
-// The yardstick: the distribution's hnswlib, compiled for this machine.
+// The baseline for comparisons: the system's hnswlib, compiled for the host CPU.
 class HnswlibIndex {
  public:
   HnswlibIndex(Metric metric, size_t dimension, size_t capacity, size_t m, size_t ef_construction);
@@ -19,9 +19,9 @@ class HnswlibIndex {
   // Thread-safe.
   void Add(const float* vector, uint32_t label);
   void SetEf(size_t ef);
-  // Labels, in no order. Thread-safe.
+  // Returns the labels in no particular order. Thread-safe.
   void Search(const float* query, size_t k, std::vector<uint32_t>* labels) const;
-  // What its arrays take.
+  // Size of the index's arrays.
   uint64_t memory_bytes() const;
 
  private:

@@ -1,6 +1,6 @@
-// Measures the vector index beside the distribution's hnswlib: the same data,
-// parameters, machine and run. Rounds of the two alternate, so that what else the
-// machine does meets both. README.md says how to run it.
+// Benchmarks the vector index against the system's hnswlib with the same data and parameters in one
+// run. Rounds alternate between the two so that background load affects both equally. See README.md
+// for usage.
 
 #include <fmt/format.h>
 
@@ -28,15 +28,16 @@ namespace vectron::bench {
 namespace {
 
 struct Arguments {
-  // The i-th of each belong together; where there are fewer metrics, the last one holds on.
+  // Parallel lists with one entry per data set. If `metrics` is shorter, its last entry is
+  // repeated.
   std::vector<std::string> bases;
   std::vector<std::string> queries;
   std::vector<std::string> truths;
-  std::vector<std::string> metrics;  // none: l2
+  std::vector<std::string> metrics;  // Defaults to l2.
   size_t base_limit = ~size_t{0};
   size_t query_limit = ~size_t{0};
   std::vector<std::string> kinds;
-  size_t count = 20'000;  // of each kind
+  size_t count = 20'000;  // Number of vectors in each synthetic data set.
   uint64_t seed = 1;
   std::string quantization = "sq8";
   std::string json;
@@ -51,15 +52,16 @@ struct Arguments {
 
 constexpr uint32_t kEfs[] = {10, 12, 14, 16,  20,  24,  28,  32,  40,  48, 56,
                              64, 80, 96, 112, 128, 160, 192, 256, 384, 512};
-// No beam is tried beyond this recall.
+// The ef sweep stops once recall exceeds this value.
 constexpr double kRecallEnough = 0.995;
-// With these, too: the default of collections, and what those use who want nearly all.
+// Recall is always reported for the default ef of a collection and for a typical high-recall ef.
 constexpr uint32_t kEfsOfFound[] = {100, 512};
-// Queries of a kind of data.
+// Number of queries in a synthetic data set.
 constexpr size_t kKindQueries = 1000;
-// At the beam that reaches this, threads are added.
+// Thread scaling is measured at the lowest ef that reaches this recall.
 constexpr double kRecallOfThreads = 0.95;
-// A shared machine's speed changes within less: both sides of a ratio shall get some of each.
+// The speed of a shared machine fluctuates on a shorter time scale, so both sides of the ratio see
+// fast and slow periods.
 constexpr double kSecondsOfThreads = 1;
 constexpr int kRoundsOfThreads = 9;
 
@@ -68,7 +70,7 @@ double Median(std::vector<double> values) {
   return values[values.size() / 2];
 }
 
-// Of a file that the system has in memory, mostly.
+// Times writing and loading a checkpoint. The load is mostly served from the page cache.
 StatusOr<CheckpointTimes> MeasureCheckpoint(const Arguments& arguments, index::VectorIndex& index) {
   CheckpointTimes times;
   const double start = Seconds(Watch::kWall);
@@ -87,7 +89,7 @@ StatusOr<CheckpointTimes> MeasureCheckpoint(const Arguments& arguments, index::V
   return times;
 }
 
-// One pass over the queries at each beam; interleaves the contenders.
+// Measures recall and QPS at each ef, interleaving the contenders.
 void Sweep(const Arguments& arguments, const DataSet& data, std::vector<Contender>* contenders) {
   const Watch watch = arguments.cpu_time ? Watch::kThread : Watch::kWall;
   const std::vector<double> bounds = BoundsOf(data);
@@ -112,7 +114,7 @@ void Sweep(const Arguments& arguments, const DataSet& data, std::vector<Contende
   }
 }
 
-// The part of data.odd whose nearest vector is found by their own.
+// Returns the fraction of outliers that are found when used as their own query.
 double FoundByThemselves(const DataSet& data, const Contender& contender) {
   std::vector<uint32_t> labels;
   size_t found = 0;
@@ -138,8 +140,8 @@ void AddFound(const DataSet& data, std::vector<Contender>* contenders) {
   }
 }
 
-// Searches on each of `threads` for a while, each beginning at another query. By processor time,
-// as if every thread had a core to itself.
+// Returns the total QPS of `threads` threads, each starting at a different query. With a CPU clock,
+// the result is scaled as if each thread had its own core.
 double QpsOn(int threads, Watch watch, const DataSet& data, const Contender& contender) {
   std::atomic<size_t> searches{0};
   const double start = Seconds(watch);
@@ -158,7 +160,7 @@ double QpsOn(int threads, Watch watch, const DataSet& data, const Contender& con
   return static_cast<double>(searches) / (watch == Watch::kWall ? seconds : seconds / threads);
 }
 
-// What more threads bring, at the beam that reaches kRecallOfThreads.
+// Measures thread scaling at the lowest ef that reaches kRecallOfThreads.
 void AddThreads(const Arguments& arguments, const DataSet& data,
                 std::vector<Contender>* contenders) {
   const Watch watch = arguments.cpu_time ? Watch::kProcess : Watch::kWall;
@@ -289,7 +291,8 @@ Status Run(Arguments arguments) {
                            QuantizationFromName(arguments.quantization));
   arguments.build.watch = arguments.cpu_time ? Watch::kProcess : Watch::kWall;
   VECTRON_ASSIGN_OR_RETURN(const std::vector<Source> sources, SourcesOf(arguments));
-  // Now, as a run takes minutes, and after each data set, as the next one may fail.
+  // Write the file up front to detect a bad path before a run that takes minutes, and again after
+  // each data set in case the next one fails.
   std::vector<IndexReport> reports;
   VECTRON_RETURN_IF_ERROR(WriteJson(arguments, reports));
   for (const Source& source : sources) {

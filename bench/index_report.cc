@@ -11,7 +11,7 @@ namespace {
 
 constexpr double kRecalls[] = {0.90, 0.95, 0.99};
 
-// A beam that both were measured with.
+// The recall of both contenders at the same ef.
 struct EqualBeam {
   uint32_t ef = 0;
   double ours = 0;
@@ -29,7 +29,7 @@ std::vector<EqualBeam> EqualBeams(const IndexReport& report) {
   return beams;
 }
 
-// Ours minus theirs, where that is least; NaN if no beam is common.
+// Returns the minimum of Vectron's recall minus hnswlib's, or NaN if they have no ef in common.
 double LeastDifference(const std::vector<EqualBeam>& beams) {
   double least = std::nan("");
   for (const EqualBeam& beam : beams) least = std::fmin(least, beam.ours - beam.theirs);

@@ -12,18 +12,19 @@ namespace vectron::bench {
 struct CheckpointTimes {
   uint64_t size_bytes = 0;
   double write_seconds = 0;
-  double load_seconds = 0;  // median of the rounds
+  double load_seconds = 0;  // Median over the rounds.
 };
 
-// What index_bench found out. Ours comes first; then, unless it was skipped, hnswlib.
+// Results of index_bench for one data set. The contenders are Vectron and, unless skipped, hnswlib,
+// in that order.
 struct IndexReport {
-  std::string name;  // of the data
+  std::string name;  // Name of the data set.
   size_t vectors = 0;
   size_t queries = 0;
   size_t dimension = 0;
   uint32_t k = kK;
   std::string metric;
-  std::string isa;  // of our kernels
+  std::string isa;  // Instruction set of Vectron's kernels.
   BuildOptions build;
   int rounds = 0;
   int search_threads = 0;
@@ -32,9 +33,10 @@ struct IndexReport {
 };
 
 void PrintTables(const IndexReport& report);
-// What of all was found, a line each.
+// Prints one line of recall results per data set.
 void PrintSummary(const std::vector<IndexReport>& reports);
-// The same for programs: README.md describes the fields. An object for one, else a list of them.
+// Formats the reports as JSON: an object for a single report, otherwise an array. README.md
+// describes the fields.
 std::string Json(const std::vector<IndexReport>& reports);
 
 }  // namespace vectron::bench

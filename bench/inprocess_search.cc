@@ -1,19 +1,20 @@
-// Builds an index in this process and searches it on one thread: what a search costs without a
-// server around it, and what it costs the yardstick.
+// Builds an index in this process and searches it on one thread, to measure the cost of a search
+// without a server, for Vectron or for hnswlib.
 //
 //   inprocess_search vectron|hnswlib BASE QUERIES GROUNDTRUTH M EF_CONSTRUCTION
 //
-// Prints a line of JSON when the index is built, by two threads, and one for each line that it
-// reads then:
+// Builds the index on two threads and prints one line of JSON. Then reads commands from standard
+// input and prints one line of JSON for each:
 //
 //   EF COUNT PAUSE_US
 //
-// so many searches, with a pause before each. Those one after the other (0) find their thread's
-// caches, branch predictions and processor awake; a server's thread has slept until the
-// request came. So both can be measured in turn with a server, as the machine's speed changes.
+// A command runs COUNT searches and sleeps PAUSE_US before each. Back-to-back searches (pause 0)
+// run with warm caches, trained branch predictors and an active CPU, whereas a server thread sleeps
+// until a request arrives. The command interface lets a driver alternate between this program and a
+// server, which cancels out drift in machine speed.
 //
-// At the "address" of the first line, ours answers searches over gRPC (search_service.h): what a
-// search costs a server that does nothing else.
+// For Vectron, the first line also has the "address" of a minimal gRPC search server
+// (search_service.h), which measures the cost of a server that does nothing but search.
 
 #include <fmt/format.h>
 #include <sys/prctl.h>
@@ -43,7 +44,7 @@ constexpr uint32_t kEfMax = 100'000;
 constexpr size_t kSearchCountMax = 10'000'000;
 constexpr uint64_t kPauseMaxUs = 10'000'000;
 
-// What one look at the processor's clock takes.
+// Returns the cost of reading the CPU clock once, in seconds.
 double MeasureClock() {
   constexpr int kLooks = 10'000;
   const double start = Seconds(Watch::kThread);
@@ -55,7 +56,7 @@ class Searches {
  public:
   Searches(const DataSet& data, const Contender& contender) : data_(data), contender_(contender) {}
 
-  // Goes on with the queries where the last pass ended. Prints the result.
+  // Runs `count` searches, continuing from the last pass's query, and prints the result.
   void Pass(uint32_t ef, size_t count, std::chrono::microseconds pause) {
     contender_.set_ef(ef);
     std::vector<uint32_t> labels;
@@ -120,9 +121,9 @@ Status Run(char** argv) {
       data.count(), data.dimension, options.threads, contender.build_seconds,
       server != nullptr ? server->address() : "");
   std::fflush(stdout);
-  data.base = {};  // both have their own
+  data.base = {};  // Both indexes keep their own copy.
 
-  // Pauses are as long as they are asked to be, and not 50 us longer.
+  // Avoid the default timer slack, which lengthens each pause by 50 us.
   prctl(PR_SET_TIMERSLACK, 1);
   Searches searches(data, contender);
   uint32_t ef = 0;

@@ -23,7 +23,7 @@ struct Mapping {
   size_t bytes;
 };
 
-// Of files in `dir`, which have no names by which they could be opened.
+// Returns this process's mappings of files in `dir`. The files are unlinked and cannot be opened.
 std::vector<Mapping> MappingsOf(const std::string& dir) {
   std::vector<Mapping> mappings;
   std::ifstream maps("/proc/self/maps");
@@ -37,14 +37,14 @@ std::vector<Mapping> MappingsOf(const std::string& dir) {
   return mappings;
 }
 
-// Has the system write them to disk and forget them.
+// Writes the pages back and evicts them from the page cache.
 void Forget(const std::vector<Mapping>& mappings) {
   for (const Mapping& mapping : mappings) {
     VECTRON_CHECK(madvise(mapping.start, mapping.bytes, MADV_PAGEOUT) == 0);
   }
 }
 
-// The part that is in memory.
+// Returns the fraction of pages that are resident.
 double Resident(const std::vector<Mapping>& mappings) {
   constexpr size_t kPageBytes = 4096;
   size_t pages = 0;

@@ -10,19 +10,19 @@
 
 namespace vectron::bench {
 
-// What searches take whose last ranking reads vectors from disk (IndexOptions::vectors_dir). By the
-// wall, as the disk is waited for; medians over the queries.
+// Search latency when rescoring reads vectors from disk (IndexOptions::vectors_dir). Times are
+// medians over the queries, in wall time so that they include I/O waits.
 struct DiskTimes {
   uint32_t ef = 0;
   double memory_recall = 0;
   double disk_recall = 0;
   double memory_us = 0;
-  double warm_us = 0;  // the system has in memory what the search reads
-  double cold_us = 0;  // it has none of the vectors there
+  double warm_us = 0;  // The vectors are in the page cache.
+  double cold_us = 0;  // No vector is in the page cache.
 };
 
-// Compares `index` with the same one whose vectors are in `dir`, where its checkpoint is put in
-// passing.
+// Compares `index` with a copy whose vectors are stored in `dir`. Writes a temporary checkpoint to
+// `dir`.
 StatusOr<std::vector<DiskTimes>> MeasureOnDisk(const DataSet& data, index::VectorIndex& index,
                                                const std::string& dir);
 void PrintDiskTimes(const std::vector<DiskTimes>& times);

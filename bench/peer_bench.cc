@@ -18,9 +18,9 @@
 #include "rpc/peer/worker_service.h"
 #include "rpc/peer/worker_stubs.h"
 
-// What a call between two processes costs each of them in CPU, by how many are under way: an
-// empty one, with gRPC's client and with ours, and a search and a write of a worker that does
-// nothing.
+// Measures the client and server CPU cost of an RPC between two processes at several concurrency
+// levels. Covers an empty RPC, using both the gRPC library's client and Vectron's, and a search and
+// a write against a no-op worker.
 
 namespace vectron::bench {
 namespace {
@@ -70,7 +70,7 @@ class EmptyService final : public rpc::Service {
   }
 };
 
-// A process that serves until it is killed; its address comes through `to`.
+// Runs the server until the process is killed. Writes its address to the file descriptor `to`.
 [[noreturn]] void Serve(int to) {
   EmptyService empty;
   const rpc::HelloService hello{rpc::ProcessHello()};
@@ -91,10 +91,10 @@ double CpuSeconds(pid_t process) {
   return static_cast<double>(now.tv_sec) + 1e-9 * static_cast<double>(now.tv_nsec);
 }
 
-// Makes `count` calls, `window` of them at any time.
+// Runs `count` calls, keeping `window` of them in flight.
 class Calls {
  public:
-  // Begins one, which ends with Done.
+  // Starts one call, which must invoke Done when it completes.
   using Begin = std::function<void()>;
 
   Calls(int window, int count) : window_(window), count_(count) {}
@@ -129,7 +129,7 @@ class Calls {
 
 struct Contender {
   std::string name;
-  // Makes the calls.
+  // Issues the calls.
   std::function<void(Calls*)> run;
 };
 

@@ -13,7 +13,7 @@
 namespace vectron::bench {
 namespace {
 
-// Of so many searches, what one found is looked at: that takes two scans.
+// Only one in this many searches is checked, because a check costs two full scans.
 constexpr size_t kLookAtPart = 256;
 
 double Percentile(std::vector<double> seconds, double part) {

@@ -11,15 +11,15 @@
 
 namespace vectron::bench {
 
-// A thread that searches without a pause while others change the index, from construction
-// until Stop. Times each search; of some it looks at what they found.
+// A thread that searches continuously, from construction until Stop, while other threads modify the
+// index. It times each search and checks the results of a sample.
 //
-// What should have been found while the vectors change: two exact searches, one before and one
-// after, tell which vectors were among the nearest and alive all the time. Those that
-// are nearer than the farthest hit must be hits.
+// To define recall on a changing index, an exact search runs before and after the checked one.
+// Vectors that both return were live and among the nearest throughout. Each of them that is no
+// farther than the farthest hit is expected to be a hit.
 class SearchBeside {
  public:
-  // `index` and `queries` outlive it.
+  // `index` and `queries` must outlive this object.
   SearchBeside(const index::VectorIndex& index, const std::vector<std::vector<float>>& queries,
                uint32_t ef);
   ~SearchBeside();
@@ -28,9 +28,9 @@ class SearchBeside {
 
   void Stop();
 
-  // After Stop.
+  // Call only after Stop.
   double recall() const;
-  // A line of how many searches there were, how long they took and what they found.
+  // Returns one line with the search count, latency percentiles and recall.
   std::string Summary() const;
 
  private:
@@ -42,12 +42,12 @@ class SearchBeside {
   const std::vector<std::vector<float>>& queries_;
   const uint32_t ef_;
   std::atomic<bool> stop_ = false;
-  // Of the thread, until Stop.
+  // Accessed only by the search thread until Stop returns.
   std::vector<double> wall_seconds_;
   std::vector<double> cpu_seconds_;
   size_t found_ = 0;
   size_t wanted_ = 0;
-  Thread thread_;  // the last: it uses the others
+  Thread thread_;  // Declared last because it uses the other members.
 };
 
 }  // namespace vectron::bench

@@ -11,7 +11,7 @@ using Call = rpc::UnaryCall<v1::SearchRequest, v1::SearchResponse>;
 
 void Search(const index::VectorIndex& index, Call* call) {
   for (const v1::Query& query : call->request().queries()) {
-    // As the database asks, which orders equals by id.
+    // Break ties by id, as the database does.
     const index::SearchOptions options{
         .k = query.k(), .ef = query.ef(), .label_less = std::less<>()};
     const auto hits =

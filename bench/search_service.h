@@ -5,11 +5,11 @@
 
 namespace vectron::bench {
 
-// vectron.v1's Search on one index and nothing else: no collections, shards, consistency, limits
-// or metrics. What a search takes here, no server on `rpc` can do without.
+// Implements vectron.v1's Search directly on one index, without collections, shards, consistency,
+// limits or metrics. Its cost is a lower bound for any server built on `rpc`.
 class SearchService final : public rpc::Service {
  public:
-  // `index` outlives it.
+  // `index` must outlive this object.
   explicit SearchService(const index::VectorIndex& index);
 };
 

@@ -2,10 +2,10 @@
 
 namespace vectron::bench {
 
-// Seconds on the wall, or of the processor: of this thread or of all of the process's.
+// Selects wall time, the calling thread's CPU time or the process's CPU time.
 enum class Watch { kWall, kThread, kProcess };
 
-// Since some moment; only differences mean something.
+// Returns seconds since an arbitrary origin. Only differences are meaningful.
 double Seconds(Watch watch);
 
 }  // namespace vectron::bench

@@ -12,9 +12,10 @@
 #include "index/checkpoint/checkpoint_format.h"
 #include "index/vector_index.h"
 
-// A checkpoint that loads is an index that works, whatever stood in the file.
-// Input: a byte that chooses the options, a byte that says whether the hashes are made
-// right (else hardly any change gets past them), and the file.
+// Property: any checkpoint file that loads successfully yields a working index.
+//
+// Input: one byte that selects the index options, one byte that selects whether the hashes are
+// recomputed (otherwise almost every mutation is rejected by them), and the file contents.
 
 using namespace vectron::index;
 
@@ -33,7 +34,7 @@ IndexOptions OptionsOf(uint8_t choice) {
   return options;
 }
 
-// A file that only this process sees.
+// An anonymous in-memory file, visible only to this process.
 class MemoryFile {
  public:
   explicit MemoryFile(std::string_view content) : fd_(memfd_create("checkpoint", MFD_CLOEXEC)) {
@@ -58,7 +59,7 @@ class MemoryFile {
   const int fd_;
 };
 
-// As far as the blocks can be followed.
+// Recomputes the header and block hashes of `file`, for as many blocks as can be parsed.
 std::string WithHashes(std::string file) {
   CheckpointHeader header;
   if (file.size() < sizeof(header)) return file;
@@ -112,7 +113,7 @@ void CheckWorks(VectorIndex& index) {
   VECTRON_CHECK(copy.ok() && (*copy)->Stats().live_count == index.Stats().live_count);
 }
 
-// With deleted, linked and pending vectors.
+// Returns the checkpoint of an index that has deleted, linked and unindexed vectors.
 std::string CheckpointOf(uint8_t choice, size_t count) {
   const auto index = VectorIndex::Create(OptionsOf(choice));
   VECTRON_CHECK(index.ok());
@@ -153,7 +154,7 @@ std::vector<std::string> FuzzSeeds() {
       }
     }
   }
-  // Codes come with more vectors.
+  // An index needs more vectors than the seeds above to have quantized codes.
   seeds.push_back(std::string("\0\1", 2) + CheckpointOf(0, 1300));
   return seeds;
 }

@@ -9,7 +9,8 @@
 #include "rpc/http2_session.h"
 #include "rpc/testing/http2_peer.h"
 
-// What a server answers to a few calls, cut into pieces. Whatever that is, every call ends once.
+// Input: a server's response bytes for a few calls, delivered in chunks. Property: every call ends
+// exactly once, whatever the input.
 
 namespace {
 
@@ -77,14 +78,15 @@ class Client {
   size_t ended_ = 0;
 };
 
-// What our own server answers: `with` a message, or an error.
+// Returns the bytes that our own server sends in response: a message if `with_message`, otherwise
+// an error.
 std::string Answers(bool with_message) {
   std::atomic<size_t> received_bytes{0};
   std::vector<std::unique_ptr<Http2Stream>> streams;
   Http2Session server(
       {.message_bytes_max = 1 << 20, .streams_max = 10, .received_bytes_max = 1 << 20},
       &received_bytes, [&](int32_t id, vectron::rpc::CallHead) {
-        // Sessions only hand the call back.
+        // The session never dereferences the call pointer; it only returns it in events.
         auto* const call = reinterpret_cast<vectron::rpc::ServerCall*>(&streams);
         streams.push_back(std::make_unique<Http2Stream>(call, id, 1 << 20));
         return streams.back().get();

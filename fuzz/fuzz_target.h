@@ -6,14 +6,13 @@
 #include <string_view>
 #include <vector>
 
-// A fuzz target is one source that defines these two. It is built twice: with
-// libFuzzer by the `fuzz` preset (fuzz_<name>, runs until it is stopped), and with
-// standalone_driver.cc by every other (the same name, a ctest entry that runs a
-// fixed number of mutations of the seeds from a fixed random seed).
+// A fuzz target is one source file that defines the two functions below. The `fuzz` preset links it
+// with libFuzzer into fuzz_<name>, which runs until stopped. All other presets link it with
+// standalone_driver.cc into a ctest entry of the same name, which runs a fixed number of mutations
+// of the seeds from a fixed random seed.
 
-// Feeds `input`, as it could come from outside, to what is tested. Must not crash
-// or hang; checks the properties that must hold.
+// Feeds untrusted `input` to the code under test and checks its properties. Must not crash or hang.
 void FuzzOne(std::string_view input);
 
-// Inputs that are valid, or nearly, to start from.
+// Returns the initial corpus: valid or nearly valid inputs.
 std::vector<std::string> FuzzSeeds();

@@ -7,9 +7,9 @@
 #include "rpc/http2_session.h"
 #include "rpc/testing/http2_peer.h"
 
-// What a client sends to the gRPC port, cut into pieces. Each call is served as it comes:
-// messages are sent back, and its end ends it. Whatever was sent, every call is told of its
-// end once, and nothing of its requests stays counted.
+// Input: the bytes a client sends to the gRPC port, delivered in chunks. The server echoes each
+// message and finishes a call when its input ends. Properties: every call is notified of its end
+// exactly once, and the count of received bytes returns to zero.
 
 namespace {
 
@@ -22,7 +22,7 @@ using vectron::testing::Http2Peer;
 constexpr size_t kMessageBytesMax = 1 << 16;
 constexpr size_t kReceivedBytesMax = 1 << 18;
 
-// Stands for a ServerCall, which sessions only hand back.
+// A stand-in for ServerCall, which the session never dereferences.
 struct Call {
   explicit Call(int32_t id)
       : stream(reinterpret_cast<vectron::rpc::ServerCall*>(this), id, kMessageBytesMax) {}
@@ -120,7 +120,7 @@ class Server {
 
 void FuzzOne(std::string_view input) {
   Server server;
-  // How it is cut, which must make no difference, is the input's too.
+  // The input also selects the chunk size, which must not affect the outcome.
   size_t step = 1 + input.size();
   if (!input.empty()) step = 1 + static_cast<unsigned char>(input.back()) * 4;
   for (size_t at = 0; at < input.size(); at += step) server.Receive(input.substr(at, step));

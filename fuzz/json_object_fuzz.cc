@@ -3,8 +3,8 @@
 #include "common/payload/edit.h"
 #include "fuzz_target.h"
 
-// What ValidateJsonObject accepts, merging and removing must take and must give
-// valid objects back.
+// Property: merging and removing accept every object that ValidateJsonObject accepts, and return
+// valid objects.
 
 namespace {
 constexpr vectron::JsonLimits kLimits{.bytes_max = 1 << 16, .depth_max = 32};

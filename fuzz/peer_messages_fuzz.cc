@@ -9,8 +9,8 @@
 #include "rpc/peer/raft/snapshot_files.h"
 #include "rpc/peer/testing/any_value.h"
 
-// What another process sends: the first byte says which kind of message, the rest is one. What is
-// understood can be said again, and is understood as the same then.
+// Input: one byte that selects a peer message type, followed by the message. Property: a message
+// that decodes can be encoded and decoded again to an equivalent message.
 
 namespace {
 
@@ -24,11 +24,11 @@ void Read(std::string_view bytes) {
   if (!value.ok()) return;
   const std::string again = rpc::Encode(*value);
   const StatusOr<T> same = rpc::Decode<T>(again);
-  // Maps may have another order each time.
+  // Compare only sizes, because the order of map entries may vary.
   VECTRON_CHECK(same.ok() && rpc::Encode(*same).size() == again.size());
 }
 
-// Cut into frames at every 0xff: a stream of them.
+// Splits `bytes` at every 0xff and reads the parts as a stream of frames.
 void ReadFrames(std::string_view bytes) {
   rpc::FrameReader reader(1 << 16);
   while (!bytes.empty()) {

@@ -15,9 +15,9 @@
 #include "gateway/rest/dialect/write_json.h"
 #include "gateway/rest/http/url.h"
 
-// Bodies and targets of REST requests. What is accepted must be JSON to another parser
-// too, and what was read from it must be as the gateway expects it: finite floats,
-// payloads that are objects.
+// Input: the body or target of a REST request. Properties: an accepted body is also valid JSON for
+// an independent parser, and the parsed values meet the gateway's assumptions (floats are finite,
+// payloads are objects).
 
 namespace {
 
@@ -25,8 +25,8 @@ using namespace vectron::gateway::rest;
 
 constexpr vectron::Limits kLimits{.batch_points_max = 64, .batch_queries_max = 8};
 
-// Integers of more than 64 bits and numbers that only a hint has are beyond simdjson,
-// not beyond JSON.
+// NUMBER_ERROR is tolerated: simdjson rejects some numbers that are valid JSON, such as integers
+// wider than 64 bits.
 bool IsJson(std::string_view body) {
   static simdjson::dom::parser parser;
   const auto error = parser.parse(body.data(), body.size()).error();

@@ -2,9 +2,10 @@
 #include "consensus/session_table.h"
 #include "fuzz_target.h"
 
-// A stored table that loads must be usable: every further write is either new or
-// has an outcome, and what it dumps loads again. Input: pairs of a length byte and
-// that many bytes, keys and values in turn.
+// Property: a stored table that loads is usable. Every later write is either new or has a recorded
+// outcome, and a dump of the table loads again.
+//
+// Input: alternating keys and values, each prefixed with a length byte.
 
 using vectron::LogIndex;
 using vectron::WriteSession;

@@ -4,7 +4,7 @@
 #include "fuzz_target.h"
 #include "shard/command.h"
 
-// A log entry that decodes must encode to something that decodes to the same.
+// Property: a log entry that decodes survives an encode/decode round trip unchanged.
 
 using vectron::NamedVector;
 using vectron::Point;

@@ -7,12 +7,12 @@
 #include "common/random.h"
 #include "fuzz_target.h"
 
-// Usage: fuzz_<name> [ITERATIONS [SEED]], or a file to run once: FILE.
+// Usage: fuzz_<name> [ITERATIONS [SEED]], or fuzz_<name> FILE to run a single input.
 
 namespace {
 
-// Changes `input` in one of the ways in which bytes go wrong: flipped, cut,
-// repeated, overwritten by extreme numbers, spliced with another seed.
+// Applies one to four random mutations to `input`: flipping a bit, replacing, erasing or
+// duplicating bytes, writing extreme values, or splicing with another seed.
 std::string Mutate(std::string input, const std::vector<std::string>& seeds,
                    vectron::Random* random) {
   const int change_count = 1 + static_cast<int>(random->Below(4));

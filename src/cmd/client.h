@@ -11,8 +11,8 @@
 
 namespace vectron::cmd {
 
-// A connection of its own to a server's public gRPC interface (channels to the
-// same address share nothing), for one thread. Connects at the first call.
+// A dedicated connection to a server's public gRPC interface; clients of the same address share
+// nothing. Connects on the first call. Not thread-safe.
 class Client {
  public:
   // `server` is HOST:PORT.
@@ -21,7 +21,7 @@ class Client {
   v1::Vectron::Stub& stub() { return *stub_; }
   const std::shared_ptr<grpc::Channel>& channel() const { return channel_; }
 
-  // UNAVAILABLE, naming the address, unless the server accepts within `timeout`.
+  // Returns UNAVAILABLE, naming the address, if no connection is established within `timeout`.
   Status WaitConnected(std::chrono::milliseconds timeout);
 
  private:
@@ -30,7 +30,7 @@ class Client {
   const std::unique_ptr<v1::Vectron::Stub> stub_;
 };
 
-// Gives up the call `timeout` from now.
+// Sets the call's deadline to `timeout` from now.
 void SetTimeout(grpc::ClientContext* context, std::chrono::milliseconds timeout);
 
 }  // namespace vectron::cmd

@@ -27,7 +27,7 @@ StatusOr<uint64_t> ParseInteger(std::string_view text, uint64_t low, uint64_t hi
   return value;
 }
 
-// Bytes, or with one of the suffixes KiB, MiB, GiB.
+// Parses a byte count with an optional KiB, MiB or GiB suffix.
 StatusOr<uint64_t> ParseBytes(std::string_view text, uint64_t low, uint64_t high) {
   int shift = 0;
   for (const auto& [suffix, bits] :
@@ -57,7 +57,7 @@ std::string ShowBytes(uint64_t bytes) {
   return std::to_string(bytes);
 }
 
-// Parts of a list, without the spaces around them.
+// Splits a comma-separated list and trims the whitespace around each element.
 std::vector<std::string> SplitCommas(std::string_view text) {
   const auto is_space = [](char c) { return c == ' ' || c == '\t'; };
   std::vector<std::string> parts;
@@ -497,12 +497,12 @@ EnvironmentSettings ReadEnvironment(const StringMap<std::string>& environment) {
 
 namespace {
 
-// Where other processes reach this one's internal interface.
+// The address at which other nodes reach this node's internal interface.
 const ListenAddress& InternalAddressOf(const ServeConfig& config) {
   return config.advertise.port != 0 ? config.advertise : config.internal_listen;
 }
 
-// Whoever listens on all of a machine's addresses is at none of them for the others.
+// Rejects a wildcard as the advertised address, because other nodes cannot connect to it.
 Status CheckAdvertised(const ServeConfig& config) {
   if (!config.internal_is_wanted) return OkStatus();
   const ListenAddress& address = InternalAddressOf(config);
@@ -513,7 +513,7 @@ Status CheckAdvertised(const ServeConfig& config) {
       address.ToString()));
 }
 
-// What each setting by itself cannot tell.
+// Validates the constraints that involve more than one setting.
 Status CheckTogether(ServeConfig* config) {
   std::vector<std::string>& peers = config->peers;
   std::sort(peers.begin(), peers.end());
@@ -524,7 +524,7 @@ Status CheckTogether(ServeConfig* config) {
     return InvalidArgument("--peers founds a cluster, --join joins one: give one of them");
   }
   const std::string self = InternalAddressOf(*config).ToString();
-  // Pods share one command line: those added after the founders join them.
+  // Pods share one command line, so a node that is not an initial member treats --peers as --join.
   if (!peers.empty() && !std::binary_search(peers.begin(), peers.end(), self)) {
     const bool is_stateful = config->roles.placement || config->roles.worker;
     if (is_stateful && !config->internal_is_wanted && config->advertise.port == 0) {

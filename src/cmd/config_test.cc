@@ -15,7 +15,7 @@ std::string MessageOf(const Status& status) { return std::string(status.message(
 
 class ConfigFileTest : public ::testing::Test {
  protected:
-  // What reading a file with this text says, with the file's name left out.
+  // Returns the error for a configuration file containing `text`, without the file name.
   std::string ErrorOf(const std::string& text) {
     const auto values = ReadConfigFile(Write(text));
     return values.ok() ? "accepted" : MessageOf(values.status()).substr(path_.size() + 1);

@@ -33,8 +33,8 @@ Status SystemError(const std::string& path, std::string_view what, int error) {
   return MakeError(Reason::kUnavailable, message);
 }
 
-// Takes the lock or says who has it. The file stays when the process ends: its
-// lock, not its presence, is what counts.
+// Locks `dir`, or returns an error that names the holder. The LOCK file outlives the process; only
+// the flock on it matters.
 StatusOr<int> TakeLock(const std::string& dir) {
   const std::string path = dir + "/LOCK";
   const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
@@ -51,8 +51,8 @@ StatusOr<int> TakeLock(const std::string& dir) {
                     "another directory with --data-dir",
                     dir, pid.empty() ? "unknown" : pid));
   }
-  // Written first and cut then, so that a full disk is asked for no new block. It only
-  // informs: without room for it the lock counts all the same.
+  // Write before truncating, so that a full disk does not have to allocate a new block. The pid is
+  // informational: the lock is valid even if there is no space to write it.
   const std::string pid = fmt::format("{}\n", getpid());
   const bool written = pwrite(fd, pid.data(), pid.size(), 0) >= 0;
   const bool is_full = !written && (errno == ENOSPC || errno == EDQUOT);
@@ -87,8 +87,8 @@ Status CheckFormat(const std::string& dir) {
   return OkStatus();
 }
 
-// Whether the directory holds nothing yet, apart from our lock and what a fresh
-// file system has. Somebody else's files are an error.
+// Whether the directory is empty apart from LOCK and lost+found. Unrelated files in a directory
+// without FORMAT are an error.
 StatusOr<bool> IsFresh(const std::string& dir) {
   std::error_code error;
   bool has_format = false;
@@ -103,7 +103,8 @@ StatusOr<bool> IsFresh(const std::string& dir) {
   }
   if (error) return SystemError(dir, "cannot list", error.value());
   if (has_format) return false;
-  // FORMAT is made before anything else; one such name may be anybody's.
+  // FORMAT is created first, so it must have been lost. A single familiar name could be a
+  // coincidence.
   if (ours.size() > 1) {
     std::sort(ours.begin(), ours.end());
     return Corruption(
@@ -117,8 +118,8 @@ StatusOr<bool> IsFresh(const std::string& dir) {
   return true;
 }
 
-// The raft log's first file is made before anything that it is the log of, and there is
-// always one from then on.
+// The first Raft log segment is created before any state machine's directory, and at least one
+// segment exists from then on.
 Status CheckLogExists(const DataDir& dir) {
   std::error_code error;
   for (fs::directory_iterator it(dir.raft_path(), error), end; !error && it != end;

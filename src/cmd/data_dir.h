@@ -7,23 +7,23 @@
 
 namespace vectron::cmd {
 
-// The directory that holds everything a process keeps:
+// A node's data directory, exclusively locked for the lifetime of this object. Layout:
 //
-//   LOCK        locked while a process uses the directory; holds its pid
-//   FORMAT      the version of all that is below
+//   LOCK        locked while a process uses the directory; contains its pid
+//   FORMAT      format version of the directory
 //   ERASE       present only while Erase is incomplete
-//   identity    which node of which cluster this is (cluster/identity.h)
-//   ports.json  pid and addresses of the process that runs (made anew each time)
-//   raft/       the log of all Raft groups
+//   identity    node id and cluster id (cluster/identity.h)
+//   ports.json  pid and addresses of the running process; rewritten at every start
+//   raft/       the log shared by all Raft groups
 //   placement/  the placement driver's state
-//   shards/     one directory a replica: its store and its index's checkpoints
+//   shards/     one directory per replica, with its store and index checkpoints
 //
 // Not thread-safe.
 class DataDir {
  public:
-  // Makes the directory if it is missing, and takes its lock, which lasts as long
-  // as the object. Errors: DataDirInUse (below), INCOMPATIBLE_FORMAT, CORRUPTION,
-  // INVALID_ARGUMENT when it holds something else than Vectron's data.
+  // Creates the directory if it is missing and locks it. Errors: one for which IsDataDirInUse is
+  // true, INCOMPATIBLE_FORMAT, CORRUPTION, or INVALID_ARGUMENT if the directory holds something
+  // other than Vectron data.
   static StatusOr<std::unique_ptr<DataDir>> Open(const std::string& path);
   ~DataDir();
   DataDir(const DataDir&) = delete;
@@ -47,7 +47,7 @@ class DataDir {
   const int lock_fd_;
 };
 
-// Whether `status` says that another process has the data directory.
+// Whether `status` reports that another process has locked the data directory.
 bool IsDataDirInUse(const Status& status);
 
 }  // namespace vectron::cmd

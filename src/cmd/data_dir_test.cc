@@ -63,7 +63,7 @@ TEST_F(DataDirTest, DoesNotTouchADirectoryOfSomebodyElse) {
 
 TEST_F(DataDirTest, AMissingFormatIsNamedWhereTheRestIsThere) {
   std::filesystem::create_directories(dir_ + "/raft");
-  EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kInvalidArgument);  // might be anybody's
+  EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kInvalidArgument);  // could be unrelated
   std::filesystem::create_directories(dir_ + "/shards");
   std::filesystem::create_directories(dir_ + "/placement");
   Write("ports.json", "{}");

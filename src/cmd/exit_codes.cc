@@ -22,7 +22,7 @@ ExitCode ExitCodeOf(const Status& status) {
     default:
       break;
   }
-  // An input file that is not there.
+  // A missing input file is a usage error.
   const bool no_file =
       status.code() == absl::StatusCode::kNotFound && ReasonOf(status) == Reason::kNone;
   return no_file ? kExitUsage : kExitFailure;

@@ -4,16 +4,16 @@
 
 namespace vectron::cmd {
 
-// What the process says to its caller. Documented in `vectron --help`.
+// Process exit codes, as documented in `vectron --help`.
 enum ExitCode : int {
   kExitOk = 0,
-  kExitFailure = 1,       // it ran, and something failed: the message says what
-  kExitUsage = 2,         // a flag, variable, configuration file or input file is wrong
-  kExitDataDirInUse = 3,  // another process has the data directory
-  kExitDataRefused = 4,   // the data are corrupt, or of another version
+  kExitFailure = 1,       // runtime failure
+  kExitUsage = 2,         // invalid flag, variable, configuration file or input file
+  kExitDataDirInUse = 3,  // another process has locked the data directory
+  kExitDataRefused = 4,   // the data is corrupt or has an incompatible format
 };
 
-// Of an error that ended the program.
+// Maps the program's final status to its exit code.
 ExitCode ExitCodeOf(const Status& status);
 
 // Prints "vectron: <message>" to stderr and returns ExitCodeOf(status).

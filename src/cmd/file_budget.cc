@@ -10,10 +10,10 @@
 namespace vectron::cmd {
 namespace {
 
-// The log's segments, listeners, event queues, and files written or read in passing.
+// Reserved for log segments, listeners, event queues and briefly opened files.
 constexpr uint64_t kProcessFiles = 64;
-// What a store has open at the least. RocksDB keeps ten of its share back for lock, manifest, log,
-// directories and outputs, and bounds the tables by the rest.
+// The minimum allowance of one store. RocksDB reserves ten descriptors for its lock, manifest, log,
+// directories and output files, and uses the rest for table files.
 constexpr uint64_t kStoreFilesMin = storage::OpenFileShares::kShareMin;
 constexpr uint64_t kShardsWanted = 4096;
 constexpr uint64_t kInterfaces = 2;

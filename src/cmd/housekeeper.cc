@@ -18,10 +18,11 @@ namespace {
 constexpr std::chrono::seconds kInterval{1};
 // Counting open files and free heap blocks is too slow for every round.
 constexpr uint64_t kRoundsPerSurvey = 5;
-// Less than this is not worth the system calls.
+// Trimming less free heap than this is not worth the system calls.
 constexpr size_t kTrimBytesMin = 64 << 20;
-// By so much there must be more of it than after the last time, or more of the process: what was
-// given back counts as free for ever, and what is used again since then is wanted.
+// Trim again only after free heap or resident memory has grown by this much. Free heap alone is not
+// a sufficient signal, because glibc keeps counting released pages as free, even though they may
+// since have been touched again.
 constexpr size_t kGrowthBytesMin = 16 << 20;
 
 prometheus::Gauge& AddGauge(MetricsRegistry* metrics, const std::string& name,
@@ -41,7 +42,7 @@ double ResidentBytes() {
 double OpenFiles() {
   DIR* dir = opendir("/proc/self/fd");
   if (dir == nullptr) return 0;
-  int count = -3;  // ".", "..", and the one that lists them
+  int count = -3;  // exclude ".", ".." and the descriptor of `dir`
   while (readdir(dir) != nullptr) ++count;
   closedir(dir);
   return count;
@@ -148,11 +149,11 @@ void SetUpProcess() {
   }
   std::signal(SIGPIPE, SIG_IGN);
 #if defined(__GLIBC__)
-  // Memory moves between threads (a request is read on one, applied on another), so
-  // arenas of their own would each keep what the others gave them.
+  // Memory moves between threads (a request is read on one and applied on another), so per-thread
+  // arenas would each accumulate free blocks.
   mallopt(M_ARENA_MAX, std::max(2, UsableCores()));
-  // Fixed: glibc otherwise raises it to the largest block that was freed, and batches
-  // of vectors then fragment the heap.
+  // Pin the mmap threshold. Otherwise glibc raises it to the largest freed block, and vector
+  // batches then fragment the heap.
   mallopt(M_MMAP_THRESHOLD, 1 << 20);
   mallopt(M_TRIM_THRESHOLD, 16 << 20);
 #endif

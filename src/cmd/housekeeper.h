@@ -11,13 +11,12 @@
 
 namespace vectron::cmd {
 
-// Looks after the process as such, every few seconds on a thread of its own: keeps
-// the metrics vectron_process_* (memory, CPU time, open files), and gives memory that
-// the allocator holds for nobody back to the system. A bulk load leaves hundreds of
-// megabytes of it, which would count as the database's for good.
+// Runs process-wide maintenance on its own thread: updates the vectron_process_* metrics (memory,
+// CPU time, open files) and returns free heap memory to the operating system. A bulk load leaves
+// hundreds of megabytes of free heap, which would otherwise stay resident indefinitely.
 class Housekeeper {
  public:
-  // None is owned; all outlive it.
+  // The arguments are not owned and must outlive this object.
   Housekeeper(const Clock* clock, const MemoryLimit* memory, MetricsRegistry* metrics);
   ~Housekeeper();
   Housekeeper(const Housekeeper&) = delete;
@@ -38,18 +37,18 @@ class Housekeeper {
   prometheus::Counter& cpu_seconds_;
   prometheus::Gauge& open_files_;
   prometheus::Gauge& uptime_seconds_;
-  // When the heap was trimmed last, or the least since.
+  // The values at the last heap trim, or the minimum observed since.
   size_t trimmed_free_bytes_ = 0;
   double trimmed_resident_bytes_ = 0;
   Mutex mutex_;
   CondVar wake_;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  Thread thread_;  // last: it uses the others
+  Thread thread_;  // declared last because it uses the other members
 };
 
-// Settings of the process, to be made before any other thread exists: as many open
-// files as the system allows, no death by SIGPIPE, an allocator that neither keeps an
-// arena for every thread nor holds on to large blocks.
+// Applies process-wide settings: raises the open file limit to the maximum, ignores SIGPIPE, limits
+// the number of malloc arenas and makes malloc release large blocks. Must be called before any
+// other thread starts.
 void SetUpProcess();
 
 }  // namespace vectron::cmd

@@ -7,8 +7,8 @@
 
 namespace vectron::cmd {
 
-// Builds one indented JSON object, its members in the order of the calls. Used
-// for what the command line prints. Not thread-safe.
+// Builds one indented JSON object for command-line output. Members appear in call order. Not
+// thread-safe.
 class JsonWriter {
  public:
   JsonWriter() { Open('{'); }
@@ -25,12 +25,12 @@ class JsonWriter {
 
   void BeginObject(std::string_view key);
   void BeginArray(std::string_view key);
-  // An object as the next element of an array.
+  // Begins an object as the next element of the current array.
   void BeginElement();
-  // Ends what was begun last.
+  // Closes the innermost object or array.
   void End();
 
-  // Ends the outermost object and returns the text, with a new line at its end.
+  // Closes the outermost object and returns the text, terminated by a newline.
   std::string Finish();
 
  private:
@@ -40,7 +40,7 @@ class JsonWriter {
 
   std::string text_;
   std::vector<char> open_;  // the closing bracket of each level
-  bool first_ = true;       // nothing in the innermost level yet
+  bool first_ = true;       // whether the innermost level is still empty
 };
 
 }  // namespace vectron::cmd

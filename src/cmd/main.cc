@@ -1,5 +1,4 @@
-// vectron: the one binary. `vectron serve` is the database, the other commands are
-// its clients and tools.
+// The vectron binary. `vectron serve` runs the database; the other commands are clients and tools.
 
 #include <fmt/format.h>
 
@@ -22,8 +21,8 @@ void AddVersionCommand(CLI::App* app) {
   version->callback([json] { fmt::print("{}", *json ? VersionJson() : VersionText()); });
 }
 
-// What is wrong with the names of commands that the arguments begin with; empty: nothing. The
-// parser would only say that a command is missing.
+// Returns an error message if the leading arguments name an unknown subcommand, or an empty string.
+// CLI11 would only report that a subcommand is required.
 std::string UnknownCommand(const CLI::App& app, int argc, char** argv) {
   const CLI::App* level = &app;
   for (int i = 1; i < argc && argv[i][0] != '-'; ++i) {

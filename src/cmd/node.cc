@@ -31,13 +31,13 @@
 namespace vectron::cmd {
 namespace {
 
-// Elections of placement, and starts of all its members at once, take less.
+// Longer than a placement election or a simultaneous restart of all placement members.
 constexpr std::chrono::seconds kPlacementPatience{10};
 constexpr std::chrono::seconds kProbeTimeout{1};
 constexpr std::chrono::milliseconds kDiscoveryPeriod{250};
 constexpr std::chrono::seconds kPlacementTimeout{2};
 
-// Each cache, and each queue of requests or entries, gets at most this part of the memory limit.
+// Each cache, and each queue of requests or entries, gets at most 1/N of the memory limit.
 constexpr uint64_t kCacheDivisor = 16;
 constexpr uint64_t kQueueDivisor = 32;
 constexpr uint64_t kRequestMemoryDivisor = 8;
@@ -101,14 +101,14 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
   return options;
 }
 
-// An error that time or other processes can mend.
+// Whether the error may go away with time or through the action of other nodes.
 bool MayPass(const Status& status) {
   const Reason reason = ReasonOf(status);
   return !status.ok() && reason != Reason::kCorruption && reason != Reason::kIncompatibleFormat &&
          reason != Reason::kInvalidArgument;
 }
 
-// HOST:PORT for clients. A wildcard is no destination: the advertised host replaces it.
+// The HOST:PORT to publish to clients. A wildcard host is replaced by the advertised host.
 std::string ClientAddress(const std::string& bound, const ServeConfig& config) {
   StatusOr<ListenAddress> address = ParseListenAddress(bound);
   if (!address.ok() || !address->is_wildcard()) return bound;
@@ -125,7 +125,7 @@ StatusOr<rpc::ClusterMapPtr> FetchMap(rpc::PlacementApi* placement) {
 }  // namespace
 
 bool IsStatelessGateway(const ServeConfig& config) {
-  // A gateway that is a founder, or is registered already, remains a node of the catalog.
+  // A gateway that is an initial member or is already registered remains a node in the catalog.
   return !config.roles.placement && !config.roles.worker && !config.join.empty() &&
          !HasIdentity(config.data_dir);
 }
@@ -276,7 +276,7 @@ Status Node::Tend() {
   generation_->Tend();
   network_->PersistAddresses().IgnoreError();  // retried by the next call
   const rpc::ClusterMapPtr map = view_->Map();
-  // A cluster of one has placement here.
+  // A single-node cluster needs no cached map, because placement is local.
   const bool is_news =
       map != nullptr && (last_map_ == nullptr || map->version != last_map_->version);
   if (is_news && map->nodes.size() > 1) {
@@ -293,10 +293,10 @@ Status Node::Started() {
   Status status = is_stateless_ ? FetchMap(network_->placement()).status() : worker_->Settled();
   if (!is_stateless_ && MayPass(status)) {
     ResumeIfAlone();
-    // Why it waits, where that is known.
+    // Report the more specific cause if it is known.
     const std::string trouble = view_->PlacementTrouble();
     if (!trouble.empty()) status = MakeError(Reason::kUnavailable, trouble);
-    // The others may all be at other addresses than before.
+    // All peers may have changed their addresses since the last run.
     for (const Peer& peer : enrolment_->FindPeers(identity_, network_->directory()))
       network_->Relocate(peer);
   }
@@ -464,7 +464,7 @@ void Node::Stop(std::chrono::milliseconds grace) {
   stopped_ = true;
   const Deadline deadline = SystemClock().Now() + grace;
   {
-    // Both at once: one after the other, they could take the time twice.
+    // Stop both servers concurrently; in sequence they could take twice the grace period.
     Thread grpc_stop("grpc-stop", ThreadPriority::kNormal, [this, grace] {
       if (grpc_server_ != nullptr) grpc_server_->Shutdown(grace);
     });

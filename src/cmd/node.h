@@ -48,63 +48,66 @@ class PlacementSeat;
 // no internal port, and the catalog never learns of it (ADR 47).
 bool IsStatelessGateway(const ServeConfig& config);
 
-// One process of the database, whatever its roles: owns them and their order.
+// One server process. Owns the components of all roles and starts and stops them in this order:
 //
-//   Listen:  gRPC, REST, the internal interface; whoever asks is told that the node is starting
-//   Enrol:   until it is known which node of which cluster this is (cluster/enrolment.h)
-//   Open:    Raft host, placement if it has a member here, worker
-//   Serve:   once Started: the gateway, which answers from then on
-//   Stop:    the interfaces, then the others, each waiting for what it has under way
+// 1. Listen opens the gRPC, REST and internal ports. Clients get a "starting" error.
+// 2. `Enrol` bootstraps or joins a cluster to obtain a node id (cluster/cluster_joiner.h).
+// 3. Open starts the Raft host, the local placement member (if any) and the worker.
+// 4. Serve starts the gateway, after `Started` has succeeded.
+// 5. Stop closes the ports, then stops each component, waiting for its in-flight work.
 //
-// Not thread-safe: one thread starts, watches and stops it.
+// Not thread-safe: one thread starts, monitors and stops the node.
 class Node {
  public:
-  // Opens the interfaces. `dir` outlives the node; it may be null for a stateless gateway.
-  // UNAVAILABLE, naming the address that is taken; CORRUPTION, INCOMPATIBLE_FORMAT for what the
-  // directory says of itself.
+  // Opens the listening ports. `dir` must outlive the node; it may be null for a stateless gateway.
+  // Returns UNAVAILABLE, naming the address, if a port is in use, and CORRUPTION or
+  // INCOMPATIBLE_FORMAT if the directory's identity cannot be loaded.
   static StatusOr<std::unique_ptr<Node>> Listen(const ServeConfig& config, const DataDir* dir);
 
-  // Stops as if killed, unless Stop was called: nothing is flushed.
+  // Unless Stop was called, this is equivalent to a crash: nothing is flushed.
   ~Node();
   Node(const Node&) = delete;
   Node& operator=(const Node&) = delete;
 
-  // To be called until it is OK. UNAVAILABLE says what the process waits for, to those who ask as
-  // well; other errors are final.
+  // Call repeatedly until it returns OK. UNAVAILABLE describes what the node is waiting for, and is
+  // also reported to clients. Other errors are fatal.
   Status Enrol();
 
-  // Opens the data and begins to run the groups. CORRUPTION (what and where), INCOMPATIBLE_FORMAT.
+  // Opens the data and starts the Raft groups. Errors: CORRUPTION (with the location),
+  // INCOMPATIBLE_FORMAT.
   Status Open();
 
-  // After Open. OK once the shards serve again as far as this process can bring that about
-  // (Worker::Settled); else what is missing, which those who ask are told as well.
+  // Call repeatedly after Open. Returns OK once this node has done its part to bring its shards
+  // back into service (Worker::Settled). Otherwise the error describes what is missing, and is also
+  // reported to clients.
   Status Started();
 
-  // After Started has failed: whether the node was removed from the cluster and holds no replica.
+  // Whether the node was removed from the cluster and holds no replicas. Call after `Started` has
+  // failed.
   bool IsDecommissioned();
 
-  // Once started: answers requests from now on.
+  // Starts serving requests. Call after `Started` has succeeded.
   void Serve();
 
-  // To be called every second or so while it serves. INVALID_ARGUMENT: the cluster has no place for
-  // this process any more, and says why.
+  // Call about once per second while serving. Returns INVALID_ARGUMENT, with the reason, if the
+  // cluster no longer accepts this node.
   Status Tend();
 
   // Re-evaluates and publishes readiness; returns why the node is not ready. Blocks for a few
   // seconds at most, when peers do not respond.
   Status UpdateReadiness();
 
-  // Reports not ready and asks HTTP clients to reconnect, but goes on serving until Stop.
+  // Reports not ready and asks HTTP clients to reconnect, but keeps serving until Stop.
   void AnnounceShutdown();
 
-  // HOST:PORT, with the ports that were taken.
+  // HOST:PORT, with the ports that were actually bound.
   std::string http_address() const;
   std::string grpc_address() const;
-  std::string internal_address() const;  // empty: other processes cannot reach this one
+  std::string internal_address() const;  // empty if there is no internal listener
   const Identity& identity() const { return identity_; }
 
-  // Takes no new requests, lets those under way finish for `grace`, makes everything
-  // durable so that the next start is quick. Idempotent.
+  // Stops accepting requests, gives in-flight ones `grace` to finish, and flushes all state so that
+  // the next start is fast. Idempotent.
   void Stop(std::chrono::milliseconds grace);
 
  private:
@@ -112,9 +115,10 @@ class Node {
 
   Status ListenAll();
   rpc::NodeInfo Self() const;
-  // Goes on by what was known last, if placement has not answered for long.
+  // Starts the shards from the cached cluster map if placement has been unreachable for too long.
   void ResumeIfAlone();
-  // Greets --discovery, a few times per second at most. The handshake exchanges known addresses.
+  // Sends a hello to each --discovery address, at most a few times per second. The handshake
+  // exchanges known addresses.
   void DiscoverPeers();
   std::vector<Status> ProbeReplicas(const std::vector<ReadinessChecker::Probe>& probes);
   void PublishReadiness(StatusOr<std::string> readiness);
@@ -128,14 +132,14 @@ class Node {
   const std::shared_ptr<RequestMemoryPool> request_memory_ =
       std::make_shared<RequestMemoryPool>(config_.limits.total_request_memory_bytes_max);
   Identity identity_;
-  // In the order of their making; destroyed in the opposite one, so that what
-  // answers a call outlives what waits for the answer.
+  // Declared in construction order and destroyed in reverse, so that a callee outlives the callers
+  // that wait for its responses.
   const std::unique_ptr<MetricsRegistry> metrics_;
   const std::unique_ptr<Housekeeper> housekeeper_;
   std::unique_ptr<PeerNetwork> network_;
   std::unique_ptr<Enrolment> enrolment_;
   std::unique_ptr<GenerationFile> generation_;
-  rpc::ClusterMapPtr last_map_;  // on disk; null: none
+  rpc::ClusterMapPtr last_map_;  // the map saved on disk, or null
   TimePoint opened_;
   TimePoint next_discovery_;
   std::unique_ptr<consensus::Host> host_;
@@ -143,7 +147,7 @@ class Node {
   std::unique_ptr<PlacementSeat> placement_;
   std::unique_ptr<worker::Worker> worker_;
   std::unique_ptr<gateway::Gateway> gateway_;
-  const std::unique_ptr<gateway::StartingGateway> front_;  // what the interfaces ask
+  const std::unique_ptr<gateway::StartingGateway> front_;  // called by REST and gRPC
   std::unique_ptr<ReadinessChecker> readiness_checker_;
   prometheus::Gauge& ready_gauge_;
   mutable Mutex mutex_;

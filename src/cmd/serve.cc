@@ -23,7 +23,7 @@
 namespace vectron::cmd {
 namespace {
 
-// What the user gave on the command line.
+// The values given on the command line.
 struct ServeFlags {
   SettingValues values;
   std::string config_path;
@@ -61,8 +61,8 @@ StatusOr<ServeConfig> LoadConfig(const ServeFlags& flags) {
   return config;
 }
 
-// SIGTERM and SIGINT, taken in turn by the main thread. Made before any other thread
-// exists, so that these inherit the blocked signals and never see one.
+// Lets the main thread receive SIGTERM and SIGINT synchronously. Must be constructed before any
+// other thread starts, so that all threads inherit the blocked signal mask.
 class StopSignals {
  public:
   StopSignals() {
@@ -72,7 +72,7 @@ class StopSignals {
     pthread_sigmask(SIG_BLOCK, &set_, nullptr);
   }
 
-  // Waits for at most `timeout`. The signal, or 0.
+  // Waits up to `timeout` and returns the signal number, or 0 if none arrived.
   int Wait(std::chrono::milliseconds timeout) {
     timespec limit{};
     limit.tv_sec = timeout.count() / 1000;
@@ -81,7 +81,7 @@ class StopSignals {
     return signal > 0 ? signal : 0;
   }
 
-  // From now on a signal ends the process on the spot, with 128 + its number.
+  // Makes the next signal exit the process immediately with code 128 + the signal number.
   void EndAtNextOne() {
     for (int signal : {SIGTERM, SIGINT}) std::signal(signal, [](int s) { _exit(128 + s); });
     pthread_sigmask(SIG_UNBLOCK, &set_, nullptr);
@@ -120,7 +120,7 @@ void Announce(const Node& node, const DataDir* dir) {
   std::fflush(stdout);
 }
 
-// Until it is known which node of which cluster this is. True: it is; false: a signal came.
+// Waits until the node has a node id and a cluster id. Returns false if interrupted by a signal.
 StatusOr<bool> WaitEnrolled(Node* node, StopSignals* signals) {
   constexpr std::chrono::milliseconds kPoll{10};
   std::string said;
@@ -136,8 +136,7 @@ StatusOr<bool> WaitEnrolled(Node* node, StopSignals* signals) {
   }
 }
 
-// Until the shards serve again, as far as that is for this process to bring about. True: started;
-// false: a signal came.
+// Waits until Node::Started succeeds. Returns false if interrupted by a signal.
 StatusOr<bool> WaitStarted(Node* node, StopSignals* signals) {
   constexpr std::chrono::milliseconds kPoll{10};
   constexpr std::chrono::seconds kSayEvery{5};
@@ -147,7 +146,8 @@ StatusOr<bool> WaitStarted(Node* node, StopSignals* signals) {
     if (status.ok()) return true;
     const Reason reason = ReasonOf(status);
     if (reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat) return status;
-    // Placement refuses this worker for ever: parts of two data directories in one.
+    // Placement permanently rejects this node, for example because its data directory mixes files
+    // from two nodes.
     if (reason == Reason::kInvalidArgument) return Corruption(std::string(status.message()));
     if (SystemClock().Now() >= next_say) {
       VECTRON_LOG_INFO("still starting: {}", std::string(status.message()));
@@ -157,7 +157,7 @@ StatusOr<bool> WaitStarted(Node* node, StopSignals* signals) {
   }
 }
 
-// Until a signal comes, or the cluster has no place for the process any more.
+// Runs until a signal arrives, and returns it. Fails if the cluster no longer accepts this node.
 StatusOr<int> WaitStopped(Node* node, const DataDir* dir, StopSignals* signals) {
   constexpr std::chrono::milliseconds kReadyPeriod{1000};
   constexpr std::chrono::milliseconds kUnreadyPeriod{200};
@@ -166,7 +166,7 @@ StatusOr<int> WaitStopped(Node* node, const DataDir* dir, StopSignals* signals) 
   TimePoint next_log;
   for (;;) {
     const Status status = node->Tend();
-    if (!status.ok()) return Corruption(std::string(status.message()));  // as at the start
+    if (!status.ok()) return Corruption(std::string(status.message()));  // as in WaitStarted
     const Status ready = node->UpdateReadiness();
     if (ready.ok() && !std::exchange(is_announced, true)) Announce(*node, dir);
     if (!ready.ok() && SystemClock().Now() >= next_log) {
@@ -178,7 +178,7 @@ StatusOr<int> WaitStopped(Node* node, const DataDir* dir, StopSignals* signals) 
   }
 }
 
-// A process that is in no cluster, and is not to get into one, is all of it.
+// A standalone node is the entire cluster, so it needs every role.
 Status CheckRoles(const ServeConfig& config) {
   if (config.roles == rpc::Roles() || !config.peers.empty() || !config.join.empty() ||
       HasIdentity(config.data_dir)) {
@@ -204,7 +204,7 @@ StatusOr<StartedNode> StartNode(const ServeConfig& config, DataDir* dir, StopSig
     VECTRON_ASSIGN_OR_RETURN(const bool enrolled, WaitEnrolled(node.get(), signals));
     if (!enrolled) return StartedNode{std::move(node), true};
     VECTRON_RETURN_IF_ERROR(node->Open());
-    if (!ports.ok()) ports = write_ports();  // that made some room
+    if (!ports.ok()) ports = write_ports();  // Open may have freed disk space
     if (!ports.ok()) VECTRON_LOG_WARN("{}", std::string(ports.message()));
     const StatusOr<bool> started = WaitStarted(node.get(), signals);
     if (started.ok()) return StartedNode{std::move(node), !*started};
@@ -217,7 +217,7 @@ StatusOr<StartedNode> StartNode(const ServeConfig& config, DataDir* dir, StopSig
   }
 }
 
-// Runs until a signal ends it.
+// Runs the node until it is stopped by a signal.
 Status Serve(const ServeConfig& config) {
   VECTRON_RETURN_IF_ERROR(CheckRoles(config));
   SetUpProcess();
@@ -280,7 +280,7 @@ void AddServeCommand(CLI::App* app, int* exit_code) {
         [flags, name](const std::vector<std::string>& values) { flags->values[name] = values; },
         std::string(setting.help));
     option->type_name(std::string(setting.value_name))->expected(1);
-    // A flag given again replaces what a script gave before it.
+    // For a single-valued flag the last occurrence wins, so users can override a wrapper script.
     setting.repeatable ? option->take_all() : option->take_last();
     if (std::string shown = setting.show(defaults); !shown.empty()) option->default_str(shown);
   }

@@ -6,8 +6,8 @@ class App;
 
 namespace vectron::cmd {
 
-// Adds `vectron serve` to `app`; when it is chosen, it runs until a signal ends
-// it and leaves its exit code in `exit_code`.
+// Adds `vectron serve` to `app`. When selected, it runs until stopped by a signal and stores its
+// result in `exit_code`.
 void AddServeCommand(CLI::App* app, int* exit_code);
 
 }  // namespace vectron::cmd

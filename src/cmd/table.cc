@@ -10,7 +10,7 @@
 namespace vectron::cmd {
 namespace {
 
-// In columns of a terminal: as fmt counts them when it fills a field up.
+// The display width in terminal columns, derived from the padding that fmt adds.
 size_t WidthOf(const std::string& cell) {
   const size_t filled_bytes = fmt::formatted_size("{:<{}}", cell, cell.size());
   return 2 * cell.size() - filled_bytes;

@@ -5,13 +5,13 @@
 
 namespace vectron::cmd {
 
-// Text in columns for a terminal, each as wide as its widest cell; cells of numbers
-// and sizes are put to the right. Not thread-safe.
+// Formats rows as aligned columns for a terminal. Cells that start with a digit are right-aligned.
+// Not thread-safe.
 class Table {
  public:
   explicit Table(std::vector<std::string> header) { rows_.push_back(std::move(header)); }
 
-  // As many cells as the header has.
+  // `cells` must have the same size as the header.
   void Add(std::vector<std::string> cells);
 
   std::string Render() const;
@@ -20,7 +20,7 @@ class Table {
   std::vector<std::vector<std::string>> rows_;
 };
 
-// "1.5 GiB".
+// Formats a size, for example "1.5 GiB".
 std::string HumanBytes(double bytes);
 
 }  // namespace vectron::cmd

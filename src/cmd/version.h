@@ -5,17 +5,17 @@
 
 namespace vectron::cmd {
 
-// "0.1.0".
+// The release version, for example "0.1.0".
 std::string_view Version();
-// The source's git revision, with "-dirty" when it was changed; "unknown" when
-// built outside of a git checkout.
+// The git revision, with "-dirty" if there were local changes, or "unknown" if built outside a git
+// checkout.
 std::string_view Revision();
 // Compiler and build type.
 std::string_view BuildDescription();
-// The widest vector instructions of this processor that our kernels have.
+// The widest SIMD instruction set that both this CPU and the distance kernels support.
 std::string_view CpuInstructions();
 
-// `vectron version`: several lines, or a JSON object.
+// The output of `vectron version`, as text or as a JSON object.
 std::string VersionText();
 std::string VersionJson();
 

@@ -7,8 +7,9 @@
 
 namespace vectron::cmd {
 
-// `text` in the form in which browsers name where a page comes from: "https://app.example:8443",
-// lower case, without the scheme's own port. INVALID_ARGUMENT if it is no such thing.
+// Converts `text` to the form that browsers send in the Origin header: lower case and without the
+// scheme's default port, for example "https://app.example:8443". Returns INVALID_ARGUMENT if `text`
+// is not an origin.
 StatusOr<std::string> NormalizeWebOrigin(std::string_view text);
 
 }  // namespace vectron::cmd

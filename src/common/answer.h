@@ -9,9 +9,9 @@
 
 namespace vectron {
 
-// A callback that cannot be forgotten: one that is destroyed before it was called
-// answers SHUTTING_DOWN. So whatever holds it (a timer, a queue, another callback) may
-// simply be dropped. Not thread-safe.
+// Owns a Callback and guarantees that it is invoked. If the Responder is destroyed before it has
+// been called, it responds with SHUTTING_DOWN, so its holder (a timer, a queue or another callback)
+// can safely be dropped. Not thread-safe.
 template <typename T>
 class Answer {
  public:
@@ -23,10 +23,10 @@ class Answer {
   Answer(const Answer&) = delete;
   Answer& operator=(const Answer&) = delete;
 
-  // False once it has answered.
+  // Returns true until the callback has been invoked.
   bool pending() const { return static_cast<bool>(done_); }
 
-  // Once.
+  // Invokes the callback. Must be called at most once.
   void operator()(absl::StatusOr<T> result) { std::exchange(done_, nullptr)(std::move(result)); }
 
  private:

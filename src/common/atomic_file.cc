@@ -21,7 +21,7 @@ namespace {
 static_assert(std::endian::native == std::endian::little);
 
 constexpr size_t kMagicBytes = 8;
-// Magic, u32 format, u32 zero, u64 length, u64 XXH3 of format, length and payload.
+// Header layout: magic, u32 format, u32 zero, u64 length, u64 XXH3 of format, length and payload.
 constexpr size_t kHeaderBytes = kMagicBytes + 24;
 
 Status ErrnoStatus(std::string_view what, const std::string& path, int error) {
@@ -72,7 +72,7 @@ std::string ParentOf(const std::string& path) {
 }
 
 uint64_t Checksum(uint32_t format, std::string_view payload) {
-  // The length is part of the hash; the format seeds it.
+  // XXH3 already covers the length. Using the format as the seed covers that too.
   return XXH3_64bits_withSeed(payload.data(), payload.size(), format);
 }
 
@@ -162,8 +162,8 @@ StatusOr<std::string_view> UnwrapChecked(std::string_view magic, uint32_t format
 
 Status MakeDirectories(const std::string& path) {
   std::filesystem::path dir(path);
-  if (!dir.has_filename()) dir = dir.parent_path();  // a slash at the end names no entry
-  // From the last upwards, as far as they are missing, and the parent that is there.
+  if (!dir.has_filename()) dir = dir.parent_path();  // Strip a trailing slash.
+  // Collect the ancestors, innermost first, up to and including the first that exists.
   std::vector<std::string> parents = {ParentOf(dir.string())};
   std::error_code error;
   while (!std::filesystem::exists(parents.back(), error)) {
@@ -172,7 +172,7 @@ Status MakeDirectories(const std::string& path) {
   if (!std::filesystem::create_directories(dir, error) && error) {
     return ErrnoStatus("cannot make directory", path, error.value());
   }
-  // An entry lasts once the directory that holds it was synced.
+  // A directory entry is durable only after its parent directory is synced.
   for (const std::string& parent : parents) VECTRON_RETURN_IF_ERROR(SyncDirectory(parent));
   return OkStatus();
 }

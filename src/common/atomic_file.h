@@ -9,24 +9,26 @@
 
 namespace vectron {
 
-// Small files that hold one value, replaced as a whole: after a crash the old or
-// the new content is there, never a part. Errors: DISK_FULL, INTERNAL (naming the path).
+// Helpers for small files that are replaced atomically: after a crash, a file has either its old or
+// its new content. I/O errors are DISK_FULL or INTERNAL, and include the path.
 
-// Writes a file beside `path`, syncs it, renames it to `path`, syncs the directory.
+// Writes and fsyncs a temporary file next to `path`, renames it to `path`, and fsyncs the
+// directory.
 Status WriteFileAtomically(const std::string& path, std::string_view content);
 
-// nullopt if there is no such file.
+// Returns nullopt if the file does not exist.
 StatusOr<std::optional<std::string>> ReadWholeFile(const std::string& path);
 
-// `payload` behind a header: `magic` (8 bytes, says what it is), the format's version,
-// length and checksum. The inverse checks all of it: CORRUPTION, INCOMPATIBLE_FORMAT
-// (both naming `path`).
+// WrapWithChecksum prefixes `payload` with a header that holds `magic` (8 bytes identifying the
+// file type), the format version, the length and a checksum. UnwrapChecked verifies the header and
+// returns the payload, or fails with CORRUPTION or INCOMPATIBLE_FORMAT. `path` is used in error
+// messages.
 std::string WrapWithChecksum(std::string_view magic, uint32_t format, std::string_view payload);
 StatusOr<std::string_view> UnwrapChecked(std::string_view magic, uint32_t format,
                                          std::string_view file, const std::string& path);
 
-// Makes the directory and its missing parents, and syncs each one's parent: they are all
-// there after a loss of power.
+// Creates the directory and its missing parents, and fsyncs the parent of each so that they survive
+// a power loss.
 Status MakeDirectories(const std::string& path);
 
 }  // namespace vectron

@@ -14,8 +14,8 @@ constexpr size_t kSmallRequestBytes = 256 << 10;
 
 Budget::Budget(Options options) : options_(std::move(options)) {
   if (options_.pool == nullptr) return;
-  // A request that could never fit the pool must not be told to retry. The other half is for its
-  // parts on the worker of the same process.
+  // A request that could never fit in the pool must fail with a non-retryable error. The other half
+  // of the pool is left for its subrequests to the worker in the same process.
   options_.memory_bytes_max = std::min(options_.memory_bytes_max, options_.pool->bytes_max_ / 2);
 }
 

@@ -13,9 +13,9 @@
 
 namespace vectron {
 
-// Prices in work units. A unit stands for roughly a nanosecond, but is counted and never measured.
-// Whether a write fits its budget depends on these prices and on where apply charges them, so
-// changing either requires a new shard command format.
+// Costs in work units. A unit corresponds to roughly one nanosecond, but is counted, never
+// measured. Whether a write fits its budget depends on these costs and on where apply charges them,
+// so changing either requires a new shard command format.
 namespace work {
 inline constexpr uint64_t kStep = 8;        // visit a JSON value or a polygon edge
 inline constexpr uint64_t kLookup = 64;     // test a value, or look up or insert a key
@@ -40,9 +40,10 @@ class RequestMemoryPool {
   std::atomic<size_t> used_bytes_{0};
 };
 
-// What one request may use. Work accumulates; memory is held by MemoryCharge objects and returned
-// when they are destroyed. Without a deadline, a cancellation flag and a pool, the outcome depends
-// only on the sequence of charges, as apply requires. Thread-safe.
+// The resource limits and usage of one request. Work accumulates; memory is held by MemoryCharge
+// objects and returned when they are destroyed. Without a deadline, a cancellation flag and a pool,
+// the outcome depends only on the sequence of charges, as deterministic apply requires.
+// Thread-safe.
 class Budget {
  public:
   struct Options {
@@ -77,12 +78,12 @@ class Budget {
   std::atomic<size_t> memory_bytes_{0};
 };
 
-// Makes a budget the one that this thread charges, so that inner loops need no parameter for it.
-// Scopes nest and the innermost counts; a null budget is unlimited.
+// Sets the budget that the current thread charges, so that inner loops need no budget parameter.
+// Scopes nest, and only the innermost is charged. A null budget is unlimited.
 //
 // Once ChargeWork has returned false, it keeps doing so, and code may stop with an incomplete
-// result. Whoever opens a scope must therefore call CheckBudget before using what was computed in
-// it, and must not build state that outlives the request inside it.
+// result. The creator of a scope must therefore call CheckBudget before using anything computed in
+// the scope, and must not build state there that outlives the request.
 class BudgetScope {
  public:
   explicit BudgetScope(Budget* budget);
@@ -108,8 +109,8 @@ class BudgetScope {
   Status status_;
 };
 
-// Charges this thread's budget, if it has one. False: the request must stop, and CheckBudget
-// returns the reason. Cheap enough for inner loops.
+// Charges this thread's budget, if it has one. Returns false if the request must stop; CheckBudget
+// then returns the reason. Cheap enough for inner loops.
 inline bool ChargeWork(uint64_t units) {
   BudgetScope* const scope = BudgetScope::current_;
   if (scope == nullptr) return true;
@@ -117,7 +118,7 @@ inline bool ChargeWork(uint64_t units) {
   return scope->unflushed_work_ < BudgetScope::kWorkPerCheck ? scope->status_.ok() : scope->Flush();
 }
 
-// Budget::Check of this thread's budget; OK if it has none.
+// Calls Budget::Check on this thread's budget. Returns OK if there is none.
 Status CheckBudget();
 
 // ChargeWork for callers that return a Status.

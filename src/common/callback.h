@@ -5,8 +5,8 @@
 
 namespace vectron {
 
-// How asynchronous calls answer: invoked exactly once, from any thread, possibly
-// before the call that took it returns. It must not block.
+// The completion callback of an asynchronous call. It is invoked exactly once, on any thread,
+// possibly before the call returns. It must not block.
 template <typename T>
 using Callback = absl::AnyInvocable<void(absl::StatusOr<T>)>;
 

@@ -1,12 +1,11 @@
 #pragma once
 
-// Assertions that stay on in release builds. They state what our own code must
-// guarantee (invariants, arguments from inside the program); bytes from outside
-// never reach one, they are answered with a Status.
+// Assertions that stay enabled in release builds. Use them for invariants and for arguments from
+// our own code. Invalid external input must produce a Status and never reach an assertion.
 
 namespace vectron::internal {
 
-// Prints the failed condition with its place to stderr and aborts.
+// Prints the failed condition and its source location to stderr, then aborts.
 [[noreturn]] void CheckFailed(const char* condition, const char* file, int line);
 
 }  // namespace vectron::internal

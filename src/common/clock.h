@@ -8,28 +8,28 @@ namespace vectron {
 using Duration = std::chrono::nanoseconds;
 // Monotonic; comparable only within one process.
 using TimePoint = std::chrono::time_point<std::chrono::steady_clock, Duration>;
-// The moment after which nobody waits for the answer any more.
+// The time after which the caller no longer waits for a response.
 using Deadline = TimePoint;
 
 inline constexpr Deadline kNoDeadline = Deadline::max();
 
-// Where time comes from. Everything that needs time is given a Clock, so that
-// the same code runs under a virtual one. Thread-safe.
+// A source of time. Code that needs the time takes a Clock, so that tests can inject a virtual one.
+// Thread-safe.
 class Clock {
  public:
   virtual ~Clock() = default;
 
   virtual TimePoint Now() const = 0;
-  // Milliseconds since the Unix epoch; may jump. For timestamps that people or
-  // other processes read, never for timeouts.
+  // Returns milliseconds since the Unix epoch. The value may jump, so use it only for timestamps
+  // read by people or other processes, never for timeouts.
   virtual int64_t WallTimeMs() const = 0;
 };
 
-// The machine's clock; lives as long as the process.
+// Returns the real clock, which is valid for the lifetime of the process.
 const Clock& SystemClock();
 
-// Returns once SystemClock() has reached `time`. For programs that pace
-// themselves; servers wait on what they wait for.
+// Blocks until SystemClock() reaches `time`. Intended for tools that pace themselves; server code
+// should wait for an event instead.
 void SleepUntil(TimePoint time);
 
 }  // namespace vectron

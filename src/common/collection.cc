@@ -9,10 +9,10 @@
 namespace vectron {
 namespace {
 
-// Where the first character of `text` (UTF-8) is that would break or reorder the line it is
-// shown in: a control character (up to U+001F, U+007F to U+009F), a separator of lines or a
-// mark of text direction (U+061C, U+200E, U+200F, U+2028 to U+202E, U+2066 to U+2069). Its size if
-// there is none.
+// Returns the byte offset of the first character in UTF-8 `text` that would break or reorder a
+// displayed line, or text.size() if there is none. These are control characters (U+0000 to U+001F,
+// U+007F to U+009F), line separators and text direction marks (U+061C, U+200E, U+200F, U+2028 to
+// U+202E, U+2066 to U+2069).
 size_t FindUnshowable(std::string_view text) {
   const auto byte = [&](size_t i) {
     return i < text.size() ? static_cast<unsigned char>(text[i]) : 0u;
@@ -31,8 +31,8 @@ size_t FindUnshowable(std::string_view text) {
   return text.size();
 }
 
-// Names stand in URLs, in messages and in tables, and in no path of a file. They are compared
-// byte by byte: two ways to write an accented letter are two names. `what` begins the message.
+// Names appear in URLs, messages and tables, but never in file paths. They are compared bytewise,
+// without Unicode normalization. `what` is the subject of the error message.
 Status ValidateName(std::string_view what, std::string_view name) {
   if (name.empty()) return InvalidArgument(fmt::format("{} must not be empty", what));
   if (name.size() > kCollectionNameBytesMax) {

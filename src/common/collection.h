@@ -11,60 +11,59 @@
 namespace vectron {
 
 enum class Metric : uint8_t {
-  kL2 = 1,         // score: Euclidean distance, smaller is nearer
-  kCosine = 2,     // score: cosine similarity, larger is nearer
-  kDot = 3,        // score: inner product, larger is nearer
-  kManhattan = 4,  // score: sum of absolute differences, smaller is nearer
+  kL2 = 1,         // Euclidean distance; a lower score is better.
+  kCosine = 2,     // Cosine similarity; a higher score is better.
+  kDot = 3,        // Inner product; a higher score is better.
+  kManhattan = 4,  // Sum of absolute differences; a lower score is better.
 };
 inline constexpr Metric kMetrics[] = {Metric::kL2, Metric::kCosine, Metric::kDot,
                                       Metric::kManhattan};
 
-// Whether a score of `a` is better than one of `b`: the order of every answer. Equal
-// scores are ordered by the ids.
+// Returns whether score `a` ranks before score `b`. All search results use this order, with ties
+// broken by point id.
 constexpr bool IsBetterScore(Metric metric, float a, float b) {
   return metric == Metric::kL2 || metric == Metric::kManhattan ? a < b : a > b;
 }
 
 enum class Quantization : uint8_t {
-  kNone = 1,  // the graph is walked on 32-bit floats
-  kSq8 = 2,   // walked on 8-bit codes, the best reranked exactly
+  kNone = 1,  // Graph search uses 32-bit floats.
+  kSq8 = 2,   // Graph search uses 8-bit codes, followed by exact rescoring.
 };
 
 std::string_view MetricName(Metric metric);             // "l2", "cosine", "dot", "manhattan"
 std::string_view QuantizationName(Quantization value);  // "none", "sq8"
-// nullopt-like: INVALID_ARGUMENT that names the accepted values.
+// These fail with INVALID_ARGUMENT, listing the accepted values, if `name` is unknown.
 StatusOr<Metric> MetricFromName(std::string_view name);
 StatusOr<Quantization> QuantizationFromName(std::string_view name);
 
 struct HnswConfig {
-  uint32_t m = 16;  // links a node above layer 0; 2m at layer 0
+  uint32_t m = 16;  // Maximum neighbors per node above layer 0; layer 0 allows 2m.
   uint32_t ef_construction = 200;
-  uint32_t ef_search = 100;  // default of searches that name none
+  uint32_t ef_search = 100;  // Default for searches that do not specify ef.
 
   bool operator==(const HnswConfig&) const = default;
 };
 
 enum class VectorKind : uint8_t {
-  kDense = 1,   // as many values as the dimension
-  kSparse = 2,  // values at some of 2^32 indices, compared by inner product, and found exactly
-  // One dense vector or more a point, as of the words of a text: for each of a query's vectors, the
-  // similarity to the nearest of the point's counts, and these are summed up. Found exactly, by
-  // looking at all.
+  kDense = 1,   // Exactly `dimension` values.
+  kSparse = 2,  // Values at a subset of 2^32 indices. Searched exactly, by inner product.
+  // One or more dense vectors per point, such as token embeddings. The score is MaxSim: the sum,
+  // over the query's vectors, of the similarity to the point's nearest vector. Searched exactly, by
+  // a full scan.
   kMulti = 3,
 };
 
 struct VectorConfig {
-  std::string name;        // "" is the unnamed default vector, which is dense
-  uint32_t dimension = 0;  // of a sparse one: 0
+  std::string name;        // Empty for the default vector, which is dense.
+  uint32_t dimension = 0;  // 0 for sparse vectors.
   Metric metric = Metric::kL2;
   Quantization quantization = Quantization::kSq8;
   HnswConfig hnsw;
   VectorKind kind = VectorKind::kDense;
-  // Of a sparse one: a query's value counts more the fewer points have its index (inverse document
-  // frequency).
+  // Sparse vectors only. Weights each query value by the inverse document frequency of its index.
   bool weighs_by_idf = false;
-  // Of a dense one: its values are mapped from a file, and not kept in memory. (Of kMulti, nothing
-  // comes of it.)
+  // Dense vectors only. Keeps the values in a memory-mapped file instead of in memory. Not
+  // supported for kMulti.
   bool on_disk = false;
 
   bool is_sparse() const { return kind == VectorKind::kSparse; }
@@ -72,12 +71,12 @@ struct VectorConfig {
   bool operator==(const VectorConfig&) const = default;
 };
 
-// What a user chooses when creating a collection.
+// The settings that a user specifies when creating a collection.
 struct CollectionConfig {
   std::string name;
   std::vector<VectorConfig> vectors;
-  uint32_t shard_count = 0;         // 0: as many as the cluster has workers
-  uint32_t replication_factor = 0;  // 0: 3 where the cluster has 3 workers or more, else 1
+  uint32_t shard_count = 0;         // 0 means one shard per worker.
+  uint32_t replication_factor = 0;  // 0 means 3 if the cluster has at least 3 workers, otherwise 1.
 
   bool operator==(const CollectionConfig&) const = default;
 };
@@ -88,21 +87,21 @@ inline constexpr size_t kVectorNamesMax = 16;
 inline constexpr uint32_t kShardCountMax = 1024;
 inline constexpr uint32_t kReplicationFactorMax = 7;
 
-// Names of collections and vectors: 1 to 255 bytes of UTF-8, without '/', '\', control
-// characters, line separators and marks of text direction, and neither "." nor "..".
+// Checks a collection or vector name. A valid name has 1 to 255 bytes of UTF-8, is not "." or "..",
+// and contains no '/', '\', control characters, line separators or text direction marks.
 Status ValidateCollectionName(std::string_view name);
 
-// The vectors of a collection: their number, names, dimensions, metrics and HNSW parameters.
+// Checks the number of vectors and their names, dimensions, metrics and HNSW parameters.
 Status ValidateVectorConfigs(const std::vector<VectorConfig>& vectors);
-// COLLECTION_NOT_FOUND.
+// Returns a COLLECTION_NOT_FOUND error.
 Status CollectionNotFound(std::string_view name);
 
-// Checks everything in `config` that can be checked without the cluster: name,
-// vector names, dimensions and metrics, HNSW parameters, counts. The error names the field.
+// Checks everything in `config` that does not depend on cluster state: the name, the vectors, and
+// the shard and replica counts. The error identifies the invalid field.
 Status ValidateCollectionConfig(const CollectionConfig& config);
 
-// A contiguous range of the 64-bit hash space, both ends included (so that the
-// whole space has a form).
+// A contiguous range of the 64-bit hash space. Both ends are inclusive, so that the whole space is
+// representable.
 struct HashRange {
   uint64_t first = 0;
   uint64_t last = ~uint64_t{0};
@@ -111,7 +110,7 @@ struct HashRange {
   bool operator==(const HashRange&) const = default;
 };
 
-// The whole space in `count` (>= 1) ranges of equal size, in order.
+// Splits the hash space into `count` (>= 1) ranges of equal size, in ascending order.
 std::vector<HashRange> SplitHashSpace(uint32_t count);
 
 }  // namespace vectron

@@ -13,7 +13,8 @@ TEST(CollectionTest, NamesMayHaveWhateverAUrlCanCarry) {
   for (const char* name :
        {"a.b_C-9", ".hidden", "...", "my docs", "a+b", "100%", "a:b?c#d&e=f", "\"<'*|~`{}[]>\"",
         "k\xc3\xa4se", "ka\xcc\x88se", "\xe6\x9d\xb1\xe4\xba\xac", "\xf0\x9f\x98\x80",
-        // Joined by U+200D; U+00A0, U+2027, U+202F, U+2065 and U+206A lie beside what is refused.
+        // An emoji joined by U+200D, then U+00A0, U+2027, U+202F, U+2065 and U+206A, which are
+        // adjacent to the rejected ranges.
         "\xf0\x9f\x91\xa9\xe2\x80\x8d\xf0\x9f\x94\xac", "\xc2\xa0", "\xe2\x80\xa7", "\xe2\x80\xaf",
         "\xe2\x81\xa5", "\xe2\x81\xaa"}) {
     EXPECT_TRUE(ValidateCollectionName(name).ok()) << name;

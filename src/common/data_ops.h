@@ -10,37 +10,40 @@
 #include "common/payload/path.h"
 #include "common/point.h"
 
-// The reads and writes that a shard understands, as plain values. The gateway
-// makes them, the worker checks them again, the shard carries them out.
+// Shard read and write operations, as plain value types. The gateway builds them, the worker
+// validates them again, and the shard executes them.
 
 namespace vectron {
 
-// Writes. Each is applied to one shard whole or not at all.
+// Write operations. Each is applied atomically within one shard.
 
 enum class UpdateMode : uint8_t {
   kUpsert = 1,
-  kInsertOnly = 2,  // points that are there stay as they are
-  kUpdateOnly = 3,  // points that are not there do not come to be
+  kInsertOnly = 2,  // Existing points are left unchanged.
+  kUpdateOnly = 3,  // Missing points are not created.
 };
 
-// Inserts or replaces. Where an id appears twice, the last one wins.
+// Inserts or replaces points. If an id appears twice, the last occurrence wins.
 struct UpsertPoints {
   std::vector<Point> points;
   UpdateMode mode = UpdateMode::kUpsert;
-  // Points that are there and do not pass it stay as they are: as SearchQuery::filter.
+  // A filter in the format of SearchQuery::filter. Existing points that do not match it are left
+  // unchanged.
   std::string condition = {};
 };
-// Ids that are not there are ignored.
+// Deletes points. Ids that do not exist are ignored.
 struct DeletePoints {
   std::vector<PointId> ids;
 };
-// The four below fail with POINT_NOT_FOUND, changing nothing, if an id is missing.
-// Merges the members of `payload` (a JSON object) into the points', or into the object that is at
-// a place in them; those that are null are removed from it.
+// The four payload operations below fail with POINT_NOT_FOUND, and change nothing, if an id does
+// not exist.
+//
+// SetPayload merges the members of `payload` (a JSON object) into each point's payload, or into the
+// nested object at the path `at`. A null member removes its key.
 struct SetPayload {
   std::vector<PointId> ids;
   std::string payload;
-  PayloadPath at = {};  // without "[]"
+  PayloadPath at = {};  // Empty for the top level.
 };
 struct OverwritePayload {
   std::vector<PointId> ids;
@@ -48,18 +51,20 @@ struct OverwritePayload {
 };
 struct DeletePayloadKeys {
   std::vector<PointId> ids;
-  std::vector<std::string> keys;        // top-level
-  std::vector<PayloadPath> paths = {};  // to others
+  std::vector<std::string> keys;        // Top-level keys.
+  std::vector<PayloadPath> paths = {};  // Paths of nested values.
 };
 struct ClearPayload {
   std::vector<PointId> ids;
 };
 
-// These two as well. The points get these vectors, and keep their others and their payloads (so
-// that `points` have none).
+// The two vector operations below also fail with POINT_NOT_FOUND if an id does not exist.
+//
+// UpdateVectors sets the given vectors and keeps each point's other vectors and its payload. The
+// entries of `points` must not have payloads.
 struct UpdateVectors {
   std::vector<Point> points;
-  std::string condition = {};  // as in UpsertPoints
+  std::string condition = {};  // See UpsertPoints::condition.
 };
 struct DeleteVectors {
   std::vector<PointId> ids;
@@ -68,20 +73,20 @@ struct DeleteVectors {
 
 inline constexpr size_t kIdSetChangeIdsMax = 1'000'000;
 
-// Changes a set of ids that is stored under a name, for filters to name it. Its ids need not be
-// those of points. Every shard has the part of each set that lies in its range.
+// Modifies a named, stored id set that filters can reference. The ids need not belong to existing
+// points. Each shard stores the part of the set that falls in its hash range.
 struct ChangeIdSet {
   enum class Kind : uint8_t {
-    kReplace = 1,  // or makes it
-    kAdd = 2,      // this one and the next fail if there is none
+    kReplace = 1,  // Replaces the set, or creates it.
+    kAdd = 2,      // kAdd and kRemove fail if the set does not exist.
     kRemove = 3,
-    kTake = 4,    // what `source` has; which is gone then; it must be there
-    kDelete = 5,  // there may be none
+    kTake = 4,    // Renames the set `source`, which must exist, to `name`.
+    kDelete = 5,  // Succeeds even if the set does not exist.
   };
   std::string name;
   Kind kind = Kind::kReplace;
-  std::vector<PointId> ids = {};  // of the first three, at most kIdSetChangeIdsMax
-  std::string source = {};        // of kTake
+  std::vector<PointId> ids = {};  // For kReplace, kAdd and kRemove. At most kIdSetChangeIdsMax.
+  std::string source = {};        // For kTake.
 };
 
 using WriteOp =
@@ -89,28 +94,29 @@ using WriteOp =
                  ClearPayload, UpdateVectors, DeleteVectors, ChangeIdSet>;
 
 struct WriteResult {
-  LogIndex index;  // of the log entry that did it
-  // Points inserted, replaced, deleted or altered. Of a set: ids that are in it now or no more; of
-  // its deletion, 1 if it was there.
+  LogIndex index;  // Index of the write's Raft log entry.
+  // Number of points inserted, replaced, deleted or modified. For an id set, the number of ids
+  // added or removed. For the deletion of an id set, 1 if it existed.
   uint64_t changed_count = 0;
 };
 
-// Identifies a write for exactly-once: a retry after a lost answer carries the
-// same session and sequence, and is applied once. `acked_below`: the session has
-// seen the outcomes of all sequences below and will never retry them.
+// Identifies a write for exactly-once application. A retry after a lost response carries the same
+// session and sequence, and is deduplicated. The session has received the outcomes of all sequences
+// below `acked_below` and will never retry them.
 struct WriteSession {
-  uint64_t session = 0;  // random, one a client process; 0: no session, no retry
+  uint64_t session = 0;  // Random, one per client process. 0 means no session and no retries.
   uint64_t sequence = 0;
   uint64_t acked_below = 0;
 };
 
-// Which parts of a point an answer carries besides its id.
+// The parts of a point that a response includes in addition to its id.
 struct Select {
   bool payload = false;
   bool vectors = false;
-  std::vector<std::string> vector_names;  // of `vectors`; empty: all
-  // Of `payload`: the only paths needed (see SelectPaths), or else those not needed. The response
-  // may have more, so front ends apply the client's exact selection.
+  std::vector<std::string> vector_names;  // Used if `vectors` is set. Empty selects all.
+  // Used if `payload` is set: either the only paths needed (see SelectPaths) or the paths not
+  // needed. The response may contain more, so front ends must still apply the client's exact
+  // selection.
   std::vector<PayloadPath> payload_include = {};
   std::vector<PayloadPath> payload_exclude = {};
 
@@ -118,86 +124,89 @@ struct Select {
   bool operator==(const Select&) const = default;
 };
 
-// What vectors are compared with.
+// A dense, sparse or multivector query that stored vectors are compared with.
 struct QueryVector {
   std::vector<float> values;
-  std::vector<uint32_t> indices = {};  // as in NamedVector
+  std::vector<uint32_t> indices = {};  // See NamedVector::indices.
 
   bool operator==(const QueryVector&) const = default;
 };
 
-// Scores made of the similarities s(v) to several vectors, the larger the better, whatever the
-// metric (for distances, s is the negated distance; under l2, its negated square).
+// Scores a point by its similarities s(v) to several example vectors. A higher score is better for
+// every metric. For distance metrics, s is the negated distance (the negated squared distance for
+// l2).
 struct ExampleScoring {
   enum class Kind : uint8_t {
-    // Of the example that is most similar: sigmoid(s) if it is a positive one, else -sigmoid(s).
+    // Uses the most similar example: sigmoid(s) if it is positive, otherwise -sigmoid(s).
     kBestScore = 1,
-    kSumScores = 2,  // of all positives, less that of all negatives
-    // How many pairs have their positive nearer than their negative, less the others, and then the
-    // similarity to the query's vector.
+    kSumScores = 2,  // The sum of s over the positives minus the sum over the negatives.
+    // Ranks first by the number of pairs whose positive is nearer than their negative, minus the
+    // number of other pairs, and then by the similarity to the query vector.
     kDiscover = 3,
-    // Of all pairs: x / (1 - x) with x = min(0, s(positive) - s(negative)), so that all that lie on
-    // the right side of
-    // each pair are equal.
+    // The sum over all pairs of x / (1 - x), where x = min(0, s(positive) - s(negative)). All
+    // points on the positive side of every pair have the same score.
     kContext = 4,
   };
   Kind kind = Kind::kBestScore;
   std::vector<QueryVector> positives;
-  std::vector<QueryVector> negatives;  // of kDiscover and kContext: those of the pairs, in order
+  // For kDiscover and kContext, paired with `positives` by position.
+  std::vector<QueryVector> negatives;
 };
 
 struct SearchQuery {
-  std::string vector_name;  // "" is the unnamed default vector
+  std::string vector_name;  // Empty for the default vector.
   std::vector<float> vector;
   uint32_t k = 10;
-  uint32_t ef = 0;  // 0: the collection's ef_search
+  uint32_t ef = 0;  // 0 uses the collection's ef_search.
   bool exact = false;
-  // Worse scores are left out: at most this for l2, at least this otherwise.
+  // Excludes hits with a worse score. An upper bound for distances, a lower bound for similarities.
   std::optional<float> score_threshold;
-  // The last hit of an earlier search for the same, by the score and id that it had: the answer
-  // goes on behind it. What has a score that is as good comes in the order of ids, so nothing is
-  // there twice, nor left out because of it.
+  // Pagination cursor: the score and id of the last hit of an earlier identical search. Results
+  // continue after that hit. Ties are ordered by id, so equal scores cause neither duplicates nor
+  // gaps.
   struct Hit {
     float score = 0;
     PointId id;
   };
   std::optional<Hit> after;
-  // Of the k, so many were shown before, as other searches found them: this one looks as far as
-  // these did, mostly, so that it finds the same. Not together with `after`.
+  // The number of the k hits that earlier pages already returned. The search tries to explore as
+  // far as those searches did, so that it finds the same hits. Cannot be combined with `after`.
   uint32_t offset = 0;
-  // Only points that pass are hits: the JSON of a filter (common/payload/filter.h), "" for none.
+  // A filter as JSON text (see common/payload/filter.h), or empty for none. Only matching points
+  // are returned.
   std::string filter = {};
-  std::vector<uint32_t> indices = {};  // of a sparse `vector`
-  // Scores by these, and not by nearness to `vector` alone.
+  std::vector<uint32_t> indices = {};  // Indices of `vector`, if it is sparse.
+  // If set, points are scored against these examples instead of only against `vector`.
   std::optional<ExampleScoring> examples = {};
-  bool explain = false;  // the answer says how it was found
+  bool explain = false;  // Requests a SearchExplanation in the response.
 };
 
-// How a shard went about a search.
+// Describes how a shard executed a search.
 struct SearchExplanation {
-  std::string plan;             // "scan", "walk" ...
-  uint64_t matching_count = 0;  // points that pass the filter
-  uint64_t compared_count = 0;  // vectors that the query was compared with
-  std::vector<std::pair<std::string, uint64_t>> phases_us;  // name and microseconds, in order
+  std::string plan;             // Plan name, such as "scan" or "hnsw".
+  uint64_t matching_count = 0;  // Number of points that match the filter.
+  uint64_t compared_count = 0;  // Number of vectors compared with the query.
+  // Name and duration of each phase, in order.
+  std::vector<std::pair<std::string, uint64_t>> phases_us;
 };
 
-// What points are ordered by: a number, or a time in microseconds since 1970 in UTC.
-// uint64_t is used for integers above INT64_MAX.
+// A sort key: a number, or a time in microseconds since the Unix epoch. uint64_t is used for
+// integers above INT64_MAX.
 using OrderValue = std::variant<int64_t, double, uint64_t>;
 
-// A stored point, as far as Select asked for it.
+// A stored point, restricted to the parts that Select requested.
 struct Record {
   PointId id;
-  uint64_t version = 0;  // log index of its last write
+  uint64_t version = 0;  // Log index of the point's last write.
   std::vector<NamedVector> vectors;
-  std::string payload;                         // "" for none
-  std::optional<OrderValue> order_value = {};  // of a scroll by a field
+  std::string payload;                         // Empty if there is none.
+  std::optional<OrderValue> order_value = {};  // Set by a scroll with `order_by`.
 };
 
 inline size_t ContentBytes(const NamedVector& vector) {
   return vector.values.size() * sizeof(float) + vector.indices.size() * sizeof(uint32_t);
 }
-// What Limits::response_bytes_max counts.
+// Returns the size that counts toward Limits::response_bytes_max.
 inline size_t ContentBytes(const Record& record) {
   size_t bytes = record.payload.size();
   for (const NamedVector& vector : record.vectors) bytes += ContentBytes(vector);
@@ -206,10 +215,10 @@ inline size_t ContentBytes(const Record& record) {
 
 struct ScoredRecord {
   Record record;
-  float score = 0;  // as users see it: see Metric
+  float score = 0;  // The user-visible score; see Metric.
 };
 
-// Approximate size in memory, as a request's budget is charged.
+// Returns the approximate size in memory, which is charged to the request's budget.
 inline size_t MemoryBytes(const Record& record) {
   return sizeof(ScoredRecord) + (record.id.is_number() ? 0 : record.id.text().size()) +
          record.vectors.size() * sizeof(NamedVector) + ContentBytes(record);
@@ -222,82 +231,83 @@ size_t MemoryBytes(const std::vector<T>& items) {
   return bytes;
 }
 
-// By the numbers and dates that a field has. A point that has several is there once for each, one
-// that has none is not.
+// Orders points by the numbers and datetimes in a payload field. A point appears once per value,
+// and not at all if it has no value.
 struct OrderBy {
   PayloadPath path;
   bool is_descending = false;
-  std::optional<OrderValue> start_from;  // inclusive
+  std::optional<OrderValue> start_from;  // Inclusive.
 };
 
-// One page of the ids' order. It ends early where its points have enough bytes.
+// Requests one page of points in id order. The page ends early if it reaches the byte limit.
 struct ScrollQuery {
-  std::optional<PointId> from;  // inclusive
+  std::optional<PointId> from;  // Inclusive.
   uint32_t limit = 10;
-  std::string filter = {};  // as in SearchQuery
-  // Instead of the ids' order, and without `from` and a next page: by a field, ties by id; or by a
-  // hash of this number and the id, which makes a random sample.
+  std::string filter = {};  // See SearchQuery::filter.
+  // Alternative orders, which support neither `from` nor a next page. `order_by` sorts by a field
+  // and breaks ties by id. `sample_seed` sorts by a hash of the seed and the id, which yields a
+  // random sample.
   std::optional<OrderBy> order_by = {};
   std::optional<uint64_t> sample_seed = {};
-  // Instead of points: the ids of the stored set with this name, without anything else.
+  // If not empty, returns only the ids of the stored id set with this name, instead of points.
   std::string id_set = {};
-  bool explain = false;  // as in SearchQuery
+  bool explain = false;  // See SearchQuery::explain.
 };
 
 struct ScrollPage {
   std::vector<Record> records;
-  std::optional<PointId> next;  // where the next page begins, if there is one
+  std::optional<PointId> next;  // The first id of the next page, if there is one.
   std::optional<SearchExplanation> explanation = {};
 };
 
-// How many points have what: the values of a field, or the indices of a sparse vector.
+// Aggregations count points per payload field value (a facet) or per sparse vector index.
 struct FieldTally {
-  PayloadPath path;     // to strings, whole numbers or booleans
-  uint32_t limit = 10;  // the most frequent values; 0: all
+  PayloadPath path;     // A field of strings, integers or booleans.
+  uint32_t limit = 10;  // Number of most frequent values to return. 0 returns all.
   // Count all spellings of a UUID under its canonical form. Set by the gateway.
   bool merges_uuids = false;
 };
 struct IndexTally {
   std::string vector_name;
-  std::vector<uint32_t> indices;  // ascending
+  std::vector<uint32_t> indices;  // In ascending order.
 };
-// How many ids stored sets have.
+// Counts the ids in stored id sets.
 struct IdSetTally {
-  std::string name;  // "": all of them
+  std::string name;  // Empty selects all sets.
 };
 struct TallyQuery {
   std::variant<FieldTally, IndexTally, IdSetTally> of;
-  std::string filter = {};  // as in SearchQuery; none of an IdSetTally
+  std::string filter = {};  // See SearchQuery::filter. Must be empty for an IdSetTally.
 };
 // uint64_t is used only for integers above INT64_MAX.
 using TallyValue = std::variant<std::string, int64_t, bool, uint64_t>;
 struct TallyResult {
-  // Points that pass the filter, and, of an IndexTally, have the vector.
+  // Number of points that match the filter and, for an IndexTally, have the vector.
   uint64_t point_count = 0;
-  // Most frequent first, ties by value; of an IndexTally, one for each of `indices`, in order; of
-  // an IdSetTally, by name.
+  // For a FieldTally, sorted by descending count and then by value. For an IndexTally, one entry
+  // per element of `indices`, in the same order. For an IdSetTally, sorted by set name.
   std::vector<std::pair<TallyValue, uint64_t>> counts;
 };
 
 enum class Consistency {
-  kLinearizable,  // sees every write acknowledged before the read began
-  kSession,       // sees at least what the session token names
-  kEventual,      // any replica, as it stands
+  kLinearizable,  // Sees every write acknowledged before the read began.
+  kSession,       // Sees at least the writes recorded in the session token.
+  kEventual,      // Reads the current state of any replica, which may be stale.
 };
 
-// What a client has seen: the highest log index of each shard.
+// The highest log index that a client has observed on each shard.
 struct SessionToken {
   std::vector<std::pair<ShardId, LogIndex>> seen;
 };
 
 struct ShardStats {
   uint64_t point_count = 0;
-  uint64_t linked_count = 0;   // vectors in the graph, over all named vectors
-  uint64_t pending_count = 0;  // vectors in the exactly searched tail
-  uint64_t index_bytes = 0;    // memory
-  uint64_t store_bytes = 0;    // on disk
+  uint64_t linked_count = 0;   // Vectors in the graph, summed over all named vectors.
+  uint64_t pending_count = 0;  // Unindexed vectors, which are searched by an exact scan.
+  uint64_t index_bytes = 0;    // In memory.
+  uint64_t store_bytes = 0;    // On disk.
   LogIndex applied;
-  uint64_t unindexed_count = 0;  // points whose payloads are yet to be read for payload indexes
+  uint64_t unindexed_count = 0;  // Points not yet added to the payload indexes.
 };
 
 }  // namespace vectron

@@ -7,9 +7,9 @@
 
 namespace vectron {
 
-// Runs `body` on a thread that is never joined. Only for system calls that can block for long and
-// cannot be cancelled, which must not delay shutdown. `body` owns everything it uses. Returns false
-// if no thread could be started.
+// Runs `body` on a detached thread. Use this only for system calls that may block for a long time,
+// cannot be cancelled, and must not delay shutdown. `body` must own everything it uses. Returns
+// false if the thread could not be started.
 [[nodiscard]] inline bool RunDetached(std::function<void()> body) {
   try {
     std::thread(std::move(body)).detach();

@@ -5,7 +5,7 @@
 namespace vectron {
 namespace {
 
-// "123 MiB", or bytes where that would say nothing.
+// Formats a size in MiB, or in bytes if it is below 1 MiB.
 std::string Show(uint64_t bytes) {
   if (bytes >= 1 << 20) return fmt::format("{} MiB", bytes >> 20);
   return fmt::format("{} bytes", bytes);

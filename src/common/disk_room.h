@@ -8,29 +8,30 @@
 
 namespace vectron {
 
-// What a change of the stored data needs room for.
+// Classifies a write by why it needs disk space.
 enum class RoomUse {
-  kGrowth,     // adds data
-  kRemoval,    // makes data fewer; what records it still takes some room
-  kEssential,  // a few bytes without which the process cannot come up or make room
+  kGrowth,     // Adds data.
+  kRemoval,    // Deletes data. Recording the deletion still takes some space.
+  kEssential,  // A few bytes that the process needs in order to start or to free space.
 };
 
-// Whether the file system that holds the data has room for a change, by two floors that
-// follow from one setting. Growth is refused below the reserve: what was taken before has
-// to be flushed, compacted and checkpointed in it. Removals go on down to a quarter of
-// it, so that a user can make room. Essential changes are never refused here.
+// Decides whether the data file system has enough free space for a write, using two thresholds
+// derived from the configured reserve. Growth is rejected below the reserve, which is kept for
+// flushing, compacting and checkpointing data that was already accepted. Removals are accepted down
+// to a quarter of the reserve, so that a user can free space. Essential writes are never rejected.
 // Thread-safe.
 class DiskRoom {
  public:
-  // `dir` is for messages. Without a reserve nothing is refused.
+  // `dir` is used in error messages. A reserve of 0 disables all checks.
   DiskRoom(uint64_t reserve_bytes, std::string dir)
       : reserve_bytes_(reserve_bytes), dir_(std::move(dir)) {}
 
-  // What the file system says now. Growth is taken again only once there is an eighth
-  // more than the reserve, lest it flaps. True if what is refused has changed.
+  // Records the current free space. To avoid flapping, growth resumes only when the free space
+  // exceeds the reserve by one eighth. Returns true if the set of rejected writes changed.
   bool Update(uint64_t free_bytes);
 
-  // DISK_FULL, saying what is refused, until when, and which setting it is.
+  // Returns DISK_FULL if such a write must be rejected. The message includes the free space needed
+  // to resume and the relevant flag.
   Status Check(RoomUse use) const;
   bool is_low() const { return is_low_.load(std::memory_order_relaxed); }
   uint64_t free_bytes() const { return free_bytes_.load(std::memory_order_relaxed); }

@@ -11,7 +11,7 @@ Reason Refused(const DiskRoom& room, RoomUse use) { return ReasonOf(room.Check(u
 
 TEST(DiskRoomTest, GrowthIsRefusedFirstThenRemovalsAndNeverWhatIsEssential) {
   DiskRoom room(512 * kMiB, "/data");
-  EXPECT_TRUE(room.Check(RoomUse::kGrowth).ok());  // nothing is known yet
+  EXPECT_TRUE(room.Check(RoomUse::kGrowth).ok());  // No measurement yet.
   EXPECT_FALSE(room.Update(512 * kMiB));
   EXPECT_TRUE(room.Check(RoomUse::kGrowth).ok());
 
@@ -30,7 +30,7 @@ TEST(DiskRoomTest, GrowthIsRefusedFirstThenRemovalsAndNeverWhatIsEssential) {
 TEST(DiskRoomTest, GrowthIsTakenAgainOnlyWithSomeRoomToSpare) {
   DiskRoom room(512 * kMiB, "/data");
   room.Update(0);
-  EXPECT_TRUE(room.Update(575 * kMiB));  // removals again
+  EXPECT_TRUE(room.Update(575 * kMiB));  // Removals resume.
   EXPECT_TRUE(room.is_low());
   EXPECT_EQ(Refused(room, RoomUse::kGrowth), Reason::kDiskFull);
   EXPECT_TRUE(room.Update(576 * kMiB));

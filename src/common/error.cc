@@ -67,7 +67,7 @@ const ReasonInfo& InfoOf(Reason reason) {
 }
 
 constexpr char kReasonUrl[] = "vectron/reason";
-// Payload urls of details are this prefix and the key.
+// A detail is stored as a status payload whose URL is this prefix followed by the key.
 constexpr std::string_view kDetailPrefix = "vectron/detail/";
 
 absl::string_view ToAbsl(std::string_view s) { return {s.data(), s.size()}; }

@@ -12,10 +12,9 @@
 
 #include "common/ids.h"
 
-// The one place where errors of our own kinds are built and read. An error is
-// an absl::Status whose code is the gRPC code it becomes, with a machine-readable
-// reason and key/value details attached; rpc/ and gateway/ map it onto the wire
-// (google.rpc.ErrorInfo; HTTP code and JSON body).
+// Builds and inspects Vectron's errors. An error is an absl::Status with the corresponding gRPC
+// code, a machine-readable reason and key/value details. rpc/ and gateway/ serialize it as
+// google.rpc.ErrorInfo, or as an HTTP code and a JSON body.
 
 namespace vectron {
 
@@ -24,75 +23,75 @@ using absl::Status;
 using absl::StatusOr;
 
 enum class Reason {
-  kNone = 0,         // a status without a reason
-  kInvalidArgument,  // the request is wrong by itself; repeating it is useless
-  kUnsupported,      // a field or route that is known, but not offered
+  kNone = 0,         // The status has no reason.
+  kInvalidArgument,  // The request is invalid. Retrying does not help.
+  kUnsupported,      // A field or route is recognized but not implemented.
   kCollectionNotFound,
   kCollectionExists,
   kPointNotFound,
-  kLimitExceeded,       // a named limit (dimension, batch, k, payload, body ...)
-  kNotLeader,           // details: "leader" = node id, where known
-  kStaleEpoch,          // the routing the request was sent by is outdated
-  kShardNotFound,       // this worker does not host the shard
-  kUnavailable,         // nobody can answer now; nothing was done
-  kOutcomeUnknown,      // a write may or may not have been, or still be, applied
-  kOutcomeForgotten,    // the same, for good: no retry will tell what became of it
-  kOverloaded,          // refused before anything was done; details: "retry_after_ms"
-  kDiskFull,            // refused before anything was done
-  kMemoryFull,          // a process is near its memory limit; nothing was done
-  kTooManyShards,       // the workers can take no further shards
-  kDeadlineExceeded,    // nothing was done (reads); writes use kOutcomeUnknown
-  kCancelled,           // the caller went away; nothing was done (reads)
-  kResponseTooLarge,    // the answer would have more bytes than are allowed; ask for less
-  kCorruption,          // stored data failed a check; says what and where
-  kIncompatibleFormat,  // stored data of another version
-  kStarting,            // not yet: the process replays its logs
+  kLimitExceeded,       // A limit (dimension, batch size, k, payload size, ...) was exceeded.
+  kNotLeader,           // The detail "leader" holds the leader's node id, if known.
+  kStaleEpoch,          // The request was routed with outdated metadata.
+  kShardNotFound,       // This worker does not host the shard.
+  kUnavailable,         // No node can serve the request now. It had no effect.
+  kOutcomeUnknown,      // A write may have been applied, or may still be applied.
+  kOutcomeForgotten,    // Like kOutcomeUnknown, but no retry can reveal the outcome.
+  kOverloaded,          // Rejected without effect. See the detail "retry_after_ms".
+  kDiskFull,            // Rejected without effect.
+  kMemoryFull,          // A node is near its memory limit. Rejected without effect.
+  kTooManyShards,       // The workers cannot host more shards.
+  kDeadlineExceeded,    // A read timed out. Writes use kOutcomeUnknown.
+  kCancelled,           // The client cancelled a read or disconnected.
+  kResponseTooLarge,    // The response would exceed the size limit.
+  kCorruption,          // Stored data failed a check. The message gives the location.
+  kIncompatibleFormat,  // Stored data has an unsupported format version.
+  kStarting,            // The node is still replaying its logs.
   kShuttingDown,
   kTooManyConnections,
-  // Of a request that was refused before it was understood.
-  kUnknownRoute,      // no such path or gRPC method
-  kMethodNotAllowed,  // the path takes other HTTP methods
+  // Protocol errors, reported before the request is parsed.
+  kUnknownRoute,      // Unknown HTTP path or gRPC method.
+  kMethodNotAllowed,  // The path does not support this HTTP method.
   kRequestTooLarge,
   kHeaderTooLarge,
-  kRequestTimeout,  // it came too slowly
+  kRequestTimeout,  // The client sent the request too slowly.
   kUnsupportedMediaType,
-  kExpectationFailed,  // an HTTP Expect other than 100-continue
+  kExpectationFailed,  // An HTTP Expect header other than 100-continue.
   kInternal,
 };
 
-// The reason's name on the wire, e.g. "COLLECTION_NOT_FOUND".
+// Returns the reason's name on the wire, such as "COLLECTION_NOT_FOUND".
 std::string_view ReasonName(Reason reason);
-// kNone for a name that is not one of ours.
+// Returns kNone if `name` is unknown.
 Reason ReasonFromName(std::string_view name);
 
-// The canonical code of a reason (e.g. kOverloaded is RESOURCE_EXHAUSTED).
+// Returns the canonical status code of a reason, such as RESOURCE_EXHAUSTED for kOverloaded.
 absl::StatusCode CodeOf(Reason reason);
 
 using ErrorDetails = std::vector<std::pair<std::string, std::string>>;
 
-// An error of `reason`'s canonical code.
+// Creates an error with the canonical status code of `reason`.
 Status MakeError(Reason reason, std::string_view message, const ErrorDetails& details = {});
 
-// kNone if `status` is OK or was not built by MakeError.
+// Returns kNone if `status` is OK or was not created by MakeError.
 Reason ReasonOf(const Status& status);
-// Empty if there are none.
+// Returns the key/value details of `status`, if any.
 ErrorDetails DetailsOf(const Status& status);
 
-// kOutcomeUnknown or kOutcomeForgotten.
+// Returns whether the reason is kOutcomeUnknown or kOutcomeForgotten.
 bool IsOutcomeUnknown(const Status& status);
 
-// `status` with `context` and ": " before its message; reason and details kept.
+// Prefixes the message of `status` with `context` and ": ". Preserves the reason and details.
 Status Annotate(const Status& status, std::string_view context);
 
-// Shorthands for what is common.
+// Shorthands for common errors.
 Status InvalidArgument(std::string_view message);
 Status Corruption(std::string_view message);
 Status Internal(std::string_view message);
 Status NotLeader(GroupId group, std::optional<NodeId> leader);
-// Empty unless `status` is kNotLeader and names the leader.
+// Returns the leader's node id if `status` is a kNotLeader error that includes it.
 std::optional<NodeId> LeaderHint(const Status& status);
 
-// 200 for OK, else what Qdrant's dialect and HTTP give for such an error.
+// Returns the HTTP status code for `status` (200 for OK), following Qdrant's conventions.
 int HttpCodeOf(const Status& status);
 
 }  // namespace vectron
@@ -106,7 +105,7 @@ int HttpCodeOf(const Status& status);
 #define VECTRON_CONCAT_INNER(a, b) a##b
 #define VECTRON_CONCAT(a, b) VECTRON_CONCAT_INNER(a, b)
 
-// VECTRON_ASSIGN_OR_RETURN(auto x, F()): x = *F(), or return F()'s error.
+// VECTRON_ASSIGN_OR_RETURN(auto x, F()) assigns *F() to x, or returns the error of F().
 #define VECTRON_ASSIGN_OR_RETURN(lhs, expression) \
   VECTRON_ASSIGN_OR_RETURN_IMPL(VECTRON_CONCAT(vectron_statusor_, __LINE__), lhs, expression)
 #define VECTRON_ASSIGN_OR_RETURN_IMPL(statusor, lhs, expression) \

@@ -48,7 +48,7 @@ bool FairExecutor::TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandone
   if (queue.size() >= options_.queue_count_max) return false;
   if (queue.empty()) waiting_.push_back(tenant);
   queue.push_back({std::move(task), std::move(is_abandoned)});
-  // Under the lock: once the task has run, its owner may destroy the executor.
+  // Notify under the lock, because the owner may destroy the executor once the task has run.
   if (NeedsThread()) wake_.NotifyOne();
   return true;
 }
@@ -56,7 +56,7 @@ bool FairExecutor::TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandone
 std::optional<Tenant> FairExecutor::NextTenant() const {
   if (waiting_.empty()) return std::nullopt;
   if (task_count_ + slot_count_ < options_.concurrency) return waiting_.front();
-  // Slots are held briefly, so waiting for one starves nobody.
+  // Slots are held only briefly, so waiting for one cannot starve a tenant.
   if (slot_count_ > 0) return std::nullopt;
   const int extra_left = options_.concurrency + options_.extra_thread_count_max - task_count_;
   for (const Tenant tenant : waiting_) {
@@ -144,7 +144,7 @@ void FairExecutor::Stop() {
   {
     MutexLock lock(mutex_);
     stopping_ = true;
-    threads.swap(threads_);  // with none listed, Run adds no spare
+    threads.swap(threads_);  // Run adds no spare thread once threads_ is empty.
     wake_.NotifyAll();
   }
   for (const auto& thread : threads) thread->Join();

@@ -19,11 +19,12 @@
 
 namespace vectron {
 
-// Whose work a task is: usually a collection's.
+// Identifies the owner of a task, usually a collection.
 using Tenant = uint64_t;
-// Placement, and all tasks of an executor that does not distinguish tenants.
+// The tenant for placement, and for all tasks of an executor that does not distinguish tenants.
 inline constexpr Tenant kSystemTenant = 0;
-// An odd number, so never kSystemTenant. Names that collide only share their turns.
+// Hashes a collection name to an odd number, so the result is never kSystemTenant. Collections
+// whose hashes collide merely share a queue.
 Tenant TenantOf(std::string_view collection);
 
 // A thread pool in which one tenant's long tasks cannot starve another tenant.
@@ -65,7 +66,7 @@ class FairExecutor {
 
     FairExecutor* executor_ = nullptr;
   };
-  // Empty if the executor is saturated or tasks are queued.
+  // Returns an empty Slot if the executor is saturated or tasks are queued.
   Slot TryEnter();
 
   // Returns false, leaving `task` with the caller, if the tenant's queue is full or the executor
@@ -92,7 +93,7 @@ class FairExecutor {
 
   void Leave();
   void Run();
-  // Blocks until a task may start. Null after Stop, when none is left.
+  // Blocks until a task may start. Returns null after Stop, once no tasks are left.
   Task Take(Tenant* tenant) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // The first waiting tenant that may start a task.
   std::optional<Tenant> NextTenant() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -106,8 +107,9 @@ class FairExecutor {
   mutable Mutex mutex_;
   CondVar wake_;
   std::map<Tenant, Lane> lanes_ ABSL_GUARDED_BY(mutex_);
-  std::deque<Tenant> waiting_ ABSL_GUARDED_BY(mutex_);  // those with queued tasks, next first
-  int task_count_ ABSL_GUARDED_BY(mutex_) = 0;          // running on the executor's threads
+  // Tenants with queued tasks, in serving order.
+  std::deque<Tenant> waiting_ ABSL_GUARDED_BY(mutex_);
+  int task_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Tasks running on the executor's threads.
   int slot_count_ ABSL_GUARDED_BY(mutex_) = 0;
   bool has_poller_ ABSL_GUARDED_BY(mutex_) = false;
   TimePoint next_poll_ ABSL_GUARDED_BY(mutex_);

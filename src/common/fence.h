@@ -17,7 +17,7 @@ struct CatalogStamp {
   bool via_alias = false;
 };
 
-// The oldest cluster map versions from which a shard accepts requests. Both only grow.
+// The oldest cluster map versions from which a shard accepts requests. Neither ever decreases.
 // Invariant: by_name <= by_alias.
 struct Fence {
   uint64_t by_name = 0;
@@ -40,8 +40,8 @@ struct Fence {
 // The requests that a metadata change invalidates. Each scope includes the previous one.
 enum class FenceScope : uint8_t { kNone = 0, kAliases = 1, kAll = 2 };
 
-// A shard's STALE_EPOCH for a request that its fence rejects. For a write this is final: no attempt
-// with that stamp has been or will be applied.
+// Returns the STALE_EPOCH error with which a shard rejects a fenced request. For a write this is
+// final: no attempt with that stamp has been or will be applied.
 inline Status Fenced() {
   return MakeError(Reason::kStaleEpoch, "the request was resolved with outdated metadata",
                    {{"fence", "rejected"}});
@@ -50,7 +50,8 @@ inline bool IsFenced(const Status& status) {
   return DetailsOf(status) == ErrorDetails{{"fence", "rejected"}};
 }
 
-// Placement's UNAVAILABLE for a change that it abandoned because a shard did not commit the fence.
+// Returns the UNAVAILABLE error with which placement abandons a change because a shard did not
+// commit the fence.
 inline Status FenceFailed(std::string_view message) {
   return MakeError(Reason::kUnavailable, message, {{"fence", "failed"}});
 }

@@ -7,8 +7,8 @@
 
 namespace vectron {
 
-// An integer that cannot be mistaken for another kind of integer. Conversion is
-// explicit in both directions; ids of one kind compare, hash and abseil-hash.
+// A strongly typed integer id. Conversion is explicit in both directions. Ids of the same type can
+// be compared, and hashed with std::hash or absl::Hash.
 template <typename Tag, typename Rep = uint64_t>
 class StrongId {
  public:
@@ -29,23 +29,22 @@ class StrongId {
   Rep value_ = 0;
 };
 
-// A process of the cluster, assigned by placement and kept in its data
-// directory. 0 is no node.
+// Identifies a node. Assigned by placement and stored in the node's data directory. 0 means none.
 using NodeId = StrongId<struct NodeIdTag>;
-// A data directory: random, made with it. 0 is none.
+// Identifies a data directory. Chosen at random when the directory is created. 0 means none.
 using StoreId = StrongId<struct StoreIdTag>;
-// A Raft group. 1 is placement's own; shards have the number of their ShardId.
+// Identifies a Raft group. Group 1 is placement; a shard's group id equals its ShardId.
 using GroupId = StrongId<struct GroupIdTag>;
-// A shard, allocated by placement, never reused. Values start above the group
-// ids that are reserved (see kFirstShardId).
+// Identifies a shard. Allocated by placement and never reused. Values start at kFirstShardId, above
+// the reserved group ids.
 using ShardId = StrongId<struct ShardIdTag>;
-// A member of a Raft group; never reused within its group. 0 is none.
+// Identifies a member of a Raft group. Never reused within the group. 0 means none.
 using ReplicaId = StrongId<struct ReplicaIdTag>;
-// A collection, allocated by placement, never reused: a collection that is
-// dropped and created again under its old name has a new id.
+// Identifies a collection. Allocated by placement and never reused, so a collection that is dropped
+// and recreated with the same name gets a new id.
 using CollectionId = StrongId<struct CollectionIdTag>;
 
-// Raft thesis, section 3.3 and 3.5.
+// See the Raft thesis, sections 3.3 and 3.5.
 using Term = StrongId<struct TermTag>;
 using LogIndex = StrongId<struct LogIndexTag>;
 
@@ -56,8 +55,8 @@ constexpr GroupId GroupOf(ShardId shard) { return GroupId(shard.value()); }
 
 constexpr LogIndex Next(LogIndex index) { return LogIndex(index.value() + 1); }
 
-// A shard's configuration, as in DESIGN "Data model": `version` grows when its
-// range changes, `conf_version` when its membership does.
+// The version of a shard's configuration. `version` increases when the hash range changes, and
+// `conf_version` when the membership changes.
 struct Epoch {
   uint64_t version = 0;
   uint64_t conf_version = 0;

@@ -15,15 +15,15 @@
 namespace vectron {
 namespace {
 
-// Bounds the scanner's recursion whatever the caller's limit is.
+// Bounds the scanner's recursion regardless of the caller's limit.
 constexpr size_t kDepthMax = 1'000;
 
-// A member of an object: its text from the key's quote to the value's last byte.
+// A member of an object. `text` spans from the key's opening quote to the end of the value.
 struct Member {
-  std::string key;  // unescaped
+  std::string key;  // Unescaped.
   std::string_view text;
 
-  // Only a null ends so: no other literal does, and a string ends with its quote.
+  // No other value can end in "null", because strings end with a quote.
   bool is_null() const { return text.ends_with("null"); }
 };
 
@@ -32,8 +32,8 @@ Status CheckUtf8(std::string_view text) {
   return InvalidArgument("not valid UTF-8");
 }
 
-// Walks the object `text`, which must be all there is, and hands every member to
-// `visit`(raw key, member's text).
+// Scans `text`, which must contain exactly one object, and calls visit(raw key, member text) for
+// each member.
 template <typename Visit>
 Status WalkMembers(std::string_view text, JsonScanner* walker, Visit visit) {
   JsonScanner& scanner = *walker;
@@ -59,7 +59,7 @@ Status WalkMembers(std::string_view text, JsonScanner* walker, Visit visit) {
   return scanner.AtEnd() ? OkStatus() : scanner.Error("more text after the object");
 }
 
-// The same; an error names the path to its place.
+// Like WalkMembers, but prefixes an error with the JSON path at which it occurred.
 template <typename Visit>
 Status ForEachMember(std::string_view text, size_t depth_max, Visit visit) {
   JsonScanner scanner(text, depth_max);
@@ -92,7 +92,8 @@ std::string Join(const std::vector<Member>& members) {
   return out;
 }
 
-// The members of `base` whose key is in `keys`, or those whose key is not.
+// Keeps the members of `base` whose key is in `keys` if `keep` is true, and all others if it is
+// false.
 StatusOr<std::string> FilterMembers(std::string_view base, const std::vector<std::string>& keys,
                                     bool keep) {
   VECTRON_ASSIGN_OR_RETURN(std::vector<Member> members, Members(base));
@@ -131,11 +132,11 @@ StatusOr<std::string> MergeJsonObjects(std::string_view base, std::string_view p
   VECTRON_ASSIGN_OR_RETURN(std::vector<Member> changes, Members(patch));
   if (null_member == NullMember::kRemoves) {
     for (Member& change : changes) {
-      if (change.is_null()) change.text = {};  // dropped below, with what it replaces
+      if (change.is_null()) change.text = {};  // Erased below, along with the member it replaces.
     }
   }
-  // The last of members with the same key is the one that counts, in `base` too: a
-  // change must not leave another one of its key behind.
+  // The last occurrence of a key wins. Duplicates in `base` are collapsed too, so that no stale
+  // duplicate of a changed key remains.
   StringMap<size_t> places;
   std::vector<Member> merged;
   merged.reserve(members.size() + changes.size());
@@ -164,7 +165,7 @@ StatusOr<std::string> KeepJsonKeys(std::string_view base, const std::vector<std:
 void AppendJsonString(std::string_view text, std::string* out) {
   constexpr std::string_view kHex = "0123456789abcdef";
   out->push_back('"');
-  size_t plain = 0;  // where the bytes begin that go out as they are
+  size_t plain = 0;  // Start of the current run of bytes that need no escaping.
   for (size_t i = 0; i < text.size(); ++i) {
     const auto c = static_cast<unsigned char>(text[i]);
     if (c >= 0x20 && c != '"' && c != '\\') continue;

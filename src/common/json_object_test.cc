@@ -113,7 +113,7 @@ TEST(JsonObjectTest, ANullOfAPatchRemovesItsKeyAndOthersStay) {
             R"({"a":1,"c":{"e":null},"f":[null]})");
   EXPECT_EQ(*MergeJsonObjects("", R"({"a":null})"), "{}");
   EXPECT_EQ(*MergeJsonObjects(R"({"a":1,"a":2})", R"({"a":null})"), "{}");
-  // The last of equal keys counts here as well.
+  // The last duplicate key also wins for nulls.
   EXPECT_EQ(*MergeJsonObjects(R"({"a":1})", R"({"a":null,"a":3})"), R"({"a":3})");
   EXPECT_EQ(*MergeJsonObjects(R"({"a":1})", R"({"a":3,"a":null})"), "{}");
   EXPECT_EQ(*MergeJsonObjects(R"({"a":1})", R"({"a":null,"b":null})", NullMember::kSets),
@@ -171,8 +171,8 @@ TEST(JsonObjectTest, NumbersReadBackExactly) {
   EXPECT_EQ(text, "0.1 0.1 -1");
 }
 
-// Every prefix of a valid object is refused and none is read past its end: the text
-// is copied to the end of a heap block, where the address sanitizer watches.
+// Each prefix is copied into an exactly sized heap block, so that AddressSanitizer detects any read
+// past its end.
 TEST(JsonObjectTest, RefusesEveryTruncation) {
   const std::string text =
       R"({"a":[1.5e3,true,null,{"b":"\u00e9\ud83d\ude00 0123456789"}],"c":{"d":-7}})";

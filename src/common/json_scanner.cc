@@ -14,9 +14,8 @@ namespace {
 
 bool IsDigit(char c) { return c >= '0' && c <= '9'; }
 
-// Bytes of a string literal that need no look: neither '"' nor '\' nor a control
-// character. Eight at a time (the classic "has a byte less than n" trick; see
-// Hacker's Delight, section 6-1).
+// Returns whether none of the eight bytes is '"', '\' or a control character. Uses the "has a byte
+// less than n" trick (Hacker's Delight, section 6-1).
 bool AllPlain(uint64_t word) {
   constexpr uint64_t kOnes = 0x0101010101010101u;
   constexpr uint64_t kHighs = 0x8080808080808080u;
@@ -85,7 +84,7 @@ Status JsonScanner::TakeString(std::string_view* raw) {
       if (!AllPlain(word)) break;
       position_ += 8;
     }
-    // At most eight plain bytes come before what stopped the loop above.
+    // Finish bytewise. At most eight plain bytes precede whatever ended the loop above.
     while (position_ != end_ && *position_ != '"' && *position_ != '\\' &&
            static_cast<unsigned char>(*position_) >= 0x20) {
       ++position_;
@@ -155,7 +154,7 @@ Status JsonScanner::SkipNumber() {
   if (may_overflow) {
     double value = 0;
     const auto result = absl::from_chars(start, position_, value);
-    // Underflow gives (nearly) zero with the same error code, and is fine.
+    // Underflow reports the same error code with a value near zero, and is accepted.
     if (result.ec == std::errc::result_out_of_range && std::abs(value) > 1) {
       position_ = start;
       return Error("a number too large for a double");
@@ -271,7 +270,7 @@ std::string JsonPathTo(std::string_view text, size_t offset) {
         break;
     }
   }
-  // Deep enough to find the place.
+  // Truncate long paths. This length is enough to locate the error.
   constexpr size_t kShownMax = 64;
   std::string path;
   for (const Level& level : levels) {

@@ -8,14 +8,13 @@
 
 namespace vectron {
 
-// Walks JSON text once, checking the whole grammar of RFC 8259 and nothing of its
-// meaning: values are never converted, so a number of any length stays as it is.
-// (simdjson would read numbers into 64 bits and refuses those that do not fit.) The
-// caller has made sure that the text is UTF-8. For one use by one thread; keeps no
-// memory of its own.
+// A single-pass JSON scanner that validates the full RFC 8259 grammar without converting values, so
+// numbers of any length are preserved. (simdjson rejects numbers that do not fit in 64 bits.) The
+// caller must have validated the text as UTF-8. Single use, not thread-safe, and does not own the
+// text.
 //
-// Stricter than the grammar in two things, because no client could read them back:
-// an escaped surrogate must have its partner, and a number must be finite as a double.
+// The scanner is stricter than the grammar in two cases that clients could not read back: escaped
+// surrogates must be paired, and numbers must be finite as a double.
 class JsonScanner {
  public:
   JsonScanner(std::string_view text, size_t depth_max);
@@ -29,21 +28,21 @@ class JsonScanner {
   bool AtEnd() const { return position_ == end_; }
   size_t offset() const { return static_cast<size_t>(position_ - begin_); }
 
-  // The next byte; '\0' at the end.
+  // Returns the next byte, or '\0' at the end of the text.
   char Peek() const { return AtEnd() ? '\0' : *position_; }
-  // Steps over `count` bytes that the caller has looked at.
+  // Skips `count` bytes that the caller has already inspected.
   void Advance(size_t count) { position_ += count; }
-  // Steps over `c` if it comes next.
+  // Consumes `c` if it is the next byte.
   bool TryTake(char c) {
     if (position_ == end_ || *position_ != c) return false;
     ++position_;
     return true;
   }
-  // INVALID_ARGUMENT, naming `what`, unless `c` comes next.
+  // Consumes `c`, or fails with INVALID_ARGUMENT "expected <what>".
   Status Take(char c, std::string_view what);
-  // The next string literal without its quotes, escapes still in it.
+  // Consumes a string literal and sets `*raw` to its contents, without quotes and still escaped.
   Status TakeString(std::string_view* raw);
-  // The next value, whatever it is. `depth`: of the containers around it.
+  // Skips one value of any type. `depth` is the number of enclosing containers.
   Status SkipValue(size_t depth);
 
   Status Error(std::string_view message) const;
@@ -54,7 +53,7 @@ class JsonScanner {
   Status SkipNumber();
   Status SkipLiteral(std::string_view word);
   Status SkipEscape();
-  // The four digits after "\u".
+  // Consumes the four hex digits after "\u".
   Status TakeHex4(unsigned* value);
 
   const char* const begin_;
@@ -63,11 +62,11 @@ class JsonScanner {
   const size_t depth_max_;
 };
 
-// The path to what is at `offset` of `text`, as in "a.b[3]"; "" for the outermost value.
-// Up to there `text` is valid: for the error of a scanner that stopped there.
+// Returns the JSON path at `offset` in `text`, such as "a.b[3]", or "" for the root. `text` must be
+// valid up to `offset`. Used to locate scanner errors.
 std::string JsonPathTo(std::string_view text, size_t offset);
 
-// `raw` (as TakeString gave it) with its escapes resolved.
+// Resolves the escapes in `raw`, which must come from TakeString.
 std::string UnescapeJsonString(std::string_view raw);
 
 }  // namespace vectron

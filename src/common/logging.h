@@ -9,11 +9,10 @@
 
 namespace vectron {
 
-// Log lines go to stderr through spdlog's default logger: VECTRON_LOG_*(format,
-// args...) in fmt's syntax. Set up once by main; silent above `warn` in tests
-// that do not ask for more.
+// VECTRON_LOG_*(format, args...) takes an fmt format string and writes to stderr through spdlog's
+// default logger. main sets up logging once. By default, tests log only warnings and errors.
 
-// `level`: trace, debug, info, warn, error, off. INVALID_ARGUMENT else.
+// `level` is one of trace, debug, info, warn, error and off. Returns INVALID_ARGUMENT otherwise.
 Status SetUpLogging(std::string_view level);
 
 }  // namespace vectron

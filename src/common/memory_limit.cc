@@ -13,7 +13,8 @@
 namespace vectron {
 namespace {
 
-// A fifth. Small limits need more, because some buffers do not shrink with the limit.
+// The headroom is a fifth of the limit. Small limits need a larger fraction, because some buffers
+// do not shrink with the limit.
 uint64_t HeadroomOf(uint64_t limit_bytes) {
   return std::clamp(uint64_t{128} << 20, limit_bytes / 5, limit_bytes / 3);
 }

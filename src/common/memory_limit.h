@@ -8,7 +8,7 @@
 
 namespace vectron {
 
-// Resident memory of this process that no file backs: what the kernel cannot evict.
+// Returns the resident anonymous memory of this process, which the kernel cannot evict.
 uint64_t AnonymousMemoryBytes();
 
 // Returns the allocator's free pages to the system. Takes up to milliseconds.
@@ -31,22 +31,25 @@ class MemoryLimit {
                        std::function<uint64_t()> measure = AnonymousMemoryBytes);
 
   uint64_t limit_bytes() const { return limit_bytes_; }
-  // Usage from which the pressure is kFull. It is kCritical halfway from here to the limit.
+  // The usage at which the pressure becomes kFull. It becomes kCritical halfway between this value
+  // and the limit.
   uint64_t full_bytes() const { return full_bytes_; }
-  // These two measure, which takes one system call.
+  // Each of these measures the usage, which takes one system call.
   uint64_t UsedBytes() const { return measure_(); }
   MemoryPressure Pressure() const;
 
   // Lowers the size of a cache or queue to at most 1/`divisor` of the limit.
   void Cap(size_t* bytes, uint64_t divisor) const;
 
-  // MEMORY_FULL unless the pressure is normal and `bytes` more would not make it critical.
+  // Returns MEMORY_FULL unless the pressure is normal and adding `bytes` would not make it
+  // critical.
   Status CheckGrowth(uint64_t bytes) const;
 
-  // Whether `bytes` more, besides all reservations, keep the pressure below critical.
+  // Returns whether the pressure stays below critical after adding `bytes` and all reservations.
   bool Fits(uint64_t bytes) const;
-  // Announces a large allocation, so that concurrent ones do not count on the same free memory.
-  // MEMORY_FULL if it does not fit. After success, call Unreserve once it is allocated.
+  // Reserves memory for a large allocation, so that concurrent allocations do not rely on the same
+  // free memory. Returns MEMORY_FULL if it does not fit. On success, call Unreserve after
+  // allocating.
   Status Reserve(uint64_t bytes);
   void Unreserve(uint64_t bytes) { reserved_bytes_ -= bytes; }
 

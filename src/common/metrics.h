@@ -9,16 +9,16 @@
 
 namespace vectron {
 
-// The process's metrics: one prometheus registry, handed to what reports.
-// Metric objects are thread-safe and live as long as the registry; look them up
-// once and keep the reference, a look-up takes a lock. Names begin with
-// "vectron_", units last (_seconds, _bytes, _total).
+// The Prometheus registry of the process, passed to every component that reports metrics. Metric
+// objects are thread-safe and live as long as the registry. A lookup takes a lock, so look up each
+// metric once and keep the reference. Names start with "vectron_" and end with the unit (_seconds,
+// _bytes, _total).
 using MetricsRegistry = prometheus::Registry;
 
-// Upper bounds, in seconds, from 50 us to 10 s: for request latencies.
+// Returns histogram bucket bounds for request latencies, in seconds, from 50 us to 10 s.
 prometheus::Histogram::BucketBoundaries LatencyBuckets();
 
-// The text exposition format (version 0.0.4) of all metrics.
+// Renders all metrics in the Prometheus text exposition format (version 0.0.4).
 std::string RenderMetrics(const MetricsRegistry& registry);
 
 }  // namespace vectron

@@ -8,9 +8,8 @@
 
 namespace vectron {
 
-// std::mutex with clang's thread-safety annotations. Not absl::Mutex: the
-// distribution's build of it is invisible to ThreadSanitizer, which would then
-// report every hand-over through it as a race.
+// std::mutex with Clang's thread-safety annotations. absl::Mutex is not used because the
+// distribution's build of it is invisible to ThreadSanitizer, which would report false races.
 class ABSL_LOCKABLE Mutex {
  public:
   Mutex() = default;
@@ -39,7 +38,7 @@ class ABSL_SCOPED_LOCKABLE MutexLock {
   Mutex& mutex_;
 };
 
-// Wake-ups may be spurious: wait in a loop over the condition.
+// A condition variable for Mutex. Wakeups may be spurious, so wait in a loop.
 class CondVar {
  public:
   void Wait(Mutex& mutex) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
@@ -48,7 +47,7 @@ class CondVar {
     lock.release();
   }
 
-  // False when `timeout` passed without a notification.
+  // Returns false if `timeout` expired without a notification.
   bool WaitFor(Mutex& mutex, std::chrono::nanoseconds timeout)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
     std::unique_lock<std::mutex> lock(mutex.mutex_, std::adopt_lock);

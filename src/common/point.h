@@ -13,39 +13,38 @@ namespace vectron {
 
 inline constexpr size_t kPointIdBytesMax = 512;
 
-// A point's id: an unsigned 64-bit number or a string of 1 to kPointIdBytesMax
-// bytes of UTF-8. Ordered as scroll returns them: numbers first, then strings by
-// their bytes. A UUID is a string in its lower-case hyphenated form.
+// The id of a point: an unsigned 64-bit integer, or a UTF-8 string of 1 to kPointIdBytesMax bytes.
+// Ids sort in scroll order: integers first, then strings bytewise. A UUID is stored as a string in
+// lowercase hyphenated form.
 class PointId {
  public:
   PointId() : value_(uint64_t{0}) {}
   explicit PointId(uint64_t number) : value_(number) {}
-  // Own code only: `text` is valid. From outside, use FromString.
+  // `text` must be valid. Use FromString for untrusted input.
   explicit PointId(std::string text) : value_(std::move(text)) {}
 
-  // What a string must be to be an id: INVALID_ARGUMENT when empty or not UTF-8,
-  // LIMIT_EXCEEDED when too long.
+  // Returns INVALID_ARGUMENT if `text` is empty or not UTF-8, and LIMIT_EXCEEDED if it is too long.
   static Status ValidateText(std::string_view text);
-  // The id `text`, if it is valid.
+  // Validates `text` and returns it as an id.
   static StatusOr<PointId> FromString(std::string_view text);
 
   bool is_number() const { return std::holds_alternative<uint64_t>(value_); }
-  // Only if is_number().
+  // Requires is_number().
   uint64_t number() const { return std::get<uint64_t>(value_); }
-  // Only if !is_number().
+  // Requires !is_number().
   const std::string& text() const { return std::get<std::string>(value_); }
 
-  // The place on the hash ring: XXH3 (64 bits, seed 0) of the encoded key. Part
-  // of the storage format: never changes.
+  // Returns the position on the hash ring: the 64-bit XXH3 of Key() with seed 0. This is part of
+  // the storage format and must never change.
   uint64_t RingHash() const;
 
-  // A key whose byte order is the ids' order: tag 0 and the number in big
-  // endian, or tag 1 and the text.
+  // Appends a key whose byte order matches the id order: tag 0 followed by the big-endian integer,
+  // or tag 1 followed by the text.
   void AppendKey(std::string* key) const;
   std::string Key() const;
   static StatusOr<PointId> FromKey(std::string_view key);
 
-  // For messages: the number, or the text in double quotes.
+  // Formats the id for messages. Strings are enclosed in double quotes.
   std::string ToString() const;
 
   bool operator==(const PointId&) const = default;
@@ -60,13 +59,13 @@ class PointId {
   std::variant<uint64_t, std::string> value_;
 };
 
-// One vector of a point. The unnamed default vector has the name "".
+// One vector of a point. The default vector has an empty name.
 struct NamedVector {
   std::string name;
   std::vector<float> values;
-  // Of a sparse vector: where the values are, ascending.
+  // For a sparse vector, the index of each value, in ascending order.
   std::vector<uint32_t> indices = {};
-  // Of a vector that is several: how many `values` has, one after the other. 0: it is one.
+  // For a multivector, the number of vectors concatenated in `values`. 0 means a single vector.
   uint32_t vector_count = 0;
 
   bool operator==(const NamedVector&) const = default;
@@ -75,7 +74,7 @@ struct NamedVector {
 struct Point {
   PointId id;
   std::vector<NamedVector> vectors;
-  // A JSON object as the client gave it, or empty for none.
+  // A JSON object as sent by the client, or empty if there is no payload.
   std::string payload;
 
   bool operator==(const Point&) const = default;

@@ -4,9 +4,9 @@
 
 namespace vectron {
 
-// A small, fast, seeded generator (splitmix64: Steele, Lea, Flood, "Fast
-// splittable pseudorandom number generators", OOPSLA 2014). The same seed gives
-// the same sequence on every machine. Not thread-safe, not for secrets.
+// A small, fast, seeded generator (splitmix64: Steele, Lea, Flood, "Fast splittable pseudorandom
+// number generators", OOPSLA 2014). A seed yields the same sequence on every machine. Not
+// thread-safe and not cryptographically secure.
 class Random {
  public:
   explicit Random(uint64_t seed) : state_(seed) {}
@@ -18,20 +18,20 @@ class Random {
     return z ^ (z >> 31);
   }
 
-  // Uniform in [0, bound); `bound` > 0. The bias is below bound / 2^64.
+  // Returns a uniform value in [0, bound). Requires `bound` > 0. The bias is below bound / 2^64.
   uint64_t Below(uint64_t bound) {
     return static_cast<uint64_t>((static_cast<unsigned __int128>(Next()) * bound) >> 64);
   }
 
-  // Uniform in [0, 1).
+  // Returns a uniform value in [0, 1).
   double Uniform() { return static_cast<double>(Next() >> 11) * 0x1.0p-53; }
 
  private:
   uint64_t state_;
 };
 
-// 64 bits of the operating system's randomness: for seeds and session ids at
-// start-up, passed on through constructors.
+// Returns 64 random bits from the operating system. Call it at startup for seeds and session ids,
+// and pass the result through constructors.
 uint64_t RandomSeed();
 
 }  // namespace vectron

@@ -13,7 +13,7 @@ namespace vectron {
 
 inline constexpr char kRecoveringDetail[] = "recovering";
 
-// UNAVAILABLE from a replica that is working towards serving again, e.g. by replaying its log.
+// Returns the UNAVAILABLE error of a replica that is recovering, for example by replaying its log.
 inline Status Recovering(std::string_view message) {
   return MakeError(Reason::kUnavailable, message, {{kRecoveringDetail, "true"}});
 }

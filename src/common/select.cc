@@ -7,10 +7,11 @@
 namespace vectron {
 namespace {
 
-// A union of more paths selects the whole payload: the paths are prepared for each record.
+// A union with more paths than this selects the whole payload, because the paths are prepared again
+// for each record.
 constexpr size_t kUnionPathsMax = 256;
 
-// The exclusions within top-level fields that `select` does not read.
+// Returns the paths in `exclude` that lie in top-level fields that `select` does not read.
 std::vector<PayloadPath> ExclusionsUnusedBy(const Select& select,
                                             std::vector<PayloadPath> exclude) {
   const std::vector<PayloadPath>& include = select.payload_include;

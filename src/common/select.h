@@ -6,7 +6,7 @@
 
 #include "common/data_ops.h"
 
-// Projection of payloads in the shard, so that fields nobody asked for cost no memory later.
+// Payload projection in the shard, so that unrequested fields use no memory in later stages.
 
 namespace vectron {
 

@@ -9,9 +9,9 @@
 
 namespace vectron {
 
-// Lets maps keyed by std::string be looked up by std::string_view. (The
-// distribution's abseil has a string_view type of its own, so its default hash
-// does not take the standard one.)
+// A transparent hash that allows std::string keys to be looked up by std::string_view. The
+// distribution's Abseil defines its own string_view, so its default hash does not accept the
+// standard type.
 struct StringHash {
   using is_transparent = void;
   size_t operator()(std::string_view s) const { return std::hash<std::string_view>{}(s); }

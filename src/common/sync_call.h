@@ -12,12 +12,12 @@
 
 namespace vectron {
 
-// Makes a call that answers by a callback wait for its answer: for start-up, tools and
+// Makes an asynchronous call and blocks until its callback runs. Intended for startup, tools and
 // tests.
 //
 //   StatusOr<T> result = SyncCall<T>([&](Callback<T> done) { api.Do(x, std::move(done)); });
 //
-// DEADLINE_EXCEEDED after `timeout`; an answer that comes later is dropped.
+// Returns DEADLINE_EXCEEDED after `timeout`. A later result is discarded.
 template <typename T, typename Call>
 StatusOr<T> SyncCall(Call&& call, Duration timeout = std::chrono::seconds(30)) {
   struct Shared {

@@ -20,7 +20,8 @@ namespace {
 static_assert(std::endian::native == std::endian::little);
 
 constexpr size_t kDimensionBytes = sizeof(int32_t);
-// Far above any real data set; keeps a garbage header from overflowing sizes.
+// Far larger than in any real dataset. Prevents a corrupt header from overflowing size
+// calculations.
 constexpr int32_t kWidthMax = 1 << 20;
 
 struct Shape {
@@ -39,7 +40,7 @@ int32_t HeaderAt(const MappedFile& file, size_t offset) {
   return header;
 }
 
-// Checks that the file is whole records of one width.
+// Checks that the file consists of complete records of equal width.
 StatusOr<Shape> CheckRecords(const MappedFile& file, const std::string& path,
                              size_t component_bytes) {
   if (file.size() < kDimensionBytes) {

@@ -8,13 +8,13 @@
 
 #include "common/error.h"
 
-// The file formats of the TEXMEX corpora (http://corpus-texmex.irisa.fr): records
-// that each start with a little-endian int32 dimension, followed by that many
-// components: float32 (.fvecs), uint8 (.bvecs) or int32 (.ivecs).
+// Readers and writers for the TEXMEX file formats (http://corpus-texmex.irisa.fr). Each record is a
+// little-endian int32 dimension followed by that many components: float32 (.fvecs), uint8 (.bvecs)
+// or int32 (.ivecs).
 
 namespace vectron {
 
-// A file mapped into memory for reading. Immutable, so thread-safe.
+// A read-only memory-mapped file. Immutable and thread-safe.
 class MappedFile {
  public:
   static StatusOr<std::unique_ptr<MappedFile>> Open(const std::string& path);
@@ -32,32 +32,32 @@ class MappedFile {
   const size_t size_;
 };
 
-// The vectors of one .fvecs or .bvecs file. Immutable, so thread-safe.
+// The vectors of a .fvecs or .bvecs file. Immutable and thread-safe.
 class VectorFile {
  public:
-  // Reads the whole file's record headers. INVALID_ARGUMENT, naming file and
-  // record, for another extension, an empty or torn file, or records of different
-  // dimensions; NOT_FOUND.
+  // Opens the file and validates all record headers. Returns NOT_FOUND if it does not exist.
+  // Returns INVALID_ARGUMENT, identifying the file and record, for an unsupported extension, an
+  // empty or truncated file, or inconsistent dimensions.
   static StatusOr<VectorFile> Open(const std::string& path);
 
   size_t count() const { return count_; }
   uint32_t dimension() const { return dimension_; }
 
-  // Writes row `row` (< count()) to `out` (dimension() floats).
+  // Copies a row to `out`. Requires `row` < count() and out.size() == dimension().
   void CopyRow(size_t row, std::span<float> out) const;
 
  private:
   std::unique_ptr<MappedFile> file_;
   size_t count_ = 0;
   uint32_t dimension_ = 0;
-  bool bytes_ = false;  // components are uint8, else float32
+  bool bytes_ = false;  // True for uint8 components, false for float32.
 };
 
-// The rows of one .ivecs file, such as a ground truth: row i lists the true
-// neighbours of query i, nearest first. Immutable, so thread-safe.
+// The rows of an .ivecs file. In a ground truth file, row i lists the true neighbors of query i,
+// nearest first. Immutable and thread-safe.
 class IdFile {
  public:
-  // Errors as VectorFile::Open.
+  // Returns the same errors as VectorFile::Open.
   static StatusOr<IdFile> Open(const std::string& path);
 
   size_t count() const { return count_; }
@@ -79,7 +79,7 @@ class IdFileWriter {
   IdFileWriter& operator=(const IdFileWriter&) = delete;
 
   Status Append(std::span<const int32_t> row);
-  // Must be called for the file to be complete.
+  // Must be called to complete the file.
   Status Close();
 
  private:

@@ -17,12 +17,12 @@
 namespace vectron {
 namespace {
 
-// A ninth of the time that a normal thread gets. Not less: whoever has a lock, of ours, of the
-// memory allocator or of the system for the process's mappings, and is not given time, stops all
-// others. On a busy machine 19 meant seconds.
+// Gives a thread one ninth of the CPU time of a normal thread. A lower priority causes priority
+// inversion: a starved thread that holds a lock (ours, the allocator's or the kernel's mmap lock)
+// blocks all others. Niceness 19 caused stalls of seconds on a busy machine.
 constexpr int kBackgroundNiceness = 10;
 
-// Failure is fine: an unprivileged process runs at normal priority.
+// Ignores failures. An unprivileged process simply runs at normal priority.
 void ApplyPriority(ThreadPriority priority) {
   if (priority == ThreadPriority::kRealtime) {
     sched_param param{};

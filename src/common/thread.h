@@ -7,16 +7,16 @@
 namespace vectron {
 
 enum class ThreadPriority {
-  kRealtime,  // SCHED_FIFO where permitted, else kNormal: log and heartbeat threads
+  kRealtime,  // SCHED_FIFO if permitted, otherwise kNormal. For log and heartbeat threads.
   kNormal,
-  kBackground,  // gives way to the others: linking, compaction, checkpoints
+  kBackground,  // Low priority, for graph construction, compaction and checkpoints.
 };
 
-// A named thread that must be joined before it is destroyed. `body` must not
-// throw: an exception that leaves it ends the process.
+// A named thread that must be joined before it is destroyed. If `body` throws, the process
+// terminates.
 class Thread {
  public:
-  // `name`: at most 15 characters are visible to the system.
+  // The system shows only the first 15 characters of `name`.
   Thread(const std::string& name, ThreadPriority priority, std::function<void()> body);
   ~Thread();
   Thread(const Thread&) = delete;
@@ -28,8 +28,8 @@ class Thread {
   std::thread thread_;
 };
 
-// Calls body(0) to body(count - 1), the first on this thread, each other on a thread of its
-// own, and returns when all have returned. For work that is worth starting threads for.
+// Runs body(0) on the calling thread and body(1) to body(count - 1) on one new thread each, and
+// waits for all of them. Use it only for work that outweighs the cost of starting threads.
 void RunInParallel(const std::string& name, int count, const std::function<void(int)>& body);
 
 // The smaller of the CPU affinity and the cgroup CPU quota (rounded up); at least 1.

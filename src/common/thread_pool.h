@@ -11,8 +11,7 @@
 
 namespace vectron {
 
-// A fixed number of threads that run tasks in the order of submission, from one
-// bounded queue. Thread-safe. Tasks must not throw.
+// A fixed-size thread pool with one bounded FIFO queue. Thread-safe. Tasks must not throw.
 class ThreadPool {
  public:
   struct Options {
@@ -23,14 +22,14 @@ class ThreadPool {
   };
 
   explicit ThreadPool(const Options& options);
-  // Stops, if that was not done.
+  // Calls Stop.
   ~ThreadPool();
 
-  // False, and `task` is not run, when the queue is full or the pool stopped:
-  // the caller then says so to whoever waits.
+  // Returns false without running `task` if the queue is full or the pool has stopped. The caller
+  // is then responsible for reporting the failure.
   [[nodiscard]] bool TrySubmit(std::function<void()> task);
 
-  // Runs what is queued, then joins. Idempotent; not from a task.
+  // Runs the queued tasks, then joins the threads. Idempotent. Must not be called from a task.
   void Stop();
 
   size_t QueueLength() const;

@@ -30,7 +30,7 @@ TEST(RunInParallel, BodiesRunAtTheSameTimeTheFirstOnThisThread) {
     MutexLock lock(mutex);
     threads.insert(std::this_thread::get_id());
     met.NotifyAll();
-    // Ends only if all are here together.
+    // This finishes only if all bodies run concurrently.
     while (threads.size() < kCount) met.Wait(mutex);
   });
   EXPECT_EQ(threads.size(), size_t{kCount});

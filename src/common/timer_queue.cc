@@ -30,7 +30,8 @@ TimerQueue::TimerId TimerQueue::RunAfter(Duration delay, std::function<void()> t
 }
 
 bool TimerQueue::Cancel(TimerId id) {
-  std::function<void()> dropped;  // destroyed without the lock: it may hold anything
+  // Destroyed after the lock is released, because its captures may run arbitrary code.
+  std::function<void()> dropped;
   MutexLock lock(mutex_);
   const auto time = times_.find(id);
   if (time == times_.end()) return false;

@@ -11,27 +11,27 @@
 
 namespace vectron {
 
-// One thread that runs short tasks at their times: deadlines, retries, periodic
-// duties. Thread-safe. Tasks must not block or throw; they may call the queue, except
-// Stop(). How many wait is bounded by whoever adds them.
+// Runs short tasks at scheduled times on a single thread, for deadlines, retries and periodic work.
+// Thread-safe. Tasks must not block or throw, and may call any method except Stop(). The queue is
+// unbounded, so callers must limit the number of pending tasks.
 class TimerQueue {
  public:
   // `clock` must outlive the queue.
   TimerQueue(const std::string& name, const Clock& clock);
-  // Stops, if that was not done.
+  // Calls Stop.
   ~TimerQueue();
 
   using TimerId = uint64_t;
 
-  // Runs `task` once, at `when` or soon after; kNoDeadline is never. After Stop the
-  // task is dropped. Tasks of one time run in the order in which they were added.
+  // Runs `task` once, at `when` or soon after. The task is dropped if `when` is kNoDeadline or the
+  // queue has stopped. Tasks scheduled for the same time run in submission order.
   TimerId RunAt(TimePoint when, std::function<void()> task);
   TimerId RunAfter(Duration delay, std::function<void()> task);
 
-  // False if the task ran, runs now, or was cancelled before.
+  // Returns false if the task has already run, is running, or was already cancelled.
   bool Cancel(TimerId id);
 
-  // Drops what waits, waits for the task that runs, joins. Idempotent.
+  // Drops the pending tasks, waits for the running task, and joins the thread. Idempotent.
   void Stop();
 
  private:
@@ -50,7 +50,7 @@ class TimerQueue {
   std::map<TimerId, TimePoint> times_ ABSL_GUARDED_BY(mutex_);
   TimerId next_id_ ABSL_GUARDED_BY(mutex_) = 1;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  Thread thread_;  // last: it uses the rest
+  Thread thread_;  // Declared last because it uses the other members.
 };
 
 }  // namespace vectron

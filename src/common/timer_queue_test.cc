@@ -9,7 +9,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// Collects what tasks did, and waits for it.
+// Records values from tasks and lets the test wait for them.
 class Trace {
  public:
   void Add(int value) {

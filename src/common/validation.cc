@@ -14,12 +14,12 @@
 namespace vectron {
 namespace {
 
-// With |v|^2 below this for every stored vector and query, no distance or product
-// of two of them overflows: |a - b|^2 <= (|a| + |b|)^2 <= 4 max(|a|^2, |b|^2).
+// If |v|^2 is below this bound for every stored vector and query, no distance or inner product
+// overflows: |a - b|^2 <= (|a| + |b|)^2 <= 4 max(|a|^2, |b|^2).
 constexpr float kSquaredNormMax = std::numeric_limits<float>::max() / 4;
 
-// In vectors of four lanes, because a plain loop of float additions may not be
-// reordered by the compiler: a batch of 1,000 x 128 is summed in microseconds.
+// Explicit four-lane SIMD, because the compiler may not reorder a scalar loop of float additions.
+// This sums a batch of 1,000 x 128 values in microseconds.
 using Lanes = float __attribute__((vector_size(16)));
 
 Lanes LoadLanes(const float* values) {
@@ -28,7 +28,7 @@ Lanes LoadLanes(const float* values) {
   return lanes;
 }
 
-// Not finite if any value is not.
+// The result is not finite if any value is NaN or infinite.
 float SquaredNorm(std::span<const float> values) {
   constexpr size_t kStep = 16;
   Lanes sums[4] = {};
@@ -45,7 +45,7 @@ float SquaredNorm(std::span<const float> values) {
   return total;
 }
 
-// What is tiny has squares that floats take for zero.
+// Compares each component, because the squares of tiny values underflow to zero.
 bool IsZero(std::span<const float> values) {
   return std::all_of(values.begin(), values.end(), [](float x) { return x == 0; });
 }
@@ -55,7 +55,7 @@ Status LimitExceeded(std::string_view what, uint64_t value, uint64_t max) {
                    fmt::format("{} is {}, the limit is {}", what, value, max));
 }
 
-// Why a vector whose squared norm is not a small enough number is refused.
+// Returns the error for a vector whose squared norm is NaN or too large.
 Status ExplainNorm(std::span<const float> values) {
   for (size_t i = 0; i < values.size(); ++i) {
     if (std::isnan(values[i])) return InvalidArgument(fmt::format("component {} is NaN", i));
@@ -67,7 +67,7 @@ Status ExplainNorm(std::span<const float> values) {
                   kSquaredNormMax));
 }
 
-// A sparse vector may be empty: nothing is near it.
+// An empty sparse vector is valid and matches nothing.
 Status ValidateSparse(std::span<const float> values, std::span<const uint32_t> indices) {
   if (values.size() != indices.size()) {
     return InvalidArgument(
@@ -88,7 +88,7 @@ Status ValidateDense(const VectorConfig& config, std::span<const float> values) 
         fmt::format("dimension {}, expected {}", values.size(), config.dimension));
   }
   const float squared_norm = SquaredNorm(values);
-  // Written so that NaN fails it.
+  // The negated comparison also rejects NaN.
   if (!(squared_norm < kSquaredNormMax)) return ExplainNorm(values);
   if (config.metric == Metric::kCosine && squared_norm < std::numeric_limits<float>::min() &&
       IsZero(values)) {
@@ -97,7 +97,7 @@ Status ValidateDense(const VectorConfig& config, std::span<const float> values) 
   return OkStatus();
 }
 
-// All that stand for one, each as if it was alone.
+// Validates each vector of a multivector as a dense vector.
 Status ValidateMulti(const VectorConfig& config, std::span<const float> values) {
   if (values.empty()) return InvalidArgument("it has no vectors");
   for (size_t i = 0; i < values.size(); i += config.dimension) {
@@ -107,7 +107,7 @@ Status ValidateMulti(const VectorConfig& config, std::span<const float> values) 
   return OkStatus();
 }
 
-// Messages do not name the vector; callers do.
+// The caller adds the vector name to error messages.
 Status ValidateValues(const VectorConfig& config, std::span<const float> values,
                       std::span<const uint32_t> indices) {
   if (config.is_sparse()) return ValidateSparse(values, indices);
@@ -145,7 +145,7 @@ Status ValidateVectorCount(const VectorConfig& config, const NamedVector& vector
                                      vector.values.size() / vector.vector_count, config.dimension));
 }
 
-// A point may lack vectors: searches for those do not find it.
+// A point may omit vectors. Searches on an omitted vector do not return the point.
 Status ValidateVectors(const CollectionConfig& config, const Point& point) {
   for (const NamedVector& vector : point.vectors) {
     VECTRON_ASSIGN_OR_RETURN(const VectorConfig* expected, FindVectorConfig(config, vector.name));
@@ -173,7 +173,7 @@ Status ValidatePoint(const CollectionConfig& config, const Point& point, const L
   return point.payload.empty() ? OkStatus() : ValidatePayload(point.payload, limits);
 }
 
-// An id that is not valid may be long, or not printable: then it is left out.
+// Omits an invalid id, which may be too long or unprintable.
 std::string PointLabel(size_t position, const PointId& id) {
   if (!ValidateId(id).ok()) return fmt::format("point {}", position);
   return fmt::format("point {} (id {})", position, id.ToString());
@@ -213,8 +213,8 @@ Status Validate(const CollectionConfig&, const DeletePoints& op, const Limits& l
   return ValidateIds(op.ids, limits);
 }
 
-// Every point gets the payload, or adds it to what it has: a small request may ask for much
-// to be written. What the points have is counted where it is known, in the shard.
+// The payload is written to every point, so a small request can cause a large write. The points'
+// existing payloads are known only to the shard, which counts them during apply.
 Status ValidateChange(const std::vector<PointId>& ids, std::string_view payload,
                       const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(ValidateIds(ids, limits));
@@ -229,7 +229,7 @@ Status ValidateChange(const std::vector<PointId>& ids, std::string_view payload,
 }
 
 Status Validate(const CollectionConfig&, const SetPayload& op, const Limits& limits) {
-  // The payload will lie as deep as the path has steps.
+  // Each step of the path adds one level of nesting.
   Limits inner = limits;
   if (op.at.steps.size() >= limits.payload_depth_max) {
     return LimitExceeded("the depth of the payload", op.at.steps.size() + 1,
@@ -293,7 +293,7 @@ Status ValidateExamples(const VectorConfig& config, const ExampleScoring& exampl
   const size_t count = examples.positives.size() + examples.negatives.size();
   const bool is_paired = examples.kind == ExampleScoring::Kind::kDiscover ||
                          examples.kind == ExampleScoring::Kind::kContext;
-  // A target without pairs is nearness to it.
+  // Discovery needs no pairs. Without them it is a nearest neighbor search for the target.
   if (examples.kind != ExampleScoring::Kind::kDiscover) {
     VECTRON_RETURN_IF_ERROR(ValidateCount("examples", count, limits.batch_queries_max));
   } else if (count > limits.batch_queries_max) {
@@ -311,7 +311,7 @@ Status ValidateExamples(const VectorConfig& config, const ExampleScoring& exampl
   return OkStatus();
 }
 
-// Whether the query's own vector counts.
+// Returns whether `query.vector` is used for scoring.
 bool HasTarget(const SearchQuery& query) {
   return !query.examples.has_value() || query.examples->kind == ExampleScoring::Kind::kDiscover;
 }

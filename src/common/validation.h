@@ -6,9 +6,9 @@
 
 namespace vectron {
 
-// What the gateway checks before it sends a request and the worker checks again
-// before it proposes or searches. Errors: INVALID_ARGUMENT or LIMIT_EXCEEDED, naming
-// the point ("point 17 (id 42): ...") and the field or limit.
+// Request validation. The gateway runs it before sending a request, and the worker runs it again
+// before proposing or searching. Errors are INVALID_ARGUMENT or LIMIT_EXCEEDED, and identify the
+// point ("point 17 (id 42): ...") and the field or limit.
 
 Status ValidateWrite(const CollectionConfig& config, const WriteOp& op, const Limits& limits);
 Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query,
@@ -16,17 +16,17 @@ Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query,
 Status ValidateSelect(const CollectionConfig& config, const Select& select);
 Status ValidateScroll(const ScrollQuery& query);
 Status ValidateTally(const CollectionConfig& config, const TallyQuery& query);
-// As the name of a collection.
+// Id set names follow the same rules as collection names.
 Status ValidateIdSetName(std::string_view name);
 Status ValidateIds(const std::vector<PointId>& ids, const Limits& limits);
-// The worker's check of ids whose records a gateway fetches.
+// Validates the ids of records that a gateway fetches from a worker. Their number is not limited.
 Status ValidateFetch(const std::vector<PointId>& ids);
 
-// POINT_NOT_FOUND, with the id among its details for the dialects that say it in words of their
-// own.
+// Returns a POINT_NOT_FOUND error. The id is attached as a detail, so that front ends can format
+// their own message.
 Status PointNotFound(const PointId& id);
 
-// The vector of `config` with this name; INVALID_ARGUMENT naming those there are.
+// Returns the vector of `config` with this name, or INVALID_ARGUMENT listing the valid names.
 StatusOr<const VectorConfig*> FindVectorConfig(const CollectionConfig& config,
                                                std::string_view name);
 

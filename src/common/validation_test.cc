@@ -26,7 +26,7 @@ Point MakePoint(uint64_t id, std::vector<float> values) {
 
 std::string MessageOf(const Status& status) { return std::string(status.message()); }
 
-// Forty-three points, of which the last has the vector `values` and `payload`.
+// Validates an upsert of 43 points, the last of which has the vector `values` and `payload`.
 Status StoreLast(const CollectionConfig& config, std::vector<float> values,
                  std::string payload = "") {
   UpsertPoints op;
@@ -76,7 +76,7 @@ TEST(ValidationTest, RefusesVectorsWhoseDistancesWouldOverflow) {
 TEST(ValidationTest, RefusesZeroUnderCosineOnly) {
   EXPECT_THAT(MessageOf(StoreLast(OneVector(Metric::kCosine), {0, 0, 0, 0})),
               AllOf(StartsWith("point 42 (id 1000): vector: it is zero"), HasSubstr("cosine")));
-  // Squares of these are zero in 32 bits.
+  // The squares of these values underflow to zero in float32.
   for (const float tiny : {1e-30f, -std::numeric_limits<float>::denorm_min()}) {
     EXPECT_TRUE(StoreLast(OneVector(Metric::kCosine), {tiny, 0, 0, 0}).ok()) << tiny;
   }
@@ -92,7 +92,7 @@ TEST(ValidationTest, MatchesVectorNames) {
   };
   EXPECT_EQ(store({{"", {1, 2}}, {"image", {1}}}), "");
   EXPECT_EQ(store({{"image", {1}}, {"", {1, 2}}}), "");
-  // A point may lack some, or all.
+  // A point may omit some or all vectors.
   EXPECT_EQ(store({{"", {1, 2}}}), "");
   EXPECT_EQ(store({}), "");
   EXPECT_EQ(store({{"x", {1, 2}}}),
@@ -200,11 +200,12 @@ TEST(ValidationTest, ChecksWhatAChangeOfPayloadsWouldWrite) {
     EXPECT_THAT(MessageOf(status), StartsWith("a payload of 100 bytes for 11 points would write "
                                               "1100 bytes, the limit is 1000"));
   }
-  // What they have shows in the shard, and there is no less than one to ask for.
+  // Existing payloads are checked by the shard. A single point is exempt, because such a request
+  // cannot be split.
   EXPECT_TRUE(ValidateWrite(config, DeletePayloadKeys{ids, {"a"}}, limits).ok());
   limits.request_bytes_max = 10;
   EXPECT_TRUE(ValidateWrite(config, SetPayload{{ids[0]}, payload}, limits).ok());
-  // As a client could ask for.
+  // A request that is within the default limits on ids and payload size.
   const std::string large = R"({"a":")" + std::string(1'000'000, 'x') + R"("})";
   const std::vector<PointId> many(Limits{}.batch_points_max);
   EXPECT_EQ(ReasonOf(ValidateWrite(config, OverwritePayload{many, large}, Limits{})),

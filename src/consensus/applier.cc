@@ -11,8 +11,8 @@
 namespace vectron::consensus {
 namespace {
 
-constexpr size_t kApplyBytes = 4 << 20;  // entries applied by one call, roughly
-constexpr size_t kReadBytes = 8 << 20;   // entries read from the log at once
+constexpr size_t kApplyBytes = 4 << 20;  // Approximate size limit of one Apply call.
+constexpr size_t kReadBytes = 8 << 20;   // Size limit of one log read.
 
 WriteSession DecodeSession(std::string_view context) {
   WriteSession session;
@@ -56,7 +56,7 @@ void Applier::Run(const std::shared_ptr<Replica>& replica) {
   if (tasks.empty()) return;
   const bool is_restore = !tasks.front().snapshot_dir.empty();
   const Status status = is_restore ? Restore(replica, tasks.front()) : ApplyTasks(replica, tasks);
-  if (!is_restore && ReasonOf(status) == Reason::kDeadlineExceeded) {  // the machine yields
+  if (!is_restore && ReasonOf(status) == Reason::kDeadlineExceeded) {  // The state machine yielded.
     replica->PutBack(std::move(tasks));
     return Resume(replica);
   }
@@ -72,7 +72,7 @@ void Applier::Run(const std::shared_ptr<Replica>& replica) {
     replica->Fail(status);
     report_({replica, replica->applied(), {}, is_restore, status});
   }
-  // Again, so that other replicas have their turn.
+  // Resubmit instead of looping, so that other replicas get a turn.
   executor_->SubmitFor(replica->tenant(), [this, replica] { Run(replica); });
 }
 
@@ -97,7 +97,7 @@ Status Applier::ApplyTasks(const std::shared_ptr<Replica>& replica,
 }
 
 Status Applier::ApplyFromLog(const std::shared_ptr<Replica>& replica, const ApplyTask& task) {
-  // A disk that ran full may have stopped it in the middle.
+  // An earlier attempt may have stopped partway through because the disk was full.
   for (LogIndex next = std::max(task.first, Next(replica->applied())); next <= task.last;) {
     VECTRON_ASSIGN_OR_RETURN(const EntryBlock block,
                              log_->Read(replica->group(), next, task.last, kReadBytes));

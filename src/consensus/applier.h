@@ -12,28 +12,28 @@
 
 namespace vectron::consensus {
 
-// A committed entry that changes the membership: the core must hear of it.
+// A committed membership change entry, which must also be applied to the Raft core.
 struct AppliedChange {
   LogIndex index;
   Term term;
   std::string data;
 };
 
-// What became of a replica's apply queue, for its step worker.
+// Apply progress of one replica, reported to its step worker.
 struct ApplyReport {
   std::shared_ptr<Replica> replica;
-  // Entries up to here are in the state machine.
+  // Index of the last entry applied to the state machine.
   LogIndex applied;
   std::vector<AppliedChange> changes;
-  // A snapshot was restored, or not.
+  // True if this reports a snapshot restore.
   bool is_restore = false;
-  // Not OK: the state machine failed, and gets no more.
+  // If not OK, the state machine failed and receives no more entries.
   Status status;
 };
 
-// Carries committed entries from the replicas' queues into their state machines
-// and answers the proposers. One replica's entries are applied by one thread at a
-// time, in order; different replicas' side by side. Thread-safe.
+// Applies committed entries from the replicas' apply queues to their state machines and responds to
+// the proposers. Each replica's entries are applied in order by one thread at a time. Different
+// replicas run in parallel. Thread-safe.
 class Applier {
  public:
   using Report = std::function<void(ApplyReport)>;
@@ -43,8 +43,7 @@ class Applier {
       : executor_(executor), log_(log), report_(std::move(report)) {}
 
   void Push(const std::shared_ptr<Replica>& replica, ApplyTask task);
-  // Tries again what found the disk full; nothing if there is no such thing. To be
-  // called about once a second.
+  // Retries tasks that failed with DISK_FULL, if any. Call about once a second.
   void Resume(const std::shared_ptr<Replica>& replica);
 
  private:
@@ -61,7 +60,7 @@ class Applier {
   const Report report_;
 };
 
-// The session of a proposal, as an entry's context.
+// Encodes a proposal's client session for the entry's context field.
 std::string EncodeSession(const WriteSession& session);
 
 }  // namespace vectron::consensus

@@ -7,8 +7,7 @@
 
 namespace vectron::consensus {
 
-// Keys are big-endian, so that they sort as their numbers do; values are
-// little-endian.
+// Keys are big-endian so that they sort numerically. Values are little-endian.
 
 inline void PutBig64(uint64_t value, std::string* out) {
   value = __builtin_bswap64(value);
@@ -28,8 +27,8 @@ inline void PutBytes(std::string_view bytes, std::string* out) {
   out->append(bytes);
 }
 
-// Reads what the functions above wrote. Bytes come from a disk: reading past the
-// end gives zeros and makes ok() false, from then on.
+// Decodes the output of the functions above. The input is untrusted: reading past the end returns
+// zeros and permanently sets ok() to false.
 class Reader {
  public:
   explicit Reader(std::string_view bytes) : rest_(bytes) {}
@@ -38,7 +37,7 @@ class Reader {
   uint32_t Fixed32() { return Fixed<uint32_t>(); }
   uint64_t Fixed64() { return Fixed<uint64_t>(); }
   uint64_t Big64() { return __builtin_bswap64(Fixed<uint64_t>()); }
-  // A view into what was passed to the constructor.
+  // Returns a view into the input buffer.
   std::string_view Bytes() { return Raw(Fixed32()); }
   std::string_view Raw(size_t size) {
     if (rest_.size() < size) {
@@ -53,7 +52,7 @@ class Reader {
 
   bool ok() const { return ok_; }
   size_t remaining() const { return rest_.size(); }
-  // Everything was there, and nothing else.
+  // Returns true if all reads succeeded and no bytes remain.
   bool Done() const { return ok_ && rest_.empty(); }
 
  private:

@@ -14,7 +14,7 @@ class ThreadedExecutor final : public Executor {
   explicit ThreadedExecutor(FairExecutor::Options options) : threads_(std::move(options)) {}
 
   void SubmitFor(Tenant tenant, std::function<void()> task) override {
-    (void)threads_.TrySubmit(tenant, std::move(task));  // fails only after Stop
+    (void)threads_.TrySubmit(tenant, std::move(task));  // Fails only after Stop.
   }
   void Stop() override { threads_.Stop(); }
   bool RunOne() override { return false; }

@@ -33,24 +33,25 @@ struct Member {
 
 struct GroupOptions {
   GroupId group;
-  // Belongs to one log, for ever: who has lost its log, or was removed, comes back as another
-  // replica. What it had promised would be forgotten otherwise, and writes be lost.
+  // Permanently tied to one log. A node that lost its log or was removed must rejoin with a new
+  // replica ID. Otherwise its earlier votes and acknowledgments would be forgotten, and writes
+  // could be lost.
   ReplicaId self;
-  // The members a new group begins with, the same on all of them, and only in its first start.
-  // Ignored when the log knows the group. Empty: joins an existing group, and waits for its leader
-  // to speak.
+  // Membership with which to bootstrap a new group. Must be identical on all initial members.
+  // Ignored if the log already contains the group. If empty, the replica joins an existing group
+  // and waits for the leader to contact it.
   std::vector<Member> initial_members;
-  // Forced recovery: what the log has of this replica, whose group lost its majority for good, is
-  // `self`'s from now on, and `self` the only member. Ignored once that is done. 0: of none.
+  // For unsafe recovery after a permanent loss of quorum: the local replica whose log `self` takes
+  // over. `self` becomes the only member. Ignored once recovery is done. 0 means no recovery.
   ReplicaId successor_of = {};
-  // Groups of one tenant cannot keep those of another from applying their entries.
+  // One tenant's groups cannot starve another tenant's groups of apply threads.
   Tenant tenant = kSystemTenant;
 };
 
-// A replica that the log has something of.
+// A replica that has state in the local log.
 struct LocalReplica {
   GroupId group;
-  ReplicaId self;  // 0 if an earlier build began it
+  ReplicaId self;  // 0 if the log was created by an older version.
 
   bool operator==(const LocalReplica&) const = default;
 };
@@ -63,13 +64,13 @@ struct Proposal {
 
 struct Applied {
   LogIndex index;
-  std::string result;  // of StateMachine::Apply
+  std::string result;  // Result of StateMachine::Apply.
 };
 
 struct MembershipChange {
-  std::vector<Member> members;  // exactly these, from then on
-  // GroupStatus::members_index of the members that it was made for: with others it is refused, so
-  // that an order which comes late does no harm. 0: whoever they are.
+  std::vector<Member> members;  // The complete new membership.
+  // The GroupStatus::members_index that this change is based on. The change is rejected if the
+  // membership has changed since, which makes a delayed request harmless. 0 skips the check.
   LogIndex based_on;
 };
 
@@ -78,26 +79,27 @@ struct GroupStatus {
   std::optional<Member> leader;
   bool is_leader = false;
   Term term;
-  LogIndex first_index;  // of the log
+  LogIndex first_index;  // First index in the log.
   LogIndex last_index;
   LogIndex committed;
   LogIndex applied;
   std::vector<Member> members;
-  // They are about to be the only ones: until that is committed, those before them have a say too.
+  // True during joint consensus. `members` is the new configuration, and the outgoing voters also
+  // count until the change completes.
   bool is_joint = false;
-  LogIndex members_index;  // where they changed last
-  // The group goes on without this replica, which will not be asked for anything again.
+  LogIndex members_index;  // Index of the last membership change.
+  // This replica was removed from the group and is no longer needed.
   bool is_removed = false;
-  // The log has not made durable for seconds what it was given: the others go on without it.
+  // A log write has been pending for seconds. The other replicas continue without this one.
   bool is_stalled = false;
-  // It follows a leader, and has yet to apply what it has known to be committed for a while: others
-  // answer reads sooner.
+  // This follower has not applied entries that it has known to be committed for some time. Other
+  // replicas can serve reads sooner.
   bool is_behind = false;
-  // Not OK: the group stopped, and why (e.g. a corrupt log).
+  // If not OK, the error that stopped the group, such as a corrupt log.
   Status health;
 };
 
-// Another process that says nothing, as far as groups here have replicas on it.
+// An unreachable node that shares at least one group with this node.
 struct SilentPeer {
   NodeId node;
   TimePoint since;
@@ -105,121 +107,127 @@ struct SilentPeer {
 
 struct HostOptions {
   NodeId self;
-  std::string dir;  // of the log
+  std::string dir;  // Log directory.
   int step_thread_count = 1;
   int apply_thread_count = 1;
   std::chrono::milliseconds tick{10};
   std::chrono::milliseconds heartbeat{50};
   std::chrono::milliseconds election_min{300};
   std::chrono::milliseconds election_max{600};
-  std::chrono::milliseconds maintenance{1000};  // between looks at what a log lets go of
-  uint64_t seed = 0;                            // of election timeouts
-  size_t inflight_bytes_max = 256 << 20;        // proposals not yet applied, all groups
-  size_t command_bytes_max = 96 << 20;          // of one proposal
-  uint64_t log_bytes_flush = 512ull << 20;      // ask the state machine to flush past this
-  uint64_t log_entries_flush = 1 << 20;         // or past this
-  uint64_t log_segment_bytes = 64 << 20;        // of one file of the log
-  // What the log of all groups may take before it is flushed, and replicas that lag get snapshots
-  // instead: where there are many groups, each gets its share.
+  std::chrono::milliseconds maintenance{1000};  // Interval between log truncation checks.
+  uint64_t seed = 0;                            // Seed for election timeouts.
+  size_t inflight_bytes_max = 256 << 20;        // Limit on unapplied proposals, across all groups.
+  size_t command_bytes_max = 96 << 20;          // Size limit of one proposal.
+  // A group's log size above which its state machine is asked to flush.
+  uint64_t log_bytes_flush = 512ull << 20;
+  uint64_t log_entries_flush = 1 << 20;   // The same limit, in entries.
+  uint64_t log_segment_bytes = 64 << 20;  // Size of one log segment file.
+  // Log size budget, shared equally by all groups. When a group exceeds its share, its state
+  // machine is flushed and lagging replicas receive snapshots instead of entries.
   uint64_t log_bytes_total = 16ull << 30;
-  size_t log_cache_bytes = 256 << 20;  // of entries kept for replicas that lag a little
-  // Bounds both the messages of peers that wait for a step worker and the committed entries that
-  // wait to be applied. Beyond it entries are dropped, and their leader sends them again.
+  size_t log_cache_bytes = 256 << 20;  // Entry cache for slightly lagging replicas.
+  // Bounds both the peer messages queued for a step worker and the committed entries waiting to be
+  // applied. Above the limit, incoming entries are dropped and the leader resends them.
   size_t backlog_bytes_max = 256 << 20;
-  int snapshots_max = 4;  // saved for others at a time
-  // Proposals are refused with DISK_FULL when less is free, those that make room later than others
-  // (common/disk_room.h). A part of it is taken as a file of the log's (log/ballast.h), for what
-  // has to be written when the disk is full.
+  int snapshots_max = 4;  // Maximum number of outgoing snapshots on disk at a time.
+  // Proposals are rejected with DISK_FULL when free space is below this reserve. Proposals that
+  // free space have a lower threshold (common/disk_space.h). Part of the reserve is preallocated as
+  // ballast (log/ballast.h) for writes that must succeed on a full disk.
   uint64_t disk_reserve_bytes = 256 << 20;
 };
 
-// What the host takes from outside, so that it runs in simulation as it does on
-// a machine. None of it is owned; all of it outlives the host.
+// Injected dependencies, which let the same host run in production and in simulation. They are not
+// owned and must outlive the host.
 struct HostEnvironment {
   const Clock* clock = nullptr;
-  Transport* transport = nullptr;  // may be null where every group has one voter
+  Transport* transport = nullptr;  // May be null if every group has one voter.
   MetricsRegistry* metrics = nullptr;
-  LogFileSystem* file_system = nullptr;  // of the log; null: the machine's
-  const MemoryLimit* memory = nullptr;   // null: no limit
+  LogFileSystem* file_system = nullptr;  // For the log. Null selects the real file system.
+  const MemoryLimit* memory = nullptr;   // Null means no limit.
 };
 
-// Runs the Raft groups of one process (DESIGN, "Consensus"). Thread-safe.
+// Multi-Raft host that runs all Raft groups of one node. Thread-safe.
 //
-// The life of a replica in a group of several:
-//   first members   StartGroup with the same initial_members in each process.
-//   a further one   StartGroup without members; then, at the leader, ChangeMembers with it as a
-//                   learner, and again with it as a voter, which waits until it has caught up.
-//   after a start   LocalReplicas says who was here; StartGroup continues each.
-//   removal         ChangeMembers without it; then DestroyGroup where it was. GroupStatus says
-//                   is_removed of one that missed that.
+// Replica lifecycle:
+// - Bootstrap: call StartGroup with the same initial_members on each node.
+// - Join: call StartGroup without members. On the leader, call ChangeMembers to add the replica as
+//   a learner, and again to promote it. Promotion waits until it has caught up.
+// - Restart: call StartGroup for each entry of LocalReplicas.
+// - Removal: call ChangeMembers without the replica, then DestroyGroup on its node. A replica that
+//   missed its removal reports GroupStatus::is_removed.
 class Host {
  public:
-  // Opens the log. CORRUPTION (naming file and place), INCOMPATIBLE_FORMAT.
+  // Opens the log. Errors: CORRUPTION (with the file and offset), INCOMPATIBLE_FORMAT.
   static StatusOr<std::unique_ptr<Host>> Open(const HostOptions& options,
                                               const HostEnvironment& environment);
   virtual ~Host() = default;
 
-  // What a start of the process has to continue, or to destroy.
+  // Returns the replicas in the log. After a restart, the caller must start or destroy each one.
   virtual std::vector<LocalReplica> LocalReplicas() const = 0;
-  // Whether the log has something of the group, which then was started before.
+  // Returns true if the log has state for the group, meaning that it was started before.
   virtual bool HasLog(GroupId group) const = 0;
 
-  // Begins to run a group, replaying what `machine` lacks. The host shares
-  // ownership until the group is stopped. These three wait for the disk or the state machine,
-  // but not for calls for other groups. INVALID_ARGUMENT while the log has another replica of
-  // the group.
+  // Starts a group and replays the entries that `machine` lacks. The host shares ownership of
+  // `machine` until the group stops. Returns INVALID_ARGUMENT if the log contains a different
+  // replica of the group.
+  //
+  // StartGroup, StopGroup and DestroyGroup block on the disk or the state machine, but not on calls
+  // for other groups.
   virtual Status StartGroup(const GroupOptions& options, std::shared_ptr<StateMachine> machine) = 0;
-  // Waits until the group's machine is no longer called.
+  // Stops the group and waits until its state machine is no longer in use.
   virtual Status StopGroup(GroupId group) = 0;
-  // StopGroup, and deletes its log.
+  // Stops the group and deletes its log.
   virtual Status DestroyGroup(GroupId group) = 0;
 
-  // Answers once applied. Errors: NOT_LEADER, UNAVAILABLE, OVERLOADED, DISK_FULL,
-  // MEMORY_FULL (of this node or any other voter),
-  // LIMIT_EXCEEDED (nothing was done), OUTCOME_UNKNOWN (also at `deadline`), or the
-  // error that the state machine gave.
+  // Proposes a command and calls `done` once it is applied. Errors:
+  // - Not applied: NOT_LEADER, UNAVAILABLE, OVERLOADED, DISK_FULL, MEMORY_FULL (on this node or any
+  //   other voter), LIMIT_EXCEEDED.
+  // - Possibly applied: OUTCOME_UNKNOWN, which is also returned at `deadline`.
+  // - Any error returned by the state machine.
   virtual void Propose(GroupId group, Proposal proposal, Deadline deadline,
                        Callback<Applied> done) = 0;
 
-  // A linearizable read point: answers once everything committed when the call
-  // was made is applied here, on any replica, with that index. Errors: DEADLINE_EXCEEDED;
-  // UNAVAILABLE, also before the deadline where another replica may do better.
+  // Obtains a read index for a linearizable read (Raft thesis section 6.4). Works on any replica.
+  // Calls `done` with the index once every entry committed before the call is applied locally.
+  // Errors: DEADLINE_EXCEEDED, or UNAVAILABLE, which is returned before the deadline if another
+  // replica may do better.
   virtual void ReadIndex(GroupId group, Deadline deadline, Callback<LogIndex> done) = 0;
 
-  // The same, without waiting, where that is possible (a leader that is the only
-  // voter and has applied all it committed). The fast path of searches.
+  // Non-blocking ReadIndex, the fast path for searches. Succeeds only on a leader that is the sole
+  // member and has applied an entry of its own term.
   virtual std::optional<LogIndex> TryReadIndex(GroupId group) const = 0;
 
-  // Answers once `index` is applied here: for session consistency.
+  // Calls `done` once `index` is applied locally. Used for session consistency.
   virtual void WaitApplied(GroupId group, LogIndex index, Deadline deadline,
                            Callback<LogIndex> done) = 0;
 
-  // Asks to truncate the group's log up to `index`, even if silent replicas will need a snapshot.
-  // Does not block. OK once that is done and no snapshot of the group is on disk here; until then
-  // UNAVAILABLE, naming the obstacle.
+  // Requests truncation of the group's log up to `index`, even if unreachable replicas will then
+  // need a snapshot. Does not block. Returns OK once the log is truncated and no snapshot of the
+  // group is on the local disk. Until then, returns UNAVAILABLE with the reason.
   virtual Status ReleaseLog(GroupId group, LogIndex index) = 0;
-  // Rewrites the log files without the truncated and abandoned entries of all groups. Blocks;
-  // writes continue. DISK_FULL, SHUTTING_DOWN; CANCELLED once `cancelled` is set.
+  // Rewrites the log files without the truncated and abandoned entries of all groups. Blocks the
+  // caller but not writes. Errors: DISK_FULL, SHUTTING_DOWN, or CANCELLED once `cancelled` is set.
   virtual Status PurgeLog(const std::atomic<bool>& cancelled) = 0;
   // Whether the log files may hold entries of a destroyed group, or ones that a snapshot replaced.
   virtual bool HasAbandonedEntries() const = 0;
 
-  // NOT_FOUND if the group does not run here.
+  // Returns NOT_FOUND if the group is not running on this node.
   virtual StatusOr<GroupStatus> GetStatus(GroupId group) const = 0;
 
   virtual std::vector<SilentPeer> SilentPeers() const = 0;
 
-  // Hands over what is led here: to a voter, or to the fittest one for ReplicaId 0. Nothing
-  // says that it succeeded but GetStatus.
+  // If this replica is the leader, transfers leadership to voter `to`, or to the best candidate if
+  // `to` is 0 (Raft thesis section 3.10). Poll GetStatus for the outcome.
   virtual void TransferLeadership(GroupId group, ReplicaId to) = 0;
-  // By joint consensus; answers when it is left again.
-  // Whoever is to vote must be a member already, and is waited for until it has caught up. A
-  // leader that is not to stay hands over and answers NOT_LEADER: ask the next one.
+  // Changes the membership using joint consensus and calls `done` after leaving the joint
+  // configuration. A new voter must already be a member, and the change waits until it has caught
+  // up. A leader that is not a voter in the new membership transfers leadership and returns
+  // NOT_LEADER. Retry on the new leader.
   virtual void ChangeMembers(GroupId group, MembershipChange change, Deadline deadline,
                              Callback<LogIndex> done) = 0;
 
-  // Answers what waits with SHUTTING_DOWN or OUTCOME_UNKNOWN, joins all threads.
-  // Idempotent; the destructor calls it.
+  // Fails pending requests with SHUTTING_DOWN or OUTCOME_UNKNOWN and joins all threads. Idempotent.
+  // Called by the destructor.
   virtual void Stop() = 0;
 };
 

@@ -22,7 +22,7 @@ constexpr GroupId kGroup{7};
 constexpr NodeId kNode{1};
 constexpr ReplicaId kSelf{1};
 
-// One process with one group that has one voter, on a real disk.
+// One node running a single-voter group on a real disk.
 class HostTest : public ::testing::Test {
  protected:
   ~HostTest() override {
@@ -55,7 +55,8 @@ class HostTest : public ::testing::Test {
     StartGroup();
   }
 
-  // As a killed process leaves it, but for what the operating system holds.
+  // Restarts the host without flushing the state machine, like a killed process. The OS page cache
+  // survives.
   void Restart() {
     host_->Stop();
     host_.reset();
@@ -136,7 +137,7 @@ TEST_F(HostTest, RestartReplaysWhatTheMachineLacks) {
 TEST_F(HostTest, AloneItLeadsAtOnceAfterACrashThatLostAllThatWasApplied) {
   OpenAndStart();
   ASSERT_TRUE(Propose("a").ok());
-  // The log begins with the group's membership, which is applied anew.
+  // The log starts with the group's membership change, which must be applied again.
   options_.election_min = options_.election_max = std::chrono::minutes(1);
   Restart();
   ASSERT_TRUE(ReadIndex(In(std::chrono::seconds(20))).ok());
@@ -245,7 +246,7 @@ TEST_F(HostTest, LogBelongsToOneReplica) {
   EXPECT_TRUE(host_->StartGroup(other, std::make_shared<TestMachine>()).ok());
 }
 
-// A state machine whose entries take until it is let go.
+// A state machine whose Apply blocks until it is released.
 class StuckMachine : public TestMachine {
  public:
   StatusOr<std::vector<ApplyResult>> Apply(std::span<const CommittedEntry> entries) override {
@@ -300,8 +301,8 @@ TEST_F(HostTest, DestroyedGroupStartsEmpty) {
   EXPECT_EQ(machine_->command_count(), 1u);
 }
 
-// What a group still had to write when it was removed must not come after its removal:
-// the log would hold a group without a beginning, and refuse to be opened.
+// A removed group's pending writes must be ordered before its destroy record. Otherwise the log
+// would contain a group without its first entries and would fail to open.
 TEST_F(HostTest, NothingOfADestroyedGroupComesAfterItsEnd) {
   constexpr uint64_t kBusyCount = 40;
   constexpr uint64_t kDestroyedCount = 100;
@@ -314,7 +315,7 @@ TEST_F(HostTest, NothingOfADestroyedGroupComesAfterItsEnd) {
     auto machine = std::make_shared<TestMachine>(dir_.Join("machine" + std::to_string(id)));
     ASSERT_TRUE(host_->StartGroup(options, std::move(machine)).ok());
   };
-  // Makes the rounds in which groups are removed long ones.
+  // Background load lengthens the rounds in which groups are removed.
   std::atomic<bool> stop{false};
   for (uint64_t id = 1; id <= kBusyCount; ++id) start(id);
   std::thread load([&] {
@@ -414,7 +415,8 @@ TEST_F(HostTest, StopAnswersEveryone) {
   EXPECT_EQ(ReasonOf(Propose("late").status()), Reason::kShuttingDown);
 }
 
-// A request that passes the check while the host stops must not wait for the host's end.
+// A request that passes the availability check during Stop must complete without waiting for the
+// host's destructor.
 TEST_F(HostTest, RequestsThatRaceWithStopAreAnswered) {
   for (int round = 0; round < 20; ++round) {
     OpenAndStart();

@@ -7,13 +7,13 @@
 #include "common/logging.h"
 #include "consensus/host_impl.h"
 
-// What the host looks after at intervals, besides its groups.
+// Periodic host maintenance: disk space, failure detection, memory pressure and metrics.
 
 namespace vectron::consensus {
 namespace {
 
 constexpr std::chrono::milliseconds kDiskCheck{100};
-// A log that waits this long for space was not helped by releasing the ballast.
+// If the log stays blocked this long, releasing the ballast did not help.
 constexpr std::chrono::seconds kDiskExhaustedAfter{2};
 constexpr std::chrono::seconds kSurvey{1};
 
@@ -35,7 +35,7 @@ void HostImpl::Upkeep() {
 void HostImpl::CheckDisk() {
   if (!IsDue(&next_disk_check_ns_, environment_.clock->Now(), kDiskCheck)) return;
   const auto space = file_system_->GetSpace(options_.dir);
-  if (!space.ok()) return;  // a disk that does not answer shows in the writes
+  if (!space.ok()) return;  // A failing disk will also surface as write errors.
   const bool changed = room_.Update(space->free_bytes);
   if (log_writer_->disk_full()) {
     running_ballast_.Release();

@@ -11,19 +11,19 @@
 
 namespace vectron::consensus {
 
-// Who belongs to a group. While a change is under way (joint consensus, Raft thesis
-// section 4.3) both the new voters and the outgoing ones have a say.
+// A group's configuration. During joint consensus (Raft thesis section 4.3), decisions need a
+// majority of both the new and the outgoing voters.
 struct Membership {
   std::vector<ReplicaId> voters;
   std::vector<ReplicaId> learners;
   std::vector<ReplicaId> voters_outgoing;
-  std::vector<ReplicaId> learners_next;  // outgoing voters that become learners
+  std::vector<ReplicaId> learners_next;  // Outgoing voters that become learners.
   bool auto_leave = false;
-  std::map<ReplicaId, NodeId> nodes;  // where they live
+  std::map<ReplicaId, NodeId> nodes;  // Node that hosts each replica.
 
   bool IsJoint() const { return !voters_outgoing.empty(); }
   bool Knows(ReplicaId replica) const;
-  // Voters before learners, each by replica. Outgoing voters are left out.
+  // Returns the voters, then the learners, each sorted by replica ID. Omits outgoing voters.
   std::vector<Member> Members() const;
 
   bool operator==(const Membership&) const = default;
@@ -31,19 +31,19 @@ struct Membership {
 
 bool Contains(const std::vector<ReplicaId>& replicas, ReplicaId replica);
 
-// INVALID_ARGUMENT unless there is a voter and no replica twice.
+// Returns INVALID_ARGUMENT if there is no voter or a replica ID is 0 or duplicated.
 StatusOr<Membership> MembershipOf(const std::vector<Member>& members);
 
 std::string EncodeMembership(const Membership& membership);
-// CORRUPTION if `bytes` are not what EncodeMembership gave. Empty bytes, as of a change that only
-// leaves a joint membership, are an empty one.
+// Returns CORRUPTION if `bytes` is not the output of EncodeMembership. Empty input, as in an entry
+// that leaves a joint configuration, decodes to an empty membership.
 StatusOr<Membership> DecodeMembership(std::string_view bytes);
 
-// What a replica's own log keeps: the membership, and which replica it is.
+// The membership record in a replica's log, including the replica's own ID.
 struct LocalMembership {
   Membership membership;
-  ReplicaId self;            // 0 in the log of an earlier build
-  bool was_removed = false;  // it is no member any more, and not only none yet
+  ReplicaId self;            // 0 in logs written by older versions.
+  bool was_removed = false;  // Distinguishes a removed replica from one that is still joining.
 };
 std::string EncodeLocalMembership(const LocalMembership& local);
 StatusOr<LocalMembership> DecodeLocalMembership(std::string_view bytes);

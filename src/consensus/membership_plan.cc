@@ -40,7 +40,7 @@ std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
     return Find(status.members, member.replica) != nullptr;
   });
   if (!all_belong) {
-    // Who votes goes on to. Learners that an earlier goal left are forgotten.
+    // Keep the current voters. Drop learners left over from an earlier target.
     std::vector<Member> next;
     for (const Member& member : status.members) {
       if (!member.learner) next.push_back(member);
@@ -57,7 +57,7 @@ std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
   const bool has_heir = std::any_of(wanted.begin(), wanted.end(), [&](const Member& member) {
     return Votes(status.members, member.replica);
   });
-  // All of them are new: they vote beside the leader before one of them takes its place.
+  // If every desired member is new, keep the leader as a voter until one of them can take over.
   if (!has_heir) next.push_back(*Find(status.members, status.self));
   return next;
 }

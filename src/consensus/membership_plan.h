@@ -8,22 +8,22 @@
 
 namespace vectron::consensus {
 
-// What whoever runs a group's leader asks Host::ChangeMembers for next, so that in the end exactly
-// `wanted` are its members, and vote. A pure function, asked again after each step and by whichever
-// replica leads then:
+// Returns the next membership to pass to Host::ChangeMembers so that the group converges on exactly
+// `desired`, all as voters. This is a pure function, called again after each step on the current
+// leader:
 //
-//   1. who is missing joins as a learner, and gets the group's state;
-//   2. one change makes voters of them and members of no one else (the host lets it wait until they
-//      have caught up);
-//   3. a leader that is not to stay lets one of them lead first, which goes on.
+//   1. Add missing replicas as learners, so that they receive the group's state.
+//   2. In one change, promote them and remove all other members. The host delays this until they
+//      have caught up.
+//   3. A leader that is being removed first transfers leadership, and the new leader continues.
 //
-// Nothing where this replica does not lead, while a change is half done, at the end of the way, and
-// for an empty `wanted`: a group is not dissolved member by member.
+// Returns nullopt on a non-leader, during joint consensus, once the target is reached, or if
+// `desired` is empty. Groups are never deleted by removing members.
 std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
                                                std::span<const Member> wanted);
 
-// Whether the way is at its end, as far as the replica knows whose status it is: the others are no
-// longer needed, not even to finish a change.
+// Returns true if, according to `status`, the group has exactly the desired voters and is not in
+// joint consensus. Former members are then no longer needed.
 bool HasMembers(const GroupStatus& status, std::span<const Member> wanted);
 
 }  // namespace vectron::consensus

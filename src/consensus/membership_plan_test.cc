@@ -50,7 +50,7 @@ TEST(MembershipPlanTest, ASingleReplicaMovesByWayOfTwo) {
   const Members wanted = {Voter(2)};
   EXPECT_EQ(NextMembers(LedBy(1, {Voter(1)}), wanted), (Members{Voter(1), Learner(2)}));
   EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Learner(2)}), wanted), (Members{Voter(2), Voter(1)}));
-  // The host hands over, and the heir ends it.
+  // The host transfers leadership, and the new leader completes the change.
   EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Voter(2)}), wanted), wanted);
   EXPECT_EQ(NextMembers(LedBy(2, {Voter(1), Voter(2)}), wanted), wanted);
 }
@@ -61,14 +61,14 @@ TEST(MembershipPlanTest, NothingIsDoneByFollowersOrWhileAChangeIsHalfDone) {
   status.is_joint = true;
   EXPECT_EQ(NextMembers(status, wanted), std::nullopt);
   status.members = wanted;
-  EXPECT_FALSE(HasMembers(status, wanted));  // the other one is still needed
+  EXPECT_FALSE(HasMembers(status, wanted));  // The outgoing voter is still needed.
   status = LedBy(1, {Voter(1), Voter(2)});
   status.is_leader = false;
   EXPECT_EQ(NextMembers(status, wanted), std::nullopt);
   EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Voter(2)}), {}), std::nullopt);
 }
 
-// Carries out what a host would be asked for, with leaders that change and goals that do.
+// Simulates the host executing each step, with random targets and leader changes.
 TEST(MembershipPlanTest, EveryGoalIsReachedFromEveryState) {
   Random random(7);
   const auto some = [&](uint64_t first, uint64_t last, bool learners) {
@@ -94,7 +94,7 @@ TEST(MembershipPlanTest, EveryGoalIsReachedFromEveryState) {
       ASSERT_EQ(next.has_value(), !HasMembers(status, wanted));
       if (!next.has_value()) break;
       const std::set<ReplicaId> next_voters = VotersOf(*next);
-      // What a host refuses, or answers by handing over.
+      // Model the changes that the host rejects or handles with a leadership transfer.
       for (const ReplicaId voter : next_voters) {
         ASSERT_TRUE(std::any_of(members.begin(), members.end(),
                                 [&](const Member& member) { return member.replica == voter; }));
@@ -106,7 +106,7 @@ TEST(MembershipPlanTest, EveryGoalIsReachedFromEveryState) {
         leader = heir->value();
         continue;
       }
-      // Never fewer voters than there were and shall be.
+      // The voter count never drops below both the previous and the desired count.
       ASSERT_GE(next_voters.size(), std::min(voters.size(), wanted.size()));
       members = *next;
       voters = next_voters;

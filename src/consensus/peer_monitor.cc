@@ -53,7 +53,7 @@ PeerMonitor::Changes PeerMonitor::Tick(TimePoint now) {
     }
     if (peer.disk_full_ticks > 0) --peer.disk_full_ticks;
     if (peer.bulk_ticks > 0) --peer.bulk_ticks;
-    // Who was heard since the last tick needs no question.
+    // Do not ping a peer that has sent a message since the last tick.
     if (++peer.unheard_ticks > 1) changes.to_ask.push_back(id);
     if (peer.unheard_ticks > options_.unheard_ticks_max && !std::exchange(peer.is_silent, true)) {
       peer.silent_since = now;
@@ -101,7 +101,7 @@ void PeerMonitor::OnPressureMessage(NodeId peer, std::string_view message) {
 
 Status PeerMonitor::CheckDiskQuorum(const std::vector<Member>& members, RoomUse use,
                                     NodeId unusable) const {
-  int margin = 0;  // usable voters less the others
+  int margin = 0;  // Usable voters minus unusable voters.
   std::optional<NodeId> full;
   MutexLock lock(mutex_);
   for (const Member& member : members) {

@@ -14,67 +14,69 @@
 
 namespace vectron::consensus {
 
-// Knows which other processes are silent, for all groups at once: a group that sleeps sends
-// nothing, and would not notice that its leader is gone. A peer that was not heard of lately is
-// asked for an answer; after so many questions without one it is silent, until it is heard again.
+// Node-level failure detector shared by all groups. A hibernated group exchanges no heartbeats, so
+// it cannot detect a failed leader by itself. Peers that have sent nothing recently are pinged.
+// After too many ticks without a message, a peer is unreachable until its next message arrives.
+// Also tracks the memory and disk pressure that peers report.
 //
-// Thread-safe. Time is counted in calls of Tick: whoever was paused itself hears first what piled
-// up meanwhile.
+// Thread-safe. Time is counted in ticks, so a process that was paused handles its backlog of
+// messages before it suspects any peer.
 class PeerMonitor {
  public:
-  // What hosts send each other for it.
+  // Probe messages exchanged between hosts.
   static constexpr std::string_view kQuestion = "?";
   static constexpr std::string_view kAnswer = "!";
 
   struct Options {
-    Duration interval;          // between ticks
-    int unheard_ticks_max = 6;  // then it is silent
+    Duration interval;  // Time between ticks.
+    // A peer is unreachable after more than this many ticks without a message.
+    int unheard_ticks_max = 6;
   };
   struct Changes {
     std::vector<NodeId> to_ask;
-    std::vector<NodeId> silent;  // since now
+    std::vector<NodeId> silent;  // Peers that became unreachable in this tick.
   };
 
   explicit PeerMonitor(const Options& options) : options_(options) {}
 
-  // Those that groups have replicas on; others are forgotten.
+  // Sets the peers to monitor and discards the state of all others.
   void Watch(const std::set<NodeId>& peers);
   bool Watches(NodeId peer) const {
     MutexLock lock(mutex_);
     return peers_.contains(peer);
   }
 
-  // Something arrived from `peer`. True if it was silent before.
+  // Records a message from `peer`. Returns true if the peer was unreachable.
   bool OnHeard(NodeId peer);
   // Part of a large message arrived. IsSendingBulk is then true for a few ticks.
   void OnPartialMessage(NodeId peer);
   bool IsSendingBulk(NodeId peer) const;
-  // Its connection broke: silent at once. False if it was already.
+  // Marks `peer` unreachable because its connection broke. Returns false if it already was.
   bool OnLost(NodeId peer, TimePoint now);
 
-  // To be called often; nothing but at intervals.
+  // Call frequently. Does nothing until Options::interval has elapsed since the last tick.
   Changes Tick(TimePoint now);
-  // When the next call of Tick has something to do; the end of time if nobody is watched.
+  // Returns when the next tick is due, or TimePoint::max() if no peers are watched.
   TimePoint NextTick() const;
 
   bool IsSilent(NodeId peer) const;
-  // Those that are, and since when it is known.
+  // Returns the unreachable peers and the time at which each was detected.
   std::map<NodeId, TimePoint> Silent() const;
 
-  // A host under memory pressure keeps sending this message to all that it watches. The pressure
-  // expires when the messages stop, so a lost message or a dead peer cannot block writes for good.
+  // A host under memory pressure repeatedly sends this message to its watched peers. The pressure
+  // expires when the messages stop, so a lost message or a dead peer cannot block writes forever.
   static std::string PressureMessage(MemoryPressure pressure) {
     return {'m', static_cast<char>(pressure)};
   }
-  // Sent and expired in the same way while a host's disk is below its reserve.
+  // Sent while a host's free disk space is below its reserve. Expires like PressureMessage.
   static constexpr std::string_view kDiskFull = "d";
-  // The same while its log cannot be written at all.
+  // Sent instead of kDiskFull while the host cannot write its log at all.
   static constexpr std::string_view kDiskExhausted = "D";
-  // Ignores other messages.
+  // Records a memory or disk pressure message. Ignores other messages.
   void OnPressureMessage(NodeId peer, std::string_view message);
   MemoryPressure PressureOf(NodeId peer) const;
-  // DISK_FULL if `members` have no quorum for `use` without a peer whose disk is full. Silent peers
-  // do not count, nor does `unusable`, which may be 0.
+  // Returns DISK_FULL if `members` cannot form a quorum for `use` without a peer whose disk is
+  // full. Unreachable peers and `unusable` (0 for none) do not count toward the quorum.
   Status CheckDiskQuorum(const std::vector<Member>& members, RoomUse use, NodeId unusable) const;
   bool HasAnyFullDisk() const;
   std::vector<NodeId> Watched() const;
@@ -85,10 +87,10 @@ class PeerMonitor {
     bool is_silent = false;
     TimePoint silent_since;
     MemoryPressure pressure = MemoryPressure::kNormal;
-    int pressure_ticks = 0;   // until `pressure` expires
-    int disk_full_ticks = 0;  // until its last kDiskFull expires
+    int pressure_ticks = 0;   // Ticks until `pressure` expires.
+    int disk_full_ticks = 0;  // Ticks until the last kDiskFull expires.
     bool is_disk_exhausted = false;
-    int bulk_ticks = 0;  // until its last OnPartialMessage expires
+    int bulk_ticks = 0;  // Ticks until the last OnPartialMessage expires.
   };
 
   const Options options_;

@@ -29,7 +29,7 @@ TEST_F(PeerMonitorTest, WhoIsNotHeardIsAskedAndThenSilent) {
   EXPECT_THAT(NextTick().silent, IsEmpty());
   EXPECT_THAT(NextTick().silent, ElementsAre(kPeer));
   EXPECT_TRUE(monitor_.IsSilent(kPeer));
-  // It is asked on, and told of once.
+  // Pings continue, but the failure is reported only once.
   const PeerMonitor::Changes later = NextTick();
   EXPECT_THAT(later.to_ask, ElementsAre(kPeer));
   EXPECT_THAT(later.silent, IsEmpty());

@@ -8,12 +8,12 @@
 #include "common/ids.h"
 #include "consensus/coding.h"
 
-// What the Raft core, the log and the host say to each other.
+// Types shared by the Raft core, the log and the host.
 
 namespace vectron::consensus {
 
-// Raft thesis, figure 3.1: what must be on disk before a message that follows
-// from it is sent. `commit` is a hint that may lag.
+// Persistent state that must be durable before any message that depends on it is sent (Raft thesis
+// figure 3.1). `commit` is a hint and may lag.
 struct HardState {
   Term term;
   ReplicaId vote;
@@ -22,7 +22,7 @@ struct HardState {
   bool operator==(const HardState&) const = default;
 };
 
-// Entries from `first` up to the next run are of `term`.
+// Entries from `first` up to the next run have term `term`.
 struct TermRun {
   LogIndex first;
   Term term;
@@ -32,8 +32,8 @@ struct TermRun {
 
 enum class EntryType : uint8_t { kNormal = 0, kConfChange = 1, kConfChangeV2 = 2 };
 
-// One entry of a block: entries one after the other, as raft_core/src/codec.rs
-// writes them. Views into the block.
+// One entry of a block, which is a sequence of entries encoded as in raft_core/src/codec.rs. The
+// views point into the block.
 struct EntryView {
   LogIndex index;
   Term term;
@@ -51,12 +51,12 @@ inline void AppendEntry(const EntryView& entry, std::string* block) {
   block->append(entry.data);
 }
 
-// Walks over the entries of a block whose first index is known.
+// Iterates over the entries of a block, given the index of its first entry.
 class EntryReader {
  public:
   EntryReader(LogIndex first, std::string_view block) : next_(first), reader_(block) {}
 
-  // Nothing at the end of the block, and where it is malformed.
+  // Returns nullopt at the end of the block or if it is malformed.
   std::optional<EntryView> Next() {
     if (reader_.remaining() == 0) return std::nullopt;
     EntryView entry;
@@ -77,7 +77,7 @@ class EntryReader {
   }
 
   bool malformed() const { return malformed_; }
-  // Bytes behind the entries that were returned.
+  // Returns the number of unread bytes.
   size_t remaining() const { return reader_.remaining(); }
 
  private:

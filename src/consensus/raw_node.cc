@@ -15,7 +15,7 @@ rust::Slice<const uint8_t> ToRust(std::string_view bytes) {
   return {reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size()};
 }
 
-// A copy: buffers that Rust's code counts references to never leave this thread.
+// Copies the bytes, so that buffers reference-counted by Rust code never leave this thread.
 std::string ToString(const rust::Vec<uint8_t>& bytes) {
   return std::string(reinterpret_cast<const char*>(bytes.data()), bytes.size());
 }
@@ -98,8 +98,8 @@ StatusOr<std::unique_ptr<RawNode>> RawNode::Create(const Options& options, const
   core::LogState state{};
   state.hard_state.term = log.hard_state.term.value();
   state.hard_state.vote = log.hard_state.vote.value();
-  // What was applied was committed, even if that had not reached the disk; so was a membership that
-  // the log has noted.
+  // Applied entries and a recorded membership are committed, even if the commit index was not
+  // persisted.
   state.hard_state.commit =
       std::max({log.hard_state.commit, options.applied, log.membership_index}).value();
   state.membership = ToRust(membership);
@@ -190,7 +190,7 @@ absl::Status RawNode::TakeReady(Ready* ready) {
   if (from.has_snapshot) {
     ready->snapshot.index = LogIndex(from.snapshot_index);
     ready->snapshot.term = Term(from.snapshot_term);
-    // The ids are the core's; where the replicas live came along.
+    // The core supplies the replica IDs. The snapshot data supplies their nodes.
     const auto offered = DecodeMembership(ToString(from.snapshot_data));
     if (offered.ok()) membership_.nodes = offered->nodes;
     CopyIds(from.snapshot_membership, &membership_);

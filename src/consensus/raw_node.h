@@ -15,17 +15,21 @@
 
 namespace vectron::consensus {
 
-// The Raft algorithm for one replica of one group (Raft thesis; raft-rs behind
-// raft_core/). Pure: time comes as Tick(), messages as Step(), and what is to be
-// done with disk, network and state machine is handed out as a Ready.
+// The Raft algorithm for one replica, wrapping raft-rs (see raft_core/). Performs no I/O. Time
+// enters through Tick() and messages through Step(). Work for the disk, the network and the state
+// machine is returned in a Ready.
 //
-// A round: TakeReady; send `messages`; write entries and hard state of all groups;
-// OnPersisted; send `messages_after_persist`; apply; AdvanceApply. Further Readys
-// may be taken before an earlier one is persisted, in order.
+// To handle a Ready:
+//   1. Call TakeReady and send `messages`.
+//   2. Persist the entries and hard state, batched with those of other groups.
+//   3. Call OnPersisted and send `messages_after_persist`.
+//   4. Apply the committed entries and call AdvanceApply.
+// More Readys may be taken before earlier ones are durable, but they must be persisted in order.
 //
-// Calls return what happened: OK; INVALID_ARGUMENT, a message or request was
-// refused; UNAVAILABLE, raft cannot take it now (both: nothing was done); INTERNAL,
-// the core failed and the group can only be stopped.
+// Errors:
+// - INVALID_ARGUMENT: the message or request was rejected and had no effect.
+// - UNAVAILABLE: Raft cannot accept it now. It had no effect.
+// - INTERNAL: the core failed and the group must be stopped.
 //
 // Not thread-safe.
 class RawNode {
@@ -33,20 +37,21 @@ class RawNode {
   struct Options {
     GroupId group;
     ReplicaId self;
-    uint64_t seed = 0;  // of election timeouts
-    LogIndex applied;   // what the state machine has
+    uint64_t seed = 0;  // Seed for election timeouts.
+    LogIndex applied;   // The state machine's applied index.
     size_t heartbeat_ticks = 5;
     size_t election_ticks_min = 30;
     size_t election_ticks_max = 60;
-    uint64_t message_bytes_max = 1 << 20;    // of the entries in one, but for the first
-    size_t inflight_messages_max = 64;       // appends sent to a follower, unanswered
-    uint64_t committed_bytes_max = 8 << 20;  // handed out in one Ready
+    // Limit on entry bytes per message. The first entry is exempt.
+    uint64_t message_bytes_max = 1 << 20;
+    size_t inflight_messages_max = 64;       // Limit on unacknowledged appends per follower.
+    uint64_t committed_bytes_max = 8 << 20;  // Limit on committed entry bytes per Ready.
   };
 
   struct Message {
     ReplicaId to;
-    LogIndex snapshot_index;  // of the snapshot that goes with it; 0: none does
-    bool is_urgent = false;   // see GroupMessage
+    LogIndex snapshot_index;  // Index of the attached snapshot, or 0 if there is none.
+    bool is_urgent = false;   // See GroupMessage.
     std::string bytes;
   };
 
@@ -55,7 +60,7 @@ class RawNode {
     std::string context;
   };
 
-  // Entries that a lagging follower needs and memory no longer has.
+  // A request to read entries that a lagging follower needs and that are no longer cached.
   struct Fetch {
     uint64_t id = 0;
     LogIndex first;
@@ -70,9 +75,9 @@ class RawNode {
     HardState hard_state;
     LogIndex entries_first;
     uint64_t entry_count = 0;
-    std::string entries;  // to be written
-    // Committed and not handed out before; 0 for none. Their data is `committed`, or,
-    // after a restart, in the log only.
+    std::string entries;  // Encoded entries to persist.
+    // Range of newly committed entries, or 0 if there are none. Their data is in `committed` if
+    // `committed_in_memory` is set. Otherwise, as after a restart, it must be read from the log.
     LogIndex committed_first;
     LogIndex committed_last;
     bool committed_in_memory = false;
@@ -80,9 +85,9 @@ class RawNode {
     std::vector<Message> messages;
     std::vector<Message> messages_after_persist;
     std::vector<ReadState> read_states;
-    // A snapshot that replaces log and state.
+    // A snapshot that replaces the log and the state machine.
     bool has_snapshot = false;
-    PendingSnapshot snapshot;  // without its membership: that is membership() now
+    PendingSnapshot snapshot;  // Its membership field is empty. Use membership() instead.
   };
 
   enum class Role { kFollower, kPreCandidate, kCandidate, kLeader };
@@ -90,7 +95,7 @@ class RawNode {
   struct Status {
     Role role = Role::kFollower;
     Term term;
-    ReplicaId leader;  // 0: none known
+    ReplicaId leader;  // 0 if unknown.
     LogIndex first_index;
     LogIndex last_index;
     LogIndex committed;
@@ -112,71 +117,72 @@ class RawNode {
     bool needs_snapshot = false;
   };
 
-  // CORRUPTION if the log's state makes no sense.
+  // Returns CORRUPTION if the log state is inconsistent.
   static StatusOr<std::unique_ptr<RawNode>> Create(const Options& options, const GroupLogState& log,
                                                    const Membership& membership);
   ~RawNode();
   RawNode(const RawNode&) = delete;
   RawNode& operator=(const RawNode&) = delete;
 
-  // `message` comes from a peer: checked first.
+  // Validates and processes a message from a peer.
   absl::Status Step(std::string_view message);
   absl::Status Tick();
   absl::Status Campaign();
-  // The leader's process crashed: stops believing in it, without a new term.
+  // Forgets a crashed leader without starting a new term.
   absl::Status ForgetLeader();
-  // Heartbeats to all, now.
+  // Sends heartbeats to all followers immediately.
   absl::Status Ping();
-  // (context, data) of each; all or none. They are the log's last entries then.
+  // Proposes (context, data) pairs, either all or none. On success they are the last log entries.
   absl::Status Propose(const std::vector<std::pair<std::string_view, std::string_view>>& proposals);
-  // To exactly `target`'s voters and learners, by joint consensus where more than one
-  // replica changes.
+  // Proposes a change to exactly the voters and learners of `target`. Uses joint consensus if more
+  // than one replica changes.
   absl::Status ProposeMembership(const Membership& target);
-  // `context` must never be used twice, by any replica.
+  // `context` must be unique across all requests of all replicas.
   absl::Status ReadIndex(std::string_view context);
   absl::Status TransferLeader(ReplicaId to);
-  // For a leader that is no voter any more: hands over and stops leading.
+  // If this leader is no longer a voter, transfers leadership and steps down.
   absl::Status StepDownRemoved();
   absl::Status ReportUnreachable(ReplicaId replica);
   absl::Status ReportSnapshot(ReplicaId replica, bool arrived);
 
   bool HasReady() const;
   absl::Status TakeReady(Ready* ready);
-  // Instead of TakeReady while a snapshot is being restored: the answers to
-  // heartbeats that may be sent all the same. Everything else is dropped.
+  // Replaces TakeReady while a snapshot is being restored. Returns the heartbeat responses that are
+  // safe to send and drops all other messages.
   std::vector<Message> TakeHeartbeatResponses();
-  // Readys up to `number` are on disk.
+  // Reports that all Readys up to `number` are durable.
   absl::Status OnPersisted(uint64_t number);
-  // The state machine has entries up to `index`.
+  // Reports that the state machine has applied all entries up to `index`.
   absl::Status AdvanceApply(LogIndex index);
-  // To be called for a committed entry that changes the membership, before
-  // AdvanceApply passes it. INVALID_ARGUMENT: it changes nothing, on any replica.
+  // Applies a committed membership change. Call before AdvanceApply passes its index.
+  // INVALID_ARGUMENT means that the change is a no-op on every replica.
   absl::Status ApplyMembershipChange(std::string_view entry_data);
 
-  // The data of an entry that makes `member` one: for the begin of a group's log.
+  // Returns the data of an entry that adds `member`. Used to bootstrap a group's log.
   static std::string EncodeAddition(const Member& member);
-  // Of one that makes `replica` none.
+  // Returns the data of an entry that removes `replica`.
   static std::string EncodeRemoval(ReplicaId replica);
 
   std::vector<Fetch> TakeFetches();
-  // `block` empty: they could not be read; raft asks again, or sends a snapshot.
+  // Completes a Fetch. Pass an empty `block` if the read failed. Raft then retries or sends a
+  // snapshot.
   absl::Status OnFetched(uint64_t id, LogIndex first, std::string_view block);
   // Keeps at most `bytes_max` of applied entries in memory.
   void Evict(size_t bytes_max);
-  // The log's entries up to `index` are gone.
+  // Reports that the entries up to `index` were truncated from the log.
   absl::Status Truncate(LogIndex index);
 
-  // Whether a follower needs a snapshot and none that serves it was on offer; true once.
+  // Returns and clears the flag that a follower needs a snapshot and no suitable one is offered.
   bool TakeSnapshotWanted();
-  // A snapshot of the state at `index` may be sent to whoever needs one.
+  // Makes a snapshot of the state at `index` available to followers that need one.
   absl::Status OfferSnapshot(LogIndex index, const Membership& membership);
   void WithdrawSnapshot();
 
-  // 0 where the log does not know it.
+  // Returns 0 if `index` is outside the log.
   Term TermAt(LogIndex index) const;
   Status GetStatus() const;
   std::vector<Progress> GetProgress() const;
-  // With the nodes that the changes named.
+  // Returns the current membership, including each replica's node.
   const Membership& membership() const { return membership_; }
 
  private:

@@ -102,7 +102,7 @@ std::deque<ApplyTask> Replica::DropQueue() {
 
 void Replica::Fail(const Status& status) {
   SetUnreadable();
-  std::deque<ApplyTask> dropped;  // whose proposals the group answers
+  std::deque<ApplyTask> dropped;  // Group responds to the proposals in these tasks.
   {
     MutexLock lock(mutex_);
     if (!status_.health.ok()) return;
@@ -132,7 +132,7 @@ bool Replica::Push(ApplyTask task) {
   if (closed_ || !status_.health.ok()) return false;
   AddQueued(task.block.size());
   queue_.push_back(std::move(task));
-  // What is stalled is tried again at intervals, not with each entry that comes.
+  // A stalled queue is retried periodically, not on every new entry.
   return !stalled_ && !std::exchange(applying_, true);
 }
 
@@ -162,7 +162,7 @@ std::vector<ApplyTask> Replica::Take(size_t bytes_max) {
   MutexLock lock(mutex_);
   while (!closed_ && status_.health.ok() && !queue_.empty()) {
     ApplyTask& next = queue_.front();
-    // A snapshot, and what must be read first, goes alone.
+    // Snapshots and entries that must be read from the log are never batched with other tasks.
     const bool alone = !next.snapshot_dir.empty() || !next.in_memory;
     if (!taken.empty() && (alone || bytes + next.block.size() > bytes_max)) break;
     bytes += next.block.size();

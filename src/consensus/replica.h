@@ -18,30 +18,30 @@
 
 namespace vectron::consensus {
 
-// A proposal that got a place in the log.
+// A proposal that has been appended to the log.
 struct PlacedProposal {
   LogIndex index;
   Term term;
   WaiterPtr<Applied> waiter;
 };
 
-// Committed entries on their way to the state machine, or a snapshot.
+// A range of committed entries to apply, or a snapshot to restore.
 struct ApplyTask {
   LogIndex first;
   LogIndex last;
   bool in_memory = false;
-  std::string block;                      // if in memory; else to be read from the log
-  std::vector<PlacedProposal> proposals;  // with an index in the range
-  std::string snapshot_dir;               // not empty: restore it; `last` is its index
+  std::string block;  // Encoded entries if `in_memory`. Otherwise they are read from the log.
+  std::vector<PlacedProposal> proposals;  // Local proposals with an index in [first, last].
+  std::string snapshot_dir;  // If not empty, a snapshot to restore. `last` is its index.
 };
 
-// A replica as the threads share it: callers of the host, its step worker, the
-// apply pool. The step worker owns the rest of it (Group).
+// The part of a replica's state that is shared by the host's callers, the step worker and the apply
+// pool. The rest is in Group, which the step worker owns.
 //
 // Thread-safe.
 class Replica {
  public:
-  // `queued_bytes_total`: of all replicas of the process.
+  // `queued_bytes_total` counts the apply queue bytes of all replicas on this node.
   Replica(GroupId group, ReplicaId self, Tenant tenant, std::shared_ptr<StateMachine> machine,
           std::atomic<size_t>* queued_bytes_total)
       : group_(group),
@@ -58,11 +58,11 @@ class Replica {
   StateMachine& machine() const { return *machine_; }
 
   LogIndex applied() const { return LogIndex(applied_.load(std::memory_order_acquire)); }
-  // The state machine has everything up to `index`: answers who waited for it.
+  // Advances the applied index and completes the waiters that it satisfies.
   void SetApplied(LogIndex index);
 
-  // Whether a linearizable read may be answered from the state as it is: once it
-  // has the entry that the step worker named. See Group::PublishReadable.
+  // Returns true if the local state can serve a linearizable read without a read index round trip.
+  // This holds once the index passed to SetReadableFrom is applied. See Group::PublishReadable.
   bool readable() const {
     return readable_from_.load(std::memory_order_acquire) <=
            applied_.load(std::memory_order_acquire);
@@ -73,39 +73,39 @@ class Replica {
   void SetUnreadable() { SetReadableFrom(LogIndex(UINT64_MAX)); }
 
   void WaitApplied(LogIndex index, WaiterPtr<LogIndex> waiter);
-  // Answers waiters whose deadline is over.
+  // Fails the waiters whose deadline has passed.
   void ExpireWaiters(TimePoint now);
-  // Answers all of them.
+  // Fails all waiters.
   void RefuseWaiters(const Status& why);
   bool HasWaiters() const;
 
   void Publish(GroupStatus status);
   GroupStatus GetStatus() const;
-  // The first failure counts; the group stops.
+  // Marks the replica as failed, which stops the group. Only the first error is kept.
   void Fail(const Status& status);
   Status health() const;
 
-  // The apply queue. Push returns true if nobody is at work on it: the caller then
-  // schedules the Applier.
+  // Adds a task to the apply queue. Returns true if the caller must schedule the Applier because it
+  // is not already running.
   bool Push(ApplyTask task);
-  // What to apply next: one snapshot, or entries of a few tasks; nothing once the
-  // replica is closed. The worker is done with the queue when it gets nothing.
+  // Dequeues either one snapshot or several entry tasks. Returns nothing if the queue is empty or
+  // the replica is closed or failed. The caller must then stop processing the queue.
   std::vector<ApplyTask> Take(size_t bytes_max);
-  // Puts back what was taken and could not be applied for want of room on the disk.
-  // Nobody is at work on the queue then, until Resume (true: the caller schedules the
-  // Applier).
+  // Requeues tasks that could not be applied, for example on a full disk. The queue is paused until
+  // Resume, which returns true if the caller must schedule the Applier.
   void PutBack(std::vector<ApplyTask> tasks);
   bool Resume();
   size_t queued_bytes() const { return queued_bytes_.load(std::memory_order_relaxed); }
   size_t queued_bytes_total() const { return queued_bytes_total_->load(std::memory_order_relaxed); }
 
-  // Long calls to the state machine outside of the apply queue.
+  // Bracket a long state machine call made outside the apply queue. Enter returns false if the
+  // replica is closed.
   bool Enter();
   void Leave();
 
-  // Nothing is applied any more; answers who waits. AwaitIdle: until the state
-  // machine is no longer called. Release, when it is idle: lets go of the state machine,
-  // for events that come too late may hold the replica itself a moment longer.
+  // Shutdown sequence. Close stops applying and fails all waiters. AwaitIdle blocks until the state
+  // machine is no longer in use. Release then drops the state machine, because late events may keep
+  // the Replica itself alive a little longer.
   void Close(const Status& why);
   void AwaitIdle();
   bool IsIdle() const;

@@ -58,7 +58,7 @@ Status DecodeError(Reader* reader) {
   return MakeError(ReasonFromName(reason_name), message, details);
 }
 
-// nullopt if `bytes` are not what EncodeResult gave.
+// Returns nullopt if `bytes` is not the output of EncodeResult.
 std::optional<ApplyResult> DecodeResult(std::string_view bytes) {
   Reader reader(bytes);
   switch (reader.Fixed8()) {
@@ -103,7 +103,7 @@ std::optional<ApplyResult> SessionTable::Find(const WriteSession& write) const {
   const auto result = session.results.find(write.sequence);
   if (result == session.results.end()) return std::nullopt;
   std::optional<ApplyResult> decoded = DecodeResult(result->second);
-  VECTRON_CHECK(decoded.has_value());  // checked when it was recorded or loaded
+  VECTRON_CHECK(decoded.has_value());  // Validated when it was recorded or loaded.
   return decoded;
 }
 
@@ -229,7 +229,7 @@ std::vector<SessionChange> SessionTable::Dump() const {
       all.push_back({ResultKey(id, sequence), result});
     }
   }
-  // A hash map's order must not leak into what replicas write.
+  // Sort so that hash map iteration order does not affect what replicas write.
   std::sort(all.begin(), all.end(),
             [](const SessionChange& a, const SessionChange& b) { return a.key < b.key; });
   return all;

@@ -17,79 +17,76 @@
 
 namespace vectron::consensus {
 
-// One change of a SessionTable's stored form: `value` replaces what is under
-// `key`, or nothing stays there. Later changes win over earlier ones.
+// One change to the persisted form of a SessionTable. Sets `key` to `value`, or deletes it if
+// `value` is nullopt. Later changes override earlier ones.
 struct SessionChange {
   std::string key;
   std::optional<std::string> value;
 };
 
-// Exactly-once for a state machine (RIFL: Lee et al., "Implementing
-// linearizability at large scale and low latency", SOSP 2015). For every client
-// session it remembers which sequences were applied, with their results, until
-// the session says that it has seen them. A state machine applies an entry so:
+// Provides exactly-once semantics for a state machine (RIFL: Lee et al., "Implementing
+// linearizability at large scale and low latency", SOSP 2015). Stores the result of each applied
+// sequence number of each client session until the client acknowledges it. Usage:
 //
 //   if (auto before = sessions.Find(entry.session)) return *before;
 //   ApplyResult result = ...;
 //   sessions.Record(entry.session, entry.index, result, &changes);
-//   // `changes`, under a prefix of its own, go into the same WriteBatch as the
+//   // Write `changes` under a dedicated key prefix, in the same WriteBatch as the
 //   // entry's effects and the applied index.
 //
-// Everything is bounded, and what is given up first follows from the log alone,
-// so all replicas agree. A session that was idle longest loses its results but
-// keeps one number, the sequence below which its outcomes are unknown; a retry
-// below it gets OUTCOME_FORGOTTEN and is not applied. Only when
-// `idle_session_count_max` other sessions were idle after it is it forgotten
-// altogether.
+// The table is bounded. Eviction depends only on the log, so all replicas agree. The least recently
+// used session loses its results but keeps a floor: a retry with a sequence number below it gets
+// OUTCOME_FORGOTTEN and is not applied. The session is dropped entirely only after
+// `idle_session_count_max` newer sessions have become idle.
 //
-// The limits are part of the replicated state's meaning: they must be the same on
-// all replicas. Not thread-safe: owned by what applies.
+// The limits affect the replicated state and must be identical on all replicas. Not thread-safe.
+// Owned by the state machine.
 class SessionTable {
  public:
   struct Options {
-    size_t session_count_max = 4096;         // that keep their results
-    size_t idle_session_count_max = 262144;  // that keep one number
-    size_t result_count_max = 1024;          // of one session
-    size_t result_bytes_max = 64 << 10;      // of one result; a larger one is not kept
+    size_t session_count_max = 4096;         // Sessions that keep their results.
+    size_t idle_session_count_max = 262144;  // Sessions that keep only their floor.
+    size_t result_count_max = 1024;          // Results per session.
+    size_t result_bytes_max = 64 << 10;      // Larger results are not stored.
   };
 
   SessionTable() : SessionTable(Options{}) {}
   explicit SessionTable(const Options& options);
 
-  // What became of this write earlier: nothing (apply it), its result, or
-  // OUTCOME_FORGOTTEN (it may have been applied, do not apply it). Writes without a
-  // session are always new.
+  // Looks up an earlier outcome of `write`. Returns nullopt if the write is new and should be
+  // applied. Otherwise returns its stored result, or OUTCOME_FORGOTTEN if it may have been applied
+  // and must not be applied again. Writes without a session are always new.
   std::optional<ApplyResult> Find(const WriteSession& write) const;
 
-  // Remembers what applying `write` at `index` gave; `Find` must have returned
-  // nothing for it. Appends to `changes` what is to be stored.
+  // Records the result of applying `write` at `index` and appends the changes to persist to
+  // `changes`. Find must have returned nullopt for `write`.
   void Record(const WriteSession& write, LogIndex index, const ApplyResult& result,
               std::vector<SessionChange>* changes);
 
-  // Restores a stored table: call Load for each stored pair, in any order, then
-  // FinishLoad. CORRUPTION if this is not what Record or Dump gave.
+  // To restore a persisted table, call Load for each stored pair in any order, then FinishLoad.
+  // Both return CORRUPTION for data that Record or Dump did not produce.
   Status Load(std::string_view key, std::string_view value);
   Status FinishLoad();
 
-  // The whole table, as changes to an empty one.
+  // Returns the whole table as changes to an empty table.
   std::vector<SessionChange> Dump() const;
 
   void Clear();
 
-  // Sessions that keep their results.
+  // Returns the number of sessions that keep their results.
   size_t session_count() const { return active_.size(); }
   size_t idle_session_count() const { return idle_.size(); }
 
  private:
   struct Session {
-    // Outcomes of sequences below are not kept.
+    // Results of sequence numbers below this have been discarded.
     uint64_t floor = 0;
     uint64_t sequence_max = 0;
-    LogIndex last_index;  // of the last entry recorded
+    LogIndex last_index;  // Index of the last recorded entry.
     bool idle = false;
-    std::map<uint64_t, std::string> results;  // encoded, by sequence
+    std::map<uint64_t, std::string> results;  // Encoded results by sequence number.
   };
-  // By the index of the session's last entry, oldest first.
+  // Session IDs keyed by the index of their last entry, oldest first.
   using ByAge = std::map<LogIndex, uint64_t>;
 
   void DropResultsBelow(uint64_t floor, uint64_t id, Session* session,

@@ -9,7 +9,7 @@
 namespace vectron::consensus {
 namespace {
 
-// What a state machine's store would hold.
+// Stands in for the state machine's storage.
 using Stored = std::map<std::string, std::string>;
 
 void ApplyChanges(const std::vector<SessionChange>& changes, Stored* stored) {
@@ -36,7 +36,7 @@ class SessionTableTest : public ::testing::Test {
     return options;
   }
 
-  // True if the write was new, and is now recorded with `result`.
+  // Records `result` and returns true if the write is new.
   bool Apply(WriteSession write, const ApplyResult& result = std::string("done")) {
     index_ = Next(index_);
     if (table_.Find(write).has_value()) return false;
@@ -85,10 +85,10 @@ TEST_F(SessionTableTest, AcknowledgedResultsAreDroppedAndNeverAppliedAgain) {
   ASSERT_TRUE(Apply({7, 1, 0}));
   ASSERT_TRUE(Apply({7, 2, 0}));
   ASSERT_TRUE(Apply({7, 5, 3}));
-  EXPECT_EQ(stored_.size(), 2u);  // the session and the result of 5
+  EXPECT_EQ(stored_.size(), 2u);  // The session and the result of sequence number 5.
   EXPECT_EQ(FoundReason({7, 1, 0}), Reason::kOutcomeForgotten);
   EXPECT_EQ(FoundReason({7, 2, 0}), Reason::kOutcomeForgotten);
-  EXPECT_FALSE(table_.Find({7, 3, 3}).has_value());  // still on its way
+  EXPECT_FALSE(table_.Find({7, 3, 3}).has_value());  // Still in flight.
   EXPECT_TRUE(table_.Find({7, 5, 3})->ok());
 }
 
@@ -97,7 +97,7 @@ TEST_F(SessionTableTest, WriteBelowItsOwnAcknowledgementIsRefused) {
 }
 
 TEST_F(SessionTableTest, SequencesMayArriveOutOfOrderAcrossShards) {
-  // The first write of a session that this shard sees has any sequence.
+  // The first write that a shard sees from a session can have any sequence number.
   EXPECT_TRUE(Apply({7, 500, 499}));
   EXPECT_TRUE(Apply({7, 499, 499}));
   EXPECT_FALSE(Apply({7, 499, 499}));
@@ -169,7 +169,7 @@ TEST_F(SessionTableTest, MalformedRecordsAreCorruption) {
     EXPECT_EQ(ReasonOf(table.Load(key.substr(1), value)), Reason::kCorruption);
     EXPECT_EQ(ReasonOf(table.Load(key, "")), Reason::kCorruption);
   }
-  SessionTable table(options_);  // a result without its session
+  SessionTable table(options_);  // Load a result without its session.
   for (const auto& [key, value] : stored_) {
     if (key[0] == 'r') {
       ASSERT_TRUE(table.Load(key, value).ok());

@@ -19,7 +19,7 @@ void RemoveNow(const std::string& path) {
 }  // namespace
 
 SnapshotFolders::Folder::~Folder() {
-  // The next one may come when this one's room is free.
+  // The directory counts toward the limit until its disk space is freed.
   owner_->executor_->Submit([owner = owner_, path = path_] {
     RemoveNow(path);
     owner->count_.fetch_sub(1, std::memory_order_relaxed);

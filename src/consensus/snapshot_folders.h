@@ -11,14 +11,14 @@
 
 namespace vectron::consensus {
 
-// The folders of snapshots, of those that a process offers to others and of those that arrived.
-// Each may be as large as a shard, so few are offered at a time; whoever needs one more asks again
-// later. They are deleted in the background: that takes long.
+// Manages the directories of outgoing and incoming snapshots. Each can be as large as a shard, so
+// the number of outgoing snapshots is limited and callers retry later when the limit is reached.
+// Deletion is slow and runs in the background.
 //
-// Thread-safe. Outlives the folders.
+// Thread-safe. Must outlive the Directory objects that it creates.
 class SnapshotFolders {
  public:
-  // Exists as long as someone holds it; then what is at `path` is deleted.
+  // Owns an outgoing snapshot directory and deletes it on destruction.
   class Folder {
    public:
     Folder(SnapshotFolders* owner, std::string path) : owner_(owner), path_(std::move(path)) {}
@@ -27,7 +27,7 @@ class SnapshotFolders {
     Folder& operator=(const Folder&) = delete;
 
     const std::string& path() const { return path_; }
-    // Of no other folder, ever, of this process's data.
+    // Unique among all snapshots ever created from this node's data.
     std::string name() const { return path_.substr(path_.rfind('/') + 1); }
 
    private:
@@ -36,18 +36,18 @@ class SnapshotFolders {
   };
   using FolderPtr = std::shared_ptr<const Folder>;
 
-  // `root` is there already.
+  // `root` must exist.
   SnapshotFolders(std::string root, int count_max, Executor* executor)
       : root_(std::move(root)), count_max_(count_max), executor_(executor) {}
 
-  // A name that was never used before, with nothing there yet. Null: there are too many.
+  // Reserves a new unique path without creating it. Returns null if the limit is reached.
   FolderPtr TryMake(GroupId group, uint64_t incarnation);
-  // Moves what arrived at `path` to where no further attempt to send the same can touch it: the
-  // sender may not have heard that it is here.
+  // Moves a received snapshot from `path` to a unique path, which it returns. This protects it from
+  // a retransmission by a sender that missed the acknowledgment.
   StatusOr<std::string> Adopt(GroupId group, const std::string& path);
-  // Whether a snapshot of the group, outgoing or incoming, is on disk: a folder "<group>-...".
+  // Returns true if an outgoing or incoming snapshot of the group ("<group>-...") is on disk.
   bool HasAny(GroupId group) const;
-  // Deletes in the background what is at `path`.
+  // Deletes `path` in the background.
   void Remove(std::string path);
 
  private:

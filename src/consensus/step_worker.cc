@@ -7,17 +7,17 @@
 namespace vectron::consensus {
 namespace {
 
-// Heartbeats and votes may exceed the bound on the inbox by this much: entries must not crowd them
-// out.
+// Small messages such as heartbeats and votes may exceed the inbox limit by this slack, so that
+// entries cannot crowd them out.
 constexpr size_t kSmallMessageBytes = 256;
 constexpr size_t kSmallMessageSlackBytes = 128 << 20;
-// After a pause, what piled up is heard before more time passes.
+// Limits catch-up ticks after a pause, so that queued messages are handled before timeouts fire.
 constexpr int kTicksPerRound = 2;
-// Sleeping groups look after those who wait for them so seldom.
+// Hibernated groups are ticked once per this many ticks, to expire their waiters.
 constexpr int kSleepersTicks = 25;
-// A request to many shards comes as one post for each. This thread goes before whoever posts, and
-// would make a round, a packet and a sync of every one: once two groups have sent within this time,
-// it lets the next ones gather for as long.
+// A multi-shard request arrives as one post per shard. This thread has a higher priority than the
+// poster, so each post would otherwise cost its own round, packet and sync. Once two groups have
+// sent within this interval, the worker waits this long to batch the following posts.
 constexpr std::chrono::microseconds kGatherTime{400};
 
 }  // namespace
@@ -51,7 +51,7 @@ void StepWorker::Remove(std::shared_ptr<Replica> replica, std::function<void()> 
 
 void StepWorker::Post(std::shared_ptr<Replica> replica, Action action) {
   MutexLock lock(mutex_);
-  // Of an action that came too late, whoever waits is answered by its end.
+  // Destroying the action destroys its Waiter, which fails the request.
   if (closed_) return;
   inbox_.items.push_back({std::move(replica), NodeId(), 0, std::move(action)});
   if (inbox_.items.size() == 1) wake_.NotifyOne();
@@ -71,7 +71,7 @@ void StepWorker::PostMessage(std::shared_ptr<Replica> replica, NodeId from, size
 
 void StepWorker::PostPeerLost(NodeId peer) {
   MutexLock lock(mutex_);
-  // A heartbeat that was sent before the crash would bring the dead leader back.
+  // A heartbeat sent before the crash would make followers believe that the leader is still alive.
   size_t dropped_bytes = 0;
   std::erase_if(inbox_.items, [&](const Item& item) {
     if (item.from != peer) return false;

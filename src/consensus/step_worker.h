@@ -19,12 +19,12 @@
 
 namespace vectron::consensus {
 
-// Runs the groups that belong to it, in rounds: everything that arrived is given to
-// the groups, then what all of them have to say goes out together, messages to each
-// peer and one batch to the log. A group without events costs nothing.
+// Drives a set of groups in rounds, like a TiKV raftstore thread. Each round delivers all pending
+// events to the groups, then emits their combined output as one message batch per peer and one log
+// batch. Groups without events cost nothing.
 //
-// RunRound is called by one thread at a time; the rest may be called from any. It
-// never waits for disk, network or a state machine.
+// RunRound must be called by one thread at a time. It never blocks on the disk, the network or a
+// state machine. The other methods are thread-safe.
 class StepWorker {
  public:
   using Action = absl::AnyInvocable<void(Group&, Round&)>;
@@ -34,25 +34,26 @@ class StepWorker {
   const GroupServices& services() const { return services_; }
 
   void Add(std::unique_ptr<Group> group);
-  // `done` is called when the group is gone, and what it wrote is among the log's writes.
+  // Removes the group. Calls `done` once the group is gone and its last log writes are queued.
   void Remove(std::shared_ptr<Replica> replica, std::function<void()> done);
-  // Runs `action` in the next round, unless the replica is gone by then; destroys it at
-  // once after CloseAll.
+  // Runs `action` in the next round, unless the replica has been removed by then. After CloseAll,
+  // destroys `action` immediately.
   void Post(std::shared_ptr<Replica> replica, Action action);
-  // The same for what came from a peer; dropped when too much of it waits.
+  // Like Post, for a message from a peer. Drops the message if the backlog is full.
   void PostMessage(std::shared_ptr<Replica> replica, NodeId from, size_t bytes, Action action);
-  // Drops what is queued from `peer`, and tells the groups.
+  // Drops queued messages from `peer` and notifies the groups that it is unreachable.
   void PostPeerLost(NodeId peer);
-  // It is heard again.
+  // Notifies the groups that `peer` is reachable again.
   void PostPeerBack(NodeId peer);
 
-  // One pass. False if there was nothing to do.
+  // Runs one round. Returns false if there was nothing to do.
   bool RunRound();
-  // Until there is something to do, or `until`. For the worker's thread.
+  // Blocks until there is work or `until` passes. Called on the worker's thread.
   void WaitForWork(TimePoint until);
   // Makes WaitForWork return.
   void Wake();
-  // The last round: answers everyone, writes what was put off. Nothing is taken from now on.
+  // Runs a final round that fails all pending requests and writes deferred state. Later posts are
+  // dropped.
   void CloseAll(const Status& why);
 
   size_t group_count() const;
@@ -60,7 +61,7 @@ class StepWorker {
  private:
   struct Item {
     std::shared_ptr<Replica> replica;
-    NodeId from;  // 0: not a message
+    NodeId from;  // 0 if the item is not a peer message.
     size_t bytes = 0;
     Action action;
   };
@@ -94,20 +95,20 @@ class StepWorker {
   LogWriter* const log_writer_;
   prometheus::Counter* rounds_ = nullptr;
 
-  // Of the worker's thread.
+  // Accessed only by the worker's thread.
   std::map<GroupId, std::unique_ptr<Group>> groups_;
   std::set<GroupId> awake_;
-  std::set<GroupId> touched_;  // to be processed
+  std::set<GroupId> touched_;  // Groups that need a Process call.
   TimePoint next_tick_;
   TimePoint next_maintenance_;
   int64_t tick_count_ = 0;
   GroupId last_sender_;
   TimePoint last_sent_;
-  bool is_burst_ = false;  // the next wait lets more come
+  bool is_burst_ = false;  // If set, the next WaitForWork delays to batch more events.
 
   mutable Mutex mutex_;
   CondVar wake_;
-  CondVar gathering_;  // not notified by posts
+  CondVar gathering_;  // Used for the batching delay. Posts do not signal it.
   Inbox inbox_ ABSL_GUARDED_BY(mutex_);
   bool woken_ ABSL_GUARDED_BY(mutex_) = false;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;

@@ -15,7 +15,7 @@
 namespace vectron::consensus {
 namespace {
 
-// The core with the membership that the log ends with.
+// Returns a Raft core with all membership changes in the log applied.
 StatusOr<std::unique_ptr<RawNode>> MembersAtTheEnd(const GroupOptions& options, LogIndex applied,
                                                    const LogStore& log, const GroupLogState& state,
                                                    const Membership& known) {
@@ -30,7 +30,7 @@ StatusOr<std::unique_ptr<RawNode>> MembersAtTheEnd(const GroupOptions& options, 
     const auto entry = EntryReader(index, block.bytes).Next();
     if (!entry.has_value()) return Corruption("a membership change is malformed");
     const Status applied_change = node->ApplyMembershipChange(entry->data);
-    // One that is void is so on every replica.
+    // A rejected change is a no-op on every replica.
     if (!applied_change.ok() && ReasonOf(applied_change) != Reason::kInvalidArgument) {
       return applied_change;
     }
@@ -38,10 +38,11 @@ StatusOr<std::unique_ptr<RawNode>> MembersAtTheEnd(const GroupOptions& options, 
   return node;
 }
 
-// One member after the other: changes of several at once would wait for those who are gone.
+// Returns the changes that leave `sole` as the only member. Each changes one member, because joint
+// consensus would need the lost voters.
 std::vector<std::string> ChangesTo(const Member& sole, const Membership& from) {
   std::vector<std::string> changes;
-  if (from.IsJoint()) changes.emplace_back();  // leaves it
+  if (from.IsJoint()) changes.emplace_back();  // An empty change leaves the joint configuration.
   changes.push_back(RawNode::EncodeAddition(sole));
   for (const auto* replicas : {&from.voters, &from.learners, &from.learners_next}) {
     for (const ReplicaId replica : *replicas) changes.push_back(RawNode::EncodeRemoval(replica));

@@ -8,18 +8,21 @@
 
 namespace vectron::consensus {
 
-// Forced recovery (GroupOptions::successor_of): the log of a replica whose group lost its majority
-// becomes that of a new replica, which is the only member.
+// Unsafe recovery (GroupOptions::successor_of). After a group permanently loses quorum, a new
+// replica takes over a surviving replica's log and becomes the only member.
 //
-// All entries count as committed, as the most that can be kept: some may be, and nobody is left who
-// could tell. The change of members is entries of the log like any other, so whoever joins later
-// comes to the same membership by the log as by a snapshot. It begins a new term.
+// All entries in the log are treated as committed. This keeps the most data: any of them may have
+// been committed, and no quorum remains to decide. The membership change is written as ordinary log
+// entries in a new term, so replicas that join later reach the same membership from the log as from
+// a snapshot.
 //
-// What others of the old group send is addressed to the old replica, and not taken by the new one.
+// Messages from other members of the old group are addressed to the old replica ID, so the new
+// replica ignores them.
 
-// Changes `state`, which is the log's, and `local`, which it holds, and adds to `batch` what makes
-// the log so. `node`: of this process. `applied`: by the state machine. CORRUPTION;
-// INVALID_ARGUMENT if the replica was no member.
+// Performs unsafe recovery. Updates the log state `state` and its decoded membership `local`, and
+// adds the corresponding log writes to `batch`. `node` is the local node and `applied` is the state
+// machine's applied index. Errors: CORRUPTION, or INVALID_ARGUMENT if the old replica is not a
+// member.
 Status Succeed(const GroupOptions& options, NodeId node, LogIndex applied, const LogStore& log,
                GroupLogState* state, LocalMembership* local, LogBatch* batch);
 

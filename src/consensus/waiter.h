@@ -11,13 +11,13 @@
 
 namespace vectron::consensus {
 
-// Bytes of proposals that are not answered yet, over all groups. Thread-safe.
+// Tracks and limits the bytes of in-flight proposals across all groups. Thread-safe.
 class InflightBytes {
  public:
   explicit InflightBytes(size_t bytes_max) : bytes_max_(bytes_max) {}
 
-  // False, and nothing is taken, when it would be too much. One proposal alone is
-  // never too much.
+  // Returns false and acquires nothing if the limit would be exceeded. Always succeeds when nothing
+  // else is in flight.
   bool TryAcquire(size_t bytes) {
     size_t current = bytes_.load(std::memory_order_relaxed);
     do {
@@ -33,7 +33,7 @@ class InflightBytes {
   std::atomic<size_t> bytes_{0};
 };
 
-// Someone who waits for an answer and gets exactly one: the first. Thread-safe.
+// A pending request. Its callback runs exactly once, with the first result. Thread-safe.
 template <typename T>
 class Waiter {
  public:
@@ -42,13 +42,13 @@ class Waiter {
   Waiter(const Waiter&) = delete;
   Waiter& operator=(const Waiter&) = delete;
 
-  // Holds `bytes` of `inflight` until the answer.
+  // Takes ownership of `bytes` acquired from `inflight` and releases them on completion.
   void Hold(InflightBytes* inflight, size_t bytes) {
     inflight_ = inflight;
     bytes_ = bytes;
   }
 
-  // False if it was answered before.
+  // Runs the callback. Returns false if the request was already completed.
   bool Answer(StatusOr<T> result) {
     if (answered_.exchange(true, std::memory_order_acq_rel)) return false;
     if (inflight_ != nullptr) inflight_->Release(bytes_);

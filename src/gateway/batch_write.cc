@@ -26,7 +26,7 @@ struct Batch {
 
   void Take(StatusOr<WriteReport> written) {
     report.status = written.ok() ? written->status : written.status();
-    if (written.ok()) {  // a failed operation may be partly committed
+    if (written.ok()) {  // A failed operation may be partly committed.
       AddSeen(written->token, &report.token);
       changed_count += written->changed_count;
     }
@@ -41,8 +41,8 @@ struct Batch {
   }
 };
 
-// A write may be done before RunWrite returns. Whichever of the two comes second goes on, so that
-// the stack does not grow with the batch.
+// Runs the remaining writes. A write's callback may run before or after RunWrite returns. Whichever
+// happens second continues the batch, so the stack does not grow with the batch size.
 void GoOn(const std::shared_ptr<Batch>& batch) {
   BatchReport& report = batch->report;
   while (report.status.ok() && report.done.size() < batch->requests.size()) {

@@ -6,11 +6,13 @@
 
 #include "gateway/gateway.h"
 
-// Writes as clients of either interface give them. `gateway` outlives them.
+// Entry points for client writes, shared by the gRPC and REST front ends. `gateway` must outlive
+// each write.
 
 namespace vectron::gateway {
 
-// To the points that `op` names, or, if `filter` is not "", to those that pass it (WriteByFilter).
+// A write to the points listed in `op` or, if `filter` is not empty, to the points that match it
+// (see WriteByFilter).
 struct WriteRequest {
   WriteOp op;
   std::string filter = {};
@@ -20,13 +22,13 @@ void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
 
 struct BatchReport {
   std::vector<WriteReport> done;
-  Status status;       // of the one behind these, if that failed
-  SessionToken token;  // covers everything committed, also by a failed operation
+  Status status;       // The error of the first operation that failed, or OK.
+  SessionToken token;  // Covers everything committed, even by a failed operation.
 };
 using RouteAnswer = std::function<Callback<WriteReport>(Callback<WriteReport>)>;
-// One after the other, each seeing those before it. The first that fails ends it. Each is a write
-// of its own: the client's write session is not used. `route`, unless null, wraps the callback of
-// each: it can have the next one begin on another thread than that which answered.
+// Runs `requests` in order and stops at the first failure. Each is a separate write that sees the
+// previous ones, and the client's write session is not used. If `wrap_callback` is not null, it
+// wraps the callback of each write, for example to start the next write on another thread.
 void RunWrites(Gateway* gateway, std::string collection, std::vector<WriteRequest> requests,
                RequestOptions options, Callback<BatchReport> done, RouteAnswer route = nullptr);
 

@@ -9,9 +9,9 @@
 namespace vectron::gateway {
 namespace {
 
-// Outlasts a placement election.
+// Long enough to outlast a placement leader election.
 constexpr std::chrono::seconds kMapTimeout{8};
-// For a source of confirmation that has an alternative.
+// The timeout for one source of confirmation when another can be tried next.
 constexpr std::chrono::seconds kFallbackAfter{2};
 
 Deadline FallbackDeadline(const Core& core, Deadline deadline) {
@@ -46,7 +46,7 @@ void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions
                        absl::AnyInvocable<void(bool)> done) {
   const CatalogSnapshot::Resolution resolved = options.catalog->Resolve(name, core->routing());
   if (resolved.is_confirmed || !resolved.is_usable) return done(resolved.is_confirmed);
-  // A pinned copy, so that the probe does not turn to placement itself.
+  // The probe uses a pinned copy so that it does not fall back to placement itself.
   const auto copy =
       std::make_shared<CatalogSnapshot>(CatalogSnapshot::Pin::kAlways, resolved.collection.map);
   RequestOptions probe = options;
@@ -72,7 +72,7 @@ void ConfirmName(Core* core, const std::string& name, const RequestOptions& opti
     ConfirmWithShards(
         core, name, options, [core, options, done = std::move(done)](bool is_confirmed) mutable {
           if (is_confirmed) return done(false);
-          // Both may have been electing a leader.
+          // Placement and the shards may both have been electing a leader.
           ConfirmWithPlacement(core, options.catalog, options.deadline, std::move(done));
         });
   };

@@ -8,20 +8,22 @@
 #include "gateway/core.h"
 #include "gateway/retry.h"
 
-// Confirms a request's CatalogSnapshot when its own shard requests did not. In all functions
-// `options` has a deadline and a snapshot.
+// Confirms a request's CatalogSnapshot when the request's own shard calls did not. All functions
+// require `options` to have a deadline and a snapshot.
 
 namespace vectron::gateway {
 
-// Reads the map linearizably. UNAVAILABLE within seconds if placement does not answer.
+// Reads the cluster map linearizably. Fails with UNAVAILABLE within seconds if placement does not
+// respond.
 void ReadCurrentMap(Core* core, Deadline deadline, Callback<rpc::ClusterMapPtr> done);
 
-// Confirms `name` if one of its shards admits an empty read, and reports whether one did.
+// Confirms `name` if one of its shards admits an empty read, and reports whether it was confirmed.
 void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions& options,
                        absl::AnyInvocable<void(bool)> done);
 
-// Confirms `name` with placement, or with its shards while placement is down. True if that replaced
-// the snapshot, so that earlier work must be repeated. UNAVAILABLE if neither can confirm it.
+// Confirms `name` with placement, or with its shards while placement is down. Returns true if the
+// snapshot was replaced, in which case earlier work must be repeated. Fails with UNAVAILABLE if
+// neither source can confirm it.
 void ConfirmName(Core* core, const std::string& name, const RequestOptions& options,
                  Callback<bool> done);
 

@@ -11,47 +11,47 @@
 
 namespace vectron::gateway {
 
-// The one state of the metadata that all stages of a client request see (docs/adr/0048).
+// The single version of the metadata that all stages of a client request use (docs/adr/0048).
 //
 // It starts as the gateway's cached map, which may be outdated. A name is *confirmed* once its
-// resolution is known to have been current at some moment during the request: a shard's fence
-// admitted it, or the map was read from placement. A response may depend only on confirmed names.
+// resolution is known to have been current at some time during the request, because a shard's fence
+// admitted it or the map was read from placement. A response may depend only on confirmed names.
 //
 // Thread-safe.
 class CatalogSnapshot {
  public:
-  // When stages lose the right to replace an outdated map by themselves.
+  // When the snapshot becomes pinned, after which a stage may not replace an outdated map.
   enum class Pin {
-    kNever,          // a single operation, which can restart
-    kOnceConfirmed,  // a sequence of writes: only the first step can restart
-    kAlways,         // a multi-stage read: its owner restarts all stages
+    kNever,          // A single operation, which can restart itself.
+    kOnceConfirmed,  // A sequence of writes. Only the first can restart.
+    kAlways,         // A multi-stage read. Its owner restarts all stages.
   };
 
   struct Resolution {
     CollectionView collection;
-    CatalogStamp stamp;  // to send to its shards
+    CatalogStamp stamp;  // Sent with each shard request.
     bool is_confirmed = false;
-    // Whether a request may be sent: it is confirmed, or the shards' fences can confirm it.
+    // True if the name is confirmed or the shards' fences can confirm it, so requests may be sent.
     bool is_usable = false;
   };
 
-  // Without `map`, the first Resolve takes the cached one.
+  // If `map` is null, the first call to Resolve uses the cached map.
   explicit CatalogSnapshot(Pin pin, rpc::ClusterMapPtr map = nullptr)
       : pin_(pin), map_(std::move(map)) {}
 
   // `name` is a collection's name or an alias.
   Resolution Resolve(const std::string& name, const RoutingTable& routing);
-  // A shard admitted a request for `name`.
+  // Records that a shard admitted a request for `name`.
   void Confirm(const std::string& name);
-  // The map is outdated, or only placement can confirm it.
+  // Records that the map is outdated or that only placement can confirm it.
   void Invalidate();
-  // Takes a map that was read from placement during the request, which confirms every name.
-  // Returns whether work based on the previous map must be repeated.
+  // Installs a map that was read from placement during the request, which confirms every name.
+  // Returns true if work based on the previous map must be repeated.
   bool Replace(rpc::ClusterMapPtr map);
 
   bool is_pinned() const;
   bool is_invalid() const;
-  // A name that was resolved but is not confirmed, if there is one.
+  // Returns a name that was resolved but not confirmed, if there is one.
   std::optional<std::string> FindUnconfirmed() const;
 
  private:

@@ -73,7 +73,7 @@ Status Normalize(rpc::ChangeAliases* change) {
   return OkStatus();
 }
 
-// Those that name a node, and nothing else.
+// Handles the changes whose only field is a node id.
 template <typename Change>
 Status Normalize(Change* change) {
   return CheckNode(change->node);

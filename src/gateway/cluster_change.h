@@ -6,11 +6,12 @@
 
 namespace vectron::gateway {
 
-// Checks what can be checked without knowing the cluster, and brings it into the one form in which
-// it is kept. INVALID_ARGUMENT and LIMIT_EXCEEDED, naming what is wrong.
+// Validates the parts of `change` that do not depend on cluster state and converts it to canonical
+// form. Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED.
 Status NormalizeClusterChange(rpc::ClusterChange* change);
 
-// Sends an rpc::ForceDropCollection and answers as Gateway::DropCollection does.
+// Sends an rpc::ForceDropCollection. The result has the same meaning as for
+// Gateway::DropCollection.
 void ForceDropCollection(Gateway* gateway, std::string name, Deadline deadline,
                          Callback<bool> done);
 

@@ -44,8 +44,7 @@ void Core::Compute(Tenant tenant, std::shared_ptr<Budget> budget, FairExecutor::
 Duration Core::Backoff(uint32_t attempt) {
   constexpr Duration kMin = std::chrono::milliseconds(5);
   constexpr Duration kMax = std::chrono::milliseconds(500);
-  // Doubles with every second attempt: whoever waits for a leader waits little longer than it
-  // takes.
+  // Doubling only every second attempt keeps the extra delay after a leader election small.
   const Duration full = std::min<Duration>(kMin * (1u << std::min(attempt / 2, 10u)), kMax);
   MutexLock lock(mutex_);
   return full / 2 + Duration(random_.Below(static_cast<uint64_t>(full.count() / 2) + 1));

@@ -17,7 +17,7 @@
 
 namespace vectron::gateway {
 
-// Which replica of a shard was last known to lead. Thread-safe.
+// Caches the last known leader of each shard. Thread-safe.
 class LeaderHints {
  public:
   std::optional<NodeId> Find(ShardId shard) const {
@@ -32,17 +32,17 @@ class LeaderHints {
   }
 
  private:
-  // Shards come and go; what is forgotten is only found again.
+  // Bounds the entries left behind by dropped shards. Evicted leaders are simply rediscovered.
   static constexpr size_t kCountMax = 1 << 17;
   mutable Mutex mutex_;
   absl::flat_hash_map<ShardId, NodeId> leaders_ ABSL_GUARDED_BY(mutex_);
 };
 
-// What all requests of a gateway share. Thread-safe.
+// State shared by all requests of a gateway. Thread-safe.
 class Core {
  public:
   explicit Core(GatewayOptions options);
-  // Every request was answered before.
+  // Requires that all requests have completed.
   ~Core();
 
   const GatewayOptions& options() const { return options_; }
@@ -55,16 +55,16 @@ class Core {
   TimerQueue& timers() { return timers_; }
   LeaderHints& leaders() { return leaders_; }
 
-  // The request's budget, which is created if it has none yet.
+  // Returns the request's budget, creating it if necessary.
   const std::shared_ptr<Budget>& BudgetOf(RequestOptions* request) const;
   // Runs a stage of a query on a compute thread. The stage must check `budget` first.
   void Compute(Tenant tenant, std::shared_ptr<Budget> budget, FairExecutor::Task stage);
 
-  // How long to wait before attempt `attempt` (the first is 0): grows, with some
-  // randomness so that requests which failed together do not return together.
+  // Returns the delay before attempt `attempt` (zero-based). It grows exponentially and has jitter,
+  // so requests that failed together do not retry together.
   Duration Backoff(uint32_t attempt);
-  // A number that is another one with every call, to spread reads over replicas. Not the next
-  // one: three shards of three replicas would each get the same replica every time.
+  // Returns a pseudorandom number for spreading reads over replicas. A plain counter would not
+  // work: with three shards of three replicas, each shard would always pick the same replica.
   size_t NextRead() {
     return Random(next_read_.fetch_add(1, std::memory_order_relaxed)).Next() >> 1;
   }

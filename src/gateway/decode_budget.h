@@ -27,7 +27,7 @@ class DecodeScope {
   const Budget::Options* const options_;
   DecodeScope* const outer_;
   size_t uncharged_bytes_ = 0;
-  std::optional<MemoryCharge> memory_;  // small requests never need one
+  std::optional<MemoryCharge> memory_;  // Created lazily, so small requests never need one.
 };
 
 // Charges this thread's DecodeScope, if it has one. Errors: those of MemoryCharge::Add.

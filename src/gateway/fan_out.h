@@ -25,67 +25,69 @@ class FanOut;
 // The part of a request that goes to one shard.
 template <typename Kind>
 struct Part {
-  CollectionView collection;              // that the part was routed by
-  const rpc::ShardInfo* shard = nullptr;  // of it
+  CollectionView collection;              // The metadata that the part was routed by.
+  const rpc::ShardInfo* shard = nullptr;  // Points into `collection`.
   typename Kind::Cargo cargo;
-  // Of the last attempt so far; final once the request finishes.
+  // The result of the latest attempt. Final once the request finishes.
   StatusOr<typename Kind::Response> outcome;
-  // Of a write: an attempt ended without an answer, so it may have been, or still
-  // be, done.
+  // Writes only: an attempt ended without a response, so the write may have been applied or may
+  // still be applied.
   bool maybe_done = false;
   CatalogStamp stamp;
-  // Why the part shows that the request's metadata is outdated, if it does.
+  // Whether, and how, this part found the request's metadata to be outdated.
   enum class Outdated : uint8_t { kNo, kFenced, kDropped } outdated = Outdated::kNo;
-  // Stand for this part since its shard was split.
+  // The parts that replace this one after its shard was split.
   std::vector<Part> children;
 
   uint32_t attempts = 0;
-  uint32_t damaged_count = 0;  // of the last attempts, in a row
+  uint32_t damaged_count = 0;  // Consecutive attempts that failed with corruption.
   RetryWindow retry_window;
-  Status disk_full;  // the last DISK_FULL, if any
+  Status disk_full;  // The last DISK_FULL error, if any.
   size_t first_replica = 0;
-  NodeId target;                 // of the attempt under way
-  std::optional<NodeId> leader;  // that a refusal named
+  NodeId target;                 // The node of the current attempt.
+  std::optional<NodeId> leader;  // The leader hint from the last error.
   FanOut<Kind>* owner = nullptr;
 
   rpc::ShardRoute Route() const { return {shard->id, shard->epoch.version, stamp}; }
 };
 
-// What a Kind derives from.
+// Base class of the operations that FanOut executes.
 struct RequestBase {
   std::string collection;
-  RequestOptions options;  // with a deadline
+  RequestOptions options;  // Always has a deadline.
 
-  // How much of the request is copied for each shard, and how much more for one on another node.
-  // Kinds for which that can be large define their own.
+  // The bytes of the request that are copied for each shard, and additionally for each shard on
+  // another node. Operations for which these can be large define their own versions.
   size_t BytesPerShard() const { return 0; }
   size_t BytesPerRemoteShard() const { return 0; }
 };
 
 using ShardPointers = std::vector<const rpc::ShardInfo*>;
 
-// One request on its way: finds its collection, splits it over the shards, sends the
-// parts, tries again what is safe to try again for a RetryWindow, follows shards
-// that were split meanwhile, and finishes when every part has its outcome. Lives,
-// as a shared_ptr that its callbacks hold, until then.
+// Executes one operation across the shards of a collection. It resolves the collection, splits the
+// input by shard and sends the parts. It retries retryable errors within a RetryWindow, follows
+// shard splits, and finishes when every part has an outcome. Its callbacks keep it alive through a
+// shared_ptr.
 //
-// A request whose metadata turns out to be outdated restarts with current metadata, unless it has
-// written something: Validate, Begin and TakeWhole are then called again.
+// If the metadata turns out to be outdated and nothing has been written, the operation restarts
+// with current metadata, and Validate, Begin and TakeWhole are called again.
 //
-// A part is touched by one thread at a time: whoever delivers the answer to its
-// current attempt. `Kind` is the kind of request, derived from RequestBase:
+// Thread safety: each part is accessed by one thread at a time, the one that delivers the response
+// to its current attempt.
 //
-//   using Cargo = ...;     what a part carries
-//   using Response = ...;  what a worker answers
+// `Op` derives from RequestBase and provides:
+//
+//   using Input = ...;     // The data sent to one shard.
+//   using Response = ...;  // A worker's response.
 //   static constexpr bool kIsWrite;
 //   Status Validate(const rpc::CollectionInfo&, const Limits&);
-//   void Begin(Core&, const CollectionView&);  before anything is sent
-//   Cargo TakeWhole();                         what is to be split
-//   std::vector<std::pair<const rpc::ShardInfo*, Cargo>> Split(Cargo, const ShardPointers&);
-//   void Send(rpc::WorkerApi&, const Part<Kind>&, Deadline, Callback<Response>);
-//   void PutBack(std::vector<Cargo>);          optional: undoes TakeWhole before a restart
-//   void Finish(Core&, const std::vector<Part<Kind>*>&);  all parts have outcomes
-//   void Fail(Core&, Status);                             instead: nothing was done
+//   void Begin(Core&, const CollectionView&);  // Called before anything is sent.
+//   Input TakeWhole();                         // Returns the input to split.
+//   std::vector<std::pair<const rpc::ShardInfo*, Input>> Split(Input, const ShardPointers&);
+//   void Send(rpc::WorkerApi&, const Part<Op>&, Deadline, Callback<Response>);
+//   void PutBack(std::vector<Input>);     // Optional. Undoes TakeWhole before a restart.
+//   void Finish(Core&, const std::vector<Part<Op>*>&);  // All parts have an outcome.
+//   void Fail(Core&, Status);                  // Replaces Finish if nothing was applied.
 template <typename Kind>
 class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
  public:
@@ -111,7 +113,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     }
     if (resolved.is_confirmed || catalog().is_pinned())
       return kind_.Fail(core_, std::move(refusal));
-    // Current metadata may allow what the cached map refuses.
+    // The current metadata may allow a request that the cached map rejects.
     ConfirmName(&core_, kind_.collection, kind_.options,
                 [self = this->shared_from_this()](const StatusOr<bool>& confirmed) {
                   confirmed.ok() ? self->Run() : self->kind_.Fail(self->core_, confirmed.status());
@@ -142,17 +144,17 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
                                          "the deadline had passed before the request was sent"));
     }
     if (kind_.options.allow_partial) {
-      // Leaves time to answer with what the other shards gave.
+      // Reserve time to return the results of the shards that did respond.
       part_deadline_ = now + (part_deadline_ - now) / 10 * 9;
     }
     Status fits = ChargeCopies(collection->shards);
     if (!fits.ok()) return kind_.Fail(core_, std::move(fits));
-    // Reads that are small on each shard still add up on the caller's thread.
+    // Even cheap reads of many shards would occupy the caller's thread for too long.
     constexpr size_t kInlineShardsMax = 8;
     if (collection->shards.size() > kInlineShardsMax) kind_.options.caller_is_wanted = true;
     kind_.Begin(core_, collection);
     if (stamp_.version == 0) {
-      // A later stage of a long request: replicas may have moved since its snapshot.
+      // This is a later stage of a long request, and replicas may have moved since its snapshot.
       CollectionView latest = FindSame(core_.routing().Map(), *collection.info);
       if (latest) collection = std::move(latest);
     }
@@ -189,7 +191,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     }
   }
 
-  // Any, but rather none that is still being filled.
+  // Picks a random replica, preferring those that are not still joining.
   size_t FirstToRead(const rpc::ShardInfo& shard) {
     const size_t count = shard.replicas.size();
     const size_t any = core_.NextRead() % count;
@@ -200,7 +202,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
   }
 
   void SendAll(std::vector<PartType>* parts) {
-    // The last answer may end the request: it then lives as long as `self`.
+    // The last response may finish the request, so keep it alive until the loop ends.
     const auto self = this->shared_from_this();
     for (PartType& part : *parts) Send(&part);
   }
@@ -239,7 +241,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     return true;
   }
 
-  // Charges a read's response to the budget. One that does not fit is dropped at once.
+  // Charges a read's response to the budget. A response that exceeds it is replaced by an error.
   StatusOr<Response> Charged(StatusOr<Response> response) {
     if constexpr (requires { response->work_used; }) {
       if (!response.ok()) return response;
@@ -288,7 +290,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     if (kind_.options.allow_partial && part->attempts > replica_count) return GiveUpOn(part);
     const std::optional<NodeId> leader = LeaderHint(part->outcome.status());
     if (leader.has_value() && *leader != part->target) part->leader = leader;
-    // Around the replicas without waiting, and longer and longer pauses between the laps.
+    // Try each replica without delay, and back off between rounds.
     if (replica_count > 1 && part->attempts % replica_count != 0) return Send(part);
     SendLater(part);
   }
@@ -346,17 +348,17 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
   }
 
   void GiveUpOn(PartType* part) {
-    // A follower's redirect says less than the leader's rejection.
+    // The leader's DISK_FULL error is more useful than a follower's redirect.
     if (LeaderHint(part->outcome.status()) && !part->disk_full.ok())
       part->outcome = part->disk_full;
     part->outcome = GiveUp(*part->shard, part->outcome.status(), Kind::kIsWrite, part->maybe_done);
     Finished();
   }
 
-  // The part's last error is its outcome.
+  // Finishes the part with its last error.
   void Conclude(PartType* part) {
-    // This one is an answer of the shard's state machine, to the write that may have
-    // been done or to its repetition: it is known now.
+    // POINT_NOT_FOUND comes from the shard's state machine, for either the uncertain attempt or its
+    // retry, so the outcome is now known.
     const bool answered = ReasonOf(part->outcome.status()) == Reason::kPointNotFound;
     if (part->maybe_done && !answered) return GiveUpOn(part);
     part->outcome = NameShard(*part->shard, part->outcome.status());
@@ -366,7 +368,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
 
   void Finished() {
     if (pending_.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
-    memory_.Release();  // the merged report is charged instead
+    memory_.Release();  // The merged report is charged instead.
     std::vector<PartType*> leaves;
     leaves.reserve(parts_.size());
     CollectLeaves(&parts_, &leaves);
@@ -399,8 +401,9 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     Run();
   }
 
-  // One shard applied the write before its fence, so the change was not committed yet when the
-  // request began. The other parts follow into the same collection. False if there are none.
+  // Resends the fenced parts to the same collection and returns false if there are none. One shard
+  // applied the write before its fence, so the metadata change was not yet committed when the
+  // request began.
   bool ResendFenced(std::vector<PartType*> parts) {
     std::erase_if(parts, [](const PartType* part) { return part->outdated != Outdated::kFenced; });
     const auto self = this->shared_from_this();
@@ -426,13 +429,14 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
 
   Core& core_;
   Kind kind_;
-  MemoryCharge memory_;  // of the parts and their responses
+  MemoryCharge memory_;  // Covers the parts and their responses.
   Deadline part_deadline_ = kNoDeadline;
-  std::vector<PartType> parts_;  // not resized while any of them is on its way
-  // Of earlier beginnings: whoever sent the last of them may not have returned yet.
+  std::vector<PartType> parts_;  // Never resized while a part is in flight.
+  // The parts from before each restart, kept because the thread that sent them may still be using
+  // them.
   std::vector<std::vector<PartType>> replaced_parts_;
   std::atomic<size_t> pending_{0};
-  CatalogStamp stamp_;  // for new parts
+  CatalogStamp stamp_;  // Given to new parts.
 };
 
 template <typename Kind>

@@ -21,10 +21,12 @@ namespace vectron::gateway {
 namespace {
 
 constexpr uint32_t kPagePoints = 1'000;
-// Times in a row that points of a page were written by others between its reading and its writing.
+// The maximum number of consecutive conflicts, where another client modifies a page's points
+// between the read and the write.
 constexpr int kDisturbedMax = 100;
 
-// One call of the gateway at a time: whoever brings its answer makes the next.
+// Alternates between reading a page of matching ids and writing to them. Only one gateway call is
+// in flight at a time, and the thread that delivers its response issues the next one.
 class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
  public:
   FilteredWrite(Gateway* gateway, std::string collection, WriteOp op, std::string filter,
@@ -36,8 +38,8 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
         filter_(std::move(filter)),
         done_(std::move(done)) {}
 
-  // The next call. An answer may come before it returns: then this loop goes on, and not another
-  // one inside it, which would need a stack for all of them.
+  // Issues the next call. If the response arrives synchronously, the outer loop continues instead
+  // of recursing, which keeps the stack bounded.
   void Run() {
     if (calls_.fetch_add(1) > 0) return;
     do {
@@ -64,7 +66,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
                     });
   }
 
-  // The filter, of these points alone: that is quickly answered.
+  // Returns the filter restricted to `ids`, which is cheap to evaluate.
   std::string FilterFor(std::span<const PointId> ids) const {
     std::string out;
     JsonWriter json(&out);
@@ -97,21 +99,21 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
 
   void Take(const std::vector<PointId>& ids, StatusOr<WriteReport> report) {
     const Status& status = report.ok() ? report->status : report.status();
-    if (report.ok()) {  // some shards may have committed even if the page failed
+    if (report.ok()) {  // Some shards may have committed even if the page failed.
       AddSeen(report->token, &report_.token);
       report_.changed_count += report->changed_count;
       if (report->changed_count >= report->done.size()) {
         committed_.insert(report->done.begin(), report->done.end());
       }
     }
-    // Their payloads are too much for one write: fewer at a time.
+    // The payloads are too large for one write, so retry with fewer points.
     if (ReasonOf(status) == Reason::kLimitExceeded && ids.size() > 1) return Repeat(ids);
     if (!status.ok()) return Fail(status);
     report->changed_count >= ids.size() ? Advance() : RepeatDisturbed(ids);
   }
 
-  // Some were written in between, and left out. They may pass all the same: these are looked at
-  // again, fewer at a time, so that less happens meanwhile.
+  // Handles a page in which concurrently modified points were skipped. They may still match, so
+  // recheck them in smaller batches, which are less likely to conflict.
   void RepeatDisturbed(const std::vector<PointId>& ids) {
     if (++disturbed_count_ <= kDisturbedMax) return Repeat(ids);
     Fail(MakeError(Reason::kUnavailable, "concurrent writes keep changing the matching points"));
@@ -151,12 +153,12 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   const WriteOp op_;
   const std::string filter_;
   Callback<WriteReport> done_;
-  std::atomic<int> calls_{0};      // to be made, with the one that Run makes now
-  std::optional<PointId> from_;    // where the next page begins
-  RecordsReport page_;             // that is to be written
-  std::vector<PointId> left_out_;  // of the last one
-  size_t some_ = 0;                // of these are looked at together
-  std::set<PointId> committed_;    // points of a failed page that its retries skip
+  std::atomic<int> calls_{0};      // Pending calls, including the one that Run is issuing.
+  std::optional<PointId> from_;    // The start of the next page.
+  RecordsReport page_;             // The page to write next.
+  std::vector<PointId> left_out_;  // Ids from the last page that must be retried.
+  size_t some_ = 0;                // How many of those ids to retry together.
+  std::set<PointId> committed_;    // Points of a failed page that its retries skip.
   int disturbed_count_ = 0;
   WriteReport report_;
 };
@@ -165,7 +167,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
 
 void WriteByFilter(Gateway* gateway, std::string collection, WriteOp op, std::string filter,
                    RequestOptions options, Callback<WriteReport> done) {
-  // Each page is a write of its own.
+  // Each page is a separate write.
   options.write_session = {};
   options.origin = RequestOptions::Origin::kFilteredWrite;
   EnsureSnapshot(CatalogSnapshot::Pin::kOnceConfirmed, &options.catalog);

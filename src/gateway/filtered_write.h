@@ -6,10 +6,11 @@
 
 namespace vectron::gateway {
 
-// Writes to the points that pass `filter` (as in SearchQuery, and not ""), whatever `op` has for
-// ids: page by page, so that no log entry is larger than what a client may ask for. A point that is
-// written meanwhile, and may not pass any more, is left out. If it fails after changing points,
-// the report has a PartialWriteError and no id lists. `gateway` outlives the write.
+// Applies `op` to the points that match `filter`, ignoring the ids in `op`. `filter` has the format
+// of SearchQuery::filter and must not be empty. The points are written in pages, so no log entry
+// exceeds the size of a client request. A point that is modified concurrently is skipped if it no
+// longer matches. If the write fails after changing points, the report has a PartialWriteError and
+// no id lists. `gateway` must outlive the write.
 void WriteByFilter(Gateway* gateway, std::string collection, WriteOp op, std::string filter,
                    RequestOptions options, Callback<WriteReport> done);
 

@@ -46,7 +46,7 @@ TEST_F(FilteredWriteTest, AnErrorEndsIt) {
   Create(Config(1));
   ASSERT_TRUE(Write(Line(0, 10)).ok());
   EXPECT_EQ(ReasonOf(WriteWhere("{", DeletePoints{}).status()), Reason::kInvalidArgument);
-  const auto refused = WriteWhere("{}", ClearPayload{});  // of which the cluster here knows nothing
+  const auto refused = WriteWhere("{}", ClearPayload{});  // Not supported by FakeCluster.
   EXPECT_EQ(ReasonOf(refused.ok() ? refused->status : refused.status()), Reason::kUnsupported);
   EXPECT_EQ(Count(), 10u);
 }

@@ -24,7 +24,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// How long placement may take to tell what is known here, too, if perhaps not the newest of it.
+// How long ClusterStatus waits for placement before it falls back to the possibly stale local view.
 constexpr std::chrono::seconds kPlacementPatience{2};
 
 class GatewayImpl final : public Gateway {
@@ -100,9 +100,9 @@ class GatewayImpl final : public Gateway {
     return WithDefault(deadline, core_.options().write_timeout);
   }
 
-  // Once placement has changed the collections: what this gateway is asked next sees
-  // the change. `answer` is given in any case; a map that could not be had now
-  // comes by the watch.
+  // Refreshes the cached map after a metadata change, so that later requests to this gateway see
+  // the change, and then replies with `result`. If the refresh fails, it replies anyway, and the
+  // watch delivers the map later.
   template <typename T>
   void AnswerWithNewMap(Deadline deadline, T answer, Reply<T> reply) {
     core_.routing().Refresh(
@@ -113,7 +113,7 @@ class GatewayImpl final : public Gateway {
   void SendChange(rpc::ClusterChange change, Deadline deadline, Reply<uint64_t> reply);
   void SetPayloadIndex(rpc::SetPayloadIndex change, Deadline deadline, Reply<uint64_t> reply);
 
-  // The collection in the request's snapshot, which may still have to be confirmed.
+  // Looks up the collection in the request's snapshot, which may not be confirmed yet.
   StatusOr<CollectionView> Resolve(const std::string& name, const RequestOptions& options) {
     VECTRON_RETURN_IF_ERROR(ValidateCollectionName(name));
     CollectionView view = options.catalog->Resolve(name, core_.routing()).collection;
@@ -121,8 +121,9 @@ class GatewayImpl final : public Gateway {
     return view;
   }
 
-  // Calls run(request, options, done) for a multi-stage read, possibly again with newer metadata.
-  // Strict mode applies to the whole, through check(strict, request), and not to its stages.
+  // Calls run(request, options, done) for a multi-stage read, and again if the metadata was
+  // outdated. Strict mode is enforced once for the whole request through check(strict, request),
+  // not for each stage.
   template <typename T, typename Request, typename Check, typename Run>
   void RunStages(const std::string& collection, Request request, RequestOptions options,
                  Check check, Run run, Callback<T> done) {
@@ -186,7 +187,7 @@ void GatewayImpl::ChangeCluster(rpc::ClusterChange change, Deadline deadline,
   SendChange(std::move(change), deadline, std::move(reply));
 }
 
-// Placement resolves no aliases and does not interpret strict mode.
+// Resolves aliases and enforces strict mode here, because placement does neither.
 void GatewayImpl::SetPayloadIndex(rpc::SetPayloadIndex change, Deadline deadline,
                                   Reply<uint64_t> reply) {
   auto send = [this, change = std::move(change), deadline,
@@ -351,7 +352,8 @@ void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select s
       RunGroups(this, core_.limits(), collection, groups, select, stage, std::move(finish));
     };
     if (groups.lookup_collection.empty()) return search(true);
-    // The lookup comes too late for a restart. If this fails, SnapshotRead asks placement.
+    // Confirm the lookup collection now, because the lookup itself happens too late for a restart.
+    // If this fails, SnapshotRead asks placement.
     ConfirmWithShards(&core_, groups.lookup_collection, stage, std::move(search));
   };
   RunStages<GroupsReport>(collection, std::move(query), std::move(options),
@@ -380,7 +382,7 @@ void GatewayImpl::ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> 
   if (known_status) {
     rpc::ClusterStatus known = known_status();
     if (!known.placement_trouble.empty()) return reply(std::move(known));
-    // The caller wants what is known while it still listens.
+    // Leave time to return the local view before the caller's deadline.
     const TimePoint now = core_.clock().Now();
     deadline = std::min(deadline - (deadline - now) / 4, now + kPlacementPatience);
   }
@@ -409,7 +411,7 @@ void GatewayImpl::CompactShard(std::string collection, ShardId shard, RequestOpt
 void GatewayImpl::VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                               Callback<VerifyReport> done) {
   const Deadline end = WithDefault(options.deadline, core_.options().verify_timeout);
-  // What takes long is reading; the mark before it is a write like others.
+  // Only the read phase is slow. The log mark before it gets the normal write timeout.
   options.deadline = std::min(end, WriteDeadline(kNoDeadline));
   RunRequest(&core_, MarkKind(std::move(collection), shard, end, std::move(options),
                               Metered(Operation::kVerifyShard, std::move(done))));

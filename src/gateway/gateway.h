@@ -28,35 +28,36 @@ namespace vectron::gateway {
 class CatalogSnapshot;
 
 struct RequestOptions {
-  // kNoDeadline: the gateway's default.
+  // kNoDeadline selects the gateway's default timeout.
   Deadline deadline = kNoDeadline;
-  // Reads: if not null, set by the caller once it no longer wants the answer (which then
-  // is CANCELLED, most likely), and valid until that was given.
+  // Reads only. If not null, the caller sets it to cancel the request, which then usually fails
+  // with CANCELLED. Must remain valid until the callback runs.
   const std::atomic<bool>* cancelled = nullptr;
   Consistency consistency = Consistency::kLinearizable;
-  SessionToken session;        // of kSession
-  bool allow_partial = false;  // searches: answer without shards that do not
-  // Reads: the calling thread has others to see to, so their work is done on another.
+  SessionToken session;        // Used with Consistency::kSession.
+  bool allow_partial = false;  // Searches only: skip shards that do not respond.
+  // Reads only. The calling thread has other requests to serve, so the work must run on another
+  // thread.
   bool caller_is_wanted = false;
-  // Writes: the client's own exactly-once session, so that it can go on retrying
-  // where the gateway gave up. Session 0: the gateway's.
+  // Writes only. The client's exactly-once session, which lets it keep retrying after the gateway
+  // has given up. If the session id is 0, the gateway uses its own.
   WriteSession write_session;
-  // Writes by ids: if not null, points that were written since they had these versions, or deleted,
-  // are left out.
+  // Writes by id only. If not null, points that were modified or deleted after these versions are
+  // skipped.
   std::shared_ptr<const std::map<PointId, uint64_t>> versions;
-  std::optional<uint64_t> timeout_s;  // that the client named, if it did
-  // Whose request it is. The parts of larger ones are not held to the collection's strict mode, but
-  // for the filter of a write.
+  std::optional<uint64_t> timeout_s;  // The timeout that the client specified, if any.
+  // Who issued the request. Internal subrequests are exempt from the collection's strict mode,
+  // except for the filter of a write by filter.
   enum class Origin : uint8_t { kClient, kFilteredWrite, kQuery };
   Origin origin = Origin::kClient;
   // Set by the gateway. All reads that make up a query share it.
   std::shared_ptr<Budget> budget = nullptr;
-  // The metadata that all stages of one client request share. Null: the request takes its own.
+  // The metadata shared by all stages of one client request. If null, the request creates its own.
   std::shared_ptr<CatalogSnapshot> catalog = nullptr;
 };
 
-// How a write ended. If every shard did it, `status` is OK and the lists are
-// empty; otherwise every id of the request is in exactly one list.
+// The result of a write. If every shard applied it, `status` is OK and the lists are empty.
+// Otherwise, every id in the request is in exactly one list.
 struct WriteReport {
   Status status;
   std::vector<PointId> done;
@@ -70,10 +71,10 @@ struct WriteReport {
 using ReportMemory = std::shared_ptr<MemoryCharge>;
 
 struct SearchReport {
-  std::vector<std::vector<ScoredRecord>> results;  // one a query, best first
-  std::vector<ShardId> missing_shards;             // only with allow_partial
+  std::vector<std::vector<ScoredRecord>> results;  // One list per query, best first.
+  std::vector<ShardId> missing_shards;             // Empty unless allow_partial is set.
   SessionToken token;
-  // Of each query that asked for it, what each shard did.
+  // How one shard executed a query that has `explain` set.
   struct Explanation {
     size_t query = 0;
     ShardId shard;
@@ -84,8 +85,8 @@ struct SearchReport {
 };
 
 struct Matrix {
-  std::vector<PointId> ids;                        // in order
-  std::vector<std::vector<ScoredRecord>> nearest;  // to each of them, without itself
+  std::vector<PointId> ids;                        // The sampled points, sorted.
+  std::vector<std::vector<ScoredRecord>> nearest;  // The neighbors of each id, excluding itself.
   SessionToken token;
   ReportMemory memory = nullptr;
 };
@@ -93,23 +94,23 @@ struct Matrix {
 struct GroupsReport {
   struct Group {
     TallyValue value;
-    std::vector<ScoredRecord> hits;  // best first
+    std::vector<ScoredRecord> hits;  // Best first.
   };
-  std::vector<Group> groups;  // by their best hits
+  std::vector<Group> groups;  // Ordered by their best hit.
   SessionToken token;
   std::vector<SearchReport::Explanation> explanations = {};
   ReportMemory memory = nullptr;
 };
 
 struct TallyReport {
-  TallyResult result;  // of all shards
+  TallyResult result;  // Merged over all shards.
   SessionToken token;
   ReportMemory memory = nullptr;
 };
 
 struct RecordsReport {
   std::vector<Record> records;
-  std::optional<PointId> next;  // of scroll
+  std::optional<PointId> next;  // Scrolls only: the start of the next page.
   SessionToken token;
   std::vector<SearchReport::Explanation> explanations = {};
   ReportMemory memory = nullptr;
@@ -117,18 +118,19 @@ struct RecordsReport {
 
 struct CollectionReport {
   rpc::CollectionInfo info;
-  // Sums over the shards, without those that failed.
+  // Totals over the shards, excluding failed ones.
   ShardStats stats;
-  // Shards whose data are damaged.
+  // Shards whose data is corrupt.
   std::vector<std::pair<ShardId, Status>> failed_shards;
 };
 
-// How the replicas of a shard compare at one place of its log.
+// The content hash of each replica of a shard at one index of its log.
 struct VerifyReport {
   LogIndex index;
   struct Replica {
     rpc::ShardReplica info;
-    // An error: why it could not be compared; CORRUPTION if it holds what nobody wrote.
+    // On error, the reason why the replica could not be compared. CORRUPTION means that its data
+    // differs from what was written.
     StatusOr<rpc::ContentHash> content;
   };
   std::vector<Replica> replicas;
@@ -139,15 +141,15 @@ struct CompactReport {
   LogIndex index;
   struct Replica {
     rpc::ShardReplica info;
-    StatusOr<rpc::CompactResult> result;  // an error: why it may still hold deleted data
+    StatusOr<rpc::CompactResult> result;  // On error, it may still hold deleted data.
   };
   std::vector<Replica> replicas;
 };
 
-// What clients of either interface can ask: validates, routes by the cached
-// ClusterMap, fans out, retries what is safe to retry (NOT_LEADER, STALE_EPOCH,
-// SHARD_NOT_FOUND, lost answers under the same write session), merges. The gRPC
-// service and the REST handlers are thin shells around it. Thread-safe.
+// The client-facing API, shared by the gRPC service and the REST handlers. It validates requests,
+// routes them using the cached ClusterMap, fans them out to shards and merges the responses. It
+// retries when that is safe: after NOT_LEADER, STALE_EPOCH and SHARD_NOT_FOUND, and after a lost
+// write response, using the same write session. Thread-safe.
 class Gateway {
  public:
   virtual ~Gateway() = default;
@@ -155,19 +157,19 @@ class Gateway {
   virtual void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
                                 Callback<rpc::CollectionInfo> done) = 0;
   virtual void DropCollection(std::string name, Deadline deadline, Callback<bool> done) = 0;
-  // Linearizable; UNAVAILABLE without placement.
+  // Linearizable. Fails with UNAVAILABLE while placement is down.
   virtual void ListCollections(Deadline deadline,
                                Callback<std::vector<rpc::CollectionInfo>> done) = 0;
   // The metadata is confirmed by placement, or by the collection's shards while placement is down.
   virtual void GetCollection(std::string name, Deadline deadline,
                              Callback<CollectionReport> done) = 0;
-  // The same without the shards' sums. With `options.catalog` it only reads that snapshot, whose
-  // owner confirms it.
+  // Like GetCollection, but without shard statistics. If `options.catalog` is set, only reads that
+  // snapshot, and its owner must confirm it.
   virtual void FindCollection(std::string name, RequestOptions options,
                               Callback<rpc::CollectionInfo> done) = 0;
 
-  // The callback's Status is for requests refused whole before anything was sent
-  // (e.g. INVALID_ARGUMENT naming the offending point).
+  // The callback receives an error only if the whole request was rejected before anything was sent,
+  // such as INVALID_ARGUMENT for an invalid point. Other errors are in WriteReport::status.
   virtual void Write(std::string collection, WriteOp op, RequestOptions options,
                      Callback<WriteReport> done) = 0;
 
@@ -177,14 +179,14 @@ class Gateway {
                    RequestOptions options, Callback<RecordsReport> done) = 0;
   virtual void Scroll(std::string collection, ScrollQuery query, Select select,
                       RequestOptions options, Callback<RecordsReport> done) = 0;
-  // `filter`: as in SearchQuery.
+  // `filter` has the format of SearchQuery::filter.
   virtual void Count(std::string collection, std::string filter, RequestOptions options,
                      Callback<uint64_t> done) = 0;
 
   virtual void Tally(std::string collection, TallyQuery query, RequestOptions options,
                      Callback<TallyReport> done) = 0;
 
-  // Queries of any kind: `results` has one list for each.
+  // Runs query trees. The report's `results` has one list per query.
   virtual void Query(std::string collection, std::vector<QueryTree> queries, Select select,
                      RequestOptions options, Callback<SearchReport> done) = 0;
   virtual void QueryGroups(std::string collection, GroupQuery query, Select select,
@@ -192,49 +194,53 @@ class Gateway {
   virtual void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
                            Callback<Matrix> done) = 0;
 
-  // Placement's answer, or, while it has none, what this process knows (placement_trouble).
+  // Returns the status from placement. If placement is unavailable, returns this node's local view
+  // with placement_trouble set.
   virtual void ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) = 0;
-  // Operators' orders, and wishes for indexes over payloads; answered as PlacementApi does: with
-  // the version of the first map that shows it. INVALID_ARGUMENT for what cannot be, or would lose
-  // data or a majority; LIMIT_EXCEEDED, COLLECTION_NOT_FOUND; UNAVAILABLE for what may work later.
+  // Submits an admin command or a payload index change, and returns the version of the first map
+  // that includes it. Errors: INVALID_ARGUMENT if the change is impossible or would lose data or a
+  // quorum, UNAVAILABLE if it may succeed later, LIMIT_EXCEEDED, COLLECTION_NOT_FOUND.
   virtual void ChangeCluster(rpc::ClusterChange change, Deadline deadline,
                              Callback<uint64_t> done) = 0;
 
-  // Has every replica of the shard read all that it holds. May take minutes; without a deadline, an
-  // hour. INVALID_ARGUMENT if the collection has no such shard; COLLECTION_NOT_FOUND.
+  // Makes every replica of the shard read and hash all of its data. This may take minutes, and the
+  // default timeout is one hour. Errors: COLLECTION_NOT_FOUND, or INVALID_ARGUMENT if the
+  // collection has no such shard.
   virtual void VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                            Callback<VerifyReport> done) = 0;
-  // Has every replica of the shard remove deleted data from its files. The report includes removed
-  // replicas whose files still exist. Timeout and errors as for VerifyShard.
+  // Makes every replica of the shard remove deleted data from its files. The report includes
+  // removed replicas whose files still exist. The timeout and errors are the same as for
+  // VerifyShard.
   virtual void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                             Callback<CompactReport> done) = 0;
 
-  // The process that answers; 0 while it does not know yet.
+  // Returns this node's id, or 0 if it is not known yet.
   virtual NodeId node() const = 0;
 };
 
 struct GatewayOptions {
-  // Not owned; outlive the gateway.
+  // Not owned. Must outlive the gateway.
   rpc::PlacementApi* placement = nullptr;
   const Clock* clock = nullptr;
   MetricsRegistry* metrics = nullptr;
-  NodeId node;  // this process
-  // The worker of a node, or null if it is not known (yet). Thread-safe; what it
-  // returns outlives the gateway.
+  NodeId node;  // This node's id.
+  // Returns the worker on a node, or null if the node is unknown. Must be thread-safe, and the
+  // worker must outlive the gateway.
   std::function<rpc::WorkerApi*(NodeId)> find_worker;
-  // What this process knows of the cluster by itself, for when placement does not answer:
-  // placement_trouble says that it cannot, or is empty. May be null.
+  // Returns this node's local view of the cluster, used when placement does not respond. Its
+  // placement_trouble is set if placement is already known to be unavailable. May be null.
   std::function<rpc::ClusterStatus()> known_status = nullptr;
-  uint64_t seed = 0;  // of the write session's id: RandomSeed()
+  uint64_t seed = 0;  // Seeds the write session ids. Use RandomSeed().
   Limits limits;
-  std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // null: no shared limit
-  // Of requests that come without a deadline.
+  std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // Null means no shared limit.
+  // Default timeouts for requests without a deadline.
   std::chrono::milliseconds write_timeout{30'000};
   std::chrono::milliseconds read_timeout{10'000};
   std::chrono::milliseconds verify_timeout{3'600'000};
 };
 
-// Starts to follow the cluster's map. Destroy it after every request was answered.
+// Creates a gateway, which starts watching the cluster map. Destroy it only after all requests have
+// completed.
 std::unique_ptr<Gateway> MakeGateway(GatewayOptions options);
 
 }  // namespace vectron::gateway

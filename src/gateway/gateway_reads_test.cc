@@ -83,7 +83,7 @@ TEST_F(GatewayReadsTest, PartialSearchesNameTheMissingShards) {
 
   EXPECT_EQ(ReasonOf(Search({{.vector = {1, 1}}}, {}, Within(milliseconds(50))).status()),
             Reason::kUnavailable);
-  // What is wrong with the request itself is no shard's failure.
+  // An invalid request is not a shard failure, so allow_partial does not hide it.
   EXPECT_EQ(ReasonOf(Search({{.vector = {1}}}, {}, options).status()), Reason::kInvalidArgument);
   for (const rpc::ShardInfo& shard : info.shards) {
     cluster_.Inject(shard.id, {MakeError(Reason::kUnavailable, "gone")}, 1000);
@@ -140,7 +140,7 @@ TEST_F(GatewayReadsTest, AReadOfACollectionThatWasReplacedIsOneOfItsSuccessor) {
     ASSERT_TRUE(Await<rpc::CollectionInfo>([&](auto done) {
                   cluster_.CreateCollection({Config(2)}, kNoDeadline, std::move(done));
                 }).ok());
-    // Each with the map of the one before.
+    // Each read starts with the map from the previous round.
     switch (round) {
       case 1: {
         const auto found = Search({{.vector = {0, 1}}});
@@ -170,7 +170,7 @@ TEST_F(GatewayReadsTest, AReadOfACollectionThatWasReplacedIsOneOfItsSuccessor) {
 TEST_F(GatewayReadsTest, AHitThatChangesBeforeItIsFetchedIsSearchedForAgain) {
   const rpc::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
-  // Point 0 is the nearest; what becomes of it after the last shard was searched:
+  // Point 0 is the nearest. Each change is applied after the last shard has been searched.
   const std::vector<WriteOp> changes = {UpsertPoints{{MakePoint(0, {1000, 1})}},
                                         DeletePoints{Ids(0, 1)}};
   for (const WriteOp& change : changes) {
@@ -292,14 +292,15 @@ TEST_F(GatewayReadsTest, AScrollBeginsAgainAFewTimesOnly) {
   std::function<void()> refuse_fetch = [&] {
     cluster_.AfterRead(last, [&] {
       cluster_.Inject(last, {MakeError(Reason::kShuttingDown, "stopping")});
-      // After that one was refused, the next scroll.
+      // Fail the fetch of the next scroll attempt too.
       refuse_fetch();
     });
   };
   refuse_fetch();
   const auto page = Scroll({.limit = 60}, {.vectors = true});
   cluster_.AfterRead(last, nullptr);
-  // The last time every shard gives vectors with its ids, and the page is held to its limit.
+  // On the last attempt, the shards return vectors with the ids, and the page is truncated to the
+  // size limit.
   ASSERT_TRUE(page.ok()) << page.status();
   EXPECT_EQ(cluster_.scroll_count(), 9);
   ASSERT_THAT(page->records, SizeIs(10));
@@ -309,7 +310,7 @@ TEST_F(GatewayReadsTest, AScrollBeginsAgainAFewTimesOnly) {
   }
 }
 
-// Of three replicas the fetch asks another one than the search did.
+// With three replicas, the fetch can go to a different replica than the search.
 class GatewayReplicasTest : public GatewayFixture {
  protected:
   void SetUp() override {
@@ -320,15 +321,15 @@ class GatewayReplicasTest : public GatewayFixture {
     ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   }
 
-  // The shard of point 0.
+  // Returns the shard that holds point 0.
   ShardId ShardOfZero() {
     const std::vector<PointId> ids = cluster_.IdsOn(info_.shards[0].id);
     const bool is_first = std::find(ids.begin(), ids.end(), PointId(uint64_t{0})) != ids.end();
     return info_.shards[is_first ? 0 : 1].id;
   }
 
-  // What the next read of that shard shows of `op`, it shows beyond its read point; the other
-  // replicas do not have it yet.
+  // Applies `op` during the next read of that shard, after its read index is taken, and only on the
+  // replica being read.
   void ApplyDuringNextRead(WriteOp op) {
     const ShardId shard = ShardOfZero();
     cluster_.BeforeRead(shard, [this, shard, op = std::move(op)](NodeId node) {
@@ -352,7 +353,7 @@ TEST_F(GatewayReplicasTest, HitsAreFetchedFromAStateAsNewAsTheOneSearched) {
 
 TEST_F(GatewayReplicasTest, TokensNameAllThatWasShown) {
   const ShardId shard = ShardOfZero();
-  // Point 0 is deleted while it is read, and is not to come back.
+  // Point 0 is deleted during a read and must not reappear in later session reads.
   const auto expect_gone = [&](const SessionToken& token) {
     RequestOptions options{.consistency = Consistency::kSession, .session = token};
     for (int replica = 0; replica < 3; ++replica) {
@@ -380,7 +381,7 @@ TEST_F(GatewayReplicasTest, TokensNameAllThatWasShown) {
   EXPECT_EQ(page->records[0].id, PointId(uint64_t{1}));
   expect_gone(page->token);
 
-  // After the ids of the page were read, before its records are.
+  // Delete it after the page's ids are read but before its records are fetched.
   cluster_.AfterRead(shard, [&] {
     cluster_.BeforeRead(shard, [&](NodeId node) {
       cluster_.HoldReplicasBut(shard, node);
@@ -407,7 +408,7 @@ TEST_F(GatewayReplicasTest, ReplicasAreComparedAsOfOneMark) {
   EXPECT_EQ(content.high, equal->index.value());
   for (const VerifyReport::Replica& replica : equal->replicas) EXPECT_EQ(*replica.content, content);
 
-  // Who leads is found out.
+  // The gateway must discover the new leader.
   const NodeId other = equal->replicas[1].info.node;
   cluster_.SetLeader(shard, other);
   cluster_.HoldReplicasBut(shard, other);
@@ -461,7 +462,7 @@ TEST_F(GatewayReadsTest, SessionTokensReachTheirShards) {
   ASSERT_THAT(reads, SizeIs(2));
   EXPECT_EQ(reads[0].second.consistency, Consistency::kSession);
   EXPECT_EQ(reads[0].second.min_index, LogIndex(5));
-  // The token does not know this shard: it may be half of one it knows.
+  // The token has no entry for this shard, which may have been split from one that it does cover.
   EXPECT_EQ(reads[1].second.consistency, Consistency::kLinearizable);
 }
 

@@ -79,7 +79,8 @@ TEST_F(GatewayTest, RetriesGoUnderTheSameSessionAndSequence) {
   const auto report = Write(Line(0, 5));
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_TRUE(report->status.ok()) << report->status;
-  // The attempt whose answer was lost had done it; the last one was not done again.
+  // The attempt whose response was lost applied the write, and the final retry did not apply it
+  // again.
   EXPECT_EQ(report->token.seen[0].second, LogIndex(1));
   const auto attempts = cluster_.Writes();
   ASSERT_THAT(attempts, SizeIs(4));
@@ -111,7 +112,7 @@ TEST_F(GatewayTest, SequencesAreUniqueAndAckedBelowFollows) {
   }
   EXPECT_THAT(seen, SizeIs(kWriters * kEach));
   ASSERT_TRUE(Write(Line(0, 1))->status.ok());
-  // Nothing else is under way: all before are acknowledged.
+  // No other write is in flight, so all earlier sequences are acknowledged.
   const WriteSession last = cluster_.Writes().back().session;
   EXPECT_EQ(last.acked_below, last.sequence);
 }
@@ -127,7 +128,7 @@ TEST_F(GatewayTest, AClientsSessionIsPassedOn) {
     EXPECT_EQ(write.session.sequence, 7u);
     EXPECT_EQ(write.session.acked_below, 5u);
   }
-  // The second was a repetition: no point has a newer version.
+  // The second write was deduplicated, so no point has a newer version.
   const auto records = Get(Ids(0, 10))->records;
   for (const Record& record : records) EXPECT_EQ(record.version, 1u);
   EXPECT_EQ(ReasonOf(Write(Line(0, 1), {.write_session = {.session = 1}}).status()),
@@ -233,7 +234,7 @@ TEST_F(GatewayTest, ErrorsOfAShardNameIt) {
   }
 }
 
-// What most of placement's members cannot answer, this process tells as it knows it.
+// Without a placement quorum, the gateway reports this node's local view.
 TEST_F(GatewayTest, TheStatusIsWhatThisProcessKnowsWherePlacementDecidesNothing) {
   std::string trouble;
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
@@ -270,11 +271,11 @@ TEST_F(GatewayTest, ADamagedShardIsPartOfWhatACollectionIs) {
   EXPECT_EQ(report->failed_shards[0].first, damaged);
   EXPECT_EQ(ReasonOf(report->failed_shards[0].second), Reason::kCorruption);
   EXPECT_LT(report->stats.point_count, 30u);
-  // A count of the others is no count.
+  // Count fails instead of returning a total over the remaining shards.
   cluster_.Inject(damaged, {MakeError(Reason::kCorruption, "a file is damaged")});
   const auto count = [&](auto done) { gateway_->Count(kName, "", {}, std::move(done)); };
   EXPECT_EQ(ReasonOf(Await<uint64_t>(count).status()), Reason::kCorruption);
-  // What passes is no state of the collection.
+  // A transient error fails the request instead of being listed as a failed shard.
   cluster_.Inject(damaged, {MakeError(Reason::kOverloaded, "busy")});
   EXPECT_EQ(ReasonOf(get().status()), Reason::kOverloaded);
 }
@@ -303,7 +304,7 @@ TEST_F(GatewayTest, WhoeverAsksDuringAStartIsToldHowFarItIs) {
 TEST_F(GatewayTest, UnknownCollectionIsAskedForBeforeItIsDenied) {
   EXPECT_EQ(ReasonOf(Write(Line(0, 1)).status()), Reason::kCollectionNotFound);
   EXPECT_EQ(cluster_.get_map_count(), 1);
-  // Created elsewhere, and the news is late.
+  // The collection is created through another gateway, and the watch is delayed.
   cluster_.HoldWatchers();
   ASSERT_TRUE(Await<rpc::CollectionInfo>([&](auto done) {
                 cluster_.CreateCollection({Config(2)}, kNoDeadline, std::move(done));
@@ -338,7 +339,7 @@ TEST_F(GatewayTest, FollowsAShardThatWasSplit) {
 TEST_F(GatewayTest, AWriteWhoseShardWasSplitMeanwhileIsDoneOnce) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.HoldWatchers();
-  // It was applied, the answer is lost, and the retry finds the shard split.
+  // The write is applied, its response is lost, and the retry finds the shard split.
   cluster_.Inject(shard, {.status = MakeError(Reason::kOutcomeUnknown, "lost"),
                           .after_applying = true,
                           .then = [&] { cluster_.Split(kName, shard); }});
@@ -361,7 +362,7 @@ TEST_F(GatewayTest, ADroppedCollectionIsGoneAndItsSuccessorIsFound) {
   ASSERT_TRUE(*Await<bool>(drop));
   EXPECT_EQ(ReasonOf(Write(Line(0, 1)).status()), Reason::kCollectionNotFound);
 
-  // Again under its name with other settings, which our map does not know.
+  // Recreate it under the same name with different settings, without updating the cached map.
   CollectionConfig other = Config(2);
   const auto create = [&](auto done) {
     cluster_.CreateCollection({other}, kNoDeadline, std::move(done));
@@ -458,9 +459,9 @@ TEST_F(GatewayTest, WritesFollowTheLeaderAndReadsAreSpread) {
   const rpc::CollectionInfo info = Create(config);
   cluster_.SetLeader(info.shards[0].id, info.shards[0].replicas[2].node);
   ASSERT_TRUE(Write(Line(0, 1))->status.ok());
-  EXPECT_THAT(cluster_.Writes(), SizeIs(2));  // one refusal that named the leader
+  EXPECT_THAT(cluster_.Writes(), SizeIs(2));  // One NOT_LEADER with a hint, then the retry.
   ASSERT_TRUE(Write(Line(1, 1))->status.ok());
-  EXPECT_THAT(cluster_.Writes(), SizeIs(3));  // remembered
+  EXPECT_THAT(cluster_.Writes(), SizeIs(3));  // The leader is now cached.
   std::set<NodeId> readers;
   for (int i = 0; i < 20; ++i) ASSERT_TRUE(Search({{.vector = {1, 1}}}).ok());
   for (const auto& [node, read] : cluster_.Reads()) readers.insert(node);

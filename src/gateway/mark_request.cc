@@ -36,7 +36,7 @@ void AskReplicas(Core& core, std::vector<rpc::ShardReplica> replicas,
   }
 }
 
-// Adds a failure for each copy of the shard that `map` knows and the compaction did not reach.
+// Adds a failure for each copy of the shard in `map` that the compaction did not reach.
 void AddMissedReplicas(const rpc::ClusterMap& map, ShardId shard, CompactReport* report) {
   const auto add = [&](ReplicaId replica, NodeId node, std::string_view why) {
     for (const CompactReport::Replica& asked : report->replicas) {
@@ -79,7 +79,7 @@ Status MarkKind::Validate(const rpc::CollectionInfo& info, const Limits&) const 
       fmt::format("collection '{}' has no shard {}", info.config.name, shard_.value()));
 }
 
-// Should it have been split on the way: one part of it.
+// If the shard no longer exists because it was split, uses one of the resulting shards.
 std::vector<std::pair<const rpc::ShardInfo*, ShardId>> MarkKind::Split(
     ShardId wanted, const ShardPointers& shards) const {
   const auto it = std::find_if(shards.begin(), shards.end(),

@@ -10,19 +10,19 @@
 
 namespace vectron::gateway {
 
-// A request to every replica of a shard (see FanOut): the leader puts a mark into the log, and then
-// each replica is verified or compacted as of that mark.
+// Verifies or compacts every replica of a shard (see FanOut). The leader first appends a mark to
+// the Raft log, and each replica then does the work as of that mark.
 class MarkKind : public RequestBase {
  public:
   using Cargo = ShardId;
   using Response = rpc::MarkResult;
-  // As a write it goes to the leader. Two marks do no harm.
+  // Treated as a write so that it is routed to the leader. A duplicate mark is harmless.
   static constexpr bool kIsWrite = true;
 
-  // Its type selects what the replicas do.
+  // The type of the reply selects verification or compaction.
   using AnyReply = std::variant<Reply<VerifyReport>, Reply<CompactReport>>;
 
-  // The mark has until the options' deadline, the rest until `end`.
+  // `options.deadline` applies to writing the mark, and `end` applies to the replicas' work.
   MarkKind(std::string collection, ShardId shard, Deadline end, RequestOptions options,
            AnyReply reply);
 

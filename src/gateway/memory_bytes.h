@@ -7,7 +7,7 @@
 #include "gateway/gateway.h"
 #include "rpc/worker_api.h"
 
-// The approximate heap size of what a gateway holds for a request, as its budget is charged.
+// Estimates of the heap memory that the gateway holds for a request, used to charge its budget.
 
 namespace vectron::gateway {
 

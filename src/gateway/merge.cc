@@ -25,7 +25,7 @@ size_t IndexOf(const ShardPointers& shards, const PointId& id) {
 const PointId& IdOf(const Point& point) { return point.id; }
 const PointId& IdOf(const PointId& id) { return id; }
 
-// The points, or ids, of an operation.
+// Returns the points or the ids of an operation, whichever it has.
 template <typename Op>
 auto& ItemsOf(Op& op) {
   if constexpr (requires { op.points; }) {
@@ -62,10 +62,10 @@ std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> SplitWrite(WriteOp op,
       [&](auto& typed) {
         auto pieces = SplitItems(std::exchange(ItemsOf(typed), {}), shards);
         for (size_t i = 0; i < shards.size(); ++i) {
-          // A set is there, or gone, on every shard.
+          // An id set must be created or deleted on every shard.
           constexpr bool kIsForAll = std::is_same_v<std::decay_t<decltype(typed)>, ChangeIdSet>;
           if (pieces[i].empty() && !kIsForAll) continue;
-          auto piece = typed;  // what else there is, for every shard
+          auto piece = typed;  // Copies the operation's other fields.
           ItemsOf(piece) = std::move(pieces[i]);
           parts.emplace_back(shards[i], std::move(piece));
         }
@@ -105,7 +105,7 @@ std::vector<PointId> IdsOf(const WriteOp& op) {
   std::vector<PointId> ids;
   std::visit(
       [&](const auto& typed) {
-        // Those of a set are no points.
+        // The ids in an id set do not refer to points.
         if constexpr (std::is_same_v<std::decay_t<decltype(typed)>, ChangeIdSet>) return;
         for (const auto& item : ItemsOf(typed)) ids.push_back(IdOf(item));
       },
@@ -170,8 +170,8 @@ std::vector<Record> MergeOrdered(const std::vector<ScrollPage*>& pages, bool is_
 
 ScrollPage MergePages(const std::vector<ScrollPage*>& pages, uint32_t limit) {
   ScrollPage merged;
-  // A shard may have more from its `next` on, so up to the smallest of them, and no
-  // further, every id is known.
+  // A shard may have more records from its `next` id on, so the merged page is complete only up to
+  // the smallest `next`.
   for (ScrollPage* page : pages) {
     if (page->next.has_value() && (!merged.next.has_value() || *page->next < *merged.next)) {
       merged.next = page->next;

@@ -4,7 +4,7 @@
 #include "gateway/retry.h"
 #include "gateway/write_sessions.h"
 
-// The gateway's pure parts.
+// Tests of the gateway's pure helper functions.
 
 namespace vectron::gateway {
 namespace {
@@ -22,7 +22,7 @@ std::vector<uint64_t> NumbersOf(const ScrollPage& page) {
 }
 
 TEST(MergePagesTest, StopsWhereAShardMayHaveMore) {
-  // The first shard's page was cut short at 4: what it has from there on is unknown.
+  // The first shard's page ends before id 4, so its later ids are unknown.
   ScrollPage cut{Records({1, 3}), PointId(uint64_t{4})};
   ScrollPage full{Records({2, 5, 6}), std::nullopt};
   const ScrollPage page = MergePages({&cut, &full}, 10);
@@ -100,7 +100,7 @@ TEST(WriteSessionsTest, OneStuckWriteDoesNotFillASession) {
     last_session = ticket.identity.session;
     sessions.End(ticket);
   }
-  // One change: nothing is stuck in the second session.
+  // The session changes only once, because the second session has no stuck write.
   EXPECT_EQ(changes, 1);
   sessions.End(stuck);
 }

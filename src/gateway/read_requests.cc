@@ -14,7 +14,7 @@
 namespace vectron::gateway {
 namespace {
 
-// All that may have shown in `first` is there, so the second look is from a state as new.
+// Returns options for a second read that sees at least the state covered by the token `first`.
 RequestOptions AtLeastAsNewAs(const SessionToken& first, const RequestOptions& options) {
   RequestOptions second = options;
   second.consistency = Consistency::kSession;
@@ -23,7 +23,7 @@ RequestOptions AtLeastAsNewAs(const SessionToken& first, const RequestOptions& o
   return second;
 }
 
-// What was found in one collection is not to be fetched from another of its name.
+// The ids to fetch. `id` prevents fetching them from a different collection with the same name.
 struct Found {
   std::string collection;
   CollectionId id;
@@ -38,12 +38,12 @@ void Fetch(Core& core, Found found, const Select& select, RequestOptions options
   RunRequest(&core, std::move(get));
 }
 
-// Whether what was found may be looked for again, where fetching it ended so. What is wrong
-// with the request itself will be wrong again.
+// Returns whether a read should restart after its fetch phase failed with `status`. Errors caused
+// by the request itself would only recur.
 bool MayBeginAgain(const Status& status, const RequestOptions& options, const Clock& clock) {
   if (!IsShardFailure(status) || clock.Now() >= options.deadline) return false;
   const Reason reason = ReasonOf(status);
-  // The same shard would say the same, unless the answer may go without it.
+  // The shard would fail again, so a restart helps only if the shard may be skipped.
   const bool is_lasting = reason == Reason::kOverloaded || reason == Reason::kCorruption;
   return !is_lasting || options.allow_partial;
 }
@@ -55,8 +55,8 @@ Status ResponseTooLarge(const Limits& limits) {
                                limits.response_bytes_max));
 }
 
-// Holds what an answer carries to its limit. A record may be among the results of many
-// queries, and counts each time; one alone may be of any size.
+// Enforces the response size limit. A record counts once for each result list that contains it. A
+// response with a single record may have any size.
 class ResponseMeter {
  public:
   explicit ResponseMeter(const Limits& limits) : limits_(limits) {}
@@ -73,8 +73,9 @@ class ResponseMeter {
   size_t count_ = 0;
 };
 
-// Puts the records that were fetched into the results, which hold up to where each hit's shard
-// had been read. False if a record is gone or was written since: its score is another's.
+// Replaces the hits in `results` with the fetched records. On entry, each hit's version holds the
+// read index of its shard. Returns false if a point was deleted or modified since then, which
+// invalidates its score.
 StatusOr<bool> FillResults(const std::vector<Record>& fetched, const Limits& limits,
                            std::vector<std::vector<ScoredRecord>>* results) {
   absl::flat_hash_map<PointId, const Record*> records;
@@ -95,13 +96,13 @@ StatusOr<bool> FillResults(const std::vector<Record>& fetched, const Limits& lim
   return true;
 }
 
-// A page of a scroll over several shards, whose ids are known.
+// The state of the fetch phase of a multi-shard scroll.
 struct PageFetch {
   Found found;
   ScrollQuery query;
   Select select;
-  RequestOptions options;  // of the scroll
-  int attempt = 1;         // of the scroll
+  RequestOptions options;  // The scroll's options.
+  int attempt = 1;         // The scroll's attempt number.
   RecordsReport report;
   Reply<RecordsReport> reply;
 };
@@ -110,8 +111,8 @@ bool IsOrdered(const ScrollQuery& query) {
   return query.order_by.has_value() || query.sample_seed.has_value();
 }
 
-// Puts the records that were fetched into their places, of which one may have several. False if one
-// is gone or was written since: it may belong elsewhere.
+// Replaces the entries of an ordered page with the fetched records. A point may appear more than
+// once. Returns false if a point was deleted or modified, which may have changed its position.
 StatusOr<bool> FillPlaces(const std::vector<Record>& fetched, const Limits& limits,
                           std::vector<Record>* places) {
   absl::flat_hash_map<PointId, const Record*> records;
@@ -140,7 +141,7 @@ bool ExceedsMemoryBudget(const Status& status) {
          0;
 }
 
-// Fetches the records of as many of them as one answer may hold.
+// Fetches the page's records, halving the page until it fits into one response.
 void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
   Fetch(core, page->found, page->select, AtLeastAsNewAs(page->report.token, page->options),
         [&core, page](StatusOr<RecordsReport> fetched) {
@@ -206,8 +207,8 @@ rpc::ReadOptions ReadFor(ShardId shard, const RequestOptions& options, Deadline 
     read.min_index = std::max(read.min_index, index);
     found = true;
   }
-  // A token that knows other shards, but not this one: it may be half of one that
-  // was split since, and have what the client saw there.
+  // If the token covers other shards but not this one, this shard may have been split from one of
+  // them and may hold data that the client has seen.
   if (!found && !options.session.seen.empty()) read.consistency = Consistency::kLinearizable;
   return read;
 }
@@ -242,7 +243,7 @@ Status SearchKind::Validate(const rpc::CollectionInfo& info, const Limits& limit
 }
 
 void SearchKind::Begin(Core&, const CollectionView& collection) {
-  // Queries are shared with requests that are under way: those that change are others.
+  // The queries are shared with requests in flight, so modify a copy.
   std::vector<SearchQuery> changed;
   for (size_t i = 0; i < queries_.size(); ++i) {
     if (queries_[i].filter.empty()) continue;
@@ -292,7 +293,7 @@ void SearchKind::Finish(Core& core, const std::vector<Part<SearchKind>*>& parts)
   report.token = TokenOf(parts);
   Merge(parts, &report);
   if (fetch_winners_) return FetchWinners(core, answered->collection->id, std::move(report));
-  // Each shard has held its own part to the limit.
+  // Each shard has checked only its own results against the limit.
   const Status fits =
       parts.size() > 1 ? CheckResponseSize(report.results, core.limits()) : OkStatus();
   if (!fits.ok()) return reply_(fits);
@@ -343,7 +344,7 @@ void SearchKind::FetchWinners(Core& core, CollectionId id, SearchReport report) 
   if (Status fits = ChargeReport(options.budget, &report); !fits.ok()) return reply_(fits);
   RequestOptions second = AtLeastAsNewAs(report.token, options);
   if (options.allow_partial) {
-    // Leaves time to begin again without the shard that does not answer.
+    // Leave time to restart without a shard that does not respond.
     const TimePoint now = core.clock().Now();
     second.deadline = now + (options.deadline - now) / 2;
   }
@@ -459,13 +460,14 @@ Status ScrollKind::Validate(const rpc::CollectionInfo& info, const Limits&) cons
 void ScrollKind::Begin(Core&, const CollectionView& collection) {
   sent_query_ = query_;
   AddIndexOptions(collection->payload_schema, &sent_query_.filter);
-  // A page ends early rather than exceed the budget. A query has no next page, and needs it all.
+  // A page may end early to stay within the budget. A query stage cannot, because it has no next
+  // page.
   if (options.origin != RequestOptions::Origin::kQuery) {
     page_memory_bytes_max_ =
         options.budget->memory_bytes_left() / 2 / collection->shards.size() + 1;
   }
-  // What passed a filter may not by the time that it is fetched. (In other orders than that of ids
-  // this is looked at.)
+  // A point may stop matching the filter before it is fetched, so filtered scrolls in id order skip
+  // the fetch phase. Ordered scrolls detect this by comparing versions.
   fetch_records_ = collection->shards.size() > 1 && select_.anything() &&
                    (query_.filter.empty() || IsOrdered(query_)) && attempt_ < kAttemptCountMax;
 }
@@ -489,7 +491,7 @@ void ScrollKind::Finish(Core& core, const std::vector<Part<ScrollKind>*>& parts)
   if (IsOrdered(query_))
     return FinishOrdered(core, parts[0]->collection->id, pages, std::move(report));
   ScrollPage page = pages.size() == 1 ? std::move(*pages[0]) : MergePages(pages, query_.limit);
-  // Each shard has held its own part to the limit.
+  // Each shard has checked only its own page against the limit.
   if (pages.size() > 1) CutPage(core.limits().response_bytes_max, &page);
   report.next = std::move(page.next);
   if (!fetch_records_ || page.records.empty()) {
@@ -513,7 +515,7 @@ void ScrollKind::FinishOrdered(Core& core, CollectionId id, const std::vector<Sc
     for (Record& record : report.records) record.order_value.reset();
   }
   if (!fetch_records_ || report.records.empty()) {
-    // Each shard has held its own part to the limit.
+    // Each shard has checked only its own page against the limit.
     ResponseMeter meter(core.limits());
     for (const Record& record : report.records) {
       Status fits = meter.Add(record);
@@ -546,7 +548,7 @@ void StatsKind::Finish(Core&, const std::vector<Part<StatsKind>*>& parts) {
   report.info = *collection_.info;
   for (const Part<StatsKind>* part : parts) {
     if (const Status& status = part->outcome.status(); !status.ok()) {
-      // What lasts is part of the answer.
+      // Corruption is persistent, so it is listed in the report instead of failing the request.
       if (!IsDamage(status)) return done_(status);
       report.failed_shards.emplace_back(part->shard->id, status);
       continue;

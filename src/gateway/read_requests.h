@@ -12,11 +12,11 @@
 #include "common/payload/filter_analysis.h"
 #include "gateway/fan_out.h"
 
-// The reads on their way (see FanOut).
+// The read operations that FanOut executes.
 
 namespace vectron::gateway {
 
-// The first part that failed; null if none did.
+// Returns the first part that failed, or null.
 template <typename Kind>
 const Part<Kind>* FirstFailure(const std::vector<Part<Kind>*>& parts) {
   const auto it = std::find_if(parts.begin(), parts.end(),
@@ -34,27 +34,28 @@ SessionToken TokenOf(const std::vector<Part<Kind>*>& parts) {
   return token;
 }
 
-// Of reads that every shard does in full.
+// The input type of reads that send the same request to every shard.
 using Everything = std::monostate;
 
-// How often a search or a scroll whose points changed, or whose shards failed, before they
-// were fetched is begun; the last time nothing is left to be fetched.
+// The maximum number of attempts for a search or scroll that restarts because points changed or
+// shards failed before the fetch phase. The last attempt has no separate fetch phase.
 inline constexpr int kAttemptCountMax = 3;
 
 std::vector<std::pair<const rpc::ShardInfo*, Everything>> ToEveryShard(const ShardPointers& shards);
 
-// RESPONSE_TOO_LARGE if the hits have more than Limits::response_bytes_max together.
+// Returns RESPONSE_TOO_LARGE if the hits exceed Limits::response_bytes_max in total.
 Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
                          const Limits& limits);
 
-// How the part for `shard` is to be read.
+// Returns the options for reading from `shard`.
 rpc::ReadOptions ReadFor(ShardId shard, const RequestOptions& options, Deadline deadline);
 
-// k nearest of every shard, merged. With several shards they are asked for ids and
-// scores only, and the winners' payloads and vectors are fetched afterwards, from a
-// state at least as new. Where a winner was written or deleted in between, the search
-// begins again; at the last attempt every shard gives payloads and vectors with its own
-// hits, which are of one state.
+// Searches every shard and merges the top k hits.
+//
+// With several shards, the first phase returns only ids and scores. A second phase fetches the
+// payloads and vectors of the merged top k from a state at least as recent. If one of those points
+// was modified or deleted in between, the search restarts. The last attempt asks the shards for
+// payloads and vectors together with the hits, so they always match the scores.
 class SearchKind : public RequestBase {
  public:
   using Cargo = Everything;
@@ -86,7 +87,7 @@ class SearchKind : public RequestBase {
   void BeginAgainLater(Core& core);
 
   rpc::SharedQueries queries_;
-  rpc::SharedQueries sent_queries_ = queries_;  // with the index options of the current attempt
+  rpc::SharedQueries sent_queries_ = queries_;  // With the current attempt's index options.
   std::vector<uint32_t> ef_search_;
   Select select_;
   Reply<SearchReport> reply_;
@@ -94,7 +95,7 @@ class SearchKind : public RequestBase {
   bool fetch_winners_ = false;
 };
 
-// Points by ids, in the order of the request, each once.
+// Fetches points by id, in request order and without duplicates.
 class GetKind : public RequestBase {
  public:
   using Cargo = std::vector<PointId>;
@@ -103,8 +104,9 @@ class GetKind : public RequestBase {
 
   GetKind(std::string collection, std::vector<PointId> ids, Select select, RequestOptions options,
           Callback<RecordsReport> done);
-  // Of ids that a merge found in this collection, which may be more than a client may ask
-  // for. UNAVAILABLE if another has taken its name.
+  // Marks this as the fetch phase of a search or scroll on collection `found_in`, which exempts it
+  // from the limits on client requests. It fails with UNAVAILABLE if the name now refers to another
+  // collection.
   void Trust(CollectionId found_in) { trusted_ = found_in; }
 
   Status Validate(const rpc::CollectionInfo& info, const Limits& limits) const;
@@ -125,8 +127,8 @@ class GetKind : public RequestBase {
   std::optional<CollectionId> trusted_;
 };
 
-// A page of ids; with several shards, payloads and vectors come afterwards, and in the last
-// attempt with the ids, as in SearchKind.
+// Reads one page of points. With several shards, payloads and vectors are fetched in a second
+// phase, except on the last attempt, as in SearchKind.
 class ScrollKind : public RequestBase {
  public:
   using Cargo = Everything;
@@ -150,27 +152,27 @@ class ScrollKind : public RequestBase {
   void Fail(Core&, Status status) { reply_(std::move(status)); }
 
  private:
-  // Of a scroll in another order than that of ids.
+  // Finishes a scroll that is not in id order.
   void FinishOrdered(Core& core, CollectionId id, const std::vector<ScrollPage*>& pages,
                      RecordsReport report);
 
   ScrollQuery query_;
-  ScrollQuery sent_query_;  // with the index options of the current attempt
+  ScrollQuery sent_query_;  // With the current attempt's index options.
   Select select_;
   Reply<RecordsReport> reply_;
   int attempt_ = 1;
   bool fetch_records_ = false;
-  std::optional<uint64_t> page_memory_bytes_max_;  // of each shard
+  std::optional<uint64_t> page_memory_bytes_max_;  // Per shard.
 };
 
-// The shards' statistics, summed.
+// Sums the statistics of all shards.
 class StatsKind : public RequestBase {
  public:
   using Cargo = Everything;
   using Response = rpc::CountResponse;
   static constexpr bool kIsWrite = false;
 
-  // `filter`: as in SearchQuery; of the sums, it applies to the points.
+  // `filter` has the format of SearchQuery::filter and affects only the point count.
   StatsKind(std::string collection, std::string filter, RequestOptions options,
             Callback<CollectionReport> done);
 
@@ -196,7 +198,7 @@ class StatsKind : public RequestBase {
  private:
   CollectionView collection_;
   std::string filter_;
-  std::string sent_filter_;  // with the index options of the current attempt
+  std::string sent_filter_;  // With the current attempt's index options.
   Callback<CollectionReport> done_;
 };
 

@@ -23,7 +23,7 @@ constexpr std::array<const char*, kOperationCount> kOperationNames = {"create_co
                                                                       "verify_shard",
                                                                       "compact_shard"};
 
-// The reason, or for errors of other origin the name of their code.
+// Returns the error's reason, or the name of its status code if it has no reason.
 std::string LabelOf(const Status& status) {
   const Reason reason = ReasonOf(status);
   if (reason != Reason::kNone) return std::string(ReasonName(reason));

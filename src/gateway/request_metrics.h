@@ -32,12 +32,12 @@ enum class Operation {
 };
 inline constexpr size_t kOperationCount = 17;
 
-// What the gateway tells about its work:
-//   vectron_gateway_requests_total{operation, reason}   reason "OK" or the error's
+// The gateway's Prometheus metrics. Thread-safe.
+//
+//   vectron_gateway_requests_total{operation, reason}   reason is "OK" or the error reason
 //   vectron_gateway_request_seconds{operation}
-//   vectron_gateway_retries_total{reason}               parts sent once more
+//   vectron_gateway_retries_total{reason}               retried shard requests
 //   vectron_gateway_partial_searches_total
-// Thread-safe.
 class RequestMetrics {
  public:
   RequestMetrics(MetricsRegistry* registry, const Clock* clock);
@@ -56,7 +56,7 @@ class RequestMetrics {
   std::array<prometheus::Histogram*, kOperationCount> seconds_{};
 };
 
-// A request's callback that counts and times the request when it is answered.
+// Wraps a request's callback to record its outcome and latency on completion.
 template <typename T>
 class Reply {
  public:
@@ -64,7 +64,8 @@ class Reply {
       : metrics_(metrics), operation_(operation), start_(metrics->Now()), done_(std::move(done)) {}
 
   void operator()(StatusOr<T> answer) { Answer(std::move(answer), OkStatus()); }
-  // Counted as `outcome`, which the answer itself may hold.
+  // Like operator(), but records a successful `result` as `outcome`. For reports that contain their
+  // own status.
   void Answer(StatusOr<T> answer, const Status& outcome) {
     metrics_->Finished(operation_, start_, answer.ok() ? outcome : answer.status());
     done_(std::move(answer));

@@ -24,16 +24,17 @@ Verdict Judge(const Status& status, bool is_write, size_t replica_count) {
     case Reason::kShardNotFound:
       return Verdict::kReroute;
     case Reason::kOutcomeUnknown:
-      // The session makes it safe: what was done once is not done again.
+      // The write session deduplicates the retry.
       return is_write ? Verdict::kRetry : Verdict::kFinal;
-    case Reason::kDiskFull:  // placement moves leaders off a full disk
+    case Reason::kDiskFull:  // Placement moves leaders off a full disk.
     case Reason::kShuttingDown:
     case Reason::kCorruption:
     case Reason::kIncompatibleFormat:
-      // Another replica may go on; the last one will not.
+      // Another replica may be able to serve the request.
       return replica_count > 1 ? Verdict::kRetry : Verdict::kFinal;
     case Reason::kNone:
-      // From the transport. (A stub says OUTCOME_UNKNOWN of a write that it sent.)
+      // A transport error. For a write that was already sent, the stub reports OUTCOME_UNKNOWN
+      // instead.
       return status.code() == absl::StatusCode::kUnavailable ? Verdict::kRetry : Verdict::kFinal;
     default:
       return Verdict::kFinal;

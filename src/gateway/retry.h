@@ -6,27 +6,27 @@
 namespace vectron::gateway {
 
 enum class Verdict {
-  kFinal,    // trying again is of no use, or not ours to decide
-  kRetry,    // the same part, perhaps to another replica
-  kReroute,  // after a look at a newer map
+  kFinal,    // Do not retry. It is futile or up to the client.
+  kRetry,    // Resend the part, possibly to another replica.
+  kReroute,  // Refresh the cluster map, then resend the part.
 };
 
-// What to do about a worker's refusal of one part of a request. `replica_count`: of
-// its shard.
+// Decides how to handle a worker's error for one part of a request. `replica_count` is the number
+// of replicas of the part's shard.
 Verdict Judge(const Status& status, bool is_write, size_t replica_count);
 
-// True for errors that say that a replica will not answer until somebody has seen to its files.
+// Returns true if the error means that the replica cannot serve until its files are repaired.
 bool IsDamage(const Status& status);
 
-// True for errors that say that a shard cannot answer now, as opposed to errors
-// of the request itself: a partial search goes without such a shard.
+// Returns true if the error means that the shard cannot serve right now, as opposed to an error in
+// the request. A partial search skips such shards.
 bool IsShardFailure(const Status& status);
 
-// `status`, which says which shard it is about if it is the shard's and no matter of the request.
+// Adds the shard id to the message if `status` is a shard failure and does not mention it yet.
 Status NameShard(const rpc::ShardInfo& shard, const Status& status);
 
-// The error of a part that was given up at its deadline or for want of replicas:
-// clients are not shown reasons that speak of the routing between us and workers.
+// Returns the error for a part that ran out of time or replicas. Internal routing errors, such as
+// NOT_LEADER, are reported to clients as UNAVAILABLE.
 Status GiveUp(const rpc::ShardInfo& shard, const Status& last, bool is_write, bool maybe_done);
 
 }  // namespace vectron::gateway

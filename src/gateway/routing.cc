@@ -10,7 +10,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// How long placement may hold a watch that has nothing to tell.
+// How long placement may hold a watch open when the map does not change.
 constexpr Duration kWatchTime = std::chrono::seconds(30);
 constexpr Duration kBackoffMin = milliseconds(20);
 constexpr Duration kBackoffMax = milliseconds(1000);
@@ -113,13 +113,13 @@ void RoutingTable::OnWatched(StatusOr<rpc::ClusterMapPtr> answer) {
   if (now != before) {
     Watch();
   } else {
-    // Nothing new after the whole time; a pause in case it was not held that long.
+    // The map is unchanged. Pause to avoid a busy loop if the watch returned early.
     WatchAfter(delay);
   }
 }
 
 void RoutingTable::WatchAfter(Duration delay) {
-  // The timers belong to whoever stops this table first.
+  // The owner may destroy the timer queue once this table is stopped.
   if (!Enter()) return;
   options_.timers->RunAfter(delay, [weak = weak_from_this()] {
     if (auto self = weak.lock()) self->Watch();

@@ -13,27 +13,28 @@
 
 namespace vectron::gateway {
 
-// A collection as one state of the map has it, and that state, kept alive.
+// A collection's entry in one version of the cluster map. Keeps that map alive.
 struct CollectionView {
   rpc::ClusterMapPtr map;
-  const rpc::CollectionInfo* info = nullptr;  // in `map`; null: there is none
+  const rpc::CollectionInfo* info = nullptr;  // Points into `map`. Null if not found.
 
   explicit operator bool() const { return info != nullptr; }
   const rpc::CollectionInfo* operator->() const { return info; }
 };
 
-// By its name, or an alias.
+// Finds a collection by name or alias.
 CollectionView FindIn(rpc::ClusterMapPtr map, std::string_view name);
 
-// The same collection in another map, whatever its aliases are there. Empty if it was dropped.
+// Finds `collection` in another version of the map, ignoring aliases. Returns an empty view if it
+// was dropped.
 CollectionView FindSame(rpc::ClusterMapPtr map, const rpc::CollectionInfo& collection);
 
-// The gateway's copy of the cluster's map, kept new by watching placement's. What it
-// says may be outdated at any moment: workers refuse what was routed by an old
-// epoch, and RefreshPast then brings a newer map. Thread-safe.
+// The gateway's cached cluster map, kept up to date by a watch on placement. The cache may be stale
+// at any time. Workers reject requests routed with an old epoch, and RefreshPast then fetches a
+// newer map. Thread-safe.
 class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
  public:
-  // All outlive the table, up to Stop().
+  // The pointers must remain valid until Stop() returns.
   struct Options {
     rpc::PlacementApi* placement = nullptr;
     const Clock* clock = nullptr;
@@ -42,27 +43,27 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
 
   explicit RoutingTable(const Options& options);
 
-  // Begins to watch. Once.
+  // Starts watching placement. Call at most once.
   void Start();
-  // Makes no further call to placement once it returns; answers that are still to
-  // come are ignored. Idempotent.
+  // After this returns, the table makes no more calls to placement and ignores outstanding
+  // responses. Idempotent.
   void Stop();
 
-  // Null before the first map arrived.
+  // Returns the cached map, or null until the first one arrives.
   rpc::ClusterMapPtr Map() const;
 
-  // Asks placement, so that the answer shows every change made before the call.
+  // Reads the map from placement. The result includes every change made before the call.
   void Refresh(Deadline deadline, Callback<rpc::ClusterMapPtr> done);
-  // A map newer than `version`, if there is one: the one at hand, or placement's.
+  // Returns the cached map if it is newer than `version`. Otherwise, calls Refresh.
   void RefreshPast(uint64_t version, Deadline deadline, Callback<rpc::ClusterMapPtr> done);
 
  private:
   void Watch();
   void OnWatched(StatusOr<rpc::ClusterMapPtr> map);
   void WatchAfter(Duration delay);
-  // Takes `map` if it is newer than the one at hand; returns the newer of the two.
+  // Caches `map` if it is newer than the cached one, and returns the newer of the two.
   rpc::ClusterMapPtr Install(rpc::ClusterMapPtr map);
-  // Placement may be called between Enter, if it returned true, and Leave.
+  // Enter and Leave bracket each call to placement. Enter returns false once the table is stopped.
   bool Enter();
   void Leave();
 

@@ -39,7 +39,7 @@ void Order(const std::shared_ptr<Change>& change, const rpc::CollectionSettings&
 
 void Try(const std::shared_ptr<Change>& change) {
   using Infos = std::vector<rpc::CollectionInfo>;
-  // The newest there are, and not those that requests are routed by.
+  // Read the current settings from placement instead of the cached map.
   change->gateway.ListCollections(change->deadline, [change](const StatusOr<Infos>& infos) {
     if (!infos.ok()) return change->done(infos.status());
     const auto found = std::find_if(infos->begin(), infos->end(), [&](const auto& info) {

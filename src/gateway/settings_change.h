@@ -7,9 +7,10 @@
 
 namespace vectron::gateway {
 
-// Gives a collection the settings that `alter` makes of those it has, which may be called again
-// where somebody else changes them meanwhile; its error ends the change. Only what searches go by
-// can change: see rpc::ChangeSettings. `gateway` outlives the change. COLLECTION_NOT_FOUND.
+// Updates a collection's settings with a read-modify-write loop. `alter` edits the current settings
+// and is called again after a concurrent change. If it returns an error, the update fails with that
+// error. Only search-time settings can change (see rpc::ChangeSettings). Fails with
+// COLLECTION_NOT_FOUND if there is no such collection. `gateway` must outlive the call.
 void ChangeSettings(Gateway* gateway, std::string collection,
                     std::function<Status(rpc::CollectionSettings*)> alter, Deadline deadline,
                     Callback<uint64_t> done);

@@ -8,16 +8,16 @@
 
 namespace vectron::gateway {
 
-// What a process offers while it starts: the interfaces listen from the beginning, and
-// until the gateway behind this one is there every request is answered with STARTING,
-// which says how far the start has come. Nothing was done then. Thread-safe.
+// A proxy that lets the front ends listen while the node is still starting. Until Open is called,
+// it rejects every request with STARTING and a progress message, and the request has no effect.
+// Afterwards, it forwards to the real gateway. Thread-safe.
 class StartingGateway final : public Gateway {
  public:
-  // Shown to those who ask. Any number of times, before Open.
+  // Sets the progress message. May be called repeatedly before Open.
   void SetProgress(std::string progress);
-  // From now on every request is `gateway`'s, which outlives the requests. Once.
+  // Starts forwarding requests to `gateway`, which must outlive them. Call at most once.
   void Open(Gateway* gateway);
-  // The error that requests get before Open.
+  // Returns the error that requests receive before Open.
   Status Starting() const;
 
   void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
@@ -55,7 +55,7 @@ class StartingGateway final : public Gateway {
   NodeId node() const override;
 
  private:
-  // The gateway, or null once `done` was told that there is none yet.
+  // Returns the gateway. Before Open, fails `done` with STARTING and returns null.
   template <typename T>
   Gateway* OpenOr(Callback<T>* done);
 

@@ -44,7 +44,7 @@ constexpr std::string_view kNotOffered[] = {"max_collection_vector_size_bytes",
 
 using Value = simdjson::dom::element;
 
-// False if `field` does not have the name.
+// Returns false if `fields` has no entry for `name`.
 template <typename T, typename Fields>
 bool ReadInto(const Fields& fields, std::string_view name, Value value, StrictMode* mode,
               Status* status) {
@@ -64,7 +64,7 @@ bool ReadInto(const Fields& fields, std::string_view name, Value value, StrictMo
 }
 
 Status ReadMember(std::string_view name, Value value, StrictMode* mode) {
-  const bool is_null = value.is_null();  // as if it were not there
+  const bool is_null = value.is_null();  // Null is treated as absent.
   Status status;
   if (ReadInto<bool>(kSwitches, name, value, mode, &status) ||
       ReadInto<uint64_t>(kNumbers, name, value, mode, &status)) {
@@ -83,7 +83,7 @@ Status ReadMember(std::string_view name, Value value, StrictMode* mode) {
                   : InvalidArgument(fmt::format("strict_mode_config: unknown field '{}'", name));
 }
 
-// How many values a condition lists.
+// Returns the number of values that a condition lists.
 uint64_t SizeOf(const Condition& condition) {
   if (const auto* has_id = std::get_if<HasId>(&condition.body)) return has_id->ids.size();
   const auto* field = std::get_if<FieldCondition>(&condition.body);
@@ -106,7 +106,7 @@ bool IsFor(const PayloadIndex& index, const MatchValues& match) {
   return finds_integers || finds_strings || index.type == Type::kBool;
 }
 
-// Whether Qdrant would answer the test from such an index.
+// Returns whether Qdrant would use `index` to evaluate `test`.
 bool IsFor(const PayloadIndex& index, const ValueTest& test) {
   if (const auto* match = std::get_if<MatchValues>(&test)) return IsFor(index, *match);
   if (const auto* text = std::get_if<MatchText>(&test)) {

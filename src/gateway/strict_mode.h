@@ -14,40 +14,42 @@
 
 namespace vectron::gateway {
 
-// Limits that a collection sets on its requests (rpc::CollectionNotes), by the names that
-// the REST dialect has for them.
+// Per-collection limits on requests, stored in rpc::CollectionNotes. The field names match the REST
+// API's strict_mode_config.
 struct StrictMode {
   std::optional<bool> enabled;
   std::optional<uint64_t> max_query_limit;
-  std::optional<uint64_t> max_timeout;  // in seconds
+  std::optional<uint64_t> max_timeout;  // In seconds.
   std::optional<uint64_t> search_max_hnsw_ef;
   std::optional<uint64_t> search_max_batchsize;
   std::optional<uint64_t> upsert_max_batchsize;
   std::optional<uint64_t> filter_max_conditions;
-  std::optional<uint64_t> condition_max_size;  // values that it lists
+  std::optional<uint64_t> condition_max_size;  // The number of values in one condition.
   std::optional<uint64_t> max_payload_index_count;
   std::optional<bool> search_allow_exact;
-  // Filters by fields without an index.
+  // Whether reads and writes may filter on fields without an index.
   std::optional<bool> unindexed_filtering_retrieve;
   std::optional<bool> unindexed_filtering_update;
-  std::optional<double> search_max_oversampling;  // nothing comes of oversampling
+  std::optional<double> search_max_oversampling;  // Accepted, but has no effect.
 };
 
-// "" is one without limits. INVALID_ARGUMENT for values that cannot be, UNSUPPORTED for limits that
-// are not offered. Members that are null are left out.
+// Parses a strict_mode_config object, ignoring null members. An empty string means no limits.
+// Errors: INVALID_ARGUMENT for invalid values, UNSUPPORTED for limits that are not implemented.
 StatusOr<StrictMode> ParseStrictMode(std::string_view json);
 std::string WriteStrictMode(const StrictMode& mode);
 
-// What a request is held to. INVALID_ARGUMENT, saying which limit it is over.
+// Checks requests against a collection's strict mode. Each method returns INVALID_ARGUMENT, naming
+// the limit that was exceeded.
 class StrictModeCheck {
  public:
-  // Nothing where the collection has no strict mode, or it is not enabled. `info` outlives it.
+  // Returns nullopt if strict mode is not configured or not enabled. `info` must outlive the
+  // result.
   static StatusOr<std::optional<StrictModeCheck>> Of(const rpc::CollectionInfo& info);
 
   Status Timeout(std::optional<uint64_t> seconds) const;
   Status Limit(uint64_t limit) const { return AtMost(mode_.max_query_limit, limit, "limit"); }
   Status Retrieval(const std::string& filter) const;
-  // A read of up to `limit` results under `filter`.
+  // Checks a read of up to `limit` results with `filter`.
   Status Read(uint64_t limit, const std::string& filter) const;
   Status Update(const std::string& filter) const;
   Status Searches(const std::vector<SearchQuery>& queries) const;
@@ -71,7 +73,8 @@ class StrictModeCheck {
   const StrictMode mode_;
 };
 
-// What check(StrictModeCheck) says of a client's own request, if the collection has a strict mode.
+// Checks the timeout and calls check(StrictModeCheck). Returns OK without checking if strict mode
+// is off or the request is an internal stage of a query.
 template <typename Check>
 Status CheckStrictly(const rpc::CollectionInfo& info, const RequestOptions& options,
                      const Check& check) {

@@ -10,7 +10,8 @@
 namespace vectron::gateway {
 namespace {
 
-// Most frequent first, ties by value.
+// Sorts `counts` by descending frequency, with ties in value order, and keeps the first `limit` (0
+// keeps all).
 void KeepMostFrequent(uint32_t limit, std::vector<std::pair<TallyValue, uint64_t>>* counts) {
   std::stable_sort(counts->begin(), counts->end(),
                    [](const auto& a, const auto& b) { return a.second > b.second; });
@@ -41,7 +42,8 @@ void TallyKind::Begin(Core&, const CollectionView& collection) {
   if (of == nullptr) return;
   of->merges_uuids = HasUuidIndex(collection->payload_schema, of->path);
   if (collection->shards.size() == 1) return;
-  // The most frequent values of all need not be among those of each shard.
+  // Request all values, because the overall most frequent ones need not be in each shard's top
+  // list.
   limit_ = std::exchange(of->limit, 0);
 }
 
@@ -54,7 +56,7 @@ void TallyKind::Send(rpc::WorkerApi& worker, const Part<TallyKind>& part, Deadli
 void TallyKind::Finish(Core&, const std::vector<Part<TallyKind>*>& all) {
   std::vector<Part<TallyKind>*> parts = all;
   if (options.allow_partial) {
-    // Of a search, which will name the shards that are missing.
+    // This is a stage of a partial search, which reports the missing shards itself.
     std::erase_if(parts, [](const auto* part) { return IsShardFailure(part->outcome.status()); });
     if (parts.empty()) parts = all;
   }

@@ -8,7 +8,7 @@
 
 namespace vectron::gateway {
 
-// Every shard's counts, added up (see FanOut).
+// Runs an aggregation on every shard and sums the counts (see FanOut).
 class TallyKind : public RequestBase {
  public:
   using Cargo = Everything;
@@ -33,9 +33,9 @@ class TallyKind : public RequestBase {
 
  private:
   TallyQuery query_;
-  TallyQuery sent_query_;  // with the index options of the current attempt
+  TallyQuery sent_query_;  // With the current attempt's index options.
   Reply<TallyReport> reply_;
-  uint32_t limit_ = 0;  // of a FieldTally; 0: none
+  uint32_t limit_ = 0;  // The number of facet values to keep. 0 means all.
 };
 
 }  // namespace vectron::gateway

@@ -30,7 +30,7 @@ Status ValidateSession(const WriteSession& session) {
   return OkStatus();
 }
 
-// Null for a kind of write that has none.
+// Returns the operation's condition, or null if this type of operation has none.
 std::string* ConditionOf(WriteOp* op) {
   return std::visit(
       [](auto& body) -> std::string* {
@@ -40,7 +40,7 @@ std::string* ConditionOf(WriteOp* op) {
       *op);
 }
 
-// "point 3", "points 3, "a", 17 and 4 more".
+// Formats ids for an error message, such as `point 3` or `points 3, "a", 17 and 4 more`.
 std::string Describe(const std::vector<PointId>& ids) {
   constexpr size_t kShown = 5;
   std::string text = ids.size() == 1 ? "point " : "points ";
@@ -51,10 +51,11 @@ std::string Describe(const std::vector<PointId>& ids) {
   return text;
 }
 
-// `worst` is the failure to report; the lists are complete.
+// Builds the status of a failed write. `worst` is the error to report, and the id lists in `report`
+// must be complete.
 Status Summarize(const WriteReport& report, const Status& worst) {
-  const bool is_partial = !report.token.seen.empty();  // some shard committed its part
-  if (is_partial && report.done.empty()) {             // a change of an id set names no points
+  const bool is_partial = !report.token.seen.empty();  // Some shard committed its part.
+  if (is_partial && report.done.empty()) {             // An id set change lists no points.
     return PartialWriteError(worst, "only some shards have done it; repeat it",
                              report.changed_count);
   }
@@ -109,14 +110,15 @@ std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> WriteKind::Split(
 
 void WriteKind::Send(rpc::WorkerApi& worker, const Part<WriteKind>& part, Deadline deadline,
                      Callback<WriteResult> done) const {
-  // Of one shard the latest version will do: all of them were read at one moment.
+  // The maximum version is sufficient, because all versions from one shard were read from the same
+  // state.
   uint64_t not_after = 0;
   if (options.versions != nullptr) {
     for (const PointId& id : IdsOf(part.cargo)) {
       not_after = std::max(not_after, options.versions->at(id));
     }
   }
-  // A copy goes, because it may have to go again.
+  // Send a copy, because the part may be retried.
   worker.Write({part.Route(), session_, part.cargo, deadline, not_after}, std::move(done));
 }
 

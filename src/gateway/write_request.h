@@ -7,8 +7,8 @@
 
 namespace vectron::gateway {
 
-// A write on its way (see FanOut). Validated whole before any part is sent; each
-// shard's part is applied whole or not at all, under one session and sequence.
+// The write operation that FanOut executes. The whole write is validated before any part is sent.
+// Each shard applies its part atomically, and all parts share one session and sequence.
 class WriteKind : public RequestBase {
  public:
   using Cargo = WriteOp;
@@ -31,10 +31,10 @@ class WriteKind : public RequestBase {
 
  private:
   WriteOp op_;
-  std::string condition_;  // of op_, as the client sent it
+  std::string condition_;  // The condition of op_, as the client sent it.
   Reply<WriteReport> reply_;
   WriteSession session_;
-  WriteSessions::Ticket ticket_;  // unless the client has a session of its own
+  WriteSessions::Ticket ticket_;  // Empty if the client supplied its own session.
 };
 
 }  // namespace vectron::gateway

@@ -10,22 +10,21 @@
 
 namespace vectron::gateway {
 
-// Gives each write its exactly-once identity (see WriteSession): a session of this
-// process and the next sequence, and keeps account of which outcomes are known.
+// Assigns each write a session and sequence number for exactly-once application (see WriteSession),
+// and tracks which outcomes are known. Thread-safe.
 //
-// A write that goes to several shards has the same session and sequence on all of
-// them. That is unique where it must be: every shard has a session table of its
-// own and is sent one part of a write. When a shard is split in the middle, its
-// halves both inherit its table, so a half knows whether the part that it now gets
-// again was applied before; if it was not, each half gets its own points once. The
-// same holds for sessions of clients.
+// A write to several shards uses the same session and sequence on all of them. This is unambiguous
+// because each shard has its own session table and receives one part of the write. If a shard
+// splits during the write, both halves inherit its table. Each half therefore knows whether the
+// part was already applied, and otherwise applies its own points once. The same holds for client
+// sessions.
 //
-// A shard keeps a bounded number of outcomes of a session. One write that is retried
-// for long would hold up acked_below while others go on, so a session takes at most
-// kWindow sequences past it and then makes way for a new one. Thread-safe.
+// A shard retains a bounded number of outcomes per session, and one long-retried write would keep
+// acked_below from advancing. A session therefore issues at most kWindow sequences beyond
+// acked_below and is then replaced by a new one.
 class WriteSessions {
  public:
-  // Below the results a shard keeps of one session (consensus::SessionTable, 1,024).
+  // Must be below the 1,024 outcomes per session that consensus::SessionTable retains.
   static constexpr uint64_t kWindow = 512;
 
   explicit WriteSessions(uint64_t seed) : random_(seed) {}
@@ -34,19 +33,19 @@ class WriteSessions {
   struct Window {
     uint64_t session = 0;
     uint64_t acked_below = 1;
-    // Of the sequences from acked_below on: is the outcome known?
+    // Whether the outcome is known, for each sequence from acked_below on.
     std::deque<bool> known;
   };
 
  public:
-  // One write. Move-only by use: End it once.
+  // Identifies one write. Must be passed to End exactly once.
   struct Ticket {
-    WriteSession identity;  // session 0: the ticket is empty
+    WriteSession identity;  // Session 0 marks an empty ticket.
     std::shared_ptr<Window> window;
   };
 
   Ticket Begin();
-  // The outcome is known, or the write will not be retried any more.
+  // Records that the write's outcome is known or that it will not be retried.
   void End(const Ticket& ticket);
 
  private:

@@ -6,7 +6,7 @@
 namespace vectron::index {
 namespace {
 
-// Floats are no more exact than this part of themselves.
+// Relative rounding error of a float distance.
 constexpr double kGuardRounding = 1e-6;
 
 }  // namespace
@@ -17,8 +17,8 @@ CodeNoise::CodeNoise(const float* exact, const float* coded, size_t count) {
   if (count == 0) return;
   for (size_t i = 0; i < count; ++i) bias_ += exact[i] - static_cast<double>(coded[i]);
   bias_ /= static_cast<double>(count);
-  // The mean absolute deviation, which wild values move less than they do the variance; times
-  // this it is the standard deviation of what is normal.
+  // Use the mean absolute deviation, which is less sensitive to outliers than the variance. This
+  // factor converts it to the standard deviation of a normal distribution.
   constexpr double kOfNormal = 1.2533;
   double sum = 0;
   for (size_t i = 0; i < count; ++i) sum += std::abs(exact[i] - Exact(coded[i]));
@@ -30,7 +30,7 @@ double CodeNoise::Loss(const float* nearest, size_t count, double bound) const {
   const double end = Exact(bound);
   double lost = 0;
   for (size_t i = 0; i < count; ++i) {
-    // Without noise, what lies at the bound is as good as what was left out.
+    // Without noise, a vector at the bound is no worse than one that was pruned.
     if (deviation_ <= kGuardRounding * std::abs(nearest[i])) continue;
     lost += PartBeyond((end - nearest[i]) / deviation_);
   }
@@ -40,7 +40,7 @@ double CodeNoise::Loss(const float* nearest, size_t count, double bound) const {
 void CodeTrust::Report(bool misled) const {
   const int32_t before = misled_.load(std::memory_order_relaxed);
   const int32_t after = before + ((misled ? kOne : 0) - before) / kWindow;
-  // Most often nothing changes, and the cache line stays everybody's.
+  // Skip the store in the common case of no change, so the cache line stays shared.
   if (after != before) misled_.store(after, std::memory_order_relaxed);
 }
 

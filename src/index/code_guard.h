@@ -6,12 +6,13 @@
 
 namespace vectron::index {
 
-// Of what is normal, the part that is more than so many deviations above the mean.
+// Returns the probability that a normal variable is more than `deviations` standard deviations
+// above its mean.
 double PartBeyond(double deviations);
 
-// How far codes can be believed, measured beside exact distances of the same
-// vectors. Approximate distances differ from exact ones by a bias, which does no harm
-// to an order, and by noise around it, taken to be normal.
+// Estimates the quantization error by comparing approximate distances with the exact distances of
+// the same vectors. The error is modeled as a constant bias, which does not affect ranking, plus
+// normally distributed noise.
 class CodeNoise {
  public:
   // `coded[i]` approximates `exact[i]`.
@@ -19,10 +20,10 @@ class CodeNoise {
 
   double bias() const { return bias_; }
   double deviation() const { return deviation_; }
-  // What is to be expected of a vector with this approximate distance.
+  // Returns the expected exact distance of a vector with the approximate distance `coded`.
   double Exact(double coded) const { return coded + bias_; }
-  // The part of vectors as near as `nearest` (exact distances) that were not seen, as noise
-  // put them beyond the approximate distance `bound`, from where on nothing was.
+  // Returns the expected fraction of vectors at the exact distances `nearest` that a search missed
+  // because noise pushed them past `bound`, the approximate distance at which it pruned.
   double Loss(const float* nearest, size_t count, double bound) const;
 
  private:
@@ -30,12 +31,13 @@ class CodeNoise {
   double deviation_ = 0;
 };
 
-// Which part of the operations on codes had to be repeated on floats, lately. One for
-// each generation of codes. Thread-safe; races lose single reports only.
+// Tracks the moving average of how often an operation on quantized codes had to be repeated on
+// floats. Each generation of codes has its own tracker. Thread-safe; a race can only lose a single
+// report.
 class CodeTrust {
  public:
-  // Whether an operation should begin on codes. Where more than `misled_max` of them
-  // were misled, only one in 16 does, to notice when that changes.
+  // Returns whether an operation should start on codes. If the fallback rate exceeds
+  // `fallback_rate_max`, only one operation in 16 does, so that an improvement is still detected.
   bool TryCodes(double misled_max) const {
     return misled_part() <= misled_max ||
            tries_.fetch_add(1, std::memory_order_relaxed) % kTriesPart == 0;
@@ -47,10 +49,10 @@ class CodeTrust {
 
  private:
   static constexpr int32_t kOne = 1 << 16;
-  static constexpr int32_t kWindow = 64;  // operations that the mean goes back
+  static constexpr int32_t kWindow = 64;  // Window of the moving average, in operations.
   static constexpr uint32_t kTriesPart = 16;
 
-  mutable std::atomic<int32_t> misled_{0};  // of kOne
+  mutable std::atomic<int32_t> misled_{0};  // Fixed point; kOne represents 1.0.
   mutable std::atomic<uint32_t> tries_{0};
 };
 

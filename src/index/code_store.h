@@ -11,31 +11,32 @@
 
 namespace vectron::index {
 
-// Keeps the codes of all vectors, and learns the ranges they are made with.
+// Stores the quantized codes of all vectors and trains the quantizer that produces them.
 //
-// Before there are enough vectors to learn from there are no codes, and the graph is
-// walked on floats; then a linking thread learns ranges from what is there. They are learnt anew as
-// the index grows (from 4 times the vectors, until the sample is large), and when too many
-// components do not fit any more or the codes mislead and others may not. Learning builds a second
-// generation of codes beside the first while searches and puts go on; once it is complete, new
-// operations use it. The old one is kept up to date until the last operation that uses it has
-// ended. The graph stays as it is: only how exactly it is walked changes, never the distances that
-// a search returns.
+// Until there are enough vectors to train on, there are no codes and graph searches use floats. A
+// graph builder thread then trains the quantizer. It is retrained each time the index grows
+// fourfold (until the sample reaches its maximum size), when too many components fall outside the
+// trained ranges, and when searches often fall back to floats and retraining may help.
 //
-// Thread-safety: Reserve and Encode by the apply thread; LearnIfDue by any
-// thread; current() by any thread under an epoch guard.
+// Training builds a new generation of codes while searches and puts continue. New operations use it
+// once it is complete. The old generation is kept up to date until its last user has finished.
+// Retraining does not modify the graph. It affects the accuracy of the traversal, but never the
+// distances that a search returns.
+//
+// Thread safety: only the apply thread calls Reserve and Encode. Any thread may call TrainIfDue,
+// and current() while holding an epoch guard.
 class CodeStore {
  public:
   CodeStore(const VectorSpace& space, const Graph& graph, EpochManager& epochs,
             const std::atomic<uint64_t>& slot_count);
 
-  // nullptr before the first learning.
+  // Returns nullptr until the quantizer has been trained.
   const CodeSet* current() const { return current_.load(std::memory_order_acquire); }
 
   [[nodiscard]] bool Reserve(uint64_t slots);
 
-  // Encodes the vector of `slot` into every generation in use, then calls publish(), which
-  // makes it visible, before another generation can begin.
+  // Encodes the vector of `slot` into every generation in use, then calls publish() to make it
+  // visible. No new generation can start between the two steps.
   template <typename Publish>
   void Encode(Slot slot, const float* vector, Publish&& publish) {
     MutexLock lock(mutex_);
@@ -44,24 +45,26 @@ class CodeStore {
     publish();
   }
 
-  // Before the first search: ranges from a checkpoint. False: no memory. Then, by any
-  // number of threads, each slot's code, where there are ranges: RestoreCode encodes
-  // its vector and returns how many components did not fit; RestoreExact takes a
-  // vector's whole numbers as its code if they are, else returns false. At last
-  // FinishRestore with what they came to.
+  // Checkpoint loading, which must finish before the first search:
+  // 1. Restore installs the saved quantizer. It returns false if out of memory.
+  // 2. Any number of threads restore the codes (a no-op without a quantizer). RestoreCode encodes a
+  //    vector and returns its number of out-of-range components. RestoreExact copies byte values
+  //    directly, or returns false if the quantizer is not integral.
+  // 3. FinishRestore records the totals.
   [[nodiscard]] bool Restore(Sq8Quantizer quantizer, uint64_t sample_count, uint64_t slots);
   size_t RestoreCode(Slot slot, const float* vector);
   bool RestoreExact(Slot slot, const uint8_t* values);
   void FinishRestore(uint64_t encoded_count, uint64_t misfit_count);
 
-  // Learns when it is due; returns at once when another thread does, unless
-  // there is no code yet. `live_count` > 0 vectors are there to learn from.
+  // Trains the quantizer if necessary. If another thread is already training, returns immediately
+  // unless there are no codes yet. `live_count` (> 0) is the number of vectors available for
+  // training.
   void LearnIfDue(uint64_t live_count);
 
-  // Frees generations that nobody uses any more. Any thread.
+  // Frees generations that are no longer in use. Thread-safe.
   void DropOld();
 
-  // Forgets the codes of slots [first, first + count): see SlabArray::Discard.
+  // Releases the memory of the codes of slots [first, first + count). See SlabArray::Discard.
   uint64_t Discard(uint64_t first, uint64_t count);
 
   uint64_t memory_bytes() const;
@@ -69,13 +72,13 @@ class CodeStore {
  private:
   struct Generation {
     std::shared_ptr<CodeSet> set;
-    uint64_t unused_after = 0;  // the epoch; 0: in use
+    uint64_t unused_after = 0;  // Epoch at which it was replaced; 0 while in use.
   };
 
   bool IsDue(uint64_t live_count) const;
   void Learn(uint64_t live_count);
   std::vector<Slot> SampleSlots() const;
-  // Returns how many components did not fit.
+  // Returns the number of out-of-range components.
   size_t EncodeRow(CodeSet& set, Slot slot, const float* vector) const;
   void EncodeInto(CodeSet& set, Slot slot, const float* vector) const;
   void CountMisfits(CodeSet& set, size_t misfits) const;
@@ -88,11 +91,11 @@ class CodeStore {
   const std::atomic<uint64_t>& slot_count_;
 
   std::atomic<CodeSet*> current_{nullptr};
-  std::atomic<uint32_t> hiding_learnt_{0};  // times that codes hid a vector
-  Mutex learning_;                          // held by the one thread that learns
+  std::atomic<uint32_t> hiding_learnt_{0};  // Number of retrainings caused by clipped codes.
+  Mutex learning_;                          // Held by the thread that is training.
   mutable Mutex mutex_;
   std::vector<Generation> generations_ ABSL_GUARDED_BY(mutex_);
-  uint64_t reserved_ ABSL_GUARDED_BY(mutex_) = 0;  // slots
+  uint64_t reserved_ ABSL_GUARDED_BY(mutex_) = 0;  // Number of reserved slots.
 };
 
 }  // namespace vectron::index

@@ -1,4 +1,5 @@
-// What is deleted or replaced: it is not found again, and its slots and memory come back.
+// Tests that deleted and replaced vectors are not returned, and that their slots and memory are
+// reclaimed.
 
 #include <gtest/gtest.h>
 #include <sys/mman.h>
@@ -55,7 +56,8 @@ TEST(Deletion, DeletedVectorsAreNotFound) {
   EXPECT_EQ(live, 1000u);
 }
 
-// Whoever links without a pause also keeps the dead from piling up.
+// LinkPending also consolidates, so tombstones cannot accumulate while linking is continuously
+// busy.
 TEST(Deletion, ReplacingAtFullSpeedDoesNotUseMoreAndMoreSlots) {
   const auto index = MakeIndex({.dimension = 8});
   const Vectors vectors = ClusteredVectors(2000, 8, 1);
@@ -72,7 +74,7 @@ TEST(Deletion, ReplacingAtFullSpeedDoesNotUseMoreAndMoreSlots) {
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(50, 8, 2), 128), 0.97);
 }
 
-// Whoever replaces everything faster than it is linked needs twice the memory, for a while.
+// Replacing all vectors faster than they are linked temporarily doubles memory usage.
 TEST(Deletion, MemoryThatWasNeededForAWhileGoesBack) {
   constexpr size_t kCount = 3 * FreeSlots::kGroupSlots;
   IndexOptions options = {.dimension = 8};
@@ -128,21 +130,22 @@ TEST(Deletion, EverythingDeletedLeavesAnEmptyIndexThatWorks) {
     EXPECT_GE(RecallAt10(*index, ClusteredVectors(20, 16, 2), 200), 0.97);
     for (const Slot slot : slots) index->Delete(slot);
     EXPECT_TRUE(SearchOrDie(*index, ClusteredVectors(1, 16, 2)[0], {}).empty());
-    if (round == 1) continue;  // once without consolidation
+    if (round == 1) continue;  // Skip consolidation in one round.
     ConsolidateAll(*index);
     EXPECT_EQ(index->Stats().deleted_count, 0u);
   }
   EXPECT_LE(index->Stats().slot_count, 1500u);
 }
 
-// Too few to be taken out for their own sake, and all that a search there meets.
+// The deleted nodes are below the consolidation threshold, but they fill the beam of nearby
+// searches.
 TEST(Deletion, ADeletedClusterIsTakenOutOnceItIsInTheWay) {
   constexpr size_t kCount = 20'000;
   const auto index = MakeIndex({.dimension = 8, .m = 8, .ef_construction = 32});
   const Vectors vectors = ClusteredVectors(kCount, 8, 1);
   PutAll(*index, vectors);
   LinkAll(*index);
-  // The first a wider beam can see past.
+  // A wider beam can get past the smaller cluster.
   for (const size_t deleted : {40, 1000}) {
     SearchOptions options;
     options.exact = true;
@@ -164,7 +167,8 @@ TEST(Deletion, ADeletedClusterIsTakenOutOnceItIsInTheWay) {
   }
 }
 
-// No list names it, so no lists have to be gone through, be it few or many.
+// No neighbor list refers to an unlinked vector, so its slot can be freed without sweeping the
+// graph.
 TEST(Deletion, WhatWasNeverLinkedComesFreeByItself) {
   constexpr size_t kLinked = 50'000;
   constexpr size_t kReplaced = 4'500;
@@ -177,14 +181,14 @@ TEST(Deletion, WhatWasNeverLinkedComesFreeByItself) {
   for (size_t i = 0; i < kReplaced; ++i) index->Delete(slots[i]);
   LinkAll(*index);
   ConsolidateAll(*index);
-  EXPECT_EQ(index->Stats().deleted_count, kReplaced);  // the cut has them
+  EXPECT_EQ(index->Stats().deleted_count, kReplaced);  // Pinned by the snapshot.
   cut.reset();
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, 0u);
 
   slots = PutAll(*index, vectors);
   EXPECT_EQ(index->Stats().slot_count, kLinked + kReplaced);
-  index->Delete(slots[7]);  // one alone waits for others
+  index->Delete(slots[7]);  // A single tombstone is below the threshold.
   LinkAll(*index);
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, 1u);
@@ -228,7 +232,7 @@ TEST(Deletion, SurvivesReplacingEverythingSeveralTimes) {
   EXPECT_LE(static_cast<double>(index->Stats().memory_bytes), 1.3 * static_cast<double>(memory));
 }
 
-// Few links lead from one cluster to another: repairing must keep them.
+// Clusters are connected by few links, which repair must preserve.
 TEST(Deletion, SurvivesReplacingClusters) {
   constexpr size_t kCount = 8000;
   constexpr uint32_t kDimension = 128;

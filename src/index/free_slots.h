@@ -14,23 +14,22 @@
 
 namespace vectron::index {
 
-// The slots that hold nothing any more and are to be used again. Where a whole group of them is
-// free, as after everything was replaced or most was deleted, its memory goes back to the
-// system until the first of them is taken: which happens when no other group has a free one.
-// Thread-safe.
+// The free list of reusable slots. Slots are managed in fixed-size groups. When a whole group is
+// free, for example after a bulk replacement or deletion, its memory is returned to the OS. A
+// released group is reused only when no other group has a free slot. Thread-safe.
 class FreeSlots {
  public:
-  // The default and largest group. Its link lists, at m = 16, fill one huge page.
+  // Default and maximum group size. At m = 16, the neighbor lists of a group fill one huge page.
   static constexpr uint64_t kGroupSlots = 16'384;
 
-  // Gives back the memory of slots [first, first + count), which nobody uses or takes meanwhile;
-  // returns how many bytes that were. Called without a lock.
+  // Releases the memory of slots [first, first + count) and returns the number of bytes released.
+  // Called without the lock; the slots are neither used nor handed out during the call.
   using Release = std::function<uint64_t(uint64_t first, uint64_t count)>;
 
   explicit FreeSlots(Release release, uint64_t group_slots = kGroupSlots)
       : release_(std::move(release)), group_slots_(group_slots) {}
 
-  // One of the first group that has any.
+  // Returns a slot from the lowest group that has a free one.
   std::optional<Slot> Take();
   void Add(std::span<const Slot> slots);
 
@@ -42,7 +41,7 @@ class FreeSlots {
   };
   std::vector<Range> PlanEvacuation();
 
-  // Given back and not used again yet.
+  // Bytes returned to the OS and not yet reused.
   uint64_t released_bytes() const { return released_bytes_.load(std::memory_order_relaxed); }
 
  private:
@@ -55,9 +54,9 @@ class FreeSlots {
   const uint64_t group_slots_;
   std::atomic<uint64_t> released_bytes_{0};
   Mutex mutex_;
-  std::vector<Group> groups_ ABSL_GUARDED_BY(mutex_);  // by slot / group_slots_
-  // Numbers of groups of which some slots are free, and of those whose memory went back. One whose
-  // memory is about to go is in neither.
+  std::vector<Group> groups_ ABSL_GUARDED_BY(mutex_);  // Indexed by slot / group_slots_.
+  // Indexes of the resident groups that have free slots, and of the released groups. A group that
+  // is being released is in neither set.
   std::set<uint64_t> in_use_ ABSL_GUARDED_BY(mutex_);
   std::set<uint64_t> released_ ABSL_GUARDED_BY(mutex_);
 };

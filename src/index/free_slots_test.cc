@@ -12,7 +12,7 @@ namespace vectron::index {
 namespace {
 
 constexpr uint64_t kGroups = 4;
-constexpr uint64_t kBytes = 1000;  // of a group
+constexpr uint64_t kBytes = 1000;  // Bytes per group.
 
 class FreeSlotsTest : public ::testing::Test {
  protected:
@@ -34,7 +34,7 @@ TEST_F(FreeSlotsTest, GivesEachSlotOnce) {
   EXPECT_TRUE(released_.empty());
 }
 
-// In whatever order slots get free, a few new vectors use the memory of one group.
+// Regardless of the order in which slots were freed, a few new vectors occupy only one group.
 TEST_F(FreeSlotsTest, AFewTakeTheMemoryOfOneGroup) {
   std::vector<Slot> slots(kGroups * FreeSlots::kGroupSlots);
   std::iota(slots.begin(), slots.end(), 0);

@@ -16,16 +16,16 @@
 namespace vectron::index {
 namespace {
 
-// Slots are reserved some at a time, to take the locks of the parts seldom.
+// Slots are reserved in batches to amortize locking in the components.
 constexpr uint64_t kSlotsAtOnce = 64;
 
-// From this part of dead nodes on (a ninth), linking waits for repairing: one step
-// for so many links.
+// Backpressure: once more than a ninth of the nodes are deleted, LinkPending runs one consolidation
+// step per kLinksPerStep linked vectors.
 constexpr uint64_t kDeadPartMax = 9;
 constexpr size_t kLinksPerStep = 16;
 
-// Scratch memory of the calling thread, kept for its next call. A call within a
-// call (a filter that searches another index) gets its own.
+// Borrows the calling thread's reusable scratch memory. A nested call, such as a filter that
+// searches another index, gets a separate allocation.
 template <typename Scratch>
 class ThreadScratch {
  public:
@@ -91,7 +91,8 @@ Status ValidateOptions(const IndexOptions& options) {
 
 }  // namespace
 
-// The watermark of HnswIndex; while it lives, slots of its cut stay in the graph.
+// A snapshot of an HnswIndex. Slots that were live when it was taken stay in the graph until it is
+// destroyed.
 class HnswIndex::Cutting final : public VectorIndex::Watermark {
  public:
   Cutting(std::shared_ptr<Cuts> cuts, uint64_t sequence, CheckpointCut cut)
@@ -174,7 +175,7 @@ Status HnswIndex::MakeRoom(uint64_t count) {
 StatusOr<Slot> HnswIndex::TakeSlot() {
   if (const auto free = free_.Take()) {
     if (core_.vectors.PrepareReuse(*free)) return *free;
-    free_.Add({&*free, 1});  // MakeRoom has allocated disk space for a new slot
+    free_.Add({&*free, 1});  // ReserveDiskSpace has allocated space for a new slot.
   }
   const uint64_t slot = core_.slot_count.load(std::memory_order_relaxed);
   if (slot >= core_.options.slots_max) {
@@ -219,11 +220,12 @@ uint64_t HnswIndex::Label(Slot slot) const {
 
 void HnswIndex::Delete(Slot slot) {
   VECTRON_CHECK(slot < core_.SlotCount() && core_.live.Test(slot));
-  // First: who has seen that the slot is dead must not be told later that nothing is.
+  // Increment first, so that a reader that has seen the slot as deleted cannot then read a
+  // dead_count of 0.
   core_.dead_count.fetch_add(1, std::memory_order_relaxed);
   core_.live.Clear(slot);
   core_.live_count.fetch_sub(1, std::memory_order_relaxed);
-  // Whoever of this and LinkOne comes second sees the other's bit.
+  // This races with LinkOne. The second of the two sees the bit set by the first.
   if (!(core_.graph.AddState(slot, Graph::kDead) & Graph::kLinked)) {
     core_.pending_count.fetch_sub(1, std::memory_order_relaxed);
   }
@@ -231,7 +233,8 @@ void HnswIndex::Delete(Slot slot) {
 }
 
 size_t HnswIndex::LinkPending(size_t count_max) {
-  if (core_.SlotCount() == 0) return 0;  // many shards are empty, and asked often
+  // Fast path for empty shards, which are common and polled often.
+  if (core_.SlotCount() == 0) return 0;
   if (core_.options.quantization == Quantization::kSq8 && core_.tail.length() > 0) {
     core_.codes.LearnIfDue(core_.live_count.load(std::memory_order_relaxed));
   }
@@ -244,8 +247,8 @@ size_t HnswIndex::LinkPending(size_t count_max) {
   }
   core_.epochs.Collect();
   core_.codes.DropOld();
-  // While vectors come faster than they are linked, nobody would come to repair: the
-  // dead would pile up, and with them the memory.
+  // While vectors arrive faster than they are linked, background threads never get to call
+  // Consolidate. Do it here so that tombstones and their memory stay bounded.
   const uint64_t linked_count = core_.linked_count.load(std::memory_order_relaxed);
   if (core_.dead_count.load(std::memory_order_relaxed) * kDeadPartMax > linked_count) {
     const size_t steps = count / kLinksPerStep + 1;
@@ -259,9 +262,9 @@ void HnswIndex::LinkOne(const Tail::Claimed& claimed, LinkScratch* scratch) {
   const EpochManager::Guard guard = core_.epochs.Enter();
   const uint8_t state = core_.graph.State(claimed.slot);
   if (state & Graph::kDead) {
-    // Nobody will ask for it.
+    // Deleted vectors do not need to be linked.
   } else if (state & Graph::kLinked) {
-    linker_.Link(core_.MakeLinkScorer(), claimed.slot, scratch);  // again: it is weak
+    linker_.Link(core_.MakeLinkScorer(), claimed.slot, scratch);  // Relink a weakly connected node.
   } else {
     linker_.Link(core_.MakeLinkScorer(), claimed.slot, scratch);
     core_.linked_count.fetch_add(1, std::memory_order_relaxed);
@@ -278,7 +281,7 @@ bool HnswIndex::Consolidate() {
   std::vector<Slot> freed;
   const bool worked = consolidator_.Step(&freed);
   core_.epochs.Collect();
-  // The lowest first: a shrunken index stays in few pages.
+  // Reuse low slots first, so that an index that has shrunk occupies few pages.
   std::sort(freed.begin(), freed.end(), std::greater<>());
   free_.Add(freed);
   consolidate_mutex_.Unlock();
@@ -397,7 +400,7 @@ std::unique_ptr<VectorIndex::Watermark> HnswIndex::Cut() {
   const uint64_t slot_count = core_.SlotCount();
   CheckpointCut cut{slot_count, core_.live_count.load(std::memory_order_relaxed),
                     core_.live.Copy(slot_count)};
-  // Deletions of before carry a smaller number, later ones this or a greater one.
+  // Earlier deletions have a smaller sequence number; later ones have this number or a greater one.
   ++sequence_;
   return std::make_unique<Cutting>(cuts_, sequence_, std::move(cut));
 }
@@ -445,7 +448,7 @@ IndexStats HnswIndex::Stats() const {
 }
 
 void HnswIndex::ForEachLive(const std::function<void(Slot slot, uint64_t label)>& visit) const {
-  // What is deleted meanwhile keeps its label until the guard is left.
+  // The guard keeps the labels of concurrently deleted vectors valid.
   const EpochManager::Guard guard = core_.epochs.Enter();
   core_.live.ForEachSet(core_.SlotCount(), [&](Slot slot) {
     visit(slot, core_.labels[slot]);

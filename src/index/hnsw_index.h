@@ -17,12 +17,12 @@ struct CheckpointCut;
 class SlotFilter;
 struct SearchScratch;
 
-// The VectorIndex: wires the parts together and owns the life of slots.
-// The write path is Put, then LinkPending; the read path is Search; slots come
-// back through Delete and Consolidate.
+// The HNSW implementation of VectorIndex. Owns the index components and manages the slot lifecycle.
+// Writes go through Put and then LinkPending, reads through Search, and slots are reclaimed through
+// Delete and Consolidate. See VectorIndex for thread safety.
 class HnswIndex final : public VectorIndex {
  public:
-  // `options` are valid.
+  // `options` must be valid.
   explicit HnswIndex(const IndexOptions& options);
   ~HnswIndex() override;
 
@@ -49,16 +49,16 @@ class HnswIndex final : public VectorIndex {
   IndexStats Stats() const override;
   void ForEachLive(const std::function<void(Slot slot, uint64_t label)>& visit) const override;
 
-  // For tests of what it is made of.
+  // Exposes the internals for tests.
   const IndexCore& core() const { return core_; }
 
-  // Fills an index that nobody uses yet from a checkpoint.
+  // Loads a checkpoint. The index must be empty and not yet in use.
   Status Restore(const std::string& path);
 
  private:
   class Cutting;
 
-  // `query` is valid.
+  // `query` must already be validated.
   StatusOr<std::vector<Hit>> Find(std::span<const float> query, const SearchOptions& options,
                                   SlotFilter& filter, SearchScratch* scratch) const;
   float DistanceTo(std::span<const float> query, const std::byte* row) const;
@@ -74,12 +74,12 @@ class HnswIndex final : public VectorIndex {
   Linker linker_;
   Consolidator consolidator_;
 
-  uint64_t sequence_ = 1;  // apply thread: numbers deletions and cuts
+  uint64_t sequence_ = 1;  // Orders deletions and snapshots. Apply thread only.
 
-  Mutex consolidate_mutex_;  // held while slots pass from consolidator_ to free_
+  Mutex consolidate_mutex_;  // Held while slots move from consolidator_ to free_.
   FreeSlots free_;
 
-  // The watermarks that are alive, by their sequence numbers. Shared with them: one may
+  // The open snapshots, by sequence number. Ownership is shared with them because a snapshot may
   // outlive the index.
   struct Cuts {
     using Alive = std::multimap<uint64_t, std::shared_ptr<const CheckpointCut>>;

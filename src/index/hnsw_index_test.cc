@@ -78,7 +78,7 @@ TEST_P(EveryKind, FindsNearlyAllOfTheNearest) {
 TEST_P(EveryKind, UnlinkedVectorsAreFoundExactly) {
   const auto index = MakeIndex(Options(20));
   PutAll(*index, ClusteredVectors(500, 20, 1));
-  // Some are in the graph, most are not.
+  // Link only some of the vectors.
   EXPECT_EQ(index->LinkPending(100), 100u);
   EXPECT_EQ(index->Stats().pending_count, 400u);
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(50, 20, 2), 300), 0.999);
@@ -164,7 +164,7 @@ TEST_P(EveryKind, SurvivesExtremeComponents) {
   }
 }
 
-// Whatever the codes lose, and whether a search looks at the floats or need not.
+// Scores are exact whether or not the codes are lossless and the search rescores.
 TEST(Index, ScoresOfWholeNumbersAreExactAlsoBesideOthers) {
   const Vectors vectors = ByteVectors(1100, 300, 1);
   for (const Metric metric : {Metric::kL2, Metric::kManhattan}) {
@@ -174,7 +174,7 @@ TEST(Index, ScoresOfWholeNumbersAreExactAlsoBesideOthers) {
     Vectors queries = ByteVectors(10, 300, 2);
     queries.push_back(queries[0]);
     queries.back()[7] += 0.25f;
-    queries.push_back(std::vector<float>(300, -300.0f));  // squares above 2^24
+    queries.push_back(std::vector<float>(300, -300.0f));  // Squared distances exceed 2^24.
     const auto check = [&] {
       for (const auto& query : queries) {
         for (const Hit& hit : SearchOrDie(*index, query, {})) {
@@ -232,8 +232,8 @@ TEST(Index, FindsTheTrueNeighboursInSiftsmall) {
 }
 
 TEST(Index, DimensionsOfDifferentScalesKeepTheirWeight) {
-  // One dimension in four is a thousand times the others; in the plane of the
-  // small ones the true neighbours differ.
+  // One dimension in four is up to 1,000 times larger than the others, but the small dimensions
+  // still affect which neighbors are nearest.
   for (const Metric metric : kMetrics) {
     const std::vector<float> scales = {10.0f, 0.3f, 1.0f, 0.01f};
     const auto index = MakeIndex(OptionsOf(64, metric));
@@ -248,7 +248,7 @@ TEST(Index, LearnsAgainWhenTheDataMoves) {
   const auto index = MakeIndex(OptionsOf(16));
   PutAll(*index, ClusteredVectors(1500, 16, 1));
   LinkAll(*index);
-  // Far outside of what the ranges were learnt from.
+  // These vectors are far outside the trained ranges.
   const std::vector<float> scales = {100.0f};
   PutAll(*index, ClusteredVectors(3000, 16, 2, 50, scales));
   LinkAll(*index);
@@ -358,7 +358,7 @@ TEST(Index, RefusesVectorsThatDoNotFit) {
     EXPECT_EQ(ReasonOf(index->Distance(vector, 0).status()), Reason::kInvalidArgument);
   }
   EXPECT_EQ(index->Stats().slot_count, 0u);
-  // Zeros have a distance and a product.
+  // The zero vector is valid for metrics other than cosine.
   EXPECT_TRUE(MakeIndex(OptionsOf(3, Metric::kL2))->Put(std::vector<float>{0, 0, 0}, 0).ok());
   SearchOptions none;
   none.k = 0;
@@ -414,7 +414,7 @@ TEST(Index, TiesAreInTheOrderOfSlots) {
   for (Slot i = 0; i < 100; ++i) EXPECT_EQ(hits[i], (Hit{i, 0.0f, testing::LabelOf(i)}));
 }
 
-// Of more equals than fit, the first labels are the result, however narrow the beam.
+// If more than k vectors tie, the result contains the lowest labels, regardless of ef.
 TEST(Index, TiesAtTheCutAreInTheOrderOfLabels) {
   constexpr uint32_t kDimension = 16;
   for (const bool bytes : {true, false}) {
@@ -483,7 +483,7 @@ TEST(Index, ACancelledSearchEnds) {
     EXPECT_EQ(SearchOrDie(*index, query, options).size(), options.k);
     cancelled = true;
     EXPECT_EQ(ReasonOf(index->Search(query, options).status()), Reason::kCancelled);
-    // While it runs: the filter is asked by the searching thread.
+    // Cancel in mid-search from the filter, which runs on the searching thread.
     cancelled = false;
     uint64_t asked = 0;
     options.filter = [&](Slot) {

@@ -14,13 +14,13 @@
 
 namespace vectron::index {
 
-// What an index consists of, shared by those who search it, change it and write
-// it to disk; each member says who may do what with it.
+// The state of an HNSW index, shared by searches, updates and checkpointing. Each member documents
+// its own thread safety.
 //
-// How a vector becomes visible (Put): vector and code are written, then the live
-// bit is set, then the slot is appended to the tail, each a release. How it goes
-// (Delete): the live bit is cleared. A slot is written again only after its links
-// are gone and every guard of before has been left.
+// Put publishes a vector in three steps, each with release ordering: it writes the vector and its
+// code, sets the live bit, and appends the slot to the unindexed queue. Delete clears the live bit.
+// A slot is reused only after all links to it are removed and all earlier epoch guards are
+// released.
 struct IndexCore {
   IndexCore(const IndexOptions& index_options, const Kernels& kernels)
       : options(index_options),
@@ -31,20 +31,23 @@ struct IndexCore {
         codes(space, graph, epochs, slot_count),
         tail(epochs) {}
 
-  // For a search, which measures how good the codes were and falls back to floats.
+  // Returns a scorer for searching. A search checks the quantization error and can fall back to
+  // floats.
   Scorer MakeScorer() const {
     return MakeScorerIf([](const CodeTrust& trust) { return trust.TryCodes(0.5); });
   }
-  // For linking, which does so too: what codes cannot tell apart must not be linked by them.
+  // Returns a scorer for graph construction, which can also fall back to floats. Neighbors must not
+  // be selected with codes that cannot distinguish them.
   Scorer MakeLinkScorer() const {
     return MakeScorerIf([](const CodeTrust& trust) { return trust.TryCodes(kMisledLinksMax); });
   }
-  // For repairing links, which does not.
+  // Returns a scorer for link repair, which has no fallback.
   Scorer MakeRepairScorer() const {
     return MakeScorerIf(
         [](const CodeTrust& trust) { return trust.misled_part() <= kMisledLinksMax; });
   }
-  // On codes if there are any, none hides a vector, and `trusts` them.
+  // Returns a scorer that uses codes if they exist, none is clipped, and `accepts` approves their
+  // fallback rate. Otherwise the scorer uses floats.
   template <typename Trusts>
   Scorer MakeScorerIf(Trusts&& trusts) const {
     const CodeSet* set = options.quantization == Quantization::kSq8 ? codes.current() : nullptr;
@@ -54,27 +57,28 @@ struct IndexCore {
   }
   uint64_t SlotCount() const { return slot_count.load(std::memory_order_acquire); }
 
-  // The part of the operations that codes may mislead while the graph is changed by them.
+  // Maximum fallback rate at which codes are used to modify the graph.
   static constexpr double kMisledLinksMax = 0.02;
 
   const IndexOptions options;
   EpochManager epochs;
-  std::atomic<uint64_t> slot_count{0};  // slots ever used; grows, by the apply thread
-  SlotBitmap live;                      // written by the apply thread
-  TypedSlabArray<uint64_t> labels;      // as the vectors
-  VectorStore vectors;                  // written by the apply thread
+  std::atomic<uint64_t> slot_count{0};  // Slots ever used. Only the apply thread increases it.
+  SlotBitmap live;                      // Written by the apply thread.
+  TypedSlabArray<uint64_t> labels;      // Same access rules as `vectors`.
+  VectorStore vectors;                  // Written by the apply thread.
   VectorSpace space;
   Graph graph;
-  CodeStore codes;  // unused without quantisation
+  CodeStore codes;  // Unused without quantization.
   Tail tail;
-  KnownCosts plan_costs;  // of filtered searches
+  KnownCosts plan_costs;  // Cost model for filtered searches.
 
   std::atomic<uint64_t> live_count{0};
-  std::atomic<uint64_t> pending_count{0};  // live and not linked
-  std::atomic<uint64_t> linked_count{0};   // in the graph, live or dead
-  // Deleted, and the slot not free yet. Counted before the live bit is cleared.
+  std::atomic<uint64_t> pending_count{0};  // Live vectors that are not linked yet.
+  std::atomic<uint64_t> linked_count{0};   // Nodes in the graph, including deleted ones.
+  // Deleted vectors whose slots are not free yet. Incremented before the live bit is cleared.
   std::atomic<uint64_t> dead_count{0};
-  // Searches that met hardly anything else: such dead are to be taken out, few as they are.
+  // Searches that found mostly deleted nodes. They trigger consolidation even if few nodes are
+  // deleted overall.
   mutable std::atomic<uint64_t> hindered_count{0};
 };
 

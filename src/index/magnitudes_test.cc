@@ -1,4 +1,4 @@
-// Vectors and queries from 1e-30 to 1e15, beside distances in doubles.
+// Tests vectors and queries with magnitudes from 1e-30 to 1e15 against double-precision distances.
 
 #include <gtest/gtest.h>
 
@@ -39,15 +39,15 @@ Vectors OfSize(Vectors vectors, float size) {
 
 class Magnitudes : public ::testing::TestWithParam<MagnitudeCase> {
  protected:
-  // The part of the kK nearest that are among the hits, which must be in order, with their
-  // distances: those that a float can hold.
+  // Returns recall@kK. Also checks that the hits are sorted and that their distances are correct to
+  // the extent that a float can represent them.
   double Check(const VectorIndex& index, const std::vector<float>& query) const {
     const Metric metric = GetParam().metric;
     std::vector<double> truth;
     for (const auto& vector : vectors_) truth.push_back(TrueDistance(metric, query, vector));
     std::vector<double> nearest = truth;
     std::sort(nearest.begin(), nearest.end());
-    // Floats of a cosine are as exact as its 1 is; others, as they are themselves.
+    // The rounding error is absolute for cosine distance and relative for the other metrics.
     const auto rounding = [&](double x) {
       return metric == Metric::kCosine ? 1e-6 : std::abs(x) * 1e-4;
     };

@@ -9,22 +9,22 @@
 namespace vectron::index {
 namespace {
 
-// The largest component of a multiple has this exponent. Products with the smallest floats there
-// are, are normal numbers then, and those with the longest vectors that are served do not overflow.
+// Exponent of the largest component after scaling. Products with the smallest floats are then
+// normal numbers, and products with the longest supported vectors do not overflow.
 constexpr int kExponent = 30;
 
-// As the bits of floats without their signs are ordered as these are, and compared faster.
+// Compares bit patterns without the sign, which order like the absolute values and compare faster.
 float LargestComponent(std::span<const float> vector) {
   uint32_t largest = 0;
   for (const float x : vector) largest = std::max(largest, std::bit_cast<uint32_t>(x) << 1 >> 1);
   return std::bit_cast<float>(largest);
 }
 
-// Of a number within (0, FLT_MIN): the floats below that, which are spaced evenly, as if they had 8
-// more bits of exponent and 15 of mantissa. Products of floats need no more.
+// Maps x in (0, FLT_MIN) to a subnormal float, preserving order. The 23 mantissa bits are used as 8
+// more exponent bits and a 15-bit mantissa, which covers any product of floats.
 float Squeezed(double x) {
   constexpr int kDroppedBits = DBL_MANT_DIG - 1 - 15;
-  constexpr double kLeast = 0x1p-382;  // 256 exponents below FLT_MIN
+  constexpr double kLeast = 0x1p-382;  // FLT_MIN * 2^-256
   const uint64_t first = std::bit_cast<uint64_t>(kLeast) >> kDroppedBits;
   const uint64_t place = std::bit_cast<uint64_t>(std::max(x, kLeast)) >> kDroppedBits;
   return std::bit_cast<float>(static_cast<uint32_t>(place - first));

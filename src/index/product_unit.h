@@ -7,27 +7,27 @@
 
 namespace vectron::index {
 
-// Inner products of two tiny vectors are below what floats hold: all would be 0, in no order. So
-// one of the two is measured as a multiple of itself, a power of two, which loses nothing, and this
-// says what distances to the multiple come to.
+// Prevents underflow in inner products. The product of two tiny vectors rounds to 0 as a float,
+// which destroys the ranking. This class scales one operand by a power of two, which is exact, and
+// converts the resulting distances back.
 class ProductUnit {
  public:
-  // Vectors whose largest component is below this are tiny. Products of larger ones with vectors of
-  // 1e-30 still have all their digits.
+  // A vector is scaled if its largest component is below this value. Larger vectors keep full
+  // precision in products with vectors of magnitude 1e-30.
   static constexpr float kLargestMin = 1.0f / 128;
 
-  // Distances are the metric's.
+  // No scaling.
   ProductUnit() = default;
-  // To a multiple of `vector` if the metric is dot and it is tiny, which then lies in `scratch`.
-  // vector() is what is to be measured, and lives as long as both.
+  // If the metric is dot and `vector` is tiny, stores a scaled copy in `scratch`. Compute distances
+  // with vector(), which is valid as long as `vector` and `scratch` are.
   ProductUnit(Metric metric, std::span<const float> vector, std::vector<float>* scratch);
 
   std::span<const float> vector() const { return vector_; }
-  // What a distance to vector() has to be divided by.
+  // The scale factor. Distances to vector() must be divided by it.
   double multiple() const { return multiple_; }
-  // The distance to the vector itself. What is below the normal floats becomes one of the others,
-  // in the same order, though not of the same size: users see a number next to 0, and the nearest
-  // first.
+  // Converts a distance to vector() into the distance to the original vector. Results below FLT_MIN
+  // map to subnormal floats that preserve order but not magnitude, so users see scores near 0 in
+  // the correct order.
   float InMetric(float distance) const { return multiple_ == 1 ? distance : Divided(distance); }
 
  private:

@@ -60,8 +60,8 @@ TEST(Quantizer, DecodesToWithinAStep) {
   for (const Metric metric : kMetrics) {
     const Sq8Quantizer quantizer = LearnFrom(metric, vectors);
     EXPECT_FALSE(quantizer.integral());
-    // l2 and cosine steps are square roots of whole numbers of units: at the least 1/11 of the
-    // widest. Those of manhattan are whole numbers of units that are far smaller.
+    // Steps for l2 and cosine are square roots of integer weights, so they are at least 1/11 of the
+    // widest step. Steps for manhattan are integer multiples of a much smaller unit.
     const float widest = *std::max_element(quantizer.range().begin(), quantizer.range().end());
     std::vector<uint8_t> code(quantizer.padded_bytes());
     std::vector<float> decoded(40);
@@ -100,7 +100,7 @@ TEST(Quantizer, DistancesFollowTheTrueOnes) {
   }
 }
 
-// Factors that floats hold, and those that they do not.
+// Covers factors both inside and outside the range of floats.
 TEST(Quantizer, ProductsFollowTheTrueOnesWhateverTheirSize) {
   for (const float size : {1e-16f, 1e-8f, 1.0f, 1e8f, 1e16f}) {
     const Vectors vectors = ClusteredVectors(300, 64, 1, 20, {size});
@@ -145,7 +145,7 @@ TEST(Quantizer, ADimensionThatNeverChangesDoesNoHarm) {
   EXPECT_EQ(CodeDistance(constant, std::vector<float>(8, 0.5f), std::vector<float>(8, 0.5f)), 0.0f);
 }
 
-// Whether it comes from above or from below.
+// Checks values both above and below the constant.
 TEST(Quantizer, WhatDiffersFromADimensionThatNeverChangedIsSeen) {
   for (const Metric metric : {Metric::kL2, Metric::kManhattan}) {
     for (const float value : {0.5f, 1.0f, -1.0f, 1e-20f, 12345.678f, -1e30f}) {
@@ -162,7 +162,7 @@ TEST(Quantizer, WhatDiffersFromADimensionThatNeverChangedIsSeen) {
   }
 }
 
-// Beside one that varies, too: its steps are too wide for the other's range.
+// Another dimension varies widely, so the step is much wider than the narrow range requires.
 TEST(Quantizer, WhatComesFromOutsideANarrowRangeIsSeenOnBothSides) {
   Vectors vectors(300, std::vector<float>(8));
   for (size_t i = 0; i < vectors.size(); ++i) {
@@ -174,7 +174,7 @@ TEST(Quantizer, WhatComesFromOutsideANarrowRangeIsSeenOnBothSides) {
     std::vector<float> other = vectors[0];
     other[1] += offset;
     const double seen = quantizer.InMetric(CodeDistance(quantizer, vectors[0], other));
-    // Codes end before that, but not at the range.
+    // The value is clipped, but well outside the trained range.
     EXPECT_GT(seen, 10) << offset;
     EXPECT_LT(seen, 21) << offset;
   }

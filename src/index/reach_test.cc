@@ -1,4 +1,4 @@
-// Everything in the graph can be reached from everywhere, whatever is put and deleted.
+// Tests that the graph stays strongly connected under insertions and deletions.
 
 #include <gtest/gtest.h>
 
@@ -26,7 +26,8 @@ Vectors RowsOf(const KindData& data) {
   return rows;
 }
 
-// Of those that are searched by themselves with this beam, the ones whose nearest is not found.
+// Searches for each vector with the given ef and returns how many searches miss the nearest
+// neighbor.
 size_t CountMissed(const VectorIndex& index, const Vectors& vectors, uint32_t ef) {
   size_t missed = 0;
   for (const auto& vector : vectors) {
@@ -38,7 +39,7 @@ size_t CountMissed(const VectorIndex& index, const Vectors& vectors, uint32_t ef
   return missed;
 }
 
-// The part of the k nearest of the data's queries that is found.
+// Returns recall@k over the dataset's queries.
 double RecallOf(const VectorIndex& index, const KindData& data, uint32_t ef) {
   const size_t count = data.queries.size() / data.dimension;
   size_t found = 0;
@@ -84,7 +85,7 @@ TEST_P(EveryData, StaysInReachWhileItGrowsAndShrinksAndAfterARestart) {
     LinkAll(*index);
     EXPECT_EQ(CountOutOfReach(*index), 0u) << i;
   }
-  // What is near each other goes together, then what is anywhere.
+  // Delete a contiguous range first, then scattered vectors.
   for (size_t i = 0; i < 700; ++i) index->Delete(slots[i]);
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, 0u);
@@ -115,8 +116,8 @@ TEST_P(EveryData, FindsNoLessWithAWiderBeamAndAllWithTheWidest) {
   double found_before = 0;
   for (uint32_t ef = data.k;; ef *= 2) {
     found = RecallOf(*index, data, ef);
-    // A beam that ends among equals is followed by a deeper search; a wider one that does not may
-    // find a little less than that.
+    // A search that ends in a tie is repeated with a larger k, so a larger ef without a tie can
+    // have slightly lower recall.
     EXPECT_GE(found + found_before / 100, found_before) << ef;
     found_before = std::max(found, found_before);
     if (ef >= kCount) break;
@@ -124,7 +125,7 @@ TEST_P(EveryData, FindsNoLessWithAWiderBeamAndAllWithTheWidest) {
   EXPECT_EQ(found, 1.0);
 }
 
-// Where far more vectors than a beam holds have one code, codes tell nothing of who is nearest.
+// When far more than ef vectors share a code, code distances cannot rank them.
 TEST(Reach, VectorsThatShareACodeFindThemselves) {
   for (const std::string_view kind : {"places", "versions"}) {
     const KindData data = *testing::MakeKind(kind, 6000, 1, 2);
@@ -142,7 +143,8 @@ TEST(Reach, VectorsThatShareACodeFindThemselves) {
   }
 }
 
-// Each is many times as numerous as what links it, and leads to no other.
+// Each cluster is several times larger than ef_construction, so its nodes' nearest neighbors are
+// all within the cluster.
 TEST(Reach, GroupsFarFromEachOtherAreFoundWhole) {
   constexpr size_t kGroups = 100;
   const Vectors centres = testing::ClusteredVectors(kGroups, 16, 1, kGroups);
@@ -156,11 +158,11 @@ TEST(Reach, GroupsFarFromEachOtherAreFoundWhole) {
   EXPECT_LE(CountMissed(*index, vectors, 64), vectors.size() / 200);
 }
 
-// The first ones in a place where nothing was have nobody around who leads to them.
+// The first vectors in an empty region have no nearby nodes that link to them.
 TEST(Reach, GroupsFarFromAllThereWereStayWhole) {
   constexpr size_t kOld = 12'000;
   constexpr size_t kGroups = 60;
-  // Along a path that wanders.
+  // The existing vectors follow a random walk.
   Vectors old = testing::ClusteredVectors(kOld, 8, 1, 1, {2.0f});
   const Vectors steps = testing::ClusteredVectors(kOld, 8, 5, 1, {0.4f});
   std::vector<double> mean(8);
@@ -197,7 +199,7 @@ TEST(Reach, WhatIsFarFromAllIsFoundAfterDeletionsAndARestart) {
     auto index = MakeIndex(OptionsOf(data));
     const std::vector<Slot> slots = testing::PutAll(*index, vectors);
     LinkAll(*index);
-    constexpr size_t kDeleted = 4'000;  // the first of each group, and many parents
+    constexpr size_t kDeleted = 4'000;  // Includes the first node of each cluster and many parents.
     Vectors odd;
     for (const uint32_t row : data.odd) {
       if (row >= kDeleted) odd.push_back(vectors[row]);
@@ -223,7 +225,7 @@ TEST(Reach, DotFindsTheBestWhetherTheyAreTheShortestOrAFewLongOnes) {
   }
 }
 
-// Each lies on an axis of its own, all as far from each other.
+// Each vector lies on its own axis, so all are equidistant.
 TEST(Reach, VectorsWithoutNeighboursFindThemselves) {
   constexpr size_t kCount = 256;
   const auto index = MakeIndex({.dimension = kCount});
@@ -238,7 +240,7 @@ TEST(Reach, VectorsWithoutNeighboursFindThemselves) {
   EXPECT_EQ(CountMissed(*index, vectors, kCount), 0u);
 }
 
-// Far more vectors than a list has places link to the same few.
+// Far more nodes link to the same few hubs than fit in a neighbor list.
 TEST(Reach, TheSmallestListsSuffice) {
   for (const std::string_view kind : {"one-hot", "groups", "recommender"}) {
     const KindData data = *testing::MakeKind(kind, 1500, 1, 3);
@@ -254,7 +256,8 @@ TEST(Reach, TheSmallestListsSuffice) {
   }
 }
 
-// All of a group, whatever its size, and whoever of it is gone.
+// A search returns all copies of a vector, regardless of their number and of which ones were
+// deleted.
 TEST(Twins, AreFoundTogether) {
   for (const Metric metric : kMetrics) {
     constexpr size_t kGroups = 150;
@@ -270,7 +273,7 @@ TEST(Twins, AreFoundTogether) {
     const auto expect_found = [&](const char* when) {
       EXPECT_EQ(CountOutOfReach(*index), 0u) << when;
       for (size_t group = 0; group < kGroups; ++group) {
-        // Under dot, this may be other groups.
+        // Under dot, the best hits may belong to other groups.
         const auto count = static_cast<uint32_t>(members[group].size());
         if (count == 0) continue;
         const auto exact = SearchOrDie(*index, vectors[group], {.k = count, .exact = true});
@@ -281,7 +284,7 @@ TEST(Twins, AreFoundTogether) {
       }
     };
     expect_found("built");
-    // The first ones, which others stand behind, some of these, and whole groups.
+    // Delete chain heads, some chained duplicates, and entire groups.
     for (size_t group = 0; group < kGroups; ++group) {
       std::vector<Slot>& slots = members[group];
       for (size_t i = group % 20 == 0 ? slots.size() : group % 7; i > 0; --i) {

@@ -1,4 +1,4 @@
-// What 8-bit codes find where they are hard put to it: as much as floats do.
+// Tests that 8-bit quantization matches the recall of floats on adversarial data.
 
 #include <gtest/gtest.h>
 
@@ -54,7 +54,7 @@ struct Case {
   std::string name;
   Metric metric;
   std::function<Data()> make;
-  // Linked after each so many puts, as a server does that keeps up; 0: at the end.
+  // Link after this many puts, like a server without a backlog. If 0, link only at the end.
   size_t link_every = 0;
 };
 
@@ -151,7 +151,7 @@ const Case kCases[] = {
 };
 
 TEST(CodeNoise, LossIsThePartThatNoiseMovedOutOfTheBeam) {
-  // 10 more than the approximate distances, and one off to either side in turn.
+  // Exact distances have a bias of 10 and alternating noise of +1 and -1.
   std::vector<float> coded;
   std::vector<float> exact;
   for (int i = 0; i < 40; ++i) {
@@ -163,7 +163,7 @@ TEST(CodeNoise, LossIsThePartThatNoiseMovedOutOfTheBeam) {
   EXPECT_NEAR(noise.deviation(), 1.25, 0.01);
   EXPECT_EQ(noise.Loss(exact.data(), 10, std::numeric_limits<float>::infinity()), 0);
   EXPECT_LT(noise.Loss(exact.data(), 10, 78), 1e-6);
-  // At the bound itself, half of them.
+  // At the bound itself, half are lost.
   const float at_bound = 16;
   EXPECT_NEAR(noise.Loss(&at_bound, 1, 6), 0.5, 1e-6);
 }
@@ -185,7 +185,7 @@ class CodesBesideFloats : public ::testing::TestWithParam<Case> {};
 INSTANTIATE_TEST_SUITE_P(Recall, CodesBesideFloats, ::testing::ValuesIn(kCases),
                          [](const auto& info) { return info.param.name; });
 
-// The part of the queries' 10 nearest that is found; what is as near as the tenth counts.
+// Returns recall@10. A hit that ties with the tenth nearest counts as correct.
 double Recall(const VectorIndex& index, const Vectors& queries, uint32_t ef) {
   size_t found = 0;
   for (const auto& query : queries) {
@@ -219,7 +219,7 @@ TEST_P(CodesBesideFloats, FindAsMuch) {
   const Data data = a_case.make();
   const auto codes = Build(a_case, data, Quantization::kSq8);
   const auto floats = Build(a_case, data, Quantization::kNone);
-  // Some or all of it is still scanned, not walked.
+  // Some or all vectors are still unindexed and are scanned.
   EXPECT_GE(Recall(*codes, data.queries, 64), Recall(*floats, data.queries, 64) - 0.02);
   LinkAll(*codes);
   LinkAll(*floats);
@@ -241,8 +241,8 @@ TEST(Recall, StatsTellWhereCodesMislead) {
   EXPECT_GT(misled_part(outlier), 0.02);
 }
 
-// Real vectors, each dimension of which has a scale and an offset of its own, so that there are
-// neither whole numbers nor one step that would do for all.
+// Uses real vectors with a different scale and offset per dimension, so that neither integral codes
+// nor a uniform step apply.
 TEST(Recall, RealFloatsOfManyScalesAreFoundAsByFloats) {
   const auto base = testing::ReadVectors("siftsmall/siftsmall_base.fvecs", 4000);
   const auto queries = testing::ReadVectors("siftsmall/siftsmall_query.fvecs", 100);
@@ -276,7 +276,7 @@ TEST(Recall, RealFloatsOfManyScalesAreFoundAsByFloats) {
   }
 }
 
-// Around a centre that turns as it moves away from the origin.
+// Returns vectors around a center that spirals away from the origin.
 Vectors Drifted(size_t count, uint64_t seed, size_t step) {
   Vectors vectors = Gaussian(count, kDimension, seed);
   const double time = static_cast<double>(step);
@@ -295,7 +295,7 @@ TEST(Recall, RangesAreLearntAnewWhenTheDataDrift) {
     for (size_t step = 0; step < kSteps; ++step) {
       data.vectors = Join(std::move(data.vectors), Drifted(500, 10 + step, step));
     }
-    // Where the data are in the end.
+    // Query the final position of the data.
     data.queries = Drifted(50, 2, kSteps - 1);
     const Case a_case{"", metric, {}, 500};
     const auto codes = Build(a_case, data, Quantization::kSq8);
@@ -304,13 +304,13 @@ TEST(Recall, RangesAreLearntAnewWhenTheDataDrift) {
     LinkAll(*floats);
     EXPECT_GE(Recall(*codes, data.queries, 64), Recall(*floats, data.queries, 64) - 0.02)
         << MetricName(metric);
-    // Not because floats were used instead: the codes can tell near from far.
+    // Check that the recall comes from the codes and not from falling back to floats.
     for (int i = 0; i < 3; ++i) Recall(*codes, data.queries, 64);
     EXPECT_LT(codes->Stats().misled_part, 0.1) << MetricName(metric);
   }
 }
 
-// What comes may fit ranges that are far too wide for it, or leave them in one dimension only.
+// New vectors may occupy a tiny part of the trained ranges, or exceed them in only one dimension.
 TEST(Recall, RangesAreLearntAnewWhenCodesMislead) {
   constexpr size_t kCount = 2000;
   const auto narrow = [](size_t count, uint64_t seed) {
@@ -330,7 +330,7 @@ TEST(Recall, RangesAreLearntAnewWhenCodesMislead) {
     const auto index = MakeIndex({.dimension = static_cast<uint32_t>(after[0].size())});
     std::vector<Slot> slots = PutAll(*index, before);
     LinkAll(*index);
-    // The second time, what comes is of the same kind again.
+    // The second round inserts the same distribution again.
     for (int round = 0; round < 2; ++round) {
       for (size_t i = 0; i < after.size(); ++i) {
         testing::Replace(*index, &slots[i], after[i], i);
@@ -346,8 +346,8 @@ TEST(Recall, RangesAreLearntAnewWhenCodesMislead) {
   EXPECT_LT(replaced(Gaussian(kCount, 256, 3), one_far(kCount, 4)), 0.1);
 }
 
-// One component of 128 that is no whole number any more is less than the hundredth that is looked
-// for, but all that tells these vectors apart.
+// One non-integer component in 128 is below the 1% out-of-range threshold, yet it is what
+// distinguishes these vectors.
 TEST(Recall, CodesOfWholeNumbersAreLearntAnewOnceTheyLoseSomething) {
   Random random(3);
   const auto sparse = [&](size_t count, bool whole) {
@@ -360,7 +360,7 @@ TEST(Recall, CodesOfWholeNumbersAreLearntAnewOnceTheyLoseSomething) {
   };
   const auto index = MakeIndex({.dimension = 128, .m = 8, .ef_construction = 50});
   PutAll(*index, sparse(1500, true));
-  LinkAll(*index);  // learns them
+  LinkAll(*index);  // Trains the quantizer.
   for (int i = 0; i < 3; ++i) {
     PutAll(*index, sparse(2000, false));
     LinkAll(*index);
@@ -369,7 +369,7 @@ TEST(Recall, CodesOfWholeNumbersAreLearntAnewOnceTheyLoseSomething) {
   EXPECT_LT(index->Stats().misled_part, 0.02);
 }
 
-// Walks must find out of a clump of identical vectors, and into what surrounds it.
+// A search must be able to leave a cluster of identical vectors and reach the surrounding nodes.
 TEST(Recall, AClumpOfIdenticalVectorsIsNoTrap) {
   for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
     const Case a_case{"", Metric::kL2, {}, 0};
@@ -382,8 +382,8 @@ TEST(Recall, AClumpOfIdenticalVectorsIsNoTrap) {
   }
 }
 
-// The few links that lead to an island are those that full lists would drop first: nothing else is
-// as far.
+// The few links to a distant cluster are the longest ones, so full neighbor lists would prune them
+// first.
 TEST(Recall, AFarIslandIsFound) {
   constexpr size_t kCount = 20'000;
   constexpr size_t kPart = 333;
@@ -400,7 +400,8 @@ TEST(Recall, AFarIslandIsFound) {
   const auto index = MakeIndex(options);
   PutAll(*index, vectors);
   LinkAll(*index);
-  EXPECT_GE(RecallAt10(*index, island, 128), 0.75);  // .67 with lists that are always full
+  // Recall is 0.67 if neighbor lists are always full.
+  EXPECT_GE(RecallAt10(*index, island, 128), 0.75);
 }
 
 }  // namespace

@@ -4,8 +4,9 @@
 
 namespace vectron::index {
 
-// What the searches of this thread do while it lives, for who wants to explain them. (In the way of
-// RocksDB's PerfContext: nothing on the way to a search has to hand it on.) The innermost counts.
+// Records statistics for `explain` about the searches that the current thread runs during the
+// object's lifetime. Like RocksDB's PerfContext, it is thread-local, so it need not be passed down
+// the call stack. If traces are nested, only the innermost one records.
 class SearchTrace {
  public:
   SearchTrace() : outer_(current_) { current_ = this; }
@@ -13,9 +14,11 @@ class SearchTrace {
   SearchTrace(const SearchTrace&) = delete;
   SearchTrace& operator=(const SearchTrace&) = delete;
 
-  // How the last one came to its answer; "" if there was none.
+  // Returns the name of the plan that the last search used, or "" if there was no search. The names
+  // are user-visible: "scan", "hnsw", "hnsw_inline_filter", "hnsw_two_hop", "hnsw_flood_fill",
+  // "hnsw_from_examples" and "inverted_index".
   const char* plan() const { return plan_; }
-  // Vectors, or their codes, that queries were compared with.
+  // Returns the number of vectors or codes that queries were compared with.
   uint64_t compared_count() const { return compared_count_; }
 
   static void SetPlan(const char* plan) {

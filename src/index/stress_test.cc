@@ -14,8 +14,8 @@
 #include "index/testing/fixtures.h"
 #include "index/vector_index.h"
 
-// Everything at once. Meant for the thread sanitizer as much as for what it
-// asserts.
+// Runs all operations concurrently. These tests are intended for ThreadSanitizer as much as for
+// their assertions.
 
 namespace vectron::index {
 namespace {
@@ -35,7 +35,7 @@ constexpr int kScale = 1;
 constexpr int kScale = 4;
 #endif
 
-// Runs bodies until `stop`, each on a thread of its own; joins on destruction.
+// Runs each function in a loop on its own thread until Join() or destruction.
 class Crowd {
  public:
   ~Crowd() { Join(); }
@@ -83,7 +83,7 @@ TEST_P(Stress, EverythingAtOnce) {
   options.ef_construction = 60;
   const auto index = MakeIndex(options);
 
-  // The data moves away from where it was, so that ranges are learnt again.
+  // The data drifts, which forces the quantizer to be retrained.
   const Vectors vectors = ClusteredVectors(4000, kDimension, 1);
   const auto vector_of = [&](uint64_t version) {
     std::vector<float> vector = vectors[version % vectors.size()];
@@ -154,7 +154,7 @@ TEST_P(Stress, EverythingAtOnce) {
     }
   }
   {
-    // The lock may have been taken at every single try.
+    // Every TryLock above may have failed.
     MutexLock lock(watermark_mutex);
     cut();
   }
@@ -172,8 +172,8 @@ TEST_P(Stress, EverythingAtOnce) {
   EXPECT_GE(RecallAt10(*index, queries, 200), 0.95);
 }
 
-// The first vectors of an index say little about the next ones: nothing that is
-// learnt from them may hide those.
+// The first vectors of an index are not representative. Ranges trained on them must not cause later
+// vectors to be missed.
 TEST(Stress, EachOfTheFirstVectorsIsFoundWhileTheyAreLinked) {
   constexpr uint32_t kDimension = 8;
   for (uint64_t seed = 1; seed <= 20; ++seed) {
@@ -197,8 +197,8 @@ TEST(Stress, EachOfTheFirstVectorsIsFoundWhileTheyAreLinked) {
   }
 }
 
-// What lives at a cut may be deleted right after it, while a pass of consolidation is about to
-// begin: its slot must not be given to another vector while the watermark is held.
+// A vector may be deleted right after a snapshot, just as a consolidation pass starts. Its slot
+// must not be reused while the snapshot is open.
 TEST(Stress, SlotsThatLiveAtACutAreKept) {
   constexpr uint32_t kDimension = 4;
   constexpr size_t kReplaced = 30;
@@ -228,12 +228,11 @@ TEST(Stress, SlotsThatLiveAtACutAreKept) {
   }
 }
 
-// Slots whose memory goes back to the system are taken again at the same time: no vector may
-// lose what was written to it.
+// Slots are reused while memory is being returned to the OS. No written vector may be lost.
 TEST(Stress, MemoryGoesBackBesideSearchesAndPuts) {
   constexpr uint32_t kDimension = 4;
   const auto index = MakeIndex({.dimension = kDimension, .m = 4, .ef_construction = 20});
-  // Many more than a group of slots, most of which are deleted before they are linked.
+  // Spans several slot groups. Most vectors are deleted before they are linked.
   const Vectors vectors = ClusteredVectors(2 * FreeSlots::kGroupSlots + 100, kDimension, 1);
   const Vectors kept(vectors.begin(), vectors.begin() + 100);
   const std::vector<Slot> places = testing::PutAll(*index, kept);
@@ -270,15 +269,15 @@ TEST(Stress, MemoryGoesBackBesideSearchesAndPuts) {
   }
 }
 
-// One point is replaced over and over by the same vector under a new slot; every
-// search for it, of any kind, must find it, wherever its slot is just then.
+// One point is repeatedly replaced by the same vector in a new slot. Every kind of search must
+// always find it.
 TEST(Stress, AReplacedPointIsNeverMissed) {
   constexpr uint32_t kDimension = 8;
   IndexOptions options;
   options.dimension = kDimension;
   const auto index = MakeIndex(options);
   constexpr uint64_t kPoint = 1'000'000;
-  const std::vector<float> place(kDimension, 20.0f);  // far from all others
+  const std::vector<float> place(kDimension, 20.0f);  // Far from all other vectors.
   testing::PutAll(*index, ClusteredVectors(300, kDimension, 1));
   LinkAll(*index);
   Slot slot = index->Put(place, kPoint).value();

@@ -34,7 +34,7 @@ Tail::Cursor Tail::Head() const {
 }
 
 Tail::Cursor Tail::End() const {
-  // In this order the chunk is at or before the one that holds the position.
+  // This load order guarantees that the chunk is at or before the one containing the position.
   const Chunk* chunk = end_chunk_.load(std::memory_order_acquire);
   return {chunk, end_.load(std::memory_order_acquire)};
 }
@@ -81,9 +81,8 @@ void Tail::Settle(const Claimed& claimed) {
     ++head;
   }
   head_.store(head, std::memory_order_release);
-  // `chunk` holds the last entry before the head, or the head itself; the claiming
-  // cursor and the end are at or behind it. What comes before it nobody needs who
-  // has not got it already.
+  // `chunk` contains the head or the entry just before it, and the claim cursor and the end are not
+  // before it. Only readers that already hold a pointer can still access earlier chunks.
   head_chunk_.store(chunk, std::memory_order_release);
   while (first != chunk) {
     Chunk* next = first->next.load(std::memory_order_acquire);

@@ -11,15 +11,13 @@
 
 namespace vectron::index {
 
-// The vectors that the graph does not reach yet: slots in the order in which they
-// were put. Positions count up from 0 and never come back. Before `head`
-// everything is settled (linked into the graph, or deleted before it came to that);
-// between `head` and `end` searches scan.
+// A FIFO queue of the slots that are not in the graph yet. Positions increase from 0 and are never
+// reused. Entries before the head are complete: they were linked, or deleted before being linked.
+// Searches scan the entries from the head to the end.
 //
-// Thread-safety: Append by the apply thread. Claim and Settle by any linking
-// thread. Head, End and Read by any thread under an epoch guard that it
-// holds from before Head or End until after Read: chunks behind the head are
-// retired through the epochs.
+// Thread safety: only the apply thread calls Append. Any graph builder thread may call Claim and
+// Complete. Any thread may call Head, End and Read, but must hold one epoch guard from before Head
+// or End until after Read, because consumed chunks are reclaimed by epoch.
 class Tail {
  public:
   struct Cursor;
@@ -33,10 +31,10 @@ class Tail {
 
   Cursor Head() const;
   Cursor End() const;
-  // The next up to `count_max` entries from `cursor` on, which moves behind them, into `slots`; 0
-  // at the end as it is by now.
+  // Copies up to `count_max` entries into `slots` and advances `cursor`. Returns their number,
+  // which is 0 at the current end of the queue.
   size_t Read(Cursor* cursor, size_t count_max, Slot* slots) const;
-  // The same, of those for which keep(slot); 0 only at the end.
+  // Like Read, but returns only slots for which keep(slot) is true. Returns 0 only at the end.
   template <typename Keep>
   size_t ReadIf(Cursor* cursor, size_t count_max, Slot* slots, Keep&& keep) const {
     size_t count = 0;
@@ -54,11 +52,12 @@ class Tail {
     uint64_t position = 0;
     Slot slot = kNoSlot;
   };
-  // The first entry that nobody claimed; it must be settled. False: none.
+  // Claims the first unclaimed entry, or returns false if there is none. The caller must pass the
+  // entry to Complete.
   bool Claim(Claimed* claimed);
   void Settle(const Claimed& claimed);
 
-  // Entries that searches scan.
+  // Returns the number of entries that a search has to scan.
   uint64_t length() const {
     const uint64_t head = head_.load(std::memory_order_acquire);
     return end_.load(std::memory_order_acquire) - head;
@@ -66,27 +65,28 @@ class Tail {
   uint64_t memory_bytes() const;
 
  private:
-  static constexpr uint64_t kChunkEntries = 512;  // the first is there before any vector
+  // Small, because even an empty index has one chunk.
+  static constexpr uint64_t kChunkEntries = 512;
 
   struct Chunk {
     explicit Chunk(uint64_t first) : base(first) {}
 
     bool Holds(uint64_t position) const { return position - base < kChunkEntries; }
 
-    const uint64_t base;  // position of the first entry
+    const uint64_t base;  // Position of the first entry.
     std::array<std::atomic<Slot>, kChunkEntries> slots{};
-    std::array<bool, kChunkEntries> settled{};  // guarded by Tail::mutex_
+    std::array<bool, kChunkEntries> settled{};  // Guarded by UnindexedQueue::mutex_.
     std::atomic<Chunk*> next{nullptr};
   };
 
   EpochManager& epochs_;
 
-  // Invariant: head <= claimed <= end. The chunk of the head is at or before the
-  // one that holds `head_`, so a reader loads it first.
+  // Invariant: head <= claimed <= end. `head_chunk_` is at or before the chunk that contains
+  // `head_`, so readers must load it first.
   std::atomic<Chunk*> head_chunk_;
   std::atomic<uint64_t> head_{0};
   std::atomic<uint64_t> end_{0};
-  std::atomic<Chunk*> end_chunk_;  // written by the apply thread
+  std::atomic<Chunk*> end_chunk_;  // Written by the apply thread.
 
   Mutex mutex_;
   Chunk* claim_chunk_ ABSL_GUARDED_BY(mutex_);

@@ -17,33 +17,35 @@ struct roaring_bitmap_s;  // CRoaring's roaring_bitmap_t
 
 namespace vectron::index {
 
-// The number of a vector's place in the index. Stable while the vector lives;
-// used again only after the vector was deleted, its links repaired, and every
-// search that could have seen it has ended.
+// The internal id of a vector in the index. It is stable while the vector is live. A slot is reused
+// only after its vector is deleted, the links to it are repaired, and every search that could have
+// seen it has finished.
 using Slot = uint32_t;
 inline constexpr Slot kNoSlot = ~Slot{0};
-// An index has no more slots: candidate pools and links use the highest bit, and kNoSlot is none.
+// Maximum number of slots. Candidate pools and links use the highest bit as a flag, and kNoSlot is
+// reserved.
 inline constexpr uint64_t kSlotsMax = (uint64_t{1} << 31) - 1;
 
-// 40,960 vectors of 128 dimensions, or 20,480 of 384: some tenths of a millisecond.
+// Equivalent to 40,960 vectors of dimension 128 or 20,480 of dimension 384, which take a few tenths
+// of a millisecond to scan.
 inline constexpr uint64_t kScannedComponentsMax = uint64_t{10} << 20;
 
 struct IndexOptions {
   uint32_t dimension = 0;
   Metric metric = Metric::kL2;
   Quantization quantization = Quantization::kSq8;
-  uint32_t m = 16;  // links a node above layer 0; 2m at layer 0
+  uint32_t m = 16;  // Links per node on upper layers; 2m on layer 0.
   uint32_t ef_construction = 200;
-  uint64_t seed = 1;                    // of the layer choice
-  uint64_t slots_max = kSlotsMax;       // Put refuses what would need more
-  const Clock* clock = &SystemClock();  // for deadlines; outlives the index
-  // A directory, which is there, on whose disk the vectors lie: mapped, in files without a name.
-  // What searches walk on stays in memory; vectors are read for the last ranking. Empty: in memory
-  // too.
+  uint64_t seed = 1;                    // Seeds the assignment of node levels.
+  uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
+  const Clock* clock = &SystemClock();  // For deadlines. Must outlive the index.
+  // If not empty, an existing directory in which the float vectors are stored, in unnamed
+  // memory-mapped files. The graph and the codes stay in memory, and the vectors are read for
+  // rescoring. If empty, the vectors are kept in memory too.
   std::string vectors_dir;
-  // Indexes of so many components, with 128 more for each vector, are searched completely, whatever
-  // is asked for: a walk through the graph would take hardly less, and miss some. 0: not because of
-  // that; to test and measure the graph.
+  // An index with at most this many components, counting 128 extra per vector, is always searched
+  // exhaustively: a graph search would be barely faster and could miss results. Set to 0 to disable
+  // this rule in tests and benchmarks of the graph.
   uint64_t scanned_components_max = kScannedComponentsMax;
 };
 
@@ -51,62 +53,62 @@ inline constexpr uint32_t kMMin = 2;
 inline constexpr uint32_t kMMax = 256;
 inline constexpr uint32_t kEfConstructionMax = 10'000;
 
-// What users see of a Hit's distance. Never rises with it; distances that differ
-// may give the same score.
+// Converts a Hit's distance to the score shown to users. The conversion is monotonic, but different
+// distances may yield the same score.
 float ScoreOf(Metric metric, float distance);
 
 struct Hit {
   Slot slot = kNoSlot;
-  // Smaller is nearer, whatever the metric: l2 and manhattan: the distance; cosine:
-  // 1 - similarity; dot: minus the inner product. Exact (of the f32 vectors).
+  // The exact distance, computed from the f32 vectors. Smaller is nearer for every metric: it is
+  // the distance for l2 and manhattan, 1 - similarity for cosine, and the negated inner product for
+  // dot.
   float distance = 0;
-  // What was put with the vector that `distance` was computed of. (A caller that
-  // looked it up by slot afterwards could find the slot's next vector there.)
+  // The label of the vector that `distance` was computed from. Looking it up by slot later would be
+  // unsafe, because the slot may have been reused.
   uint64_t label = 0;
 
   bool operator==(const Hit&) const = default;
 };
 
-// How a filtered search goes about it.
+// The strategy of a filtered search.
 enum class FilterPlan {
-  kAuto,     // by what the others are estimated to cost; small indexes are scanned
-  kScan,     // measures every match
-  kTwoHop,   // walks through the matches, in two hops where others lie between them
-  kCollect,  // walks through everything, with a beam as wide as the matches are rare
+  kAuto,     // Lowest estimated cost. Small indexes are scanned.
+  kScan,     // Computes the distance to every match (pre-filtering).
+  kTwoHop,   // Traverses only matches, hopping over non-matching nodes (ACORN-1).
+  kCollect,  // Traverses all nodes and collects the matches. The beam widens as matches get rarer.
 };
 
 struct SearchOptions {
   uint32_t k = 10;     // >= 1
-  uint32_t ef = 64;    // beam width; raised to k when below
-  bool exact = false;  // scan every vector instead of walking the graph
+  uint32_t ef = 64;    // Beam width. Raised to k if smaller.
+  bool exact = false;  // Scan every vector instead of searching the graph.
   Deadline deadline = kNoDeadline;
-  // If not null: set by whoever asked and no longer wants the answer. Outlives the
-  // search.
+  // Optional flag that the caller sets to cancel the search. Must outlive the search.
   const std::atomic<bool>* cancelled = nullptr;
 
-  // Only slots that pass the filter are results: those in `filter_slots`, if not
-  // null, for which `filter`, if not empty, returns true. The bitmap does not change
-  // during the search, may hold slots that are dead or do not exist, and is
-  // the better of the two: its matches can be counted, and gone through without
-  // asking about all others. The predicate is called many times, from the searching
-  // thread, and must be cheap. As slots are used again, a caller that remembers them
-  // looks at the hits' labels.
+  // Restricts the results to slots that are in `filter_slots` (if not null) and for which `filter`
+  // (if not empty) returns true.
+  //
+  // Prefer the bitmap, because its matches can be counted and enumerated without testing every
+  // slot. It must not change during the search, and may contain deleted or nonexistent slots. The
+  // predicate is called many times on the searching thread and must be cheap. Slots are reused, so
+  // a caller that caches them must check the labels of the hits.
   const roaring_bitmap_s* filter_slots = nullptr;
   std::function<bool(Slot)> filter;
-  // How many live slots pass, about, where the caller knows. (Else it is sampled.)
+  // Approximate number of live slots that pass the filter. Estimated by sampling if absent.
   std::optional<uint64_t> filter_count;
-  // That is their number, and no estimate: few that lie together are then found without asking
-  // about all slots, as it is known when all were found. An error of hundredths hides matches.
+  // Whether `filter_count` is exact. A search can then stop once it has found that many matches,
+  // which avoids testing every slot if they are few and clustered. A count that is off by a few
+  // percent causes matches to be missed.
   bool filter_count_is_exact = false;
-  FilterPlan filter_plan = FilterPlan::kAuto;  // others: to measure or test them
-  // The order of labels among hits of one score, also of those at the cut: of more
-  // than fit into k, the first by this order are the result. Where a large graph
-  // is walked and holds thousands of equals, some may be missed as any neighbour
-  // may. Empty: by slot.
+  FilterPlan filter_plan = FilterPlan::kAuto;  // Override only in tests and benchmarks.
+  // Breaks ties between hits with equal scores, including ties at the k-th result. A graph search
+  // over thousands of tied vectors may miss some, as it may miss any neighbor. If empty, ties are
+  // broken by slot.
   std::function<bool(uint64_t, uint64_t)> label_less;
-  // To go on where an earlier search ended: only what comes behind its last hit is a result, which
-  // is what has a worse score, or the same one and a label for which `is_before` is true (empty:
-  // none). Neither a hit nor a place is remembered in between: hits and these two make an order.
+  // A pagination cursor, like Lucene's searchAfter. Only hits after the cursor are returned: those
+  // with a worse score, and those with an equal score whose label satisfies `is_before` (none if it
+  // is empty). The index keeps no state between pages.
   struct After {
     float score = 0;
     std::function<bool(uint64_t label)> is_before;
@@ -115,41 +117,42 @@ struct SearchOptions {
 };
 
 struct IndexStats {
-  uint64_t live_count = 0;     // put and not deleted
-  uint64_t deleted_count = 0;  // deleted, slot not yet reusable
-  uint64_t pending_count = 0;  // live, not yet linked: the tail that searches scan
-  uint64_t slot_count = 0;     // high-water mark of slots
-  uint64_t memory_bytes = 0;   // allocated by the index, without
-  uint64_t mapped_bytes = 0;   // the vectors on disk
-  uint64_t cold_bytes = 0;     // of which a walk on codes touches nothing: the vectors themselves
-  // Of the latest operations on 8-bit codes, the part that codes could not tell near from
-  // far for, and that was done again on floats. Beyond one half, most begin on floats.
+  uint64_t live_count = 0;     // Vectors that were put and not deleted.
+  uint64_t deleted_count = 0;  // Deleted vectors whose slots are not reusable yet.
+  uint64_t pending_count = 0;  // Unindexed live vectors, which searches scan.
+  uint64_t slot_count = 0;     // High-water mark of slots.
+  uint64_t memory_bytes = 0;   // Memory allocated, excluding mapped_bytes.
+  uint64_t mapped_bytes = 0;   // Size of the vectors on disk.
+  // The part of memory_bytes that a graph search on codes does not touch (the full-precision
+  // vectors).
+  uint64_t cold_bytes = 0;
+  // Fraction of recent operations on 8-bit codes that were too inaccurate and were repeated on
+  // floats. Above 0.5, most operations start on floats.
   double misled_part = 0;
 };
 
-// An HNSW graph (Malkov and Yashunin, "Efficient and robust approximate nearest
-// neighbor search using Hierarchical Navigable Small World graphs", TPAMI 2020)
-// over vectors of one dimension and metric, with an exactly searched tail.
+// An HNSW index (Malkov and Yashunin, "Efficient and robust approximate nearest neighbor search
+// using Hierarchical Navigable Small World graphs", TPAMI 2020) over vectors of one dimension and
+// metric.
 //
-// Put makes a vector visible to searches at once; LinkPending, called by
-// background threads, connects it to the graph. What is not linked yet is
-// scanned by every search, so a search sees all that was put before it began.
+// Put makes a vector searchable immediately. Background threads later call LinkPending to insert it
+// into the graph. Every search also scans the unindexed vectors, so it sees everything that was put
+// before it started.
 //
-// Thread-safety: Put and Delete are called by one thread at a time (the apply
-// thread). Search, GetVector, LinkPending, Consolidate, WriteCheckpoint and Stats
-// may run on any number of threads, concurrently with each other and with
-// Put/Delete. Readers take no lock.
+// Thread safety: Put and Delete must be called by one thread at a time (the apply thread). Search,
+// GetVector, LinkPending, Consolidate, WriteCheckpoint and Stats may run on any number of threads,
+// concurrently with each other and with Put and Delete. Readers take no locks.
 //
-// A search concurrent with a replacement (Put of the new vector, then Delete of
-// the old one) sees the old slot or the new one or both, never neither.
+// A search that runs concurrently with a replacement (Put of the new vector, then Delete of the old
+// one) sees at least one of the two slots.
 class VectorIndex {
  public:
-  // INVALID_ARGUMENT for options out of range.
+  // Returns INVALID_ARGUMENT if an option is out of range.
   static StatusOr<std::unique_ptr<VectorIndex>> Create(const IndexOptions& options);
 
-  // Reads what WriteCheckpoint wrote. CORRUPTION for a torn or altered file,
-  // INCOMPATIBLE_FORMAT for another version, INVALID_ARGUMENT when dimension,
-  // metric, quantization, m or seed differ from `options`.
+  // Loads a file written by WriteCheckpoint. Returns CORRUPTION if it is truncated or modified,
+  // INCOMPATIBLE_FORMAT if it has another version, and INVALID_ARGUMENT if its dimension, metric,
+  // quantization, m or seed differs from `options`.
   static StatusOr<std::unique_ptr<VectorIndex>> Load(const IndexOptions& options,
                                                      const std::string& path);
 
@@ -157,77 +160,75 @@ class VectorIndex {
 
   virtual const IndexOptions& options() const = 0;
 
-  // Stores `vector` (`dimension` finite floats; not all zero for cosine) in a free
-  // slot, together with `label`: any number, meaningless to the index, that hits
-  // and checkpoints carry. INVALID_ARGUMENT for a vector that does not fit,
-  // OVERLOADED when out of slots or memory, DISK_FULL.
+  // Stores `vector` in a free slot. It must have `dimension` finite components, not all zero for
+  // cosine. `label` is an opaque value that is returned in hits and saved in checkpoints. Returns
+  // INVALID_ARGUMENT for an invalid vector, OVERLOADED if out of slots or memory, or DISK_FULL.
   virtual StatusOr<Slot> Put(std::span<const float> vector, uint64_t label) = 0;
 
-  // Makes room on disk, where vectors are there: then `count` Puts do not fail for want of it.
-  // Apply thread. DISK_FULL.
+  // If vectors are stored on disk, preallocates space so that the next `count` puts cannot fail
+  // with DISK_FULL. Returns DISK_FULL if that is not possible. Apply thread only.
   virtual Status MakeRoom(uint64_t count) = 0;
 
-  // What was put with the vector in `slot`, which must be live. Apply thread.
+  // Returns the label of `slot`, which must be live. Apply thread only.
   virtual uint64_t Label(Slot slot) const = 0;
 
-  // Searches that begin afterwards do not return `slot`. It must be live.
+  // Marks `slot`, which must be live, as deleted. Searches that start afterwards do not return it.
   virtual void Delete(Slot slot) = 0;
 
-  // Links up to `count_max` pending vectors and returns how many it did; 0 when
-  // nothing is pending (or all of it is being linked by other threads).
+  // Inserts up to `count_max` unindexed vectors into the graph and returns their number. Returns 0
+  // if there are none, or if other threads have claimed them all.
   virtual size_t LinkPending(size_t count_max) = 0;
 
-  // Repairs links around deleted slots, a bounded piece of work at a time, and
-  // frees slots whose links are repaired. True if there was something to do.
+  // Performs a bounded amount of work to repair the links around deleted nodes and free their
+  // slots. Returns true if there was work to do.
   virtual bool Consolidate() = 0;
 
-  // The up to k nearest live vectors, nearest first, ties by slot or `label_less`; fewer when the
-  // index holds (or the filter passes) fewer. INVALID_ARGUMENT for a query that
-  // does not fit, DEADLINE_EXCEEDED, CANCELLED.
+  // Returns up to k nearest live vectors that pass the filter, nearest first. Ties are broken by
+  // `label_less` or by slot. Returns INVALID_ARGUMENT for an invalid query, DEADLINE_EXCEEDED or
+  // CANCELLED.
   virtual StatusOr<std::vector<Hit>> Search(std::span<const float> query,
                                             const SearchOptions& options) const = 0;
 
-  // What Search would return for each of `queries`: one or more, side by side. What they
-  // share is set up once. An error names the query.
+  // Runs Search for each of one or more queries stored contiguously in `queries`, sharing the setup
+  // work. A validation error identifies the query.
   virtual StatusOr<std::vector<std::vector<Hit>>> SearchBatch(
       std::span<const float> queries, const SearchOptions& options) const = 0;
 
-  // The nearest live vectors within `radius` (not farther, as Hit's distance goes), at
-  // most options.k of them. As exact as Search is: it searches ever deeper until
-  // it comes to vectors that are farther. INVALID_ARGUMENT also for a radius
-  // that is no number.
+  // Range search: returns up to options.k nearest live vectors with Hit::distance <= `radius`.
+  // Repeats Search with a growing k until it finds a vector outside the radius, so it has the same
+  // accuracy and errors. Also returns INVALID_ARGUMENT if `radius` is NaN.
   StatusOr<std::vector<Hit>> SearchWithin(std::span<const float> query, float radius,
                                           const SearchOptions& options) const;
 
-  // The exact distance between `query` and a live slot, as in Hit.
+  // Returns the exact distance, as defined for Hit, between `query` and a live slot.
   virtual StatusOr<float> Distance(std::span<const float> query, Slot slot) const = 0;
-  // The same for a vector that the index may have or not.
+  // Like the above, for a vector that need not be in the index.
   virtual StatusOr<float> Distance(std::span<const float> query,
                                    std::span<const float> vector) const = 0;
 
-  // The floats that were put, bit for bit. NOT_FOUND unless live.
+  // Returns a bit-exact copy of the stored vector, or POINT_NOT_FOUND if `slot` is not live.
   virtual StatusOr<std::vector<float>> GetVector(Slot slot) const = 0;
 
-  // A point-in-time cut of which slots hold what, to be written while work goes
-  // on. Obtained on the apply thread between two Put/Delete calls.
+  // A point-in-time view of the slots' contents, which can be checkpointed while updates continue.
+  // It must be taken on the apply thread, between calls to Put and Delete.
   class Watermark {
    public:
     virtual ~Watermark() = default;
   };
   virtual std::unique_ptr<Watermark> Cut() = 0;
 
-  // Writes to `path` (created, synced, not renamed) the vectors and labels exactly
-  // as at `watermark` and a fuzzy dump of the links; Load drops links to what came after
-  // and treats vectors whose links were not dumped as pending. Any thread, at
-  // disk speed. Bytes per second are limited to `bytes_per_second_max` unless 0.
+  // Creates and fsyncs a checkpoint at `path`, without renaming it. Vectors and labels are exactly
+  // as of `snapshot`, while links are a fuzzy copy: Load drops links to newer vectors and treats
+  // vectors without saved links as unindexed. The write rate is limited to `bytes_per_second_max`
+  // unless it is 0. Blocks on disk I/O. Thread-safe.
   virtual Status WriteCheckpoint(const Watermark& watermark, const std::string& path,
                                  uint64_t bytes_per_second_max) const = 0;
 
   // True once every vector deleted before `watermark` has left the graph, so that no later
   // checkpoint holds it. Until then, each call makes Consolidate ignore its threshold. Any thread.
   virtual bool PurgeDeleted(const Watermark& watermark) = 0;
-  // Labels of the vectors that keep sparsely used memory from being released. Putting each again
-  // and deleting its old slot packs the index. Any thread.
+  // Returns the labels of the vectors that keep sparsely used memory from being released. Putting
+  // each again and deleting its old slot compacts the index. Thread-safe.
   virtual std::vector<uint64_t> FragmentedLabels() = 0;
 
   virtual IndexStats Stats() const = 0;

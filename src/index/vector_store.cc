@@ -10,17 +10,18 @@
 namespace vectron::index {
 namespace {
 
-// Components that are looked at together, without a branch: the compiler makes a few packed
-// instructions of them. (A loop of 16 gcc 12 unrolls, and does not.)
+// Number of components processed per branch-free inner loop, which the compiler vectorizes. With
+// 16, gcc 12 unrolls the loop instead.
 constexpr size_t kAtOnce = 32;
 
-// Of a whole number up to 2^23, the sum has it in its lowest bits. Any byte for what is none.
+// Adding 2^23 moves an integer below 2^23 into the low mantissa bits. The result is arbitrary for
+// values that are not bytes.
 int32_t ToByte(float x) {
   constexpr float k2To23 = 8'388'608.0f;
   return std::bit_cast<int32_t>(x + k2To23) & 255;
 }
 
-// 0 if a byte gives back the same bits, which it does not of minus zero.
+// Returns 0 if x survives a round trip through a byte bit-exactly. Negative zero does not.
 uint32_t LostBits(float x) {
   return std::bit_cast<uint32_t>(static_cast<float>(ToByte(x))) ^ std::bit_cast<uint32_t>(x);
 }
@@ -87,8 +88,8 @@ Status VectorStore::Reserve(uint64_t count) {
   return OkStatus();
 }
 
-// The first slab grows by doubling, so that a small index takes little of the disk; the others are
-// made at once. That is one mapping a slab, of which the system gives a process some 65,000.
+// The first slab grows by doubling, so that a small index uses little disk space. Later slabs are
+// allocated in full, with one mapping each, because a process is limited to about 65,000 mappings.
 Status VectorStore::ReserveOnDisk(uint64_t count) {
   constexpr size_t kFirstBytes = size_t{1} << 20;
   while (file_slabs_.size() << shift_ < count) {
@@ -111,7 +112,7 @@ Status VectorStore::ReserveOnDisk(uint64_t count) {
   return OkStatus();
 }
 
-// Slabs that were mapped when the store might have stayed small are asked for when it has not.
+// Once the store is large, enables huge pages for the slabs that were mapped while it was small.
 void VectorStore::AskForHugePagesIfLarge() {
   if (huge_ || memory_bytes() <= kSmallBytesMax) return;
   huge_ = true;
@@ -156,7 +157,8 @@ bool VectorStore::KeepAsFloats(uint64_t first, uint64_t count) {
   for (uint64_t slab = first >> shift_; slab << shift_ < first + count; ++slab) {
     if (!IsBytes(Row(static_cast<Slot>(slab << shift_)))) continue;
     if (!GoOnWithFloats(slab)) return false;
-    epochs_.Collect();  // or all byte slabs would be mapped beside those of floats
+    // Free the byte slabs now, or they would all stay mapped alongside the float slabs.
+    epochs_.Collect();
   }
   return true;
 }
@@ -190,7 +192,7 @@ void VectorStore::Fetch(const std::byte* const* rows, size_t count) const {
     if (disk_dir_.empty()) {
       Prefetch(rows[i]);
     } else {
-      // All at once: one after the other, as they are touched, takes many times as long.
+      // Issue all reads up front. Faulting the rows in one by one is many times slower.
       index::ReadAhead(rows[i], float_stride_);
     }
   }

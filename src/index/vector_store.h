@@ -15,48 +15,54 @@
 
 namespace vectron::index {
 
-// Whether all components are whole numbers within 0..255, so that bytes hold them bit for bit.
+// Returns whether all components are integers in 0..255, so that bytes represent them bit-exactly.
 bool HoldsBytes(const float* vector, size_t dimension);
-// Of a vector that bytes hold, and back.
+// Convert between floats and bytes. The vector must satisfy FitsInBytes.
 void Narrow(const float* vector, size_t dimension, uint8_t* bytes);
 void Widen(const uint8_t* bytes, size_t dimension, float* vector);
 
-// The vectors as they were put, by slot: slabs of them behind a directory whose place never
-// changes. Image descriptors and pixels are whole numbers within 0..255: a slab may begin with a
-// byte a component, a quarter of the memory (at dimension 1, half), and goes on with floats from
-// the first vector that asks for them. The byte slab lives on until the last reader has left it.
+// Stores the original vectors by slot, in slabs that are reached through a directory at a fixed
+// address.
 //
-// A row is a place in one of them. Rows of bytes have odd addresses, one past their first byte, and
-// are told by that; rows of floats are aligned.
+// Image descriptors and pixels are integers in 0..255, so a slab can start with one byte per
+// component. That takes a quarter of the memory (half at dimension 1). The slab is converted to
+// floats when the first vector needs them, and the byte slab is freed after its last reader
+// finishes.
 //
-// Thread-safety: Reserve and Write by the apply thread. Row by any thread that saw the slot become
-// visible, under an epoch guard that it holds for as long as it uses the row.
+// A row is a pointer into a slab. Byte rows are tagged with an odd address, one past their first
+// byte. Float rows are aligned.
+//
+// Thread safety: only the apply thread calls Reserve and Write. Any thread that has seen a slot
+// become visible may call Row, and must hold an epoch guard while it uses the row.
 class VectorStore {
  public:
-  // Who measures the same rows again and again pays for bytes with time: `begins_with_bytes` is for
-  // those who walk on codes. With a directory, vectors are on its disk (IndexOptions::vectors_dir),
-  // always as floats.
+  // Byte rows must be widened for every distance computation, so set `prefer_bytes` only if graph
+  // searches use codes. If `disk_dir` is set, vectors are stored there, always as floats
+  // (IndexOptions::vectors_dir).
   VectorStore(size_t dimension, bool begins_with_bytes, EpochManager& epochs,
               std::string disk_dir = {});
   VectorStore(const VectorStore&) = delete;
   VectorStore& operator=(const VectorStore&) = delete;
 
   size_t dimension() const { return dimension_; }
-  // Makes slots [0, count) usable. OVERLOADED: the system gives no memory; DISK_FULL.
+  // Makes slots [0, count) usable. Returns OVERLOADED if out of memory, or DISK_FULL.
   Status Reserve(uint64_t count);
-  // False, and nothing changed: no memory for floats.
+  // Returns false, leaving the store unchanged, if there is no memory to convert the slab to
+  // floats.
   [[nodiscard]] bool Write(Slot slot, const float* vector);
 
-  // Before the first search, with all slots reserved: first KeepAsFloats (false: no memory) for
-  // slots whose vectors may ask for floats, then, by any number of threads, what is in each slot,
-  // then FinishRestore.
+  // Checkpoint loading, after all slots are reserved and before the first search:
+  // 1. Call KeepAsFloats for slots that may need floats. It returns false if out of memory.
+  // 2. Call Restore or RestoreBytes for each slot, from any number of threads.
+  // 3. Call FinishRestore.
   [[nodiscard]] bool KeepAsFloats(uint64_t first, uint64_t count);
   void Restore(Slot slot, const float* vector);
   void RestoreBytes(Slot slot, const uint8_t* bytes);
   void FinishRestore(uint64_t slot_count) { written_ = slot_count; }
 
   const std::byte* Row(Slot slot) const { return At(slot); }
-  // The vector itself; `scratch` has room for it, which is used where the row is of bytes.
+  // Returns the row as floats. A byte row is widened into `scratch`, which must hold dimension()
+  // floats.
   const float* Vector(const std::byte* row, float* scratch) const {
     if (!IsBytes(row)) return reinterpret_cast<const float*>(row);
     Widen(reinterpret_cast<const uint8_t*>(row - kBytesMark), dimension_, scratch);
@@ -66,7 +72,7 @@ class VectorStore {
     scratch->resize(dimension_);
     return Vector(Row(slot), scratch->data());
   }
-  // Bit for bit.
+  // Compares two vectors bitwise.
   bool Equal(Slot a, Slot b) const;
   static bool IsBytes(const std::byte* row) {
     return reinterpret_cast<uintptr_t>(row) % 2 == kBytesMark;
@@ -76,19 +82,18 @@ class VectorStore {
     for (size_t i = 0; i < bytes; i += 64) __builtin_prefetch(row + i);
   }
 
-  // Has rows that are about to be measured fetched, from memory or from disk.
+  // Prefetches rows from memory or disk before their distances are computed.
   void Fetch(const std::byte* const* rows, size_t count) const;
-  // Has the vectors of slots [first, first + count), which are reserved, read from disk if they are
-  // there.
+  // Starts readahead for the reserved slots [first, first + count) if vectors are on disk.
   void ReadAhead(uint64_t first, uint64_t count) const;
 
-  // Forgets the vectors of slots [first, first + count): see SlabArray::Discard. Under an epoch
-  // guard. Vectors on disk free their disk space, which the result does not count.
+  // Releases the memory of slots [first, first + count); see SlabArray::Discard. Requires an epoch
+  // guard. For vectors on disk this frees disk space, which is not included in the result.
   uint64_t Discard(uint64_t first, uint64_t count);
-  // Before writing to a slot that may have been discarded. False if the disk is full.
+  // Call before writing to a slot that may have been discarded. Returns false if the disk is full.
   bool PrepareReuse(Slot slot);
 
-  // What the reserved slots occupy, in whole pages. Any thread.
+  // Returns the memory used by the reserved slots, rounded up to pages. Thread-safe.
   uint64_t memory_bytes() const;
   uint64_t mapped_bytes() const { return mapped_bytes_.load(std::memory_order_relaxed); }
 
@@ -107,22 +112,22 @@ class VectorStore {
 
   const size_t dimension_;
   const size_t float_stride_;
-  const size_t byte_stride_;  // even, so that all rows of bytes are at odd addresses
+  const size_t byte_stride_;  // Even, so that all byte rows have odd addresses.
   const uint32_t shift_;
   const uint64_t mask_;
   const bool begins_with_bytes_;
   const uint64_t slabs_max_;
   EpochManager& epochs_;
-  const std::string disk_dir_;  // empty: in memory
+  const std::string disk_dir_;  // Empty if vectors are in memory.
   const Slab directory_memory_;
-  // slabs_max_ entries, each where its first row is; null: no memory.
+  // slabs_max_ pointers, each to the first row of a slab. Null if allocation failed.
   std::atomic<std::byte*>* const directory_;
-  std::atomic<uint64_t> reserved_{0};  // slots
+  std::atomic<uint64_t> reserved_{0};  // Number of reserved slots.
   std::atomic<uint64_t> mapped_bytes_{0};
-  // Owner: the reserving thread. One of the two is empty.
+  // Accessed only by the thread that calls Reserve. At most one of the two is non-empty.
   std::vector<std::shared_ptr<Slab>> slabs_;
   std::vector<std::unique_ptr<FileSlab>> file_slabs_;
-  uint64_t written_ = 0;  // slots beyond were never written
+  uint64_t written_ = 0;  // Slots at or above this were never written.
   bool huge_ = false;
 };
 

@@ -22,9 +22,9 @@ using testing::SearchOrDie;
 using testing::TempFile;
 using testing::Vectors;
 
-constexpr size_t kDimension = 37;  // odd, and no multiple of what is looked at together
+constexpr size_t kDimension = 37;  // Odd, and not a multiple of the vectorized chunk size.
 
-// A whole number for each component, other ones for each slot.
+// Returns a vector of byte values that depends on `slot`.
 std::vector<float> BytesOf(uint64_t slot, size_t dimension = kDimension) {
   std::vector<float> vector(dimension);
   for (size_t d = 0; d < dimension; ++d) vector[d] = static_cast<float>((slot * 31 + d * 7) % 256);
@@ -41,7 +41,7 @@ bool SameBits(const std::vector<float>& a, const std::vector<float>& b) {
   return a.size() == b.size() && std::memcmp(a.data(), b.data(), a.size() * sizeof(float)) == 0;
 }
 
-// Slots [0, count).
+// Fills slots [0, count).
 void FillWithBytes(uint64_t count, VectorStore* store) {
   for (uint64_t i = 0; i < count; ++i) {
     ASSERT_TRUE(store->Write(static_cast<Slot>(i), BytesOf(i).data()));
@@ -109,7 +109,7 @@ TEST(VectorStore, GoesOnWithFloatsFromTheFirstThatAsksForThem) {
   EXPECT_GT(store.memory_bytes(), 3 * bytes_before);
 }
 
-// One row of 65,535 floats is a quarter of a megabyte, and 64 of them a slab.
+// A row of 65,535 floats takes 256 KiB, so a slab holds 64 rows.
 TEST(VectorStore, OnlyTheSlabOfAVectorGoesOnWithFloats) {
   constexpr size_t kWide = kDimensionMax;
   constexpr uint64_t kSlots = 130;
@@ -151,7 +151,7 @@ TEST(VectorStore, ARowStaysReadableWhileItsGuardIsHeld) {
 
 TEST(VectorStore, ReadersSeeTheirVectorsWhileSlabsGoOnWithFloats) {
   constexpr uint64_t kSlots = 3000;
-  constexpr size_t kWide = 4096;  // 1,024 slots a slab
+  constexpr size_t kWide = 4096;  // 1,024 slots per slab.
   EpochManager epochs;
   VectorStore store(kWide, true, epochs);
   ASSERT_TRUE(store.Reserve(kSlots).ok());
@@ -184,7 +184,7 @@ TEST(VectorStore, ReadersSeeTheirVectorsWhileSlabsGoOnWithFloats) {
   EXPECT_EQ(wrong.load(), 0u);
 }
 
-// Whatever its rows are kept as, an index gives the distances of the floats.
+// Distances do not depend on the storage format of the rows.
 TEST(VectorStore, AnIndexOfBothKindsMeasuresLikeOneOfFloats) {
   constexpr size_t kCount = 2000;
   constexpr uint32_t kWide = 96;
@@ -198,7 +198,7 @@ TEST(VectorStore, AnIndexOfBothKindsMeasuresLikeOneOfFloats) {
       options.quantization = quantization;
       const auto bytes = MakeIndex(options);
       const auto floats = MakeIndex(options);
-      // Before all others, and then it is gone: floats stay.
+      // Force float storage, which persists after this vector is deleted.
       const auto first = floats->Put(std::vector<float>(kWide, 0.5f), 0);
       ASSERT_TRUE(first.ok());
       floats->Delete(*first);
@@ -222,10 +222,10 @@ TEST(VectorStore, AnIndexOfBothKindsMeasuresLikeOneOfFloats) {
   }
 }
 
-// Blocks of a checkpoint are of the one or the other kind, and so are slabs: they need not agree.
+// Checkpoint blocks and slabs each choose bytes or floats, and their choices can differ.
 TEST(VectorStore, ComesBackFromACheckpoint) {
   constexpr size_t kCount = 5000;
-  constexpr uint32_t kWide = 4096;  // 1,024 slots a slab, 256 a block
+  constexpr uint32_t kWide = 4096;  // 1,024 slots per slab, 256 per block.
   IndexOptions options;
   options.dimension = kWide;
   options.m = 4;
@@ -246,7 +246,7 @@ TEST(VectorStore, ComesBackFromACheckpoint) {
     ASSERT_TRUE(vector.ok());
     ASSERT_TRUE(SameBits(*vector, vector_of(i))) << i;
   }
-  // And goes on: what was bytes turns to floats where it must.
+  // The loaded index still converts byte slabs to floats when needed.
   ASSERT_TRUE((*loaded)->Put(std::vector<float>(kWide, 0.5f), kCount).ok());
   EXPECT_TRUE(SameBits(*(*loaded)->GetVector(0), vector_of(0)));
 }

@@ -16,7 +16,7 @@ using testing::TempFile;
 using testing::Vectors;
 using vectron::testing::SmallFiles;
 
-constexpr uint32_t kDiskDimension = 256;  // a kilobyte
+constexpr uint32_t kDiskDimension = 256;  // 1 KiB per vector.
 
 class VectorsOnDisk : public ::testing::Test {
  protected:
@@ -69,7 +69,7 @@ TEST_F(VectorsOnDisk, AreFoundAsThoseInMemoryAre) {
   }
 }
 
-// A crash runs no destructor: what has no name it cannot leave behind.
+// Destructors do not run after a crash, so the files must be unnamed.
 TEST_F(VectorsOnDisk, AreInNoFileThatCouldBeLeftBehind) {
   const auto index = testing::MakeIndex(OnDisk());
   testing::PutAll(*index, ClusteredVectors(100, kDiskDimension, 1));
@@ -77,7 +77,7 @@ TEST_F(VectorsOnDisk, AreInNoFileThatCouldBeLeftBehind) {
   EXPECT_TRUE(std::filesystem::is_empty(dir_.path()));
 }
 
-// More than a slab of 16 MB.
+// The vectors exceed one 16 MB slab.
 TEST_F(VectorsOnDisk, ComeBackFromACheckpointWhereverTheyWere) {
   constexpr size_t kCount = 20'000;
   const auto vector_of = [](size_t i) {

@@ -17,22 +17,22 @@ using rpc::NodeState;
 using rpc::ReplicaState;
 using rpc::ShardReplica;
 
-// Those that leave included: a change that fails again and again must not pile them up.
+// Includes leaving replicas, so that a repeatedly failing change cannot accumulate them.
 constexpr size_t kGroupReplicasMax = 4 * kReplicationFactorMax;
 
-// Whoever proposes waits for it first.
+// Should not happen: proposers wait for initialization first.
 Status NotInitialised() { return Internal("the cluster is not initialised"); }
 
 ReplicaId NewReplica(Catalog* catalog) {
   return std::exchange(catalog->next_replica, ReplicaId(catalog->next_replica.value() + 1));
 }
 
-// `replica` is gone; a node that never comes back has nothing to destroy.
+// Records that `replica` must be deleted from its node, unless that node was permanently removed.
 void Bury(GroupId group, const ShardReplica& replica, Catalog* catalog) {
   const auto node = catalog->nodes.find(replica.node);
   if (node != catalog->nodes.end() && node->second.state == NodeState::kRemoved) return;
   catalog->tombstones.insert({group, replica.replica, replica.node});
-  // Its node may never have heard that the one became the other.
+  // If the node missed the unsafe recovery, it still has the data under the old replica id.
   if (replica.successor_of != ReplicaId()) {
     catalog->tombstones.insert({group, replica.successor_of, replica.node});
   }
@@ -59,14 +59,15 @@ StatusOr<CommandResult> Apply(const InitCluster& command, int64_t, Catalog* cata
   for (uint32_t i = 0; i < count; ++i) {
     catalog->placement.replicas.push_back({ReplicaId(i + 1), command.founders[i].node});
   }
-  // One that is alone stays until there is another, so its number is taken; clusters that began
-  // before placement's members were part of the catalogue count like this.
+  // A single initial member does not reserve its replica id, for compatibility with clusters
+  // created before the catalog tracked placement members. This is safe because it stays in the
+  // group until another member has been added with a higher id.
   if (count > 1) catalog->next_replica = ReplicaId(count + 1);
   if (count > kPlacementSizeDefault) catalog->placement_size = count;
   return CommandResult{0, ++catalog->map_version};
 }
 
-// The node that the registering one is: nullptr for a new one.
+// Finds the catalog entry of the registering node. Returns nullptr for a new node.
 StatusOr<const NodeInfo*> Identify(const RegisterNode& command, const Catalog& catalog) {
   const NodeInfo& info = command.info;
   if (!command.cluster_id.empty() && command.cluster_id != catalog.cluster_id) {
@@ -88,7 +89,7 @@ StatusOr<const NodeInfo*> Identify(const RegisterNode& command, const Catalog& c
       return InvalidArgument(
           fmt::format("node {} was never part of this cluster", info.node.value()));
     }
-    // One that was registered before there were stores gets its own now.
+    // A node that registered before store ids existed adopts the reported one.
     if (found->second.store != StoreId()) {
       return InvalidArgument(
           fmt::format("the data directory is not that of node {}", info.node.value()));
@@ -108,16 +109,17 @@ StatusOr<const NodeInfo*> Identify(const RegisterNode& command, const Catalog& c
   return known;
 }
 
-// Whether a data directory that says `told` is older than one that said `seen`. After a crash it
-// may not know whether its last step was heard of, which is no reason; nor is a placement that was
-// put back itself, and has seen less.
+// Whether a data directory that reports `told` is a stale copy of one that reported `seen`.
+// Repeating the last generation is valid, because after a crash the node may not know that it was
+// acknowledged. So is skipping ahead, which happens when placement itself was restored from a
+// backup.
 bool IsOlder(const rpc::StoreGeneration& told, const rpc::StoreGeneration& seen) {
   if (told.number == seen.number) return told.mark != seen.mark;
   if (told.number == seen.number + 1) return told.previous_mark != seen.mark;
   return told.number < seen.number;
 }
 
-// What it had acknowledged since is not in it: others count on its promises.
+// Rejects a stale copy, because it lacks votes and log entries that other nodes rely on.
 Status CheckGeneration(const RegisterNode& command, NodeId node, const Catalog& catalog) {
   const auto seen = catalog.generations.find(node);
   if (seen == catalog.generations.end() || !IsOlder(command.generation, seen->second)) {
@@ -131,7 +133,8 @@ Status CheckGeneration(const RegisterNode& command, NodeId node, const Catalog& 
       node.value(), node.value()));
 }
 
-// Whoever else has the address: null if nobody. An error if that one lives.
+// Returns the other node that has the command's address, or null if there is none. Fails unless the
+// command names that node as displaced.
 StatusOr<NodeInfo*> FindDisplaced(const RegisterNode& command, NodeId self, Catalog* catalog) {
   const std::string& address = command.info.addresses.internal;
   if (address.empty()) return nullptr;
@@ -173,7 +176,7 @@ StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* cat
     if (info.store == StoreId()) info.store = known->store;
   }
   if (command.generation.number > 0) catalog->generations[info.node] = command.generation;
-  // One that comes back as it was changes nothing: nobody needs a new map.
+  // A node that re-registers with unchanged information does not need a new map version.
   if (known == nullptr || displaced != nullptr || info != *known) {
     catalog->nodes[info.node] = info;
     ++catalog->map_version;
@@ -201,7 +204,7 @@ StatusOr<CommandResult> Apply(const SetNodeState& command, int64_t, Catalog* cat
 
 Status NoReplicationFactor() { return InvalidArgument("a collection needs at least one replica"); }
 
-// That the scheduler's choice, made before the command's turn came, still holds.
+// Checks that the scheduler's choice, made before the command was committed, is still valid.
 Status CheckPlacements(const CreateCollection& command, const Catalog& catalog) {
   const size_t shard_count = command.placements.size();
   if (shard_count == 0 || shard_count > kShardCountMax) {
@@ -227,7 +230,7 @@ Status CheckPlacements(const CreateCollection& command, const Catalog& catalog) 
   return OkStatus();
 }
 
-// The names of collections by their aliases.
+// Maps aliases to collection names.
 using AliasOwners = std::map<std::string, std::string>;
 
 AliasOwners OwnersOf(const Catalog& catalog) {
@@ -357,7 +360,8 @@ StatusOr<CommandResult> Apply(const SetReplicationFactor& command, int64_t, Cata
   return CommandResult{found->second.id.value(), catalog->map_version};
 }
 
-// What shards are made with cannot change: they would go on with what they have.
+// Rejects changes to settings that are fixed when a shard is created, because existing shards would
+// not pick them up.
 Status CheckSameShards(const CollectionConfig& from, const CollectionConfig& to) {
   CollectionConfig made = to;
   made.replication_factor = from.replication_factor;
@@ -399,7 +403,7 @@ StatusOr<CommandResult> Apply(const SetPayloadIndex& command, int64_t, Catalog* 
   } else {
     schema.erase(command.field);
   }
-  // What is as it was needs no new map.
+  // A no-op does not need a new map version.
   if (schema != found->second.payload_schema) {
     found->second.payload_schema = std::move(schema);
     ++catalog->map_version;
@@ -407,7 +411,7 @@ StatusOr<CommandResult> Apply(const SetPayloadIndex& command, int64_t, Catalog* 
   return CommandResult{found->second.id.value(), catalog->map_version};
 }
 
-// The part of a group that says who its members are.
+// Pointers to a group's membership in the catalog.
 struct GroupMembers {
   uint64_t* conf_version = nullptr;
   std::vector<ShardReplica>* replicas = nullptr;  // null: no such group
@@ -450,7 +454,7 @@ bool CanHost(GroupId group, NodeId node, const std::vector<ShardReplica>& replic
   if (!(group == kPlacementGroup ? roles.placement : roles.worker)) return false;
   const auto is_there = [&](const auto& replica) { return replica.node == node; };
   if (std::any_of(replicas.begin(), replicas.end(), is_there)) return false;
-  // What it had of the group has to be gone first: a process has one replica of a group.
+  // A node hosts at most one replica of a group, so its previous replica must be deleted first.
   const auto grave = catalog.tombstones.lower_bound({group, ReplicaId(), NodeId()});
   for (auto it = grave; it != catalog.tombstones.end() && it->group == group; ++it) {
     if (it->node == node) return false;
@@ -463,7 +467,7 @@ bool Change(const ReplicaChange& change, Catalog* catalog) {
   if (group.replicas == nullptr || *group.conf_version != change.conf_version) return false;
   if (change.add.empty() && change.remove.empty() && change.keep.empty()) return false;
   std::vector<ShardReplica> replicas = *group.replicas;
-  // False where it is so already.
+  // Returns false if the replica does not exist or is already in that state.
   const auto turn = [&](ReplicaId id, bool leaves) {
     const auto found = std::find_if(replicas.begin(), replicas.end(),
                                     [&](const auto& r) { return r.replica == id; });
@@ -535,7 +539,7 @@ StatusOr<CommandResult> Apply(const RecoverShard& command, int64_t, Catalog* cat
     return InvalidArgument(
         fmt::format("shard {} has no replica {}", command.shard.value(), command.survivor.value()));
   }
-  // A new replica: what the others of the old group still send is not for it.
+  // Use a new replica id, so that messages from the old group's other members are ignored.
   const ShardReplica heir{NewReplica(catalog), survivor->node, ReplicaState::kMember,
                           survivor->replica};
   for (const ShardReplica& replica : *group.replicas) {

@@ -15,41 +15,41 @@
 
 namespace vectron::placement {
 
-// Members of placement: as many where there are processes for it, unless an operator chose; and
-// at most.
+// The default and the maximum size of the placement group. The group grows to the default when
+// enough nodes are available, unless an operator has chosen a size.
 inline constexpr uint32_t kPlacementSizeDefault = 3;
 inline constexpr uint32_t kPlacementSizeMax = 7;
 
-// The placement driver's replicated state: what exists and where it shall be. A value;
-// it changes by ApplyCommand alone, so every replica of the placement group that has
-// applied the same log has the same one. Ids are never used twice.
+// The placement driver's replicated state: the collections and nodes that exist, and the desired
+// placement of every replica. A plain value that only ApplyCommand modifies, so placement members
+// that have applied the same log have equal catalogs. Ids are never reused.
 struct Catalog {
-  std::string cluster_id;  // empty: the cluster is not initialised yet
-  // Grows with every change that routing or workers could notice.
+  std::string cluster_id;  // empty until the cluster is initialized
+  // Incremented by every change that is visible to gateways or workers.
   uint64_t map_version = 0;
   NodeId next_node{1};
   CollectionId next_collection{1};
   ShardId next_shard = kFirstShardId;
-  ReplicaId next_replica{1};  // of all groups
+  ReplicaId next_replica{1};  // shared by all groups
   std::map<std::string, rpc::CollectionInfo> collections;
-  std::map<NodeId, rpc::NodeInfo> nodes;  // with those removed, which never come back
+  std::map<NodeId, rpc::NodeInfo> nodes;  // includes removed nodes, which never return
   rpc::PlacementGroup placement;
-  // How many members placement shall have; 0: kPlacementSizeDefault.
+  // The desired size of the placement group; 0 means kPlacementSizeDefault.
   uint32_t placement_size = 0;
   std::set<rpc::Tombstone> tombstones;
-  // The newest that each node's data directory was at. Not a part of the map.
+  // The latest generation reported by each node's data directory. Not part of the cluster map.
   std::map<NodeId, rpc::StoreGeneration> generations;
 
   bool operator==(const Catalog&) const = default;
 };
 
-// Commands, as the log has them. Everything that varies (time, choices of the
-// scheduler, who is alive) is in the command, put there by the leader that proposes it.
+// The commands in the placement log. The proposing leader puts all nondeterministic input (time,
+// scheduler choices, liveness) into the command.
 
 struct InitCluster {
   std::string cluster_id;
-  // Its first nodes, with their ids. Placement begins in as many of them as `member_count` says, as
-  // replicas 1, 2 and so on.
+  // The cluster's first nodes, with their ids. The first `member_count` of them form the placement
+  // group, as replicas 1, 2 and so on.
   std::vector<rpc::NodeInfo> founders;
   uint32_t member_count = 1;
 
@@ -57,10 +57,11 @@ struct InitCluster {
 };
 
 struct RegisterNode {
-  rpc::NodeInfo info;      // node 0: the one that its store has, or a new one
-  std::string cluster_id;  // empty: not known yet
-  // Is silent, and gives up its internal address if that is the same; for good if nothing is lost
-  // with it (else its store may come back, at another address).
+  rpc::NodeInfo info;      // node id 0: look it up by store id, or allocate one
+  std::string cluster_id;  // empty if the node does not know it yet
+  // An unreachable node that loses its internal address if `info` has the same one. If
+  // remove_silent is set, because no data depends on that node, it is also removed permanently.
+  // Otherwise it may return at another address.
   NodeId silent;
   bool remove_silent = false;
   rpc::StoreGeneration generation = {};
@@ -71,7 +72,7 @@ struct RegisterNode {
 struct SetNodeState {
   NodeId node;
   rpc::NodeState state = rpc::NodeState::kUp;
-  // The map that the decision was made by; 0: any.
+  // The map version that the decision is based on; 0 means any.
   uint64_t map_version = 0;
 
   bool operator==(const SetNodeState&) const = default;
@@ -79,8 +80,8 @@ struct SetNodeState {
 
 struct CreateCollection {
   CollectionConfig config;
-  // The workers that get a replica, one list a shard, in the order of the ranges; fewer than
-  // the replication factor where there are not so many.
+  // The workers that get a replica: one list per shard, in hash range order. A list is shorter than
+  // the replication factor if there are too few workers.
   std::vector<std::vector<NodeId>> placements;
   rpc::CollectionNotes notes = {};
 
@@ -100,18 +101,19 @@ struct SetReplicationFactor {
   bool operator==(const SetReplicationFactor&) const = default;
 };
 
-// Who shall be a member of a group from now on.
+// A change to a group's desired membership.
 struct ReplicaChange {
   GroupId group;
-  uint64_t conf_version = 0;  // that it starts from
+  uint64_t conf_version = 0;  // the version that the change is based on
   std::vector<NodeId> add;    // each gets a new replica
   std::vector<ReplicaId> remove;
-  std::vector<ReplicaId> keep = {};  // that were to leave, and are members again
+  std::vector<ReplicaId> keep = {};  // leaving replicas to reinstate as members
 
   bool operator==(const ReplicaChange&) const = default;
 };
 
-// An operator's: unlike what the scheduler wants, it is refused where it does not fit.
+// An operator's change to the placement group. Unlike the scheduler's changes, it fails if it no
+// longer applies.
 struct ChangePlacement {
   ReplicaChange change;
   uint32_t size = 0;  // Catalog::placement_size
@@ -119,7 +121,7 @@ struct ChangePlacement {
   bool operator==(const ChangePlacement&) const = default;
 };
 
-// A group's members are those that conf_version asked for.
+// Reports that a group has reached the membership of `conf_version`.
 struct Settlement {
   GroupId group;
   uint64_t conf_version = 0;
@@ -127,8 +129,8 @@ struct Settlement {
   bool operator==(const Settlement&) const = default;
 };
 
-// What the scheduler wants, and what it heard of. Each part is done if it still fits: one that
-// comes late, or twice, changes nothing.
+// A batch of the scheduler's decisions and observations. Each part is applied only if it is still
+// valid, so a late or duplicate command has no effect.
 struct UpdateReplicas {
   std::vector<Settlement> settled;
   std::vector<rpc::Tombstone> destroyed;
@@ -138,17 +140,17 @@ struct UpdateReplicas {
   bool operator==(const UpdateReplicas&) const = default;
 };
 
-// Forced recovery: the survivor becomes a new replica, which is the shard's only member. The others
-// are gone, whatever their nodes still have of them.
+// Unsafe recovery: the survivor is converted into a new replica that is the shard's only member.
+// All other replicas are removed, regardless of the data on their nodes.
 struct RecoverShard {
   ShardId shard;
-  uint64_t conf_version = 0;  // that it was decided by
+  uint64_t conf_version = 0;  // the version that the decision is based on
   ReplicaId survivor;
 
   bool operator==(const RecoverShard&) const = default;
 };
 
-// Both by collection name.
+// Both are keyed by collection name.
 using FenceScopes = std::map<std::string, FenceScope>;
 using FenceVersions = std::map<std::string, uint64_t>;
 
@@ -184,26 +186,27 @@ struct Command {
 };
 
 struct CommandResult {
-  // The node registered, the collection created or dropped, how many ReplicaChanges were made;
-  // 0: none.
+  // The id of the registered node or of the created or dropped collection, or the number of replica
+  // changes applied; 0 if none.
   uint64_t id = 0;
-  uint64_t map_version = 0;  // of the first map that shows it
+  uint64_t map_version = 0;  // the first version that reflects the command
 
   bool operator==(const CommandResult&) const = default;
 };
 
-// Carries out `command`: pure and deterministic. On an error `catalog` is as before.
-// Errors: COLLECTION_EXISTS, COLLECTION_NOT_FOUND, LIMIT_EXCEEDED, INVALID_ARGUMENT (also for a
-// node of another cluster, a store that was removed, an older copy of a node's data directory, an
-// address that another node has), STALE_EPOCH
-// (what the command was made by is no longer so: decide again), INTERNAL (no InitCluster before).
+// Applies `command` deterministically, without I/O. On error, `catalog` is unchanged. Errors:
+// - COLLECTION_EXISTS, COLLECTION_NOT_FOUND, LIMIT_EXCEEDED.
+// - INVALID_ARGUMENT, including for a node of another cluster, a removed store, a stale copy of a
+//   data directory, or an address in use by another node.
+// - STALE_EPOCH if the state that the command was based on has changed. The caller should replan.
+// - INTERNAL if InitCluster has not been applied.
 StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog);
 
-// The COLLECTION_EXISTS that a creation with `config` gets beside `existing`. A
-// shard_count or replication_factor of 0 is the same as any.
+// Builds the COLLECTION_EXISTS error for creating `config` when `existing` has the same name. When
+// comparing the settings, a shard_count or replication_factor of 0 matches any value.
 Status CollectionExists(const CollectionConfig& config, const CollectionConfig& existing);
 
-// What routing and workers need of it.
+// Extracts the part of the catalog that gateways and workers need.
 rpc::ClusterMapPtr MakeClusterMap(const Catalog& catalog);
 
 }  // namespace vectron::placement

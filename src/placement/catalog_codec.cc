@@ -84,7 +84,7 @@ StatusOr<rpc::CollectionInfo> FromProto(const pb::Collection& in) {
     shard.fence = {s.fence_by_name(), s.fence_by_alias()};
     VECTRON_ASSIGN_OR_RETURN(shard.replicas, FromProto(s.replicas()));
     if (s.first() != expected_first || s.last() < s.first()) return Malformed("shard range");
-    expected_first = s.last() + 1;  // 0 after the last one
+    expected_first = s.last() + 1;  // wraps to 0 after the last shard
     info.shards.push_back(std::move(shard));
   }
   if (info.shards.empty() || expected_first != 0) return Malformed("list of shards");
@@ -144,7 +144,7 @@ StatusOr<Catalog> FromProto(const pb::Catalog& in) {
     VECTRON_ASSIGN_OR_RETURN(catalog.placement.replicas, FromProto(in.placement().replicas()));
     catalog.placement_size = in.placement().size();
   } else if (!catalog.cluster_id.empty()) {
-    // Written when every cluster was one process.
+    // Legacy format from when every cluster was a single node.
     catalog.placement.replicas = {{ReplicaId(1), NodeId(1)}};
     catalog.nodes[NodeId(1)].node = NodeId(1);
   }

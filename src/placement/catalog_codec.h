@@ -11,8 +11,9 @@
 
 namespace vectron::placement {
 
-// The stored forms (proto/vectron/internal/placement.proto). Decoding checks what the
-// rest relies on; CORRUPTION says what is wrong.
+// Serialization of commands, results and checkpoints (proto/vectron/internal/placement.proto).
+// Decoding validates the invariants that other code relies on and returns a descriptive CORRUPTION
+// error.
 
 std::string EncodeCommand(const Command& command);
 StatusOr<Command> DecodeCommand(std::string_view bytes);
@@ -23,7 +24,7 @@ StatusOr<CommandResult> DecodeResult(std::string_view bytes);
 struct CheckpointState {
   LogIndex applied;
   Catalog catalog;
-  std::vector<consensus::SessionChange> sessions;  // of SessionTable::Dump
+  std::vector<consensus::SessionChange> sessions;  // from SessionTable::Dump
 };
 
 std::string EncodeCheckpoint(const CheckpointState& state);

@@ -62,7 +62,7 @@ CreateCollection AnyCreation(const std::string& name, Random* random) {
   return create;
 }
 
-// Any of the options that its type has.
+// A random payload index with options that are valid for its type.
 PayloadIndex AnyIndex(Random* random) {
   PayloadIndex index{.type = static_cast<PayloadType>(1 + random->Below(8))};
   if (random->Below(2) == 0) index.enable_hnsw = random->Below(2) == 0;
@@ -83,7 +83,7 @@ PayloadIndex AnyIndex(Random* random) {
   return index;
 }
 
-// A random command, many of them wrong.
+// A random command, which is often invalid.
 Command AnyCommand(const Catalog& catalog, Random* random) {
   const std::string name = "c" + std::to_string(random->Below(6));
   const auto time = static_cast<int64_t>(random->Below(1'000'000));
@@ -147,7 +147,7 @@ Command AnyCommand(const Catalog& catalog, Random* random) {
   }
 }
 
-// What holds after any command.
+// Checks the invariants that must hold after every command.
 void CheckInvariants(const Catalog& catalog) {
   std::set<ReplicaId> seen;
   const auto check = [&](const std::vector<rpc::ShardReplica>& replicas) {
@@ -163,14 +163,14 @@ void CheckInvariants(const Catalog& catalog) {
   };
   if (catalog.cluster_id.empty()) return;
   check(catalog.placement.replicas);
-  seen.clear();  // a lone founder's number may be given once more, in another group
+  seen.clear();  // a sole initial member's replica id may be reused by a shard
   for (const auto& [name, info] : catalog.collections) {
     for (const rpc::ShardInfo& shard : info.shards) check(shard.replicas);
   }
 }
 
-// Two replicas that meet the same commands, one of them through the stored forms and
-// with a restart in between, are the same at every step.
+// Applies the same commands to two catalogs, one of them through serialization and periodic
+// restarts, and checks that they stay equal.
 TEST(CatalogCodecTest, EqualLogsGiveEqualCatalogues) {
   size_t made = 0;
   for (uint64_t seed = 1; seed <= 40; ++seed) {
@@ -196,7 +196,7 @@ TEST(CatalogCodecTest, EqualLogsGiveEqualCatalogues) {
         ASSERT_EQ(direct, before);
       }
       Catalog mapped = before;
-      mapped.generations = direct.generations;  // which no map has
+      mapped.generations = direct.generations;  // generations are not part of the map
       ASSERT_EQ(direct.map_version != version, direct != mapped) << "seed " << seed;
       CheckInvariants(direct);
       if (HasFatalFailure()) FAIL() << "seed " << seed << " step " << step;
@@ -211,7 +211,7 @@ TEST(CatalogCodecTest, EqualLogsGiveEqualCatalogues) {
   EXPECT_GT(made, 100u) << "too few changes of replicas fit";
 }
 
-// Whatever bytes a disk gives back, decoding answers and never crashes.
+// Decoding arbitrary bytes must never crash.
 TEST(CatalogCodecTest, DamagedBytesAreRefusedOrDecoded) {
   Catalog catalog = ClusterOf(4);
   Must({1, CreateCollection{Config("a", 0, 2), {{NodeId(1)}, {NodeId(2), NodeId(3)}}}}, &catalog);
@@ -244,7 +244,7 @@ TEST(CatalogCodecTest, DamagedBytesAreRefusedOrDecoded) {
   }
 }
 
-// The form from before there were several processes.
+// The format from before multi-node clusters.
 TEST(CatalogCodecTest, AnOlderClusterOfOneIsRead) {
   internal::placement::Checkpoint old;
   old.mutable_catalog()->set_cluster_id("c1");

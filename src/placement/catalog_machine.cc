@@ -11,8 +11,10 @@ namespace vectron::placement {
 namespace {
 
 constexpr std::string_view kMagic = "VTRNCATL";
-// 2 has payload indexes, and names of collections that the first knew for malformed; 3 has the
-// generations of the nodes' directories, and changes of members that are taken back; 4 has fences.
+// Format history:
+// - 2 added payload indexes and allows collection names that format 1 rejected.
+// - 3 added data directory generations and the rollback of membership changes.
+// - 4 added fences.
 constexpr uint32_t kFormat = 4;
 constexpr uint32_t kFirstFormat = 1;
 constexpr std::string_view kFileName = "/catalog";
@@ -100,7 +102,7 @@ StatusOr<std::vector<consensus::ApplyResult>> CatalogMachine::Apply(
       applied_ = entries[i].index;
     }
     if (next.map_version != catalog_->map_version) map_ = changed = MakeClusterMap(next);
-    // Not all of it is a part of the map.
+    // Replaced even if the map version is unchanged, because not all of the catalog is in the map.
     catalog_ = std::make_shared<const Catalog>(std::move(next));
     not_durable = applied_.value() - durable_.load();
   }
@@ -119,7 +121,7 @@ consensus::ApplyResult CatalogMachine::ApplyEntry(const consensus::CommittedEntr
   } else {
     result = applied.status();
   }
-  std::vector<consensus::SessionChange> changes;  // the checkpoint has the whole table
+  std::vector<consensus::SessionChange> changes;  // unused: checkpoints store the whole table
   sessions_.Record(entry.session, entry.index, result, &changes);
   return result;
 }
@@ -129,7 +131,7 @@ void CatalogMachine::RequestFlush() {
   const bool queued = flush_pool_.TrySubmit([this] {
     flush_queued_ = false;
     const Status status = WriteCheckpoint();
-    // The log keeps what the checkpoint lacks; the next request tries again.
+    // The log retains everything since the last checkpoint, and the next request retries.
     if (!status.ok()) VECTRON_LOG_WARN("placement: {}", status.ToString());
   });
   if (!queued) flush_queued_ = false;

@@ -18,22 +18,23 @@ namespace vectron::placement {
 
 using CatalogPtr = std::shared_ptr<const Catalog>;
 
-// The placement group's state machine. The catalogue is small, so it lives in memory as
-// an immutable value that every change replaces; the log makes it durable. A checkpoint
-// file, replaced as a whole, lets the log be truncated.
+// The placement group's Raft state machine. The catalog is small, so it is kept in memory as an
+// immutable value that each change replaces. The log makes it durable, and an atomically replaced
+// checkpoint file allows the log to be truncated.
 //
-// Thread-safe as StateMachine asks; Current() and Map() from anywhere.
+// Follows the threading contract of StateMachine; Current() and Map() may be called from any
+// thread.
 class CatalogMachine : public consensus::StateMachine {
  public:
   struct Options {
     std::string dir;
-    // Entries applied after which a checkpoint is written unasked.
+    // A checkpoint is written automatically after this many entries.
     uint64_t checkpoint_entries = 512;
-    // Called after the map changed, on the apply thread, without locks held.
+    // Called on the apply thread after the map changes, with no locks held.
     std::function<void(const rpc::ClusterMapPtr&)> on_map;
   };
 
-  // Reads the checkpoint, if there is one. CORRUPTION, INCOMPATIBLE_FORMAT.
+  // Loads the checkpoint if there is one. Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
   static StatusOr<std::shared_ptr<CatalogMachine>> Open(Options options);
   ~CatalogMachine() override;
 
@@ -49,13 +50,13 @@ class CatalogMachine : public consensus::StateMachine {
   CatalogPtr Current() const;
   rpc::ClusterMapPtr Map() const;
 
-  // Writes the checkpoint file and waits for it.
+  // Writes the checkpoint file synchronously.
   Status WriteCheckpoint();
 
  private:
   explicit CatalogMachine(Options options);
 
-  // The result of one entry; `next` is what the batch has made of the catalogue.
+  // Applies one entry to `next`, the batch's working copy of the catalog, and returns its result.
   consensus::ApplyResult ApplyEntry(const consensus::CommittedEntry& entry, const Command& command,
                                     Catalog* next) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Replaces the whole state.
@@ -63,7 +64,7 @@ class CatalogMachine : public consensus::StateMachine {
   CheckpointState Save() const;
 
   const Options options_;
-  const std::string path_;  // of the checkpoint
+  const std::string path_;  // the checkpoint file
 
   mutable Mutex mutex_;
   LogIndex applied_ ABSL_GUARDED_BY(mutex_);
@@ -71,10 +72,10 @@ class CatalogMachine : public consensus::StateMachine {
   rpc::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
   consensus::SessionTable sessions_ ABSL_GUARDED_BY(mutex_);
 
-  Mutex file_mutex_;  // one writer of the checkpoint; before mutex_
+  Mutex file_mutex_;  // serializes checkpoint writes; acquired before mutex_
   std::atomic<uint64_t> durable_{0};
   std::atomic<bool> flush_queued_{false};
-  ThreadPool flush_pool_;  // last: its task uses the rest
+  ThreadPool flush_pool_;  // declared last because its task uses the other members
 };
 
 }  // namespace vectron::placement

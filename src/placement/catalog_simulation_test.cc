@@ -9,8 +9,8 @@
 #include "placement/catalog_machine.h"
 #include "placement/testing/catalog_fixture.h"
 
-// The catalogue in a group that has a hard time (consensus/testing/random_run.h): all replicas come
-// to the one that the log makes, and everybody is answered so.
+// Runs the catalog in a Raft group under random faults (consensus/testing/random_run.h). Every
+// replica and every response must match a model that applies the committed log.
 
 namespace vectron::placement {
 namespace {
@@ -19,7 +19,7 @@ using consensus::ApplyResult;
 using consensus::CommittedEntry;
 using vectron::testing::SimMachine;
 
-// Folders that are gone in the end.
+// Creates directories that are deleted on destruction.
 class Folders {
  public:
   std::string New() { return dir_.Join(std::to_string(++count_)); }
@@ -29,12 +29,12 @@ class Folders {
   int count_ = 0;
 };
 
-// A CatalogMachine whose disk a crash leaves as it was at the last flush.
+// A CatalogMachine that a simulated crash resets to its last flush.
 class CatalogReplica final : public SimMachine {
  public:
   CatalogReplica(Folders* folders, std::string dir) : folders_(*folders), dir_(std::move(dir)) {
     std::filesystem::create_directories(dir_);
-    // Checkpoints are written when they are asked for, and then at once.
+    // Checkpoints are written only on request, and synchronously.
     auto machine = CatalogMachine::Open(
         {.dir = dir_, .checkpoint_entries = std::numeric_limits<uint64_t>::max(), .on_map = {}});
     VECTRON_CHECK_OK(machine.status());
@@ -73,7 +73,7 @@ class CatalogSubject final : public vectron::testing::Subject {
   }
 
   std::string MakeCommand(uint64_t number, LogIndex, Random* random) override {
-    // The first ones may get lost.
+    // Repeat InitCluster, because the first attempts may be lost.
     if (number <= 3 || random->Below(100) == 0) {
       return Encode(number, InitCluster{"c1", testing::Founders(3), 3});
     }
@@ -96,7 +96,7 @@ class CatalogSubject final : public vectron::testing::Subject {
         return Encode(number,
                       SetReplicationFactor{name, 1 + static_cast<uint32_t>(random->Below(3))});
       case 6: {
-        // Of a shard that there may be.
+        // The shard may or may not exist.
         const GroupId group = GroupOf(ShardId(1 + random->Below(30)));
         const uint64_t conf_version = 1 + random->Below(3);
         return Encode(number, UpdateReplicas{.settled = {{group, conf_version}},

@@ -68,14 +68,14 @@ TEST(CatalogTest, AStoreHasOneNodeForEver) {
   EXPECT_EQ(catalog.nodes.size(), 3u);
   EXPECT_EQ(catalog.next_node, NodeId(4));
   const uint64_t version = catalog.map_version;
-  // Back as it was, whether it remembers its node or not.
+  // Re-registering unchanged is a no-op, with or without the node id.
   EXPECT_EQ(Must({9, Registration(2)}, &catalog).id, 2u);
   RegisterNode remembered = Registration(2);
   remembered.info.node = NodeId(2);
   remembered.cluster_id = "c1";
   EXPECT_EQ(Must({9, remembered}, &catalog).id, 2u);
   EXPECT_EQ(catalog.map_version, version);
-  // Back with another address.
+  // Re-register with a new address.
   EXPECT_EQ(Must({9, Registration(2, "h:1")}, &catalog).map_version, version + 1);
   EXPECT_EQ(catalog.nodes.at(NodeId(2)).addresses.internal, "h:1");
   EXPECT_EQ(Must({9, Registration(99)}, &catalog).id, 4u);
@@ -121,7 +121,7 @@ TEST(CatalogTest, AnOlderCopyOfADataDirectoryIsRefused) {
   };
   const uint64_t map_version = catalog.map_version;
   Must(with(1, 10, 0), &catalog);
-  Must(with(1, 10, 0), &catalog);  // the answer was lost
+  Must(with(1, 10, 0), &catalog);  // a retry after a lost response
   Must(with(2, 20, 10), &catalog);
   Must(with(3, 30, 20), &catalog);
   EXPECT_EQ(catalog.map_version, map_version) << "nobody needs a new map";
@@ -136,7 +136,7 @@ TEST(CatalogTest, AnOlderCopyOfADataDirectoryIsRefused) {
   EXPECT_NE(MessageFor(with(1, 10, 0), &catalog).find("older copy of the data directory of node 2"),
             std::string::npos);
 
-  // Placement was put back, and not the node.
+  // Placement was restored from a backup, but the node was not.
   Must(with(9, 90, 80), &catalog);
   EXPECT_EQ(ReasonFor(with(4, 40, 30), &catalog), Reason::kInvalidArgument);
 }
@@ -146,7 +146,7 @@ TEST(CatalogTest, AnAddressHasOneNode) {
   Must({1, Registration(2, "h:1")}, &catalog);
   EXPECT_EQ(MessageFor({1, Registration(3, "h:1")}, &catalog),
             "h:1 is the address of node 2, which is alive, and cannot be that of a new node too");
-  // The old one is silent, and nothing would be lost with it.
+  // The old node is unreachable and can be removed without losing data.
   RegisterNode heir = Registration(3, "h:1");
   heir.silent = NodeId(2);
   heir.remove_silent = true;
@@ -154,7 +154,7 @@ TEST(CatalogTest, AnAddressHasOneNode) {
   EXPECT_EQ(catalog.nodes.at(NodeId(2)).state, NodeState::kRemoved);
   EXPECT_NE(MessageFor({1, Registration(2)}, &catalog).find("was removed from this cluster"),
             std::string::npos);
-  // Here something would: it may come back, elsewhere.
+  // Here the old node's data is needed, so it may return at another address.
   RegisterNode guest = Registration(4, "h:1");
   guest.silent = NodeId(3);
   EXPECT_EQ(Must({1, guest}, &catalog).id, 4u);
@@ -219,7 +219,7 @@ TEST(CatalogTest, CreationErrors) {
   EXPECT_EQ(ReasonFor(create(two, {{NodeId(1), NodeId(1)}}), &catalog), Reason::kInvalidArgument);
   catalog.nodes.at(NodeId(2)).state = NodeState::kDraining;
   EXPECT_EQ(ReasonFor(create(two, {{NodeId(1), NodeId(2)}}), &catalog), Reason::kStaleEpoch);
-  Must(create(two, {{NodeId(1)}}), &catalog);  // the other one comes when a worker does
+  Must(create(two, {{NodeId(1)}}), &catalog);  // the second replica is added later
 }
 
 TEST(CatalogTest, IndexesOverPayloadsBelongToTheirCollection) {
@@ -234,7 +234,7 @@ TEST(CatalogTest, IndexesOverPayloadsBelongToTheirCollection) {
     return result->map_version;
   };
   EXPECT_EQ(set("city", keyword), version + 1);
-  EXPECT_EQ(set("city", keyword), version + 1);  // nothing new
+  EXPECT_EQ(set("city", keyword), version + 1);  // no-op
   EXPECT_EQ(set("city", PayloadIndex{.type = PayloadType::kText}), version + 2);
   EXPECT_EQ(set("none", std::nullopt), version + 2);
   EXPECT_EQ(catalog.collections.at("a").payload_schema.at("city").type, PayloadType::kText);
@@ -319,7 +319,7 @@ TEST(CatalogTest, AliasesChangeTogetherOrNotAtAll) {
   };
   EXPECT_EQ(Must(change({{"live", "a"}, {"all", "a"}}), &catalog).map_version, version + 1);
   EXPECT_EQ(of_a, (Aliases{"all", "live"}));
-  // What is as it was needs no new map.
+  // A no-op does not need a new map version.
   EXPECT_EQ(Must(change({{"live", "a"}, {"none", ""}}), &catalog).map_version, version + 1);
   Must(change({{"live", "b"}, {"every", "", "all"}}), &catalog);
   EXPECT_EQ(of_a, Aliases{"every"});
@@ -353,7 +353,7 @@ TEST(CatalogTest, TheMapShowsAllOfIt) {
   EXPECT_EQ(map->tombstones[0].node, NodeId(1));
 }
 
-// Members of the groups.
+// Tests of group membership changes.
 class ReplicaChangeTest : public ::testing::Test {
  protected:
   void SetUp() override {
@@ -362,7 +362,7 @@ class ReplicaChangeTest : public ::testing::Test {
 
   const rpc::ShardInfo& shard() const { return catalog_.collections.at("a").shards[0]; }
   const std::vector<ShardReplica>& replicas() const { return shard().replicas; }
-  // Returns how many changes were made.
+  // Returns the number of changes applied.
   uint64_t Change(uint64_t conf_version, std::vector<NodeId> add, std::vector<ReplicaId> remove) {
     UpdateReplicas update;
     update.changes = {{GroupOf(shard().id), conf_version, std::move(add), std::move(remove)}};
@@ -387,7 +387,7 @@ TEST_F(ReplicaChangeTest, AMoveGoesThroughItsStates) {
   EXPECT_GT(replicas()[3].replica, old.replica);
   EXPECT_TRUE(catalog_.tombstones.empty()) << "it serves until it is out";
 
-  Settle(1);  // late news
+  Settle(1);  // stale version
   EXPECT_EQ(replicas().size(), 4u);
   Settle(2);
   ASSERT_EQ(replicas().size(), 3u);
@@ -396,7 +396,7 @@ TEST_F(ReplicaChangeTest, AMoveGoesThroughItsStates) {
   const rpc::Tombstone grave{GroupOf(shard().id), old.replica, old.node};
   EXPECT_EQ(catalog_.tombstones, std::set{grave});
 
-  // Its node gets another one only when the old one is gone.
+  // The node can host a new replica only after the old one is deleted.
   EXPECT_EQ(Change(2, {old.node}, {}), 0u);
   UpdateReplicas done;
   done.destroyed = {grave};
@@ -414,7 +414,7 @@ TEST_F(ReplicaChangeTest, AMoveCanBeTakenBack) {
   EXPECT_EQ(replicas()[2], before[2]);
   Settle(3);
   EXPECT_EQ(replicas(), before);
-  // Nobody leaves any more.
+  // There is no leaving replica left to reinstate.
   back.changes[0].conf_version = 3;
   back.changes[0].remove.clear();
   EXPECT_EQ(Must({1, back}, &catalog_).id, 0u);
@@ -460,7 +460,7 @@ TEST_F(ReplicaChangeTest, ARecoveredShardIsItsSurvivorsHeir) {
   EXPECT_EQ(ReasonFor({1, recovery}, &catalog_), Reason::kStaleEpoch) << "asked twice";
   EXPECT_EQ(ReasonFor({1, RecoverShard{shard().id, 2, old[1].replica}}, &catalog_),
             Reason::kInvalidArgument);
-  // A node that never heard of it has the shard under the old name.
+  // A node that missed the recovery still has the shard under the old replica id.
   Must({1, DropCollection{"a"}}, &catalog_);
   EXPECT_TRUE(catalog_.tombstones.contains({group, old[1].replica, old[1].node}));
   EXPECT_TRUE(catalog_.tombstones.contains({group, sole.replica, old[1].node}));
@@ -491,7 +491,7 @@ TEST_F(ReplicaChangeTest, PlacementsOwnMembersChangeInTheSameWay) {
   EXPECT_EQ(catalog_.placement.replicas.size(), 2u);
   EXPECT_EQ(catalog_.placement_size, 2u);
   EXPECT_EQ(catalog_.tombstones.begin()->group, kPlacementGroup);
-  // No number is given twice in a group, not even where the first one was given by hand.
+  // Replica ids are unique within a group, including the id assigned at bootstrap.
   change = {kPlacementGroup, 3, {NodeId(4)}, {}};
   Must({1, ChangePlacement{change, 0}}, &catalog_);
   EXPECT_GT(catalog_.placement.replicas[2].replica, catalog_.placement.replicas[1].replica);

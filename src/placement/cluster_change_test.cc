@@ -4,8 +4,7 @@
 
 #include "placement/testing/placement_fixture.h"
 
-// What placement does when workers come and go, and when operators interfere: the whole way through
-// it.
+// End-to-end tests of how placement handles workers joining and leaving, and admin commands.
 
 namespace vectron::placement {
 namespace {
@@ -27,7 +26,7 @@ class ClusterChangeTest : public testing::PlacementFixture {
     ASSERT_TRUE(Register(RequestOf(1)).ok());
   }
 
-  // A process that is a worker only: the host of this test has groups of one.
+  // A node without the placement role, because the fake host supports only single-member groups.
   rpc::RegisterRequest Worker(uint64_t store, std::string address = "") {
     rpc::RegisterRequest request;
     request.store = StoreId(store);
@@ -52,8 +51,8 @@ class ClusterChangeTest : public testing::PlacementFixture {
     return status.value_or(rpc::ClusterStatus());
   }
 
-  // All of `nodes` report what the map gives them. `leader` leads every shard that it is a member
-  // of, and has reached what the map asks for.
+  // Each of `nodes` reports the replicas that the map assigns to it. `leader` leads all of its
+  // shards and reports that they have reached the desired membership.
   void Beat(const std::vector<NodeId>& nodes, NodeId leader) {
     const rpc::ClusterMapPtr map = Map();
     for (const NodeId node : nodes) {
@@ -94,7 +93,7 @@ class ClusterChangeTest : public testing::PlacementFixture {
     MutexLock lock(mutex);
     never.WaitFor(mutex, duration);
   }
-  // Where the first shard of `a` is, once nothing changes there.
+  // The nodes of the first shard of `a`; empty while its membership is changing.
   std::vector<NodeId> Members() {
     std::vector<NodeId> nodes;
     for (const rpc::ShardReplica& replica : Map()->collections.at("a").shards[0].replicas) {
@@ -133,7 +132,7 @@ TEST_F(ClusterChangeTest, AWorkerThatFallsSilentIsReplaced) {
   Nodes rest = all;
   std::erase(rest, victim);
   EXPECT_TRUE(BeatUntil(rest, [&] { return Members() == rest; }));
-  // What it had is named until it says that it is gone.
+  // The tombstone remains until the node reports that it has deleted the replica.
   ASSERT_EQ(Map()->tombstones.size(), 1u);
   EXPECT_EQ(Map()->tombstones[0].node, victim);
   EXPECT_TRUE(BeatUntil(all, [&] { return Map()->tombstones.empty(); }));
@@ -231,10 +230,10 @@ TEST_F(ClusterChangeTest, AWrongDirectoryDoesNotCostTheRightOnesData) {
   Beat({second}, second);
   ASSERT_TRUE(created.get().ok());
   ASSERT_TRUE(BeatUntil({NodeId(1)}, [&] { return !Status().nodes[1].alive; }));
-  // Somebody starts its process on an empty directory...
+  // The node is started with an empty directory by mistake...
   EXPECT_EQ(Join(44, "h:2"), NodeId(3));
   EXPECT_EQ(Map()->nodes[1].state, rpc::NodeState::kUp);
-  // ... and then on the right one, elsewhere or when the other one is silent.
+  // ... and then with the correct one, at another address.
   EXPECT_EQ(Join(2, "h:5"), second);
 }
 

@@ -8,7 +8,7 @@
 namespace vectron::placement {
 namespace {
 
-// Heartbeats, elections and full queues pass within less.
+// Shorter lags are normal; heartbeat intervals, elections and full queues cause them.
 constexpr std::chrono::seconds kLagMin{10};
 
 rpc::ClusterStatus::Replica DescribeReplica(const ClusterView::Group& group,
@@ -57,7 +57,7 @@ rpc::ClusterStatus::Group DescribeGroup(const ClusterView::Group& group) {
   return out;
 }
 
-// Of the first replica on such a disk; empty: none is.
+// Describes the first replica whose node has a disk or memory problem; empty if there is none.
 std::string DescribeDiskTrouble(const ClusterView::Group& group, const ClusterView& view) {
   for (const ClusterView::Replica& replica : group.replicas) {
     if (!view.nodes()[replica.node].has_disk_trouble) continue;
@@ -68,7 +68,7 @@ std::string DescribeDiskTrouble(const ClusterView::Group& group, const ClusterVi
   return {};
 }
 
-// Of the first replica that does not keep up; empty: all do.
+// Describes the first lagging replica; empty if there is none.
 std::string DescribeLag(const rpc::ClusterStatus::Group& group, const LagMeter& lags,
                         TimePoint now) {
   for (const rpc::ClusterStatus::Replica& replica : group.replicas) {

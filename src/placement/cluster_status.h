@@ -9,8 +9,8 @@
 
 namespace vectron::placement {
 
-// What operators see of the cluster. `plan` was made of `view` and has the reasons why something
-// waits; `view` was made of `liveness`. Pure.
+// Builds the cluster status shown to operators. `view` must be built from `liveness`, and `plan`
+// from `view`; the plan supplies the reasons why groups are blocked. Pure.
 rpc::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan,
                                    const Liveness& liveness, const LagMeter& lags, TimePoint now);
 

@@ -120,7 +120,7 @@ void ClusterView::AddShard(const rpc::CollectionInfo& collection, const rpc::Sha
     if (!replica.is_leaving()) ++node.replica_count;
     if (info.state == rpc::ReplicaState::kJoining) ++node.joining_count;
     const bool leads = replica.live && replica.report != nullptr && replica.report->is_leader;
-    // Of two that claim it, one has not heard of the other yet.
+    // If two replicas claim leadership, the one with the lower term is stale.
     if (leads && (!group.leader.has_value() || group.leader->term < replica.report->term)) {
       group.leader = Leader{group.replicas.size() - 1, replica.report->term,
                             replica.report->conf_version, replica.report->stats.applied};
@@ -133,7 +133,7 @@ size_t ClusterView::IndexOf(NodeId node) const {
   const auto found =
       std::lower_bound(nodes_.begin(), nodes_.end(), node,
                        [](const Node& entry, NodeId id) { return entry.info->node < id; });
-  // Nodes are never forgotten, and replicas are placed on those there are.
+  // Nodes are never erased from the catalog, and replicas are placed only on known nodes.
   VECTRON_CHECK(found != nodes_.end() && found->info->node == node);
   return static_cast<size_t>(found - nodes_.begin());
 }

@@ -13,44 +13,45 @@
 
 namespace vectron::placement {
 
-// What the placement leader knows of its own group from the host.
+// The state of the placement group, as reported to its leader by the Raft host.
 struct PlacementLeadership {
-  NodeId node;  // this process
+  NodeId node;  // this node
   Term term;
-  uint64_t conf_version = 0;  // that the group has reached
+  uint64_t conf_version = 0;  // the membership that the group has reached
   LogIndex applied = {};
 };
 
 struct ViewOptions {
-  // A node that was silent for this long is replaced.
+  // A node's replicas are replaced after it has been unreachable for this long.
   std::chrono::milliseconds repair_after{30'000};
-  // So is a replica that could not serve for this long: what passes by itself takes less.
+  // A replica is replaced after it has been failed for this long. Transient failures are shorter.
   std::chrono::milliseconds failed_after{5'000};
 };
 
-// What shall be (the catalogue) beside what is (heartbeats), at one moment, in the form in which
-// the scheduler, operators' orders and the cluster's status need it. Refers to the catalogue and
-// the liveness that it was made of.
+// A point-in-time join of the desired state (the catalog) and the observed state (heartbeats), used
+// by the scheduler, admin commands and the cluster status. Holds pointers into the Catalog and
+// Liveness that it was built from, which must stay alive and unchanged.
 class ClusterView {
  public:
   struct Node {
     const rpc::NodeInfo* info = nullptr;
     bool alive = false;
-    bool heard = false;             // and not only taken for it, by a leader that is new
-    bool gone = false;              // silent for so long, or removed
-    bool settled = false;           // has been heard of for a while
-    bool has_disk_trouble = false;  // it is given neither replicas nor leaders
-    // Of shards. Those that leave count where they came from no more.
+    bool heard = false;             // confirmed alive, not just presumed so by a new leader
+    bool gone = false;              // unreachable for longer than repair_after, or removed
+    bool settled = false;           // see Liveness::IsSettled
+    bool has_disk_trouble = false;  // gets no new replicas or leaders
+    // The number of shard replicas, excluding leaving ones.
     size_t replica_count = 0;
-    size_t joining_count = 0;  // of them
+    size_t joining_count = 0;  // how many of those are joining
     size_t leader_count = 0;
 
-    // Is there for such groups, alive or not.
+    // Whether the node has the role for this kind of group and is not draining or removed. It need
+    // not be alive.
     bool Serves(bool of_placement) const {
       const bool has_role = of_placement ? info->roles.placement : info->roles.worker;
       return has_role && info->state == rpc::NodeState::kUp;
     }
-    // May get new replicas of such a group.
+    // Whether the node may get new replicas of this kind of group.
     bool Takes(bool of_placement) const { return alive && Serves(of_placement); }
   };
 
@@ -58,16 +59,16 @@ class ClusterView {
     rpc::ShardReplica info;
     size_t node = 0;  // index in nodes()
     const rpc::ReplicaReport* report = nullptr;
-    const rpc::ReplicaReport* earlier_report = nullptr;  // a heartbeat before
-    bool live = false;  // its node is alive, and it serves as far as is known
-    bool lost = false;  // to be replaced: its node is gone, or it is damaged
+    const rpc::ReplicaReport* earlier_report = nullptr;  // from the preceding heartbeat
+    bool live = false;  // its node is alive and has not reported a failure
+    bool lost = false;  // must be replaced: its node is dead or it has failed
 
     bool is_member() const { return info.state == rpc::ReplicaState::kMember; }
     bool is_leaving() const { return info.state == rpc::ReplicaState::kLeaving; }
   };
 
   struct Leader {
-    size_t replica = 0;  // index in the group's
+    size_t replica = 0;  // index in Group::replicas
     Term term;
     uint64_t conf_version = 0;
     LogIndex applied = {};
@@ -75,19 +76,19 @@ class ClusterView {
 
   struct Group {
     GroupId group;
-    const rpc::CollectionInfo* collection = nullptr;  // null: placement's own
+    const rpc::CollectionInfo* collection = nullptr;  // null for the placement group
     const rpc::ShardInfo* shard = nullptr;
     uint64_t conf_version = 0;
-    uint32_t size = 0;  // that it shall have
+    uint32_t size = 0;  // desired replica count
     std::vector<Replica> replicas;
     std::optional<Leader> leader;
 
     bool is_placement() const { return collection == nullptr; }
     bool is_changing() const;
-    // The members that vote now, as far as is known, and those of them that live.
+    // The number of current voters, as far as the catalog shows, and how many of them are live.
     size_t voter_count() const;
     size_t live_voter_count() const;
-    // Whether most of those are not lost who are its members once it has changed.
+    // Whether a majority of the target membership is not lost.
     bool has_quorum_after_change() const;
   };
 
@@ -95,14 +96,14 @@ class ClusterView {
               const PlacementLeadership& leadership, const ViewOptions& options);
 
   const Catalog& catalog() const { return *catalog_; }
-  const std::vector<Node>& nodes() const { return nodes_; }     // by id
-  const std::vector<Group>& groups() const { return groups_; }  // placement's is the first
-  // Tombstones of the catalogue whose nodes are done with them.
+  const std::vector<Node>& nodes() const { return nodes_; }     // sorted by id
+  const std::vector<Group>& groups() const { return groups_; }  // the placement group is first
+  // The catalog's tombstones whose replicas their nodes have reported as deleted.
   const std::vector<rpc::Tombstone>& destroyed() const { return destroyed_; }
-  // Null if there is none.
+  // Returns null if not found.
   const Node* Find(NodeId node) const;
   const Group* Find(GroupId group) const;
-  // How many labels two nodes have in common: each is a failure that takes both.
+  // The number of labels that two nodes have in common. Each is a shared failure domain.
   size_t SharedLabels(size_t a, size_t b) const { return shared_labels_[a * nodes_.size() + b]; }
 
  private:

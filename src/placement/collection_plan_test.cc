@@ -8,7 +8,7 @@
 #include "placement/scheduler.h"
 #include "placement/testing/catalog_fixture.h"
 
-// Where the shards of new collections go.
+// Tests of shard placement for new collections.
 
 namespace vectron::placement {
 namespace {
@@ -52,7 +52,7 @@ TEST_F(CollectionPlanTest, MoreReplicasThanWorkersWaitForWorkers) {
   EXPECT_EQ((*Plan(Config("a", 1, 3)))[0].size(), 1u);
 }
 
-// Whoever upgrades one process at a time must not get collections with one replica by it.
+// Collections created during a rolling upgrade must not end up with a single replica.
 TEST_F(CollectionPlanTest, SilentWorkersGetReplicasWhereMostOfThemLive) {
   catalog_ = ClusterOf(3);
   Kill(1);
@@ -82,7 +82,7 @@ TEST_F(CollectionPlanTest, ErrorsSayWhatIsMissing) {
   EXPECT_EQ(Plan(Config("a", 1, 1)).status().message(), "the cluster has no worker yet");
 }
 
-// Nobody who asks again and again gets further: it is no matter of time.
+// The error must not be retryable, because waiting does not help.
 TEST_F(CollectionPlanTest, WhereAllWorkersAreDrainedWaitingIsOfNoUse) {
   for (auto& [node, info] : catalog_.nodes) info.state = rpc::NodeState::kDraining;
   const Status drained = Plan(Config("a", 1, 1)).status();
@@ -109,8 +109,8 @@ TEST_F(CollectionPlanTest, NewReplicasGoToTheEmptiestWorkersThatAreUp) {
   EXPECT_EQ(load[NodeId(3)], 3u);
 }
 
-// Random clusters: different workers a shard, most of them alive, and all where there are enough,
-// balanced, and spread over zones where there are enough of them.
+// In random clusters, each shard's replicas must be on distinct workers, a majority of them alive
+// (all, if there are enough), balanced, and spread over the available zones.
 TEST_F(CollectionPlanTest, PlacementsHoldTheirPromises) {
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     Random random(seed);

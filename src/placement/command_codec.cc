@@ -2,7 +2,7 @@
 #include "placement/catalog_codec.h"
 #include "placement/values_codec.h"
 
-// Commands and their results; what they change is in catalog_codec.cc.
+// Serialization of commands and their results. The catalog's is in catalog_codec.cc.
 
 namespace vectron::placement {
 namespace {

@@ -47,16 +47,16 @@ Status Driver::Start() {
   machine_options.on_map = [weak = weak_from_this()](const rpc::ClusterMapPtr& map) {
     const std::shared_ptr<Driver> self = weak.lock();
     if (self == nullptr) return;
-    // What is replayed at a start is older than what watchers have seen.
+    // Maps replayed at startup are older than those that watchers have already seen.
     if (self->ready_) self->watchers_->Publish(map);
-    // Not inside Apply: a waiting change continues with calls to the host.
+    // Deferred because a pending change may call into the host, which must not happen inside Apply.
     self->timers_.RunAfter(Duration::zero(), [self] { self->AnswerPending(); });
     self->Hurry();
   };
   std::error_code error;
   if (environment_.host->HasLog(kPlacementGroup) && !std::filesystem::exists(options_.dir, error) &&
       !error) {
-    // Made before the group, and never deleted.
+    // The directory is created before the group's log and never deleted while the log exists.
     return Corruption(
         fmt::format("{} is missing, but the raft log is of the catalogue in it", options_.dir));
   }
@@ -65,7 +65,7 @@ Status Driver::Start() {
       std::make_shared<GroupClient>(GroupClient::Environment{environment_.clock, environment_.host,
                                                              &timers_, machine_, options_.node},
                                     random.Next() | 1);
-  // A checkpoint that is missing shows when the log begins after what is there.
+  // A missing checkpoint is detected here, as a gap between the applied index and the log.
   VECTRON_RETURN_IF_ERROR(
       Annotate(environment_.host->StartGroup(
                    {kPlacementGroup, options_.self, FirstMembers(options_)}, machine_),
@@ -84,7 +84,7 @@ void Driver::Stop(bool with_checkpoint) {
   if (client_ != nullptr) client_->Stop();
   timers_.Stop();
   watchers_->Close();
-  PendingChanges dropped;  // answers as it is destroyed, without the lock
+  PendingChanges dropped;  // its destructor fails the calls, outside the lock
   {
     MutexLock lock(mutex_);
     std::swap(dropped, pending_);
@@ -103,7 +103,7 @@ void Driver::InitialiseCluster() {
   InitCluster birth{cluster_id_, options_.founders, static_cast<uint32_t>(member_count)};
   client_->Change(Timed(std::move(birth)), Now() + kInitTimeout,
                   [self = shared_from_this()](const StatusOr<CommandResult>& result) {
-                    self->initialising_ = false;  // tried again if that failed
+                    self->initialising_ = false;  // allows a retry on failure
                     if (!result.ok()) {
                       VECTRON_LOG_WARN("placement: initialising the cluster: {}",
                                        result.status().ToString());

@@ -23,12 +23,12 @@
 
 namespace vectron::placement {
 
-// Placement's implementation (see there). Callbacks hold it by shared_ptr: an answer of the host
-// that comes late finds it.
+// The implementation of Placement; see placement.h for the contract. Callbacks hold it by
+// shared_ptr, so a late response from the Raft host is safe.
 //
-//   driver.cc           life, the cluster's birth
-//   driver_duties.cc    what the leader does unasked: its own group's members, the scheduler
-//   driver_requests.cc  what others ask for
+//   driver.cc              startup, shutdown and cluster initialization
+//   driver_maintenance.cc  background tasks: placement group membership, scheduling
+//   driver_requests.cc     request handlers
 class Driver : public std::enable_shared_from_this<Driver> {
  public:
   Driver(const PlacementOptions& options, const PlacementEnvironment& environment);
@@ -64,7 +64,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
     Answer<rpc::RegisterResponse> answer;
   };
 
-  // Shown by /metrics.
+  // Exported at /metrics.
   struct Gauges {
     explicit Gauges(MetricsRegistry* registry);
 
@@ -80,19 +80,19 @@ class Driver : public std::enable_shared_from_this<Driver> {
     prometheus::Gauge& changes;
   };
 
-  // This process's time as the group's leader.
+  // State of this node's current term as the placement leader.
   struct Leadership {
     Term term;
     TimePoint since;
-    // The catalogue here has all that earlier leaders decided.
+    // Whether the local catalog includes everything that earlier leaders committed.
     bool has_caught_up = false;
-    uint64_t conf_version = 0;  // that the group has reached
-    TimePoint next_step;        // of a change of its members, at the earliest
+    uint64_t conf_version = 0;  // the membership that the group has reached
+    TimePoint next_step;        // earliest time for the next membership change
   };
 
   struct PinEntry {
     NodeId leader;
-    TimePoint leader_until;  // then any may lead
+    TimePoint leader_until;  // afterwards any replica may lead
     TimePoint until;
   };
 
@@ -105,19 +105,21 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void InitialiseCluster();
   void OnReady();
 
-  // driver_duties.cc
+  // driver_maintenance.cc
   void ScheduleDuties(Duration delay);
   void RunDuties();
-  // Whoever watches the map here hears of its changes, or is sent to another member.
+  // Fails the map watchers if this member no longer receives updates, so that they switch to
+  // another member.
   void CheckWatchers(const StatusOr<consensus::GroupStatus>& group);
-  // Notices a new leadership. OK if this process leads, else NOT_LEADER.
+  // Returns OK if this node is the leader and NOT_LEADER otherwise. Resets the leader state when a
+  // new term begins.
   Status CheckLeader();
-  // Something changed that the scheduler should see soon.
+  // Schedules a scheduler run shortly, in response to a change.
   void Hurry();
   void Lead();
   void CatchUp(Term term);
-  // Makes the members of placement's own group those that the catalogue asks for, step by step.
-  // False while it is on its way.
+  // Takes one step toward the placement group membership that the catalog specifies. Returns true
+  // once it is reached.
   bool KeepMembers(const consensus::GroupStatus& group);
   void AskForMembers(consensus::MembershipChange change);
   void RunScheduler();
@@ -132,7 +134,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
 
   // driver_requests.cc
   Status RefuseIfBusy();
-  // The workers may not have reported yet.
+  // Whether leadership is so recent that workers may not have reported yet.
   bool IsNewLeader() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void BeginCreation(const std::shared_ptr<CreateCall>& call);
   void PlanCreation(const std::shared_ptr<CreateCall>& call, const CatalogPtr& catalog);
@@ -141,26 +143,27 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void CommitFenced(decltype(Command::body) body, const Catalog& catalog, FencedChange::Mode mode,
                     Deadline deadline, Callback<CommandResult> done);
   void Decide(const std::shared_ptr<ChangeCall>& call);
-  // Nothing was done, for a reason that may pass before the deadline.
+  // Replans the command after a transient failure, or responds with `why` at the deadline.
   void DecideLater(const std::shared_ptr<ChangeCall>& call, const Status& why);
   void CarryOut(const std::shared_ptr<ChangeCall>& call, const Catalog& catalog);
   void OnCarriedOut(const std::shared_ptr<ChangeCall>& call, std::optional<Pin> pin,
                     uint64_t map_version);
-  // A new process is taken in only where others reach it: it would get replicas that stay empty.
+  // Admits a new node only if it is reachable at its advertised address. Otherwise it would be
+  // assigned replicas that can never be filled.
   void CallBack(const std::shared_ptr<RegisterCall>& call);
   void Admit(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog);
-  // `neighbour` has the address that `command` registers.
+  // Sets up `command` to take its address from `neighbour`. Fails if that node is alive.
   Status Displace(const rpc::NodeInfo& neighbour, const Catalog& catalog, RegisterNode* command);
 
   const PlacementOptions options_;
   const PlacementEnvironment environment_;
   const SchedulerOptions scheduler_options_;
   Gauges gauges_;
-  std::string cluster_id_;  // in case there is no cluster yet
+  std::string cluster_id_;  // used if this node initializes the cluster
 
   std::shared_ptr<CatalogMachine> machine_;
   std::shared_ptr<GroupClient> client_;
-  std::atomic<bool> ready_{false};  // has read the initialised catalogue once
+  std::atomic<bool> ready_{false};  // has read the initialized catalog at least once
   std::atomic<bool> initialising_{false};
   std::atomic<bool> stopped_{false};
 
@@ -168,22 +171,22 @@ class Driver : public std::enable_shared_from_this<Driver> {
   std::atomic<bool> catching_up_{false};
   std::atomic<bool> changing_members_{false};
   std::atomic<bool> aborting_{false};
-  std::atomic<bool> updating_{false};    // an UpdateReplicas is on its way
-  std::atomic<bool> look_again_{false};  // something changed meanwhile
+  std::atomic<bool> updating_{false};    // an UpdateReplicas is in flight
+  std::atomic<bool> look_again_{false};  // a run was requested during that update
 
-  Mutex leadership_mutex_;  // of CheckLeader; before mutex_
+  Mutex leadership_mutex_;  // serializes CheckLeader; acquired before mutex_
   Mutex mutex_;
   Liveness liveness_ ABSL_GUARDED_BY(mutex_);
   LagMeter lags_ ABSL_GUARDED_BY(mutex_);
   PendingChanges pending_ ABSL_GUARDED_BY(mutex_);
   std::optional<Leadership> leadership_ ABSL_GUARDED_BY(mutex_);
   std::map<ShardId, PinEntry> pins_ ABSL_GUARDED_BY(mutex_);
-  // For the next heartbeats' answers.
+  // Leadership transfers to send in the next heartbeat responses.
   std::map<NodeId, std::vector<rpc::LeaderTransfer>> transfers_ ABSL_GUARDED_BY(mutex_);
   TimePoint next_schedule_ ABSL_GUARDED_BY(mutex_);
-  TimePoint last_look_ ABSL_GUARDED_BY(mutex_);  // of CheckLeader
+  TimePoint last_look_ ABSL_GUARDED_BY(mutex_);  // when CheckLeader last ran
 
-  TimePoint last_led_;  // when the group was last seen to have a leader; of RunDuties
+  TimePoint last_led_;  // accessed only by RunDuties
 
   TimerQueue timers_;
   std::shared_ptr<MapWatchers> watchers_;

@@ -4,25 +4,25 @@
 #include "consensus/membership_plan.h"
 #include "placement/driver.h"
 
-// What placement does unasked.
+// The placement driver's background tasks.
 
 namespace vectron::placement {
 namespace {
 
-constexpr std::chrono::milliseconds kStartPeriod{10};  // until the cluster is initialised
+constexpr std::chrono::milliseconds kStartPeriod{10};  // until the cluster is initialized
 constexpr std::chrono::milliseconds kDutyPeriod{250};
-constexpr std::chrono::milliseconds kBusyPeriod{50};  // while placement's own members change
-// The scheduler sees news that come together together, and looks again now and then without any:
-// time alone changes who is alive.
+constexpr std::chrono::milliseconds kBusyPeriod{50};  // during a membership change
+// The wakeup delay batches changes that arrive together. The scheduler also runs periodically,
+// because liveness changes with time alone.
 constexpr std::chrono::milliseconds kHurryDelay{10};
 constexpr std::chrono::milliseconds kSchedulePeriod{1000};
 constexpr std::chrono::seconds kUpdateTimeout{5};
 constexpr std::chrono::seconds kPauseMin{2};
-// A step of placement's own membership waits for replicas that catch up, but no longer than this:
-// they may be dead, and others asked for by then.
+// Bounds how long a placement membership change waits for replicas to catch up. They may be dead,
+// and the catalog may specify others by then.
 constexpr std::chrono::seconds kStepTimeout{3};
-constexpr std::chrono::milliseconds kStepDelay{200};  // after one that failed
-// Without a leader for this long, more than elections take, a member has no news to expect.
+constexpr std::chrono::milliseconds kStepDelay{200};  // after a failed step
+// A member without a leader for this long, which exceeds an election, expects no map updates.
 constexpr std::chrono::seconds kLeaderlessMax{2};
 
 prometheus::Gauge& MakeGauge(MetricsRegistry* registry, const char* name, const char* help) {
@@ -97,8 +97,8 @@ void Driver::CheckWatchers(const StatusOr<consensus::GroupStatus>& group) {
                     : OkStatus());
 }
 
-// Called by several threads: one at a time, so that a look at the group which is older
-// than another's is not taken for news (the liveness of all workers would be forgotten).
+// Calls from different threads are serialized. Otherwise a stale status could be processed after a
+// newer one and look like a leadership change, which would reset all liveness state.
 Status Driver::CheckLeader() {
   MutexLock in_order(leadership_mutex_);
   const StatusOr<consensus::GroupStatus> group = environment_.host->GetStatus(kPlacementGroup);
@@ -109,7 +109,7 @@ Status Driver::CheckLeader() {
     if (!group->leader.has_value()) return NotLeader(kPlacementGroup, std::nullopt);
     return NotLeader(kPlacementGroup, group->leader->node);
   }
-  // The duties come here all the time, unless the process was stopped or the machine asleep.
+  // Maintenance calls this continuously, so a long gap means that the process was suspended.
   const Duration gap = Now() - std::exchange(last_look_, Now());
   if (gap > kPauseMin) liveness_.OnPause(gap);
   if (!leadership_.has_value() || leadership_->term != group->term) {
@@ -140,7 +140,7 @@ void Driver::Lead() {
     if (!leadership_.has_value()) return;
     if (!leadership_->has_caught_up) behind = leadership_->term;
   }
-  // Decisions by an old catalogue would undo newer ones.
+  // Decisions based on a stale catalog could undo newer ones.
   if (behind.has_value()) return CatchUp(*behind);
   RunScheduler();
 }
@@ -150,7 +150,7 @@ void Driver::CatchUp(Term term) {
   client_->Read(Now() + kUpdateTimeout, [self = shared_from_this(),
                                          term](const StatusOr<CatalogPtr>& catalog) {
     self->catching_up_ = false;
-    if (!catalog.ok()) return;  // the duties try again
+    if (!catalog.ok()) return;  // maintenance retries
     {
       MutexLock lock(self->mutex_);
       const bool still = self->leadership_.has_value() && self->leadership_->term == term;
@@ -255,7 +255,7 @@ void Driver::OnUpdated(uint64_t known_version, const StatusOr<CommandResult>& re
   if (!result.ok()) {
     VECTRON_LOG_DEBUG("placement: changing replicas: {}", result.status().ToString());
   }
-  // One that changed something may let others begin.
+  // An update that changed the map may unblock further changes.
   const bool has_news = result.ok() && result->map_version > known_version;
   if (look_again_ || has_news) Hurry();
 }
@@ -268,7 +268,7 @@ void Driver::AnswerPending() {
     // Read under the lock, so that the catalog is as new as every waiting change.
     answers = pending_.Collect(*machine_->Current(), liveness_, Now());
     if (!leadership_.has_value()) {
-      // Heartbeats go to the new leader now, and so will the caller.
+      // Heartbeats now go to the new leader, so redirect the callers there.
       const auto failed = pending_.FailFences(NotLeader(kPlacementGroup, std::nullopt));
       answers.insert(answers.end(), failed.begin(), failed.end());
     }
@@ -276,7 +276,7 @@ void Driver::AnswerPending() {
   for (const std::function<void()>& answer : answers) answer();
 }
 
-// Hitting a change between two of its steps is harmless: it starts over.
+// Aborting a live change between two of its steps is harmless: it restarts.
 void Driver::AbortAbandonedChanges() {
   AbortChanges abort;
   {

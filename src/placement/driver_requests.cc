@@ -7,19 +7,19 @@
 #include "placement/labels.h"
 #include "placement/operator_orders.h"
 
-// What gateways, workers and operators ask of placement.
+// Handlers for requests from gateways, workers and operators.
 
 namespace vectron::placement {
 namespace {
 
 constexpr std::chrono::milliseconds kRetryDelay{20};
-// A new leader hears of all that there is within this time.
+// A new leader receives a heartbeat from every live node within this time.
 constexpr std::chrono::seconds kHearingTime{3};
-// What an operator put somewhere is not moved for the sake of balance before this.
+// How long rebalancing leaves a shard alone after an operator has moved it.
 constexpr std::chrono::hours kPinTime{1};
 constexpr std::chrono::minutes kTransferTimeMax{1};
 constexpr std::chrono::minutes kFenceTimeMax{1};
-// How long a new process may take to answer at the address that it gives.
+// How long a new node may take to respond at its advertised address.
 constexpr std::chrono::seconds kCallBackTimeMax{2};
 
 Status ValidateRegistration(const rpc::RegisterRequest& request) {
@@ -33,8 +33,8 @@ Status ValidateRegistration(const rpc::RegisterRequest& request) {
   return ValidateLabels(request.labels);
 }
 
-// For a collection that names none. Draining workers count: a drain is usually temporary, and the
-// factor is permanent.
+// The default for a collection created without a factor. Draining workers count, because a drain is
+// usually temporary and the factor is permanent.
 uint32_t DefaultReplicationFactor(const Catalog& catalog) {
   const auto workers =
       std::count_if(catalog.nodes.begin(), catalog.nodes.end(), [](const auto& node) {
@@ -43,8 +43,8 @@ uint32_t DefaultReplicationFactor(const Catalog& catalog) {
   return workers >= 3 ? 3 : 1;
 }
 
-// Whether most workers have been heard of: one that was not may be what the last leader went down
-// with.
+// Whether most workers that are presumed alive have sent a heartbeat. One that has not may have
+// failed together with the previous leader.
 bool KnowsMost(const ClusterView& view) {
   size_t heard = 0;
   size_t alive = 0;
@@ -56,7 +56,7 @@ bool KnowsMost(const ClusterView& view) {
   return 2 * heard > alive || alive == 0;
 }
 
-// Who else has the address that a process registers with; null: nobody.
+// Returns the other node that has the request's internal address, or null.
 const rpc::NodeInfo* FindNeighbour(const rpc::RegisterRequest& request, const Catalog& catalog) {
   if (request.addresses.internal.empty()) return nullptr;
   for (const auto& [node, info] : catalog.nodes) {
@@ -64,7 +64,7 @@ const rpc::NodeInfo* FindNeighbour(const rpc::RegisterRequest& request, const Ca
     if (info.addresses.internal != request.addresses.internal) continue;
     const bool is_self =
         request.store == StoreId() ? info.node == request.node : info.store == request.store;
-    // One that was registered before there were stores.
+    // The node registered before store ids existed.
     const bool is_adopted = info.store == StoreId() && info.node == request.node;
     if (!is_self && !is_adopted) return &info;
   }
@@ -108,7 +108,7 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
   if (existing != catalog->collections.end()) {
     return call->answer(CollectionExists(call->settings.config, existing->second.config));
   }
-  const Status leader = CheckLeader();  // only the leader knows who is alive
+  const Status leader = CheckLeader();  // only the leader tracks liveness
   if (!leader.ok()) return call->answer(leader);
   if (catalog->collections.size() >= options_.collection_count_max) {
     return call->answer(MakeError(Reason::kLimitExceeded,
@@ -146,7 +146,7 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
 void Driver::OnCreated(const std::shared_ptr<CreateCall>& call,
                        const StatusOr<CommandResult>& result) {
   if (ReasonOf(result.status()) == Reason::kStaleEpoch && Now() < call->deadline) {
-    // A chosen worker left meanwhile.
+    // A chosen worker was drained or removed concurrently; plan again.
     return BeginCreation(call);
   }
   if (!result.ok()) return call->answer(result.status());
@@ -176,7 +176,7 @@ void Driver::DropCollection(std::string name, Deadline deadline, Callback<bool> 
                            deadline](const StatusOr<CatalogPtr>& catalog) {
     if (!catalog.ok()) return (*answer)(catalog.status());
     if (!(*catalog)->collections.contains(name)) return (*answer)(false);
-    const Status leader = self->CheckLeader();  // only the leader hears of fences
+    const Status leader = self->CheckLeader();  // only the leader sees fence reports
     if (!leader.ok()) return (*answer)(leader);
     self->CommitFenced(vectron::placement::DropCollection{name}, **catalog,
                        FencedChange::Mode::kAbort, deadline,
@@ -190,7 +190,7 @@ void Driver::DropCollection(std::string name, Deadline deadline, Callback<bool> 
 void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog,
                           FencedChange::Mode mode, Deadline deadline,
                           Callback<CommandResult> done) {
-  // Leaves time to commit, or to tell the caller that nothing was changed.
+  // Leave time to commit, or to report that nothing was changed.
   const Duration wait_max =
       mode == FencedChange::Mode::kForce ? options_.fence_timeout : kFenceTimeMax;
   const Deadline until = Now() + std::min((deadline - Now()) / 4 * 3, wait_max);
@@ -217,7 +217,7 @@ void Driver::GetMap(Deadline deadline, Callback<rpc::ClusterMapPtr> done) {
   client_->Read(deadline, [self = shared_from_this(), answer = Answer(std::move(done))](
                               const StatusOr<CatalogPtr>& catalog) mutable {
     if (!catalog.ok()) return answer(catalog.status());
-    answer(self->machine_->Map());  // as new as the catalogue, or newer
+    answer(self->machine_->Map());  // at least as new as `catalog`
   });
 }
 
@@ -252,7 +252,7 @@ void Driver::CarryOut(const std::shared_ptr<ChangeCall>& call, const Catalog& ca
     may_not_know = IsNewLeader();
   }
   if (!order.ok()) {
-    // It may be that the workers have not reported to a new leader yet.
+    // The workers may not have reported to the new leader yet.
     const bool may_change = ReasonOf(order.status()) == Reason::kUnavailable && may_not_know;
     return may_change ? DecideLater(call, order.status()) : call->answer(order.status());
   }
@@ -322,12 +322,12 @@ void Driver::CallBack(const std::shared_ptr<RegisterCall>& call) {
       call->request.addresses.internal, std::min(call->deadline, Now() + kCallBackTimeMax),
       [self = shared_from_this(), call](const StatusOr<StoreId>& store) {
         const CatalogPtr catalog = self->machine_->Current();
-        // Of an address that is taken, Admit says more.
+        // If the address is taken, Admit produces a more specific error.
         const bool is_known = FindNeighbour(call->request, *catalog) != nullptr;
         if (is_known || (store.ok() && *store == call->request.store)) {
           return self->Admit(call, *catalog);
         }
-        // Other members would say the same.
+        // Not retryable, because other placement members would get the same result.
         call->answer(Internal(fmt::format(
             "placement (node {}) does not reach this process at {}: {}. Give it an address that "
             "the others reach (--advertise)",
@@ -377,8 +377,8 @@ Status Driver::Displace(const rpc::NodeInfo& neighbour, const Catalog& catalog,
             neighbour.addresses.internal, neighbour.node.value(), timeout.count()));
   }
   command->silent = neighbour.node;
-  // Somebody may have started a process on the wrong directory: what only the right one has must be
-  // able to come back.
+  // The node may have been started with the wrong directory by mistake. Do not remove the old node
+  // if its data is still needed.
   const bool is_new = command->info.node == NodeId();
   command->remove_silent = is_new && CheckExpendable(MakeView(catalog), neighbour.node).ok();
   return OkStatus();

@@ -10,8 +10,8 @@
 namespace vectron::placement {
 
 // Commits one catalog command linearizably (docs/adr/0048): raises the fences that it needs, waits
-// until the shards enforce them, and only then proposes it. Starts over when a concurrent change
-// gets in between. Abandoning it at any step is safe; the leader releases leftover marks.
+// until the shards enforce them, and then proposes it. Restarts if a concurrent change intervenes.
+// Abandoning it at any step is safe; the leader clears leftover marks.
 //
 // One step runs at a time, and the pending callback owns the object.
 class FencedChange : public std::enable_shared_from_this<FencedChange> {
@@ -19,13 +19,13 @@ class FencedChange : public std::enable_shared_from_this<FencedChange> {
   struct Environment {
     const Clock* clock = nullptr;
     std::shared_ptr<GroupClient> client;
-    // Answers as PendingChanges::AddFences does.
+    // Has the same contract as PendingChanges::AddFences.
     std::function<void(FenceScopes, Callback<FenceVersions>)> await_fences;
   };
   // What to do when a shard does not commit its fence.
   enum class Mode { kAbort, kForce };
 
-  // `done` gets the command's result, an error of GroupClient, or FenceFailed.
+  // `done` receives the command's result, a GroupClient error, or FenceFailed.
   FencedChange(Environment environment, Command command, Mode mode, Deadline deadline,
                Callback<CommandResult> done);
 

@@ -26,7 +26,7 @@ class FencingTest : public ::testing::Test {
     testing::Must({1, std::move(body)}, &changed);
     return RequiredFences(catalog_, changed);
   }
-  // Through the log's and the checkpoint's encodings.
+  // Applies the command after a round trip through the log and checkpoint encodings.
   Status Commit(Body body, std::optional<FenceVersions> fences = {}) {
     catalog_ = DecodeCheckpoint(EncodeCheckpoint({LogIndex(1), catalog_, {}}))->catalog;
     return ApplyCommand(*DecodeCommand(EncodeCommand({1, std::move(body), std::move(fences)})),

@@ -10,7 +10,7 @@ namespace vectron::placement {
 namespace {
 
 constexpr std::chrono::milliseconds kProposalRetryDelay{10};
-// A member that may be cut off waits this long for a leader; the caller then tries the others.
+// How long a possibly partitioned member waits for a leader before the caller should try others.
 constexpr std::chrono::milliseconds kLeaderWait{1'500};
 
 Status ShuttingDown() { return MakeError(Reason::kShuttingDown, "placement is shutting down"); }
@@ -20,7 +20,8 @@ Status OutcomeUnknown(std::string_view why) {
                    fmt::format("it is unknown whether the change was made: {}", why));
 }
 
-// A few bytes bring the process up, or make room.
+// Other commands are small and are needed to start a node or to free space, so they are allowed on
+// a nearly full disk.
 RoomUse RoomUseOf(const Command& command) {
   const auto* set_index = std::get_if<SetPayloadIndex>(&command.body);
   const bool adds = std::holds_alternative<CreateCollection>(command.body) ||
@@ -42,7 +43,7 @@ struct GroupClient::ChangeCall {
         room(RoomUseOf(change)),
         deadline(until),
         answer(std::move(done)) {}
-  // Dropped between two attempts.
+  // Handles a call that is destroyed between two attempts.
   ~ChangeCall() {
     if (maybe_done && answer.pending()) answer(OutcomeUnknown("placement is shutting down"));
   }
@@ -156,7 +157,7 @@ void GroupClient::Finish(const std::shared_ptr<ChangeCall>& call, StatusOr<Comma
   const bool not_done = reason == Reason::kNotLeader || reason == Reason::kUnavailable ||
                         reason == Reason::kOverloaded || reason == Reason::kDiskFull ||
                         reason == Reason::kMemoryFull || reason == Reason::kShuttingDown;
-  // The last attempt did nothing, but an earlier one may have.
+  // The last attempt had no effect, but an earlier one may have been applied.
   if (call->maybe_done && not_done) {
     result = OutcomeUnknown(std::string(result.status().message()));
   }

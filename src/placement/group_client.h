@@ -16,10 +16,10 @@
 
 namespace vectron::placement {
 
-// Reads and changes the catalogue through its group, trying again until the deadline
-// while the group has no leader or an outcome is unknown: a change carries a write
-// session, so it happens once however often it is proposed. Thread-safe. What is under
-// way when it is dropped answers SHUTTING_DOWN.
+// Reads and modifies the catalog through its Raft group, retrying until the deadline while the
+// group has no leader or the outcome is unknown. Each change carries a write session, so it is
+// applied at most once however often it is proposed. Thread-safe. Calls that are in flight on
+// destruction fail with SHUTTING_DOWN.
 class GroupClient : public std::enable_shared_from_this<GroupClient> {
  public:
   struct Environment {
@@ -30,18 +30,18 @@ class GroupClient : public std::enable_shared_from_this<GroupClient> {
     NodeId self;
   };
 
-  // `session`: random, of this process.
+  // `session` is a random id, unique to this run of the process.
   GroupClient(const Environment& environment, uint64_t session);
 
-  // The catalogue with every change answered before the call, once the cluster is
-  // initialised. UNAVAILABLE (at the deadline).
+  // Linearizable read of the catalog; waits until the cluster is initialized. Fails with
+  // UNAVAILABLE at the deadline.
   void Read(Deadline deadline, Callback<CatalogPtr> done);
 
-  // Errors: those of ApplyCommand; NOT_LEADER with hint, OVERLOADED, DISK_FULL,
-  // UNAVAILABLE (nothing was done); OUTCOME_UNKNOWN.
+  // Proposes `command`. Fails with an error of ApplyCommand, with OUTCOME_UNKNOWN, or, if nothing
+  // was applied, with NOT_LEADER (with a hint), OVERLOADED, DISK_FULL or UNAVAILABLE.
   void Change(const Command& command, Deadline deadline, Callback<CommandResult> done);
 
-  // What waits for its next attempt answers SHUTTING_DOWN, as does all that comes.
+  // Fails calls that are waiting to retry, and all future calls, with SHUTTING_DOWN.
   void Stop() { stopped_ = true; }
 
  private:
@@ -52,7 +52,7 @@ class GroupClient : public std::enable_shared_from_this<GroupClient> {
   void TryChange(const std::shared_ptr<ChangeCall>& call);
   void OnProposed(const std::shared_ptr<ChangeCall>& call,
                   const StatusOr<consensus::Applied>& applied);
-  // True if the group may answer otherwise soon.
+  // Whether a retry on this member may succeed soon.
   bool IsTransient(const Status& status) const;
   // Whether a call that began at `start` has time for another attempt on this member.
   bool HasTimeToRetry(TimePoint start, Deadline deadline) const;
@@ -63,7 +63,7 @@ class GroupClient : public std::enable_shared_from_this<GroupClient> {
   std::atomic<bool> stopped_{false};
   Mutex mutex_;
   uint64_t next_sequence_ ABSL_GUARDED_BY(mutex_) = 1;
-  std::set<uint64_t> outstanding_ ABSL_GUARDED_BY(mutex_);  // sequences
+  std::set<uint64_t> outstanding_ ABSL_GUARDED_BY(mutex_);  // sequence numbers in flight
 };
 
 }  // namespace vectron::placement

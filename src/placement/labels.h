@@ -5,8 +5,8 @@
 
 namespace vectron::placement {
 
-// What a node's labels must be: few, short, UTF-8, each key there once and not empty.
-// INVALID_ARGUMENT, LIMIT_EXCEEDED.
+// Checks that a node's labels are within the count and size limits, are valid UTF-8, and have
+// unique, non-empty keys. Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED.
 Status ValidateLabels(const rpc::Labels& labels);
 
 }  // namespace vectron::placement

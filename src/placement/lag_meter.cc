@@ -9,7 +9,7 @@ void LagMeter::Look(const ClusterView& view, TimePoint now) {
   for (const ClusterView::Group& group : view.groups()) {
     if (group.is_placement()) continue;
     for (const ClusterView::Replica& replica : group.replicas) {
-      // One that is being filled, or silent, is told of as such.
+      // Joining and unreachable replicas are reported as such, not as lagging.
       const bool is_filled = replica.info.state != rpc::ReplicaState::kJoining;
       if (replica.report == nullptr || !replica.live || !is_filled) continue;
       const std::pair key(group.group, replica.info.replica);

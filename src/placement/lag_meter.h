@@ -10,26 +10,26 @@
 
 namespace vectron::placement {
 
-// For how long live replicas have lacked something that their shard's leader had applied. Numbers
-// of entries do not tell who lags: heartbeats are up to a second apart, in which a shard under load
-// moves on by thousands. Not thread-safe.
+// Measures replica lag in time: how long a live replica has been missing an entry that its leader
+// had applied. Entry counts would be misleading, because heartbeats are up to a second apart and a
+// loaded shard applies thousands of entries in that time. Not thread-safe.
 class LagMeter {
  public:
-  // Compares what was reported last. To be called every second or so; whoever has caught up since
-  // the last time begins anew.
+  // Compares the latest reports. Call about once per second. The measurement restarts for a replica
+  // that has reached its target.
   void Look(const ClusterView& view, TimePoint now);
 
-  // Zero if the replica keeps up, or nothing is known of it.
+  // Zero if the replica is caught up or unknown.
   Duration LagOf(GroupId group, ReplicaId replica, TimePoint now) const;
   Duration Longest(TimePoint now) const;
 
  private:
   struct Goal {
-    LogIndex applied;  // by the leader, at `since`
+    LogIndex applied;  // the leader's applied index at `since`
     TimePoint since;
   };
 
-  // Of those that had not reached it when they last reported.
+  // Contains only replicas that were behind their target in their last report.
   std::map<std::pair<GroupId, ReplicaId>, Goal> goals_;
 };
 

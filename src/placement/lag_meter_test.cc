@@ -21,7 +21,7 @@ class LagMeterTest : public ::testing::Test {
     liveness_.Reset(now_);
   }
 
-  // A second later the leader and the other one tell what they have applied.
+  // Advances one second, then both replicas report their applied index.
   void Beat(uint64_t leader, uint64_t other) {
     now_ += seconds(1);
     Report(0, leader);
@@ -31,7 +31,7 @@ class LagMeterTest : public ::testing::Test {
   ClusterView View() const {
     return ClusterView(catalog_, liveness_, now_, {NodeId(1), Term(1)}, {});
   }
-  // What operators read of the shard.
+  // The shard's message in the cluster status.
   std::string Trouble() const {
     return DescribeCluster(View(), {}, liveness_, meter_, now_).groups[1].waits_for;
   }

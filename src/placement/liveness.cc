@@ -15,7 +15,7 @@ const rpc::ReplicaReport* FindReport(const std::vector<rpc::ReplicaReport>& repo
                                      ReplicaId replica) {
   auto report = std::lower_bound(reports.begin(), reports.end(), shard,
                                  [](const auto& r, ShardId id) { return r.shard < id; });
-  // While one is destroyed and another made, both may be told of.
+  // A node may report two replicas of a shard while it destroys one and creates the other.
   for (; report != reports.end() && report->shard == shard; ++report) {
     if (report->replica == replica) return &*report;
   }
@@ -39,7 +39,7 @@ void Liveness::OnPause(Duration duration) {
 }
 
 void Liveness::OnRegister(NodeId node, TimePoint now) {
-  // The process started: what an earlier life of it reported is over.
+  // The node restarted, so its earlier reports are obsolete.
   entries_[node] = Entry{now};
 }
 
@@ -66,7 +66,7 @@ bool Liveness::OnHeartbeat(const rpc::HeartbeatRequest& request, TimePoint now) 
   }
   entry.failing = std::move(failing);
   entry.destroyed.clear();
-  // A node speaks for itself alone.
+  // A node may only confirm its own tombstones.
   for (const rpc::Tombstone& tombstone : request.destroyed) {
     if (tombstone.node == request.node) entry.destroyed.push_back(tombstone);
   }

@@ -12,57 +12,60 @@
 
 namespace vectron::placement {
 
-// What heartbeats tell the placement leader: who is alive, who leads what. Not
-// replicated: a new leader begins anew, and until `alive_timeout` has passed takes
-// nodes it has not heard of for alive. Not thread-safe; time comes in by argument.
+// The placement leader's record of heartbeats: which nodes are alive and which replicas are
+// leaders. Not replicated. A new leader starts empty and presumes that nodes are alive until
+// `alive_timeout` has passed. Not thread-safe; the caller passes in the time.
 class Liveness {
  public:
   explicit Liveness(std::chrono::nanoseconds alive_timeout) : alive_timeout_(alive_timeout) {}
 
-  // This process became leader.
+  // Discards all state. Call when this node becomes the leader.
   void Reset(TimePoint now);
 
-  // This process stood still for so long, and heard nobody: nobody is blamed for it.
+  // Call after this process was suspended for `duration`, so that the pause does not count against
+  // other nodes.
   void OnPause(Duration duration);
 
-  // A registration: a sign of life without a report.
+  // Records a registration, which shows that the node is alive but carries no replica reports.
   void OnRegister(NodeId node, TimePoint now);
-  // Whether it tells anything new but numbers.
+  // Records a heartbeat. Returns whether anything other than statistics changed.
   bool OnHeartbeat(const rpc::HeartbeatRequest& request, TimePoint now);
 
   bool IsAlive(NodeId node, TimePoint now) const { return SilentFor(node, now) <= alive_timeout_; }
-  // Since it was heard of, or since this process leads.
+  // The time since the node's last heartbeat or, if there was none, since this node became the
+  // leader.
   Duration SilentFor(NodeId node, TimePoint now) const;
-  // nullopt: not heard of.
+  // nullopt if this leader has not heard from the node.
   std::optional<TimePoint> LastHeard(NodeId node) const;
-  // It has been heard of for as long as it takes to notice that another node died: who came in the
-  // place of that one need not be taken for one more.
+  // Whether the node has been continuously alive for longer than `alive_timeout`. By then, the
+  // death of any node that it replaces has been detected, so it is not mistaken for additional
+  // capacity.
   bool IsSettled(NodeId node, TimePoint now) const;
   bool HasDiskTrouble(NodeId node) const;
-  // The last report; empty if there is none.
+  // The node's latest replica reports; empty if there are none.
   const std::vector<rpc::ReplicaReport>& Replicas(NodeId node) const;
-  // What it says of one replica; null if nothing.
+  // The latest report for one replica, or null.
   const rpc::ReplicaReport* ReportOf(ShardId shard, const rpc::ShardReplica& replica) const;
-  // The same of the heartbeat before the last.
+  // Like ReportOf, but from the preceding heartbeat.
   const rpc::ReplicaReport* EarlierReportOf(ShardId shard, const rpc::ShardReplica& replica) const;
-  // For how long it has been reported as one that cannot serve; zero if it is not.
+  // How long the replica has been reported as failed; zero if it has not failed.
   Duration FailedFor(ShardId shard, const rpc::ShardReplica& replica, TimePoint now) const;
-  // The map that the last report reflects; 0 if there is none.
+  // The map version in the node's latest heartbeat, or 0.
   uint64_t MapVersion(NodeId node) const;
-  // Those that their nodes said they are done with.
+  // The tombstones whose replicas their nodes have reported as deleted.
   std::vector<rpc::Tombstone> Destroyed() const;
 
-  // A node that is alive reported its replica as leader of the shard.
+  // Whether a live node reports its replica as the shard's leader.
   bool HasLeader(const rpc::ShardInfo& shard, TimePoint now) const;
 
  private:
   struct Entry {
     TimePoint heard;
-    TimePoint since = heard;  // without a gap
+    TimePoint since = heard;  // continuously alive since
     uint64_t map_version = 0;
-    std::vector<rpc::ReplicaReport> replicas = {};  // by shard
+    std::vector<rpc::ReplicaReport> replicas = {};  // sorted by shard
     std::vector<rpc::ReplicaReport> earlier_replicas = {};
-    std::map<std::pair<ShardId, ReplicaId>, TimePoint> failing = {};  // since when
+    std::map<std::pair<ShardId, ReplicaId>, TimePoint> failing = {};  // start of each failure
     std::vector<rpc::Tombstone> destroyed = {};
     bool has_disk_trouble = false;
   };

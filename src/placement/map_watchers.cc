@@ -88,7 +88,7 @@ void MapWatchers::SetTrouble(const Status& trouble) {
 }
 
 void MapWatchers::Close() {
-  std::map<uint64_t, Waiter> dropped;  // answers as it is destroyed, without the lock
+  std::map<uint64_t, Waiter> dropped;  // its destructor fails the calls, outside the lock
   MutexLock lock(mutex_);
   closed_ = true;
   dropped.swap(waiters_);

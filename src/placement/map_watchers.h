@@ -12,23 +12,25 @@
 
 namespace vectron::placement {
 
-// The calls of WatchMap that wait. Thread-safe; answers without locks held.
+// The pending WatchMap calls. Thread-safe; callbacks run with no locks held.
 class MapWatchers : public std::enable_shared_from_this<MapWatchers> {
  public:
   // `timers` must outlive the watchers.
   MapWatchers(TimerQueue* timers, size_t count_max) : timers_(timers), count_max_(count_max) {}
 
-  // Answers those who wait for it. Maps that are not newer than the last are ignored.
+  // Completes the watchers that have an older version. Ignores a map that is not newer than the
+  // last one.
   void Publish(const rpc::ClusterMapPtr& map);
 
-  // OVERLOADED when too many wait; at `deadline` before the first Publish UNAVAILABLE.
+  // Fails with OVERLOADED if there are too many watchers, and with UNAVAILABLE if `deadline` passes
+  // before the first Publish.
   void Watch(uint64_t known_version, Deadline deadline, Callback<rpc::ClusterMapPtr> done);
 
-  // Not OK: no news come here any more. Whoever waits, and who comes and knows the last map, gets
-  // the error, and can ask elsewhere.
+  // A non-OK status means that this member no longer receives updates. Pending watchers, and new
+  // ones that already have the latest map, fail with it so that they can try another member.
   void SetTrouble(const Status& trouble);
 
-  // Answers all that wait, and all that will, with SHUTTING_DOWN.
+  // Fails all pending and future watchers with SHUTTING_DOWN.
   void Close();
 
   size_t count() const;

@@ -20,7 +20,7 @@ bool NodeChoice::CanHost(const ClusterView::Group& group, size_t node) const {
   if (!group.is_placement() && replica_counts_[node] >= limits_.replicas_max) return false;
   const auto is_there = [&](const ClusterView::Replica& replica) { return replica.node == node; };
   if (std::any_of(group.replicas.begin(), group.replicas.end(), is_there)) return false;
-  // What it had of the group is not destroyed yet.
+  // The node's previous replica of the group must be deleted first.
   const std::set<rpc::Tombstone>& tombstones = view_->catalog().tombstones;
   auto it = tombstones.lower_bound({group.group, ReplicaId(), NodeId()});
   for (; it != tombstones.end() && it->group == group.group; ++it) {
@@ -30,7 +30,7 @@ bool NodeChoice::CanHost(const ClusterView::Group& group, size_t node) const {
 }
 
 bool NodeChoice::IsOpen(const ClusterView::Group& group, size_t node) const {
-  // Placement's state is small.
+  // The placement group's state is small, so it is exempt from the joining limit.
   const bool has_time = group.is_placement() || joining_counts_[node] < limits_.joining_max;
   const bool is_there = view_->nodes()[node].heard || !limits_.only_heard;
   return has_time && is_there && CanHost(group, node);

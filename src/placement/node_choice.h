@@ -8,32 +8,36 @@
 
 namespace vectron::placement {
 
-// Chooses nodes for new replicas, and keeps count: one choice knows of those before it. Nodes are
-// indexes in the view's nodes(). Not thread-safe.
+// Selects nodes for new replicas. Tracks replica counts, so each selection accounts for the
+// previous ones. Nodes are identified by their index in ClusterView::nodes(). Not thread-safe.
 class NodeChoice {
  public:
   struct Limits {
-    size_t replicas_max = 0;  // of a node
-    size_t joining_max = 0;   // that a node fills at one time
-    // Nodes that are only taken for alive get none now, silent ones none at all.
+    size_t replicas_max = 0;  // per node
+    size_t joining_max = 0;   // concurrently joining replicas per node
+    // If set, unreachable nodes are excluded, and nodes that are only presumed alive must wait.
     bool only_heard = true;
   };
 
   NodeChoice(const ClusterView& view, const Limits& limits);
 
-  // For a further replica of a group whose others are, or will be, on `others`: of the nodes that
-  // were heard of, if there is one, else of those that are taken for alive, else of the silent
-  // ones, that which shares the fewest labels with those, then the one with the fewest replicas,
-  // then the first. It counts from now on. nullopt: there is none now.
+  // Selects a node for a new replica of `group`, whose other replicas are or will be on `others`,
+  // and counts the replica against it. Returns nullopt if no node is available now. Prefers, in
+  // order:
+  // - nodes confirmed alive, then presumed alive, then unreachable
+  // - nodes without disk or memory problems
+  // - the fewest labels shared with `others`
+  // - the fewest replicas
+  // - the lowest index
   std::optional<size_t> Take(const ClusterView::Group& group, const std::vector<size_t>& others);
 
-  // Whether the node may have a further replica of the group: now, or at some time.
+  // Whether the node can host a new replica of the group right now, or eventually.
   bool IsOpen(const ClusterView::Group& group, size_t node) const;
   bool CanHost(const ClusterView::Group& group, size_t node) const;
   size_t CountOpen(const ClusterView::Group& group) const;
   size_t CountPossible(const ClusterView::Group& group) const;
 
-  // Summed up over `others`; the node itself is none of them.
+  // The total number of labels that `node` shares with `others`, excluding itself.
   size_t SharedLabels(size_t node, const std::vector<size_t>& others) const;
   size_t replica_count(size_t node) const { return replica_counts_[node]; }
   void OnAdded(size_t node);

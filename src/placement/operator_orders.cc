@@ -41,7 +41,7 @@ std::string NameOf(const Group& group) {
                      group.collection->config.name);
 }
 
-// That a change may begin now.
+// Checks that a membership change can start now.
 Status CheckSteady(const Group& group) {
   if (group.is_changing()) {
     return MakeError(Reason::kUnavailable,
@@ -54,7 +54,7 @@ Status CheckSteady(const Group& group) {
   return OkStatus();
 }
 
-// That `node` may get a replica of a group that has none there.
+// Checks that `node`, which has no replica of the group, can receive one.
 Status CheckTakes(const Group& group, const Node& node) {
   const NodeId id = node.info->node;
   const bool has_role = group.is_placement() ? node.info->roles.placement : node.info->roles.worker;
@@ -83,7 +83,7 @@ StatusOr<Order> Decide(const rpc::ChangeSettings& change, const ClusterView& vie
   const auto found = view.catalog().collections.find(name);
   if (found == view.catalog().collections.end()) return CollectionNotFound(name);
   const rpc::CollectionSettings present{found->second.config, found->second.notes};
-  if (present == change.to) return Order{};  // asked again
+  if (present == change.to) return Order{};  // a retry; already applied
   if (present == change.from) return Order{change, {}};
   return MakeError(
       Reason::kStaleEpoch,
@@ -115,7 +115,8 @@ StatusOr<Order> Decide(const rpc::MoveReplica& change, const ClusterView& view) 
   const Replica* source = ReplicaOn(*group, change.from);
   const Replica* target = ReplicaOn(*group, change.to);
   const bool is_gone = source == nullptr || source->is_leaving();
-  if (is_gone && target != nullptr && !target->is_leaving()) return Order{};  // asked again
+  // a retry; already applied
+  if (is_gone && target != nullptr && !target->is_leaving()) return Order{};
   if (is_gone) {
     return InvalidArgument(
         fmt::format("node {} has no replica of {}", change.from.value(), NameOf(*group)));
@@ -174,7 +175,7 @@ StatusOr<Order> Decide(const rpc::RemoveNode& change, const ClusterView& view) {
   return Order{SetNodeState{change.node, rpc::NodeState::kRemoved, view.catalog().map_version}, {}};
 }
 
-// The replica that has the most of those that are left: null if none is.
+// The live voter with the highest applied index, or null if there is none.
 const Replica* FindSurvivor(const Group& group) {
   const Replica* best = nullptr;
   for (const Replica& replica : group.replicas) {
@@ -186,13 +187,13 @@ const Replica* FindSurvivor(const Group& group) {
   return best;
 }
 
-// That those who are left are too few for ever, as far as anybody can tell.
+// Checks that the group has lost its quorum, as far as heartbeats show.
 Status CheckLost(const Group& group, const ClusterView& view) {
   std::string present;
   size_t live = 0;
   for (const Replica& replica : group.replicas) {
     const ClusterView::Node& node = view.nodes()[replica.node];
-    // Only taken for alive, by a leader of placement that is new.
+    // The node is only presumed alive by a new placement leader.
     if (node.alive && !node.heard) {
       return MakeError(Reason::kUnavailable,
                        fmt::format("it is not known yet whether node {} is alive: try again in a "

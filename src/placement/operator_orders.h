@@ -12,21 +12,21 @@
 
 namespace vectron::placement {
 
-// What an operator's order comes to.
+// The actions that carry out an admin command.
 struct Order {
-  // To be proposed; nothing if the cluster is so already.
+  // The command to propose; unset if the cluster is already in the requested state.
   std::optional<decltype(Command::body)> command;
-  // Holds once the command, if there is one, was carried out.
+  // Takes effect once the command, if any, has been applied.
   std::optional<Pin> pin;
 };
 
-// Pure. The errors name what is wrong and what would help: COLLECTION_NOT_FOUND and
-// INVALID_ARGUMENT for what cannot be, or would lose data or a majority; UNAVAILABLE for what may
-// work later.
+// Validates an admin command and plans it. Pure. Errors describe the problem and the remedy:
+// COLLECTION_NOT_FOUND or INVALID_ARGUMENT if the command is impossible or would lose data or a
+// quorum, and UNAVAILABLE if it may succeed later.
 StatusOr<Order> PlanOrder(const rpc::ClusterChange& change, const ClusterView& view);
 
-// Why the cluster cannot do without a node from one moment to the next, and for good: a group of
-// which too few others live.
+// Returns an error if immediately and permanently removing `node` would leave a group without a
+// quorum.
 Status CheckExpendable(const ClusterView& view, NodeId node);
 
 }  // namespace vectron::placement

@@ -12,8 +12,8 @@ using std::chrono::seconds;
 using testing::Config;
 using testing::PureCluster;
 
-// Four workers beside node 1, which has placement alone: nodes 2 to 5. Collection `a` has three
-// replicas of its one shard, on nodes 2, 3 and 4; `b` has one, on node 5.
+// Node 1 runs only placement, and nodes 2 to 5 are workers. Collection `a` has one shard with
+// replicas on nodes 2, 3 and 4; `b` has one replica, on node 5.
 class OperatorOrdersTest : public ::testing::Test {
  protected:
   OperatorOrdersTest() : cluster_(PureCluster::Options{}) {
@@ -109,7 +109,7 @@ TEST_F(OperatorOrdersTest, RemovalNeverLosesData) {
   cluster_.Start(NodeId(5));
   cluster_.Kill(NodeId(2));
   cluster_.Run(seconds(10));
-  Do(rpc::RemoveNode{NodeId(2)});  // two others live
+  Do(rpc::RemoveNode{NodeId(2)});  // the other two replicas are alive
   Do(rpc::RemoveNode{NodeId(2)});
   EXPECT_EQ(Refusal(rpc::UndrainNode{NodeId(2)}), "node 2 was removed for good");
   EXPECT_TRUE(cluster_.Settle());
@@ -137,7 +137,7 @@ TEST_F(OperatorOrdersTest, AShardIsRecoveredOnlyOnceItLostItsMajorityAndOnlyIfLo
   Do(rpc::RecoverShard{a_, true});
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_NE(Refusal(rpc::RecoverShard{a_, true}).find("has a leader"), std::string::npos);
-  // The old ones come back: they make room, and the shard gets its three replicas.
+  // The old nodes return and delete their stale replicas, and the shard regains three replicas.
   cluster_.Start(NodeId(2));
   cluster_.Start(NodeId(3));
   EXPECT_TRUE(cluster_.Settle());
@@ -173,7 +173,7 @@ TEST_F(OperatorOrdersTest, PlacementKeepsAMajority) {
                      [&](const auto& replica) { return replica.node == outsider; })) {
     outsider = NodeId(outsider.value() + 1);
   }
-  Do(rpc::RemovePlacementMember{outsider});  // is none
+  Do(rpc::RemovePlacementMember{outsider});  // not a member, so a no-op
   Do(rpc::AddPlacementMember{outsider});
   EXPECT_EQ(cluster_.catalog().placement_size, 4u);
   EXPECT_TRUE(cluster_.Settle());

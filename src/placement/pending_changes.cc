@@ -13,7 +13,7 @@
 namespace vectron::placement {
 namespace {
 
-// Nothing while the creation goes on.
+// Returns nullopt while the creation is in progress.
 std::optional<StatusOr<rpc::CollectionInfo>> CreationOutcome(const std::string& name,
                                                              CollectionId id, bool expired,
                                                              const Catalog& catalog,
@@ -39,7 +39,7 @@ std::optional<StatusOr<rpc::CollectionInfo>> CreationOutcome(const std::string& 
                   unled->id.value()));
 }
 
-// Nothing while a shard may still commit its fence.
+// Returns nullopt while a shard may still commit its fence.
 std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes,
                                                     Deadline leaderless_deadline, Deadline deadline,
                                                     const Catalog& catalog,
@@ -63,7 +63,7 @@ std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes,
   return fences;
 }
 
-// Nothing while the old leader leads.
+// Returns nullopt while the transfer is in progress.
 std::optional<StatusOr<uint64_t>> TransferOutcome(ShardId shard, NodeId node, bool expired,
                                                   const Catalog& catalog,
                                                   const Liveness& liveness) {

@@ -14,30 +14,29 @@
 
 namespace vectron::placement {
 
-// Creations that wait until every shard has a leader, metadata changes that wait for
-// their fences, and transfers of leadership that wait until they are made. Not
-// thread-safe: its owner calls Collect when something changed, and runs what it returns without
-// holding locks.
+// Tracks requests that wait for the cluster: collection creations (until every shard has a leader),
+// metadata changes (until their fences are enforced) and leadership transfers. Not thread-safe. The
+// owner calls Collect after each state change and runs the returned callbacks with no locks held.
 class PendingChanges {
  public:
   using Answers = std::vector<std::function<void()>>;
 
   void AddCreation(std::string name, CollectionId id, Deadline deadline,
                    Callback<rpc::CollectionInfo> done);
-  // Until every shard of the collections enforces its fence; answers with those fences.
-  // STALE_EPOCH if a collection loses its mark. FenceFailed at `deadline`, or from
-  // `leaderless_deadline` on if an outstanding shard has no leader.
+  // Waits until every shard of the collections enforces its fence, then responds with the fence
+  // versions. Fails with STALE_EPOCH if a collection loses its mark, and with FenceFailed at
+  // `deadline`, or after `leaderless_deadline` if an outstanding shard has no leader.
   void AddFences(FenceScopes scopes, Deadline leaderless_deadline, Deadline deadline,
                  Callback<FenceVersions> done);
   // Collections that are marked as changing although no change waits for them.
   FenceVersions AbandonedFences(const Catalog& catalog) const;
-  // Takes out all changes that wait for fences, to fail with `status`.
+  // Removes all fence waits and returns callbacks that fail them with `status`.
   Answers FailFences(const Status& status);
 
-  // Until `node` leads the shard. Answers with the map's version then.
+  // Waits until `node` leads the shard, then responds with the current map version.
   void AddTransfer(ShardId shard, NodeId node, Deadline deadline, Callback<uint64_t> done);
 
-  // Takes out what is complete or at its deadline.
+  // Removes the requests that have completed or expired and returns their callbacks.
   Answers Collect(const Catalog& catalog, const Liveness& liveness, TimePoint now);
 
   size_t size() const { return creations_.size() + fence_waits_.size() + transfers_.size(); }

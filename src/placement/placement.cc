@@ -12,7 +12,7 @@
 namespace vectron::placement {
 namespace {
 
-// Owns the driver, and ends it.
+// Owns the driver and stops it on destruction.
 class PlacementImpl final : public Placement {
  public:
   explicit PlacementImpl(std::shared_ptr<Driver> driver) : driver_(std::move(driver)) {}
@@ -67,7 +67,7 @@ StatusOr<std::unique_ptr<Placement>> Placement::Start(const PlacementOptions& op
 
 Status Placement::Destroy(const std::string& dir, consensus::Host* host) {
   const Status status = host->DestroyGroup(kPlacementGroup);
-  // An earlier call got as far.
+  // Not found means that an earlier call already destroyed the group.
   if (!status.ok() && ReasonOf(status) != Reason::kShardNotFound) return status;
   std::error_code error;
   std::filesystem::remove_all(dir, error);

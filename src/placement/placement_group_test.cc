@@ -13,7 +13,7 @@
 #include "placement/placement.h"
 #include "placement/testing/catalog_fixture.h"
 
-// Placement in several processes: real hosts, and a network between them.
+// Tests of a multi-member placement group, with real Raft hosts on an in-memory network.
 
 namespace vectron::placement {
 namespace {
@@ -30,7 +30,7 @@ class PlacementGroupTest : public ::testing::Test {
   struct Process {
     MetricsRegistry metrics;
     std::unique_ptr<consensus::Host> host;
-    std::unique_ptr<Placement> placement;  // null: has not the role, or not yet
+    std::unique_ptr<Placement> placement;  // null if the node is not a member
   };
 
   PlacementGroupTest()
@@ -84,7 +84,7 @@ class PlacementGroupTest : public ::testing::Test {
     options.seed = ++seed_;
     options.self = self;
     if (self == ReplicaId()) {
-      options.self = ReplicaId(node.value());  // a founder's
+      options.self = ReplicaId(node.value());  // an initial member's replica id
     } else {
       options.founders.clear();
     }
@@ -102,7 +102,7 @@ class PlacementGroupTest : public ::testing::Test {
       StartPlacement(NodeId(node));
     }
   }
-  // What kill -9 leaves: nothing of it gets out any more, and the others notice.
+  // Simulates kill -9: the node sends nothing more, and its peers detect the crash.
   void Kill(NodeId node) {
     network_.Isolate(node, true);
     Process& process = processes_.at(node);
@@ -112,7 +112,7 @@ class PlacementGroupTest : public ::testing::Test {
     network_.Crash(node);
   }
 
-  // 0: there is none.
+  // Returns 0 if there is no leader.
   NodeId Leader() {
     NodeId leader;
     Term term;
@@ -127,7 +127,7 @@ class PlacementGroupTest : public ::testing::Test {
   }
   Placement& At(NodeId node) { return *processes_.at(node).placement; }
 
-  // As a stub does it: asks whoever leads until that one has answered.
+  // Retries the call on the current leader until it responds, as a client stub does.
   template <typename T, typename Call>
   StatusOr<T> AskLeader(const Call& call) {
     StatusOr<T> answer = MakeError(Reason::kUnavailable, "no leader");
@@ -146,7 +146,7 @@ class PlacementGroupTest : public ::testing::Test {
     EXPECT_TRUE(map.ok()) << map.status();
     return map.value_or(std::make_shared<rpc::ClusterMap>());
   }
-  // The leader's, if there is one that answers at once.
+  // The leader's map, or an empty map if no leader responds promptly.
   rpc::ClusterMapPtr LeadersMap() {
     const NodeId leader = Leader();
     if (leader == NodeId()) return std::make_shared<rpc::ClusterMap>();
@@ -155,8 +155,8 @@ class PlacementGroupTest : public ::testing::Test {
     return map.value_or(std::make_shared<rpc::ClusterMap>());
   }
 
-  // Every process tells of all that the map gives it, as its worker would; the first replica that
-  // lives leads.
+  // Sends a heartbeat from every node with the replicas that the map assigns to it, as its worker
+  // would. The first live replica of each shard is its leader.
   void Beat() {
     const rpc::ClusterMapPtr map = LeadersMap();
     const NodeId leader = Leader();
@@ -199,7 +199,8 @@ class PlacementGroupTest : public ::testing::Test {
       const auto info = AskLeader<rpc::CollectionInfo>([&](Placement& placement, auto answer) {
         placement.CreateCollection({Config(name, 2)}, DeadlineIn(seconds(10)), std::move(answer));
       });
-      // The answer to a creation whose leader ended may be lost; then it exists.
+      // If the leader died, the response may be lost and the retry finds that the collection
+      // exists.
       EXPECT_TRUE(info.ok() || ReasonOf(info.status()) == Reason::kCollectionExists)
           << info.status();
       done = true;
@@ -207,7 +208,7 @@ class PlacementGroupTest : public ::testing::Test {
     EXPECT_TRUE(BeatUntil([&] { return done.load(); }));
     caller.Join();
   }
-  // The scheduler may change something between two looks.
+  // Retries, because the scheduler may change the map between two reads.
   void ExpectTheSameEverywhere() {
     EXPECT_TRUE(WaitUntil([&] {
       const rpc::ClusterMapPtr map = MapAt(Leader());
@@ -220,7 +221,7 @@ class PlacementGroupTest : public ::testing::Test {
       });
     }));
   }
-  // The members that vote, as the leader knows them.
+  // The voters according to the leader.
   std::set<NodeId> Voters() {
     std::set<NodeId> voters;
     const NodeId leader = Leader();
@@ -231,7 +232,7 @@ class PlacementGroupTest : public ::testing::Test {
     }
     return voters;
   }
-  // Registers a process and, once the map names it, starts its part of placement.
+  // Registers a new node and starts its Raft host.
   void Join(uint64_t store) {
     rpc::RegisterRequest request;
     request.store = StoreId(store);
@@ -241,7 +242,7 @@ class PlacementGroupTest : public ::testing::Test {
     ASSERT_TRUE(response.ok()) << response.status();
     StartHost(response->node);
   }
-  // What a process does when the map says that it has a replica of placement.
+  // Starts a placement member on each node to which the map assigns one.
   void FollowMap() {
     for (const rpc::ShardReplica& replica : LeadersMap()->placement.replicas) {
       const auto process = processes_.find(replica.node);
@@ -319,7 +320,7 @@ TEST_F(PlacementGroupTest, FollowersServeTheMapAndNameTheLeader) {
   });
   EXPECT_EQ(LeaderHint(registered.status()), leader);
 
-  // A watcher there hears of what the leader changes.
+  // A watcher on the follower sees the leader's changes.
   auto watched = std::make_shared<std::atomic<uint64_t>>(0);
   At(follower).WatchMap(version, DeadlineIn(seconds(20)),
                         [watched](const auto& map) { *watched = map.ok() ? (*map)->version : 1; });
@@ -327,7 +328,7 @@ TEST_F(PlacementGroupTest, FollowersServeTheMapAndNameTheLeader) {
   EXPECT_TRUE(WaitUntil([&] { return *watched > version; }));
 }
 
-// Whoever watches the map must not stay where no changes arrive.
+// Watchers must not stay on a member that receives no updates.
 TEST_F(PlacementGroupTest, WatchersAreSentAwayByAMemberThatHearsNoNews) {
   Found(3);
   Create("a");
@@ -408,7 +409,7 @@ TEST_F(PlacementGroupTest, ALeaderThatIsToGoHandsOver) {
   EXPECT_FALSE(Voters().contains(leader));
   Create("b");
 
-  // It may come back, as another replica.
+  // The node can rejoin as a new replica.
   const auto has_tombstone = [&] {
     const std::vector<rpc::Tombstone> tombstones = LeadersMap()->tombstones;
     return std::any_of(tombstones.begin(), tombstones.end(),

@@ -20,7 +20,7 @@ using testing::In;
 using testing::LeaderOf;
 using testing::RequestOf;
 
-// Holds back an answer to the question who leads, which then is old news.
+// A host that can delay a GetStatus result until it is stale.
 class SlowHost : public FakeHost {
  public:
   using FakeHost::FakeHost;
@@ -35,7 +35,7 @@ class SlowHost : public FakeHost {
     return status;
   }
 
-  // Returns once an answer that was made after the call is held back.
+  // Blocks until a GetStatus result computed after this call is being held.
   void HoldAnAnswer() {
     MutexLock lock(mutex_);
     hold_next_ = true;
@@ -122,7 +122,7 @@ TEST_F(PlacementTest, TheReplicationFactorFollowsFromTheWorkersUnlessNamed) {
 }
 
 TEST_F(PlacementTest, RegistrationErrorsAreClear) {
-  Map();  // it has caught up with its group
+  Map();  // wait until the member has caught up
   EXPECT_EQ(ReasonOf(Register(RequestOf(1, "", std::string(400, 'h'), {})).status()),
             Reason::kLimitExceeded);
   EXPECT_EQ(ReasonOf(Register(RequestOf(1, "", "", {{"a", "1"}, {"a", "2"}})).status()),
@@ -131,7 +131,7 @@ TEST_F(PlacementTest, RegistrationErrorsAreClear) {
             Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(Register(RequestOf(9, "", "", {})).status()), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(Register(RequestOf(1, "another", "", {})).status()), Reason::kInvalidArgument);
-  Reason heartbeat = Reason::kUnavailable;  // until its duties have seen that
+  Reason heartbeat = Reason::kUnavailable;  // until the driver is ready
   while (heartbeat == Reason::kUnavailable) {
     heartbeat = ReasonOf(Heartbeat({NodeId(5), 0, {}}).status());
   }
@@ -158,7 +158,7 @@ TEST_F(PlacementTest, NewProcessesAreTakenInWhereTheyCanBeReached) {
   EXPECT_NE(message("db3:6335").find("another process answers there"), std::string::npos);
   EXPECT_EQ(Map()->nodes.size(), 1u);
   EXPECT_EQ(Register(RequestOf(0, "", "db2:6335"))->node, NodeId(2));
-  // One that the cluster knows comes back in any case: it may be what the others wait for.
+  // A known node is admitted without the check, because other nodes may be waiting for it.
   EXPECT_TRUE(Register(RequestOf(1, "", "db1:6335")).ok());
 }
 
@@ -203,8 +203,8 @@ TEST_F(PlacementTest, ANewLeaderAbortsAnInterruptedChange) {
   EXPECT_GT(Map()->collections.at("a").fence_version(), 0u);
 }
 
-// Many creations and drops of few names at once: each name is created once between two
-// drops, and the map ends as the answers say.
+// Runs concurrent creations and drops of a few names. Each name must be created at most once
+// between drops, and the final map must agree with the responses.
 TEST_F(PlacementTest, RacesOfCreationAndDrop) {
   options_.fence_timeout = milliseconds(1);
   Crash();
@@ -219,7 +219,7 @@ TEST_F(PlacementTest, RacesOfCreationAndDrop) {
         const std::string name = "c" + std::to_string(n);
         if ((t + i) % 2 == 0) {
           const auto info = Create(Config(name, 1), milliseconds(1));
-          // Nobody leads in this test: created is "not ready", or dropped meanwhile.
+          // Shards never get a leader here, so a created collection is "not ready" or dropped.
           const Reason reason = ReasonOf(info.status());
           EXPECT_TRUE(reason == Reason::kOutcomeUnknown || reason == Reason::kCollectionExists ||
                       reason == Reason::kCollectionNotFound || reason == Reason::kDeadlineExceeded)
@@ -263,7 +263,7 @@ TEST_F(PlacementTest, AllMetadataSurvivesRestarts) {
     EXPECT_EQ(after->cluster_id, before->cluster_id);
     EXPECT_EQ(after->nodes, before->nodes);
     EXPECT_EQ(after->collections, before->collections);
-    // And goes on from there.
+    // The restarted member accepts new commands.
     EXPECT_EQ(Register(RequestOf(1, before->cluster_id, "h:1", {{"zone", "a"}}))->node, NodeId(1));
   }
   EXPECT_EQ(Register(RequestOf(0))->node, NodeId(2));
@@ -325,7 +325,7 @@ TEST_F(PlacementTest, WatchersSeeEveryChangeAndAreBounded) {
         [&](auto done) { placement_->WatchMap(known, In(timeout), std::move(done)); });
   };
   EXPECT_EQ((*watch(0, seconds(10)))->version, version);
-  // At the deadline: the map there is.
+  // At the deadline, the watcher gets the current map.
   EXPECT_EQ((*watch(version, milliseconds(30)))->version, version);
   auto waiting = std::async(std::launch::async, [&] { return watch(version, seconds(10)); });
   EXPECT_EQ(waiting.wait_for(milliseconds(30)), std::future_status::timeout);
@@ -372,21 +372,21 @@ TEST_F(PlacementTest, StatusShowsWorkersAndTheirReports) {
   EXPECT_EQ(status->nodes[0].info.addresses.internal, "h:1");
 }
 
-// The duties look at the group as heartbeats do. What they saw before it had a leader
-// says nothing about the leadership in which a heartbeat came.
+// Maintenance and heartbeats both check leadership. A stale result from before the election must
+// not reset the liveness recorded in the new term.
 TEST_F(PlacementTest, AHeartbeatIsNotForgottenOverOldNewsOfTheLeadership) {
   ASSERT_TRUE(Register(RequestOf(1, "", "h:1", {})).ok());
   Created(Config("a", 3));
   host_->SetLeading(kPlacementGroup, false);
-  slow_host().HoldAnAnswer();  // the duties': it says that nobody leads
+  slow_host().HoldAnAnswer();  // maintenance now holds a status without a leader
   host_->SetLeading(kPlacementGroup, true);
   std::future<void> heartbeat =
       std::async(std::launch::async, [&] { HeartbeatAsLeader(NodeId(1)); });
-  // If it need not wait for the duties, it is done by then.
+  // If the heartbeat is not blocked behind maintenance, it finishes within this time.
   heartbeat.wait_for(milliseconds(100));
   slow_host().LetGo();
   heartbeat.get();
-  // What the duties do next, and more of their rounds.
+  // Check across the rest of that maintenance round and the following ones.
   for (int round = 0; round < 5; ++round) {
     const auto status = SyncCall<rpc::ClusterStatus>(
         [&](auto done) { placement_->GetStatus(In(seconds(5)), std::move(done)); });
@@ -451,7 +451,7 @@ TEST_F(PlacementTest, CheckpointsOfOlderFormatsAreRead) {
   EXPECT_EQ(ReasonOf(newer.status()), Reason::kIncompatibleFormat);
 }
 
-// --- the state machine by itself ---
+// Tests of CatalogMachine alone.
 
 consensus::CommittedEntry Entry(uint64_t index, const std::string& command, uint64_t sequence) {
   return {LogIndex(index), Term(1), {77, sequence, 0}, command};

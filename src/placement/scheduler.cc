@@ -15,7 +15,7 @@ namespace {
 using Group = ClusterView::Group;
 using Replica = ClusterView::Replica;
 
-// Whether taking one from the first and giving it to the second is worth it.
+// Whether the counts differ enough to justify moving one item from `more` to `less`.
 bool IsUneven(size_t more, size_t less) { return more >= less + 2 + less / 10; }
 
 // Whether the leader's disk is full or hung while a quorum of the group has healthy disks.
@@ -62,7 +62,8 @@ class Planner {
   }
 
  private:
-  // Settles a change, or mends it. One that waits for a node that is lost holds nobody up.
+  // Completes or repairs a change in progress. A change that waits for a lost node does not count
+  // toward the concurrency limits.
   void Continue(const Group& group) {
     busy_.insert(group.group);
     if (group.leader.has_value() && group.leader->conf_version >= group.conf_version) {
@@ -76,9 +77,9 @@ class Planner {
     }
   }
 
-  // A replica that is lost before it was a member: another one in its place, or, if there can be
-  // none, whoever was to leave for its sake stays. So does one in the place of a lost member
-  // without which the change would leave no majority.
+  // Replaces a joining replica that was lost or, if no node is available, reinstates the replica
+  // that it was meant to replace. Also reinstates a leaving replica in place of a lost member if
+  // the new membership would otherwise have no quorum.
   bool Amend(const Group& group) {
     Change change(group);
     bool is_needed = false;
@@ -92,7 +93,7 @@ class Planner {
       }
       if (replica.info.state != rpc::ReplicaState::kJoining || !replica.lost) continue;
       const bool replaced = AddInsteadOf(replica, group, &change);
-      if (!replaced && choice_.CountPossible(group) > 0) continue;  // soon
+      if (!replaced && choice_.CountPossible(group) > 0) continue;  // a node will be available soon
       if (replaced || (!is_needed && change.stays.size() > 1) || KeepOne(group, &change)) {
         Remove(replica, &change);
       } else {
@@ -107,7 +108,7 @@ class Planner {
     for (const Group& group : view_.groups()) {
       if (changing_count_ >= changes_max) return;
       if (busy_.contains(group.group)) continue;
-      // Before its first leader a group may not even have begun: its first members must stay.
+      // A group without a leader may not have started yet, so its initial members must not change.
       if (!group.leader.has_value() || group.leader->conf_version < group.conf_version) continue;
       (this->*step)(group);
     }
@@ -124,8 +125,8 @@ class Planner {
       const ClusterView::Node& node = view_.nodes()[replica.node];
       const bool is_for_good = !node.gone || node.info->state == rpc::NodeState::kRemoved;
       const bool replaced = AddInsteadOf(replica, group, &change);
-      if (!replaced && choice_.CountPossible(group) > 0) continue;  // soon
-      // Without it the others are no worse off, and its node may get a new one.
+      if (!replaced && choice_.CountPossible(group) > 0) continue;  // a node will be available soon
+      // Removing a permanently lost replica costs nothing, and lets its node host a new one.
       if (replaced || (is_for_good && change.stays.size() > 1)) {
         Remove(replica, &change);
       } else {
@@ -177,7 +178,7 @@ class Planner {
     Submit(std::move(change));
   }
 
-  // Moves a replica off a node that is drained, or has not its role any more.
+  // Moves a replica off a node that is draining or no longer has the required role.
   void Empty(const Group& group) {
     for (const Replica& replica : group.replicas) {
       const ClusterView::Node& node = view_.nodes()[replica.node];
@@ -188,13 +189,13 @@ class Planner {
         Submit(std::move(change));
         return;
       }
-      if (choice_.CountPossible(group) > 0) return;  // soon
+      if (choice_.CountPossible(group) > 0) return;  // a node will be available soon
       Wait(group, fmt::format("stays on node {} until another node can have its replica",
                               node.info->node.value()));
     }
   }
 
-  // Moves a replica that shares labels with the others to where it shares fewer.
+  // Moves a replica that shares labels with the others to a node that shares fewer.
   void Spread(const Group& group) {
     if (pinned_.contains(group.group) || !IsWhole(group)) return;
     for (const Replica& replica : group.replicas) {
@@ -248,7 +249,7 @@ class Planner {
     }
   }
 
-  // A change in the making: `stays` are the nodes of those who are members after it.
+  // A change under construction. `stays` lists the nodes that are members after it.
   struct Change {
     explicit Change(const Group& group) : body{group.group, group.conf_version, {}, {}} {
       for (const Replica& replica : group.replicas) {
@@ -259,8 +260,9 @@ class Planner {
     std::vector<size_t> stays;
   };
 
-  // For moves that can wait. A process that has just come may be there in the place of one that has
-  // just died, and whose shards still look whole: they would have two strangers to rely on.
+  // Whether `node` may be the target of a non-urgent move. A node that has just joined may be
+  // replacing one whose death is not detected yet. Moving another replica of that node's shards
+  // would leave them with two members that lack the data.
   bool MayGain(const Group& group, size_t node) const {
     return view_.nodes()[node].settled && choice_.IsOpen(group, node);
   }
@@ -269,7 +271,7 @@ class Planner {
     return group.live_voter_count() == group.replicas.size();
   }
 
-  // Labels that `node` would share with the others if `replica` were there.
+  // The number of labels that `node` would share with the other replicas if it hosted `replica`.
   size_t Shared(size_t node, const Group& group, const Replica& replica) const {
     size_t count = 0;
     for (const Replica& other : group.replicas) {
@@ -284,8 +286,9 @@ class Planner {
     return Add(choice_.Take(group, others), change);
   }
 
-  // Of those that were to leave and live, the one that has the most. Only where the group's leader
-  // says that it has not let them go yet; placement's, which may be one of them, is who asks.
+  // Reinstates the live leaving replica with the highest applied index. Requires a leader, whose
+  // report shows that the replica has not been removed yet. The placement group is exempt, because
+  // its leader runs this code and may itself be leaving.
   bool KeepOne(const Group& group, Change* change) {
     if (!group.leader.has_value() && !group.is_placement()) return false;
     const Replica* best = nullptr;
@@ -347,8 +350,8 @@ class Planner {
   Plan plan_;
 };
 
-// Hands leaders over: to where an operator wants them, off drained nodes and bad disks, and from
-// those that lead many shards to those that lead few.
+// Plans leadership transfers: to the nodes that operators requested, away from draining nodes and
+// unhealthy disks, and from nodes that lead many shards to nodes that lead few.
 class LeaderPlanner {
  public:
   LeaderPlanner(const ClusterView& view, const SchedulerOptions& options)
@@ -375,10 +378,9 @@ class LeaderPlanner {
   }
 
  private:
-  // Would lead without first having to catch up for long: it has what the leader had a heartbeat
-  // ago. Their last reports are not of the same moment, and a number of entries says little of
-  // time.
-  // What an operator waits for is worth a pause.
+  // Whether the replica could lead without a long catch-up, that is, whether it has applied what
+  // the leader had applied one heartbeat ago. The latest reports are not comparable, because they
+  // were taken at different times. Urgent transfers tolerate some lag.
   static bool CanLead(const Group& group, const Replica& replica, bool is_urgent) {
     constexpr uint64_t kUrgentLagMax = 1000;
     if (!replica.live || replica.report == nullptr) return false;
@@ -429,14 +431,14 @@ class LeaderPlanner {
   std::vector<std::pair<NodeId, rpc::LeaderTransfer>> transfers_;
 };
 
-// How many replicas each shard of a new collection has, of `live` workers and `present` ones, with
-// those that are silent: most of them are on live ones.
+// The replica count for each shard of a new collection, given `live` workers and `present` workers
+// including unreachable ones. A majority of the replicas must be on live workers.
 size_t FirstSize(size_t wanted, size_t live, size_t present) {
   if (live >= wanted) return wanted;
   return std::min(ReachableSize(wanted, present), 2 * live - 1);
 }
 
-// Why no worker takes a new collection.
+// The error for when no worker can host a new collection.
 Status NoWorkers(const ClusterView& view) {
   const auto has = [&](rpc::NodeState state) {
     return std::any_of(view.nodes().begin(), view.nodes().end(), [state](const auto& node) {
@@ -446,7 +448,7 @@ Status NoWorkers(const ClusterView& view) {
   if (has(rpc::NodeState::kUp)) {
     return MakeError(Reason::kUnavailable, "none of the cluster's workers is alive");
   }
-  // Waiting does not help: whoever asks for it is told at once.
+  // Retrying does not help, so return a non-retryable error.
   if (has(rpc::NodeState::kDraining)) {
     return InvalidArgument(
         "all workers of the cluster are being drained, and take nothing new: let one have replicas "
@@ -473,7 +475,7 @@ Plan MakePlan(const ClusterView& view, const SchedulerOptions& options,
 StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig& config,
                                                           const ClusterView& view,
                                                           const SchedulerOptions& options) {
-  // No limit but that of the sum: they are made at once, and empty.
+  // New replicas are empty, so the joining limit does not apply. The total is checked below.
   NodeChoice choice(view, {.replicas_max = SIZE_MAX, .joining_max = SIZE_MAX, .only_heard = false});
   ClusterView::Group shard;
   const rpc::CollectionInfo collection{.config = config};
@@ -492,7 +494,7 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig
   for (size_t i = 0; i < shard_count; ++i) {
     std::vector<size_t> chosen;
     while (chosen.size() < size) chosen.push_back(*choice.Take(shard, chosen));
-    // The first of a group's first members leads it first.
+    // The first replica of a new group becomes its first leader.
     const auto cost = [&](size_t node) {
       return std::pair(!view.nodes()[node].alive, leader_counts[node]);
     };

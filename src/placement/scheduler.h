@@ -15,23 +15,23 @@ namespace vectron::placement {
 
 struct SchedulerOptions {
   size_t replicas_per_worker_max = 4096;
-  // Groups whose members change at one time: to mend what lacks replicas; for anything else.
+  // Limits on concurrent membership changes: for repairs, resizing and drains, and for rebalancing.
   size_t repairs_max = 16;
   size_t moves_max = 4;
-  // New replicas that a node fills at one time: each is a copy of a shard.
+  // The limit on concurrently joining replicas per node. Each one copies a shard.
   size_t joining_per_node_max = 4;
-  size_t transfers_max = 4;  // of leadership, at one time
+  size_t transfers_max = 4;  // concurrent leadership transfers
 };
 
-// What an operator chose: balance leaves the shard alone.
+// Exempts a shard that an operator has placed from rebalancing.
 struct Pin {
   ShardId shard;
-  NodeId leader;  // that it shall have; 0: any
+  NodeId leader;  // desired leader; 0 means any
 
   bool operator==(const Pin&) const = default;
 };
 
-// Why something that shall be is not.
+// Why a group cannot reach its desired state.
 struct Waiting {
   GroupId group;
   std::string why;
@@ -39,38 +39,45 @@ struct Waiting {
 
 struct Plan {
   UpdateReplicas update;
-  // To be told to the shard's present leader, until it has happened.
+  // Sent to each shard's current leader, repeatedly until the transfer completes.
   std::vector<std::pair<NodeId, rpc::LeaderTransfer>> transfers;
   std::vector<Waiting> waiting;
-  std::optional<ReplicaId> placement_leader;  // that should take over placement's own group
+  std::optional<ReplicaId> placement_leader;  // transferee for the placement group
 };
 
-// What brings the cluster nearer to what it shall be, a few steps at a time: pure. In this order:
-// replicas that are lost are replaced, collections get the replicas that they lack, drained nodes
-// are emptied, replicas that share labels move apart, nodes get their share of replicas, and of
-// leaders.
+// Plans a bounded number of steps toward the desired state. Pure. In priority order, it:
+// 1. replaces lost replicas,
+// 2. resizes groups to their replication factor,
+// 3. moves replicas off draining nodes,
+// 4. spreads replicas that share labels,
+// 5. balances replica counts, and then leader counts.
 //
-// Rules that hold at any time: a group is changed only when its leader has reached the last change
-// (but a replica that is lost while it joins is replaced at once); a replica that lives is removed
-// only for another one or because there are too many; balance is left alone until it is off by so
-// much that a move is an improvement.
+// Invariants:
+// - A group is changed only after its leader has completed the previous change, except that a
+//   joining replica that is lost is replaced immediately.
+// - A live replica is removed only if it is being replaced or the group has too many.
+// - Rebalancing starts only when the imbalance is large enough that a move improves it.
 Plan MakePlan(const ClusterView& view, const SchedulerOptions& options,
               const std::vector<Pin>& pins = {});
 
-// Chooses the workers of a new collection's shards: `replication_factor` different ones that are
-// alive, or as many as there are (an odd number then: two are no safer than one, and fail twice as
-// often), sharing as few labels as can be, and among those the ones with the fewest replicas; ties
-// by node id. Where too few are alive, silent ones get replicas too, which they fill when they come
-// back, as long as most of each shard's are on live ones: what is written meanwhile is on more than
-// one disk. `config` without zeros but for shard_count: as many as there are live workers. Pure.
+// Chooses the workers for each shard of a new collection. Pure. Each shard gets
+// `replication_factor` distinct live workers, preferring the fewest shared labels, then the fewest
+// replicas, then the lowest node id. With too few workers it gets an odd number of replicas,
+// because two are no safer than one and fail twice as often.
 //
-// Errors: UNAVAILABLE when no worker is alive, INVALID_ARGUMENT when all are drained,
-// TOO_MANY_SHARDS when the workers cannot take so many replicas.
+// If too few workers are alive, unreachable ones are also assigned replicas, as long as a majority
+// of each shard's replicas is on live workers. Writes then still reach more than one disk, and the
+// unreachable workers catch up when they return.
+//
+// Defaults in `config` must be resolved, except that a shard_count of 0 means one shard per live
+// worker. Errors: UNAVAILABLE if no worker is alive, INVALID_ARGUMENT if all are draining,
+// TOO_MANY_SHARDS if the workers' replica limit would be exceeded.
 StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig& config,
                                                           const ClusterView& view,
                                                           const SchedulerOptions& options);
 
-// How many replicas a group has that shall have `wanted` and can have `possible`.
+// The size of a group that should have `wanted` replicas when `possible` nodes can host one. If
+// that is too few, the size is rounded down to an odd number.
 size_t ReachableSize(size_t wanted, size_t possible);
 
 }  // namespace vectron::placement

@@ -7,9 +7,9 @@
 #include "placement/testing/catalog_fixture.h"
 #include "placement/testing/pure_cluster.h"
 
-// The scheduler over long random histories: processes end, come back, lose their disks, join and
-// leave, operators interfere, messages are lost, doubled and late. It may take its time, but must
-// do no harm meanwhile, and end where it should.
+// Runs the scheduler over long random histories in which nodes crash, restart, lose their disks,
+// join and leave, operators issue commands, and messages are lost, duplicated and delayed. The
+// scheduler must never violate safety and must eventually converge.
 
 namespace vectron::placement {
 namespace {
@@ -22,7 +22,7 @@ class History {
  public:
   explicit History(uint64_t seed) : random_(seed), cluster_(OptionsOf(seed)) {
     RegisterNode first = testing::Registration(1);
-    first.info.roles.worker = false;  // it leads placement, and does not fail
+    first.info.roles.worker = false;  // the placement leader, which never fails
     cluster_.Apply(first);
     zone_count_ = random_.Below(4);
     for (uint64_t i = 3 + random_.Below(4); i > 0; --i) Join();
@@ -46,7 +46,7 @@ class History {
     EXPECT_TRUE(cluster_.catalog().tombstones.empty());
     CheckSizes();
     CheckBalance();
-    // And stays there.
+    // The converged state must be stable.
     const size_t copies = cluster_.copy_count();
     const size_t transfers = cluster_.transfer_count();
     cluster_.Run(std::chrono::minutes(5));
@@ -70,7 +70,7 @@ class History {
 
   NodeId Any() { return workers_[random_.Below(workers_.size())]; }
 
-  // A node that is being given a replica: whoever fails now fails in the middle of a change.
+  // A node with a joining replica. Killing it causes a failure in the middle of a change.
   std::optional<NodeId> AnyThatFills() const {
     for (const auto& [name, collection] : cluster_.catalog().collections) {
       for (const rpc::ShardInfo& shard : collection.shards) {
@@ -87,7 +87,7 @@ class History {
     switch (random_.Below(9)) {
       case 0:
       case 1:
-        // One at a time, so that every shard keeps a majority.
+        // Kill one node at a time, so that every shard keeps a quorum.
         if (down_.empty()) Kill(AnyThatFills().value_or(node));
         break;
       case 2:
@@ -99,7 +99,7 @@ class History {
         if (workers_.size() < 9) Join();
         break;
       case 5:
-        // No harm is done by what is refused.
+        // A rejected command has no effect.
         cluster_.Order(rpc::DrainNode{node}).IgnoreError();
         break;
       case 6:
@@ -120,7 +120,7 @@ class History {
     down_.insert(node);
   }
 
-  // Only what the others can do without.
+  // Wipes the node only if that cannot lose data.
   void Wipe(NodeId node) {
     if (!down_.empty() || !CheckWhole()) return;
     cluster_.Kill(node);
@@ -130,7 +130,7 @@ class History {
     std::replace(workers_.begin(), workers_.end(), node, *heir);
   }
 
-  // Every shard has three replicas, all members and alive.
+  // Whether every shard has at least three replicas, all of them live members.
   bool CheckWhole() const {
     const ClusterView view = cluster_.View();
     return std::all_of(view.groups().begin(), view.groups().end(), [](const auto& group) {
@@ -156,7 +156,7 @@ class History {
   }
 
   void CheckBalance() const {
-    if (zone_count_ > 0) return;  // labels come first
+    if (zone_count_ > 0) return;  // label spreading takes priority
     const ClusterView view = cluster_.View();
     size_t most = 0;
     size_t least = SIZE_MAX;

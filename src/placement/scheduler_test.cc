@@ -19,7 +19,7 @@ using std::chrono::seconds;
 using testing::Config;
 using testing::PureCluster;
 
-// Nodes 2 and up are workers, and node 1 has placement alone.
+// Node 1 runs only placement; the other nodes are workers.
 class SchedulerTest : public ::testing::Test {
  protected:
   void SetUp() override { Begin({}); }
@@ -30,7 +30,7 @@ class SchedulerTest : public ::testing::Test {
     first.info.roles.worker = false;
     cluster_->Apply(first);
   }
-  // Returns the first one.
+  // Returns the id of the first new worker.
   NodeId AddWorkers(int count, const rpc::Labels& labels = {}) {
     const NodeId first = cluster_->AddNode("", labels);
     for (int i = 1; i < count; ++i) cluster_->AddNode("", labels);
@@ -83,7 +83,7 @@ TEST(LeaderBalance, WaitsForReplicasToCatchUpUnlessAnOperatorAsks) {
   testing::Must({1, CreateCollection{Config("a", 2, 2), {nodes, nodes}}}, &catalog);
   const std::vector<rpc::ShardInfo>& shards = catalog.collections.at("a").shards;
   Liveness liveness(seconds(5));
-  // Node 1 leads both shards. `applied`: by node.
+  // Node 1 leads both shards. `applied` holds each node's applied index.
   const auto transfers_after = [&](const std::vector<uint64_t>& applied,
                                    const std::vector<Pin>& pins = {}) {
     for (const size_t i : {0, 1}) {
@@ -170,7 +170,7 @@ TEST_F(SchedulerTest, AWorkerIsReplacedAfterHalfAMinuteAndNotBefore) {
     EXPECT_EQ(shard.replicas.size(), 3u);
     EXPECT_FALSE(NodesOf(shard).contains(first));
   }
-  // It comes back empty-handed, cleans up, and gets its share again.
+  // The worker returns, deletes its stale replicas and is rebalanced.
   cluster_->Start(first);
   ExpectSettled();
   EXPECT_TRUE(cluster_->catalog().tombstones.empty());
@@ -201,7 +201,7 @@ TEST_F(SchedulerTest, AWipedWorkerIsReplacedByWhatCameInItsPlace) {
   cluster_->Run(seconds(10));
   const auto heir = cluster_->Wipe(third);
   ASSERT_TRUE(heir.has_value());
-  cluster_->Run(seconds(10));  // without waiting for half a minute
+  cluster_->Run(seconds(10));  // shorter than repair_after
   for (const rpc::ShardInfo& shard : Shards()) {
     EXPECT_TRUE(NodesOf(shard).contains(*heir));
     EXPECT_EQ(shard.replicas.size(), 3u);
@@ -240,7 +240,7 @@ TEST_F(SchedulerTest, CollectionsGrowWhenWorkersCome) {
   EXPECT_EQ(WhyWaiting(), "has 1 of 3 replicas: 2 more workers are needed");
   AddWorkers(1);
   cluster_->Run(minutes(1));
-  // Two would both be needed for every write.
+  // With two replicas, every write would need both.
   EXPECT_EQ(Shards()[0].replicas.size(), 1u);
   AddWorkers(1);
   ExpectSettled();
@@ -357,7 +357,7 @@ TEST_F(SchedulerTest, AMoveGoesElsewhereWhenItsTargetDies) {
   EXPECT_EQ(Shards()[0].replicas.size(), 3u);
 }
 
-// Also of the only replica, and at once where an operator says that the node is gone for good.
+// This also works for a sole replica, and takes effect as soon as the operator removes the node.
 TEST_F(SchedulerTest, RemovingTheTargetEndsAMove) {
   const NodeId first = AddWorkers(2);
   cluster_->Create(Config("a", 1, 1));

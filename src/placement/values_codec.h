@@ -12,7 +12,7 @@ namespace vectron::placement {
 
 namespace pb = ::vectron::internal::placement;
 
-// The parts that commands and checkpoints have in common (catalog_codec.h).
+// Serialization helpers shared by commands and checkpoints (catalog_codec.h).
 
 Status Malformed(std::string_view what);
 
@@ -34,7 +34,7 @@ StatusOr<rpc::CollectionSettings> SettingsFromProto(const pb::CollectionSettings
 
 StatusOr<FenceScope> FenceScopeOf(uint32_t value);
 
-// A value of a later version is not taken for one of ours.
+// Rejects values written by a newer version.
 StatusOr<PayloadIndex> FromProto(const vectron::internal::PayloadIndex& in);
 
 void ToProto(const rpc::Labels& labels, google::protobuf::RepeatedPtrField<pb::Label>* out);
@@ -50,7 +50,7 @@ void ToProto(const rpc::NodeInfo& info, pb::Node* out);
 StatusOr<rpc::NodeInfo> FromProto(const pb::Node& in);
 StatusOr<rpc::NodeState> NodeStateOf(uint32_t value);
 
-// What a node says of itself: pb::Node and pb::RegisterNode have it.
+// Writes the fields that pb::Node and pb::RegisterNode have in common.
 template <typename Message>
 void DescribeNode(const rpc::NodeInfo& info, Message* out) {
   out->set_node(info.node.value());

@@ -10,7 +10,7 @@
 namespace vectron::rpc {
 namespace {
 
-// gRPC writes its lines to stderr by itself, in a form of its own.
+// Redirects gRPC's log output, which by default goes to stderr in its own format.
 void LogForGrpc(gpr_log_func_args* line) {
   switch (line->severity) {
     case GPR_LOG_SEVERITY_DEBUG:
@@ -22,12 +22,12 @@ void LogForGrpc(gpr_log_func_args* line) {
   }
 }
 
-// For the process, before its first channel.
+// Process-wide initialization. Must run before the first channel is created.
 void SetUpGrpc() {
   static std::once_flag once;
   std::call_once(once, [] {
-    // The distribution builds abseil with its search for lock cycles, which every
-    // lock that gRPC takes would pay for.
+    // The distribution's abseil has deadlock detection enabled, which slows down every lock that
+    // gRPC takes.
     absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
     gpr_set_log_function(LogForGrpc);
   });
@@ -43,14 +43,14 @@ std::shared_ptr<grpc::Channel> MakeChannel(const std::string& address,
   SetUpGrpc();
   grpc::ChannelArguments arguments;
   arguments.SetMaxReceiveMessageSize(static_cast<int>(options.message_bytes_max));
-  arguments.SetMaxSendMessageSize(-1);  // the server's limit decides
+  arguments.SetMaxSendMessageSize(-1);  // The server enforces its own limit.
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS,
                    static_cast<int>(options.keepalive_interval.count()));
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS,
                    static_cast<int>(options.keepalive_timeout.count()));
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 50);
-  // Despite its name how long one attempt may take, handshake included: a busy
-  // machine needs more than a moment for it.
+  // Despite its name, this is the timeout of one connection attempt, including the handshake. It
+  // must be generous on a loaded machine.
   arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 5'000);
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS,
                    static_cast<int>(options.reconnect_backoff_max.count()));
@@ -58,7 +58,7 @@ std::shared_ptr<grpc::Channel> MakeChannel(const std::string& address,
   return grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
 }
 
-// gRPC tells deadlines in wall time; what counts is how far away they are.
+// gRPC deadlines use wall time, so convert by way of the remaining time.
 void SetDeadline(Deadline deadline, const Clock& clock, grpc::ClientContext* context) {
   if (deadline == kNoDeadline) return;
   const system_clock::time_point now{milliseconds(clock.WallTimeMs())};

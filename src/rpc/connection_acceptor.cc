@@ -24,16 +24,16 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// Out of descriptors or memory: trying again at once would spin.
+// Backoff after running out of file descriptors or memory. Retrying immediately would spin.
 constexpr milliseconds kAcceptRetryDelay{100};
 constexpr std::chrono::seconds kWarnPeriod{10};
-// Refused connections that are kept so that their clients can read why, and how long;
-// more are closed without a word.
+// How many rejected connections are kept open so that their clients can read the error, and for how
+// long. Any others are closed without a response.
 constexpr size_t kRefusedMax = 256;
 constexpr milliseconds kRefusedTimeMax{2'000};
-// Connections taken in from one listener before looking at the rest.
+// Maximum connections accepted from one listener per loop iteration.
 constexpr int kAcceptsPerTurn = 64;
-// Another process may have the port that was free for a host's first address.
+// With port 0, the port picked for the host's first address may be in use on its other addresses.
 constexpr int kPortAttempts = 10;
 
 std::string ErrorText(int error) { return std::generic_category().message(error); }
@@ -59,7 +59,8 @@ uint16_t PortOf(const sockaddr_storage& address) {
                    : reinterpret_cast<const sockaddr_in&>(address).sin_port);
 }
 
-// A listening socket, or none and errno in `error`. `port`: 0 becomes the one taken.
+// Returns a listening socket, or an invalid one with errno in `error`. If `*port` is 0, it is set
+// to the port that was bound.
 OwnedFd ListenOn(const addrinfo& info, uint16_t* port, int* error) {
   sockaddr_storage address{};
   std::memcpy(&address, info.ai_addr, info.ai_addrlen);
@@ -69,7 +70,7 @@ OwnedFd ListenOn(const addrinfo& info, uint16_t* port, int* error) {
   constexpr int kOn = 1;
   constexpr int kOff = 0;
   bool ok = fd && setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &kOn, sizeof(kOn)) == 0;
-  // [::] stands for all addresses, of both kinds.
+  // [::] covers both IPv4 and IPv6.
   if (ok && info.ai_family == AF_INET6) {
     ok = setsockopt(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, &kOff, sizeof(kOff)) == 0;
   }
@@ -84,8 +85,8 @@ OwnedFd ListenOn(const addrinfo& info, uint16_t* port, int* error) {
   return fd;
 }
 
-// On every address of the list, with one port. Addresses of a kind that this machine
-// does not have are left out.
+// Listens on the same port on every address in the list. Skips addresses and address families that
+// are not available on this machine.
 std::vector<OwnedFd> ListenOnAll(const addrinfo* first, uint16_t* port, int* error) {
   std::vector<OwnedFd> listeners;
   for (const addrinfo* info = first; info != nullptr; info = info->ai_next) {
@@ -101,7 +102,7 @@ std::vector<OwnedFd> ListenOnAll(const addrinfo* first, uint16_t* port, int* err
   return listeners;
 }
 
-// A new connection's buffer has room for all that is said to one that is refused.
+// One send suffices because the whole rejection fits into a new connection's socket buffer.
 bool SendAll(int fd, std::string_view bytes) {
   return send(fd, bytes.data(), bytes.size(), MSG_NOSIGNAL) == static_cast<ssize_t>(bytes.size());
 }
@@ -138,7 +139,7 @@ StatusOr<std::unique_ptr<ConnectionAcceptor>> ConnectionAcceptor::Listen(
   for (const OwnedFd& listener : listeners) {
     constexpr int kSecondsMax = 1;
     if (!options.awaits_bytes) break;
-    // Without it, it would not be known who is who.
+    // Without this, the server could not identify urgent clients at accept time.
     setsockopt(listener.get(), IPPROTO_TCP, TCP_DEFER_ACCEPT, &kSecondsMax, sizeof(kSecondsMax));
   }
   OwnedFd wake(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
@@ -202,7 +203,7 @@ bool ConnectionAcceptor::Await() {
   }
   int timeout_ms = -1;
   if (until != TimePoint::max()) {
-    // Rounded up: waking before the moment would find nothing to do.
+    // Round up, because there is nothing to do before the timeout expires.
     timeout_ms = static_cast<int>(std::chrono::ceil<milliseconds>(until - now).count());
     timeout_ms = std::max(timeout_ms, 0);
   }
@@ -224,7 +225,7 @@ void ConnectionAcceptor::AcceptFrom(int listener) {
     } else if (IsOutOfResources(errno)) {
       return OnAcceptError(errno);
     }
-    // The rest are errors of that connection (accept(2)): on to the next one.
+    // Other errors affect only this connection (see accept(2)), so continue with the next one.
   }
 }
 
@@ -268,8 +269,8 @@ void ConnectionAcceptor::ServeRefused() {
   refused_.erase(ended, refused_.end());
 }
 
-// Goes on after the answer until the client ends it: closing a socket with unread bytes
-// resets it, and the client then may not get to read what was sent.
+// Keeps reading after the response until the client closes. Closing a socket with unread data
+// resets the connection, and the client might then never see the response.
 bool ConnectionAcceptor::Read(Refused* refused) {
   std::array<char, 4096> bytes;
   const int fd = refused->socket.get();

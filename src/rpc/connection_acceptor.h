@@ -17,43 +17,44 @@
 namespace vectron::rpc {
 
 struct ConnectionAcceptorOptions {
-  std::string listen;  // HOST:PORT, [V6]:PORT; port 0 takes a free one
+  std::string listen;  // HOST:PORT or [V6]:PORT. Port 0 picks a free port.
   size_t connections_max = 4'096;
-  // How long sent bytes may stay unacknowledged before the connection is given up.
+  // How long sent data may remain unacknowledged before the connection is dropped
+  // (TCP_USER_TIMEOUT).
   std::chrono::milliseconds unacknowledged_max{10'000};
-  // Takes in only who has said something, if that comes soon: it can be looked at then.
+  // Briefly delays accept until the client has sent data (TCP_DEFER_ACCEPT), so that its first
+  // bytes can be inspected.
   bool awaits_bytes = false;
-  // Told of every connection that was refused. Called on the acceptor's thread.
+  // Called on the acceptor thread for every rejected connection.
   std::function<void()> on_refused = [] {};
   const Clock* clock = &SystemClock();
 };
 
-// Listens for a gRPC server: takes connections in on a thread of its own and hands on those for
-// which there is room. The others are told so and closed: their first calls fail with
-// UNAVAILABLE, naming the limit.
+// Accepts TCP connections for a gRPC server on a dedicated thread and passes them to a callback.
+// Connections beyond `connections_max` are rejected and closed. Their first calls fail with
+// UNAVAILABLE and a message that states the limit.
 //
-// Listen, Start and Stop from one thread.
+// Listen, Start and Stop must be called from the same thread.
 class ConnectionAcceptor {
  public:
-  // Takes the socket over: connected, not blocking.
+  // Takes ownership of a connected, non-blocking socket.
   using TakeSocket = std::function<void(AdmittedSocket socket)>;
 
-  // Binds every address that the host's name stands for. INVALID_ARGUMENT for what
-  // is no address; UNAVAILABLE, naming it and why, if it cannot be listened on.
+  // Binds every address that the host name resolves to. Returns INVALID_ARGUMENT for a malformed
+  // address, and UNAVAILABLE, with the address and the cause, if listening fails.
   static StatusOr<std::unique_ptr<ConnectionAcceptor>> Listen(ConnectionAcceptorOptions options);
   ~ConnectionAcceptor();
 
-  // HOST:PORT, with the port that was taken.
+  // HOST:PORT, with the port that was actually bound.
   const std::string& address() const { return address_; }
 
-  // Begins to accept. Connections made since Listen have waited.
+  // Starts accepting, including the connections that have queued up since Listen.
   void Start(TakeSocket take);
-  // Closes the listening sockets and joins the thread; `take` is not called any
-  // more. Idempotent.
+  // Closes the listening sockets and joins the thread. `take` is not called afterwards. Idempotent.
   void Stop();
 
  private:
-  // A connection that was refused and whose client is still to read why.
+  // A rejected connection, kept open until the client has read the error.
   struct Refused {
     OwnedFd socket;
     TimePoint close_at;
@@ -65,31 +66,31 @@ class ConnectionAcceptor {
                      OwnedFd wake, std::string address);
 
   void Run();
-  // Until something happens or is due. False once it is to stop.
+  // Blocks until a socket is ready or a timeout expires. Returns false if the thread must stop.
   bool Await();
   void AcceptFrom(int listener);
   void OnAcceptError(int error);
   void Admit(OwnedFd socket);
   void Refuse(OwnedFd socket);
-  // Answers requests on refused connections; closes those that ended or are due.
+  // Responds to requests on rejected connections, and closes the ones that ended or timed out.
   void ServeRefused();
-  // False when the connection has ended.
+  // Returns false when the connection has ended.
   bool Read(Refused* refused);
 
   const ConnectionAcceptorOptions options_;
   const std::string address_;
   const Http2Refusal refusal_;
   std::vector<OwnedFd> listeners_;
-  const OwnedFd wake_;  // an eventfd: written once, to stop
-  // Of those handed on, which may outlive the acceptor.
+  const OwnedFd wake_;  // An eventfd, written once to stop the thread.
+  // Number of open admitted connections, which may outlive the acceptor.
   const std::shared_ptr<std::atomic<size_t>> open_count_ = std::make_shared<std::atomic<size_t>>(0);
   TakeSocket take_;
 
-  // Of the thread.
+  // Accessed only by the acceptor thread.
   std::vector<Refused> refused_;
-  TimePoint accept_again_at_;  // after an error
+  TimePoint accept_again_at_;  // End of the backoff after an accept error.
   TimePoint warn_again_at_;
-  std::vector<int> ready_;  // listeners with connections
+  std::vector<int> ready_;  // Listeners with pending connections.
 
   std::unique_ptr<Thread> thread_;
 };

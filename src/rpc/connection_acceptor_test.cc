@@ -31,7 +31,7 @@ using ::testing::HasSubstr;
 using vectron::testing::Connect;
 using vectron::testing::PortOf;
 
-// All that the server sends until it closes.
+// Reads until the server closes the connection.
 std::string ReadAll(int fd) {
   std::string all;
   char bytes[4096];
@@ -58,7 +58,7 @@ bool Eventually(const std::function<bool()>& holds) {
   return true;
 }
 
-// The sockets that an acceptor handed on.
+// Collects the sockets that an acceptor admitted.
 class Taken {
  public:
   ConnectionAcceptor::TakeSocket Taker() {
@@ -97,7 +97,7 @@ TEST(ConnectionAcceptorTest, HandsOnAsManyAsItMayAndTakesMoreWhenSomeWereClosed)
   ASSERT_TRUE(Eventually([&] { return taken.count() == 3; }));
 
   const OwnedFd fourth = Connect(port);
-  // It asks for nothing, and is told in the end all the same.
+  // A client that sends no request still receives the error eventually.
   EXPECT_THAT(ReadAll(fourth.get()), HasSubstr("too many connections, the limit is 3"));
   EXPECT_EQ(refused, 1);
   EXPECT_EQ(taken.count(), 3u);
@@ -115,7 +115,7 @@ TEST(ConnectionAcceptorTest, ListensOnEveryKindOfAddress) {
     ConnectionAcceptorOptions options;
     options.listen = host + ":0";
     auto acceptor = ConnectionAcceptor::Listen(std::move(options));
-    if (!acceptor.ok() && host.front() == '[') continue;  // a machine without IPv6
+    if (!acceptor.ok() && host.front() == '[') continue;  // This machine has no IPv6.
     ASSERT_TRUE(acceptor.ok()) << acceptor.status();
     const std::string address = (*acceptor)->address();
     EXPECT_EQ(address.substr(0, host.size() + 1), host + ":");
@@ -123,7 +123,7 @@ TEST(ConnectionAcceptorTest, ListensOnEveryKindOfAddress) {
     if (host != "[::1]") {
       EXPECT_TRUE(Connect(PortOf(address))) << address;
     }
-    // Nobody else gets the port.
+    // A second listener cannot bind the same port.
     ConnectionAcceptorOptions second;
     second.listen = address;
     const auto taken = ConnectionAcceptor::Listen(std::move(second));
@@ -161,7 +161,7 @@ TEST(ConnectionAcceptorTest, WaitsWhenThereAreNoDescriptors) {
   rlimit before{};
   ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &before), 0);
   OwnedFd waiting(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
-  // Every descriptor below the limit is taken.
+  // Use up every descriptor below the limit.
   std::vector<OwnedFd> fill;
   do {
     fill.emplace_back(dup(waiting.get()));
@@ -182,7 +182,7 @@ TEST(ConnectionAcceptorTest, WaitsWhenThereAreNoDescriptors) {
   EXPECT_TRUE(Eventually([&] { return taken.count() == 2; }));
 }
 
-// The status of an empty call to a service that every server has.
+// Sends an empty health check, which every server supports, and returns its status.
 grpc::Status Check(const std::shared_ptr<grpc::Channel>& channel) {
   grpc::GenericStub stub(channel);
   grpc::ClientContext context;

@@ -6,14 +6,14 @@
 
 namespace vectron::rpc {
 
-// What goes out over a socket that does not block: a session's frames, and of those made before
-// what the socket did not take yet. Not thread-safe.
+// Writes a session's HTTP/2 frames to a non-blocking socket and buffers the bytes that the socket
+// has not accepted yet. Not thread-safe.
 class FrameSender {
  public:
-  // `socket` outlives it.
+  // `socket` must outlive the sender.
   explicit FrameSender(int socket) : socket_(socket) {}
 
-  // Sends what `session` has to say. False: the socket takes no more, or broke.
+  // Sends all pending frames of `session`. Returns false if the socket is full or broken.
   template <typename Session>
   bool SendAll(Session* session) {
     thread_local std::string frames;
@@ -30,16 +30,16 @@ class FrameSender {
     }
     return false;
   }
-  // How many bytes the socket took; it may break.
+  // Returns the number of bytes that the socket accepted. A socket error breaks the sender.
   size_t Send(std::string_view bytes);
-  // Nothing more is sent. Whoever waits for the socket hears of it.
+  // Stops sending and shuts the socket down, which wakes any thread that polls it.
   void Break();
 
   bool is_broken() const { return is_broken_; }
   bool has_unsent() const { return !unsent_.empty(); }
 
  private:
-  // Of a session's frames, before they are sent: also what a peer that takes nothing holds.
+  // Bytes taken from the session at a time. Also bounds the buffer for a peer that does not read.
   static constexpr size_t kSendBytes = 64 << 10;
 
   const int socket_;

@@ -15,8 +15,8 @@
 namespace vectron::rpc {
 namespace {
 
-// protobuf writes lines to stderr by itself, as of a text that is not UTF-8: of what a client sent,
-// and as many as it sent.
+// By default protobuf logs parse errors, such as invalid UTF-8, to stderr. Clients could use that
+// to flood the log.
 void LogForProtobuf(google::protobuf::LogLevel /*level*/, const char* /*file*/, int /*line*/,
                     const std::string& message) {
   VECTRON_LOG_DEBUG("protobuf: {}", message);
@@ -29,7 +29,7 @@ std::vector<std::string> NamesOf(const std::vector<Service*>& services) {
   return names;
 }
 
-// One for each four cores.
+// One thread per four cores.
 int DefaultThreadCount() { return std::max(1, UsableCores() / 4); }
 
 }  // namespace

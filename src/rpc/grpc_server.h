@@ -20,61 +20,63 @@ class ConnectionAcceptor;
 class ServerLoop;
 
 struct GrpcServerOptions {
-  std::string listen;  // HOST:PORT; port 0 takes a free one
-  // Threads that read requests and send answers; 0: one for each four cores.
+  std::string listen;  // HOST:PORT. Port 0 picks a free port.
+  // Number of event loop threads. 0 means one per four cores.
   int thread_count = 0;
-  // Some of the services. Clients that ask for it (ClientConnectionOptions::is_urgent) have
-  // a thread that serves nothing else and goes before others: what they send must be little work.
+  // A subset of the services. Clients that set ClientConnectionOptions::is_urgent are served by a
+  // dedicated high-priority thread that offers only these services. Their requests must be cheap to
+  // handle.
   std::vector<const Service*> urgent_services = {};
-  // More are told so, and closed.
+  // Further connections receive an error and are closed.
   size_t connections_max = 4'096;
   std::function<void()> on_connection_refused = [] {};
   size_t message_bytes_max = 64 << 20;
-  // Requests that have come in part, or are not taken yet: beyond it, a call to which more comes
-  // is OVERLOADED.
+  // Limit on buffered request data, either incomplete or not yet read by a handler. Above it, a
+  // call that receives more data fails with OVERLOADED.
   size_t received_bytes_max = 1 << 30;
-  // Answers that clients have not taken yet: beyond it a call is OVERLOADED.
+  // Limit on response data that clients have not read yet. Above it, calls fail with OVERLOADED.
   size_t answers_bytes_max = 512 << 20;
   int streams_per_connection_max = 1024;
-  // Calls under way, of all connections: more are refused, to be made elsewhere.
+  // Limit on in-flight calls across all connections. Further calls get REFUSED_STREAM and can be
+  // retried elsewhere.
   size_t calls_max = 32'768;
-  // A peer that does not answer a ping is given up: its requests are cancelled.
+  // A peer that does not acknowledge a ping in time is disconnected, and its calls are cancelled.
   std::chrono::milliseconds keepalive_interval{30'000};
   std::chrono::milliseconds keepalive_timeout{10'000};
-  // A connection that does not finish its handshake, or has no request for so long,
-  // is closed.
+  // A connection is closed if it does not finish the handshake in time, or has no calls for
+  // `idle_timeout`.
   std::chrono::milliseconds handshake_timeout{10'000};
   std::chrono::milliseconds idle_timeout{3'600'000};
-  // A call whose first message has not come whole after so long, or a little more, is cancelled.
+  // A call is cancelled if its first message has not fully arrived after about this long.
   std::chrono::milliseconds request_patience{120'000};
-  // What the health service says at first.
+  // Initial status of the health service.
   bool serving = true;
 };
 
-// A gRPC server, on nghttp2 (docs/adr/0019), with the standard health service (one status for ""
-// and every service) and server reflection. Its calls are served by few threads (ServerLoop).
-// Thread-safe.
+// A gRPC server built on nghttp2 (docs/adr/0019). It includes the standard health service (one
+// status for "" and all services) and server reflection. A small number of event loop threads
+// (ServerLoop) serve all calls. Thread-safe.
 class GrpcServer {
  public:
-  // Listens and serves `services`, which must outlive the server. UNAVAILABLE if the
-  // address cannot be listened on (its message says which).
+  // Starts serving `services`, which must outlive the server. Returns UNAVAILABLE, with the address
+  // in the message, if listening fails.
   static StatusOr<std::unique_ptr<GrpcServer>> Start(const GrpcServerOptions& options,
                                                      const std::vector<Service*>& services);
 
-  // Shuts down at once, if that was not done.
+  // Shuts down without a grace period if the server is still running.
   ~GrpcServer();
   GrpcServer(const GrpcServer&) = delete;
   GrpcServer& operator=(const GrpcServer&) = delete;
 
-  // What the health service says from now on.
+  // Sets the status that the health service reports.
   void SetServing(bool serving) { health_.SetServing(serving); }
 
-  // HOST:PORT, with the port that was taken.
+  // HOST:PORT, with the port that was actually bound.
   const std::string& address() const;
 
-  // Reports NOT_SERVING, takes no new requests, lets those under way finish for
-  // `grace`, then cancels them. Returns when all are answered and the connections closed;
-  // one without a request is given a second to do so itself. Idempotent.
+  // Reports NOT_SERVING, rejects new calls, waits up to `grace` for in-flight calls, and then
+  // cancels them. Returns when all calls have finished and all connections are closed. Idle clients
+  // get one second to close their connections themselves. Idempotent.
   void Shutdown(std::chrono::milliseconds grace);
 
  private:
@@ -89,13 +91,14 @@ class GrpcServer {
   Methods methods_;
   Methods urgent_methods_;
   ServerCall::Shared calls_;
-  // Decodes and serves large requests, so that small ones do not wait behind them.
+  // Decodes and serves large requests so that they do not delay small ones.
   ThreadPool large_;
 
-  // Each uses those above it.
-  std::vector<std::unique_ptr<ServerLoop>> loops_;  // the last for urgent clients, if there are
+  // Each member depends on the members declared above it.
+  // The last loop serves urgent clients if there are urgent services.
+  std::vector<std::unique_ptr<ServerLoop>> loops_;
   std::unique_ptr<ConnectionAcceptor> acceptor_;
-  size_t next_loop_ = 0;  // of the acceptor
+  size_t next_loop_ = 0;  // Accessed only by the acceptor thread.
 };
 
 }  // namespace vectron::rpc

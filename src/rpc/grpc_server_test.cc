@@ -32,7 +32,7 @@ using ::testing::HasSubstr;
 using vectron::testing::Connect;
 using vectron::testing::PortOf;
 
-// Waits for the end of an operation; whether that went well.
+// Waits for the next operation to complete and returns whether it succeeded.
 bool Next(grpc::CompletionQueue* queue) {
   void* tag = nullptr;
   bool ok = false;
@@ -40,7 +40,7 @@ bool Next(grpc::CompletionQueue* queue) {
   return ok;
 }
 
-// Answers with the request's service name, once Release was called if it is "held".
+// Echoes the request's service name. A request for "held" does not finish until Release is called.
 class EchoService final : public Service {
  public:
   using Call = UnaryCall<HealthCheckRequest, HealthCheckRequest>;
@@ -59,7 +59,7 @@ class EchoService final : public Service {
     MutexLock lock(mutex_);
     while (held_ == nullptr) changed_.Wait(mutex_);
   }
-  // Until the held call's client has gone.
+  // Waits until the client cancels the held call.
   void WaitCancelled() {
     WaitHeld();
     MutexLock lock(mutex_);
@@ -128,7 +128,7 @@ TEST_F(ServedCallsTest, ServesSmallAndLargeCallsFromManyClients) {
   for (int c = 0; c < 4; ++c) {
     clients.push_back(std::make_unique<Thread>("client", ThreadPriority::kNormal, [&, c] {
       for (int i = 0; i < 50; ++i) {
-        // Every other one is long enough to be decoded on another thread.
+        // Every other request is large enough to be decoded on the thread pool.
         const std::string text(i % 2 == 0 ? 1 + i : 200'000 + i, static_cast<char>('a' + c));
         std::string answer;
         const grpc::Status status = Echo(text, &answer);
@@ -162,7 +162,7 @@ TEST_F(ServedCallsTest, RefusesUnknownMethodsAndWhatIsNoMessage) {
   EXPECT_TRUE(Echo("goes on", &text).ok());
 }
 
-// It could be thousands of times as long as what came, and is not looked at.
+// A compressed message could expand by a factor of thousands, so it is never decompressed.
 TEST_F(ServedCallsTest, RefusesCompressedMessages) {
   HealthCheckRequest request;
   request.set_service(std::string(100'000, 'x'));
@@ -177,10 +177,10 @@ TEST_F(ServedCallsTest, RefusesCompressedMessages) {
 }
 
 TEST_F(ServedCallsTest, AnswersThatNobodyTakesAreBounded) {
-  const std::string large(1'040'000, 'x');  // hardly less than all
+  const std::string large(1'040'000, 'x');  // Just below the limit.
   HealthCheckRequest request;
   request.set_service(large);
-  // Its window stays as small as it begins.
+  // Keep the flow-control window at its initial size.
   grpc::ChannelArguments arguments;
   arguments.SetInt(GRPC_ARG_HTTP2_BDP_PROBE, 0);
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
@@ -196,7 +196,7 @@ TEST_F(ServedCallsTest, AnswersThatNobodyTakesAreBounded) {
   idle->WriteLast(request, {}, nullptr);
   ASSERT_TRUE(next());
 
-  // Its answer fills the window and waits.
+  // The response to that call now fills the window and stays buffered.
   std::string answer;
   grpc::Status refused;
   for (int i = 0; i < 1000 && refused.ok(); ++i) refused = Echo(large, &answer);
@@ -271,10 +271,10 @@ TEST_F(ServedCallsTest, AStopWaitsForCallsUnderWay) {
   EXPECT_FALSE(Echo("too late", &answer).ok());
 }
 
-// One that has no call under way, and does not close its connection when it is told to.
+// The peer has no calls in flight and ignores GOAWAY.
 TEST_F(ServedCallsTest, AStopDoesNotWaitForPeersThatDoNotHangUp) {
   const OwnedFd mute = Connect(PortOf(server_->address()));
-  // The preface and empty SETTINGS (RFC 9113, 3.4): a connection, and no more.
+  // Send only the connection preface and an empty SETTINGS frame (RFC 9113, section 3.4).
   constexpr std::string_view kHello("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0", 33);
   ASSERT_EQ(send(mute.get(), kHello.data(), kHello.size(), 0), static_cast<ssize_t>(kHello.size()));
   char settings = 0;
@@ -284,7 +284,7 @@ TEST_F(ServedCallsTest, AStopDoesNotWaitForPeersThatDoNotHangUp) {
   EXPECT_LT(SystemClock().Now() - begin, milliseconds(30'000));
 }
 
-// Whoever takes the port for another.
+// Helps users who mistake the gRPC port for the REST port.
 TEST_F(ServedCallsTest, SaysWhatItSpeaks) {
   const OwnedFd stranger = Connect(PortOf(server_->address()));
   constexpr std::string_view kRequest = "GET /collections HTTP/1.1\r\nHost: x\r\n\r\n";
@@ -300,7 +300,7 @@ TEST_F(ServedCallsTest, SaysWhatItSpeaks) {
   EXPECT_THAT(answer, HasSubstr("Content-Length: " + std::to_string(answer.size() - body)));
 }
 
-// A client may wait for it before it says a word.
+// Some clients wait for the server's SETTINGS frame before they send anything.
 TEST_F(ServedCallsTest, SpeaksFirstIfNobodyElseDoes) {
   const OwnedFd silent = Connect(PortOf(server_->address()));
   char frame[9];
@@ -308,7 +308,7 @@ TEST_F(ServedCallsTest, SpeaksFirstIfNobodyElseDoes) {
   EXPECT_EQ(frame[3], 4) << "not SETTINGS";
 }
 
-// Connections that end in every way while their calls are served by other threads.
+// Clients disconnect at various points while other threads serve their calls.
 TEST_F(ServedCallsTest, ClientsMayGoAtAnyMoment) {
   constexpr int kRounds = 60;
   std::vector<std::unique_ptr<Thread>> clients;
@@ -330,7 +330,7 @@ TEST_F(ServedCallsTest, ClientsMayGoAtAnyMoment) {
             bytes += peer.Take();
           }
         }
-        // Cut off anywhere, or all of it.
+        // Send either all of the data or a truncated prefix.
         bytes.resize(bytes.size() - (i % 2) * (bytes.size() * static_cast<size_t>(c) / 4));
         for (size_t sent = 0; sent < bytes.size();) {
           const ssize_t part =
@@ -374,7 +374,7 @@ TEST_F(ServedCallsTest, ChecksAndWatchesHealth) {
   watch->Read(&response, nullptr);
   ASSERT_TRUE(next());
   EXPECT_EQ(response.status(), HealthCheckResponse::SERVING);
-  // Ends with the server.
+  // The watch ends when the server shuts down.
   Thread stop("stop", ThreadPriority::kNormal, [&] { server_->Shutdown(milliseconds(20'000)); });
   watch->Read(&response, nullptr);
   EXPECT_FALSE(next());

@@ -8,12 +8,12 @@
 namespace vectron::rpc {
 namespace {
 
-// More is promised room only as it comes: the length is the sender's word.
+// The declared length is untrusted, so memory beyond this is allocated only as data arrives.
 constexpr size_t kReservedBytesMax = 64 << 10;
 constexpr size_t kTimeoutDigitsMax = 8;
 constexpr Duration kTimeoutMax = std::chrono::hours(24 * 365);
 
-// Nanoseconds of a grpc-timeout's unit; 0 if it is none.
+// Returns the nanoseconds in a grpc-timeout unit, or 0 for an invalid unit.
 int64_t UnitNanos(char unit) {
   switch (unit) {
     case 'H':
@@ -123,7 +123,7 @@ void OutgoingMessage::Set(std::string message) {
 
 size_t OutgoingMessage::Take(char* out, size_t bytes_max) {
   size_t taken = 0;
-  // The other side may want as little as a byte.
+  // The peer's flow-control window may be as small as one byte.
   while (taken < bytes_max && unsent_bytes_ > 0) {
     std::string_view left = message_;
     if (unsent_bytes_ > left.size()) {

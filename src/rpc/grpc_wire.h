@@ -8,75 +8,76 @@
 
 #include "common/clock.h"
 
-// How gRPC's calls look in HTTP/2: gRPC's own "gRPC over HTTP2" (PROTOCOL-HTTP2.md). Pure
-// functions of bytes, all of which come from outside.
+// Message framing and header encoding from the "gRPC over HTTP2" specification (PROTOCOL-HTTP2.md).
+// This code does no I/O and treats all input as untrusted.
 
 namespace vectron::rpc {
 
-// A message's length and whether it is compressed stand before it.
+// Every message is prefixed with a compression flag and its length.
 inline constexpr size_t kMessagePrefixBytes = 5;
 
-// Writes the prefix of an uncompressed message of `bytes`, which is below 4 GiB.
+// Writes the prefix of an uncompressed message of size `bytes`, which must be less than 4 GiB.
 void WriteMessagePrefix(size_t bytes, char* prefix);
 
-// Whether this is what the header grpc-timeout may be ("1500m").
+// Returns true if `text` is a valid grpc-timeout header value, such as "1500m".
 bool IsGrpcTimeout(std::string_view text);
-// Empty if that is none, or is too far away to matter.
+// Returns nullopt if `text` is invalid or the timeout is too long to matter.
 std::optional<Duration> ParseGrpcTimeout(std::string_view text);
-// For a `timeout` above zero, which may become a little longer.
+// `timeout` must be positive. It may be rounded up.
 std::string FormatGrpcTimeout(Duration timeout);
 
-// What is not printable ASCII, and '%', as %XX: the header grpc-message.
+// Percent-encodes '%' and all bytes outside printable ASCII for the grpc-message header.
 std::string EncodeGrpcMessage(std::string_view text);
-// The inverse. What is no %XX stays as it is.
+// The inverse of EncodeGrpcMessage. Invalid escapes are left unchanged.
 std::string DecodeGrpcMessage(std::string_view header);
 
-// For headers whose names end in "-bin": base64 without padding.
+// Encodes the value of a "-bin" header as base64 without padding.
 std::string EncodeBinaryHeader(std::string_view bytes);
-// The inverse, with or without padding; empty if it is none.
+// Decodes base64 with or without padding. Returns an empty string for invalid input.
 std::string DecodeBinaryHeader(std::string_view header);
 
-// A message behind its prefix, given out in parts.
+// A length-prefixed message that is copied out in pieces.
 class OutgoingMessage {
  public:
   void Set(std::string message);
-  // Copies what comes next to `out`: all that is left, or `bytes_max`. How many bytes.
+  // Copies up to `bytes_max` of the remaining bytes to `out` and returns the number copied.
   size_t Take(char* out, size_t bytes_max);
   size_t unsent_bytes() const { return unsent_bytes_; }
 
  private:
   char prefix_[kMessagePrefixBytes] = {};
   std::string message_;
-  size_t unsent_bytes_ = 0;  // of both
+  size_t unsent_bytes_ = 0;  // Includes the prefix.
 };
 
-// Puts the messages of a call together from its bytes, one after the other.
+// Reassembles the length-prefixed messages of a call from its byte stream, one at a time.
 class MessageAssembler {
  public:
   enum class State {
     kIncomplete,
     kComplete,
-    // What comes after these cannot be understood:
+    // Terminal errors. The rest of the stream cannot be parsed.
     kTooLarge,
     kCompressed,
   };
 
-  // A message may have at most `bytes_max`.
+  // `bytes_max` is the maximum message size.
   explicit MessageAssembler(size_t bytes_max) : bytes_max_(bytes_max) {}
 
-  // Takes bytes up to the end of the message; how many. None unless kIncomplete.
+  // Consumes bytes up to the end of the current message and returns the number consumed. Consumes
+  // nothing unless the state is kIncomplete.
   size_t Feed(std::string_view bytes);
 
   State state() const { return state_; }
-  // Nothing of the next message has come.
+  // Returns true if no byte of the next message has arrived.
   bool is_empty() const { return state_ == State::kIncomplete && prefix_bytes_ == 0; }
-  // Of the message, as far as it is there.
+  // Bytes of the current message received so far.
   size_t bytes() const { return message_.size(); }
-  // As its prefix says.
+  // The message size declared in the prefix.
   size_t message_bytes() const { return message_bytes_; }
-  // The message, of kComplete; begins the next.
+  // Returns the message and starts the next one. Requires state kComplete.
   std::string Take();
-  // Gives back what has come of the message, which is not wanted any more.
+  // Frees the buffered part of a message that is no longer needed.
   void Drop() { message_ = std::string(); }
 
  private:
@@ -85,7 +86,7 @@ class MessageAssembler {
   const size_t bytes_max_;
   State state_ = State::kIncomplete;
   uint8_t prefix_[kMessagePrefixBytes] = {};
-  size_t prefix_bytes_ = 0;  // that have come
+  size_t prefix_bytes_ = 0;  // Prefix bytes received so far.
   size_t message_bytes_ = 0;
   std::string message_;
 };

@@ -25,7 +25,7 @@ TEST(GrpcTimeoutTest, HasADigitAtLeastAndAUnit) {
   for (const char* text : {"", "m", "1", "1x", "-1m", "1.5S", " 1m", "123456789m", "1mm"}) {
     EXPECT_EQ(ParseGrpcTimeout(text), std::nullopt) << text;
   }
-  // Would overflow the clock.
+  // This value would overflow the clock.
   EXPECT_EQ(ParseGrpcTimeout("99999999H"), std::nullopt);
 }
 

@@ -24,7 +24,7 @@ StringSet WithServer(const std::vector<std::string>& services) {
 
 }  // namespace
 
-// Sends the status when it begins and, whenever it changed since it was sent, again.
+// Handles one Watch call. Sends the current status, and sends it again after every change.
 class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResponse>,
                                      public std::enable_shared_from_this<Watcher> {
  public:
@@ -64,7 +64,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
     Update();
   }
 
-  // The status may have changed.
+  // Called whenever the status may have changed.
   void Update() {
     const bool serving = service_.IsServing();
     HealthResponse response;
@@ -94,7 +94,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
   HealthRequest request_;
   Mutex mutex_;
   bool known_ ABSL_GUARDED_BY(mutex_) = false;
-  bool ready_ ABSL_GUARDED_BY(mutex_) = false;  // the request was read
+  bool ready_ ABSL_GUARDED_BY(mutex_) = false;  // The request has been read.
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
   bool ended_ ABSL_GUARDED_BY(mutex_) = false;
   bool finished_ ABSL_GUARDED_BY(mutex_) = false;

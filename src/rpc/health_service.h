@@ -12,15 +12,15 @@
 
 namespace vectron::rpc {
 
-// grpc.health.v1.Health. One status for the server ("") and each of its services;
-// NOT_SERVING until it is set. Thread-safe.
+// Implements grpc.health.v1.Health. The server ("") and all of its services share one status, which
+// is initially NOT_SERVING. Thread-safe.
 class HealthService final : public Service {
  public:
-  // `services`: full names.
+  // `services` contains fully qualified service names.
   explicit HealthService(const std::vector<std::string>& services);
 
   void SetServing(bool serving);
-  // NOT_SERVING for good; ends the calls that watch.
+  // Switches to NOT_SERVING permanently and ends all Watch calls.
   void Shutdown();
 
  private:

@@ -8,14 +8,14 @@
 
 namespace vectron::rpc {
 
-// An address as people write it: HOST:PORT or [V6]:PORT.
+// A parsed address of the form HOST:PORT or [V6]:PORT.
 struct HostPort {
   std::string host;
   uint16_t port = 0;
-  std::string shown_host;  // with brackets, as it was given
+  std::string shown_host;  // The host as written, including any brackets.
 };
 
-// INVALID_ARGUMENT, naming `text`, for what is none.
+// Returns INVALID_ARGUMENT, quoting `text`, if it is malformed.
 StatusOr<HostPort> ParseHostPort(std::string_view text);
 
 }  // namespace vectron::rpc

@@ -8,11 +8,11 @@
 #include <string>
 #include <string_view>
 
-// What the sessions of our gRPC server and client have in common.
+// nghttp2 helpers shared by the gRPC server and client sessions.
 
 namespace vectron::rpc {
 
-// By which one process tells another which cluster it belongs to.
+// Request header that carries the cluster id of the calling node.
 inline constexpr std::string_view kClusterHeader = "vectron-cluster";
 
 inline constexpr uint32_t kFrameBytesMax = 64 << 10;
@@ -27,17 +27,18 @@ inline std::string_view ToView(const uint8_t* bytes, size_t size) {
   return {reinterpret_cast<const char*>(bytes), size};
 }
 
-// `flags`: NGHTTP2_NV_FLAG_*, which say what outlives the call it is handed to. The rest is copied.
+// `flags` (NGHTTP2_NV_FLAG_*) can mark the name or value as long-lived. Otherwise nghttp2 copies
+// it.
 inline nghttp2_nv Header(std::string_view name, std::string_view value,
                          uint8_t flags = NGHTTP2_NV_FLAG_NONE) {
-  // nghttp2 does not change them.
+  // nghttp2 does not modify the strings.
   const auto bytes = [](std::string_view text) {
     return reinterpret_cast<uint8_t*>(const_cast<char*>(text.data()));
   };
   return {bytes(name), bytes(value), name.size(), value.size(), flags};
 }
 
-// Appends what is to be sent, until that is `bytes_max` or more. False: there is no memory.
+// Appends pending frames until `out` holds at least `bytes_max`. Returns false if out of memory.
 inline bool TakeFrames(nghttp2_session* session, size_t bytes_max, std::string* out) {
   while (out->size() < bytes_max) {
     const uint8_t* frame = nullptr;
@@ -48,7 +49,7 @@ inline bool TakeFrames(nghttp2_session* session, size_t bytes_max, std::string* 
   return true;
 }
 
-// Nothing is to be said any more, by either side.
+// Returns true if the session has nothing left to read or write.
 inline bool HasEnded(nghttp2_session* session) {
   return nghttp2_session_want_read(session) == 0 && nghttp2_session_want_write(session) == 0;
 }

@@ -12,12 +12,12 @@
 namespace vectron::rpc {
 namespace {
 
-// Of one connection, before others have their turn.
+// Maximum recv calls per connection in one loop iteration, for fairness.
 constexpr int kReceivesPerTurn = 16;
 constexpr std::chrono::seconds kLingerTimeMax{1};
 
-// What is said to one who speaks something else, and said it before the first tick: nothing was
-// said by us until then.
+// The response to a client that does not use HTTP/2. The client can parse it only if its request
+// arrived before the first tick, when the server has not sent any frames yet.
 constexpr std::string_view kNotHttp2 =
     "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: 64\r\n"
     "Connection: close\r\n\r\n"
@@ -43,7 +43,7 @@ Http2Connection::Http2Connection(const Http2ConnectionOptions& options, ServerLo
 template <typename Act>
 void Http2Connection::With(Act&& act) {
   CallEvents events;
-  // A call that is told may be the last to hold the connection.
+  // Dispatching an event may release the last reference to this connection.
   ServerLoop& loop = loop_;
   const bool is_here = loop.IsThisThread();
   bool is_closed = false;
@@ -54,7 +54,7 @@ void Http2Connection::With(Act&& act) {
     events = session_.TakeEvents();
     is_closed = is_closed_;
   }
-  // The loop does not know one that it has closed.
+  // The loop no longer tracks a connection that it has closed.
   if (is_here && !is_closed) loop.SettleLater(this);
   loop.Tell(events);
 }
@@ -84,7 +84,8 @@ bool Http2Connection::Lingers() {
 void Http2Connection::Flush() {
   if (is_closed_ || sender_.is_broken() || lingers_) return;
   if (!sender_.SendAll(&session_)) return Await(/*room=*/true);
-  // There is room, so that the loop comes at once, to end what is over.
+  // If the session has ended, wait for writability. That fires immediately and makes the loop close
+  // the connection.
   Await(IsOver() && !loop_.IsThisThread());
 }
 
@@ -97,7 +98,7 @@ void Http2Connection::Await(bool room) {
 }
 
 bool Http2Connection::OnReady(uint32_t events, std::span<char> buffer) {
-  // What came before the end may still be answered, but nobody would take it.
+  // Requests received before the hangup could still be served, but the responses are undeliverable.
   if (events & (EPOLLERR | EPOLLHUP)) return false;
   if (events & EPOLLOUT) loop_.SettleLater(this);
   return !(events & EPOLLIN) || Receive(buffer);
@@ -120,7 +121,7 @@ bool Http2Connection::Receive(std::span<char> buffer) {
       });
     }
     if (!is_http2) Explain();
-    // The rest would be told of again.
+    // epoll is level-triggered, so it reports any remaining data again.
     if (!may_go_on || static_cast<size_t>(got) < buffer.size()) return true;
   }
   return true;
@@ -178,7 +179,7 @@ void Http2Connection::Close() {
   {
     MutexLock lock(mutex_);
     is_closed_ = true;
-    // The socket lives until its last call ends, and the client should not wait for that.
+    // The descriptor stays open until the last call ends. Do not make the client wait for that.
     shutdown(socket_.fd.get(), SHUT_RDWR);
     session_.Close();
     events = session_.TakeEvents();

@@ -25,33 +25,35 @@ struct Http2ConnectionOptions {
   std::chrono::milliseconds request_patience{0};
 };
 
-// A client's connection: its socket and its session. What is received belongs to the thread of
-// its loop. What a call has to send is sent by the thread that brings it, so that an answer does
-// not wait for the loop; on the loop's own thread it is sent when the loop has told its calls what
-// it found, all at once. The loop is told when a socket that took no more has room again.
+// The server side of one client connection: a socket and its Http2Session.
+//
+// The loop thread does all receiving. Responses are written by the thread that produces them, so
+// they do not wait for the loop. Writes made on the loop thread are batched and flushed after the
+// loop has dispatched its events. If the socket is full, the loop resumes sending when it becomes
+// writable.
 class Http2Connection : public std::enable_shared_from_this<Http2Connection> {
  public:
-  // Outlive the connection: `options`, `loop`, `received_bytes` (of all connections).
+  // `options`, `loop` and `received_bytes` (shared by all connections) must outlive the connection.
   Http2Connection(const Http2ConnectionOptions& options, ServerLoop* loop, AdmittedSocket socket,
                   std::atomic<size_t>* received_bytes);
 
   int fd() const { return socket_.fd.get(); }
 
-  // For the loop's thread. False: the connection is over, Close it ---------------------
+  // Loop thread only. If a method returns false, the caller must Close the connection.
 
-  // `events` of epoll; `buffer` is for what is received.
+  // `events` are epoll events. `buffer` is scratch space for received data.
   bool OnReady(uint32_t events, std::span<char> buffer);
   bool OnTick(TimePoint now);
-  // Sends what was brought on this thread.
+  // Flushes the writes that were made on the loop thread.
   bool Settle();
-  // Takes no more calls; is over soon after those that it has.
+  // Stops accepting calls. The connection ends soon after its in-flight calls finish.
   void Drain();
   void BreakCalls(const grpc::Status& status);
   void Close();
-  // Whether it is among those that the loop is to settle: the loop's.
+  // True while the connection is in the loop's flush queue. Accessed only by the loop.
   bool is_unsettled = false;
 
-  // For calls, on any thread: see ServerCall -------------------------------------------
+  // Called by ServerCall, from any thread.
 
   void Read(Http2Stream* stream, std::string* message);
   void Write(Http2Stream* stream, std::string message);
@@ -59,21 +61,21 @@ class Http2Connection : public std::enable_shared_from_this<Http2Connection> {
   void WriteAndFinish(Http2Stream* stream, std::string message);
 
  private:
-  // Acts on the session, sends what comes of it, now or when the loop settles it, then tells the
-  // calls.
+  // Runs `act` on the session under the lock, flushes the output (deferred if on the loop thread),
+  // and then dispatches the resulting events.
   template <typename Act>
   void With(Act&& act);
-  // Sends until nothing is left, or the socket takes no more.
+  // Sends until nothing is left or the socket is full.
   void Flush() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Tells the loop what to wait for.
+  // Updates the epoll events that the loop waits for on this socket.
   void Await(bool room) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool IsOver() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool Lingers();
   bool Receive(std::span<char> buffer);
-  // Tells one who speaks something else what is spoken here.
+  // Sends an HTTP/1.1 error response to a client that does not use HTTP/2.
   void Explain();
-  // The session is over: ends our side, waits a little for the client to end its own, as closing
-  // a socket with unread bytes would take back what was sent.
+  // Called when the session has ended. Shuts down the write side and waits briefly for the client
+  // to close, because closing a socket with unread data would discard what was already sent.
   bool Linger();
 
   const Http2ConnectionOptions& options_;
@@ -88,12 +90,12 @@ class Http2Connection : public std::enable_shared_from_this<Http2Connection> {
   bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
   bool lingers_ ABSL_GUARDED_BY(mutex_) = false;
 
-  // Of the loop's thread.
+  // Accessed only by the loop thread.
   const TimePoint opened_at_;
-  bool is_heard_ = false;  // since the last tick
-  TimePoint heard_at_;     // at the tick after that
+  bool is_heard_ = false;  // Data has arrived since the last tick.
+  TimePoint heard_at_;     // Time of the last tick that saw new data.
   TimePoint pinged_at_;
-  bool is_pinged_ = false;  // since it was heard
+  bool is_pinged_ = false;  // A ping was sent after data last arrived.
   TimePoint idle_since_;
   TimePoint linger_until_;
 };

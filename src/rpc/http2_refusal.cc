@@ -37,7 +37,8 @@ void AppendFrame(FrameType type, uint8_t flags, uint32_t stream, std::string_vie
   *out += payload;
 }
 
-// RFC 7541, 5.1 and 5.2, with a prefix of seven bits and no Huffman code.
+// Encodes a string literal with a 7-bit length prefix and no Huffman coding (RFC 7541, sections 5.1
+// and 5.2).
 void AppendHpackString(std::string_view text, std::string* out) {
   constexpr size_t kPrefixMax = 127;
   size_t length = text.size();
@@ -53,7 +54,7 @@ void AppendHpackString(std::string_view text, std::string* out) {
 }
 
 void AppendField(std::string_view name, std::string_view value, std::string* out) {
-  *out += '\0';  // literal, not to be indexed, with a new name (RFC 7541, 6.2.2)
+  *out += '\0';  // Literal field without indexing, new name (RFC 7541, section 6.2.2).
   AppendHpackString(name, out);
   AppendHpackString(value, out);
 }

@@ -10,38 +10,38 @@
 
 namespace vectron::rpc {
 
-// What an HTTP/2 server says that refuses a connection (RFC 9113). A bare GOAWAY would
-// not do: gRPC clients then connect again at once, and again, until the deadline of
-// the call that waits, which fails without a word about why. So each request that
-// comes is answered with the error, and then the connection ends.
+// Builds the HTTP/2 frames (RFC 9113) that reject a connection.
+//
+// A bare GOAWAY is not enough. gRPC clients would reconnect in a loop until the pending call's
+// deadline, and the call would fail without the reason. Instead, every request receives the error,
+// and then the connection is closed.
 class Http2Refusal {
  public:
   explicit Http2Refusal(const Status& why);
 
-  // What a server sends first.
+  // The server connection preface, an empty SETTINGS frame.
   const std::string& greeting() const { return greeting_; }
-  // The error, as a gRPC response to each of `streams` (ascending), and the end of the
-  // connection.
+  // Returns a gRPC error response for each of `streams` (in ascending order), followed by GOAWAY.
   std::string Answer(std::span<const uint32_t> streams) const;
 
  private:
   std::string greeting_;
   std::string text_;
-  std::string headers_;  // HPACK
+  std::string headers_;  // HPACK-encoded.
 };
 
-// Finds the requests in what an HTTP/2 client sends; keeps none of it.
+// Scans an HTTP/2 client's byte stream for requests, without buffering frame payloads.
 class Http2RequestFinder {
  public:
-  // The next bytes. Appends the streams of the requests that begin in them.
+  // Consumes `bytes` and appends the stream ids of the requests that start in them.
   void Read(std::string_view bytes, std::vector<uint32_t>* streams);
 
  private:
   static constexpr size_t kPrefaceBytes = 24;
   static constexpr size_t kFrameHeaderBytes = 9;
 
-  size_t skip_bytes_ = kPrefaceBytes;  // until the next frame's header
-  std::string header_;                 // what has come of it
+  size_t skip_bytes_ = kPrefaceBytes;  // Bytes left before the next frame header.
+  std::string header_;                 // The partially received frame header.
 };
 
 }  // namespace vectron::rpc

@@ -13,22 +13,23 @@
 namespace vectron::rpc {
 namespace {
 
-// How much a client may send before a call has asked for it.
+// Flow-control windows, which bound how much a client may send before a handler reads it.
 constexpr int32_t kStreamWindowBytes = 1 << 20;
 constexpr int32_t kConnectionWindowBytes = 16 << 20;
-// Calls that a client gives up, at once and then each second: more end its connection.
+// Rate limit for RST_STREAM frames: a burst, then a rate per second. A client that exceeds it is
+// disconnected.
 constexpr uint64_t kResetBurst = 10'000;
 constexpr uint64_t kResetRate = 1'000;
-// What the server has to say to a client that takes nothing: more is not made.
+// Maximum number of outbound frames queued for a client that does not read.
 constexpr size_t kQueueMax = 4'096;
-// Requests that are received however many others are.
+// Requests up to this size are exempt from `received_bytes_max`.
 constexpr size_t kSmallBytes = 64 << 10;
-// A header of 64 KiB cannot be sent, and clients take 8.
+// nghttp2 cannot send a 64 KiB header block, and clients accept only 8 KiB.
 constexpr size_t kStatusMessageBytesMax = 1'536;
 constexpr size_t kStatusDetailsBytesMax = 6'000;
 
 void SetUp(nghttp2_option* option) {
-  // The window is ours to open: as calls take what has come.
+  // Flow control is manual. The window reopens as handlers consume data.
   nghttp2_option_set_no_auto_window_update(option, 1);
   nghttp2_option_set_no_closed_streams(option, 1);
   nghttp2_option_set_stream_reset_rate_limit(option, kResetBurst, kResetRate);
@@ -36,7 +37,7 @@ void SetUp(nghttp2_option* option) {
 
 }  // namespace
 
-// nghttp2 calls these from within Receive and Send.
+// Callbacks that nghttp2 invokes from within Receive and Send.
 struct Http2Session::Callbacks {
   static Http2Session& Of(void* session) { return *static_cast<Http2Session*>(session); }
 
@@ -123,7 +124,7 @@ Http2Session::Http2Session(const Options& options, std::atomic<size_t>* received
       {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, kStreamWindowBytes},
       {NGHTTP2_SETTINGS_MAX_FRAME_SIZE, kFrameBytesMax},
       {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, kHeadBytesMax},
-      // A tree of priorities costs time, and calls have none.
+      // The priority tree costs CPU time, and gRPC does not use priorities.
       {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
   }};
   VECTRON_CHECK(
@@ -143,13 +144,14 @@ bool Http2Session::Receive(std::string_view bytes) {
     return true;
   }
   if (taken == NGHTTP2_ERR_BAD_CLIENT_MAGIC) return false;
-  // What breaks the rules is answered by nghttp2 itself; this is worse (a flood, no memory).
+  // nghttp2 handles ordinary protocol errors itself. This one is fatal, such as a flood or an
+  // allocation failure.
   nghttp2_session_terminate_session(http_.get(), NGHTTP2_ENHANCE_YOUR_CALM);
   return true;
 }
 
 void Http2Session::Send(size_t bytes_max, std::string* out) {
-  // Whoever speaks something else should read our answer to that only.
+  // Hold back the server preface so that a non-HTTP/2 client receives only the HTTP/1.1 error.
   if (http_ == nullptr || (opening_bytes_ < NGHTTP2_CLIENT_MAGIC_LEN && !may_begin_)) return;
   if (!TakeFrames(http_.get(), bytes_max, out)) is_failed_ = true;
 }
@@ -165,7 +167,7 @@ bool Http2Session::IsCongested() const {
 // Requests -------------------------------------------------------------------
 
 void Http2Session::OnHeader(std::string_view name, std::string_view value) {
-  // As RFC 9113 counts them.
+  // Header list size as defined by RFC 9113.
   head_.bytes += name.size() + value.size() + 32;
   if (head_.bytes > kHeadBytesMax) return;
   if (name == ":path") {
@@ -212,12 +214,12 @@ void Http2Session::OnHead(int32_t id) {
   Tell(CallEvent::Kind::kAccepted, stream);
 }
 
-// The client may make the call elsewhere: nothing of it was looked at.
+// REFUSED_STREAM guarantees that the request was not processed, so the client may retry it.
 void Http2Session::RefuseStream(int32_t id) {
   nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_REFUSED_STREAM);
 }
 
-// Nobody who speaks gRPC sends such a request.
+// Sends a plain HTTP error. A gRPC client never sends such a request.
 void Http2Session::RefuseHead(int32_t id, const char* http_status) {
   const nghttp2_nv header = Header(":status", http_status);
   nghttp2_submit_response(http_.get(), id, &header, 1, nullptr);
@@ -262,7 +264,7 @@ size_t Http2Session::Feed(Http2Stream* stream, std::string_view bytes) {
 void Http2Session::FeedPending(Http2Stream* stream) {
   if (stream->pending().empty()) return;
   stream->pending_begin_ += Feed(stream, stream->pending());
-  // Not for each of many small messages, as what is left moves.
+  // Compact only after half of the buffer is consumed, to avoid a move for every small message.
   if (stream->pending_begin_ < stream->pending_.size() / 2) return;
   stream->pending_.erase(0, std::exchange(stream->pending_begin_, 0));
 }
@@ -305,12 +307,13 @@ void Http2Session::Advance(Http2Stream* stream) {
   }
 }
 
-// What a call does not ask for stays where it is, but for its first message: all ask for that.
+// Input stays buffered until the handler reads it, except for the first message, which every
+// handler reads.
 bool Http2Session::WantsInput(const Http2Stream& stream) {
   return stream.wanted_ != nullptr || !stream.had_message_;
 }
 
-// To the call it is as if nothing more came; whatever it answers, this is its status.
+// The handler sees the end of the input, and `fault` overrides the status that it returns.
 void Http2Session::Fail(Http2Stream* stream, const Status& fault) {
   if (!stream->fault_.has_value()) stream->fault_ = ToGrpcStatus(fault);
   StopInput(stream);
@@ -338,7 +341,7 @@ void Http2Session::Read(Http2Stream* stream, std::string* message) {
   Advance(stream);
 }
 
-// Answers --------------------------------------------------------------------
+// Responses ------------------------------------------------------------------
 
 void Http2Session::Write(Http2Stream* stream, std::string message) {
   if (!stream->is_open_) return Tell(CallEvent::Kind::kWriteFailed, stream);
@@ -395,7 +398,7 @@ void Http2Session::SubmitStatus(int32_t id, const grpc::Status& status, bool is_
     headers.push_back(Header(":status", "200"));
     headers.push_back(Header("content-type", "application/grpc"));
   }
-  // What would have been understood instead is said where something was not.
+  // The error may be an unsupported compression, so list the accepted encodings.
   if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
     headers.push_back(Header("grpc-accept-encoding", "identity"));
   }
@@ -413,7 +416,7 @@ ssize_t Http2Session::ReadAnswer(int32_t id, uint8_t* out, size_t bytes_max, uin
   Http2Stream* const stream = Find(id);
   if (stream == nullptr) {
     const auto end = ends_.find(id);
-    // Without one it was broken within a message; its reset is about to be sent.
+    // Without a saved status, the stream was aborted in mid-message and RST_STREAM is queued.
     if (end == ends_.end()) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     SubmitEnd(id, end->second, flags);
     ends_.erase(end);
@@ -445,13 +448,13 @@ void Http2Session::OnHeaderLost(int32_t id) {
 void Http2Session::OnEndSent(int32_t id) {
   Http2Stream* const stream = Find(id);
   if (stream != nullptr) stream->is_over_ = true;
-  // Whatever the client would still send is not wanted (RFC 9113, 8.1). It may have ended.
+  // Ask the client to stop sending, unless it has already finished (RFC 9113, section 8.1).
   if (nghttp2_session_get_stream_remote_close(http_.get(), id) == 0) {
     nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR);
   }
 }
 
-// Ends -----------------------------------------------------------------------
+// Stream termination ---------------------------------------------------------
 
 void Http2Session::OnStreamClosed(int32_t id) {
   ends_.erase(id);

@@ -23,16 +23,16 @@ namespace vectron::rpc {
 
 class ServerCall;
 
-// What the header of a call says.
+// The parsed request headers of a call.
 struct CallHead {
   std::string method;  // "/package.Service/Method"
-  // How long the caller waits; empty: as long as it takes.
+  // The client's timeout, or nullopt if it has none.
   std::optional<Duration> timeout;
-  std::string cluster_id = {};  // of a caller that is a process of a cluster
+  std::string cluster_id = {};  // Set if the caller is a cluster node.
 };
 
-// A call's stream: what has arrived of its requests, what is still to be sent of its answers.
-// Belongs to its ServerCall, is used by its session.
+// Per-call stream state: buffered request data and unsent response data. Owned by its ServerCall
+// and accessed by the session.
 class Http2Stream {
  public:
   Http2Stream(ServerCall* call, int32_t id, size_t message_bytes_max)
@@ -45,30 +45,32 @@ class Http2Stream {
 
   ServerCall* const call_;
   const int32_t id_;
-  bool is_open_ = true;  // HTTP/2 knows it
+  bool is_open_ = true;  // The stream is still attached to the nghttp2 session.
 
-  // Requests. A message is put together when it is asked for, the first before that; what comes
-  // meanwhile waits in pending_, and keeps the stream's window closed.
+  // Request state. The first message is assembled eagerly, and later ones only when the handler
+  // reads them. Data that arrives in the meantime stays in pending_ and keeps the stream's
+  // flow-control window closed.
   MessageAssembler assembler_;
   std::string pending_;
-  size_t pending_begin_ = 0;       // of what is left of it
-  size_t counted_bytes_ = 0;       // of both, among those of all calls
-  std::string* wanted_ = nullptr;  // the Read under way
+  size_t pending_begin_ = 0;  // Offset of the first unconsumed byte.
+  // Bytes in assembler_ and pending_ that are charged to the server-wide total.
+  size_t counted_bytes_ = 0;
+  std::string* wanted_ = nullptr;  // Destination of the pending Read.
   bool input_ended_ = false;
   bool discards_input_ = false;
   bool had_message_ = false;
-  // When a tick first found the message in parts that is being put together now.
+  // Time of the first tick that found the current message incomplete.
   TimePoint in_parts_since_ = kNever;
   std::string_view pending() const { return std::string_view(pending_).substr(pending_begin_); }
 
-  // What is wrong with the input, and becomes the call's status.
+  // An error in the request stream. It overrides the status that the handler returns.
   std::optional<grpc::Status> fault_;
 
-  // Answers.
-  bool answers_ = false;  // the response's header was handed to HTTP/2
-  bool writes_ = false;   // the Write under way
+  // Response state.
+  bool answers_ = false;  // The response headers have been submitted.
+  bool writes_ = false;   // A Write is pending.
   bool finishes_ = false;
-  bool is_over_ = false;  // its end was sent
+  bool is_over_ = false;  // END_STREAM has been sent.
   OutgoingMessage message_;
   grpc::Status status_;
 
@@ -76,7 +78,7 @@ class Http2Stream {
   Deadline deadline_ = kNoDeadline;
 };
 
-// What a call is to be told.
+// A notification for a ServerCall.
 struct CallEvent {
   enum class Kind {
     kAccepted,
@@ -84,50 +86,51 @@ struct CallEvent {
     kReadFailed,
     kWritten,
     kWriteFailed,
-    // The last of a stream, one of:
+    // Exactly one of these is the last event of a stream.
     kClosed,
-    kBroken,  // before the call was answered in full
+    kBroken,  // The stream ended before the response was complete.
   };
   Kind kind;
   ServerCall* call;
 };
 using CallEvents = absl::InlinedVector<CallEvent, 4>;
 
-// The server's end of an HTTP/2 connection that carries gRPC calls, without its socket: bytes
-// go in and come out. HTTP/2 itself is nghttp2's; here is what gRPC makes of it. What comes of
-// an operation for the calls is collected as events, to be told when no lock is held.
-// Not thread-safe.
+// The server side of an HTTP/2 connection that carries gRPC calls. It does no I/O: the owner passes
+// bytes in and takes bytes out. nghttp2 implements HTTP/2, and this class adds the gRPC layer.
+// Notifications for calls are collected as events, which the owner dispatches after it has released
+// its lock. Not thread-safe.
 class Http2Session {
  public:
   struct Options {
     size_t message_bytes_max = 0;
     int streams_max = 0;
-    // Of requests that have come and were not handed to their calls, of all sessions: beyond
-    // it, a call to which more comes is OVERLOADED, unless it is small.
+    // Limit on buffered request data across all sessions. Above it, a call that receives more data
+    // fails with OVERLOADED, unless its request is small.
     size_t received_bytes_max = 0;
   };
-  // Makes a call that has come; its stream. Null where there are too many: the client may make it
-  // elsewhere.
+  // Creates the call for a new request and returns its stream. Returns null if there are too many
+  // calls, in which case the client may retry elsewhere.
   using Accept = std::function<Http2Stream*(int32_t id, CallHead head)>;
 
-  // Not owned: `received_bytes`, which sessions share.
+  // `received_bytes` is shared by all sessions and is not owned.
   Http2Session(const Options& options, std::atomic<size_t>* received_bytes, Accept accept);
-  // All streams were closed.
+  // All streams must have been closed.
   ~Http2Session();
   Http2Session(const Http2Session&) = delete;
   Http2Session& operator=(const Http2Session&) = delete;
 
-  // Bytes of the peer. False if it does not speak HTTP/2 at all.
+  // Processes bytes from the client. Returns false if the client does not use HTTP/2 at all.
   bool Receive(std::string_view bytes);
-  // Says what a server says first although the client has said nothing yet: gRPC's C++ client may
-  // send its first words only when it looks at the socket, and when it looks again its time is
-  // over.
+  // Allows the server preface to be sent before the client preface has arrived. The gRPC C++ client
+  // may not send its preface until it next polls the socket, by which time its connect timeout can
+  // have expired.
   void Begin() { may_begin_ = true; }
-  // Appends what is to be sent, until `out` has `bytes_max` or little more.
+  // Appends pending frames until `out` holds `bytes_max` or slightly more.
   void Send(size_t bytes_max, std::string* out);
-  // Nothing more will come of it, and nothing is left to be sent.
+  // Returns true if the session has nothing left to receive or send.
   bool IsOver() const;
-  // The client makes us answer more than it takes: nothing more should be received.
+  // Returns true if the client triggers responses faster than it reads them. The owner should then
+  // stop receiving.
   bool IsCongested() const;
   CallEvents TakeEvents() {
     CallEvents taken = std::move(events_);
@@ -135,29 +138,29 @@ class Http2Session {
     return taken;
   }
 
-  // Of a call's stream: see ServerCall.
+  // Stream operations. See the ServerCall methods of the same names.
   void Read(Http2Stream* stream, std::string* message);
   void Write(Http2Stream* stream, std::string message);
   void Finish(Http2Stream* stream, grpc::Status status);
   void WriteAndFinish(Http2Stream* stream, std::string message);
 
-  // Breaks calls that are due, and those whose first message, or one that has begun to come, is not
-  // there after `patience`.
+  // Aborts calls that are past their deadline, and calls whose first message, or a partially
+  // received later message, is still incomplete after the given timeout.
   void BreakLate(TimePoint now, Duration patience);
   void BreakAll(const grpc::Status& status);
   void Ping();
-  // Takes no more calls; over when those that it has are.
+  // Sends GOAWAY and stops accepting calls. The session ends when its in-flight calls finish.
   void GoAway();
-  // The connection is gone.
+  // Called when the connection is gone. Detaches all streams.
   void Close();
 
-  // The peer has said what must be said first.
+  // Returns true once the client's SETTINGS frame has arrived.
   bool is_greeted() const { return is_greeted_; }
   size_t call_count() const { return streams_.size(); }
 
  private:
   struct Callbacks;
-  // A request's header while it comes; one at a time, as HTTP/2 has it.
+  // The request headers being received. HTTP/2 does not interleave header blocks, so one suffices.
   struct Head {
     std::string path;
     std::string verb;
@@ -175,28 +178,28 @@ class Http2Session {
   void OnInputEnd(int32_t id);
   void OnStreamClosed(int32_t id);
   void OnEndSent(int32_t id);
-  // nghttp2 could not send a header.
+  // Called when nghttp2 failed to send a HEADERS frame.
   void OnHeaderLost(int32_t id);
   ssize_t ReadAnswer(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
 
   Http2Stream* Find(int32_t id) const;
-  // Goes on with what has come: puts messages together, hands them over.
+  // Assembles buffered input into messages and delivers them to the call.
   void Advance(Http2Stream* stream);
   static bool WantsInput(const Http2Stream& stream);
   static bool IsMute(Http2Stream* stream, TimePoint now, Duration patience);
   void FeedPending(Http2Stream* stream);
-  // Bytes for the assembler, of which the sender may now send as many more.
+  // Passes bytes to the assembler and reopens the flow-control window by the amount consumed.
   size_t Feed(Http2Stream* stream, std::string_view bytes);
   void Fail(Http2Stream* stream, const Status& fault);
   void Count(Http2Stream* stream);
   void StopInput(Http2Stream* stream);
   void Answer(Http2Stream* stream, std::string message);
   void SubmitStatus(int32_t id, const grpc::Status& status, bool is_trailer);
-  // Ends an answer whose messages were sent, from ReadAnswer.
+  // Submits the trailers after the last message. Called from ReadResponse.
   void SubmitEnd(int32_t id, const grpc::Status& status, uint32_t* flags);
-  // Ends the stream at once, with the status unless a message was sent in part.
+  // Aborts the stream. Sends `status`, or RST_STREAM if a message was partially sent.
   void Break(Http2Stream* stream, const grpc::Status& status);
-  // The stream is no longer HTTP/2's: tells the call.
+  // Detaches the stream from the nghttp2 session and emits its final event.
   void Detach(Http2Stream* stream);
   void Tell(CallEvent::Kind kind, Http2Stream* stream) { events_.push_back({kind, stream->call_}); }
 
@@ -204,14 +207,14 @@ class Http2Session {
   std::atomic<size_t>& received_bytes_;
   const Accept accept_;
   Nghttp2Session http_;
-  size_t opening_bytes_ = 0;  // of the client's first words
+  size_t opening_bytes_ = 0;  // Bytes of the client preface received so far.
   bool may_begin_ = false;
   bool is_greeted_ = false;
   bool goes_away_ = false;
   bool is_failed_ = false;
   Head head_;
-  absl::flat_hash_set<Http2Stream*> streams_;  // open ones
-  // Of broken streams, which are only to be ended.
+  absl::flat_hash_set<Http2Stream*> streams_;  // Open streams.
+  // The statuses of aborted streams whose trailers have not been sent yet.
   absl::flat_hash_map<int32_t, grpc::Status> ends_;
   CallEvents events_;
 };

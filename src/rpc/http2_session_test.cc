@@ -10,7 +10,7 @@
 #include "rpc/status.h"
 #include "rpc/testing/http2_peer.h"
 
-// A session against a client of nghttp2's, in memory.
+// Tests Http2Session against an in-memory nghttp2 client.
 
 namespace vectron::rpc {
 namespace {
@@ -23,7 +23,7 @@ using Kind = CallEvent::Kind;
 constexpr size_t kMessageBytesMax = 4 << 20;
 constexpr char kEcho[] = "/test.Echo/Echo";
 
-// What stands for a ServerCall: sessions only hand it back.
+// A substitute for ServerCall. This works because the session never dereferences the pointer.
 struct Call {
   Call(int32_t id, CallHead call_head)
       : head(std::move(call_head)),
@@ -31,7 +31,7 @@ struct Call {
 
   const CallHead head;
   Http2Stream stream;
-  std::string message;  // that was read
+  std::string message;  // The last message read.
   std::vector<Kind> told;
 };
 
@@ -53,7 +53,7 @@ class Http2SessionTest : public ::testing::Test {
       reinterpret_cast<Call*>(event.call)->told.push_back(event.kind);
     }
   }
-  // Until neither has anything to say.
+  // Passes bytes in both directions until neither side has anything to send.
   void Exchange() {
     for (;;) {
       const std::string requests = peer_.Take();
@@ -69,7 +69,7 @@ class Http2SessionTest : public ::testing::Test {
     EXPECT_LT(i, calls_.size());
     return *calls_.at(i);
   }
-  // Of the call's next message.
+  // Reads and returns the call's next message.
   std::string Read(Call* call) {
     session_.Read(&call->stream, &call->message);
     Tell();
@@ -123,7 +123,7 @@ TEST_F(Http2SessionTest, StreamsMessagesBothWays) {
   EXPECT_EQ(peer_.answer(id).body, Framed("one"));
   EXPECT_EQ(Read(&call), "2");
   EXPECT_EQ(Read(&call), "");
-  // The next is not there yet.
+  // The next message has not arrived yet.
   session_.Read(&call.stream, &call.message);
   Exchange();
   EXPECT_EQ(call.told.back(), Kind::kRead);
@@ -153,7 +153,7 @@ TEST_F(Http2SessionTest, ACallMayEndBeforeItsRequest) {
   Exchange();
   EXPECT_EQ(peer_.answer(id).headers.at("grpc-status"), "5");
   EXPECT_EQ(call.told.back(), Kind::kClosed);
-  // The client need not send the rest.
+  // RST_STREAM with NO_ERROR asks the client to stop sending.
   EXPECT_TRUE(peer_.answer(id).closed);
   EXPECT_EQ(peer_.answer(id).error, static_cast<uint32_t>(NGHTTP2_NO_ERROR));
 }
@@ -215,10 +215,10 @@ TEST_F(Http2SessionTest, WhatACallDoesNotReadStaysWithItsClient) {
   const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), body, true);
   const int32_t other = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("small"));
   Exchange();
-  // A window's bytes, and the message that is ready.
+  // The server buffers one window plus the assembled first message.
   EXPECT_LT(received_bytes_.load(), 1'400'000u);
   EXPECT_GT(peer_.unsent_bytes(id), 4'000'000u);
-  // Another is not held up by it.
+  // Other streams are not blocked.
   EXPECT_EQ(Read(&Accepted(1)), "small");
   session_.WriteAndFinish(&Accepted(1).stream, "");
   Exchange();
@@ -282,7 +282,7 @@ TEST_F(Http2SessionTest, TellsACallThatItsClientGaveUp) {
   Exchange();
   EXPECT_EQ(call.told,
             (std::vector<Kind>{Kind::kAccepted, Kind::kRead, Kind::kReadFailed, Kind::kBroken}));
-  // It is finished nevertheless, and what it does meanwhile fails.
+  // The call must still be finished, and its reads and writes fail until then.
   session_.Write(&call.stream, "x");
   session_.Read(&call.stream, &call.message);
   session_.Finish(&call.stream, grpc::Status::OK);
@@ -329,7 +329,7 @@ TEST_F(Http2SessionTest, GoesAwayWhenItsCallsAreDone) {
   const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"));
   Exchange();
   session_.GoAway();
-  // Made before it is heard.
+  // This request is sent before the client has seen GOAWAY.
   const int32_t late = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"));
   Exchange();
   EXPECT_TRUE(peer_.told_to_go());
@@ -360,7 +360,7 @@ TEST_F(Http2SessionTest, SomethingElseIsNoHttp2) {
 
 TEST_F(Http2SessionTest, ABrokenRuleEndsTheConnection) {
   Exchange();
-  // DATA on a stream that is not there (RFC 9113, 5.1).
+  // A DATA frame on an idle stream (RFC 9113, section 5.1).
   EXPECT_TRUE(session_.Receive(std::string("\0\0\1\0\0\0\0\0\x63x", 10)));
   Exchange();
   EXPECT_TRUE(peer_.told_to_go());
@@ -378,7 +378,7 @@ TEST_F(Http2SessionTest, PutsTogetherOnlyWhatIsAskedFor) {
   session_.Read(&Accepted().stream, &Accepted().message);
   Exchange();
   EXPECT_EQ(Accepted().message.size(), size_t{3} << 20);
-  // What comes behind the end is not kept either.
+  // Data that arrives after the call has finished is discarded.
   session_.WriteAndFinish(&Accepted().stream, "x");
   peer_.Send(id, large, true);
   Exchange();
@@ -393,7 +393,7 @@ TEST_F(Http2SessionTest, AMessageThatStaysInPartsIsLate) {
   session_.Read(&Accepted().stream, &Accepted().message);
   const TimePoint now = SystemClock().Now();
   const std::chrono::seconds patience(60);
-  // Between messages a stream may be silent for as long as it likes.
+  // A stream may stay idle between messages indefinitely.
   session_.BreakLate(now + std::chrono::hours(1), patience);
   peer_.Send(id, Framed("second").substr(0, 7), true);
   Exchange();
@@ -449,13 +449,13 @@ TEST_F(Http2SessionTest, ALongStatusIsCut) {
   EXPECT_FALSE(peer_.answer(id).headers.contains("grpc-status-details-bin"));
 }
 
-// Each request is answered at once, and the client takes nothing.
+// Every request triggers an immediate response, and the client reads none of them.
 TEST_F(Http2SessionTest, SeesThatItsAnswersAreNotTaken) {
   EXPECT_TRUE(session_.Receive(peer_.Take()));
   EXPECT_FALSE(session_.IsCongested());
   std::string requests;
   for (uint32_t id = 1; id < 12'000; id += 2) {
-    // HEADERS with END_HEADERS and three fields of HPACK's table: POST http /.
+    // A HEADERS frame with END_HEADERS and three fields from the HPACK static table: POST http /.
     std::string frame("\0\0\3\1\4\0\0\0\0\x83\x86\x84", 12);
     frame[7] = static_cast<char>(id >> 8);
     frame[8] = static_cast<char>(id & 0xff);
@@ -489,7 +489,7 @@ TEST_F(NarrowHttp2SessionTest, AnAnswerWaitsForItsClient) {
   EXPECT_EQ(call.told.back(), Kind::kClosed);
 }
 
-// The prefix of a message may be cut as well.
+// The message prefix can be split across frames too.
 TEST(TinyWindowTest, AnAnswerGoesByteByByte) {
   for (uint32_t window = 1; window <= 7; ++window) {
     std::atomic<size_t> received_bytes{0};

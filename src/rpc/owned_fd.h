@@ -7,7 +7,7 @@
 
 namespace vectron::rpc {
 
-// A file descriptor that is closed with its owner.
+// Owns a file descriptor and closes it on destruction.
 class OwnedFd {
  public:
   OwnedFd() = default;
@@ -28,10 +28,10 @@ class OwnedFd {
   int fd_ = -1;
 };
 
-// A client's connection that was taken in: it has its place among those that there may be until
-// it is destroyed.
+// An accepted client connection. It counts toward the connection limit until it is destroyed.
 struct AdmittedSocket {
-  // Gives the place back when its last copy goes; before it, as it is below, the socket is closed.
+  // Releases the connection slot when its last copy is destroyed. Declared before `fd` so that the
+  // socket is closed first.
   std::shared_ptr<void> place;
   OwnedFd fd;
 };

@@ -19,20 +19,20 @@
 
 namespace vectron::rpc {
 
-// What a replica is to its group. Placement says what shall be; the group's leader makes it so
-// and tells how far it is (ReplicaReport::conf_version).
+// The membership state of a replica in its Raft group. The placement driver sets the desired state.
+// The group's leader applies it and reports its progress in ReplicaReport::conf_version.
 enum class ReplicaState : uint8_t {
-  kMember = 1,   // votes, or did when placement last heard
-  kJoining = 2,  // to become a member: the leader adds it once it exists
-  kLeaving = 3,  // to be removed; serves until it is
+  kMember = 1,   // A voter, as of the last report to the placement driver.
+  kJoining = 2,  // To be added by the leader once the replica exists.
+  kLeaving = 3,  // To be removed. Keeps serving until then.
 };
 
 struct ShardReplica {
   ReplicaId replica;
   NodeId node;
   ReplicaState state = ReplicaState::kMember;
-  // What is on the node of this older replica is the new one's, which began as the only member
-  // (RecoverShard); 0: of none.
+  // Set by unsafe recovery (RecoverShard): the older replica on the same node whose data this
+  // replica took over when it started as the only member. 0 if there is none.
   ReplicaId successor_of = {};
 
   bool operator==(const ShardReplica&) const = default;
@@ -42,21 +42,24 @@ struct ShardInfo {
   ShardId id;
   CollectionId collection;
   HashRange range;
-  // conf_version names the membership that `replicas` ask for: all but those that leave.
+  // `epoch.conf_version` identifies the desired membership, which is `replicas` without the leaving
+  // ones.
   Epoch epoch;
   std::vector<ShardReplica> replicas;
-  // The shard's leader commits it to the log. The same for all shards of a collection.
+  // The shard's leader commits the fence to its log. All shards of a collection have the same
+  // fence.
   Fence fence = {};
 
   bool operator==(const ShardInfo&) const = default;
 };
 
-inline constexpr size_t kCollectionNotesBytesMax = 64 << 10;  // each: every gateway holds them
+// Limit per field. Every gateway keeps these fields in memory.
+inline constexpr size_t kCollectionNotesBytesMax = 64 << 10;
 
-// What is said of a collection besides, and does not concern its shards: JSON objects, or "".
+// Collection attributes that do not affect shards. Each is a JSON object or an empty string.
 struct CollectionNotes {
-  std::string metadata;     // the user's own
-  std::string strict_mode;  // limits on what requests may ask for: gateway/strict_mode.h
+  std::string metadata;     // User-defined metadata.
+  std::string strict_mode;  // Request limits. See gateway/strict_mode.h.
 
   bool operator==(const CollectionNotes&) const = default;
 };
@@ -64,11 +67,11 @@ struct CollectionNotes {
 struct CollectionInfo {
   CollectionId id;
   CollectionConfig config;
-  std::vector<ShardInfo> shards;  // by range; together the whole hash space
-  int64_t created_at_ms = 0;      // wall time
+  std::vector<ShardInfo> shards;  // Sorted by range. Together they cover the hash space.
+  int64_t created_at_ms = 0;      // Wall-clock time.
   PayloadSchema payload_schema;
   CollectionNotes notes;
-  std::vector<std::string> aliases = {};  // other names that it is found by, in order
+  std::vector<std::string> aliases = {};  // Alternative names, sorted.
   // A change is being prepared: requests in this scope must not be resolved from a cached map.
   FenceScope changing = FenceScope::kNone;
 
@@ -79,7 +82,7 @@ struct CollectionInfo {
 
 enum class NodeState : uint8_t { kUp = 1, kDraining = 2, kRemoved = 3 };
 
-// What a process does.
+// The roles that a node runs.
 struct Roles {
   bool placement = true;
   bool worker = true;
@@ -88,8 +91,8 @@ struct Roles {
   bool operator==(const Roles&) const = default;
 };
 
-inline constexpr size_t kAddressBytesMax = 300;  // of each of a node's
-// Where a process listens, each HOST:PORT as others reach it; empty where it does not.
+inline constexpr size_t kAddressBytesMax = 300;  // Limit for each address of a node.
+// A node's advertised addresses, each HOST:PORT. Empty for an interface that it does not serve.
 struct NodeAddresses {
   std::string internal;
   std::string http;
@@ -100,7 +103,8 @@ struct NodeAddresses {
 
 using Labels = std::vector<std::pair<std::string, std::string>>;
 
-// A process of the cluster, which is a data directory: an emptied one is another node.
+// A cluster node. Its identity is tied to its data directory, so a process restarted with an empty
+// directory is a new node.
 struct NodeInfo {
   NodeId node;
   StoreId store;
@@ -112,7 +116,7 @@ struct NodeInfo {
   bool operator==(const NodeInfo&) const = default;
 };
 
-// The members of placement's own group, kept as those of a shard are.
+// The membership of the placement driver's own Raft group, managed like that of a shard.
 struct PlacementGroup {
   uint64_t conf_version = 1;
   std::vector<ShardReplica> replicas;
@@ -120,8 +124,8 @@ struct PlacementGroup {
   bool operator==(const PlacementGroup&) const = default;
 };
 
-// A replica that is gone for good. Its node destroys what it has of it; nothing is destroyed
-// for being absent from a map.
+// Marks a replica as permanently removed, so that its node deletes the replica's data. A node never
+// deletes data merely because a replica is missing from the map.
 struct Tombstone {
   GroupId group;
   ReplicaId replica;
@@ -130,43 +134,45 @@ struct Tombstone {
   auto operator<=>(const Tombstone&) const = default;
 };
 
-// All metadata that routing needs: an immutable value, replaced as a whole. The
-// version grows with every change.
+// All metadata needed for routing. A map is immutable and is replaced as a whole. Every change
+// increases `version`.
 struct ClusterMap {
   uint64_t version = 0;
   std::string cluster_id;
-  StringMap<CollectionInfo> collections;  // by name
-  std::vector<NodeInfo> nodes;            // by node id
+  StringMap<CollectionInfo> collections;  // Keyed by name.
+  std::vector<NodeInfo> nodes;            // Sorted by node id.
   PlacementGroup placement;
-  std::vector<Tombstone> tombstones;  // until their nodes say that they are done
+  std::vector<Tombstone> tombstones;  // Kept until their nodes confirm the deletion.
 };
 using ClusterMapPtr = std::shared_ptr<const ClusterMap>;
 
-// What a worker tells about one of its replicas.
+// The status of one replica, as reported by its worker.
 struct ReplicaReport {
   ShardId shard;
   ReplicaId replica;
   bool is_leader = false;
   Term term;
-  // Of a leader: the membership that its group has reached (Epoch::conf_version).
+  // Set by a leader: the membership version that its group has reached (Epoch::conf_version).
   uint64_t conf_version = 0;
   ShardStats stats;
-  std::string failure = {};    // why it cannot serve (the rest is then empty); empty: it does
-  uint64_t fence_version = 0;  // of the last fence that it applied
+  // Why the replica cannot serve, or empty if it is healthy. If set, the other status fields are
+  // empty.
+  std::string failure = {};
+  uint64_t fence_version = 0;  // Version of the last applied fence.
 };
 
 struct HeartbeatRequest {
   NodeId node;
-  // The map that `replicas` reflects: replicas that it has tombstones of no longer answer
+  // The map version that `replicas` reflects. Replicas with a tombstone in that map no longer serve
   // requests.
   uint64_t map_version = 0;
   std::vector<ReplicaReport> replicas;
-  // Tombstones of that map of which nothing is left here.
+  // The tombstones of that map whose data this node has fully deleted.
   std::vector<Tombstone> destroyed = {};
-  bool has_disk_trouble = false;  // the disk is full or hangs, or the memory is full
+  bool has_disk_trouble = false;  // The disk is full or stalled, or the memory limit is reached.
 };
 
-// Asks the leader of a shard to hand over. Of no use, and no harm, in another term.
+// Asks a shard's leader to transfer leadership. It has no effect in a different term.
 struct LeaderTransfer {
   ShardId shard;
   Term term;
@@ -176,25 +182,25 @@ struct LeaderTransfer {
 };
 
 struct HeartbeatResponse {
-  uint64_t map_version = 0;  // a worker with an older map fetches it
+  uint64_t map_version = 0;  // A worker with an older map fetches the new one.
   std::vector<LeaderTransfer> transfers = {};
 };
 
-// At which of its states a data directory is: counted on before anybody hears of it, at every start
-// and now and then in between. Placement keeps the newest that it was told, so that a directory
-// which was replaced by an older copy of itself is told from one that went through a crash.
+// The version of a data directory. The node advances it at every start and periodically, and
+// persists it before reporting it. The placement driver keeps the newest reported generation, so it
+// can distinguish a directory restored from an older copy from one that recovered from a crash.
 struct StoreGeneration {
-  uint64_t number = 0;         // 0: has never been counted
-  uint64_t mark = 0;           // random: who counts on from a copy gets the same number
-  uint64_t previous_mark = 0;  // of the number before
+  uint64_t number = 0;  // 0 if never advanced.
+  uint64_t mark = 0;    // Random, because a copy of the directory would reach the same `number`.
+  uint64_t previous_mark = 0;  // The random value of generation `number` - 1.
 
   bool operator==(const StoreGeneration&) const = default;
 };
 
 struct RegisterRequest {
-  StoreId store;  // of the data directory: asked again, it gets the same node
-  // What the data directory remembers; 0 and empty at the first start. A node of another
-  // cluster is refused.
+  StoreId store;  // Identifies the data directory. Registering it again returns the same node id.
+  // The identity stored in the data directory, or 0 and empty on first start. A node from a
+  // different cluster is rejected.
   NodeId node;
   std::string cluster_id;
   NodeAddresses addresses;
@@ -220,35 +226,37 @@ struct ClusterStatus {
   };
   std::vector<Node> nodes;
 
-  // Who has a group, and how far each is: a change is under way while not all are members.
+  // The status of one replica of a group. A membership change is in progress while any replica is
+  // not in state kMember.
   struct Replica {
     ShardReplica info;
-    bool live = false;  // its node is alive, and it serves as far as is known
-    LogIndex applied;   // 0: not known
-    uint64_t lag = 0;   // entries that the leader has applied and it has not
+    bool live = false;  // The node is alive and the replica is not known to have failed.
+    LogIndex applied;   // 0 if unknown.
+    uint64_t lag = 0;   // Entries applied by the leader but not yet by this replica.
     uint64_t store_bytes = 0;
-    std::string failure;  // why it cannot serve
+    std::string failure;  // Why the replica cannot serve.
     uint64_t point_count = 0;
   };
   struct Group {
-    std::string collection;  // empty: placement's own
+    std::string collection;  // Empty for the placement group.
     GroupId group;
     Epoch epoch;
-    uint32_t replica_count = 0;    // that it shall have
-    std::optional<NodeId> leader;  // none is known
+    uint32_t replica_count = 0;    // Desired number of replicas.
+    std::optional<NodeId> leader;  // nullopt if no leader is known.
     Term term;
     std::vector<Replica> replicas;
-    std::string waits_for;  // why it is not as it shall be, if it takes more than time
-    HashRange range;        // of a shard
+    // Why the group cannot reach its desired state. Empty if it only needs time.
+    std::string waits_for;
+    HashRange range;  // Set for shards only.
   };
-  std::vector<Group> groups;  // placement's first, then by collection and range
-  // Why placement does not answer; the rest is then what the process that was asked knows by
-  // itself. Empty: it is placement's answer.
+  std::vector<Group> groups;  // The placement group first, then shards by collection and range.
+  // Why the placement driver is unavailable. If set, the other fields hold only the local view of
+  // the responding node. Empty if the placement driver produced this status.
   std::string placement_trouble = {};
 };
 
-// Wishes for an index over the field's payloads in place of any that is there, or, without one, for
-// none. `field` is as PayloadPath::ToString gives it. COLLECTION_NOT_FOUND, LIMIT_EXCEEDED.
+// Creates or replaces the payload index on `field`, or drops it if `index` is nullopt. `field` has
+// the format of PayloadPath::ToString. Errors: COLLECTION_NOT_FOUND, LIMIT_EXCEEDED.
 struct SetPayloadIndex {
   std::string collection;
   std::string field;
@@ -264,8 +272,8 @@ struct CollectionSettings {
   bool operator==(const CollectionSettings&) const = default;
 };
 
-// Gives a collection other settings: of its config, those that shards are not made with.
-// INVALID_ARGUMENT for others; STALE_EPOCH if they are not `from` any more.
+// Updates a collection's settings. Returns INVALID_ARGUMENT for a change to a config field that is
+// fixed at shard creation, and STALE_EPOCH if the current settings no longer equal `from`.
 struct ChangeSettings {
   CollectionSettings from;
   CollectionSettings to;
@@ -273,8 +281,10 @@ struct ChangeSettings {
   bool operator==(const ChangeSettings&) const = default;
 };
 
-// Another name of a collection: given to `collection`, or, if that is empty, to the one that has
-// the alias `instead_of`, which is gone then; if both are empty, taken from whoever has it.
+// One alias operation:
+// - If `collection` is set, points `alias` at that collection.
+// - Otherwise, if `instead_of` is set, renames that alias to `alias`.
+// - Otherwise, deletes `alias`.
 struct AliasChange {
   std::string alias;
   std::string collection;
@@ -282,18 +292,19 @@ struct AliasChange {
 
   bool operator==(const AliasChange&) const = default;
 };
-inline constexpr size_t kAliasesMax = 256;  // of a collection, and changed at once
+inline constexpr size_t kAliasesMax = 256;  // Limit per collection and per request.
 
-// One after the other, seen all at once or, if one is wrong, not at all. COLLECTION_NOT_FOUND;
-// COLLECTION_EXISTS where an alias is a collection's name; INVALID_ARGUMENT; LIMIT_EXCEEDED.
+// Applies the changes in order and atomically. If one is invalid, none takes effect. Errors:
+// COLLECTION_NOT_FOUND, COLLECTION_EXISTS (an alias equals a collection name), INVALID_ARGUMENT,
+// LIMIT_EXCEEDED.
 struct ChangeAliases {
   std::vector<AliasChange> changes;
 
   bool operator==(const ChangeAliases&) const = default;
 };
 
-// What operators may ask for. Each is done once it is in the catalogue: how far the cluster is with
-// it, ClusterStatus tells.
+// Admin commands. A command completes once it is committed to the catalog. ClusterStatus shows the
+// cluster's progress in carrying it out.
 struct SetReplicationFactor {
   std::string collection;
   uint32_t replication_factor = 1;
@@ -313,15 +324,16 @@ struct DrainNode {
 struct UndrainNode {
   NodeId node;
 };
-// For good: its store never comes back into the cluster.
+// Removes a node permanently. Its store can never rejoin the cluster.
 struct RemoveNode {
   NodeId node;
 };
-// For a shard that lost its majority for good: what one replica has left is all from now on. Writes
-// that only the others had are lost, and so is what they have when they come back.
+// Unsafe recovery for a shard that has permanently lost its quorum. One surviving replica becomes
+// the whole shard. Writes that only the other replicas had are lost, and the data of those replicas
+// is discarded if they return.
 struct RecoverShard {
   ShardId shard;
-  bool accepts_loss = false;  // without it the answer says what may be lost
+  bool accepts_loss = false;  // If false, the response only describes the possible data loss.
 };
 struct AddPlacementMember {
   NodeId node;
@@ -339,31 +351,33 @@ using ClusterChange =
                  RemoveNode, AddPlacementMember, RemovePlacementMember, SetPayloadIndex,
                  RecoverShard, ChangeSettings, ChangeAliases, ForceDropCollection>;
 
-// What the placement driver offers to workers and gateways; implemented by
-// placement::Placement in the same process and by a gRPC stub for another one.
-// Thread-safe. Errors: NOT_LEADER (with hint), UNAVAILABLE, DEADLINE_EXCEEDED;
-// for changes OUTCOME_UNKNOWN.
+// The placement driver's interface for workers and gateways. placement::Placement implements it in
+// process, and a gRPC stub implements it for remote nodes. Thread-safe.
+//
+// Errors: NOT_LEADER (with a leader hint), UNAVAILABLE, DEADLINE_EXCEEDED, and for changes
+// OUTCOME_UNKNOWN.
 class PlacementApi {
  public:
   virtual ~PlacementApi() = default;
 
-  // Answers when every shard of the new collection has a leader. COLLECTION_EXISTS
-  // (its message says whether with the same settings); INVALID_ARGUMENT.
+  // Completes when every shard of the new collection has a leader. Errors: COLLECTION_EXISTS (the
+  // message states whether the settings match), INVALID_ARGUMENT.
   virtual void CreateCollection(CollectionSettings settings, Deadline deadline,
                                 Callback<CollectionInfo> done) = 0;
-  // False if there was none of that name. Like every change that invalidates cached metadata, it
-  // needs a quorum in each shard of the collection: FenceFailed otherwise.
+  // Returns false if the collection does not exist. Like every change that invalidates cached
+  // metadata, it needs a quorum in each shard of the collection, and fails with FenceFailed
+  // otherwise.
   virtual void DropCollection(std::string name, Deadline deadline, Callback<bool> done) = 0;
 
-  // Linearizable: shows every change answered before the call.
+  // Linearizable. The map reflects every change acknowledged before the call.
   virtual void GetMap(Deadline deadline, Callback<ClusterMapPtr> done) = 0;
-  // Answers once the map is newer than `known_version`, or at `deadline` with
-  // whatever map there is.
+  // Long poll. Completes when the map is newer than `known_version`, or at `deadline` with the
+  // current map.
   virtual void WatchMap(uint64_t known_version, Deadline deadline,
                         Callback<ClusterMapPtr> done) = 0;
 
-  // The version of the first map that shows it. INVALID_ARGUMENT for what would lose data or a
-  // majority, saying so.
+  // Returns the version of the first map that contains the change. Returns INVALID_ARGUMENT, with
+  // an explanation, for a change that would lose data or a quorum.
   virtual void ChangeCluster(ClusterChange change, Deadline deadline, Callback<uint64_t> done) = 0;
 
   virtual void Register(RegisterRequest request, Deadline deadline,

@@ -40,7 +40,7 @@ void FillFile(const FileDescriptor* file, const std::string& what, Response* out
 
 }  // namespace
 
-// Answers one question after another.
+// Handles one reflection stream, one request at a time.
 class ReflectionService::Stream final : public StreamCall<Request, Response> {
  public:
   explicit Stream(const std::vector<std::string>* services) : services_(*services) {}
@@ -78,7 +78,7 @@ class ReflectionService::Stream final : public StreamCall<Request, Response> {
         return FillFile(pool.FindFileContainingSymbol(request_.file_containing_symbol()),
                         request_.file_containing_symbol(), out);
       case Request::kAllExtensionNumbersOfType:
-        // We have no extensions.
+        // Vectron defines no extensions.
         if (pool.FindMessageTypeByName(request_.all_extension_numbers_of_type()) != nullptr) {
           out->mutable_all_extension_numbers_response()->set_base_type_name(
               request_.all_extension_numbers_of_type());
@@ -102,7 +102,7 @@ class ReflectionService::Stream final : public StreamCall<Request, Response> {
 ReflectionService::ReflectionService(std::vector<std::string> services)
     : Service("grpc.reflection.v1.ServerReflection"), services_(std::move(services)) {
   services_.push_back(name());
-  // The messages are the same, and older clients know only the older name.
+  // Older clients use only the v1alpha name. The messages are identical.
   for (const char* service : {name().c_str(), "grpc.reflection.v1alpha.ServerReflection"}) {
     AddMethodOf(service, "ServerReflectionInfo",
                 [this] { return std::make_shared<Stream>(&services_); });

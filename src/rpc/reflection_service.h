@@ -7,17 +7,17 @@
 
 namespace vectron::rpc {
 
-// grpc.reflection.v1 and v1alpha ServerReflection: describes `services`, itself and
-// every message that is compiled into the program. Thread-safe.
+// Implements ServerReflection (grpc.reflection.v1 and v1alpha). Describes `services`, itself, and
+// every message compiled into the binary. Thread-safe.
 class ReflectionService final : public Service {
  public:
-  // `services`: full names.
+  // `services` contains fully qualified service names.
   explicit ReflectionService(std::vector<std::string> services);
 
  private:
   class Stream;
 
-  std::vector<std::string> services_;  // with this one
+  std::vector<std::string> services_;  // Includes this service.
 };
 
 }  // namespace vectron::rpc

@@ -28,7 +28,7 @@ ServerCall::ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id, 
 
 void ServerCall::Serve(std::shared_ptr<CallHandler> handler) {
   handler_ = std::move(handler);
-  // Keeps the call while the handler begins, which may finish it.
+  // Hold a reference during OnStart, which may finish the call.
   Begin();
   handler_->OnStart(this);
   End();

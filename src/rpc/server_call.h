@@ -15,10 +15,10 @@ namespace vectron::rpc {
 class Http2Connection;
 class ServerCall;
 
-// How many calls were accepted and are not over. Thread-safe.
+// Counts in-flight calls. Thread-safe.
 class LiveCalls {
  public:
-  // False if there are as many as there may be.
+  // Returns false if `count_max` calls are already in flight.
   bool TryEnter(size_t count_max) {
     MutexLock lock(mutex_);
     if (count_ >= count_max) return false;
@@ -33,7 +33,7 @@ class LiveCalls {
     MutexLock lock(mutex_);
     while (count_ > 0) none_.Wait(mutex_);
   }
-  // False if some are left after `patience`.
+  // Returns false if calls are still in flight after the timeout.
   bool WaitNone(Duration patience) {
     const TimePoint until = SystemClock().Now() + patience;
     MutexLock lock(mutex_);
@@ -51,14 +51,14 @@ class LiveCalls {
   size_t count_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
-// Bytes of the answers of calls that their clients have not taken yet. Thread-safe.
+// Tracks the total size of the responses that clients have not read yet. Thread-safe.
 class UntakenAnswers {
  public:
   explicit UntakenAnswers(size_t bytes_max) : bytes_max_(bytes_max) {}
 
-  // False, and nothing counted, if there are others and with them it were too many: one alone may
-  // be of any size. Small ones are always taken, streams bound their sum: a write that was done
-  // must not be called OVERLOADED.
+  // Adds `bytes`, or returns false if that would exceed the limit. A response of any size is
+  // accepted if no other is pending. Small responses are always accepted, because a write that was
+  // applied must not be reported as OVERLOADED. The stream limit bounds their total.
   bool TryAdd(size_t bytes) {
     const size_t others = bytes_.fetch_add(bytes, std::memory_order_relaxed);
     if (others == 0 || bytes <= kSmallBytes || others + bytes <= bytes_max_) return true;
@@ -76,46 +76,48 @@ class UntakenAnswers {
   std::atomic<size_t> bytes_{0};
 };
 
-// Serves one call: what a method of a Service makes for it. Its methods are called
-// by the server's threads: OnRead and OnWritten once for each Read and Write that was
-// begun, OnCancelled at most once and at any moment.
+// Handles one call. A Service method creates one handler per call. Server threads invoke OnRead and
+// OnWritten once for each Read and Write, and OnCancelled at most once, at any time.
 class CallHandler {
  public:
   virtual ~CallHandler() = default;
 
-  // Called first. Begins to read, at least; `call` lives as long as the handler is
-  // called.
+  // Called first, and must at least start a Read. `call` stays valid for as long as the handler
+  // receives callbacks.
   virtual void OnStart(ServerCall* call) = 0;
-  // The message that Read asked for is there; !ok: the client sends no more, or the
-  // call is broken. `alone`: no other call waits for this thread, which may then do
-  // some work of its own instead of handing it to another.
+  // Called when a Read completes. `ok` is false if the client finished sending or the call was
+  // aborted. `alone` is true if no other call is waiting for this thread, so the handler may do its
+  // work inline instead of offloading it.
   virtual void OnRead(bool ok, bool alone) = 0;
-  // !ok: the call is broken.
+  // `ok` is false if the call was aborted.
   virtual void OnWritten(bool /*ok*/) {}
-  // The client gave up or went away, or the server did. The call is still to be
-  // finished.
+  // Called if the client cancelled or disconnected, or the server aborted the call. The handler
+  // must still finish the call.
   virtual void OnCancelled() {}
 };
 
-// A call under way at a GrpcServer, in bytes. At most one Read and one Write at a time; Finish
-// or WriteAndFinish once, after the last Write has ended. Any thread, also with locks held that
-// the handler takes: what comes of it is told later, by others. Deletes itself, and lets the
-// handler go, when it was finished and nothing of it is under way.
+// An in-flight call on a GrpcServer. Messages are raw bytes.
+//
+// At most one Read and one Write may be pending at a time. Call Finish or WriteAndFinish exactly
+// once, after the last Write has completed. These methods may be called from any thread, even while
+// holding locks that the handler takes, because callbacks are never invoked inline.
+//
+// The call deletes itself and releases its handler once it is finished and no operation is pending.
 class ServerCall {
  public:
-  // What the calls of a server share, and which outlives them.
+  // State shared by all calls of a server. Must outlive them.
   struct Shared {
     Shared(size_t calls_max, size_t answers_bytes_max)
         : calls_max(calls_max), untaken(answers_bytes_max) {}
 
     const size_t calls_max;
-    LiveCalls live;  // from when it was accepted until it is over
+    LiveCalls live;  // Counts each call from acceptance to destruction.
     UntakenAnswers untaken;
-    // Of requests that have come and were not handed to their calls.
+    // Request bytes that were received but not yet delivered to handlers.
     std::atomic<size_t> received_bytes{0};
   };
 
-  // A call that came, to be served; its stream. Null if there are too many.
+  // Creates a call and returns its stream. Returns null if too many calls are in flight.
   static Http2Stream* Make(std::shared_ptr<Http2Connection> connection, int32_t id, CallHead head,
                            size_t message_bytes_max, Shared* shared);
 
@@ -124,8 +126,8 @@ class ServerCall {
 
   const std::string& method() const { return head_.method; }
   const std::string& cluster_id() const { return head_.cluster_id; }
-  // When the caller stops waiting, by `clock`; kNoDeadline if it did not say. Asked when the call
-  // comes.
+  // Converts the client's timeout to a deadline on `clock`, or kNoDeadline if there is none. The
+  // timeout counts from now, so call this when the request arrives.
   Deadline DeadlineBy(const Clock& clock) const {
     return head_.timeout.has_value() ? clock.Now() + *head_.timeout : kNoDeadline;
   }
@@ -133,19 +135,19 @@ class ServerCall {
   void Read(std::string* message);
   void Write(std::string message);
   void Finish(const grpc::Status& status);
-  // With OK; with OVERLOADED if clients have left too much untaken.
+  // Finishes with OK, or with OVERLOADED if too much response data is still unread by clients.
   void WriteAndFinish(std::string message);
 
-  // For the server's loop -------------------------------------------------
+  // Used by ServerLoop -----------------------------------------------------
 
-  // Hands the call to its handler.
+  // Attaches the handler and starts it.
   void Serve(std::shared_ptr<CallHandler> handler);
-  // Of the message that was read.
+  // Size of the message that was read.
   size_t ReadBytes() const { return message_->size(); }
-  // Of kRead and kReadFailed, which need not be told at once.
+  // Delivers kRead or kReadFailed. The loop may defer these events.
   void DeliverRead(bool ok, bool alone);
   void OnWritten(bool ok);
-  // Of kClosed and kBroken. As those above, the last: the call may be gone afterwards.
+  // Deliver kClosed and kBroken. As with the methods above, the call may be deleted on return.
   void OnClosed() { End(); }
   void OnBroken();
 
@@ -160,13 +162,13 @@ class ServerCall {
   Shared& shared_;
   const CallHead head_;
   const std::shared_ptr<Http2Connection> connection_;
-  Http2Stream stream_;  // the connection's
+  Http2Stream stream_;  // Accessed under the connection's lock.
   std::shared_ptr<CallHandler> handler_;
-  // Operations, and one for the stream until it is closed, and one until it is finished.
+  // Reference count: one per pending operation, one until the stream closes, and one until Finish.
   std::atomic<int> under_way_{2};
   std::atomic<bool> finished_{false};
-  std::string* message_ = nullptr;  // of the last Read
-  size_t answer_bytes_ = 0;         // among shared_.untaken until the call is over
+  std::string* message_ = nullptr;  // Destination of the last Read.
+  size_t answer_bytes_ = 0;  // Charged to the shared total of unread responses until the call ends.
 };
 
 }  // namespace vectron::rpc

@@ -22,15 +22,15 @@ using std::chrono::milliseconds;
 
 constexpr size_t kReceiveBytes = 256 << 10;
 constexpr int kEventsPerTurn = 64;
-// What calls are told before the sockets are looked at again.
+// Maximum call events dispatched before the sockets are polled again.
 constexpr int kToldPerTurn = 256;
-// How often a tick may wait for a turn that has seen to all that clients sent.
+// Maximum iterations by which a tick is postponed while sockets still have unread data.
 constexpr int kTurnsWithoutTickMax = 16;
-// Decoding goes at about a GB/s: longer messages would hold up the calls behind
-// them for tens of microseconds.
+// Decoding runs at about 1 GB/s, so a larger message would delay other calls by tens of
+// microseconds.
 constexpr size_t kLargeBytes = 64 << 10;
 constexpr milliseconds kTickPeriodMax{250};
-// How long a peer without calls has to close its connection when the server stops.
+// How long an idle client has to close its connection during shutdown.
 constexpr milliseconds kHangUpPatience{1'000};
 
 thread_local const ServerLoop* this_loop = nullptr;
@@ -45,7 +45,7 @@ class UnknownMethod final : public CallHandler {
   void OnRead(bool /*ok*/, bool /*alone*/) override {}
 };
 
-// Often enough for every one of them.
+// Returns a period short enough for all of the timeouts.
 milliseconds TickPeriod(const Http2ConnectionOptions& options) {
   const milliseconds shortest =
       std::min({options.keepalive_interval, options.keepalive_timeout, options.handshake_timeout,
@@ -133,7 +133,7 @@ void ServerLoop::Watch(Http2Connection* connection, bool bytes, bool room) {
   epoll_event event{.events = 0, .data = {.ptr = connection}};
   if (bytes) event.events |= EPOLLIN;
   if (room) event.events |= EPOLLOUT;
-  // Fails only for one that the loop does not watch yet, or not any more.
+  // This fails only if the connection has not been added yet or was already removed.
   epoll_ctl(poll_.get(), EPOLL_CTL_MOD, connection->fd(), &event);
 }
 
@@ -158,7 +158,8 @@ void ServerLoop::Run() {
       }
     }
     if (is_woken) GrantWishes();
-    // Who is late is seen when what has come was received.
+    // Check timeouts only after reading all ready sockets, so that a busy loop does not make
+    // clients look late.
     if (ticks && (count < kEventsPerTurn || ++turns_without_tick_ > kTurnsWithoutTickMax)) OnTick();
     TellCalls();
     SettleAll();
@@ -250,7 +251,7 @@ void ServerLoop::SettleAll() {
 }
 
 void ServerLoop::TellCalls() {
-  // What handlers do is told too, as far as it goes.
+  // Events that the handlers generate are dispatched too, up to the limit.
   for (int told = 0; told < kToldPerTurn && !events_.empty(); ++told) {
     const CallEvent event = events_.front();
     events_.pop_front();
@@ -288,7 +289,7 @@ void ServerLoop::DeliverMessages() {
   for (size_t i = 0; i < messages_.size(); ++i) {
     const Message message = messages_[i];
     const bool is_last = i + 1 == messages_.size();
-    // It may take its time: nobody's answer waits for it.
+    // The last handler may do its work inline, so flush the earlier responses first.
     if (is_last && i > 0) SettleAll();
     if (message.ok && message.call->ReadBytes() > kLargeBytes &&
         environment_.large->TrySubmit(

@@ -19,14 +19,14 @@
 
 namespace vectron::rpc {
 
-// A thread that receives what clients send over its connections and runs the handlers of their
-// calls. A connection stays with it for life.
+// An epoll event loop. Its thread receives data from client connections and runs the call handlers.
+// A connection stays on the same loop for its whole lifetime.
 class ServerLoop {
  public:
   struct Environment {
-    // Not owned; outlive the loop.
+    // The pointers are not owned and must outlive the loop.
     const StringMap<const Service::MakeHandler*>* methods = nullptr;
-    // Takes requests that are long to decode.
+    // Handles requests that are expensive to decode.
     ThreadPool* large = nullptr;
     ServerCall::Shared* calls = nullptr;
     Http2ConnectionOptions connections;
@@ -34,31 +34,31 @@ class ServerLoop {
 
   ServerLoop(const std::string& name, const Environment& environment,
              ThreadPriority priority = ThreadPriority::kNormal);
-  // Stops, if that was not done.
+  // Stops the loop if it is still running.
   ~ServerLoop();
   ServerLoop(const ServerLoop&) = delete;
   ServerLoop& operator=(const ServerLoop&) = delete;
 
-  // INTERNAL if the system does not give what a loop needs.
+  // Returns INTERNAL if the loop's file descriptors cannot be set up.
   Status Start();
-  // Takes a connected socket, which does not block. Any thread.
+  // Takes ownership of a connected, non-blocking socket. Thread-safe.
   void Add(AdmittedSocket socket);
-  // Takes no more calls from when it returns: connections end when they have none.
+  // After this returns, no new calls are accepted. Each connection closes when its calls finish.
   void Drain();
-  // Breaks all calls. They are still to be finished.
+  // Aborts all calls. Their handlers must still finish them.
   void BreakCalls();
-  // After Drain, when no call is left: joins the thread. Clients that do not close their
-  // connections are given a second.
+  // Joins the thread. Call after Drain, once no calls are left. Clients get one second to close
+  // their connections.
   void Stop();
 
-  // For its connections ----------------------------------------------------
+  // Used by Http2Connection ------------------------------------------------
 
-  // Calls are told on the loop's thread, but for those that only end. Any thread; not with a
-  // lock held.
+  // Queues events for delivery on the loop thread, except kClosed, which is delivered inline. May
+  // be called from any thread, but not while holding a lock.
   void Tell(const CallEvents& events);
-  // What the connection is to be told of: bytes to receive, room to send. Any thread.
+  // Sets whether epoll reports readability and writability for the connection. Thread-safe.
   void Watch(Http2Connection* connection, bool bytes, bool room);
-  // Settles the connection when those calls were told that can be. On the loop's thread.
+  // Schedules a flush of the connection after the current batch of events. Loop thread only.
   void SettleLater(Http2Connection* connection);
   bool IsThisThread() const;
   ServerCall::Shared* shared_calls() const { return environment_.calls; }
@@ -68,7 +68,7 @@ class ServerLoop {
     ServerCall* call = nullptr;
     bool ok = false;
   };
-  // What other threads ask of the loop.
+  // Work that other threads have posted to the loop.
   struct Wishes {
     std::vector<AdmittedSocket> sockets;
     std::vector<CallEvent> events;
@@ -91,8 +91,8 @@ class ServerLoop {
   void Close(Http2Connection* connection);
   void SettleAll();
 
-  // Tells calls a part of what there is to be told, so that one of many small messages does not
-  // hold up the others.
+  // Dispatches a bounded number of queued events, so that a call with many small messages cannot
+  // starve the others.
   void TellCalls();
   void TellCall(const CallEvent& event);
   void Serve(ServerCall* call);
@@ -103,15 +103,15 @@ class ServerLoop {
   const ThreadPriority priority_;
   const std::chrono::milliseconds tick_period_;
   OwnedFd poll_;
-  OwnedFd wake_;   // an eventfd
-  OwnedFd timer_;  // ticks while there are connections
+  OwnedFd wake_;   // An eventfd.
+  OwnedFd timer_;  // A timerfd, armed while there are connections.
 
   Mutex mutex_;
   CondVar drained_cond_;
   bool is_drained_ ABSL_GUARDED_BY(mutex_) = false;
   Wishes wishes_ ABSL_GUARDED_BY(mutex_);
 
-  // Of the thread:
+  // Accessed only by the loop thread.
   absl::flat_hash_map<Http2Connection*, std::shared_ptr<Http2Connection>> connections_;
   std::vector<Http2Connection*> unsettled_;
   std::deque<CallEvent> events_;

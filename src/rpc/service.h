@@ -18,43 +18,42 @@
 
 namespace vectron::rpc {
 
-// INTERNAL for a message of 2 GiB and more.
+// Returns INTERNAL for a message of 2 GiB or more.
 template <typename Message>
 grpc::Status Encode(const Message& message, std::string* bytes) {
   if (message.SerializeToString(bytes)) return grpc::Status::OK;
   return {grpc::StatusCode::INTERNAL, "the answer is too large to be encoded"};
 }
 
-// A call with one request and one response. Both are in one arena, whose first block
-// is part of the object: a small call allocates once, and a batch of a thousand points
-// is freed in a few steps instead of thousands.
+// A call with one request and one response. Both are allocated in an arena whose first block is
+// embedded in this object. A small call therefore needs one allocation, and a batch of a thousand
+// points is freed in a few steps instead of thousands.
 //
-// The function that serves it may keep the pointer until it has called Finish, from any
-// thread.
+// The method implementation may keep the pointer until it calls Finish, from any thread.
 template <typename Request, typename Response>
 class UnaryCall final : public CallHandler {
  public:
   using Serve = std::function<void(UnaryCall*)>;
 
-  // `serve` outlives the call.
+  // `serve` must outlive the call.
   explicit UnaryCall(const Serve* serve)
       : serve_(*serve), arena_(OptionsWith(first_block_, sizeof(first_block_))) {}
 
   const Request& request() const { return *request_; }
-  // Made when it is first asked for.
+  // The response is created on first use.
   Response* response() {
     if (response_ == nullptr) {
       response_ = google::protobuf::Arena::CreateMessage<Response>(&arena_);
     }
     return response_;
   }
-  // No other call waits for this thread (see CallHandler).
+  // True if no other call is waiting for this thread. See CallHandler::OnRead.
   bool alone() const { return alone_; }
   Deadline DeadlineBy(const Clock& clock) const { return call_->DeadlineBy(clock); }
-  // Set when the caller gave up.
+  // Set when the call is cancelled.
   const std::atomic<bool>& cancelled() const { return cancelled_; }
 
-  // Answers with the response or, unless `status` is OK, with that. Once.
+  // Sends the response if `status` is OK, and the error otherwise. Call exactly once.
   void Finish(const grpc::Status& status) {
     if (!status.ok()) return call_->Finish(status);
     std::string bytes;
@@ -62,7 +61,7 @@ class UnaryCall final : public CallHandler {
     if (!encoded.ok()) return call_->Finish(encoded);
     FinishWith(std::move(bytes));
   }
-  // Answers with the bytes of a Response, instead.
+  // Like Finish, but sends an already serialized Response.
   void FinishWith(std::string response) { call_->WriteAndFinish(std::move(response)); }
 
   void OnStart(ServerCall* call) override {
@@ -108,8 +107,8 @@ class UnaryCall final : public CallHandler {
   Response* response_ = nullptr;
 };
 
-// A call with any number of messages both ways. At most one StartRead and one
-// StartWrite at a time, Finish once when no write is under way; any thread.
+// A bidirectional streaming call. At most one StartRead and one StartWrite may be pending at a
+// time. Call Finish exactly once, with no write pending. The methods may be called from any thread.
 template <typename Request, typename Response>
 class StreamCall : public CallHandler {
  public:
@@ -124,9 +123,9 @@ class StreamCall : public CallHandler {
   }
 
  protected:
-  // The first: begins to read.
+  // Called first. Must start a read.
   virtual void OnBegin() = 0;
-  // !ok: the client sends no more, or something that is no message.
+  // `ok` is false if the client finished sending or sent a malformed message.
   virtual void OnReadDone(bool ok) = 0;
 
   void StartRead(Request* request) {
@@ -135,14 +134,14 @@ class StreamCall : public CallHandler {
   }
   void StartWrite(const Response& response) {
     std::string bytes;
-    // Responses of streams are bounded far below what cannot be encoded.
+    // Streamed responses are bounded far below the serialization limit.
     const grpc::Status encoded = Encode(response, &bytes);
     VECTRON_CHECK(encoded.ok());
     call_->Write(std::move(bytes));
   }
   void Finish(const grpc::Status& status) { call_->Finish(status); }
   Deadline DeadlineBy(const Clock& clock) const { return call_->DeadlineBy(clock); }
-  // In OnReadDone and after the last: it was something that is no message.
+  // True if the last message read was malformed. Valid in OnReadDone and after the last read.
   bool garbled() const { return garbled_; }
 
  private:
@@ -152,15 +151,15 @@ class StreamCall : public CallHandler {
   bool garbled_ = false;
 };
 
-// A gRPC service: its methods by their paths ("/package.Service/Method"). Derived
-// classes add theirs when they are made. To be served by a GrpcServer.
+// A gRPC service for GrpcServer. Maps method paths ("/package.Service/Method") to handler
+// factories. Subclasses register their methods in their constructors.
 class Service {
  public:
   using MakeHandler = std::function<std::shared_ptr<CallHandler>()>;
 
   virtual ~Service() = default;
 
-  // "package.Service", as clients know it.
+  // The fully qualified name, "package.Service".
   const std::string& name() const { return name_; }
   const StringMap<MakeHandler>& methods() const { return methods_; }
 
@@ -170,7 +169,7 @@ class Service {
   void AddMethod(std::string_view method, MakeHandler make) {
     AddMethodOf(name_, method, std::move(make));
   }
-  // Under another name of the service.
+  // Registers a method under an alternative service name.
   void AddMethodOf(std::string_view service, std::string_view method, MakeHandler make) {
     methods_.emplace(std::string("/").append(service).append("/").append(method), std::move(make));
   }

@@ -11,11 +11,11 @@ namespace {
 
 constexpr char kDomain[] = "vectron";
 constexpr size_t kMessageBytesMax = 1024;
-// What is left of 8 KiB for a field that is sent in base64, beside the message and
-// the headers.
+// The share of the 8 KiB trailer limit that is left for the details, allowing for base64, the
+// message and the other headers.
 constexpr size_t kDetailsBytesMax = 4800;
 
-// Cuts between two characters.
+// Truncates at a UTF-8 character boundary.
 std::string CutUtf8(std::string_view text, size_t bytes_max) {
   if (text.size() <= bytes_max) return std::string(text);
   size_t end = bytes_max;

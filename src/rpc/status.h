@@ -8,21 +8,21 @@ namespace google::protobuf {
 class Message;
 }
 
-// How errors travel in gRPC: the code, the message, and a google.rpc.ErrorInfo (our
-// reason and details, domain "vectron") among the status's details.
+// Conversion between Status and grpc::Status. An error is sent as its code, its message, and a
+// google.rpc.ErrorInfo detail (domain "vectron") with the reason and metadata.
 
 namespace vectron::rpc {
 
-// `extra`, where given, is packed into the status's details beside the ErrorInfo.
-// All of it goes into the trailers, for which clients take 8 KiB: messages longer
-// than 1,024 bytes are cut, details that would make it too large are left out.
+// If `extra` is not null, it is packed into the status details next to the ErrorInfo. Clients
+// accept only 8 KiB of trailers, so the message is truncated to 1,024 bytes and details that do not
+// fit are dropped.
 grpc::Status ToGrpcStatus(const Status& status, const google::protobuf::Message* extra = nullptr);
 
-// The error a peer sent. Without an ErrorInfo of ours (a proxy, the transport) it
-// is the code and the message, and its reason is kNone.
+// Converts a status received from a peer. Without a Vectron ErrorInfo, as in errors from a proxy or
+// the transport, the result has only the code and message, and its reason is kNone.
 Status FromGrpcStatus(const grpc::Status& status);
 
-// Reads the detail of `extra`'s type into it; false if there is none.
+// Unpacks the detail with the type of `extra` into `extra`. Returns false if there is none.
 bool FindDetail(const grpc::Status& status, google::protobuf::Message* extra);
 
 }  // namespace vectron::rpc

@@ -44,7 +44,7 @@ TEST(GrpcStatusTest, TakesStatusesOfOthers) {
 
 TEST(GrpcStatusTest, StaysWithinATrailer) {
   std::string text(2000, 'x');
-  text.replace(1023, 2, "\xc3\xa9");  // a character across the cut
+  text.replace(1023, 2, "\xc3\xa9");  // A character that straddles the limit.
   const grpc::Status cut = ToGrpcStatus(InvalidArgument(text));
   EXPECT_EQ(cut.error_message(), std::string(1023, 'x') + "...");
   const grpc::Status large =

@@ -12,8 +12,8 @@ namespace {
 
 constexpr std::string_view kPreface = NGHTTP2_CLIENT_MAGIC;
 constexpr size_t kFrameHeadBytes = 9;
-constexpr size_t kSettingBytes = 6;  // two of them its name
-constexpr size_t kSettingsMax = 16;  // that are looked at
+constexpr size_t kSettingBytes = 6;  // A 2-byte identifier and a 4-byte value.
+constexpr size_t kSettingsMax = 16;  // Maximum number of settings inspected.
 
 size_t NumberAt(std::string_view bytes) {
   return size_t{static_cast<uint8_t>(bytes[0])} << 8 | static_cast<uint8_t>(bytes[1]);
@@ -28,7 +28,7 @@ bool IsUrgent(int fd) {
   std::string_view bytes(buffer.data(), static_cast<size_t>(got));
   if (!bytes.starts_with(kPreface)) return false;
   bytes.remove_prefix(kPreface.size());
-  // A head: three bytes of length, the frame's type, flags and stream.
+  // The frame header is a 3-byte length, followed by the type, flags and stream id.
   if (bytes.size() < kFrameHeadBytes || bytes[0] != 0 || bytes[3] != NGHTTP2_SETTINGS) return false;
   const size_t length = NumberAt(bytes.substr(1));
   bytes = bytes.substr(kFrameHeadBytes, length);

@@ -4,11 +4,11 @@
 
 namespace vectron::rpc {
 
-// What an HTTP/2 client says among its first settings if what it sends cannot wait behind the
-// requests of others, and is soon seen to: an experimental setting, which other servers ignore.
+// An experimental HTTP/2 setting, which other servers ignore. A client includes it in its first
+// SETTINGS frame if its requests are cheap and must not queue behind those of other clients.
 inline constexpr int32_t kUrgentSetting = 0xf056;
 
-// Whether the client of a new connection has said so. Takes nothing of what was received.
+// Returns true if the client of a new connection sent kUrgentSetting. Only peeks at the data.
 bool IsUrgent(int fd);
 
 }  // namespace vectron::rpc

@@ -15,8 +15,8 @@
 
 namespace vectron::rpc {
 
-// Where a request was routed to, and by which state of the shard's range (Epoch::version): who its
-// members are makes no difference.
+// The target shard of a request, and the version of its hash range (Epoch::version) used for
+// routing. Membership changes do not invalidate a route.
 struct ShardRoute {
   ShardId shard;
   uint64_t version = 0;
@@ -25,15 +25,14 @@ struct ShardRoute {
 
 struct ReadOptions {
   Consistency consistency = Consistency::kLinearizable;
-  LogIndex min_index;  // of kSession
+  LogIndex min_index;  // Used with Consistency::kSession.
   Deadline deadline = kNoDeadline;
-  // If not null: set by the caller once it no longer wants the answer, and valid until
-  // that was given.
+  // Optional flag that the caller sets to cancel the read. Must stay valid until the callback runs.
   const std::atomic<bool>* cancelled = nullptr;
-  // The calling thread has other requests to see to: a worker in the same process does
-  // not work on it.
+  // The calling thread has other requests to serve, so an in-process worker must not run the read
+  // on it.
   bool caller_is_wanted = false;
-  // What is left of the request's budget. The worker's own limits apply as well.
+  // The request's remaining budget. The worker's own limits apply as well.
   std::optional<uint64_t> work_max = {};
   std::optional<uint64_t> memory_bytes_max = {};
 };
@@ -43,12 +42,12 @@ struct WriteRequest {
   WriteSession session;
   WriteOp op;
   Deadline deadline = kNoDeadline;
-  // Points that were written after this log index, or are gone, are left out; 0: none is.
+  // If nonzero, the write skips points that were modified after this log index or no longer exist.
   uint64_t not_after = 0;
 };
 
-// The queries of a search: of all the requests that bring it to its shards, which may be many
-// and the vectors long. A value; copies share what does not change.
+// An immutable, reference-counted list of search queries. The per-shard requests of a search share
+// it, because there may be many shards and the vectors may be large.
 class SharedQueries {
  public:
   SharedQueries() : SharedQueries(std::vector<SearchQuery>()) {}
@@ -71,19 +70,22 @@ struct SearchRequest {
   ReadOptions read;
   SharedQueries queries;
   Select select;
-  // The ef_search of each of the collection's vectors, as the request resolved it; the worker's own
-  // map may lag. Empty: the worker's.
+  // The ef_search of each named vector, as resolved by the gateway, since the worker's map may lag.
+  // If empty, the worker uses its own values.
   std::vector<uint32_t> ef_search = {};
 };
 
-// Of every answer to a read: it shows all entries up to `read_index`, and none after
-// `seen_index`. What lies between was applied while the read was executed; it may show.
-// `work_used` is what the gateway charges to the request's budget.
+// Every read response has these fields:
+// - `read_index`: the result reflects all log entries up to this index.
+// - `seen_index`: the result reflects no entry after this index. Entries in between were applied
+//   during the read and may be visible.
+// - `work_used`: the work that the gateway charges to the request's budget.
 struct SearchResponse {
   LogIndex read_index;
   LogIndex seen_index;
-  std::vector<std::vector<ScoredRecord>> results;    // one a query, best first
-  std::vector<SearchExplanation> explanations = {};  // one a query, if any of them asked for it
+  std::vector<std::vector<ScoredRecord>> results;  // One list per query, best first.
+  // One per query, if any query requested an explanation.
+  std::vector<SearchExplanation> explanations = {};
   uint64_t work_used = 0;
 };
 
@@ -97,7 +99,7 @@ struct GetRequest {
 struct GetResponse {
   LogIndex read_index;
   LogIndex seen_index;
-  std::vector<Record> records;  // those that exist, in the order of `ids`
+  std::vector<Record> records;  // The points that exist, in the order of `ids`.
   uint64_t work_used = 0;
 };
 
@@ -106,7 +108,7 @@ struct ScrollRequest {
   ReadOptions read;
   ScrollQuery query;
   Select select;
-  // A page in id order ends once its records have so many MemoryBytes.
+  // A page in id order ends once the MemoryBytes of its records reach this limit.
   std::optional<uint64_t> page_memory_bytes_max = {};
 };
 
@@ -120,7 +122,7 @@ struct ScrollResponse {
 struct CountRequest {
   ShardRoute route;
   ReadOptions read;
-  // As in SearchQuery. With one, the answer's point_count is that of the points that pass.
+  // Same format as in SearchQuery. If set, the response's point_count counts only matching points.
   std::string filter = {};
 };
 
@@ -144,7 +146,7 @@ struct TallyResponse {
   uint64_t work_used = 0;
 };
 
-// Puts a mark into the shard's log, by which its replicas can be compared.
+// Appends a marker entry to the shard's log, which gives replicas a common index to compare at.
 struct MarkRequest {
   ShardRoute route;
   Deadline deadline = kNoDeadline;
@@ -156,11 +158,11 @@ struct MarkResult {
 
 struct VerifyRequest {
   ShardRoute route;
-  ReadOptions read;  // `consistency` says nothing here
+  ReadOptions read;  // `consistency` is ignored.
   LogIndex mark;
 };
 
-// Of ids, versions, vectors and payloads of all points, whatever their order.
+// An order-independent hash of the ids, versions, vectors and payloads of all points.
 struct ContentHash {
   uint64_t point_count = 0;
   uint64_t low = 0;
@@ -171,21 +173,21 @@ struct ContentHash {
 
 struct CompactRequest {
   ShardRoute route;
-  ReadOptions read;  // only the deadline and the cancellation apply
+  ReadOptions read;  // Only the deadline and the cancellation flag apply.
   LogIndex mark;
 };
 
 struct CompactResult {
-  uint64_t store_bytes = 0;  // after the compaction
+  uint64_t store_bytes = 0;  // Size after the compaction.
 };
 
-// What a worker offers to gateways; implemented by worker::Worker in the same
-// process and by a gRPC stub for another one. Thread-safe. A call may answer
-// inline, after having done the work on the caller's thread.
+// A worker's interface for gateways. worker::Worker implements it in process, and a gRPC stub
+// implements it for remote nodes. Thread-safe. A method may do the work on the caller's thread and
+// invoke the callback inline.
 //
-// Errors besides those of the request itself: NOT_LEADER (with hint), STALE_EPOCH,
-// SHARD_NOT_FOUND, UNAVAILABLE, OVERLOADED, DEADLINE_EXCEEDED; for reads CANCELLED and
-// RESPONSE_TOO_LARGE; for writes OUTCOME_UNKNOWN.
+// Errors, in addition to those specific to a request: NOT_LEADER (with a leader hint), STALE_EPOCH,
+// SHARD_NOT_FOUND, UNAVAILABLE, OVERLOADED and DEADLINE_EXCEEDED. Reads may also return CANCELLED
+// or RESPONSE_TOO_LARGE, and writes OUTCOME_UNKNOWN.
 class WorkerApi {
  public:
   virtual ~WorkerApi() = default;
@@ -197,13 +199,14 @@ class WorkerApi {
   virtual void Count(CountRequest request, Callback<CountResponse> done) = 0;
   virtual void Tally(TallyRequest request, Callback<TallyResponse> done) = 0;
 
-  // Where the mark stands in the log. By the leader.
+  // Returns the log index of the marker entry. Leader only.
   virtual void Mark(MarkRequest request, Callback<MarkResult> done) = 0;
-  // Any replica: what it held at the mark, once it has read all that it holds now and found it
-  // intact; may take minutes. CORRUPTION if it is not.
+  // Reads and checks all of the replica's current data, then returns its content hash as of the
+  // marker. Served by any replica, and may take minutes. Returns CORRUPTION if the check fails.
   virtual void Verify(VerifyRequest request, Callback<ContentHash> done) = 0;
-  // Any replica: removes from its files all that was deleted or overwritten before the mark. May
-  // take minutes. DISK_FULL if there is no room to rewrite the live data.
+  // Purges data that was deleted or overwritten before the marker from the replica's files. Served
+  // by any replica, and may take minutes. Returns DISK_FULL if there is not enough free space to
+  // rewrite the live data.
   virtual void Compact(CompactRequest request, Callback<CompactResult> done) = 0;
 };
 

@@ -6,7 +6,7 @@ namespace vectron::shard {
 namespace {
 
 constexpr std::chrono::milliseconds kLookPeriod{500};
-// Linking so small a part of the vectors again costs less than writing all of them.
+// Relinking up to 1/64 of the vectors is cheaper than writing a full checkpoint.
 constexpr uint64_t kTailPart = 64;
 
 }  // namespace
@@ -31,13 +31,13 @@ void CheckpointPolicy::Request() {
   requested_ = true;
 }
 
-// Unlinked vectors that are not worth waiting for, nor another checkpoint.
+// The largest number of unindexed vectors that justifies neither a wait nor another checkpoint.
 uint64_t CheckpointPolicy::TailMax(const Observed& index) const {
   return std::max(options_.changed_min, index.vector_count / kTailPart);
 }
 
-// Of those that the checkpoint holds without links. The tail is linked in the order in which
-// it came, so what is pending now came later, or there is less of it.
+// Returns how many of the checkpoint's unindexed vectors have been linked since. Vectors are linked
+// in insertion order, so those pending now are either newer or fewer.
 uint64_t CheckpointPolicy::LinkedSince(const Observed& index) const {
   const uint64_t before = checkpoint_ ? checkpoint_->pending_count : index.vector_count;
   return before - std::min(before, index.pending_count);

@@ -9,16 +9,14 @@
 
 namespace vectron::shard {
 
-// When a checkpoint of a shard's index is worth what it writes, and when is a good
-// moment for it.
+// Decides when to checkpoint a shard's index.
 //
-// A checkpoint writes all vectors and links. What it spares the next start is to put what
-// has changed since (a few microseconds a vector) and to link what it holds without
-// links (some hundred). So it is due when enough has changed; and not while
-// vectors wait to be linked, if they soon will be: one that is written in the
-// middle of a load is outdated when the load is linked. Where it could not
-// wait so long, and holds many vectors without links, another follows once they have
-// them.
+// A checkpoint writes all vectors and graph links. It saves the next startup from reinserting
+// changed vectors (a few microseconds each) and from linking them into the graph (a few hundred
+// microseconds each). A checkpoint is therefore due once enough has changed. It is postponed while
+// a backlog of unindexed vectors is draining, because a checkpoint taken in the middle of a bulk
+// load is soon outdated. If the wait times out and the checkpoint contains many unindexed vectors,
+// another one follows once they are indexed.
 //
 // Thread-safe.
 class CheckpointPolicy {
@@ -27,32 +25,32 @@ class CheckpointPolicy {
     std::chrono::milliseconds interval{};
     double changed_fraction = 0;
     uint64_t changed_min = 0;
-    // How long it waits for a tail that does not get shorter; for one that does, kDrainFactor
-    // times as long.
+    // Maximum wait for a backlog of unindexed vectors that is not shrinking. For a shrinking
+    // backlog, the limit is kDrainFactor times as long.
     std::chrono::milliseconds wait_max{};
   };
   static constexpr int kDrainFactor = 5;
 
-  // Of the index, or of a checkpoint of it.
+  // Counters of the live index or of a checkpoint.
   struct Observed {
     uint64_t vector_count = 0;
-    uint64_t change_count = 0;   // vectors put or deleted; only differences count
-    uint64_t pending_count = 0;  // of the vectors: those that are not linked
+    uint64_t change_count = 0;   // Inserts plus deletes. Only differences are meaningful.
+    uint64_t pending_count = 0;  // Vectors not yet linked into the graph.
   };
 
   CheckpointPolicy(const Options& options, TimePoint now) : options_(options), last_(now) {}
 
-  // There is a checkpoint, and this is in it.
+  // Records that a checkpoint with these counters exists.
   void SetCheckpoint(const Observed& written, TimePoint now);
-  // The one there is stands for the index as it is now, which IsUnchanged.
+  // Records that the existing checkpoint was relabeled as current. Requires IsUnchanged.
   void AdvanceCheckpoint(TimePoint now);
-  // Whoever keeps the log would like to cut it.
+  // Requests a checkpoint so that the Raft log can be truncated.
   void Request();
 
-  // True if one should be written now. To be asked about once a second.
+  // Returns true if a checkpoint should be written now. Call about once a second.
   bool IsDue(const Observed& index, TimePoint now);
-  // True if a start from the checkpoint there is would find what `index` has, up to
-  // links that are quickly made again.
+  // Returns true if the existing checkpoint matches `index`, apart from links that are cheap to
+  // rebuild.
   bool IsUnchanged(const Observed& index) const;
 
  private:
@@ -67,10 +65,10 @@ class CheckpointPolicy {
   std::optional<Observed> checkpoint_ ABSL_GUARDED_BY(mutex_);
   TimePoint last_ ABSL_GUARDED_BY(mutex_);
   bool requested_ ABSL_GUARDED_BY(mutex_) = false;
-  // Since when one would be worthwhile and somebody or the interval asks for it.
+  // When a checkpoint first became both worthwhile and requested (explicitly or by the interval).
   std::optional<TimePoint> wanted_since_ ABSL_GUARDED_BY(mutex_);
 
-  // Whether the tail gets shorter: from looks that are some time apart.
+  // Periodic samples that show whether the backlog of unindexed vectors is shrinking.
   std::optional<TimePoint> looked_at_ ABSL_GUARDED_BY(mutex_);
   uint64_t looked_pending_ ABSL_GUARDED_BY(mutex_) = 0;
   bool is_shrinking_ ABSL_GUARDED_BY(mutex_) = false;

@@ -15,15 +15,15 @@ constexpr CheckpointPolicy::Options kOptions{
     .wait_max = seconds(100),
 };
 
-// Asks once a second, as a shard does.
+// Polls the policy once a second, as a shard does.
 class CheckpointPolicyTest : public ::testing::Test {
  protected:
-  // At the next second.
+  // Advances the clock by one second and polls.
   bool IsDue() {
     now_ += seconds(1);
     return policy_.IsDue(index_, now_);
   }
-  // The number of the second, of `count`, at which one was due first; 0: none.
+  // Returns the first second in [1, count] at which a checkpoint is due, or 0.
   int SecondsUntilDue(int count) {
     for (int i = 1; i <= count; ++i) {
       if (IsDue()) return i;
@@ -46,7 +46,7 @@ class CheckpointPolicyTest : public ::testing::Test {
 TEST_F(CheckpointPolicyTest, NothingIsNotWorthACheckpoint) {
   EXPECT_EQ(SecondsUntilDue(1000), 0);
   policy_.Request();
-  EXPECT_TRUE(IsDue());  // whoever keeps the log wants to cut it
+  EXPECT_TRUE(IsDue());  // needed for log truncation
 }
 
 TEST_F(CheckpointPolicyTest, AFewVectorsWaitForTheInterval) {
@@ -78,8 +78,8 @@ TEST_F(CheckpointPolicyTest, ATailThatDoesNotGetShorterIsNotWaitedForLong) {
   policy_.Request();
   ASSERT_EQ(SecondsUntilDue(300), 101);
   Write();
-  // The rest is linked: its links are worth another one, which does not wait for the
-  // interval, but for the last of them.
+  // The new links justify another checkpoint. It waits for indexing to finish, but not for the
+  // interval.
   for (int i = 0; i < 9; ++i) {
     Link(100'000);
     ASSERT_FALSE(IsDue());

@@ -19,19 +19,19 @@ static_assert(std::endian::native == std::endian::little, "floats are stored as 
 
 constexpr uint32_t kCommandFormat = 9;
 constexpr uint32_t kWorkBudgetFormat = 9;
-// The first whose conditions have the semantics of FilterVersion::kV2.
+// First format whose conditions have the semantics of FilterVersion::kV2.
 constexpr uint32_t kFilterV2Format = 9;
 constexpr uint32_t kFenceFormat = 9;
 constexpr uint32_t kIdSetFormat = 8;
-// The first with sparse vectors, and with writes of vectors or on conditions.
+// First format with sparse vectors, vector updates and conditional writes.
 constexpr uint32_t kSparseFormat = 7;
 constexpr uint32_t kNotAfterFormat = 6;
 constexpr uint32_t kRangeVersionFormat = 5;
-// The first in which a null of a SetPayload removes its key: before, it was set to null, and
-// replicas that apply such an entry, now or again, must come to what the others have.
+// First format in which a null in SetPayload removes the key. Older entries set the key to null and
+// must keep that meaning, or replicas would diverge.
 constexpr uint32_t kNullRemovesFormat = 4;
 constexpr uint32_t kChangeBytesFormat = 3;
-// Of entries that do not say. Never change: replicas apply them by these.
+// Defaults for entries that omit the limits. Changing them would make replicas diverge.
 constexpr uint64_t kUnsaidPayloadBytesMax = 1 << 20;
 constexpr uint64_t kUnsaidChangeBytesMax = std::numeric_limits<uint64_t>::max();
 
@@ -52,7 +52,7 @@ void EncodeIds(const std::vector<PointId>& ids, Message* out) {
   for (const PointId& id : ids) EncodeId(id, out->add_ids());
 }
 
-// True if an entry that has it needs kSparseFormat.
+// Returns true if the point requires kSparseFormat.
 bool EncodePoint(const Point& point, pb::Point* out) {
   bool is_sparse = false;
   EncodeId(point.id, out);
@@ -73,7 +73,7 @@ bool EncodePoint(const Point& point, pb::Point* out) {
   return is_sparse;
 }
 
-// Each gives the least format that says all of it.
+// Each operator returns the lowest format that can represent the write.
 struct Encoder {
   pb::ShardCommand* command;
   const CommandTerms& terms;
@@ -152,7 +152,7 @@ bool IsNewKind(const VectorConfig& config) {
   return config.kind != VectorKind::kDense || config.metric == Metric::kManhattan;
 }
 
-// The least that says all of the description, too.
+// Returns the lowest format that can represent the description.
 uint32_t FormatOf(const DescriptionPtr& description) {
   const auto& vectors = description->vectors;
   return std::any_of(vectors.begin(), vectors.end(), IsNewKind) ? kSparseFormat
@@ -242,7 +242,8 @@ StatusOr<WriteOp> DecodeIdSetChange(const pb::ChangeIdSet& message) {
   return WriteOp(std::move(op));
 }
 
-// Other writes only store or remove what they name, and keep a format that older replicas know.
+// Other writes only store or remove the given data. They need no work budget, so they keep a format
+// that older replicas can read.
 bool ChargesWork(const WriteOp& op) {
   if (const auto* upsert = std::get_if<UpsertPoints>(&op)) return !upsert->condition.empty();
   return std::holds_alternative<SetPayload>(op) || std::holds_alternative<DeletePayloadKeys>(op) ||
@@ -372,7 +373,7 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   }
   if (message->format() == 0) return Malformed("no format");
   Command decoded;
-  // An unknown operation next to a description would otherwise pass for a mark.
+  // Without this check, an unknown operation with a description would be mistaken for a mark.
   if (!message->GetReflection()->GetUnknownFields(*message).empty())
     return Malformed("an unknown field");
   if (message->op_case() != pb::ShardCommand::OP_NOT_SET || !message->has_description()) {

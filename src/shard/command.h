@@ -13,52 +13,53 @@
 #include "common/payload/filter.h"
 #include "shard/description.h"
 
-// What a shard's log entries and their results hold (vectron/internal/shard.proto).
+// Encoding of a shard's log entries and their results (vectron/internal/shard.proto).
 
 namespace vectron::shard {
 
-// What an entry says besides the write, so that every replica comes to the same end.
+// Parameters stored in a log entry alongside the write, so that all replicas apply it identically.
 struct CommandTerms {
-  // What a payload may grow to by a SetPayload or OverwritePayload.
+  // Maximum size to which SetPayload or OverwritePayload may grow a payload.
   uint64_t payload_bytes_max = Limits{}.payload_bytes_max;
-  // What the payloads of several points may have together after a SetPayload,
-  // OverwritePayload or DeletePayloadKeys, or have where their vectors are changed.
+  // Maximum total size of the resulting payloads of a multi-point SetPayload, OverwritePayload or
+  // DeletePayloadKeys. Vector updates store it too, but apply a fixed limit (see write_stage.cc).
   uint64_t change_bytes_max = Limits{}.request_bytes_max;
-  // Work units (common/budget.h) that applying it may take; beyond them it fails with
-  // LIMIT_EXCEEDED and changes nothing. Unlimited in entries of older formats.
+  // Work budget for applying the entry (common/budget.h). An entry that exceeds it fails with
+  // LIMIT_EXCEEDED and changes nothing. Unlimited in older formats.
   uint64_t work_max = UINT64_MAX;
-  // By which version of the shard's range the write was routed: it fails with STALE_EPOCH at
-  // another. 0: at none.
+  // Version of the shard's hash range that was used to route the write. On a mismatch the write
+  // fails with STALE_EPOCH. 0 disables the check.
   uint64_t range_version = 0;
-  // Points that were written after this log index are left out, and so are those that are not
-  // there. 0: none is. Not of an upsert.
+  // If nonzero, points that are missing or were written after this log index are skipped. Does not
+  // apply to upserts.
   uint64_t not_after = 0;
-  // What the shard is, while its log may not say so yet; else null.
+  // The shard's description if the log may not contain it yet, otherwise null.
   DescriptionPtr description;
   // Checked against the fence at apply time.
   CatalogStamp catalog = {};
 };
 
 struct Command {
-  std::optional<WriteOp> op;  // there may be nothing but a description
+  std::optional<WriteOp> op;  // Unset if the entry only carries a description.
   CommandTerms terms;
-  NullMember null_member = NullMember::kRemoves;           // of a SetPayload
-  FilterVersion filter_version = FilterVersion::kCurrent;  // of the condition, if any
-  std::optional<Fence> fence = {};                         // instead of `op`
+  NullMember null_member = NullMember::kRemoves;           // Meaning of null in SetPayload.
+  FilterVersion filter_version = FilterVersion::kCurrent;  // Semantics of the write's condition.
+  std::optional<Fence> fence = {};                         // Mutually exclusive with `op`.
 };
 
-// The log entry of a write that was validated.
+// Encodes a validated write as a log entry.
 std::string EncodeCommand(const WriteOp& op, const CommandTerms& terms = {});
-// One that only says what the shard is: a mark for Shard::Verify, too.
+// Encodes an entry that carries only the description. It also serves as a mark for Shard::Verify.
 std::string EncodeDescriptionCommand(const DescriptionPtr& description);
-// Raises the fence. It may be the first command in the log, so it carries the description.
+// Encodes an entry that raises the fence. It may be the first command in the log, so it carries the
+// description.
 std::string EncodeFenceCommand(const Fence& fence, const Description& description);
 
-// CORRUPTION for what EncodeCommand cannot have made, INCOMPATIBLE_FORMAT for what a
-// newer version made.
+// Returns CORRUPTION for malformed input and INCOMPATIBLE_FORMAT for an entry written by a newer
+// version.
 StatusOr<Command> DecodeCommand(std::string_view command);
 
-// The result of applying a write: how many points changed.
+// Encodes the result of a write: the number of points changed.
 std::string EncodeOutcome(uint64_t changed_count);
 StatusOr<uint64_t> DecodeOutcome(std::string_view outcome);
 

@@ -61,7 +61,7 @@ TEST(CommandTest, WhatIsNoCommandIsCorruption) {
   command.mutable_upsert_points()->add_points()->set_vector("123");
   EXPECT_EQ(DecodeReason(command), Reason::kCorruption);  // no id
   command.mutable_upsert_points()->mutable_points(0)->set_number(1);
-  EXPECT_EQ(DecodeReason(command), Reason::kCorruption);  // three bytes of floats
+  EXPECT_EQ(DecodeReason(command), Reason::kCorruption);  // truncated float
   command.mutable_upsert_points()->mutable_points(0)->set_vector("1234");
   EXPECT_EQ(DecodeReason(command), Reason::kNone);
   command.mutable_upsert_points()->mutable_points(0)->add_named_vectors();
@@ -83,7 +83,7 @@ TEST(CommandTest, WhatANullOfAPayloadMeansIsToldByTheEntrysFormat) {
   const std::string encoded = EncodeCommand(SetPayload{{PointId(1)}, R"({"a":null})"});
   EXPECT_EQ(DecodeCommand(encoded)->null_member, NullMember::kRemoves);
   ASSERT_TRUE(command.ParseFromString(encoded));
-  EXPECT_EQ(command.format(), 4u);  // who would set it to null must not apply it
+  EXPECT_EQ(command.format(), 4u);  // versions with the old semantics must reject it
   for (const uint32_t earlier : {1, 2, 3}) {
     command.set_format(earlier);
     EXPECT_EQ(DecodeCommand(command.SerializeAsString())->null_member, NullMember::kSets);
@@ -97,14 +97,14 @@ TEST(CommandTest, WhatAPayloadMayGrowToTravelsWithTheEntry) {
     const std::string encoded = EncodeCommand(op, {.payload_bytes_max = 4 << 20});
     EXPECT_EQ(DecodeCommand(encoded)->terms.payload_bytes_max, 4u << 20);
     ASSERT_TRUE(command.ParseFromString(encoded));
-    EXPECT_GE(command.format(), 3u);  // who does not know the fields must not apply it
+    EXPECT_GE(command.format(), 3u);  // versions that lack these fields must reject it
   }
-  // An entry of before.
+  // An entry in an old format gets the default.
   command.set_format(1);
   command.clear_payload_bytes_max();
   command.clear_change_bytes_max();
   EXPECT_EQ(DecodeCommand(command.SerializeAsString())->terms.payload_bytes_max, 1u << 20);
-  // Others are as they were.
+  // Other operations keep the old format.
   ASSERT_TRUE(command.ParseFromString(
       EncodeCommand(DeletePoints{{PointId(1)}}, {.payload_bytes_max = 4 << 20})));
   EXPECT_EQ(command.format(), 1u);
@@ -120,7 +120,7 @@ TEST(CommandTest, WhatAChangeMayWriteTravelsWithTheEntry) {
     EXPECT_EQ(DecodeCommand(encoded)->terms.change_bytes_max, 5000u);
     ASSERT_TRUE(command.ParseFromString(encoded));
     EXPECT_GE(command.format(), 3u);
-    // An entry of before is applied as it was then.
+    // An entry in an old format stays unlimited.
     command.set_format(2);
     command.clear_change_bytes_max();
     EXPECT_EQ(DecodeCommand(command.SerializeAsString())->terms.change_bytes_max, ~uint64_t{0});
@@ -150,7 +150,7 @@ TEST(CommandTest, WhatTheShardIsTravelsWithTheEntry) {
   ASSERT_TRUE(alone.ok()) << alone.status();
   EXPECT_FALSE(alone->op.has_value());
   EXPECT_EQ(*alone->terms.description, *description);
-  // Most entries have no need of it.
+  // Most entries omit the description.
   EXPECT_EQ(DecodeCommand(EncodeCommand(ClearPayload{{PointId(1)}}))->terms.description, nullptr);
 }
 

@@ -10,7 +10,7 @@
 namespace vectron::shard {
 namespace {
 
-// Vectors that are moved while writes wait.
+// Number of vectors relocated per batch. Writes are blocked during a batch.
 constexpr size_t kBatchCount = 32;
 constexpr std::chrono::milliseconds kCompactionPollPeriod{5};
 
@@ -23,7 +23,7 @@ Status Compaction::Run() {
   VECTRON_RETURN_IF_ERROR(Begin());
   auto rule = Shard::CheckpointRule::kIfChanged;
   if (garbage_.vector_count > 0) {
-    // A checkpoint that is up to date may still hold deleted vectors as graph nodes.
+    // Even an up-to-date checkpoint may still contain deleted vectors as graph nodes.
     rule = Shard::CheckpointRule::kAlways;
     VECTRON_RETURN_IF_ERROR(PurgeIndex());
     for (size_t vector = 0; vector < state_->store->schema().size(); ++vector) {
@@ -31,8 +31,8 @@ Status Compaction::Run() {
     }
     VECTRON_RETURN_IF_ERROR(PurgeIndex());
   }
-  // The checkpoint comes first: until it is written, a restart needs the memory that was just
-  // freed. If it lacks disk space, purging the store may make room for the next attempt.
+  // Checkpoint first: until then, a restart would need the memory that was just freed. If the disk
+  // is too full, purging the store may free enough space for the next attempt.
   Status status = shard_.Checkpoint(rule);
   if (!garbage_.empty()) status.Update(PurgeStore());
   VECTRON_RETURN_IF_ERROR(CheckActive());
@@ -49,10 +49,10 @@ Status Compaction::Begin() {
   store_sequence_ = state_->store->database().LatestSequence();
   const std::shared_ptr<FieldColumns> columns = state_->Columns();
   if (columns == nullptr) return OkStatus();
-  // Renews their store snapshot, which an idle shard would hold indefinitely.
+  // Renew the payload indexes' store snapshot, which an idle shard would hold indefinitely.
   columns->EndWrites(index_);
-  // Columns shrink only by being rebuilt, which delays filtered reads. Apply does that once they
-  // are mostly garbage; under memory pressure it pays earlier.
+  // Columns shrink only when rebuilt, which delays filtered reads. Apply rebuilds them once they
+  // are mostly garbage. Under memory pressure, it pays to do so earlier.
   const MemoryLimit* const memory = shard_.environment_.memory;
   if (memory != nullptr && memory->Pressure() != MemoryPressure::kNormal &&
       garbage_.vector_count >= state_->point_count / 16) {
@@ -86,7 +86,7 @@ Status Compaction::DefragmentIndex(size_t vector) {
     VECTRON_RETURN_IF_ERROR(CheckActive());
     const size_t count = std::min(kBatchCount, ids.size() - first);
     VECTRON_RETURN_IF_ERROR(Relocate(vector, std::span(ids).subspan(first, count)));
-    // Links as many as were moved: unlinked vectors slow searches and writes.
+    // Link as many vectors as were moved, because unindexed vectors slow down searches and writes.
     shard_.DoIndexWork(count);
   }
   return OkStatus();
@@ -104,7 +104,7 @@ Status Compaction::Relocate(size_t vector, std::span<const PointId> ids) {
   return status;
 }
 
-// To the index and the columns, this is an overwrite with the same content.
+// The vector index and the payload indexes see this as an overwrite with the same content.
 Status Compaction::RelocateOne(size_t vector, const PointId& id, FieldColumns* columns) {
   const Store& store = *state_->store;
   const std::string key = id.Key();
@@ -129,7 +129,7 @@ Status Compaction::PurgeStore() {
     if (family == Store::kVectors && garbage_.vector_count == 0) continue;
     VECTRON_RETURN_IF_ERROR(database.Purge(family, cancelled_));
   }
-  // Running reads keep the replaced files on disk.
+  // Reads in progress keep the replaced files on disk.
   VECTRON_ASSIGN_OR_RETURN(std::set<std::string> remaining, database.ListUnusedFiles());
   return WaitUntil([&]() -> StatusOr<bool> {
     VECTRON_ASSIGN_OR_RETURN(const std::set<std::string> unused, database.ListUnusedFiles());

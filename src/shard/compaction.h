@@ -9,22 +9,23 @@
 
 namespace vectron::shard {
 
-// One compaction of one replica (ADR 54): removes all that was deleted or overwritten before Run
-// from the index, its checkpoint and the store. Reads and writes continue meanwhile.
+// One compaction of one replica (ADR 54). Removes all data that was deleted or overwritten before
+// Run from the index, its checkpoint and the store. Reads and writes continue concurrently.
 //
-// The caller calls Run, removes the log up to index(), and then calls Commit. A crash before
-// Commit leaves the garbage counted, so the compaction is repeated.
+// The caller calls Run, purges the log up to index(), and then calls Commit. After a crash before
+// Commit, the garbage is still counted, so the compaction is repeated.
 //
-// Not thread-safe. At most one per shard at a time.
+// Not thread-safe. At most one compaction may run per shard.
 class Compaction {
  public:
-  // Both must outlive it. Any thread may set `cancelled`.
+  // Both arguments must outlive this object. Any thread may set `cancelled`.
   Compaction(Shard* shard, std::atomic<bool>* cancelled);
 
-  // Takes time in proportion to the shard's size. CANCELLED; DISK_FULL if there is no room for a
-  // copy of the live data; UNAVAILABLE during a replay or if a snapshot replaces the state.
+  // Takes time proportional to the shard's size. Returns CANCELLED if cancelled, DISK_FULL if there
+  // is no space for a copy of the live data, and UNAVAILABLE during log replay or if a snapshot
+  // replaces the state.
   Status Run();
-  // After Run: the last entry that it covers. The shard is durable at least up to here.
+  // The last log entry covered, valid after Run. The shard is durable at least up to this index.
   LogIndex index() const { return index_; }
   // Subtracts what was removed from Shard::garbage().
   Status Commit();
@@ -42,7 +43,7 @@ class Compaction {
   Shard& shard_;
   const std::shared_ptr<Shard::State> state_;
   std::atomic<bool>* const cancelled_;
-  // As of Begin.
+  // Captured by Begin.
   LogIndex index_;
   uint64_t store_sequence_ = 0;
   Garbage garbage_;

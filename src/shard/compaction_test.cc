@@ -82,7 +82,7 @@ TEST_F(CompactionTest, FreesScatteredVectorsWithoutDisturbingFilteredSearches) {
     if (id % 4 != 0) most.ids.emplace_back(id);
   }
   ASSERT_TRUE(Write(most).ok());
-  // A narrow filter is answered from a list of slots, a wide one by testing each slot.
+  // A selective filter uses a list of slots. An unselective one tests each slot.
   const auto search = [&] {
     std::vector<PointId> ids;
     for (const std::string bound : {"200", "900"}) {

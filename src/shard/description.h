@@ -15,12 +15,13 @@ class ShardDescription;
 
 namespace vectron::shard {
 
-// What a shard is. A part of its replicated state: the first replicas begin with it, later ones
-// find it in the log or in a snapshot, and none takes it from what the cluster map says now.
+// A shard's vector schema and hash range. It is part of the replicated state: initial replicas are
+// created with it, and later ones read it from the log or a snapshot, never from the current
+// cluster map.
 struct Description {
-  std::vector<VectorConfig> vectors;  // a vector's number in stored keys is its position here
-  HashRange range;                    // of the ids' hashes
-  uint64_t version = 1;               // of the range: Epoch::version
+  std::vector<VectorConfig> vectors;  // A vector's position is its number in storage keys.
+  HashRange range;                    // Range of point id hashes.
+  uint64_t version = 1;               // Version of the range (Epoch::version).
 
   bool operator==(const Description&) const = default;
 };
@@ -28,12 +29,12 @@ using DescriptionPtr = std::shared_ptr<const Description>;
 
 void EncodeDescription(const Description& description, vectron::internal::ShardDescription* out);
 std::string EncodeDescription(const Description& description);
-// CORRUPTION for what no shard can be.
+// Returns CORRUPTION if the description is invalid.
 StatusOr<Description> DecodeDescription(const vectron::internal::ShardDescription& message);
 StatusOr<Description> DecodeDescription(std::string_view bytes);
 
-// The same for what builds stored that kept no more than names, dimensions and metrics of the
-// vectors: `known` has the rest. INCOMPATIBLE_FORMAT if it is of other vectors.
+// Decodes a legacy description, which has only vector names, dimensions and metrics, and fills in
+// the rest from `known`. Returns INCOMPATIBLE_FORMAT if the vectors do not match.
 StatusOr<Description> CompleteDescription(std::string_view stored, const Description& known);
 
 }  // namespace vectron::shard

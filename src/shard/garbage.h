@@ -4,8 +4,8 @@
 
 namespace vectron::shard {
 
-// What was deleted or overwritten in a replica since its last compaction. Stored with every write,
-// so it survives restarts. Local to the replica: not part of the state hash.
+// Amount of data deleted or overwritten in a replica since its last compaction. It is stored with
+// every write, so it survives restarts. It is local to the replica and not part of the state hash.
 struct Garbage {
   uint64_t record_bytes = 0;  // uncompressed
   uint64_t vector_count = 0;

@@ -11,14 +11,14 @@ namespace vectron::shard {
 namespace {
 
 constexpr size_t kCapacityMin = 16;
-// Of 8ths: three quarters full at most.
+// Maximum load factor, in eighths.
 constexpr size_t kFillMax8 = 6;
 
 }  // namespace
 
 IdTable::IdTable() : entries_(kCapacityMin) {}
 
-// Not RingHash: a shard's ids share its upper bits.
+// RingHash is unsuitable because all ids in a shard share its upper bits.
 uint32_t IdTable::HashOf(const PointId& id) {
   if (id.is_number()) {
     const uint64_t number = id.number();

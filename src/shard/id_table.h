@@ -9,19 +9,19 @@
 
 namespace vectron::shard {
 
-// Finds the slot of an id: an open-addressing hash table of (32 bits of hash, slot),
-// 8 bytes an entry. The ids themselves are the labels in the index, so callers
-// tell whether a slot of equal hash is the one they mean. Linear probing; an entry's
-// home grows with its hash, so that growing the table is one sequential pass.
+// Open-addressing hash table that maps point ids to slots. Each 8-byte entry holds a 32-bit hash
+// and a slot. The ids are stored only as labels in the index, so callers supply the equality check.
+// The table uses linear probing. Home positions increase with the hash, so growing the table is one
+// sequential pass.
 //
-// Thread-safety: that of a container.
+// Concurrent reads are safe; writes require external synchronization.
 class IdTable {
  public:
   IdTable();
 
   static uint32_t HashOf(const PointId& id);
 
-  // The slot among those of this hash for which `is_same(slot)`; kNoSlot if none.
+  // Returns the slot with this hash for which `is_same(slot)` is true, or kNoSlot.
   template <typename IsSame>
   index::Slot Find(uint32_t hash, IsSame&& is_same) const {
     for (size_t i = Home(hash);; i = NextPosition(i)) {
@@ -31,9 +31,9 @@ class IdTable {
     }
   }
 
-  // The slot must not be there yet.
+  // `slot` must not be in the table.
   void Insert(uint32_t hash, index::Slot slot);
-  // Both must be there.
+  // For Replace and Erase, (`hash`, `slot`) must be in the table.
   void Replace(uint32_t hash, index::Slot slot, index::Slot new_slot);
   void Erase(uint32_t hash, index::Slot slot);
 

@@ -12,12 +12,12 @@ namespace {
 using index::kNoSlot;
 using index::Slot;
 
-// Against a map, with hashes so few that entries collide and runs wrap around.
+// Uses few distinct hashes so that entries collide and probe sequences wrap around.
 TEST(IdTableTest, HoldsWhatAMapHoldsUnderRandomChanges) {
   for (const uint64_t hash_count : {3u, 50u, 100'000u}) {
     Random random(hash_count);
     IdTable table;
-    std::map<Slot, uint32_t> slots;  // with their hashes
+    std::map<Slot, uint32_t> slots;  // slot -> hash
     const auto find = [&](uint32_t hash, Slot slot) {
       return table.Find(hash, [&](Slot other) { return other == slot; });
     };

@@ -64,7 +64,7 @@ bool NeverCopy(const std::string&) { return false; }
 
 }  // namespace
 
-// Padded, so that names sort like numbers.
+// Zero-padded so that names sort numerically.
 std::string IndexCheckpoints::PathOf(LogIndex applied) const {
   return fmt::format("{}/{:020}", dir_, applied.value());
 }
@@ -95,7 +95,7 @@ StatusOr<std::optional<IndexCheckpoints::Loaded>> IndexCheckpoints::Load(
     }
     auto index = LoadFrom(dir, applied, schema, gate, vectors_dir);
     if (index.ok()) return std::optional<Loaded>({*std::move(index), applied});
-    // An older one, or the store, would need as much.
+    // An older checkpoint or a rebuild from the store would need as much space.
     if (ReasonOf(index.status()) == Reason::kDiskFull) return index.status();
     VECTRON_LOG_WARN("{} is not used: {}", dir, index.status().ToString());
   }
@@ -110,7 +110,7 @@ Status IndexCheckpoints::Write(const PointIndex& index, const PointIndex::Cut& c
   auto files = index.WriteFiles(cut, temporary, bytes_per_second_max);
   Status status = files.status();
   if (status.ok()) status = Publish(temporary, applied, *std::move(files));
-  // Half a checkpoint is of no use, and what it takes may be what a full disk lacks.
+  // Remove the partial checkpoint, since the failure may be a full disk.
   if (!status.ok()) storage::RemoveTree(temporary).IgnoreError();
   return status;
 }
@@ -137,11 +137,11 @@ Status IndexCheckpoints::Publish(const std::string& temporary, LogIndex applied,
     file->set_name(name);
     file->set_size_bytes(size_bytes);
   }
-  // Replaced by a rename, so that a linked copy keeps its own.
+  // Replace the manifest by renaming, so that a hard-linked copy is not modified.
   VECTRON_RETURN_IF_ERROR(WriteFileAtomically(
       fmt::format("{}/{}", temporary, kManifestName),
       WrapWithChecksum(kManifestMagic, kManifestFormat, manifest.SerializeAsString())));
-  // One of the same index may be there, damaged.
+  // A corrupt checkpoint with the same log index may exist.
   VECTRON_RETURN_IF_ERROR(storage::RemoveTree(PathOf(applied)));
   VECTRON_RETURN_IF_ERROR(storage::RenameDurably(temporary, PathOf(applied)));
   return RemoveAllBut(applied);

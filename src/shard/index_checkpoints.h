@@ -12,8 +12,8 @@
 
 namespace vectron::shard {
 
-// The checkpoints of a shard's index on disk: one directory for each, named by the
-// log index that it contains, made beside and renamed when it is complete. Not
+// Manages the on-disk checkpoints of a shard's index. Each checkpoint is a directory named after
+// its applied log index. It is written under a temporary name and renamed when complete. Not
 // thread-safe.
 class IndexCheckpoints {
  public:
@@ -23,23 +23,22 @@ class IndexCheckpoints {
     std::unique_ptr<PointIndex> index;
     LogIndex applied;
   };
-  // The newest checkpoint, not newer than `applied_max`, that is intact; damaged
-  // ones are reported to the log and passed over. Removes what a crash left half
-  // done. Fails if the directory cannot be read, or there is no room in `vectors_dir`, which is as
-  // PointIndex::Create has it.
+  // Loads the newest intact checkpoint that is not newer than `applied_max`. Logs and skips corrupt
+  // checkpoints, and removes incomplete ones left by a crash. Fails if the directory cannot be read
+  // or `vectors_dir` (see PointIndex::Create) is out of space.
   StatusOr<std::optional<Loaded>> Load(const Schema& schema, ReaderGate* gate,
                                        const std::string& vectors_dir, LogIndex applied_max);
 
-  // Writes `cut`, which contains the log up to `applied`, and removes all others.
+  // Writes `cut`, which reflects the log up to `applied`, and removes all other checkpoints.
   Status Write(const PointIndex& index, const PointIndex::Cut& cut, LogIndex applied,
                uint64_t bytes_per_second_max);
 
-  // The newest checkpoint is that of `applied` too: nothing changed since.
+  // Relabels the checkpoint at `from` as `applied`. The index must not have changed in between.
   Status Advance(LogIndex from, LogIndex applied);
 
  private:
   std::string PathOf(LogIndex applied) const;
-  // Complete ones, newest first; what is not complete is removed.
+  // Returns the complete checkpoints, newest first, and removes incomplete ones.
   StatusOr<std::vector<LogIndex>> List();
   Status Publish(const std::string& temporary, LogIndex applied, std::vector<std::string> files);
   Status RemoveAllBut(LogIndex applied);

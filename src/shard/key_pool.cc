@@ -21,7 +21,7 @@ char* KeyPool::At(uint64_t unit) const {
 
 void KeyPool::AddChunk() {
   if (directory_ == nullptr) directory_ = std::make_unique<Directory>();
-  // Zeroed: a length of 0 says that the rest of a chunk is not used.
+  // Zero-initialized, because a length of 0 marks the rest of a chunk as unused.
   (*directory_)[chunk_count_].store(new char[kChunkBytes](), std::memory_order_release);
   ++chunk_count_;
 }
@@ -111,7 +111,7 @@ Status KeyPool::Load(std::string_view serialized, std::vector<uint64_t> used_lab
   }
   next_unit_ = unit_count;
 
-  // Every entry is in use or free. A label that is no entry's was damaged.
+  // Every entry is either used or free. A label that matches no entry indicates corruption.
   std::sort(used_labels.begin(), used_labels.end());
   used_labels.erase(std::unique(used_labels.begin(), used_labels.end()), used_labels.end());
   auto used = used_labels.begin();

@@ -47,7 +47,7 @@ TEST(KeyPoolTest, LabelsResolveUntilTheyAreRetiredAndPlacesAreUsedAgain) {
     pool.Reclaim(epoch);
     EXPECT_FALSE(pool.HasRetired());
   }
-  // Lengths are random, so the sizes of what is free fit only roughly.
+  // Lengths are random, so free entries match new requests only approximately.
   EXPECT_LE(pool.memory_bytes(), memory_bytes + memory_bytes / 2);
 }
 
@@ -80,12 +80,12 @@ TEST(KeyPoolTest, AFrozenPoolIsSerializedAsItWas) {
 
   std::vector<uint64_t> labels;
   for (const auto& [label, id] : at_freeze) labels.push_back(label);
-  labels.push_back(labels.front());  // one in two indexes
+  labels.push_back(labels.front());  // a label shared by two indexes
   KeyPool loaded;
   const Status status = loaded.Load(serialized, labels);
   ASSERT_TRUE(status.ok()) << status;
   for (const auto& [label, id] : at_freeze) ASSERT_EQ(loaded.Resolve(label), id);
-  // What was free is given again before the pool grows.
+  // Free entries are reused before the pool grows.
   const size_t memory_bytes = loaded.memory_bytes();
   std::map<uint64_t, PointId> again;
   for (int i = 0; i < 4'000; ++i) {

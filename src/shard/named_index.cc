@@ -15,7 +15,7 @@ using index::TermWeight;
 using index::VectorIndex;
 
 bool SameBits(std::span<const float> a, std::span<const float> b) {
-  // -0 and 0 are different contents.
+  // Compare bits so that -0 and 0 differ.
   return a.size() == b.size() && std::memcmp(a.data(), b.data(), a.size_bytes()) == 0;
 }
 
@@ -30,13 +30,13 @@ index::IndexOptions IndexOptionsOf(const VectorConfig& config, const std::string
   return options;
 }
 
-// What every kind of index does by the same name, and what most do in the same way.
+// Forwards the methods that all index types share, and provides defaults for the others.
 template <typename Index>
 class IndexOf : public NamedIndex {
  public:
   explicit IndexOf(std::unique_ptr<Index> index) : index_(std::move(index)) {}
 
-  Status MakeRoom(uint64_t) override { return OkStatus(); }  // in memory
+  Status MakeRoom(uint64_t) override { return OkStatus(); }  // no disk space needed
   uint64_t Label(Slot slot) const override { return index_->Label(slot); }
   void Delete(Slot slot) override { index_->Delete(slot); }
   std::unique_ptr<Watermark> Cut() override { return index_->Cut(); }
@@ -109,7 +109,7 @@ std::vector<TermWeight> TermsOf(VectorView vector) {
   return terms;
 }
 
-// In the order of ExampleQuery::vectors().
+// Returns the examples in the order of ExampleQuery::vectors().
 std::vector<std::vector<TermWeight>> ExamplesOf(const SearchQuery& query) {
   std::vector<std::vector<TermWeight>> examples;
   if (!query.vector.empty()) examples.push_back(TermsOf({query.vector, query.indices}));

@@ -18,7 +18,7 @@
 
 namespace vectron::shard {
 
-// A vector or a query, dense or sparse, where its owner has it.
+// Non-owning view of a dense or sparse vector or query.
 struct VectorView {
   VectorView(std::span<const float> its_values, std::span<const uint32_t> its_indices = {})
       : values(its_values), indices(its_indices) {}
@@ -26,21 +26,21 @@ struct VectorView {
   VectorView(const QueryVector& vector) : VectorView(vector.values, vector.indices) {}
 
   std::span<const float> values;
-  std::span<const uint32_t> indices;  // of a sparse one, as in NamedVector
+  std::span<const uint32_t> indices;  // Sparse vectors only. See NamedVector.
 };
 
-// The index of one named vector of a shard, whichever kind it is of. What it is given fits the
-// vector's configuration.
+// Common interface to the dense, sparse or multi-vector index of one named vector. Arguments must
+// match the vector's configuration.
 //
-// Thread-safety and all promises are those of index::VectorIndex and index::SparseIndex.
+// Thread safety and all other guarantees are those of index::VectorIndex and index::SparseIndex.
 class NamedIndex {
  public:
   using Watermark = index::VectorIndex::Watermark;
 
-  // `vectors_dir`: where vectors are that are to be on disk.
+  // On-disk vectors are stored in `vectors_dir`.
   static StatusOr<std::unique_ptr<NamedIndex>> Create(const VectorConfig& config,
                                                       const std::string& vectors_dir);
-  // What WriteCheckpoint wrote for a vector that was configured like this.
+  // Loads a file that WriteCheckpoint wrote with the same configuration.
   static StatusOr<std::unique_ptr<NamedIndex>> Load(const VectorConfig& config,
                                                     const std::string& vectors_dir,
                                                     const std::string& path);
@@ -48,7 +48,7 @@ class NamedIndex {
 
   // --- apply thread ---
 
-  // As VectorIndex::MakeRoom.
+  // See VectorIndex::MakeRoom.
   virtual Status MakeRoom(uint64_t count) = 0;
   virtual StatusOr<index::Slot> Put(VectorView vector, uint64_t label) = 0;
   virtual uint64_t Label(index::Slot slot) const = 0;
@@ -59,20 +59,22 @@ class NamedIndex {
 
   virtual StatusOr<std::vector<index::Hit>> Search(VectorView query,
                                                    const index::SearchOptions& options) const = 0;
-  // The best by query.examples, best first.
+  // Returns the best matches for query.examples, best first.
   virtual StatusOr<std::vector<index::ScoredHit>> SearchByExamples(
       const SearchQuery& query, const index::SearchOptions& options) const = 0;
   virtual StatusOr<float> ScoreByExamples(const SearchQuery& query, VectorView vector) const = 0;
-  // What a search would give `vector`, if there was one; nothing if it would not find it.
+  // Returns the score that a search would give `vector`, or nullopt if it would not match.
   virtual StatusOr<std::optional<float>> Score(VectorView query, VectorView vector) const = 0;
-  // Whether the slot is live and has this, bit for bit.
+  // Returns true if the slot is live and holds a bitwise copy of `vector`.
   virtual bool Holds(index::Slot slot, VectorView vector) const = 0;
-  // How many vectors have which of `indices`: as SparseIndex. INVALID_ARGUMENT of a dense one.
+  // Counts the vectors that contain each of `indices` (see SparseIndex::CountTerms). Returns
+  // INVALID_ARGUMENT for a dense index.
   virtual StatusOr<index::SparseIndex::TermCounts> CountIndices(
       std::span<const uint32_t> indices, const index::SearchOptions& filter) const = 0;
-  // Links up to `count_max` and repairs; false when there was nothing to do.
+  // Links up to `count_max` vectors and repairs the graph. Returns false if there was no work.
   virtual bool DoWork(size_t count_max) = 0;
-  // As in VectorIndex. The other kinds free deleted vectors unasked and never write them.
+  // See VectorIndex. The other index types free deleted vectors automatically and never checkpoint
+  // them.
   virtual bool PurgeDeleted(const Watermark&) { return true; }
   virtual std::vector<uint64_t> FragmentedLabels() { return {}; }
   virtual Status WriteCheckpoint(const Watermark& watermark, const std::string& path,

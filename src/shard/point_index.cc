@@ -34,8 +34,8 @@ const NamedVector* FindVector(std::span<const NamedVector> vectors, std::string_
   return nullptr;
 }
 
-// A point that was replaced while the search ran may be there twice, by its old
-// vector and its new one. Keeps the nearer.
+// A point that is replaced during a search may appear twice, with its old and new vectors. Keeps
+// the nearer hit.
 bool DropRepeated(std::vector<index::Hit>* hits) {
   absl::flat_hash_set<uint64_t> seen;
   seen.reserve(hits->size());
@@ -47,7 +47,7 @@ bool DropRepeated(std::vector<index::Hit>* hits) {
 }
 
 bool HasRepeated(const std::vector<index::Hit>& hits) {
-  // Few hits, nearly always: comparing all pairs beats hashing.
+  // For the usual small result, comparing all pairs is faster than hashing.
   constexpr size_t kPairwiseMax = 32;
   if (hits.size() > kPairwiseMax) {
     std::vector<uint64_t> labels;
@@ -73,7 +73,7 @@ class PointIndex::Cut {
   Cut(const Cut&) = delete;
   Cut& operator=(const Cut&) = delete;
 
-  std::vector<std::unique_ptr<NamedIndex::Watermark>> watermarks;  // by vector number
+  std::vector<std::unique_ptr<NamedIndex::Watermark>> watermarks;  // Indexed by vector number.
   const uint64_t frozen_keys;
 
  private:
@@ -196,7 +196,7 @@ Status PointIndex::Replace(size_t number, uint32_t hash, Slot old, uint64_t labe
   if (old == kNoSlot) {
     field.ids.Insert(hash, slot);
   } else {
-    // After Put: a search sees the old one or the new one, never neither.
+    // Delete only after Put, so that a concurrent search sees at least one of the two.
     field.ids.Replace(hash, old, slot);
     field.index->Delete(old);
   }
@@ -309,7 +309,8 @@ PointIndex::CutPtr PointIndex::MakeCut() {
   return cut;
 }
 
-// The order of PointId: numbers, then strings; large numbers and strings have keys.
+// Matches the order of PointId: integers, then strings. Large integers and strings are compared by
+// key.
 bool PointIndex::LabelLess(uint64_t a, uint64_t b) const {
   if (KeyPool::IsPooledLabel(a) && KeyPool::IsPooledLabel(b)) return pool_.Key(a) < pool_.Key(b);
   return a < b;
@@ -318,7 +319,7 @@ bool PointIndex::LabelLess(uint64_t a, uint64_t b) const {
 void PointIndex::OrderByIds(const SearchQuery::Hit* after, index::SearchOptions* options) const {
   options->label_less = [this](uint64_t a, uint64_t b) { return LabelLess(a, b); };
   if (after == nullptr) return;
-  // The point itself may be gone, and with it its label.
+  // Compare ids, because the `after` point may have been deleted and then has no label.
   options->after = {.score = after->score, .is_before = [this, after](uint64_t label) {
                       return after->id < pool_.Resolve(label);
                     }};
@@ -331,7 +332,7 @@ StatusOr<std::vector<PointIndex::Neighbour>> PointIndex::Search(
   OrderByIds(after, &options);
   VECTRON_ASSIGN_OR_RETURN(std::vector<index::Hit> hits, index.Search(query, options));
   if (HasRepeated(hits)) {
-    // Rare: looks for more, so that enough are left.
+    // Rare. Search again with a larger k so that enough distinct hits remain.
     const uint32_t k = options.k;
     options.k = k * 2;
     VECTRON_ASSIGN_OR_RETURN(hits, index.Search(query, options));

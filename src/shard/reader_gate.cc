@@ -17,8 +17,8 @@ ReaderGate::Guard ReaderGate::Enter() const {
     const uint64_t epoch = epoch_.load(std::memory_order_seq_cst);
     std::atomic<uint64_t>& active = stripe.active[epoch & 1];
     active.fetch_add(1, std::memory_order_seq_cst);
-    // TryAdvance may have counted before this reader was counted; if the epoch is
-    // still the same it will count it the next time, before it could matter.
+    // TryAdvance may have missed this increment. If the epoch is unchanged, the next TryAdvance
+    // will see it, before anything visible to this reader can be reclaimed.
     if (epoch_.load(std::memory_order_seq_cst) == epoch) return Guard(&active);
     active.fetch_sub(1, std::memory_order_release);
   }

@@ -7,17 +7,17 @@
 
 namespace vectron::shard {
 
-// Tells a writer when readers can no longer see what it took away (epoch-based
-// reclamation: Fraser, "Practical lock-freedom", 2004, section 5.2.3).
+// Epoch-based reclamation (Fraser, "Practical lock-freedom", 2004, section 5.2.3). Lets a writer
+// determine when no reader can still see an object that it removed.
 //
-// What a writer unlinked in epoch e is seen by nobody once Epoch() is e + 2.
+// An object unlinked in epoch e can be freed once Epoch() reaches e + 2.
 //
-// Thread-safety: Enter on any thread; TryAdvance on one thread at a time. Readers
-// never wait.
+// Thread safety: any thread may call Enter, and readers never block. TryAdvance must be called by
+// one thread at a time.
 class ReaderGate {
  public:
-  // Between construction and destruction nothing unlinked later is reclaimed.
-  // Movable only into a variable: stays on the thread's stack.
+  // While a Guard exists, objects unlinked after its construction are not reclaimed. It cannot be
+  // copied or moved, so it stays on the reader's stack.
   class Guard {
    public:
     ~Guard() { active_->fetch_sub(1, std::memory_order_release); }
@@ -38,12 +38,12 @@ class ReaderGate {
   [[nodiscard]] Guard Enter() const;
 
   uint64_t Epoch() const { return epoch_.load(std::memory_order_seq_cst); }
-  // Begins the next epoch if no reader of the one before the present is left.
-  // Returns the epoch.
+  // Advances the epoch if all readers of the previous epoch have finished. Returns the current
+  // epoch.
   uint64_t TryAdvance();
 
  private:
-  // Readers of even and of odd epochs; striped so that threads do not share lines.
+  // Reader counts for even and odd epochs, striped to avoid sharing cache lines.
   struct alignas(64) Stripe {
     std::array<std::atomic<uint64_t>, 2> active{};
   };

@@ -25,8 +25,8 @@ TEST(ReaderGateTest, EpochsWaitForReadersOfTheOneBefore) {
   EXPECT_EQ(gate.TryAdvance(), start + 3);
 }
 
-// Readers look at a cell that the writer keeps replacing; an old cell is wiped when
-// the gate says so. A reader that sees a wiped one was let down.
+// The writer keeps replacing a cell and zeroes old cells once they are reclaimable. No reader may
+// see a zeroed cell.
 TEST(ReaderGateTest, NothingIsReclaimedUnderAReader) {
   struct Cell {
     std::atomic<uint64_t> value{1};

@@ -18,7 +18,7 @@ std::string_view BytesOf(const std::vector<T>& numbers) {
   return {reinterpret_cast<const char*>(numbers.data()), numbers.size() * sizeof(T)};
 }
 
-// `bytes` are of whole numbers.
+// The size of `bytes` must be a multiple of sizeof(T).
 template <typename T>
 void ReadNumbers(std::string_view bytes, std::vector<T>* numbers) {
   numbers->resize(bytes.size() / sizeof(T));
@@ -28,7 +28,7 @@ void ReadNumbers(std::string_view bytes, std::vector<T>* numbers) {
 }  // namespace
 
 PointHash HashPoint(std::string_view key, std::string_view record) {
-  // The key is hashed into the seed: no two (key, record) pairs are joined alike.
+  // Seeding with the key's hash avoids the ambiguity of concatenating key and record.
   const XXH128_hash_t hash =
       XXH3_128bits_withSeed(record.data(), record.size(), XXH3_64bits(key.data(), key.size()));
   return {hash.low64, hash.high64};

@@ -12,16 +12,17 @@
 #include "common/point.h"
 #include "shard/schema.h"
 
-// The stored form of points. Family "points": PointId::Key -> record; family
-// "vectors": the vector's number (1 byte) and the point's key -> VectorBytes.
+// Storage format of points, by column family:
+// - "points": PointId::Key -> record
+// - "vectors": vector number (1 byte) + PointId::Key -> VectorBytes
 
 namespace vectron::shard {
 
-// What a record says before the payload.
+// The fixed-size fields that precede the payload in a record.
 struct RecordHeader {
-  uint64_t version = 0;       // log index of the point's last write
-  uint64_t vectors_hash = 0;  // HashVectors of its vectors
-  uint16_t vector_mask = 0;   // bit n: it has the vector with number n
+  uint64_t version = 0;       // Log index of the point's last write.
+  uint64_t vectors_hash = 0;  // HashVectors of the point's vectors.
+  uint16_t vector_mask = 0;   // Bit n is set if the point has vector number n.
 
   bool Has(size_t number) const { return (vector_mask >> number & 1) != 0; }
 };
@@ -31,24 +32,24 @@ struct RecordView {
   std::string_view payload;
 };
 
-// A record is this, and then the payload.
+// A record consists of the encoded header followed by the payload.
 inline constexpr size_t kRecordHeaderBytes = 18;
 using EncodedRecordHeader = std::array<char, kRecordHeaderBytes>;
 EncodedRecordHeader EncodeRecordHeader(const RecordHeader& header);
-// CORRUPTION.
+// Returns CORRUPTION if the record is too short.
 StatusOr<RecordView> DecodeRecord(std::string_view record);
 
-// Of names and values; the vectors' order does not matter.
+// Hashes the names and values of the vectors, independently of their order.
 uint64_t HashVectors(std::span<const NamedVector> vectors);
-// The part of it that one vector adds.
+// Returns one vector's contribution to HashVectors.
 uint64_t HashVector(std::string_view name, std::string_view bytes);
 
 std::string VectorKey(size_t number, std::string_view point_key);
 
-// The stored form of a vector: its values, and before them the indices of a sparse one. The view is
-// of the vector, or of `joined` where it needs both: it is good while neither changes.
+// Returns the stored form of a vector: its indices (if sparse) followed by its values. The result
+// points into `vector` or `joined` and is valid until either changes.
 std::string_view VectorBytes(const NamedVector& vector, std::string* joined);
-// CORRUPTION unless `bytes` are of such a vector.
+// Returns CORRUPTION if the size of `bytes` does not match `config`.
 StatusOr<NamedVector> DecodeVector(const VectorConfig& config, std::string_view bytes);
 
 }  // namespace vectron::shard

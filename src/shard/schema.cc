@@ -19,7 +19,7 @@ Status CheckIndices(const VectorConfig& config, const NamedVector& vector) {
     return InvalidArgument(fmt::format("vector \"{}\" has {} indices and {} values", config.name,
                                        indices.size(), vector.values.size()));
   }
-  // Each greater than the one before.
+  // Indices must be strictly increasing.
   if (std::adjacent_find(indices.begin(), indices.end(), std::greater_equal<>()) == indices.end()) {
     return OkStatus();
   }

@@ -12,8 +12,8 @@
 
 namespace vectron::shard {
 
-// The named vectors of a shard; none before it is known what it is. A vector's number is
-// its position here; it is part of stored keys and never changes. Immutable.
+// The named vectors of a shard. Empty until the shard has a description. A vector's number is its
+// position in the schema; it appears in storage keys and never changes. Immutable.
 class Schema {
  public:
   Schema() = default;
@@ -21,14 +21,14 @@ class Schema {
 
   size_t size() const { return vectors_.size(); }
   const VectorConfig& vector(size_t number) const { return vectors_[number]; }
-  // The vector's number.
+  // Returns the number of the named vector.
   std::optional<size_t> Find(std::string_view name) const;
-  // The same; INVALID_ARGUMENT naming those there are.
+  // Like Find, but returns INVALID_ARGUMENT, listing the available names, if it does not exist.
   StatusOr<size_t> Require(std::string_view name) const;
 
-  // OK if the point's vectors are of this schema: names, dimensions, ascending indices of sparse
-  // ones, finite values, not all zero for cosine. The same was checked before the point was
-  // proposed; here it keeps a wrong proposer from stopping the replicas.
+  // Checks the point's vectors: known names, correct dimensions, ascending sparse indices, finite
+  // values, and no zero vector with cosine. The proposer has already validated the point. Checking
+  // again keeps a faulty proposer from stopping all replicas.
   Status Check(const Point& point) const;
 
  private:

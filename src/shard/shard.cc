@@ -23,23 +23,23 @@ namespace {
 using consensus::ApplyResult;
 using consensus::CommittedEntry;
 
-// Entries are applied together, by one batch, until they hold this much: what is stored of
-// their points may be many times what they have in the log.
+// Entries are applied in one batch until it reaches this size. The records that an entry rewrites
+// may be many times larger than the entry.
 constexpr size_t kStageBytes = 32 << 20;
 
 constexpr std::chrono::milliseconds kPollPeriod{1};
-// Both waits are bounded because a checkpoint or a verification may pin the memory for long.
+// Both waits are bounded because a checkpoint or verification may pin the memory for a long time.
 constexpr std::chrono::seconds kReliefTimeout{1};
 constexpr std::chrono::seconds kUnloadTimeout{10};
 
-// Whether a file of a snapshot may be written to once it is there.
+// Returns true if a snapshot file may be modified after it is installed.
 bool IsMutable(const std::string& name) {
   constexpr std::string_view kNeverWrittenTo[] = {".sst", ".blob", ".hnsw", ".sparse", ".multi"};
   return std::none_of(std::begin(kNeverWrittenTo), std::end(kNeverWrittenTo),
                       [&](std::string_view ending) { return name.ends_with(ending); });
 }
 
-// The points of which a write may change what the index has. Payloads are no part of it.
+// Returns the points whose vectors the write may change. Payload writes do not affect the index.
 std::vector<PointId> TouchedIds(const WriteOp& write) {
   std::vector<PointId> ids;
   std::visit(
@@ -95,7 +95,7 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
 }
 
 Shard::~Shard() {
-  // None if Open failed.
+  // There is no state if Open failed.
   if (const auto state = SharedState()) state->store->database().CancelManualCompactions();
   MutexLock lock(background_mutex_);
   closing_ = true;
@@ -143,7 +143,7 @@ Status Shard::CheckRoute(uint64_t range_version) const {
   return CheckRouteIn(CurrentState(), range_version);
 }
 
-// Deterministic where entries are applied: a function of the state alone.
+// Called during apply, so the result must depend only on the state.
 Status Shard::CheckRouteIn(const State& state, uint64_t range_version) const {
   const uint64_t present = state.is_blank() ? 0 : state.store->description()->version;
   if (range_version == present) return OkStatus();
@@ -172,8 +172,8 @@ LogIndex Shard::DurableIndex() const {
                   LogIndex(state.checkpoint_applied.load(std::memory_order_acquire)));
 }
 
-// Overwrites are applied much faster than the old vectors leave the graph. Nothing else slows a
-// replay down, so it could need twice the memory that the shard had before the restart.
+// Overwrites are applied much faster than old vectors are removed from the graph. Nothing else
+// throttles log replay, so it could need twice the memory that the shard used before the restart.
 void Shard::RelieveMemory() {
   if (environment_.memory == nullptr) return;
   const std::shared_ptr<State> state = SharedState();
@@ -200,7 +200,7 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
   std::vector<ApplyResult> results;
   if (entries.empty()) return results;
   VECTRON_CHECK(entries.front().index <= Next(state->applied()));
-  // An earlier call with these entries yielded, or found the disk full.
+  // Skip entries applied by an earlier call that yielded or hit a full disk.
   while (!entries.empty() && entries.front().index <= state->applied()) {
     const auto before = unreported_.find(entries.front().index);
     results.push_back(before == unreported_.end() ? ApplyResult(std::string()) : before->second);
@@ -250,12 +250,12 @@ void Shard::SayServeable(const State& state) const {
       ms(now - times.opened));
 }
 
-// The store has these entries, and maybe some after them; the index does not, or not
-// all. Instead of doing again what each entry did (which would need the sessions
-// and the points as they were then), every point that an entry may have touched is
-// made in the index what it is in the store now. When the last entry that the store
-// has is replayed, every point that differed was visited, so both agree. Before
-// that, the index is at no particular log index: hence ServeableIndex.
+// The store has already applied these entries, and possibly later ones, but the index has not.
+// Reexecuting them would require the sessions and points as they were at the time. Instead, every
+// point that an entry may have touched is copied from the current store to the index. After the
+// store's last entry is replayed, every differing point has been visited and the two agree. Until
+// then, the index corresponds to no particular log index, which is why reads wait for
+// ServeableIndex.
 Status Shard::Replay(State& state, std::span<const CommittedEntry> entries) {
   for (const CommittedEntry& entry : entries) {
     if (entry.command.empty()) continue;
@@ -325,14 +325,14 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplySome(State& state,
   StatusOr<std::vector<ApplyResult>> results = StageSome(state, entries, &stage);
   turn_work_ += stage.work_used();
   Status status = results.status();
-  // Once the store has it, the index must follow.
+  // Reserve space first, because the index update must not fail once the store is written.
   if (status.ok()) status = MakeRoom(state, stage);
   if (status.ok()) {
     state.store_reach.store(stage.state().applied().value(), std::memory_order_release);
     status = state.store->database().Write(stage.batch());
   }
   if (!status.ok()) {
-    // Nothing was changed but the sessions in memory.
+    // Only the in-memory session table was modified, so reload it.
     state.store_reach.store(state.stored().value(), std::memory_order_release);
     StatusOr<consensus::SessionTable> sessions = state.store->ReadSessions();
     if (!sessions.ok()) return state.failure = sessions.status();
@@ -368,19 +368,19 @@ StatusOr<std::vector<ApplyResult>> Shard::StageSome(State& state,
       results.emplace_back(EncodeOutcome(0));
       continue;
     }
-    // What reads sets finds them in the store: each change is written before anything else is
-    // staged.
+    // Id sets are read from the store, not from the stage, so each id set change needs a batch of
+    // its own.
     const bool is_of_set = std::holds_alternative<ChangeIdSet>(*command.op);
     if (is_of_set && !results.empty()) break;
     const uint64_t range_version = command.terms.range_version;
     Status routed = range_version == 0 ? OkStatus() : CheckRouteIn(state, range_version);
     if (!stage->state().fence.Admits(command.terms.catalog)) routed = Fenced();
     if (!routed.ok()) {
-      // Not remembered: routed anew, the write comes again under its sequence.
+      // Do not record this in the session: the rerouted write will reuse the sequence number.
       results.emplace_back(std::move(routed));
       continue;
     }
-    // Until its first write, a shard has little.
+    // Column families are created lazily, on the first write.
     VECTRON_RETURN_IF_ERROR(state.store->database().MakeFamilies());
     ApplyResult result;
     VECTRON_RETURN_IF_ERROR(Noted(state, stage->Apply(entry.index, std::move(command), &result)));
@@ -403,7 +403,7 @@ Status Shard::MakeRoom(State& state, const WriteStage& stage) {
   return count == 0 ? OkStatus() : state.index->MakeRoom(count);
 }
 
-// After the store: a crash in between is repaired by Replay, which follows the store.
+// Runs after the store is written. If the process crashes in between, Replay repairs the index.
 Status Shard::ApplyToIndex(State& state, const WriteStage& stage) {
   PointIndex& index = *state.index;
   const std::shared_ptr<FieldColumns> columns = state.Columns();
@@ -424,7 +424,7 @@ Status Shard::ApplyToIndex(State& state, const WriteStage& stage) {
   if (columns != nullptr && stage.id_set_change().has_value()) {
     const Status followed = state.id_sets.Follow(*stage.id_set_change(), stage.state().applied(),
                                                  state.store->database(), *columns);
-    if (!followed.ok()) state.id_sets.Clear();  // who needs them meets the error
+    if (!followed.ok()) state.id_sets.Clear();  // the next reader will report the error
   }
   if (columns != nullptr && (!status.ok() || columns->IsStale())) {
     MutexLock lock(state.columns_mutex);
@@ -435,7 +435,7 @@ Status Shard::ApplyToIndex(State& state, const WriteStage& stage) {
     return Annotate(
         status, fmt::format("shard {}: its index lags behind its store", options_.shard.value()));
   }
-  // Before anybody is told of it: who then filters finds it.
+  // Publish before the write is acknowledged, so that later filtered reads see it.
   if (columns != nullptr) columns->EndWrites(stage.state().applied());
   state.index_applied.store(stage.state().applied().value(), std::memory_order_release);
   return OkStatus();
@@ -446,7 +446,7 @@ Status Shard::RestoreSnapshot(const std::string& dir) {
   MemoryLimit* const memory = environment_.memory;
   VECTRON_ASSIGN_OR_RETURN(const auto noted, ReadWholeFile(dir + kIndexBytesFile));
   uint64_t bytes = 0;
-  // Snapshots of earlier versions do not state their size.
+  // Snapshots from earlier versions do not record their index size.
   const bool reserves = memory != nullptr && absl::SimpleAtoi(noted.value_or(""), &bytes);
   if (reserves) {
     if (!memory->Fits(bytes)) VECTRON_RETURN_IF_ERROR(UnloadIndex());
@@ -493,7 +493,7 @@ Status Shard::ReplaceState(const MakeState& make) {
   StatusOr<std::shared_ptr<State>> next = make(path);
   const Status status = next.ok() ? directory_.SwitchToNext() : next.status();
   if (!status.ok()) {
-    next = status;  // closes it
+    next = status;  // closes the new state
     storage::RemoveTree(path).IgnoreError();
     return status;
   }
@@ -504,7 +504,7 @@ Status Shard::ReplaceState(const MakeState& make) {
 std::shared_ptr<Shard::State> Shard::SwapState(std::shared_ptr<State> next) {
   std::shared_ptr<State> old = SharedState();
   SetState(std::move(next));
-  // Two epochs on, nobody reads the old state.
+  // After two epochs, no reader can still be using the old state.
   const uint64_t epoch = gate_.Epoch();
   while (gate_.TryAdvance() < epoch + 2) SleepUntil(SystemClock().Now() + kPollPeriod);
   old->store->database().CancelManualCompactions();

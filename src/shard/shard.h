@@ -42,139 +42,138 @@ class WriteStage;
 
 struct ShardOptions {
   ShardId shard;
-  std::string dir;  // the shard's own; created if missing, its parent must exist
-  // It was there before (its log says so): nothing is created, what is missing is
-  // CORRUPTION.
+  std::string dir;  // Owned by the shard. Created if missing; the parent must exist.
+  // Set if the Raft log shows that the shard already existed. Open then creates nothing and reports
+  // missing files as CORRUPTION.
   bool must_exist = false;
-  // What the first replicas of the shard are made with. Not used where a shard is that knows it.
+  // Description for the shard's initial replicas. Ignored if the store already has one.
   Description description;
-  // A new replica is none of the first: it begins blank, and learns from its log or a snapshot
-  // what it is. `description` then is what log entries were of that do not say.
+  // Set for a replica that joins an existing group. It starts blank and reads its description from
+  // the log or a snapshot. `description` is then the fallback for old log entries that have none.
   bool joins = false;
 
-  // What scanning the unlinked vectors may cost one search; see TailFill.
+  // Maximum time a search should spend scanning unindexed vectors. See TailFill.
   std::chrono::microseconds tail_scan_max{5000};
-  // Tick starts a checkpoint of the index when the last one is this old and at least
-  // this part of the vectors, and this many, have changed since: a checkpoint
-  // writes all vectors, and replaying a change is cheap. It waits for vectors to be
-  // linked, but no longer than this while they do not get fewer (CheckpointPolicy).
+  // Tick starts an index checkpoint when the last one is `checkpoint_interval` old and both the
+  // given fraction and the minimum number of vectors have changed. (A checkpoint writes all
+  // vectors, whereas replaying a change is cheap.) It first waits for unindexed vectors to be
+  // linked, for at most `checkpoint_wait_max` if the backlog is not shrinking. See
+  // CheckpointPolicy.
   std::chrono::milliseconds checkpoint_interval{120'000};
   double checkpoint_changed_fraction = 0.25;
   uint64_t checkpoint_changed_min = 20'000;
   std::chrono::milliseconds checkpoint_wait_max{120'000};
-  uint64_t checkpoint_bytes_per_second_max = 0;  // 0: no limit
-  // Apply yields between entries after so many work units, so that a backlog of expensive writes
-  // does not hold up other shards, a checkpoint, a drop or a shutdown.
+  uint64_t checkpoint_bytes_per_second_max = 0;  // 0 means unlimited.
+  // Apply yields between entries after this many work units, so that a backlog of expensive writes
+  // does not block other shards, a checkpoint, a drop or a shutdown.
   uint64_t apply_turn_work_max = 250'000'000;
-  size_t write_buffer_bytes = 24 << 20;  // of the vectors; the other families have less
+  size_t write_buffer_bytes = 24 << 20;  // For the vectors column family. The others use less.
 };
 
-// How much a read may return. Its work, deadline and cancellation are those of the calling
-// thread's budget (common/budget.h).
+// Limits on the size of a read's result. The work limit, deadline and cancellation come from the
+// calling thread's budget (common/budget.h).
 struct ReadLimits {
-  // ContentBytes of the records, together.
+  // Maximum total ContentBytes of the records.
   size_t bytes_max = std::numeric_limits<size_t>::max();
-  // A single record may have more: there is no less to ask for.
+  // Lets a single record exceed bytes_max, since the client cannot request less.
   bool one_in_any_case = true;
-  // A page in id order ends once its records have so many MemoryBytes.
+  // A page in id order ends once the MemoryBytes of its records reach this limit.
   size_t page_memory_bytes_max = std::numeric_limits<size_t>::max();
-  // How far searches look that do not say it; 0: as the shard was made.
+  // Default ef for searches that specify none. 0 means the value in the shard's description.
   uint32_t ef = 0;
 };
 
-// None of it is owned; all of it outlives the shard.
+// Dependencies of a shard. They are not owned and must outlive it.
 struct ShardEnvironment {
   const Clock* clock = nullptr;
   std::shared_ptr<storage::SharedResources> resources;
-  // Flushes and checkpoints; at background priority.
+  // Runs flushes and checkpoints at background priority.
   ThreadPool* background = nullptr;
-  // What reads and writes may come to wait for. At normal priority: on a busy machine the
-  // background hardly gets on. Null: `background` does it.
+  // Runs tasks that reads and writes may wait for. It has normal priority because background
+  // threads starve on a busy machine. If null, `background` is used.
   ThreadPool* awaited = nullptr;
-  MemoryLimit* memory = nullptr;  // null: no limit
+  MemoryLimit* memory = nullptr;  // Null means unlimited.
 };
 
-// One shard of a collection as a replicated state machine (DESIGN, "A shard's state
-// machine"): points in a RocksDB without a write-ahead log, since the Raft log is
-// one, and an HNSW index a named vector beside it.
+// One shard of a collection, as a replicated state machine. Points are stored in RocksDB without a
+// write-ahead log, because the Raft log serves as one. Each named vector has an HNSW index.
 //
-// The store and the index may lag behind each other after a crash. AppliedIndex()
-// is the lower of the two, the log is replayed from there, and each part skips
-// what it has. Until the replay has reached ServeableIndex() the index may lack
-// vectors, and reads fail with UNAVAILABLE.
+// After a crash, the store and the index may be at different log indexes. AppliedIndex() is the
+// lower of the two. The log is replayed from there, and each part skips the entries that it already
+// has. Until replay reaches ServeableIndex(), the index may lack vectors and reads fail with
+// UNAVAILABLE.
 //
-// Damage in the store that is met later than Open (by a read, by Apply, by Scrub) ends
-// the service: whatever is asked of the shard from then on fails with CORRUPTION, in
-// this life and the next ones, until all files are intact again.
+// If a read, Apply or Scrub detects corruption in the store, the shard stops serving. All later
+// calls fail with CORRUPTION, even after a restart, until all files are intact again.
 //
-// Thread-safety: Apply and RestoreSnapshot are called by one thread at a time
-// (consensus/state_machine.h). Everything else may be called by any thread. Reads
-// take no lock.
+// Thread safety: Apply and RestoreSnapshot must be called by one thread at a time
+// (consensus/state_machine.h). All other methods may be called from any thread. Reads take no lock.
 class Shard : public consensus::StateMachine {
  public:
-  // Creates the shard if there is none in the directory and need not be. CORRUPTION
-  // (naming what is damaged or missing), INCOMPATIBLE_FORMAT (stored by a newer version, or by an
-  // older one with other vectors), UNAVAILABLE when it is open elsewhere. An index that is missing
-  // or damaged is built again from the store, with a warning.
+  // Opens the shard, creating it unless it exists or `must_exist` is set. A missing or corrupt
+  // index is rebuilt from the store with a warning. Errors:
+  // - CORRUPTION: names the corrupt or missing file.
+  // - INCOMPATIBLE_FORMAT: written by a newer version, or by an older one with different vectors.
+  // - UNAVAILABLE: the shard is already open.
   static StatusOr<std::shared_ptr<Shard>> Open(const ShardOptions& options,
                                                const ShardEnvironment& environment);
-  // Waits for its background work. Makes nothing durable: see Close.
+  // Waits for background work but does not flush. See Close.
   ~Shard() override;
 
   // --- consensus::StateMachine ---
   LogIndex AppliedIndex() const override;
   LogIndex DurableIndex() const override;
-  // The result of a write is EncodeOutcome's (shard/command.h). DISK_FULL: the entries after
-  // AppliedIndex() changed nothing, and the same entries may be applied again when there is
-  // room; the results of those before it are given then.
+  // Results are encoded with EncodeOutcome (shard/command.h). On DISK_FULL, the entries after
+  // AppliedIndex() had no effect. The caller may retry with the same entries once there is free
+  // space, and then also receives the results of the entries that were already applied.
   StatusOr<std::vector<consensus::ApplyResult>> Apply(
       std::span<const consensus::CommittedEntry> entries) override;
   void RequestFlush() override;
   StatusOr<LogIndex> SaveSnapshot(const std::string& dir) override;
-  // If the old and the new index do not fit into memory together, frees the old one first and
-  // serves no reads meanwhile. MEMORY_FULL if the new one does not fit even then; the shard has to
-  // be opened again after that.
+  // If the old and new indexes do not both fit in memory, frees the old one first and rejects reads
+  // until the restore completes. Returns MEMORY_FULL if the new one still does not fit; the shard
+  // must then be reopened.
   Status RestoreSnapshot(const std::string& dir) override;
 
-  // --- reads; UNAVAILABLE before ServeableIndex() is applied ---
+  // --- Reads ---
   //
-  // DEADLINE_EXCEEDED, CANCELLED; RESPONSE_TOO_LARGE where there would be more bytes
-  // than `limits` allows, which is found while the records are read.
+  // Reads return UNAVAILABLE until ServeableIndex() is applied. They may also fail with
+  // DEADLINE_EXCEEDED, CANCELLED, or RESPONSE_TOO_LARGE as soon as the records read exceed
+  // `limits`.
 
-  // Best first, ties by id. `version` is filled in only where `select` asks for
-  // something, since the store is read only then. INVALID_ARGUMENT. `explanation`, if not null,
-  // says how it was done.
+  // Returns hits best first, with ties broken by id. The store is read, and `version` is set, only
+  // if `select` requests something. Returns INVALID_ARGUMENT for an invalid query. If `explanation`
+  // is not null, it receives the plan and timings.
   StatusOr<std::vector<ScoredRecord>> Search(const SearchQuery& query, const Select& select,
                                              const ReadLimits& limits = {},
                                              SearchExplanation* explanation = nullptr) const;
-  // Those that exist, in the order of `ids`.
+  // Returns the points that exist, in the order of `ids`.
   StatusOr<std::vector<Record>> Get(std::span<const PointId> ids, const Select& select,
                                     const ReadLimits& limits = {}) const;
-  // Consistent within the page, which ends where it has as many bytes as it may.
+  // Returns one page, read from a consistent snapshot. The page ends early at the byte limit.
   StatusOr<ScrollPage> Scroll(const ScrollQuery& query, const Select& select,
                               const ReadLimits& limits = {}) const;
-  // Of the points that pass a filter (as in SearchQuery).
+  // Counts the points that match `filter` (see SearchQuery::filter).
   StatusOr<uint64_t> Count(const std::string& filter) const;
-  // RESPONSE_TOO_LARGE where the values would have more bytes than `limits` allows.
+  // Returns RESPONSE_TOO_LARGE if the values exceed `limits`.
   StatusOr<TallyResult> Tally(const TallyQuery& query, const ReadLimits& limits = {}) const;
   ShardStats Stats() const;
 
-  // Get and Scroll show every entry up to here, and Search no later one if `select` asks for
-  // nothing. Ahead of AppliedIndex() while an Apply puts into the index what it has stored.
+  // Get and Scroll reflect all entries up to this index. A Search that selects no fields reflects
+  // no later entry. It is ahead of AppliedIndex() while Apply is updating the vector index.
   LogIndex StoredIndex() const;
-  // What it is, as of the entries that are applied; null while it has to learn that, and serves no
-  // reads.
+  // The description as of the applied entries. Null for a blank replica, which serves no reads.
   DescriptionPtr description() const;
-  // OK for a request that was routed by the version that the range has. STALE_EPOCH for an older
-  // one; UNAVAILABLE for one that this replica has yet to hear of.
+  // Checks the range version that a request was routed with. Returns STALE_EPOCH if it is older
+  // than the shard's, and UNAVAILABLE if it is newer.
   Status CheckRoute(uint64_t range_version) const;
   // The highest fence applied so far.
   Fence fence() const;
-  // Whether a replica that begins with the log finds it there. Until this is so, entries should
-  // carry the description.
+  // Returns true if the log is known to contain the description. Until then, new entries should
+  // carry it for replicas that start from the log.
   bool IsDescribedInLog() const;
 
-  // No read that has ended showed a later entry.
+  // Upper bound on the log index that any completed read has observed.
   LogIndex SeenIndex() const;
   // Reads are served once this index is applied.
   LogIndex ServeableIndex() const;
@@ -182,53 +181,55 @@ class Shard : public consensus::StateMachine {
 
   // --- admission of writes, before they are proposed ---
 
-  // The unlinked vectors as a part of what tail_scan_max allows, over the fullest of
-  // the named vectors. The worker slows writes as it nears 1 and refuses them beyond.
+  // Returns the backlog of unindexed vectors as a fraction of the limit implied by tail_scan_max,
+  // for the named vector with the highest fraction. The worker delays writes as this approaches 1
+  // and rejects them from 1 on.
   double TailFill() const;
-  // Why the store takes no writes (DISK_FULL ...); OK when it does.
+  // Returns OK if the store accepts writes, otherwise the reason (such as DISK_FULL).
   Status StoreHealth() const;
-  // CORRUPTION, naming the file and the place, once damage was found; else OK.
+  // Returns CORRUPTION, with the file and offset, once corruption has been detected. Otherwise OK.
   Status Damage() const;
 
   // --- background work, called by the worker's threads ---
 
-  // Links up to `count_max` vectors and repairs links around deleted ones. False
-  // when there was nothing to do. Any number of threads.
+  // Links up to `count_max` vectors into the graphs and repairs links around deleted ones. Returns
+  // false if there was no work. May run on several threads concurrently.
   bool DoIndexWork(size_t count_max);
-  // Starts what is due: a checkpoint, a retry after a full disk. To be called about once a second.
+  // Starts a checkpoint if one is due, or resumes the store after a full disk. Call about once a
+  // second.
   void Tick();
-  // What a Compaction would reclaim.
+  // Returns the amount of data that a Compaction would reclaim.
   Garbage garbage() const;
-  // What this filter needs is there before anybody asks, or soon, and what only the one before
-  // needed goes. "" is none. To be called about once a second: it costs little when nothing is
-  // missing.
+  // Builds the payload indexes for the fields in `filter` in the background, and drops the indexes
+  // that only the previous filter declared. An empty filter declares none. Call about once a
+  // second; it is cheap if the indexes are up to date.
   void PrepareFilter(const std::string& filter);
   bool IsPrepared(const std::string& filter) const;
-  // How many points are yet to be read for it.
+  // Returns the number of points that must still be read to build the indexes for `filter`.
   uint64_t CountUnprepared(const std::string& filter) const;
   struct ScrubPiece {
     uint64_t read_bytes = 0;
-    bool is_last = false;  // of a pass over all files: the next call begins another
+    bool is_last = false;  // The pass is complete. The next call starts a new one.
   };
-  // Reads on through the store's files, for about `bytes_max` bytes, and holds them to
-  // their checksums. CORRUPTION is Damage() from then on; other errors (a file that
-  // cannot be read now) are left to the next pass. One call at a time.
+  // Verifies the checksums of roughly the next `bytes_max` bytes of the store's files. CORRUPTION
+  // is recorded in CorruptionStatus(). After other errors, such as a temporarily unreadable file,
+  // the file is left to the next pass. Calls must not overlap.
   StatusOr<ScrubPiece> Scrub(uint64_t bytes_max);
-  // Makes everything that is applied durable, index included, so that the next Open
-  // has nothing to replay. After the last Apply.
+  // Makes all applied entries durable in both the store and the index, so that the next Open has
+  // nothing to replay. Call after the last Apply.
   Status Close();
 
-  // --- proof of equality ---
+  // --- replica consistency checks ---
 
-  // Of all points, kept incrementally: equal at the same applied index on all
-  // replicas. `index` is the index that it belongs to.
+  // Returns the incrementally maintained hash of all points. Replicas at the same applied index
+  // (StateHash::index) have the same hash.
   StateHash CurrentStateHash() const;
-  // The same, computed from what is stored now. Slow.
+  // Recomputes the hash from the stored data. Slow.
   StatusOr<StateHash> ComputeStateHash() const;
-  // Reads all that is stored now and holds it to the hash that is kept: CORRUPTION if it is not
-  // what was written. Returns the hash as of `mark`, the log index of an EncodeDescriptionCommand;
-  // UNAVAILABLE if that was not applied here, in this life and lately. `go_on` is asked every few
-  // points: what it says, if not OK, ends it.
+  // Reads all stored data and returns CORRUPTION if it does not match the maintained hash.
+  // Otherwise returns the hash as of `mark`, the log index of an EncodeDescriptionCommand entry.
+  // Returns UNAVAILABLE unless this replica applied that entry recently and since it was opened.
+  // Calls `check_cancelled` every few points and stops if it returns an error.
   StatusOr<StateHash> Verify(LogIndex mark, const std::function<Status()>& go_on) const;
 
   // For metrics.
@@ -238,27 +239,26 @@ class Shard : public consensus::StateMachine {
 
  private:
   friend class Compaction;
-  struct State;  // what a snapshot replaces: the store and the index
+  struct State;  // The store and the index. Replaced when a snapshot is restored.
   enum class CheckpointRule { kAlways, kIfChanged, kIfDue };
 
   Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory);
 
-  // The state stays while the caller holds a Guard of gate_.
+  // The result is valid while the caller holds a guard from epochs_.
   const State& CurrentState() const { return *current_.load(std::memory_order_acquire); }
-  // The same for calls that take long.
+  // Returns an owning reference, for long-running operations.
   std::shared_ptr<State> SharedState() const;
   void SetState(std::shared_ptr<State> state);
 
-  // A filter, and what it is answered from.
+  // A parsed filter, with the payload indexes and read view to evaluate it against.
   struct Filtering;
   class Explainer;
-  // What read(state, filtering) gives, called under a Guard; `filtering` is null where `filter` is
-  // "". It has the values at a path, if that is not null.
+  // Returns read(state, filter_context), called under an epoch guard. The context is null if
+  // `filter` is empty. If `values` is not null, the column for that path is prepared too.
   template <typename Read>
   auto ReadFrom(const std::string& filter, Read&& read, const PayloadPath* values = nullptr) const;
-  // Chooses the moment that the filter is answered for, between two writes. Makes the columns that
-  // are missing, which reads all points, whoever may have ceased to wait: it need not be done
-  // again. Not under a Guard: it may wait for writes, and they for readers.
+  // Takes a read view between two writes and builds any missing columns, which scans all points.
+  // Must not be called under an epoch guard: it may wait for writes, which may wait for readers.
   Status PrepareFiltering(Filtering* filtering) const;
   Status Declare(const std::string& filter, Filtering* filtering) const;
   Status SetMoment(State& state, Filtering* filtering) const;
@@ -266,8 +266,8 @@ class Shard : public consensus::StateMachine {
   Status MakeColumnsNow(State& state, const Filtering& filtering) const;
 
   Status CheckServeable(const State& state) const;
-  // `status` of something that was done with `state`: damage that it tells of ends the
-  // shard's service.
+  // Returns `status`, the result of an operation on `state`. If it is CORRUPTION, also marks the
+  // shard as corrupt so that it stops serving.
   Status Noted(const State& state, Status status) const;
   StatusOr<std::vector<ScoredRecord>> SearchIn(const State& state, const SearchQuery& query,
                                                const Filtering* filtering, const Select& select,
@@ -284,20 +284,20 @@ class Shard : public consensus::StateMachine {
                                      const ReadLimits& limits, Explainer* explainer) const;
   StatusOr<TallyResult> TallyField(const FieldTally& tally, const std::string& filter,
                                    const ReadLimits& limits) const;
-  // Where points are written meanwhile, each of them is counted or not.
+  // Points that are written concurrently may or may not be counted.
   StatusOr<TallyResult> TallyIndices(const IndexTally& of, const std::string& filter) const;
   StatusOr<ScrollPage> ScrollIdSet(const ScrollQuery& query, const ReadLimits& limits) const;
   StatusOr<TallyResult> TallyIdSets(const IdSetTally& of, const ReadLimits& limits) const;
-  // To the log, once: what it took until reads are served.
+  // Logs the startup timings when the shard becomes ready to serve reads.
   void SayServeable(const State& state) const;
-  // Entries that the store already has: brings the index forward.
+  // Brings the index up to date with entries that the store has already applied.
   Status Replay(State& state, std::span<const consensus::CommittedEntry> entries)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
-  // Makes these points in the index what they are in the store.
+  // Updates these points in the index to match the store.
   Status ReconcileIndex(State& state, std::span<const PointId> ids)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
-  // Some of the first entries: their results. A blank state becomes a shard by the first one that
-  // has a command; it is another one then.
+  // Applies a prefix of `entries` and returns its results. If `*state` is blank, the first entry
+  // with a command initializes the shard and replaces `*state`.
   StatusOr<std::vector<consensus::ApplyResult>> ApplyNext(
       std::shared_ptr<State>* state, std::span<const consensus::CommittedEntry> entries)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
@@ -305,44 +305,45 @@ class Shard : public consensus::StateMachine {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
   StatusOr<Command> Decode(const consensus::CommittedEntry& entry) const;
   Status CheckRouteIn(const State& state, uint64_t range_version) const;
-  // Of the first entries, as many as one batch should hold: their results.
+  // Applies as many entries as fit in one write batch and returns their results.
   StatusOr<std::vector<consensus::ApplyResult>> ApplySome(
       State& state, std::span<const consensus::CommittedEntry> entries)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
   StatusOr<std::vector<consensus::ApplyResult>> StageSome(
       State& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
-  // For what the stage puts into the index.
+  // Reserves disk space for the vectors that `stage` adds to the index.
   static Status MakeRoom(State& state, const WriteStage& stage);
   Status ApplyToIndex(State& state, const WriteStage& stage)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
   using MakeState = std::function<StatusOr<std::shared_ptr<State>>(const std::string& path)>;
-  // What `make` makes takes the place of the present state, on disk and here, or nothing changes.
+  // Atomically replaces the current state, on disk and in memory, with the one that `make` creates.
   Status ReplaceState(const MakeState& make) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
 
-  // Makes `next` the state in memory. Returns the previous one, once no read uses it.
+  // Installs `next` as the in-memory state. Returns the previous one once no read uses it.
   std::shared_ptr<State> SwapState(std::shared_ptr<State> next)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
-  // Frees the index. The files stay as they are; nothing is served until a snapshot is restored.
+  // Frees the index without changing any files. The shard serves nothing until a snapshot is
+  // restored.
   Status UnloadIndex();
   // Under critical memory pressure, frees replaced vectors before more entries are applied.
   void RelieveMemory();
   Status Checkpoint(CheckpointRule rule);
   void StartFlush();
   void RunFlushes();
-  // Runs `task` on the pool unless one of ours is queued or runs.
+  // Runs `task` on `pool`, unless this shard already has a task queued or running.
   void StartBackground(std::function<void()> task, ThreadPool* pool);
   void StartBackground(std::function<void()> task) {
     StartBackground(std::move(task), environment_.background);
   }
 
-  // The winners of a search, which saw all up to `seen`, with what `select` asks for.
-  // Score, vectors and payload of one are of one version; what was written since is
-  // measured again. False if one of them is gone or further away.
+  // Fills in the fields in `select` for the hits of a search that observed the log up to `seen`.
+  // Points written since then are rescored, so that each hit's score, vectors and payload belong to
+  // the same version. Returns false if any hit was dropped or now scores worse.
   StatusOr<bool> FillRecords(const State& state, const SearchQuery& query, LogIndex seen,
                              const Filtering* filtering, const Select& select,
                              const ReadLimits& limits, std::vector<ScoredRecord>* results) const;
-  // Of a stored point; nothing if it lacks the vector, or no search would find it.
+  // Scores a stored point. Returns nullopt if it lacks the vector or cannot match the query.
   StatusOr<std::optional<float>> ScoreNow(const State& state, const SearchQuery& query,
                                           std::string_view key, const RecordHeader& header,
                                           const storage::Snapshot& snapshot) const;
@@ -351,26 +352,28 @@ class Shard : public consensus::StateMachine {
   const ShardOptions options_;
   const ShardEnvironment environment_;
 
-  // Readers of current_, and of what the index's labels name.
+  // Protects readers of current_ and of the ids that index labels refer to.
   ReaderGate gate_;
   std::atomic<State*> current_{nullptr};
   mutable Mutex state_mutex_;
   std::shared_ptr<State> state_ ABSL_GUARDED_BY(state_mutex_);
 
-  // Held by checkpoints while they run. Before apply_mutex_.
+  // Serializes checkpoints. Acquired before apply_mutex_.
   Mutex checkpoint_mutex_;
-  // Held by Apply, and by checkpoints, snapshots and filtered reads for the moment of their cut.
+  // Held by Apply, and briefly by checkpoints, snapshots and filtered reads to get a consistent
+  // view.
   mutable Mutex apply_mutex_;
   StateDirectory directory_ ABSL_GUARDED_BY(apply_mutex_);
-  // Of the entries that the last call of Apply applied, if it failed after them.
+  // Results of the entries that the last Apply call completed before it failed.
   std::map<LogIndex, consensus::ApplyResult> unreported_ ABSL_GUARDED_BY(apply_mutex_);
-  uint64_t turn_work_ ABSL_GUARDED_BY(apply_mutex_) = 0;  // of the current call of Apply
+  // Work units used by the current Apply call.
+  uint64_t turn_work_ ABSL_GUARDED_BY(apply_mutex_) = 0;
 
   Mutex background_mutex_;
   CondVar background_done_;
   bool background_running_ ABSL_GUARDED_BY(background_mutex_) = false;
   bool closing_ ABSL_GUARDED_BY(background_mutex_) = false;
-  // RequestFlush came while something ran.
+  // A flush was requested and has not started yet.
   bool flush_wanted_ ABSL_GUARDED_BY(background_mutex_) = false;
 };
 

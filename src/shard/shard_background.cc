@@ -9,7 +9,7 @@
 #include "shard/shard.h"
 #include "shard/shard_state.h"
 
-// What a shard does beside its log: linking, flushing, checkpoints, snapshots.
+// A shard's background work: graph construction, flushes, checkpoints and snapshots.
 
 namespace vectron::shard {
 
@@ -60,7 +60,7 @@ void Shard::RunFlushes() {
 Status Shard::Checkpoint(CheckpointRule rule) {
   MutexLock serial(checkpoint_mutex_);
   const std::shared_ptr<State> state = SharedState();
-  PointIndex::CutPtr cut;  // goes before the state that it is of
+  PointIndex::CutPtr cut;  // must be destroyed before `state`
   LogIndex applied;
   CheckpointPolicy& policy = state->checkpoint_policy;
   CheckpointPolicy::Observed observed;
@@ -75,7 +75,7 @@ Status Shard::Checkpoint(CheckpointRule rule) {
         rule != CheckpointRule::kIfDue || policy.IsDue(observed, environment_.clock->Now());
     if (!unchanged && wanted) cut = state->index->MakeCut();
   }
-  // Before the index: an index that is ahead of its store would be of no use.
+  // Flush the store first, because an index checkpoint that is ahead of the store is unusable.
   VECTRON_RETURN_IF_ERROR(state->store->database().Flush());
   const LogIndex last(state->checkpoint_applied);
   if (cut != nullptr) {
@@ -98,12 +98,12 @@ void Shard::Tick() {
   if (!state->Damage().ok()) return;
   const Status store_error = state->store->database().BackgroundError();
   if (ReasonOf(store_error) == Reason::kCorruption) {
-    Noted(*state, store_error).IgnoreError();  // a compaction met it
+    Noted(*state, store_error).IgnoreError();  // detected by a RocksDB compaction
     return;
   }
   if (!store_error.ok()) {
-    // RocksDB tries by itself where it saw that there was no room; this covers the
-    // rest. It says in the log what came of it.
+    // RocksDB resumes by itself after the out-of-space errors that it recognizes. This covers the
+    // other cases. Resume logs the outcome.
     StartBackground([state] { state->store->database().Resume().IgnoreError(); });
     return;
   }
@@ -143,7 +143,7 @@ StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
   const std::shared_ptr<State> state = SharedState();
   VECTRON_RETURN_IF_ERROR(CheckServeable(*state));
   VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
-  // Most of the flush is done before Apply has to wait for the rest.
+  // Flush without the lock first, so that Apply is blocked only for the remainder.
   VECTRON_RETURN_IF_ERROR(state->store->database().Flush());
   PointIndex::CutPtr cut;
   LogIndex applied;

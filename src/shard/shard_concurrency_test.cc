@@ -14,7 +14,7 @@ namespace {
 
 class ShardConcurrencyTest : public ShardFixture {
  protected:
-  // Runs `body` again and again on a thread of its own until StopAll.
+  // Runs `body` in a loop on a new thread until StopAll.
   void Spawn(const std::string& name, std::function<void()> body) {
     threads_.push_back(
         std::make_unique<Thread>(name, ThreadPriority::kNormal, [this, body = std::move(body)] {
@@ -67,7 +67,7 @@ TEST_F(ShardConcurrencyTest, SearchesNeverMissAPointThatIsReplacedMeanwhile) {
     const auto x = static_cast<float>(i % 5);
     ASSERT_TRUE(Upsert({{hot, {{"", Vector(x)}}, "{\"v\":1}"}}).ok());
     if (i % 3 == 0) {
-      // Ids that come and go, so that their places are given to others.
+      // Delete and insert ids so that their key pool entries are reused.
       const PointId id("other-" + std::to_string(10 + i % 50));
       ASSERT_TRUE(Write(DeletePoints{{id}}).ok());
       ASSERT_TRUE(Upsert({{PointId("new-" + std::to_string(i)), {{"", Vector(900)}}, ""}}).ok());
@@ -99,7 +99,7 @@ TEST_F(ShardConcurrencyTest, SearchesFindAsManyAsThereAreWhilePointsComeAndGo) {
       ++search_count;
     });
   }
-  // One of the nearest after the other is gone for a moment.
+  // Briefly delete each of the nearest points in turn.
   for (size_t i = 0; i < 1500 || search_count < 500; ++i) {
     const Point& point = points[i % 10];
     ASSERT_TRUE(Write(DeletePoints{{point.id}}).ok());
@@ -155,7 +155,7 @@ TEST_F(ShardConcurrencyTest, ScoreVectorAndPayloadOfAHitAreOfOneVersion) {
 
 TEST_F(ShardConcurrencyTest, NothingIsShownThatTheIndicesDoNotName) {
   Start();
-  // Each write moves point 0, so it says by where it is which one it was.
+  // Each write moves point 0 to a position that encodes the write's log index.
   const auto moved = [&] {
     const auto x = static_cast<float>(last().value() + 1);
     return std::vector<Point>{{PointId(uint64_t{0}), {{"", Vector(x)}}, ""}};
@@ -191,7 +191,7 @@ TEST_F(ShardConcurrencyTest, NothingIsShownThatTheIndicesDoNotName) {
   EXPECT_EQ(shard_->SeenIndex(), last());
 }
 
-// On a busy machine its threads get next to nothing.
+// Background threads can starve on a busy machine.
 TEST_F(ShardConcurrencyTest, PayloadIndexesDoNotWaitForTheBackground) {
   Start();
   ASSERT_TRUE(Upsert({{PointId(1), {{"", Vector(1)}}, "{\"colour\":\"red\"}"}}).ok());
@@ -217,7 +217,7 @@ TEST_F(ShardConcurrencyTest, PayloadIndexesDoNotWaitForTheBackground) {
   }
   EXPECT_TRUE(shard_->IsPrepared(filter));
   is_busy = false;
-  Kill();  // before the pool
+  Kill();  // the shard must be destroyed before the pool
 }
 
 TEST_F(ShardConcurrencyTest, EverythingMayRunAtOnce) {

@@ -13,7 +13,7 @@
 #include "index/search_trace.h"
 #include "shard/record.h"
 
-// Reads of a shard. None of them takes a lock.
+// Shard's read methods. None of them takes a lock.
 
 namespace vectron::shard {
 namespace {
@@ -22,12 +22,12 @@ bool PassesThreshold(Metric metric, float score, float threshold) {
   return !IsBetterScore(metric, threshold, score);
 }
 
-// By which scores are compared: those made of examples grow, whatever the vectors' metric.
+// Returns the metric that orders the scores. For example-based queries, higher is always better.
 Metric OrderOf(const SearchQuery& query, const VectorConfig& config) {
   return query.examples.has_value() ? Metric::kDot : config.metric;
 }
 
-// Whether a point may be in the answer with this score.
+// Returns true if a hit passes the query's score threshold and pagination cursor.
 bool IsWanted(const SearchQuery& query, Metric metric, float score, const PointId& id) {
   if (query.score_threshold.has_value() &&
       !PassesThreshold(metric, score, *query.score_threshold)) {
@@ -43,14 +43,15 @@ bool IsBetter(Metric metric, const ScoredRecord& a, const ScoredRecord& b) {
   return a.record.id < b.record.id;
 }
 
-// `usual`: ReadLimits::ef.
+// `default_ef` is ReadLimits::ef.
 uint32_t UsualBeam(const SearchQuery& query, uint32_t usual, const VectorConfig& config) {
   if (query.ef != 0) return query.ef;
   return usual != 0 ? usual : config.hnsw.ef_search;
 }
 
-// Pages of one result are searches of their own. What they find differs with their beams, and the
-// more the narrower these are: beams of all pages but the first are wide, and the same for several.
+// Each page of a result is a separate search, and searches with different beam widths find
+// different hits, especially with narrow beams. All pages after the first therefore use a wide
+// beam, rounded so that consecutive pages share the same width.
 uint32_t BeamOf(const SearchQuery& query, uint32_t usual, const VectorConfig& config) {
   constexpr uint32_t kPageBeamMin = 256;
   const uint32_t ef = UsualBeam(query, usual, config);
@@ -58,7 +59,7 @@ uint32_t BeamOf(const SearchQuery& query, uint32_t usual, const VectorConfig& co
   return query.offset == 0 ? ef : std::max({ef, kPageBeamMin, std::bit_ceil(2 * query.k)});
 }
 
-// How many hits more than wanted an attempt at a search looks for.
+// Returns the number of extra hits to fetch on the given search attempt.
 uint32_t SparesOf(int attempt) { return attempt == 1 ? 0 : 16u << (2 * (attempt - 2)); }
 
 }  // namespace
@@ -106,10 +107,9 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const Se
   options.ef = BeamOf(query, limits.ef, config);
   options.exact = query.exact;
 
-  // A winner may be deleted or moved away before its payload is read. Then another
-  // point may belong in its place, so the search is done again, with some to spare: what
-  // is lost of those is lost without harm, as long as the k-th that is left is no
-  // worse than the last that was found.
+  // A hit may be deleted or updated before its payload is read, and another point may then belong
+  // in the result. In that case the search is retried with extra hits. Dropping some of them is
+  // harmless as long as the k-th remaining hit is no worse than the last one found.
   constexpr int kAttemptCountMax = 4;
   std::optional<FieldColumns::Numbers> slots;
   FieldColumns::Numbers selected;
@@ -151,12 +151,12 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const Se
         auto neighbours,
         is_behind ? index::SearchBehind(page, options, find, comes_before) : find(options));
     explainer->EndSearch(trace);
-    // Any point may have changed its slot: treat all as rewritten.
+    // A compaction may have moved any point to another slot, so treat all as rewritten.
     if (state.relocations_begun > relocations) seen = LogIndex();
-    // What was written since the moment passed unseen.
+    // Points written after the read view was taken bypassed the filter and must be rechecked.
     const bool is_unsure = (filtering != nullptr || query.examples.has_value()) &&
                            LogIndex(state.store_reach.load()) > seen;
-    // Slots that are listed do not go with the points: what was written meanwhile may be missing.
+    // A rewritten point has a new slot that is not in the list, so the search may have missed it.
     std::vector<PointId> rewritten;
     if (is_unsure && slots.has_value()) {
       constexpr size_t kRewrittenMax = 100;
@@ -166,14 +166,14 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const Se
         continue;
       }
     }
-    // Whatever else there is, it is not wanted.
+    // True if searching for more hits cannot add to the result.
     bool is_all = neighbours.size() < options.k;
     std::vector<ScoredRecord> results;
     results.reserve(neighbours.size());
     for (PointIndex::Neighbour& neighbour : neighbours) {
       if (query.score_threshold.has_value() &&
           !PassesThreshold(metric, neighbour.score, *query.score_threshold)) {
-        is_all = true;  // the rest is worse
+        is_all = true;  // all remaining hits are worse
         break;
       }
       ScoredRecord& result = results.emplace_back();
@@ -186,7 +186,7 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const Se
       const bool is_found = std::any_of(results.begin(), results.end(),
                                         [&](const auto& result) { return result.record.id == id; });
       if (is_found) continue;
-      // It is measured below.
+      // FillRecords computes the real score.
       results.emplace_back().record.id = std::move(id);
       results.back().score = worst;
     }
@@ -208,10 +208,10 @@ StatusOr<bool> Shard::FillRecords(const State& state, const SearchQuery& query, 
   const Schema& schema = state.store->schema();
   VECTRON_ASSIGN_OR_RETURN(const size_t number, schema.Require(query.vector_name));
   const Metric metric = OrderOf(query, schema.vector(number));
-  // Of the records and the vectors that belong to them.
+  // Read records and their vectors from the same snapshot.
   const std::unique_ptr<storage::Snapshot> snapshot = state.store->database().NewSnapshot();
-  // Not as they were when the search began: who was taken off a list before the point got what it
-  // has now does not see that.
+  // Use the id sets as of this snapshot, not as of the start of the search. Otherwise a point that
+  // was removed from a set and then updated would expose its new contents to that set's filter.
   const IdSetReader id_sets(&state.store->database(), snapshot.get());
   ReadMeter meter(limits);
   std::vector<std::string> keys;
@@ -233,8 +233,8 @@ StatusOr<bool> Shard::FillRecords(const State& state, const SearchQuery& query, 
       }
       ScoredRecord& result = (*results)[i];
       VECTRON_ASSIGN_OR_RETURN(const RecordView view, DecodeRecord(*record));
-      // The store is written before the index, so a record that is no newer than what
-      // the index had when the search began is the one whose vector was found.
+      // The store is written before the index, so a record with a version of at most `seen` belongs
+      // to the vector that the search found.
       if (view.header.version > seen.value()) {
         measured_again = true;
         VECTRON_ASSIGN_OR_RETURN(const std::optional<float> score,
@@ -467,8 +467,8 @@ Status Shard::Damage() const {
   return CurrentState().Damage();
 }
 
-// DESIGN: 4 ns for the 128 bytes of an 8-bit code at 128 dimensions; floats have four
-// times the bytes.
+// Assumes 4 ns to scan the 128 bytes of an 8-bit code with 128 dimensions. Floats take four times
+// as many bytes.
 uint64_t Shard::TailCountMax(const VectorConfig& config) const {
   constexpr double kNanosecondsPerByte = 4.0 / 128;
   const double bytes_per_value = config.quantization == Quantization::kSq8 ? 1 : sizeof(float);

@@ -19,11 +19,11 @@
 #include "shard/shard.h"
 #include "shard/shard_state.h"
 
-// What the reads of a shard share. Used by its shard*.cc only.
+// Helpers shared by Shard's read methods. Private to the Shard implementation.
 
 namespace vectron::shard {
 
-// Holds a read to its limits, and charges its records to this thread's budget.
+// Enforces a read's limits and charges its records to this thread's budget.
 class ReadMeter {
  public:
   explicit ReadMeter(const ReadLimits& limits) : limits_(limits) {}
@@ -37,7 +37,7 @@ class ReadMeter {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + ContentBytes(record)));
     return memory_.Add(MemoryBytes(record));
   }
-  // The same where a record too many is an error.
+  // Like Add, but fails if the record exceeds the byte limit.
   Status AddOrFail(const Record& record) {
     VECTRON_RETURN_IF_ERROR(Add(record));
     if (bytes_ <= limits_.bytes_max) return OkStatus();
@@ -55,7 +55,7 @@ class ReadMeter {
   size_t records_ = 0;
 };
 
-// Notes what a read does, if somebody wants to know.
+// Records the plan and phase timings of a read. Does nothing if `explanation` is null.
 class Shard::Explainer {
  public:
   Explainer(const Clock& clock, SearchExplanation* explanation)
@@ -63,7 +63,7 @@ class Shard::Explainer {
     if (explanation_ != nullptr) begin_ = clock_.Now();
   }
 
-  // What was done since the end of the phase before. One may come again.
+  // Adds the time since the previous phase ended to phase `name`. A phase may repeat.
   void EndPhase(const char* name) {
     if (explanation_ == nullptr) return;
     const TimePoint now = clock_.Now();
@@ -97,16 +97,16 @@ class Shard::Explainer {
 };
 
 struct Shard::Filtering {
-  std::shared_ptr<State> state;  // outlives the rest
+  std::shared_ptr<State> state;  // Declared first so that it outlives the other members.
   Filter filter;
   std::shared_ptr<FieldColumns> columns;
   FieldColumns::MomentPtr moment;
-  uint64_t relocations_ended = 0;       // of the state, read before `moment` was taken
-  const PayloadPath* values = nullptr;  // if not null: those there are looked at, too
-  bool declares = false;                // its fields are those that have a payload index
+  uint64_t relocations_ended = 0;       // State::relocations_ended, read before `view` was taken.
+  const PayloadPath* values = nullptr;  // Optional extra path whose values the read needs.
+  bool declares = false;  // The filter lists the fields with a declared payload index.
 };
 
-// For reads that look at the columns in any case: of all points without a filter.
+// Turns an empty filter into a match-all filter, for reads that always need the payload indexes.
 inline std::string FilterOrAll(const std::string& filter) { return filter.empty() ? "{}" : filter; }
 
 template <typename Read>
@@ -128,7 +128,7 @@ auto Shard::ReadFrom(const std::string& filter, Read&& read, const PayloadPath* 
     const State& state = CurrentState();
     const Status serveable = CheckServeable(state);
     if (!serveable.ok()) return Result(serveable);
-    // A snapshot may have taken the place of what was prepared.
+    // A snapshot restore may have replaced the prepared state.
     const bool is_ready = filtering.columns != nullptr && state.Columns() == filtering.columns;
     if (!filter.empty() && !is_ready) continue;
     Result result = read(state, filter.empty() ? nullptr : &filtering);

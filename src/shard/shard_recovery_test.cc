@@ -29,7 +29,7 @@ class ShardRecoveryTest : public ShardFixture {
   }
 
   void FlipByte(const fs::path& path, size_t offset) const {
-    // In a copy: the file may be linked to from elsewhere.
+    // Modify a copy, because the file may have other hard links.
     fs::copy_file(path, path.string() + ".copy");
     fs::rename(path.string() + ".copy", path);
     std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
@@ -51,8 +51,8 @@ class ShardRecoveryTest : public ShardFixture {
   }
 };
 
-// The heart of it: at any moment of any workload the process or the machine may
-// end, and after a replay everything is as if it had not.
+// The main recovery test: after a process crash or power loss at any point in a random workload,
+// log replay must restore the same state.
 class ShardCrashTest : public ShardRecoveryTest, public ::testing::WithParamInterface<int> {};
 
 TEST_P(ShardCrashTest, AfterAnyCrashTheReplayedShardIsAsBefore) {
@@ -189,10 +189,10 @@ TEST_F(ShardRecoveryTest, ADamagedIndexCheckpointIsBuiltAgainFromTheStore) {
   ExpectEqualToModel();
 }
 
-// What a start reads, it checks.
+// Open verifies everything that it reads.
 TEST_F(ShardRecoveryTest, AStoreWhoseStateTablesOrSizesAreDamagedIsRefusedByName) {
   Random random(5);
-  options_.description.vectors[0].dimension = 100;  // kept in blob files
+  options_.description.vectors[0].dimension = 100;  // large enough for blob files
   Start();
   WriteMany(60, &random);
   ASSERT_TRUE(shard_->Close().ok());
@@ -215,7 +215,7 @@ TEST_F(ShardRecoveryTest, AStoreWhoseStateTablesOrSizesAreDamagedIsRefusedByName
     expect_refused(blob);
     fs::resize_file(blob, size);
   }
-  // The shard's own state is in one of the tables, near its begin.
+  // The shard's metadata is near the start of one of the SST files.
   for (const fs::path& table : FilesEnding(store, ".sst")) FlipByte(table, 3);
   const Status status = TryStart();
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
@@ -225,7 +225,7 @@ TEST_F(ShardRecoveryTest, AStoreWhoseStateTablesOrSizesAreDamagedIsRefusedByName
   ExpectEqualToModel();
 }
 
-// What it does not read is found behind it.
+// Scrubbing finds corruption in data that Open does not read.
 TEST_F(ShardRecoveryTest, ScrubFindsDamageAndTheShardServesNoMore) {
   Random random(13);
   options_.description.vectors[0].dimension = 100;
@@ -266,7 +266,7 @@ TEST_F(ShardRecoveryTest, ScrubFindsDamageAndTheShardServesNoMore) {
   const consensus::CommittedEntry entry{Next(last()), Term(1), {}, command};
   expect_damage(shard_->Apply({&entry, 1}).status());
 
-  // Nor in its next life, before the file is whole again.
+  // The shard also fails to open until the file is repaired.
   Kill();
   expect_damage(TryStart());
   expect_damage(TryStart());
@@ -286,7 +286,8 @@ TEST_F(ShardRecoveryTest, AReadThatMeetsDamageIsCorruptionAndEndsTheService) {
   }
   ASSERT_TRUE(shard_->Close().ok());
   Kill();
-  FlipByte(FilesEnding(StateDir() + "/store", ".blob").front(), 30 + 200);  // of id 0
+  // in the vector of point 0
+  FlipByte(FilesEnding(StateDir() + "/store", ".blob").front(), 30 + 200);
   Start();
   const auto get = [&](uint64_t id) {
     return shard_->Get(std::vector<PointId>{PointId(id)}, kAll).status();
@@ -341,7 +342,7 @@ TEST_F(ShardRecoveryTest, AShardThatMustExistIsNotMade) {
   ASSERT_TRUE(shard_->Close().ok());
   Kill();
   options_.must_exist = true;
-  // All of it, what says which state is the present one, or that state.
+  // Remove, in turn, the whole directory, the CURRENT file and the state directory.
   for (const std::string& path : {options_.dir, options_.dir + "/CURRENT", StateDir()}) {
     const std::string away = dir_.Join("away");
     fs::rename(path, away);
@@ -356,7 +357,7 @@ TEST_F(ShardRecoveryTest, AShardThatMustExistIsNotMade) {
   Start();
   ExpectEqualToModel();
   Kill();
-  // As a crash before the first state was there leaves it.
+  // CURRENT must not refer to a missing state directory in a new shard either.
   options_.dir = dir_.Join("new");
   options_.must_exist = false;
   Start();
@@ -391,7 +392,7 @@ TEST_F(ShardRecoveryTest, AStoreOfANewerFormatIsRefused) {
   EXPECT_THAT(ErrorText(status), HasSubstr(dir));
 }
 
-// What the cluster map says now may be newer than its log, or older.
+// The current cluster map may be newer or older than the shard's log.
 TEST_F(ShardRecoveryTest, AShardKnowsItselfWhatItIs) {
   Random random(6);
   Start();
@@ -408,7 +409,7 @@ TEST_F(ShardRecoveryTest, AShardKnowsItselfWhatItIs) {
   ExpectEqualToModel();
 }
 
-// Earlier builds kept of a shard no more than names, dimensions and metrics of its vectors.
+// Earlier versions stored only the names, dimensions and metrics of the vectors.
 TEST_F(ShardRecoveryTest, AStoreOfTheFirstFormatIsCompleted) {
   Random random(6);
   Start();
@@ -440,7 +441,7 @@ TEST_F(ShardRecoveryTest, AStoreOfTheFirstFormatIsCompleted) {
   options_ = original;
   options_.description.vectors.pop_back();
   EXPECT_EQ(ReasonOf(TryStart()), Reason::kIncompatibleFormat);
-  // Other orders are the same: what is stored goes by the old one.
+  // The order in the options does not matter. The stored order is kept.
   options_ = original;
   std::swap(options_.description.vectors[0], options_.description.vectors[1]);
   options_.description.range = {0, 1000};
@@ -473,7 +474,7 @@ TEST_F(ShardRecoveryTest, AFullDiskRefusesWritesKeepsReadsAndResumes) {
   MutexLock lock(mutex);
   while (shard_->StoreHealth().ok()) never.WaitFor(mutex, std::chrono::milliseconds(5));
   EXPECT_EQ(ReasonOf(shard_->StoreHealth()), Reason::kDiskFull);
-  // The entry is committed; it fails as a whole, and is applied when there is room.
+  // The entry is committed. It fails atomically and is applied once there is free space.
   const WriteSession session{.session = 5, .sequence = 1};
   Point point = MakePoint(PointId(1), &random);
   EXPECT_EQ(ReasonOf(Write(UpsertPoints{{point}}, session).status()), Reason::kDiskFull);
@@ -511,7 +512,7 @@ TEST_F(ShardRecoveryTest, ASnapshotMakesAnotherShardTheSame) {
   options.dir = dir_.Join("other");
   auto other = Shard::Open(options, Environment());
   ASSERT_TRUE(other.ok()) << other.status();
-  // It had a state of its own.
+  // Give the target some state for the snapshot to replace.
   const std::string command = log_[0].command;
   const consensus::CommittedEntry entry{LogIndex(1), Term(1), {}, command};
   ASSERT_TRUE((*other)->Apply({&entry, 1}).ok());
@@ -529,7 +530,7 @@ TEST_F(ShardRecoveryTest, ASnapshotMakesAnotherShardTheSame) {
   ASSERT_TRUE((*other)->Apply(entries).ok());
   EXPECT_EQ((*other)->CurrentStateHash(), shard_->CurrentStateHash());
   ExpectEqualToModel(**other);
-  // The original is not disturbed, and the copy lives on without it.
+  // The source is unaffected, and the copy works without the snapshot files.
   ExpectEqualToModel();
   ASSERT_TRUE((*other)->Close().ok());
   other->reset();
@@ -576,7 +577,7 @@ TEST_F(ShardRecoveryTest, AnInterruptedRestoreOrCheckpointIsCleanedUp) {
   ExpectEqualToModel();
 }
 
-// A checkpoint in the middle of a load would have few links.
+// A checkpoint taken in the middle of a bulk load would have few links.
 TEST_F(ShardRecoveryTest, ACheckpointWaitsForVectorsToBeLinked) {
   Random random(16);
   options_.checkpoint_wait_max = std::chrono::hours(1);
@@ -586,7 +587,7 @@ TEST_F(ShardRecoveryTest, ACheckpointWaitsForVectorsToBeLinked) {
   shard_->Tick();
   background_.Stop();
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(0));
-  // Nothing was lost by that.
+  // Skipping the checkpoint loses no data.
   Kill();
   Start();
   EXPECT_GT(PendingCount(), 0u);

@@ -4,7 +4,7 @@
 #include "shard/command.h"
 #include "shard/testing/shard_fixture.h"
 
-// What makes replicas of a shard the same, whenever they began.
+// Tests that replicas converge regardless of when they join.
 
 namespace vectron::shard {
 namespace {
@@ -13,7 +13,7 @@ class ShardReplicaTest : public ShardFixture {
  protected:
   ShardReplicaTest() { options_.description.version = 3; }
 
-  // A replica that knows nothing but what is in the cluster map, which may be wrong by now.
+  // Opens a joining replica whose options, like a changed cluster map, do not match the log.
   std::shared_ptr<Shard> OpenJoining() {
     ShardOptions options = options_;
     options.dir = dir_.Join("joining");
@@ -25,7 +25,7 @@ class ShardReplicaTest : public ShardFixture {
     return *std::move(shard);
   }
 
-  // The log from after `replica`'s last entry up to `last`.
+  // Applies the entries after `replica`'s applied index, up to `last`.
   Status Feed(Shard* replica, uint64_t last) {
     std::vector<consensus::CommittedEntry> entries;
     for (uint64_t index = replica->AppliedIndex().value() + 1; index <= last; ++index) {
@@ -42,7 +42,7 @@ class ShardReplicaTest : public ShardFixture {
 TEST_F(ShardReplicaTest, AJoiningReplicaLearnsFromTheLogWhatItIs) {
   Start();
   EXPECT_FALSE(shard_->IsDescribedInLog());
-  Log("");  // a new leader's
+  Log("");  // a new leader's no-op entry
   Log("");
   Log(EncodeCommand(UpsertPoints{{{PointId(1), {{"small", {1, 2, 3}}}, ""}}},
                     {.range_version = 3, .description = Described()}));
@@ -57,7 +57,7 @@ TEST_F(ShardReplicaTest, AJoiningReplicaLearnsFromTheLogWhatItIs) {
   EXPECT_EQ(ReasonOf(blank.status()), Reason::kUnavailable) << blank.status();
   ASSERT_EQ(Feed(other.get(), 2), OkStatus());
   other->RequestFlush();
-  // It may end while it is blank, and when it just is no more.
+  // Restart both while the replica is blank and just after it is initialized.
   for (const uint64_t last : {2, 3, 4}) {
     other.reset();
     other = OpenJoining();
@@ -81,7 +81,7 @@ TEST_F(ShardReplicaTest, AnEmptyShardIsDescribedWithoutAWrite) {
   EXPECT_TRUE(found->empty());
 }
 
-// Logs of earlier builds, whose shards are what the map says.
+// Logs from earlier versions contain no description.
 TEST_F(ShardReplicaTest, ALogThatDoesNotSayIsOfTheShardInTheMap) {
   Start();
   ASSERT_TRUE(Upsert({{PointId(1), {{"", std::vector<float>(8, 1)}}, ""}}).ok());
@@ -121,7 +121,7 @@ TEST_F(ShardReplicaTest, AWriteThatWasRoutedByAnotherVersionOfTheRangeChangesNot
   ASSERT_TRUE(applied.ok()) << applied.status();
   EXPECT_EQ(ReasonOf((*applied)[0].status()), Reason::kStaleEpoch);
   EXPECT_EQ(ReasonOf((*applied)[1].status()), Reason::kUnavailable);
-  // Routed anew, under the same sequence, it is done; and only once.
+  // The rerouted write reuses the sequence number and is applied exactly once.
   ASSERT_TRUE((*applied)[2].ok()) << (*applied)[2].status();
   EXPECT_EQ(*DecodeOutcome(*(*applied)[3]), 1u);
   EXPECT_EQ(shard_->Get(std::vector<PointId>{PointId(1)}, {})->front().version, 3u);
@@ -137,12 +137,12 @@ TEST_F(ShardReplicaTest, AFenceRejectsOlderWritesAndSurvivesARestart) {
   };
   write(1, {4, false});
   Log(EncodeFenceCommand({5, 8}, *Described()));
-  Log(EncodeFenceCommand({2, 2}, *Described()));  // late
-  write(1, {4, false});                           // a retry learns that it was applied
+  Log(EncodeFenceCommand({2, 2}, *Described()));  // an outdated fence has no effect
+  write(1, {4, false});                           // a retry gets the original result
   write(2, {4, false});
   write(3, {7, true});
   write(4, {7, false});
-  write(2, {});  // confirmed since
+  write(2, {});  // retried after the catalog was confirmed
   const auto applied = ApplyLog(1, 8);
   ASSERT_TRUE(applied.ok()) << applied.status();
   for (size_t i = 0; i < 8; ++i) EXPECT_EQ(IsFenced((*applied)[i].status()), i == 4 || i == 5) << i;

@@ -8,8 +8,8 @@
 #include "common/random.h"
 #include "shard/testing/shard_fixture.h"
 
-// What is special about sparse vectors. That they are searched, stored, replayed and copied like
-// others is in every test that compares a shard with its model.
+// Tests specific to sparse vectors. Every test that compares a shard with the model also covers
+// their search, storage, replay and snapshots.
 
 namespace vectron::shard {
 namespace {

@@ -13,7 +13,7 @@
 namespace vectron::shard {
 namespace {
 
-// A comparison asks for the hash soon after it marked the log; others may do so beside it.
+// A verification requests the hash soon after writing its mark, but several may run concurrently.
 constexpr size_t kMarksMax = 16;
 
 }  // namespace
@@ -51,7 +51,7 @@ StatusOr<std::shared_ptr<Shard::State>> Shard::State::Open(const std::string& pa
 }
 
 Shard::State::~State() {
-  columns.reset();  // has snapshots of the store
+  columns.reset();  // holds snapshots of the store
   index.reset();
   store.reset();
   if (!replaced) return;
@@ -81,7 +81,7 @@ void Shard::State::SetDamage(const Status& damage) const {
   is_damaged_.store(true, std::memory_order_release);
   const std::string message(damage.message().data(), damage.message().size());
   VECTRON_LOG_ERROR("{}; the shard does not serve any more", message);
-  // The next Open sees only what it reads: it is told to read all.
+  // Open normally verifies only what it reads. The marker file makes it verify everything.
   const Status marked = WriteFileAtomically(DamageMarkPath(), message + "\n");
   if (!marked.ok()) VECTRON_LOG_WARN("{}", marked.ToString());
 }
@@ -110,7 +110,7 @@ std::optional<StateHash> Shard::State::HashAt(LogIndex mark) const {
 Status Shard::State::OpenIndex(ReaderGate* gate, TimePoint now) {
   VECTRON_ASSIGN_OR_RETURN(auto loaded,
                            checkpoints.Load(store->schema(), gate, path, store_state.applied()));
-  // One from the beginning of a load saves less than it takes to replay the log of the rest.
+  // For a checkpoint from early in a bulk load, rebuilding is faster than replaying the rest.
   constexpr uint64_t kOutgrown = 8;
   if (!loaded.has_value() ||
       loaded->index->Observe().vector_count * kOutgrown < store_state.hash.point_count) {

@@ -24,17 +24,17 @@
 
 namespace vectron::shard {
 
-// In a snapshot: the memory that its index needs, in bytes, as a decimal number.
+// Snapshot file that holds the index's memory size in bytes, as a decimal number.
 inline constexpr char kIndexBytesFile[] = "/INDEX_BYTES";
 
-// What a shard holds and a snapshot replaces as a whole. Private to Shard and Compaction.
+// The part of a shard that a snapshot restore replaces. Private to Shard and Compaction.
 struct Shard::State {
   enum class Mode {
     kCreate,
     kOpen,
-    kAdopt,  // a copy from elsewhere: all of it is verified before it is used
+    kAdopt,  // A copy from another replica. Fully verified before use.
   };
-  // `first`: what a new one begins with.
+  // Initial contents of a newly created state.
   struct First {
     DescriptionPtr description;
     LogIndex applied;
@@ -51,7 +51,7 @@ struct Shard::State {
         checkpoint_policy({options.checkpoint_interval, options.checkpoint_changed_fraction,
                            options.checkpoint_changed_min, options.checkpoint_wait_max},
                           now) {}
-  // Removes the directory if it was replaced.
+  // Removes the directory if this state was replaced.
   ~State();
 
   LogIndex applied() const {
@@ -60,21 +60,21 @@ struct Shard::State {
   }
   LogIndex stored() const { return LogIndex(store_applied.load(std::memory_order_acquire)); }
   bool serveable() const { return applied() >= serveable_from && !is_blank(); }
-  // Holds no points, and cannot: it has to learn first what shard it is.
+  // A blank state has no description yet and cannot hold points.
   bool is_blank() const { return store->description() == nullptr; }
-  // The first damage found; OK while there is none. Cheap while there is none.
+  // Returns the first corruption detected, or OK. The OK case is cheap.
   Status Damage() const;
-  // Remembers it, here and for the next Open, and says it once. Any thread.
+  // Records the first corruption in memory and on disk, and logs it. Thread-safe.
   void SetDamage(const Status& damage) const;
   void Publish(const StoreState& state, std::span<const StateHash> new_marks = {});
   StateHash hash() const {
     MutexLock lock(hash_mutex);
     return published_hash;
   }
-  // As of this mark, if it was applied here, in this life, and not long ago.
+  // Returns the hash as of `mark`, if that entry was applied recently and since Open.
   std::optional<StateHash> HashAt(LogIndex mark) const;
 
-  // What opening it took, for the log.
+  // Timings of Open, for logging.
   struct OpenTimes {
     Duration store{};
     Duration index{};
@@ -82,27 +82,27 @@ struct Shard::State {
     TimePoint opened;
   };
 
-  // Constant.
+  // Constant after Open.
   OpenTimes open_times;
   const std::string path;
   std::shared_ptr<Store> store;
   std::unique_ptr<PointIndex> index;
-  LogIndex replay_from;     // what the index had applied when it was opened
-  LogIndex serveable_from;  // what the store had applied when it was opened
+  LogIndex replay_from;     // The index's applied index at Open.
+  LogIndex serveable_from;  // The store's applied index at Open.
 
-  // Of whoever holds Shard::apply_mutex_.
+  // Guarded by Shard::apply_mutex_.
   consensus::SessionTable sessions;
   StoreState store_state;
-  // Not OK after an error that left the store and the index apart: nothing more is
-  // applied, and opening the shard again repairs it.
+  // Set by an error that left the store and the index inconsistent. No more entries are applied
+  // until the shard is reopened, which repairs it.
   Status failure;
 
-  IdSetVersions id_sets;  // of `columns`
+  IdSetVersions id_sets;  // Refers to the version numbers in `columns`.
 
-  // Written under Shard::apply_mutex_, read by anyone.
+  // Written under Shard::apply_mutex_. May be read without it.
   std::atomic<uint64_t> store_applied{0};
-  // The same, but before the store is written: whoever finds something there finds this
-  // as well.
+  // Like store_applied, but advanced before the store is written, so it is an upper bound on the
+  // entries that a reader can observe.
   std::atomic<uint64_t> store_reach{0};
   std::atomic<uint64_t> index_applied{0};
   std::atomic<uint64_t> point_count{0};
@@ -110,46 +110,47 @@ struct Shard::State {
   std::atomic<uint64_t> fence_by_name{0};
   std::atomic<uint64_t> fence_by_alias{0};
   std::atomic<bool> replaced{false};
-  // Batches of vectors that a compaction has moved to other slots, which no log index reflects. A
-  // search overlapped one if more have begun at its end than had ended at its start.
+  // Count the batches of vectors that compaction moves to other slots, which no log index reflects.
+  // A search overlapped a batch if `begun` at its end exceeds `ended` at its start.
   std::atomic<uint64_t> relocations_begun{0};
   std::atomic<uint64_t> relocations_ended{0};
-  // An entry that was applied in this life says what the shard is.
+  // True if an entry applied since Open carried the description.
   std::atomic<bool> is_described_in_log{false};
-  // Of Shard::Scrub.
+  // Progress of Shard::Scrub.
   std::unique_ptr<storage::FileScrub> scrub;
   mutable Mutex hash_mutex;
   StateHash published_hash ABSL_GUARDED_BY(hash_mutex);
   Garbage published_garbage ABSL_GUARDED_BY(hash_mutex);
-  std::deque<StateHash> marks ABSL_GUARDED_BY(hash_mutex);  // the last few
+  std::deque<StateHash> marks ABSL_GUARDED_BY(hash_mutex);  // Only the most recent ones.
 
-  // What filters need; null until there was one. Replaced and changed under Shard::apply_mutex_.
+  // Returns the payload indexes, or null if no filter has needed them yet. They are replaced and
+  // modified under Shard::apply_mutex_.
   std::shared_ptr<FieldColumns> Columns() const {
     MutexLock lock(columns_mutex);
     return columns;
   }
   mutable Mutex columns_mutex;
   std::shared_ptr<FieldColumns> columns ABSL_GUARDED_BY(columns_mutex);
-  // Some that are missing there are being made.
+  // True while missing columns are being built.
   bool is_making_columns ABSL_GUARDED_BY(columns_mutex) = false;
   CondVar columns_made;
-  // What Shard::PrepareFilter saw to last, while there are these columns.
+  // The last filter that Shard::PrepareFilter completed for the current `columns`.
   std::string prepared_filter ABSL_GUARDED_BY(columns_mutex);
 
-  // Of whoever holds Shard::checkpoint_mutex_.
+  // Guarded by Shard::checkpoint_mutex_.
   IndexCheckpoints checkpoints;
-  // Written under it, read by anyone.
+  // Written under Shard::checkpoint_mutex_. May be read without it.
   std::atomic<uint64_t> checkpoint_applied{0};
   CheckpointPolicy checkpoint_policy;
 
  private:
-  // Reads all files if there is a reason to.
+  // Verifies all files if the state is a received snapshot or was marked corrupt.
   Status VerifyStore(Mode mode);
   Status OpenIndex(ReaderGate* gate, TimePoint now);
   Status BuildIndex(ReaderGate* gate);
   std::string DamageMarkPath() const { return path + "/DAMAGED"; }
 
-  // Whoever reads may find it.
+  // Mutable because const reads may detect corruption.
   mutable std::atomic<bool> is_damaged_{false};
   mutable Mutex damage_mutex_;
   mutable Status damage_ ABSL_GUARDED_BY(damage_mutex_);

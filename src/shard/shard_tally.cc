@@ -1,6 +1,6 @@
 #include "shard/shard_read.h"
 
-// How many points of a shard have what.
+// Shard's aggregation queries.
 
 namespace vectron::shard {
 

@@ -108,7 +108,7 @@ TEST_F(ShardTest, ScoresAreAsTheMetricSaysAndTiesAreOrderedById) {
 }
 
 TEST_F(ShardTest, OfEqualsTheFirstIdsAreTheResultWhateverTheLimit) {
-  // More than a page, inserted from the last id to the first, linked and not.
+  // More than one page of ties, inserted in descending id order. Only some are indexed.
   constexpr uint64_t kCount = 600;
   for (uint64_t id = kCount; id > 0; id -= 100) {
     std::vector<Point> points;
@@ -147,12 +147,12 @@ TEST_F(ShardTest, EqualsWithStringIdsAreOrderedToo) {
   }
 }
 
-// A client shows ten, remembers the last one, and asks for what comes behind it.
+// The client passes the last hit of each page as the cursor for the next.
 TEST_F(ShardTest, ASearchGoesOnBehindTheLastHitThatWasShown) {
   std::vector<Point> points;
   std::vector<PointId> expected;
   for (int i = 0; i < 200; ++i) {
-    // Some of one score, with ids of both kinds.
+    // Groups of equal scores, with both integer and string ids.
     const PointId id = i % 3 == 0 ? PointId(fmt::format("p{:03}", i)) : PointId(uint64_t(i));
     points.push_back({id, {Default(static_cast<float>(i / 40))}, ""});
   }
@@ -172,7 +172,7 @@ TEST_F(ShardTest, ASearchGoesOnBehindTheLastHitThatWasShown) {
     for (const ScoredRecord& hit : page) shown.push_back(hit.record.id);
     if (page.size() < query.k) break;
     query.after = {.score = page.back().score, .id = page.back().record.id};
-    // Whether it is still there does not matter.
+    // The cursor stays valid if its point is deleted.
     if (shown.size() < 100) {
       ASSERT_TRUE(Write(DeletePoints{{shown.back()}}).ok());
     }
@@ -272,7 +272,7 @@ TEST_F(ShardTest, SettingAKeyToNullRemovesItAndOldEntriesKeepTheirMeaning) {
   ASSERT_TRUE(ApplyLog(last().value(), last().value()).ok());
   EXPECT_EQ(GetOne(ids[1]).payload, R"({"a":null})");
   Kill();
-  Start();  // applies all of the log again
+  Start();  // replays the whole log
   EXPECT_EQ(GetOne(ids[0]).payload, R"({"b":null})");
   EXPECT_EQ(GetOne(ids[1]).payload, R"({"a":null})");
 }
@@ -319,7 +319,7 @@ TEST_F(ShardTest, TheLimitOfAPayloadIsItsEntrys) {
   EXPECT_EQ(apply(OverwritePayload{ids, text('b', 3 << 20)}, 4 << 20), Reason::kNone);
   EXPECT_EQ(apply(SetPayload{ids, text('c', 10)}, 4 << 20), Reason::kNone);
   EXPECT_EQ(apply(SetPayload{ids, text('d', 2 << 20)}, 4 << 20), Reason::kLimitExceeded);
-  // A smaller limit from then on: nothing grows beyond it, and everything may shrink.
+  // With a lower limit, an oversized payload may shrink but not grow.
   EXPECT_EQ(apply(SetPayload{ids, text('d', 10)}, 1000), Reason::kLimitExceeded);
   EXPECT_EQ(apply(SetPayload{ids, text('b', 1 << 20)}, 1000), Reason::kNone);
   EXPECT_EQ(apply(DeletePayloadKeys{ids, {"c"}}, 1000), Reason::kNone);
@@ -449,7 +449,7 @@ TEST_F(ShardTest, ALogEntryThatDoesNotParseStopsTheShardWithoutChangingIt) {
   ExpectEqualToModel();
 }
 
-// By one positive and one negative example, whatever the metric: larger scores are better.
+// Uses one positive and one negative example. Higher scores are better for every metric.
 TEST_F(ShardTest, SearchesByExamplesPageAndKeepToAFilter) {
   std::vector<Point> points;
   for (uint64_t id = 0; id < 20; ++id) {
@@ -472,7 +472,7 @@ TEST_F(ShardTest, SearchesByExamplesPageAndKeepToAFilter) {
   EXPECT_EQ(found->front().record.payload, R"({"odd":1})");
   EXPECT_EQ(explanation.plan, "scan");
   EXPECT_EQ(explanation.matching_count, 10u);
-  EXPECT_GE(explanation.compared_count, 20u);  // with each example
+  EXPECT_GE(explanation.compared_count, 20u);  // each match is compared with both examples
   ASSERT_EQ(explanation.phases_us.size(), 3u);
   EXPECT_EQ(explanation.phases_us[1].first, "index");
 
@@ -493,7 +493,7 @@ TEST_F(ShardTest, EmptyEntriesMoveTheIndexOn) {
   MakeDurable();
   log_.resize(5);
   ASSERT_TRUE(ApplyLog(4, 5).ok());
-  MakeDurable();  // by renewing the checkpoint's name: nothing changed
+  MakeDurable();  // only relabels the unchanged checkpoint
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(5));
   Kill();
   Start();
@@ -517,7 +517,7 @@ TEST_F(ShardTest, PointsThatWereWrittenSinceAreLeftOut) {
   EXPECT_EQ(write(SetPayload{ids, R"({"seen":1})"}), 1u);
   EXPECT_EQ(shard_->Get(ids, kAll)->at(0).payload.find("seen") == std::string::npos, false);
   EXPECT_EQ(shard_->Get(ids, kAll)->at(1).payload.find("seen"), std::string::npos);
-  // The first was written since as well, by the change above.
+  // The SetPayload above rewrote point 1, so it is now skipped too.
   EXPECT_EQ(write(DeletePoints{ids}), 0u);
   EXPECT_EQ(write(DeletePoints{{PointId(3)}}), 1u);
 }
@@ -565,7 +565,8 @@ TEST_F(ShardTest, VerifyFindsWhatNobodyWrote) {
   ASSERT_TRUE(ApplyLog(last().value(), last().value()).ok());
   const auto damaged = shard_->Verify(last(), [] { return OkStatus(); });
   EXPECT_EQ(ReasonOf(damaged.status()), Reason::kCorruption) << damaged.status();
-  // It is told, and no more: others may hold the same.
+  // The mismatch is only reported. The shard keeps serving, as other replicas may have the same
+  // data.
   EXPECT_TRUE(shard_->Damage().ok());
 }
 

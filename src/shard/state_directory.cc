@@ -25,7 +25,7 @@ Status WriteCurrent(const std::string& dir, uint64_t number) {
 
 bool Exists(const std::string& path) {
   std::error_code error;
-  // What cannot be looked at is met again, with a better error.
+  // Treat an error as existence. Opening the path will then report a better error.
   return std::filesystem::exists(path, error) || error;
 }
 
@@ -72,7 +72,7 @@ StatusOr<StateDirectory> StateDirectory::OpenWithoutCurrent(const std::string& d
   if (must_exist) {
     return Corruption(fmt::format("{} is missing, but the raft log is of a shard there", path));
   }
-  // Said in so many words, so that a state which is missing later is seen to be.
+  // Record explicitly that there is no state yet, so that a lost state can be detected later.
   VECTRON_RETURN_IF_ERROR(WriteCurrent(dir, 0));
   return StateDirectory(dir, 0);
 }

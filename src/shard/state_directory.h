@@ -6,25 +6,24 @@
 
 namespace vectron::shard {
 
-// Which of the directories below a shard's holds its state: restoring a snapshot
-// makes a new one beside the present one and then changes over, by one rename. Not
-// thread-safe.
+// Tracks which subdirectory of a shard holds its current state. Restoring a snapshot creates a new
+// subdirectory and switches to it with one atomic rename. Not thread-safe.
 class StateDirectory {
  public:
-  // Made if it is missing, unless there must be a state in it. INCOMPATIBLE_FORMAT if a
-  // newer version wrote it; CORRUPTION, naming what is damaged or missing.
+  // Creates `dir` if it is missing, unless `must_exist` is set. Returns INCOMPATIBLE_FORMAT if a
+  // newer version wrote it, or CORRUPTION naming the corrupt or missing file.
   static StatusOr<StateDirectory> Open(const std::string& dir, bool must_exist);
 
-  // There is no state yet: the next one is the first.
+  // True if no state has been created yet.
   bool is_new() const { return number_ == 0; }
-  // The directory of the present state, unless is_new().
+  // The directory of the current state. Requires !is_new().
   std::string current() const { return PathOf(number_); }
-  // Where the next state is to be made; there is nothing yet.
+  // Returns the path for the next state, after removing anything left there.
   StatusOr<std::string> PrepareNext() const;
-  // Makes the next one the present one.
+  // Makes the next state current.
   Status SwitchToNext();
-  // Removes what interrupted restores left. Only while the present one is open: that
-  // it is, and locked, says that no other process is at work here.
+  // Removes directories left by interrupted restores. Call only while the current state is open:
+  // its lock guarantees that no other process is using the shard.
   Status RemoveOthers() const;
 
  private:

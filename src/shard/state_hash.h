@@ -7,19 +7,19 @@
 
 namespace vectron::shard {
 
-// What one point adds to a StateHash.
+// One point's contribution to a StateHash.
 struct PointHash {
   uint64_t low = 0;
   uint64_t high = 0;
 };
-// `record` is the stored form of the point: see shard/record.h.
+// `record` is the stored form of the point (shard/record.h).
 PointHash HashPoint(std::string_view key, std::string_view record);
 
-// A hash over (id, version, content) of all points, the sum of the points' own
-// hashes: it does not depend on their order, and a point is added or taken out in
-// constant time. Two replicas with equal hashes at the same index hold the same.
+// Hash of the id, version and content of all points. It is the sum of the per-point hashes, so it
+// is independent of order and can be updated in constant time. Replicas with equal hashes at the
+// same log index hold the same data.
 struct StateHash {
-  LogIndex index;  // the state that it describes
+  LogIndex index;  // Applied index that the hash corresponds to.
   uint64_t point_count = 0;
   uint64_t low = 0;
   uint64_t high = 0;

@@ -15,9 +15,9 @@
 namespace vectron::shard {
 namespace {
 
-// Raised when what is stored changes its meaning; older versions then refuse it.
+// Increment when the meaning of stored data changes, so that older versions reject the store.
 constexpr uint64_t kStoreFormat = 3;
-constexpr uint64_t kFirstStoreFormat = 1;  // did not have all of the description
+constexpr uint64_t kFirstStoreFormat = 1;  // stored only part of the description
 
 constexpr std::string_view kFormatKey = "format";
 constexpr std::string_view kDescriptionKey = "schema";
@@ -25,7 +25,7 @@ constexpr std::string_view kStateKey = "state";
 constexpr std::string_view kGarbageKey = "garbage";
 constexpr std::string_view kSessionPrefix = "session/";
 
-// Vectors from this size on are not rewritten by compaction.
+// Vectors of at least this size go to blob files, which compaction does not rewrite.
 constexpr size_t kVectorBlobBytesMin = 256;
 constexpr size_t kPayloadBlobBytesMin = 4 << 10;
 
@@ -74,7 +74,7 @@ storage::DatabaseOptions DatabaseOptionsOf(const Store::Options& options) {
   return database;
 }
 
-// `status` of something read from `dir`, which its message may not name.
+// Adds `dir` to the message of `status` unless it is already there.
 Status At(const std::string& dir, const Status& status) {
   const bool named = std::string_view(status.message().data(), status.message().size()).find(dir) !=
                      std::string_view::npos;
@@ -130,7 +130,7 @@ Status Store::ReadOrWriteMeta(const Options& options) {
     PutState(first, &batch);
   }
   VECTRON_RETURN_IF_ERROR(database_->Write(batch));
-  // What follows is stored by the numbers that its vectors have here.
+  // Persist the description now, because later keys depend on its vector numbers.
   return database_->Flush();
 }
 
@@ -202,11 +202,11 @@ void Store::PutSessionChanges(std::span<const consensus::SessionChange> changes,
 
 LogIndex Store::DurableApplied() const {
   MutexLock lock(durable_mutex_);
-  // Before the read: a flush in between makes the next call read again.
+  // Get the count before reading, so that a concurrent flush makes the next call read again.
   const uint64_t flush_count = database_->flush_count();
   if (flush_count == durable_flush_count_) return durable_applied_;
   const auto value = database_->Get(kMeta, kStateKey, {.durable_only = true});
-  // What cannot be read is not called durable; the last answer still holds.
+  // If the read fails, the previous value is still a valid lower bound.
   if (!value.ok()) return durable_applied_;
   const auto state = DecodeState(value->value_or(""), database_->dir());
   if (!state.ok()) return durable_applied_;

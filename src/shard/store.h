@@ -24,11 +24,10 @@
 
 namespace vectron::shard {
 
-// What the store says of itself, kept in its meta family and written
-// with every batch.
+// Store metadata. Kept in the meta column family and written with every batch.
 struct StoreState {
-  StateHash hash;  // with the applied index and the number of points
-  // Points without any vector, which no index knows.
+  StateHash hash;  // Includes the applied index and the point count.
+  // Number of points without any vector. They appear in no index.
   uint64_t vectorless_count = 0;
   Garbage garbage;
   Fence fence;
@@ -36,12 +35,12 @@ struct StoreState {
   LogIndex applied() const { return hash.index; }
 };
 
-// How many records are read at once by who needs many: what is not wanted of them, or not
-// yet, must not be in memory either.
+// Batch size for bulk record reads. It bounds the memory held by records that are not needed, or
+// not needed yet.
 inline constexpr size_t kRecordsPerRead = 64;
 
-// The points of a shard in RocksDB: which families and keys there are, and reads.
-// Thread-safe. Writing is WriteStage's.
+// Defines the RocksDB column families and keys for a shard's points, and reads them. WriteStage
+// performs the writes. Thread-safe.
 class Store {
  public:
   static constexpr storage::Family kMeta = 0;
@@ -51,26 +50,26 @@ class Store {
 
   struct Options {
     std::string dir;
-    // Of a new store, which may begin without, and of one of a build that did not store all of it.
-    // Any other has its own.
+    // Used for a new store (where it may be null) and to complete a legacy description. Otherwise
+    // the stored description is used.
     DescriptionPtr description;
-    size_t write_buffer_bytes = 0;  // of the vectors' family
+    size_t write_buffer_bytes = 0;  // For the vectors column family.
     bool create_if_missing = false;
-    LogIndex applied;  // of a new one
+    LogIndex applied;  // Initial applied index of a new store.
   };
 
-  // CORRUPTION (also when it is missing and is not to be), INCOMPATIBLE_FORMAT,
-  // UNAVAILABLE.
+  // Returns CORRUPTION (including for a missing store without `create_if_missing`),
+  // INCOMPATIBLE_FORMAT or UNAVAILABLE on failure.
   static StatusOr<std::unique_ptr<Store>> Open(const Options& options,
                                                std::shared_ptr<storage::SharedResources> resources);
 
-  // Null where it has to be learnt yet.
+  // Null if the replica has not received its description yet.
   const DescriptionPtr& description() const { return description_; }
   const Schema& schema() const { return schema_; }
   storage::Database& database() { return *database_; }
   const storage::Database& database() const { return *database_; }
 
-  // What is stored now.
+  // Reads the current metadata.
   StatusOr<StoreState> ReadState() const;
   static void PutState(const StoreState& state, storage::WriteBatch* batch);
 
@@ -78,22 +77,23 @@ class Store {
   static void PutSessionChanges(std::span<const consensus::SessionChange> changes,
                                 storage::WriteBatch* batch);
 
-  // The applied index that would survive a crash now.
+  // Returns the applied index that would survive a crash now.
   LogIndex DurableApplied() const;
 
-  // Of the points with these keys, nothing for those that are not there.
+  // Returns one record per key, or nullopt for a point that does not exist.
   StatusOr<std::vector<std::optional<std::string>>> ReadRecords(
       std::span<const std::string> keys, const storage::Snapshot* snapshot) const;
-  // All vectors of the point, or those of them that are named.
+  // Reads the point's vectors that are listed in `names`, or all of them if `names` is empty.
   StatusOr<std::vector<NamedVector>> ReadVectors(std::string_view key, const RecordHeader& header,
                                                  std::span<const std::string> names,
                                                  const storage::Snapshot* snapshot) const;
-  // What `select` asks for of a stored point.
+  // Builds a Record with the fields in `select` from a stored point.
   StatusOr<Record> MakeRecord(PointId id, std::string_view key, std::string_view record,
                               const Select& select, const storage::Snapshot* snapshot) const;
 
-  // The hash that is kept and the one that all points come to, at one moment. Slow; ends with what
-  // `go_on` says, which is asked every few points, if that is not OK.
+  // Result of CheckHash: the stored hash and the hash recomputed from all points in the same
+  // snapshot. CheckHash is slow. It calls `check_cancelled` every few points and stops if that
+  // returns an error.
   struct HashCheck {
     StateHash kept;
     StateHash computed;
@@ -106,11 +106,11 @@ class Store {
   StatusOr<DescriptionPtr> ReadDescription(uint64_t format, const Options& options) const;
 
   std::unique_ptr<storage::Database> database_;
-  // Set once it is open.
+  // Constant after Open.
   DescriptionPtr description_;
   Schema schema_;
 
-  // Of DurableApplied.
+  // Cache for DurableApplied.
   mutable Mutex durable_mutex_;
   mutable uint64_t durable_flush_count_ ABSL_GUARDED_BY(durable_mutex_) = ~uint64_t{0};
   mutable LogIndex durable_applied_ ABSL_GUARDED_BY(durable_mutex_);

@@ -40,7 +40,7 @@ TEST_F(VectorsOnDiskTest, AreThereAfterAStartWithAndWithoutACheckpoint) {
   ExpectEqualToModel();
 }
 
-// What the store took, the index would have to follow: so it is asked first.
+// The index must accept whatever the store accepted, so its disk space is reserved first.
 TEST_F(VectorsOnDiskTest, AWriteWithoutRoomForThemChangesNothingAndIsAppliedLater) {
   Start();
   ASSERT_TRUE(Write(Points(0, 100)).ok());
@@ -57,7 +57,7 @@ TEST_F(VectorsOnDiskTest, AWriteWithoutRoomForThemChangesNothingAndIsAppliedLate
   ExpectEqualToModel();
 }
 
-// Deletions make room: they ask for none.
+// Deletes free space, so they must not reserve any.
 TEST_F(VectorsOnDiskTest, PointsAreDeletedOnAFullDisk) {
   Start();
   ASSERT_TRUE(Write(Points(0, 100)).ok());

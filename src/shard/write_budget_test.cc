@@ -43,7 +43,7 @@ class WriteBudgetTest : public ShardFixture {
     return status.ok();
   }
 
-  // The smallest budget that `op` fits.
+  // Returns the smallest budget with which `op` succeeds.
   uint64_t CostOf(const WriteOp& op, Batching batching) {
     uint64_t low = 0;
     for (uint64_t high = 1 << 16; low < high;) {

@@ -19,8 +19,8 @@
 namespace vectron::shard {
 namespace {
 
-// What a change of several points' vectors may write of their payloads, which are in the same
-// records. Part of what entries mean: every replica has to come to the same end.
+// A vector update rewrites each point's record, including its payload. This limits the total for a
+// multi-point update. It is part of the log semantics: changing it would make replicas diverge.
 constexpr uint64_t kRewrittenBytesMax = 64 << 20;
 
 std::vector<PointId> IdsOf(const std::vector<Point>& points) {
@@ -30,19 +30,20 @@ std::vector<PointId> IdsOf(const std::vector<Point>& points) {
   return ids;
 }
 
-// In RecordHeader::vector_mask.
+// Returns the vector's bit in RecordHeader::vector_mask.
 uint16_t BitOf(size_t number) { return static_cast<uint16_t>(1u << number); }
 
 void EraseVector(std::string_view name, std::vector<NamedVector>* vectors) {
   std::erase_if(*vectors, [&](const NamedVector& vector) { return vector.name == name; });
 }
 
-// Tells what a condition says from what the store cannot say.
+// Id set lookups for a write's condition. Keeps storage errors separate from errors in the
+// condition.
 class ConditionIdSets final : public IdSets {
  public:
   explicit ConditionIdSets(const Store& store) : reader_(&store.database()) {}
 
-  // `refused`: the condition names a set that is not there.
+  // Sets `rejection` if the filter refers to a set that does not exist.
   Status Check(const Filter& filter, Status* refused) const {
     Status failure;
     ForEachIdSet(filter, [&](const std::string& name) {
@@ -136,7 +137,7 @@ Status WriteStage::VisitRecords(std::span<const size_t> positions, Visit&& visit
     if (!keys.empty()) {
       VECTRON_ASSIGN_OR_RETURN(read, store_.ReadRecords(keys, nullptr));
     }
-    size_t next = 0;  // in `stored`
+    size_t next = 0;  // index into `stored`
     for (const size_t position : some) {
       Staged& point = points_[position];
       StagedRecord& known = point.record;
@@ -237,7 +238,7 @@ StatusOr<WriteStage::Choice> WriteStage::Choose(std::span<const size_t> position
       subject.id_sets = &id_sets;
       const StatusOr<bool> matched = Matches(*filter, subject);
       VECTRON_RETURN_IF_ERROR(id_sets.failure());
-      // The write's own error: it must not stop the replicas.
+      // This is an application error and must not stop the replicas.
       if (!matched.ok()) choice.refused = Annotate(matched.status(), point.id.ToString());
       passes = matched.value_or(false);
     }
@@ -266,7 +267,7 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
   }
   const std::vector<size_t> touched = Enter(IdsOf(op.points));
   if (touched.size() < op.points.size()) {
-    // Of points with the same id the last one wins.
+    // If an id occurs more than once, the last point wins.
     absl::flat_hash_map<PointId, size_t> last;
     for (size_t i = 0; i < op.points.size(); ++i) last[op.points[i].id] = i;
     std::vector<Point> kept;
@@ -316,7 +317,7 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
 }
 
 Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* refused) {
-  // They are read, hashed, and compared with the index. The price also bounds their memory.
+  // Vectors are read, hashed and compared with the index. The charge also bounds their memory.
   constexpr uint64_t kWorkPerByte = 4;
   std::vector<std::pair<Staged*, std::vector<NamedVector>>> loaded;
   for (const size_t position : positions) {
@@ -326,7 +327,7 @@ Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* refuse
                                store_.ReadVectors(point.key, point.record.header, {}, nullptr));
       loaded.emplace_back(&point, std::move(vectors));
     }
-    // Staged vectors cost the same as stored ones: replicas batch entries differently.
+    // Staged vectors must cost the same as stored ones, because replicas batch entries differently.
     for (const NamedVector& vector : point.vectors_changed ? point.vectors : loaded.back().second) {
       ChargeWork(ContentBytes(vector) * kWorkPerByte);
     }
@@ -341,7 +342,7 @@ Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* refuse
   return OkStatus();
 }
 
-// First all that may be refused, so that nothing has to be taken back.
+// Performs all checks first, so that nothing needs to be rolled back.
 template <typename Alter>
 Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched,
                                  const std::string& condition, const Alter& alter, Result* result) {
@@ -350,7 +351,7 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched
   if (refused.ok() && choice.missing.has_value() && not_after_ == 0) {
     refused = PointNotFound(*choice.missing);
   }
-  // The payloads are written again with the records.
+  // Rewriting the records also rewrites their payloads.
   if (refused.ok() && touched.size() > 1 && choice.payload_bytes > kRewrittenBytesMax) {
     refused = MakeError(Reason::kLimitExceeded,
                         fmt::format("the payloads of these {} points have {} bytes together, the "
@@ -371,7 +372,7 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched
     return OkStatus();
   }
   const auto write = [&](Staged& point, const std::optional<RecordView>& present) -> Status {
-    const std::string payload(present->payload);  // which may be in the batch
+    const std::string payload(present->payload);  // copied because it may point into the batch
     RecordHeader header = present->header;
     header.version = index.value();
     alter(point, &header);
@@ -392,7 +393,7 @@ Status WriteStage::ApplyOp(LogIndex index, UpdateVectors op, Result* result) {
   }
   const std::vector<PointId> ids = IdsOf(op.points);
   const std::vector<size_t> touched = Enter(ids);
-  absl::flat_hash_map<size_t, std::vector<size_t>> given;  // in op.points, by position in points_
+  absl::flat_hash_map<size_t, std::vector<size_t>> given;  // points_ index -> op.points indexes
   for (size_t i = 0; i < ids.size(); ++i) given[positions_.at(ids[i])].push_back(i);
   const auto update = [&](Staged& point, RecordHeader* header) {
     for (const size_t i : given.at(positions_.at(point.id))) {
@@ -456,13 +457,13 @@ Status WriteStage::ApplyOp(LogIndex index, ChangeIdSet op, Result* result) {
 
 Status WriteStage::CheckPayload(std::string_view payload, std::string_view present,
                                 size_t written_count, uint64_t written_bytes) const {
-  // What is there may be over a limit that was larger once: it may only not grow.
+  // A payload stored under a higher limit may stay oversized, but may not grow.
   if (payload.size() > std::max<uint64_t>(payload_bytes_max_, present.size())) {
     return MakeError(Reason::kLimitExceeded,
                      fmt::format("the payload would have {} bytes, the limit is {}", payload.size(),
                                  payload_bytes_max_));
   }
-  // A single one may have more: there is no less to ask for.
+  // A single point may exceed the total limit, since the client cannot request less.
   if (written_count == 0 || written_bytes + payload.size() <= change_bytes_max_) return OkStatus();
   return MakeError(
       Reason::kLimitExceeded,
@@ -475,8 +476,8 @@ template <typename NewPayload>
 Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
                                   const NewPayload& new_payload, Result* result) {
   const std::vector<size_t> touched = Enter(ids);
-  // Each record is put where it will be written from as soon as it is made: together they may
-  // be many times the entry. If one of them is refused, those before it are taken back.
+  // The new records may be many times larger than the entry, so each goes straight into the batch.
+  // If one is rejected, the earlier ones are rolled back.
   batch_.SetSavePoint();
   const StoreState state_before = state_;
   std::vector<StagedRecord> before;
@@ -521,7 +522,7 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
 
 Status WriteStage::ApplyOp(LogIndex index, SetPayload op, Result* result) {
   const auto merge = [&](std::string_view payload) {
-    // A payload that is there may be over the limit: see CheckPayload.
+    // An existing payload may exceed the limit. See CheckPayload.
     return MergeIntoPayload(payload, op.at, op.payload, null_member_,
                             std::max<uint64_t>(payload_bytes_max_, payload.size()));
   };

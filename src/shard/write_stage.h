@@ -20,32 +20,33 @@
 
 namespace vectron::shard {
 
-// Works out what some consecutive log entries do to the store, as one batch, and
-// to the index. Later entries see what earlier ones staged. Nothing is changed
-// until the caller writes the batch; dropping the stage drops it all.
+// Computes the effect of consecutive log entries on the store, as one write batch, and on the
+// index. Later entries see the changes staged by earlier ones. Nothing changes until the caller
+// writes the batch, and destroying the stage discards it.
 //
-// A stored record is in memory only while it is looked at, a new one once, in the batch.
+// Stored records are held in memory only while they are examined. New records are held once, in the
+// batch.
 //
-// Used by the apply thread, for one batch. The index must be at the
-// store's applied index: what it does not know is taken for absent.
+// Used by the apply thread for a single batch. The index must be at the store's applied index,
+// because points missing from the index are assumed not to exist.
 class WriteStage {
  public:
-  // The final state of a point that was touched.
+  // The final state of a modified point.
   struct Change {
     const PointId& id;
     bool exists;
     bool vectors_changed;
-    std::span<const NamedVector> vectors;  // if vectors_changed
-    std::string_view payload;              // if exists
+    std::span<const NamedVector> vectors;  // Valid if vectors_changed.
+    std::string_view payload;              // Valid if exists.
   };
 
   WriteStage(const Store& store, const PointIndex& index, const StoreState& state);
 
-  // Stages one write, which `command` has. `result` is the write's own (an application error
-  // changes nothing); the status is not OK when the store cannot be read.
+  // Stages the write in `command` and stores its outcome in `result`. A write that fails with an
+  // application error stages nothing. Returns an error only if the store cannot be read.
   Status Apply(LogIndex index, Command command, consensus::ApplyResult* result);
 
-  // What it has in memory by now, about: the caller may write it before it stages more.
+  // Approximate memory held by the stage. The caller uses it to decide when to write the batch.
   size_t held_bytes() const {
     return batch_.size_bytes() + vector_bytes_ + points_.size() * kPointBytes;
   }
@@ -53,21 +54,21 @@ class WriteStage {
   // Work units of the staged entries that have a budget.
   uint64_t work_used() const { return work_used_; }
 
-  // To be written, after the state and the sessions were added.
+  // The caller adds the state and the session changes before writing it.
   storage::WriteBatch& batch() { return batch_; }
   const StoreState& state() const { return state_; }
   void SetApplied(LogIndex index) { state_.hash.index = index; }
   void RaiseFence(const Fence& fence) { state_.fence.RaiseTo(fence); }
-  // Remembers the hash of all points as it is here, between two writes.
+  // Records the state hash at this position in the log.
   void Mark(LogIndex index) {
     marks_.push_back(state_.hash);
     marks_.back().index = index;
   }
   const std::vector<StateHash>& marks() const { return marks_; }
-  // If the write was one of a set of ids: then there must be no other.
+  // Set if the stage holds an id set change, which must be its only write.
   const std::optional<ChangeIdSet>& id_set_change() const { return id_set_change_; }
 
-  // The points that were touched, in the order in which they first were.
+  // Visits the modified points in the order in which they were first touched.
   template <typename Visit>
   Status ForEachChange(Visit&& visit) const {
     for (const Staged& point : points_) {
@@ -83,24 +84,25 @@ class WriteStage {
   }
 
  private:
-  // A point's record as the entries so far leave it.
+  // A point's record after the entries staged so far.
   struct StagedRecord {
-    bool is_known = false;  // the rest counts
+    bool is_known = false;  // The other fields are valid.
     bool exists = false;
     bool changed = false;
-    RecordHeader header;                       // if exists
-    PointHash hash;                            // if exists
-    size_t size_bytes = 0;                     // if exists
-    storage::WriteBatch::ValuePlace in_batch;  // if exists and changed; else it is in the store
+    RecordHeader header;    // Valid if exists.
+    PointHash hash;         // Valid if exists.
+    size_t size_bytes = 0;  // Valid if exists.
+    // Valid if exists and changed. Unchanged records are in the store.
+    storage::WriteBatch::ValuePlace in_batch;
   };
   struct Staged {
     PointId id;
     std::string key;
     StagedRecord record;
     bool vectors_changed = false;
-    std::vector<NamedVector> vectors;  // if vectors_changed
+    std::vector<NamedVector> vectors;  // Valid if vectors_changed.
   };
-  // With its place in positions_.
+  // Memory per staged point, including its entry in positions_.
   static constexpr size_t kPointBytes = sizeof(Staged) + 2 * sizeof(PointId);
 
   using Result = consensus::ApplyResult;
@@ -113,57 +115,57 @@ class WriteStage {
   Status ApplyOp(LogIndex index, UpdateVectors op, Result* result);
   Status ApplyOp(LogIndex index, DeleteVectors op, Result* result);
   Status ApplyOp(LogIndex index, ChangeIdSet op, Result* result);
-  // What a conditional write finds.
+  // Result of evaluating a write's condition.
   struct Choice {
-    std::vector<bool> passes;        // in order: it is there, and passes the condition
-    std::optional<PointId> missing;  // the first that is not there
-    uint64_t payload_bytes = 0;      // of those that pass
-    Status refused;                  // the condition itself
+    std::vector<bool> passes;        // Per point: it exists and matches the condition.
+    std::optional<PointId> missing;  // The first point that does not exist.
+    uint64_t payload_bytes = 0;      // Total for the matching points.
+    Status refused;                  // Set if the condition cannot be evaluated.
   };
-  // Holds the points, as they are now, to a condition; "" is none. Their records are known then.
+  // Evaluates `condition` on the current state of the points, loading their records. An empty
+  // condition matches every existing point.
   StatusOr<Choice> Choose(std::span<const size_t> positions, const std::string& condition);
-  // The first point whose vectors are not of the schema.
+  // Returns an error for the first point whose vectors do not match the schema.
   Status CheckVectors(std::span<const Point> points) const;
-  // Stages the current vectors of existing points, or sets `refused` and stages none if they
-  // exceed the budget.
+  // Stages the current vectors of existing points. If they exceed the budget, sets `rejection` and
+  // stages none.
   Status LoadVectors(std::span<const size_t> positions, Status* refused);
-  // `alter`: (Staged&, RecordHeader*) changes its vectors and which it has, there and in the
-  // batch.
+  // `alter(Staged&, RecordHeader*)` updates the point's vectors, its vector mask and the batch.
   template <typename Alter>
   Status ChangeVectors(LogIndex index, std::span<const size_t> touched,
                        const std::string& condition, const Alter& alter, Result* result);
-  // `new_payload`: (present payload) -> StatusOr<std::string>.
+  // `new_payload(current payload)` returns the replacement as a StatusOr<std::string>.
   template <typename NewPayload>
   Status ChangePayloads(LogIndex index, std::span<const PointId> ids, const NewPayload& new_payload,
                         Result* result);
 
-  // LIMIT_EXCEEDED unless `payload` may take the place of `present`, after so many points
-  // that have `written_bytes` together by now.
+  // Returns LIMIT_EXCEEDED unless `payload` may replace `present`, given that the entry has already
+  // written `written_count` payloads with a total of `written_bytes`.
   Status CheckPayload(std::string_view payload, std::string_view present, size_t written_count,
                       uint64_t written_bytes) const;
 
-  // Whether the command leaves the point out, as it is now.
+  // Returns true if the command's not_after excludes the point.
   bool IsLeftOut(const StagedRecord& record) const {
     return not_after_ != 0 && (!record.exists || record.header.version > not_after_);
   }
 
-  // The positions in points_ of the ids, each once, in order.
+  // Adds the ids to points_ if necessary. Returns their positions in order, without duplicates.
   std::vector<size_t> Enter(std::span<const PointId> ids);
-  // Reads what is there of them, where that is not known yet.
+  // Loads the record metadata of the points for which it is not known yet.
   Status Know(std::span<const size_t> positions);
-  // `visit`: (Staged&, const std::optional<RecordView>&) -> Status, of each of the points in
-  // order, with what is there of it. A few are read at a time.
+  // Calls `visit(Staged&, const std::optional<RecordView>&) -> Status` for each point in order,
+  // with its current record. Reads the records in small batches.
   template <typename Visit>
   Status VisitRecords(std::span<const size_t> positions, Visit&& visit);
-  // False where there is nothing of it to be read in the store.
+  // Returns false if there is no need to look the point up in the store.
   bool MayBeStored(const Staged& point) const;
 
   void PutVector(const Staged& point, size_t number, const NamedVector& vector);
   void DeleteVector(const Staged& point, size_t number);
-  // `payload` is not in the batch.
+  // `payload` must not point into the batch.
   void Put(Staged& point, const RecordHeader& header, std::string_view payload);
   void Remove(Staged& point);
-  // Takes the record that is there, if any, out of hash, counts.
+  // Removes the point's current record, if any, from the state hash and the counters.
   void Forget(const Staged& point);
 
   const Store& store_;
@@ -173,15 +175,15 @@ class WriteStage {
   std::optional<ChangeIdSet> id_set_change_;
   storage::WriteBatch batch_;
   uint64_t work_used_ = 0;
-  // Of the command that is applied.
+  // Parameters of the command being applied.
   uint64_t payload_bytes_max_ = 0;
   uint64_t change_bytes_max_ = 0;
   uint64_t not_after_ = 0;
   NullMember null_member_ = NullMember::kRemoves;
   FilterVersion filter_version_ = FilterVersion::kCurrent;
   std::vector<Staged> points_;
-  size_t vector_bytes_ = 0;                         // of their vectors
-  absl::flat_hash_map<PointId, size_t> positions_;  // in points_
+  size_t vector_bytes_ = 0;                         // Total size of the staged vectors.
+  absl::flat_hash_map<PointId, size_t> positions_;  // Index into points_.
 };
 
 }  // namespace vectron::shard

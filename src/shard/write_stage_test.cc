@@ -13,8 +13,7 @@
 #include "shard/testing/shard_fixture.h"
 #include "vectron/internal/shard.pb.h"
 
-// What a batch of entries holds in memory, and what becomes of those that are refused or
-// that the disk has no room for.
+// Tests the memory use of write batches, rollback of rejected writes, and full disks.
 
 namespace vectron::shard {
 namespace {
@@ -41,7 +40,7 @@ UpsertPoints Points(uint64_t first, uint64_t count, const std::string& payload) 
   return op;
 }
 
-// In bytes; see proc(5).
+// Returns a field of /proc/self/status in bytes. See proc(5).
 uint64_t ProcessMemory(const std::string& field) {
   std::ifstream file("/proc/self/status");
   std::string word;
@@ -56,7 +55,7 @@ class WriteStageTest : public ShardFixture {
  protected:
   WriteStageTest() { Start(); }
 
-  // Of one entry, which says what a change may write.
+  // Applies one entry with the given limit on total payload size.
   Status Apply(const WriteOp& op, uint64_t change_bytes_max) {
     log_.push_back({{}, EncodeCommand(op, {1 << 20, change_bytes_max})});
     const auto applied = ApplyLog(last().value(), last().value());
@@ -65,8 +64,8 @@ class WriteStageTest : public ShardFixture {
     return applied->front().status();
   }
 
-  // The most that the process has resident while the entry is applied, beyond what it has
-  // before. The model does not follow.
+  // Returns the peak increase in resident memory while the entry is applied. Does not update the
+  // model.
   uint64_t PeakBytes(const WriteOp& op, uint64_t change_bytes_max) {
     log_.push_back({{}, EncodeCommand(op, {1 << 20, change_bytes_max})});
     malloc_trim(0);
@@ -79,7 +78,7 @@ class WriteStageTest : public ShardFixture {
     return ProcessMemory("VmHWM") - before;
   }
 
-  // Points 1 to `count` with payloads of nearly 1 MiB, in files.
+  // Stores and flushes points 1 to `count`, with payloads of nearly 1 MiB each.
   void StoreLarge(uint64_t count) {
     for (uint64_t first = 1; first <= count; first += 16) {
       log_.push_back({{}, EncodeCommand(Points(first, 16, Text('a', 1'000'000)))});
@@ -106,7 +105,7 @@ TEST_F(WriteStageTest, OldLogEntriesReplayWithOldFilterSemantics) {
 }
 
 TEST_F(WriteStageTest, WhatAChangeLeavesOnSeveralPointsIsBoundedByItsEntry) {
-  // More than are read at once.
+  // More than one read batch.
   const std::vector<PointId> ids = Ids(150);
   ASSERT_TRUE(Write(Points(1, 150, Text('a', 1000))).ok());
   const std::vector<WriteOp> ops = {SetPayload{ids, R"({"b":1})"}, DeletePayloadKeys{ids, {"b"}},
@@ -118,9 +117,9 @@ TEST_F(WriteStageTest, WhatAChangeLeavesOnSeveralPointsIsBoundedByItsEntry) {
   }
   ExpectEqualToModel();
   for (const WriteOp& op : ops) EXPECT_TRUE(Apply(op, 200'000).ok());
-  // There is no less than one to ask for.
+  // A single point may exceed the limit.
   EXPECT_TRUE(Apply(SetPayload{{ids[0]}, R"({"b":1})"}, 100).ok());
-  // It is what is left that counts, not what was there; and entries of before have no bound.
+  // The limit applies to the resulting payloads, not the old ones. Legacy entries are unlimited.
   EXPECT_TRUE(Apply(OverwritePayload{ids, "{}"}, 300).ok());
   EXPECT_TRUE(Apply(OverwritePayload{ids, Text('d', 1000)}, kNoBound).ok());
   EXPECT_TRUE(Apply(ClearPayload{ids}, 1).ok());
@@ -180,11 +179,11 @@ TEST_F(WriteStageTest, AConditionSpeaksOfWhatEarlierEntriesLeft) {
     EXPECT_EQ(*outcomes[i], changed[i]) << i;
   }
   ExpectEqualToModel();
-  // The same where the records have to be read from the store.
+  // Repeat with records that must be read from the store.
   EXPECT_EQ(
       *Write(UpsertPoints{Points(1, 4, Version(0)).points, UpdateMode::kUpsert, OlderThan(5)}), 3u);
   ExpectEqualToModel();
-  // Nothing that was validated, but it stops no replica.
+  // A malformed condition that escaped validation must not stop the replica.
   const UpsertPoints malformed{Points(1, 4, "").points, UpdateMode::kUpsert, R"({"must":1})"};
   EXPECT_EQ(ReasonOf(Apply(malformed, kNoBound)), Reason::kInvalidArgument);
   ExpectEqualToModel();
@@ -207,7 +206,7 @@ TEST_F(WriteStageTest, ChangesSomeVectorsOfAPointAndKeepsTheRest) {
   const auto outcomes = WriteTogether({
       UpsertPoints{
           {{ids[0], {big(1)}, Version(1)}, {ids[1], {}, Version(2)}, {ids[2], {big(3)}, ""}}},
-      // Of one vector that is given twice the last counts.
+      // If a vector is given twice, the last value wins.
       UpdateVectors{{{ids[0], {small(2)}, ""}, {ids[1], {big(4)}, ""}, {ids[0], {small(3)}, ""}}},
       DeleteVectors{{ids[0], ids[2]}, {""}},
       UpdateVectors{{{ids[2], {big(5)}, ""}, {PointId(4), {big(5)}, ""}}},
@@ -221,7 +220,7 @@ TEST_F(WriteStageTest, ChangesSomeVectorsOfAPointAndKeepsTheRest) {
   EXPECT_EQ(ReasonOf(outcomes[4].status()), Reason::kPointNotFound);
   EXPECT_EQ(*outcomes[5], 1u);
   ExpectEqualToModel();
-  // And from the store, which has them after a crash.
+  // Repeat with vectors read from the store, and check that they survive a crash.
   MakeDurable();
   ASSERT_TRUE(Write(DeleteVectors{ids, {"small"}}).ok());
   ASSERT_TRUE(Write(UpdateVectors{{{ids[2], {small(7)}, ""}}}).ok());
@@ -253,7 +252,7 @@ TEST_F(WriteStageTest, ADiskThatRunsFullBetweenTwoBatchesLosesNoOutcome) {
   MakeDurable();
   const uint64_t first = last().value() + 1;
   for (uint64_t i = 0; i < 6; ++i) {
-    // As much as a batch should hold, so that each has one of its own.
+    // Each entry is large enough to fill a batch.
     const OverwritePayload op{Ids(40 + i), Text('a', 1'000'000 + i)};
     log_.push_back({{}, EncodeCommand(op)});
     EXPECT_EQ(*model_.Apply(last(), op), 40 + i);
@@ -262,7 +261,7 @@ TEST_F(WriteStageTest, ADiskThatRunsFullBetweenTwoBatchesLosesNoOutcome) {
   EXPECT_EQ(ReasonOf(ApplyLog(first, last().value()).status()), Reason::kDiskFull);
   EXPECT_GE(shard_->AppliedIndex(), LogIndex(first));
   EXPECT_LT(shard_->AppliedIndex(), last());
-  // Nor is it lost when there is still no room.
+  // The results also survive a second failed attempt.
   EXPECT_EQ(ReasonOf(ApplyLog(first, last().value()).status()), Reason::kDiskFull);
   disk_.SetFull(false);
   Mutex mutex;
@@ -279,7 +278,7 @@ TEST_F(WriteStageTest, ADiskThatRunsFullBetweenTwoBatchesLosesNoOutcome) {
   ExpectEqualToModel();
 }
 
-#ifndef VECTRON_SANITIZED  // a sanitizer has memory of its own
+#ifndef VECTRON_SANITIZED  // sanitizers distort memory usage
 
 TEST_F(WriteStageTest, ADeleteDoesNotHoldThePayloadsOfItsPoints) {
   StoreLarge(256);
@@ -287,11 +286,11 @@ TEST_F(WriteStageTest, ADeleteDoesNotHoldThePayloadsOfItsPoints) {
   EXPECT_EQ(shard_->Stats().point_count, 0u);
 }
 
-// The entry of an earlier build: the batch holds all of it, and nothing else does.
+// A legacy entry has no size limit. Only the batch may hold a copy of its payloads.
 TEST_F(WriteStageTest, AChangeOfManyPayloadsHoldsThemOnce) {
   ASSERT_TRUE(Write(Points(1, 128, "")).ok());
   MakeDurable();
-  // A batch that grows is there twice for a moment, and so is one that is written.
+  // The batch is briefly duplicated when it grows and when it is written.
   EXPECT_LT(PeakBytes(OverwritePayload{Ids(128), Text('a', 1'000'000)}, kNoBound), 310u << 20);
 }
 

@@ -33,7 +33,7 @@ uint64_t IntProperty(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* handle,
 
 }  // namespace
 
-// Hears from RocksDB's background threads; shared with them.
+// Receives events from RocksDB's background threads, which share ownership of it.
 class Database::Listener : public rocksdb::EventListener {
  public:
   explicit Listener(std::string dir) : dir_(std::move(dir)) {}
@@ -76,10 +76,10 @@ class Database::Listener : public rocksdb::EventListener {
   }
 
   uint64_t flush_count() const { return flush_count_.load(std::memory_order_acquire); }
-  // Grows when files come or go.
+  // Increases when files are created or deleted.
   uint64_t file_change_count() const { return file_change_count_; }
 
-  // Until a flush was completed, something failed, or a moment passed.
+  // Blocks until a flush completes, an error occurs, or 5 ms have passed.
   void WaitForChange() {
     MutexLock lock(mutex_);
     changed_.WaitFor(mutex_, std::chrono::milliseconds(5));
@@ -141,8 +141,8 @@ WriteBatch::ValuePlace WriteBatch::Put(Family family, std::string_view key,
   const rocksdb::Slice key_slice = ToSlice(key);
   VECTRON_CHECK_OK(batch_->Put(database_.Handle(family), rocksdb::SliceParts(&key_slice, 1),
                                rocksdb::SliceParts(parts, static_cast<int>(value_parts.size()))));
-  // A batch is the records of its changes, one after the other, and a record ends with the
-  // value as it is (rocksdb/db/write_batch.cc).
+  // A batch is a sequence of records, and a Put record ends with the raw value (see
+  // rocksdb/db/write_batch.cc).
   return {batch_->GetDataSize() - size, size};
 }
 
@@ -191,7 +191,8 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
     const rocksdb::Status made = shared.env_->CreateDirIfMissing(options.dir);
     if (!made.ok()) return FromRocksStatus(made, options.dir);
   }
-  // RocksDB would make the directory before it finds that there is nothing in it.
+  // Check first, because RocksDB would create the directory before noticing that there is no
+  // database.
   if (!options.create_if_missing &&
       shared.env_->FileExists(options.dir + "/CURRENT").IsNotFound()) {
     return absl::NotFoundError(fmt::format("{}/CURRENT is missing", options.dir));
@@ -211,7 +212,7 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
                    : MakeError(Reason::kIncompatibleFormat,
                                fmt::format("database {}: {}", options.dir, opened.ToString()));
   }
-  // A file that another one names: its name is in the message.
+  // A file referenced by another file is missing. RocksDB's message includes its name.
   if (opened.IsPathNotFound()) {
     return Corruption(
         fmt::format("database {}: a file is missing: {}", options.dir, opened.ToString()));
@@ -219,8 +220,8 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
   const Status status = FromRocksStatus(opened, options.dir);
   if (ReasonOf(status) != Reason::kCorruption) return status;
   std::string message(status.message());
-  // The name that tables had in LevelDB: where there is no table, RocksDB looks for that
-  // last, and then names it.
+  // When a table is missing, RocksDB last tries LevelDB's ".ldb" extension and reports that name.
+  // Restore the real one.
   for (size_t at; (at = message.find(".ldb")) != std::string::npos;) message.replace(at, 4, ".sst");
   return Corruption(message + DescribeBadTables(options.dir, shared.env_));
 }
@@ -331,7 +332,7 @@ std::unique_ptr<Snapshot> Database::NewSnapshot() const {
 StatusOr<std::vector<StoredFile>> Database::ListFiles() const {
   rocksdb::LiveFilesStorageInfoOptions options;
   options.include_checksum_info = true;
-  options.wal_size_for_flush = std::numeric_limits<uint64_t>::max();  // flushes nothing
+  options.wal_size_for_flush = std::numeric_limits<uint64_t>::max();  // Never flush.
   std::vector<rocksdb::LiveFileStorageInfo> infos;
   const rocksdb::Status listed = db_->GetLiveFilesStorageInfo(options, &infos);
   if (!listed.ok()) return FromRocks(listed);
@@ -352,8 +353,8 @@ StatusOr<std::vector<StoredFile>> Database::ListFiles() const {
 
 namespace {
 
-// What is listed stays there: a compaction, which an opening begins at once, may take it out of
-// use, but not away.
+// Disables file deletion while in scope, so that listed files continue to exist. A compaction,
+// which may start as soon as the database opens, can still make them obsolete.
 class DeletionPause {
  public:
   explicit DeletionPause(rocksdb::DB* db) : db_(db), status_(db->DisableFileDeletions()) {}
@@ -374,8 +375,8 @@ class DeletionPause {
 
 }  // namespace
 
-// What can be held to the manifest without reading the files through. RocksDB looks
-// at the sizes of tables by itself, not at those of blob files.
+// Checks the files against the manifest without reading them in full. RocksDB checks the sizes of
+// tables itself, but not those of blob files.
 Status Database::CheckFiles() const {
   const DeletionPause pause(db_.get());
   if (!pause.status().ok()) return FromRocks(pause.status());
@@ -392,7 +393,7 @@ Status Database::CheckFiles() const {
                                     size_bytes, file.size_bytes));
     }
   }
-  // Footers, and the blocks that they lead to.
+  // Read the table footers and the blocks that they reference.
   for (rocksdb::ColumnFamilyHandle* handle : Handles()) {
     rocksdb::TablePropertiesCollection properties;
     const rocksdb::Status read = db_->GetPropertiesOfAllTables(handle, &properties);
@@ -412,9 +413,8 @@ Status Database::FlushFamilies() {
   options.allow_write_stall = true;
   const rocksdb::Status flushed = db_->Flush(options, Handles());
   if (!flushed.ok()) return FromRocks(flushed);
-  // After it has recovered from an error once, RocksDB 7.8 no longer waits for
-  // the flush that it began (it takes the old error for one of this flush). What
-  // it has yet to write is then in memtables that take no more writes.
+  // Once it has recovered from an error, RocksDB 7.8 no longer waits for a flush, because it
+  // mistakes the old error for a new one. Wait until the immutable memtables have been written.
   while (HasImmutableMemtables()) {
     VECTRON_RETURN_IF_ERROR(listener_->error());
     listener_->WaitForChange();
@@ -435,7 +435,7 @@ uint64_t Database::flush_count() const { return listener_->flush_count(); }
 
 Status Database::Checkpoint(const std::string& dir) {
   MutexLock lock(families_mutex_);
-  // CreateCheckpoint flushes too, but see there.
+  // CreateCheckpoint also flushes, but may not wait for completion. See FlushFamilies.
   VECTRON_RETURN_IF_ERROR(FlushFamilies());
   rocksdb::Checkpoint* checkpoint = nullptr;
   const rocksdb::Status created = rocksdb::Checkpoint::Create(db_.get(), &checkpoint);
@@ -471,7 +471,8 @@ Status Database::Purge(Family family, std::atomic<bool>* cancelled) {
   options.exclusive_manual_compaction = false;
   options.canceled = cancelled;
   const auto compact = [&](uint64_t blob_bytes) -> Status {
-    // With a margin: a compaction that runs out of room stops all writes to the database.
+    // Include a margin, because a compaction that runs out of space stops all writes to the
+    // database.
     const uint64_t needed = (bytes(Properties::kLiveSstFilesSize) + blob_bytes) / 4 * 5;
     VECTRON_ASSIGN_OR_RETURN(const uint64_t free_bytes, FreeBytes());
     if (free_bytes >= needed)

@@ -29,61 +29,62 @@ class Status;
 class WriteBatch;
 }  // namespace rocksdb
 
-// RocksDB behind the few calls that the log and the shards need: key families
-// tuned by what they hold, atomic batches, ordered reads, hard-linked copies.
+// A thin wrapper around RocksDB with the operations that Vectron needs: column families tuned for
+// their contents, atomic batches, ordered reads and hard-linked checkpoints.
 
 namespace vectron::storage {
 
-// A family's position in DatabaseOptions::families.
+// The index of a column family in DatabaseOptions::families.
 using Family = size_t;
 
-// A value read without copying it out of the cache that holds it.
+// A value that is pinned in the cache instead of being copied.
 using PinnedValue = rocksdb::PinnableSlice;
 
 enum class FamilyProfile {
-  kMeta,     // few small values, rewritten often
-  kRecords,  // read by key and in key order, replaced; compressed
-  kVectors,  // large incompressible values, read by key
+  kMeta,     // A few small values that are rewritten often.
+  kRecords,  // Compressed values that are read by key or in key order, and overwritten.
+  kVectors,  // Large incompressible values that are read by key.
 };
 
 struct FamilyOptions {
   std::string name;
   FamilyProfile profile = FamilyProfile::kRecords;
-  // A memtable of this size is flushed; there may be `write_buffer_count_max` of
-  // them, all but one being written, before writes wait.
+  // A memtable is flushed when it reaches this size. Writes stall when there are
+  // `write_buffer_count_max` memtables and all but one are being flushed.
   size_t write_buffer_bytes = 8 << 20;
   int write_buffer_count_max = 3;
-  // Values from this size on go to blob files, which compaction does not rewrite;
-  // 0: none do. See Database::Purge.
+  // Values of at least this size are stored in blob files, which compaction does not rewrite. 0
+  // disables blob files. See Database::Purge.
   size_t blob_bytes_min = 0;
   size_t blob_file_bytes = 64 << 20;
 };
 
 enum class Durability {
-  // A write survives once it was synced (Sync::kYes).
+  // A write is durable once it has been synced (Sync::kYes).
   kWriteAheadLog,
-  // No write-ahead log: a write survives once it was flushed. All families are
-  // flushed atomically, so that a crash leaves the state after some earlier write.
+  // There is no write-ahead log, and a write is durable once it has been flushed. All families are
+  // flushed atomically, so a crash leaves the state as of some earlier write.
   kFlush,
 };
 
 enum class WalRecovery {
-  kPointInTime,  // the longest prefix that is intact
-  kAbsolute,     // refuses a log with any damage, a torn end included
-  kTornTail,     // tolerates an incomplete last record, refuses other damage
+  kPointInTime,  // Recovers the longest intact prefix.
+  kAbsolute,     // Fails on any corruption, including a torn last record.
+  kTornTail,     // Tolerates a torn last record, but no other corruption.
 };
 
 struct DatabaseOptions {
   std::string dir;
-  std::vector<FamilyOptions> families;  // the first one is stored as "default"
-  // A family takes some 45 KB of memory, used or not. True: a new database has the first one
-  // alone until MakeFamilies(); the others read as empty, and take no writes.
+  std::vector<FamilyOptions> families;  // The first is stored as RocksDB's "default" family.
+  // If true, a new database has only the first family until MakeFamilies() is called. The others
+  // read as empty and must not be written. This saves about 45 KB of memory per unused family.
   bool families_when_needed = false;
   Durability durability = Durability::kWriteAheadLog;
   WalRecovery wal_recovery = WalRecovery::kPointInTime;
-  // kWriteAheadLog: log files past this make the oldest families be flushed.
+  // For kWriteAheadLog. When the log exceeds this size, the families with the oldest data are
+  // flushed.
   size_t wal_bytes_max = 256 << 20;
-  // False: NOT_FOUND when there is no database in `dir`.
+  // If false, Open returns NOT_FOUND when `dir` has no database.
   bool create_if_missing = true;
 };
 
@@ -105,22 +106,22 @@ class Snapshot {
 };
 
 struct ReadOptions {
-  const Snapshot* snapshot = nullptr;  // null: what is there now
-  // Only what would survive a crash now (kFlush: without what is not flushed).
-  // Not with a snapshot, not for iterators.
+  const Snapshot* snapshot = nullptr;  // Null reads the latest state.
+  // Reads only data that would survive a crash; with kFlush, this skips unflushed data. Not
+  // supported with snapshots or iterators.
   bool durable_only = false;
   bool fill_cache = true;
 };
 
 struct IterateOptions {
   ReadOptions read;
-  std::string lower;  // inclusive; empty: no bound
-  std::string upper;  // exclusive; empty: no bound
+  std::string lower;  // Inclusive. Empty means unbounded.
+  std::string upper;  // Exclusive. Empty means unbounded.
   size_t readahead_bytes = 0;
 };
 
-// Keys and values in key order. Not thread-safe. Must not outlive its Database
-// or snapshot. After an error Valid() is false: check status() when a loop ends.
+// Iterates over keys and values in key order. Not thread-safe. Must not outlive its Database or
+// snapshot. Valid() is false after an error, so check status() at the end of a loop.
 class Iterator {
  public:
   ~Iterator();
@@ -129,14 +130,14 @@ class Iterator {
 
   void SeekToFirst();
   void SeekToLast();
-  // To the first key at or after `key`.
+  // Moves to the first key at or after `key`.
   void Seek(std::string_view key);
-  // To the last key at or before `key`.
+  // Moves to the last key at or before `key`.
   void SeekForPrev(std::string_view key);
   void Next();
   void Prev();
   bool Valid() const;
-  // Only if Valid(); the views live until the iterator moves.
+  // These require Valid(). The views are valid until the iterator moves.
   std::string_view key() const;
   std::string_view value() const;
   Status status() const;
@@ -146,24 +147,23 @@ class Iterator {
   struct Bounds;
   Iterator(std::string dir, std::unique_ptr<Bounds> bounds);
 
-  const std::string dir_;  // for messages
+  const std::string dir_;  // For error messages.
   std::unique_ptr<Bounds> bounds_;
-  std::unique_ptr<rocksdb::Iterator> iterator_;  // before bounds_ in destruction
+  std::unique_ptr<rocksdb::Iterator> iterator_;  // Must be destroyed before bounds_.
 };
 
-// A table or blob file of a database: written once, never altered, deleted when it
-// is of no more use.
+// An immutable table (SST) or blob file. RocksDB deletes it when it becomes obsolete.
 struct StoredFile {
-  uint64_t number = 0;  // newer files have larger ones
+  uint64_t number = 0;  // Newer files have larger numbers.
   std::string path;
   bool is_blob = false;
   uint64_t size_bytes = 0;
-  std::string checksum;  // of all bytes, taken as they were written
+  std::string checksum;  // Checksum of the whole file, computed when it was written.
 };
 
 class Database;
 
-// Changes that are made all or not at all. Not thread-safe.
+// A set of changes that are applied atomically. Not thread-safe.
 class WriteBatch {
  public:
   // `database` must outlive the batch.
@@ -173,25 +173,25 @@ class WriteBatch {
   WriteBatch(const WriteBatch&) = delete;
   WriteBatch& operator=(const WriteBatch&) = delete;
 
-  // Where a value is in the batch.
+  // The location of a value within the batch.
   struct ValuePlace {
     size_t offset = 0;
     size_t size = 0;
   };
   ValuePlace Put(Family family, std::string_view key, std::string_view value);
-  // The value is the parts, one after the other.
+  // Stores the concatenation of `value_parts`.
   ValuePlace Put(Family family, std::string_view key,
                  std::span<const std::string_view> value_parts);
   void Delete(Family family, std::string_view key);
   // Deletes all keys in [begin, end).
   void DeleteRange(Family family, std::string_view begin, std::string_view end);
 
-  // What a Put of this batch, not taken back since, has stored: whoever needs it again need
-  // not keep a copy. Lives until the batch changes.
+  // Returns the value stored by an earlier Put that has not been rolled back, so that callers need
+  // not keep a copy. The view is valid until the batch is modified.
   std::string_view ValueAt(const ValuePlace& place) const;
 
-  // What comes after a save point can be taken back. Each ends by one of the two calls
-  // below; they nest.
+  // Changes after a save point can be rolled back. Save points nest, and each must be ended by
+  // RollBackToSavePoint or DropSavePoint.
   void SetSavePoint();
   void RollBackToSavePoint();
   void DropSavePoint();
@@ -207,51 +207,50 @@ class WriteBatch {
 };
 
 struct DatabaseStats {
-  uint64_t disk_bytes = 0;          // all files
-  uint64_t blob_bytes = 0;          // of them, blob files
-  uint64_t blob_garbage_bytes = 0;  // of them, known to be garbage
+  uint64_t disk_bytes = 0;          // Table and blob files.
+  uint64_t blob_bytes = 0;          // The part of disk_bytes in blob files.
+  uint64_t blob_garbage_bytes = 0;  // The part of blob_bytes that is known to be garbage.
   uint64_t memtable_bytes = 0;
-  uint64_t table_reader_bytes = 0;  // memory outside the block cache
+  uint64_t table_reader_bytes = 0;  // Memory outside the block cache.
   uint64_t pending_compaction_bytes = 0;
   uint64_t key_count_estimate = 0;
 };
 
-// One directory of keys and values. Thread-safe. Errors of every call: DISK_FULL,
-// CORRUPTION (naming the directory), SHUTTING_DOWN, INTERNAL.
+// A key-value store in one directory. Thread-safe. Any call can fail with DISK_FULL, CORRUPTION
+// (which includes the directory), SHUTTING_DOWN or INTERNAL.
 //
-// A failed flush or log write makes the database refuse writes (reads go on)
-// until there is room again; it then resumes by itself within seconds, or at
-// once by Resume().
+// After a failed flush or log write, the database rejects writes but still serves reads. Once disk
+// space is available, it resumes automatically within seconds, or immediately on Resume().
 class Database {
  public:
-  // Holds every table and blob file to the size that the manifest says, and reads the
-  // ends of the tables, but not all their contents: that is FileScrub's.
+  // Opens the database. Checks the size of every table and blob file against the manifest and reads
+  // the table footers. Verifying the full contents is left to FileScrub.
   //
-  // UNAVAILABLE when another process has it open, INCOMPATIBLE_FORMAT when it
-  // holds families that are not named, CORRUPTION.
+  // Returns UNAVAILABLE if another process has the database open, INCOMPATIBLE_FORMAT if it has
+  // families that `options` does not list, or CORRUPTION.
   static StatusOr<std::unique_ptr<Database>> Open(const DatabaseOptions& options,
                                                   std::shared_ptr<SharedResources> resources);
-  // Does not flush: what kFlush has not flushed is lost, as in a crash.
+  // Does not flush. With kFlush, unflushed writes are lost, as in a crash.
   ~Database();
   Database(const Database&) = delete;
   Database& operator=(const Database&) = delete;
 
   const std::string& dir() const { return options_.dir; }
 
-  // Those that DatabaseOptions::families_when_needed put off. Costs nothing when they are there.
+  // Creates the families deferred by DatabaseOptions::families_when_needed. A no-op if they exist.
   Status MakeFamilies();
 
-  // Sync::kYes only with kWriteAheadLog. The batch may be reused after Clear().
+  // Sync::kYes requires kWriteAheadLog. The batch may be reused after Clear().
   Status Write(WriteBatch& batch, Sync sync = Sync::kNo);
-  // Makes all earlier writes durable (kWriteAheadLog).
+  // Makes all earlier writes durable. For kWriteAheadLog only.
   Status SyncWal();
 
-  // False if there is no such key.
+  // Returns false if the key does not exist.
   StatusOr<bool> Get(Family family, std::string_view key, PinnedValue* value,
                      const ReadOptions& options = {}) const;
   StatusOr<std::optional<std::string>> Get(Family family, std::string_view key,
                                            const ReadOptions& options = {}) const;
-  // `values` has the size of `keys`; returns which were found.
+  // `values` must have the same size as `keys`. Returns whether each key was found.
   StatusOr<std::vector<bool>> MultiGet(Family family, std::span<const std::string_view> keys,
                                        std::span<PinnedValue> values,
                                        const ReadOptions& options = {}) const;
@@ -259,46 +258,48 @@ class Database {
   std::unique_ptr<Iterator> NewIterator(Family family, IterateOptions options = {}) const;
   std::unique_ptr<Snapshot> NewSnapshot() const;
 
-  // The table and blob files in use now, oldest first.
+  // Returns the live table and blob files, oldest first.
   StatusOr<std::vector<StoredFile>> ListFiles() const;
 
-  // Writes all memtables to disk and waits for it.
+  // Flushes all memtables to disk and waits for completion.
   Status Flush();
-  // Grows by one with every flush that was completed: tells that what
-  // ReadOptions::durable_only gives may have moved on.
+  // Returns the number of completed flushes. When it increases, reads with
+  // ReadOptions::durable_only may return newer data.
   uint64_t flush_count() const;
 
-  // Flushes, and links (or copies) all files into the new directory `dir`: a
-  // database of its own with everything written before the call.
+  // Flushes, then hard-links or copies all files into the new directory `dir`. The result is an
+  // independent database with every write that preceded the call.
   Status Checkpoint(const std::string& dir);
 
-  // Deletes the files that hold nothing but keys in [begin, end): frees disk space
-  // at once. Other keys in the range may remain: delete them by a batch.
+  // Deletes the files that contain only keys in [begin, end), which frees disk space immediately.
+  // Other keys in the range may remain and must be deleted with a batch.
   Status DropFilesInRange(Family family, std::string_view begin, std::string_view end);
-  // Compacts the range [begin, end); "" for no bound.
+  // Compacts the range [begin, end). An empty key means unbounded.
   Status CompactRange(Family family, std::string_view begin, std::string_view end);
-  // Rewrites all table and blob files of the family without the values that were deleted or
-  // overwritten, except those that a snapshot still sees. Slow: for a background thread. Setting
-  // `cancelled` aborts it. DISK_FULL, before the disk fills, if the live values have no room.
+  // Rewrites all table and blob files of the family to drop deleted and overwritten values, except
+  // those still visible to a snapshot. Slow, so call it from a background thread. Setting
+  // `cancelled` aborts it. Returns DISK_FULL, before filling the disk, if there is not enough space
+  // to rewrite the live values.
   Status Purge(Family family, std::atomic<bool>* cancelled);
-  // Grows with every write.
+  // Returns the latest sequence number, which increases with every write.
   uint64_t LatestSequence() const;
   bool HasSnapshotBefore(uint64_t sequence) const;
   // Paths of table and blob files that exist but are not in ListFiles(): obsolete ones that a
   // reader still uses, and new ones that are being written.
   StatusOr<std::set<std::string>> ListUnusedFiles() const;
-  // Makes CompactRange and Purge, running or to come, return at once: before closing.
+  // Makes running and future calls to CompactRange and Purge return immediately. Call it before
+  // closing.
   void CancelManualCompactions();
 
-  // Why writes are refused; OK when they are not.
+  // Returns the error that causes writes to be rejected, or OK if they are accepted.
   Status BackgroundError() const;
-  // Tries to accept writes again after BackgroundError(). UNAVAILABLE while the
-  // database is trying by itself.
+  // Tries to resume writes after a background error. Returns UNAVAILABLE while automatic recovery
+  // is in progress.
   Status Resume();
 
-  // Room left on the file system of `dir`.
+  // Returns the free space on the database's file system.
   StatusOr<uint64_t> FreeBytes() const;
-  // Taken anew only after something has changed.
+  // The result is cached until the database changes.
   DatabaseStats Stats() const;
 
   const SharedResources& resources() const { return *resources_; }
@@ -310,15 +311,15 @@ class Database {
 
   Database(DatabaseOptions options, std::shared_ptr<SharedResources> resources);
   rocksdb::ColumnFamilyDescriptor Describe(Family family) const;
-  // Those that the database in `dir` has, or is to begin with.
+  // Returns the families of the existing database, or the initial families of a new one.
   std::vector<Family> FamiliesToOpen(const rocksdb::DBOptions& rocks) const;
   rocksdb::Status OpenFamilies(const rocksdb::DBOptions& rocks);
-  // `handles`: of the first of `families`.
+  // Sets handles[i] as the handle of families[i]. `handles` may be shorter than `families`.
   void SetHandles(std::span<const Family> families,
                   std::span<rocksdb::ColumnFamilyHandle* const> handles);
-  // Of one that is there.
+  // Requires that the family exists.
   rocksdb::ColumnFamilyHandle* Handle(Family family) const;
-  // Null before MakeFamilies.
+  // Returns null if the family has not been created yet.
   rocksdb::ColumnFamilyHandle* HandleIfMade(Family family) const;
   std::vector<rocksdb::ColumnFamilyHandle*> Handles() const;
   Status FlushFamilies() ABSL_EXCLUSIVE_LOCKS_REQUIRED(families_mutex_);
@@ -332,11 +333,11 @@ class Database {
   std::shared_ptr<Listener> listener_;
   std::unique_ptr<rocksdb::DB> db_;
 
-  // Held while families are made, and by flushes: one without a family that is being written to
-  // would make half of a batch durable.
+  // Held while creating families and while flushing. A flush that missed a newly created family
+  // would make only part of a batch durable.
   Mutex families_mutex_;
   std::atomic<bool> has_all_families_{false};
-  // By Family; owned by db_, destroyed first. Set once.
+  // Indexed by Family. Each handle is set once, and is destroyed before db_.
   std::vector<std::atomic<rocksdb::ColumnFamilyHandle*>> handles_;
 
   mutable Mutex stats_mutex_;

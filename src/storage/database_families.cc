@@ -8,7 +8,7 @@
 #include "storage/database.h"
 #include "storage/database_options.h"
 
-// Which families a database has, and when they are made.
+// Opening and lazy creation of a Database's column families.
 
 namespace vectron::storage {
 
@@ -24,7 +24,7 @@ std::vector<Family> Database::FamiliesToOpen(const rocksdb::DBOptions& rocks) co
   if (!options_.families_when_needed) return families;
   if (rocks.env->FileExists(options_.dir + "/CURRENT").IsNotFound()) return {0};
   std::vector<std::string> names;
-  // Opening the database tells better what is wrong with it.
+  // Ignore a failure here, because opening the database reports a better error.
   if (!rocksdb::DB::ListColumnFamilies(rocks, options_.dir, &names).ok()) return families;
   std::erase_if(families, [&](Family family) {
     return family != 0 &&
@@ -65,7 +65,7 @@ Status Database::MakeFamilies() {
   }
   std::vector<rocksdb::ColumnFamilyHandle*> made;
   const rocksdb::Status status = db_->CreateColumnFamilies(descriptors, &made);
-  SetHandles(missing, made);  // after an error, those before it
+  SetHandles(missing, made);  // After an error, `made` holds the families created before it.
   return FromRocks(status);
 }
 

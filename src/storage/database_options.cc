@@ -29,22 +29,20 @@ rocksdb::DBOptions ToRocksOptions(const DatabaseOptions& options) {
   rocks.create_missing_column_families = true;
   rocks.wal_recovery_mode = ToRocks(options.wal_recovery);
   rocks.max_total_wal_size = options.wal_bytes_max;
-  // By default 4 MiB on disk for each database, of which a shard needs some kilobytes.
+  // The default preallocates 4 MiB per database, but a shard needs only a few kilobytes.
   rocks.manifest_preallocation_size = 64 << 10;
-  // Four parts that are locked one by one, not 64, which take 24 KB while they are empty. Readers
-  // of the first files are not looked up there.
+  // Use 4 table cache shards instead of 64, which take 24 KB even when empty. The readers of the
+  // first files opened bypass this cache.
   rocks.table_cache_numshardbits = 2;
   rocks.atomic_flush = options.durability == Durability::kFlush;
-  // The owner decides what survives it: see ~Database.
+  // The owner decides what to flush before closing. See ~Database.
   rocks.avoid_flush_during_shutdown = options.durability == Durability::kFlush;
-  // Large sequential writes reach the disk little by little, not in one burst
-  // that a log's fsync would wait behind.
+  // Sync large sequential writes incrementally, so that they do not delay the fsync of a log.
   rocks.bytes_per_sync = 1 << 20;
-  // The system tells by itself who reads from end to end and who here and there. Told that all
-  // is random, it would bring each value that an iterator meets, in files that are not in
-  // memory, from the disk by a read of its own.
+  // Let the kernel detect the access pattern. With a random access hint, an iterator over uncached
+  // files would need a separate disk read for each value.
   rocks.advise_random_on_open = false;
-  rocks.max_background_jobs = 4;  // the pools of SharedResources are the real bound
+  rocks.max_background_jobs = 4;  // The thread pools of SharedResources are the effective limit.
   rocks.enable_pipelined_write = false;
   rocks.file_checksum_gen_factory = rocksdb::GetFileChecksumGenCrc32cFactory();
   rocks.info_log = MakeRocksLogger(options.dir);
@@ -86,7 +84,7 @@ rocksdb::ColumnFamilyOptions ToRocksOptions(const FamilyOptions& family,
       rocks.blob_compression_type = rocksdb::kLZ4Compression;
       break;
     case FamilyProfile::kVectors:
-      // Values beside blob files are keys with references: small.
+      // With blob files, the tables hold only keys and small references.
       table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
       break;
   }

@@ -8,7 +8,7 @@
 
 namespace vectron::storage {
 
-// Our options in RocksDB's terms; used by Database::Open only.
+// Converts our options to RocksDB's. Used only by Database.
 rocksdb::DBOptions ToRocksOptions(const DatabaseOptions& options);
 rocksdb::ColumnFamilyOptions ToRocksOptions(const FamilyOptions& family,
                                             const std::shared_ptr<rocksdb::Cache>& block_cache);

@@ -240,7 +240,7 @@ TEST_F(DatabaseTest, AFlushWhileFamiliesAreMadeLeavesNoHalfOfABatch) {
     Wait(std::chrono::milliseconds(i % 3));
     stop = true;
     flusher.join();
-    db.reset();  // as a crash: without a flush
+    db.reset();  // Closing without a flush simulates a crash.
     db = *Database::Open(options, Resources());
     EXPECT_EQ(Read(*db, kMeta, "applied"), Read(*db, kRecords, "record"));
   }
@@ -306,14 +306,14 @@ TEST_F(DatabaseTest, DamageIsReportedAsCorruptionOfTheDirectory) {
   EXPECT_THAT(std::string(status.message()), HasSubstr(dir_.Join("db")));
 }
 
-// A start compacts what the last one left, beside its own look at the files.
+// Open starts compacting the files from the previous run while it is still checking them.
 TEST_F(DatabaseTest, FilesThatACompactionTakesAwayAreNotMissing) {
   disk_.SetBeforeSize([opener = std::this_thread::get_id()](const std::string& path) {
     if (std::this_thread::get_id() != opener || !path.ends_with(".sst")) return;
     for (int i = 0; i < 10 && std::filesystem::exists(path); ++i) Wait(10ms);
   });
   for (int i = 0; i < 6; ++i) {
-    auto db = Open(Durability::kWriteAheadLog);  // makes a table of the log
+    auto db = Open(Durability::kWriteAheadLog);  // Recovery flushes the log into a table.
     ASSERT_NE(db, nullptr) << "start " << i;
     for (const char* key : {"a", "b"}) ASSERT_TRUE(Put(*db, kRecords, key, "value").ok());
   }
@@ -335,13 +335,13 @@ TEST_F(DatabaseTest, AFullDiskRefusesWritesNotReadsAndResumes) {
   EXPECT_EQ(*db->FreeBytes(), 0u);
 
   disk_.SetFull(false);
-  // RocksDB may be about to try by itself: then it is busy, and soon done.
+  // Resume reports busy while RocksDB's automatic recovery runs, which is brief.
   Status resumed;
   for (int i = 0; i < 2000 && !(resumed = db->Resume()).ok(); ++i) Wait(10ms);
   ASSERT_TRUE(resumed.ok()) << resumed;
   EXPECT_TRUE(db->BackgroundError().ok());
   EXPECT_TRUE(Put(*db, kRecords, "after", "3").ok());
-  // (RocksDB 7.8 itself would return before the flush is done here.)
+  // RocksDB 7.8's own Flush would return before completion here.
   ASSERT_TRUE(db->Flush().ok());
   EXPECT_EQ(Read(*db, kRecords, "after", {.durable_only = true}), "3");
   db.reset();
@@ -363,7 +363,7 @@ TEST_F(DatabaseTest, BlobFilesAreRewrittenOnlyOnceGarbageDominates) {
     write_all(fill);
     ASSERT_TRUE(db->CompactRange(kVectors, "", "").ok());
   }
-  EXPECT_LT(db->Stats().blob_bytes, 300'000u);  // whole files of garbage are gone
+  EXPECT_LT(db->Stats().blob_bytes, 300'000u);  // Files that held only garbage were deleted.
   for (int i = 0; i < 150; ++i) {
     WriteBatch batch(*db);
     batch.Delete(kVectors, "key" + std::to_string(i));

@@ -17,9 +17,9 @@
 namespace vectron::storage {
 namespace {
 
-// RocksDB's blob files (db/blob/blob_log_format.h there): a header, records, and a
-// footer. A record is the lengths of key and value, an expiration, a checksum of
-// these, one of key and value, and then key and value. Numbers are little-endian.
+// A RocksDB blob file (see db/blob/blob_log_format.h) consists of a header, records and a footer. A
+// record holds the key length, the value length, an expiration time, a checksum of these fields, a
+// checksum of the key and value, and then the key and value. Integers are little-endian.
 constexpr uint64_t kBlobFileHeaderBytes = 30;
 constexpr uint64_t kBlobFileFooterBytes = 32;
 constexpr uint64_t kBlobRecordHeaderBytes = 32;
@@ -38,8 +38,8 @@ uint64_t LoadFixed64(const char* at) {
   return value;
 }
 
-// As RocksDB stores it. Its generator for whole files is the one public way to its
-// CRC-32C; it gives it in network order.
+// Returns the CRC-32C of `bytes`, masked as RocksDB stores it. The file checksum generator is
+// RocksDB's only public CRC-32C API, and its result is big-endian.
 uint32_t MaskedCrc(std::string_view bytes) {
   const auto generator = rocksdb::GetFileChecksumGenCrc32cFactory()->CreateFileChecksumGenerator(
       rocksdb::FileChecksumGenContext());

@@ -10,12 +10,12 @@ namespace vectron::storage {
 
 struct StoredFile;
 
-// Where in a file that does not match its checksum the damage is, for a message:
-// "the value at offset 4711 ...". Reads the file.
+// Reads a file that failed its checksum and describes the location of the corruption for an error
+// message, such as "in the value at offset 4711".
 std::string DescribeDamage(const StoredFile& file, rocksdb::Env* env);
 
-// The tables in `dir` that cannot be opened, for the message of a database that cannot
-// be opened either: RocksDB names the manifest, whatever table is damaged. "" if none.
+// Lists the tables in `dir` that cannot be opened, or returns "" if there are none. Used when a
+// database fails to open, because RocksDB blames the manifest for any corrupt table.
 std::string DescribeBadTables(const std::string& dir, rocksdb::Env* env);
 
 }  // namespace vectron::storage

@@ -75,7 +75,7 @@ StatusOr<std::unique_ptr<rocksdb::RandomAccessFile>> FileScrub::OpenFile() const
   options.use_direct_reads = true;
   rocksdb::Status opened = env->NewRandomAccessFile(stored.path, &file, options);
   if (!opened.ok() && !IsMissing(opened)) {
-    options.use_direct_reads = false;  // not every file system has them
+    options.use_direct_reads = false;  // Not every file system supports direct I/O.
     opened = env->NewRandomAccessFile(stored.path, &file, options);
   }
   if (opened.ok()) return file;
@@ -92,8 +92,8 @@ StatusOr<uint64_t> FileScrub::ReadOn() {
     buffer_.reset(static_cast<char*>(std::aligned_alloc(kAlignment, kReadBytes)));
     VECTRON_CHECK(buffer_ != nullptr);
   }
-  // Of a direct read both ends must be aligned: it asks for more than there is, and
-  // gets what there is. So offset_ stays aligned until the file's end.
+  // A direct read must be aligned at both ends, so always request a full buffer and accept a short
+  // read at the end of the file. This also keeps offset_ aligned.
   const StoredFile& stored = files_[next_];
   rocksdb::Slice got;
   const rocksdb::Status read = file_->Read(offset_, kReadBytes, &got, buffer_.get());

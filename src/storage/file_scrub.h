@@ -14,17 +14,16 @@ class RandomAccessFile;
 
 namespace vectron::storage {
 
-// One reading of all table and blob files of a database, piece by piece, that holds
-// what is on the disk to the checksums that were taken as it was written. Finds
-// damage in what nobody has read for long, before its copies elsewhere are damaged
-// too. Past the page cache, where the file system allows it: what is in memory says
-// nothing of the disk, and a scrub should not push out what is in use.
+// One incremental pass over the table and blob files of a database, which verifies them against the
+// checksums recorded when they were written. This detects corruption in rarely read data before the
+// other replicas are also corrupt. The scrub uses direct I/O if the file system supports it, so
+// that it checks the disk instead of the page cache and does not evict hot pages.
 //
-// Goes over the files that were in use when it began; later ones are the next
-// scrub's. Not thread-safe.
+// Covers the files that were live when the scrub began. Newer files are left to the next scrub. Not
+// thread-safe.
 class FileScrub {
  public:
-  // `database` must outlive it.
+  // `database` must outlive the scrub.
   static StatusOr<std::unique_ptr<FileScrub>> Begin(const Database& database);
   ~FileScrub();
 
@@ -32,20 +31,20 @@ class FileScrub {
     uint64_t read_bytes = 0;
     bool is_last = false;
   };
-  // Reads on, for about `bytes_max` bytes. CORRUPTION names the file and the place in
-  // it. After any other error (a file that cannot be read now) the next call goes on
+  // Verifies about `bytes_max` more bytes. A CORRUPTION error identifies the file and the location
+  // in it. After any other error, such as a temporarily unreadable file, the next call continues
   // with the next file.
   StatusOr<Piece> Step(uint64_t bytes_max);
 
-  // Of all files, as it began.
+  // Returns the total size of the files that the scrub covers.
   uint64_t total_bytes() const { return total_bytes_; }
 
  private:
   FileScrub(const Database& database, std::vector<StoredFile> files);
 
-  // The file at next_; null if it has gone meanwhile, as files do.
+  // Opens files_[next_]. Returns null if the file has since become obsolete and been deleted.
   StatusOr<std::unique_ptr<rocksdb::RandomAccessFile>> OpenFile() const;
-  // The next piece of file_.
+  // Reads the next chunk of file_ and returns its size.
   StatusOr<uint64_t> ReadOn();
   Status FinishFile();
   void LeaveFile();
@@ -53,20 +52,20 @@ class FileScrub {
   const Database& database_;
   const std::vector<StoredFile> files_;
   uint64_t total_bytes_ = 0;
-  size_t next_ = 0;  // in files_
-  // While a file is being read.
+  size_t next_ = 0;  // Index into files_.
+  // The state of the file being read.
   std::unique_ptr<rocksdb::RandomAccessFile> file_;
   std::unique_ptr<rocksdb::FileChecksumGenerator> checksum_;
   uint64_t offset_ = 0;
-  // Aligned as direct reads want it.
+  // The buffer is aligned for direct I/O.
   struct FreeBuffer {
     void operator()(char* buffer) const;
   };
   std::unique_ptr<char, FreeBuffer> buffer_;
 };
 
-// All of it at once, at the disk's speed. CORRUPTION as FileScrub::Step, or the first
-// other error.
+// Runs a complete scrub without throttling. Returns the first error, as reported by
+// FileScrub::Step.
 Status VerifyFiles(const Database& database);
 
 }  // namespace vectron::storage

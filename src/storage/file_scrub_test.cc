@@ -23,7 +23,7 @@ constexpr size_t kVectorBytes = 2000;
 
 std::string KeyOf(int i) { return "key" + std::to_string(1000 + i); }
 
-// A database with tables and blob files, closed and opened again around the damage.
+// Provides a database with table and blob files that tests can corrupt and reopen.
 class FileScrubTest : public ::testing::Test {
  protected:
   FileScrubTest() : resources_(std::make_shared<SharedResources>(SharedResources::Options())) {
@@ -103,7 +103,7 @@ TEST_F(FileScrubTest, IntactFilesAreReadOnceAndInBoundedPieces) {
     is_last = piece->is_last;
   }
   EXPECT_EQ(read_bytes, total);
-  EXPECT_GE(piece_count, 4);  // a file at least each
+  EXPECT_GE(piece_count, 4);  // At least one step per file.
   EXPECT_TRUE(VerifyFiles(*database_).ok());
 }
 
@@ -122,7 +122,7 @@ TEST_F(FileScrubTest, AFlippedByteAnywhereIsFoundAndTheFileNamed) {
 
 TEST_F(FileScrubTest, ThePlaceOfTheDamageIsNamed) {
   const StoredFile blob = BlobFile();
-  // Behind the file's header, each value has a header of 32 bytes, and its key.
+  // After the file header, each record has a 32-byte header, the key and the value.
   constexpr uint64_t kFileHeader = 30;
   const uint64_t record_bytes = 32 + KeyOf(0).size() + kVectorBytes;
   const uint64_t third = kFileHeader + 2 * record_bytes;
@@ -130,7 +130,7 @@ TEST_F(FileScrubTest, ThePlaceOfTheDamageIsNamed) {
   EXPECT_THAT(std::string(VerifyFiles(*database_).message()),
               HasSubstr("in the value at offset " + std::to_string(third)));
   Flip(blob.path, third + 500);
-  Flip(blob.path, third + 9);  // its length
+  Flip(blob.path, third + 9);  // The value length.
   EXPECT_THAT(std::string(VerifyFiles(*database_).message()),
               HasSubstr("in the header of the value at offset " + std::to_string(third)));
   Flip(blob.path, third + 9);
@@ -144,14 +144,14 @@ TEST_F(FileScrubTest, ThePlaceOfTheDamageIsNamed) {
 
 TEST_F(FileScrubTest, AReadOfWhatIsDamagedIsCorruptionAndOfTheRestIsNot) {
   const StoredFile blob = BlobFile();
-  Flip(blob.path, 30 + 100);  // the first value
+  Flip(blob.path, 30 + 100);  // Within the first value.
   ASSERT_TRUE(TryOpen().ok());
   const auto damaged = database_->Get(kVectorsFamily, KeyOf(0));
   EXPECT_EQ(ReasonOf(damaged.status()), Reason::kCorruption) << damaged.status();
   EXPECT_THAT(std::string(damaged.status().message()), HasSubstr(options_.dir));
   EXPECT_EQ(**database_->Get(kVectorsFamily, KeyOf(1)), std::string(kVectorBytes, 'a'));
   for (const StoredFile& file : Files()) {
-    if (!file.is_blob) Flip(file.path, 5);  // in the first block, and there is but one
+    if (!file.is_blob) Flip(file.path, 5);  // Within the only data block.
   }
   ASSERT_TRUE(TryOpen().ok());
   EXPECT_EQ(ReasonOf(database_->Get(kRecordsFamily, KeyOf(7)).status()), Reason::kCorruption);

@@ -5,24 +5,25 @@
 
 #include "common/error.h"
 
-// What checkpoints and snapshots do with files and directories. Errors: DISK_FULL,
-// INTERNAL (naming the path).
+// File and directory operations for checkpoints and snapshots. Errors are DISK_FULL or INTERNAL,
+// and include the path.
 
 namespace vectron::storage {
 
-// Names in the directory, without "." and ".."; none if there is no directory.
+// Returns the entry names in `dir`, without "." and "..". The result is empty if `dir` does not
+// exist.
 StatusOr<std::vector<std::string>> ListDirectory(const std::string& dir);
 
-// With all that is below it; OK if there is nothing.
+// Removes `path` recursively. Returns OK if it does not exist.
 Status RemoveTree(const std::string& path);
 
-// Links all files below `from` into the new directory `to`, or copies them where
-// that is not possible (another file system) or `name_is_mutable` says that a file
-// of that name is written to in place. Synced, directories included.
+// Recursively hard-links the files in `from` into the new directory `to`. A file is copied instead
+// if linking fails (for example, across file systems) or if `name_is_mutable` reports that it is
+// modified in place. Copies and directories are synced.
 Status CloneTree(const std::string& from, const std::string& to,
                  bool (*name_is_mutable)(const std::string& name));
 
-// Renames and syncs the parent of `to`, which is in the same file system.
+// Renames `from` to `to` within one file system, and syncs the parent directory of `to`.
 Status RenameDurably(const std::string& from, const std::string& to);
 
 Status SyncDirectory(const std::string& dir);

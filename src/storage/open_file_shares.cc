@@ -11,9 +11,9 @@
 namespace vectron::storage {
 namespace {
 
-// So many databases may come before shares are cut the first time.
+// The number of databases that can open before the shares are first reduced.
 constexpr size_t kDatabasesMin = 8;
-// Readers that are open take memory.
+// Open table readers use memory.
 constexpr int kShareMax = 4096;
 
 void SetLimit(rocksdb::DB* database, int share) {
@@ -55,7 +55,7 @@ void OpenFileShares::Remove(rocksdb::DB* database) {
   MutexLock lock(mutex_);
   if (database != nullptr) std::erase(open_, database);
   --count_;
-  // Not as soon as there is room: the next to come would take it back.
+  // Raise the shares with hysteresis, so that opening the next database does not reduce them again.
   const int share = ShareOf(2 * count_);
   if (share > share_) SetShare(share);
 }

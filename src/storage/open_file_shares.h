@@ -11,22 +11,22 @@ class DB;
 
 namespace vectron::storage {
 
-// Shares out the files that all databases of a process may have open, evenly among those there
-// are. A table or blob file that is not open when it is read costs more than reading it. The
-// shares change when there are twice as many databases, as each change is written to their disks.
-// Thread-safe.
+// Divides the process's budget of open files evenly among its databases. Keeping table and blob
+// files open matters, because opening one costs more than reading from it. Shares change only when
+// the number of databases doubles or halves, because every change is written to disk. Thread-safe.
 class OpenFileShares {
  public:
-  // RocksDB takes no smaller one.
+  // The minimum that RocksDB accepts.
   static constexpr int kShareMin = 20;
 
   explicit OpenFileShares(int files_max) : files_max_(files_max) {}
 
-  // Room for one more database: what it may have open. The others' shares are cut before.
+  // Reserves a share for one more database and returns it. Reduces the other shares first if
+  // necessary.
   int Reserve();
-  // The database that this was for is open, with the share that Reserve gave it.
+  // Registers a database that was opened with the `share` returned by Reserve.
   void Add(rocksdb::DB* database, int share);
-  // It is about to be closed; or could not be opened: null.
+  // Releases a share before `database` is closed. Pass null if it failed to open.
   void Remove(rocksdb::DB* database);
 
  private:
@@ -35,7 +35,7 @@ class OpenFileShares {
 
   const int files_max_;
   Mutex mutex_;
-  size_t count_ ABSL_GUARDED_BY(mutex_) = 0;  // with those that are being opened
+  size_t count_ ABSL_GUARDED_BY(mutex_) = 0;  // Includes databases that are being opened.
   int share_ ABSL_GUARDED_BY(mutex_) = ShareOf(0);
   std::vector<rocksdb::DB*> open_ ABSL_GUARDED_BY(mutex_);
 };

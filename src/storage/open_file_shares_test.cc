@@ -65,7 +65,7 @@ TEST_F(OpenFileSharesTest, TogetherTheyStayWithinWhatThereIs) {
 TEST_F(OpenFileSharesTest, WhoStaysGetsMoreWhenOthersHaveLeft) {
   for (int i = 0; i < 9; ++i) OpenOne();
   CloseLast();
-  EXPECT_EQ(Limits().front(), kFiles / 16);  // the next would take it back
+  EXPECT_EQ(Limits().front(), kFiles / 16);  // Unchanged, because of hysteresis.
   while (databases_.size() > 4) CloseLast();
   EXPECT_EQ(Limits(), std::vector<int>(4, kFiles / 8));
 }

@@ -21,7 +21,7 @@ class RocksLogger : public rocksdb::Logger {
     std::vsnprintf(line, sizeof(line), format, arguments);
     VECTRON_LOG_DEBUG("database {}: {}", dir_, line);
   }
-  // The options, at every opening.
+  // Suppresses the dump of options that RocksDB logs on every open.
   void LogHeader(const char*, va_list) override {}
 
  private:

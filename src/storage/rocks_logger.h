@@ -9,9 +9,9 @@ class Logger;
 
 namespace vectron::storage {
 
-// RocksDB's own warnings about the database in `dir`, as lines of our log. Without it
-// every database would keep a log file of its own, and RocksDB 7.8, as Debian builds it,
-// ends the process when a second line for that file finds the disk full.
+// Returns a logger that forwards RocksDB's warnings about the database in `dir` to our log. Without
+// it, each database would write its own log file, and Debian's build of RocksDB 7.8 aborts on the
+// second write to that file when the disk is full.
 std::shared_ptr<rocksdb::Logger> MakeRocksLogger(const std::string& dir);
 
 }  // namespace vectron::storage

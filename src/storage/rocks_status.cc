@@ -6,7 +6,7 @@
 namespace vectron::storage {
 namespace {
 
-// RocksDB has no code of its own for a lock that another process holds.
+// RocksDB has no status code for a lock held by another process, so match on the message.
 bool IsLockHeld(const rocksdb::Status& status) {
   const std::string text = status.ToString();
   return status.IsIOError() && (text.find("While lock file") != std::string::npos ||

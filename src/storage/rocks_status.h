@@ -10,8 +10,8 @@ class Status;
 
 namespace vectron::storage {
 
-// RocksDB's errors as ours. `dir` names the database in the message. Not found
-// is not an error of ours: callers look for it first.
+// Converts a RocksDB status to ours. `dir` identifies the database in the message. NotFound has no
+// equivalent, so callers must check for it first.
 Status FromRocksStatus(const rocksdb::Status& status, std::string_view dir);
 
 }  // namespace vectron::storage

@@ -12,8 +12,8 @@
 namespace vectron::storage {
 namespace {
 
-// Each open database has a manifest and a log open for writing, most of the time without a byte
-// to write. RocksDB would keep 64 KB ready for each.
+// Shrinks the write buffers of the manifest and the write-ahead log. Every open database has both
+// open, usually idle, and RocksDB would allocate 64 KB for each.
 class SmallLogBuffers : public rocksdb::FileSystemWrapper {
  public:
   using FileSystemWrapper::FileSystemWrapper;
@@ -31,7 +31,7 @@ class SmallLogBuffers : public rocksdb::FileSystemWrapper {
 
  private:
   static rocksdb::FileOptions WithSmallBuffer(rocksdb::FileOptions options) {
-    options.writable_file_max_buffer_size = 1 << 10;  // what is larger is written past it
+    options.writable_file_max_buffer_size = 1 << 10;  // Larger writes bypass the buffer.
     return options;
   }
 };
@@ -44,8 +44,8 @@ SharedResources::SharedResources(const Options& options)
       env_(own_env_.get()),
       open_files_(std::make_unique<OpenFileShares>(options.open_files_max)),
       block_cache_(rocksdb::NewLRUCache(options.block_cache_bytes)),
-      // Not charged to the block cache, and never stalling: a stall of all
-      // databases would let one slow shard stop the log of all.
+      // Memtables are not charged to the block cache. Stalling is disabled, because it would let
+      // one slow shard block the writes of all databases.
       write_buffers_(std::make_shared<rocksdb::WriteBufferManager>(options.write_buffer_bytes)),
       statistics_(rocksdb::CreateDBStatistics()) {
   if (options.background_bytes_per_second_max > 0) {
@@ -55,8 +55,8 @@ SharedResources::SharedResources(const Options& options)
   statistics_->set_stats_level(rocksdb::StatsLevel::kExceptHistogramOrTimers);
   env_->SetBackgroundThreads(options.background_thread_count, rocksdb::Env::Priority::LOW);
   env_->SetBackgroundThreads(1, rocksdb::Env::Priority::HIGH);
-  // Compactions must not take the processor from queries; flushes free memory
-  // that writes wait for, so they keep their priority.
+  // Compactions must not take CPU time from queries. Flushes keep their priority, because they free
+  // memory that writes wait for.
   env_->LowerThreadPoolCPUPriority(rocksdb::Env::Priority::LOW);
 }
 

@@ -16,21 +16,20 @@ namespace vectron::storage {
 
 class OpenFileShares;
 
-// What all databases of a process share, so that their memory, their threads, their open files
-// and their disk traffic are bounded together. Thread-safe, immutable.
+// Resources shared by all databases in a process, which bound their combined memory, threads, open
+// files and disk bandwidth. Immutable and thread-safe.
 class SharedResources {
  public:
   struct Options {
     size_t block_cache_bytes = 32 << 20;
-    // All memtables of all databases: the largest is flushed when they exceed it.
+    // The total size of all memtables. When it is exceeded, the largest is flushed.
     size_t write_buffer_bytes = 64 << 20;
-    int background_thread_count = 2;  // compactions; flushes have one of their own
-    // Of all databases: tables and blob files.
+    int background_thread_count = 2;  // Compaction threads. Flushes have a separate thread.
+    // The total number of open table and blob files.
     int open_files_max = 4096;
-    // Of compactions and flushes together; 0: no limit.
+    // The combined rate limit for compactions and flushes. 0 means unlimited.
     uint64_t background_bytes_per_second_max = 0;
-    // The disk and the threads; not owned, must outlive all databases. Null: the
-    // machine's.
+    // The RocksDB environment, or null for the default. Not owned, and must outlive all databases.
     rocksdb::Env* env = nullptr;
   };
 
@@ -39,14 +38,14 @@ class SharedResources {
   SharedResources(const SharedResources&) = delete;
   SharedResources& operator=(const SharedResources&) = delete;
 
-  // Since the process began, over all databases.
+  // Totals over all databases since the process started.
   struct Stats {
     uint64_t wal_written_bytes = 0;
     uint64_t flush_written_bytes = 0;
     uint64_t compaction_written_bytes = 0;
-    uint64_t blob_written_bytes = 0;  // part of the two above
+    uint64_t blob_written_bytes = 0;  // Included in the flush and compaction totals.
     uint64_t wal_sync_count = 0;
-    uint64_t stall_us = 0;  // that writes waited for flushes and compactions
+    uint64_t stall_us = 0;  // Time that writes waited for flushes and compactions.
     uint64_t block_cache_bytes = 0;
     uint64_t write_buffer_bytes = 0;
   };

@@ -6,7 +6,7 @@
 #include "common/clock.h"
 #include "worker/write_gate.h"
 
-// The parts that keep a worker within its bounds, each by itself.
+// Unit tests for a worker's admission control.
 
 namespace vectron::worker {
 namespace {
@@ -27,7 +27,7 @@ TEST_F(WriteGateTest, SlowsDownBeforeItRefuses) {
   EXPECT_NEAR(static_cast<double>(gate.DelayOf(0.75, kNoDeadline)->count()), 100e6, 1e6);
   EXPECT_EQ(ReasonOf(gate.DelayOf(1, kNoDeadline).status()), Reason::kOverloaded);
   EXPECT_EQ(ReasonOf(gate.DelayOf(7, kNoDeadline).status()), Reason::kOverloaded);
-  // A wait that nobody would see the end of.
+  // The delay would exceed the deadline.
   const Deadline soon = SystemClock().Now() + milliseconds(50);
   EXPECT_EQ(ReasonOf(gate.DelayOf(0.9, soon).status()), Reason::kOverloaded);
 }
@@ -44,7 +44,7 @@ TEST_F(WriteGateTest, DelayedWritesAreBoundedInCountAndBytes) {
   ran.get_future().get();
   EXPECT_EQ(gate.delayed_count(), 1u);
   EXPECT_TRUE(gate.RunLater(seconds(100), 60, [] {}).ok());
-  timers_.Stop();  // drops what waits
+  timers_.Stop();  // drops the delayed writes
   EXPECT_EQ(gate.delayed_count(), 0u);
 }
 

@@ -15,10 +15,10 @@ constexpr std::chrono::seconds kCallTimeout{5};
 constexpr std::chrono::seconds kWatchTimeout{30};
 constexpr std::chrono::milliseconds kRetryMin{20};
 constexpr std::chrono::milliseconds kRetryMax{1000};
-// Members are changed by a map that placement called the newest so many heartbeats ago at most.
+// Membership changes require a map that placement confirmed as current within this many heartbeats.
 constexpr int kFreshHeartbeats = 3;
-// Looking at all replicas costs something: without news it is done less often, and the more there
-// are, the more seldom.
+// Inspecting all replicas is expensive. While nothing changes, the poll interval is longer and
+// grows with the number of replicas.
 constexpr std::chrono::milliseconds kQuietPoll{200};
 constexpr std::chrono::milliseconds kQuietPollMax{1000};
 constexpr std::chrono::milliseconds kQuietPollPerReplica{2};
@@ -82,7 +82,7 @@ void ClusterLink::OnRegistered(const StatusOr<rpc::RegisterResponse>& response,
                                   response->cluster_id, cluster_id_));
   }
   const Status before = Registered();
-  // A placement that does not answer for a while forgets nobody.
+  // A temporary placement outage does not undo an earlier registration.
   if (status.ok() || !before.ok() || ReasonOf(status) == Reason::kInvalidArgument) {
     MutexLock lock(mutex_);
     registered_ = status;
@@ -96,7 +96,7 @@ void ClusterLink::OnRegistered(const StatusOr<rpc::RegisterResponse>& response,
   cluster_id_ = response->cluster_id;
   known_generation_ = told.number;
   if (environment_.on_generation) environment_.on_generation(told);
-  // Again, after placement forgot us: the map is being watched already.
+  // When registering again, the map is already being watched.
   if (environment_.lifecycle->map_version() == 0) FetchMap();
 }
 
@@ -105,8 +105,8 @@ Status ClusterLink::Registered() const {
   return registered_;
 }
 
-// The first map is read linearizably: one from a placement that lags behind might have
-// replicas here that were destroyed since, and they would be made anew.
+// Read the first map linearizably. A stale map might list replicas that have since been destroyed
+// on this node, and they would be recreated.
 void ClusterLink::FetchMap() {
   environment_.placement->GetMap(environment_.clock->Now() + kCallTimeout,
                                  OnTimers([](ClusterLink& self, const auto& map) {
@@ -119,7 +119,8 @@ void ClusterLink::WatchMap() {
   environment_.placement->WatchMap(
       environment_.lifecycle->map_version(), environment_.clock->Now() + kWatchTimeout,
       OnTimers([](ClusterLink& self, const auto& map) {
-        // An answer without news is one at the deadline; an error may come at once.
+        // An unchanged map arrives only at the deadline, but an error may be immediate, so back
+        // off.
         const Duration delay = self.TakeMap(map) || map.ok() ? Duration::zero() : kRetryMax / 4;
         self.Later(delay, &ClusterLink::WatchMap);
       }));
@@ -239,11 +240,12 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, Seen> seen) {
   rpc::HeartbeatRequest request;
   request.node = options_.self.node;
   request.has_disk_trouble = environment_.is_full();
-  // Read before the table: replicas that this map has tombstones of have left it.
+  // Read the version before the table, so that replicas tombstoned in this version are not
+  // reported.
   request.map_version = environment_.lifecycle->map_version();
   for (const HostedShardPtr& hosted : environment_.table->All()) {
     const auto known = seen.find(hosted->info.id);
-    if (known == seen.end()) continue;  // came meanwhile: with the next one
+    if (known == seen.end()) continue;  // just added; reported in the next heartbeat
     request.replicas.push_back(ReportOf(*hosted, known->second));
     request.has_disk_trouble |= known->second.is_stalled;
   }
@@ -278,7 +280,7 @@ void ClusterLink::OnHeartbeat(const StatusOr<rpc::HeartbeatResponse>& response) 
         self->map_is_fresh_until_ =
             self->heartbeat_sent_ + kFreshHeartbeats * self->options_.heartbeat;
       } else if (known != 0 && known < before) {
-        // Whom the map is watched at may have left placement, and not know it.
+        // The node that serves the watch may have been removed from placement without noticing.
         self->CatchUp();
       }
       for (const rpc::LeaderTransfer& transfer : response->transfers) {
@@ -288,7 +290,7 @@ void ClusterLink::OnHeartbeat(const StatusOr<rpc::HeartbeatResponse>& response) 
     }
     const Status& status = response.status();
     VECTRON_LOG_DEBUG("worker: heartbeat: {}", status.ToString());
-    // What it told is not known: the next one repeats it soon.
+    // The heartbeat may have been lost, so force another one soon.
     self->reported_map_version_ = 0;
     if (ReasonOf(status) == Reason::kInvalidArgument) self->Register();
   });

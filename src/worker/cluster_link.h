@@ -19,14 +19,14 @@
 
 namespace vectron::worker {
 
-// The worker's side of the conversation with placement: registers, follows the cluster
-// map, sends heartbeats: regularly, and at once when a shard begins or ends to serve, its
-// leader or its members change, or a replica is gone. Everything runs on the timers' thread,
-// and is tried again until Stop. Thread-safe.
+// The worker's connection to the placement driver. Registers the node, watches the cluster map and
+// sends heartbeats. Heartbeats are sent periodically, and immediately when a shard starts or stops
+// serving, its leader or members change, or a replica is destroyed. All work runs on the timer
+// thread and is retried until Stop. Thread-safe.
 class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
  public:
   struct Options {
-    // Who this process is; the cluster's id may be empty, see WorkerOptions.
+    // This node's identity. The cluster id may be empty; see WorkerOptions.
     rpc::RegisterRequest self;
     std::chrono::milliseconds heartbeat{1000};
     std::chrono::milliseconds poll{20};
@@ -52,14 +52,14 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   void Start();
   void Stop() { stopped_ = true; }
 
-  // OK once registered; else why not. INVALID_ARGUMENT, also later: placement refuses this process
-  // for good.
+  // Returns OK once registered, otherwise the last error. INVALID_ARGUMENT, which may also occur
+  // after registration, means that placement has permanently rejected this node.
   Status Registered() const;
-  // Of the shards that serve, as heartbeats have them.
+  // Returns the heartbeat reports of the serving replicas.
   std::vector<rpc::ReplicaReport> Replicas() const;
 
  private:
-  // What a heartbeat tells that must not wait for the next one.
+  // The replica state whose changes trigger an immediate heartbeat.
   struct Seen {
     bool is_leader = false;
     Term term;
@@ -72,8 +72,8 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   static rpc::ReplicaReport ReportOf(const HostedShard& hosted, const Seen& seen);
 
   void Later(Duration delay, void (ClusterLink::*step)());
-  // Passes an answer of placement's to take(link, answer) on the timers' thread, unless this is
-  // over by then.
+  // Returns a callback that runs take(link, response) on the timer thread, unless the link has been
+  // stopped or destroyed.
   template <typename Take>
   auto OnTimers(Take take);
   void Register();
@@ -82,18 +82,21 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   rpc::StoreGeneration Generation() const;
   void FetchMap();
   void WatchMap();
-  // The watch told of nothing that placement's leader has known for a while.
+  // Fetches the map directly when the watch has missed a version that the placement leader
+  // reported.
   void CatchUp();
-  // False if it is not this cluster's, or older than what is known.
+  // Applies the map. Returns false on an error, or if the map is from another cluster or is not
+  // new.
   bool TakeMap(const StatusOr<rpc::ClusterMapPtr>& map);
   void Poll();
-  // Tends the replicas and sends a heartbeat if one is due. Returns the time until the next poll.
+  // Reconciles the replicas and sends a heartbeat if one is due. Returns the time until the next
+  // poll.
   Duration Inspect();
-  // Inspects without waiting for the next poll. Calls are coalesced.
+  // Schedules Inspect without waiting for the next poll. Calls are coalesced.
   void InspectSoon();
-  // Proposes the map's fence to a shard that is led here, unless its log has it.
+  // Proposes the map's fence to a shard that this node leads, unless it is already applied.
   void CommitFence(const HostedShard& hosted);
-  // Tombstones of which nothing is left here.
+  // Returns the tombstones whose replicas have been completely removed from this node.
   std::vector<rpc::Tombstone> Destroyed() const;
   void SendHeartbeat(std::map<ShardId, Seen> seen);
   void OnHeartbeat(const StatusOr<rpc::HeartbeatResponse>& response);
@@ -102,20 +105,21 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   const Environment environment_;
   std::atomic<bool> stopped_{false};
 
-  // On the timers' thread only.
+  // Accessed only on the timer thread.
   std::string cluster_id_;
   bool is_registering_ = false;
   bool is_inspection_queued_ = false;
-  bool has_unsent_news_ = false;   // found while a heartbeat was in flight
-  std::set<ShardId> fencing_;      // with a fence proposal in flight
-  uint64_t known_generation_ = 0;  // to placement
+  bool has_unsent_news_ = false;   // A change was found while a heartbeat was in flight.
+  std::set<ShardId> fencing_;      // Shards with a fence proposal in flight.
+  uint64_t known_generation_ = 0;  // The generation that placement has acknowledged.
   std::map<ShardId, Seen> reported_;
   uint64_t reported_map_version_ = 0;
   std::vector<rpc::Tombstone> reported_destroyed_;
   TimePoint next_heartbeat_;
   TimePoint heartbeat_sent_;
-  uint64_t newest_map_version_ = 0;  // as the answer to the last heartbeat had it
-  // Until then the map counts as the newest. An old one says who the members were.
+  uint64_t newest_map_version_ = 0;  // From the last heartbeat response.
+  // The map is assumed to be current until this time. A stale map must not drive membership
+  // changes.
   TimePoint map_is_fresh_until_;
   std::chrono::milliseconds retry_delay_{0};
 

@@ -11,7 +11,7 @@ constexpr ShardId kShard{16};
 
 class ClusterTest : public testing::ClusterFixture {
  protected:
-  // One shard whose first replicas, 101 and on, are on nodes 1 and on.
+  // Creates one shard whose initial replicas 101, 102, ... are on nodes 1, 2, ...
   void CreateShard(uint64_t replica_count) {
     rpc::CollectionInfo collection = testing::Collection("c", {kShard.value()});
     collection.config.replication_factor = static_cast<uint32_t>(replica_count);
@@ -23,7 +23,8 @@ class ClusterTest : public testing::ClusterFixture {
     placement_.SetCollections({collection});
   }
 
-  // Its first answer, which it may refuse while it is behind; -1 if it gives none.
+  // Returns the node's point count, retrying while the replica is unavailable. Returns -1 on
+  // failure.
   int64_t PointsAt(NodeId node, ShardId shard) {
     StatusOr<uint64_t> count;
     WaitUntil([&] {
@@ -82,7 +83,7 @@ TEST_F(ClusterTest, WithoutPlacementReplicasGoOnByTheLastMapAndNoneIsMade) {
   ASSERT_TRUE(Upsert(kShard, {MakePoint(2)}).ok());
   EXPECT_EQ(PointsAt(back, kShard), 2);
 
-  // What this one had was removed since, for all that it can know: it must not vote anew.
+  // A replica that lost its data may have been removed since. It must not be recreated and vote.
   std::filesystem::remove_all(DirOf(NodeId(3)));
   Start(NodeId(3));
   WorkerOf(NodeId(3)).Resume(last);
@@ -104,7 +105,7 @@ TEST_F(ClusterTest, ReplicasComeAndGoAsTheMapSays) {
   WaitSettled();
   for (const uint64_t node : {1, 2, 3}) EXPECT_EQ(PointsAt(NodeId(node), kShard), 50);
 
-  // The first one moves away.
+  // Move the initial replica to another node.
   placement_.AddReplica(kShard, ReplicaId(104), NodeId(4));
   placement_.RemoveReplica(kShard, ReplicaId(101));
   WaitSettled();

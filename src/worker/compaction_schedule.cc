@@ -7,18 +7,18 @@
 namespace vectron::worker {
 namespace {
 
-// A series of deletes is left to finish, but not for longer than kDelay.
+// Wait for a series of deletes to finish, but for at most kDelay.
 constexpr std::chrono::seconds kQuietTime{10};
 constexpr std::chrono::seconds kQuietTimeWhenFull{1};
 constexpr std::chrono::seconds kDelay{60};
 // Bounds the average write rate that a trickle of deletes causes.
 constexpr uint64_t kRewrittenBytesPerSecond = 1 << 20;
-// Smaller stores have too little to free to hurry.
+// Smaller stores free too little space to be urgent.
 constexpr uint64_t kSmallStoreBytes = 4 << 20;
 
 constexpr double kLargeFraction = 0.2;
 
-// Of the vectors or of the store, whichever has more garbage.
+// Returns the garbage fraction of the vectors or of the store, whichever is larger.
 double GarbageFraction(const CompactionSchedule::Observed& replica) {
   const auto fraction = [](uint64_t part, uint64_t whole) {
     return static_cast<double>(part) / static_cast<double>(std::max<uint64_t>(whole, 1));
@@ -41,7 +41,7 @@ bool CompactionSchedule::IsDue(const Observed& replica, TimePoint now) {
     return now - last_grown_ >= quiet || now - first_seen_ >= kDelay;
   }
   const std::chrono::seconds paced(replica.store_bytes / kRewrittenBytesPerSecond);
-  // Half the garbage waits four times as long.
+  // Halving the garbage fraction quadruples the delay.
   const auto by_yield = kDelay * std::pow(kLargeFraction / fraction, 2);
   const Duration waited = now - first_seen_;
   return waited >= kDelay && (waited >= paced || waited >= by_yield);

@@ -7,19 +7,19 @@
 
 namespace vectron::worker {
 
-// Decides when one replica is due for a compaction. A compaction rewrites the whole replica, so it
-// comes soon where it frees much, and otherwise after a delay that grows with the replica's size.
-// No garbage stays forever. Not thread-safe.
+// Decides when a replica is due for compaction. A compaction rewrites the whole replica, so it runs
+// promptly only if it frees a lot of space, and otherwise after a delay that grows with the
+// replica's size. All garbage is eventually reclaimed. Not thread-safe.
 class CompactionSchedule {
  public:
   struct Observed {
     shard::Garbage garbage;
-    uint64_t vector_count = 0;  // live
-    uint64_t store_bytes = 0;   // files and memtables, with garbage
+    uint64_t vector_count = 0;  // Live vectors only.
+    uint64_t store_bytes = 0;   // Files and memtables, including garbage.
     bool is_memory_full = false;
   };
 
-  // To be called every few seconds. Start a new schedule after each compaction.
+  // Call every few seconds. Use a new schedule after each compaction.
   bool IsDue(const Observed& replica, TimePoint now);
 
  private:

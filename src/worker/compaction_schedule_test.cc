@@ -5,7 +5,8 @@
 namespace vectron::worker {
 namespace {
 
-// Seconds until a replica of 1 GiB and a million vectors is due; -1 if not within a day.
+// Returns the seconds until a replica with 1 GiB and a million vectors is due, or -1 if that takes
+// more than a day.
 int SecondsUntilDue(uint64_t deleted, uint64_t deleted_per_second, bool is_memory_full = false) {
   CompactionSchedule schedule;
   CompactionSchedule::Observed replica{

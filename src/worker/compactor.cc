@@ -15,17 +15,19 @@ namespace {
 
 // Replicas that are compacted within this time share one purge of the log.
 constexpr std::chrono::seconds kRunTime{10};
-// After an automatic run the thread rests for as long as the run took, unless memory is full.
+// After an automatic run, the thread pauses for as long as the run took, up to this limit, unless
+// memory is full.
 constexpr Duration kRestMax = std::chrono::minutes(1);
 // Lets the shards of a dropped collection share one purge of the log.
 constexpr std::chrono::seconds kAbandonedDelay{10};
-// How long lagging replicas and snapshot transfers are waited for. A requested compaction outlasts
-// the minute for which an interrupted transfer is kept.
+// How long to wait for lagging replicas and snapshot transfers. The timeout for a requested
+// compaction exceeds the minute for which an interrupted transfer is kept.
 constexpr std::chrono::seconds kAutomaticLogTimeout{10};
 constexpr std::chrono::seconds kRequestedLogTimeout{90};
 constexpr std::chrono::milliseconds kPollPeriod{50};
 
-// The block cache serves all shards: it is emptied only if this much of it may be deleted records.
+// All shards share the block cache, so it is cleared only if it may hold this many bytes of deleted
+// records.
 constexpr uint64_t kStaleCacheBytes = 16 << 20;
 
 prometheus::Counter& CompactionCounter(MetricsRegistry* metrics, const char* outcome) {
@@ -41,7 +43,7 @@ prometheus::Counter& CompactionCounter(MetricsRegistry* metrics, const char* out
 struct Compactor::Job {
   ShardId shard;
   rpc::ReadOptions read;
-  HostedShardPtr hosted;  // null if the shard has left this worker
+  HostedShardPtr hosted;  // Null if the shard is no longer on this worker.
   std::atomic<bool> cancelled{false};
   std::optional<shard::Compaction> compaction;
   Status status;

@@ -17,9 +17,9 @@
 
 namespace vectron::worker {
 
-// Reclaims the disk and memory of deleted data (ADR 54): compacts replicas when they are due or an
-// operator asks, and then purges the shared Raft log. Works on one replica at a time, on its own
-// background thread. Thread-safe.
+// Reclaims the disk space and memory of deleted data (ADR 54). Compacts replicas when they are due
+// or on an operator's request, and then purges the shared Raft log. Processes one replica at a time
+// on its own background thread. Thread-safe.
 class Compactor {
  public:
   // Nothing is owned. Only `memory` may be null.
@@ -35,10 +35,10 @@ class Compactor {
   explicit Compactor(const Environment& environment);
   ~Compactor();
 
-  // Starts what is due and cancels what is no longer wanted. About once a second.
+  // Starts compactions that are due and cancels those no longer needed. Call about once a second.
   void Tick();
-  // Compacts what the replica has applied, after the work that is already queued. Errors: those of
-  // shard::Compaction::Run, Host::ReleaseLog and Host::PurgeLog; OVERLOADED.
+  // Queues a compaction of everything that the replica has applied. Fails with OVERLOADED or any
+  // error of shard::Compaction::Run, Host::ReleaseLog or Host::PurgeLog.
   void Compact(ShardId shard, const rpc::ReadOptions& read, Callback<rpc::CompactResult> done);
   // Cancels all work and joins the thread. Idempotent.
   void Stop();
@@ -47,11 +47,11 @@ class Compactor {
   struct Job;
 
   void RunDue();
-  // The replica that has been due for longest, if any is.
+  // Dequeues the replica that has been due the longest, if any.
   std::optional<ShardId> TakeDue();
-  // Compacts the replica and truncates its log. The outcome is the job's status.
+  // Compacts the replica and truncates its log. Stores the outcome in the job's status.
   std::unique_ptr<Job> Begin(ShardId shard, const rpc::ReadOptions& read, Duration log_timeout);
-  // Purges the log, once for all jobs, and commits those that have succeeded.
+  // Purges the log once for all jobs, and commits the successful ones.
   void Finish(const std::vector<std::unique_ptr<Job>>& jobs);
   bool IsWanted(const Job& job) const;
 
@@ -66,14 +66,14 @@ class Compactor {
     std::optional<TimePoint> due_since;
   };
   Mutex mutex_;
-  std::map<ShardId, Replica> replicas_ ABSL_GUARDED_BY(mutex_);  // those with garbage
-  std::set<Job*> jobs_ ABSL_GUARDED_BY(mutex_);                  // between Begin and Finish
+  std::map<ShardId, Replica> replicas_ ABSL_GUARDED_BY(mutex_);  // Replicas with garbage.
+  std::set<Job*> jobs_ ABSL_GUARDED_BY(mutex_);                  // Jobs between Begin and Finish.
   // When the log was last seen without abandoned entries.
   TimePoint log_clean_at_ ABSL_GUARDED_BY(mutex_);
-  // The earliest start of the next automatic run; the end of time while one is queued or runs.
+  // Earliest start of the next automatic run. TimePoint::max() while one is queued or running.
   TimePoint next_run_ ABSL_GUARDED_BY(mutex_);
 
-  ThreadPool thread_;  // last: it uses the rest
+  ThreadPool thread_;  // Declared last because its tasks use the other members.
 };
 
 }  // namespace vectron::worker

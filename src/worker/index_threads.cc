@@ -5,9 +5,9 @@
 namespace vectron::worker {
 namespace {
 
-// A piece of work: some tens of milliseconds, after which another shard has its turn.
+// Vectors per batch. A batch takes tens of milliseconds, after which the next shard gets a turn.
 constexpr size_t kPieceCount = 64;
-// A sleeper looks by itself after this long: followers apply without anybody's notice.
+// Idle threads also poll, because followers apply entries without calling Notify.
 constexpr std::chrono::milliseconds kSleepMin{5};
 constexpr std::chrono::milliseconds kSleepMax{500};
 
@@ -44,7 +44,7 @@ void IndexThreads::Stop() {
 }
 
 void IndexThreads::Run(size_t first) {
-  // Looking at many shards costs something: all threads together do it as often as one would.
+  // Polling many shards is expensive, so keep the total poll rate independent of the thread count.
   const std::chrono::milliseconds sleep_max = thread_count_ * kSleepMax;
   std::chrono::milliseconds sleep = kSleepMin;
   while (!stop_) {

@@ -10,20 +10,21 @@
 
 namespace vectron::worker {
 
-// Links vectors into the shards' graphs: threads of the lowest priority, so that they
-// use what searches and writes leave. They go round the shards, a small piece of work
-// at each, all of them at one shard where only one has work. Thread-safe.
+// Threads that link unindexed vectors into the shards' HNSW graphs. They run at the lowest
+// priority, using the CPU time that searches and writes leave idle. They visit the shards
+// round-robin and do a small batch of work on each. If only one shard has work, all threads work on
+// it. Thread-safe.
 class IndexThreads {
  public:
-  // `table` must outlive them.
+  // `table` must outlive this object.
   IndexThreads(const ShardTable* table, int thread_count);
-  // Stops, if that was not done.
+  // Calls Stop.
   ~IndexThreads();
 
-  // There may be work: wakes threads that sleep. Cheap.
+  // Wakes sleeping threads because there may be new work. Cheap.
   void Notify();
 
-  // Waits for the pieces under way. Idempotent.
+  // Waits for the batches in progress and joins the threads. Idempotent.
   void Stop();
 
  private:

@@ -38,7 +38,7 @@ void MembershipKeeper::Tend(const HostedShardPtr& hosted, const consensus::Group
     work.is_under_way = true;
   }
   const Deadline deadline = now + options_.step_timeout;
-  // Whoever joins has to find in the log what the shard is.
+  // A joining replica must be able to read the shard's description from the log.
   const shard::DescriptionPtr description = hosted->shard->description();
   if (description != nullptr && !hosted->shard->IsDescribedInLog()) {
     consensus::Proposal proposal;

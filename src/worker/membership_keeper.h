@@ -12,34 +12,34 @@
 
 namespace vectron::worker {
 
-// Those that the shard's group shall have in the end.
+// Returns the desired membership of the shard's Raft group.
 std::vector<consensus::Member> WantedMembers(const rpc::ShardInfo& info);
 
-// Brings the members of the groups that are led here to what the cluster map asks for, one step a
-// shard at a time (consensus/membership_plan.h). It remembers nothing that counts: whoever leads
-// next goes on from what there is.
+// Changes the membership of the Raft groups that this node leads to match the cluster map, one step
+// per shard at a time (consensus/membership_plan.h). It has no essential state, so a new leader
+// simply continues from the current membership.
 //
 // Thread-safe.
 class MembershipKeeper : public std::enable_shared_from_this<MembershipKeeper> {
  public:
   struct Options {
-    // Of one step, which waits until new members have caught up; then it is looked at anew.
+    // Timeout of one step, which waits for new members to catch up. The step is then replanned.
     std::chrono::milliseconds step_timeout{10'000};
     std::chrono::milliseconds retry_delay{200};
   };
 
-  // `clock` and `host` outlive it.
+  // `clock` and `host` must outlive this object.
   MembershipKeeper(const Options& options, const Clock* clock, consensus::Host* host)
       : options_(options), clock_(clock), host_(host) {}
 
-  // Takes the next step, if there is one and none is under way. To be called now and then, with the
-  // group's present status.
+  // Starts the next step, if one is needed and none is in flight. Call periodically with the
+  // group's current status.
   void Tend(const HostedShardPtr& hosted, const consensus::GroupStatus& status);
 
-  // No shard has steps ahead of it, as far as Tend saw.
+  // Returns true if no shard had steps remaining when it was last reconciled.
   bool IsIdle() const;
 
-  // Carries out what placement asks for, if it is not too late.
+  // Performs a leadership transfer requested by placement, unless the leader or term has changed.
   void Transfer(const rpc::LeaderTransfer& transfer);
 
  private:
@@ -48,18 +48,19 @@ class MembershipKeeper : public std::enable_shared_from_this<MembershipKeeper> {
     TimePoint not_before;
   };
 
-  // `what` was asked of the host, and ended.
+  // Called when a step completes. `what` describes it for logging.
   void OnStep(ShardId shard, const char* what, const Status& status);
 
   const Options options_;
   const Clock* const clock_;
   consensus::Host* const host_;
   mutable Mutex mutex_;
-  std::map<ShardId, Work> work_ ABSL_GUARDED_BY(mutex_);  // of shards that are not there yet
+  // Shards that have not reached their desired membership.
+  std::map<ShardId, Work> work_ ABSL_GUARDED_BY(mutex_);
 };
 
-// The conf_version whose members the group has: 0 before it has those that `info` asks for, and
-// where it is not led here.
+// Returns the conf_version in `info` if this node leads the group and the group has the desired
+// members, otherwise 0.
 uint64_t ReachedConfVersion(const rpc::ShardInfo& info, const consensus::GroupStatus& status);
 
 }  // namespace vectron::worker

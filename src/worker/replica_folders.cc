@@ -19,7 +19,7 @@ namespace fs = std::filesystem;
 
 constexpr std::string_view kShardPrefix = "shard-";
 constexpr std::string_view kReplicaPrefix = "-r";
-// Earlier builds kept in it what the process's data directory says now.
+// Earlier versions stored the node's identity here. It is now in the node's data directory.
 constexpr std::string_view kOldIdentityFile = "identity";
 constexpr std::string_view kClusterMagic = "VTRNRPLC";
 constexpr uint32_t kClusterFormat = 1;
@@ -76,7 +76,7 @@ std::string ReplicaFolders::PathOf(const ReplicaKey& key) const {
 
 bool ReplicaFolders::Exists(const ReplicaKey& key) const {
   std::error_code error;
-  // What cannot be looked at is there; who opens it gets a better error.
+  // Treat an error as existence. Opening the path will then report a better error.
   return fs::exists(PathOf(key), error) || error;
 }
 

@@ -17,26 +17,28 @@ struct ReplicaKey {
   auto operator<=>(const ReplicaKey&) const = default;
 };
 
-// The directory with a folder for each replica of a shard that this process has, or had: named
-// after both, since a replica that was replaced may go while the next one comes. Immutable.
+// Manages this node's replica directories. Each is named after both the shard and the replica,
+// because a replaced replica may still be being deleted when its replacement is assigned.
+// Immutable.
 class ReplicaFolders {
  public:
   explicit ReplicaFolders(std::string dir) : dir_(std::move(dir)) {}
 
-  // Those on disk. Replica 0: made by a build that named the shard alone; see TakeOver.
-  // INVALID_ARGUMENT for a directory that holds something else, INTERNAL.
+  // Lists the replicas on disk. Replica id 0 denotes a legacy directory named after the shard
+  // alone; see TakeOver. Returns INVALID_ARGUMENT for an unexpected subdirectory and INTERNAL for
+  // I/O errors.
   StatusOr<std::vector<ReplicaKey>> List() const;
 
   std::string PathOf(const ReplicaKey& key) const;
   bool Exists(const ReplicaKey& key) const;
 
-  // Gives the folder of the shard's replica `from` the name of `key`; done already is well too. 0:
-  // the one without a name.
+  // Renames the directory of replica `from` of the same shard to that of `key`. Idempotent. The
+  // default for `from` is the legacy directory.
   Status TakeOver(const ReplicaKey& key, ReplicaId from = ReplicaId()) const;
 
-  // The cluster in which the replica was a part of its group; empty before it was. Its log then has
-  // something of it, and must have: what it promised there it may not promise otherwise.
-  // CORRUPTION, INCOMPATIBLE_FORMAT.
+  // Returns the id of the cluster in which the replica joined its group, or "" if it has not
+  // joined. A replica that has joined must have a Raft log, or it could contradict its earlier
+  // votes. Fails with CORRUPTION or INCOMPATIBLE_FORMAT.
   StatusOr<std::string> ClusterOf(const ReplicaKey& key) const;
   Status NoteCluster(const ReplicaKey& key, const std::string& cluster_id) const;
 

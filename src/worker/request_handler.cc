@@ -40,7 +40,7 @@ Status OutOfRange(const PointId& id, const HostedShard& hosted) {
                                                     id.ToString(), hosted.info.id.value()));
 }
 
-// The ids belong to the range that the shard has, which the request was routed by.
+// Checks that all ids are in the shard's hash range.
 Status CheckRange(const WriteOp& op, const HostedShard& hosted) {
   const shard::DescriptionPtr shard = hosted.shard->description();
   if (shard == nullptr || shard->range == HashRange{}) return OkStatus();
@@ -85,15 +85,16 @@ Status ValidateSearches(const CollectionConfig& config, const rpc::SearchRequest
   return OkStatus();
 }
 
-// Requests that may take longer than a millisecond do not run on their caller's
-// thread: those are few, others wait for them, and one that searches cannot notice that
-// its client has gone.
+// Requests that may take longer than a millisecond do not run on the caller's thread. Such threads
+// are few, other requests wait for them, and a thread that is searching cannot detect that its
+// client has disconnected.
 constexpr uint64_t kSmallSearchNodes = 1'024;
 constexpr size_t kSmallReadPoints = 256;
 // Covers the scan of a full backlog of unindexed vectors (WorkerOptions::tail_scan_max).
 constexpr uint64_t kSmallReadWork = 8'000'000;
 
-// How far a search looks. Not as the shard was made: the collection may have another one by now.
+// Returns the search's ef. The request's default takes precedence because the collection's setting
+// may have changed since the shard was created.
 uint32_t EfOf(const CollectionConfig& collection, const rpc::SearchRequest& request,
               const SearchQuery& query) {
   if (query.ef != 0) return query.ef;
@@ -107,7 +108,7 @@ bool IsSmall(const rpc::SearchRequest& request, const CollectionConfig& collecti
   uint64_t nodes = 0;
   for (const SearchQuery& query : request.queries) {
     if (query.exact || query.examples.has_value() || !query.filter.empty()) return false;
-    // What a sparse one costs is up to the lists of its indices, and not to how much it asks for.
+    // The cost of a sparse search depends on its posting lists, not on k.
     if (!query.indices.empty()) return false;
     nodes += std::max(query.k, query.ef);
     if (query.ef == 0) nodes += EfOf(collection, request, query);
@@ -127,8 +128,8 @@ bool IsSmall(const rpc::CountRequest& request, const CollectionConfig&) {
 }
 bool IsSmall(const rpc::TallyRequest&, const CollectionConfig&) { return false; }
 
-// Up to where the shard shows every entry to such a read, now. What a search has found is
-// fetched without waiting for the index.
+// Returns the log index up to which this type of read currently reflects all entries. Reads by id
+// use only the store, so they need not wait for the vector index.
 LogIndex ServedIndex(const shard::Shard& shard, const rpc::GetRequest&) {
   return shard.StoredIndex();
 }
@@ -155,8 +156,8 @@ RoomUse RoomUseOf(const WriteOp& op) {
   return removes ? RoomUse::kRemoval : RoomUse::kGrowth;
 }
 
-// The memory that a write's sparse indices take if all are new terms, each with a posting list.
-// That is many times their size in the log entry, by which the host judges a write.
+// Returns the memory that a write's sparse indices need if each is a new term with its own posting
+// list. That is many times their size in the log entry, which is all that the host accounts for.
 uint64_t SparseTermBytes(const WriteOp& op) {
   constexpr uint64_t kBytesPerTerm = 192;
   std::map<std::string_view, absl::flat_hash_set<uint32_t>> terms;  // by vector name
@@ -177,7 +178,7 @@ uint64_t SparseTermBytes(const WriteOp& op) {
   return bytes;
 }
 
-// What a write keeps in memory while it waits, about.
+// Returns the approximate memory that a delayed write holds.
 size_t BytesOf(const WriteOp& op) {
   size_t bytes = sizeof(op);
   std::visit(
@@ -211,7 +212,7 @@ struct RequestHandler::WriteCall {
   Answer<WriteResult> answer;
 };
 
-// In the order of destruction: nothing is answered after the ticket is gone.
+// The ticket is declared first so that it is released only after the response is sent.
 template <typename Request, typename Response>
 struct RequestHandler::ReadCall {
   RequestTracker::Ticket ticket;
@@ -224,7 +225,7 @@ StatusOr<HostedShardPtr> RequestHandler::FindShard(const rpc::ShardRoute& route)
   HostedShardPtr hosted = environment_.table->Find(route.shard);
   if (hosted == nullptr) return environment_.lifecycle->WhyNotServing(route.shard);
   const Status routed = hosted->shard->CheckRoute(route.version);
-  // A replica that lags behind may yet learn of a newer one.
+  // If the route is newer, this replica may just be lagging and can still catch up.
   if (ReasonOf(routed) == Reason::kStaleEpoch) return routed;
   return hosted;
 }
@@ -247,7 +248,7 @@ void RequestHandler::Write(rpc::WriteRequest request, Callback<WriteResult> done
   if (status.ok()) status = CheckPendingFence(request.route.catalog, **hosted);
   if (!status.ok()) return finish(std::move(status));
   StatusOr<Duration> delay = Admit(request.op, **hosted, request.deadline);
-  // What is scarce here is no matter of a write that another process takes: the host says which.
+  // Local resource limits do not matter on a follower. Propose, so that the host names the leader.
   if ((!delay.ok() || *delay > Duration::zero()) && !Leads(**hosted)) delay = Duration::zero();
   if (!delay.ok()) return finish(delay.status());
 
@@ -264,7 +265,7 @@ StatusOr<Duration> RequestHandler::Admit(const WriteOp& op, const HostedShard& h
                                          Deadline deadline) const {
   VECTRON_RETURN_IF_ERROR(environment_.gate->CheckRoom(RoomUseOf(op)));
   VECTRON_RETURN_IF_ERROR(hosted.shard->StoreHealth());
-  // Only new vectors make the tail longer.
+  // Only writes with vectors add to the indexing backlog.
   const bool has_vectors =
       std::holds_alternative<UpsertPoints>(op) || std::holds_alternative<UpdateVectors>(op);
   if (!has_vectors) return Duration::zero();
@@ -302,7 +303,7 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
       .catalog = call->request.route.catalog};
   consensus::Proposal proposal{call->request.session, shard::EncodeCommand(call->request.op, terms),
                                RoomUseOf(call->request.op)};
-  call->request.op = WriteOp();  // its memory
+  call->request.op = WriteOp();  // free its memory
   environment_.host->Propose(
       call->hosted->group(), std::move(proposal), call->request.deadline,
       [self = shared_from_this(), call, reserved_bytes](StatusOr<consensus::Applied> applied) {
@@ -340,7 +341,8 @@ void RequestHandler::AwaitReadPoint(const HostedShard& hosted, const rpc::ReadOp
   if (hosted.info.replicas.size() == 1) {
     return host->WaitApplied(group, read.min_index, read.deadline, std::move(done));
   }
-  // More than a session needs, but it fails soon where this replica is behind or cut off.
+  // A read index is stronger than session consistency requires, but it fails fast if this replica
+  // is lagging or partitioned.
   host->ReadIndex(group, read.deadline,
                   [host, group, read, done = std::move(done)](StatusOr<LogIndex> index) mutable {
                     if (!index.ok() || *index >= read.min_index) return done(std::move(index));
@@ -368,7 +370,7 @@ std::optional<StatusOr<Response>> RequestHandler::Attempt(const rpc::ReadOptions
 template <typename Call, typename Run>
 void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index,
                              bool is_small) {
-  // Small reads are a tenant of their own, so they do not wait for the collection's large ones.
+  // Small reads form a separate tenant, so they do not wait behind the collection's large ones.
   const Tenant tenant = TenantOf(call->hosted->collection->name) + (is_small ? 1 : 0);
   const bool queued = environment_.executor->TrySubmit(
       tenant,
@@ -409,10 +411,10 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   const auto run = [this, validate, execute](const HostedShard& at, const Request& r,
                                              LogIndex index, bool is_small) {
     return Attempt<Response>(r.read, is_small, [&]() -> StatusOr<Response> {
-      // Whose the range is was decided before the read point.
+      // Check again now that all range and fence changes up to the read index are applied.
       VECTRON_RETURN_IF_ERROR(at.shard->CheckRoute(r.route.version));
       if (!at.shard->fence().Admits(r.route.catalog)) return Fenced();
-      // Not earlier: it parses filters, which is too slow for a network thread.
+      // Validation is deferred to here because parsing filters is too slow for a network thread.
       VECTRON_RETURN_IF_ERROR(validate(at, r));
       return execute(at, r, index);
     });
@@ -422,7 +424,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   // Statistics take the lock of the payload index, which a long filter may hold.
   constexpr bool kMayBlock = std::is_same_v<Request, rpc::CountRequest>;
   if (now.has_value() && !request.read.caller_is_wanted && !kMayBlock && is_small) {
-    // The fast path: no other thread, no allocation of ours.
+    // Fast path: no thread handoff and no call state to allocate.
     if (const FairExecutor::Slot slot = environment_.executor->TryEnter()) {
       if (auto response = run(*hosted, request, *now, is_small)) {
         report(response->status());

@@ -23,21 +23,23 @@
 namespace vectron::worker {
 
 Status ShuttingDown();
-// Why nobody goes on with a read; OK while somebody waits for it.
+// Returns CANCELLED or DEADLINE_EXCEEDED if the caller no longer waits for the read, otherwise OK.
 Status WhyNotNow(const rpc::ReadOptions& read, TimePoint now);
 
-// The data path: checks a request, finds its read point or proposes it, answers.
+// The worker's data path: validates requests, then proposes writes or executes reads.
 //
-// A write: shard, route, ids' range, contents -> room and tail (WriteGate) -> the group's
-// log -> the shard's outcome. A read: shard, route, contents -> read point -> the shard,
-// on the caller's thread where it is a small one and the read point is known at once, else
-// on the executor's: the host's threads are not for searching. A read that looks small gets
-// a small budget first. If it exceeds that, it starts again among its collection's large reads.
+// A write is checked (shard, route, id range, contents), passes AdmissionControl, is appended to
+// the group's Raft log, and returns the result of applying it.
 //
-// Thread-safe. Requests hold it by shared_ptr while they run.
+// A read is checked, obtains a read index, and runs on the shard. It runs on the caller's thread if
+// it is small and the read index is available immediately. Otherwise it runs on the executor, never
+// on the host's threads. A read that looks small gets a small budget first. If it exceeds that, it
+// restarts in the queue for its collection's large reads.
+//
+// Thread-safe. Requests in flight hold a shared_ptr to the handler.
 class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
  public:
-  // None of it is owned.
+  // Dependencies. Raw pointers are not owned.
   struct Environment {
     const Clock* clock = nullptr;
     consensus::Host* host = nullptr;
@@ -46,7 +48,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
     FairExecutor* executor = nullptr;
     std::shared_ptr<RequestMemoryPool> request_memory;
     ThreadPool* background = nullptr;
-    MemoryLimit* memory = nullptr;  // null: no limit
+    MemoryLimit* memory = nullptr;  // Null means unlimited.
     Compactor* compactor = nullptr;
     WriteGate* gate = nullptr;
     IndexThreads* index_threads = nullptr;
@@ -73,7 +75,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   template <typename Request, typename Response>
   struct ReadCall;
 
-  // `done`, measured, with the request counted until it was answered.
+  // Wraps `done` to record metrics and to hold `ticket` until the response has been delivered.
   template <typename T>
   Callback<T> Counted(Operation operation, RequestTracker::Ticket ticket, Callback<T> done) {
     return [self = shared_from_this(), operation, begin = environment_.clock->Now(),
@@ -85,42 +87,43 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
     };
   }
 
-  // The shard, if the route to it is right.
+  // Returns the shard if it is serving here and the route is not stale.
   StatusOr<HostedShardPtr> FindShard(const rpc::ShardRoute& route) const;
-  // What the group of a shard said. One that stops says SHUTTING_DOWN; when only the
-  // shard leaves this worker, the caller is told so and looks at a newer map.
+  // Translates an error from a shard's group. A stopping group returns SHUTTING_DOWN. If only this
+  // shard is leaving the worker, the error is replaced so that the caller refreshes its map.
   Status WhyDropped(const Status& status, ShardId shard) const;
 
   void Propose(const std::shared_ptr<WriteCall>& call);
   bool Leads(const HostedShard& hosted) const;
-  // UNAVAILABLE while reads of any consistency are better off at another replica.
+  // Returns UNAVAILABLE if this replica is so far behind that reads of any consistency level should
+  // go to another one.
   Status CheckCaughtUp(const HostedShard& hosted) const;
   StatusOr<Duration> Admit(const WriteOp& op, const HostedShard& hosted, Deadline deadline) const;
 
-  // `validate(config, request)` and `execute(shard, request, read_index)` are the parts
-  // in which reads differ.
+  // Common implementation of all reads. `validate(hosted, request)` and `execute(hosted, request,
+  // read_index)` are specific to the request type.
   template <typename Request, typename Response, typename Validate, typename Execute>
   void Read(Operation operation, Request request, Callback<Response> done, Validate validate,
             Execute execute);
-  // Runs `body` within the read's budget. Returns nothing if `is_small` turns out to be wrong.
+  // Runs `body` within the read's budget. Returns nullopt if `is_small` turns out to be wrong.
   template <typename Response, typename Body>
   std::optional<StatusOr<Response>> Attempt(const rpc::ReadOptions& read, bool is_small,
                                             const Body& body) const;
   // Queues an attempt at `run(shard, request, index, is_small)` and responds with its result.
   template <typename Call, typename Run>
   void Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index, bool is_small);
-  // The read point, if it needs no waiting.
+  // Returns the read index if it is available without waiting.
   template <typename Request>
   std::optional<LogIndex> ReadPointNow(const HostedShard& hosted, const Request& request) const;
   void AwaitReadPoint(const HostedShard& hosted, const rpc::ReadOptions& read,
                       Callback<LogIndex> done);
 
-  // Of a verification, on a thread of the background.
+  // Runs a verification. Called on a background thread.
   StatusOr<rpc::ContentHash> VerifyNow(const VerifyCall& call) const;
 
   const Limits limits_;
   const Environment environment_;
-  // One at a time: the background's other threads have flushes to do.
+  // Allows only one verification at a time, leaving the other background threads free for flushes.
   std::atomic<bool> verifies_{false};
 };
 

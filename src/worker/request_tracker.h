@@ -9,10 +9,11 @@
 
 namespace vectron::worker {
 
-// Counts the requests under way, so that a stop can wait for them. Thread-safe.
+// Counts requests in flight so that shutdown can wait for them. Thread-safe.
 class RequestTracker : public std::enable_shared_from_this<RequestTracker> {
  public:
-  // One request; ends with its destruction. Empty once the tracker is closed.
+  // Represents one request until destroyed. Enter returns an empty ticket after the tracker is
+  // closed.
   class Ticket {
    public:
     Ticket() = default;
@@ -49,8 +50,8 @@ class RequestTracker : public std::enable_shared_from_this<RequestTracker> {
     return closed_;
   }
 
-  // No more tickets; waits until the last has ended or `deadline` (by `clock`). False if
-  // some are left.
+  // Stops issuing tickets and waits until all are released or `clock` reaches `deadline`. Returns
+  // false on timeout.
   bool CloseAndWait(const Clock& clock, Deadline deadline) {
     MutexLock lock(mutex_);
     closed_ = true;

@@ -7,7 +7,7 @@
 namespace vectron::worker {
 namespace {
 
-// What a pause of the process must not turn into one long read.
+// Caps the rate limiter's credit, so that a process pause does not cause one long read.
 constexpr std::chrono::seconds kCreditMax{2};
 
 }  // namespace
@@ -46,7 +46,7 @@ HostedShardPtr Scrubber::Choose(TimePoint now) {
                                           ? known->second
                                           : Schedule{now + options_.first_delay, {}, false, {}})
             .first->second;
-    // What was begun is finished first.
+    // Finish a pass in progress before starting another.
     if (schedule.due > now || !hosted->shard->Damage().ok()) continue;
     if (best == nullptr || schedule.is_under_way > best->is_under_way ||
         (schedule.is_under_way == best->is_under_way && schedule.due < best->due)) {
@@ -64,7 +64,7 @@ HostedShardPtr Scrubber::Choose(TimePoint now) {
 
 void Scrubber::Read(const HostedShardPtr& hosted, uint64_t bytes_max) {
   const auto piece = hosted->shard->Scrub(bytes_max);
-  // Damage was said where it was found.
+  // The shard has already logged any corruption.
   if (!piece.ok() && ReasonOf(piece.status()) != Reason::kCorruption) {
     VECTRON_LOG_WARN("shard {}: a file could not be verified: {}", hosted->info.id.value(),
                      piece.status().ToString());

@@ -10,25 +10,24 @@
 
 namespace vectron::worker {
 
-// Has the files of the shards read through and held to their checksums (Shard::Scrub),
-// one shard after the other: each soon after it began to serve, and again and again at
-// long intervals. Bounded: one piece at a time, of what the rate allows, at background
-// priority. A start of the process begins anew.
+// Verifies the checksums of all shards' files (Shard::Scrub), one shard at a time. Each shard is
+// scrubbed soon after it starts serving and then at long intervals. The work is rate-limited and
+// runs one chunk at a time at background priority. Progress is not preserved across restarts.
 //
-// Tick is called by one thread; the rest is thread-safe. The pool must have stopped
-// before this goes.
+// Tick must be called by one thread; the other methods are thread-safe. The pool must be stopped
+// before this object is destroyed.
 class Scrubber {
  public:
   struct Options {
-    uint64_t bytes_per_second_max = 32 << 20;  // over all shards
+    uint64_t bytes_per_second_max = 32 << 20;  // Total for all shards.
     Duration first_delay = std::chrono::seconds(10);
-    Duration interval = std::chrono::hours(24);  // from begin to begin, of each shard
+    Duration interval = std::chrono::hours(24);  // Between the starts of a shard's passes.
   };
   struct Stats {
     uint64_t read_bytes = 0;
-    uint64_t pass_count = 0;     // shards read through
-    uint64_t failure_count = 0;  // pieces that could not be read, or were damaged
-    // Of the shard whose last pass lies back the farthest; 0 before there is one.
+    uint64_t pass_count = 0;     // Completed passes over a shard.
+    uint64_t failure_count = 0;  // Chunks that were unreadable or corrupt.
+    // Age of the least recently scrubbed shard's last pass, or 0 before the first pass.
     std::chrono::seconds oldest_pass_age{0};
   };
 
@@ -36,7 +35,7 @@ class Scrubber {
            const Clock* clock)
       : options_(options), table_(table), background_(background), clock_(clock) {}
 
-  // Reads on with what is due. About once a second.
+  // Scrubs the next chunk if a shard is due. Call about once a second.
   void Tick();
   Stats GetStats() const;
 
@@ -48,7 +47,7 @@ class Scrubber {
     std::optional<TimePoint> passed;
   };
 
-  // Brings schedules_ in line with the table; the shard whose turn it is, null if none.
+  // Synchronizes schedules_ with the table. Returns the shard to scrub next, or null.
   HostedShardPtr Choose(TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Read(const HostedShardPtr& hosted, uint64_t bytes_max);
 

@@ -15,11 +15,11 @@ namespace vectron::worker {
 namespace {
 
 constexpr std::chrono::milliseconds kInUseDelay{20};
-constexpr size_t kTaskCountMax = 1 << 20;  // one a shard
-// Tries that fail before others are told: what is told is replaced.
+constexpr size_t kTaskCountMax = 1 << 20;  // at most one per shard
+// Failed attempts before a replica is reported to placement, which will then replace it.
 constexpr int kFailuresToTell = 3;
 
-// Time does not heal it.
+// Returns true if retrying cannot fix the error.
 bool IsPermanent(const Status& status) {
   const Reason reason = ReasonOf(status);
   return reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat;
@@ -46,7 +46,7 @@ Status ShardLifecycle::Scan() {
   return OkStatus();
 }
 
-// --- what is wanted ---
+// --- desired state ---
 
 void ShardLifecycle::Apply(const rpc::ClusterMapPtr& map) {
   MutexLock lock(mutex_);
@@ -107,7 +107,8 @@ void ShardLifecycle::Take(const rpc::ClusterMap& map) {
       continue;
     tombstones_.push_back(tombstone);
     const ReplicaKey key{ShardId(tombstone.group.value()), tombstone.replica};
-    // Without a folder there may still be a log, which is the replica's if there is no other.
+    // A log may exist without a directory. It belongs to this replica if the shard has no other
+    // here.
     const bool has_log = !HasEntryOf(key.shard) && environment_.host->HasLog(GroupOf(key.shard));
     if (!has_log && !entries_.contains(key) && !entries_.contains({key.shard, ReplicaId()})) {
       continue;
@@ -140,7 +141,7 @@ bool ShardLifecycle::HasOther(const ReplicaKey& key) const {
   return false;
 }
 
-// --- getting there ---
+// --- reconciliation ---
 
 void ShardLifecycle::AdvanceShard(ShardId shard) {
   AdvanceRange(entries_.lower_bound({shard, ReplicaId()}),
@@ -192,7 +193,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
     }
     return;
   }
-  // One that is to go, and is not here, need not come.
+  // Do not create a replica that is already being removed.
   const bool is_needed = entry->exists || entry->wanted->state != rpc::ReplicaState::kLeaving;
   if (entry->state == State::kIdle && is_needed && !HasOther(key)) {
     entry->state = State::kOpening;
@@ -209,7 +210,7 @@ void ShardLifecycle::LeaveTable(const ReplicaKey& key) {
 }
 
 void ShardLifecycle::Submit(std::function<void()> task) {
-  // Refused only once the pool has stopped: then nothing is to be done any more.
+  // This fails only after the pool has stopped, when the task is no longer needed.
   if (!pool_.TrySubmit(std::move(task))) VECTRON_LOG_DEBUG("worker: a task came after the end");
 }
 
@@ -237,7 +238,7 @@ void ShardLifecycle::Open(const ReplicaKey& key, const Wanted& wanted) {
                       wanted.collection->name, hosted.status().ToString());
     if (!IsPermanent(entry.failure)) RetryLater(key);
   }
-  AdvanceShard(key.shard);  // the map may have moved on meanwhile
+  AdvanceShard(key.shard);  // the map may have changed in the meantime
 }
 
 Status ShardLifecycle::CheckTraces(const ReplicaKey& key, const Wanted& wanted,
@@ -248,7 +249,7 @@ Status ShardLifecycle::CheckTraces(const ReplicaKey& key, const Wanted& wanted,
     return Corruption(fmt::format("{} belongs to cluster {}, this is cluster {}",
                                   folders_.PathOf(key), cluster, here));
   }
-  if (has_log) return OkStatus();  // the shard looks after the rest
+  if (has_log) return OkStatus();  // Shard::Open checks the rest
   if (!cluster.empty()) {
     return Corruption(fmt::format("{} was a part of its group, but the raft log has nothing of it",
                                   folders_.PathOf(key)));
@@ -268,11 +269,11 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key, con
   options.description = {wanted.collection->vectors, wanted.info.range, wanted.info.epoch.version};
   options.joins = !is_first;
   options.tail_scan_max = options_.tail_scan_max;
-  // The log is the last to know of a shard and the first to forget it (see the class
-  // comment): what it knows of was there.
+  // The log is created last and destroyed first (see the class comment), so if it exists, the
+  // shard's files must exist too.
   options.must_exist = environment_.host->HasLog(GroupOf(key.shard));
   VECTRON_RETURN_IF_ERROR(CheckTraces(key, wanted, options.must_exist));
-  // A new one waits for room as everything new does.
+  // Creating a shard requires free disk space.
   if (!options.must_exist) {
     VECTRON_RETURN_IF_ERROR(Annotate(environment_.check_growth(), "a new shard"));
   }
@@ -286,7 +287,8 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key, con
   // A replica that was added later learns the members from its leader.
   if (is_first) group.initial_members = WantedMembers(wanted.info);
   VECTRON_RETURN_IF_ERROR(environment_.host->StartGroup(group, shard));
-  const Status noted = folders_.NoteCluster(key, cluster_id());  // else by the next start
+  // retried at the next startup on failure
+  const Status noted = folders_.NoteCluster(key, cluster_id());
   if (!noted.ok()) VECTRON_LOG_WARN("worker: {}", noted.ToString());
   return std::make_shared<const HostedShard>(HostedShard{
       wanted.info, key.replica, wanted.collection, std::move(shard), wanted.index_filter});
@@ -323,7 +325,7 @@ void ShardLifecycle::RetryLater(const ReplicaKey& key) {
 
 void ShardLifecycle::Destroy(const ReplicaKey& key) {
   const Status status = environment_.host->DestroyGroup(GroupOf(key.shard));
-  // SHARD_NOT_FOUND: an earlier life of the process got as far.
+  // SHARD_NOT_FOUND means that the group was already destroyed before a restart.
   if (!status.ok() && ReasonOf(status) != Reason::kShardNotFound) {
     VECTRON_LOG_WARN("worker: destroying {}: {}", NameOf(key), status.ToString());
     return Later(options_.retry_delay, [key](ShardLifecycle* self) {
@@ -339,7 +341,7 @@ void ShardLifecycle::DeleteFiles(const ReplicaKey& key) {
     MutexLock lock(mutex_);
     in_use = IsInUse(key);
   }
-  // Nobody else touches the files of a shard that is being destroyed.
+  // No lock is needed: nothing else touches the files of a shard that is being destroyed.
   Status status;
   if (!in_use) {
     const StatusOr<std::string> cluster = folders_.ClusterOf(key);
@@ -359,7 +361,7 @@ void ShardLifecycle::DeleteFiles(const ReplicaKey& key) {
   }
   MutexLock lock(mutex_);
   entries_.erase(key);
-  AdvanceShard(key.shard);  // another replica may wait for its place
+  AdvanceShard(key.shard);  // another replica of the shard may be waiting
 }
 
 bool ShardLifecycle::IsInUse(const ReplicaKey& key) {
@@ -371,7 +373,7 @@ bool ShardLifecycle::IsInUse(const ReplicaKey& key) {
 
 void ShardLifecycle::HandOver(const ReplicaKey& key, ReplicaId heir) {
   Status status = environment_.host->StopGroup(GroupOf(key.shard));
-  // SHARD_NOT_FOUND: it did not run, or this is not the first try.
+  // SHARD_NOT_FOUND means that the group was not running, or that this is a retry.
   if (ReasonOf(status) == Reason::kShardNotFound) status = OkStatus();
   bool in_use = false;
   {
@@ -393,13 +395,13 @@ void ShardLifecycle::HandOver(const ReplicaKey& key, ReplicaId heir) {
   MutexLock lock(mutex_);
   Entry& entry = entries_[{key.shard, heir}];
   entry.exists = true;
-  // The collection may have been dropped meanwhile.
+  // The collection may have been dropped in the meantime.
   entry.is_doomed |= entries_.at(key).is_doomed;
   entries_.erase(key);
   AdvanceShard(key.shard);
 }
 
-// --- what others ask ---
+// --- status ---
 
 std::string ShardLifecycle::cluster_id() const {
   MutexLock lock(mutex_);
@@ -420,7 +422,7 @@ Status ShardLifecycle::WhyNotServing(ShardId shard) const {
     if (it->second.wanted.has_value()) entry = &it->second;
   }
   if (entry == nullptr) {
-    // Before the first map nothing is known: the caller may try again.
+    // Before the first map, the shard's location is unknown, so return a retryable error.
     if (map_version_ == 0) {
       return Recovering("the worker has not seen the cluster map yet");
     }
@@ -496,8 +498,8 @@ void ShardLifecycle::Stop(StopMode mode) {
     MutexLock lock(mutex_);
     if (std::exchange(stopping_, true)) return;
   }
-  // Tasks that are queued still run (a shard that is being opened is closed below); what
-  // waits for a timer does not, and is done after the next start.
+  // Queued tasks still run, and shards that they open are closed below. Tasks waiting on a timer
+  // are dropped and redone after the next startup.
   const auto warn = [](const HostedShard& hosted, const Status& status) {
     if (status.ok()) return;
     VECTRON_LOG_WARN("worker: closing shard {}: {}", hosted.info.id.value(), status.ToString());
@@ -508,7 +510,7 @@ void ShardLifecycle::Stop(StopMode mode) {
     warn(*hosted, status);
     return status.ok() && mode == StopMode::kMakeDurable;
   };
-  // All groups before any store is closed, which takes long: others wait to lead them.
+  // Closing a store is slow, so stop all groups first to let other nodes take over leadership.
   for (const HostedShardPtr& hosted : environment_.table->All()) {
     if (stop(hosted)) Submit([warn, hosted] { warn(*hosted, hosted->shard->Close()); });
   }

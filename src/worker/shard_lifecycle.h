@@ -19,21 +19,22 @@
 
 namespace vectron::worker {
 
-// Makes the shards on this machine what the cluster map says: opens the replicas it assigns to
-// this node, destroys those it has tombstones of. What a map does not have is left as it is. One
-// task a shard at a time, on a pool of its own.
+// Reconciles this node's replicas with the cluster map. Opens the replicas that the map assigns to
+// the node and destroys those with a tombstone. Replicas that the map does not mention are left
+// untouched. Runs at most one task per shard at a time, on its own thread pool.
 //
-// Every step can be repeated after a crash. Opening: folder, store, group. Destroying goes the
-// other way and ends with the folder; a replica that comes to the node of another one of its shard
-// waits for that. A replica that was a part of its group and has lost its log, or its folder, is
-// not made anew: the group counts on what it promised. It is told to placement, which replaces
-// it (ReplicaReport::failure).
+// Every step is safe to repeat after a crash. Opening creates the directory, then the store, then
+// the Raft group. Destroying proceeds in reverse order. A new replica waits until any other replica
+// of the same shard has been removed from the node. A group member that has lost its log or its
+// directory is not recreated, because the group relies on its votes and acknowledgments. It is
+// reported to placement (ReplicaReport::failure), which replaces it.
 //
-// A replica whose shard lost its majority for good may get an heir, which goes on with what it has
-// as the only member (rpc::ShardReplica::successor_of): the one ends, its folder gets the other's
-// name, and then the other's group takes over the log.
+// In unsafe recovery, a surviving replica of a shard that has permanently lost its quorum is
+// converted into a successor, which keeps its data and is the only member
+// (rpc::ShardReplica::successor_of). The old replica stops, its directory is renamed, and the
+// successor's group takes over the log.
 //
-// Thread-safe; Apply never blocks.
+// Thread-safe. Apply never blocks.
 class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
  public:
   struct Options {
@@ -41,54 +42,54 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     std::string dir;
     int thread_count = 2;
     std::chrono::microseconds tail_scan_max{5000};
-    std::chrono::milliseconds retry_delay{2000};  // after a failure that may pass
+    std::chrono::milliseconds retry_delay{2000};  // After a transient failure.
   };
   struct Environment {
     consensus::Host* host = nullptr;
     TimerQueue* timers = nullptr;
     ShardTable* table = nullptr;
     shard::ShardEnvironment shard;
-    // Why nothing may be added to the disk.
+    // Returns an error if the disk has no space for new data.
     std::function<Status()> check_growth = [] { return OkStatus(); };
   };
 
   ShardLifecycle(Options options, const Environment& environment);
 
-  // Finds the replicas that are on disk. INTERNAL; INVALID_ARGUMENT for a directory that
-  // holds something else.
+  // Finds the replicas on disk. Returns INVALID_ARGUMENT for an unexpected subdirectory and
+  // INTERNAL for I/O errors.
   Status Scan();
 
-  // `map` is newer than the one before, and known to be of this cluster. When it
-  // returns, replicas that it has tombstones of have left the table.
+  // Applies a newer map, which the caller has verified to be from this cluster. On return,
+  // tombstoned replicas have been removed from the table.
   void Apply(const rpc::ClusterMapPtr& map);
-  // Of the last map applied; 0 if none was.
+  // Returns the version of the last map applied, or 0.
   uint64_t map_version() const;
 
-  // Before the first map: opens the replicas that are here, by the last one that an earlier life of
-  // the process had. It may have changed since, so nothing is made or destroyed by it: who was
-  // removed meanwhile is a stranger to its group, but who begins anew could vote twice.
+  // Opens the existing replicas using the map cached before a restart. Has no effect after the
+  // first Apply. The map may be stale, so nothing is created or destroyed: a group simply ignores a
+  // removed replica, but a recreated one could vote twice.
   void Resume(const rpc::ClusterMapPtr& map);
   bool HasResumed() const;
 
-  // A shard that serves was found damaged, or its group stopped: it leaves the table. Damage
-  // stays; the process's next start looks at it again. After anything else it is opened anew.
+  // Removes a serving shard from the table because it is corrupt or its group stopped. A corrupt
+  // shard stays failed until the next restart. After other errors, the shard is reopened.
   void Fail(ShardId shard, const Status& why);
 
-  // Why a shard that is not in the table does not serve.
+  // Returns the error for a request to a shard that is not in the table.
   Status WhyNotServing(ShardId shard) const;
-  // OK if all that the map assigns to this node is in the table.
+  // Returns OK if all replicas that the map assigns to this node are in the table.
   Status Ready() const;
-  // The same, but for what waiting does not help: replicas that wait for room on the disk, and
-  // failed ones, unless this node is the whole cluster.
+  // Like Ready, but ignores replicas that waiting will not fix: those that need disk space and,
+  // unless this is the only node, those that have failed.
   Status Settled() const;
 
-  // Replicas that cannot serve, and why. Those that may soon are not among them.
+  // A replica that cannot serve. Transient failures are reported only after several attempts.
   struct Failure {
     ReplicaKey key;
     Status why;
   };
   std::vector<Failure> Failures() const;
-  // The tombstones of the last map of which nothing is left here.
+  // Returns the tombstones in the last map whose replicas have been completely removed.
   std::vector<rpc::Tombstone> Destroyed() const;
 
   struct Counts {
@@ -99,7 +100,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   Counts Count() const;
 
   enum class StopMode { kMakeDurable, kAsInACrash };
-  // Waits for the tasks under way; stops all groups, empties the table.
+  // Waits for running tasks, stops all groups and clears the table.
   void Stop(StopMode mode);
 
  private:
@@ -109,56 +110,58 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     kServing,
     kFailed,
     kDestroying,
-    kHandingOver,  // to its heir
+    kHandingOver,  // Being converted into its successor.
   };
   struct Wanted {
     rpc::ShardInfo info;
     rpc::ReplicaState state = rpc::ReplicaState::kMember;
     std::shared_ptr<const CollectionConfig> collection;
     ReplicaId successor_of = {};
-    std::shared_ptr<const std::string> index_filter;  // HostedShard's
+    std::shared_ptr<const std::string> index_filter;  // See HostedShard.
   };
   struct Entry {
     State state = State::kIdle;
-    bool exists = false;  // there may be something of it, on disk or in the log
+    bool exists = false;  // The replica may have data on disk or in the log.
     bool is_doomed = false;
-    bool is_stray = false;  // in no map, and that was said
+    bool is_stray = false;  // Absent from the map, and a warning was logged.
     std::optional<Wanted> wanted;
-    ReplicaId heir;  // that is wanted in its place; 0: none
+    ReplicaId heir;  // The replica that takes over its data, or 0.
     Status failure;
-    int failure_count = 0;  // since it served
+    int failure_count = 0;  // Failures since it last opened successfully.
   };
   using Entries = std::map<ReplicaKey, Entry>;
 
   std::string cluster_id() const;
-  // What `map` has of this node, into entries_.
+  // Updates entries_ with this node's replicas and tombstones in `map`.
   void Take(const rpc::ClusterMap& map) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // The replica's entry; the one of an unnamed replica of its shard becomes it.
+  // Returns the replica's entry. A legacy entry of the same shard, without a replica id, is
+  // adopted.
   Entry& EntryOf(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasEntryOf(ShardId shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasOther(const ReplicaKey& key) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Status Missing(bool is_settled_enough) const;
 
-  // Starts what brings the entry nearer to what is wanted.
+  // Starts the next step toward the entry's desired state.
   void Advance(const ReplicaKey& key, Entry* entry) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // The same for its replicas, which may wait for each other.
+  // Advances all replicas of the shard, since they may be waiting for each other.
   void AdvanceShard(ShardId shard) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void AdvanceRange(Entries::iterator it, Entries::iterator end)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void LeaveTable(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Submit(std::function<void()> task);
-  // `task` of this object, unless that is gone by then.
+  // Runs `task` after `delay`, unless this object has been destroyed.
   void Later(Duration delay, std::function<void(ShardLifecycle*)> task);
   void RetryLater(const ReplicaKey& key);
 
   void Open(const ReplicaKey& key, const Wanted& wanted);
   StatusOr<HostedShardPtr> OpenAndStart(const ReplicaKey& key, const Wanted& wanted);
-  // Why there is nothing of the replica, or not enough, that could be continued or begun.
+  // Returns an error if the replica can be neither reopened nor safely created from what is on
+  // disk.
   Status CheckTraces(const ReplicaKey& key, const Wanted& wanted, bool has_log) const;
   void Destroy(const ReplicaKey& key);
-  // Deletes the folder once nobody uses the shard any more.
+  // Deletes the directory once the shard is no longer in use.
   void DeleteFiles(const ReplicaKey& key);
-  // Of a shard that left the table: a request may still hold it.
+  // Returns true if a request still holds a shard that was removed from the table.
   bool IsInUse(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void HandOver(const ReplicaKey& key, ReplicaId heir);
 
@@ -169,14 +172,14 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   uint64_t map_version_ ABSL_GUARDED_BY(mutex_) = 0;
   bool has_resumed_ ABSL_GUARDED_BY(mutex_) = false;
-  std::string cluster_id_ ABSL_GUARDED_BY(mutex_);  // of the map
-  // No other node is in the cluster: nobody replaces what is lost here.
+  std::string cluster_id_ ABSL_GUARDED_BY(mutex_);  // From the cluster map.
+  // True if this is the cluster's only node, so lost replicas cannot be replaced.
   bool is_alone_ ABSL_GUARDED_BY(mutex_) = true;
-  std::vector<rpc::Tombstone> tombstones_ ABSL_GUARDED_BY(mutex_);  // of this node
+  std::vector<rpc::Tombstone> tombstones_ ABSL_GUARDED_BY(mutex_);  // This node's tombstones only.
   Entries entries_ ABSL_GUARDED_BY(mutex_);
-  // Shards that left the table and may still be in use by requests.
+  // Shards that were removed from the table but may still be in use by requests.
   std::map<ReplicaKey, std::weak_ptr<shard::Shard>> leaving_ ABSL_GUARDED_BY(mutex_);
-  ThreadPool pool_;  // last: its tasks use the rest
+  ThreadPool pool_;  // Declared last because its tasks use the other members.
 };
 
 }  // namespace vectron::worker

@@ -17,13 +17,14 @@ using testing::MakePoint;
 
 class ShardLifecycleTest : public testing::WorkerFixture {};
 
-// Behind the start, since a start that read all files would take as long as they are.
+// The scrubber finds the corruption. Verifying all files at startup would take too long.
 TEST_F(ShardLifecycleTest, AShardWhoseFilesAreDamagedServesNoMoreAndOthersDo) {
   const auto collections = {Collection("a", {16}), Collection("b", {17})};
   StartWith(collections);
   for (const uint64_t shard : {16, 17}) {
     Point point = MakePoint(1);
-    point.payload = "{\"text\":\"" + std::string(10'000, 'x') + "\"}";  // kept in a blob file
+    // large enough for a blob file
+    point.payload = "{\"text\":\"" + std::string(10'000, 'x') + "\"}";
     ASSERT_TRUE(Upsert(shard, {point}).ok());
   }
   worker_->Stop(In(seconds(5)));
@@ -45,7 +46,7 @@ TEST_F(ShardLifecycleTest, AShardWhoseFilesAreDamagedServesNoMoreAndOthersDo) {
     EXPECT_NE(status.message().find("offset 30"), std::string::npos) << status;
   }
   EXPECT_EQ(*Count(17), 1u);
-  // Placement is told why.
+  // The failure is reported to placement.
   ASSERT_TRUE(WaitUntil([&] {
     const auto replicas = placement_.last_heartbeat().replicas;
     return std::any_of(replicas.begin(), replicas.end(), [&](const rpc::ReplicaReport& replica) {
@@ -62,13 +63,13 @@ TEST_F(ShardLifecycleTest, AShardWhoseFilesAreDamagedServesNoMoreAndOthersDo) {
            text.find("vectron_scrub_passes_total 1\n") != std::string::npos;
   })) << RenderMetrics(metrics_);
 
-  // It can still be dropped.
+  // The corrupt shard can still be dropped.
   placement_.SetCollections({Collection("b", {17})});
   ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(FolderOf(16)); }));
   EXPECT_TRUE(worker_->Ready().ok()) << worker_->Ready();
 }
 
-// What was there serves, a new shard waits for room and takes none meanwhile.
+// Existing shards keep serving. A new shard waits for free space and uses none until then.
 TEST_F(ShardLifecycleTest, AShardWithoutRoomDoesNotKeepOthersFromServing) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
@@ -84,7 +85,7 @@ TEST_F(ShardLifecycleTest, AShardWithoutRoomDoesNotKeepOthersFromServing) {
   EXPECT_NE(waiting.message().find("a new shard"), std::string::npos) << waiting;
   EXPECT_FALSE(std::filesystem::exists(FolderOf(17)));
 
-  // It can be dropped all the same, and another one comes once there is room.
+  // The waiting shard can be dropped, and a new one is created once there is free space.
   placement_.SetCollections({Collection("a", {16})});
   ASSERT_TRUE(WaitUntil([&] { return worker_->Ready().ok(); })) << worker_->Ready();
   placement_.SetCollections({Collection("a", {16}), Collection("b", {18})});
@@ -108,7 +109,7 @@ TEST_F(ShardLifecycleTest, DroppedShardsAreDestroyed) {
   EXPECT_EQ(*Count(17), 1u);
 }
 
-// Forced recovery: `collection`'s shards, each with an heir of its replica.
+// Simulates unsafe recovery by replacing the replica of each shard with a successor.
 rpc::CollectionInfo WithHeirs(rpc::CollectionInfo collection) {
   for (rpc::ShardInfo& shard : collection.shards) {
     const rpc::ShardReplica old = shard.replicas[0];
@@ -145,7 +146,7 @@ TEST_F(ShardLifecycleTest, AnHeirIsMadeAtTheNextStartToo) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   for (const uint64_t shard : {16, 17}) ASSERT_TRUE(Upsert(shard, {MakePoint(1)}).ok());
   Crash();
-  // As if it had been killed between the steps.
+  // Simulate a crash after the directory was renamed.
   std::filesystem::rename(FolderOf(17), options_.dir + "/shard-17-r217");
   placement_.SetCollections({WithHeirs(Collection("a", {16})), WithHeirs(Collection("b", {17}))});
   StartWorker();
@@ -157,7 +158,7 @@ TEST_F(ShardLifecycleTest, AnHeirIsMadeAtTheNextStartToo) {
   EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
 }
 
-// --- crashes between the steps of a shard's life ---
+// --- crashes between lifecycle steps ---
 
 TEST_F(ShardLifecycleTest, AShardThatWasDroppedWhileTheWorkerWasAwayIsDestroyed) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
@@ -179,7 +180,7 @@ TEST_F(ShardLifecycleTest, ADropCutShortAfterTheLogIsCompleted) {
     consensus::FakeHost half(kNode, disk_);
     ASSERT_TRUE(half.DestroyGroup(GroupOf(ShardId(16))).ok());
   }
-  std::filesystem::remove_all(FolderOf(16) + "/CURRENT");  // and part of the files
+  std::filesystem::remove_all(FolderOf(16) + "/CURRENT");  // some files were deleted too
   placement_.SetCollections({});
   StartWorker();
   ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(FolderOf(16)); }));
@@ -188,7 +189,7 @@ TEST_F(ShardLifecycleTest, ADropCutShortAfterTheLogIsCompleted) {
 TEST_F(ShardLifecycleTest, ACreationCutShortIsCompleted) {
   StartWith({});
   Crash();
-  // The directory was made, and nothing else.
+  // Only the directory was created.
   std::filesystem::create_directories(FolderOf(16));
   placement_.SetCollections({Collection("a", {16})});
   StartWorker();
@@ -197,7 +198,7 @@ TEST_F(ShardLifecycleTest, ACreationCutShortIsCompleted) {
   EXPECT_EQ(*Count(16), 1u);
 }
 
-// Only a tombstone destroys.
+// Only a tombstone causes a replica to be destroyed.
 TEST_F(ShardLifecycleTest, AShardThatAMapDoesNotHaveIsLeftAsItIs) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
@@ -227,7 +228,7 @@ TEST_F(ShardLifecycleTest, TheFolderOfAnEarlierBuildIsTakenOver) {
   EXPECT_EQ(*Count(16), 1u);
   EXPECT_FALSE(std::filesystem::exists(old));
   EXPECT_TRUE(std::filesystem::exists(FolderOf(16)));
-  // It can also go before it was looked at.
+  // A legacy directory can also be destroyed without ever being opened.
   Crash();
   std::filesystem::rename(FolderOf(16), old);
   placement_.SetCollections({});
@@ -252,7 +253,7 @@ TEST_F(ShardLifecycleTest, AnotherClustersShardIsNeitherServedNorDestroyed) {
   EXPECT_TRUE(std::filesystem::exists(FolderOf(16)));
 }
 
-// --- replicas that have forgotten something ---
+// --- replicas that have lost state ---
 
 TEST_F(ShardLifecycleTest, AReplicaWithoutItsLogIsReplacedAndNotMadeAnew) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
@@ -275,7 +276,7 @@ TEST_F(ShardLifecycleTest, AReplicaWithoutItsLogIsReplacedAndNotMadeAnew) {
   }));
   EXPECT_TRUE(WaitUntil([&] { return Count(17).ok(); }));
 
-  // The next one comes once nothing is left of it.
+  // The replacement is created once the old replica has been removed.
   rpc::CollectionInfo replaced = Collection("a", {16});
   replaced.shards[0].epoch.conf_version = 3;
   replaced.shards[0].replicas = {{ReplicaId(200), kNode, rpc::ReplicaState::kJoining}};
@@ -293,7 +294,7 @@ TEST_F(ShardLifecycleTest, AMemberOfWhichNothingIsHereIsNotMadeAnew) {
   ASSERT_TRUE(WaitUntil([&] { return ReasonOf(worker_->Ready()) == Reason::kCorruption; }));
   EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
   EXPECT_FALSE(std::filesystem::exists(FolderOf(16)));
-  // Alone, the process says so; in a cluster it is no reason not to serve the rest.
+  // A single node reports the failure. In a larger cluster, the node serves its other shards.
   EXPECT_EQ(ReasonOf(worker_->Settled()), Reason::kCorruption);
   placement_.SetNodes({kNode, NodeId(2)});
   ASSERT_TRUE(WaitUntil([&] { return worker_->Settled().ok(); })) << worker_->Settled();
@@ -306,7 +307,7 @@ TEST_F(ShardLifecycleTest, AForeignDirectoryStopsTheStart) {
   EXPECT_NE(worker.status().message().find("photos"), absl::string_view::npos);
 }
 
-// Shards come and go while requests run: each answers, with what fits its moment.
+// Shards are created and dropped while requests run. Every request must get a valid response.
 TEST_F(ShardLifecycleTest, RacesOfCreationDropAndRequests) {
   StartWith({Collection("kept", {16})});
   std::atomic<bool> stop{false};

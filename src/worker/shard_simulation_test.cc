@@ -11,8 +11,8 @@
 #include "shard/command.h"
 #include "shard/testing/shard_fixture.h"
 
-// A shard's group that has a hard time (consensus/testing/random_run.h): every replica comes to
-// what the log makes of plain maps, with the disk that its crashes leave.
+// Runs a shard's Raft group under random faults (consensus/testing/random_run.h). Every replica
+// must match the reference model, including after recovering from a crash.
 
 namespace vectron::shard {
 namespace {
@@ -21,14 +21,14 @@ using consensus::ApplyResult;
 using consensus::CommittedEntry;
 using vectron::testing::SimMachine;
 
-// What a crash leaves of a replica.
+// The part of a replica that survives a crash.
 struct ReplicaDisk {
   testing::FaultyDisk disk;
   std::shared_ptr<storage::SharedResources> resources;
 };
 
-// A Shard whose crash is a loss of power. Its background work is over when the call that asked for
-// it returns.
+// Wraps a Shard for the simulator. Crashes are power losses, and background work completes before
+// the call that requested it returns.
 class ShardReplica final : public SimMachine {
  public:
   ShardReplica(const ShardOptions& options, const ShardEnvironment& environment,
@@ -62,7 +62,7 @@ class ShardReplica final : public SimMachine {
     return shard_->RestoreSnapshot(dir);
   }
 
-  // This one is over: only one can have the disk.
+  // Shuts this instance down, because only one instance can use the disk.
   std::shared_ptr<SimMachine> CloneDurable() const override {
     disk_->disk.CutPower();
     shard_.reset();
@@ -73,7 +73,7 @@ class ShardReplica final : public SimMachine {
  private:
   static Status Over() { return MakeError(Reason::kUnavailable, "the power is off"); }
   bool IsOver() const { return shard_ == nullptr; }
-  // There is one thread, which does one thing after the other.
+  // Waits for earlier tasks. The pool has one thread and runs tasks in order.
   void Settle() const {
     Mutex mutex;
     CondVar changed;
@@ -91,7 +91,7 @@ class ShardReplica final : public SimMachine {
   const ShardOptions options_;
   ShardEnvironment environment_;
   const std::shared_ptr<ReplicaDisk> disk_;
-  mutable std::shared_ptr<Shard> shard_;  // null: the power went
+  mutable std::shared_ptr<Shard> shard_;  // Null after a power loss.
 };
 
 class ShardSimulationTest : public ShardFixture, public vectron::testing::Subject {
@@ -103,7 +103,7 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::Subjec
   }
   ~ShardSimulationTest() override { EXPECT_TRUE(SetUpLogging("warn").ok()); }
 
-  // Each flush makes files.
+  // Flush rarely, because each flush creates files.
   void Tune(vectron::testing::SimCluster::Options* options) const override {
     options->host.log_bytes_flush = 40'000;
     options->host.maintenance = std::chrono::milliseconds(500);
@@ -143,7 +143,7 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::Subjec
     return EncodeOutcome(*changed_count);
   }
 
-  // Routed anew, a write comes again under its sequence.
+  // A rerouted write reuses its sequence number, so routing errors are not recorded.
   bool Remembers(const ApplyResult& result) const override {
     const Reason reason = ReasonOf(result.status());
     return reason != Reason::kStaleEpoch && reason != Reason::kUnavailable;
@@ -172,7 +172,7 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::Subjec
     return EncodeCommand(op, terms);
   }
 
-  // Points that are not there, or were written later.
+  // Removes the points that are missing or were written after `not_after`.
   void LeaveOut(uint64_t not_after, WriteOp* write) const {
     const auto is_left_out = [&](const PointId& id) {
       const auto stored = model_.points().find(id);
@@ -190,7 +190,7 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::Subjec
   }
 
   DescriptionPtr description_;
-  const testing::ManualClock clock_;  // which stands: nothing is done for its age
+  const testing::ManualClock clock_;  // Never advances, so no time-based work runs.
   int replica_count_ = 0;
   std::set<std::string> commands_;
 };

@@ -15,24 +15,24 @@
 
 namespace vectron::worker {
 
-// A shard replica that serves here, as one state of the cluster map has it. Immutable:
-// a new epoch is a new object over the same shard. Requests hold it while they run.
+// A replica that is serving on this node, as described by one version of the cluster map.
+// Immutable: a new epoch creates a new object for the same shard. Requests hold it while they run.
 struct HostedShard {
-  rpc::ShardInfo info;  // which range it has the shard itself knows better
+  rpc::ShardInfo info;  // For the hash range, the shard's own description is authoritative.
   ReplicaId replica;
   std::shared_ptr<const CollectionConfig> collection;
   std::shared_ptr<shard::Shard> shard;
-  // Over the collection's payload indexes; "" if it has none.
+  // A filter that names all fields with a payload index, or "" if there are none.
   std::shared_ptr<const std::string> index_filter;
 
   GroupId group() const { return GroupOf(info.id); }
 };
 using HostedShardPtr = std::shared_ptr<const HostedShard>;
 
-// The shards that serve, by id: what requests look up. Thread-safe.
+// The serving shards by id, for request lookup. Thread-safe.
 class ShardTable {
  public:
-  // Null if it does not serve here.
+  // Returns null if the shard is not serving on this node.
   HostedShardPtr Find(ShardId shard) const {
     MutexLock lock(mutex_);
     const auto found = shards_.find(shard);
@@ -45,7 +45,7 @@ class ShardTable {
   }
 
   void Remove(ShardId shard) {
-    HostedShardPtr removed;  // destroyed without the lock
+    HostedShardPtr removed;  // destroyed after the lock is released
     MutexLock lock(mutex_);
     const auto found = shards_.find(shard);
     if (found == shards_.end()) return;

@@ -24,7 +24,7 @@ void RequestHandler::Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> do
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
   const shard::DescriptionPtr description = (*hosted)->shard->description();
-  // It is no leader either.
+  // A blank replica cannot be the leader either.
   if (description == nullptr) {
     return finish(MakeError(Reason::kUnavailable, "this replica has yet to learn what it holds"));
   }
@@ -41,7 +41,8 @@ void RequestHandler::Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> do
 }
 
 void RequestHandler::Compact(rpc::CompactRequest request, Callback<rpc::CompactResult> done) {
-  // The request's own deadline allows for a long compaction, not for a replica that is cut off.
+  // The request's deadline is sized for a long compaction. A partitioned replica should fail
+  // sooner.
   constexpr std::chrono::seconds kCatchUpTimeout{30};
   RequestTracker::Ticket entered = environment_.tracker->Enter();
   const bool is_open = static_cast<bool>(entered);

@@ -27,8 +27,7 @@ namespace vectron::worker {
 namespace {
 
 constexpr std::chrono::seconds kDutyPeriod{1};
-// Looking after a shard of which nobody wants anything costs something too: those of a process that
-// has many have their turn less often.
+// Maintaining even an idle shard has a cost, so the interval grows with the number of shards.
 constexpr std::chrono::milliseconds kDutyPeriodPerShard{10};
 
 int OrCores(int count) { return count > 0 ? count : UsableCores(); }
@@ -77,13 +76,13 @@ class WorkerImpl final : public Worker {
 
  private:
   void Shut(Deadline deadline, ShardLifecycle::StopMode mode);
-  // OK if the shard is replayed and its group has a leader.
+  // Returns OK if the shard has finished replaying and its group has a leader.
   Status Check(const HostedShard& hosted) const;
-  // Once a second: the disk, and what TendShards does if it is due.
+  // Runs once a second. Checks the disk and calls MaintainShards when it is due.
   void RunDuties();
-  // The shards' background work, the gauges.
+  // Starts the shards' background work and updates the gauges.
   void TendShards();
-  // Whether the disk or the memory takes no more data.
+  // Returns true if the disk or memory is too full to accept more data.
   bool IsFull() const;
   void ScheduleDuties();
 
@@ -91,19 +90,19 @@ class WorkerImpl final : public Worker {
   const WorkerEnvironment environment_;
   std::atomic<bool> stopped_{false};
 
-  // In the order in which they depend on those before them.
+  // Members are declared in dependency order.
   const std::shared_ptr<storage::SharedResources> resources_;
   ShardTable table_;
   Compactor compactor_;
   Scrubber scrubber_;
-  ThreadPool background_;  // the shards' flushes, checkpoints and scrubs
-  ThreadPool columns_;     // what their payload indexes have in memory
+  ThreadPool background_;  // Runs flushes, checkpoints and scrubs.
+  ThreadPool columns_;     // Builds payload indexes.
   WorkerMetrics metrics_;
   const std::shared_ptr<RequestTracker> tracker_ = std::make_shared<RequestTracker>();
   FairExecutor executor_;
   IndexThreads index_threads_;
   std::unique_ptr<WriteGate> gate_;
-  TimePoint next_tending_;  // of the timers' thread
+  TimePoint next_tending_;  // Accessed only on the timer thread.
   TimerQueue timers_;
   std::shared_ptr<ShardLifecycle> lifecycle_;
   const std::shared_ptr<MembershipKeeper> keeper_;
@@ -209,7 +208,7 @@ Status WorkerImpl::Settled() const {
   VECTRON_RETURN_IF_ERROR(Membership());
   VECTRON_RETURN_IF_ERROR(lifecycle_->Settled());
   for (const HostedShardPtr& hosted : table_.All()) {
-    // Others have it too: it is served, or takes more than this process.
+    // The shard is either served by other replicas or needs more than this node to recover.
     if (hosted->info.replicas.size() > 1) continue;
     VECTRON_RETURN_IF_ERROR(Check(*hosted));
   }
@@ -235,7 +234,7 @@ bool WorkerImpl::IsFull() const {
 }
 
 void WorkerImpl::ScheduleDuties() {
-  // The timers stop before anything that the duties use.
+  // The timers are stopped before anything that maintenance uses.
   timers_.RunAfter(kDutyPeriod, [this] {
     RunDuties();
     ScheduleDuties();
@@ -250,7 +249,7 @@ void WorkerImpl::RunDuties() {
 
 void WorkerImpl::TendShards() {
   const std::vector<HostedShardPtr> shards = table_.All();
-  // Half a period less, as it is asked a moment early or late.
+  // Subtract half a period to tolerate timer jitter.
   next_tending_ = environment_.clock->Now() - kDutyPeriod / 2 +
                   static_cast<int>(shards.size()) * kDutyPeriodPerShard;
   for (const HostedShardPtr& hosted : shards) {
@@ -276,11 +275,11 @@ void WorkerImpl::Shut(Deadline deadline, ShardLifecycle::StopMode mode) {
     VECTRON_LOG_WARN("worker: stopping with requests under way");
   }
   link_->Stop();
-  timers_.Stop();  // delayed writes answer SHUTTING_DOWN
+  timers_.Stop();  // delayed writes fail with SHUTTING_DOWN
   index_threads_.Stop();
-  lifecycle_->Stop(mode);  // the groups stop: proposals and reads that wait are answered
-  executor_.Stop();        // searches that wait run
-  // What the last answers still hold; all of them are on their way.
+  lifecycle_->Stop(mode);  // stopping the groups completes pending proposals and reads
+  executor_.Stop();        // runs the queued searches
+  // All requests have been completed. Wait for their callbacks to release the tickets.
   tracker_->CloseAndWait(*environment_.clock, environment_.clock->Now() + kDutyPeriod);
 }
 

@@ -56,7 +56,7 @@ void WorkerMetrics::OnRequest(Operation operation, const Status& status, Duratio
 prometheus::Counter& WorkerMetrics::CounterOf(Operation operation, Reason reason) {
   auto& place = counters_[static_cast<size_t>(operation)][static_cast<size_t>(reason)];
   if (prometheus::Counter* known = place.load(std::memory_order_acquire)) return *known;
-  // The same labels give the same counter, whoever asks first.
+  // A race is harmless because Add returns the same counter for the same labels.
   prometheus::Counter& counter = requests_.Add(
       {{"operation", NameOf(operation)},
        {"outcome", reason == Reason::kNone ? "OK" : std::string(ReasonName(reason))}});

@@ -30,8 +30,8 @@ enum class Operation : size_t {
 };
 inline constexpr size_t kOperationCount = 9;
 
-// What /metrics shows of the worker. Sums over the shards: their number has no bound.
-// Thread-safe.
+// The worker's Prometheus metrics. Values are summed over all shards, because per-shard labels
+// would have unbounded cardinality. Thread-safe.
 class WorkerMetrics {
  public:
   explicit WorkerMetrics(MetricsRegistry* registry);
@@ -47,7 +47,7 @@ class WorkerMetrics {
     const consensus::Host& host;
     const storage::SharedResources& resources;
   };
-  // Sets what it reads from `sources`. About once a second, from one thread.
+  // Refreshes the metrics from `sources`. Call about once a second, from one thread.
   void Update(const Sources& sources);
 
  private:
@@ -57,14 +57,14 @@ class WorkerMetrics {
   void UpdateShards(const Sources& sources);
   void UpdateScrub(const Scrubber& scrubber);
   void UpdateStorage(const storage::SharedResources& resources);
-  // The gauge `name`; registered at the first use.
+  // Sets the gauge `name`, registering it on first use.
   void Set(const char* name, const char* help, double value);
-  // The same for a counter, of which somebody else counts: brings it up to `value`.
+  // Like Set, but raises a counter to `value`, a total that is maintained elsewhere.
   void SetCounter(const char* name, const char* help, double value);
 
   MetricsRegistry* const registry_;
   prometheus::Family<prometheus::Counter>& requests_;
-  // Filled in as they occur.
+  // Populated lazily.
   std::array<std::array<std::atomic<prometheus::Counter*>, kReasonCount>, kOperationCount>
       counters_{};
   std::array<prometheus::Histogram*, kOperationCount> latencies_{};

@@ -49,7 +49,7 @@ TEST_F(WorkerTest, ServesWhatWasWrittenAtOnce) {
   EXPECT_EQ(*Count(16), 3u);
 }
 
-// Every consistency, with the read point known at once and not.
+// Covers every consistency level, with and without an immediately available read index.
 TEST_F(WorkerTest, ReadsSeeWhatTheirConsistencyPromises) {
   StartWith({Collection("a", {16})});
   for (const bool is_fast : {true, false}) {
@@ -93,7 +93,7 @@ TEST_F(WorkerTest, RoutesAreChecked) {
   EXPECT_EQ(ReasonOf(Write(write).status()), Reason::kStaleEpoch);
   write.route.version = 2;
   EXPECT_TRUE(Write(write).ok());
-  write.route.version = 3;  // as far as is known here
+  write.route.version = 3;  // newer than this replica's version
   EXPECT_EQ(ReasonOf(Write(write).status()), Reason::kUnavailable);
   write.route = RouteTo(99);
   EXPECT_EQ(ReasonOf(Write(write).status()), Reason::kShardNotFound);
@@ -105,7 +105,7 @@ TEST_F(WorkerTest, RoutesAreChecked) {
   search.route.version = 2;
   EXPECT_TRUE(Search(search).ok());
 
-  // Every id has one shard; the other one refuses it, and the whole batch.
+  // Each id belongs to one shard. Any other shard rejects the whole batch.
   const HashRange first = SplitHashSpace(2)[0];
   std::vector<Point> mine;
   std::vector<Point> others;
@@ -170,7 +170,7 @@ TEST_F(WorkerTest, BadRequestsChangeNothing) {
   many.select.vectors = true;
   many.select.vector_names = {"nothing"};
   EXPECT_EQ(ReasonOf(Search(many).status()), Reason::kInvalidArgument);
-  // Missing ids are an error of the write itself.
+  // Missing ids are detected when the write is applied.
   const auto missing =
       Write({RouteTo(16), {}, SetPayload{{PointId(uint64_t{5})}, "{}"}, kNoDeadline});
   EXPECT_EQ(ReasonOf(missing.status()), Reason::kPointNotFound);
@@ -182,7 +182,7 @@ TEST_F(WorkerTest, ErrorsOfTheGroupReachTheCaller) {
   const WriteSession session{5, 1, 0};
   const rpc::WriteRequest write{RouteTo(16), session, UpsertPoints{{MakePoint(1)}}, kNoDeadline};
   EXPECT_EQ(ReasonOf(Write(write).status()), Reason::kOutcomeUnknown);
-  // The retry under the same sequence finds that it was done.
+  // A retry with the same sequence number gets the original result.
   const auto retried = Write(write);
   ASSERT_TRUE(retried.ok()) << retried.status();
   EXPECT_EQ(retried->changed_count, 1u);
@@ -223,7 +223,7 @@ TEST_F(WorkerTest, DataSurvivesACrashAndAStop) {
   EXPECT_EQ(found->results[0][0].record.id, PointId(uint64_t{42}));
 }
 
-// The heartbeat that names the map comes only once the shards no longer answer.
+// A heartbeat reports a map version only after the shards that it drops have stopped serving.
 TEST_F(WorkerTest, ReportsAMapOnceItIsFollowed) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(WaitUntil([&] {
@@ -269,11 +269,11 @@ TEST_F(WorkerTest, APlacementThatIsAwayIsWaitedFor) {
   StartWorker();
   EXPECT_EQ(ReasonOf(worker_->Ready()), Reason::kUnavailable);
   EXPECT_EQ(ReasonOf(Count(16).status()), Reason::kUnavailable);
-  // The timers' thread registers: placement must not be back before it was refused once.
+  // Registration runs on the timer thread. Keep placement down until one attempt has failed.
   ASSERT_TRUE(WaitUntil([&] { return placement_.register_count() >= 1; }));
   placement_.SetDown(false);
   WaitReady();
-  // Shards go on without it.
+  // Shards keep serving without placement.
   placement_.SetDown(true);
   EXPECT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   placement_.SetDown(false);
@@ -321,7 +321,7 @@ TEST_F(WorkerTest, TellsPlacementOfEachGenerationOfItsDirectory) {
   worker_.reset();
 }
 
-// A process may have a member of placement's group, which is none of the worker's business.
+// The process may also run a placement replica, which the worker does not manage.
 TEST_F(WorkerTest, SpeaksForTheRestOfTheProcess) {
   const rpc::Tombstone placement{kPlacementGroup, ReplicaId(4), kNode};
   std::atomic<uint64_t> seen = 0;
@@ -339,7 +339,7 @@ TEST_F(WorkerTest, SpeaksForTheRestOfTheProcess) {
   }));
 }
 
-// The worst that could happen: another cluster's tombstones.
+// The worst case: a map with tombstones from another cluster.
 TEST_F(WorkerTest, AnotherClusterCannotMakeItDestroyItsShards) {
   options_.cluster_id = "c1";
   StartWith({Collection("a", {16})});
@@ -359,7 +359,7 @@ TEST_F(WorkerTest, AnotherClusterCannotMakeItDestroyItsShards) {
   EXPECT_EQ(*Count(16), 1u);
 }
 
-// --- bounds ---
+// --- limits ---
 
 TEST_F(WorkerTest, WritesStopWhileTheDiskIsNearlyFull) {
   StartWith({Collection("a", {16})});
@@ -368,7 +368,7 @@ TEST_F(WorkerTest, WritesStopWhileTheDiskIsNearlyFull) {
   StartWorker();
   WaitReady();
   EXPECT_EQ(ReasonOf(Upsert(16, {MakePoint(1)}).status()), Reason::kDiskFull);
-  EXPECT_EQ(*Count(16), 0u);  // reads go on
+  EXPECT_EQ(*Count(16), 0u);  // reads still work
   Crash();
   options_.disk_reserve_bytes = 0;
   StartWorker();
@@ -385,7 +385,7 @@ TEST_F(WorkerTest, InsertsAreRefusedWhileTooMuchIsUnlinked) {
   const Status refused = Upsert(16, {MakePoint(1)}).status();
   EXPECT_EQ(ReasonOf(refused), Reason::kOverloaded) << refused;
   EXPECT_EQ(DetailsOf(refused)[0].first, "retry_after_ms");
-  // What makes the tail no longer is taken, and reads go on.
+  // Deletes do not add to the backlog and are accepted. Reads still work.
   EXPECT_TRUE(Write({RouteTo(16), {}, DeletePoints{{PointId(uint64_t{3})}}, kNoDeadline}).ok());
   EXPECT_EQ(*Count(16), 2'999u);
   ASSERT_TRUE(WaitUntil([&] { return Upsert(16, {MakePoint(3)}).ok(); }));
@@ -398,7 +398,7 @@ TEST_F(WorkerTest, SearchesBeyondTheQueueAreRefused) {
   std::vector<Point> points;
   for (uint64_t id = 0; id < 10'000; ++id) points.push_back(MakePoint(id));
   ASSERT_TRUE(Upsert(16, points).ok());
-  // One search that takes long, and others that arrive meanwhile.
+  // Start one slow search, then send others while it runs.
   SearchQuery query;
   query.vector = {0, 1, 0, 1};
   query.exact = true;
@@ -438,7 +438,7 @@ TEST_F(WorkerTest, SearchesWhoseCallerHasGoneEnd) {
   std::vector<Point> points;
   for (uint64_t id = 0; id < 10'000; ++id) points.push_back(MakePoint(id));
   ASSERT_TRUE(Upsert(16, points).ok());
-  // The first would take long; the second waits behind it.
+  // The first search is slow, and the second is queued behind it.
   std::atomic<bool> first_gone = false;
   std::atomic<bool> second_gone = false;
   SearchQuery query;
@@ -460,14 +460,14 @@ TEST_F(WorkerTest, SearchesWhoseCallerHasGoneEnd) {
   first_gone = true;
   ASSERT_TRUE(WaitUntil([&] { return answered_count == 2; }));
   EXPECT_EQ(cancelled_count, 2);
-  // It does not even begin.
+  // A search that is already cancelled does not start.
   EXPECT_EQ(ReasonOf(Search(request).status()), Reason::kCancelled);
   EXPECT_NE(RenderMetrics(metrics_).find(
                 "vectron_worker_requests_total{operation=\"search\",outcome=\"CANCELLED\"} 3"),
             std::string::npos);
 }
 
-// All that a search or a page found may be of one shard.
+// All results of a search or scroll may come from one shard.
 TEST_F(WorkerTest, AFetchMayBeOfMoreIdsThanAClientMayName) {
   options_.limits.batch_points_max = 2;
   StartWith({Collection("c", {16})});
@@ -498,7 +498,7 @@ TEST_F(WorkerTest, AnswersAreBoundedInBytes) {
                       std::move(done));
     });
   };
-  // Pages end early, and lead on to all points.
+  // Pages end early but still cover all points.
   std::vector<PointId> seen;
   std::optional<PointId> next = PointId(1);
   while (next.has_value()) {
@@ -521,7 +521,7 @@ TEST_F(WorkerTest, AnswersAreBoundedInBytes) {
   const Status refused = get({PointId(1), PointId(2), PointId(3), PointId(4)});
   EXPECT_EQ(ReasonOf(refused), Reason::kResponseTooLarge);
   EXPECT_NE(refused.message().find("10000 bytes"), absl::string_view::npos) << refused;
-  EXPECT_TRUE(get({PointId(20)}).ok());  // there is no less to ask for
+  EXPECT_TRUE(get({PointId(20)}).ok());  // a single point may exceed the limit
 
   SearchQuery query;
   query.vector = {0, 1, 0, 1};
@@ -547,7 +547,7 @@ TEST_F(WorkerTest, ChangesOfPayloadsAreBoundedInBytes) {
     ids.emplace_back(id);
   }
   ASSERT_TRUE(Upsert(16, points).ok());
-  // By itself it is small; what the points have makes it large.
+  // The request is small, but the payloads that it rewrites are large.
   const Status refused =
       Write({RouteTo(16), {}, SetPayload{ids, "{\"a\":1}"}, kNoDeadline}).status();
   EXPECT_EQ(ReasonOf(refused), Reason::kLimitExceeded) << refused;
@@ -572,7 +572,7 @@ TEST_F(WorkerTest, AReplicaTellsWhatItHeldAtAMark) {
   ASSERT_TRUE(hash.ok()) << hash.status();
   EXPECT_EQ(hash->point_count, 2u);
   EXPECT_EQ(*verify({RouteTo(10), {}, mark->index}), *hash);
-  // What is not applied yet is waited for.
+  // Verify waits for a mark that is not applied yet.
   rpc::VerifyRequest late{
       RouteTo(10), {.deadline = In(std::chrono::milliseconds(20))}, LogIndex(99)};
   EXPECT_EQ(ReasonOf(verify(late).status()), Reason::kDeadlineExceeded);

@@ -42,7 +42,7 @@ WriteGate::WriteGate(Options options, TimerQueue* timers, const Clock* clock)
 void WriteGate::CheckDisk() {
   std::error_code error;
   const std::filesystem::space_info space = std::filesystem::space(options_.dir, error);
-  if (error) return;  // says nothing about the room there is
+  if (error) return;  // keep the previous measurement
   if (!room_.Update(space.available)) return;
   const Status growth = room_.Check(RoomUse::kGrowth);
   if (growth.ok()) {

@@ -14,43 +14,42 @@
 
 namespace vectron::worker {
 
-// Admits writes before they are proposed, since an entry of the log cannot be refused
-// any more: refuses them while the disk is nearly full, delays and then refuses inserts
-// while a shard has more unlinked vectors than its searches can afford to scan.
-// Thread-safe.
+// Admission control for writes. It runs before a write is proposed, because a log entry can no
+// longer be rejected. Rejects writes while the disk is nearly full. Delays, and eventually rejects,
+// inserts while a shard has more unindexed vectors than searches can afford to scan. Thread-safe.
 class WriteGate {
  public:
   struct Options {
-    std::string dir;  // on the file system that is watched
+    std::string dir;  // Any directory on the monitored file system.
     uint64_t disk_reserve_bytes = 0;
     std::chrono::milliseconds delay_max{250};
     size_t delayed_count_max = 1024;
     size_t delayed_bytes_max = 256 << 20;
   };
 
-  // `timers` and `clock` must outlive the gate.
+  // `timers` and `clock` must outlive this object.
   WriteGate(Options options, TimerQueue* timers, const Clock* clock);
 
-  // Looks at the disk. About once a second.
+  // Measures the free disk space. Call about once a second.
   void CheckDisk();
   uint64_t disk_free_bytes() const { return room_.free_bytes(); }
 
-  // Why no such write is admitted: DISK_FULL.
+  // Returns DISK_FULL if there is not enough free space for this kind of write.
   Status CheckRoom(RoomUse use) const { return room_.Check(use); }
 
-  // How long an insert into a shard with this fill of its tail has to wait: nothing up
-  // to half of it, growing to delay_max. OVERLOADED from 1 on, or when the wait would
-  // pass `deadline`.
+  // Returns the delay for an insert, given the shard's Shard::TailFill. It is zero up to 0.5 and
+  // then grows linearly to delay_max. Returns OVERLOADED from 1 on, or if the delay would exceed
+  // `deadline`.
   StatusOr<Duration> DelayOf(double tail_fill, Deadline deadline) const;
 
-  // Runs `write` after `delay` (or, when the process stops, drops it). OVERLOADED when
-  // too many writes wait already; it is not run then.
+  // Runs `write` after `delay`, or drops it at shutdown. Returns OVERLOADED, without running it, if
+  // too many writes are already delayed.
   Status RunLater(Duration delay, size_t bytes, std::function<void()> write);
 
   size_t delayed_count() const { return delayed_count_.load(std::memory_order_relaxed); }
 
  private:
-  // Gives back the room of a delayed write, also when it is dropped.
+  // Releases a delayed write's share of the limits, even if the write is dropped.
   struct Reservation;
 
   const Options options_;

@@ -1,5 +1,7 @@
-// Reads a history (see history.h) from standard input. Exit code 0: it is linearizable; 1: it is
-// not, and standard output says where; 2: it is no history.
+// Checks a history (see history.h) read from standard input. Exit codes:
+// - 0: the history is linearizable.
+// - 1: it is not linearizable, and the violation is printed to standard output.
+// - 2: the input cannot be parsed.
 
 #include <fmt/format.h>
 

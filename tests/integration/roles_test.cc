@@ -1,5 +1,5 @@
-// Placement and worker over the real host, log, store and index, in one process:
-// everything below the gateway. A crash is dropping all of it without a word.
+// Tests everything below the gateway in one process: placement and a worker on the real Raft host,
+// log, store and index. A crash is simulated by destroying them without a graceful stop.
 
 #include <gtest/gtest.h>
 
@@ -37,7 +37,7 @@ CollectionConfig Config(const std::string& name, uint32_t shard_count) {
   return config;
 }
 
-// A vector that no other id has.
+// Returns a vector that is unique to `id`.
 std::vector<float> VectorOf(uint64_t id) {
   Random random(id + 1);
   std::vector<float> values;
@@ -139,7 +139,7 @@ class RolesTest : public ::testing::Test {
     return SyncCall<WriteResult>(
         [&](auto done) { worker_->Write(std::move(request), std::move(done)); });
   }
-  // The id that is nearest to the vector of `id`, over all shards.
+  // Returns the id of the point nearest to the vector of `id`, across all shards.
   StatusOr<PointId> Nearest(const rpc::CollectionInfo& info, uint64_t id) {
     std::optional<ScoredRecord> best;
     for (const rpc::ShardInfo& shard : info.shards) {
@@ -221,8 +221,8 @@ TEST_F(RolesTest, CreateWriteSearchRestartDrop) {
   EXPECT_EQ(ReasonOf(Store(*info, 1).status()), Reason::kShardNotFound);
 }
 
-// Crashes while clients write: what was acknowledged is there, and nothing that was
-// never sent.
+// Crashes while clients are writing. Every acknowledged write must survive, and no point may appear
+// that was never written.
 TEST_F(RolesTest, AcknowledgedWritesSurviveCrashes) {
   const auto info = Create(Config("a", 2));
   ASSERT_TRUE(info.ok()) << info.status();
@@ -245,7 +245,7 @@ TEST_F(RolesTest, AcknowledgedWritesSurviveCrashes) {
     const uint64_t until = next_id + 100 + 40 * static_cast<uint64_t>(round);
     while (next_id < until) {
     }
-    // Without waiting for what is under way: the group is cut off below it.
+    // Stop the Raft host underneath the worker without waiting for in-flight writes.
     host_->Stop();
     stop = true;
     for (auto& client : clients) client.get();
@@ -263,11 +263,11 @@ TEST_F(RolesTest, AcknowledgedWritesSurviveCrashes) {
   EXPECT_GT(acknowledged.size(), 100u);
 }
 
-// Crashes between the steps of creations and drops: nothing of a dropped collection is
-// left, what exists serves.
+// Crashes between the steps of creating and dropping collections. A dropped collection must leave
+// nothing behind, and the remaining ones must serve requests.
 TEST_F(RolesTest, CreationsAndDropsSurviveCrashes) {
   Random random(7);
-  std::map<std::string, uint64_t> expected;  // by name: a point stored in it
+  std::map<std::string, uint64_t> expected;  // Collection name to the id of its only point.
   for (uint64_t round = 0; round < 8; ++round) {
     const std::string name = "c" + std::to_string(random.Below(3));
     if (expected.erase(name) > 0) {
@@ -280,7 +280,7 @@ TEST_F(RolesTest, CreationsAndDropsSurviveCrashes) {
                    .value()
                    ->collections.contains(name)) {
         }
-        Crash();  // before the worker has done its part
+        Crash();  // The worker has not removed the shards yet.
         dropping.get().status().IgnoreError();
         StartProcess();
       }
@@ -312,7 +312,7 @@ TEST_F(RolesTest, CreationsAndDropsSurviveCrashes) {
   EXPECT_EQ(ShardDirectories(), shards);
 }
 
-// Each client's search begins after its write was acknowledged, and sees it.
+// Each client searches after its write is acknowledged and must see that write.
 TEST_F(RolesTest, SearchesSeeEveryAcknowledgedWrite) {
   const auto info = Create(Config("a", 2));
   ASSERT_TRUE(info.ok()) << info.status();

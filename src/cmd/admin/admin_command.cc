@@ -23,10 +23,10 @@
 namespace vectron::cmd {
 namespace {
 
-// Of one shard, all of which is read.
+// Per shard. Generous because the whole shard is read.
 constexpr double kVerifyTimeoutSeconds = 3600;
 
-// Of all commands; each has those that it needs.
+// The union of all subcommands' arguments; each subcommand uses a subset.
 struct Arguments {
   AdminOptions options;
   std::string collection;
@@ -179,7 +179,7 @@ class Commands {
  public:
   Commands(CLI::App* admin, int* exit_code) : admin_(admin), exit_code_(exit_code) {}
 
-  // The arguments live as long as the command.
+  // Adds a subcommand. The returned arguments live as long as the subcommand.
   std::pair<CLI::App*, Arguments*> Add(const std::string& name, const std::string& help,
                                        std::function<Status(const Arguments&)> run,
                                        double timeout_seconds = AdminOptions().timeout_seconds) {
@@ -197,13 +197,13 @@ class Commands {
     command->callback([arguments, run = std::move(run), exit_code = exit_code_] {
       const Status status = run(*arguments);
       if (!status.ok()) *exit_code = ReportError(status);
-      // A collection that is not there is as wrong as a node that is not.
+      // An unknown collection is a usage error, like an unknown node.
       if (ReasonOf(status) == Reason::kCollectionNotFound) *exit_code = kExitUsage;
     });
     return {command, arguments.get()};
   }
 
-  // Done once it is answered.
+  // Adds a subcommand whose operation is complete when the server responds.
   std::pair<CLI::App*, Arguments*> AddQuick(const std::string& name, const std::string& help,
                                             Order (*make)(const Arguments&)) {
     return Add(name, help, [make](const Arguments& arguments) {
@@ -211,7 +211,7 @@ class Commands {
     });
   }
 
-  // Goes on in the cluster after that.
+  // Adds a subcommand whose operation continues in the background after the server responds.
   std::pair<CLI::App*, Arguments*> AddLong(const std::string& name, const std::string& help,
                                            Order (*make)(const Arguments&)) {
     const auto added = AddQuick(name, help, make);
@@ -225,7 +225,7 @@ class Commands {
   int* const exit_code_;
 };
 
-// CLI11 takes the nearest number for one that has no room, and names bounds of hundreds of digits.
+// CLI11's own validators clamp out-of-range numbers and print bounds with hundreds of digits.
 CLI::Validator IsId() {
   return CLI::Validator(
       [](const std::string& text) -> std::string {

@@ -6,8 +6,8 @@ class App;
 
 namespace vectron::cmd {
 
-// Adds `vectron admin` and its sub-commands to `app`; the chosen one leaves its exit
-// code in `exit_code`.
+// Adds `vectron admin` and its subcommands to `app`. The selected one stores its result in
+// `exit_code`.
 void AddAdminCommand(CLI::App* app, int* exit_code);
 
 }  // namespace vectron::cmd

@@ -37,7 +37,7 @@ StatusOr<std::vector<CollectionRow>> FetchCollections(const AdminOptions& option
     v1::GetCollectionResponse response;
     const Status status =
         rpc::FromGrpcStatus(client->stub().GetCollection(&context, request, &response));
-    // Dropped since it was listed.
+    // The collection was dropped after it was listed.
     if (ReasonOf(status) == Reason::kCollectionNotFound) continue;
     VECTRON_RETURN_IF_ERROR(status);
     rows.push_back({response.collection(), response.stats()});

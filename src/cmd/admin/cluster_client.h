@@ -10,7 +10,7 @@
 
 namespace vectron::cmd {
 
-// What every command has.
+// Options common to all admin commands.
 struct AdminOptions {
   std::string server = "127.0.0.1:6334";
   double timeout_seconds = 10;
@@ -26,7 +26,7 @@ struct CollectionRow {
   v1::Stats stats;
 };
 
-// Each waits for the server, if need be, and then for its answer, for `timeout` each.
+// These functions wait up to `options.timeout()` to connect, and as long again for each response.
 StatusOr<v1::ClusterStatusResponse> FetchStatus(const AdminOptions& options, Client* client);
 StatusOr<std::vector<CollectionRow>> FetchCollections(const AdminOptions& options, Client* client);
 StatusOr<bool> FetchReadiness(const AdminOptions& options, Client* client);

@@ -16,7 +16,7 @@
 namespace vectron::cmd {
 namespace {
 
-// Of shards in trouble that are named in the overview.
+// The maximum number of unhealthy shards listed in the status overview.
 constexpr size_t kTroublesMax = 20;
 
 struct Entry {
@@ -75,7 +75,7 @@ std::string RolesText(const v1::WorkerStatus& node) {
 
 std::string OrDash(const std::string& text) { return text.empty() ? "-" : text; }
 
-// The worst first, else in their order.
+// Returns the shards stably sorted by condition, worst first.
 std::vector<Entry> ShardsOf(const v1::ClusterStatusResponse& status,
                             const std::string& collection) {
   std::vector<Entry> shards;
@@ -179,7 +179,7 @@ void WriteGroup(const Entry& entry, JsonWriter* json) {
   if (!group.collection().empty()) {
     json->Field("shard_id", uint64_t{group.shard_id()});
     json->Field("collection", group.collection());
-    // As text: many readers keep only 53 bits of a number.
+    // Written as strings because many JSON parsers keep only 53 bits of a number.
     json->Field("hash_first", fmt::format("{:016x}", group.hash_first()));
     json->Field("hash_last", fmt::format("{:016x}", group.hash_last()));
   }

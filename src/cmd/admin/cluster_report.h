@@ -5,16 +5,16 @@
 #include "common/error.h"
 #include "vectron/v1/vectron.pb.h"
 
-// What operators read of a cluster's status.
+// Formats the cluster status for operators.
 
 namespace vectron::cmd {
 
-// What is in trouble, then the nodes, then who has the metadata.
+// Reports unhealthy shards, then the nodes, then the placement group.
 std::string StatusText(const v1::ClusterStatusResponse& status);
 std::string StatusJson(const v1::ClusterStatusResponse& status);
 
-// Every replica of every shard, those in trouble first; only of `collection`, if it is not empty.
-// COLLECTION_NOT_FOUND.
+// Lists every replica of every shard, unhealthy shards first. A non-empty `collection` restricts
+// the list to that collection. Errors: COLLECTION_NOT_FOUND.
 StatusOr<std::string> ShardsText(const v1::ClusterStatusResponse& status,
                                  const std::string& collection);
 StatusOr<std::string> ShardsJson(const v1::ClusterStatusResponse& status,

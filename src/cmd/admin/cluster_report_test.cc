@@ -13,7 +13,7 @@ namespace {
 using ::testing::HasSubstr;
 using ::testing::Not;
 
-// Shards 16, which is well, 17, which lost a replica, and 18, which has no leader.
+// Shard 16 is healthy, shard 17 has a failed replica, and shard 18 has no leader.
 v1::ClusterStatusResponse Troubled() {
   v1::ClusterStatusResponse status = Cluster({{2, 'm'}, {1, 'm'}, {3, 'j'}});
   AddShard(16, "a", {{1, 'm'}, {2, 'm'}}, &status);

@@ -12,7 +12,7 @@ namespace vectron::cmd {
 std::string CollectionsText(const std::vector<CollectionRow>& rows);
 std::string CollectionsJson(const std::vector<CollectionRow>& rows);
 
-// As members of the object that is being written.
+// Writes `stats` as members of the current JSON object.
 void WriteStats(const v1::Stats& stats, JsonWriter* json);
 
 }  // namespace vectron::cmd

@@ -53,7 +53,7 @@ v1::CompactShardResponse CompactShardWithRetry(const AdminOptions& options,
   return CompactShard(options, shard, client);
 }
 
-// `name`, or the collection that it is an alias of.
+// Returns the collection that `name` refers to, resolving it if it is an alias.
 StatusOr<std::string> ResolveAlias(const AdminOptions& options,
                                    const v1::ClusterStatusResponse& status, const std::string& name,
                                    Client* client) {

@@ -17,7 +17,7 @@ using VerifiedReplica = v1::VerifyShardResponse::Replica;
 
 enum class Outcome { kEqual, kIncomplete, kDifferent };
 
-// Those that could be compared tell whether something differs; what a damaged one has on disk does.
+// Replicas differ if the hashes of those that responded differ, or if any reports corruption.
 Outcome OutcomeOf(const v1::VerifyShardResponse& response) {
   if (response.equal()) return Outcome::kEqual;
   const std::string* hash = nullptr;
@@ -89,7 +89,7 @@ Status CompareReplicas(const AdminOptions& options, const std::string& collectio
       line.Show(fmt::format("shard {} of '{}': {} of {} shards to go", shards[i].shard,
                             shards[i].collection, shards.size() - i, shards.size()));
       auto compared = Compare(options, shards[i].collection, shards[i].shard, &client);
-      // Dropped since the cluster was asked.
+      // The collection was dropped after the status was fetched.
       if (ReasonOf(compared.status()) == Reason::kCollectionNotFound) continue;
       if (compared.ok()) {
         shards[i].replicas = *std::move(compared);

@@ -14,12 +14,13 @@ struct ComparedShard {
   std::string collection;
   uint64_t shard = 0;
   v1::VerifyShardResponse replicas;
-  std::string failure = {};  // why there are none
+  std::string failure = {};  // set if the whole comparison failed
 };
 
-// Has the replicas of all shards compared, one shard after the other, or only those of `collection`
-// or with the id `shard`; with progress on a terminal, and prints what came of it. CORRUPTION if
-// any differ or are damaged, UNAVAILABLE if any could not be compared.
+// `vectron admin verify`: compares the replicas of each shard in turn, shows progress on a terminal
+// and prints the results. A non-empty `collection` or non-zero `shard` restricts the selection.
+// Returns CORRUPTION if any replicas differ or are corrupt, and UNAVAILABLE if any could not be
+// compared.
 Status CompareReplicas(const AdminOptions& options, const std::string& collection, uint64_t shard);
 
 std::string ComparisonText(const std::vector<ComparedShard>& shards);

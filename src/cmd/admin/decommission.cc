@@ -19,7 +19,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kPollPeriod{500};
 
-// 4 for "db-4.db-peers:6335" and the StatefulSet "db".
+// Returns the pod's ordinal, for example 4 for "db-4.db-peers:6335" in the StatefulSet "db".
 std::optional<uint32_t> OrdinalOf(std::string_view address, const std::string& statefulset) {
   std::string_view pod = address.substr(0, address.find_first_of(".:"));
   if (!pod.starts_with(statefulset + "-")) return std::nullopt;
@@ -121,7 +121,7 @@ Status Decommission(const AdminOptions& admin, const DecommissionOptions& option
   VECTRON_ASSIGN_OR_RETURN(const auto status, FetchStatus(admin, &client));
   VECTRON_ASSIGN_OR_RETURN(const std::set<uint64_t> nodes, PlanDecommission(options, status));
   v1::ChangeClusterResponse response;
-  // All are marked first, so that no replica moves to a node that is about to leave.
+  // Mark all nodes as draining first, so that no replica moves to a node that is about to leave.
   std::vector<Order> drains;
   for (const uint64_t node : nodes) {
     Order& drain = drains.emplace_back();

@@ -13,7 +13,8 @@ namespace vectron::cmd {
 
 struct DecommissionOptions {
   std::vector<uint64_t> nodes;
-  // Instead of `nodes`: those whose host name is STATEFULSET-ORDINAL, for ORDINAL >= `replicas`.
+  // Alternative to `nodes`: selects the nodes whose host name is STATEFULSET-ORDINAL with ORDINAL
+  // >= `replicas`.
   std::string statefulset;
   uint32_t replicas = 0;
   bool drain_only = false;

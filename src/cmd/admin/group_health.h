@@ -6,24 +6,24 @@
 
 namespace vectron::cmd {
 
-// From bad to good.
+// Ordered from worst to best.
 enum class Condition {
-  kNoLeader,  // takes no writes
-  kDegraded,  // a replica does not serve
-  kWaiting,   // is not as it shall be, and time alone does not help
-  kChanging,  // replicas come or go
+  kNoLeader,  // cannot accept writes
+  kDegraded,  // a replica has failed or is unreachable
+  kWaiting,   // cannot reach its desired state without intervention
+  kChanging,  // replicas are being added or removed
   kWell,
 };
 
 struct Health {
   Condition condition = Condition::kWell;
-  std::string text;  // all that is to be said; empty if it is well
+  std::string text;  // description of every problem; empty if healthy
 };
 
 Health HealthOf(const v1::GroupStatus& group);
 
 std::string ConditionName(Condition condition);
-// "shard 17 of 'c'"
+// A name for messages, for example "shard 17 of 'c'".
 std::string NameOf(const v1::GroupStatus& group);
 
 }  // namespace vectron::cmd

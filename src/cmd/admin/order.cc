@@ -17,10 +17,11 @@ namespace vectron::cmd {
 namespace {
 
 constexpr Duration kLookEvery = std::chrono::milliseconds(300);
-// Whoever was asked may be the process that is gone: it may come back.
+// How long to keep polling an unreachable server, which may only be restarting.
 constexpr Duration kSilenceMax = std::chrono::seconds(60);
 
-// Says something before a signal ends the process. One at a time.
+// While in scope, prints a message and exits on SIGINT or SIGTERM. At most one instance may exist
+// at a time.
 class Farewell {
  public:
   explicit Farewell(const std::string& text) {
@@ -35,7 +36,7 @@ class Farewell {
   Farewell& operator=(const Farewell&) = delete;
 
  private:
-  // May only call what is safe at any moment.
+  // Must be async-signal-safe.
   static void Say(int signal) {
     [[maybe_unused]] const ssize_t written = write(STDERR_FILENO, text_, size_);
     _exit(128 + signal);

@@ -8,20 +8,20 @@
 
 namespace vectron::cmd {
 
-// What an operator asks for, and in words what it comes to: "move shard 17 ...", "shard 17 is on
-// ...".
+// A cluster change requested by an operator, with the texts shown for it: `wish` is an imperative
+// phrase ("drain node 3"), and `result` is printed on completion.
 struct Order {
   v1::ChangeClusterRequest request;
   std::string wish;
   std::string result;
 };
 
-// Waits, showing progress, for an accepted order that takes time.
+// Waits for an accepted long-running operation to finish, showing its progress.
 Status WaitUntilDone(const AdminOptions& options, const Order& order, Client* client);
 
-// Gives the order, and then, if `waits`, stays until the cluster is there. On a terminal it shows
-// on stderr how far that is; without one only what it is that the cluster waits for. Whoever ends
-// it meanwhile is told that the cluster goes on by itself.
+// Submits the operation and, if `wait` is set, blocks until it finishes. Shows progress on stderr
+// if that is a terminal; otherwise prints only what the operation is blocked on. If interrupted,
+// prints that the operation continues in the background.
 Status GiveOrder(const AdminOptions& options, const Order& order, bool waits);
 
 }  // namespace vectron::cmd

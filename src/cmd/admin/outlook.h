@@ -8,17 +8,18 @@
 
 namespace vectron::cmd {
 
-// How far the cluster is with what an operator asked for.
+// The progress of a long-running cluster operation.
 struct Outlook {
-  size_t replicas_left = 0;  // that have to come, go or move; 0: it is there
-  std::string waits_for;     // what takes more than time, if anything does
+  size_t replicas_left = 0;  // replicas still to add, remove or move; 0 when done
+  std::string waits_for;     // what the operation is blocked on, if anything
 };
 
-// Whether the cluster goes on with it after its answer.
+// Whether the change continues in the background after the server responds.
 bool TakesTime(const v1::ChangeClusterRequest& change);
 
-// Of a change that takes time, by a status that is newer than the change. Errors if it will not
-// come to that any more: somebody asked for something else meanwhile, or a node failed. Pure.
+// Computes the progress of a long-running change from a `status` fetched after it was accepted.
+// Fails if the change can no longer complete, because another request superseded it or a node
+// failed. Pure.
 StatusOr<Outlook> LookAhead(const v1::ChangeClusterRequest& change,
                             const v1::ClusterStatusResponse& status);
 

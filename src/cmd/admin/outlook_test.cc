@@ -36,7 +36,7 @@ TEST(OutlookTest, AMoveIsDoneWhenTheNewReplicaIsAMemberAndTheOldOneGone) {
   AddShard(16, "c", {{2, 'm'}, {3, 'm'}, {4, 'm'}}, &status);
   EXPECT_EQ(LookAhead(change, status)->replicas_left, 0u);
 
-  // Node 4 died, and node 5 got it.
+  // Node 4 died, so the replica went to node 5 instead.
   status = Cluster({{1, 'm'}});
   AddShard(16, "c", {{2, 'm'}, {3, 'm'}, {5, 'm'}}, &status);
   EXPECT_THAT(MessageOf(LookAhead(change, status)), HasSubstr("node 4 failed"));
@@ -90,7 +90,7 @@ TEST(OutlookTest, PlacementHasItsMembersWhenTheyVote) {
   EXPECT_EQ(LookAhead(change, Cluster({{1, 'm'}, {2, 'l'}}))->replicas_left, 1u);
   EXPECT_EQ(LookAhead(change, Cluster({{1, 'm'}}))->replicas_left, 0u);
   EXPECT_THAT(MessageOf(LookAhead(change, Cluster({{1, 'm'}, {2, 'm'}}))), HasSubstr("again"));
-  // Of a server that does not know groups.
+  // An old server does not report groups.
   EXPECT_EQ(ReasonOf(LookAhead(change, {}).status()), Reason::kUnsupported);
 }
 

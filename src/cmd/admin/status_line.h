@@ -4,12 +4,12 @@
 
 namespace vectron::cmd {
 
-// One line on stderr that is replaced by the next; or, where that is no terminal, a line for each
-// reason to wait.
+// A progress line on stderr that each update overwrites. If stderr is not a terminal, prints only
+// the reason for waiting, whenever it changes.
 class StatusLine {
  public:
   StatusLine();
-  // Wipes the line.
+  // Clears the line.
   ~StatusLine();
   StatusLine(const StatusLine&) = delete;
   StatusLine& operator=(const StatusLine&) = delete;

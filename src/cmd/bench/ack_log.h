@@ -8,19 +8,19 @@
 
 namespace vectron::cmd {
 
-// Which rows of a file were sent to a server, and what became of them: the record
-// against which `bench verify` holds the server after a crash. As a file: one line
-// for each batch, "acked FIRST COUNT" or "unknown FIRST COUNT".
+// Records which rows of an input file were sent to a server and whether they were acknowledged.
+// `bench verify` checks the server against it after a crash. The file has one line per batch:
+// "acked FIRST COUNT" or "unknown FIRST COUNT".
 class AckLog {
  public:
   enum class Outcome : uint8_t {
     kNotSent = 0,
-    kUnknown,  // sent, and not acknowledged: may be there or not
+    kUnknown,  // sent but not acknowledged; may or may not be stored
     kAcked,
   };
 
-  // Adds the lines of the file to what is known; a row that was acknowledged once
-  // stays so. INVALID_ARGUMENT, naming the line, for a malformed file.
+  // Merges the file into this log; an acknowledged row stays acknowledged. Returns
+  // INVALID_ARGUMENT, naming the line, for a malformed file.
   Status Read(const std::string& path);
 
   // Appends a batch to the file `path`.

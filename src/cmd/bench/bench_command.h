@@ -6,8 +6,8 @@ class App;
 
 namespace vectron::cmd {
 
-// Adds `vectron bench` and its sub-commands to `app`; the chosen one leaves its
-// exit code in `exit_code`.
+// Adds `vectron bench` and its subcommands to `app`. The selected one stores its result in
+// `exit_code`.
 void AddBenchCommand(CLI::App* app, int* exit_code);
 
 }  // namespace vectron::cmd

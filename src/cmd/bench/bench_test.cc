@@ -85,7 +85,7 @@ class GroundTruthTest : public ::testing::Test {
   const vectron::testing::TempDir temp_;
 };
 
-// Straight from the definition, in double.
+// Reference implementation in double precision.
 std::vector<int32_t> Naive(const std::vector<std::vector<float>>& base,
                            const std::vector<float>& query, Metric metric, size_t k) {
   std::vector<std::pair<double, int32_t>> all;
@@ -109,7 +109,8 @@ std::vector<int32_t> Naive(const std::vector<std::vector<float>>& base,
 }
 
 TEST_F(GroundTruthTest, EqualsTheDefinitionForEveryMetricAndOddSizes) {
-  // Few values: many ties. Many values: distances single precision cannot tell apart.
+  // Few distinct values produce many ties; many produce distances that single precision cannot
+  // distinguish.
   for (int values : {3, 1'000'000}) {
     const auto base = RandomRows(517, 37, 1, values);
     const auto queries = RandomRows(67, 37, 2, values);

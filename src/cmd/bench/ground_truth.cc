@@ -17,7 +17,7 @@
 namespace vectron::cmd {
 namespace {
 
-// A block of queries stays in the second-level cache at a thousand dimensions.
+// Sized so that a block of 1000-dimensional queries fits in the L2 cache.
 constexpr size_t kQueryBlock = 128;
 constexpr size_t kBaseBlock = 64;
 
@@ -31,7 +31,7 @@ struct Candidate {
 };
 
 double Square(std::span<const float> row) {
-  // Several sums, so that the additions need not wait for each other.
+  // Independent accumulators break the dependency chain between additions.
   double lanes[8] = {};
   size_t i = 0;
   for (; i + 8 <= row.size(); i += 8) {
@@ -64,7 +64,7 @@ struct Block {
   }
 };
 
-// Smaller is nearer, from an inner product and squared norms.
+// Computes a distance (smaller is nearer) from an inner product and squared norms.
 double DistanceOf(Metric metric, double dot, double query_square, double base_square) {
   switch (metric) {
     case Metric::kL2:
@@ -74,7 +74,7 @@ double DistanceOf(Metric metric, double dot, double query_square, double base_sq
     case Metric::kDot:
       return -dot;
     case Metric::kManhattan:
-      break;  // takes no inner product; bench_command.cc refuses it
+      break;  // not expressible with an inner product
   }
   return 0;
 }
@@ -92,10 +92,10 @@ double ExactDistance(Metric metric, std::span<const float> query, std::span<cons
   return metric == Metric::kL2 ? squared : DistanceOf(metric, dot, 0, base_square);
 }
 
-// Finds the neighbours of one block of queries after another. Distances are first
-// computed in single precision, which may put close ones in the wrong order; the
-// best k and a margin are then measured again in double. A query whose margin is
-// too thin for single precision's error bound is scanned in double altogether.
+// Finds the exact neighbors of one block of queries at a time. Distances are first computed in
+// single precision, which may misorder close candidates; the best k plus a margin are then rescored
+// in double precision. If the margin is within the single-precision error bound, the query falls
+// back to a full scan in double precision.
 class BlockSearcher {
  public:
   BlockSearcher(const VectorFile& base, const VectorFile& queries, Metric metric, size_t k)
@@ -156,8 +156,8 @@ class BlockSearcher {
     }
     std::sort(candidates.begin(), candidates.end());
     if (kept_ < base_.count()) {
-      // A left-out row is at least `worst_kept` away in single precision. For l2
-      // the two ways to compute a distance agree up to the same error.
+      // Every discarded row has a single-precision distance of at least `worst_kept`. For l2, the
+      // two distance formulas agree within the same error bound.
       const double error = ErrorBound(query_block_.squares[i], base_square_max);
       if (candidates[k_ - 1].distance + error >= worst_kept) ScanAll(i);
     }
@@ -166,8 +166,8 @@ class BlockSearcher {
     return rows;
   }
 
-  // Of a distance computed from a single-precision inner product summed in 8
-  // lanes: Higham, "Accuracy and Stability of Numerical Algorithms", section 3.1.
+  // Bounds the error of a distance computed from a single-precision inner product summed in 8
+  // lanes. See Higham, "Accuracy and Stability of Numerical Algorithms", section 3.1.
   double ErrorBound(double query_square, double base_square_max) const {
     const double unit = 0x1.0p-24;
     const double terms = static_cast<double>(base_.dimension()) / 8 + 12;
@@ -200,12 +200,12 @@ class BlockSearcher {
   const VectorFile& queries_;
   const Metric metric_;
   const size_t k_;
-  const size_t kept_;  // candidates measured again in double
+  const size_t kept_;  // number of candidates to rescore
   Block query_block_;
   Block base_block_;
   std::vector<float> dots_;
   std::vector<float> row_;
-  std::vector<std::vector<Candidate>> candidates_;  // by query of the block: max-heaps
+  std::vector<std::vector<Candidate>> candidates_;  // one max-heap per query in the block
 };
 
 }  // namespace

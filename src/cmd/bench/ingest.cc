@@ -24,10 +24,10 @@ using std::chrono::milliseconds;
 constexpr milliseconds kConnectTimeout{10'000};
 constexpr milliseconds kOverloadedRetry{60'000};
 constexpr milliseconds kPollIndexed{100};
-// A batch of the server's default limit is 64 MiB; leave room for the rest.
+// The server's default request limit is 64 MiB; leave headroom for ids and payloads.
 constexpr uint64_t kBatchBytesMax = 60 << 20;
 
-// Whether nothing, or nothing for certain, is known to have gone wrong for good.
+// Whether a retry may succeed.
 bool MayPass(const Status& status) {
   switch (status.code()) {
     case absl::StatusCode::kUnavailable:
@@ -46,7 +46,7 @@ milliseconds RetryAfter(const Status& status, int attempt) {
   return milliseconds(std::min(1000, 10 << std::min(attempt, 6)));
 }
 
-// Loads one range of rows, batch after batch. Thread-safe between clients.
+// Loads a range of rows in batches. Store may be called concurrently for different clients.
 class Ingester {
  public:
   Ingester(const IngestOptions& options, const VectorFile& file)
@@ -71,7 +71,7 @@ class Ingester {
     return (row_count() + options_.batch_size - 1) / options_.batch_size;
   }
 
-  // Stores batch number `index` (from 0), retrying as the options say.
+  // Stores batch `index` (0-based), retrying as configured.
   Status Store(int client, uint64_t index, Progress* progress) {
     const uint64_t first = options_.first_row + index * options_.batch_size;
     const uint64_t count = std::min<uint64_t>(options_.batch_size, row_end_ - first);
@@ -104,7 +104,7 @@ class Ingester {
   struct ClientState {
     explicit ClientState(const std::string& server) : client(server) {}
     Client client;
-    v1::StoreVectorRequest request;  // kept: its messages keep their memory
+    v1::StoreVectorRequest request;  // reused to avoid allocations
   };
 
   void FillRequest(uint64_t first, uint64_t count, uint64_t sequence,
@@ -143,7 +143,7 @@ class Ingester {
                                                                             : milliseconds(0);
       const TimePoint next = SystemClock().Now() + RetryAfter(status, attempt);
       if (next > start + patience) {
-        Settle(sequence);  // given up: never sent again
+        Settle(sequence);  // abandoned; it is never sent again
         return status;
       }
       {
@@ -154,8 +154,8 @@ class Ingester {
     }
   }
 
-  // Every sequence below has ended. Sequences are handed out in order, so the
-  // smallest that has not is at most `sequence`.
+  // Returns a bound below which every sequence number has finished. Sequence numbers are assigned
+  // in order, so the smallest unfinished one is at most `sequence`.
   uint64_t AckedBelow(uint64_t sequence) {
     MutexLock lock(mutex_);
     return std::min(sequence, ended_below_);
@@ -181,7 +181,7 @@ class Ingester {
   uint64_t acked_count_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t retry_count_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t ended_below_ ABSL_GUARDED_BY(mutex_) = 1;
-  std::vector<uint64_t> ended_ ABSL_GUARDED_BY(mutex_);  // a min-heap, above ended_below_
+  std::vector<uint64_t> ended_ ABSL_GUARDED_BY(mutex_);  // min-heap, all above ended_below_
 };
 
 Status CheckOptions(const IngestOptions& options, const VectorFile& file) {
@@ -213,7 +213,7 @@ v1::Metric ToProto(Metric metric) {
     case Metric::kDot:
       return v1::METRIC_DOT;
     case Metric::kManhattan:
-      break;  // bench_command.cc refuses it
+      break;  // not supported by the benchmark
   }
   return v1::METRIC_UNSPECIFIED;
 }
@@ -250,7 +250,7 @@ StatusOr<v1::Stats> FetchStats(const IngestOptions& options, Client* client) {
   return response.stats();
 }
 
-// Returns when no vector waits to be linked.
+// Blocks until the collection has no unindexed vectors.
 StatusOr<v1::Stats> WaitIndexed(const IngestOptions& options, Client* client) {
   std::optional<Progress> progress;
   for (;;) {

@@ -17,28 +17,27 @@ struct IngestOptions {
   uint64_t first_row = 0;
   uint64_t row_count = 0;  // 0: all from `first_row`
   uint32_t batch_size = 1000;
-  bool payload = false;          // give each point the payload of RowPayload()
-  LoadOptions load;              // op_count and duration are not used; an op is a batch
-  double points_per_second = 0;  // open loop; 0: closed
-  // How long a batch is retried, under the same write session, after errors that
-  // may pass (UNAVAILABLE, OUTCOME_UNKNOWN ...). OVERLOADED, where the server asks
-  // to come again later, is always retried, for a minute.
+  bool payload = false;          // attach RowPayload() to each point
+  LoadOptions load;              // op_count and duration are ignored; an op is a batch
+  double points_per_second = 0;  // open-loop rate; 0: closed loop
+  // How long a batch is retried, in the same write session, after transient errors such as
+  // UNAVAILABLE and OUTCOME_UNKNOWN. OVERLOADED is always retried for one minute.
   std::chrono::milliseconds retry{0};
-  std::chrono::milliseconds timeout{60'000};  // of one attempt
+  std::chrono::milliseconds timeout{60'000};  // per attempt
 
-  bool create = false;  // make the collection; its dimension is the file's
+  bool create = false;  // create the collection, with the file's dimension
   CollectionConfig collection;
   bool wait_indexed = false;
-  std::string ack_log_path;  // write what was acknowledged here: see AckLog
+  std::string ack_log_path;  // file for the AckLog; empty: none
   bool quiet = false;
 };
 
-// Loads the file's rows into the collection and prints the result to stdout as
-// JSON. An error if any row was not acknowledged, after printing.
+// Loads the file's rows into the collection and prints the result to stdout as JSON. After
+// printing, returns an error if any row was not acknowledged.
 Status RunIngest(const IngestOptions& options);
 
-// The payload of row `row` under `payload`: a JSON object with its number and a
-// checksum of its vector, so that both can be checked when they come back.
+// The payload of row `row`: a JSON object with the row number and a checksum of the vector, so that
+// both can be verified when read back.
 std::string RowPayload(uint64_t row, std::span<const float> vector);
 
 }  // namespace vectron::cmd

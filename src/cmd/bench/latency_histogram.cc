@@ -6,8 +6,8 @@
 
 namespace vectron::cmd {
 
-// Values below 2^kSplitBits have a bucket each; above, the leading bit gives the
-// power and the next kSplitBits bits the place within it.
+// Values below 2^kSplitBits get one bucket each. For larger values, the leading bit selects the
+// power of two and the next kSplitBits bits select the bucket within it.
 size_t LatencyHistogram::BucketOf(uint64_t ns) {
   const int power = std::max(0, 63 - std::countl_zero(ns | 1) - kSplitBits);
   const uint64_t place = ns >> power;  // < 2^(kSplitBits + 1)
@@ -52,7 +52,7 @@ Duration LatencyHistogram::Quantile(double fraction) const {
 Duration LatencyHistogram::Mean() const {
   if (count_ == 0) return Duration::zero();
   const double mean_ns = total_ns_ / static_cast<double>(count_);
-  // Rounded, that may be more than any of them.
+  // Rounding can push the mean above the maximum.
   if (mean_ns >= static_cast<double>(max_.count())) return max_;
   return Duration(static_cast<int64_t>(mean_ns));
 }

@@ -30,7 +30,7 @@ Duration OwnCpuTime() {
   return duration(usage.ru_utime) + duration(usage.ru_stime);
 }
 
-// What the client threads share.
+// State shared by the client threads.
 struct LoadState {
   std::atomic<uint64_t> next{0};
   std::atomic<bool> stop{false};
@@ -139,7 +139,7 @@ StatusOr<LoadResult> RunLoad(const LoadOptions& options,
     result.errors.Merge(part.errors);
   }
   if (server_before.has_value()) {
-    // A server that died is an error of its requests, not of the measurement.
+    // If the server died, that shows up as failed requests; the measurement itself still succeeds.
     if (const auto after = ProcessCpuTime(options.server_pid); after.ok()) {
       result.server_cpu = *after - *server_before;
     }

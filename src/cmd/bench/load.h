@@ -13,17 +13,17 @@
 
 namespace vectron::cmd {
 
-// How a load is offered to the server.
+// Options of the load generator.
 struct LoadOptions {
-  int client_count = 1;       // threads, each with one request under way at most
-  uint64_t op_count = 0;      // how many in all; 0: until `duration` is over
-  Duration duration{0};       // stop after it; 0: after `op_count`
-  double ops_per_second = 0;  // 0: closed loop, each client as fast as it is answered
+  int client_count = 1;       // threads, each with at most one request in flight
+  uint64_t op_count = 0;      // total operations; 0: run for `duration`
+  Duration duration{0};       // time limit; 0: run `op_count` operations
+  double ops_per_second = 0;  // open-loop rate; 0: closed loop
   bool stop_on_error = false;
-  int server_pid = 0;  // whose CPU time to measure; 0: nobody's
+  int server_pid = 0;  // process whose CPU time to measure; 0: none
 };
 
-// Failed operations by code, with one message each.
+// Counts of failed operations by error code, with the first message of each.
 struct ErrorCounts {
   struct Entry {
     uint64_t count = 0;
@@ -37,8 +37,8 @@ struct ErrorCounts {
 };
 
 struct LoadResult {
-  // Of the operations that succeeded. In an open loop from the moment at which
-  // an operation was due, so that a server that falls behind is seen to.
+  // Latencies of successful operations. In an open loop they are measured from the scheduled start
+  // time, which avoids coordinated omission.
   LatencyHistogram latency;
   uint64_t ok_count = 0;
   ErrorCounts errors;
@@ -50,9 +50,9 @@ struct LoadResult {
   Status FirstError() const;  // OK if there was none
 };
 
-// Calls `operation(client, index)` from `client_count` threads for index 0, 1, 2 ...
-// (each once) and measures. `operation` must be thread-safe between clients.
-// INVALID_ARGUMENT if neither a count nor a duration is given.
+// Calls `operation(client, index)` once for each index 0, 1, 2, ... from `client_count` threads and
+// measures the calls. `operation` runs concurrently for different clients. Returns INVALID_ARGUMENT
+// if neither a count nor a duration is given.
 StatusOr<LoadResult> RunLoad(const LoadOptions& options,
                              const std::function<Status(int client, uint64_t index)>& operation);
 

@@ -9,8 +9,8 @@
 
 namespace vectron::cmd {
 
-// CPU time (user and system) that the process `pid` has used so far, from
-// /proc/<pid>/stat, in steps of the kernel's tick (10 ms). UNAVAILABLE if it is gone.
+// The user and system CPU time that process `pid` has used so far. Returns UNAVAILABLE if the
+// process does not exist.
 StatusOr<Duration> ProcessCpuTime(pid_t pid);
 
 }  // namespace vectron::cmd

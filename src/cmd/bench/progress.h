@@ -8,13 +8,13 @@
 
 namespace vectron::cmd {
 
-// Shows on stderr how far a long piece of work is: a bar that is redrawn on a
-// terminal, else a line every few seconds. Thread-safe.
+// Shows the progress of a long task on stderr: a progress bar on a terminal, otherwise one line
+// every few seconds. Thread-safe.
 class Progress {
  public:
-  // `total` in `unit`s; 0 when it is not known. Silent when `quiet`.
+  // `total` is measured in `unit`s, or 0 if unknown. Prints nothing if `quiet` is set.
   Progress(std::string label, std::string unit, uint64_t total, bool quiet);
-  // Leaves the last state standing.
+  // Prints the final state.
   ~Progress();
   Progress(const Progress&) = delete;
   Progress& operator=(const Progress&) = delete;

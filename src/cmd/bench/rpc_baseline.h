@@ -13,8 +13,8 @@ struct RpcBaselineOptions {
   bool quiet = false;
 };
 
-// Calls the server's health check, which does nothing, and prints the result to
-// stdout as JSON: what any RPC costs, before it does its work.
+// Measures the fixed cost of an RPC by calling the server's health check, and prints the result to
+// stdout as JSON.
 Status RunRpcBaseline(const RpcBaselineOptions& options);
 
 }  // namespace vectron::cmd

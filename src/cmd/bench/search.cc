@@ -21,7 +21,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kSearchConnectTimeout{10'000};
 
-// What a search of one query answered, kept once for each query.
+// The result of the first search for one query.
 struct Answer {
   std::vector<uint64_t> ids;
   std::vector<float> scores;
@@ -34,8 +34,7 @@ struct Measurement {
   std::optional<double> recall;
 };
 
-// Runs searches of the queries of one file. RunLoad's operation is thread-safe
-// between clients.
+// Runs the queries of one file. Search is called concurrently for different clients.
 class Searcher {
  public:
   Searcher(const SearchOptions& options, const VectorFile& queries, const IdFile* truth)
@@ -62,8 +61,8 @@ class Searcher {
   uint64_t query_count() const { return query_count_; }
   const std::vector<Answer>& answers() const { return answers_; }
 
-  // One run under `load`. Recall is taken from each query's first search, and only
-  // if the run gets to all of them.
+  // Performs one run under `load`. Recall is computed from the first search for each query, and
+  // only if the run covers all queries.
   StatusOr<Measurement> Measure(uint32_t ef, LoadOptions load, const std::string& label) {
     Measurement measurement{.ef = ef};
     if (load.op_count == 0 && load.duration <= Duration::zero()) load.op_count = query_count_;
@@ -74,7 +73,7 @@ class Searcher {
     auto result = RunLoad(load, [&](int client, uint64_t index) {
       Status status = Search(client, index, ef);
       const uint64_t count = done.fetch_add(1, std::memory_order_relaxed) + 1;
-      // Drawing takes a lock, which must not cost the measurement anything.
+      // Updating the progress takes a lock, so do it rarely to keep it out of the measurement.
       if (count % 256 == 0) progress->Update(count);
       return status;
     });
@@ -109,7 +108,7 @@ class Searcher {
     if (response.results_size() != 1) {
       return Internal(fmt::format("{} results for one query", response.results_size()));
     }
-    // Each row's first search has it to itself: later ones leave its answer alone.
+    // Only the first search for a query stores its result, so no lock is needed.
     if (index < query_count_) {
       for (const v1::ScoredRecord& point : response.results(0).points()) {
         answers_[row].ids.push_back(point.id().number());
@@ -160,8 +159,8 @@ Status CheckOptions(const SearchOptions& options, const VectorFile& queries, con
   return OkStatus();
 }
 
-// The smallest ef whose recall reaches the target: doubled until it does, then
-// found by bisection (recall grows with ef, apart from noise far below a step).
+// Finds the smallest ef that reaches the target recall by doubling and then bisecting. Assumes that
+// recall grows with ef, which holds up to negligible noise.
 StatusOr<uint32_t> FindEf(const SearchOptions& options, Searcher* searcher) {
   LoadOptions load;
   load.client_count = options.load.client_count;
@@ -174,7 +173,7 @@ StatusOr<uint32_t> FindEf(const SearchOptions& options, Searcher* searcher) {
     return *measurement.recall >= options.target_recall;
   };
   const uint32_t ef_max = Limits().ef_max;
-  uint32_t low = 0;  // does not reach it
+  uint32_t low = 0;  // known to miss the target
   uint32_t high = options.k;
   for (;;) {
     VECTRON_ASSIGN_OR_RETURN(const bool enough, reaches(high));

@@ -15,24 +15,24 @@ struct SearchOptions {
   std::string collection;
   std::string query_path;         // .fvecs or .bvecs
   std::string ground_truth_path;  // .ivecs; empty: recall is not measured
-  uint64_t query_count = 0;       // of the file's first rows; 0: all
+  uint64_t query_count = 0;       // use only the first N queries; 0: all
   uint32_t k = 10;
-  uint32_t ef = 0;  // 0: the collection's
+  uint32_t ef = 0;  // 0: the collection's default
   bool exact = false;
   bool with_payload = false;
-  // Load: without count and duration, every query once.
+  // Without a count or a duration, each query runs once.
   LoadOptions load;
-  uint64_t warm_up_count = 0;  // searches before the measured ones
+  uint64_t warm_up_count = 0;  // unmeasured searches to run first
   std::chrono::milliseconds timeout{30'000};
 
   std::vector<uint32_t> ef_sweep;  // measure each of these instead of `ef`
-  double target_recall = 0;        // first find the smallest ef that reaches it
-  std::string dump_path;           // write ids and scores of each query here, JSON lines
+  double target_recall = 0;        // if set, first find the smallest ef that reaches it
+  std::string dump_path;           // file for each query's ids and scores, as JSON lines
   bool quiet = false;
 };
 
-// Searches and prints the result to stdout as JSON. An error, after printing, if a
-// search failed or the target is out of reach.
+// Runs the searches and prints the result to stdout as JSON. Returns an error if a search failed
+// (after printing) or the target recall cannot be reached.
 Status RunSearch(const SearchOptions& options);
 
 }  // namespace vectron::cmd

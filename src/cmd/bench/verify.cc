@@ -20,21 +20,21 @@ namespace vectron::cmd {
 namespace {
 
 constexpr std::chrono::milliseconds kTimeout{60'000};
-constexpr uint64_t kPageBytes = 8 << 20;  // of vectors in one page
+constexpr uint64_t kPageBytes = 8 << 20;  // vector bytes per scroll page
 constexpr uint32_t kSearchEf = 256;
-// The graph is approximate: it need not find every point by its own vector, but
-// nearly all; exact search must.
+// Graph search is approximate, so it only has to find this fraction of the points by their own
+// vector. Exact search must find all of them.
 constexpr double kGraphFoundMin = 0.99;
 
 struct Findings {
   uint64_t read = 0;
   uint64_t acked = 0;
-  uint64_t unacked_present = 0;  // sent, not acknowledged, and there: allowed
+  uint64_t unacked_present = 0;  // stored although not acknowledged, which is allowed
   uint64_t missing = 0;
   uint64_t never_sent = 0;
   uint64_t wrong_vector = 0;
   uint64_t wrong_payload = 0;
-  uint64_t counted = 0;  // what Count says
+  uint64_t counted = 0;  // result of the Count RPC
   uint64_t searched = 0;
   uint64_t found_exact = 0;
   uint64_t found_graph = 0;
@@ -141,8 +141,8 @@ class Verifier {
     return OkStatus();
   }
 
-  // Whether searching for the row's vector brings it up. Rows with the very same
-  // vector may stand in its place when there are more than k.
+  // Whether a search for the row's vector returns the row. Also true if more than k rows with an
+  // identical vector crowd it out.
   StatusOr<bool> Finds(uint64_t row, bool exact) {
     v1::SearchRequest request;
     request.set_collection(options_.collection);

@@ -15,14 +15,14 @@ struct VerifyOptions {
   std::vector<std::string> ack_log_paths;
   bool payload = false;         // ingested with payloads
   uint32_t search_count = 200;  // acknowledged points to search for by their own vector
-  uint64_t seed = 1;            // of their choice
+  uint64_t seed = 1;            // seed for choosing those points
   bool quiet = false;
 };
 
-// Reads all of the collection and holds it against what `bench ingest` recorded:
-// every acknowledged point is there, vector and payload bit for bit, and is found
-// by searching for its vector; nothing is there that was never sent. Prints what it
-// counted to stdout as JSON; an error, after printing, if anything is amiss.
+// Reads the whole collection and checks it against the log written by `bench ingest`: every
+// acknowledged point must be present with a bit-identical vector and payload, sampled points must
+// be found by searching for their own vector, and no point may exist that was never sent. Prints
+// the counts to stdout as JSON, then returns an error if any check failed.
 Status RunVerify(const VerifyOptions& options);
 
 }  // namespace vectron::cmd

@@ -18,8 +18,9 @@ constexpr uint32_t kAddressesFormat = 1;
 
 std::string AddressesPath(const std::string& dir) { return dir + "/addresses"; }
 
-// Changes when the directory is copied (FORMAT is written once, so it keeps its inode) or when a
-// volume snapshot is mounted where short host names mean something else.
+// Identifies the context in which host names were resolved. Changes when the directory is copied
+// (FORMAT is written once, so it keeps its inode) or when a volume snapshot is mounted under
+// different DNS search domains.
 std::string NamingScope(const std::string& dir) {
   struct stat format {};
   stat((dir + "/FORMAT").c_str(), &format);

@@ -10,9 +10,9 @@
 
 namespace vectron::cmd {
 
-// The content of a data directory's `addresses` file (ADR 50).
+// The contents of a data directory's `addresses` file (ADR 50).
 struct SavedAddresses {
-  // Where peers were last seen, for a start without DNS.
+  // The last observed IP address of each peer, for starting without DNS.
   rpc::Resolver::HostIps ips;
   rpc::PeerDirectory::NodeAddressMap retired;
 

@@ -18,7 +18,8 @@ namespace vectron::cmd {
 namespace {
 
 constexpr std::chrono::milliseconds kAskPeriod{100};
-constexpr std::chrono::milliseconds kAskTimeout{1500};  // outlasts a connect, whose error says more
+// Longer than the connect timeout, whose error is more informative.
+constexpr std::chrono::milliseconds kAskTimeout{1500};
 constexpr std::chrono::seconds kRegisterTimeout{5};
 
 Candidate CandidateOf(const std::string& address, const rpc::ProcessHello& hello) {
@@ -36,7 +37,7 @@ Candidate CandidateOf(const std::string& address, const rpc::ProcessHello& hello
   return candidate;
 }
 
-// Of this run of the program.
+// A random id of this run of the process.
 uint64_t ThisInstance() {
   static const uint64_t instance = RandomSeed();
   return instance;
@@ -46,11 +47,11 @@ uint64_t ThisInstance() {
 
 struct Enrolment::Answers {
   Mutex mutex;
-  // What those that were asked said last; nothing while they do not answer.
+  // The latest hello from each probed address; nullopt while the address does not respond.
   std::map<std::string, std::optional<rpc::ProcessHello>> hellos ABSL_GUARDED_BY(mutex);
   std::map<std::string, Status> errors ABSL_GUARDED_BY(mutex);        // by address
-  int pending_count ABSL_GUARDED_BY(mutex) = 0;                       // questions under way
-  rpc::PeerDirectory::NodeAddressMap retired ABSL_GUARDED_BY(mutex);  // by any of them
+  int pending_count ABSL_GUARDED_BY(mutex) = 0;                       // hellos in flight
+  rpc::PeerDirectory::NodeAddressMap retired ABSL_GUARDED_BY(mutex);  // union over all hellos
   bool is_registering ABSL_GUARDED_BY(mutex) = false;
   std::optional<StatusOr<rpc::RegisterResponse>> registered ABSL_GUARDED_BY(mutex);
 };
@@ -71,7 +72,7 @@ Status Enrolment::Poll(Identity* identity) {
 }
 
 Status Enrolment::Save(const Identity& identity) {
-  // On disk before anybody hears of it: a pledge is for ever.
+  // Persist before advertising: a bootstrap vote must never be forgotten.
   VECTRON_RETURN_IF_ERROR(SaveIdentity(options_.dir, identity));
   if (environment_.hello != nullptr) {
     environment_.hello->Set(HelloOf(identity, options_.peers, options_.self.roles));
@@ -110,7 +111,8 @@ void Enrolment::AskOthers(const std::vector<std::string>& addresses,
 
 Status Enrolment::CheckCluster(const Identity& identity) {
   std::vector<std::string> addresses = options_.join.empty() ? options_.peers : options_.join;
-  // Where this node was before: if it is still there, one of the two directories is a copy.
+  // Also probe this node's previous address. If the node still runs there, one of the two data
+  // directories is a copy.
   for (const Peer& peer : identity.neighbours) {
     if (peer.node == identity.node) addresses.push_back(peer.address);
   }
@@ -120,7 +122,7 @@ Status Enrolment::CheckCluster(const Identity& identity) {
   for (const auto& [address, hello] : answers_->hellos) {
     if (hello.has_value()) VECTRON_RETURN_IF_ERROR(CheckOther(address, *hello, identity));
   }
-  // Where nobody answers, the directory's word counts.
+  // If no node responds, trust the data directory.
   if (answers_->pending_count == 0) return OkStatus();
   return MakeError(Reason::kUnavailable, "looking whether the others are of the same cluster");
 }
@@ -149,8 +151,8 @@ Status Enrolment::CheckOther(const std::string& address, const rpc::ProcessHello
         "this one an empty data directory",
         options_.dir, address, identity.node.value(), identity.cluster_id));
   }
-  // To a node with peers, a foreign node at one address is just one unreachable peer. Only a
-  // standalone node that is told to join another cluster is certainly misconfigured.
+  // For a node with peers, a foreign node at one address is just one unreachable peer. Only a
+  // standalone node that is configured to join another cluster is certainly misconfigured.
   if (identity.founders.size() != 1 || identity.known_nodes().size() > 1) return OkStatus();
   const bool is_named =
       std::find(options_.peers.begin(), options_.peers.end(), address) != options_.peers.end() ||
@@ -169,7 +171,7 @@ std::vector<Peer> Enrolment::FindPeers(const Identity& identity,
   if (environment_.channels == nullptr) return {};
   std::set<std::string> addresses(options_.peers.begin(), options_.peers.end());
   addresses.insert(options_.join.begin(), options_.join.end());
-  // One that has moved may be where another one was.
+  // A peer that moved may have taken over the previous address of another peer.
   if (directory.Retired().empty()) {
     for (const Peer& peer : identity.neighbours) addresses.insert(peer.address);
   }
@@ -180,7 +182,7 @@ std::vector<Peer> Enrolment::FindPeers(const Identity& identity,
     const std::optional<rpc::ProcessHello>& hello = answers_->hellos[address];
     const bool is_other = hello.has_value() && hello->cluster_id == identity.cluster_id &&
                           hello->node != NodeId() && hello->node != identity.node;
-    // The dialled name may be an alias, or another node's name in stale DNS.
+    // The dialed name may be an alias, or another node's name in stale DNS.
     if (!is_other || hello->address.empty()) continue;
     peers.push_back({hello->node, hello->store, hello->address});
   }
@@ -267,7 +269,7 @@ Status Enrolment::Join(const std::vector<std::string>& addresses, Identity* iden
 Status Enrolment::Attach(Identity* identity) {
   AskOthers(options_.join, {.is_member = true});
   std::map<std::string, std::vector<rpc::ProcessHello>> clusters;
-  size_t count = 0;  // of those that responded, or still may
+  size_t count = 0;  // members that responded, plus addresses with a response pending
   {
     MutexLock lock(answers_->mutex);
     for (const auto& [address, hello] : answers_->hellos) {
@@ -276,7 +278,7 @@ Status Enrolment::Attach(Identity* identity) {
       count += is_member || !answers_->errors.contains(address) ? 1 : 0;
     }
   }
-  // By majority: a node of another cluster may have taken over one of the addresses.
+  // Require a majority, because a node of another cluster may have taken over one of the addresses.
   for (const auto& [cluster_id, members] : clusters) {
     if (2 * members.size() <= count) continue;
     VECTRON_RETURN_IF_ERROR(AdoptRetiredAddresses());

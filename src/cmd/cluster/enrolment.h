@@ -16,20 +16,21 @@
 
 namespace vectron::cmd {
 
-// Brings a process that is in no cluster yet into one: alone, with others that found it together
-// (formation.h), or as one more of a cluster that runs. One thread calls it.
+// Makes a new node a member of a cluster: it starts a single-node cluster, bootstraps one with the
+// other initial members (bootstrap.h), or joins a running one. Not thread-safe.
 class Enrolment {
  public:
   struct Options {
-    std::string dir;                 // where the identity is kept
-    std::vector<std::string> peers;  // to found a cluster with, sorted, `self` among them
-    std::vector<std::string> join;   // any of a running cluster; neither: alone
-    rpc::NodeInfo self;              // what the others are told
+    std::string dir;                 // directory of the identity file
+    std::vector<std::string> peers;  // initial members including `self`, sorted
+    // Nodes of a running cluster. If this and `peers` are empty, the node is standalone.
+    std::vector<std::string> join;
+    rpc::NodeInfo self;  // advertised to other nodes
   };
-  // None of it is owned; all of it outlives the enrolment.
+  // Not owned; everything must outlive the joiner.
   struct Environment {
     const Clock* clock = nullptr;
-    // All null for a process that nobody reaches.
+    // All null for a node that does not communicate with others.
     rpc::PeerChannels* channels = nullptr;
     rpc::PlacementClient* placement = nullptr;
     rpc::HelloService* hello = nullptr;
@@ -38,37 +39,37 @@ class Enrolment {
 
   Enrolment(Options options, const Environment& environment);
 
-  // Does what can be done now, and waits for nobody. OK: `identity`, which is saved, says which
-  // node of which cluster the process is. UNAVAILABLE says what is missing; other errors are final.
+  // Advances the join without waiting for other nodes. Returns OK once `identity` has a node id and
+  // a cluster id and has been saved. UNAVAILABLE describes what is missing; other errors are fatal.
   Status Poll(Identity* identity);
 
-  // For a process that is in its cluster and does not get to its others: which of them were found
-  // at the addresses that it was started with, or where any of them was. Asks again now and then.
+  // For a member that cannot reach its peers: returns the peers found so far at the configured or
+  // remembered addresses. Probes those addresses again periodically.
   std::vector<Peer> FindPeers(const Identity& identity, const rpc::PeerDirectory& directory);
 
  private:
-  // Of calls whose answers come when they want.
+  // State shared with the callbacks of asynchronous calls.
   struct Answers;
 
-  // That an operator who names other processes does not mean another cluster, and that no other one
-  // has the same data directory, or a copy of it. Asks once.
+  // For a node that already has an identity, checks that the configured addresses do not belong to
+  // another cluster and that no other node runs on a copy of this data directory. Probes only once.
   Status CheckCluster(const Identity& identity);
-  // That all that answered so far speak as this one does.
+  // Checks that every node that has responded so far uses this node's protocol version.
   Status CheckProtocols(const Identity& identity) const;
   Status CheckOther(const std::string& address, const rpc::ProcessHello& hello,
                     const Identity& identity) const;
   Status Found(Identity* identity);
   Status BeginPledged(Identity* identity);
   Status Join(const std::vector<std::string>& addresses, Identity* identity);
-  // A stateless gateway only learns which cluster it serves, and where placement is.
+  // A stateless gateway only learns the cluster id and the addresses of placement.
   Status Attach(Identity* identity);
   // UNAVAILABLE with `reason` and the last error of each unreachable peer.
   Status Waiting(std::string reason) const;
-  // The catalog of a restored cluster may still have addresses of its original.
+  // The catalog of a restored cluster may still contain addresses of the original cluster.
   Status AdoptRetiredAddresses();
   void Register(StoreId store);
   void AskOthers(const std::vector<std::string>& addresses, const rpc::ExpectedPeer& expected);
-  // What this process says of itself from now on; then the same on disk.
+  // Persists `identity`, then advertises it in hello responses.
   Status Save(const Identity& identity);
 
   const Options options_;
@@ -77,7 +78,7 @@ class Enrolment {
   TimePoint next_question_;
 };
 
-// What a process with this identity says of itself. `peers`: as in Enrolment's options.
+// Builds the hello message of a node with this identity. `peers` is Enrolment::Options::peers.
 rpc::ProcessHello HelloOf(const Identity& identity, const std::vector<std::string>& peers,
                           const rpc::Roles& roles);
 

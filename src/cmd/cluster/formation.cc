@@ -18,14 +18,14 @@ bool IsAmong(StoreId store, const std::vector<Peer>& founders) {
                      [store](const Peer& founder) { return founder.store == store; });
 }
 
-// Who pledged itself waits for the others to do the same, and for nothing else.
+// After voting, a node only waits for the others to cast the same vote.
 NextStep StepOfPledged(const Candidate& self, const Answers& answers) {
   std::vector<std::string> missing;
   for (const auto& [address, answer] : answers) {
     if (!answer.has_value()) {
       missing.push_back(address);
     } else if (answer->pledged == self.pledged) {
-      if (answer->has_begun) return Begin{};  // it had everybody's pledge
+      if (answer->has_begun) return Begin{};  // it saw a unanimous vote
     } else if (answer->has_begun || !IsAmong(answer->store, self.pledged)) {
       return Wait{fmt::format(
           "{} is not the process that it was when this cluster began to be founded: if it never "

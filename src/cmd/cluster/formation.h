@@ -11,56 +11,60 @@
 
 namespace vectron::cmd {
 
-// A process of a cluster, as others have to know it.
+// The identity and address of a node.
 struct Peer {
   NodeId node;
   StoreId store;
   std::string address;    // internal, HOST:PORT
-  rpc::Roles roles = {};  // of a founder
+  rpc::Roles roles = {};  // set only for initial members
 
   bool operator==(const Peer&) const = default;
 };
 
-// What a process says of itself to those it might found a cluster with.
+// The bootstrap state that a node advertises to the other initial members.
 struct Candidate {
-  std::string address;  // as the lists of the others have it
+  std::string address;  // as listed in --peers
   StoreId store;
-  std::vector<std::string> founding;  // the addresses that it was told to found a cluster of
-  // The cluster that it has pledged itself to. A store does that once.
+  std::vector<std::string> founding;  // its --peers list
+  // The initial members that the node voted for; empty if it has not voted. A store votes only
+  // once.
   std::vector<Peer> pledged;
-  bool has_begun = false;  // it is in a cluster: `pledged`'s, or, if that is empty, another one
+  // Whether the node is in a cluster: the one it voted for or, if it has not voted, one that it
+  // joined.
+  bool has_begun = false;
   rpc::Roles roles = {};
 
   bool operator==(const Candidate&) const = default;
 };
 
-// What to do next.
+// The possible next steps of the bootstrap protocol.
 struct Wait {
-  std::string reason;  // for people
+  std::string reason;  // human-readable
 };
 struct Pledge {
-  std::vector<Peer> founders;  // to be remembered before anybody is told of it
+  std::vector<Peer> founders;  // must be durable before it is advertised
 };
-struct Begin {};  // the cluster of one's pledge
+struct Begin {};  // start the cluster that this node voted for
 struct Join {
-  std::string address;  // of a process of the cluster that there is
+  std::string address;  // a node of the existing cluster
 };
 using NextStep = std::variant<Wait, Pledge, Begin, Join>;
 
-// How processes that start with the same list of addresses become one cluster, and never two,
-// whatever is lost, late or emptied meanwhile. `answers` has what each of the others said last,
-// if it did. Pure.
+// Returns the next step of the bootstrap protocol, by which nodes started with the same --peers
+// list form exactly one cluster despite lost or delayed messages and wiped data directories.
+// `answers` holds the latest state received from each other node, if any. Pure.
 //
-// Everybody pledges itself to the founders that it sees once it has heard from all, and begins
-// once all have pledged the same. A store pledges once, and every founder's pledge is needed, so
-// two clusters would need somebody in both. A data directory that was emptied is another store: it
-// is in no pledge, and joins what the others have begun.
+// Once a node has heard from all peers, it votes for the set of stores that it saw. It starts the
+// cluster when all of them have cast the same vote. Each store votes once and the vote must be
+// unanimous, so two clusters cannot share a store. A wiped data directory is a new store: it
+// appears in no vote, and joins the cluster that the others have started.
 //
-// Those that may keep placement come first among the founders, since it begins in the first ones.
+// Nodes with the placement role are ordered first, because the first initial members form the
+// placement group.
 NextStep NextFoundingStep(const Candidate& self,
                           const std::map<std::string, std::optional<Candidate>>& answers);
 
-// The same for all founders: of their stores.
+// Derives the cluster id from the initial members' store ids, so that all compute the same one.
 std::string ClusterIdOf(const std::vector<Peer>& founders);
 
 }  // namespace vectron::cmd

@@ -11,11 +11,11 @@ namespace {
 
 const std::vector<std::string> kAddresses = {"a:1", "b:1", "c:1"};
 
-// A process with a directory that may be emptied at any moment, and what it heard of the others.
+// A simulated node: its own state and the latest state it received from each peer.
 struct Process {
   Candidate state;
   std::map<std::string, std::optional<Candidate>> answers;
-  std::string joined;  // the cluster that it went to instead of founding one
+  std::string joined;  // the address that it joined through, if it did not bootstrap
 };
 
 class Founding {
@@ -24,7 +24,7 @@ class Founding {
     for (const std::string& address : kAddresses) Empty(address);
   }
 
-  // A new directory under the same address.
+  // Replaces the node's data directory with an empty one.
   void Empty(const std::string& address) {
     Process& process = processes_[address];
     process = {};
@@ -75,7 +75,7 @@ class Founding {
   Random random_;
   uint64_t next_store_ = 1;
   std::map<std::string, Process> processes_;
-  std::set<std::string> clusters_;  // that anybody began
+  std::set<std::string> clusters_;  // ids of all clusters ever started
 };
 
 TEST(FormationTest, ProcessesWithTheSameListBecomeOneCluster) {
@@ -93,7 +93,7 @@ TEST(FormationTest, ProcessesWithTheSameListBecomeOneCluster) {
   }
 }
 
-// Whenever directories are emptied, nobody ever begins a second cluster while the first may live.
+// No matter when directories are wiped, a second cluster never starts while the first may exist.
 TEST(FormationTest, EmptiedDirectoriesNeverMakeASecondCluster) {
   int begun = 0;
   for (uint64_t seed = 1; seed <= 2'000; ++seed) {
@@ -102,7 +102,7 @@ TEST(FormationTest, EmptiedDirectoriesNeverMakeASecondCluster) {
     for (int i = 0; i < 400; ++i) {
       founding.StepAtRandom();
       const std::string& address = kAddresses[founding.random().Below(3)];
-      // One process always keeps what it has: were all emptied, a new cluster would be right.
+      // One node always keeps its data. If all were wiped, starting a new cluster would be correct.
       if (address != "a:1" && founding.random().Below(60) == 0) founding.Empty(address);
     }
     ASSERT_LE(founding.clusters().size(), 1u) << seed;

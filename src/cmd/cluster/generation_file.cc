@@ -15,15 +15,15 @@ namespace {
 
 constexpr std::string_view kGenerationMagic = "VTRNGENR";
 constexpr uint32_t kGenerationFormat = 1;
-// A copy that is younger than this, and than the last start, is not told from the original. Each
-// generation is an entry in placement's log.
+// A copy made within this period, with no restart since, cannot be distinguished from the original.
+// Each generation costs one entry in the placement log.
 constexpr std::chrono::minutes kPeriod{5};
 
 }  // namespace
 
 StatusOr<GenerationFile::State> GenerationFile::Load(const std::string& path) {
   VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
-  // None yet: there is nothing that placement would have to hear of first.
+  // Without a file, there is no generation for placement to acknowledge first.
   if (!file.has_value()) return State{{}, true};
   VECTRON_ASSIGN_OR_RETURN(const std::string_view text,
                            UnwrapChecked(kGenerationMagic, kGenerationFormat, *file, path));

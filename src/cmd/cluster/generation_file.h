@@ -10,28 +10,33 @@
 
 namespace vectron::cmd {
 
-// Counts the generations of a data directory (rpc::StoreGeneration), in its file `generation`: one
-// more at each start, and every few minutes. The next one begins only once placement is known to
-// have heard of the last, so that it is never two behind; and on disk before placement is told, so
-// that a crash never leaves less than was told. Thread-safe, but for Tend.
+// Maintains a data directory's generation (rpc::StoreGeneration) in its `generation` file, which
+// lets placement detect a stale copy of the directory. The generation advances at every start and
+// every few minutes, subject to two rules:
+//
+// - It advances only after placement has acknowledged the current one, so placement is never two
+//   generations behind.
+// - It is durable before it is reported, so a crash never leaves an older one than placement has.
+//
+// Thread-safe, except for `Tend`.
 class GenerationFile {
  public:
-  // Begins the next generation if it can. CORRUPTION, INCOMPATIBLE_FORMAT.
+  // Loads the file and advances the generation if allowed. Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
   static StatusOr<std::unique_ptr<GenerationFile>> Open(const std::string& dir, const Clock* clock);
 
-  // To be told to placement; durable.
+  // The durable generation to report to placement.
   rpc::StoreGeneration Current() const;
-  // Placement knows it. Does not block.
+  // Records that placement has acknowledged `generation`. Does not block.
   void OnKnown(const rpc::StoreGeneration& generation);
 
-  // Writes what is to be written, and begins the next generation when it is time. To be called now
-  // and then, by one thread. What fails, as on a full disk, is tried again by the next call.
+  // Saves pending state and advances the generation when it is due. Call periodically from one
+  // thread. A failed write, for example on a full disk, is retried by the next call.
   void Tend();
 
  private:
   struct State {
     rpc::StoreGeneration generation;
-    bool is_known = false;  // to placement, for sure
+    bool is_known = false;  // by placement
 
     bool operator==(const State&) const = default;
   };
@@ -44,9 +49,9 @@ class GenerationFile {
 
   const std::string path_;
   const Clock& clock_;
-  // Of Tend.
+  // Accessed only by `Tend`.
   State saved_;
-  TimePoint next_;  // generation
+  TimePoint next_;  // when the next generation is due
   mutable Mutex mutex_;
   State state_ ABSL_GUARDED_BY(mutex_);
 };

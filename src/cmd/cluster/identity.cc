@@ -17,7 +17,7 @@ constexpr uint32_t kFormat = 1;
 
 std::string PathIn(const std::string& dir) { return dir + "/identity"; }
 
-// A line each: what it is, then its values.
+// One line per entry: a keyword followed by its values.
 std::string Encode(const Identity& identity) {
   std::string text = fmt::format("store {:x}\n", identity.store.value());
   if (identity.node != NodeId()) text += fmt::format("node {}\n", identity.node.value());
@@ -98,7 +98,7 @@ StatusOr<Identity> LoadIdentity(const std::string& dir) {
     return Decode(text, path);
   }
   Identity identity;
-  identity.store = StoreId(RandomSeed() | 1);  // 0 is none
+  identity.store = StoreId(RandomSeed() | 1);  // never 0, which means no store
   VECTRON_RETURN_IF_ERROR(SaveIdentity(dir, identity));
   return identity;
 }

@@ -10,20 +10,21 @@
 
 namespace vectron::cmd {
 
-// Which process a data directory is, kept in its file `identity` from the first start on.
+// The identity of a node, stored in the data directory's `identity` file from its first start.
 struct Identity {
   StoreId store;  // random; 0 for a stateless gateway, whose identity is never saved
-  // Of the cluster that it belongs to; 0 and empty until it does.
+  // The node id and cluster id; 0 and empty until the node belongs to a cluster.
   NodeId node;
   std::string cluster_id;
-  // With whom it founds that cluster, or is about to; empty if it joined.
+  // The initial members that this node voted for; empty if it joined an existing cluster.
   std::vector<Peer> founders;
 
-  // It has begun what a founder begins: that happens once, whatever is lost later.
+  // Whether the one-time bootstrap of the placement group is done. It is never repeated, even if
+  // data is lost later.
   bool has_founded = false;
-  // Its member of placement's group; 0: none.
+  // This node's replica in the placement group, or 0 if it has none.
   ReplicaId placement_replica;
-  // The cluster's processes, as they were when this one last heard: to find them again.
+  // The cluster's nodes as of the last map, used to find them again after a restart.
   std::vector<Peer> neighbours;
 
   const std::vector<Peer>& known_nodes() const {
@@ -34,12 +35,13 @@ struct Identity {
 };
 
 bool HasIdentity(const std::string& dir);
-// Reads it; makes it where there is none yet, with a new store. CORRUPTION, INCOMPATIBLE_FORMAT.
+// Reads the identity file, or creates it with a new store id. Errors: CORRUPTION,
+// INCOMPATIBLE_FORMAT.
 StatusOr<Identity> LoadIdentity(const std::string& dir);
-// Durable when it returns.
+// Atomic and durable.
 Status SaveIdentity(const std::string& dir, const Identity& identity);
 
-// As the cluster's map would have them, as far as it is known here.
+// Converts peers to cluster map entries. Fields that Peer lacks keep their defaults.
 std::vector<rpc::NodeInfo> NodesOf(const std::vector<Peer>& peers);
 
 }  // namespace vectron::cmd

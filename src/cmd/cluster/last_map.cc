@@ -15,7 +15,7 @@ std::string PathIn(const std::string& dir) { return dir + "/map"; }
 StatusOr<rpc::ClusterMapPtr> Load(const std::string& path) {
   VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
   if (!file.has_value()) return rpc::ClusterMapPtr();
-  // In the form in which it travels between processes.
+  // The map is stored in its wire format.
   VECTRON_ASSIGN_OR_RETURN(const std::string_view bytes,
                            UnwrapChecked(kMagic, rpc::kPeerProtocol, *file, path));
   return rpc::Decode<rpc::ClusterMapPtr>(bytes);

@@ -7,10 +7,10 @@
 
 namespace vectron::cmd {
 
-// The cluster's map as the process had it last, in the data directory's file `map`: what a start
-// goes by while placement does not answer. It can be done without, so nothing is made of its loss.
+// The latest cluster map, cached in the data directory's `map` file. A node starts from it when
+// placement is unreachable. It is only a cache, so losing it is not an error.
 
-// Null: there is none, or none that this program can read.
+// Returns null if the file is missing or unreadable.
 rpc::ClusterMapPtr LoadLastMap(const std::string& dir);
 Status SaveLastMap(const std::string& dir, const rpc::ClusterMapPtr& map);
 

@@ -12,7 +12,7 @@ namespace {
 
 using std::chrono::duration_cast;
 
-// HOST:PORT of the node; empty if the map does not have it.
+// The node's internal HOST:PORT, or empty if it is not in the map.
 std::string AddressOf(NodeId node, const rpc::ClusterMap* map) {
   if (map == nullptr) return {};
   const auto found = std::find_if(map->nodes.begin(), map->nodes.end(),
@@ -53,7 +53,7 @@ std::string OwnView::PlacementTrouble() const {
 }
 
 std::string OwnView::PlacementTrouble(const rpc::ClusterMap* map, const Silence& silent) const {
-  // A member knows the others from its log, also before there is a map.
+  // A placement member gets the membership from its Raft log, even before it has a map.
   std::vector<NodeId> members;
   const auto group = LocalGroup(kPlacementGroup);
   if (group.ok()) {

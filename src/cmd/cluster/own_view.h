@@ -12,27 +12,28 @@
 
 namespace vectron::cmd {
 
-// The cluster as one process sees it: the last map that it got, the groups that it is in, and who
-// of the others is silent. For when placement cannot be asked. Thread-safe.
+// The cluster status as seen by this node alone, derived from its latest map, its local Raft groups
+// and its failure detector. Used when placement is unreachable. Thread-safe.
 class OwnView {
  public:
-  // Both outlive it. `host` is null for a stateless gateway, which knows only the map.
+  // `clock` and `host` must outlive this object. `host` is null for a stateless gateway, which has
+  // only the map.
   OwnView(NodeId self, const Clock* clock, const consensus::Host* host)
       : self_(self), clock_(*clock), host_(host) {}
 
   void OnMap(rpc::ClusterMapPtr map);
-  rpc::ClusterMapPtr Map() const;  // null: none yet
+  rpc::ClusterMapPtr Map() const;  // null until the first map arrives
 
-  // Why placement decides nothing: most of its members are silent. Names them, and for how long
-  // they have been. Empty: it may, as far as is known here.
+  // If placement has no quorum, returns a message that lists its unreachable members and how long
+  // each has been unreachable. Otherwise returns an empty string.
   std::string PlacementTrouble() const;
 
-  // In the form of placement's answer, with this process's own replicas. Of those elsewhere it has
-  // who is alive, and no numbers.
+  // Returns the status in the same form as placement does. `own` describes the local replicas;
+  // remote replicas have liveness but no statistics.
   rpc::ClusterStatus Describe(std::vector<rpc::ReplicaReport> own) const;
 
  private:
-  using Silence = std::map<NodeId, Duration>;  // for how long
+  using Silence = std::map<NodeId, Duration>;  // time unreachable, by node
 
   Silence Silent() const;
   StatusOr<consensus::GroupStatus> LocalGroup(GroupId id) const;
@@ -46,7 +47,7 @@ class OwnView {
   const Clock& clock_;
   const consensus::Host* const host_;
   mutable Mutex mutex_;
-  rpc::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);  // null: none yet
+  rpc::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);  // null until the first map arrives
 };
 
 }  // namespace vectron::cmd

@@ -8,8 +8,8 @@
 namespace vectron::cmd {
 namespace {
 
-// A process that owes answers and says nothing for the first is asked for a sign of life; without
-// one within the second, what it was asked goes to other replicas. Elections take as long.
+// A peer with calls in flight is pinged after this interval without traffic. If the ping times out,
+// the calls fail over to other replicas. The total is about as long as an election takes.
 constexpr std::chrono::milliseconds kSilence{150};
 constexpr std::chrono::milliseconds kPatience{350};
 
@@ -20,7 +20,7 @@ PeerNetwork::~PeerNetwork() { Stop(); }
 StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& config,
                                                           const Identity& identity) {
   std::unique_ptr<PeerNetwork> network(new PeerNetwork(config));
-  // A stateless gateway has no data directory, and nobody calls it.
+  // A stateless gateway has no data directory and receives no internal calls.
   const bool is_stateless = identity.store == StoreId();
   if (!is_stateless) {
     VECTRON_ASSIGN_OR_RETURN(network->saved_, LoadAddresses(config.data_dir));
@@ -41,7 +41,7 @@ StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& con
   network->workers_ =
       std::make_unique<rpc::WorkerStubs>(network->channels_.get(), &network->directory_);
   if (!is_stateless) VECTRON_RETURN_IF_ERROR(network->Listen(identity));
-  // Before this node presents itself as a member that others can join.
+  // This must happen before the node presents itself as a member that others can join.
   VECTRON_RETURN_IF_ERROR(network->RetireOldAddresses(identity));
   network->identity_->SetSelf({identity.cluster_id, identity.store, network->internal_address()});
   return network;
@@ -72,9 +72,9 @@ Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* me
   rpc::RaftTransportOptions options;
   options.identity = identity_;
   options.self = {identity.cluster_id, {identity.node, identity.store}, internal_address()};
-  // Until there is a map.
+  // Use the remembered addresses until a map arrives.
   directory_.Update(NodesOf(identity.known_nodes()));
-  // Where it was before, another process may be by now, which has to be asked as any other.
+  // Another node may now be at this node's previous address, and must be treated as a remote peer.
   directory_.Relocate(identity.node, identity.store, internal_address());
   VECTRON_ASSIGN_OR_RETURN(transport_, rpc::RaftTransport::Start(options, {&directory_, metrics}));
   if (server_ != nullptr) server_->raft().Attach(transport_.get());

@@ -18,20 +18,21 @@
 
 namespace vectron::cmd {
 
-// This process's connections to the others of its cluster, in both directions. A process alone has
-// them too, so that others can join it. Made and ended by one thread.
+// Owns this node's inbound and outbound connections to the other nodes. A standalone node has one
+// too, so that others can join it. Started and stopped by one thread.
 class PeerNetwork {
  public:
-  // Listens, and says who asks who this is. UNAVAILABLE if the address is taken, unless nobody
-  // asked for it: then nobody can join this process.
+  // Listens on the internal address and starts responding to hellos. If the address is in use,
+  // returns UNAVAILABLE when ServeConfig::internal_is_wanted is set; otherwise runs without a
+  // listener, and no node can join this one.
   static StatusOr<std::unique_ptr<PeerNetwork>> Start(const ServeConfig& config,
                                                       const Identity& identity);
   ~PeerNetwork();
 
-  // Once it is known which node this is.
+  // Starts the Raft transport. `identity` must have a node id.
   Status StartTransport(const Identity& identity, MetricsRegistry* metrics);
 
-  // Another process of the cluster answers there, whatever the map says.
+  // Records that `peer` responded at its address, overriding the cluster map.
   void Relocate(const Peer& peer);
 
   // Saves what was learned about peers' addresses, if it has changed. DISK_FULL, INTERNAL.
@@ -40,15 +41,15 @@ class PeerNetwork {
   Status Retire(const rpc::PeerDirectory::NodeAddressMap& addresses);
   const rpc::PeerDirectory& directory() const { return directory_; }
 
-  // Where others reach this process; empty if nobody does.
+  // The address at which other nodes reach this one; empty if there is no listener.
   std::string internal_address() const;
-  rpc::PeerServer* server() { return server_.get(); }  // null: nobody reaches this process
+  rpc::PeerServer* server() { return server_.get(); }  // null if there is no listener
   rpc::PeerChannels* channels() { return channels_.get(); }
   rpc::PlacementClient* placement() { return placement_.get(); }
   rpc::RaftTransport* transport() { return transport_.get(); }
   rpc::WorkerStubs* workers() { return workers_.get(); }
 
-  // First the calls of others end, then ours. Idempotent.
+  // StopServing ends inbound calls; Stop ends those and then outbound calls. Both are idempotent.
   void StopServing(std::chrono::milliseconds grace);
   void Stop();
 

@@ -25,7 +25,8 @@ Status PlacementSeat::Start() {
     VECTRON_RETURN_IF_ERROR(Begin(identity_.placement_replica, NodesOf(founders)));
   }
   if (!identity_.has_founded) {
-    // Only now: a crash before leaves the group's log, or nothing.
+    // Set only after the member has started. An earlier crash leaves either the group's log or
+    // nothing, so bootstrap can be repeated.
     identity_.has_founded = true;
     VECTRON_RETURN_IF_ERROR(SaveIdentity(options_.data_dir, identity_));
   }
@@ -111,7 +112,7 @@ void PlacementSeat::Follow(const rpc::ClusterMap& map) {
   }
 }
 
-// The group goes on without the member: nothing of it stays.
+// Deletes all state of a member that was removed from the group.
 void PlacementSeat::Leave(const rpc::Tombstone& tombstone) {
   VECTRON_LOG_INFO("this process is no member of placement any more");
   Detach();
@@ -122,7 +123,7 @@ void PlacementSeat::Leave(const rpc::Tombstone& tombstone) {
   }
   if (left.ok()) return;
   VECTRON_LOG_WARN("leaving placement: {}", left.ToString());
-  identity_.placement_replica = tombstone.replica;  // tried again with the next map
+  identity_.placement_replica = tombstone.replica;  // retry with the next map
 }
 
 void PlacementSeat::Remember(const rpc::ClusterMap& map) {

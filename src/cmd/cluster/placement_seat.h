@@ -15,36 +15,38 @@
 
 namespace vectron::cmd {
 
-// This process's member of placement, if it has one. Founders begin with one; later the cluster's
-// map says who has: the seat follows it, and begins or ends the member while the process runs. It
-// remembers where the others are, too, for the next start.
+// Runs this node's member of the placement group, if it has one. The first initial members get one
+// at bootstrap; afterwards this class follows the cluster map, starting or destroying the member at
+// runtime. It also saves the other nodes' addresses for the next start.
 //
-// Started and stopped by one thread; the rest is thread-safe and never blocks.
+// Start and Stop must be called from one thread. The other methods are thread-safe and do not
+// block.
 class PlacementSeat {
  public:
   struct Options {
-    std::string data_dir;                   // where the identity is kept
-    placement::PlacementOptions placement;  // but for who is a member
+    std::string data_dir;                   // directory of the identity file
+    placement::PlacementOptions placement;  // the membership fields are filled in by this class
   };
-  // None of it is owned; all of it outlives the seat.
+  // Not owned; everything must outlive this object.
   struct Environment {
     placement::PlacementEnvironment placement;
-    rpc::PlacementClient* client = nullptr;  // that all others here ask
-    rpc::PeerServer* server = nullptr;       // null: nobody reaches this process
+    rpc::PlacementClient* client = nullptr;  // used by all local components
+    rpc::PeerServer* server = nullptr;       // null if there is no internal listener
   };
 
-  // `identity` is of a node.
+  // `identity` must have a node id.
   PlacementSeat(Options options, const Environment& environment, Identity identity);
   ~PlacementSeat();
 
-  // Goes on with the member that was here, or begins a founder's. CORRUPTION, INCOMPATIBLE_FORMAT.
+  // Resumes the existing member, or creates one if this node bootstraps the placement group.
+  // Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
   Status Start();
-  // Stops the member in order. Idempotent.
+  // Stops the member gracefully. Idempotent.
   void Stop();
 
-  // The cluster's map, whenever there is a newer one.
+  // Call with each new cluster map.
   void OnMap(rpc::ClusterMapPtr map);
-  // Of the newest map's tombstones, that of the member that was here, once nothing is left of it.
+  // The latest map's tombstones for placement members on this node whose data has been deleted.
   std::vector<rpc::Tombstone> Destroyed() const;
 
  private:
@@ -61,10 +63,10 @@ class PlacementSeat {
   mutable Mutex mutex_;
   CondVar changed_;
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
-  rpc::ClusterMapPtr newest_ ABSL_GUARDED_BY(mutex_);  // null: it was followed
+  rpc::ClusterMapPtr newest_ ABSL_GUARDED_BY(mutex_);  // null once applied
   std::vector<rpc::Tombstone> destroyed_ ABSL_GUARDED_BY(mutex_);
 
-  // Of the thread, from when it runs until it is joined.
+  // Accessed only by `thread_` while it runs.
   Identity identity_;
   std::unique_ptr<placement::Placement> member_;
   std::unique_ptr<Thread> thread_;

@@ -14,8 +14,8 @@ namespace {
 using Group = rpc::ClusterStatus::Group;
 using Replica = rpc::ClusterStatus::Replica;
 
-// Longer than placement needs to detect a dead worker. Until it has, a node cannot tell a shard's
-// failure from its own.
+// Longer than placement needs to detect a dead worker. Until then, a node cannot distinguish a
+// shard's failure from its own.
 constexpr std::chrono::seconds kProbeFailureGrace{8};
 // A group with a live quorum that elects no leader in this time counts as unavailable.
 constexpr std::chrono::seconds kLeaderlessMax{30};
@@ -29,7 +29,7 @@ std::string NameOf(GroupId group) {
 
 bool IsVoter(const Replica& replica) { return replica.info.state != rpc::ReplicaState::kJoining; }
 
-// A group's voters, as they concern one node.
+// A summary of a group's voters from one node's perspective.
 struct Voters {
   size_t count = 0;
   size_t live_count = 0;
@@ -59,7 +59,7 @@ bool HasReplacedVoter(const Group& group, const rpc::ClusterStatus& status) {
   return false;
 }
 
-// Whether the group lacks a replica that `self`, which is no voter, could host.
+// Whether the group lacks a replica that `self`, which is not a voter, could host.
 bool NeedsRepair(const Group& group, const rpc::ClusterStatus& status, NodeId self) {
   size_t eligible_count = 0;
   bool is_eligible = false;
@@ -137,7 +137,7 @@ Status ReadinessChecker::CheckRecovered(const rpc::ClusterStatus& local) {
   for (const Group& group : status.groups) {
     if (recovering_.has_value() && !recovering_->contains(group.group)) continue;
     const Voters voters = VotersOf(group, self_);
-    // A sole voter has replayed its log before the node began to serve.
+    // A sole voter replays its log before the node starts serving.
     if (voters.includes_self ? voters.count == 1 : !NeedsRepair(group, status, self_)) continue;
     const bool has_leader = group.leader.has_value();
     const TimePoint last_led =

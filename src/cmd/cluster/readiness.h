@@ -59,7 +59,8 @@ class ReadinessChecker {
   const rpc::Roles roles_;
   const Environment environment_;
 
-  // Groups that have yet to recover, and when each last had a leader. Unset before the first check.
+  // Groups that have yet to recover, with the time each last had a leader. Unset before the first
+  // check.
   std::optional<std::map<GroupId, TimePoint>> recovering_;
   bool was_ready_ = false;
   std::optional<Probe> last_good_probe_;

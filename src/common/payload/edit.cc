@@ -20,34 +20,34 @@ namespace {
 
 using Step = PayloadPath::Step;
 
-// Bounds the scanner's recursion; payloads that are stored are not as deep.
+// Bounds the scanner's recursion. Stored payloads are never this deep.
 constexpr size_t kDepthMax = 1'000;
 
-// What is to be replaced in a payload's text.
+// The byte range of a payload's text to replace.
 struct Place {
   size_t begin = 0;
   size_t end = 0;
   size_t steps_taken = 0;
-  // Nothing is: the next step's key is missing in the object that ends here.
+  // If true, the range is empty: the object that ends here lacks the next step's key.
   bool is_missing_key = false;
   bool follows_member = false;
 };
 
-// Finds the place that a path leads to, in one pass over the text: of equal keys the last one
-// counts. For one use.
+// Finds the range that a path refers to in one pass over the text. The last duplicate key wins.
+// Single use.
 class PlaceFinder {
  public:
   PlaceFinder(std::string_view text, std::span<const Step> steps)
       : scanner_(text, kDepthMax), steps_(steps) {}
 
-  // Nothing if the path leads behind the end of an array.
+  // Returns nullopt if the path indexes past the end of an array.
   StatusOr<std::optional<Place>> Find() {
     VECTRON_RETURN_IF_ERROR(Walk(0));
     return place_;
   }
 
  private:
-  // Over the value that comes next, to which `taken` steps have led.
+  // Scans the next value, which is reached by the first `taken` steps.
   Status Walk(size_t taken) {
     scanner_.SkipSpace();
     if (taken < steps_.size()) {
@@ -92,7 +92,7 @@ class PlaceFinder {
   Status WalkArray(size_t taken) {
     VECTRON_RETURN_IF_ERROR(scanner_.Take('[', "an array"));
     scanner_.SkipSpace();
-    place_.reset();  // of an equal key before
+    place_.reset();  // Discard the match from an earlier duplicate key.
     for (uint64_t i = 0; scanner_.Peek() != ']'; ++i) {
       const bool matches = i == steps_[taken].element;
       VECTRON_RETURN_IF_ERROR(matches ? Walk(taken + 1) : scanner_.SkipValue(taken + 1));
@@ -108,8 +108,8 @@ class PlaceFinder {
   std::optional<Place> place_;
 };
 
-// What is at the beginning of `steps` where there was nothing yet: objects around `innermost`, as
-// far as the steps are keys.
+// Builds the value for a path that does not exist yet: `innermost` nested in one object per key
+// step. The first array step ends the nesting with an empty array.
 std::string MakeValue(std::span<const Step> steps, std::string_view innermost) {
   std::string text;
   size_t objects = 0;
@@ -123,13 +123,13 @@ std::string MakeValue(std::span<const Step> steps, std::string_view innermost) {
   return text;
 }
 
-// Members are set in the objects that `steps` lead to in a value. For one use.
+// Merges a patch into the objects at a path within a value. Single use.
 class Merger {
  public:
   Merger(std::string_view patch, NullMember null_member, size_t bytes_max)
       : patch_(patch), null_member_(null_member), bytes_max_(bytes_max) {}
 
-  // Appends `value` with them.
+  // Appends `value` to `out`, with the patch applied at `steps`.
   Status Append(std::string_view value, std::span<const Step> steps, std::string* out) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + value.size() * work::kParsedByte));
     const auto every = std::find_if(steps.begin(), steps.end(), [](const Step& step) {
@@ -155,7 +155,7 @@ class Merger {
                                MergeJsonObjects(is_there ? present : "", patch_, null_member_));
       std::string made = MakeValue(steps.subspan(place->steps_taken), merged);
       if (place->is_missing_key) {
-        // A member of the object that is there already.
+        // Strip the braces to add a member to the existing object.
         made = made.substr(1, made.size() - 2);
         if (place->follows_member) made.insert(0, 1, ',');
       }
@@ -166,7 +166,7 @@ class Merger {
   }
 
  private:
-  // `array` with what `steps` lead to in each of its elements.
+  // Appends `array`, with the patch applied at `steps` in each element.
   Status AppendArray(std::string_view array, std::span<const Step> steps, std::string* out) {
     JsonScanner scanner(array, kDepthMax);
     VECTRON_RETURN_IF_ERROR(scanner.Take('[', "an array"));
@@ -185,7 +185,8 @@ class Merger {
     return OkStatus();
   }
 
-  // A patch that removes members is work as well, and leaves nothing.
+  // Also bounds patched_bytes_, because a patch that removes members takes work but produces no
+  // output.
   Status CheckSize(const std::string& out) const {
     if (std::max(out.size(), patched_bytes_) <= bytes_max_) return OkStatus();
     return MakeError(Reason::kLimitExceeded,
@@ -195,10 +196,10 @@ class Merger {
   const std::string_view patch_;
   const NullMember null_member_;
   const size_t bytes_max_;
-  size_t patched_bytes_ = 0;  // of all the patches so far
+  size_t patched_bytes_ = 0;  // Total size of the patches applied so far.
 };
 
-// Copies a payload without some of its values. For one use.
+// Copies a payload, keeping or dropping the values at a set of paths. Single use.
 class Pruner {
  public:
   enum class Takes { kNamed, kOthers };
@@ -224,8 +225,8 @@ class Pruner {
   }
 
  private:
-  // All paths, as far as they are the same put together: each member of a large payload is looked
-  // up among thousands of them.
+  // A node in a trie of all paths. Each member of a large payload may have to be looked up among
+  // thousands of paths.
   struct Fork {
     StringMap<std::unique_ptr<Fork>> keys;
     absl::flat_hash_map<uint64_t, std::unique_ptr<Fork>> elements;
@@ -241,7 +242,8 @@ class Pruner {
     }
     bool leads_on() const { return !keys.empty() || !elements.empty() || every_element != nullptr; }
   };
-  // Where the paths that have led to a value go on: several, if it is [2] and one of [].
+  // The trie nodes that match the current value. There can be several, because an element matches
+  // both "[2]" and "[]".
   using Ways = std::vector<const Fork*>;
 
   Status Copy(const Ways& ways) {
@@ -296,7 +298,7 @@ class Pruner {
         const auto next = way->elements.find(i);
         if (next == way->elements.end()) continue;
         const bool is_end = Follow(*next->second, &onward);
-        // One element stays where it is.
+        // A path that ends in an array index never removes the element.
         is_named |= is_end && takes_ == Takes::kNamed;
       }
       VECTRON_RETURN_IF_ERROR(CopyPart(onward, is_named, nullptr));
@@ -308,20 +310,21 @@ class Pruner {
     return scanner_.Take(']', "']'");
   }
 
-  // Whether a path ends there.
+  // Adds `next` to `onward` if it has children. Returns whether a path ends at `next`.
   static bool Follow(const Fork& next, Ways* onward) {
     if (next.leads_on()) onward->push_back(&next);
     return next.is_end;
   }
 
-  // The value that comes next, as far as it is taken: a path ends there, or some lead on. `key`:
-  // where its key's text begins, if it has one.
+  // Copies, partially copies or skips the next value. `is_named` is true if a path ends at the
+  // value, and `onward` holds the paths that continue into it. `key` points to the text of the
+  // value's key, or is null for an array element.
   Status CopyPart(const Ways& onward, bool is_named, const char* key) {
     const bool is_taken = takes_ == Takes::kNamed ? is_named || !onward.empty() : !is_named;
     if (!is_taken) return scanner_.SkipValue(0);
     if (out_.back() != '{' && out_.back() != '[') out_.push_back(',');
     if (key != nullptr) {
-      // With its quotes, and the colon.
+      // Copy the key with its quotes and the colon.
       const auto begin = static_cast<size_t>(key - text_.data()) - 1;
       out_.append(text_.substr(begin, scanner_.offset() - begin));
     }

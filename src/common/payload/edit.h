@@ -11,22 +11,25 @@
 
 namespace vectron {
 
-// The object `payload` ("" counts as {}) with the members of `patch` set in the object at
-// `path`, as MergeJsonObjects sets them; with "[]" in the path, in each of several. What is missing
-// on the way is made, and what is of another kind is replaced; but an array is never made longer:
-// beyond its end nothing is changed. An empty path is the payload itself. Both texts must be valid.
-// LIMIT_EXCEEDED as soon as the result has more than `bytes_max`, because "[]" multiplies.
+// Merges `patch` into the object at `path` in `payload`, as MergeJsonObjects does. An empty path
+// refers to the payload itself, and "[]" applies the patch to every array element. Missing objects
+// along the path are created and values of another type are replaced, but arrays are never
+// extended: an index past the end changes nothing.
+//
+// Both texts must be valid objects; an empty `payload` counts as {}. Because "[]" multiplies the
+// patch, fails with LIMIT_EXCEEDED as soon as the result exceeds `bytes_max`.
 StatusOr<std::string> MergeIntoPayload(std::string_view payload, const PayloadPath& path,
                                        std::string_view patch, NullMember null_member,
                                        size_t bytes_max);
 
-// The object `payload` ("" counts as {}) without what the paths lead to. A single element of an
-// array stays, since removing it twice would take another one; "[]" at the end empties the array.
+// Returns `payload` without the values at `paths`. An empty `payload` counts as {}. A path that
+// ends in an array index removes nothing, because that would not be idempotent. A path that ends in
+// "[]" empties the array.
 StatusOr<std::string> RemoveFromPayload(std::string_view payload,
                                         std::span<const PayloadPath> paths);
 
-// Its counterpart: only what the paths lead to, with the objects and arrays around it. Where a
-// value ends before the path does, it is there.
+// Returns only the values at `paths`, with their enclosing objects and arrays. A scalar that is
+// reached before the end of a path is included.
 StatusOr<std::string> SelectFromPayload(std::string_view payload,
                                         std::span<const PayloadPath> paths);
 

@@ -113,7 +113,7 @@ TEST(PayloadEditTest, SelectsWhatPathsLeadTo) {
             R"({"a":[{"b":1},{"b":3,"d":4},{}]})");
 }
 
-// While the one is looked for in the other, a shard does nothing else.
+// A shard can do nothing else while it matches paths against a payload.
 TEST(PayloadEditTest, ManyPathsMeetLargePayloadsQuickly) {
   std::vector<std::string> paths;
   for (int i = 0; i < 10'000; ++i) paths.push_back(fmt::format("x{}.y", i));
@@ -124,7 +124,7 @@ TEST(PayloadEditTest, ManyPathsMeetLargePayloadsQuickly) {
   const std::clock_t begin = std::clock();
   EXPECT_TRUE(RemoveFromPayload(payload, parsed)->ends_with("\"x7\":{}}"));
   EXPECT_EQ(*SelectFromPayload(payload, parsed), R"({"x7":{"y":1}})");
-  EXPECT_LT(std::clock() - begin, CLOCKS_PER_SEC);  // of processor time
+  EXPECT_LT(std::clock() - begin, CLOCKS_PER_SEC);  // CPU time.
 }
 
 }  // namespace

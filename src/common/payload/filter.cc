@@ -21,9 +21,10 @@ namespace {
 
 using Value = simdjson::dom::element;
 
-// In all lists of one filter, each of which takes tens of times the memory of its text.
+// The total over all lists in one filter. A parsed value takes tens of times the memory of its
+// text.
 constexpr size_t kFilterValuesMax = 1'000'000;
-// Of one object: the most has kFilterAnalysisKey, with one for each index of a collection.
+// Per object. The largest is the kFilterAnalysisKey object, which has one member per payload index.
 constexpr size_t kMembersMax = 256;
 
 class FilterParser {
@@ -31,14 +32,14 @@ class FilterParser {
   explicit FilterParser(FilterVersion version) : version_(version) {}
 
   StatusOr<Filter> Parse(std::string_view json) {
-    // As payloads are read: a bound may be a whole number that no 64 bits hold.
+    // Use the payload parser, because a range bound may be an integer wider than 64 bits.
     PayloadParser parser;
     const StatusOr<Value> parsed = parser.Parse(json);
     if (!parsed.ok()) return InvalidArgument("filter: it is no JSON, or nested too deep");
     const Value root = *parsed;
     Filter filter;
     if (root.is_null()) return filter;
-    // First, as conditions ask for it.
+    // Read the index options first, because the conditions depend on them.
     VECTRON_RETURN_IF_ERROR(
         ReadMembers(root, "filter", [&](std::string_view key, Value member, std::string at) {
           if (key == kFilterUuidFieldsKey) return ReadUuidFields(member, at);
@@ -56,13 +57,13 @@ class FilterParser {
     return Wrong(where, fmt::format("'{}' is not supported, or misspelt", key));
   }
 
-  // Calls read(key, value, where) for each member that is not null, and knows an error for those
-  // that there are not. Whoever needs one sees to it.
+  // Calls read(key, value, where) for each non-null member. `read` must reject unknown keys, and
+  // the caller must check for required ones.
   template <typename Read>
   static Status ReadMembers(Value value, const std::string& where, Read&& read) {
     simdjson::dom::object object;
     if (value.get(object) != simdjson::SUCCESS) return Wrong(where, "expected an object");
-    std::vector<std::string_view> seen;  // few
+    std::vector<std::string_view> seen;  // Small enough for a linear search.
     for (const auto member : object) {
       if (member.value.is_null()) continue;
       if (std::find(seen.begin(), seen.end(), member.key) != seen.end()) {
@@ -87,8 +88,8 @@ class FilterParser {
     return OkStatus();
   }
 
-  // The same of what is no object, of which there may be very many: the place of each is only made
-  // for the one that is wrong.
+  // Calls read(value) for each element of an array of scalars. Such arrays can be very long, so an
+  // element's location is formatted only on error.
   template <typename Read>
   Status ReadValues(Value value, const std::string& where, Read&& read) {
     simdjson::dom::array array;
@@ -168,7 +169,7 @@ class FilterParser {
       if (key == "should") return ReadConditions(member, at, depth, &filter->should);
       if (key == "min_should") return ReadMinShould(member, at, depth, filter);
       const bool is_option = key == kFilterAnalysisKey || key == kFilterUuidFieldsKey;
-      if (is_option && depth == 0) return OkStatus();  // was read before
+      if (is_option && depth == 0) return OkStatus();  // Already read by Parse.
       return Unknown(where, key);
     });
   }
@@ -185,7 +186,7 @@ class FilterParser {
     return has_count ? OkStatus() : Wrong(where, "the 'min_count' is missing");
   }
 
-  // One condition may stand without brackets.
+  // Accepts an array of conditions or a single condition.
   Status ReadConditions(Value value, const std::string& where, size_t depth,
                         std::vector<Condition>* conditions) {
     const auto read = [&](Value each, const std::string& at) -> Status {
@@ -216,7 +217,7 @@ class FilterParser {
     if (object.size() != 1) return Wrong(where, "expected one condition, or a 'key'");
     const std::string_view only = (*object.begin()).key;
     if ((*object.begin()).value.is_null()) return Wrong(where, fmt::format("'{}' is null", only));
-    // An object within a payload is no point, so that the opposite would let all pass.
+    // A nested object is not a point, so the negation of these conditions would match everything.
     const bool is_of_points =
         only == "has_id" || only == "has_id_set" || only == "has_vector" || only == "slice";
     if (is_of_points && !outer_path_.empty()) {
@@ -237,7 +238,7 @@ class FilterParser {
     });
   }
 
-  // {"is_empty": {"key": "a"}}
+  // Reads a condition such as {"is_empty": {"key": "a"}}.
   static Status ReadState(std::string_view name, Value value, const std::string& where,
                           Condition* condition) {
     auto& field = condition->body.emplace<FieldCondition>();
@@ -287,7 +288,7 @@ class FilterParser {
     if (members != 2) return Wrong(where, "expected a 'total' and an 'index'");
     if (slice->total == 0) return Wrong(where, "the 'total' is 0, it must be at least 1");
     if (slice->index < slice->total) return OkStatus();
-    // The detail makes this code 422 in REST, as the dialect has it of rules within a field.
+    // The "field" detail makes REST return 422, as Qdrant does for field validation errors.
     return MakeError(Reason::kInvalidArgument,
                      fmt::format("{}: the 'index' is {}, it must be less than the 'total' of {}",
                                  where, slice->index, slice->total),
@@ -349,7 +350,7 @@ class FilterParser {
                    "'values_count', 'is_empty' and 'is_null' are conditions of their own: put each "
                    "in an object with the 'key'");
     }
-    // With a detail, as errors have it that are about what a condition says, not how.
+    // The "condition" detail marks this as a semantic error rather than a syntax error.
     return MakeError(Reason::kInvalidArgument,
                      fmt::format("{}: At least one field condition must be specified", where),
                      {{"condition", where}});
@@ -409,7 +410,7 @@ class FilterParser {
         std::make_shared<const TextAnalyzer>(TextAnalysis{.tokenizer = Tokenizer::kMultilingual});
     if (!match->has_index) match->analyzer = kDefaultAnalyzer;
     const TextAnalyzer& analyzer = *match->analyzer;
-    // Keeps just enough tokens to tell that there are too many.
+    // Keeps just enough tokens to detect that there are too many.
     const auto tokens_as = [&](Role role) {
       std::vector<std::string> tokens;
       analyzer.ForEachToken(match->text, role, [&](std::string_view token) {
@@ -441,7 +442,8 @@ class FilterParser {
       return MakeError(Reason::kLimitExceeded, fmt::format("{}: the text has more than {} tokens",
                                                            where, kFilterTokensMax));
     }
-    if (version_ == FilterVersion::kV1) return OkStatus();  // keeps a phrase in `tokens`
+    // Version 1 keeps a phrase in `tokens`, so they must stay unsorted.
+    if (version_ == FilterVersion::kV1) return OkStatus();
     value_count_ += std::max(match->tokens.size(), match->phrase.size());
     if (value_count_ > kFilterValuesMax) {
       return MakeError(
@@ -469,7 +471,7 @@ class FilterParser {
     return OkStatus();
   }
 
-  // The place in `bounds` for "gt", "gte", "lt" or "lte"; null for other keys.
+  // Returns the member of `bounds` for "gt", "gte", "lt" or "lte", or null for other keys.
   template <typename T>
   static std::optional<T>* BoundOf(std::string_view key, Bounds<T>* bounds) {
     if (key == "gt") return &bounds->gt;
@@ -479,7 +481,7 @@ class FilterParser {
     return nullptr;
   }
 
-  // Of numbers or of times.
+  // Reads a numeric range or a datetime range.
   Status ReadRange(Value value, const std::string& where, FieldCondition* field) const {
     NumberRange numbers;
     TimeRange times;
@@ -580,8 +582,8 @@ class FilterParser {
   size_t condition_count_ = 0;
   size_t value_count_ = 0;
   StringSet uuid_fields_;
-  StringMap<std::shared_ptr<const TextAnalyzer>> analyzers_;  // by path
-  std::string outer_path_;                                    // "a[]." for what is nested in "a"
+  StringMap<std::shared_ptr<const TextAnalyzer>> analyzers_;  // Keyed by field path.
+  std::string outer_path_;  // For example, "a[]." inside a Nested condition on "a".
 };
 
 }  // namespace

@@ -14,8 +14,8 @@
 #include "common/payload/path.h"
 #include "common/point.h"
 
-// Conditions on points. They travel as the JSON text of the REST dialect's filters, and are read
-// where they are used.
+// Filters on points. A filter is serialized as JSON text in the REST API's format, and parsed where
+// it is evaluated.
 
 namespace vectron {
 
@@ -42,14 +42,14 @@ struct Bounds {
   }
 };
 
-// A value that is one of these, or, of kExcept, one that is none of them, whatever else it may be
-// (but not null). Numbers are compared by value: 2.0 equals 2.
+// For kAny, matches a value that equals one of the listed values. For kExcept, matches any non-null
+// value, of any type, that equals none of them. Numbers are compared by value, so 2.0 equals 2.
 struct MatchValues {
   enum class Kind : uint8_t { kAny, kExcept };
   Kind kind = Kind::kAny;
-  std::vector<std::string> strings;  // these two in order
+  std::vector<std::string> strings;  // `strings` and `integers` are sorted.
   std::vector<ExactNumber> integers;
-  std::optional<bool> boolean;  // of kAny
+  std::optional<bool> boolean;  // kAny only.
   // The field has a uuid index: all spellings of a UUID are equal, and `strings` are canonical.
   bool compares_uuids = false;
 
@@ -63,16 +63,17 @@ struct MatchValues {
 struct MatchText {
   enum class Kind : uint8_t {
     kAll,     // every token occurs in some string
-    kAny,     // at least one token does
+    kAny,     // at least one token occurs
     kPhrase,  // one string has all tokens, adjacent and in order
-    kPrefix,  // these two compare `text` byte by byte
+    kPrefix,  // kPrefix and kSubstring compare `text` bytewise
     kSubstring,
   };
   Kind kind = Kind::kAll;
   std::string text;
 
-  // The rest is set only if uses_tokens().
-  bool has_index = false;  // whether `analyzer` is that of a text index, or the default
+  // The remaining fields are set only if uses_tokens().
+  // True if `analyzer` comes from a text index, false if it is the default.
+  bool has_index = false;
   std::shared_ptr<const TextAnalyzer> analyzer;
   std::vector<std::string> tokens;  // sorted and unique
   std::vector<std::string> phrase;  // kPhrase: the sequence to find
@@ -81,12 +82,12 @@ struct MatchText {
 };
 
 using NumberRange = Bounds<ExactNumber>;
-// Of a string that is a date, with or without a time: microseconds since 1970 in UTC.
+// Matches date or datetime strings. The bounds are in microseconds since the Unix epoch.
 struct TimeRange {
   Bounds<int64_t> bounds;
 };
 
-// Degrees. In a payload: {"lat": 52.5, "lon": 13.4}.
+// A location in degrees. Its payload form is {"lat": 52.5, "lon": 13.4}.
 struct GeoPoint {
   double lat = 0;
   double lon = 0;
@@ -104,13 +105,13 @@ struct GeoPolygon {  // rings are closed
   std::vector<std::vector<GeoPoint>> interiors;
 };
 
-// What one value may be held to.
+// A predicate on a single payload value.
 using ValueTest =
     std::variant<MatchValues, MatchText, NumberRange, TimeRange, GeoBox, GeoCircle, GeoPolygon>;
 
-// Holds if any value at the path passes any of the tests. Arrays stand for their elements. Instead
-// of tests there may be one of the others, which look at an array as a whole; what is missing has
-// no values, is empty, and is not null.
+// Matches if any value at `path` satisfies any of the predicates. Arrays are replaced by their
+// elements. Instead of predicates, a condition may set one of `count`, `is_empty` and `is_null`,
+// which examine an array as a whole. A missing field has no values, is empty, and is not null.
 struct FieldCondition {
   PayloadPath path;
   std::vector<ValueTest> tests;
@@ -121,28 +122,28 @@ struct FieldCondition {
 };
 
 struct HasId {
-  std::vector<PointId> ids;  // in order
+  std::vector<PointId> ids;  // Sorted.
 };
-// In the stored set of ids with this name: see ChangeIdSet.
+// Matches points whose id is in the stored id set with this name. See ChangeIdSet.
 struct HasIdSet {
   std::string name;
 };
 struct HasVector {
   std::string name;
 };
-// One of `total` parts of all points, which are about equal, share none, and never change: by a
-// hash of the id.
+// Matches one of `total` disjoint, stable partitions of roughly equal size. Points are assigned to
+// partitions by the hash of their id.
 struct Slice {
   uint64_t total = 1;
-  uint64_t index = 0;  // from 0
+  uint64_t index = 0;  // Zero-based.
 
   bool Has(const PointId& id) const { return id.RingHash() % total == index; }
 };
 
 struct Condition;
 
-// All of `must` hold, none of `must_not`, one of `should` (if there are any), and so many of
-// `min_should`.
+// Matches if all of `must` match, none of `must_not`, at least one of `should` (unless it is
+// empty), and at least `min_should_count` of `min_should`.
 struct Filter {
   std::vector<Condition> must;
   std::vector<Condition> must_not;
@@ -153,9 +154,9 @@ struct Filter {
   bool empty() const;
 };
 
-// Holds if one of the objects in an array does.
+// Matches if at least one object in an array matches `filter`.
 struct Nested {
-  PayloadPath path;  // to each of them
+  PayloadPath path;  // Path to the array's elements.
   Filter filter;
 };
 
@@ -165,25 +166,27 @@ struct Condition {
 
 inline constexpr size_t kFilterConditionsMax = 4'096;
 inline constexpr size_t kFilterDepthMax = 32;
-inline constexpr size_t kFilterTokensMax = 4'096;  // of one text
+inline constexpr size_t kFilterTokensMax = 4'096;  // Per text condition.
 
-// INVALID_ARGUMENT, saying where it is wrong; LIMIT_EXCEEDED. "" and "null" are an empty filter.
-// The filter may carry index options (see payload/filter_analysis.h).
+// Parses a JSON filter. "" and "null" yield an empty filter. The filter may carry index options
+// (see payload/filter_analysis.h). Fails with LIMIT_EXCEEDED, or with INVALID_ARGUMENT and the
+// location of the error.
 StatusOr<Filter> ParseFilter(std::string_view json,
                              FilterVersion version = FilterVersion::kCurrent);
 
-// Who has the stored sets of ids that filters name.
+// Provides access to the stored id sets that filters reference.
 class IdSets {
  public:
   virtual ~IdSets() = default;
-  // IdSetNotFound.
+  // Returns whether `id` is in `set`, or IdSetNotFound if the set does not exist.
   virtual StatusOr<bool> Has(const std::string& set, const PointId& id) const = 0;
 };
-// INVALID_ARGUMENT, with the name among its details.
+// Returns an INVALID_ARGUMENT error with the set's name attached as a detail.
 Status IdSetNotFound(std::string_view name);
 bool IsIdSetNotFound(const Status& status);
 
-// Calls visit(condition, path of what it is nested in) for each condition.
+// Calls visit(condition, prefix) for each condition, where `prefix` is the path of the enclosing
+// Nested conditions.
 template <typename Visit>
 void ForEachCondition(const Filter& filter, const std::string& outer, const Visit& visit) {
   for (const auto* conditions :
@@ -201,7 +204,7 @@ void ForEachCondition(const Filter& filter, const std::string& outer, const Visi
   }
 }
 
-// Calls visit(name) for each set that the filter names.
+// Calls visit(name) for each id set that the filter references.
 template <typename Visit>
 void ForEachIdSet(const Filter& filter, const Visit& visit) {
   ForEachCondition(filter, "", [&](const Condition& condition, const std::string&) {
@@ -209,14 +212,15 @@ void ForEachIdSet(const Filter& filter, const Visit& visit) {
   });
 }
 
-// What a filter sees of a point.
+// The parts of a point that a filter is evaluated on.
 struct FilterSubject {
-  const PointId* id = nullptr;  // null: nothing has an id here
-  std::string_view payload;     // "" for none
+  const PointId* id = nullptr;  // If null, conditions on the id do not match.
+  std::string_view payload;     // Empty if there is none.
   std::vector<std::string_view> vector_names;
-  const IdSets* id_sets = nullptr;  // null: filters that name one are refused
+  const IdSets* id_sets = nullptr;  // If null, filters that reference an id set fail.
 };
-// CORRUPTION for a payload that is no JSON; what `id_sets` says; the error of this thread's budget.
+// Returns whether `subject` matches `filter`. Fails with CORRUPTION if the payload is not valid
+// JSON, and propagates errors from `id_sets` and from this thread's budget.
 StatusOr<bool> Matches(const Filter& filter, const FilterSubject& subject);
 
 }  // namespace vectron

@@ -21,8 +21,9 @@ bool AddIndexOptions(const PayloadSchema& schema, std::string* filter);
 // Whether the strings at `path` are compared as UUIDs.
 bool HasUuidIndex(const PayloadSchema& schema, const PayloadPath& path);
 
-// A filter that looks at every field in `schema`, texts by their words: whoever can answer it has
-// all that other filters on them need. "" if there are none.
+// Returns a filter that reads every field in `schema`, using a token match for text fields.
+// Evaluating it prepares everything that other filters on those fields need. Returns "" if the
+// schema is empty.
 std::string FilterOverIndexes(const PayloadSchema& schema);
 
 }  // namespace vectron

@@ -15,7 +15,7 @@ PayloadIndex TextIndex(TextAnalysis text = {}) {
   return {.type = PayloadType::kText, .text = std::move(text)};
 }
 
-// As a shard answers, which gets the text of the filter only.
+// Evaluates the filter as a shard does, from its JSON text alone.
 bool Passes(const PayloadSchema& schema, std::string filter, std::string_view payload) {
   AddIndexOptions(schema, &filter);
   const auto parsed = ParseFilter(filter);
@@ -100,7 +100,7 @@ TEST(FilterAnalysisTest, OnlyWhatNeedsItIsChanged) {
     AddIndexOptions(schema, &changed);
     EXPECT_EQ(changed, filter);
   }
-  // A request that is sent again has it already.
+  // A retried request already has the options.
   std::string filter = R"({"must":[{"key":"title","match":{"text":"a"}}]})";
   AddIndexOptions(schema, &filter);
   EXPECT_THAT(filter, HasSubstr(R"({"text_analysis":{"title":{"tokenizer":"word"}},"must")"));

@@ -49,7 +49,7 @@ TEST(FilterTest, ValuesMatchWhatEqualsThem) {
   EXPECT_FALSE(Field("missing", R"("match":{"except":["a"]})"));
 }
 
-// JSON has them; 64 bits have not.
+// JSON allows integers that do not fit in 64 bits.
 TEST(FilterTest, HugeIntegersAreNumbers) {
   constexpr std::string_view kHuge =
       R"({"a \" 99999999999999999999":"b","n":[18446744073709551616,-9223372036854775809],"m":9007199254740993})";
@@ -57,7 +57,7 @@ TEST(FilterTest, HugeIntegersAreNumbers) {
   EXPECT_TRUE(Passes(R"({"must":[{"key":"n","range":{"lt":-9e18}}]})", kHuge));
   EXPECT_TRUE(Passes(R"({"must":[{"key":"m","match":{"value":9007199254740993}}]})", kHuge));
   EXPECT_FALSE(Passes(R"({"must":[{"key":"m","match":{"value":1}}]})", kHuge));
-  // In a filter, too.
+  // They are also allowed in filters.
   EXPECT_TRUE(Passes(R"({"must":[{"key":"m","range":{"lt":100000000000000000000}}]})", kHuge));
   EXPECT_FALSE(Passes(R"({"must":[{"key":"n","range":{"gte":100000000000000000000}}]})", kHuge));
 }
@@ -121,7 +121,8 @@ TEST(FilterTest, PlacesAreOnASphere) {
   EXPECT_TRUE(Field("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2300})"));
   EXPECT_FALSE(Field("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2200})"));
   EXPECT_TRUE(Field("at", R"("geo_bounding_box":{"top_left":{"lat":60,"lon":170},
-                             "bottom_right":{"lat":50,"lon":14}})"));  // nearly all around
+                             // The box spans almost all longitudes.
+                             "bottom_right":{"lat":50,"lon":14}})"));
   EXPECT_FALSE(Field("at", R"("geo_bounding_box":{"top_left":{"lat":60,"lon":14},
                               "bottom_right":{"lat":50,"lon":170}})"));
   const auto polygon = [](const std::string& interiors) {
@@ -156,13 +157,14 @@ TEST(FilterTest, NestedConditionsHoldForOneObject) {
                        people);
   };
   EXPECT_TRUE(Holds(nested(300'000)));
-  EXPECT_FALSE(Holds(nested(400'000)));  // that is the other one
+  EXPECT_FALSE(Holds(nested(400'000)));  // Only the other object has that many.
   EXPECT_TRUE(Field("parts[].people", R"("range":{"gt":400000})"));
   EXPECT_TRUE(Field("parts[0].rivers", R"("match":{"value":"Spree"})"));
   EXPECT_FALSE(Field("parts.people", R"("range":{"gt":0})"));
 }
 
-// What is nested has no id and no vectors: in "must_not" these would let everything pass.
+// A nested object has no id and no vectors, so in "must_not" these conditions would match
+// everything.
 TEST(FilterTest, NestedConditionsAreNotAboutPoints) {
   for (const std::string condition :
        {R"({"has_id":[7]})", R"({"has_vector":"image"})", R"({"slice":{"total":1,"index":0}})",
@@ -225,7 +227,7 @@ TEST(FilterTest, ErrorsSayWhere) {
   for (int i = 0; i < 1'000'000; ++i) many += ",1";
   EXPECT_EQ(ReasonOf(ParseFilter(many + "]}}").status()), Reason::kLimitExceeded);
   EXPECT_THAT(message(R"({"musst":[]})"), HasSubstr("'musst' is not supported"));
-  // None of these means every point.
+  // These must be rejected instead of matching every point.
   EXPECT_THAT(message(R"({"must_not":[{"has_id":null}]})"), HasSubstr("'has_id' is null"));
   EXPECT_THAT(message(R"({"must":[{"key":null,"match":{"except":["x"]}}]})"),
               HasSubstr("the 'key' is null"));
@@ -234,7 +236,7 @@ TEST(FilterTest, ErrorsSayWhere) {
   EXPECT_FALSE(ParseFilter(R"({"min_should":{"conditions":[],"min_count":1}})")->empty());
   EXPECT_THAT(message(R"({"must":[{"nested":{"key":"a"}}]})"),
               HasSubstr("nested: the 'filter' is missing"));
-  // Nobody could say which of them counts.
+  // Duplicate keys are ambiguous.
   EXPECT_THAT(message(R"({"must":[{"has_id":[1]}],"must":[{"has_id":[2]}]})"),
               HasSubstr("filter: 'must' appears twice"));
   for (const char* more :

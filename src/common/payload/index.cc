@@ -37,7 +37,7 @@ constexpr Name<MemoryPlacement> kMemoryNames[] = {
     {MemoryPlacement::kPinned, "pinned"},
 };
 
-// Empty for a value that has none: a number from outside.
+// Returns an empty name for an unknown value, which can come from external input.
 template <typename Enum>
 std::string_view NameOf(std::span<const Name<Enum>> names, Enum value) {
   for (const auto& known : names) {
@@ -83,7 +83,7 @@ constexpr Language kLanguages[] = {
     {"tamil", "ta", false, true},       {"turkish", "tr", true, true},
 };
 
-// `name` may be a code, and becomes the name.
+// Validates `*name`, and replaces a language code with the language's name.
 Status NormalizeLanguage(std::string_view what, bool Language::*has, std::string* name) {
   std::vector<std::string_view> all;
   for (const Language& language : kLanguages) {
@@ -121,7 +121,7 @@ Status NormalizeText(TextAnalysis* text) {
   return NormalizeLanguage("stems", &Language::has_stemmer, &*text->stemmer);
 }
 
-// That each option which is given is one of the type's.
+// Checks that the index type supports every option that is set.
 Status CheckOptions(const PayloadIndex& index) {
   using enum PayloadType;
   struct Option {
@@ -191,7 +191,7 @@ Status NormalizePayloadIndex(PayloadIndex* index) {
   }
   VECTRON_RETURN_IF_ERROR(CheckOptions(*index));
   if (!index->lookup.value_or(true) && !index->range.value_or(true)) {
-    // In words that clients of the dialect know.
+    // Qdrant clients expect this exact wording.
     return MakeError(
         Reason::kInvalidArgument,
         "Validation error: the 'lookup' and 'range' capabilities can't be both disabled",

@@ -6,8 +6,8 @@
 
 #include "common/payload/index.h"
 
-// Between PayloadIndex and the messages that say the same: vectron.v1.PayloadIndex and
-// vectron.internal.PayloadIndex, whose fields have the same names.
+// Conversions between PayloadIndex and the protobuf messages vectron.v1.PayloadIndex and
+// vectron.internal.PayloadIndex, which have the same field names.
 
 namespace vectron {
 namespace payload_index_internal {
@@ -15,7 +15,8 @@ namespace payload_index_internal {
 template <typename Enum, typename Number>
 Enum ToEnum(Number number) {
   const auto wide = static_cast<int64_t>(number);
-  return static_cast<Enum>(wide > 0 && wide <= UINT8_MAX ? wide : 0);  // 0 is no value of any
+  // 0 is invalid in all of these enums.
+  return static_cast<Enum>(wide > 0 && wide <= UINT8_MAX ? wide : 0);
 }
 
 }  // namespace payload_index_internal
@@ -64,7 +65,7 @@ TextAnalysis ToTextAnalysis(const Message& message) {
   return text;
 }
 
-// Values that it does not know are left for NormalizePayloadIndex to refuse.
+// Does not validate enum values. NormalizePayloadIndex rejects unknown ones.
 template <typename Message>
 PayloadIndex ToPayloadIndex(const Message& in) {
   using payload_index_internal::ToEnum;

@@ -10,7 +10,7 @@
 
 namespace vectron {
 
-// Appends JSON to a string. It puts the commas; the caller puts the rest in order:
+// Appends JSON to a string. The writer inserts commas; the caller is responsible for the structure:
 //   JsonWriter json(&out);
 //   json.Begin('{').Key("id").Value(7).Key("tags").Begin('[').Value("a").End(']').End('}');
 class JsonWriter {
@@ -48,7 +48,7 @@ class JsonWriter {
     if constexpr (std::is_same_v<T, bool>) {
       out_->append(value ? "true" : "false");
     } else if constexpr (std::is_floating_point_v<T>) {
-      // JSON has no name for what is not finite.
+      // JSON cannot represent NaN or infinity.
       std::isfinite(value) ? AppendJsonNumber(value, out_) : void(out_->append("null"));
     } else {
       out_->append(std::to_string(value));
@@ -56,7 +56,7 @@ class JsonWriter {
     return *this;
   }
   JsonWriter& Null() { return Raw("null"); }
-  // `json` is a value's text.
+  // Appends `json`, which must be a serialized JSON value.
   JsonWriter& Raw(std::string_view json) {
     Separate();
     out_->append(json);
@@ -64,8 +64,8 @@ class JsonWriter {
   }
 
  private:
-  // No value ends with one of these, so what was written last tells whether another
-  // value came before.
+  // Appends a comma if a value precedes. The last character is enough to decide this, because no
+  // value ends with '{', '[', ':' or ','.
   void Separate() {
     if (out_->empty()) return;
     const char last = out_->back();

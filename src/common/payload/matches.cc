@@ -11,10 +11,10 @@
 namespace vectron {
 namespace {
 
-// One point, or one object of a payload, held to conditions.
+// Evaluates conditions on one point, or on one nested object of a payload.
 class Matcher {
  public:
-  // `failure` gets why there is no answer, if there is none.
+  // If evaluation fails, the error is stored in `*failure`.
   Matcher(const FilterSubject& subject, PayloadValue payload, Status* failure)
       : subject_(subject), payload_(payload), failure_(*failure) {}
 

@@ -6,7 +6,7 @@
 
 namespace vectron {
 
-// As Matches, of a subject whose payload was parsed before: `payload` is what it says.
+// Like Matches, but takes the subject's payload in already parsed form.
 StatusOr<bool> MatchesParsed(const Filter& filter, const FilterSubject& subject,
                              PayloadValue payload);
 

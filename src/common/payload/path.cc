@@ -11,7 +11,7 @@ namespace {
 
 using Step = PayloadPath::Step;
 
-// All that is not ASCII counts as a letter: which of it are letters depends on Unicode's version.
+// Treats every non-ASCII byte as a letter, so that parsing does not depend on the Unicode version.
 bool IsPlain(char c) {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' ||
          c == '-' || (c & 0x80) != 0;
@@ -66,7 +66,7 @@ class PathParser {
     return OkStatus();
   }
 
-  // Behind the bracket.
+  // Parses an array step, starting after the opening bracket.
   Status TakeElement(PayloadPath* path) {
     Step& step = path->steps.emplace_back();
     step.kind = Step::Kind::kEveryElement;

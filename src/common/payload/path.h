@@ -11,23 +11,24 @@ namespace vectron {
 
 inline constexpr size_t kPayloadPathBytesMax = 1'024;
 
-// Where values are in a payload: `country.cities[].population`. Keys are divided by '.';
-// `[3]` is one element of an array, `[]` all of them. A key with other characters than letters,
-// digits, '_' and '-' stands in double quotes (`"to whom".name`), and cannot have '"' or '\'.
+// A path to values in a payload, such as `country.cities[].population`. Keys are separated by '.',
+// `[3]` selects one array element, and `[]` selects all elements. A key with characters other than
+// letters, digits, '_' and '-' must be double-quoted (`"first name".text`), and cannot contain '"'
+// or '\'.
 struct PayloadPath {
   struct Step {
     enum class Kind : uint8_t { kKey, kElement, kEveryElement };
     Kind kind = Kind::kKey;
-    std::string key;       // of kKey
-    uint64_t element = 0;  // of kElement
+    std::string key;       // For kKey.
+    uint64_t element = 0;  // For kElement.
 
     bool operator==(const Step&) const = default;
   };
-  std::vector<Step> steps;  // at least one; the first is a key
+  std::vector<Step> steps;  // Not empty. The first step is a key.
 
-  // INVALID_ARGUMENT, saying where it goes wrong; LIMIT_EXCEEDED.
+  // Fails with LIMIT_EXCEEDED, or with INVALID_ARGUMENT and the byte offset of the error.
   static StatusOr<PayloadPath> Parse(std::string_view text);
-  // The one form that paths which mean the same share.
+  // Returns the canonical form, which is the same for equivalent paths.
   std::string ToString() const;
 
   bool operator==(const PayloadPath&) const = default;

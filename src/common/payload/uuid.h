@@ -6,13 +6,13 @@
 
 namespace vectron {
 
-// The lower-case hyphenated form of a UUID in any of its usual ones (hyphens or not,
-// either case, braces, urn:uuid:), or nullopt if `text` is none. Idempotent. Both
-// interfaces take ids through it, so that a point has one name on both.
+// Returns the lowercase hyphenated form of a UUID, or nullopt if `text` is not a UUID. Accepts
+// either case, optional hyphens, braces and the urn:uuid: prefix. Idempotent. REST and gRPC both
+// canonicalize ids with this function, so a point has the same id in both.
 std::optional<std::string> CanonicalUuid(std::string_view text);
 
-// The same for payload values, which may also spell "urn:uuid:" in upper case. Point ids may not:
-// a stored string id of that form would become unreachable.
+// Like CanonicalUuid, but for payload values, which may also spell "urn:uuid:" in uppercase. Point
+// ids may not, because a stored string id of that form would become unreachable.
 std::optional<std::string> CanonicalUuidValue(std::string_view text);
 
 }  // namespace vectron

@@ -27,7 +27,7 @@ void Collect(PayloadValue value, const std::vector<Step>& steps, size_t taken,
   if (step.kind == Step::Kind::kKey) {
     simdjson::dom::object object;
     if (value.get(object) != simdjson::SUCCESS) return;
-    // Of equal keys the last one counts.
+    // The last duplicate key wins.
     const PayloadValue* found = nullptr;
     PayloadValue last;
     for (const auto member : object) {
@@ -52,7 +52,7 @@ void Collect(PayloadValue value, const std::vector<Step>& steps, size_t taken,
 
 double Radians(double degrees) { return degrees * (M_PI / 180); }
 
-// Whether a line from the point to the east crosses the ring an odd number of times.
+// Ray casting: the point is inside if a ray to the east crosses the ring an odd number of times.
 bool IsInside(const std::vector<GeoPoint>& ring, const GeoPoint& point) {
   if (!ChargeWork(ring.size() * work::kStep)) return false;
   bool is_inside = false;
@@ -120,8 +120,8 @@ bool PassesOne(const Area& area, PayloadValue value) {
   return point.has_value() && Contains(area, *point);
 }
 
-// The same JSON, but that whole numbers which no 64 bits hold are fractions: "1e20" for 1 and 20
-// zeros is a number to the parser, the other is an error.
+// Appends ".0" to every integer in `json` that does not fit in 64 bits. simdjson rejects such
+// integers, but accepts the same values as floating-point numbers.
 std::string WithoutHugeIntegers(std::string_view json) {
   std::string out;
   bool is_in_string = false;
@@ -249,7 +249,7 @@ std::optional<GeoPoint> GeoPointOf(PayloadValue value) {
   return point;
 }
 
-// By the haversine formula.
+// Uses the haversine formula.
 double DistanceM(const GeoPoint& a, const GeoPoint& b) {
   const double lat = std::sin(Radians(b.lat - a.lat) / 2);
   const double lon = std::sin(Radians(b.lon - a.lon) / 2);

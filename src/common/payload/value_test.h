@@ -14,16 +14,17 @@
 #include "common/payload/filter.h"
 #include "common/payload/path.h"
 
-// What a condition says of single values. For all who look into payloads: by point, or by value.
+// Evaluation of predicates on individual payload values. Shared by per-point filter evaluation and
+// the payload indexes.
 
 namespace vectron {
 
 using PayloadValue = simdjson::dom::element;
 
-// Stored payloads, parsed one after the other: a value lives until the next one is parsed.
+// Parses stored payloads one at a time. A returned value is valid until the next call to Parse.
 class PayloadParser {
  public:
-  // An empty payload is an object without fields. CORRUPTION: it is no JSON.
+  // An empty payload parses as an empty object. Returns CORRUPTION for invalid JSON.
   StatusOr<PayloadValue> Parse(std::string_view payload);
 
  private:
@@ -31,39 +32,42 @@ class PayloadParser {
   simdjson::dom::parser parser_;
 };
 
-// The values that a path leads to: none where something on the way is missing or of another kind.
+// Sets `*values` to the values at `path`. A step yields nothing if its key or element is missing,
+// or if the value has the wrong type.
 void CollectValues(PayloadValue payload, const PayloadPath& path,
                    std::vector<PayloadValue>* values);
 
 // Replaces each array by its elements, one level deep.
 void FlattenArrays(std::vector<PayloadValue>* values);
 
-// Whether a field with these (flattened) values passes. One value must pass on its own, except
-// that the tokens of MatchText::Kind::kAll may be spread over several.
+// Returns whether a field with these flattened values satisfies the predicate. A single value must
+// satisfy it, except that the tokens of MatchText::Kind::kAll may be spread over several values.
 bool AnyPasses(const ValueTest& test, std::span<const PayloadValue> values);
-// Whether `text` has the prefix, substring or phrase. `test` must be of one of these kinds.
+// Returns whether `text` has the prefix, substring or phrase. `predicate` must be of one of these
+// kinds.
 bool HasSequence(const MatchText& test, std::string_view text);
 
 // The value of a JSON number; nullopt for other types.
 std::optional<ExactNumber> NumberOf(PayloadValue value);
-// The same, but only if it equals a signed or unsigned 64-bit integer: 2 and 2.0, not 2.5.
+// Like NumberOf, but only for numbers that equal a signed or unsigned 64-bit integer, such as 2 and
+// 2.0.
 std::optional<ExactNumber> IntegerOf(PayloadValue value);
 
-// Of {"lat": 52.5, "lon": 13.4}; nullopt for other values.
+// Parses an object such as {"lat": 52.5, "lon": 13.4}. Returns nullopt for other values.
 std::optional<GeoPoint> GeoPointOf(PayloadValue value);
-// On a sphere, in metres.
-inline constexpr double kEarthRadiusM = 6'371'008.8;  // the mean
+// Distances are great-circle distances on a sphere, in meters.
+inline constexpr double kEarthRadiusM = 6'371'008.8;  // Mean radius.
 double DistanceM(const GeoPoint& a, const GeoPoint& b);
 // Whether the point is in the area.
 bool Contains(const GeoBox& box, const GeoPoint& point);
 bool Contains(const GeoCircle& circle, const GeoPoint& point);
 bool Contains(const GeoPolygon& polygon, const GeoPoint& point);
 
-// How many elements an array has; of others 1, of null 0.
+// Returns the length of an array, 0 for null, and 1 for any other value.
 uint64_t CountOf(PayloadValue value);
-// Null, and an array without elements, are empty.
+// Returns whether `value` is null or an empty array.
 bool IsEmptyValue(PayloadValue value);
-// Null, or an array with one.
+// Returns whether `value` is null or an array that contains null.
 bool HasNull(PayloadValue value);
 
 }  // namespace vectron

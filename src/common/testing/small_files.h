@@ -6,8 +6,8 @@
 
 namespace vectron::testing {
 
-// While it lives, no file of this process grows beyond `bytes`: to who wants more, as if the disk
-// were full.
+// Simulates a full disk. While this object exists, no file written by this process can grow beyond
+// `bytes`.
 class SmallFiles {
  public:
   explicit SmallFiles(rlim_t bytes) : handler_(std::signal(SIGXFSZ, SIG_IGN)) {

@@ -9,12 +9,12 @@
 
 namespace vectron::testing {
 
-// A fresh directory under ${TMPDIR} (or /tmp), removed with all it holds.
+// A new directory under ${TMPDIR} (or /tmp) that is removed recursively on destruction.
 class TempDir {
  public:
   TempDir() {
     const char* root = std::getenv("TMPDIR");
-    // mkdtemp puts other letters in the place of the last six.
+    // mkdtemp replaces the last six characters.
     path_ = std::string(root != nullptr && *root != '\0' ? root : "/tmp") + "/vectron-test-XXXXXX";
     VECTRON_CHECK(mkdtemp(path_.data()) != nullptr);
   }

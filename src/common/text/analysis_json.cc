@@ -54,7 +54,7 @@ Status ReadTexts(std::string_view key, Value value, std::vector<std::string>* te
   return OkStatus();
 }
 
-// "english", or {"languages":["english"],"custom":["foo"]}.
+// Accepts "english" or {"languages":["english"],"custom":["foo"]}.
 Status ReadStopwords(Value value, TextAnalysis* text) {
   text->stopword_languages.clear();
   text->stopwords.clear();
@@ -74,7 +74,7 @@ Status ReadStopwords(Value value, TextAnalysis* text) {
   return OkStatus();
 }
 
-// {"type":"snowball","language":"english"} or {"type":"none"}.
+// Accepts {"type":"snowball","language":"english"} or {"type":"none"}.
 Status ReadStemmer(Value value, TextAnalysis* text) {
   simdjson::dom::object object;
   if (value.get(object) != simdjson::SUCCESS) return Wrong("stemmer", "an object with a 'type'");

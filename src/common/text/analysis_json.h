@@ -8,22 +8,21 @@
 #include "common/error.h"
 #include "common/payload/index.h"
 
-// The options of a text index in JSON, as the REST dialect has them:
+// The JSON form of text index options, as used by the REST API:
 //   {"tokenizer":"word","stopwords":"english","stemmer":{"type":"snowball","language":"english"}}
 
 namespace vectron {
 
-// Sets the option `key`; null leaves it as it is. INVALID_ARGUMENT: there is no such option, or
-// none with such a value.
+// Sets the option `key`. A null value leaves it unchanged. Returns INVALID_ARGUMENT for an unknown
+// option or an invalid value.
 Status SetTextOption(std::string_view key, simdjson::dom::element value, TextAnalysis* text);
-// The same of the value's text.
+// Like the above, but takes the value as JSON text.
 Status SetTextOption(std::string_view key, std::string_view value, TextAnalysis* text);
 
-// Puts lists in order and languages under their names, as NormalizePayloadIndex does, and with its
-// errors.
+// Normalizes and validates the options in the same way as NormalizePayloadIndex.
 Status NormalizeTextAnalysis(TextAnalysis* text);
 
-// The members that SetTextOption reads back, without brackets.
+// Appends the options as JSON members that SetTextOption accepts, without enclosing braces.
 void AppendTextOptions(const TextAnalysis& text, std::string* json);
 
 }  // namespace vectron

@@ -41,11 +41,11 @@ uint32_t IndexOf(std::string_view token) {
   return hash >> 31 != 0 ? 0 - hash : hash;
 }
 
-// No text has more of one term: what `k` is beyond it says nothing.
+// No text repeats a term this often, so a larger `k` is meaningless.
 constexpr double kTermFrequencyMax = 1e9;
 
 Status Validate(const Bm25Options& options) {
-  // Written so that no NaN passes.
+  // The negated comparisons also reject NaN.
   if (!(options.k >= 0 && options.k <= kTermFrequencyMax)) {
     return InvalidArgument(
         fmt::format("BM25's 'k' must be a number from 0 to {}", kTermFrequencyMax));
@@ -59,7 +59,8 @@ Status Validate(const Bm25Options& options) {
   return OkStatus();
 }
 
-// What there is of the language: some have no stemmer, others no stop words.
+// Sets the stop words and stemmer of `language`, unless they were given explicitly. Some languages
+// have only one of the two.
 Status UseLanguage(const std::string& language, bool has_stopwords, bool has_stemmer,
                    TextAnalysis* text) {
   TextAnalysis stopwords{.stopword_languages = {language}};

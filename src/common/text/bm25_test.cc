@@ -12,7 +12,7 @@ using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
-// Of words only, as they are.
+// Returns options without stop words or stemming.
 Bm25Options Plain() { return {.avg_len = 5, .text = {}}; }
 
 Bm25Embedding Embed(std::string_view text, const Bm25Options& options, Bm25Role role) {
@@ -24,7 +24,7 @@ uint32_t IndexOf(std::string_view word) {
   return Embed(word, Plain(), Bm25Role::kQuery).indices.at(0);
 }
 
-// MurmurHash3's published values, and what clients make of those above 2^31.
+// Uses published MurmurHash3 values. Clients negate hashes of 2^31 and above.
 TEST(Bm25Test, IndicesAreThoseOfClients) {
   EXPECT_EQ(IndexOf("hello"), 0x248bfa47u);
   EXPECT_EQ(IndexOf("test"), 0u - 0xba6bd213u);
@@ -35,7 +35,7 @@ TEST(Bm25Test, IndicesAreThoseOfClients) {
 }
 
 TEST(Bm25Test, TermsOfATextCountLessTheMoreThereAre) {
-  // 2 of 5 tokens, as many as texts have: 2 * 2.2 / (1.2 + 2).
+  // "the" occurs twice in a text of average length, so its weight is 2 * 2.2 / (1.2 + 2).
   const Bm25Embedding found = Embed("the cat sat on the", Plain(), Bm25Role::kDocument);
   ASSERT_EQ(found.indices.size(), 4u);
   EXPECT_TRUE(std::is_sorted(found.indices.begin(), found.indices.end()));
@@ -76,7 +76,7 @@ TEST(Bm25Test, OptionsAreReadAndRefused) {
   EXPECT_EQ(options->text, (TextAnalysis{.tokenizer = Tokenizer::kWhitespace,
                                          .stopword_languages = {"german"},
                                          .stemmer = "none"}));
-  // It has no stemmer, but stop words; another has neither, on purpose.
+  // Hebrew has stop words but no stemmer. "none" disables both.
   EXPECT_EQ(ParseBm25Options(R"({"language":"hebrew"})")->text,
             (TextAnalysis{.stopword_languages = {"hebrew"}}));
   EXPECT_EQ(ParseBm25Options(R"({"language":"none"})")->text, TextAnalysis());

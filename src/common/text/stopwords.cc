@@ -11,7 +11,7 @@ struct Stopwords {
   std::string_view words;
 };
 // clang-format off
-constexpr Stopwords kStopwords[] = {  // by language
+constexpr Stopwords kStopwords[] = {  // Sorted by language.
     {"arabic",
      "في من على إلى عن مع و أو ثم بل لكن أن إن أنه لأن كي حتى إذا لو قد سوف لا لم لن ليس ليست "
      "ما ماذا هل أين متى كيف كم أي هذا هذه ذلك تلك هؤلاء أولئك هنا هناك الذي التي الذين اللذان "

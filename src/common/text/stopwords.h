@@ -4,10 +4,9 @@
 
 namespace vectron {
 
-// The words of a language that are in nearly every text and say little of what it is about:
-// articles, pronouns, prepositions, conjunctions, auxiliary verbs. In lower case, with spaces
-// between them; what the tokenizers leave of contractions is there, too ("don", "t"). "" for
-// languages that have none in TextAnalysis.
+// Returns the stop words of `language` in lowercase, separated by spaces: articles, pronouns,
+// prepositions, conjunctions and auxiliary verbs. The list includes the fragments that tokenizers
+// produce from contractions ("don", "t"). Returns "" if the language has no list.
 std::string_view StopwordsOf(std::string_view language);
 
 }  // namespace vectron

@@ -19,10 +19,10 @@ namespace {
 // Bounds the factor by which n-grams enlarge a text.
 constexpr size_t kNgramLenMax = 8;
 
-// Calls visit(part) for each run of characters that `is_part` takes.
+// Calls visit(part) for each maximal run of characters that satisfy `is_part`.
 template <typename IsPart, typename Visit>
 void Split(std::string_view text, IsPart&& is_part, Visit&& visit) {
-  const char* begin = nullptr;  // of the part at hand
+  const char* begin = nullptr;  // Start of the current run.
   while (!text.empty()) {
     const char* const at = text.data();
     if (is_part(TakeCharacter(&text))) {
@@ -42,7 +42,8 @@ bool HasSpacelessScript(std::string_view word) {
   return false;
 }
 
-// ICU's word boundaries. Making one reads the dictionaries: each thread keeps its own.
+// Wraps ICU's word break iterator. Creating one loads the dictionaries, so each thread caches its
+// own.
 class WordBreaker {
  public:
   static WordBreaker& OfThisThread() {
@@ -69,7 +70,7 @@ class WordBreaker {
   WordBreaker() {
     UErrorCode error = U_ZERO_ERROR;
     iterator_.reset(ubrk_open(UBRK_WORD, "", nullptr, 0, &error));
-    VECTRON_CHECK(U_SUCCESS(error));  // its data is part of the program
+    VECTRON_CHECK(U_SUCCESS(error));  // The ICU data is linked into the binary.
   }
 
   struct Close {
@@ -80,7 +81,8 @@ class WordBreaker {
   std::unique_ptr<UBreakIterator, Close> iterator_;
 };
 
-// Snowball's of one language; each thread keeps those it has used, as none serves two at a time.
+// Returns the Snowball stemmer for `language`. Stemmers are not thread-safe, so each thread caches
+// its own.
 sb_stemmer* StemmerOf(const std::string& language) {
   struct Delete {
     void operator()(sb_stemmer* stemmer) const { sb_stemmer_delete(stemmer); }
@@ -152,7 +154,7 @@ class TextAnalyzer::Run {
       return ForEachStoredNgram(segments, n, take);
     }
     if (std::all_of(segments.begin(), segments.end(), is_stopword)) return;
-    // So short a query is one word, whether or not the dictionary has it.
+    // Treat such a short query as one word, whether or not it is in the dictionary.
     const std::string_view whole = JoinSegments(segments);
     if (CountCharacters(whole) == n && n <= analyzer_.len_max_) return take(whole);
     std::for_each(segments.begin(), segments.end(), take);
@@ -163,14 +165,14 @@ class TextAnalyzer::Run {
     token_.assign(word);
     analyzer_.Simplify(&token_);
     const bool is_prefix = analyzer_.analysis_.tokenizer == Tokenizer::kPrefix;
-    // While somebody types "theory", "the" is a beginning like others.
+    // Prefix queries keep stop words, because "the" may be the start of "theory".
     if (!(is_prefix && role_ == Role::kWanted) && analyzer_.stopwords_.contains(token_)) return;
     std::string_view token = token_;
     if (stemmer_ != nullptr) {
       const sb_symbol* const stem =
           sb_stemmer_stem(stemmer_, reinterpret_cast<const sb_symbol*>(token_.data()),
                           static_cast<int>(token_.size()));
-      VECTRON_CHECK(stem != nullptr);  // but for want of memory
+      VECTRON_CHECK(stem != nullptr);  // Null only if out of memory.
       token = {reinterpret_cast<const char*>(stem),
                static_cast<size_t>(sb_stemmer_length(stemmer_))};
     }
@@ -218,7 +220,7 @@ TextAnalyzer::TextAnalyzer(const TextAnalysis& analysis)
 }
 
 std::shared_ptr<const TextAnalyzer> TextAnalyzer::For(const TextAnalysis& analysis) {
-  // Requests come in rows that ask for the same.
+  // Consecutive requests usually have the same options.
   thread_local std::shared_ptr<const TextAnalyzer> last;
   if (last == nullptr || last->analysis() != analysis) {
     last = std::make_shared<const TextAnalyzer>(analysis);

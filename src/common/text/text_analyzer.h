@@ -14,13 +14,13 @@
 
 namespace vectron {
 
-// Cuts texts (UTF-8) into tokens, by the options of a text index. A token is a word that was folded
-// to ASCII, put in lower case, looked up among the stop words, and cut to its stem, in this order
-// and as far as the options say so; the lengths are those of what remains.
+// Splits UTF-8 text into tokens according to the options of a text index. Each word goes through
+// ASCII folding, lowercasing, stop word removal and stemming, in this order and if enabled. The
+// length limits apply to the result.
 //
-// Words are runs of letters and digits, or, of kWhitespace, of all but white space. kMultilingual
-// cuts those further that are written without spaces (Chinese, Japanese, Thai ...), by ICU's
-// dictionaries.
+// A word is a run of letters and digits or, for kWhitespace, a run of non-whitespace characters.
+// kMultilingual also uses ICU's dictionaries to segment scripts that are written without spaces,
+// such as Chinese, Japanese and Thai.
 //
 // Thread-safe.
 class TextAnalyzer {
@@ -40,27 +40,27 @@ class TextAnalyzer {
   };
   using Visit = absl::FunctionRef<void(std::string_view)>;
 
-  // No token of kPrefix is longer, so that a text of one endless word stays what it is.
+  // The maximum token length for kPrefix. Bounds the number of prefixes of a very long word.
   static constexpr size_t kPrefixLenMax = 64;
 
-  // As NormalizePayloadIndex leaves it.
+  // `analysis` must have been normalized by NormalizePayloadIndex.
   explicit TextAnalyzer(const TextAnalysis& analysis);
 
-  // Of equal options there may be one for all who ask.
+  // Returns an analyzer for `analysis`, which may be shared with other callers.
   static std::shared_ptr<const TextAnalyzer> For(const TextAnalysis& analysis);
 
   const TextAnalysis& analysis() const { return analysis_; }
 
-  // In the order of the text, except for n-grams. A token lives until `visit` returns.
+  // Visits the tokens in text order, except for n-grams. A token is valid until `visit` returns.
   void ForEachToken(std::string_view text, Role role, Visit visit,
                     Segmentation segmentation = Segmentation::kWithNgrams) const;
   std::vector<std::string> Tokens(std::string_view text, Role role,
                                   Segmentation segmentation = Segmentation::kWithNgrams) const;
 
  private:
-  class Run;  // over one text
+  class Run;  // The state for tokenizing one text.
 
-  // As a token is when it is compared with the stop words.
+  // Applies ASCII folding and lowercasing, as needed for the stop word lookup.
   void Simplify(std::string* word) const;
 
   const TextAnalysis analysis_;

@@ -38,7 +38,7 @@ TEST(TextAnalyzerTest, AccentsAreTheSameHoweverTheyAreWritten) {
   EXPECT_EQ(Stored({}, "Cafe\u0301"), Stored({}, "caf\u00e9"));
   EXPECT_THAT(Stored({.ascii_folding = true}, "ação Café Über Łódź Ærø Straße"),
               ElementsAre("acao", "cafe", "uber", "lodz", "aero", "strasse"));
-  // Only Latin letters: й is another letter than и.
+  // Only Latin letters are folded, because й and и are different letters.
   EXPECT_THAT(Stored({.ascii_folding = true}, "Йод"), ElementsAre("йод"));
 }
 
@@ -53,7 +53,7 @@ TEST(TextAnalyzerTest, StopWordsAreLeftOut) {
   const TextAnalysis english{.stopword_languages = {"english"}, .stopwords = {"Quick", "fox"}};
   EXPECT_THAT(Stored(english, "The QUICK brown fox jumps over the lazy dog; you'll see"),
               ElementsAre("brown", "jumps", "lazy", "dog", "see"));
-  // Whose case is not to matter does not matter for stop words either, and the other way round.
+  // Stop words are case-sensitive only if lowercasing is disabled.
   const TextAnalysis exact{.lowercase = false, .stopwords = {"the", "The", "LAZY"}};
   EXPECT_THAT(Stored(exact, "The the lazy LAZY dog"), ElementsAre("lazy", "dog"));
   const TextAnalysis folded{.ascii_folding = true, .stopword_languages = {"french"}};
@@ -103,11 +103,11 @@ TEST(TextAnalyzerTest, BeginningsOfWordsAreFoundByOne) {
       .tokenizer = Tokenizer::kPrefix, .min_token_len = 2, .max_token_len = 4};
   EXPECT_THAT(Stored(analysis, "Hello, мир! a"), ElementsAre("he", "hel", "hell", "ми", "мир"));
   EXPECT_THAT(Wanted(analysis, "Hello, мир! a"), ElementsAre("hell", "мир"));
-  // "the" may become "theory".
+  // "the" may be the start of "theory".
   const TextAnalysis english{.tokenizer = Tokenizer::kPrefix, .stopword_languages = {"english"}};
   EXPECT_THAT(Stored(english, "the"), IsEmpty());
   EXPECT_THAT(Wanted(english, "the"), ElementsAre("the"));
-  // An endless word has as many beginnings as others may have.
+  // A very long word yields a bounded number of prefixes.
   EXPECT_EQ(Stored({.tokenizer = Tokenizer::kPrefix}, std::string(100'000, 'x')).size(),
             TextAnalyzer::kPrefixLenMax);
 }
@@ -119,10 +119,10 @@ TEST(TextAnalyzerTest, WordsAreFoundWhereNoSpacesAre) {
   EXPECT_THAT(Wanted(analysis, "สวัสดีครับ"), ElementsAre("สวัสดี", "ครับ"));
   EXPECT_THAT(Stored(analysis, "L'avion, 한국어 텍스트"),
               ElementsAre("l", "avion", "한국어", "텍스트"));
-  // Stored text also has the pairs around single characters.
+  // Stored text also yields the bigrams around single characters.
   EXPECT_THAT(Stored(analysis, "北京大学的学生"),
               ElementsAre("北京", "大学", "的", "学生", "学的", "的学"));
-  // Without it they are one word.
+  // The default tokenizer treats the text as one word.
   EXPECT_THAT(Stored({}, "本日の日付は"), ElementsAre("本日の日付は"));
 }
 

@@ -23,8 +23,8 @@ bool IsAscii(std::string_view text) {
 
 constexpr uint32_t kMarks = U_GC_M_MASK;
 
-// The letters that are no ASCII letter with an accent, but are written as ASCII where there is
-// nothing else.
+// Returns the conventional ASCII spelling of a letter that does not decompose into an ASCII letter
+// and accents, or "" if there is none.
 std::string_view AsciiOf(UChar32 character) {
   static constexpr std::pair<UChar32, std::string_view> kLetters[] = {
       {0xC6, "AE"}, {0xD0, "D"},   {0xD8, "O"},   {0xDE, "TH"}, {0xDF, "ss"}, {0xE6, "ae"},
@@ -39,7 +39,7 @@ std::string_view AsciiOf(UChar32 character) {
   return found->second;
 }
 
-// Appends the character without its accents if that is ASCII.
+// If the character is ASCII once its accents are stripped, appends that form and returns true.
 bool AppendWithoutAccents(UChar32 character, std::string* out) {
   UErrorCode error = U_ZERO_ERROR;
   const icu::Normalizer2* const normalizer = icu::Normalizer2::getNFKDInstance(error);
@@ -151,7 +151,7 @@ void FoldToAscii(std::string* text) {
     const std::string_view before = rest;
     const UChar32 character = TakeCharacter(&rest);
     const std::string_view bytes = before.substr(0, before.size() - rest.size());
-    // Accents that no character has with its letter.
+    // Drop combining accents that have no precomposed form.
     if (character >= 0x300 && character < 0x370) continue;
     const std::string_view ascii = character < 0x80 ? std::string_view() : AsciiOf(character);
     if (!ascii.empty()) {

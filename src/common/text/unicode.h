@@ -4,32 +4,34 @@
 #include <string>
 #include <string_view>
 
-// What Unicode says of characters, from ICU. Texts are UTF-8; bytes that are none stay as they are,
-// and are no part of words. All functions may be called from any thread.
+// Unicode helpers based on ICU. All text is UTF-8. Invalid bytes are left unchanged and are never
+// part of a word. All functions are thread-safe.
 
 namespace vectron {
 
-// Takes the first character off `text`, which has one. Negative for bytes that are no character.
+// Removes and returns the first code point of `text`, which must not be empty. Returns a negative
+// value for invalid UTF-8.
 int32_t TakeCharacter(std::string_view* text);
 size_t CountCharacters(std::string_view text);
-// The first `count` characters, or all of it.
+// Returns the first `count` characters, or all of `text` if it is shorter.
 std::string_view FirstCharacters(std::string_view text, size_t count);
 
-// Letters, digits, other numbers, and the marks that belong to letters: without these, Hindi and
-// Thai would fall to pieces.
+// Returns true for letters, numbers and combining marks. Without the marks, Hindi and Thai words
+// would be split.
 bool IsWordCharacter(int32_t character);
 bool IsWhiteSpace(int32_t character);
-// Of Chinese, Japanese, Thai, Lao, Khmer or Burmese, which put no spaces between words.
+// Returns true for the Chinese, Japanese, Thai, Lao, Khmer and Burmese scripts, which are written
+// without spaces between words.
 bool IsOfSpacelessScript(int32_t character);
 // Whether all characters are ideographs, such as Chinese characters.
 bool IsIdeographic(std::string_view text);
 
-// With accents in one character with their letters (NFC), as most texts have them. Points into
+// Normalizes `text` to NFC, which composes accents with their letters. The result points into
 // `text` or `*buffer`.
 std::string_view ComposeAccents(std::string_view text, std::string* buffer);
 void ToLower(std::string* text);
-// Latin letters lose their accents: "Ærøskøbing" becomes "AEroskobing". What has no ASCII form
-// stays.
+// Strips accents from Latin letters, so "Ærøskøbing" becomes "AEroskobing". Characters without an
+// ASCII form are unchanged.
 void FoldToAscii(std::string* text);
 
 }  // namespace vectron

@@ -18,8 +18,7 @@ Ballast::Ballast(const std::string& path, uint64_t reserve_bytes, LogFileSystem*
       file_system_(file_system) {
   const auto names = file_system->List(dir_);
   MutexLock lock(mutex_);
-  // Of another size, if a crash came while it was made or the setting has changed: it is
-  // room all the same.
+  // An existing file counts even if its size differs because of a crash or a changed setting.
   held_ = names.ok() &&
           std::find(names->begin(), names->end(), path.substr(dir_.size() + 1)) != names->end();
 }

@@ -9,21 +9,22 @@
 
 namespace vectron::consensus {
 
-// A file that takes up room and is deleted when there is no other room left. A database
-// on a disk that is really full must still write a little: the log a term and a vote when
-// it starts, and the record of a collection that is dropped to make room; the stores
-// their manifests when they are opened. There is one for a running process and one for
-// the next start, since what is given up may be taken by somebody else. Thread-safe.
+// A preallocated file that is deleted to free space when the disk is full. Even then the database
+// must write a little: the log persists a term and vote at startup and the entry that drops a
+// collection, and the stores write their manifests on open. The host keeps one ballast for the
+// running process and one for the next startup, because another writer may consume the released
+// space. Thread-safe.
 class Ballast {
  public:
-  // Of a 32nd part of the reserve, at most 8 MiB; none without a reserve. Not owned.
+  // The size is 1/32 of `reserve_bytes`, up to 8 MiB. A zero reserve disables the ballast.
+  // `file_system` is not owned.
   Ballast(const std::string& path, uint64_t reserve_bytes, LogFileSystem* file_system);
 
-  // Gives up the room.
+  // Deletes the file.
   void Release();
-  // The same, if less than its size is free.
+  // Deletes the file if the free space is less than the ballast size.
   void ReleaseIfFull();
-  // Takes the room again, to be called when there is plenty.
+  // Allocates the file if it does not exist. Call when there is plenty of free space.
   void Take();
 
   uint64_t size_bytes() const { return bytes_; }
@@ -40,7 +41,8 @@ class Ballast {
 
   mutable Mutex mutex_;
   bool held_ ABSL_GUARDED_BY(mutex_) = false;
-  bool is_unsupported_ ABSL_GUARDED_BY(mutex_) = false;  // by the file system
+  // The file system does not support preallocation.
+  bool is_unsupported_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace vectron::consensus

@@ -11,8 +11,8 @@
 #include "consensus/log/log_store.h"
 #include "consensus/testing/log_disk.h"
 
-// The end of the log, where nothing follows that would show what is missing: damage there
-// is told from what a crash leaves.
+// Tests that recovery distinguishes corruption from a torn write at the end of the log, where no
+// later record reveals missing data.
 
 namespace vectron::consensus {
 namespace {
@@ -52,13 +52,14 @@ class LogEndTest : public ::testing::Test {
     block.append(kEntryBytes, static_cast<char>('a' + index % 26));
     LogBatch batch;
     batch.Append(kGroup, LogIndex(index), std::move(block));
-    // As large as one of many groups: a new segment's first record has several sectors.
+    // A large membership simulates many groups, so that a segment's first record spans several
+    // sectors.
     batch.SetMembership(kGroup, LogIndex(index), std::string(2000, 'm'));
     if (sync) batch.RequireSync();
     return store_->Write(batch);
   }
 
-  // Segments of three entries each; the last of them has three, too.
+  // Fills two segments with three entries each.
   void FillTwoSegments() {
     ASSERT_TRUE(TryOpen().ok());
     for (uint64_t i = 1; Segments().size() < 2 || disk_.SizeOf(Segments().back()) < 9000; ++i) {
@@ -68,7 +69,7 @@ class LogEndTest : public ::testing::Test {
     ASSERT_EQ(Segments().size(), 2u);
   }
 
-  // The same, as a build left it that noted nothing.
+  // Like FillTwoSegments, but in the legacy format without a durable watermark.
   LogDisk::Image EarlierBuild() {
     FillTwoSegments();
     EXPECT_TRUE(disk_.Remove(LogNotePath(options_.dir)).ok());
@@ -89,7 +90,7 @@ class LogEndTest : public ::testing::Test {
     return paths;
   }
 
-  // Refused twice, and nothing is altered by that.
+  // Expects two open attempts to fail with CORRUPTION and leave the files unchanged.
   void ExpectRefused(const std::string& named) {
     const LogDisk::Image image = disk_.Copy();
     for (int i = 0; i < 2; ++i) {
@@ -146,7 +147,8 @@ TEST_F(LogEndTest, ARecordThatWasSyncedBeforeTheNextIsNotDropped) {
     start = disk_.SizeOf(Segments().back());
     ASSERT_TRUE(TryAppend(i, i == 1).ok());
   }
-  // Not synced yet, and so maybe not all there, while the next is.
+  // Record 2 was not synced when record 3 was written, so a power loss may tear it and keep record
+  // 3.
   ASSERT_TRUE(TryAppend(3).ok());
   const LogDisk::Image image = disk_.Copy();
   const std::string last = Segments().back();
@@ -154,7 +156,7 @@ TEST_F(LogEndTest, ARecordThatWasSyncedBeforeTheNextIsNotDropped) {
   disk_.Overwrite(last, sector, std::string(512, '\0'));
   ASSERT_TRUE(TryOpen().ok());
   EXPECT_EQ(LastIndex(), 1u);
-  // One more, and it was synced before that.
+  // Reopening appends a record that proves record 2 was synced.
   disk_.Restore(image);
   store_.reset();
   ASSERT_TRUE(TryOpen().ok());
@@ -201,7 +203,7 @@ TEST_F(LogEndTest, ATailBehindTheNoteIsDroppedAndACopyIsKept) {
   const std::string dropped = disk_.Copy().at(last + ".dropped");
   EXPECT_FALSE(dropped.empty());
   EXPECT_EQ(before.substr(before.size() - dropped.size()), dropped);
-  // The copy goes with its segment.
+  // The copy is deleted together with its segment.
   for (uint64_t i = appended_; i < appended_ + 12; ++i) ASSERT_TRUE(TryAppend(i).ok());
   LogBatch batch;
   batch.Truncate(kGroup, LogIndex(appended_ + 11), Term(1));
@@ -238,7 +240,7 @@ TEST_F(LogEndTest, AMissingOrDamagedNoteIsRefused) {
 
 TEST_F(LogEndTest, ALogOfAnEarlierBuildHasNoNoteAndGetsOne) {
   const LogDisk::Image image = EarlierBuild();
-  // What is certain without a note is refused nevertheless.
+  // Corruption that is detectable without a watermark is still rejected.
   disk_.Overwrite(Segments().back(), 0, std::string(4096, '\0'));
   ExpectRefused(Segments().back());
   disk_.Restore(image);
@@ -261,7 +263,7 @@ std::vector<LogDisk::PowerLoss> PowerLosses() {
   return losses;
 }
 
-// The last segment of an earlier build's log is full: the first start begins a new one.
+// The legacy log's last segment is full, so the first open starts a new segment.
 TEST_F(LogEndTest, PowerMayGoAtEveryStepOfTheFirstStartAfterAnEarlierBuild) {
   const LogDisk::Image image = EarlierBuild();
   ASSERT_GE(disk_.SizeOf(Segments().back()), options_.segment_bytes);
@@ -284,8 +286,8 @@ TEST_F(LogEndTest, PowerMayGoAtEveryStepOfTheFirstStartAfterAnEarlierBuild) {
   }
 }
 
-// Every call that changes something on the disk is the last one before the power goes, and
-// of what was not synced by then this or that is there.
+// Cuts the power after each mutating disk call, with various subsets of the unsynced data
+// surviving.
 TEST_F(LogEndTest, PowerMayGoAtEveryStepOfMakingASegment) {
   const std::vector<LogDisk::PowerLoss> losses = PowerLosses();
   bool all_done = false;
@@ -296,7 +298,7 @@ TEST_F(LogEndTest, PowerMayGoAtEveryStepOfMakingASegment) {
     uint64_t acknowledged = 0;
     uint64_t sent = 0;
     if (TryOpen(&disk).ok()) {
-      // One in three counts only once the next one is synced.
+      // Every third write is unsynced and is acknowledged only by the next sync.
       while (sent < 9) {
         ++sent;
         const bool sync = sent % 3 != 1;

@@ -16,7 +16,7 @@ namespace {
 constexpr std::string_view kName = "SYNCED";
 constexpr std::string_view kMagic = "VECTRSYN";
 constexpr uint32_t kFormat = 1;
-// More than such a file ever has.
+// Upper bound on the file size.
 constexpr size_t kBytesMax = 4096;
 
 }  // namespace
@@ -25,7 +25,7 @@ std::string LogNotePath(const std::string& dir) { return fmt::format("{}/{}", di
 
 StatusOr<std::optional<LogPosition>> ReadLogNote(const std::string& dir,
                                                  LogFileSystem* file_system) {
-  // Opening a file makes it.
+  // Check for existence first, because Open would create the file.
   VECTRON_ASSIGN_OR_RETURN(const std::vector<std::string> names, file_system->List(dir));
   if (std::find(names.begin(), names.end(), kName) == names.end()) {
     return std::optional<LogPosition>();

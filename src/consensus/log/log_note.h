@@ -10,7 +10,7 @@
 
 namespace vectron::consensus {
 
-// A place in the log, between two records.
+// A record boundary in the log.
 struct LogPosition {
   uint64_t segment = 0;
   uint64_t offset = 0;
@@ -18,17 +18,18 @@ struct LogPosition {
   auto operator<=>(const LogPosition&) const = default;
 };
 
-// What lies beside the log's segments and says up to where at least they were synced, so
-// that it is noticed when the end of the log, which nothing follows, is not there any more.
-// It lags behind: it is written when a segment begins, when a log was opened and when it
-// is closed, never for a record.
+// The durable watermark is a file next to the log segments that holds a position up to which the
+// log is known to be synced. It lets recovery detect a missing end of the log, which no later
+// record would reveal. It is only a lower bound: it is updated when a segment starts and when the
+// log is opened or closed, not for each record.
 std::string LogNotePath(const std::string& dir);
 
-// nullopt if there is none. CORRUPTION and INCOMPATIBLE_FORMAT name the file.
+// Returns nullopt if the file does not exist. CORRUPTION and INCOMPATIBLE_FORMAT errors name the
+// file.
 StatusOr<std::optional<LogPosition>> ReadLogNote(const std::string& dir,
                                                  LogFileSystem* file_system);
 
-// Replaces it; it lasts when this returns OK.
+// Atomically and durably replaces the watermark.
 Status WriteLogNote(const std::string& dir, LogPosition synced, LogFileSystem* file_system);
 
 }  // namespace vectron::consensus

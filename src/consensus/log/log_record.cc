@@ -17,7 +17,7 @@ namespace {
 constexpr std::string_view kSegmentMagic = "VECTRLOG";
 constexpr std::string_view kRecordMagic("\xd7\x4c\x6f\x67", 4);
 
-// A block with more entries than one is no larger.
+// Size limit of a block with more than one entry.
 constexpr size_t kBlockBytes = 1 << 20;
 
 std::string OpHeader(LogOpKind kind, GroupId group) {
@@ -66,7 +66,7 @@ void LogBatch::Block(LogOpKind kind, GroupId group, LogIndex first, LogIndex las
 }
 
 void LogBatch::Append(GroupId group, LogIndex first, std::string block) {
-  // The log reads a block as a whole, and keeps one term for it.
+  // Split by term and size, because the log reads a block as a whole and stores one term per block.
   size_t begin = 0;
   size_t end = 0;
   LogIndex begin_index = first;
@@ -239,9 +239,8 @@ StatusOr<SegmentKind> CheckSegmentHeader(std::string_view bytes, uint64_t segmen
 
 namespace {
 
-// The word number `index` of a segment's stream: splitmix64 (Steele, Lea and Flood,
-// "Fast splittable pseudorandom number generators", OOPSLA 2014), which gives
-// any of its words at once.
+// Returns word `index` of a segment's whitening stream. Uses splitmix64, which allows random access
+// (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", OOPSLA 2014).
 inline uint64_t StreamWord(uint64_t segment, uint64_t index) {
   uint64_t word = segment * 0xd1342543de82ef95u + (index + 1) * 0x9e3779b97f4a7c15u;
   word = (word ^ (word >> 30)) * 0xbf58476d1ce4e5b9u;

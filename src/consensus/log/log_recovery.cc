@@ -7,13 +7,13 @@
 #include "common/logging.h"
 #include "consensus/log/log_store.h"
 
-// How a log is read back when it is opened.
+// Log recovery: reads and verifies all segments when the log is opened.
 
 namespace vectron::consensus {
 namespace {
 
 constexpr std::string_view kSuffix = ".log";
-// A disk writes at least this much at once, or not at all.
+// The unit of atomic disk writes.
 constexpr size_t kSectorBytes = 512;
 
 std::optional<uint64_t> SegmentOf(std::string_view name) {
@@ -28,8 +28,8 @@ bool IsZeros(std::string_view bytes) {
   return bytes.find_first_not_of('\0') == std::string_view::npos;
 }
 
-// Whether a part of the bytes, which begin at `offset` of their file, may never have reached
-// the disk: it reads as zeros then. The first sector may have had earlier records in it.
+// Returns true if any sector of `bytes`, which starts at file offset `offset`, is all zeros and so
+// may never have reached the disk. The first sector may be shared with earlier records.
 bool HasUnwrittenSector(std::string_view bytes, uint64_t offset) {
   size_t end = kSectorBytes - offset % kSectorBytes;
   for (size_t at = 0; at < bytes.size(); at = end, end += kSectorBytes) {
@@ -38,13 +38,13 @@ bool HasUnwrittenSector(std::string_view bytes, uint64_t offset) {
   return false;
 }
 
-// Whether all of the record can be in `bytes`, which begin with its header.
+// Returns true if the whole record fits in `bytes` bytes, counted from the start of its header.
 bool HasRoom(const RecordHeader& header, uint64_t bytes) {
   const uint64_t behind = bytes - kRecordHeaderBytes;
   return header.payload_bytes <= behind && PaddedBytes(header.payload_bytes) <= behind;
 }
 
-// The group whose entries in a damaged payload do not match their own checksum.
+// Describes the first block in a corrupt payload that fails its own checksum, or returns "".
 std::string DamagedGroup(std::string_view payload) {
   LogOpReader reader(payload);
   while (const auto op = reader.Next()) {
@@ -77,13 +77,13 @@ Status LogStore::Recover() {
     MutexLock lock(mutex_);
     if (!segments_.empty()) current_ = segments_.rbegin()->second.file;
   }
-  // What a killed process wrote may be no further than the system's cache.
+  // Data written by a killed process may still be only in the page cache.
   if (current_ != nullptr) VECTRON_RETURN_IF_ERROR(SyncCurrent());
   return MarkOpened();
 }
 
 Status LogStore::MarkOpened() {
-  // An empty record: this opening has a number of its own.
+  // Write an empty record, so that this open has a unique incarnation number.
   LogBatch opened;
   opened.RequireSync();
   incarnation_ = next_sequence_;
@@ -144,14 +144,14 @@ StatusOr<std::optional<SegmentKind>> LogStore::RecoverHeader(uint64_t id, bool i
   return std::optional(*kind);
 }
 
-// What is left when a crash came while the segment was begun: any of its sectors may be
-// missing. Nothing in it counted yet, as it is not noted.
+// Returns true if a crash during segment creation could explain the file, in which case any of its
+// sectors may be missing. Nothing in it was acknowledged, because the watermark has not reached it.
 StatusOr<bool> LogStore::MayBeLeftover(uint64_t id, const LogFile& file) const {
   if (file.size() < kSegmentHeaderBytes + kRecordHeaderBytes) return true;
   VECTRON_ASSIGN_OR_RETURN(std::string bytes, file.Read(0, file.size()));
   if (IsZeros(bytes)) return true;
-  // Where there is no note at all, an earlier build wrote the log, and not being noted says
-  // nothing; or it is a new log, whose first record is in one sector with the header.
+  // Without any watermark, this is either a legacy log, which proves nothing, or a new log, whose
+  // first record shares a sector with the header.
   if (!noted_.has_value()) return false;
   bytes.erase(0, kSegmentHeaderBytes);
   Whiten(id, kSegmentHeaderBytes, bytes.data(), bytes.size());
@@ -237,17 +237,17 @@ Status LogStore::RecoverSegment(uint64_t id, bool is_last) {
                   path, offset, SyncedBytes(id)));
 }
 
-// The record at `offset` is not intact. If a crash left it incomplete, it was not synced
-// yet: some of it is missing, and what is behind it was written before that sync, too, and
-// says so. If it is all there, or was synced before a later one was written, or was noted,
-// then it was damaged later.
+// Handles an invalid record at `offset` of the last segment. It is a torn write, and is dropped,
+// only if it was never synced: part of it is missing, and the headers of all later records show
+// that they were written before its sync. It is corruption if it is complete, was synced before a
+// later record was written, or lies before the watermark.
 Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, uint64_t end,
                              std::string_view what) {
   if (offset < SyncedBytes(id)) {
     return Corruption(fmt::format("{}; {} bytes of the file were synced", what, SyncedBytes(id)));
   }
   VECTRON_ASSIGN_OR_RETURN(std::string rest, file.Read(offset, end - offset));
-  // As it stands in the file, where only what was never written is zeros.
+  // Check the raw bytes, in which only unwritten sectors are zero.
   const bool has_unwritten_sector = HasUnwrittenSector(rest, offset);
   Whiten(id, offset, rest.data(), rest.size());
   const auto header = DecodeRecordHeader(rest, id);
@@ -258,7 +258,7 @@ Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, 
     return Corruption(what);
   }
   if (offset == kSegmentHeaderBytes) {
-    // Not even the record that every segment begins with: as if it was never created.
+    // Even the segment's first record is torn, so drop the whole segment.
     {
       MutexLock lock(mutex_);
       segments_.erase(id);
@@ -280,14 +280,14 @@ Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, 
 
 std::string LogStore::KeepCopy(uint64_t id, std::string_view bytes) const {
   const std::string path = DroppedPathOf(id);
-  file_system_->Remove(path).IgnoreError();  // what an earlier crash left
+  file_system_->Remove(path).IgnoreError();  // Remove any copy left by an earlier crash.
   Status status;
   const auto file = file_system_->Open(path);
   if (file.ok()) status = (*file)->Append({&bytes, 1});
   if (file.ok() && status.ok()) status = (*file)->Sync();
   if (file.ok() && status.ok()) return fmt::format("{} has a copy", path);
   file_system_->Remove(path).IgnoreError();
-  // A start must not need room.
+  // Startup must succeed on a full disk.
   return fmt::format("there is no copy: {}",
                      std::string((file.ok() ? status : file.status()).message()));
 }

@@ -11,7 +11,7 @@
 namespace vectron::consensus {
 namespace {
 
-// That one write may let go of by copying what is alive in them: each takes some syncs.
+// Maximum segments that one Write reclaims by copying their live entries. Each costs several syncs.
 constexpr int kCopiedSegmentsMax = 4;
 // Copied by one step of a purge, during which the writes of all groups wait.
 constexpr uint64_t kPurgeStepBytes = 4 << 20;
@@ -43,7 +43,7 @@ std::optional<GroupLogState> LogStore::GetState(GroupId group) const {
   const GroupLog& log = it->second;
   GroupLogState state;
   state.hard_state = log.hard_state;
-  // Truncating says that everything before was committed.
+  // Truncated entries must have been committed.
   state.hard_state.commit = std::max(state.hard_state.commit, log.truncated_index);
   state.membership = log.membership;
   state.membership_index = log.membership_index;
@@ -167,8 +167,8 @@ Status LogStore::ApplyBlock(const LogOpView& op, Location location, GroupLog* lo
   chunk.bytes = op.block.size();
   chunk.checksum = op.block_checksum;
   Retain(chunk, log);
-  // Appends go to the end. A copied block takes the place of its original, which is
-  // not there any more when its segment was deleted before this one was read.
+  // Appended blocks go at the end. A rewritten block replaces its original, which may be absent
+  // during recovery if its segment was already deleted.
   const auto place =
       std::partition_point(log->chunks.begin(), log->chunks.end(),
                            [&](const Chunk& other) { return other.first < chunk.first; });
@@ -232,10 +232,10 @@ Status LogStore::Write(const LogBatch& batch) {
     return status;
   }
   if (IsOldestWorthCopying()) {
-    // Now, and not once the segment is full: a group that falls silent would keep
-    // what it no longer needs, and every start would read it. The next oldest may be as
-    // useless, and there may be no further write; all copies of one write are no more than one
-    // may be.
+    // Reclaim now instead of when the segment fills. Otherwise an idle log would keep its dead
+    // entries and every startup would read them. Loop because the next segment may also be mostly
+    // dead and no further write may come. The total copied is limited to the amount allowed for one
+    // segment.
     uint64_t copied = 0;
     for (int i = 0; i < kCopiedSegmentsMax && IsOldestWorthCopying(); ++i) {
       {
@@ -265,7 +265,7 @@ StatusOr<bool> LogStore::PurgeStep(uint64_t last) {
   LogBatch batch;
   VECTRON_RETURN_IF_ERROR(CopyOldest(&batch, kPurgeStepBytes));
   batch.RequireSync();
-  VECTRON_RETURN_IF_ERROR(Write(batch));  // deletes segments without live entries
+  VECTRON_RETURN_IF_ERROR(Write(batch));  // Deletes segments without live entries.
   {
     MutexLock lock(mutex_);
     if (segments_.begin()->first <= last) return false;
@@ -302,10 +302,10 @@ Status LogStore::WriteRecord(const LogBatch& batch) {
   parts.emplace_back(kPadding, PaddedBytes(header.payload_bytes) - header.payload_bytes);
 
   const uint64_t start = current_->size();
-  mutex_.Unlock();  // readers need not wait for the disk
+  mutex_.Unlock();  // Do not block readers during the disk write.
   Status status = AppendWhitened(id, parts);
   if (!status.ok() && !current_->Truncate(start).ok()) {
-    // Whatever the disk lacked: behind what is left there nothing can be written any more.
+    // The partial record could not be removed, so nothing can be appended after it.
     failed_ = status =
         MakeError(Reason::kInternal, fmt::format("{}, and what was written could not be removed",
                                                  std::string(status.message())));
@@ -318,7 +318,7 @@ Status LogStore::WriteRecord(const LogBatch& batch) {
   segment.size = current_->size();
   uint64_t offset = start + kRecordHeaderBytes;
   for (size_t i = 0; i < batch.parts_.size(); ++i) {
-    // Each op is one part, but for blocks: theirs is the part behind their header's.
+    // Each op is one part. An op with a block is followed by a second part that holds the block.
     const std::string_view header = batch.parts_[i];
     const auto kind = static_cast<LogOpKind>(header[0]);
     const bool has_block = kind == LogOpKind::kAppend || kind == LogOpKind::kRewrite;
@@ -331,7 +331,7 @@ Status LogStore::WriteRecord(const LogBatch& batch) {
   return OkStatus();
 }
 
-// In pieces that stay in the cache between being whitened and being written.
+// Works in pieces that stay in the CPU cache between whitening and writing.
 Status LogStore::AppendWhitened(uint64_t segment, std::span<const std::string_view> parts) {
   constexpr size_t kPieceBytes = 256 << 10;
   const auto flush = [&] {
@@ -359,8 +359,8 @@ Status LogStore::SyncCurrent() {
     unsynced_count_ = 0;
     return OkStatus();
   }
-  // Also where there was no room, which is not waited out here: the system may have given up
-  // pages that it could not write, and the next sync would say nothing of them.
+  // A sync error is permanent even if the disk is merely full. The kernel may have dropped the
+  // pages that it failed to write, and a later sync would not report that.
   failed_ = MakeError(Reason::kInternal, std::string(synced.message()));
   return failed_;
 }
@@ -368,8 +368,8 @@ Status LogStore::SyncCurrent() {
 Status LogStore::StartSegment() {
   uint64_t id = 1;
   if (current_ != nullptr) {
-    // What a crash leaves of the new segment is told from damage by the note, which a log of
-    // an earlier build does not have yet.
+    // Recovery needs the watermark to distinguish an incomplete new segment from corruption. A
+    // legacy log does not have one yet.
     VECTRON_RETURN_IF_ERROR(noted_.has_value() ? SyncCurrent() : NoteEnd());
     MutexLock lock(mutex_);
     id = segments_.rbegin()->first + 1;
@@ -398,8 +398,8 @@ Status LogStore::StartSegment() {
   if (status.ok()) status = SyncCurrent();
   if (status.ok()) status = file_system_->SyncDir(options_.dir);
   if (status.ok()) return OkStatus();
-  // Nothing refers to the new segment unless its record was written; in that case
-  // it stays, and the log is not written to any more.
+  // Roll back if the first record was not written, because nothing refers to the segment yet.
+  // Otherwise keep the segment and fail all further writes.
   if (ReasonOf(status) == Reason::kDiskFull && current_->size() == kSegmentHeaderBytes) {
     MutexLock lock(mutex_);
     file_system_->Remove(PathOf(id)).IgnoreError();
@@ -411,8 +411,9 @@ Status LogStore::StartSegment() {
   return failed_;
 }
 
-// The segment's first record and its name are synced. Only now do more records follow, and
-// only now are segments before it deleted: as long as it is not noted, nothing is lost with it.
+// The segment's first record and directory entry are already synced. More records may be written,
+// and older segments deleted, only after this. Dropping a segment that the watermark has not
+// reached therefore loses nothing.
 Status LogStore::NoteSegment() {
   uint64_t id = 0;
   {
@@ -491,7 +492,7 @@ Status LogStore::CopyOldest(LogBatch* batch, uint64_t bytes_max) const {
 }
 
 void LogStore::DeleteDeadSegments() {
-  // Only from the front: each record then finds everything it builds on before it.
+  // Delete only from the front, so that the remaining records form a contiguous suffix for replay.
   while (true) {
     uint64_t id = 0;
     {
@@ -500,9 +501,9 @@ void LogStore::DeleteDeadSegments() {
       id = segments_.begin()->first;
       segments_.erase(segments_.begin());
     }
-    // A file that stays by accident is deleted after the next start.
+    // If this fails, the file is deleted after the next restart.
     file_system_->Remove(PathOf(id)).IgnoreError();
-    file_system_->Remove(DroppedPathOf(id)).IgnoreError();  // there is hardly ever one
+    file_system_->Remove(DroppedPathOf(id)).IgnoreError();  // This file rarely exists.
   }
 }
 
@@ -516,7 +517,7 @@ StatusOr<std::string> LogStore::ReadChunk(GroupId group, const Chunk& chunk,
                     "their checksum",
                     PathOf(chunk.segment), group.value(), chunk.offset));
   }
-  // What is live may be a part of the block.
+  // Only part of the block may be live.
   if (chunk.first == chunk.block_first && chunk.bytes_are_live) return block;
   size_t begin = 0;
   size_t end = 0;
@@ -532,7 +533,8 @@ StatusOr<std::string> LogStore::ReadChunk(GroupId group, const Chunk& chunk,
 StatusOr<EntryBlock> LogStore::Read(GroupId group, LogIndex first, LogIndex last,
                                     size_t bytes_max) const {
   std::vector<Chunk> chunks;
-  // Held open: the writer may copy the entries and delete their segment during the read.
+  // Keep the files open, because the writer may copy the entries and delete their segment during
+  // the read.
   std::map<uint64_t, std::shared_ptr<LogFile>> files;
   {
     MutexLock lock(mutex_);

@@ -24,86 +24,83 @@
 
 namespace vectron::consensus {
 
-// What the log knows of a group, besides the entries' data.
+// A group's log metadata: everything except the entry data.
 struct GroupLogState {
   HardState hard_state;
-  // As the host encoded it, and the index of the entry it follows from.
+  // The encoded membership and the index of the entry that produced it.
   std::string membership;
   LogIndex membership_index;
   LogIndex truncated_index;
   Term truncated_term;
   LogIndex last_index;
   std::vector<TermRun> term_runs;
-  std::vector<LogIndex> conf_changes;  // entries that change the membership
+  std::vector<LogIndex> conf_changes;  // Indexes of membership change entries.
   std::optional<PendingSnapshot> pending_snapshot;
-  uint64_t bytes = 0;  // of entries that are not truncated, roughly
+  uint64_t bytes = 0;  // Approximate size of the untruncated entries.
 };
 
-// Entries `first` to `last`, as EntryReader reads them.
+// Entries in [first, last], encoded for EntryReader.
 struct EntryBlock {
   LogIndex first;
   LogIndex last;
   std::string bytes;
 };
 
-// The log of all groups of a process: one sequence of files ("segments"), only
-// ever appended to. Everything that one round changed, in all groups, is one
-// checksummed record: written by one call, made durable by one sync, there after
-// a crash wholly or not at all. An entry's bytes are written once; where they are
-// is kept in memory, and found again by reading the files at start.
+// The Raft log shared by all groups of a node, stored as a sequence of append-only segment files
+// (similar to TiKV's Raft Engine). Each batch of changes, across all groups, is one checksummed
+// record that takes one write call and one sync and is atomic in a crash. Entry data is written
+// once. Its location is kept in an in-memory index, which is rebuilt from the files at startup.
 //
-// A segment begins with the state of all groups (without entries), so segments
-// before it are needed only for the entries in them: when no live entry is left in
-// the oldest one, it is deleted. Live entries that alone keep an old segment from
-// being deleted are copied to the newest one.
+// Each segment starts with the metadata of all groups, so older segments are needed only for their
+// entries. The oldest segment is deleted when it has no live entries. If only a few keep it alive,
+// they are copied to the newest segment.
 //
-// Threads: Write and PurgeStep by one thread at a time; everything else by any.
+// Thread safety: Write and PurgeStep must be called by one thread at a time. The other methods may
+// be called from any thread.
 class LogStore {
  public:
   struct Options {
     std::string dir;
-    uint64_t segment_bytes = 64 << 20;  // a segment ends with the record that passes this
+    uint64_t segment_bytes = 64 << 20;  // A segment ends with the record that reaches this size.
   };
 
-  // Reads and verifies the whole log. An incomplete record at the end, behind what was
-  // noted as synced, is what a crash leaves: it is dropped, which is logged, and a copy
-  // is kept beside the segment. Any other damage, and an end that is missing before the
-  // place that was noted, is CORRUPTION, naming the file, the place and the group where known;
-  // INCOMPATIBLE_FORMAT for the files of another version.
+  // Reads and verifies the whole log. An incomplete record at the end, after the durable watermark,
+  // is a torn write. It is dropped with a warning, and a copy is saved next to the segment. Any
+  // other invalid data, or missing data before the watermark, returns CORRUPTION with the file,
+  // offset and group where known. Files of another format version return INCOMPATIBLE_FORMAT.
   static StatusOr<std::unique_ptr<LogStore>> Open(const Options& options,
                                                   LogFileSystem* file_system);
 
   std::vector<GroupId> Groups() const;
   size_t GroupCount() const { return group_count_.load(std::memory_order_relaxed); }
-  // Nothing if the log does not know the group.
+  // Returns nullopt if the group is not in the log.
   std::optional<GroupLogState> GetState(GroupId group) const;
   // Bytes of the group's live entries.
   uint64_t GroupBytes(GroupId group) const;
 
-  // Appends `batch` as one record, and makes it and all before it durable if it
-  // asks for that. After DISK_FULL nothing has changed and the same batch may be
-  // tried again. After any other error the log cannot be trusted any more (a failed
-  // sync, for want of room or not, may have lost earlier bytes): every later Write fails
-  // with it.
+  // Appends `batch` as one record. If the batch requires a sync, makes it and all earlier records
+  // durable. DISK_FULL changes nothing, and the batch may be retried. Any other error is permanent
+  // and is returned by every later Write, because a failed sync may have lost earlier data even if
+  // it failed for lack of space.
   Status Write(const LogBatch& batch);
 
-  // One bounded step towards deleting all segments up to `last`, and with them the bytes of
-  // truncated entries: copies a few MiB of live entries to a newer segment. True when they are
-  // gone. Errors as of Write and Read.
+  // Performs one bounded step toward deleting all segments up to `last`, and with them the data of
+  // truncated entries. Copies a few MiB of live entries to a newer segment. Returns true once the
+  // segments are deleted. Has the same errors as Write and Read.
   StatusOr<bool> PurgeStep(uint64_t last);
   uint64_t newest_segment() const;
   // Whether segments may hold entries of a destroyed group, or entries that a snapshot replaced.
   bool HasAbandonedEntries() const;
 
-  // Notes where the log ends: no truncation from here on goes unnoticed. Nothing is written
-  // after it. What it cannot do it logs.
+  // Advances the durable watermark to the end of the log, so that any later file truncation is
+  // detected. No writes may follow. Errors are logged.
   void Close();
 
-  // At least the entry `first`, then more up to `last` or `bytes_max`. CORRUPTION
-  // if the bytes changed on disk, NOT_FOUND (code) if they are truncated.
+  // Reads entries from `first` up to `last` or about `bytes_max` bytes, and always at least one.
+  // Returns CORRUPTION on a checksum mismatch, or status code NOT_FOUND if `first` was truncated.
   StatusOr<EntryBlock> Read(GroupId group, LogIndex first, LogIndex last, size_t bytes_max) const;
 
-  // Grows with every opening: no two openings of a log see the same.
+  // A number that increases each time the log is opened.
   uint64_t incarnation() const { return incarnation_; }
   // Bytes written to files since the log was opened.
   uint64_t bytes_written() const;
@@ -118,18 +115,18 @@ class LogStore {
     uint64_t size = 0;
     uint64_t live_bytes = 0;
     uint64_t live_chunks = 0;
-    bool abandons_entries = false;  // records a destroyed group or an installed snapshot
+    bool abandons_entries = false;  // Records a destroyed group or an installed snapshot.
   };
-  // A block of entries of one term, or what is left of it.
+  // The live part of a block of entries that share a term.
   struct Chunk {
-    LogIndex block_first;  // of the whole block
-    LogIndex first;        // of what is left
+    LogIndex block_first;  // First index of the whole block.
+    LogIndex first;        // First live index.
     LogIndex last;
-    bool bytes_are_live = true;  // up to the block's end
+    bool bytes_are_live = true;  // True if the live range extends to the end of the block.
     Term term;
     uint64_t segment = 0;
-    uint64_t offset = 0;  // of the block
-    uint64_t bytes = 0;   // of the block, with entries that are dead by now
+    uint64_t offset = 0;  // File offset of the block.
+    uint64_t bytes = 0;   // Size of the whole block, including dead entries.
     uint64_t checksum = 0;
   };
   struct GroupLog {
@@ -139,7 +136,7 @@ class LogStore {
     LogIndex truncated_index;
     Term truncated_term;
     std::deque<Chunk> chunks;
-    uint64_t bytes = 0;  // of the chunks
+    uint64_t bytes = 0;  // Total size of `chunks`.
     std::set<LogIndex> conf_changes;
     std::optional<PendingSnapshot> pending_snapshot;
 
@@ -147,43 +144,44 @@ class LogStore {
   };
   struct Location {
     uint64_t segment = 0;
-    uint64_t offset = 0;  // of the record's payload
+    uint64_t offset = 0;  // File offset of the record's payload.
   };
 
   LogStore(const Options& options, LogFileSystem* file_system);
 
   std::string PathOf(uint64_t segment) const;
-  // Of what a crash left at the end of a segment, or all that it left of one.
+  // Returns the path at which recovery saves a segment's torn tail, or a whole incomplete segment.
   std::string DroppedPathOf(uint64_t segment) const;
 
   // Recovery (log_recovery.cc).
   Status Recover();
   StatusOr<std::vector<uint64_t>> ListSegments() const;
   Status RecoverSegment(uint64_t id, bool is_last);
-  // Nothing if the segment was not completely begun, and is dropped.
+  // Returns nullopt if the segment's creation was interrupted and it was dropped.
   StatusOr<std::optional<SegmentKind>> RecoverHeader(uint64_t id, bool is_last,
                                                      const LogFile& file);
   StatusOr<bool> MayBeLeftover(uint64_t id, const LogFile& file) const;
   struct FoundRecord {
     std::optional<RecordHeader> header;
     std::string payload;
-    std::string problem;  // empty if the record is intact
+    std::string problem;  // Empty if the record is valid.
   };
   StatusOr<FoundRecord> ReadRecord(uint64_t id, const LogFile& file, uint64_t offset,
                                    uint64_t end) const;
   Status RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, uint64_t end,
                      std::string_view what);
   Status DropSegment(uint64_t id, uint64_t bytes, std::string_view what);
-  // Where a copy is, or why there is none.
+  // Saves dropped bytes. Returns a message that gives the copy's path or the reason for failure.
   std::string KeepCopy(uint64_t id, std::string_view bytes) const;
-  // So much of the segment was noted as synced.
+  // Returns how many bytes of the segment the watermark guarantees to be synced.
   uint64_t SyncedBytes(uint64_t id) const;
-  // Whether there is a record that was written after the next one was synced.
+  // Returns true if `bytes` contains a record that was written after record `next_sequence_` was
+  // synced.
   bool HasRecordAfter(uint64_t id, std::string_view bytes) const;
   Status VerifyGroups() const;
   Status MarkOpened();
 
-  // Replaying and writing.
+  // In-memory index updates, shared by recovery and writes.
   Status ApplyPayload(std::string_view payload, Location location)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Status ApplyOp(const LogOpView& op, Location location) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -195,16 +193,16 @@ class LogStore {
   void Release(const Chunk& chunk, GroupLog* log) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   Status WriteRecord(const LogBatch& batch);
-  // Of the writer alone: `parts` as they stand in the file, appended to current_.
+  // Whitens `parts` and appends them to current_. Writer thread only.
   Status AppendWhitened(uint64_t segment, std::span<const std::string_view> parts);
-  Status SyncCurrent();  // an error of it is final
+  Status SyncCurrent();  // Any error is permanent.
   Status StartSegment();
-  // Before a second record is in it.
+  // Advances the watermark to the newest segment. Must precede that segment's second record.
   Status NoteSegment();
   Status NoteEnd();
   LogBatch CheckpointBatch() const;
   bool IsOldestWorthCopying() const;
-  // Stops once `batch` has `bytes_max`.
+  // Copies the oldest segment's live entries into `batch`, stopping once it holds `bytes_max`.
   Status CopyOldest(LogBatch* batch, uint64_t bytes_max = UINT64_MAX) const;
   void DeleteDeadSegments();
   StatusOr<std::string> ReadChunk(GroupId group, const Chunk& chunk, const LogFile& file) const;
@@ -213,18 +211,18 @@ class LogStore {
   LogFileSystem* const file_system_;
   uint64_t incarnation_ = 0;
 
-  // Of the writer alone.
+  // Accessed only by the writer thread.
   uint64_t next_sequence_ = 1;
-  uint32_t unsynced_count_ = 0;  // records written since the last sync
+  uint32_t unsynced_count_ = 0;  // Records written since the last sync.
   std::shared_ptr<LogFile> current_;
   std::optional<LogPosition> noted_;
   Status failed_;
-  std::string whitened_;  // scratch of AppendWhitened
+  std::string whitened_;  // Scratch buffer for AppendWhitened.
 
   mutable Mutex mutex_;
   std::map<uint64_t, Segment> segments_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_map<GroupId, GroupLog> groups_ ABSL_GUARDED_BY(mutex_);
-  std::atomic<size_t> group_count_{0};  // of groups_, for those who must not wait
+  std::atomic<size_t> group_count_{0};  // Size of groups_, readable without the lock.
   uint64_t bytes_written_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

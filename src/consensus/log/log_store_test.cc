@@ -58,7 +58,7 @@ class LogStoreTest : public ::testing::Test {
     ASSERT_TRUE(status.ok()) << status;
   }
 
-  // While syncs fail for that reason, and when they no longer do.
+  // Expects writes to fail while syncs fail with `reason`, and to keep failing after syncs recover.
   void ExpectAFailedSyncEndsTheLog(Reason reason) {
     LogBatch batch;
     batch.Append(kA, LogIndex(2), Block(Term(1), {"b"}));
@@ -76,7 +76,7 @@ class LogStoreTest : public ::testing::Test {
     Write(std::move(batch), sync);
   }
 
-  // The data of entries `first` to `last`, joined by spaces.
+  // Returns the data of entries `first` to `last`, joined by spaces.
   std::string Read(GroupId group, uint64_t first, uint64_t last) {
     std::string result;
     LogIndex next(first);
@@ -92,13 +92,13 @@ class LogStoreTest : public ::testing::Test {
     return result;
   }
 
-  // Paths, in order.
+  // Returns the segment paths in order.
   std::vector<std::string> Segments() {
     std::vector<std::string> paths = disk_.Files();
     std::erase_if(paths, [](const std::string& path) { return !path.ends_with(".log"); });
     return paths;
   }
-  // The only file of the log, or its last one.
+  // Returns the path of the newest segment.
   std::string LastFile() { return Segments().back(); }
 
   LogDisk disk_;
@@ -247,7 +247,7 @@ TEST_F(LogStoreTest, ALogThatFallsSilentAfterATruncationIsSmallAtOnce) {
   const std::string data(10'000, 'x');
   for (uint64_t i = 1; i <= 95; ++i) Append(kA, i, 1, {data});
   EXPECT_GT(store_->disk_bytes(), 950'000u);
-  // Truncations are not synced for themselves.
+  // A truncation does not require its own sync.
   LogBatch batch;
   batch.Truncate(kA, LogIndex(95), Term(1));
   Write(std::move(batch));
@@ -310,7 +310,7 @@ TEST_F(LogStoreTest, DestroyedGroupIsForgotten) {
 }
 
 TEST_F(LogStoreTest, UnsyncedRecordsMayBeLostAndSyncedOnesNever) {
-  // Every length that the file may have after the power went.
+  // Try the file lengths that a power loss could leave.
   Open();
   Append(kA, 1, 1, {"first"});
   const uint64_t synced = disk_.SizeOf(LastFile());
@@ -335,7 +335,7 @@ TEST_F(LogStoreTest, PartlyWrittenLastRecordIsDropped) {
   Append(kA, 1, 1, {"first"});
   const uint64_t synced = disk_.SizeOf(LastFile());
   Append(kA, 2, 1, {std::string(5000, 'x')}, false);
-  // A sector in its middle never reached the disk.
+  // A sector in the middle of the record never reached the disk.
   disk_.Overwrite(LastFile(), (synced / 512 + 3) * 512, std::string(512, '\0'));
   Open();
   EXPECT_EQ(store_->GetState(kA)->last_index, LogIndex(1));
@@ -359,7 +359,7 @@ TEST_F(LogStoreTest, EveryFlippedByteOfASyncedRecordIsFound) {
 }
 
 TEST_F(LogStoreTest, AFlipInTheLastRecordIsFoundAlsoWhereTheDataIsZeros) {
-  // In each of its sectors, the part of a sector at its end too, for several lengths.
+  // For several record lengths, flip a bit in every sector, including the final partial one.
   for (const size_t bytes : {5000, 5001, 5120, 5330, 5336, 5341, 5400}) {
     disk_.Restore({});
     Open();
@@ -488,7 +488,7 @@ TEST_F(LogStoreTest, FullDiskAtASegmentsEndIsSaid) {
   LogBatch batch;
   batch.Append(kA, LogIndex(2), Block(Term(1), {"b"}));
   batch.RequireSync();
-  // The last ones are enough for the segment, but not for its note.
+  // The last values leave space for the new segment but not for the watermark.
   for (const uint64_t room : {0, 10, 40, 100, 180, 0, 10}) {
     disk_.SetRoom(room);
     EXPECT_EQ(ReasonOf(store_->Write(batch)), Reason::kDiskFull) << room;
@@ -507,8 +507,8 @@ TEST_F(LogStoreTest, FailedSyncEndsTheLog) {
   EXPECT_EQ(Read(kA, 1, 1), "a");
 }
 
-// A file system that finds no room only when it syncs may have dropped the pages: the next
-// sync says nothing of them.
+// A file system that reports a full disk only at sync time may have dropped the dirty pages, and a
+// later sync would not report that.
 TEST_F(LogStoreTest, ASyncThatFindsNoRoomEndsTheLogToo) {
   Open();
   Append(kA, 1, 1, {"a"});
@@ -536,7 +536,7 @@ TEST_F(LogStoreTest, APartOfARecordThatCannotBeRemovedEndsTheLog) {
   disk_.SetRoom(1 << 20);
   disk_.FailTruncations(false);
   EXPECT_EQ(ReasonOf(store_->Write(batch)), Reason::kInternal);
-  // The next start drops it.
+  // Recovery drops the partial record.
   Open();
   EXPECT_EQ(Read(kA, 1, 1), "a");
   EXPECT_EQ(store_->GetState(kA)->last_index, LogIndex(1));

@@ -8,7 +8,7 @@
 namespace vectron::consensus {
 namespace {
 
-// A record holds at least one round's changes, and no further ones past this.
+// Size limit for merging batches into one record. A single batch may exceed it.
 constexpr size_t kRecordBytes = 32 << 20;
 constexpr std::chrono::milliseconds kDiskFullRetry{100};
 
@@ -58,8 +58,7 @@ std::deque<LogWriter::Write> LogWriter::TakeSome() {
   return taken;
 }
 
-// `writes` becomes one batch, kept in the first of them, so that it can be tried
-// again.
+// Merges `writes` into the first element's batch, where it stays for retries, and writes it.
 Status LogWriter::WriteAll(std::deque<Write>* writes) {
   LogBatch& batch = writes->front().batch;
   for (size_t i = 1; i < writes->size(); ++i) batch.Add(std::exchange((*writes)[i].batch, {}));

@@ -15,30 +15,30 @@
 
 namespace vectron::consensus {
 
-// Writes what the rounds of all step workers produced: while one record is being
-// synced the next ones gather, and go to the disk together. Thread-safe.
+// Writes the log batches of all step workers using group commit: batches that arrive during one
+// sync are merged into the next record. Thread-safe.
 //
-// A full disk is waited out: the writes stay queued and are tried again, in order,
-// so nothing is lost and nothing is acknowledged. Any other failure is final: all
-// writes from then on answer with it.
+// On a full disk, writes stay queued and are retried in order, so none is lost or acknowledged. Any
+// other error is permanent and is returned for all later writes.
 class LogWriter {
  public:
   using Done = std::function<void(Status)>;
 
-  // With a thread of its own, or none: then Poll does the work.
+  // If `has_thread` is false, the caller must drive the writer with Poll.
   LogWriter(LogStore* store, const Clock* clock, MetricsRegistry* metrics, bool has_thread);
   ~LogWriter();
 
-  // `done` is called from the writer's thread, in the order of the submissions.
+  // `done` is called on the writer's thread, in submission order.
   void Submit(LogBatch batch, Done done);
 
-  // Without a thread: writes what is queued. False if there was nothing to do.
+  // Writes queued batches when there is no thread. Returns false if it made no progress.
   bool Poll();
 
-  // The last write found the disk full.
+  // Returns true if the last write failed because the disk was full.
   bool disk_full() const { return disk_full_.load(std::memory_order_relaxed); }
 
-  // Writes what is queued (fails it, if the disk is full), then joins. Idempotent.
+  // Writes the queued batches, or fails them if the disk is full, then joins the thread.
+  // Idempotent.
   void Stop();
 
  private:
@@ -48,7 +48,7 @@ class LogWriter {
   };
 
   void Run();
-  // Takes what one record should hold.
+  // Dequeues the writes for one record.
   std::deque<Write> TakeSome() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Status WriteAll(std::deque<Write>* writes);
 

@@ -5,8 +5,8 @@
 
 #include "consensus/testing/sim_fixture.h"
 
-// Followers that need more of the log than their leaders have in memory. Reads of the log take
-// time, one after the other, so how long it takes them to catch up says how much was read.
+// Tests followers that need entries no longer in the leader's cache. Log reads are slow and
+// sequential here, so the catch-up time measures how much was read.
 
 namespace vectron::consensus {
 namespace {
@@ -16,13 +16,13 @@ using std::chrono::seconds;
 using testing::kGroup;
 using testing::SimCluster;
 
-// Longer than it takes followers to ask again.
+// Longer than the interval at which followers request entries again.
 constexpr milliseconds kRead{120};
 
 class CatchUpTest : public testing::SimTest {
  protected:
-  // Node 3 misses `count` writes to each group, each too large to be sent with others; then the
-  // others, which have them, start again, so that they have none in memory.
+  // Makes node 3 miss `count` writes per group, each too large to share a message. Then restarts
+  // the other nodes to empty their entry caches.
   static void LeaveBehind(SimCluster* cluster, int group_count, int count, Duration read) {
     const std::string large(1'300'000, 'x');
     for (int group = 0; group < group_count; ++group) {
@@ -67,7 +67,7 @@ TEST_F(CatchUpTest, ManyGroupsCatchUpAtOnce) {
   EXPECT_TRUE(cluster.RunUntil(all_converged, kGroups * 10 * kRead));
 }
 
-// Who lost its disk comes back as another replica, and is sent the log from its begin.
+// A node that lost its disk rejoins as a new replica and receives the log from the start.
 TEST_F(CatchUpTest, NewReplicaIsSentTheWholeLog) {
   SimCluster cluster(Nodes(3));
   ASSERT_NO_FATAL_FAILURE(LeaveBehind(&cluster, 1, 20, kRead));

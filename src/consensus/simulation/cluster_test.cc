@@ -6,7 +6,7 @@
 
 #include "consensus/testing/sim_fixture.h"
 
-// Groups of several replicas, simulated: see SimCluster.
+// Simulation tests of replicated groups. See SimCluster.
 
 namespace vectron::consensus {
 namespace {
@@ -50,7 +50,7 @@ TEST_F(ClusterTest, LeaderWhoseDiskHangsHandsOverAndKeepsNobodyWaiting) {
 }
 
 TEST_F(ClusterTest, FollowerThatIsBehindLeavesReadsAndTheLeadToOthers) {
-  for (const int nth : {0, 1}) {  // one of the two would be the first to campaign
+  for (const int nth : {0, 1}) {  // One of the two followers would campaign first.
     SimCluster cluster(Nodes(3));
     ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
     const int leader = cluster.LeaderOf(kGroup);
@@ -194,7 +194,7 @@ TEST_F(ClusterTest, SilentLeaderIsReplacedByTheElectionTimeout) {
       },
       seconds(3)));
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
-  // The old leader answers no read, and steps down.
+  // The old leader serves no reads and steps down.
   EXPECT_FALSE(cluster.Read(leader, kGroup).has_value());
   EXPECT_FALSE(cluster.host(leader).GetStatus(kGroup)->is_leader);
   cluster.network().Isolate(NodeId(static_cast<uint64_t>(leader)), false);
@@ -246,7 +246,7 @@ TEST_F(ClusterTest, LeaderThatLeadsAgainAnswersWritesAtOnce) {
     return other != 0 && other != leader;
   }));
   cluster.network().Isolate(node, false);
-  // The log is cut where the other leader's first entry is.
+  // The new leader's first entry overwrites the old leader's uncommitted suffix.
   ASSERT_TRUE(cluster.RunUntil([&] {
     return cluster.host(leader).GetStatus(kGroup)->last_index ==
            cluster.host(other).GetStatus(kGroup)->last_index;
@@ -280,7 +280,7 @@ TEST_F(ClusterTest, LaggingFollowerCatchesUpFromTheLog) {
   const int leader = cluster.LeaderOf(kGroup);
   const int slow = leader % 3 + 1;
   cluster.network().Isolate(NodeId(static_cast<uint64_t>(slow)), true);
-  // More than the leader keeps in memory.
+  // Write more than the leader's entry cache holds.
   const std::string large(1 << 20, 'x');
   for (int i = 0; i < 20; ++i) {
     ASSERT_TRUE(cluster.Write(kGroup, fmt::format("{} {}", i, large)).has_value());
@@ -308,7 +308,7 @@ TEST_F(ClusterTest, FollowerBehindTheLogGetsASnapshot) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 61); }));
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
-  // And it starts again from there.
+  // The follower can restart from the restored snapshot.
   cluster.Crash(slow);
   cluster.Restart(slow);
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 62); }));
@@ -340,7 +340,7 @@ TEST_F(ClusterTest, IdleGroupsSendNothingUntilTheyAreNeeded) {
   const uint64_t before = cluster.network().message_count();
   cluster.Run(seconds(20));
   EXPECT_EQ(cluster.network().message_count(), before);
-  // A read at a follower, a write, and the loss of a leader wake them.
+  // A follower read, a write and a leader failure each wake a group.
   const int leader = cluster.LeaderOf(SimCluster::Group(0));
   EXPECT_TRUE(cluster.Read(leader % 3 + 1, SimCluster::Group(0)).has_value());
   EXPECT_TRUE(cluster.Write(SimCluster::Group(1), "b").has_value());
@@ -380,7 +380,7 @@ TEST_F(ClusterTest, FollowerThatIsNotToldToSleepFindsItsLeader) {
   cluster.Run(milliseconds(500));
   const int follower = cluster.LeaderOf(kGroup) % 3 + 1;
   cluster.network().Isolate(NodeId(static_cast<uint64_t>(follower)), true);
-  cluster.Run(seconds(2));  // the others fall asleep
+  cluster.Run(seconds(2));  // The other replicas hibernate.
   cluster.network().Isolate(NodeId(static_cast<uint64_t>(follower)), false);
   EXPECT_TRUE(cluster.RunUntil(
       [&] { return cluster.host(follower).GetStatus(kGroup)->leader.has_value(); }));
@@ -426,7 +426,7 @@ TEST_F(ClusterTest, FullDiskRefusesWritesAndServesReads) {
   SimCluster cluster(Nodes(1));
   const auto before = cluster.Write(kGroup, "a");
   ASSERT_TRUE(before.has_value());
-  cluster.disk(1).SetRoom(64 << 20);  // less than the reserve
+  cluster.disk(1).SetRoom(64 << 20);  // Less than the reserve.
   cluster.Run(milliseconds(200));
   Status status;
   cluster.host(1).Propose(kGroup, {{}, "b"}, kNoDeadline,
@@ -486,7 +486,7 @@ TEST_F(ClusterTest, WhatMakesRoomIsTakenWhereWhatGrowsIsNot) {
     cluster.RunUntil([&] { return answer.has_value(); });
     return ReasonOf(answer.value().status());
   };
-  cluster.disk(1).SetRoom(100 << 20);  // of a reserve of 256 MiB
+  cluster.disk(1).SetRoom(100 << 20);  // The reserve is 256 MiB.
   cluster.Run(milliseconds(200));
   EXPECT_EQ(propose("b", RoomUse::kGrowth), Reason::kDiskFull);
   EXPECT_EQ(propose("c", RoomUse::kRemoval), Reason::kNone);
@@ -494,10 +494,10 @@ TEST_F(ClusterTest, WhatMakesRoomIsTakenWhereWhatGrowsIsNot) {
   cluster.Run(milliseconds(200));
   EXPECT_EQ(propose("d", RoomUse::kRemoval), Reason::kDiskFull);
   EXPECT_EQ(propose("e", RoomUse::kEssential), Reason::kNone);
-  // The log finds no room at all, and gives up what it kept for that.
+  // With no free space at all, the log releases its ballast.
   cluster.disk(1).SetRoom(0);
   EXPECT_EQ(propose("f", RoomUse::kEssential), Reason::kNone);
-  // So does a start.
+  // Startup also releases a ballast.
   cluster.disk(1).SetRoom(1 << 30);
   cluster.Run(milliseconds(200));
   cluster.Crash(1);
@@ -526,8 +526,8 @@ TEST_F(ClusterTest, RunRepeatsFromItsSeed) {
   EXPECT_NE(TraceOf(1), TraceOf(2));
 }
 
-// Crashes, partitions and losses at random, while a client writes: whatever was
-// acknowledged is there exactly once, and all replicas agree.
+// Injects random crashes, partitions and message loss while a client writes. Every acknowledged
+// write must be applied exactly once, and all replicas must agree.
 TEST_F(ClusterTest, AcknowledgedWritesSurviveAnything) {
   for (uint64_t seed = 1; seed <= 40; ++seed) {
     SCOPED_TRACE(fmt::format("seed {}", seed));
@@ -576,8 +576,7 @@ TEST_F(ClusterTest, AcknowledgedWritesSurviveAnything) {
   }
 }
 
-// 100,000 entries over 16 groups, with a crash of a leader, a restart and a follower
-// that comes back by snapshot.
+// Writes 100,000 entries to 16 groups. A leader crashes, restarts and catches up by snapshot.
 TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasStayEqual) {
   constexpr int kGroups = 16;
   constexpr int kEntries = 100'000 / kGroups;
@@ -592,7 +591,7 @@ TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasStayEqual) {
     for (int g = 0; g < kGroups; ++g) cluster.machine(node, SimCluster::Group(g)).ForgetCommands();
   }
 
-  std::vector<int> next(kGroups, 0);  // to be proposed
+  std::vector<int> next(kGroups, 0);  // Next entry to propose in each group.
   std::vector<int> done(kGroups, 0);
   std::vector<std::vector<int>> again(kGroups);
   const auto propose = [&](int g, int i) {
@@ -626,7 +625,7 @@ TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasStayEqual) {
   while (total_done() < kGroups * kEntries && cluster.clock().Now() < limit) {
     for (int g = 0; g < kGroups; ++g) {
       for (const int i : std::exchange(again[g], {})) propose(g, i);
-      // A window, so that no session has more writes on their way than its table holds.
+      // Limit the writes in flight to what the session table can hold.
       for (int k = 0; k < 50 && next[g] < kEntries && next[g] - done[g] < 400; ++k) {
         propose(g, next[g]++);
       }
@@ -638,7 +637,7 @@ TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasStayEqual) {
     }
     if (crashed && !restarted && total_done() > 80'000) {
       restarted = true;
-      cluster.Run(seconds(4));  // the others let go of what it lacks
+      cluster.Run(seconds(4));  // The other nodes truncate the entries that it is missing.
       cluster.Restart(victim);
     }
   }

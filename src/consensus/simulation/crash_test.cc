@@ -14,7 +14,7 @@
 #include "consensus/host.h"
 #include "consensus/testing/test_machine.h"
 
-// A process that is killed while it writes, on the real file system.
+// Kills a process while it writes to the real file system.
 
 namespace vectron::consensus {
 namespace {
@@ -53,7 +53,7 @@ std::string CommandOf(uint32_t number) {
   return fmt::format("{}-{}", number, std::string(100 + number % 5000, 'x'));
 }
 
-// Writes for ever; the number of each acknowledged write goes to `ack_fd`.
+// Writes forever and sends the number of each acknowledged write to `ack_fd`.
 [[noreturn]] void WriteUntilKilled(const std::string& dir, uint32_t first, int ack_fd) {
   Process process = Open(dir);
   if (process.host == nullptr) _exit(3);
@@ -106,7 +106,7 @@ TEST(CrashTest, AcknowledgedWritesSurviveKill) {
     int status = 0;
     ASSERT_EQ(waitpid(child, &status, 0), child);
     ASSERT_TRUE(killed && WIFSIGNALED(status)) << "the writer ended by itself: " << status;
-    next += kWriters;  // some more may have been written
+    next += kWriters;  // Skip writes that may have been applied without being acknowledged.
   }
   Process process = Open(dir.path());
   ASSERT_NE(process.host, nullptr);
@@ -117,7 +117,7 @@ TEST(CrashTest, AcknowledgedWritesSurviveKill) {
   for (const uint32_t number : acknowledged) {
     ASSERT_EQ(process.machine->CountOf(CommandOf(number)), 1) << number;
   }
-  // And nothing that was never sent.
+  // Commands that were never sent must be absent.
   for (uint32_t number = next; number < next + 1000; ++number) {
     ASSERT_EQ(process.machine->CountOf(CommandOf(number)), 0);
   }

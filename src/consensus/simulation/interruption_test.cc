@@ -8,7 +8,7 @@
 
 #include "consensus/testing/sim_fixture.h"
 
-// Simulated groups whose disks and state machines take time, and crashes in between.
+// Simulation tests with slow disks and state machines, and crashes in the middle of their work.
 
 namespace vectron::consensus {
 namespace {
@@ -20,7 +20,7 @@ using testing::SimCluster;
 
 class InterruptionTest : public testing::SimTest {
  protected:
-  // With logs that soon let go of what a silent follower lacks.
+  // Uses small logs, so that entries an unreachable follower needs are soon truncated.
   static SimCluster::Options Nodes(int count) {
     SimCluster::Options options = SimTest::Nodes(count);
     options.host.log_bytes_flush = 1 << 20;
@@ -35,13 +35,13 @@ LogIndex FirstIndex(SimCluster* cluster, int node) {
   return cluster->host(node).GetStatus(kGroup)->first_index;
 }
 
-// A write that nobody waits for.
+// Proposes a write and ignores the result.
 void Propose(SimCluster* cluster, int node, const std::string& command) {
   cluster->host(node).Propose(kGroup, {{}, command}, kNoDeadline, [](StatusOr<Applied>) {});
 }
 
-// Writes until the leader's log begins after the entry behind `index`: who has no more
-// than that needs a snapshot.
+// Writes until the leader has truncated the entry after `index`, so that a follower whose log ends
+// at `index` needs a snapshot.
 bool WriteUntilLogPasses(SimCluster* cluster, LogIndex index) {
   for (int i = 0; i < 200; ++i) {
     if (!cluster->Write(kGroup, Large(i)).has_value()) return false;
@@ -68,7 +68,7 @@ std::vector<Member> Members(const std::vector<uint64_t>& voters,
   return members;
 }
 
-// The leader stays.
+// `members` must include the current leader.
 Status SetMembers(SimCluster* cluster, std::vector<Member> members) {
   std::optional<StatusOr<LogIndex>> answer;
   cluster->host(cluster->LeaderOf(kGroup))
@@ -92,14 +92,14 @@ TEST_F(InterruptionTest, RestoredSnapshotReplacesALongerTailThatWasNeverCommitte
   cluster.network().Isolate(old_node, false);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.network().snapshot_count() == 1; }));
   cluster.Run(milliseconds(100));
-  // Restored, but the log does not say so yet.
+  // The snapshot is restored, but the log has not recorded that yet.
   cluster.SetDurations(old, {.log = SimCluster::kForever});
   cluster.Run(milliseconds(10));
   ASSERT_EQ(cluster.machine(old, kGroup).restore_count(), 1);
   const int leader = cluster.LeaderOf(kGroup);
   cluster.Crash(old);
   cluster.SetDurations(old, {});
-  // Who is left still has all entries, and sends no snapshot.
+  // The remaining node still has all entries and sends no snapshot.
   cluster.Crash(leader);
   cluster.Restart(old);
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
@@ -128,7 +128,7 @@ TEST_F(InterruptionTest, LearnerHearsNothingOfATermThatPowerLossTakesBack) {
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.StartJoining(2, kGroup);
   ASSERT_TRUE(SetMembers(&cluster, Members({1}, {2})).ok());
-  // With it the log's record of the membership is synced.
+  // This write also syncs the log's membership record.
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 2); }));
   cluster.Crash(1);
@@ -172,7 +172,7 @@ TEST_F(InterruptionTest, VoterThatRestoresASnapshotOutlivesItsLeader) {
   cluster.Run(seconds(1));
   EXPECT_TRUE(cluster.host(slow).GetStatus(kGroup)->health.ok())
       << cluster.host(slow).GetStatus(kGroup)->health;
-  // It is one of the two that are left, and needed.
+  // It is one of the two remaining voters, so the quorum needs it.
   cluster.SetDurations(slow, {});
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
   cluster.Restart(leader);
@@ -216,7 +216,7 @@ TEST_F(InterruptionTest, SnapshotThatIsSentAgainLeavesTheOneThatIsRestoredAlone)
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
 }
 
-// The log is too large while the machine has nothing that could be made durable.
+// The log exceeds its limit while the state machine has nothing to flush.
 TEST_F(InterruptionTest, LogIsCutAsSoonAsASlowMachineHasCaughtUp) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
@@ -229,8 +229,8 @@ TEST_F(InterruptionTest, LogIsCutAsSoonAsASlowMachineHasCaughtUp) {
   EXPECT_LT(cluster.host(1).log().disk_bytes(), 2u << 20);
 }
 
-// The log may know a change of members, and not yet that it was committed: a follower that needs a
-// snapshot, and is now needed itself, would get none.
+// The log may record a membership change before its commit index. If the change were not treated as
+// committed, a follower that the quorum now needs would never get its snapshot.
 TEST_F(InterruptionTest, ChangeOfMembersIsCommittedAfterACrashToo) {
   SimCluster::Options options = Nodes(3);
   options.group_count = 2;
@@ -242,14 +242,14 @@ TEST_F(InterruptionTest, ChangeOfMembersIsCommittedAfterACrashToo) {
   cluster.Crash(slow);
   ASSERT_TRUE(WriteUntilLogPasses(&cluster, last));
   const auto id = [](int node) { return static_cast<uint64_t>(node); };
-  // It answers for as long as the change takes, and gets no snapshot meanwhile.
+  // The follower is reachable during the change but receives no snapshot.
   cluster.SetDurations(leader, {.snapshots = SimCluster::kForever});
   cluster.Restart(slow);
   ASSERT_TRUE(SetMembers(&cluster, Members({id(leader), id(slow)}, {})).ok());
   ASSERT_EQ(cluster.machine(slow, kGroup).restore_count(), 0);
   cluster.Crash(slow);
   cluster.SetDurations(leader, {});
-  // Makes durable what the log has of both groups.
+  // This write syncs the shared log for both groups.
   ASSERT_TRUE(cluster.Write(SimCluster::Group(1), "b").has_value());
   cluster.Crash(leader);
   cluster.Restart(leader);
@@ -267,7 +267,7 @@ TEST_F(InterruptionTest, OlderChangesLeaveTheMembershipOfASnapshotAlone) {
   cluster.SetDurations(slow, {.apply = SimCluster::kForever});
   ASSERT_TRUE(SetMembers(&cluster, Members({1, 2, 3}, {4})).ok());
   cluster.Run(milliseconds(200));
-  // It knows that 4 learns, and will apply that; meanwhile 4 becomes a voter.
+  // The slow node has yet to apply the change that adds learner 4. Meanwhile 4 is promoted.
   cluster.network().Isolate(slow_node, true);
   const LogIndex last = cluster.host(slow).GetStatus(kGroup)->last_index;
   ASSERT_TRUE(SetMembers(&cluster, Members({1, 2, 3, 4}, {})).ok());
@@ -300,7 +300,7 @@ TEST_F(InterruptionTest, LogKeepsWhatIsNotDurableWhileASnapshotIsSaved) {
   ASSERT_TRUE(WriteUntilLogPasses(&cluster, LogIndex(1)));
   cluster.machine(1, kGroup).RequestFlush();
   cluster.Run(seconds(2));
-  // Too little to be flushed, enough to be worth a cut.
+  // Too little to trigger a flush, but enough to trigger a truncation.
   for (int i = 0; i < 8; ++i) ASSERT_TRUE(cluster.Write(kGroup, Large(i)).has_value());
   cluster.SetDurations(1, {.snapshots = seconds(10)});
   cluster.StartJoining(2, kGroup);
@@ -308,7 +308,7 @@ TEST_F(InterruptionTest, LogKeepsWhatIsNotDurableWhileASnapshotIsSaved) {
   cluster.Run(seconds(8));
   ASSERT_EQ(cluster.network().snapshot_count(), 0u);
   ASSERT_LE(FirstIndex(&cluster, 1), Next(cluster.machine(1, kGroup).DurableIndex()));
-  ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());  // syncs what the log was told
+  ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());  // Syncs any pending truncation record.
   const uint64_t commands = cluster.machine(1, kGroup).command_count();
   cluster.Crash(1);
   cluster.Restart(1);

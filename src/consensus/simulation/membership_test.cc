@@ -8,7 +8,7 @@
 
 #include "consensus/testing/sim_fixture.h"
 
-// Simulated groups whose members change.
+// Simulation tests of membership changes.
 
 namespace vectron::consensus {
 namespace {
@@ -31,7 +31,7 @@ StatusOr<LogIndex> ChangeMembers(SimCluster* cluster, std::vector<Member> member
         .ChangeMembers(kGroup, {members}, cluster->clock().Now() + seconds(5),
                        [&](StatusOr<LogIndex> result) { answer = std::move(result); });
     cluster->RunUntil([&] { return answer.has_value(); });
-    // The leader that is to go hands over first.
+    // A leader that is being removed transfers leadership first.
     if (ReasonOf(answer->status()) != Reason::kNotLeader) return *answer;
     cluster->Run(milliseconds(200));
   }
@@ -49,7 +49,7 @@ TEST_F(MembershipTest, GroupGrowsFromOneVoterToThree) {
   auto changed = ChangeMembers(&cluster, {MemberOf(1), MemberOf(2, true), MemberOf(3, true)});
   ASSERT_TRUE(changed.ok()) << changed.status();
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 10); }));
-  // They may show what is committed and not applied here.
+  // The fast path is off, because learners could expose entries that the leader has not applied.
   EXPECT_FALSE(cluster.host(1).TryReadIndex(kGroup).has_value());
   changed = ChangeMembers(&cluster, {MemberOf(1), MemberOf(2), MemberOf(3)});
   ASSERT_TRUE(changed.ok()) << changed.status();
@@ -130,7 +130,7 @@ TEST_F(MembershipTest, LeaderThatIsToGoHandsOverToAReplicaThatLives) {
   ASSERT_TRUE(changed.ok()) << changed.status();
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 1); }));
   ASSERT_EQ(cluster.LeaderOf(kGroup), 1);
-  // Its log is as long as any.
+  // The crashed replica's log is as up to date as the others.
   cluster.Crash(3);
   changed = ChangeMembers(&cluster, {MemberOf(2), MemberOf(3), MemberOf(4)});
   EXPECT_TRUE(changed.ok()) << changed.status();
@@ -186,7 +186,7 @@ TEST_F(MembershipTest, WhoeverIsToVoteLearnsFirst) {
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   EXPECT_EQ(ReasonOf(ChangeMembers(&cluster, {MemberOf(1), MemberOf(2)}).status()),
             Reason::kInvalidArgument);
-  // Nor does one that lacks the log: the group would take no write without it.
+  // A lagging learner is not promoted either, because the group would need it for every write.
   ASSERT_TRUE(ChangeMembers(&cluster, {MemberOf(1), MemberOf(2, true)}).ok());
   EXPECT_EQ(ReasonOf(ChangeMembers(&cluster, {MemberOf(1), MemberOf(2)}).status()),
             Reason::kUnavailable);
@@ -206,7 +206,7 @@ TEST_F(MembershipTest, MembershipSurvivesCrashes) {
       ChangeMembers(&cluster, {MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true)});
   ASSERT_TRUE(changed.ok()) << changed.status();
   for (int node = 1; node <= 3; ++node) {
-    // Durable there, but not in the log's own record of the membership.
+    // The change is durable in the state machine but not in the log's membership record.
     cluster.machine(node, kGroup).RequestFlush();
     cluster.Crash(node);
   }
@@ -214,7 +214,7 @@ TEST_F(MembershipTest, MembershipSurvivesCrashes) {
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 2); }));
   EXPECT_EQ(cluster.host(1).GetStatus(kGroup)->members.size(), 4u);
-  // Nor is it forgotten once the log has let go of the change's entry.
+  // The membership also survives truncation of the change's entry.
   for (int i = 0; i < 60; ++i) {
     ASSERT_TRUE(cluster.Write(kGroup, fmt::format("{} {}", i, std::string(100 << 10, 'x'))));
     cluster.Run(milliseconds(50));
@@ -240,7 +240,7 @@ TEST_F(MembershipTest, MembershipChangeInWhosePlaceAnotherCameIsNotDone) {
       kGroup, {{MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true)}}, kNoDeadline,
       [&](StatusOr<LogIndex> result) { answer = std::move(result); });
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.LeaderOf(kGroup) != leader; }));
-  // The next leader's first entry replaces the write, and this the change.
+  // The new leader's first entry overwrites the write, and this change overwrites the first change.
   const auto changed =
       ChangeMembers(&cluster, {MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(5, true)});
   ASSERT_TRUE(changed.ok()) << changed.status();
@@ -266,7 +266,7 @@ TEST_F(MembershipTest, MembershipChangeThatCameBackBySnapshotIsNotSaidToHaveFail
       kGroup, {{MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true)}},
       cluster.clock().Now() + seconds(60),
       [&](StatusOr<LogIndex> result) { answer = std::move(result); });
-  // The others have it; that they do, the leader does not hear.
+  // The followers receive the entry, but their acknowledgments do not reach the leader.
   cluster.Run(milliseconds(2));
   cluster.network().Isolate(node, true);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.LeaderOf(kGroup) != leader; }));

@@ -26,7 +26,7 @@ TEST_P(RandomTest, GroupSurvivesWhateverHappens) {
     total.snapshots += tally.snapshots;
     return failure;
   });
-  // How hard a time it was.
+  // Record how much the runs exercised.
   RecordProperty("writes", fmt::format("{}", total.writes));
   RecordProperty("terms", fmt::format("{}", total.terms));
   RecordProperty("memberships", fmt::format("{}", total.memberships));

@@ -8,7 +8,7 @@
 
 #include "consensus/testing/sim_fixture.h"
 
-// Simulated groups that lost their majority for good, and go on with what is left.
+// Simulation tests of unsafe recovery after a permanent loss of quorum.
 
 namespace vectron::consensus {
 namespace {
@@ -22,7 +22,7 @@ constexpr ReplicaId kHeir{10};
 
 class SuccessionTest : public testing::SimTest {
  protected:
-  // At `node`, whoever leads elsewhere.
+  // Writes at `node`, even if the old group has another leader.
   static bool WriteAt(SimCluster* cluster, int node, const std::string& command) {
     std::optional<StatusOr<Applied>> answer;
     const auto leads = [&] { return cluster->host(node).GetStatus(kGroup)->is_leader; };
@@ -59,12 +59,12 @@ TEST_F(SuccessionTest, OneOfThreeGoesOnAloneAndGetsNewMembers) {
   EXPECT_EQ(cluster.machine(1, kGroup).command_count(), 21u);
   EXPECT_THAT(cluster.host(1).GetStatus(kGroup)->members,
               ::testing::ElementsAre(Member{kHeir, NodeId(1), false}));
-  // It is remembered, and done once.
+  // Recovery is durable and is not repeated after a restart.
   cluster.Crash(1);
   cluster.Restart(1);
   ASSERT_TRUE(WriteAt(&cluster, 1, "after a restart"));
 
-  // Who joins by the log comes to the same members as who was there.
+  // Replicas that join by replaying the log reach the same membership as the recovered replica.
   cluster.StartJoining(4, kGroup);
   cluster.StartJoining(5, kGroup);
   const Member heir{kHeir, NodeId(1), false};
@@ -83,7 +83,7 @@ TEST_F(SuccessionTest, OneOfThreeGoesOnAloneAndGetsNewMembers) {
   EXPECT_TRUE(cluster.Write(kGroup, "without the heir").has_value());
 }
 
-// They are most of the old group, and elect each other while they hear of nobody else.
+// The returning replicas form a quorum of the old group and elect their own leader.
 TEST_F(SuccessionTest, OldMembersThatComeBackChangeNothing) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
@@ -96,7 +96,7 @@ TEST_F(SuccessionTest, OldMembersThatComeBackChangeNothing) {
   cluster.Restart(2);
   cluster.Restart(3);
   const auto leads = [&](int node) { return cluster.host(node).GetStatus(kGroup)->is_leader; };
-  // Restarted members sleep until somebody asks for them.
+  // Restarted members hibernate until they get a request.
   cluster.host(2).ReadIndex(kGroup, cluster.clock().Now() + seconds(1),
                             [](const StatusOr<LogIndex>&) {});
   ASSERT_TRUE(cluster.RunUntil([&] { return leads(2) || leads(3); }));
@@ -108,7 +108,7 @@ TEST_F(SuccessionTest, OldMembersThatComeBackChangeNothing) {
   EXPECT_EQ(cluster.host(1).GetStatus(kGroup)->term, term);
   ASSERT_TRUE(WriteAt(&cluster, 1, "c"));
   EXPECT_EQ(cluster.machine(1, kGroup).command_count(), 3u);
-  // Their nodes are told to destroy them, and have room for new ones then.
+  // Once an old replica is destroyed, its node can host a new one.
   cluster.Destroy(2, kGroup);
   cluster.StartJoining(2, kGroup, ReplicaId(12));
   const Member heir{kHeir, NodeId(1), false};
@@ -117,7 +117,7 @@ TEST_F(SuccessionTest, OldMembersThatComeBackChangeNothing) {
   EXPECT_EQ(cluster.machine(2, kGroup).hash(), cluster.machine(1, kGroup).hash());
 }
 
-// What nobody knew to be committed is kept: it may have been acknowledged.
+// Entries not known to be committed are kept, because they may have been acknowledged.
 TEST_F(SuccessionTest, ChangeOfMembersThatWasUnderWayIsOver) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
@@ -132,7 +132,7 @@ TEST_F(SuccessionTest, ChangeOfMembersThatWasUnderWayIsOver) {
                       member(5, true)}),
             OkStatus());
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 1); }));
-  // The change is in the leader's log, and goes nowhere.
+  // The change reaches only the leader's log.
   for (int node = 1; node <= 5; ++node) {
     if (node != leader) cluster.Crash(node);
   }

@@ -30,7 +30,7 @@ Status FakeHost::StartGroup(const GroupOptions& options, std::shared_ptr<StateMa
     VECTRON_RETURN_IF_ERROR(group->machine->Apply({&entry, 1}).status());
   }
   group->term = Term(log.empty() ? 1 : log.back().term.value() + 1);
-  return Append(group.get(), {group->term, {}, ""}).status();  // a new leader's entry
+  return Append(group.get(), {group->term, {}, ""}).status();  // A new leader's no-op entry.
 }
 
 Status FakeHost::StopGroup(GroupId id) {
@@ -42,7 +42,7 @@ Status FakeHost::StopGroup(GroupId id) {
     group = found->second;
     groups_.erase(found);
   }
-  MutexLock lock(group->mutex);  // waits for the call under way
+  MutexLock lock(group->mutex);  // Waits for any call in flight.
   group->machine.reset();
   return OkStatus();
 }
@@ -124,7 +124,7 @@ void FakeHost::WaitApplied(GroupId id, LogIndex index, Deadline, Callback<LogInd
     if (group->machine == nullptr) {
       applied = NotHere(id);
     } else if (applied = group->machine->AppliedIndex(); *applied < index) {
-      // All there is to apply is applied: it would wait for ever.
+      // Everything is already applied, so a real host would wait until the deadline.
       applied = MakeError(Reason::kDeadlineExceeded, "the index is not applied");
     }
   }

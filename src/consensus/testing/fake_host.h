@@ -12,10 +12,9 @@
 
 namespace vectron::consensus {
 
-// A Host for the tests of what is built on it: every group has one voter, proposals are
-// applied before Propose returns, on the caller's thread. Its disk outlives it, so that
-// a crash is a new FakeHost over the same disk. Faults are made on demand.
-// Thread-safe.
+// A fake Host for testing its users. Every group has one voter, and proposals are applied on the
+// calling thread before Propose returns. The disk outlives the host, so a test simulates a crash by
+// creating a new FakeHost on the same disk. Supports fault injection. Thread-safe.
 class FakeHost : public Host {
  public:
   struct LogEntry {
@@ -53,17 +52,17 @@ class FakeHost : public Host {
                      Callback<LogIndex> done) override;
   void Stop() override;
 
-  // The next proposals of the group answer with these, one each. With OUTCOME_UNKNOWN
-  // the proposal is applied nevertheless.
+  // Makes the group's next proposals fail with `errors`, one each. A proposal that fails with
+  // OUTCOME_UNKNOWN is still applied.
   void FailProposals(GroupId group, std::vector<Status> errors);
-  // Whether the group has its leader here (the default) or nowhere.
+  // Sets whether this host is the group's leader (the default) or the group has no leader.
   void SetLeading(GroupId group, bool leading);
-  // TryReadIndex gives nothing, so that readers take the slow path.
+  // Makes TryReadIndex return nullopt, which forces readers onto the slow path.
   void DisableFastReads() { fast_reads_ = false; }
   bool IsRunning(GroupId group) const;
 
  private:
-  // Self-locking: a state machine may be slow, and groups are independent.
+  // Each group has its own lock, so that a slow state machine does not block other groups.
   struct Group {
     GroupOptions options;
     std::shared_ptr<StateMachine> machine;
@@ -74,10 +73,10 @@ class FakeHost : public Host {
   };
   using GroupPtr = std::shared_ptr<Group>;
 
-  // Null if it does not run.
+  // Returns null if the group is not running.
   GroupPtr Find(GroupId group) const;
   Status NotHere(GroupId group) const;
-  // Appends to the log and applies it.
+  // Appends `entry` to the log and applies it.
   StatusOr<Applied> Append(Group* group, LogEntry entry)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(group->mutex);
 

@@ -21,11 +21,10 @@ std::string Describe(const Operation& operation) {
                      value, operation.begin, end);
 }
 
-// Writes whose outcome is unknown stay possible for ever, and each doubles what there is to try.
-// But one whose value nobody saw makes no difference, and the others were done before they were
-// seen.
+// Each write with an unknown outcome stays pending forever and doubles the search space. Drops such
+// a write if no read saw its value. Otherwise, ends it with the first read that did.
 std::vector<Operation> Tidied(const std::vector<Operation>& operations) {
-  std::map<uint64_t, int64_t> seen_by;  // value -> the end of the first read that saw it
+  std::map<uint64_t, int64_t> seen_by;  // Value -> earliest end of a read that returned it.
   for (const Operation& operation : operations) {
     if (operation.kind != Kind::kRead || operation.value == kAbsent) continue;
     const auto [place, is_new] = seen_by.emplace(operation.value, operation.end);
@@ -33,7 +32,8 @@ std::vector<Operation> Tidied(const std::vector<Operation>& operations) {
   }
   std::vector<Operation> tidied;
   for (Operation operation : operations) {
-    if (operation.kind == Kind::kRead && operation.end == kNever) continue;  // it says nothing
+    // An unfinished read constrains nothing.
+    if (operation.kind == Kind::kRead && operation.end == kNever) continue;
     if (operation.kind == Kind::kWrite && operation.end == kNever && operation.value != kAbsent) {
       const auto seen = seen_by.find(operation.value);
       if (seen == seen_by.end()) continue;
@@ -44,7 +44,7 @@ std::vector<Operation> Tidied(const std::vector<Operation>& operations) {
   return tidied;
 }
 
-// Looks for an order of one point's operations.
+// Searches for a linearization of one point's operations.
 class OrderSearch {
  public:
   explicit OrderSearch(std::vector<Operation> operations) : operations_(std::move(operations)) {
@@ -56,7 +56,7 @@ class OrderSearch {
 
   bool Succeeds() { return GoOn(kAbsent, 0); }
 
-  // Those that could not be placed where the search got furthest.
+  // Describes the operations that could not be placed at the deepest point of the search.
   std::string Stuck() const {
     std::string text;
     for (const size_t i : stuck_) text += "\n  " + Describe(operations_[i]);
@@ -64,11 +64,12 @@ class OrderSearch {
   }
 
  private:
-  // `value`: what the point has after all that is done, of which `needed_done` had to be.
+  // `value` is the point's value after the operations placed so far. `needed_done` counts the
+  // placed operations that have a known outcome.
   bool GoOn(uint64_t value, size_t needed_done) {
     if (needed_done == needed_) return true;
     if (!tried_.insert(Position(value)).second) return false;
-    // Whatever begins after another has ended comes after it.
+    // An operation that begins after another has ended must be ordered after it.
     int64_t first_end = kNever;
     for (size_t i = first_; i < operations_.size() && operations_[i].begin <= first_end; ++i) {
       if (!done_[i]) first_end = std::min(first_end, operations_[i].end);
@@ -81,7 +82,8 @@ class OrderSearch {
       furthest_ = needed_done;
       stuck_ = possible;
     }
-    // Deletions of unknown outcome are all alike, and of use only to who then finds nothing.
+    // Deletes with an unknown outcome are interchangeable, and only help a read that finds no
+    // value.
     bool may_delete =
         value != kAbsent && std::any_of(possible.begin(), possible.end(), [&](size_t i) {
           return operations_[i].kind == Kind::kRead && operations_[i].value == kAbsent;
@@ -98,14 +100,14 @@ class OrderSearch {
       if (GoOn(after, needed_done + (operation.end != kNever))) return true;
       done_[i] = false;
       first_ = first_before;
-      // A read changes nothing: if it can be done now, it need not be done later.
+      // A read has no effect, so if it can be placed now, placing it later cannot help.
       if (operation.kind == Kind::kRead) return false;
     }
     return false;
   }
 
-  // Where the search is: the value, the first operation that is not done, and those behind it that
-  // are.
+  // Returns the memoization key: the value, the first unplaced operation and the placed operations
+  // after it.
   std::vector<uint64_t> Position(uint64_t value) const {
     std::vector<uint64_t> position = {value, first_};
     for (size_t i = first_; i <= last_ && i < done_.size(); ++i) {
@@ -114,10 +116,10 @@ class OrderSearch {
     return position;
   }
 
-  std::vector<Operation> operations_;  // by their begin
+  std::vector<Operation> operations_;  // Sorted by begin time.
   std::vector<bool> done_;
-  size_t first_ = 0;  // that is not done
-  size_t last_ = 0;   // that ever was
+  size_t first_ = 0;  // First unplaced operation.
+  size_t last_ = 0;   // Highest operation ever placed.
   size_t needed_ = 0;
   std::set<std::vector<uint64_t>> tried_;
   size_t furthest_ = 0;

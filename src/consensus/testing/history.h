@@ -12,21 +12,20 @@
 
 namespace vectron::history {
 
-// What clients did to a database and what it answered, for the question whether it behaved as if
-// everything had happened at once, one thing after the other.
+// Linearizability checker for histories of client operations.
 
-// That a point is not there.
+// The value of a point that does not exist.
 inline constexpr uint64_t kAbsent = 0;
-// The client never learnt the outcome: it may have been done at any time since, or never.
+// End time of an operation with an unknown outcome. It may take effect at any later time, or never.
 inline constexpr int64_t kNever = std::numeric_limits<int64_t>::max();
 
-// One operation on one point, between the moments `begin` and `end` of one clock. What was surely
-// not done is left out.
+// One operation on one point. `begin` and `end` come from a single clock. Operations that
+// definitely failed are omitted from the history.
 struct Operation {
   enum class Kind { kWrite, kRead };
 
   Kind kind = Kind::kRead;
-  // Written, or seen. No two writes have the same, but for kAbsent, which deletes.
+  // The value written or read. Written values are unique, except kAbsent, which is a delete.
   uint64_t value = kAbsent;
   int64_t begin = 0;
   int64_t end = kNever;
@@ -34,27 +33,27 @@ struct Operation {
   bool operator==(const Operation&) const = default;
 };
 
-// By point.
+// Operations by point ID.
 using History = std::map<uint64_t, std::vector<Operation>>;
 
 struct Violation {
   uint64_t point = 0;
-  std::string what;  // the operations that cannot be put in an order, for people
+  std::string what;  // Human-readable list of the operations that cannot be ordered.
 };
 
-// The first point whose operations no order explains in which each takes effect at one moment
-// between its begin and its end (linearizability: Herlihy and Wing, TOPLAS 1990). A point by itself
-// can be looked at alone, as that is a local property. The search for an order is Wing and Gong's,
-// with Lowe's memory of what was tried ("Testing for linearizability", 2017).
+// Returns the first point whose history is not linearizable, meaning that no valid order lets each
+// operation take effect at one instant between its begin and end (Herlihy and Wing, TOPLAS 1990).
+// Points are checked independently, because linearizability is a local property. Uses the Wing and
+// Gong search with Lowe's memoization ("Testing for linearizability", 2017).
 std::optional<Violation> FindViolation(const History& history);
 
-// One line an operation, as tests/cluster writes them:
-//   {"point": 7, "write": 12, "begin": 100, "end": 250}     "end": null: never learnt
+// Parses a history with one JSON operation per line, as written by tests/cluster:
+//   {"point": 7, "write": 12, "begin": 100, "end": 250}     "end": null if unknown
 //   {"point": 7, "delete": true, "begin": 260, "end": 270}
-//   {"point": 7, "read": 12, "begin": 300, "end": 310}      "read": null: not there
+//   {"point": 7, "read": 12, "begin": 300, "end": 310}      "read": null if absent
 //   {"search": {"7": 12}, "points": [7, 8], "begin": 320, "end": 330}
-// A search that returns all there is among `points` is a read of each of them. INVALID_ARGUMENT,
-// naming the line.
+// A search returns every existing point in `points`, so it counts as a read of each. Returns
+// INVALID_ARGUMENT with the line number for malformed input.
 StatusOr<History> ReadHistory(std::istream& lines);
 
 }  // namespace vectron::history

@@ -20,12 +20,12 @@ bool IsGood(std::vector<Operation> operations) {
 TEST(HistoryTest, WhatIsKnownToBeGoodIsGood) {
   EXPECT_TRUE(IsGood({}));
   EXPECT_TRUE(IsGood({{kRead, kAbsent, 0, 1}, {kWrite, 5, 2, 3}, {kRead, 5, 4, 5}}));
-  // Beside a write, either may be seen, in this order.
+  // Reads concurrent with a write may see the old value and then the new one.
   EXPECT_TRUE(IsGood({{kWrite, 5, 0, 10}, {kRead, kAbsent, 1, 2}, {kRead, 5, 3, 4}}));
-  // Two writes at once: the readers agree on which came last.
+  // Concurrent writes, with readers that agree on which came last.
   EXPECT_TRUE(
       IsGood({{kWrite, 5, 0, 10}, {kWrite, 6, 0, 10}, {kRead, 5, 11, 12}, {kRead, 5, 13, 14}}));
-  // An unknown write may be seen late, or never.
+  // A write with an unknown outcome may become visible late or never.
   EXPECT_TRUE(IsGood({{kWrite, 5, 0, kNever}, {kRead, kAbsent, 50, 51}, {kRead, 5, 90, 91}}));
   EXPECT_TRUE(IsGood({{kWrite, 5, 0, kNever}, {kWrite, 6, 10, 11}, {kRead, 6, 50, 51}}));
   EXPECT_TRUE(IsGood(
@@ -33,17 +33,17 @@ TEST(HistoryTest, WhatIsKnownToBeGoodIsGood) {
 }
 
 TEST(HistoryTest, WhatIsKnownToBeBadIsBad) {
-  // Lost.
+  // Lost write.
   EXPECT_FALSE(IsGood({{kWrite, 5, 0, 1}, {kRead, kAbsent, 2, 3}}));
-  // Stale.
+  // Stale read.
   EXPECT_FALSE(IsGood({{kWrite, 5, 0, 1}, {kWrite, 6, 2, 3}, {kRead, 5, 4, 5}}));
-  // Risen from the dead.
+  // A deleted value reappears.
   EXPECT_FALSE(IsGood({{kWrite, 5, 0, 1}, {kWrite, kAbsent, 2, 3}, {kRead, 5, 4, 5}}));
-  // Made up.
+  // A value that was never written.
   EXPECT_FALSE(IsGood({{kRead, 7, 0, 1}}));
-  // Seen, and then not any more.
+  // A value is visible and then disappears.
   EXPECT_FALSE(IsGood({{kWrite, 5, 0, 10}, {kRead, 5, 1, 2}, {kRead, kAbsent, 3, 4}}));
-  // Done twice: a retry came after another's write.
+  // A retried write is applied a second time, after another client's write.
   EXPECT_FALSE(IsGood({{kWrite, 5, 0, kNever},
                        {kRead, 5, 1, 2},
                        {kWrite, 6, 3, 4},
@@ -54,8 +54,7 @@ TEST(HistoryTest, WhatIsKnownToBeBadIsBad) {
       IsGood({{kWrite, 5, 0, 10}, {kWrite, 6, 0, 10}, {kRead, 5, 11, 12}, {kRead, 6, 13, 14}}));
 }
 
-// Clients of a point that changes at single moments; and the same after one of its reads was
-// falsified.
+// Generates linearizable histories of one point, then falsifies one read in each.
 TEST(HistoryTest, RandomHistoriesAreToldApart) {
   int found_count = 0;
   for (uint64_t seed = 1; seed <= 300; ++seed) {
@@ -76,11 +75,11 @@ TEST(HistoryTest, RandomHistoriesAreToldApart) {
         if (random.Below(5) == 0) operation.end = kNever;
       }
       operations.push_back(operation);
-      // Some unknown writes were never done.
+      // Some writes with an unknown outcome never take effect.
       if (random.Below(20) == 0) operations.push_back({kWrite, next_value++, moment, kNever});
     }
     ASSERT_TRUE(IsGood(operations)) << seed;
-    // A value from long ago.
+    // Make one read return a very old value.
     for (Operation& operation : operations) {
       if (operation.kind != kRead || operation.begin < 150'000) continue;
       operation.value = 1;
@@ -88,7 +87,8 @@ TEST(HistoryTest, RandomHistoriesAreToldApart) {
     }
     found_count += IsGood(operations) ? 0 : 1;
   }
-  // In some, the falsified value is that of a write of unknown outcome.
+  // Some histories stay valid because the falsified value comes from a write with an unknown
+  // outcome.
   EXPECT_GT(found_count, 230);
 }
 

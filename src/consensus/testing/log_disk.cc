@@ -103,7 +103,7 @@ Status LogDisk::Replace(const std::string& path, const std::string& content) {
   MutexLock lock(state_->mutex);
   VECTRON_RETURN_IF_ERROR(state_->CountChange());
   VECTRON_RETURN_IF_ERROR(state_->sync_error);
-  // The new content takes room before the old one gives its up.
+  // The new content needs space before the old content is freed.
   if (content.size() > state_->room) return MakeError(Reason::kDiskFull, "the disk is full");
   const auto it = state_->files.find(path);
   if (state_->room != UINT64_MAX) {

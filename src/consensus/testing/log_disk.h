@@ -11,8 +11,8 @@
 
 namespace vectron::testing {
 
-// A disk in memory that can run full, lose power and decay: for tests of the log.
-// Thread-safe. Files that are open stay readable after they are removed.
+// In-memory file system for log tests. Simulates a full disk, power loss and corruption. Open files
+// stay readable after they are removed. Thread-safe.
 class LogDisk : public consensus::LogFileSystem {
  public:
   LogDisk();
@@ -28,28 +28,28 @@ class LogDisk : public consensus::LogFileSystem {
   Status SyncDir(const std::string& dir) override;
   StatusOr<Space> GetSpace(const std::string& dir) override;
 
-  // Bytes that may still be written.
+  // Sets the number of bytes that can still be written.
   void SetRoom(uint64_t bytes);
   void FailSyncs(bool fail, Reason reason = Reason::kInternal);
   void FailTruncations(bool fail);
-  // After so many more calls that change something every further one fails.
+  // Makes every mutating call fail after `changes` more have succeeded.
   void FailAfter(uint64_t changes);
-  // The disk as it is found after the power went: of what was not synced, the first
-  // `keep_percent` are there.
+  // Returns the disk as it would be after a power loss that preserves the first `keep_percent` of
+  // each file's unsynced data.
   std::unique_ptr<LogDisk> AfterPowerLoss(int keep_percent) const;
-  // What else a file system may do to what was not synced.
+  // Describes what happens to unsynced data in a power loss.
   struct PowerLoss {
     int keep_percent = 0;
-    // What is lost reads as zeros, in whole sectors, instead of being cut off.
+    // Lost data reads as zeroed sectors instead of shortening the file.
     bool keep_sizes = false;
-    // As that, but the last bytes are kept instead of the first.
+    // Like `keep_sizes`, but the last bytes survive instead of the first.
     bool keep_last = false;
-    // Files that were made and whose directory was not synced since are there.
+    // New files survive even if their directory was not synced.
     bool keep_names = true;
   };
   std::unique_ptr<LogDisk> AfterPowerLoss(const PowerLoss& loss) const;
 
-  // Paths, sorted.
+  // Returns all paths, sorted.
   std::vector<std::string> Files() const;
   uint64_t SizeOf(const std::string& path) const;
   void Cut(const std::string& path, uint64_t size);
@@ -65,7 +65,7 @@ class LogDisk : public consensus::LogFileSystem {
     std::string bytes;
     size_t synced = 0;
     bool is_name_synced = false;
-    uint64_t allocated_bytes = 0;  // room taken, not stored: of Allocate
+    uint64_t allocated_bytes = 0;  // Space reserved by Allocate, with no stored data.
   };
   struct State {
     mutable Mutex mutex;
@@ -75,7 +75,7 @@ class LogDisk : public consensus::LogFileSystem {
     bool fail_truncations ABSL_GUARDED_BY(mutex) = false;
     uint64_t changes_left ABSL_GUARDED_BY(mutex) = UINT64_MAX;
 
-    // Of every call that changes something.
+    // Called by every mutating operation. Implements FailAfter.
     Status CountChange() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex);
   };
   class File;

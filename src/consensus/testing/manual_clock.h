@@ -7,7 +7,7 @@
 
 namespace vectron::testing {
 
-// Time that passes only when it is told to. Thread-safe.
+// A clock that moves only when Advance is called. Thread-safe.
 class ManualClock : public Clock {
  public:
   TimePoint Now() const override {

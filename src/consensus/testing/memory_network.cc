@@ -51,7 +51,7 @@ void MemoryNetwork::SetReceiver(NodeId node, TransportReceiver* receiver) {
     crashed_.erase(node);
     return;
   }
-  // Whoever waits for what became of its snapshots is gone.
+  // The host is gone, so drop its outgoing snapshots and their callbacks.
   std::erase_if(queue_, [&](const auto& entry) {
     return entry.second.from == node && !entry.second.dir.empty();
   });
@@ -113,11 +113,11 @@ bool MemoryNetwork::IsCut(NodeId from, NodeId to) const {
 void MemoryNetwork::Deliver(Packet packet) {
   MutexLock delivery(delivery_);
   bool cut = receivers_[packet.to] == nullptr;
-  bool is_answer_lost = false;  // of a snapshot
+  bool is_answer_lost = false;  // Applies to snapshots only.
   {
     MutexLock lock(mutex_);
     cut = cut || IsCut(packet.from, packet.to);
-    // Files and their answer need both ways.
+    // A snapshot transfer needs both directions.
     if (!packet.dir.empty()) {
       cut = cut || IsCut(packet.to, packet.from);
       is_answer_lost =

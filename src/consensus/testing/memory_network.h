@@ -15,9 +15,8 @@
 
 namespace vectron::testing {
 
-// A network between the hosts of one process, as bad as it is told to be. Messages
-// are delivered by Pump only, so that a run with one thread repeats from its seed.
-// Thread-safe.
+// In-process network with fault injection. Only Pump delivers messages, so a single-threaded run is
+// reproducible from its seed. Thread-safe.
 class MemoryNetwork {
  public:
   struct Options {
@@ -25,40 +24,40 @@ class MemoryNetwork {
     int loss_percent = 0;
     int repeat_percent = 0;
     Duration delay_min = std::chrono::milliseconds(1);
-    Duration delay_max = std::chrono::milliseconds(1);  // different delays reorder
+    Duration delay_max = std::chrono::milliseconds(1);  // Varying delays reorder messages.
   };
 
   MemoryNetwork(const Options& options, const Clock* clock);
   ~MemoryNetwork();
 
-  // The transport of `node`; lives as long as the network.
+  // Returns the transport of `node`, which lives as long as the network.
   consensus::Transport* TransportOf(NodeId node);
 
-  // Delivers what is due. False if nothing was.
+  // Delivers all packets that are due. Returns false if there were none.
   bool Pump();
 
-  // Nothing gets through between `node` and the rest.
+  // Partitions `node` from all other nodes.
   void Isolate(NodeId node, bool isolated);
-  // Nothing gets through from `from` to `to`; the other way it does.
+  // Drops traffic from `from` to `to`, but not in the reverse direction.
   void Cut(NodeId from, NodeId to, bool cut);
-  // What comes for `node` waits.
+  // Queues traffic to `node` instead of delivering it.
   void Hold(NodeId node, bool held);
-  // All is whole again, and nothing lost any more.
+  // Removes all partitions, holds and packet loss.
   void Heal();
   void SetLoss(int percent);
-  // Snapshots arrive, but their senders are told that they did not.
+  // Delivers snapshots but reports failure to their senders.
   void LoseSnapshotAnswers(bool lost);
-  // The process of `node` ended: what it sent and what was sent to it is gone, and
-  // the others' connections to it break.
+  // Simulates a crash of `node`. Drops its packets in both directions and breaks its peers'
+  // connections to it.
   void Crash(NodeId node);
 
-  // The time of the next delivery.
+  // Returns the time of the next delivery.
   TimePoint NextDelivery() const;
 
-  // Of groups, not of the hosts themselves.
+  // Counts group messages only, not host-level messages.
   uint64_t message_count() const;
   uint64_t snapshot_count() const;
-  // Over all that was delivered, in order: the same for the same run.
+  // Hash of all delivered messages in order. Identical runs have the same hash.
   uint64_t trace_hash() const;
 
  private:
@@ -67,7 +66,7 @@ class MemoryNetwork {
     NodeId from;
     NodeId to;
     std::vector<consensus::GroupMessage> messages;
-    // A snapshot, if it has a directory.
+    // Non-empty if the packet is a snapshot.
     std::string dir;
     std::string name;
     std::function<void(Status)> done;
@@ -85,7 +84,7 @@ class MemoryNetwork {
   const Options options_;
   const Clock* const clock_;
 
-  // Held while a receiver is called, so that it can be taken away.
+  // Held during calls to a receiver, so that it can be unregistered safely.
   Mutex delivery_;
   std::map<NodeId, consensus::TransportReceiver*> receivers_ ABSL_GUARDED_BY(delivery_);
 

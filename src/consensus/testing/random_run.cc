@@ -38,7 +38,7 @@ SimCluster::Options RandomRun::OptionsOf(uint64_t seed) {
   options.network.loss_percent = Pick<int>({0, 0, 2, 8}, &random);
   options.network.repeat_percent = Pick<int>({0, 5}, &random);
   options.network.delay_max = milliseconds(1 + random.Below(8));
-  // Soon let go of what a silent follower lacks.
+  // Use small logs, so that entries an unreachable follower needs are soon truncated.
   options.host.log_bytes_flush = Pick<uint64_t>({5'000, 20'000, 80'000}, &random);
   options.host.log_segment_bytes = 10'000;
   options.host.maintenance = milliseconds(100);
@@ -70,7 +70,7 @@ RandomRun::RandomRun(uint64_t seed, Subject* subject) : random_(seed), subject_(
   ChooseKinds();
 }
 
-// What its end answers is of no interest.
+// Ignore the responses produced while the cluster is destroyed.
 RandomRun::~RandomRun() { is_crashing_ = true; }
 
 std::optional<std::string> RandomRun::Run() {
@@ -87,7 +87,8 @@ std::optional<std::string> RandomRun::Run() {
   if (!failure_.has_value()) CheckAnswers();
   if (!failure_.has_value()) CheckSilence();
   if (!failure_.has_value()) CheckWrites();
-  // Beside a real machine, the points are a witness's, which no crash sets back.
+  // With a real state machine, the points belong to the shadow TestMachine, which crashes do not
+  // roll back.
   if (!failure_.has_value() && subject_ == nullptr) CheckHistory();
   if (!failure_.has_value() && subject_ != nullptr) CheckSubject();
   return failure_;
@@ -181,7 +182,7 @@ void RandomRun::OnApply(const CommittedEntry& entry) {
   }
 }
 
-// Which tells this attempt at a write from all others.
+// Returns a command that is unique to this attempt.
 std::string RandomRun::MakeCommand(const std::string& name) {
   if (subject_ == nullptr) return name;
   return subject_->MakeCommand(++command_count_, acknowledged_index_, &random_);
@@ -206,7 +207,7 @@ void RandomRun::Write(Client* client) {
       cluster_->clock().Now() + milliseconds(200) + SomeTime(1500),
       [this, client, node, restores, command](const StatusOr<Applied>& result) {
         OnWritten(client, command, result);
-        // Who got it by a snapshot cannot tell.
+        // The outcome may be unknown only if the node received the write through a snapshot.
         if (is_crashing_ || ReasonOf(result.status()) != Reason::kOutcomeUnknown) return;
         const TestMachine& machine = cluster_->machine(node, kGroup);
         if (machine.restore_count() == restores && machine.CountOf(command) > 0) {
@@ -264,7 +265,7 @@ void RandomRun::Recover() {
   cluster_->network().Heal();
   const uint64_t snapshots = cluster_->network().snapshot_count();
   const TimePoint end = cluster_->clock().Now() + seconds(30);
-  // A leader may just be handing over: it has to stay well for a while.
+  // A leadership transfer may be in progress, so the group must stay healthy for a while.
   for (int well = 0; !failure_.has_value() && well < 100; well = IsWell() ? well + 1 : 0) {
     Step();
     if (cluster_->clock().Now() > end) Fail("it does not recover:" + Describe());
@@ -273,7 +274,7 @@ void RandomRun::Recover() {
   if (sent > 3 * kMembersMax) Fail(fmt::format("{} snapshots were sent to recover", sent));
 }
 
-// All clients are answered, and all members are where their leader is.
+// Returns true if no client has a pending write and all members match their leader.
 bool RandomRun::IsWell() const {
   for (const Client& client : clients_) {
     if (client.is_waiting || !client.attempts.empty()) return false;
@@ -293,8 +294,8 @@ bool RandomRun::IsWell() const {
       return false;
     }
   }
-  // Who was removed knows it, if there is one to tell. Who was removed before it heard that it had
-  // been added waits for that, until it is destroyed.
+  // A removed replica must learn of its removal if any of its peers still exists. A replica that
+  // was removed before it learned that it was added keeps waiting until it is destroyed.
   for (const int node : cluster_->Nodes()) {
     const ReplicaId replica = cluster_->ReplicaOn(node, kGroup);
     if (replica == ReplicaId() || members.contains(replica)) continue;

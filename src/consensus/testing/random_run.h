@@ -17,29 +17,26 @@
 
 namespace vectron::testing {
 
-// One group whose members, network, disks and machines have a hard time, while clients write
-// and read; then all is made well, and the group must be, too. What happens follows from the
-// seed alone. Throughout it is checked that
-//   - replicas apply the same entries, and no term has two leaders,
-//   - what was acknowledged is there exactly once, and what was refused never is,
-//   - a read sees all writes that were acknowledged before it began, and what any read saw that
-//     ended before,
-//   - the clients' writes, deletions and reads of all points are linearizable (history.h),
-//   - no replica stops, and each can go on after a crash,
-//   - in the end all members agree, follow one leader, answer at once, and fall silent,
-//   - a real state machine, if there is one, has done with the log what its model does, and has
-//     answered so.
+// Randomized fault-injection test of one group. Clients read and write while the run changes the
+// membership and disrupts the network, disks and state machines. All faults are then healed and the
+// group must recover. A run is determined by its seed. It checks that:
+//   - Replicas apply the same entries, and no term has two leaders.
+//   - Acknowledged writes are applied exactly once, and rejected writes never are.
+//   - A read sees every write that was acknowledged, or seen by a completed read, before it began.
+//   - The history of writes, deletes and reads is linearizable (history.h).
+//   - No replica fails, and each can restart after a crash.
+//   - In the end, all members agree, follow one leader, respond promptly and hibernate.
+//   - The real state machine, if there is one, matches its model in both state and results.
 class RandomRun {
  public:
-  // `subject` outlives the run; null: the group replicates nothing but a TestMachine.
+  // `subject` must outlive the run. If it is null, the group replicates only a TestMachine.
   explicit RandomRun(uint64_t seed, Subject* subject = nullptr);
   ~RandomRun();
 
-  // What was wrong; nothing if all was well.
+  // Returns a description of the first failure, or nullopt on success.
   std::optional<std::string> Run();
 
-  // How often things came about, some of which only a hard time brings. Hardly two runs have the
-  // same.
+  // Event counts, which show how much a run exercised. Different runs rarely have equal counts.
   struct Tally {
     uint64_t writes = 0;
     uint64_t terms = 0;
@@ -54,12 +51,12 @@ class RandomRun {
   struct Client {
     uint64_t session = 0;
     uint64_t sequence = 0;
-    std::vector<std::string> attempts;  // at the present write
-    int64_t begin = 0;                  // of the first of them, in `event_count_`
+    std::vector<std::string> attempts;  // Commands sent for the current write.
+    int64_t begin = 0;                  // `event_count_` at the first attempt.
     bool is_waiting = false;
     TimePoint next;
   };
-  // Something wrong that ends by itself.
+  // An injected fault that is undone at `end`.
   struct Fault {
     int node = 0;
     TimePoint end;
@@ -83,7 +80,7 @@ class RandomRun {
   void Check();
   void OnApply(const consensus::CommittedEntry& entry);
   Duration SomeTime(uint64_t ms_max);
-  int SomeNode();  // that is up; 0 if none is
+  int SomeNode();  // Returns a running node, or 0 if there is none.
 
   std::string MakeCommand(const std::string& name);
   void Write(Client* client);
@@ -106,8 +103,8 @@ class RandomRun {
     kBurst,
     kQuiet,
   };
-  // Each run has its own kinds of trouble, more or less of it: what all of them together
-  // prevent, a few bring about.
+  // Picks a random subset of fault kinds and intensities for this run. Enabling all kinds at once
+  // would mask states that only a few of them can reach.
   void ChooseKinds();
   void Disturb();
   void OnRareMoment(int node);
@@ -119,7 +116,7 @@ class RandomRun {
   void Burst(int node);
   void CrashFor(int node, Duration time);
   void EndLater(int node, std::function<void()> undo);
-  // Whether a majority might be gone if `node` were, too.
+  // Returns true if a fault on `node` could cost the group its quorum.
   bool IsEnough(int node) const;
   void ChangeMembers();
   int FreeNode(const std::vector<consensus::Member>& members);
@@ -138,12 +135,12 @@ class RandomRun {
   uint64_t command_count_ = 0;
   std::optional<std::string> failure_;
   std::vector<Client> clients_;
-  uint64_t log_bytes_max_ = 0;  // when all is well again
-  std::vector<Kind> kinds_;     // the more often, the likelier
-  uint64_t pause_ms_max_ = 0;   // between troubles
+  uint64_t log_bytes_max_ = 0;  // Log size limit after recovery.
+  std::vector<Kind> kinds_;     // Repeated in proportion to their weight.
+  uint64_t pause_ms_max_ = 0;   // Maximum time between faults.
   uint64_t fault_ms_max_ = 0;
   int victim_ = 0;
-  SimCluster::Durations durations_;  // of nodes that are not slow
+  SimCluster::Durations durations_;  // Latencies of nodes without a slowness fault.
   uint64_t seen_snapshots_ = 0;
   uint64_t burst_count_ = 0;
   std::vector<Fault> faults_;
@@ -151,27 +148,29 @@ class RandomRun {
   bool is_crashing_ = false;
   bool is_recovering_ = false;
 
-  std::map<LogIndex, Entry> entries_;                   // as the first replica applied them
-  std::map<LogIndex, std::string> answers_;             // that clients got
-  std::set<std::string> refused_;                       // which nobody may ever apply
-  std::vector<std::vector<std::string>> acknowledged_;  // all attempts at each
+  std::map<LogIndex, Entry> entries_;                   // As applied by the first replica.
+  std::map<LogIndex, std::string> answers_;             // Results returned to clients.
+  std::set<std::string> refused_;                       // Commands that must never be applied.
+  std::vector<std::vector<std::string>> acknowledged_;  // All attempts of each acknowledged write.
   LogIndex acknowledged_index_;
-  LogIndex read_index_;  // up to which a read that has ended saw the log
+  LogIndex read_index_;  // Highest index seen by a completed read.
   std::map<Term, int> leaders_;
   history::History history_;
-  int64_t event_count_ = 0;  // its clock: much happens at one moment of the simulated one
+  // Logical clock for `history_`, because many events share one simulated time.
+  int64_t event_count_ = 0;
 
   uint64_t next_replica_ = 100;
   std::set<ReplicaId> members_ever_;
-  int changes_ = 0;                                             // that are asked for
-  std::vector<consensus::Member> present_members_;              // as the last leader says
-  std::map<int, std::vector<consensus::Member>> seen_members_;  // by node
-  std::set<std::string> memberships_;                           // that were ever seen
+  int changes_ = 0;                                             // Membership changes in flight.
+  std::vector<consensus::Member> present_members_;              // As reported by the latest leader.
+  std::map<int, std::vector<consensus::Member>> seen_members_;  // By node.
+  std::set<std::string> memberships_;                           // Every membership observed.
   std::vector<std::string> expected_memberships_;
-  std::map<std::string, int> asked_memberships_;  // and how often
+  std::map<std::string, int> asked_memberships_;  // Request count per membership.
   std::set<std::string> refused_memberships_;
 
-  std::unique_ptr<SimCluster> cluster_;  // the last: its end calls back
+  // Must be last, because its destructor runs callbacks that use the other members.
+  std::unique_ptr<SimCluster> cluster_;
 };
 
 }  // namespace vectron::testing

@@ -5,7 +5,7 @@
 
 #include "consensus/testing/random_run.h"
 
-// What goes wrong in a random run, and what an operator does meanwhile.
+// Faults and admin operations injected by RandomRun.
 
 namespace vectron::testing {
 namespace {
@@ -39,7 +39,7 @@ void RandomRun::ChooseKinds() {
   for (const int node : cluster_->Nodes()) cluster_->SetDurations(node, durations_);
 }
 
-// Often the same again: what comes together is what hurts.
+// Often picks the previous victim again, because combined faults find the most bugs.
 int RandomRun::Victim() {
   const bool is_fit = victim_ != 0 && cluster_->IsUp(victim_) &&
                       cluster_->ReplicaOn(victim_, kGroup) != ReplicaId();
@@ -50,7 +50,7 @@ int RandomRun::Victim() {
   return victim_;
 }
 
-// What goes wrong next does so at once, and there.
+// Sometimes aims the next fault at `node` and injects it soon.
 void RandomRun::OnRareMoment(int node) {
   if (is_recovering_ || random_.Below(2) == 0) return;
   victim_ = node;
@@ -78,7 +78,7 @@ void RandomRun::Disturb() {
     case Kind::kSlow:
       return Slow(node);
     case Kind::kDepose:
-      // It does not know yet that it leads nobody.
+      // Create a stale leader that does not know yet that it is partitioned.
       if (leader == 0) return;
       ChangeMembers();
       Burst(leader);
@@ -97,7 +97,7 @@ void RandomRun::Disturb() {
     case Kind::kBurst:
       return Burst(node);
     case Kind::kQuiet:
-      // The group falls asleep, before the next thing happens.
+      // Let the group hibernate before the next event.
       next_fault_ = cluster_->clock().Now() + seconds(1) + SomeTime(1000);
       for (Client& client : clients_) client.next = next_fault_ + SomeTime(1000);
   }
@@ -151,7 +151,7 @@ void RandomRun::Slow(int node) {
   EndLater(node, [this, node] { cluster_->SetDurations(node, durations_); });
 }
 
-// Writes that nobody waits for: where their node leads nobody, its log gets a long tail.
+// Sends writes without waiting for them. A stale leader accumulates a long uncommitted suffix.
 void RandomRun::Burst(int node) {
   for (uint64_t i = 0; i < 50; ++i) {
     const std::string command = MakeCommand(fmt::format("burst {}", burst_count_++));
@@ -170,7 +170,7 @@ void RandomRun::Burst(int node) {
 
 void RandomRun::CrashFor(int node, Duration time) {
   if (!cluster_->IsUp(node)) return;
-  is_crashing_ = true;  // nobody hears what it says on its way out
+  is_crashing_ = true;  // Ignore the responses produced during shutdown.
   cluster_->Crash(node);
   is_crashing_ = false;
   const auto restart = [this, node] {
@@ -181,8 +181,7 @@ void RandomRun::CrashFor(int node, Duration time) {
   faults_.push_back({node, cluster_->clock().Now() + time, restart});
 }
 
-// A node without a member of the group, and with a replica that waits to be one; 0 if there is
-// none.
+// Returns a node outside `members` with a replica that is waiting to join, or 0 if none is found.
 int RandomRun::FreeNode(const std::vector<Member>& members) {
   const int node = 1 + static_cast<int>(random_.Below(kNodesMax));
   for (const Member& member : members) {
@@ -219,7 +218,7 @@ void RandomRun::ChangeMembers() {
     members.erase(members.begin() + static_cast<std::ptrdiff_t>(random_.Below(members.size())));
   }
   const std::string target = Name(members);
-  // Whether what becomes of it shows in who the members are.
+  // The outcome of the change is observable only if this membership has never occurred before.
   const bool is_new = ++asked_memberships_[target] == 1 && !memberships_.contains(target);
   refused_memberships_.erase(target);
   ++changes_;

@@ -12,7 +12,7 @@
 
 namespace vectron::testing {
 
-// Simulated trouble is not worth a line in the log.
+// Test fixture that disables logging, because simulated faults would flood the output.
 class SimTest : public ::testing::Test {
  protected:
   SimTest() { EXPECT_TRUE(SetUpLogging("off").ok()); }
@@ -25,8 +25,9 @@ class SimTest : public ::testing::Test {
   }
 };
 
-// Calls `run`, which says what went wrong, with this part of the seeds 1 to `seed_count`; the parts
-// may run side by side. VECTRON_SEEDS=FIRST or FIRST-LAST: of these seeds instead.
+// Calls `run`, which returns a failure description or nullopt, for this part's share of the seeds 1
+// to `seed_count`. Parts may run in parallel. Set VECTRON_SEEDS=FIRST or FIRST-LAST to override the
+// range.
 inline void ForSeeds(uint64_t part, uint64_t part_count, uint64_t seed_count,
                      const std::function<std::optional<std::string>(uint64_t seed)>& run) {
   uint64_t first = 1;

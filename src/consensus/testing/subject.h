@@ -12,28 +12,28 @@
 
 namespace vectron::testing {
 
-// A real state machine that a RandomRun replicates, the writes that clients send it, and a model of
-// what it should do with them. Its machines have to repeat from a seed: what they do follows from
-// the calls alone, and a flush is over when its request returns.
+// The system under test in a RandomRun. Supplies a real state machine, a workload, and a reference
+// model. The state machines must be deterministic, and RequestFlush must complete synchronously.
 //
-// An error that one of them answers a write with is compared by its reason.
+// Errors returned for writes are compared by reason only.
 class Subject {
  public:
   virtual ~Subject() = default;
 
-  // Fits the run to what the machines can take.
+  // Adjusts the simulation options to suit the state machines.
   virtual void Tune(SimCluster::Options* /*options*/) const {}
-  // One that has nothing yet: of a first member of the group, or of one that joins it.
+  // Creates an empty state machine for an initial member, or for a joining replica if `joins` is
+  // set.
   virtual std::shared_ptr<SimMachine> MakeMachine(bool joins) = 0;
-  // Of a write: another one for each number. Everything up to `seen` was answered.
+  // Returns a write command that is unique to `number`. `seen` is the highest acknowledged index.
   virtual std::string MakeCommand(uint64_t number, LogIndex seen, Random* random) = 0;
 
-  // The model: what the next entry of the log gives, of those that have a command and are not a
-  // repetition.
+  // Applies the next entry to the model and returns the expected result. Empty entries and
+  // duplicates are skipped.
   virtual consensus::ApplyResult Apply(LogIndex index, std::string_view command) = 0;
-  // Whether a repetition of the write gets the same answer; else it is carried out.
+  // Returns true if a retry gets the stored result, or false if it is executed again.
   virtual bool Remembers(const consensus::ApplyResult& /*result*/) const { return true; }
-  // How a machine that has applied all of them differs from the model.
+  // Describes how a fully caught-up `machine` differs from the model, or returns nullopt.
   virtual std::optional<std::string> Compare(const SimMachine& machine) const = 0;
 };
 

@@ -137,7 +137,7 @@ StatusOr<std::vector<ApplyResult>> TestMachine::Apply(std::span<const CommittedE
   MutexLock lock(mutex_);
   if (!fail_.ok()) return fail_;
   for (const CommittedEntry& entry : entries) {
-    // After a crash the real one is behind.
+    // After a crash, the real state machine replays entries that the shadow already has.
     if (real_ == nullptr || entry.index > state_.applied) results.push_back(ApplyOne(entry));
   }
   if (real_ == nullptr) return results;

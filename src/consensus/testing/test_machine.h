@@ -14,36 +14,36 @@
 
 namespace vectron::testing {
 
-// One that a simulated crash can meet.
+// A state machine that supports simulated crashes.
 class SimMachine : public consensus::StateMachine {
  public:
-  // What a restart finds after a crash: a machine with the durable state.
+  // Returns a state machine with only the durable state, as a restart after a crash would find it.
   virtual std::shared_ptr<SimMachine> CloneDurable() const = 0;
 };
 
-// A small state machine with everything a real one has: exactly-once sessions, a
-// durable state that lags behind what is applied, snapshots. Its state is a hash
-// over all applied commands, and how often each was applied.
+// A small state machine with all the features of a real one: exactly-once sessions, a durable state
+// that lags behind the applied state, and snapshots. Its state is a hash of all applied commands
+// and a count per command.
 //
-// It may have a real machine beside it, which gets the same calls, and then is itself only a
-// witness that forgets nothing. Answers are the real one's, as AnswerText has them: its errors,
-// too, are of what was applied.
+// It can wrap a real state machine and forward all calls to it. The wrapper then acts as a shadow
+// that loses nothing in a crash. It returns the real machine's results, including application
+// errors, formatted by AnswerText.
 //
-// "Durable" is a file that a flush writes, so it outlives the object; without a file
-// it is what CloneDurable gives.
+// A flush writes the durable state to a file, which outlives the object. Without a file, use
+// CloneDurable.
 class TestMachine : public SimMachine {
  public:
-  // Each command of a session also writes or deletes one of some points, which clients can read.
-  using Points = std::array<uint64_t, 8>;  // their values; 0: not there
+  // Each command with a session also writes or deletes one of a few points, which clients can read.
+  using Points = std::array<uint64_t, 8>;  // Point values. 0 means absent.
   struct PointWrite {
     size_t point;
     uint64_t value;
   };
   static PointWrite PointWriteOf(const WriteSession& session);
 
-  // Loads the state in `file`, if there is one; "" for none.
+  // Loads the state from `file` if it exists. An empty name keeps the state in memory.
   explicit TestMachine(std::string file = "");
-  // In memory, with a real one beside it.
+  // Creates an in-memory shadow of `real`.
   explicit TestMachine(std::shared_ptr<SimMachine> real);
 
   static std::string AnswerText(const consensus::ApplyResult& result);
@@ -52,7 +52,7 @@ class TestMachine : public SimMachine {
   LogIndex DurableIndex() const override;
   StatusOr<std::vector<consensus::ApplyResult>> Apply(
       std::span<const consensus::CommittedEntry> entries) override;
-  // Flushes at once.
+  // Flushes synchronously.
   void RequestFlush() override;
   StatusOr<LogIndex> SaveSnapshot(const std::string& dir) override;
   Status RestoreSnapshot(const std::string& dir) override;
@@ -60,20 +60,21 @@ class TestMachine : public SimMachine {
   std::shared_ptr<SimMachine> CloneDurable() const override;
 
   const SimMachine& real() const { return *real_; }
-  // Over the commands in the order they were applied.
+  // Returns the hash of all commands in apply order.
   uint64_t hash() const;
   uint64_t command_count() const;
   Points points() const;
-  // How often `command` was applied.
+  // Returns how many times `command` was applied.
   int CountOf(const std::string& command) const;
   int restore_count() const;
   int flush_request_count() const;
-  // Called with each entry that is applied, before its answer; it must not call back.
+  // Called for each applied entry before its result is returned. Must not call into the
+  // TestMachine.
   using Observer = std::function<void(const consensus::CommittedEntry&)>;
   void SetObserver(Observer observer);
-  // Keep no commands for CountOf, only the hash.
+  // Stops counting commands for CountOf. The hash is still updated.
   void ForgetCommands();
-  // From now on Apply fails.
+  // Makes Apply fail with `status` from now on.
   void FailApply(Status status);
 
  private:
@@ -82,8 +83,8 @@ class TestMachine : public SimMachine {
     uint64_t hash = 0;
     uint64_t command_count = 0;
     Points points = {};
-    std::map<uint64_t, int> commands;             // by their hash
-    std::map<std::string, std::string> sessions;  // stored form
+    std::map<uint64_t, int> commands;             // Apply count by command hash.
+    std::map<std::string, std::string> sessions;  // Persisted form of the session table.
   };
 
   void LoadSessions() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -92,7 +93,7 @@ class TestMachine : public SimMachine {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::string file_;
-  const std::shared_ptr<SimMachine> real_;  // may be null
+  const std::shared_ptr<SimMachine> real_;  // May be null.
   mutable Mutex mutex_;
   State state_ ABSL_GUARDED_BY(mutex_);
   State durable_ ABSL_GUARDED_BY(mutex_);

@@ -5,7 +5,7 @@
 #include "rpc/placement_api.h"
 #include "vectron/v1/vectron.pb.h"
 
-// What grpc_convert.h is for data, for the cluster.
+// Conversions between the cluster administration messages of vectron.v1 and internal types.
 
 namespace vectron::gateway {
 
@@ -14,7 +14,7 @@ void FillClusterStatus(const rpc::ClusterStatus& status, ::vectron::v1::ClusterS
 void FillVerifyReport(const VerifyReport& report, ::vectron::v1::VerifyShardResponse* out);
 void FillCompactReport(const CompactReport& report, ::vectron::v1::CompactShardResponse* out);
 
-// INVALID_ARGUMENT if the request has no change that is known here.
+// Returns INVALID_ARGUMENT if the request has no change that this version supports.
 StatusOr<rpc::ClusterChange> ToClusterChange(const ::vectron::v1::ChangeClusterRequest& request);
 
 }  // namespace vectron::gateway

@@ -120,7 +120,7 @@ void FillVectorConfig(const VectorConfig& config, v1::VectorConfig* out) {
   out->mutable_hnsw()->set_ef_search(config.hnsw.ef_search);
 }
 
-// Of a v1::Record or a v1::ScoredRecord.
+// `Message` is v1::Record or v1::ScoredRecord.
 template <typename Message>
 void FillContent(Record record, Message* out) {
   FillPointId(record.id, out->mutable_id());
@@ -488,7 +488,8 @@ bool IsMixed(const WriteReport& report) {
 }
 
 v1::WriteOutcome ToWriteOutcome(const WriteReport& report, const std::vector<PointId>& ids) {
-  // Two bits each, in 8 KiB of trailers that are shared and sent in base64.
+  // At two bits per point and after base64 encoding, the outcomes must fit into 8 KiB shared with
+  // other trailers.
   constexpr size_t kCountMax = 16'384;
   absl::flat_hash_map<PointId, v1::WriteOutcome::PointOutcome> outcomes;
   outcomes.reserve(ids.size());

@@ -9,18 +9,18 @@
 #include "gateway/gateway.h"
 #include "vectron/v1/vectron.pb.h"
 
-// Between the messages of vectron.v1 and the values that the gateway takes and gives.
-// What a message cannot say in itself (an id without a value, an enum's number that
-// has no name) is refused here with INVALID_ARGUMENT; everything else is the
-// gateway's to check.
+// Conversions between vectron.v1 messages and the gateway's types. Malformed messages, such as an
+// unset id or an unknown enum value, are rejected here with INVALID_ARGUMENT. The gateway performs
+// all other validation.
 
 namespace vectron::gateway {
 
 namespace v1 = ::vectron::v1;
 
-// UUIDs become their canonical form, in which REST knows them too.
+// Normalizes UUIDs to the canonical form that the REST API also uses.
 StatusOr<PointId> ToPointId(const v1::PointId& id);
-// Where a page begins: exactly the id that is given, so that the page before always leads on.
+// Converts a pagination cursor. UUIDs are not normalized, so a page resumes exactly where the
+// previous one ended.
 StatusOr<PointId> ToPlace(const v1::PointId& id);
 StatusOr<std::vector<PointId>> ToPointIds(
     const google::protobuf::RepeatedPtrField<v1::PointId>& ids);
@@ -28,20 +28,20 @@ StatusOr<Bm25Embedding> Embed(const v1::Bm25Text& message, Bm25Role role);
 StatusOr<std::vector<Point>> ToPoints(const google::protobuf::RepeatedPtrField<v1::Point>& points);
 StatusOr<UpsertPoints> ToUpsertPoints(const v1::StoreVectorRequest& request);
 StatusOr<UpsertPoints> ToUpsertPoints(const v1::StoreVectorsRequest& request);
-// Of points that ToPoints took.
+// Requires that ToPoints has accepted `points`.
 std::vector<PointId> IdsOf(const google::protobuf::RepeatedPtrField<v1::Point>& points);
-// `field`: of the message, for errors.
+// `field` is the name of the message field, used in errors.
 StatusOr<std::vector<PayloadPath>> ToPaths(
     const google::protobuf::RepeatedPtrField<std::string>& texts, const char* field);
 Select ToSelect(const v1::Select& select);
 WriteSession ToWriteSession(const v1::WriteSession& session);
-// Into the consistency and the session of `options`.
+// Sets the consistency and the session token of `options`.
 Status ReadReadOptions(const v1::ReadOptions& read, RequestOptions* options);
 StatusOr<std::vector<SearchQuery>> ToQueries(
     const google::protobuf::RepeatedPtrField<v1::Query>& queries);
 StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& config);
 StatusOr<ChangeIdSet> ToIdSetChange(const v1::ChangeIdSetRequest& request);
-// INVALID_ARGUMENT for a vector that the collection does not have.
+// Applies the request's changes to `settings`. Returns INVALID_ARGUMENT for an unknown vector name.
 Status AlterSettings(const v1::ChangeCollectionRequest& request, rpc::CollectionSettings* settings);
 
 void FillPointId(const PointId& id, v1::PointId* out);
@@ -53,13 +53,13 @@ void FillCollection(const rpc::CollectionInfo& info, v1::Collection* out);
 void FillStats(const ShardStats& stats, v1::Stats* out);
 void FillFailedShards(const CollectionReport& report, v1::GetCollectionResponse* out);
 
-// How the points of a write whose shards ended differently fared; `ids` are those of
-// the request, in its order.
+// Returns the per-point outcomes of a write whose shards had different results. `ids` are the
+// request's ids, in order.
 v1::WriteOutcome ToWriteOutcome(const WriteReport& report, const std::vector<PointId>& ids);
-// Whether shards ended differently.
+// Returns true if the write had different outcomes on different shards.
 bool IsMixed(const WriteReport& report);
 
-// An error inside a message.
+// Converts `status` to an error embedded in a response message.
 void FillError(const Status& status, v1::Error* out);
 
 }  // namespace vectron::gateway

@@ -191,7 +191,8 @@ class FilterWriter {
 
   template <typename Range>
   Status WriteBounds(const Range& range, const std::string& path) {
-    // JSON has no word for others, and without a bound more would pass. (What is not there is 0.)
+    // JSON cannot represent NaN or infinity, and dropping the bound would match more points. Unset
+    // bounds read as 0.
     for (const double bound : {static_cast<double>(range.gt()), static_cast<double>(range.gte()),
                                static_cast<double>(range.lt()), static_cast<double>(range.lte())}) {
       if (std::isfinite(bound)) continue;
@@ -210,7 +211,7 @@ class FilterWriter {
   Status WriteTimes(const v1::TimeRange& range, const std::string& path) {
     const bool has_bound =
         !range.gt().empty() || !range.gte().empty() || !range.lt().empty() || !range.lte().empty();
-    // It would be one of numbers.
+    // A range without bounds would be parsed as a numeric range.
     if (!has_bound) {
       return InvalidArgument(fmt::format("the time range of the condition on '{}' is empty", path));
     }

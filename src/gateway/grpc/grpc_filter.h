@@ -7,9 +7,9 @@
 
 namespace vectron::gateway {
 
-// The text of a filter, as SearchQuery::filter has it; "" for one without conditions. Paths, places
-// and numbers of conditions are the gateway's to check. INVALID_ARGUMENT for a condition that says
-// nothing.
+// Serializes a filter to the JSON format of SearchQuery::filter, or to "" if it has no conditions.
+// Returns INVALID_ARGUMENT for an empty condition. The gateway validates paths, coordinates and the
+// number of conditions.
 StatusOr<std::string> ToFilter(const ::vectron::v1::Filter& filter);
 StatusOr<std::string> ToCondition(const ::vectron::v1::Condition& condition);
 

@@ -304,7 +304,7 @@ void FillExplanation(const SearchReport::Explanation& explanation, v1::Explanati
 
 }  // namespace
 
-// As deep as the parser of messages lets them nest, which is not deep enough to harm.
+// The recursion is bounded by the protobuf parser's nesting limit.
 StatusOr<QueryTree> ToQueryTree(const v1::QueryTree& message) {
   QueryTree tree;
   for (const v1::QueryTree& prefetch : message.prefetch()) {

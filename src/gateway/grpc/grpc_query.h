@@ -5,8 +5,8 @@
 #include "gateway/gateway.h"
 #include "vectron/v1/vectron.pb.h"
 
-// Queries of vectron.v1 and their answers, as the gateway has them. What a message cannot say in
-// itself is refused with INVALID_ARGUMENT; the rest is the gateway's to check.
+// Conversions between vectron.v1 query messages and the gateway's types. Malformed messages are
+// rejected with INVALID_ARGUMENT. The gateway performs all other validation.
 
 namespace vectron::gateway {
 
@@ -20,7 +20,7 @@ StatusOr<OrderBy> ToOrderBy(const ::vectron::v1::OrderBy& order);
 StatusOr<TallyQuery> ToTallyQuery(const ::vectron::v1::FacetRequest& request);
 
 void FillFacets(const TallyReport& report, ::vectron::v1::FacetResponse* out);
-// With all that a report can have, unlike EncodeSearchResponse.
+// Unlike EncodeSearchResponse, this supports every field of the report.
 void FillSearchResponse(SearchReport report, ::vectron::v1::SearchResponse* out);
 void FillMatrix(Matrix matrix, ::vectron::v1::DistanceMatrixResponse* out);
 void FillGroups(GroupsReport report, const RecordsReport& looked_up,

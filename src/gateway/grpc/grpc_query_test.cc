@@ -53,7 +53,7 @@ TEST(GrpcFilterTest, RefusesConditionsThatSayNothing) {
             "the condition on 'a' does not say what its values are held to");
   EXPECT_EQ(FilterOf("must { field { path: 'a' none_of { boolean: true } } }"),
             "a boolean stands alone in any_of");
-  // Without their bounds, ranges would let more pass.
+  // Dropping a non-finite bound would match more points.
   EXPECT_EQ(FilterOf("must { field { path: 'a' range { gte: nan lt: 5 } } }"),
             "the condition on 'a' has a bound that is no finite number: nan");
   EXPECT_EQ(FilterOf("must { field { path: 'a' range { gt: inf } } }"),

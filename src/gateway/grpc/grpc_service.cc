@@ -51,8 +51,8 @@ using CompactShardCall = Call<v1::CompactShardRequest, v1::CompactShardResponse>
 using VerifyShardCall = Call<v1::VerifyShardRequest, v1::VerifyShardResponse>;
 using ChangeClusterCall = Call<v1::ChangeClusterRequest, v1::ChangeClusterResponse>;
 
-// Each unary call: convert, ask the gateway, convert. The gateway may answer before
-// the method returns, on its thread; the call lives until Finish.
+// Each unary method converts the request, calls the gateway and converts the result. The gateway
+// may run the callback synchronously, before the method returns. A call stays valid until Finish.
 class GrpcService final : public rpc::Service {
  public:
   explicit GrpcService(const GrpcServiceOptions& options)
@@ -142,7 +142,7 @@ class GrpcService final : public rpc::Service {
     const v1::ScrollIdSetRequest& request = call->request();
     RequestOptions options = ReadOptionsOf(*call);
     Status status = ReadReadOptions(request.read(), &options);
-    // Without one, the request would be for points.
+    // An empty name would turn this into a scroll over points.
     if (status.ok()) status = ValidateIdSetName(request.name());
     if (!status.ok()) return Refuse(call, status);
     ScrollQuery query{.limit = request.limit(), .id_set = request.name()};
@@ -169,7 +169,7 @@ class GrpcService final : public rpc::Service {
     if (!status.ok()) return Refuse(call, status);
     StatusOr<std::vector<SearchQuery>> queries = ToQueries(call->request().queries());
     if (!queries.ok()) return Refuse(call, queries.status());
-    // Sparse vectors may have to be weighed first.
+    // Sparse queries may need IDF weighting. They and explained queries go through Gateway::Query.
     const auto is_plain = [](const SearchQuery& query) {
       return query.indices.empty() && !query.explain;
     };
@@ -404,7 +404,8 @@ class GrpcService final : public rpc::Service {
   void ChangeCluster(ChangeClusterCall* call) {
     StatusOr<rpc::ClusterChange> change = ToClusterChange(call->request());
     if (!change.ok()) return Refuse(call, change.status());
-    // Ends a little before the client does, whose own error would not say what went wrong.
+    // Time out shortly before the client does, so that it receives the server's more informative
+    // error.
     const TimePoint now = options_.clock->Now();
     Deadline deadline = call->DeadlineBy(*options_.clock);
     if (deadline != kNoDeadline && deadline > now) deadline -= (deadline - now) / 16;
@@ -442,7 +443,8 @@ class GrpcService final : public rpc::Service {
     call->Finish(rpc::ToGrpcStatus(status));
   }
 
-  // Finishes with the error, or fills the response by `fill` and finishes.
+  // Returns a callback that fills the response with `fill` and finishes the call, or finishes it
+  // with the error.
   template <typename T, typename CallType, typename Fill>
   static Callback<T> Answer(CallType* call, Fill fill) {
     return [call, fill = std::move(fill)](StatusOr<T> value) {
@@ -452,7 +454,8 @@ class GrpcService final : public rpc::Service {
     };
   }
 
-  // Finishes with the error, or gives `then` the report with what `select` wants of its payloads.
+  // Returns a callback that applies the payload projection of `select` and passes the report to
+  // `then`, or finishes the call with the error.
   template <typename Report, typename CallType, typename Then>
   static Callback<Report> Selected(CallType* call, const v1::Select& select, Then then) {
     return [call, &select, then = std::move(then)](StatusOr<Report> report) mutable {
@@ -467,7 +470,7 @@ class GrpcService final : public rpc::Service {
     };
   }
 
-  // Of a request that ToWrite took, in its order.
+  // Returns the ids in request order. Requires that ToWrite has accepted the request.
   template <typename Request>
   static std::vector<PointId> WrittenIds(const Request& request) {
     if constexpr (requires { request.points(); }) return IdsOf(request.points());

@@ -15,7 +15,7 @@
 #include "rpc/status.h"
 #include "vectron/v1/vectron.grpc.pb.h"
 
-// The service over loopback, with a real client, gateway and server.
+// Tests the service over loopback with a real client, server and gateway.
 
 namespace vectron::gateway {
 namespace {
@@ -47,7 +47,7 @@ class GrpcServiceTest : public ::testing::Test {
 
   void TearDown() override { server_->Shutdown(milliseconds(1000)); }
 
-  // Calls a method and returns its error as the client sees it.
+  // Calls a method and returns the status that the client receives.
   template <typename Method, typename Request, typename Response>
   grpc::Status Call(Method method, const Request& request, Response* response,
                     milliseconds timeout = milliseconds(10'000)) {
@@ -227,7 +227,7 @@ TEST_F(GrpcServiceTest, ScrollsPageByPage) {
 TEST_F(GrpcServiceTest, AUuidIsOnePointInAllItsForms) {
   const std::string canonical = "aaaaaaaa-0000-4000-8000-00000000000f";
   const std::vector<std::string> forms = {"AAAAAAAA-0000-4000-8000-00000000000F",
-                                          "aaaaaaaa000040008000-00000000000f",  // none
+                                          "aaaaaaaa000040008000-00000000000f",  // Not a UUID.
                                           "{aaaaaaaa-0000-4000-8000-00000000000f}",
                                           "AAAAAAAA00004000800000000000000f", canonical};
   Create(2);
@@ -249,7 +249,7 @@ TEST_F(GrpcServiceTest, AUuidIsOnePointInAllItsForms) {
   *scroll.mutable_from() = page.next();
   ASSERT_TRUE(Call(&v1::Vectron::Stub::Scroll, scroll, &page).ok());
   EXPECT_FALSE(page.has_next());
-  // Where a page begins is taken as it is: all lower-case letters come after this.
+  // The cursor is not normalized, so all lower-case ids sort after this one.
   scroll.mutable_from()->set_text("BBBBBBBB-0000-4000-8000-000000000000");
   ASSERT_TRUE(Call(&v1::Vectron::Stub::Scroll, scroll, &page).ok());
   EXPECT_EQ(page.points(0).id().text(), canonical);
@@ -313,7 +313,8 @@ TEST_F(GrpcServiceTest, IndexesOverPayloadsComeBackWithTheirOptions) {
     return Refusal<v1::CreatePayloadIndexResponse>(&v1::Vectron::Stub::CreatePayloadIndex, create);
   };
   EXPECT_THAT(std::string(refusal().message()), StartsWith("the type of the payload index is"));
-  create.mutable_index()->set_type(static_cast<v1::PayloadType>(257));  // 1, were it cut to a byte
+  // Would be 1 if truncated to a byte.
+  create.mutable_index()->set_type(static_cast<v1::PayloadType>(257));
   EXPECT_EQ(ReasonOf(refusal()), Reason::kInvalidArgument);
   create.mutable_index()->set_type(v1::PAYLOAD_TYPE_TEXT);
   create.mutable_index()->set_memory(v1::MEMORY_PLACEMENT_CACHED);
@@ -531,9 +532,9 @@ TEST_F(GrpcServiceTest, DeadlinesReachTheWorkers) {
   ASSERT_TRUE(Call(&v1::Vectron::Stub::Search, Query({1, 1}, 1), &response).ok());
   Deadline given = cluster_.Reads().back().second.deadline;
   EXPECT_GT(given, SystemClock().Now() + milliseconds(5'000));
-  // gRPC rounds timeouts up, by up to a hundredth.
+  // gRPC rounds timeouts up by as much as 1%.
   EXPECT_LE(given, SystemClock().Now() + milliseconds(10'200));
-  // Without one, the gateway's: 10 s for reads.
+  // Without a deadline, the gateway's default of 10 s for reads applies.
   grpc::ClientContext context;
   ASSERT_TRUE(stub_->Search(&context, Query({1, 1}, 1), &response).ok());
   given = cluster_.Reads().back().second.deadline;
@@ -570,7 +571,7 @@ TEST_F(GrpcServiceTest, ACancelledSearchIsNotTriedAgain) {
   context.TryCancel();
   ASSERT_TRUE(wait([&] { return answered.load(); }));
   EXPECT_EQ(status.error_code(), grpc::StatusCode::CANCELLED);
-  // The server has stopped too.
+  // The server stops retrying too.
   EXPECT_TRUE(wait([&] {
     return RenderMetrics(cluster_.metrics)
                .find(
@@ -588,7 +589,7 @@ TEST_F(GrpcServiceTest, StreamsBatchesAndAcknowledgesEach) {
     v1::StoreVectorsRequest message;
     if (i == 0) message.set_collection("c");
     *message.mutable_points() = Store(i * 100, 100).points();
-    // One is refused; the stream goes on.
+    // One message is rejected, and the stream continues.
     if (i == 7) message.mutable_points(3)->add_vector(1);
     ASSERT_TRUE(stream->Write(message));
   }
@@ -630,7 +631,7 @@ TEST_F(GrpcServiceTest, AStreamReadsOnOnlyWhileFewWritesWait) {
     }
     EXPECT_TRUE(stream->WritesDone());
   });
-  // Time for more than eight to arrive, if they were read.
+  // Allow time for more than eight writes to arrive if the server kept reading.
   Mutex mutex;
   CondVar never;
   {

@@ -14,21 +14,22 @@
 namespace vectron::gateway {
 namespace {
 
-// A message being written. Its request is kept, to say which of its points were
-// done, and used again for a later message, so that it need not be allocated anew.
+// One message of the stream. The request is kept to report per-point outcomes, and is then reused
+// for a later message to avoid allocations.
 struct Batch {
   v1::StoreVectorsRequest request;
   v1::StoreVectorsResponse response;
   size_t request_bytes = 0;
 };
 
-// Reads, writes to the gateway and acknowledges at the same time. Flow control: the
-// next message is read only while fewer than `stream_writes_max` messages, of fewer
-// bytes than one request may have, wait for their write or for their acknowledgement to
-// be sent; gRPC then stops taking bytes from the client.
+// Handles a StoreVectors stream by reading, writing and acknowledging messages concurrently.
 //
-// The server calls the On... methods; the gateway calls OnStored from any thread. The
-// object lives until the call is over and no write is under way.
+// Flow control: the next message is read only while fewer than `stream_writes_max` messages are
+// unacknowledged and their total size is below the request size limit. Otherwise, gRPC flow control
+// blocks the client.
+//
+// The server calls the On... overrides, and the gateway calls OnStored from any thread. The object
+// lives until the call has ended and no write is in flight.
 class StoreStream final : public rpc::StreamCall<v1::StoreVectorsRequest, v1::StoreVectorsResponse>,
                           public std::enable_shared_from_this<StoreStream> {
  public:
@@ -96,7 +97,7 @@ class StoreStream final : public rpc::StreamCall<v1::StoreVectorsRequest, v1::St
     if (!op.ok()) return OnStored(std::move(batch), op.status());
     RequestOptions request{.deadline = deadline_,
                            .write_session = ToWriteSession(batch->request.session())};
-    // Before the batch goes into the callback.
+    // Copy the name before `batch` is moved into the callback.
     std::string collection = batch->request.collection();
     options_.gateway->Write(std::move(collection), *std::move(op), std::move(request),
                             [self = shared_from_this(),
@@ -164,19 +165,19 @@ class StoreStream final : public rpc::StreamCall<v1::StoreVectorsRequest, v1::St
   void Recycle(std::unique_ptr<Batch> batch) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     --waiting_count_;
     waiting_bytes_ -= batch->request_bytes;
-    // Memory of a large message is not held on to.
+    // Do not retain the memory of large messages.
     constexpr size_t kSpareBytesMax = 4 << 20;
     if (batch->request_bytes <= kSpareBytesMax) spare_.push_back(std::move(batch));
   }
 
-  // Must be the last thing that a callback does: the stream may be gone afterwards.
+  // Must be the last action of a callback, because the stream may be destroyed afterwards.
   void MaybeFinish() {
     bool ended_badly = false;
     {
       MutexLock lock(mutex_);
       const bool ended = input_ended_ || broken_;
       if (!ended || waiting_count_ > 0 || sending_ || finished_) return;
-      // A read under way comes back first when the call is broken.
+      // Wait for a pending read, unless the call is broken.
       if (reading_ != nullptr && !broken_) return;
       finished_ = true;
       ended_badly = input_ended_ && garbled();
@@ -191,12 +192,13 @@ class StoreStream final : public rpc::StreamCall<v1::StoreVectorsRequest, v1::St
   Deadline deadline_ = kNoDeadline;
 
   Mutex mutex_;
-  std::string collection_ ABSL_GUARDED_BY(mutex_);  // of the last message that named one
+  std::string collection_ ABSL_GUARDED_BY(mutex_);  // The most recently named collection.
   std::unique_ptr<Batch> reading_ ABSL_GUARDED_BY(mutex_);
-  std::deque<std::unique_ptr<Batch>> answers_ ABSL_GUARDED_BY(mutex_);  // first: being sent
+  // Acknowledgements to send. The first is in flight while sending_ is true.
+  std::deque<std::unique_ptr<Batch>> answers_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::unique_ptr<Batch>> spare_ ABSL_GUARDED_BY(mutex_);
   uint64_t next_index_ ABSL_GUARDED_BY(mutex_) = 0;
-  size_t waiting_count_ ABSL_GUARDED_BY(mutex_) = 0;  // read, not yet acknowledged
+  size_t waiting_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Read but not yet acknowledged.
   size_t waiting_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   bool input_ended_ ABSL_GUARDED_BY(mutex_) = false;
   bool broken_ ABSL_GUARDED_BY(mutex_) = false;

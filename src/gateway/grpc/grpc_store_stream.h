@@ -7,7 +7,7 @@
 
 namespace vectron::gateway {
 
-// Serves one StoreVectors call.
+// Creates the handler for one StoreVectors call.
 std::shared_ptr<rpc::CallHandler> MakeStoreStream(const GrpcServiceOptions& options);
 
 }  // namespace vectron::gateway

@@ -10,7 +10,7 @@
 namespace vectron::gateway {
 namespace {
 
-// To the points with the request's ids, or to those that pass its filter.
+// Targets `op` at the request's ids, or at the points that match its filter.
 template <typename Request, typename Op>
 StatusOr<WriteRequest> ForPoints(const Request& request, Op op) {
   VECTRON_ASSIGN_OR_RETURN(op.ids, ToPointIds(request.ids()));
@@ -20,7 +20,7 @@ StatusOr<WriteRequest> ForPoints(const Request& request, Op op) {
     return InvalidArgument("a write by a filter is several, and has no session");
   }
   VECTRON_ASSIGN_OR_RETURN(std::string filter, ToFilter(request.filter()));
-  // "" would mean that there is none.
+  // An empty string would mean that there is no filter.
   return WriteRequest{std::move(op), filter.empty() ? "{}" : std::move(filter)};
 }
 

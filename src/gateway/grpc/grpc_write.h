@@ -5,7 +5,8 @@
 #include "gateway/batch_write.h"
 #include "gateway/grpc/grpc_convert.h"
 
-// The writes of vectron.v1, as the gateway has them. Errors as in grpc_convert.h.
+// Converts the write messages of vectron.v1 to the gateway's types. Errors are as in
+// grpc_convert.h.
 
 namespace vectron::gateway {
 

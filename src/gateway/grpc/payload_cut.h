@@ -7,10 +7,10 @@
 
 namespace vectron::gateway {
 
-// Leaves of the payloads in a report what a Select asks for. A value.
+// Reduces the payloads in a report to the paths that a Select requests. A value type.
 class PayloadCut {
  public:
-  // INVALID_ARGUMENT, LIMIT_EXCEEDED.
+  // Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED.
   static StatusOr<PayloadCut> Of(const ::vectron::v1::Select& select);
 
   Status Apply(SearchReport* report) const;

@@ -9,9 +9,9 @@
 #include "common/check.h"
 #include "vectron/v1/vectron.pb.h"
 
-// A message's length stands before it, so it is written from its end to its beginning: once
-// it is there, its length is known. Of a field that has its default value nothing is
-// written, as everywhere in proto3; what is in a oneof is written in any case.
+// The response is written back to front, so each message's length is known by the time its length
+// prefix is written. As usual in proto3, fields with default values are omitted unless they are in
+// a oneof.
 
 namespace vectron::gateway {
 namespace {
@@ -27,9 +27,9 @@ constexpr uint8_t Tag() {
   return static_cast<uint8_t>(kField << 3 | kType);
 }
 
-// At least as many bytes as are written.
+// Returns an upper bound on the encoded size.
 size_t BytesMax(const SearchReport& report) {
-  constexpr size_t kVarintMax = 1 + 10;  // with its tag
+  constexpr size_t kVarintMax = 1 + 10;  // Includes the tag.
   size_t bytes = (report.missing_shards.size() + 2 * report.token.seen.size()) * kVarintMax;
   bytes += (report.token.seen.size() + report.results.size() + 2) * kVarintMax;
   for (const auto& hits : report.results) {
@@ -45,7 +45,7 @@ size_t BytesMax(const SearchReport& report) {
   return bytes;
 }
 
-// Writes towards lower addresses, into memory that is large enough.
+// Writes toward lower addresses. The caller must provide a large enough buffer.
 class BackwardWriter {
  public:
   explicit BackwardWriter(uint8_t* end) : at_(end) {}
@@ -70,7 +70,7 @@ class BackwardWriter {
     }
   }
 
-  // The first byte.
+  // Returns the start of the encoded data.
   const uint8_t* at() const { return at_; }
 
  private:
@@ -94,8 +94,7 @@ class BackwardWriter {
     }
     OptionalVarint<M::kVersionFieldNumber>(record.version);
     OptionalBytes<M::kPayloadFieldNumber>(record.payload);
-    // The nameless one is a field by itself; each is the only one of its field, or follows
-    // the order in which the record has them.
+    // The default vector has its own field. Named vectors keep their order in the record.
     for (auto vector = record.vectors.rbegin(); vector != record.vectors.rend(); ++vector) {
       if (vector->name.empty()) {
         OptionalFloats<M::kVectorFieldNumber>(vector->values);
@@ -124,7 +123,7 @@ class BackwardWriter {
     }
   }
 
-  // A field of what `put` writes.
+  // Writes a length-delimited field whose content is written by `put`.
   template <int kField, typename Put>
   void Message(Put&& put) {
     const uint8_t* const end = at_;
@@ -132,7 +131,7 @@ class BackwardWriter {
     Head<kField>(static_cast<size_t>(end - at_));
   }
 
-  // Of a field of the `bytes` that were written last.
+  // Writes the tag and length prefix for the last `bytes` bytes written.
   template <int kField>
   void Head(size_t bytes) {
     Varint(bytes);

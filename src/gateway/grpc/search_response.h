@@ -6,11 +6,11 @@
 
 namespace vectron::gateway {
 
-// The bytes of a vectron.v1.SearchResponse that says what `report` says.
+// Serializes `report` as a vectron.v1.SearchResponse.
 //
-// Written field by field: most searches ask for ids and scores, and to make a message of
-// each, with another for its id, and to measure and write them all afterwards was a third
-// of the instructions that a search took around the index and gRPC.
+// The wire format is written directly. Most searches return only ids and scores, and building,
+// sizing and serializing two messages per hit took a third of a search's instructions outside the
+// index and gRPC.
 std::string EncodeSearchResponse(const SearchReport& report);
 
 }  // namespace vectron::gateway

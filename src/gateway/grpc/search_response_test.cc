@@ -7,8 +7,8 @@
 
 #include "vectron/v1/vectron.pb.h"
 
-// What was encoded is read by protobuf, and holds what the report held; and it has the
-// very bytes that protobuf makes of it.
+// Encodes `report` and parses it with protobuf. Also checks that protobuf serializes the message to
+// the same bytes.
 
 namespace vectron::gateway {
 namespace {
@@ -89,7 +89,7 @@ TEST(EncodeSearchResponse, KeepsShardsAndToken) {
 
 TEST(EncodeSearchResponse, KeepsRecords) {
   std::mt19937_64 random(7);
-  // Of every magnitude, 0 among them.
+  // Generates numbers of every magnitude, including 0.
   const auto number = [&] { return random() >> (random() % 65 % 64) & (random() % 8 ? ~0ull : 0); };
   const auto text = [&](size_t max) { return std::string(random() % (max + 1), 'x'); };
   const auto floats = [&] {

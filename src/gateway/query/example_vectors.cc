@@ -24,7 +24,7 @@ float SparseDot(const QueryVector& a, const QueryVector& b) {
   return dot;
 }
 
-// In several sums, which the compiler puts into one register.
+// Uses independent accumulators so that the compiler can vectorize the loop.
 template <typename Term>
 float SumOver(const std::vector<float>& a, const std::vector<float>& b, Term term) {
   constexpr size_t kLanes = 16;
@@ -78,7 +78,7 @@ float Similarity(Metric metric, const QueryVector& a, const QueryVector& b) {
 }
 
 StatusOr<QueryVector> Sum(const WeightedVectors& terms) {
-  // The sum would be searched for, and nobody would see what was wrong.
+  // Check the examples here, because the search sees only their sum.
   for (const auto& [vector, weight] : terms) {
     const size_t size = vector.indices.size();
     if (size == 0 || size == vector.values.size()) continue;

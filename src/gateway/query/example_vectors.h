@@ -6,24 +6,25 @@
 #include "common/collection.h"
 #include "common/data_ops.h"
 
-// Arithmetic with the vectors of queries, dense and sparse.
+// Arithmetic on dense and sparse query vectors.
 
 namespace vectron::gateway {
 
-// To length 1; what is zero stays so.
+// Scales `vector` to unit length. A zero vector is left unchanged.
 void Normalize(QueryVector* vector);
 
-// Larger is nearer: distances are negated, and squared for l2, as in ExampleScoring. The vectors
-// have the same dimension and, for cosine, length 1.
+// Returns a similarity where larger is better. As in ExampleScoring, distances are negated, and L2
+// distances are also squared. The vectors must have the same dimension and, for cosine, unit
+// length.
 float Similarity(Metric metric, const QueryVector& a, const QueryVector& b);
 
-// The sum of weighted vectors. INVALID_ARGUMENT if their dimensions differ, or some are sparse and
-// others are not.
+// Sum returns the weighted sum of the vectors. It fails with INVALID_ARGUMENT if their dimensions
+// differ or sparse and dense vectors are mixed.
 using WeightedVectors = std::vector<std::pair<QueryVector, float>>;
 StatusOr<QueryVector> Sum(const WeightedVectors& terms);
 
-// Multiplies the query's value at each index by how rare the index is: ln(1 + (N - n + .5) / (n +
-// .5)), where n of N points have it. `counts` is the result of an IndexTally.
+// Multiplies each query value by the inverse document frequency of its index, ln(1 + (N - n + 0.5)
+// / (n + 0.5)), where n of N points have that index. `counts` is the result of an IndexTally.
 void WeighByIdf(const TallyResult& counts, const std::vector<uint32_t>& indices,
                 std::vector<float>* values);
 

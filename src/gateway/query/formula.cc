@@ -139,7 +139,7 @@ Status FormulaScorer::Check(const Expression& term, size_t depth, size_t prefetc
     case Op::kCondition: {
       VECTRON_ASSIGN_OR_RETURN(Filter filter, ParseFilter(term.condition));
       bool names_id_set = false;
-      bool asks_for_vectors = false;  // hits do not say which they have
+      bool asks_for_vectors = false;  // Hits do not list the vectors of their point.
       ForEachCondition(filter, "", [&](const Condition& condition, const std::string&) {
         names_id_set |= std::holds_alternative<HasIdSet>(condition.body);
         asks_for_vectors |= std::holds_alternative<HasVector>(condition.body);
@@ -279,7 +279,7 @@ StatusOr<double> FormulaScorer::EvaluateList(const Expression& term, const Subje
   double result = is_product ? 1 : 0;
   for (const Expression& operand : term.operands) {
     VECTRON_ASSIGN_OR_RETURN(const double value, Evaluate(operand, subject));
-    // Whatever the others would be.
+    // Short-circuit without evaluating the remaining factors.
     if (is_product && value == 0) return 0;
     result = is_product ? result * value : result + value;
   }
@@ -316,7 +316,7 @@ StatusOr<std::vector<ScoredRecord>> ScoreByFormula(
     const FormulaQuery& query, const std::vector<std::vector<ScoredRecord>>& prefetches) {
   VECTRON_ASSIGN_OR_RETURN(FormulaScorer scorer, FormulaScorer::Make(query, prefetches.size()));
   std::vector<ScoredRecord> scored;
-  std::vector<std::vector<const float*>> scores;  // of each of them
+  std::vector<std::vector<const float*>> scores;  // Parallel to `scored`.
   absl::flat_hash_map<PointId, size_t> places;
   MemoryCharge memory;
   for (size_t i = 0; i < prefetches.size(); ++i) {

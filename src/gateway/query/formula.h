@@ -16,20 +16,22 @@ namespace vectron::gateway {
 inline constexpr size_t kFormulaTermsMax = 1'024;
 inline constexpr size_t kFormulaDepthMax = 64;
 
-// By which FormulaQuery::defaults has a prefetch's score.
+// Returns the key for a prefetch's score in FormulaQuery::defaults.
 std::string ScoreName(uint32_t prefetch);
 
-// The payload fields that the formula reads.
+// Returns the payload fields that the formula reads.
 Select InputsOf(const Expression& formula);
 
-// Gives the hits of prefetches their scores by a formula. For one thread.
+// Evaluates a formula for the hits of the prefetches. Not thread-safe.
 class FormulaScorer {
  public:
-  // `query` outlives it. INVALID_ARGUMENT, saying what is wrong with the formula; LIMIT_EXCEEDED.
+  // Validates the formula. `query` must outlive the scorer. Errors: INVALID_ARGUMENT,
+  // LIMIT_EXCEEDED.
   static StatusOr<FormulaScorer> Make(const FormulaQuery& query, size_t prefetch_count);
 
-  // `scores`: that the point had in each prefetch, null where it was not found. INVALID_ARGUMENT
-  // if the formula has no finite value for it, or a field no number and no default.
+  // `scores` has the point's score in each prefetch, or null if that prefetch did not return it.
+  // Returns INVALID_ARGUMENT if the result is not finite, or if a field has neither a usable value
+  // nor a default.
   StatusOr<float> Score(const Record& record, const std::vector<const float*>& scores);
 
  private:
@@ -45,18 +47,18 @@ class FormulaScorer {
   StatusOr<double> EvaluateList(const Expression& term, const Subject& subject) const;
   StatusOr<double> EvaluateQuotient(const Expression& term, const Subject& subject) const;
   StatusOr<double> EvaluateDecay(const Expression& term, const Subject& subject) const;
-  // What the payload has at the path: one value that is not null, or the default.
+  // Returns the single non-null value at `path`, or the default.
   StatusOr<PayloadValue> ValueAt(const PayloadPath& path, const Subject& subject) const;
 
   const FormulaQuery& query_;
   size_t term_count_ = 0;
   absl::flat_hash_map<const Expression*, Filter> conditions_;
   std::unique_ptr<PayloadParser> defaults_parser_;
-  PayloadValue defaults_;  // an object by the names of fields and scores
+  PayloadValue defaults_;  // A JSON object keyed by field path or score name.
   std::unique_ptr<PayloadParser> parser_;
 };
 
-// The hits of all prefetches, each point once, the highest score first.
+// Scores the distinct hits of all prefetches and returns them by descending score.
 StatusOr<std::vector<ScoredRecord>> ScoreByFormula(
     const FormulaQuery& query, const std::vector<std::vector<ScoredRecord>>& prefetches);
 

@@ -9,14 +9,14 @@
 namespace vectron::gateway {
 namespace {
 
-// What a place in a list counts. A weight stretches the list: with 3, the third place counts as
-// much as the first does with 1.
+// Returns the RRF score of a zero-based rank. The weight divides the position, so the third hit
+// with weight 3 scores the same as the first hit with weight 1.
 float ScoreOfRank(size_t rank, uint32_t k, float weight) {
   if (weight <= 0) return 0;
   return 1 / (static_cast<float>(rank + 1) / weight + static_cast<float>(k - 1));
 }
 
-// Moves the scores so that three deviations around their mean become 0 to 1.
+// Rescales the scores so that the mean plus or minus three standard deviations spans 0 to 1.
 void NormalizeScores(RankedHits* list) {
   std::vector<ScoredRecord>& hits = list->hits;
   double sum = 0;

@@ -6,19 +6,19 @@
 #include "common/data_ops.h"
 #include "gateway/query/query_tree.h"
 
-// Puts several lists of hits into one, in which every point is once: pure functions.
+// Pure functions that fuse several ranked lists into one list of distinct points.
 
 namespace vectron::gateway {
 
 struct RankedHits {
-  std::vector<ScoredRecord> hits;  // best first
-  bool is_distance = false;        // a smaller score is a better one
+  std::vector<ScoredRecord> hits;  // Best first.
+  bool is_distance = false;        // True if smaller scores are better.
 };
 
-// By the new scores, the largest first, ties by id.
+// Returns the hits by descending fused score, with ties in id order.
 std::vector<ScoredRecord> Fuse(const FusionQuery& query, std::vector<RankedHits> lists);
 
-// Largest score first, ties by id.
+// Sorts by descending score, with ties in id order.
 void SortByScore(std::vector<ScoredRecord>* hits);
 
 }  // namespace vectron::gateway

@@ -12,11 +12,14 @@
 
 namespace vectron::gateway {
 
-// Calls that are under way together. Once all are answered, `then` is told the first error, or OK:
+// Tracks a set of concurrent asynchronous calls. Once all have completed, `then` is called with the
+// first error, or OK:
+//
 //   auto calls = Gathering::Begin(then);
 //   gateway->Get(..., calls->Into(&report));
 //   calls->Wait();
-// Made by one thread; the answers may come on any.
+//
+// One thread must start all calls. Their callbacks may run on any thread.
 class Gathering : public std::enable_shared_from_this<Gathering> {
  public:
   using Then = absl::AnyInvocable<void(Status)>;
@@ -25,12 +28,13 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
     return std::shared_ptr<Gathering>(new Gathering(std::move(then)));
   }
 
-  // Takes the answer of one more call; `slot` lives until `then` is called.
+  // Adds a call and returns its callback, which stores the result in `slot`. `slot` must remain
+  // valid until `then` is called.
   template <typename T>
   Callback<T> Into(T* slot) {
     return Into(slot, [](const Status& status) { return status; });
   }
-  // `describe` makes of a call's error what is reported.
+  // Like the above, but passes the call's error through `describe` before recording it.
   template <typename T, typename Describe>
   Callback<T> Into(T* slot, Describe describe) {
     pending_.fetch_add(1, std::memory_order_relaxed);
@@ -45,7 +49,7 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
     };
   }
 
-  // No more calls.
+  // Declares that all calls have been added. Does not block.
   void Wait() { Finished(); }
 
  private:
@@ -65,7 +69,7 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
     std::exchange(then_, nullptr)(std::move(status));
   }
 
-  std::atomic<size_t> pending_{1};  // with whoever makes the calls
+  std::atomic<size_t> pending_{1};  // Starts at 1 for the pending call to Wait.
   Then then_;
   Mutex mutex_;
   Status status_ ABSL_GUARDED_BY(mutex_);

@@ -29,7 +29,7 @@ bool GroupCollector::Place(PayloadValue value) {
   if (is_new) groups_.push_back({it->first, {}});
   std::vector<size_t>& hits = groups_[it->second].hits;
   const size_t hit = hits_.size() - 1;
-  const bool is_there = !hits.empty() && hits.back() == hit;  // it has the value twice
+  const bool is_there = !hits.empty() && hits.back() == hit;  // The point has this value twice.
   if (is_there || hits.size() == options_.group_size) return is_there;
   hits.push_back(hit);
   return true;
@@ -51,7 +51,7 @@ Status GroupCollector::Add(const std::vector<ScoredRecord>& hits) {
       const size_t group_count = groups_.size();
       if (!Place(value)) continue;
       is_placed = true;
-      // A new group is in groups_ and in places_, with a list of hits.
+      // A new group needs an entry in two containers and a list of hits.
       bytes += groups_.size() > group_count ? 3 * sizeof(Group) : sizeof(size_t);
     }
     if (is_placed) {
@@ -105,7 +105,7 @@ StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool has_payload
     return options_.ranking == Ranking::kSmallerFirst ? score < other : score > other;
   };
   groups_.resize(best_count());
-  // A search for what is left may find better ones than the first did.
+  // A later round may find better hits than an earlier one.
   for (Group& group : groups_) std::stable_sort(group.hits.begin(), group.hits.end(), is_better);
   std::stable_sort(groups_.begin(), groups_.end(), [&](const Group& a, const Group& b) {
     return is_better(a.hits.front(), b.hits.front());

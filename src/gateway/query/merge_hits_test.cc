@@ -10,7 +10,7 @@
 #include "gateway/query/mmr.h"
 #include "gateway/query/query_filter.h"
 
-// What is done with hits once they are there: fusion, formulas, diversity.
+// Tests of the post-processing of hits: fusion, formulas and MMR.
 
 namespace vectron::gateway {
 namespace {
@@ -35,7 +35,7 @@ TEST(FusionTest, ReciprocalRanksAddUpAndTiesGoById) {
   EXPECT_EQ(IdsOf(fused), (Ids{3, 1, 2, 4}));
   EXPECT_FLOAT_EQ(fused[0].score, 1.0F / 4 + 1.0F / 2);
   EXPECT_FLOAT_EQ(fused[3].score, 1.0F / 3);
-  // The second list counts as much as its first three places did.
+  // With weight 3, the third hit of the second list scores like an unweighted first hit.
   const auto weighed = Fuse({.weights = {1, 3}}, {first, second});
   EXPECT_EQ(IdsOf(weighed), (Ids{3, 4, 1, 2}));
   EXPECT_FLOAT_EQ(weighed[1].score, 1 / (2.0F / 3 + 1));
@@ -43,14 +43,14 @@ TEST(FusionTest, ReciprocalRanksAddUpAndTiesGoById) {
 
 TEST(FusionTest, ScoresAreComparedByTheirDistribution) {
   const FusionQuery query{.kind = FusionQuery::Kind::kDbsf};
-  // Distances: the smallest is the best.
+  // These scores are distances, so smaller is better.
   const RankedHits far{{Hit(1, 10), Hit(2, 20), Hit(3, 30)}, true};
   const RankedHits near{{Hit(2, 0.3), Hit(1, 0.2), Hit(3, 0.1)}};
   const auto fused = Fuse(query, {far, near});
   EXPECT_EQ(IdsOf(fused), (Ids{1, 2, 3}));
   EXPECT_NEAR(fused[0].score, 0.5 + 1.0 / 6 + 0.5, 1e-6);
   EXPECT_NEAR(fused[2].score, 1 - 2.0 / 6, 1e-6);
-  // One hit has no distribution.
+  // A single hit has no deviation and gets the middle score.
   EXPECT_EQ(Fuse(query, {{{Hit(1, 7)}}})[0].score, 0.5F);
 }
 
@@ -62,7 +62,8 @@ Expression Field(std::string_view path) {
   return {.op = Op::kField, .path = *PayloadPath::Parse(path)};
 }
 
-// The score of one hit with this payload, 2 in the first prefetch, and not in the second.
+// Scores one hit with `payload`. It has score 2 in the first prefetch and is absent from the
+// second.
 StatusOr<float> Score(Expression formula, std::string payload,
                       std::map<std::string, std::string> defaults = {}) {
   const FormulaQuery query{std::move(formula), std::move(defaults)};
@@ -126,7 +127,7 @@ TEST(MmrTest, PrefersWhatDiffersFromTheChosenOnes) {
     record.record.vectors = {{.name = "", .values = std::move(values)}};
     return record;
   };
-  // 2 is nearly the same as 1, and 3 is another thing.
+  // Point 2 is almost parallel to point 1, and point 3 is orthogonal to it.
   const std::vector<ScoredRecord> hits = {hit(1, 0.9F, {2, 0}), hit(2, 0.89F, {4, 0.1F}),
                                           hit(3, 0.5F, {0, 1})};
   EXPECT_EQ(IdsOf(ChooseDiverse(hits, config, 0.5F, 2)), (Ids{1, 3}));

@@ -11,12 +11,12 @@
 namespace vectron::gateway {
 namespace {
 
-// A hit that was not chosen yet.
+// A hit that has not been selected yet.
 struct Candidate {
-  size_t place = 0;  // among the hits
+  size_t place = 0;  // The index in the list of hits.
   QueryVector vector;
   float relevance = 0;
-  float similarity_max = -std::numeric_limits<float>::infinity();  // to those that were chosen
+  float similarity_max = -std::numeric_limits<float>::infinity();  // To any selected hit.
 };
 
 std::vector<Candidate> CandidatesOf(const std::vector<ScoredRecord>& hits,
@@ -26,7 +26,7 @@ std::vector<Candidate> CandidatesOf(const std::vector<ScoredRecord>& hits,
     const std::vector<NamedVector>& vectors = hits[i].record.vectors;
     const auto it = std::find_if(vectors.begin(), vectors.end(),
                                  [&](const NamedVector& each) { return each.name == config.name; });
-    // It was taken from the point meanwhile.
+    // The vector was deleted from the point concurrently.
     if (it == vectors.end()) continue;
     Candidate& candidate = candidates.emplace_back();
     candidate.place = i;
@@ -34,7 +34,8 @@ std::vector<Candidate> CandidatesOf(const std::vector<ScoredRecord>& hits,
     if (config.metric == Metric::kCosine) Normalize(&candidate.vector);
     const bool is_distance = IsBetterScore(config.metric, 0, 1);
     candidate.relevance = is_distance ? -hits[i].score : hits[i].score;
-    if (config.metric == Metric::kL2) candidate.relevance *= hits[i].score;  // as in Similarity
+    // Squared, as in Similarity.
+    if (config.metric == Metric::kL2) candidate.relevance *= hits[i].score;
   }
   return candidates;
 }
@@ -45,7 +46,7 @@ std::vector<ScoredRecord> ChooseDiverse(std::vector<ScoredRecord> hits, const Ve
                                         float diversity, size_t count) {
   std::vector<Candidate> candidates = CandidatesOf(hits, config);
   std::vector<ScoredRecord> chosen;
-  // The first one is the nearest, whatever the diversity.
+  // The nearest hit is always selected first.
   size_t best = 0;
   while (chosen.size() < count && !candidates.empty()) {
     const Candidate taken = std::move(candidates[best]);

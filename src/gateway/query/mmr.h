@@ -8,11 +8,14 @@
 
 namespace vectron::gateway {
 
-// Chooses `count` of the candidates, one after the other: each time the one for which
-//   (1 - diversity) * similarity to the query - diversity * that to the most similar chosen one
-// is largest (see Mmr). They have the vector `config` is of, and keep their scores; for distances
-// the similarity is the negated distance, squared for l2. Compares count * candidates.size() pairs
-// of vectors. Stops early if this thread's budget runs out.
+// Greedily selects `count` candidates by maximal marginal relevance (see Mmr). Each step picks the
+// candidate that maximizes
+//
+//   (1 - diversity) * sim(query) - diversity * max(sim(selected candidate))
+//
+// Candidates must include the vector described by `config`, and they keep their original scores.
+// For distance metrics, the similarity is the negated distance, squared for L2. Performs up to
+// count * candidates.size() comparisons, and stops early if this thread's budget runs out.
 std::vector<ScoredRecord> ChooseDiverse(std::vector<ScoredRecord> candidates,
                                         const VectorConfig& config, float diversity, size_t count);
 

@@ -10,7 +10,7 @@ namespace vectron::gateway {
 namespace {
 
 std::string Combine(const char* how, const std::vector<std::string>& filters) {
-  // Clients often give a query and all its prefetches the same.
+  // Deduplicate, because clients often repeat the same filter on a query and all of its prefetches.
   std::vector<std::string_view> distinct;
   for (const std::string& filter : filters) {
     if (std::find(distinct.begin(), distinct.end(), filter) == distinct.end())

@@ -5,13 +5,13 @@
 
 #include "common/point.h"
 
-// Filters put together as texts (see SearchQuery::filter); "" lets every point pass.
+// Builds filters in the JSON format of SearchQuery::filter. An empty string matches every point.
 
 namespace vectron::gateway {
 
-// What passes all of them.
+// Returns the conjunction of `filters`.
 std::string AllOf(const std::vector<std::string>& filters);
-// What passes one of them.
+// Returns the disjunction of `filters`.
 std::string AnyOf(const std::vector<std::string>& filters);
 std::string WithIds(const std::vector<PointId>& ids);
 std::string WithoutIds(const std::vector<PointId>& ids);

@@ -18,7 +18,7 @@ bool Is(const QueryTree& tree) {
   return std::holds_alternative<Query>(tree.query);
 }
 
-// Clients of the dialect know some of these by their words.
+// Qdrant clients match on the text of some of these errors.
 Status CheckCombination(const QueryTree& tree) {
   const bool has_query = !Is<std::monostate>(tree);
   if (!tree.prefetches.empty() && !has_query) {
@@ -84,7 +84,7 @@ Status CheckOne(const QueryTree& tree, bool is_prefetch, const Limits& limits) {
   }
   if (tree.limit == 0) return InvalidArgument("limit is 0, it must be at least 1");
   const uint64_t k = uint64_t{tree.limit} + tree.offset;
-  // A prefetch fails only if it finds that many hits.
+  // A prefetch may exceed k_max here. It fails later if it actually finds that many hits.
   if (k <= (is_prefetch ? UINT32_MAX : limits.k_max)) return OkStatus();
   return MakeError(Reason::kLimitExceeded,
                    fmt::format("limit + offset is {}, at most {}", k, limits.k_max));
@@ -115,7 +115,7 @@ class Planner {
     return node;
   }
 
-  // The next query of the request may have as many prefetches again.
+  // Resets the node limit, which applies to each top-level query separately.
   void BeginQuery() { node_count_ = 0; }
   std::vector<std::unique_ptr<QueryNode>> Take() { return std::move(nodes_); }
 
@@ -134,7 +134,7 @@ std::vector<QueryVector> VectorsOf(const std::vector<VectorInput>& inputs) {
   return vectors;
 }
 
-// With length 1 where only directions count.
+// Normalizes `vector` if the metric is cosine.
 QueryVector DirectionOf(const VectorConfig& config, QueryVector vector) {
   if (config.metric == Metric::kCosine) Normalize(&vector);
   return vector;
@@ -145,7 +145,8 @@ void SetVector(QueryVector vector, SearchQuery* search) {
   search->indices = std::move(vector.indices);
 }
 
-// Of points that are several vectors each: nearness to all of them, and away from the negatives'.
+// Builds a multivector query from the positive examples' vectors and the negated negative examples'
+// vectors.
 QueryVector Concatenate(const RecommendQuery& query) {
   QueryVector all;
   for (const VectorInput& input : query.positives) {
@@ -199,8 +200,8 @@ void SetPairs(ExampleScoring::Kind kind, const std::vector<ContextPair>& pairs,
   }
 }
 
-// Similarities by inner product add up, so that the whole is the one to a sum of vectors. Under
-// cosine its length is lost, which the scores get back.
+// The inner product is linear, so the feedback score equals the similarity to a weighted sum of the
+// vectors. Cosine search normalizes that sum, so score_factor restores its length.
 Status PlanFeedback(const VectorConfig& config, const FeedbackQuery& query, QueryNode* node) {
   if (config.is_multi()) {
     return MakeError(Reason::kUnsupported,
@@ -272,7 +273,7 @@ bool IsPlainSearch(const QueryTree& tree) {
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   if (nearest == nullptr || nearest->mmr.has_value() || !tree.prefetches.empty()) return false;
   const auto* vector = std::get_if<QueryVector>(&nearest->vector);
-  // A sparse one may have to be weighed.
+  // A sparse vector may need IDF weighting.
   return vector != nullptr && vector->indices.empty() && !tree.lookup_from.has_value() &&
          tree.idf_corpus.empty();
 }

@@ -10,52 +10,54 @@
 #include "common/limits.h"
 #include "gateway/query/query_tree.h"
 
-// What is known of queries before any is carried out: pure functions.
+// Pure functions that validate and plan query trees before execution.
 
 namespace vectron::gateway {
 
-// A query of a tree as it is carried out.
+// The execution state of one query in a tree.
 struct QueryNode {
   QueryTree* tree = nullptr;
   QueryNode* parent = nullptr;
-  size_t place = 0;  // among the request's queries, or the parent's prefetches
+  size_t place = 0;  // The index among the request's queries or the parent's prefetches.
   std::vector<QueryNode*> prefetches;
 
-  // Of one that compares vectors: what shards are asked.
+  // The search to send to the shards. Set only for queries that compare vectors.
   std::optional<SearchQuery> search;
-  float score_factor = 1;      // of their scores
-  Select formula_inputs = {};  // what its formula reads of each hit
+  float score_factor = 1;      // Multiplies the scores that the shards return.
+  Select formula_inputs = {};  // The payload fields that its formula reads.
 
   bool is_done = false;
   std::vector<ScoredRecord> hits;
 };
 
-// The query of the request that the node is a part of.
+// Returns the top-level query that `node` belongs to.
 inline const QueryNode& RootOf(const QueryNode& node) {
   return node.parent == nullptr ? node : RootOf(*node.parent);
 }
 
-// Of all trees, each after its prefetches; they stay where they are. An error names the query that
-// is wrong in itself: INVALID_ARGUMENT, LIMIT_EXCEEDED.
+// Validates `trees` and returns their nodes in post-order, so prefetches precede their parent. The
+// nodes point into `trees`, whose elements must not move. Errors identify the invalid query:
+// INVALID_ARGUMENT, LIMIT_EXCEEDED.
 StatusOr<std::vector<std::unique_ptr<QueryNode>>> PlanQueries(std::vector<QueryTree>* trees,
                                                               const Limits& limits);
 
-// "query 2: prefetch[0]"; of `query_count` queries in the request.
+// Returns the node's location for error messages, such as "query 2: prefetch[0]". `query_count` is
+// the number of queries in the request.
 std::string PlaceOf(const QueryNode& node, size_t query_count);
-// With the place before the message, if it needs one.
+// Prefixes the message with the node's location, unless it is the request's only top-level query.
 Status AtPlace(const Status& status, const QueryNode& node, size_t query_count);
 
-// Whether it only puts together, or scores, what its prefetches found.
+// Returns true if the query only fuses or rescores the hits of its prefetches.
 bool IsMerge(const QueryTree& tree);
-// Whether it is a plain search, for a vector that was given.
+// Returns true if the query is a single-stage nearest neighbor search for an explicit dense vector.
 bool IsPlainSearch(const QueryTree& tree);
 
-// Of a query that compares vectors, once all are known (see VectorInput): fills `search` but for
-// the filter. INVALID_ARGUMENT, UNSUPPORTED.
+// Fills `node->search`, except for the filter. The query must compare vectors, and all of its
+// inputs must be resolved (see VectorInput). Errors: INVALID_ARGUMENT, UNSUPPORTED.
 Status PlanSearch(const VectorConfig& config, QueryNode* node);
 bool ComparesVectors(const QueryTree& tree);
 
-// Calls visit(VectorInput&) for each vector that the query itself names.
+// Calls visit(VectorInput&) for each input of the query, excluding its prefetches.
 template <typename Visit>
 void VisitVectors(QueryTree* tree, const Visit& visit) {
   const auto visit_pairs = [&](std::vector<ContextPair>& pairs) {

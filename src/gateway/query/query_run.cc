@@ -25,15 +25,16 @@
 namespace vectron::gateway {
 namespace {
 
-// So many hits more are asked for, rather than points excluded by a filter.
+// Up to this many referenced points are excluded by requesting extra hits. More are excluded with a
+// filter.
 constexpr size_t kSparesMax = 64;
-// Reads in flight for one request. More would fill the workers' queues, and keep running after
-// the budget is spent.
+// The maximum number of reads in flight for one request. More would fill the workers' queues and
+// keep running after the budget is spent.
 constexpr size_t kStageCallsMax = 16;
 
 bool IsDistance(Metric metric) { return IsBetterScore(metric, 0, 1); }
 
-// Leaves what was asked for: the rest was needed on the way.
+// Removes the payload and vectors that only intermediate stages needed.
 void Trim(const Select& select, Record* record) {
   if (!select.payload) record->payload.clear();
   if (!select.vectors) return record->vectors.clear();
@@ -51,7 +52,7 @@ std::vector<PointId> IdsOf(const std::vector<QueryNode*>& nodes) {
   return WithoutRepetitions(std::move(ids));
 }
 
-// What the prefetches of a query let pass: each hit came by one of them.
+// Returns the disjunction of the prefetches' filters. Every hit of `node` came from one of them.
 std::string PrefetchFilter(const QueryNode& node) {
   std::vector<std::string> filters;
   for (const QueryNode* prefetch : node.prefetches) {
@@ -60,13 +61,13 @@ std::string PrefetchFilter(const QueryNode& node) {
   return AnyOf(filters);
 }
 
-// Says in a formula's conditions how texts are read, as searches do in their filters.
+// Adds the text analysis options to a formula's conditions, as searches do for their filters.
 void AddAnalysis(const PayloadSchema& schema, Expression* formula) {
   AddIndexOptions(schema, &formula->condition);
   for (Expression& operand : formula->operands) AddAnalysis(schema, &operand);
 }
 
-// How many hits the query needs from the shards.
+// Returns the number of hits that the query needs from the shards.
 uint32_t CandidateCount(const QueryTree& tree) {
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   if (nearest != nullptr && nearest->mmr.has_value() && nearest->mmr->candidate_count > 0) {
@@ -178,7 +179,7 @@ void QueryRun::WeighByFrequency() {
     for (const IdfCall& call : self->idf_calls_) {
       for (QueryNode* node : call.nodes) {
         VisitSparse(&*node->search, [&](const auto& indices, std::vector<float>* values) {
-          // What is wrong with them is said by the search.
+          // The search reports a length mismatch later.
           if (indices.size() == values->size()) {
             WeighByIdf(call.report.result, indices, values);
           }
@@ -225,7 +226,7 @@ Status QueryRun::Advance(QueryNode* node) {
       std::all_of(node->prefetches.begin(), node->prefetches.end(),
                   [](const QueryNode* prefetch) { return prefetch->hits.empty(); });
   if (is_empty) {
-    // What is wrong with it does not depend on there being hits.
+    // An invalid query must fail even if its prefetches found nothing.
     if (node->search.has_value()) {
       node->search->k = std::min(CandidateCount(*node->tree), limits_.k_max);
       VECTRON_RETURN_IF_ERROR(ValidateSearch(config_, *node->search, limits_));
@@ -276,7 +277,7 @@ std::string QueryRun::FilterOf(const QueryNode& node) const {
 
 Select QueryRun::SelectFor(const QueryNode& node) const {
   Select select;
-  // Through what only puts hits together, they go up as they are.
+  // Fusions and formulas pass records through unchanged, so include the fields that they need.
   const QueryNode* at = &node;
   for (; at->parent != nullptr && IsMerge(*at->parent->tree); at = at->parent) {
     select = UnionOf(std::move(select), at->parent->formula_inputs);
@@ -297,7 +298,7 @@ Status QueryRun::AddSearch(QueryNode* node) {
   std::string filter = FilterOf(*node);
   if (!node->prefetches.empty()) {
     filter = AllOf({WithIds(IdsOf(node->prefetches)), filter});
-    query.exact = true;  // there are few
+    query.exact = true;  // The prefetches yield few candidates.
   }
   const std::vector<PointId>& named = NamedBy(*node);
   if (named.size() <= kSparesMax && query.k + named.size() <= limits_.k_max) {
@@ -309,7 +310,7 @@ Status QueryRun::AddSearch(QueryNode* node) {
   VECTRON_RETURN_IF_ERROR(stage_memory_.Add(MemoryBytes(query)));
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + MemoryBytes(query)));
   Select select = SelectFor(*node);
-  // One that will be refused is sent alone, so that the error has its place.
+  // Send an invalid search separately, so that its error can identify the query.
   const bool is_alone = !ValidateSearch(config_, query, limits_).ok();
   auto call = std::find_if(searches_.begin(), searches_.end(), [&](const SearchCall& other) {
     return !is_alone && !other.is_alone && other.select == select &&
@@ -393,7 +394,8 @@ Status QueryRun::TakeStage() {
       explanation.query = RootOf(*call.node).place;
       report_.explanations.push_back(std::move(explanation));
     }
-    // In the order of a field a point stands once for each value; others get its first place.
+    // Ordering by a field returns a point once per value. A prefetch keeps only the first
+    // occurrence.
     absl::flat_hash_set<PointId> seen;
     for (Record& record : call.report.records) {
       const bool is_shown = call.node->parent == nullptr || seen.insert(record.id).second;
@@ -406,7 +408,7 @@ Status QueryRun::TakeStage() {
     }
     VECTRON_RETURN_IF_ERROR(TakeHits(call.node, std::move(hits)));
   }
-  // What comes next sees at least this.
+  // Later stages must see at least the state that this stage saw.
   options_.consistency = Consistency::kSession;
   options_.session = report_.token;
   return OkStatus();
@@ -429,7 +431,8 @@ Status QueryRun::TakeHits(QueryNode* node, std::vector<ScoredRecord> hits) {
   if (nearest != nullptr && nearest->mmr.has_value()) {
     const auto config = FindVectorConfig(config_, tree.vector_name);
     if (config.ok()) {
-      if (hits.size() > CandidateCount(tree)) hits.resize(CandidateCount(tree));  // unused spares
+      // Drop the overfetched hits.
+      if (hits.size() > CandidateCount(tree)) hits.resize(CandidateCount(tree));
       hits = ChooseDiverse(std::move(hits), **config, nearest->mmr->diversity,
                            size_t{tree.limit} + tree.offset);
     }
@@ -475,7 +478,7 @@ void QueryRun::FetchRecords(size_t first) {
   calls->Wait();
 }
 
-// False if some of them are gone, or pass no more.
+// Returns false if a point was deleted or no longer matches the filter.
 StatusOr<bool> QueryRun::TakeRecords() {
   for (FetchCall& call : fetches_) {
     call.report.memory.reset();
@@ -511,7 +514,7 @@ void QueryRun::Answer() {
     report_.results[node->place] = std::move(node->hits);
   }
   if (Status fits = CheckResponseSize(report_.results, limits_); !fits.ok()) return Fail(fits);
-  hits_memory_.Release();  // the report is charged instead
+  hits_memory_.Release();  // The report is charged instead.
   reply_(std::move(report_));
 }
 

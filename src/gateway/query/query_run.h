@@ -10,18 +10,19 @@
 
 namespace vectron::gateway {
 
-// Queries on their way: the vectors of points are looked up, frequencies of sparse vectors' indices
-// counted, and then the trees are worked off in stages, from the leaves to the roots. All searches
-// of a stage, of whatever query, go to the shards as one. What is done with hits is done here, over
-// those of all shards, so that their number does not show in the answer.
+// Executes a batch of query trees. It resolves point ids to vectors, computes IDF weights for
+// sparse vectors, and then evaluates the trees in stages from the leaves to the roots. The searches
+// of a stage are batched across queries. Fusion, formulas and MMR run here on the merged hits of
+// all shards, so the results do not depend on the number of shards.
 //
-// What a fusion or a formula found is fetched at the end, if it still passes the filters. Where it
-// does not, or is gone, the stages are run again, and everything is read with the hits.
+// The records for a fusion or formula result are fetched at the end and checked against the filters
+// again. If a point was deleted or no longer matches, all stages are rerun, this time reading the
+// records together with the hits.
 //
-// Lives, held by its callbacks, until it has answered.
+// Its callbacks keep the executor alive until it has replied.
 class QueryRun : public std::enable_shared_from_this<QueryRun> {
  public:
-  // `gateway` outlives it.
+  // `gateway` must outlive the executor.
   QueryRun(Gateway* gateway, const Limits& limits, std::string collection,
            std::vector<QueryTree> trees, Select select, RequestOptions options,
            Callback<SearchReport> reply);
@@ -29,12 +30,12 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
   void Start(std::vector<std::unique_ptr<QueryNode>> nodes);
 
  private:
-  // Searches that bring the same of each hit.
+  // A batch of searches that share the same Select.
   struct SearchCall {
     Select select;
     std::vector<SearchQuery> queries;
     std::vector<QueryNode*> nodes;
-    bool is_alone = false;  // takes no other queries
+    bool is_alone = false;  // No other queries may join this batch.
     SearchReport report;
   };
   struct ScrollCall {
@@ -43,7 +44,7 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
     QueryNode* node = nullptr;
     RecordsReport report;
   };
-  // How often an index occurs, for all vectors that are compared with the same ones.
+  // One document frequency lookup, shared by all queries with the same vector name and corpus.
   struct IdfCall {
     std::string vector_name;
     std::string corpus;
@@ -66,7 +67,7 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
 
   void RunStage();
   Status PlanStage();
-  // Of a query whose prefetches are done: finishes it, or adds it to the stage's calls.
+  // Completes a node whose prefetches are done, or adds its call to the current stage.
   Status Advance(QueryNode* node);
   Status Merge(QueryNode* node);
   Status AddSearch(QueryNode* node);
@@ -75,15 +76,16 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
   Status TakeStage();
   Status TakeHits(QueryNode* node, std::vector<ScoredRecord> hits);
 
-  // For the next few queries, from nodes_[first] on.
+  // Fetches the records for the next batch of top-level queries, starting at nodes_[first].
   void FetchRecords(size_t first);
   StatusOr<bool> TakeRecords();
-  // From the first stage on.
+  // Reruns all stages, reading the records together with the hits.
   void ReadWithHits();
   void Answer();
 
   const std::vector<PointId>& NamedBy(const QueryNode& node) const;
-  // What a hit of it must pass, the prefetches' filters included.
+  // Returns the filter that the node's hits must match, including the filters of its ancestors and
+  // prefetches.
   std::string FilterOf(const QueryNode& node) const;
   Select SelectFor(const QueryNode& node) const;
 
@@ -91,15 +93,15 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
   const Limits limits_;
   const std::string collection_;
   std::vector<QueryTree> trees_;
-  Select select_;  // its names are in order
+  Select select_;  // Its vector names are sorted.
   RequestOptions options_;
   Callback<SearchReport> reply_;
 
-  std::vector<std::unique_ptr<QueryNode>> nodes_;  // prefetches first
+  std::vector<std::unique_ptr<QueryNode>> nodes_;  // In post-order.
   CollectionConfig config_;
   PayloadSchema payload_schema_;
-  std::vector<std::vector<PointId>> named_;  // see LookedUp
-  bool reads_with_hits_ = false;             // the second time
+  std::vector<std::vector<PointId>> named_;  // See LookedUp.
+  bool reads_with_hits_ = false;             // True during the rerun.
 
   std::vector<IdfCall> idf_calls_;
   std::vector<SearchCall> searches_;
@@ -108,7 +110,7 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
   SearchReport report_;
 
   ReportMemory lookup_memory_;
-  MemoryCharge stage_memory_{options_.budget};  // of the calls in flight
+  MemoryCharge stage_memory_{options_.budget};  // Covers the calls in flight.
   MemoryCharge hits_memory_{options_.budget};
 };
 

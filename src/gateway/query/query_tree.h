@@ -11,24 +11,25 @@
 #include "common/payload/filter.h"
 #include "common/point.h"
 
-// What clients of either interface can ask for: queries that work on what others found.
+// The model of multi-stage queries, shared by the gRPC and REST front ends.
 
 namespace vectron::gateway {
 
-// Several vectors for one, each as long as the others.
+// A multivector: several vectors of equal dimension.
 struct VectorList {
-  std::vector<float> values;  // of one after the other
+  std::vector<float> values;  // The vectors, concatenated.
   uint32_t count = 0;
 };
-// What to compare with: a vector, or that of a stored point, which then is no hit itself. All are
-// QueryVector once the collection is known, and what does not fit it is refused.
+// A vector used in a query, or the id of a stored point, which is then excluded from the results.
+// LookUpVectors resolves every input to a QueryVector and rejects those that do not fit the
+// collection.
 using VectorInput = std::variant<QueryVector, PointId, VectorList>;
 
-// Ranks the hits anew so that they differ from each other: maximal marginal relevance (Carbonell
-// and Goldstein, "The use of MMR, diversity-based reranking", SIGIR 1998).
+// Reranks hits for diversity by maximal marginal relevance (Carbonell and Goldstein, "The use of
+// MMR, diversity-based reranking", SIGIR 1998).
 struct Mmr {
-  float diversity = 0.5F;        // 0: only nearness counts; 1: only difference
-  uint32_t candidate_count = 0;  // of which the hits are chosen; 0: as many as are wanted
+  float diversity = 0.5F;        // From 0 (relevance only) to 1 (diversity only).
+  uint32_t candidate_count = 0;  // Hits to rerank. 0 means the number requested.
 };
 struct NearestQuery {
   VectorInput vector;
@@ -37,8 +38,8 @@ struct NearestQuery {
 
 struct RecommendQuery {
   enum class Strategy : uint8_t {
-    kAverageVector,  // nearness to avg(positives) + avg(positives) - avg(negatives)
-    kBestScore,      // the others: as in ExampleScoring
+    kAverageVector,  // Searches for avg(positives) + (avg(positives) - avg(negatives)).
+    kBestScore,      // See ExampleScoring for this and kSumScores.
     kSumScores,
   };
   std::vector<VectorInput> positives;
@@ -58,9 +59,9 @@ struct ContextQuery {
   std::vector<ContextPair> pairs;
 };
 
-// Nearness to a vector, corrected by what somebody said of others: `target_weight` times the
-// similarity to the target, and for each two examples with scores a > b: (a - b)^`exponent` times
-// `pair_weight` times how much more similar the first of them is. Of dot and cosine.
+// A search for `target`, adjusted by relevance feedback. Requires the dot or cosine metric. The
+// score is target_weight * sim(target), plus pair_weight * (a.score - b.score)^exponent * (sim(a) -
+// sim(b)) for every two examples with a.score > b.score.
 struct FeedbackQuery {
   struct Example {
     VectorInput vector;
@@ -73,40 +74,41 @@ struct FeedbackQuery {
   float pair_weight = 1;
 };
 
-// Puts the lists of the prefetches together.
+// Merges the results of the prefetches into one ranking.
 struct FusionQuery {
   enum class Kind : uint8_t {
     // Reciprocal rank fusion (Cormack, Clarke and Buettcher, SIGIR 2009).
     kRrf,
-    // The sum of scores, each between 0 and 1 by the mean and deviation of its list.
+    // Distribution-based score fusion, which sums scores normalized by each list's mean and
+    // standard deviation.
     kDbsf,
   };
   Kind kind = Kind::kRrf;
   uint32_t rrf_k = 2;
-  std::vector<float> weights = {};  // of kRrf: one a prefetch; empty: 1 each
+  std::vector<float> weights = {};  // kRrf only: one per prefetch. Empty means all 1.
 };
 
-// A number for each hit of the prefetches.
+// An arithmetic expression that is evaluated for each hit of the prefetches.
 struct Expression {
   enum class Op : uint8_t {
     kConstant,
-    kScore,        // that it had in prefetch `prefetch`; 0 where it was not among its hits
-    kField,        // the number at `path`
-    kTimeField,    // the date at `path`, in seconds since 1970 in UTC
-    kCondition,    // 1 where `condition` holds, else 0
-    kGeoDistance,  // metres from `origin` to the place at `path`
+    kScore,        // The hit's score in prefetch `prefetch`, or 0 if it is absent there.
+    kField,        // The number at `path`.
+    kTimeField,    // The datetime at `path`, in seconds since the Unix epoch.
+    kCondition,    // 1 if `condition` matches, otherwise 0.
+    kGeoDistance,  // Meters from `origin` to the location at `path`.
     kSum,
     kProduct,
     kNegation,
     kAbsolute,
-    kQuotient,  // `constant`, if there is one, where the divisor is 0
+    kQuotient,  // Yields `constant`, if set, when the divisor is 0.
     kPower,
     kSquareRoot,
     kExponential,
     kLogarithm10,
     kLogarithm,
-    // From 1 down with the distance of the first operand to the second (absent: 0), `midpoint` at a
-    // distance of `scale`.
+    // Decay functions of the distance between the first operand and the second (default 0). They
+    // are 1 at distance 0 and `midpoint` at distance `scale`.
     kLinearDecay,
     kExponentialDecay,
     kGaussDecay,
@@ -115,7 +117,7 @@ struct Expression {
   std::optional<double> constant = {};
   uint32_t prefetch = 0;
   PayloadPath path = {};
-  std::string condition = {};  // as SearchQuery::filter
+  std::string condition = {};  // In the format of SearchQuery::filter.
   GeoPoint origin = {};
   double scale = 1;
   double midpoint = 0.5;
@@ -123,59 +125,60 @@ struct Expression {
 };
 struct FormulaQuery {
   Expression formula;
-  // What fields (by their paths' text) and scores ("$score", "$score[1]") count where a hit has
-  // none: JSON values.
+  // JSON fallback values for hits that lack a field or a score, keyed by payload path or score name
+  // ("$score", "$score[1]").
   std::map<std::string, std::string> defaults = {};
 };
 
-struct SampleQuery {};  // at random
+struct SampleQuery {};  // Selects random points.
 
-// Where the points are whose vectors are compared with.
+// Where to read the vectors of points that a query references by id.
 struct LookupLocation {
   std::string collection;
   std::string vector_name;
 };
 
-// A query, and those whose hits it works on. Without a query the hits are in the order of ids.
+// A query and the prefetches whose hits it takes as input. Without a query, points are returned in
+// id order.
 struct QueryTree {
   std::vector<QueryTree> prefetches;
   std::variant<std::monostate, NearestQuery, RecommendQuery, DiscoverQuery, ContextQuery,
                FeedbackQuery, OrderBy, FusionQuery, FormulaQuery, SampleQuery>
       query;
-  std::string vector_name;  // "" is the unnamed default vector
-  std::string filter;       // as SearchQuery::filter; of the prefetches as well
+  std::string vector_name;  // "" is the default vector.
+  std::string filter;       // See SearchQuery::filter. Also applies to the prefetches.
   uint32_t limit = 10;
-  uint32_t offset = 0;  // of the outermost query
-  uint32_t ef = 0;      // as in SearchQuery
+  uint32_t offset = 0;  // For the root query.
+  uint32_t ef = 0;      // See SearchQuery.
   bool exact = false;
   std::optional<float> score_threshold;
   std::optional<SearchQuery::Hit>
-      after;  // as in SearchQuery; of a nearest query without prefetches
+      after;  // See SearchQuery. Only for a nearest query without prefetches.
   std::optional<LookupLocation> lookup_from;
-  // The points by which rare indices of sparse vectors are known, as SearchQuery::filter; "": all.
+  // A filter that selects the points for IDF statistics. Empty means all points.
   std::string idf_corpus;
-  bool explain = false;  // as in SearchQuery, of all searches that it takes
+  bool explain = false;  // See SearchQuery. Applies to all searches in the tree.
 };
 
 inline constexpr size_t kQueryDepthMax = 16;
 inline constexpr size_t kQueryNodesMax = 256;
 
-// One hit or more of each value that a field has.
+// A query whose hits are grouped by the values of a payload field.
 struct GroupQuery {
-  QueryTree query;       // its limit is of the groups
-  PayloadPath group_by;  // to strings and whole numbers; an array stands for its elements
+  QueryTree query;       // Its limit is the number of groups.
+  PayloadPath group_by;  // Strings and integers, including array elements, form groups.
   uint32_t group_size = 3;
   // The collection in which the caller will look up the groups, with the same
   // RequestOptions::catalog; empty if none.
   std::string lookup_collection = {};
 };
 
-// The nearest to each point of a random sample, among the sample.
+// Finds the nearest neighbors of each point in a random sample, within the sample.
 struct MatrixQuery {
   std::string vector_name;
-  std::string filter;          // as SearchQuery::filter
-  uint32_t sample_count = 10;  // 2 to Limits::batch_queries_max
-  uint32_t limit = 3;          // for each; below Limits::k_max
+  std::string filter;          // In the format of SearchQuery::filter.
+  uint32_t sample_count = 10;  // From 2 to Limits::batch_queries_max.
+  uint32_t limit = 3;          // Neighbors per point. Below Limits::k_max.
 };
 
 }  // namespace vectron::gateway

@@ -30,7 +30,7 @@ bool HasFixedCandidates(const QueryTree& tree) {
          (nearest != nullptr && nearest->mmr.has_value() && nearest->mmr->candidate_count > 0);
 }
 
-// How the hits of a query compare by their scores.
+// Returns how the query's scores order its hits.
 Ranking RankingOf(const QueryTree& tree, const CollectionConfig& config) {
   if (IsMerge(tree)) return Ranking::kLargerFirst;
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
@@ -105,7 +105,7 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
     const std::vector<ScoredRecord>& hits = found.results.front();
     AddSeen(found.token, &report_.token);
     const bool is_fixed = HasFixedCandidates(query_.query);
-    if (is_fixed) groups_.emplace(grouping_);  // these hits supersede those of the last round
+    if (is_fixed) groups_.emplace(grouping_);  // These hits supersede those of the last round.
     const size_t grouped_count = groups_->point_count();
     const Status status = RunWithBudget(options_.budget.get(), [&] { return groups_->Add(hits); });
     if (!status.ok()) return reply_(status);
@@ -124,7 +124,7 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
     auto groups = groups_->Take(select_.payload, limits_.response_bytes_max);
     if (!groups.ok()) return reply_(groups.status());
     report_.groups = *std::move(groups);
-    groups_.reset();  // the report is charged instead
+    groups_.reset();  // The report is charged instead.
     reply_(std::move(report_));
   }
 
@@ -137,7 +137,7 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
   Callback<GroupsReport> reply_;
   GroupCollector::Options grouping_;
   std::optional<GroupCollector> groups_;
-  uint32_t hit_count_ = 0;  // the limit of the next round
+  uint32_t hit_count_ = 0;  // The limit of the next round.
   int empty_rounds_ = 0;
   GroupsReport report_;
 };

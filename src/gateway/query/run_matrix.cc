@@ -10,7 +10,7 @@
 namespace vectron::gateway {
 namespace {
 
-// The queries for what is near to each point of the sample.
+// Builds one nearest neighbor query per sampled point.
 std::vector<QueryTree> NearestQueries(const MatrixQuery& request, std::vector<ScoredRecord> sample,
                                       Matrix* matrix) {
   for (const ScoredRecord& hit : sample) matrix->ids.push_back(hit.record.id);
@@ -23,7 +23,7 @@ std::vector<QueryTree> NearestQueries(const MatrixQuery& request, std::vector<Sc
         NearestQuery{.vector = QueryVector{std::move(vector.values), std::move(vector.indices)}};
     tree.vector_name = request.vector_name;
     tree.filter = filter;
-    tree.limit = request.limit + 1;  // the point itself is among them
+    tree.limit = request.limit + 1;  // The point will find itself.
     tree.exact = true;
   }
   return trees;
@@ -32,14 +32,14 @@ std::vector<QueryTree> NearestQueries(const MatrixQuery& request, std::vector<Sc
 void Measure(Gateway* gateway, const std::string& collection, const MatrixQuery& request,
              RequestOptions options, SearchReport sampled, Callback<Matrix> done) {
   std::vector<ScoredRecord> sample = std::move(sampled.results.front());
-  // Some may have lost the vector since.
+  // A point's vector may have been deleted since it was sampled.
   std::erase_if(sample, [](const ScoredRecord& hit) { return hit.record.vectors.empty(); });
   std::sort(sample.begin(), sample.end(),
             [](const ScoredRecord& a, const ScoredRecord& b) { return a.record.id < b.record.id; });
   Matrix matrix;
   matrix.token = std::move(sampled.token);
   if (sample.size() < 2) return done(std::move(matrix));
-  // Each query names all sampled ids in its filter.
+  // Each query lists all sampled ids in its filter.
   const auto memory = std::make_shared<MemoryCharge>(options.budget);
   size_t filter_bytes = 0;
   for (const ScoredRecord& hit : sample) filter_bytes += hit.record.id.ToString().size();

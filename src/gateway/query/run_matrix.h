@@ -6,7 +6,8 @@
 
 namespace vectron::gateway {
 
-// Errors as Gateway::Query. `gateway` outlives it.
+// Computes a distance matrix over a random sample. Errors are as for Gateway::Query. `gateway` must
+// outlive the call.
 void RunMatrix(Gateway* gateway, const std::string& collection, const MatrixQuery& request,
                RequestOptions options, Callback<Matrix> done);
 

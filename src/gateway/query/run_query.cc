@@ -53,7 +53,7 @@ void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
     return SearchDirectly(gateway, std::move(collection), std::move(queries), std::move(select),
                           std::move(options), std::move(reply));
   }
-  // The nodes point to the queries, whose place in memory stays the same.
+  // Moving the vector keeps its elements in place, so the nodes' pointers stay valid.
   const auto run =
       std::make_shared<QueryRun>(gateway, limits, std::move(collection), std::move(queries),
                                  std::move(select), std::move(options), std::move(reply));

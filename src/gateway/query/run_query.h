@@ -8,8 +8,9 @@
 
 namespace vectron::gateway {
 
-// Carry out queries by what else the gateway does, which outlives them. `options` has a deadline.
-// Plain searches for vectors go on to Gateway::Search as they are.
+// Runs query trees. A batch of plain searches goes directly to Gateway::Search, and any other batch
+// is run by a QueryRun. In this file, `gateway` must outlive the call, and `options` must have a
+// deadline.
 void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> queries, Select select, RequestOptions options,
                 Callback<SearchReport> reply);

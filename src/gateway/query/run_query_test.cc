@@ -12,7 +12,7 @@
 #include "gateway/query/query_plan.h"
 #include "gateway/testing/gateway_fixture.h"
 
-// Queries that combine others, over a cluster in memory.
+// Tests of multi-stage queries on an in-memory cluster.
 
 namespace vectron::gateway {
 namespace {
@@ -24,7 +24,8 @@ using testing::Not;
 
 constexpr uint64_t kPointCount = 60;
 
-// Directions around a circle, words that get rarer, and a payload.
+// Returns a point with a unit vector, an L2 vector, a sparse vector whose higher indices are rarer,
+// and a payload.
 Point MakeRichPoint(uint64_t id) {
   const float angle = static_cast<float>(id * 37 % 60) / 30 * 3.1416F;
   Point point{.id = PointId(id),
@@ -104,7 +105,7 @@ class RunQueryTest : public GatewayFixture {
   std::string ErrorOf(QueryTree tree) { return MessageOf(Query({std::move(tree)}).status()); }
 };
 
-// One of each kind.
+// Returns one query of each kind.
 std::vector<QueryTree> AllKinds() {
   std::vector<QueryTree> trees;
   const QueryTree dense = Nearest({1, 0.2F}, 20);
@@ -169,7 +170,7 @@ TEST_F(RunQueryTest, PlainSearchesTakeOneCallToTheShards) {
   tree.offset = 1;
   EXPECT_EQ(HitsOf(tree, {.payload = true}).size(), 2u);
   EXPECT_EQ(cluster_.Reads().size(), before + 1);
-  // So do two prefetches, whose hits are then fetched.
+  // Two prefetches also take one call, plus one to fetch the records.
   HitsOf(Over({tree, Nearest({0, 1})}, FusionQuery{}), {.payload = true});
   EXPECT_EQ(cluster_.Reads().size(), before + 3);
 }
@@ -181,7 +182,7 @@ TEST_F(RunQueryTest, PointsThatAreNamedAreNoHits) {
   std::vector<uint64_t> ids = IdsOf(tree);
   EXPECT_EQ(ids.size(), kPointCount - 1);
   EXPECT_THAT(ids, Not(Contains(7)));
-  // Wherever they are named, but not those of another collection.
+  // This also holds for ids in a prefetch, but not for ids from another collection.
   tree = Over({Over({}, NearestQuery{PointId(7)})}, std::get<NearestQuery>(Nearest({1, 0}).query));
   EXPECT_THAT(IdsOf(tree), Not(Contains(7)));
   CollectionConfig other = Config(1, Metric::kDot);
@@ -204,7 +205,7 @@ TEST_F(RunQueryTest, WhatNoLongerPassesTheFilterIsNotShown) {
   QueryTree prefetch = Nearest({1, 0}, 5);
   prefetch.filter = tenant;
   const std::vector<uint64_t> before = IdsOf(Over({prefetch}, FusionQuery{}));
-  // Once the prefetch has found it, the point becomes another's.
+  // Move the point to another tenant after the prefetch has found it.
   cluster_.AfterRead(cluster_.Info(kName).shards[0].id, [&] {
     const PointId moved(before.front());
     ASSERT_TRUE(Write(vectron::OverwritePayload{{moved}, R"({"tenant":"b"})"}).ok());
@@ -249,7 +250,7 @@ TEST_F(RunQueryTest, ErrorsNameThePlace) {
   EXPECT_THAT(ErrorOf(weighed), HasSubstr("idf: vector ''"));
 }
 
-// Each value is a group, and a point with many of them is in as many.
+// Each value forms a group, so a point with many values is in many groups.
 TEST_F(RunQueryTest, APointInManyGroupsIsHeldOnce) {
   Fill(1);
   constexpr int kValues = 100'000;
@@ -268,15 +269,16 @@ TEST_F(RunQueryTest, APointInManyGroupsIsHeldOnce) {
   ASSERT_TRUE(report.ok()) << report.status();
   ASSERT_EQ(report->groups.size(), 3u);
   EXPECT_EQ(report->groups[2].value, TallyValue(int64_t{2}));
-  // It has 0 twice, and is there once.
+  // The point has the value 0 twice but appears in that group once.
   ASSERT_EQ(report->groups[0].hits.size(), 1u);
   EXPECT_EQ(report->groups[0].hits[0].record.payload, payload);
-  // What would have gigabytes is refused before it is made.
+  // A response of several gigabytes is rejected before it is built.
   EXPECT_EQ(ReasonOf(group(10'000, {.payload = true}).status()), Reason::kResponseTooLarge);
   EXPECT_EQ(group(10'000, {})->groups.size(), 10'000u);
 }
 
-// Points have different numbers of vectors: a sum would be of nothing that belongs together.
+// Multivectors differ in their number of vectors, so the examples are concatenated instead of
+// summed.
 TEST(QueryPlanTest, RecommendsByAllVectorsOfTheExamples) {
   const VectorConfig config{
       .name = "", .dimension = 2, .metric = Metric::kDot, .kind = VectorKind::kMulti};
@@ -287,7 +289,7 @@ TEST(QueryPlanTest, RecommendsByAllVectorsOfTheExamples) {
   EXPECT_THAT(node.search->vector, ElementsAre(0, 1, -1, 0, 0, -1));
 }
 
-// Put one behind the other, two of dimension 1 would look like one of dimension 2.
+// Two concatenated vectors of dimension 1 must not be mistaken for one of dimension 2.
 TEST_F(RunQueryTest, SeveralVectorsAreNotTakenForOne) {
   Fill(1);
   QueryTree tree = Nearest({});
@@ -298,7 +300,7 @@ TEST_F(RunQueryTest, SeveralVectorsAreNotTakenForOne) {
 TEST_F(RunQueryTest, GroupsAreCompleteThoughOneIsNearerThanAll) {
   for (const uint32_t shard_count : {1, 4}) {
     Fill(shard_count);
-    // 50 points of one group lie before those of the others.
+    // 50 points of one group rank ahead of all other points.
     UpsertPoints near;
     for (uint64_t id = 100; id < 150; ++id) {
       near.points.push_back(MakePoint(id, {9, 0}));
@@ -317,7 +319,7 @@ TEST_F(RunQueryTest, GroupsAreCompleteThoughOneIsNearerThanAll) {
       EXPECT_GE(group.hits[0].score, group.hits[2].score);
       EXPECT_EQ(group.hits[0].record.payload, "");
       if (!std::holds_alternative<std::string>(group.value)) continue;
-      // The best of the group are those that a search within it finds.
+      // The group's hits match those of a search filtered to that group.
       QueryTree within = Nearest({1, 0}, 3);
       within.filter = TagFilter(std::get<std::string>(group.value));
       EXPECT_EQ(group.hits[2].score, HitsOf(within).at(2).score);

@@ -49,7 +49,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
   }
 
  private:
-  // A collection with points that are named.
+  // A collection from which referenced points are read.
   struct Place {
     rpc::CollectionInfo info;
     std::vector<PointId> ids;
@@ -70,7 +70,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
         const auto* id = std::get_if<PointId>(&input);
         if (id == nullptr) return;
         place.ids.push_back(*id);
-        // A vector that is not known is said to be missing only once the point is there.
+        // Skip an unknown vector name here. It is reported only after the point has been found.
         if (FindVectorConfig(place.info.config, from.vector_name).ok()) {
           place.vector_names.push_back(from.vector_name);
         }
@@ -122,7 +122,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
     return OkStatus();
   }
 
-  // Of several, put one behind the other, nobody would see later how many there were.
+  // Validates a multivector and flattens it. The vector count cannot be checked afterwards.
   StatusOr<QueryVector> Join(VectorList& list, const std::string& name) const {
     VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config,
                              FindVectorConfig(places_.at(collection_).info.config, name));
@@ -145,7 +145,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
     VECTRON_RETURN_IF_ERROR(FindVectorConfig(place.info.config, name).status());
     for (const NamedVector& vector : it->second->vectors) {
       if (vector.name != name) continue;
-      constexpr size_t kCopies = 2;  // in the query, and in the search planned from it
+      constexpr size_t kCopies = 2;  // One in the query and one in the planned search.
       VECTRON_RETURN_IF_ERROR(result_.memory->Add(kCopies * ContentBytes(vector)));
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(ContentBytes(vector)));
       return QueryVector{vector.values, vector.indices};

@@ -9,18 +9,19 @@
 
 namespace vectron::gateway {
 
-// What queries name besides vectors.
+// The result of LookUpVectors.
 struct LookedUp {
-  rpc::CollectionInfo info;  // of the collection that is searched
-  // Of each query: the points of this collection whose vectors it names; they are no hits.
+  rpc::CollectionInfo info;  // The collection being searched.
+  // For each query, the sorted ids that it references in the searched collection. They are excluded
+  // from its results.
   std::vector<std::vector<PointId>> named;
   SessionToken token;
-  ReportMemory memory;  // of the vectors that replaced ids
+  ReportMemory memory;  // Covers the vectors that replaced ids.
 };
 
-// Puts vectors in the place of the points that the queries name (see VectorInput), which may be in
-// other collections. COLLECTION_NOT_FOUND, POINT_NOT_FOUND, INVALID_ARGUMENT if a point lacks the
-// vector. `gateway` and `nodes` outlive the call.
+// Replaces the point ids in the queries (see VectorInput) with those points' vectors, which may
+// come from other collections. Errors: COLLECTION_NOT_FOUND, POINT_NOT_FOUND, or INVALID_ARGUMENT
+// if a point lacks the vector. `gateway` and `nodes` must outlive the call.
 void LookUpVectors(Gateway* gateway, std::string collection,
                    const std::vector<std::unique_ptr<QueryNode>>* nodes, size_t query_count,
                    RequestOptions options, Callback<LookedUp> done);

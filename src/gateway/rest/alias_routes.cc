@@ -12,14 +12,14 @@
 #include "gateway/rest/rest_api.h"
 #include "gateway/rest/write_report.h"
 
-// Other names of collections.
+// Routes for collection aliases.
 
 namespace vectron::gateway::rest {
 namespace {
 
 using Member = std::pair<std::string_view, std::string*>;
 
-// An object with these members, all of which are texts.
+// Reads an object with exactly the given members, which must be non-empty strings.
 Status ReadTexts(JsonReader* json, std::initializer_list<Member> members) {
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     for (const auto& [name, text] : members) {
@@ -69,7 +69,7 @@ void ChangeAliases(const RestContext& context, const CallPtr& call) {
                                  Then<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
 }
 
-// `collection`: the only one that is meant; "": all.
+// Lists the aliases of `collection`, or of all collections if it is empty.
 void List(const RestContext& context, const CallPtr& call, const std::string& collection) {
   VECTRON_ASSIGN_OR_SEND(call, const RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));

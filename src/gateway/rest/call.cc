@@ -20,8 +20,7 @@ void Call::Run(const MemoryCharge* report, FairExecutor::Task step) {
   if (!is_large_report && request().body.size() <= kInlineBytesMax)
     return exchange_->Run(std::move(step));
   // The allocator keeps a freed report in the arena of the search thread, where the encoded
-  // response
-  // cannot reuse it. Without trimming, a burst of large responses stays resident twice.
+  // response cannot reuse it. Without trimming, a burst of large responses stays resident twice.
   constexpr size_t kTrimmedReportBytes = 16 << 20;
   if (report != nullptr && report->bytes() > kTrimmedReportBytes) {
     step = [encode = std::move(step)]() mutable {

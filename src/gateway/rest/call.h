@@ -18,13 +18,13 @@ namespace vectron::gateway::rest {
 
 class RouteMetrics;
 
-// One request that was routed: what the route's handler works with, and answers. It is
-// answered once, by the first of the Send* calls; kept alive by whoever still has to.
+// A routed request, as seen by its route handler. Only the first Send* call produces a response.
+// Shared by all callbacks that may still need to respond.
 class Call {
  public:
   using QueryParams = std::vector<std::pair<std::string, std::string>>;
 
-  // `metrics` and `clock` outlive the call.
+  // `metrics` and `clock` must outlive the call.
   Call(HttpExchangePtr exchange, std::vector<std::string> params, QueryParams query,
        RouteMetrics* metrics, const Clock* clock, std::shared_ptr<FairExecutor> codec)
       : exchange_(std::move(exchange)),
@@ -36,20 +36,20 @@ class Call {
 
   const HttpRequest& request() const { return exchange_->request(); }
   HttpExchange& exchange() const { return *exchange_; }
-  // The path's parameter number `index`, in the order of the route's pattern.
+  // Returns the path parameter at `index`, in the order of the route pattern.
   const std::string& param(size_t index) const { return params_.at(index); }
   const QueryParams& query() const { return query_; }
 
-  // Runs a step of the handler: on the connection's thread, or on a codec thread if the request or
-  // the `report` to encode (may be null) is large. Dropped once the server has stopped.
+  // Runs one step of the handler on the connection's thread, or on a codec thread if the request or
+  // the `report` to encode (may be null) is large. The step is dropped if the server has stopped.
   void Run(const MemoryCharge* report, FairExecutor::Task step);
 
-  // `result` is JSON. `extra`: see MakeOkResponse.
+  // `result` is JSON text. See MakeOkResponse for `extra`.
   void SendOk(std::string result, std::string_view extra = {});
-  // `result` is JSON that says more about the error.
+  // `result` is JSON text with further information about the error.
   void SendError(const Status& status, std::string_view result = "null");
   void Send(HttpResponse response);
-  // A header of the answer, whichever it will be.
+  // Adds a header to the response, whether it is a success or an error.
   void AddHeader(std::string name, std::string value);
 
  private:
@@ -67,7 +67,7 @@ class Call {
 using CallPtr = std::shared_ptr<Call>;
 using RouteHandler = std::function<void(const CallPtr&)>;
 
-// Runs `body`; an exception (no memory, most likely) becomes the call's answer.
+// Runs `body` and turns an exception (most likely out of memory) into an error response.
 template <typename Body>
 void Guarded(const CallPtr& call, Body body) {
   try {
@@ -77,9 +77,9 @@ void Guarded(const CallPtr& call, Body body) {
   }
 }
 
-// The callback for a Gateway call on behalf of `call`: hands what it brings to
-// `next`(StatusOr<T>) through Call::Run, not on the thread that brought it; or to
-// nobody, once the server has stopped.
+// Returns a callback for a Gateway request made on behalf of `call`. The callback passes the
+// StatusOr<T> to `next` through Call::Run, off the thread that completed the request. `next` is not
+// invoked if the server has stopped.
 template <typename T, typename Next>
 Callback<T> ThenAlways(CallPtr call, Next next) {
   return [call = std::move(call), next = std::move(next)](StatusOr<T> result) mutable {
@@ -90,14 +90,14 @@ Callback<T> ThenAlways(CallPtr call, Next next) {
     const CallPtr running = std::move(call);
     running->Run(memory.get(),
                  [running, memory, next = std::move(next), result = std::move(result)]() mutable {
-                   // Encoders return the budget's error.
+                   // Lets the encoders fail when the request's budget is exceeded.
                    const BudgetScope scope(memory == nullptr ? nullptr : memory->budget());
                    Guarded(running, [&] { next(std::move(result)); });
                  });
   };
 }
 
-// The same where an error becomes the answer; a value goes to `next`(T).
+// Like ThenAlways, but sends an error as the response and calls `next`(T) only on success.
 template <typename T, typename Next>
 Callback<T> Then(CallPtr call, Next next) {
   return ThenAlways<T>(call, [call, next = std::move(next)](StatusOr<T> result) mutable {
@@ -106,7 +106,7 @@ Callback<T> Then(CallPtr call, Next next) {
   });
 }
 
-// For handlers: the value, or an answer with the error and a return.
+// For handlers: assigns the value to `lhs`, or sends the error as the response and returns.
 #define VECTRON_ASSIGN_OR_SEND(call, lhs, expression) \
   VECTRON_ASSIGN_OR_SEND_IMPL(call, VECTRON_CONCAT(vectron_sent_, __LINE__), lhs, expression)
 #define VECTRON_ASSIGN_OR_SEND_IMPL(call, statusor, lhs, expression)          \

@@ -44,7 +44,7 @@ StatusOr<bool> ParseBool(std::string_view name, std::string_view value) {
 }
 
 StatusOr<Consistency> ParseConsistency(std::string_view value) {
-  // The dialect's levels all ask for less than what a linearizable read gives.
+  // All of Qdrant's consistency levels are weaker than a linearizable read.
   for (std::string_view weaker : {"", "linearizable", "majority", "quorum", "all"}) {
     if (value == weaker) return Consistency::kLinearizable;
   }
@@ -86,10 +86,10 @@ Status Apply(QueryParam param, const std::string& name, const std::string& value
     }
     case QueryParam::kForce:
     case QueryParam::kWait:
-      // Every answer waits until the write is applied on a majority's log.
+      // Ignored: a response always waits until the write is committed by a majority and applied.
       return ParseBool(name, value).status();
     case QueryParam::kOrdering:
-      // The writes of one point have one order, whatever is asked for.
+      // Ignored: writes to a point are always totally ordered.
       if (value == "weak" || value == "medium" || value == "strong") return OkStatus();
       return WrongValue(name, value, "weak, medium or strong");
   }

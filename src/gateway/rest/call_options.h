@@ -22,16 +22,17 @@ inline constexpr std::initializer_list<QueryParam> kWriteParams = {
     QueryParam::kTimeout, QueryParam::kWait, QueryParam::kOrdering};
 inline constexpr std::initializer_list<QueryParam> kTimeoutParam = {QueryParam::kTimeout};
 
-// What the URL's query asks for. INVALID_ARGUMENT, naming it, for a parameter that is
-// not in `allowed`, appears twice, or has a value that it cannot have.
+// Parses the URL's query parameters. Returns INVALID_ARGUMENT, naming the parameter, if it is not
+// in `allowed`, is repeated or has an invalid value.
 StatusOr<RequestOptions> ParseCallOptions(const Call& call,
                                           std::initializer_list<QueryParam> allowed,
                                           Duration default_timeout);
 
-// Whether the URL has `name`=true.
+// Returns true if the query string contains `name`=true.
 bool HasFlag(const Call& call, std::string_view name);
 
-// A session token as the header Vectron-Session carries it: "17:42,18:3" (shard:index).
+// Converts a session token to and from the Vectron-Session header format, a list of shard:index
+// pairs such as "17:42,18:3".
 std::string FormatSessionToken(const SessionToken& token);
 StatusOr<SessionToken> ParseSessionToken(std::string_view text);
 

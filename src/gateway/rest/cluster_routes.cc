@@ -5,7 +5,7 @@
 namespace vectron::gateway::rest {
 namespace {
 
-// `write`(status, node) makes the answer.
+// Fetches the cluster status and responds with the result of `write`(status, local node id).
 template <typename Write>
 void SendCluster(const RestContext& context, const CallPtr& call, Write write) {
   VECTRON_ASSIGN_OR_SEND(call, const RequestOptions options,

@@ -18,7 +18,7 @@ class ClusterRoutesTest : public RestFixture {
     return replica;
   }
 
-  // Three nodes, the second leads; this is the first.
+  // Returns a cluster of three nodes. Node 1 is the local node and node 2 is the leader.
   static Status Cluster() {
     Status status;
     for (uint64_t id = 1; id <= 3; ++id) {
@@ -53,7 +53,7 @@ TEST_F(ClusterRoutesTest, OneProcessThatNobodyReachesIsNoCluster) {
 TEST_F(ClusterRoutesTest, ShowsThePeersAndTheirConsensus) {
   Status status = Cluster();
   status.nodes[2].info.state = rpc::NodeState::kRemoved;
-  status.nodes.emplace_back().info.node = NodeId(4);  // whose address is another's now
+  status.nodes.emplace_back().info.node = NodeId(4);  // Another node has taken over its address.
   gateway_.ShowCluster(status);
   const std::string result = Result("GET", "/cluster");
   EXPECT_THAT(result,

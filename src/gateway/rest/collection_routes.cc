@@ -21,8 +21,7 @@
 namespace vectron::gateway::rest {
 namespace {
 
-// Handlers begin alike: the options of the URL's query, or an answer that names what is
-// wrong with it.
+// Returns the request's deadline. Fails if the query string has anything but a valid `timeout`.
 StatusOr<Deadline> ParseDeadline(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_RETURN(const RequestOptions options,
                            ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
@@ -48,13 +47,13 @@ void ListCollections(const RestContext& context, const CallPtr& call) {
           }));
 }
 
-// A collection, and how many points have something in the fields that are indexed.
+// A collection's report and the number of points with a value in each indexed field.
 struct ShownCollection {
   CollectionReport report;
   IndexedCounts counts;
 };
 
-// A filter that all points with something in the field pass.
+// Returns a filter that matches all points with a value in `field`.
 std::string FilterByPresence(const std::string& field) {
   std::string filter;
   JsonWriter json(&filter);
@@ -63,13 +62,14 @@ std::string FilterByPresence(const std::string& field) {
   return filter;
 }
 
-// Counts the points with `field` and with those behind it, and answers.
+// Counts the points that have `field` and each later indexed field, then sends the response.
 void CountIndexed(const RestContext& context, const CallPtr& call, Deadline deadline,
                   const std::shared_ptr<ShownCollection>& shown,
                   PayloadSchema::const_iterator field) {
-  // Each field that is counted is kept in memory: see FieldColumns.
+  // Bounded because each counted field is kept in memory; see FieldColumns.
   constexpr size_t kCountedMax = 32;
-  // A count waits until the index is made: who asks how far that is shall not.
+  // A count blocks until the payload index is built. Skip counting if more payloads than this are
+  // unindexed, so that clients that poll for progress are not blocked.
   constexpr uint64_t kAwaitedMax = 10'000;
   const CollectionReport& report = shown->report;
   if (field == report.info.payload_schema.end() || shown->counts.size() == kCountedMax ||
@@ -80,7 +80,7 @@ void CountIndexed(const RestContext& context, const CallPtr& call, Deadline dead
       report.info.config.name, FilterByPresence(field->first), {.deadline = deadline},
       ThenAlways<uint64_t>(
           call, [&context, call, deadline, shown, field](const StatusOr<uint64_t>& count) {
-            // A collection is shown also while shards fail.
+            // The collection is reported even if some shards are failing.
             shown->counts[field->first] = count.value_or(0);
             CountIndexed(context, call, deadline, shown, std::next(field));
           }));
@@ -127,7 +127,7 @@ void DropCollection(const RestContext& context, const CallPtr& call) {
   context.gateway->DropCollection(call->param(0), options.deadline, std::move(done));
 }
 
-// Both changes of a payload index are answered as writes are.
+// Creating and deleting a payload index use the same response format as writes.
 Callback<uint64_t> AnswerWithUpdate(const CallPtr& call) {
   return Then<uint64_t>(call, [call](uint64_t map_version) { SendCompleted(call, map_version); });
 }
@@ -139,7 +139,7 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
                          ParseCreateFieldIndex(call->request().body));
   Callback<uint64_t> answer = AnswerWithUpdate(call);
   if (HasFlag(*call, "wait")) {
-    // Whoever counts by the field has the index made.
+    // A count that filters on the field waits until the index is built.
     std::string filter = FilterOverIndexes({{request.field, request.index}});
     answer = Then<uint64_t>(
         call, [&context, call, options, filter = std::move(filter)](uint64_t map_version) {

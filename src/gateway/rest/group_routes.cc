@@ -18,7 +18,7 @@
 #include "gateway/rest/rest_api.h"
 #include "gateway/rest/write_report.h"
 
-// Queries whose hits come in groups.
+// Routes for queries whose hits are grouped by a payload field.
 
 namespace vectron::gateway::rest {
 namespace {

@@ -8,7 +8,7 @@
 #include "gateway/rest/rest_api.h"
 #include "gateway/rest/write_report.h"
 
-// Stored sets of ids, for filters to name them.
+// Routes for id sets: stored, named sets of point ids that filters can refer to.
 
 namespace vectron::gateway::rest {
 namespace {
@@ -59,7 +59,7 @@ void WriteIdSet(const std::pair<TallyValue, uint64_t>& set, JsonWriter* json) {
 void Get(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
-  // Without one, the request would be for all.
+  // An empty name would select all sets.
   const Status valid = ValidateIdSetName(call->param(1));
   if (!valid.ok()) return call->SendError(valid);
   context.gateway->Tally(call->param(0), {IdSetTally{call->param(1)}}, std::move(options),

@@ -10,7 +10,7 @@
 #include "gateway/rest/rest_api.h"
 #include "gateway/rest/write_report.h"
 
-// The nearest to each point of a sample, among the sample.
+// Routes for the distance matrix: the nearest neighbors of each sampled point within the sample.
 
 namespace vectron::gateway::rest {
 namespace {
@@ -27,7 +27,8 @@ void WritePairs(const Matrix& matrix, JsonWriter* json) {
   json->End(']').End('}');
 }
 
-// The same as columns: places in "ids", and scores.
+// Writes the matrix as parallel arrays of row offsets, column offsets and scores. The offsets index
+// into "ids".
 void WriteOffsets(const Matrix& matrix, JsonWriter* json) {
   const auto write_column = [&](const char* name, const auto& value_of) {
     json->Key(name).Begin('[');

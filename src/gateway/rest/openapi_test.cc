@@ -17,7 +17,7 @@
 #include "gateway/rest/rest_api.h"
 #include "gateway/rest/testing/fake_gateway.h"
 
-// The description that is served is written by hand: these tests hold it to the code.
+// openapi.json is written by hand. These tests check that it matches the code.
 
 namespace vectron::gateway::rest {
 namespace {

@@ -27,7 +27,7 @@ class PayloadIndexRoutesTest : public RestFixture {
   std::string CreateError(const std::string& schema) {
     return Error("PUT", "/collections/c/index", Body("\"f\"", schema));
   }
-  // "payload_schema" of the collection.
+  // Returns the collection's "payload_schema".
   std::string Schema() {
     const std::string info = Result("GET", "/collections/c");
     constexpr std::string_view kKey = R"("payload_schema":)";
@@ -68,7 +68,7 @@ TEST_F(PayloadIndexRoutesTest, EveryOptionComesBack) {
     Create("\"f\"", schema);
     EXPECT_THAT(Schema(), HasSubstr(fmt::format(R"("params":{},"points":0)", schema)));
   }
-  // The older name of the member, a code for a language, and lists in another order.
+  // Uses the legacy member name, language codes and unsorted lists.
   Result("PUT", "/collections/c/index",
          R"({"field_name":"f","field_type":{"stopwords":{"languages":["fr","en"],)"
          R"("custom":["b","a","b"]},"type":"text"}})");

@@ -15,13 +15,13 @@
 #include "gateway/rest/rest_api.h"
 #include "gateway/rest/write_report.h"
 
-// Queries of all kinds. All routes come down to a list of query trees, which go to the gateway at
-// once.
+// Routes for all query types. Each route parses its body into a list of query trees and sends them
+// to the gateway in one request.
 
 namespace vectron::gateway::rest {
 namespace {
 
-// How a route wants its answer.
+// The response format of a route.
 enum class Shape {
   kPoints,      // query: {"points":[...]}
   kPointsEach,  // query/batch: [{"points":[...]}, ...]
@@ -29,7 +29,7 @@ enum class Shape {
   kListEach,    // search/batch: [[...], ...]
 };
 
-// What the answers to all queries together need.
+// Returns a selection that covers the payloads and vectors requested by all queries.
 Select UnionOfSelects(const std::vector<ParsedQuery>& queries) {
   Select all;
   for (const ParsedQuery& query : queries) {
@@ -56,7 +56,7 @@ Status WriteHits(const ParsedQuery& query, const std::vector<ScoredRecord>& hits
   return OkStatus();
 }
 
-// Members of the answer beside "result".
+// Returns the extra response members that accompany "result".
 std::string WriteExtra(const SearchReport& report, bool allow_partial) {
   std::string extra;
   JsonWriter json(&extra);

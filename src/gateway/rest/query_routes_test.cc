@@ -2,7 +2,7 @@
 
 #include "gateway/rest/testing/rest_fixture.h"
 
-// Queries that combine others, as the dialect has them.
+// Tests for Qdrant's compound queries.
 
 namespace vectron::gateway::rest {
 namespace {
@@ -27,7 +27,7 @@ class QueryRoutesTest : public RestFixture {
 };
 
 TEST_F(QueryRoutesTest, CombinesPrefetches) {
-  // 1 is first in one list and third in the other, as 3 is.
+  // Points 1 and 3 each rank first in one list and third in the other.
   EXPECT_EQ(Query(R"({"prefetch":[{"query":[0,0],"limit":3},{"query":[3,0],"limit":3}],
                       "query":{"fusion":"rrf"},"limit":1,"with_payload":["n"]})"),
             R"({"points":[{"id":1,"version":1,"score":0.75,"payload":{"n":1}}]})");
@@ -40,7 +40,7 @@ TEST_F(QueryRoutesTest, CombinesPrefetches) {
               {"sum":[{"mult":["$score",10]},{"neg":"n"},{"key":"tag","match":{"value":"a"}}]},
                "defaults":{"n":0.5}},"limit":4})"),
               HasSubstr(R"({"id":1,"version":1,"score":10})"));
-  // No query: in the order of ids.
+  // Without a query, points are returned in id order.
   EXPECT_THAT(Query(R"({"offset":1,"limit":1})"), HasSubstr(R"("id":2)"));
 }
 
@@ -110,7 +110,7 @@ TEST_F(QueryRoutesTest, RefusesWhatIsWrongWithAQuery) {
               HasSubstr("value 5000000000 invalid, must be from 1 to 4294967295"));
   EXPECT_THAT(QueryError(R"({"query":[0,0],"lookup_from":{"collection":"x"}})"),
               StartsWith("404 Not found: Collection x not found"));
-  // More hits than there may be are wrong only if there are so many.
+  // A limit above the maximum is an error only if there really are that many hits.
   EXPECT_THAT(Query(R"({"query":[0,0],"limit":18446744073709551615})"), HasSubstr(R"("id":3)"));
   std::string prefetches;
   for (size_t i = 0; i < 300; ++i) prefetches += i == 0 ? "{}" : ",{}";

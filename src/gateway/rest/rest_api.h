@@ -19,13 +19,13 @@ using ReadinessSource = std::function<StatusOr<std::string>()>;
 
 struct RestOptions {
   HttpServerOptions http;
-  Limits limits;  // its request_bytes_max and connections_max win over those of `http`
-  std::chrono::milliseconds default_timeout{60'000};  // of requests that name none
+  Limits limits;  // Its request_bytes_max and connections_max override the limits in `http`.
+  std::chrono::milliseconds default_timeout{60'000};  // For requests without a timeout.
   ReadinessSource readiness = [] { return std::string(); };
-  Budget::Options decode_budget = {};  // of each request; see DecodeScope
+  Budget::Options decode_budget = {};  // Per request; see DecodeScope.
 };
 
-// What the handlers work with. All of it outlives the server.
+// Dependencies of the route handlers. The pointees must outlive the server.
 struct RestContext {
   Gateway* gateway = nullptr;
   const MetricsRegistry* registry = nullptr;
@@ -35,7 +35,8 @@ struct RestContext {
   ReadinessSource readiness = nullptr;
 };
 
-// Adds routes whose handlers get the context, which outlives the router.
+// Returns a function that adds a route whose handler receives `context`. The context must outlive
+// the router.
 inline auto RouteAdder(const RestContext& context, Router* router) {
   return [&context, router](const char* method, const char* pattern, RouteBody body,
                             void (*handler)(const RestContext&, const CallPtr&)) {
@@ -44,12 +45,12 @@ inline auto RouteAdder(const RestContext& context, Router* router) {
   };
 }
 
-// The REST interface: Qdrant's dialect over HTTP, on top of a Gateway (docs/API.md says
-// how far). Start and Stop from one thread, once each.
+// Serves a Qdrant-compatible REST API on top of a Gateway. See docs/API.md for the extent of
+// compatibility. Start and Stop must each be called once, from the same thread.
 class RestServer {
  public:
-  // `gateway`, `registry` and `clock` outlive it, and so does what answers the calls
-  // that the gateway took: their callbacks may still come after Stop.
+  // `gateway`, `registry` and `clock` must outlive the server, as must the components that complete
+  // pending gateway requests. The callbacks of those requests may still run after Stop.
   RestServer(const RestOptions& options, Gateway* gateway, MetricsRegistry* registry,
              const Clock* clock);
   ~RestServer();
@@ -69,7 +70,7 @@ class RestServer {
   HttpServer server_;
 };
 
-// The routes of each group.
+// Each function registers one group of routes.
 void AddServiceRoutes(const RestContext& context, Router* router);
 void AddClusterRoutes(const RestContext& context, Router* router);
 void AddAliasRoutes(const RestContext& context, Router* router);
@@ -80,14 +81,14 @@ void AddQueryRoutes(const RestContext& context, Router* router);
 void AddIdSetRoutes(const RestContext& context, Router* router);
 void AddGroupRoutes(const RestContext& context, Router* router);
 void AddMatrixRoutes(const RestContext& context, Router* router);
-// Routes of the dialect that are known and not offered.
+// Registers the Qdrant routes that Vectron recognizes but does not support.
 void AddUnsupportedRoutes(Router* router);
 
-// For reads that ask for nothing, as clients do with lists that happen to be empty: an
-// empty list, if the collection of the path exists.
+// Responds with an empty list if the collection in the path exists. Used for reads with an empty
+// list of ids or queries, which clients do send.
 void SendNothing(const RestContext& context, const CallPtr& call, Deadline deadline);
 
-// The description that /openapi.json serves.
+// Returns the document served at /openapi.json.
 std::string_view OpenApiJson();
 
 }  // namespace vectron::gateway::rest

@@ -127,7 +127,7 @@ TEST_F(RestApiTest, NamesComeBackFromUrlsAndJsonAsTheyWereGiven) {
       {"my%20docs", "my docs"},
       {"a+b", "a+b"},
       {"k%C3%A4se", "k\xc3\xa4se"},
-      {"ka%CC%88se", "ka\xcc\x88se"},  // not the same: names are not normalised
+      {"ka%CC%88se", "ka\xcc\x88se"},  // A different name: Unicode is not normalized.
       {"%E6%9D%B1%E4%BA%AC", "\xe6\x9d\xb1\xe4\xba\xac"},
       {"a%3Fb%23c%25d%3B%26", "a?b#c%d;&"},
       {"%22q%22", R"(\"q\")"},
@@ -217,7 +217,7 @@ TEST_F(RestApiTest, PointsComeBackAsTheyWent) {
   EXPECT_EQ(Result("GET", "/collections/c/points/550E8400E29B41D4A716446655440000"),
             fmt::format(R"({{"id":"{}","payload":{{}},"vector":[9,0]}})", kUuid));
   EXPECT_EQ(Error("GET", "/collections/c/points/7"), "404 Not found: No point with id 7 found");
-  // 32 digits are a UUID here as well.
+  // In a URL, too, 32 digits are parsed as a UUID.
   EXPECT_THAT(Result("GET", "/collections/c/points/0002"), StartsWith(R"({"id":2,)"));
   EXPECT_EQ(Error("GET", "/collections/c/points/00000000000000000000000000000002"),
             "404 Not found: No point with id 00000000-0000-0000-0000-000000000002 found");
@@ -488,7 +488,7 @@ TEST_F(RestApiTest, RefusesBadPoints) {
   EXPECT_THAT(upsert(R"({"id":1,"vector":[1,0],"x":[]})"), HasSubstr("unknown field"));
   EXPECT_THAT(upsert(R"({"id":1,"id":2,"vector":[1,0]})"), HasSubstr("'id' appears twice"));
   EXPECT_THAT(upsert(R"({"id":1,"vector":{"x":[1]}})"), StartsWith("400 "));
-  EXPECT_THAT(upsert(""), StartsWith("400 "));  // an empty batch
+  EXPECT_THAT(upsert(""), StartsWith("400 "));  // An empty batch.
   EXPECT_EQ(Result("POST", "/collections/c/points/count", "{}"), R"({"count":0})");
 }
 

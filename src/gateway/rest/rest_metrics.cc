@@ -19,7 +19,7 @@ void RouteMetrics::Count(int code) {
   auto& place = by_code_[static_cast<size_t>(code - kFirstCode)];
   prometheus::Counter* counter = place.load(std::memory_order_acquire);
   if (counter == nullptr) {
-    // Adding the same labels twice gives the same counter: a race is harmless.
+    // A race is harmless because adding the same labels twice returns the same counter.
     counter = &counters_->Add({{"route", route_}, {"code", std::to_string(code)}});
     place.store(counter, std::memory_order_release);
   }

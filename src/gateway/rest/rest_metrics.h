@@ -9,21 +9,20 @@
 
 namespace vectron::gateway::rest {
 
-// What is counted of one route: vectron_http_requests_total{route,code} and
-// vectron_http_request_duration_seconds{route}. Thread-safe, without locks once a code
-// has been seen.
+// Records vectron_http_requests_total{route,code} and vectron_http_request_duration_seconds{route}
+// for one route. Thread-safe. The counter lookup is lock-free once a status code has been seen.
 class RouteMetrics {
  public:
-  // `registry` outlives it. `route` is a pattern ("GET /collections/{collection_name}"),
-  // never what a client sent: labels must be few.
+  // `registry` must outlive this object. To bound label cardinality, `route` must be a pattern such
+  // as "GET /collections/{collection_name}", never client input.
   RouteMetrics(MetricsRegistry* registry, std::string route);
 
-  // For requests whose time is not known (refused before they were read).
+  // Counts a request of unknown duration, such as one rejected before it was read.
   void Count(int code);
   void Observe(int code, double seconds);
 
  private:
-  // Codes we send are 200 to 599; those outside are counted as 500.
+  // Status codes outside 200 to 599 are counted as 500.
   static constexpr int kFirstCode = 200;
   static constexpr int kCodes = 400;
 

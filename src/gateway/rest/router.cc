@@ -17,8 +17,9 @@ namespace {
 
 bool IsParam(std::string_view segment) { return segment.starts_with('{'); }
 
-// Who names no type is taken at its word, but for web pages: without a type, and without asking
-// first, a browser sends what a page on any site wants it to.
+// A missing content type is treated as JSON, unless the request has an Origin header. Browsers send
+// requests without a content type from any site without a CORS preflight, which would allow
+// cross-site request forgery.
 Status CheckContentType(const HttpRequest& request) {
   if (request.content_type.empty() && request.origin.empty()) return OkStatus();
   if (IsJsonContentType(request.content_type)) return OkStatus();
@@ -38,7 +39,7 @@ struct Router::Entry {
   RouteHandler handler;
   std::unique_ptr<RouteMetrics> metrics;
 
-  // The number of literal segments, or -1 if `path` does not match.
+  // Returns the number of literal segments, or -1 if `path` does not match.
   int Match(const std::vector<std::string>& path) const {
     if (path.size() != segments.size()) return -1;
     int literals = 0;

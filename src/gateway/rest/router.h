@@ -15,36 +15,38 @@ namespace vectron::gateway::rest {
 
 enum class RouteBody { kNone, kJson };
 
-// Finds the handler of a request. Routes are added before the first request; from then
-// on it is read only, and thread-safe.
+// Dispatches requests to route handlers. All routes must be added before the first request. After
+// that the router is read-only and thread-safe.
 class Router {
  public:
-  // `registry` and `clock` outlive the router.
+  // `registry` and `clock` must outlive the router.
   Router(MetricsRegistry* registry, const Clock* clock, Budget::Options decode_budget);
   ~Router();
 
-  // `pattern`: "/collections/{name}/points"; a segment in braces matches any one, a
-  // literal one is preferred to it. With kJson, other content types are refused.
+  // Adds a route such as "/collections/{name}/points". A segment in braces matches any segment, and
+  // literal segments take precedence. With kJson, other content types are rejected.
   void Add(std::string_view method, std::string_view pattern, RouteBody body, RouteHandler handler);
-  // A route of the dialect that is known and not offered: refused by name.
+  // Adds a Qdrant route that is not supported. Requests get an error that names the route.
   void AddUnsupported(std::string_view method, std::string_view pattern);
 
-  // Answers 404, 405 and OPTIONS itself; HEAD is served by GET's handler.
+  // Dispatches a request. Handles 404, 405 and OPTIONS itself, and serves HEAD with the GET
+  // handler.
   void Route(const HttpExchangePtr& exchange);
 
   // Waits for the handlers on codec threads. Call it after the HTTP server has stopped.
   void Stop() { codec_->Stop(); }
 
-  // Counts a response that the server gave without routing the request.
+  // Counts a response that the server sent without routing the request.
   void CountRefused(int status) { other_->Count(status); }
 
-  // "GET /collections/{name}" of every route that is offered, in order of addition.
+  // Returns all supported routes, such as "GET /collections/{name}", in registration order.
   std::vector<std::string> Offered() const;
 
  private:
   struct Entry;
 
-  // The best of those that match, or null; `allowed` gets the methods of all.
+  // Returns the most specific matching route, or null. `allowed` receives the methods of all routes
+  // that match the path.
   const Entry* Find(std::string_view method, const std::vector<std::string>& segments,
                     std::vector<std::string>* allowed) const;
   void Reject(const HttpExchangePtr& exchange, HttpResponse response);
@@ -53,7 +55,7 @@ class Router {
   const Clock* const clock_;
   const Budget::Options decode_budget_;
   std::vector<std::unique_ptr<Entry>> entries_;
-  std::unique_ptr<RouteMetrics> other_;  // what matches no route
+  std::unique_ptr<RouteMetrics> other_;  // Metrics of requests that match no route.
   // Parses large requests and encodes large responses. Connections bound its queues.
   const std::shared_ptr<FairExecutor> codec_;
 };

@@ -3,13 +3,13 @@
 #include "gateway/rest/call_options.h"
 #include "gateway/rest/rest_api.h"
 
-// GET / and what operators and load balancers ask.
+// Routes for the version, health checks, metrics and the OpenAPI document.
 
 namespace vectron::gateway::rest {
 namespace {
 
-// The version of the dialect that is spoken. Clients compare it with their own, and warn
-// when the minor versions are more than one apart.
+// The Qdrant API version that is implemented. Clients compare it with their own and warn if the
+// minor versions differ by more than one.
 constexpr std::string_view kDialectVersion = "1.19.0";
 
 void SendText(const CallPtr& call, int status, std::string body, std::string content_type) {

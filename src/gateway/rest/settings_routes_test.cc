@@ -33,11 +33,11 @@ TEST_F(SettingsRoutesTest, WhatCanChangeDoesAndTheRestStays) {
   EXPECT_THAT(Info(), HasSubstr(R"("words":{})"));
   Change(R"({"params":{"replication_factor":3,"on_disk_payload":false}})");
   EXPECT_THAT(Info(), HasSubstr(R"("replication_factor":3)"));
-  // What it has already is no change.
+  // Repeating the current value of an immutable setting is allowed.
   Change(R"({"vectors":{"a":{"hnsw_config":{"m":16}}},"hnsw_config":{"ef_construct":200}})");
 }
 
-// They are in memory, and clients make them so all the same.
+// Multivectors are always kept in memory, but clients set on_disk for them anyway.
 TEST_F(SettingsRoutesTest, OnDiskIsAHintForSeveralVectorsAPoint) {
   EXPECT_EQ(Result("PUT", "/collections/d",
                    R"({"vectors":{"size":2,"distance":"Dot","on_disk":true,)"

@@ -48,7 +48,7 @@ void WriteCompleted(const WriteReport& report, JsonWriter* json) {
 void SendWriteReport(const CallPtr& call, const WriteReport& report) {
   AddSessionHeader(call, report.token);
   if (!report.status.ok()) {
-    // Empty lists would read as "nothing was done" for a write that names no ids.
+    // For a write without explicit ids, empty lists would wrongly suggest that nothing was done.
     if (report.not_done.empty() && report.unknown.empty()) return call->SendError(report.status);
     std::string out;
     JsonWriter json(&out);

@@ -6,15 +6,15 @@
 
 namespace vectron::gateway::rest {
 
-// Answers with {"operation_id":N,"status":"completed"}.
+// Responds with {"operation_id":N,"status":"completed"}.
 void SendCompleted(const CallPtr& call, uint64_t operation);
 
-// Appends {"operation_id":N,"status":"completed"}: N is the highest log index of the shards that
-// took part.
+// Appends {"operation_id":N,"status":"completed"}, where N is the highest log index among the
+// shards that were written.
 void WriteCompleted(const WriteReport& report, JsonWriter* json);
 
-// Answers a write: {"operation_id":N,"status":"completed"}, or the error with the ids that
-// are done, not done and unknown.
+// Responds to a write with {"operation_id":N,"status":"completed"}, or with the error and the lists
+// of done, not done and unknown ids.
 void SendWriteReport(const CallPtr& call, const WriteReport& report);
 
 // Adds the header Vectron-Session, unless the token is empty.

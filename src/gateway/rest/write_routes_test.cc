@@ -151,7 +151,8 @@ TEST_F(WriteRoutesTest, CarriesOutOperationsInTheirOrder) {
   EXPECT_EQ(Point(2), R"({"id":2,"payload":{"e":1},"vector":{}})");
   EXPECT_EQ(Result("POST", "/collections/c/points/batch", R"({"operations":[]})"), "[]");
 
-  // What is malformed is found before anything is done; what fails, after what is before it.
+  // A malformed operation rejects the whole batch up front. An operation that fails during
+  // execution leaves the preceding ones applied.
   EXPECT_THAT(batch(R"({"delete":{"points":[1]}},{"clear_payload":{}})"),
               StartsWith("400 operations[1].clear_payload: 'points' (the ids) or a 'filter' is "));
   EXPECT_THAT(batch(R"({"delete":{"points":[1]},"clear_payload":{"points":[2]}})"),
@@ -163,7 +164,7 @@ TEST_F(WriteRoutesTest, CarriesOutOperationsInTheirOrder) {
   EXPECT_EQ(Do("GET", "/collections/c/points/1").status, 404);
 }
 
-// Nothing that is done at once may pile up on the stack.
+// Operations that complete synchronously must not grow the stack.
 TEST_F(WriteRoutesTest, ManyOperationsOnNothing) {
   std::string operations;
   for (int i = 0; i < 1024; ++i) {

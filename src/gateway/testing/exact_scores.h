@@ -11,7 +11,7 @@
 #include "common/payload/filter.h"
 #include "common/point.h"
 
-// What shards answer, worked out in the plainest way.
+// Naive reference implementations of the shards' filtering and scoring.
 
 namespace vectron::gateway {
 
@@ -51,7 +51,7 @@ inline float Score(Metric metric, const std::vector<float>& a, const std::vector
   return metric == Metric::kDot ? dot : dot / std::sqrt(aa * bb);
 }
 
-// Of one example with another, as a shard would: see ExampleScoring.
+// Scores a vector against examples as a shard would. See ExampleScoring.
 inline float ScoreByExamples(const ExampleScoring& examples, Metric metric,
                              const QueryVector& target, const NamedVector& vector) {
   const auto similarity = [&](const QueryVector& query) {

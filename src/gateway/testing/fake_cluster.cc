@@ -115,7 +115,7 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
     done(rpc::CompactResult());
   }
 
-  // A replica that is held back holds something else, and does not wait for the mark.
+  // A frozen replica does not wait for the mark, so it reports a different hash.
   void Verify(rpc::VerifyRequest request, Callback<rpc::ContentHash> done) override {
     StatusOr<rpc::ContentHash> result;
     {
@@ -224,7 +224,7 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
     return hits;
   }
 
-  // Of a sparse vector's indices; fields are not looked at here.
+  // Counts sparse vector indices. Payload field aggregations are not implemented.
   static TallyResult Count(const State& state, const TallyQuery& query) {
     TallyResult result;
     const auto* of = std::get_if<IndexTally>(&query.of);

@@ -16,55 +16,57 @@
 
 namespace vectron::gateway {
 
-// A placement driver and its workers for tests, in memory: shards check routes and
-// epochs, apply each write once by session and sequence, search exactly, and fail as
-// they are told. Answers inline. Thread-safe.
+// An in-memory placement driver and workers for tests. The shards check routes and epochs,
+// deduplicate writes by session and sequence, search exactly, and support fault injection.
+// Callbacks run synchronously. Thread-safe.
 class FakeCluster final : public rpc::PlacementApi {
  public:
   explicit FakeCluster(int node_count);
   ~FakeCluster() override;
 
-  // A gateway over this cluster.
+  // Creates a gateway connected to this cluster.
   std::unique_ptr<Gateway> MakeGatewayOver(const Clock& clock);
   GatewayOptions OptionsFor(const Clock& clock);
 
-  // What happens to the next requests that reach a shard.
+  // An error to return for upcoming requests to a shard.
   struct Fault {
     Status status;
-    bool after_applying = false;  // the answer is lost, not the request
-    std::function<void()> then;   // what happens before a write is answered
+    bool after_applying = false;  // Apply the write first, simulating a lost response.
+    std::function<void()> then;   // Runs before a write's response is delivered.
   };
   void Inject(ShardId shard, Fault fault, int times = 1);
-  // Once: after the shard has read for the next read, before it answers.
+  // Runs `then` once, after the shard executes its next read and before it responds.
   void AfterRead(ShardId shard, std::function<void()> then);
-  // Once: after the next read has its read point on a node, before the shard reads for it.
+  // Runs `then` once, after the shard's next read obtains its read index and before it executes.
   void BeforeRead(ShardId shard, std::function<void(NodeId)> then);
-  // The shard's replicas on other nodes than this one stay as they are now, each until it has
-  // to show more.
+  // Freezes the shard's replicas on all nodes except `node`. Each one catches up when a read
+  // requires newer data.
   void HoldReplicasBut(ShardId shard, NodeId node);
-  // Requests to the node are answered with NOT_LEADER that names `leader`.
+  // Makes `leader` the shard's leader. Writes to other nodes fail with NOT_LEADER and a hint.
   void SetLeader(ShardId shard, NodeId leader);
-  // Until released, watchers hear nothing of changes.
+  // Withholds map changes from watchers until released.
   void HoldWatchers();
   void ReleaseWatchers();
-  // What whoever asks for the map gets instead, unless it is OK.
+  // Makes GetMap fail with `error`. Pass OK to restore it.
   void FailMaps(Status error);
-  // Until released, writes are not even looked at.
+  // Queues writes without processing them until released.
   void HoldWrites();
   void ReleaseWrites();
   size_t held_write_count();
-  // The two steps of a metadata change: the shard rejects all maps so far; the map is edited.
+  // The two steps of a metadata change. FenceShard makes the shard reject all existing map
+  // versions, and EditMap publishes a modified map.
   void FenceShard(ShardId shard);
   void EditMap(const std::function<void(rpc::ClusterMap&)>& edit);
-  // Splits a shard in the middle of its range; both halves know what it knew.
+  // Splits a shard at the middle of its range. Both halves inherit its session table.
   void Split(const std::string& collection, ShardId shard);
 
   rpc::CollectionInfo Info(const std::string& collection);
-  // In the order of arrival, each attempt.
+  // Returns every attempt, in order of arrival.
   std::vector<rpc::WriteRequest> Writes();
   std::vector<std::pair<NodeId, rpc::ReadOptions>> Reads();
   std::vector<PointId> IdsOn(ShardId shard);
-  // What operators asked for, but for payload indexes: nothing comes of it.
+  // Returns the admin commands received, which are recorded but not executed. Payload index changes
+  // are not included.
   std::vector<rpc::ClusterChange> Changes();
   int get_map_count();
   int search_count();
@@ -85,16 +87,16 @@ class FakeCluster final : public rpc::PlacementApi {
 
  private:
   class Worker;
-  // What a replica shows.
+  // The data visible on a replica.
   struct State {
-    std::map<PointId, std::pair<Point, uint64_t>> points;  // and versions
+    std::map<PointId, std::pair<Point, uint64_t>> points;  // Each with its version.
     uint64_t index = 0;
   };
   struct Shard {
     rpc::ShardInfo info;
     CollectionConfig config;
     State state;
-    std::map<NodeId, State> held;  // of replicas that lag behind
+    std::map<NodeId, State> held;  // The state of each frozen replica.
     std::map<std::pair<uint64_t, uint64_t>, StatusOr<WriteResult>> applied;
     std::deque<Fault> faults;
     std::function<void(NodeId)> before_read;
@@ -102,10 +104,10 @@ class FakeCluster final : public rpc::PlacementApi {
     NodeId leader;
   };
 
-  // Null, with the error in `status`, if the request is to be refused.
+  // Returns the shard, or null with the error in `status` if the request must be rejected.
   Shard* Find(NodeId node, const rpc::ShardRoute& route, bool is_write, Status* status)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // The state of the shard's replica on a node, once it has what the read must see.
+  // Returns the state of the replica on `node`, after catching it up if the read requires that.
   const State& Reach(NodeId node, const rpc::ReadOptions& read, Shard* shard)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   StatusOr<WriteResult> Apply(const rpc::WriteRequest& request, Shard* shard)
@@ -130,7 +132,8 @@ class FakeCluster final : public rpc::PlacementApi {
   std::atomic<int> scroll_count_ = 0;
 };
 
-// Calls that wait for their answer: Await<T>([&](auto done) { gateway.Get(..., done); }).
+// Runs an asynchronous call and blocks for its result: Await<T>([&](auto done) { gateway.Get(...,
+// done); }).
 template <typename T, typename Call>
 StatusOr<T> Await(Call call) {
   struct State {

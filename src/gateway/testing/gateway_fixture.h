@@ -11,7 +11,7 @@
 #include "gateway/gateway.h"
 #include "gateway/testing/fake_cluster.h"
 
-// Points, and a gateway over a cluster in memory.
+// Test points and a fixture with a gateway on an in-memory cluster.
 
 namespace vectron::gateway {
 
@@ -21,7 +21,7 @@ inline Point MakePoint(uint64_t id, std::vector<float> values) {
           .payload = R"({"n":)" + std::to_string(id) + "}"};
 }
 
-// Of the plane; the first coordinate is the id.
+// Returns `count` two-dimensional points at (id, 1), with ids starting at `first`.
 inline UpsertPoints Line(uint64_t first, uint64_t count) {
   UpsertPoints op;
   for (uint64_t id = first; id < first + count; ++id) {

@@ -12,27 +12,26 @@
 
 namespace vectron::index {
 
-// Which slots were live at a moment.
+// The set of slots that were live when a snapshot was taken.
 struct CheckpointCut {
   uint64_t slot_count = 0;
   uint64_t live_count = 0;
-  std::vector<uint64_t> live;  // one bit a slot
+  std::vector<uint64_t> live;  // One bit per slot.
 
   bool Live(uint64_t slot) const {
     return slot < slot_count && ((live[slot >> 6] >> (slot & 63)) & 1) != 0;
   }
 };
 
-// Writes a checkpoint while the index goes on living: the vectors exactly as at the
-// cut, the links as they are when the writer comes by. Deleted nodes that the
-// graph still goes through are written too, so that nothing has to be repaired
-// before the first search. The cut's watermark keeps its slots from being freed.
+// Writes a checkpoint while the index continues to be updated. Vectors are saved exactly as of the
+// snapshot, and links as they are when the writer reaches them. Deleted nodes that are still in the
+// graph are included, so no repair is needed before the first search. The snapshot keeps its slots
+// from being freed.
 class CheckpointWriter {
  public:
   CheckpointWriter(const IndexCore& core, const CheckpointCut& cut) : core_(core), cut_(cut) {}
 
-  // DISK_FULL, INTERNAL for other errors of the file system; what was written
-  // stays behind.
+  // Returns DISK_FULL, or INTERNAL for other file system errors. A partial file is not removed.
   Status Write(const std::string& path, uint64_t bytes_per_second_max);
 
  private:
@@ -53,8 +52,8 @@ class CheckpointWriter {
   const IndexCore& core_;
   const CheckpointCut& cut_;
   Counts counts_;
-  std::vector<uint64_t> linked_;  // when the writing began; one bit a slot
-  // Of the block that is being put together.
+  std::vector<uint64_t> linked_;  // One bit per slot that was linked when writing started.
+  // Buffers for the block being assembled.
   std::vector<uint8_t> flags_;
   std::vector<uint64_t> labels_;
   std::vector<float> rows_;
@@ -63,20 +62,19 @@ class CheckpointWriter {
   std::vector<std::byte> payload_;
 };
 
-// Reads a checkpoint into an empty index, on several threads where it is large. What it
-// reads is not trusted: every block is checked against its hash, every count against the
-// size of the file.
+// Loads a checkpoint into an empty index, using several threads if it is large. The input is
+// untrusted: every block is verified against its checksum, and every count against the file size.
 class CheckpointReader {
  public:
-  // `reserve` makes slots usable in all parts of the index.
+  // `reserve` must allocate the given number of slots in all components of the index.
   CheckpointReader(IndexCore& core, std::function<Status(uint64_t slots)> reserve)
       : core_(core), reserve_(std::move(reserve)) {}
 
-  // CORRUPTION, INCOMPATIBLE_FORMAT, INVALID_ARGUMENT (other options), INTERNAL. The
-  // index is of no use after an error.
+  // Returns CORRUPTION, INCOMPATIBLE_FORMAT, INVALID_ARGUMENT (mismatched options) or INTERNAL. The
+  // index is unusable after an error.
   Status Read(const std::string& path);
 
-  // Slots that hold deleted nodes, and slots that hold nothing; ascending.
+  // The slots of deleted nodes and the empty slots, each in ascending order.
   const std::vector<Slot>& dead() const { return dead_; }
   const std::vector<Slot>& free() const { return free_; }
 
@@ -88,10 +86,10 @@ class CheckpointReader {
   Status ReserveSlots(const CheckpointFile& file);
   Status CheckOptions(const CheckpointFile& file) const;
   Status ReadRanges(const CheckpointFile& file);
-  // Calls `read` for every run, on as many threads as there are workers.
+  // Calls `read` for every run, using one thread per worker.
   Status ForEachRun(const CheckpointFile& file, std::vector<Worker>* workers, ReadRun read);
   Status ReadVectors(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
-  // False for a vector that does not fit.
+  // Returns false if the vector is invalid.
   bool PlaceRow(Slot slot, const std::byte* row, bool bytes, Worker* worker);
   Status ReadLinks(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
   void ReadList(Slot slot, int level, const std::byte* stored, std::vector<Slot>* list);
@@ -102,7 +100,7 @@ class CheckpointReader {
   IndexCore& core_;
   std::function<Status(uint64_t)> reserve_;
   uint64_t slot_count_ = 0;
-  std::unique_ptr<std::atomic<uint8_t>[]> flags_;  // SlotFlags and others, of all slots
+  std::unique_ptr<std::atomic<uint8_t>[]> flags_;  // SlotFlags and kSlotWeak, indexed by slot.
   std::vector<Slot> dead_;
   std::vector<Slot> free_;
 };

@@ -29,7 +29,7 @@ Status CheckpointFile::Open() {
   }
   size_bytes_ = static_cast<uint64_t>(stat.st_size);
   VECTRON_RETURN_IF_ERROR(ReadHeader());
-  // Small pieces, far apart.
+  // The block headers are small and far apart, so disable readahead.
   posix_fadvise(fd_, 0, 0, POSIX_FADV_RANDOM);
   VECTRON_RETURN_IF_ERROR(ReadLayout());
   posix_fadvise(fd_, 0, 0, POSIX_FADV_SEQUENTIAL);
@@ -66,7 +66,7 @@ Status CheckpointFile::ReadHeader() {
                      fmt::format("checkpoint {} has format version {}, not {}", path_,
                                  header_.version, kCheckpointVersion));
   }
-  // Each slot has a byte of flags at least.
+  // Each slot takes at least one byte, for its flags.
   if (header_.slot_count > size_bytes_ || header_.slot_count > kSlotsMax) {
     return DamagedAt(0, "more slots than the file has bytes");
   }
@@ -82,7 +82,7 @@ Status CheckpointFile::NextBlock(uint64_t* offset, Block* block) const {
     return Damaged(*block, "a block's header does not match its hash");
   }
   *offset += sizeof(header);
-  // Before memory is taken for it.
+  // Validate the size before allocating memory for the payload.
   if (header.payload_bytes > size_bytes_ - *offset) return Damaged(*block, "ends within a block");
   *offset += header.payload_bytes;
   return OkStatus();

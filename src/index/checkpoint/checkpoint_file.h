@@ -12,19 +12,18 @@
 
 namespace vectron::index {
 
-// A checkpoint that is being read. What it says of itself is not trusted: Open looks at
-// the header of each block, without what is in them, and holds it to its hash, to the size
-// of the file and to the order that the format asks for; ReadPayload holds a block's
-// content to its hash.
+// Reads the blocks of an untrusted checkpoint file. Open verifies each block header against its
+// checksum, the file size and the required block order, without reading the payloads. ReadPayload
+// verifies a payload against its checksum.
 //
-// Open first; then ReadPayload by any number of threads.
+// After Open has returned, any number of threads may call ReadPayload.
 class CheckpointFile {
  public:
   struct Block {
     BlockHeader header;
-    uint64_t offset = 0;  // of the header, in the file
+    uint64_t offset = 0;  // File offset of the block header.
   };
-  // A run of slots: its vectors and then its links.
+  // The vector block and the link block of a contiguous range of slots.
   struct Run {
     Block vectors;
     Block links;
@@ -35,23 +34,23 @@ class CheckpointFile {
   CheckpointFile(const CheckpointFile&) = delete;
   CheckpointFile& operator=(const CheckpointFile&) = delete;
 
-  // CORRUPTION, INCOMPATIBLE_FORMAT, INTERNAL.
+  // Returns CORRUPTION, INCOMPATIBLE_FORMAT or INTERNAL on failure.
   Status Open();
 
   const std::string& path() const { return path_; }
   uint64_t size_bytes() const { return size_bytes_; }
   const CheckpointHeader& header() const { return header_; }
   const std::optional<Block>& ranges() const { return ranges_; }
-  // All slots of the header, ascending.
+  // The runs, which cover all slots in ascending order.
   const std::vector<Run>& runs() const { return runs_; }
   const EndPayload& end() const { return end_; }
-  // The error for a block with this content.
+  // Returns a CORRUPTION error that identifies `block`.
   Status Damaged(const Block& block, std::string_view what) const {
     return DamagedAt(block.offset, what);
   }
 
   Status ReadPayload(const Block& block, std::vector<std::byte>* payload) const;
-  // Tells the system that the block will be read.
+  // Asks the OS to read the block ahead.
   void WillNeed(const Block& block) const;
 
  private:
@@ -59,7 +58,7 @@ class CheckpointFile {
   Status ReadAt(uint64_t offset, void* data, uint64_t bytes, const char* what) const;
   Status ReadHeader();
   Status ReadLayout();
-  // The block at `offset`, which becomes that of the next one.
+  // Reads the block header at `offset` and advances `offset` to the next block.
   Status NextBlock(uint64_t* offset, Block* block) const;
   Status AddRun(const Block& vectors, uint64_t* offset, uint64_t first_slot);
   Status ReadEnd(const Block& block, uint64_t offset, uint64_t block_count, uint64_t slot_count);

@@ -5,16 +5,19 @@
 
 namespace vectron::index {
 
-// A checkpoint is a header and blocks; numbers are little-endian. Order: the header;
-// kRanges, where vectors have codes; for each run of slots, ascending and without a
-// gap, kFloats or kBytes and then kLinks; kEnd, after which the file ends.
+// Checkpoint file layout. All numbers are little-endian.
+// 1. CheckpointHeader.
+// 2. A kRanges block, if the vectors are quantized.
+// 3. For each run of slots, in ascending order and without gaps: a kFloats or kBytes block, then a
+//    kLinks block.
+// 4. A kEnd block, which ends the file.
 
 static_assert(std::endian::native == std::endian::little);
 
 inline constexpr char kCheckpointMagic[8] = {'V', 'E', 'C', 'T', 'I', 'D', 'X', '\n'};
-inline constexpr uint32_t kCheckpointVersion = 2;  // 1 had no parents
+inline constexpr uint32_t kCheckpointVersion = 2;  // Version 1 did not store parents.
 
-// Every version begins so, whatever it has behind it: an older reader can then name the version.
+// This header must be the same in all versions, so that an older reader can report the version.
 struct CheckpointHeader {
   char magic[8];
   uint32_t version;
@@ -26,17 +29,20 @@ struct CheckpointHeader {
   uint64_t seed;
   uint64_t slot_count;
   uint64_t live_count;
-  uint64_t hash;  // XXH3 of what comes before
+  uint64_t hash;  // XXH3 of the preceding fields.
 };
 static_assert(sizeof(CheckpointHeader) == 56);
 
 enum class BlockType : uint32_t {
-  kRanges = 1,  // RangesPrefix, then `dimension` floats low, as many range
-  kFloats = 2,  // a byte of SlotFlags a slot; of those present: the 64-bit labels, then the vectors
-  kBytes = 3,   // the same, where every component is a whole number in 0..255
-  kLinks = 4,   // of each linked slot: its parent, and but for twins 2m links, and m for each layer
-                // above
-  kEnd = 5,     // EndPayload
+  kRanges = 1,  // RangesPrefix, then `dimension` floats each for low and range.
+  // One byte of SlotFlags per slot, then the 64-bit labels of the present slots, then their
+  // vectors.
+  kFloats = 2,
+  kBytes = 3,  // Like kFloats, with one byte per component. Used if all are integers in 0..255.
+  // For each linked slot: its parent, then (except for duplicates) 2m links for layer 0 and m links
+  // per upper layer.
+  kLinks = 4,
+  kEnd = 5,  // EndPayload
 };
 
 struct BlockHeader {
@@ -46,7 +52,7 @@ struct BlockHeader {
   uint64_t slot_count;
   uint64_t payload_bytes;
   uint64_t payload_hash;  // XXH3
-  uint64_t header_hash;   // XXH3 of what comes before
+  uint64_t header_hash;   // XXH3 of the preceding fields.
 };
 static_assert(sizeof(BlockHeader) == 48);
 
@@ -56,17 +62,17 @@ struct RangesPrefix {
 };
 
 struct EndPayload {
-  uint64_t block_count;  // without this one
+  uint64_t block_count;  // Excludes the end block.
   uint64_t live_count;
   uint64_t present_count;
   uint64_t linked_count;
 };
 
 enum SlotFlags : uint8_t {
-  kSlotPresent = 1,  // holds a vector
-  kSlotLive = 2,     // that was live at the cut
-  kSlotLinked = 4,   // and has links
-  kSlotTwin = 8,     // which say only that it stands behind its parent, whose vector it has
+  kSlotPresent = 1,  // The slot holds a vector.
+  kSlotLive = 2,     // The vector was live in the snapshot.
+  kSlotLinked = 4,   // The vector is in the graph.
+  kSlotTwin = 8,     // The vector equals its parent's and is chained to it.
 };
 
 }  // namespace vectron::index

@@ -12,25 +12,25 @@
 namespace vectron::index {
 namespace {
 
-// More threads would wait for memory.
+// With more threads, loading is limited by memory bandwidth.
 constexpr int kThreadsMax = 4;
-// A thread that has less to read is not worth starting.
+// Minimum amount of data that justifies another thread.
 constexpr uint64_t kBytesPerThread = uint64_t{16} << 20;
-// Blocks that the system is told of before they are wanted.
+// Number of blocks to read ahead.
 constexpr size_t kReadAhead = 6;
 
-// In the flags of a slot while it is read, beside SlotFlags.
-constexpr uint8_t kSlotWeak = 16;  // lost many of its links
+// An in-memory flag that is stored alongside SlotFlags during loading.
+constexpr uint8_t kSlotWeak = 16;  // The node lost many of its links.
 
 }  // namespace
 
-// What one of the reading threads has for itself, in cache lines of its own.
+// Per-thread state, aligned to avoid false sharing.
 struct alignas(64) CheckpointReader::Worker {
   std::vector<std::byte> payload;
   std::vector<Slot> list;
   std::vector<float> vector;
   uint64_t present_count = 0;
-  uint64_t misfit_count = 0;  // components that the codes' ranges do not hold
+  uint64_t misfit_count = 0;  // Components outside the quantizer's ranges.
   uint64_t linked_count = 0;
 };
 
@@ -47,7 +47,7 @@ Status CheckpointReader::Read(const std::string& path) {
   const auto wanted = static_cast<int>(
       std::min<uint64_t>(file.size_bytes() / kBytesPerThread + 1, uint64_t{kThreadsMax}));
   std::vector<Worker> workers(static_cast<size_t>(std::min(wanted, UsableCores())));
-  // Links lead to slots that come later in the file, so all vectors are read before them.
+  // Links can refer to slots later in the file, so read all vectors first.
   VECTRON_RETURN_IF_ERROR(ForEachRun(file, &workers, &CheckpointReader::ReadVectors));
   VECTRON_RETURN_IF_ERROR(ForEachRun(file, &workers, &CheckpointReader::ReadLinks));
 
@@ -142,7 +142,7 @@ Status CheckpointReader::ReadRanges(const CheckpointFile& file) {
   return OkStatus();
 }
 
-// Runs are taken in their order, so that the file is read almost sequentially.
+// Threads claim runs in file order, so reads are nearly sequential.
 Status CheckpointReader::ForEachRun(const CheckpointFile& file, std::vector<Worker>* workers,
                                     ReadRun read) {
   const bool reads_vectors = read == &CheckpointReader::ReadVectors;
@@ -158,7 +158,7 @@ Status CheckpointReader::ForEachRun(const CheckpointFile& file, std::vector<Work
     for (size_t i = next++; i < runs.size() && results[w].ok(); i = next++) {
       announce(i + kReadAhead);
       results[w] = (this->*read)(file, runs[i], &(*workers)[w]);
-      if (!results[w].ok()) next = runs.size();  // the others need not go on
+      if (!results[w].ok()) next = runs.size();  // Stop the other threads.
     }
   });
   for (const Status& result : results) VECTRON_RETURN_IF_ERROR(result);
@@ -174,8 +174,7 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
   const auto* flags = reinterpret_cast<const uint8_t*>(payload.data());
   uint64_t present = 0;
   for (uint64_t i = 0; i < count; ++i) {
-    // Something that is not there is neither live nor linked; what is there is one
-    // of the two.
+    // An absent slot is neither live nor linked. A present slot is at least one of the two.
     const int twin = flags[i] & kSlotLinked ? flags[i] & kSlotTwin : 0;
     const int rest = flags[i] - twin;
     const bool valid = rest == 0 || rest == (kSlotPresent | kSlotLive) ||
@@ -257,8 +256,8 @@ Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointF
   return at == payload.size() ? OkStatus() : file.Damaged(block, "more links than nodes");
 }
 
-// Drops links that lead nowhere: to what came after the cut, for example. A list that
-// was changed while it was dumped may go on after its end.
+// Drops dangling links, such as those to vectors added after the snapshot. A list that changed
+// while it was being written may have stale entries after its terminator.
 void CheckpointReader::ReadList(Slot slot, int level, const std::byte* stored,
                                 std::vector<Slot>* list) {
   size_t before = 0;
@@ -266,7 +265,7 @@ void CheckpointReader::ReadList(Slot slot, int level, const std::byte* stored,
     Slot to = kNoSlot;
     std::memcpy(&to, stored + i * sizeof(Slot), sizeof(to));
     if (to == kNoSlot) break;
-    // To a twin, of which there is one at the most. Who stands behind whom comes later.
+    // Skip the link to a duplicate (at most one). Duplicate chains are rebuilt later.
     if (to > kSlotsMax) continue;
     ++before;
     if (to >= slot_count_ || to == slot) continue;
@@ -275,14 +274,14 @@ void CheckpointReader::ReadList(Slot slot, int level, const std::byte* stored,
     if (level > 0 && core_.graph.LevelOf(to) < level) continue;
     list->push_back(to);
   }
-  // It lost half of its neighbours, or has none.
+  // The node has no neighbors or lost at least half of them.
   if (level == 0 && list->size() * 2 <= before) {
     flags_[slot].fetch_or(kSlotWeak, std::memory_order_relaxed);
   }
 }
 
-// A node whose parent is gone, or has come to hold another vector while the file was written,
-// counts as not linked. Returns how many do.
+// Marks a duplicate as unlinked if its parent is missing or was reused for another vector while the
+// file was written. Returns the number of such nodes.
 uint64_t CheckpointReader::CheckTwins() {
   uint64_t lost_count = 0;
   for (uint64_t i = 0; i < slot_count_; ++i) {
@@ -303,8 +302,8 @@ uint64_t CheckpointReader::CheckTwins() {
   return lost_count;
 }
 
-// After the last block: makes slots what they are, gives those that are not well linked to
-// the tail, and returns how many are live.
+// Called after the last block. Sets the state of every slot, adds unlinked and weakly linked
+// vectors to the unindexed queue, and returns the number of live vectors.
 uint64_t CheckpointReader::SettleSlots() {
   uint64_t live_count = 0;
   uint64_t pending = 0;

@@ -9,7 +9,7 @@
 #include "index/checkpoint/checkpoint_format.h"
 #include "index/testing/fixtures.h"
 
-// Checkpoints of many runs of slots, large enough to be read on several threads.
+// Tests checkpoints with many runs of slots, large enough to be loaded by several threads.
 
 namespace vectron::index {
 namespace {
@@ -48,8 +48,8 @@ Parts PartsOf(const std::string& file) {
   return parts;
 }
 
-// With hashes and sizes that are right, so that only the order and what the blocks say can be
-// wrong.
+// Serializes `parts` with valid checksums and sizes, so that only block order and contents can be
+// invalid.
 std::string FileOf(Parts parts) {
   parts.header.hash = XXH3_64bits(&parts.header, offsetof(CheckpointHeader, hash));
   std::string file(reinterpret_cast<const char*>(&parts.header), sizeof(parts.header));
@@ -63,7 +63,7 @@ std::string FileOf(Parts parts) {
   return file;
 }
 
-// 512 slots a run; floats, one of which is no whole number, so that no block is of bytes.
+// This gives 512 slots per run. Each vector has a non-integer component, so all blocks use floats.
 constexpr uint32_t kDimension = 2048;
 constexpr size_t kRunSlots = 512;
 constexpr size_t kRuns = 6;
@@ -178,7 +178,7 @@ TEST_F(CheckpointRuns, ThatLieAboutTheirSlotsAreRefused) {
       }
     }
   }
-  // A slot goes from one run to the next, as far as the headers say.
+  // Move a slot between adjacent runs, in the headers only.
   for (size_t run = 0; run + 1 < kRuns; ++run) {
     for (const int64_t by : {-1, 1}) {
       ExpectCorrupt([&](Parts* parts) {
@@ -221,7 +221,7 @@ TEST_F(CheckpointRuns, TooFewOrTooManyAreRefused) {
   }
 }
 
-// Whichever thread meets it: the others end, and the error is told.
+// The thread that finds the corruption stops the others, and its error is returned.
 TEST_F(CheckpointRuns, DamageInAnyOfThemIsDetected) {
   Random random(1);
   size_t at = sizeof(CheckpointHeader);
@@ -233,13 +233,13 @@ TEST_F(CheckpointRuns, DamageInAnyOfThemIsDetected) {
     EXPECT_EQ(ReasonOf(Load(flipped).status()), Reason::kCorruption) << place;
     at += block.payload.size();
   }
-  // In all of them at once.
+  // Corrupt all runs.
   ExpectCorrupt([](Parts* parts) {
     for (size_t run = 0; run < kRuns; ++run) parts->blocks[VectorsOf(run)].payload[0] = 77;
   });
 }
 
-// Links lead from each run to each other.
+// Links point to both earlier and later runs.
 TEST_F(CheckpointRuns, LinksAreLookedAtWhenAllVectorsAreThere) {
   uint64_t forward_count = 0;
   uint64_t backward_count = 0;
@@ -253,7 +253,7 @@ TEST_F(CheckpointRuns, LinksAreLookedAtWhenAllVectorsAreThere) {
   }
   EXPECT_GT(forward_count, 0u);
   EXPECT_GT(backward_count, 0u);
-  // All of them are in what is written again.
+  // Rewriting the loaded index preserves all of these links.
   const auto index = Load(*content_);
   ASSERT_TRUE(index.ok()) << index.status();
   ASSERT_TRUE((*index)->WriteCheckpoint(*(*index)->Cut(), file_.path(), 0).ok());

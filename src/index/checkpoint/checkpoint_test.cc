@@ -50,7 +50,7 @@ std::map<Slot, std::pair<uint64_t, std::vector<float>>> ContentOf(const VectorIn
   return content;
 }
 
-// An index with something of everything: linked, deleted, free and pending slots.
+// Returns an index with a mix of linked, deleted, free and unindexed slots.
 std::unique_ptr<VectorIndex> MixedIndex(const IndexOptions& options, bool bytes) {
   auto index = MakeIndex(options);
   const auto make = [&](size_t count, uint64_t seed) {
@@ -88,7 +88,7 @@ TEST(Checkpoint, GivesBackWhatWasThere) {
         const Vectors queries = bytes ? ByteVectors(50, 20, 3) : ClusteredVectors(50, 20, 3);
         EXPECT_NEAR(RecallAt10(**loaded, queries, 64), RecallAt10(*index, queries, 64), 0.01);
 
-        // And it goes on: everything can be linked, deleted and used again.
+        // The loaded index supports linking, deletion and slot reuse.
         LinkAll(**loaded);
         EXPECT_EQ((*loaded)->Stats().pending_count, 0u);
         const auto slot = (*loaded)->Put(queries[0], 5);
@@ -102,8 +102,8 @@ TEST(Checkpoint, GivesBackWhatWasThere) {
   }
 }
 
-// Flags, labels, vectors, ranges and links: what is loaded is what was written. (The first file
-// may hold links that a reader drops.)
+// Flags, labels, vectors, ranges and links all survive a round trip. The first file may differ
+// because it can contain links that the reader drops.
 TEST(Checkpoint, WrittenAgainItIsTheSame) {
   for (const Metric metric : kMetrics) {
     for (const bool bytes : {false, true}) {
@@ -126,7 +126,7 @@ TEST(Checkpoint, HoldsTheMomentOfTheCut) {
   const auto index = MixedIndex(options, false);
   const auto watermark = index->Cut();
   const auto expected = ContentOf(*index);
-  // Everything changes afterwards, over and over.
+  // Replace all vectors several times after the snapshot.
   std::vector<Slot> slots;
   for (const auto& [slot, content] : expected) slots.push_back(slot);
   for (uint64_t round = 0; round < 3; ++round) {
@@ -157,7 +157,7 @@ TEST(Checkpoint, SlotsAreFreedAfterTheWatermark) {
   EXPECT_EQ(index->Stats().deleted_count, 0u);
 }
 
-// However long a checkpoint takes, what was put and deleted meanwhile is not kept for it.
+// A long-running checkpoint does not pin vectors that were put and deleted after its snapshot.
 TEST(Checkpoint, AWatermarkKeepsNothingButItsCut) {
   constexpr size_t kCount = 500;
   const IndexOptions options = OptionsOf(8);
@@ -174,14 +174,14 @@ TEST(Checkpoint, AWatermarkKeepsNothingButItsCut) {
     LinkAll(*index);
     ConsolidateAll(*index);
   }
-  // The cut, what lives, and as much again that is dead or not linked yet.
+  // Allow for the snapshot, the live vectors, and as many again that are deleted or unindexed.
   EXPECT_LE(index->Stats().slot_count, 4 * kCount);
   const TempFile file;
   ASSERT_TRUE(index->WriteCheckpoint(*watermark, file.path(), 0).ok());
   const auto loaded = VectorIndex::Load(options, file.path());
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   EXPECT_EQ(ContentOf(**loaded), expected);
-  // A second cut holds its own when the first is gone.
+  // A second snapshot still pins its slots after the first is released.
   const auto then = ContentOf(*index);
   auto second = index->Cut();
   watermark.reset();
@@ -267,7 +267,7 @@ class Damage : public ::testing::Test {
   Damage() : options_(OptionsOf(6)) {
     Write(*MixedIndex(options_, false), file_.path());
     content_ = ReadFile(file_.path());
-    // Where each block begins.
+    // Find the offset of each block.
     for (size_t at = sizeof(CheckpointHeader); at < content_.size();) {
       blocks_.push_back(at);
       BlockHeader header;
@@ -281,7 +281,7 @@ class Damage : public ::testing::Test {
     return ReasonOf(VectorIndex::Load(options_, file_.path()).status());
   }
 
-  // Changes a block and makes its hashes right again.
+  // Modifies a block and recomputes its checksums.
   std::string Forged(size_t block, const std::function<void(BlockHeader*, char* payload)>& change) {
     std::string content = content_;
     BlockHeader header;
@@ -356,7 +356,7 @@ TEST_F(Damage, AnotherVersionIsRefusedAsSuch) {
   EXPECT_EQ(LoadOf(other), Reason::kIncompatibleFormat);
 }
 
-// With hashes that are right, nothing protects the reader but its own checks.
+// With valid checksums, only the reader's own validation can detect the corruption.
 TEST_F(Damage, ForgedContentIsRefused) {
   const auto refused = [&](size_t block, const std::function<void(BlockHeader*, char*)>& change) {
     EXPECT_EQ(LoadOf(Forged(block, change)), Reason::kCorruption) << block;
@@ -387,7 +387,7 @@ TEST_F(Damage, ForgedContentIsRefused) {
   });
 }
 
-// A list that shrinks while it is dumped is read with its old end.
+// If a list shrinks while it is being written, stale entries can follow its terminator.
 TEST_F(Damage, LinksAfterTheEndOfAListAreDropped) {
   const std::string forged = Forged(2, [](BlockHeader* header, char* payload) {
     for (size_t at = 0; at + sizeof(Slot) <= header->payload_bytes; at += sizeof(Slot)) {

@@ -11,7 +11,7 @@
 namespace vectron::index {
 namespace {
 
-// Vectors are read under an epoch guard a block at a time.
+// Block size limits. Each block's vectors are read under one epoch guard.
 constexpr uint64_t kBlockBytes = uint64_t{4} << 20;
 constexpr uint64_t kBlockSlotsMax = 65'536;
 
@@ -22,7 +22,7 @@ void Append(std::vector<std::byte>* payload, const void* data, size_t bytes) {
 
 }  // namespace
 
-// The file being written, in the blocks of its format.
+// Writes the header and blocks of the checkpoint format.
 class CheckpointWriter::File {
  public:
   File(std::string path, const Clock& clock, uint64_t bytes_per_second_max)
@@ -81,8 +81,8 @@ Status CheckpointWriter::Write(const std::string& path, uint64_t bytes_per_secon
   return file.Sync();
 }
 
-// Only what is linked before the first list is written counts as linked: later
-// nodes' incoming links might stand in lists that were written already.
+// Only nodes linked before the first list is written count as linked. The incoming links of later
+// nodes might belong in lists that were already written.
 void CheckpointWriter::FindLinked() {
   linked_.assign((cut_.slot_count + 63) / 64, 0);
   for (uint64_t slot = 0; slot < cut_.slot_count; ++slot) {
@@ -133,7 +133,7 @@ Status CheckpointWriter::WriteSlots(uint64_t first, uint64_t count, File* file) 
                           links_.size() * sizeof(Slot));
 }
 
-// Under a guard: a slot that is seen used is not written to meanwhile.
+// Requires an epoch guard, which keeps used slots from being overwritten.
 void CheckpointWriter::CollectVectors(uint64_t first, uint64_t count) {
   flags_.assign(count, 0);
   labels_.clear();

@@ -12,11 +12,11 @@
 
 namespace vectron::index {
 
-// A new checkpoint being written, at no more than an allowed rate. Errors are DISK_FULL and
-// INTERNAL, and name the file; what was written stays behind. Not thread-safe.
+// Writes a new checkpoint file at a limited rate. Errors are DISK_FULL or INTERNAL and include the
+// path. A partial file is not removed. Not thread-safe.
 class PacedFile {
  public:
-  // 0 bytes per second: no limit. `clock` outlives the file.
+  // A `bytes_per_second_max` of 0 means no limit. `clock` must outlive this object.
   PacedFile(std::string path, const Clock& clock, uint64_t bytes_per_second_max)
       : path_(std::move(path)),
         clock_(clock),
@@ -26,10 +26,10 @@ class PacedFile {
   PacedFile(const PacedFile&) = delete;
   PacedFile& operator=(const PacedFile&) = delete;
 
-  // Creates it, or empties what is there.
+  // Creates or truncates the file.
   Status Open();
   Status Write(std::initializer_list<std::span<const std::byte>> parts);
-  // Waits until it may go on.
+  // Sleeps until the average write rate is within the limit.
   void KeepToRate();
   Status Sync();
 
@@ -43,10 +43,10 @@ class PacedFile {
   uint64_t bytes_ = 0;
   int fd_ = -1;
   Mutex mutex_;
-  CondVar pause_;  // never notified
+  CondVar pause_;  // Used only to sleep; never notified.
 };
 
-// What a value consists of.
+// Returns the object representation of `value`.
 template <typename T>
 std::span<const std::byte> BytesOf(const T& value) {
   return std::as_bytes(std::span<const T, 1>(&value, 1));

@@ -8,7 +8,7 @@
 namespace vectron::index {
 
 void TreeRestorer::Run() {
-  constexpr uint64_t kAhead = 16;  // nodes whose parents' links are on their way
+  constexpr uint64_t kAhead = 16;  // Prefetch distance, in nodes.
   above_.resize(slot_count_);
   std::iota(above_.begin(), above_.end(), Slot{0});
   children_.resize(slot_count_);
@@ -66,7 +66,8 @@ Slot TreeRestorer::TopOf(Slot slot) {
   return slot;
 }
 
-// To a neighbour in another part, or, if there is none that has room, to what is below the root.
+// Attaches `slot` to a neighbor in another subtree or, if none can take a child, to the root or one
+// of its descendants.
 void TreeRestorer::HangSomewhere(Slot slot) {
   std::vector<Slot> parents;
   graph_.CopyLinks(slot, 0, &parents);
@@ -97,7 +98,7 @@ bool TreeRestorer::MakeLink(Slot from, Slot to) {
   graph_.CopyLinks(from, 0, &links);
   if (std::find(links.begin(), links.end(), to) != links.end()) return true;
   if (links.size() == graph_.degree_max(0)) {
-    // Of the others, those that stand last are the farthest.
+    // Replace the last link that is not a tree edge, which is the farthest one.
     const auto last = std::find_if(links.rbegin(), links.rend(),
                                    [&](Slot other) { return !graph_.AreKin(from, other); });
     if (last == links.rend()) return false;

@@ -6,13 +6,13 @@
 
 namespace vectron::index {
 
-// Makes sure that what was read from a checkpoint is a tree again (see Linker): that each linked
-// node but one has a parent, that both link to each other, and that nobody descends from itself. A
-// checkpoint is written while the graph changes, so some parents may be gone, or have had another
-// place. And puts twins in a row behind their parents.
+// Repairs the spanning tree (see GraphBuilder) of a graph loaded from a checkpoint. Afterwards
+// every linked node except the root has a parent, parent and child link to each other, and there
+// are no cycles. This is needed because the graph changes while a checkpoint is written, so parents
+// may be missing or stale. Also rebuilds the duplicate chains.
 //
-// For a graph that nobody uses yet, whose slots have their states, links and parents: any numbers,
-// but those of twins are right.
+// The graph must not be in use yet, and its states, links and parents must be loaded. Parent values
+// may be arbitrary, except for those of duplicates.
 class TreeRestorer {
  public:
   TreeRestorer(Graph& graph, uint64_t slot_count) : graph_(graph), slot_count_(slot_count) {}
@@ -26,16 +26,16 @@ class TreeRestorer {
   }
   void StandBehind(Slot first, Slot twin);
   bool Links(Slot from, Slot to) const;
-  // Of the part that the slot belongs to: two nodes hang together if it is the same.
+  // Union-find: returns the representative of the subtree that contains `slot`.
   Slot TopOf(Slot slot);
   void HangSomewhere(Slot slot);
   bool Hang(Slot slot, Slot parent);
-  // False: every link of `from` is one that must stay.
+  // Returns false if the list of `from` is full and contains only tree edges.
   bool MakeLink(Slot from, Slot to);
 
   Graph& graph_;
   const uint64_t slot_count_;
-  std::vector<Slot> above_;  // leads to the top of the part
+  std::vector<Slot> above_;  // Parent pointers for FindSet.
   std::vector<uint16_t> children_;
 };
 

@@ -6,16 +6,16 @@
 namespace vectron::index {
 namespace {
 
-// Finding a match of a scan in the bitmap.
+// Cost of reading one match from the bitmap during a scan, in nanoseconds.
 constexpr double kScanMatch = 5;
-// For one neighbour that passes and is new, as many pass that are not.
+// For each unvisited matching neighbor, a search also encounters one that it has visited.
 constexpr double kMetPart = 2;
-// A node of Collect asks about its neighbours and offers them to the best; one of a walk in two
-// hops brings more new neighbours, as it looks for them until it has as many as a node
-// has links. In expansions of a plain walk.
+// Cost of expanding a node, relative to an unfiltered search. Inline filtering also tests the
+// neighbors and inserts them into the results. A two-hop search evaluates more new neighbors,
+// because it gathers them until it has a full list.
 constexpr double kCollectExpansions = 1.3;
 constexpr double kTwoHopExpansions = 2.5;
-// Less than so many matches within two hops, and too many of them hang together no more.
+// With fewer matches within two hops, the subgraph of matches becomes too disconnected.
 constexpr double kTwoHopMatchesMin = 28;
 
 double Selectivity(const FilterTask& task) {
@@ -23,14 +23,13 @@ double Selectivity(const FilterTask& task) {
   return std::min(static_cast<double>(std::max<uint64_t>(task.matches, 1)) / linked, 1.0);
 }
 
-// Fewer matches than this part lie in so many places, together as they are, that a walk misses
-// some.
+// Below this selectivity, even clustered matches are so fragmented that a graph search misses some.
 constexpr double kTogetherMin = 0.005;
-// Of fewer matches too few are sampled to begin at, for a small part to be among them that lies
-// elsewhere, and may be the nearest.
+// With fewer matches, too few seeds are sampled to cover a small separate cluster, which may
+// contain the nearest ones.
 constexpr uint64_t kTogetherCountMin = 1600;
 
-// As a walk through matches meets it.
+// Returns the selectivity that a traversal of the matches encounters.
 double SelectivityAround(const FilterTask& task) {
   const double selectivity = Selectivity(task);
   return IsWalkableTogether(task) ? std::max(selectivity, task.around) : selectivity;
@@ -42,8 +41,8 @@ double PartAround(const Graph& graph, SlotFilter& filter, uint64_t slot_count,
                   const WalkLimit& limit) {
   constexpr size_t kMatches = 16;
   constexpr size_t kMatchesMin = 3;
-  constexpr uint64_t kPart = 64;      // of all, at the most, is asked about
-  constexpr double kPassedMin = 0.2;  // where fewer pass, a walk misses some of what is far
+  constexpr uint64_t kPart = 64;      // Test at most 1/64 of the slots.
+  constexpr double kPassedMin = 0.2;  // Below this, a graph search misses some distant matches.
   std::vector<Slot> matches;
   filter.Sample(slot_count, kMatches, slot_count / kPart, limit, &matches);
   if (matches.size() < kMatchesMin) return 0;
@@ -59,7 +58,7 @@ double PartAround(const Graph& graph, SlotFilter& filter, uint64_t slot_count,
       ++asked;
       passed += filter.Passes(neighbour);
     }
-    if (passed == passed_before) return 0;  // some lie alone
+    if (passed == passed_before) return 0;  // This match is isolated.
   }
   const double part = asked > 0 ? static_cast<double>(passed) / static_cast<double>(asked) : 0;
   return part >= kPassedMin ? part : 0;
@@ -91,8 +90,9 @@ bool IsWalkableTogether(const FilterTask& task) {
 }
 
 size_t NodesToLookAt(FilterPlan plan, const FilterTask& task, const PlanCosts& costs) {
-  constexpr double kPart = 32;           // of the plan's cost
-  constexpr double kPlanNodesMin = 160;  // to find where to begin takes about as long as a dozen
+  constexpr double kPart = 32;  // Spend 1/32 of the plan's cost on probing.
+  // Descending to the start node costs about a dozen expansions.
+  constexpr double kPlanNodesMin = 160;
   if (plan == FilterPlan::kCollect) return kNodesToTell;
   const double ef = static_cast<double>(task.ef);
   const double nodes = CostOf(plan, task, costs) / (kCollectExpansions * costs.expand);
@@ -102,7 +102,7 @@ size_t NodesToLookAt(FilterPlan plan, const FilterTask& task, const PlanCosts& c
 }
 
 bool IsSmall(const FilterTask& task) {
-  // Each node of a walk brings some new neighbours, whose distances are measured.
+  // Distance computations per expanded node in a graph search.
   constexpr uint64_t kRowsPerNode = 8;
   return task.listed && task.matches <= kRowsPerNode * task.ef;
 }

@@ -9,42 +9,45 @@
 
 namespace vectron::index {
 
-// What a filtered search is about.
+// The planner's description of a filtered search.
 struct FilterTask {
-  uint64_t matches = 0;    // that pass, about
-  uint64_t linked = 1;     // nodes of the graph
-  size_t ef = 1;           // matches that are to be found, more or less
-  uint32_t degree = 32;    // links a node
-  size_t row_bytes = 128;  // of what distances are measured on
-  bool listed = false;     // the matches can be gone through without asking all others
-  // What part of the neighbours of matches passes, where that was sampled: more than of all, if
-  // matches lie together.
+  uint64_t matches = 0;    // Estimated number of matches.
+  uint64_t linked = 1;     // Number of nodes in the graph.
+  size_t ef = 1;           // Approximate number of matches to collect.
+  uint32_t degree = 32;    // Links per node.
+  size_t row_bytes = 128;  // Size of the code or vector used for distances.
+  bool listed = false;     // Whether matches can be enumerated without testing every slot.
+  // Fraction of the matches' neighbors that also match, or 0 if not sampled. It exceeds the global
+  // selectivity if the matches are clustered.
   double around = 0;
 };
 
-// True if the matches are so few that a scan costs least whatever the machine: any walk would
-// measure as many rows, and those scattered.
+// Returns true if there are so few matches that a scan is cheapest on any hardware. A graph search
+// would compute as many distances, with random memory access.
 bool IsSmall(const FilterTask& task);
 
-// True if a walk finds the matches if they lie together, as they are not too few for that.
+// Returns true if there are enough matches for a graph search to find them, provided that they are
+// clustered.
 bool IsWalkableTogether(const FilterTask& task);
 
-// The plan that costs least, of those that find the matches. Only the proportions of costs matter:
-// see docs/adr/0012-the-planner-measures.md.
+// Returns the cheapest plan that is expected to find the matches. Only the ratios of the costs
+// matter; see docs/adr/0012-the-planner-measures.md.
 FilterPlan ChoosePlan(const FilterTask& task, const PlanCosts& costs);
 
-// Fewer nodes around the query do not tell whether most of what is there passes.
+// Minimum number of nodes to expand to tell whether most nodes near the query match.
 inline constexpr size_t kNodesToTell = 4;
-// How many of them to look at first: where most passes, Collect costs a small part of the plan,
-// whatever passes elsewhere. The more the plan costs, the more. 0 if it cannot pay.
+// Returns how many nodes near the query to probe before running `plan`, or 0 if probing cannot pay
+// off. If most of them match, inline filtering is much cheaper than `plan`, regardless of the
+// global selectivity. Costlier plans get a larger probe.
 size_t NodesToLookAt(FilterPlan plan, const FilterTask& task, const PlanCosts& costs);
 
-// FilterTask's `around`, of some matches. Takes the time of a small part of asking about all slots;
-// 0 if that finds too few matches to tell, or if some of them have none around.
+// Estimates FilterTask::local_selectivity from a sample of matches, at a small fraction of the cost
+// of testing every slot. Returns 0 if the sample is too small or contains a match without matching
+// neighbors.
 double PartAround(const Graph& graph, SlotFilter& filter, uint64_t slot_count,
                   const WalkLimit& limit);
 
-// What the plan would cost, in nanoseconds.
+// Returns the estimated cost of `plan`, in nanoseconds.
 double CostOf(FilterPlan plan, const FilterTask& task, const PlanCosts& costs);
 
 }  // namespace vectron::index

@@ -70,7 +70,7 @@ class SlotFilterTest : public ::testing::Test {
 };
 
 TEST_F(SlotFilterTest, AgreesWithTheBitmapWhateverItIsMadeOf) {
-  // A list, a run, bits, nothing, slots that do not exist.
+  // Covers array, run and bitset containers, a missing container, and nonexistent slots.
   Bitmap bitmap(roaring_bitmap_create());
   for (uint32_t slot = 0; slot < 65'536; slot += 31) roaring_bitmap_add(bitmap.get(), slot);
   roaring_bitmap_add_range(bitmap.get(), 70'000, 90'000);
@@ -83,7 +83,7 @@ TEST_F(SlotFilterTest, AgreesWithTheBitmapWhateverItIsMadeOf) {
   ExpectPasses(options);
   options.filter = [](Slot slot) { return slot % 5 != 1; };
   ExpectPasses(options);
-  // Containers that two bitmaps share are behind one more pointer.
+  // Containers shared between bitmaps have an extra level of indirection.
   roaring_bitmap_set_copy_on_write(bitmap.get(), true);
   const Bitmap copy(roaring_bitmap_copy(bitmap.get()));
   options.filter_slots = copy.get();
@@ -104,7 +104,7 @@ TEST_F(SlotFilterTest, EstimatesAreNearTheTruth) {
     filter.Sample(kSlots, 100, WalkLimit{}, &some);
     EXPECT_LE(some.size(), 100u);
     for (const Slot slot : some) EXPECT_TRUE(filter.Passes(slot));
-    // They come from everywhere.
+    // The samples span the whole slot range.
     if (some.size() == 100) {
       EXPECT_LT(*std::min_element(some.begin(), some.end()), kSlots / 4);
       EXPECT_GT(*std::max_element(some.begin(), some.end()), kSlots / 4 * 3);
@@ -144,7 +144,7 @@ TEST(FilterPlanner, ScansFewWalksThroughManyAndCollectsMost) {
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kTwoHop);
   task.matches = 950'000;
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kCollect);
-  // Asking about everything costs more than walking.
+  // Evaluating the predicate for every slot costs more than a graph search.
   task.listed = false;
   task.linked = 100'000'000;
   task.matches = 2'000'000;
@@ -153,7 +153,7 @@ TEST(FilterPlanner, ScansFewWalksThroughManyAndCollectsMost) {
   EXPECT_FALSE(IsSmall(task));
 }
 
-// The same search on machines whose memory or processor is another.
+// Plans the same search with the costs of different hardware.
 TEST(FilterPlanner, FollowsWhatThingsCost) {
   const FilterTask task{.matches = 40'000,
                         .linked = 1'000'000,
@@ -163,7 +163,7 @@ TEST(FilterPlanner, FollowsWhatThingsCost) {
                         .listed = true};
   PlanCosts costs{.scan_row = {5, 10}, .far_scan_row = 40, .expand = 1000, .ask = 4};
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kTwoHop);
-  costs.far_scan_row = 10;  // it all stays in a cache
+  costs.far_scan_row = 10;  // All rows fit in the cache.
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
   costs.far_scan_row = 40;
   costs.expand = 10'000;
@@ -171,7 +171,7 @@ TEST(FilterPlanner, FollowsWhatThingsCost) {
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
 }
 
-// Few matches are no reason to ask about everything if they lie together.
+// A few matches do not require a scan if they are clustered.
 TEST(FilterPlanner, WalksToFewMatchesThatLieTogether) {
   FilterTask task{
       .matches = 10'000, .linked = 1'000'000, .ef = 128, .degree = 32, .row_bytes = 128};
@@ -179,7 +179,7 @@ TEST(FilterPlanner, WalksToFewMatchesThatLieTogether) {
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
   task.around = 0.3;
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kTwoHop);
-  task.matches = 1'000;  // it would miss some
+  task.matches = 1'000;  // A graph search would miss some of these.
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
 }
 
@@ -194,7 +194,7 @@ TEST(FilterPlanner, LooksAroundTheQueryWhereThatCostsLittleBesideThePlan) {
   task.linked = 20'000;
   task.matches = 200;
   EXPECT_EQ(NodesToLookAt(FilterPlan::kScan, task, costs), 0u);
-  // What is listed is scanned in the time that a walk takes.
+  // Scanning this bitmap takes no longer than a graph search.
   task.linked = 1'000'000;
   task.listed = true;
   EXPECT_EQ(NodesToLookAt(FilterPlan::kScan, task, costs), 0u);
@@ -214,7 +214,7 @@ TEST(FilterPlanner, ARowsCostGoesFromNearToFar) {
   EXPECT_EQ(costs.ScanRow(1e12), 20);
 }
 
-// Counts how often it is looked at; each time, `step` has passed.
+// A clock that counts calls to Now() and advances by `step` on each.
 class SteppingClock final : public Clock {
  public:
   explicit SteppingClock(Duration step) : step_(step) {}
@@ -248,7 +248,7 @@ TEST(FilterPlanner, CostsAreMeasuredOnceAndAgainWhenTheIndexHasDoubled) {
     LinkAll(*index);
   };
   put(1500, 1);
-  EXPECT_EQ(looks_of_a_search(), 0);  // so few that it does not matter
+  EXPECT_EQ(looks_of_a_search(), 0);  // The index is too small to measure costs.
   put(3500, 2);
   EXPECT_GT(looks_of_a_search(), 0);
   EXPECT_EQ(looks_of_a_search(), 0);
@@ -282,7 +282,7 @@ IndexOptions Options() {
   return options;
 }
 
-// The slots of `vectors`, from what is nearest to `point` to what is farthest.
+// Returns the slots of `vectors`, sorted by increasing distance from `point`.
 std::vector<Slot> ByDistance(const Vectors& vectors, const std::vector<float>& point) {
   std::vector<std::pair<double, Slot>> order;
   for (Slot slot = 0; slot < vectors.size(); ++slot) {
@@ -294,8 +294,8 @@ std::vector<Slot> ByDistance(const Vectors& vectors, const std::vector<float>& p
   return slots;
 }
 
-// Recall@10 of each plan, over matches that are scattered, and matches that are
-// all in clusters the query is not in.
+// Tests recall@10 of each plan, for scattered matches and for matches clustered away from the
+// query.
 class EveryPlan : public ::testing::TestWithParam<FilterPlan> {
  protected:
   static constexpr size_t kCount = 6000;
@@ -364,7 +364,7 @@ TEST_P(EveryPlan, FindsMatchesFarFromTheQuery) {
   }
 }
 
-// In many dimensions of noise, hundreds are nearly as near as the nearest.
+// In high-dimensional noise, hundreds of vectors are almost as near as the nearest.
 TEST(FilteredBeam, StretchesWhereNeighboursDoNotStandOut) {
   constexpr size_t kCount = 4000;
   const Vectors vectors = ClusteredVectors(kCount + 100, 96, 1, /*cluster_count=*/1);
@@ -383,7 +383,7 @@ TEST(FilteredBeam, StretchesWhereNeighboursDoNotStandOut) {
       const float last = SearchOrDie(*index, vectors[i], options).back().distance;
       for (const Hit& hit : hits) found += hit.distance <= last;
     }
-    // Of 1,000. Beams that do not stretch find 928 and 885.
+    // Out of 1,000. Without adaptive ef, the counts are 928 and 885.
     EXPECT_GE(found, plan == FilterPlan::kTwoHop ? 960u : 910u);
   }
 }
@@ -428,7 +428,7 @@ TEST_P(EveryPlan, MatchesNobodyHasAreNoHits) {
   }
 }
 
-// A caller's estimate decides how the search is done, not what it finds.
+// The caller's estimate affects the plan but not the results.
 TEST_P(EveryPlan, AWrongCountIsNoWrongAnswer) {
   const Bitmap bitmap(roaring_bitmap_from_range(0, kCount, 1000));
   SearchOptions options;
@@ -448,7 +448,7 @@ TEST_P(EveryPlan, FindsWhatIsNotLinkedYet) {
   EXPECT_GE(Recall(options, ClusteredVectors(20, 24, 2)), 0.95);
 }
 
-// Few matches behind a predicate, whose number is known.
+// Tests a selective predicate whose match count is known.
 class CountedPredicate : public ::testing::Test {
  protected:
   static constexpr size_t kCount = 60'000;
@@ -463,7 +463,7 @@ class CountedPredicate : public ::testing::Test {
   }
   static void TearDownTestSuite() { index_.reset(); }
 
-  // What is nearest to vector `pivot`.
+  // Adds the `matches` vectors nearest to vector `pivot` to the matching set.
   void AddAround(Slot pivot, size_t matches) {
     const std::vector<Slot> order = ByDistance(vectors_, vectors_[pivot]);
     matches_.insert(order.begin(), order.begin() + static_cast<ptrdiff_t>(matches));
@@ -471,7 +471,7 @@ class CountedPredicate : public ::testing::Test {
 
   struct Outcome {
     double recall = 0;
-    double asked_part = 0;  // of all vectors
+    double asked_part = 0;  // Predicate calls per query, as a fraction of all vectors.
   };
   Outcome Search(uint64_t count, bool is_exact = true) const {
     const Vectors queries = ClusteredVectors(20, 24, 2);
@@ -497,7 +497,7 @@ class CountedPredicate : public ::testing::Test {
             static_cast<double>(asked) / static_cast<double>(kCount * queries.size())};
   }
 
-  // Built once: the tests only search.
+  // Built once, because the tests only search.
   inline static Vectors vectors_;
   inline static std::unique_ptr<VectorIndex> index_;
 
@@ -520,7 +520,7 @@ TEST_F(CountedPredicate, OneThatNoMatchLinksToIsSoughtBeyondTheBorder) {
   EXPECT_LT(outcome.asked_part, 0.8);
 }
 
-// The few that lie elsewhere may be the nearest.
+// The few matches outside the cluster may be the nearest ones.
 TEST_F(CountedPredicate, AFewThatLieElsewhereAreNotForgotten) {
   const Vectors queries = ClusteredVectors(20, 24, 2);
   AddAround(77, kMatches - 2);
@@ -536,7 +536,7 @@ TEST_F(CountedPredicate, ScatteredMatchesAreAllFound) {
   EXPECT_LT(outcome.asked_part, 1.2);
 }
 
-// Nearly all were found, and those that were not are the nearest.
+// Nearly all matches are in the cluster, but the remaining ones are the nearest.
 TEST_F(CountedPredicate, AnEstimateHidesNothing) {
   constexpr size_t kElsewhere = 10;
   const Vectors queries = ClusteredVectors(20, 24, 2);
@@ -557,7 +557,7 @@ TEST_F(CountedPredicate, ATooSmallCountHidesNothing) {
   EXPECT_GE(Search(kMatches / 4).recall, 0.98);
 }
 
-// So few that hardly any is met by chance.
+// There are so few matches that sampling rarely finds one.
 TEST_F(CountedPredicate, ACountOfNoneHidesNothing) {
   for (Slot shift = 0; shift < 5; ++shift) {
     matches_.clear();
@@ -567,7 +567,7 @@ TEST_F(CountedPredicate, ACountOfNoneHidesNothing) {
   }
 }
 
-// A walk through everything finds matches around the query; a scan would ask about all.
+// Inline filtering finds matches near the query, whereas a scan would test every slot.
 TEST(Predicate, MatchesAroundTheQueryAreFoundByAskingAboutAFew) {
   constexpr size_t kCount = 80'000;
   constexpr uint32_t kDimension = 8;
@@ -578,7 +578,8 @@ TEST(Predicate, MatchesAroundTheQueryAreFoundByAskingAboutAFew) {
 
   for (Slot pivot = 0; pivot < 5; ++pivot) {
     const std::vector<Slot> order = ByDistance(vectors, vectors[pivot]);
-    // More than the beam, or fewer, which it takes some more nodes to know.
+    // Use more or fewer matches than ef. With fewer, the search needs extra nodes to decide that it
+    // can stop.
     const std::set<Slot> matches(order.begin(), order.begin() + (pivot % 2 == 0 ? 300 : 30));
     size_t asked = 0;
     SearchOptions options;

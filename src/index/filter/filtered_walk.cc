@@ -7,37 +7,38 @@
 namespace vectron::index {
 namespace {
 
-// After the first nodes, and again after each so many more, Collect looks back at what part passed
-// of what it came by.
+// InlineFilter checks the recent pass rate after the first nodes, and then at this interval.
 constexpr size_t kNodesOfMoreProof = 24;
-constexpr size_t kPassedPartMin = 5;  // a fifth
-// Fewer matches within two hops are hardly any.
+constexpr size_t kPassedPartMin = 5;  // The minimum pass rate is 1/5.
+// With fewer matches within two hops of the start, the matches are considered far from the query.
 constexpr size_t kAroundMin = 4;
-// Matches from everywhere to begin with; where they are sought in a part of all slots, those that
-// lie elsewhere than most are among them.
+// Number of sampled matches that seed TwoHop. For far matches, up to 1/kSeedSampleDivisor of the
+// slots are tested, so that the seeds also cover smaller clusters.
 constexpr size_t kSeeds = 16;
 constexpr size_t kSeedsFar = 256;
 constexpr uint64_t kSeedPart = 16;
 static_assert(kSeedsFar < WalkScratch::kDegreeMax);
 
-// Flood: where it begins, and the part of all slots that may be asked about to find that.
+// Number of sampled matches that seed FloodFill. Up to 1/kFloodSampleDivisor of the slots are
+// tested to find them.
 constexpr size_t kSprings = 16;
 constexpr uint64_t kSpringPart = 32;
-// It is told by how many it came by whether those are all, ...
+// FloodFill succeeds if the ratio of found to expected matches is in this range.
 constexpr double kFloodedMin = 0.994;
 constexpr double kFloodedMax = 1.1;
-// ... or so many of them that the rest are worth a search on the border, if that reads no more
-// links than this part of the slots.
+// From this ratio on, a border search for the remaining matches is worthwhile, provided that it
+// reads at most one link per kBorderDivisor slots.
 constexpr double kFloodedMost = 0.97;
 constexpr uint64_t kBorderPart = 3;
-// Places of the table of what was asked, for each node that is gone through: a table's beam has 64.
+// Sizes the VisitedFilter of tested slots. It has 64 entries per unit of beam width, so this gives
+// 16 per expanded node.
 constexpr size_t kNodesPerBeam = 4;
 constexpr size_t kAskedBeamMax = 16'384;
-constexpr size_t kBatch = 32;  // whose rows are fetched together
+constexpr size_t kBatch = 32;  // Number of rows prefetched together.
 
 }  // namespace
 
-// Distances of the scratch's rows.
+// Computes the distances to the first `count` rows in the scratch.
 void FilteredWalk::Measure(const Prepared& query, size_t count) {
   SearchTrace::AddCompared(count);
   scorer_.Distances(query, scratch_.rows.data(), count, scratch_.distances.data());
@@ -65,7 +66,7 @@ WalkEnd FilteredWalk::Collect(const Prepared& query, Candidate start, const Coll
   size_t offered = 0;
   size_t passed = 0;
   size_t next_proof = bounds.nodes_min;
-  bool ends = false;  // nothing more is expected
+  bool ends = false;  // Set when no more matches are expected.
   Slot node = kNoSlot;
   for (uint32_t expanded = 0; pool.ExpandNext(&node); ++expanded) {
     if (expanded % nodes_per_look_ == 0 && limit_.Passed()) return WalkEnd::kGivenUp;
@@ -167,10 +168,10 @@ WalkEnd FilteredWalk::Flood(const Prepared& query, uint64_t matches, size_t ef,
   return ExpandTwoHops(query, {.width = ef});
 }
 
-// Adds to flooded_ what passes among the links of `node`.
+// Appends the matching neighbors of `node` to flooded_.
 void FilteredWalk::FloodOver(Slot node) {
   graph_.ForEachLink(node, 0, [&](Slot neighbour) {
-    // Most were asked about already, and do not pass.
+    // Most neighbors were already tested and do not match.
     if (neighbour >= slot_limit_ || !scratch_.filter.Insert(neighbour)) return;
     if (scratch_.visited.Contains(neighbour) || !filter_.Passes(neighbour)) return;
     scratch_.visited.Insert(neighbour);
@@ -189,7 +190,7 @@ bool FilteredWalk::FloodFrom(const std::vector<Slot>& springs, size_t flooded_ma
   return FloodOn(first, flooded_max);
 }
 
-// From flooded_[first] on, until nothing new comes or there are more than `flooded_max`.
+// Expands flooded_[first] onward until no new matches appear or there are more than `flooded_max`.
 bool FilteredWalk::FloodOn(size_t first, size_t flooded_max) {
   for (size_t next = first; next < flooded_.size() && flooded_.size() <= flooded_max; ++next) {
     if (next % nodes_per_look_ == 0 && limit_.Passed()) return false;
@@ -198,8 +199,8 @@ bool FilteredWalk::FloodOn(size_t first, size_t flooded_max) {
   return true;
 }
 
-// Matches that no other match links to lie on the border of where they are: they are sought among
-// the links of all that matches link to, if these are not too many.
+// A match that no other match links to lies on the border of the cluster. Searches for such matches
+// among the links of all non-matching neighbors, unless there are too many.
 bool FilteredWalk::AskBeyondBorder() {
   std::vector<Slot>& border = seeds_;
   border.clear();
@@ -220,7 +221,7 @@ bool FilteredWalk::AskBeyondBorder() {
   return true;
 }
 
-// What is yet to be expanded of the pool.
+// Expands the remaining candidates in the pool.
 WalkEnd FilteredWalk::ExpandTwoHops(const Prepared& query, const Beam& beam) {
   Slot node = kNoSlot;
   for (uint32_t expanded = 1; scratch_.pool.ExpandNext(&node); ++expanded) {
@@ -233,9 +234,8 @@ WalkEnd FilteredWalk::ExpandTwoHops(const Prepared& query, const Beam& beam) {
   return WalkEnd::kFinished;
 }
 
-// A node that does not pass counts as met once its links were followed; one that is
-// two hops away and does not pass is not remembered: it may yet be one hop from
-// another node.
+// A non-matching node is marked visited once its links have been followed. One that is two hops
+// away is not marked, because it may be a direct neighbor of another node.
 size_t FilteredWalk::GatherTwoHops(Slot node) {
   VisitedSet& visited = scratch_.visited;
   const uint32_t degree = graph_.degree_max(0);
@@ -253,7 +253,7 @@ size_t FilteredWalk::GatherTwoHops(Slot node) {
   });
   for (size_t b = 0; b < between_count && count < degree; ++b) {
     visited.Insert(scratch_.between[b]);
-    // One that passes stands for all behind it: where it is, the others are.
+    // One matching duplicate represents the whole chain, since all have the same vector.
     Slot twin = graph_.NextTwin(scratch_.between[b]);
     while (twin != kNoSlot && !filter_.Passes(twin)) twin = graph_.NextTwin(twin);
     if (twin < slot_limit_ && visited.Insert(twin)) Gather(twin, &count);

@@ -11,12 +11,14 @@ namespace vectron::index {
 
 enum class WalkEnd {
   kFinished,
-  kGivenUp,  // the limit passed
-  kSparse,   // Collect: too little here passes; Flood: most are elsewhere; TwoHop: as it was told
+  kGivenUp,  // The search limit was exceeded.
+  // The caller needs another plan. InlineFilter saw too few matches, FloodFill did not reach the
+  // expected number, or TwoHop was given a beam of width 0.
+  kSparse,
 };
 
-// The ways through the graph to what a filter passes. A view for one operation
-// under one epoch guard, as Walker.
+// The graph traversals for filtered searches. Like GraphSearcher, this is a view for one operation
+// under one epoch guard.
 class FilteredWalk {
  public:
   FilteredWalk(const Graph& graph, const Scorer& scorer, SlotFilter& filter, uint64_t slot_limit,
@@ -30,36 +32,40 @@ class FilteredWalk {
         scratch_(*scratch) {}
 
   struct CollectBounds {
-    Beam beam;         // of those that pass
-    size_t nodes_min;  // to expand, before it can tell that too little passes
-    size_t beam_max;   // nodes to look at
-    size_t enough;     // to find, so that it may go on where too little passes
+    Beam beam;         // The beam of matching nodes.
+    size_t nodes_min;  // Nodes to expand before the first pass rate check.
+    size_t beam_max;   // Capacity of the pool of all candidates.
+    size_t enough;     // Matches required to continue despite a low pass rate.
   };
-  // Through all nodes, from `start`, until the `found` that pass are all
-  // nearer than what is left to look at. Where hardly anything passes of what it comes by, it is
-  // kSparse, unless enough were found before: these are the nearest if they are nearer than what is
-  // left after as many nodes as a walk without a filter takes.
+  // Traverses all nodes from `start` and collects the matches in `found`, until they are all nearer
+  // than every unexpanded candidate. Returns kSparse if the pass rate is low, unless
+  // `bounds.enough` matches were already found. Those are accepted if they are nearer than all
+  // remaining candidates after as many expansions as an unfiltered search would make.
   WalkEnd Collect(const Prepared& query, Candidate start, const CollectBounds& bounds,
                   CandidatePool* found);
 
-  // Through the nodes that pass: the neighbours of a node are those that
-  // pass among its links, and among the links of those that do not
-  // (ACORN-1: Patel et al., "ACORN: Performant and Predicate-Agnostic Search Over
-  // Vector Embeddings and Structured Data", SIGMOD 2024, section 5). Begins around
-  // `start`, which need not pass, and at some that do. `beam_of` is asked once it is
-  // known whether the matches are far: whether hardly anything passes within two hops of `start`.
-  // Then the nearest are on the border of where they are, in whose folds a narrow one gets caught.
-  // A width of 0 is no walk: kSparse. Leaves the result in the scratch's pool.
+  // Traverses only matching nodes. The neighbors of a node are its matching links and the matching
+  // links of its non-matching links (ACORN-1: Patel et al., "ACORN: Performant and
+  // Predicate-Agnostic Search Over Vector Embeddings and Structured Data", SIGMOD 2024, section 5).
+  // Starts around `start`, which need not match, and at sampled matches. Leaves the results in the
+  // scratch pool.
+  //
+  // `choose_beam` is called with `far` set if there are almost no matches within two hops of
+  // `start`. The nearest matches are then on the boundary of the matching region, where a narrow
+  // beam gets stuck in local minima. If it returns a width of 0, the result is kSparse.
   using BeamChoice = std::function<Beam(bool far)>;
   WalkEnd TwoHop(const Prepared& query, Slot start, const BeamChoice& beam_of);
 
-  // From some that pass to all that pass among their links, and so on: of few matches that lie
-  // together nearly all, without asking about the rest of the index. Begins at `springs`, which
-  // pass, and at some from everywhere should these not lead to all; should some still be missing,
-  // they are sought among the links of what those found link to. Then in two hops from the `ef`
-  // best, as those on the border of where they are, which may be the nearest, have fewest links
-  // from others. kSparse unless it came by nearly `matches`, which is their number. Leaves the
-  // result in the scratch's pool.
+  // Finds a small, clustered set of matches by breadth-first search over matching nodes, without
+  // testing the rest of the index. `matches` is their exact number.
+  //
+  // The search starts at `flood_seeds`, which must match. If matches are still missing, it
+  // continues from sampled matches, and then checks nodes two hops from those it has found. Finally
+  // it runs a two-hop search from the best `ef`, because matches on the cluster's boundary have the
+  // fewest incoming links and may be the nearest.
+  //
+  // Returns kSparse unless it found close to `matches` nodes. Leaves the results in the scratch
+  // pool.
   WalkEnd Flood(const Prepared& query, uint64_t matches, size_t ef,
                 const std::vector<Slot>& springs);
 
@@ -67,13 +73,14 @@ class FilteredWalk {
   static constexpr uint32_t kNodesPerLook = 64;
 
   void Measure(const Prepared& query, size_t count);
-  // Neighbours of `node` that pass and were not met, into the scratch; how many.
+  // Gathers the unvisited matches within two hops of `node` into the scratch and returns their
+  // number.
   size_t GatherTwoHops(Slot node);
   void Gather(Slot slot, size_t* count);
   void MeasureIntoPool(const Prepared& query, size_t count);
   WalkEnd ExpandTwoHops(const Prepared& query, const Beam& beam);
   void FloodOver(Slot node);
-  // These return false when the limit passed.
+  // These return false if the search limit was exceeded.
   bool FloodFrom(const std::vector<Slot>& springs, size_t flooded_max);
   bool FloodOn(size_t first, size_t flooded_max);
   bool AskBeyondBorder();
@@ -83,7 +90,8 @@ class FilteredWalk {
   SlotFilter& filter_;
   const uint64_t slot_limit_;
   const WalkLimit& limit_;
-  // Looks at the clock: a node may ask a predicate, which may take any time, a thousand questions.
+  // 1 if there is a predicate, because one expansion can call it a thousand times and it may be
+  // arbitrarily slow.
   const uint32_t nodes_per_look_;
   WalkScratch& scratch_;
   std::vector<Slot> seeds_;

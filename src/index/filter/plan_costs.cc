@@ -10,17 +10,17 @@
 namespace vectron::index {
 namespace {
 
-// With fewer nodes every plan takes microseconds.
+// With fewer nodes, every plan takes only microseconds.
 constexpr uint64_t kLinkedMin = 4096;
 
 constexpr size_t kRowsPerBatch = 32;
-constexpr size_t kRowsPerChunk = 256;  // timed as one
+constexpr size_t kRowsPerChunk = 256;  // Rows per timing sample.
 constexpr size_t kWalks = 7;
 constexpr size_t kWalkBeam = 128;
 constexpr size_t kAskers = 32;
 
-// Repeats `piece`, which returns how much it did, and gives the nanoseconds for one of
-// that: the median, as the thread may lose its processor meanwhile. 0 if it cannot be told.
+// Calls `piece`, which returns its number of operations, `repeats` times. Returns the median
+// nanoseconds per operation, which is robust against preemption, or 0 if there are no measurements.
 template <typename Piece>
 double MedianCost(const WalkLimit& limit, size_t repeats, Piece&& piece) {
   std::vector<double> costs;
@@ -36,7 +36,7 @@ double MedianCost(const WalkLimit& limit, size_t repeats, Piece&& piece) {
   return *middle;
 }
 
-// Living slots of everywhere, ascending, not at equal distances.
+// Returns live slots spread over the whole index, in ascending order and at irregular intervals.
 std::vector<Slot> SpreadSlots(const CostSample& sample, uint64_t bytes, Random* random) {
   std::vector<Slot> slots;
   const uint64_t count = std::max<uint64_t>(bytes / sample.scorer.row_bytes(), 1);
@@ -48,7 +48,7 @@ std::vector<Slot> SpreadSlots(const CostSample& sample, uint64_t bytes, Random* 
   return slots;
 }
 
-// Living nodes of the graph, at random.
+// Returns random live nodes of the graph.
 std::vector<Slot> RandomNodes(const CostSample& sample, size_t count) {
   constexpr size_t kTriesFactor = 8;
   std::vector<Slot> nodes;
@@ -60,8 +60,8 @@ std::vector<Slot> RandomNodes(const CostSample& sample, size_t count) {
   return nodes;
 }
 
-// Measures the rows as a scan does: while some are computed, the next are fetched, and the
-// best are kept.
+// Times a realistic scan, which prefetches the next batch while computing the current one and keeps
+// the best candidates.
 double ScanOnce(const CostSample& sample, const Prepared& query, const std::vector<Slot>& slots,
                 CandidatePool* best) {
   constexpr size_t kBest = 64;
@@ -74,7 +74,7 @@ double ScanOnce(const CostSample& sample, const Prepared& query, const std::vect
     for (size_t batch = 0; batch * kRowsPerBatch < kRowsPerChunk; ++batch) {
       const Slot* first = &slots[chunk * kRowsPerChunk + batch * kRowsPerBatch];
       for (size_t i = 0; i < kRowsPerBatch; ++i) {
-        // A scan asks that of each.
+        // A real scan also tests the live bit of each slot.
         living += sample.live.Test(first[i]);
         rows[batch % 2][i] = sample.scorer.Row(first[i]);
         sample.scorer.Prefetch(rows[batch % 2][i]);
@@ -87,11 +87,11 @@ double ScanOnce(const CostSample& sample, const Prepared& query, const std::vect
     }
     return kRowsPerChunk - kRowsPerBatch;
   });
-  best->Insert(0, static_cast<Slot>(living));  // so that it is counted
+  best->Insert(0, static_cast<Slot>(living));  // Keeps the compiler from optimizing the count away.
   return cost;
 }
 
-// What was just gone through is near; what was not yet is far.
+// Measures the cached cost by scanning the same rows twice, and the uncached cost on fresh rows.
 void MeasureScans(const CostSample& sample, const Prepared& query, CandidatePool* best,
                   PlanCosts* costs) {
   Random random(sample.slot_count);
@@ -116,8 +116,8 @@ double MeasureWalks(const CostSample& sample, const std::vector<Slot>& nodes,
   });
 }
 
-// Looks at the neighbours of each node's neighbours, as a walk in two hops does. `nodes` lie
-// as near each other as those that a walk comes by.
+// Tests the neighbors of each node's neighbors, like a two-hop search. `nodes` should be as close
+// together as the nodes that a search visits.
 double MeasureAsking(const CostSample& sample, const std::vector<Slot>& nodes,
                      WalkScratch* scratch) {
   scratch->visited.Reset(sample.slot_count);
@@ -141,7 +141,8 @@ double MeasureAsking(const CostSample& sample, const std::vector<Slot>& nodes,
     }
     return asked;
   });
-  scratch->slots[0] = static_cast<Slot>(passed);  // so that it is computed
+  // Keeps the compiler from optimizing the count away.
+  scratch->slots[0] = static_cast<Slot>(passed);
   return cost;
 }
 

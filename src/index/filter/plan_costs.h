@@ -12,57 +12,59 @@
 
 namespace vectron::index {
 
-// What the pieces of a filtered search cost, in nanoseconds: on a machine's processor and memory,
-// for one index's rows and lists.
+// Costs of the basic operations of a filtered search, in nanoseconds. They depend on the hardware
+// and on the index's row size and degree.
 struct PlanCosts {
-  // Rows that are gone through again and again stay in a cache if they are few: the cost of
-  // one in the order of slots, for these bytes of rows and for so many that none does.
+  // Cost of scanning one row in slot order, which depends on whether the rows fit in a CPU cache.
+  // `scan_row` has the cost for each working set size in kFootprints, and `far_scan_row` the
+  // uncached cost.
   static constexpr std::array<uint64_t, 2> kFootprints = {512 << 10, 2 << 20};
   static constexpr uint64_t kFarFootprint = 8 << 20;
   std::array<double, kFootprints.size()> scan_row = {};
   double far_scan_row = 0;
-  // A node of a walk through everything, with its new neighbours' distances.
+  // Cost of expanding one node in an unfiltered search, including distances to its new neighbors.
   double expand = 0;
-  // Asking about a neighbour of a neighbour.
+  // Cost of testing one two-hop neighbor against the filter.
   double ask = 0;
 
-  // One row of so many bytes of them, between what was measured.
+  // Returns the cost of one row for a working set of `footprint_bytes`, by interpolation.
   double ScanRow(double footprint_bytes) const;
 };
 
-// As measured on one machine: for rows of this size, and lists of this length.
+// Returns costs for the given row size and degree, based on measurements from a reference machine.
 PlanCosts AssumedCosts(size_t row_bytes, uint32_t degree);
 
-// What is measured on.
+// The index state on which costs are measured.
 struct CostSample {
   const Graph& graph;
   const Scorer& scorer;
   const SlotBitmap& live;
   uint64_t slot_count;
   Graph::Entry entry;
-  const WalkLimit& limit;  // of the search that measures
+  const WalkLimit& limit;  // Limit of the search that triggered the measurement.
 };
 
-// Measures all of it, within some milliseconds; under a guard. What cannot be measured (a
-// clock that stands still) is as assumed. Nothing if the limit passed.
+// Measures all costs, which takes a few milliseconds. Requires an epoch guard. Returns the default
+// costs if measuring is impossible (the clock does not advance), and nullopt if the limit was
+// exceeded.
 std::optional<PlanCosts> MeasureCosts(const CostSample& sample, WalkScratch* scratch);
 
-// The costs that an index's searches plan with: measured when there are enough vectors for plans to
-// differ, by the search that needs them first, and again when there are twice as many
-// or half as many, or rows have become codes. Until then, and for the searches
-// beside the one that measures: as known. Thread-safe.
+// Caches the plan costs of an index. The first search that needs them measures them, once the index
+// is large enough for the plan to matter. They are remeasured when the node count doubles or
+// halves, or when rows change from floats to codes. Other searches use the previous or default
+// costs in the meantime. Thread-safe.
 class KnownCosts {
  public:
-  // `linked`: nodes in the graph.
+  // `linked` is the number of nodes in the graph.
   PlanCosts For(const CostSample& sample, uint64_t linked, WalkScratch* scratch) const;
 
  private:
   bool IsKnown(uint64_t linked, uint64_t row_bytes) const;
 
-  mutable Mutex measuring_;  // held by the one thread that measures
+  mutable Mutex measuring_;  // Held by the thread that is measuring.
   mutable std::atomic<uint64_t> linked_{0};
   mutable std::atomic<uint64_t> row_bytes_{0};
-  // Mixtures of an old and a new measurement do no harm.
+  // Readers may see a mix of old and new measurements, which is harmless.
   mutable std::array<std::atomic<double>, PlanCosts::kFootprints.size()> scan_row_ = {};
   mutable std::atomic<double> far_scan_row_{0};
   mutable std::atomic<double> expand_{0};

@@ -6,9 +6,9 @@
 namespace vectron::index {
 namespace {
 
-// Slots asked about to know what part passes.
+// Number of matches sampled to estimate the selectivity.
 constexpr size_t kEstimateSample = 32;
-// A predicate may take microseconds.
+// A predicate call may take microseconds.
 constexpr uint64_t kTriesPerLook = 64;
 
 }  // namespace
@@ -33,7 +33,7 @@ void SlotFilter::SpreadOut(Block* block) {
       block->type == ARRAY_CONTAINER_TYPE_CODE
           ? bitset_container_from_array(static_cast<const array_container_t*>(block->container))
           : bitset_container_from_run(static_cast<const run_container_t*>(block->container)));
-  if (spread_out_.back() == nullptr) return;  // no memory: it stays as it is
+  if (spread_out_.back() == nullptr) return;  // Out of memory; keep the original container.
   block->container = spread_out_.back().get();
   block->type = BITSET_CONTAINER_TYPE_CODE;
 }
@@ -103,8 +103,8 @@ void SlotFilter::Sample(uint64_t slot_count, size_t count, uint64_t tries, const
   }
 }
 
-// What follows a random place of a random container. The same places from one search
-// to the next: a search repeated gives the same.
+// Picks the first slot at or after a random position in a random container. The seed is
+// deterministic, so repeating a search gives the same results.
 size_t SlotFilter::SampleListed(uint64_t slot_count, size_t count, uint64_t tries,
                                 const WalkLimit& limit, std::vector<Slot>* slots) {
   const roaring_array_t& containers = slots_->high_low_container;
@@ -126,8 +126,8 @@ size_t SlotFilter::SampleListed(uint64_t slot_count, size_t count, uint64_t trie
   return asked;
 }
 
-// Each of the first at a place of its own; of more, some one after the other, of which asking costs
-// a predicate less.
+// The first samples are independent. Later ones are taken in runs of consecutive slots, which are
+// cheaper for a predicate to evaluate.
 size_t SlotFilter::SampleLive(uint64_t slot_count, size_t count, uint64_t tries,
                               const WalkLimit& limit, std::vector<Slot>* slots) {
   constexpr uint64_t kAlone = 1024;

@@ -15,38 +15,38 @@
 
 namespace vectron::index {
 
-// Which slots a search may return: the live ones that its bitmap holds and its
-// predicate passes. Made for one search or one batch of searches.
+// Decides which slots a search may return: live slots that are in its bitmap and satisfy its
+// predicate. Created for one search or one batch of searches.
 //
-// A walk asks about tens of thousands of slots, so the bitmap's containers are
-// looked up by a table of their keys, made once, instead of a binary search each
-// time; and those that would be searched too (lists and runs) are spread out into
-// bits once they have been asked as often as that costs. Not thread-safe; the index's
-// bitmaps are read under the caller's guard.
+// A graph search tests tens of thousands of slots, so the Roaring containers are indexed by a
+// direct lookup table instead of being found by binary search. Array and run containers are
+// converted to bitsets once enough lookups have been made to pay for the conversion.
+//
+// Not thread-safe. The caller must hold an epoch guard.
 class SlotFilter {
  public:
-  // `options` outlive the filter.
+  // `options` must outlive the filter.
   SlotFilter(const SearchOptions& options, const SlotBitmap& live);
 
-  // Everything that lives passes.
+  // Whether every live slot passes.
   bool passes_all() const { return slots_ == nullptr && predicate_ == nullptr; }
-  // A Listing costs what is listed, not what is there.
+  // If true, iteration takes time proportional to the size of the bitmap rather than of the index.
   bool is_listed() const { return slots_ != nullptr; }
-  // Passes may take any time.
+  // If true, Passes may be arbitrarily slow.
   bool asks_caller() const { return predicate_ != nullptr; }
 
   bool Passes(Slot slot) { return IsListed(slot) && PassesCaller(slot); }
-  // Whether it lives, and the bitmap, if there is one, holds it.
+  // Whether the slot is live and in the bitmap, if there is one.
   bool IsListed(Slot slot) { return (slots_ == nullptr || Holds(slot)) && live_.Test(slot); }
-  // Whether the predicate, if there is one, passes it: the rest of Passes.
+  // Whether the slot satisfies the predicate, if there is one.
   bool PassesCaller(Slot slot) const { return predicate_ == nullptr || (*predicate_)(slot); }
 
-  // Goes through the listed slots, ascending, some at a time.
+  // Iterates in ascending order, in batches, over the slots that satisfy IsLiveInBitmap.
   class Listing {
    public:
-    // Those below `slot_count`.
+    // Covers the slots below `slot_count`.
     Listing(const SlotFilter& filter, uint64_t slot_count);
-    // Up to `count_max` of them, into `slots`; 0 after the last.
+    // Writes up to `count_max` slots to `slots` and returns their number, or 0 at the end.
     size_t Next(size_t count_max, Slot* slots);
 
    private:
@@ -55,16 +55,15 @@ class SlotFilter {
     const SlotFilter& filter_;
     const uint64_t slot_count_;
     roaring_uint32_iterator_t iterator_;
-    uint64_t next_word_ = 0;  // of the live bits, without a bitmap
-    uint64_t word_ = 0;       // what is left of the one before
+    uint64_t next_word_ = 0;  // Next word of the live bitmap. Used without a filter bitmap.
+    uint64_t word_ = 0;       // Remaining bits of the current word.
   };
 
-  // How many pass, about: what the caller said, else as it was sampled when it was
-  // asked first.
+  // Returns the approximate number of matches. Uses the caller's count if there is one, and
+  // otherwise estimates it on the first call.
   uint64_t EstimateCount(uint64_t slot_count, uint64_t live_count);
-  // Up to `count` slots below `slot_count` that pass, from everywhere; fewer where
-  // not so many are found in `tries` (by default, 16 for each) or within the limit. A place may
-  // come twice.
+  // Samples up to `count` matching slots below `slot_count`, possibly with repeats. Returns fewer
+  // if `tries` attempts (by default 16 per slot) or the search limit are exhausted.
   void Sample(uint64_t slot_count, size_t count, const WalkLimit& limit, std::vector<Slot>* slots) {
     Sample(slot_count, count, count * kTriesFactor, limit, slots);
   }
@@ -80,7 +79,7 @@ class SlotFilter {
   };
   using BitsetPtr = std::unique_ptr<bitset_container_t, BitsetDeleter>;
 
-  // A container of the bitmap: 65,536 slots.
+  // A Roaring container, which covers 65,536 slots.
   struct Block {
     const void* container = nullptr;
     uint8_t type = 0;
@@ -99,7 +98,7 @@ class SlotFilter {
     return container_contains(block.container, low, block.type);
   }
   void SpreadOut(Block* block);
-  // Appends up to `count` slots that pass; returns how many it looked at.
+  // These append up to `count` matching slots and return the number of slots tested.
   size_t SampleListed(uint64_t slot_count, size_t count, uint64_t tries, const WalkLimit& limit,
                       std::vector<Slot>* slots);
   size_t SampleLive(uint64_t slot_count, size_t count, uint64_t tries, const WalkLimit& limit,
@@ -109,7 +108,7 @@ class SlotFilter {
   const roaring_bitmap_t* const slots_;
   const std::function<bool(Slot)>* const predicate_;
   std::optional<uint64_t> count_;
-  std::vector<Block> blocks_;  // by key; empty without a bitmap
+  std::vector<Block> blocks_;  // Indexed by container key. Empty without a bitmap.
   std::vector<BitsetPtr> spread_out_;
 };
 

@@ -12,7 +12,7 @@
 namespace vectron::index {
 namespace {
 
-// Few values, so that many are equal.
+// Draws from few distinct values to produce many ties.
 float RandomDistance(Random& random) { return static_cast<float>(random.Below(40)); }
 
 TEST(CandidatePool, KeepsBeyondACountWhatIsNearEnough) {
@@ -37,7 +37,7 @@ TEST(CandidatePool, KeepsTheNearestInOrder) {
     std::vector<Candidate> expected;
     for (uint32_t slot = 0; slot < 500; ++slot) {
       const Candidate candidate{RandomDistance(random), slot};
-      // Who comes first stays before its equals, and is not driven out by them.
+      // An earlier candidate stays ahead of later ties and is not evicted by them.
       const auto place = std::upper_bound(
           expected.begin(), expected.end(), candidate,
           [](const Candidate& a, const Candidate& b) { return a.distance < b.distance; });
@@ -63,7 +63,7 @@ TEST(CandidatePool, RefusesWhatItHas) {
     EXPECT_TRUE(pool.InsertUnique(static_cast<float>(i % 7), i));
   }
   uint32_t slot = 0;
-  ASSERT_TRUE(pool.ExpandNext(&slot));  // expanded or not
+  ASSERT_TRUE(pool.ExpandNext(&slot));  // The expanded flag must not matter.
   for (uint32_t i = 0; i < 60; ++i) {
     EXPECT_FALSE(pool.InsertUnique(static_cast<float>(i % 7), i));
   }
@@ -75,10 +75,10 @@ TEST(CandidatePool, CopiesTheNearestOfAnotherThatAreKept) {
   walked.Reset(100);
   for (uint32_t i = 0; i < 80; ++i) walked.Insert(static_cast<float>(80 - i), i);
   uint32_t slot = 0;
-  ASSERT_TRUE(walked.ExpandNext(&slot));  // expanded or not
+  ASSERT_TRUE(walked.ExpandNext(&slot));  // The expanded flag must not matter.
   CandidatePool pool;
   pool.Reset(30);
-  pool.Insert(0, 1'000);  // forgotten
+  pool.Insert(0, 1'000);  // Discarded by CopyFrom.
   pool.CopyFrom(walked, [](uint32_t s) { return s % 2 == 1; });
   ASSERT_EQ(pool.size(), 30u);
   EXPECT_TRUE(pool.full());
@@ -86,7 +86,7 @@ TEST(CandidatePool, CopiesTheNearestOfAnotherThatAreKept) {
   EXPECT_FALSE(pool.Insert(100, 2'000));
   EXPECT_TRUE(pool.Insert(1.5, 2'000));
   EXPECT_EQ(pool[1].slot, 2'000u);
-  // Fewer than before.
+  // Copy fewer candidates than the pool held before.
   pool.CopyFrom(walked, [](uint32_t s) { return s >= 75; });
   ASSERT_EQ(pool.size(), 5u);
   EXPECT_TRUE(pool.Insert(100, 2'000));

@@ -6,12 +6,12 @@
 namespace vectron::index {
 namespace {
 
-// A pass begins when this part of the nodes is dead.
+// A pass starts when 1/kDeadDivisor of the nodes are deleted.
 constexpr uint64_t kDeadPart = 10;
-// Or when it costs about as much as the searches that dead nodes stood in the way of took longer:
-// some 300 us each, and 100 ns a list.
+// A pass also starts when its cost (about 100 ns per list) roughly equals the time lost by
+// obstructed searches (about 300 us each).
 constexpr uint64_t kListsPerHindered = 4096;
-// A piece of a sweep: lists looked at, and lists rebuilt.
+// Maximum number of slots examined and repaired per step of a sweep.
 constexpr uint64_t kSlotsPerStep = 8192;
 constexpr uint64_t kRepairsPerStep = 256;
 
@@ -100,8 +100,8 @@ std::vector<Consolidator::Dead> Consolidator::LookAtDead(InCuts* in_cuts) {
   std::vector<Dead> dead;
   MutexLock lock(dead_mutex_);
   dead.swap(dead_);
-  // Asked under the lock: a slot that is deleted after a cut gets among the dead after the cut is
-  // known, so what is here was either deleted before it, or is found to be deleted after it.
+  // Query the snapshots under the lock. A snapshot is registered before any later deletion reaches
+  // dead_, so each entry here either predates a snapshot or is correctly seen as pinned by it.
   const uint64_t oldest_cut = context_.oldest_cut();
   *in_cuts = context_.in_cuts();
   if (held_.empty()) held_since_ = oldest_cut;
@@ -130,7 +130,7 @@ void Consolidator::TakeDead() {
   PutBack(left);
 }
 
-// Where vectors are replaced faster than they are linked, most of the dead were never linked.
+// When vectors are replaced faster than they are linked, most deleted vectors were never linked.
 bool Consolidator::FreeUnlinked(std::vector<Slot>* freed) {
   if (!unlinked_.empty()) {
     if (!context_.epochs.Passed(unlinked_epoch_)) return false;
@@ -161,7 +161,7 @@ bool Consolidator::FreeUnlinked(std::vector<Slot>* freed) {
   return true;
 }
 
-// Some of it may still be in other cuts: that is asked again.
+// Other snapshots may still pin some of the slots, which is checked again later.
 void Consolidator::LetGo() {
   if (held_.empty() || context_.oldest_cut() == held_since_) return;
   MutexLock lock(dead_mutex_);
@@ -169,7 +169,8 @@ void Consolidator::LetGo() {
   held_.clear();
 }
 
-// To the living node of the highest level; to any linked node if none lives.
+// Moves the entry point to the live node with the highest level, or to a deleted one if none is
+// live.
 void Consolidator::MoveEntry() {
   Graph& graph = context_.graph;
   for (;;) {
@@ -194,8 +195,8 @@ void Consolidator::MoveEntry() {
   }
 }
 
-// No link leads to the doomed any more; without their state, those who go
-// through the slots by number pass over them too.
+// No links to the removed nodes remain. Clearing their state also hides them from code that
+// iterates over slots.
 void Consolidator::Unmark() {
   uint64_t linked = 0;
   for (const Slot slot : doomed_) {
@@ -208,7 +209,8 @@ void Consolidator::Unmark() {
 void Consolidator::Free(std::vector<Slot>* freed) {
   for (const Slot slot : doomed_) context_.doomed.Clear(slot);
   context_.dead_count.fetch_sub(doomed_.size(), std::memory_order_relaxed);
-  context_.hindered_count.store(0, std::memory_order_relaxed);  // by these, mostly
+  // Most were obstructed by the nodes just removed.
+  context_.hindered_count.store(0, std::memory_order_relaxed);
   freed->insert(freed->end(), doomed_.begin(), doomed_.end());
   doomed_.clear();
   oldest_doomed_ = kNoCut;

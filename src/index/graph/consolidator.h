@@ -11,21 +11,23 @@
 
 namespace vectron::index {
 
-// Takes deleted nodes out of the graph, so that their slots can be used again.
-// A pass, once a tenth of the nodes is dead, or fewer are in the way of searches:
-//   1. the dead nodes are doomed: no link to one is added any more, and the
-//      entry point is moved off them;
-//   2. every guard of before is left (links that were being added are in place);
-//   3. every node whose parent is doomed gets another (Linker);
-//   4. every list that names a doomed node is rebuilt;
-//   5. every guard of before is left (nobody stands on a doomed node);
-//   6. the slots are free.
-// What was deleted before it was linked stands in no list, and only waits for those who read it.
-// Each Step does a piece of that: it rebuilds some hundred lists, or goes once through the dead. A
-// slot that was live at the cut of a checkpoint that is still being written is not doomed: the file
-// may need it. One that was put since is.
+// Removes deleted nodes (tombstones) from the graph so that their slots can be reused, like delete
+// consolidation in FreshDiskANN. A pass starts when a tenth of the nodes are deleted, or earlier if
+// they obstruct searches:
+// 1. Mark the deleted nodes as `removing`, so that no new links to them are added, and move the
+//    entry point off them.
+// 2. Wait for all earlier epoch guards, so that in-flight link insertions finish.
+// 3. Give a new parent to every node whose parent is being removed (see GraphBuilder).
+// 4. Repair every neighbor list that refers to a node being removed.
+// 5. Wait for all earlier epoch guards again, so that no search is still visiting those nodes.
+// 6. Free the slots.
 //
-// Thread-safe: one Step works at a time, others return at once.
+// Each Step does a bounded part of this work: it repairs a few hundred lists or makes one pass over
+// the tombstones. A vector that was deleted before being linked is in no list and only has to wait
+// for readers. A slot that is live in an open snapshot is not removed, because the checkpoint may
+// need it. Slots filled after the snapshot are not affected.
+//
+// Thread-safe. Only one Step runs at a time; concurrent calls return immediately.
 class Consolidator {
  public:
   using InCuts = std::function<bool(Slot slot, uint64_t sequence)>;
@@ -35,19 +37,19 @@ class Consolidator {
     Graph& graph;
     Linker& linker;
     const SlotBitmap& live;
-    SlotBitmap& doomed;  // written only here
-    // How distances are measured now; under a guard.
+    SlotBitmap& doomed;  // Written only by the consolidator.
+    // Returns the current scorer. Requires an epoch guard.
     std::function<Scorer()> scorer;
-    // The cut of the oldest checkpoint that is being written, or kNoCut.
+    // Returns the sequence number of the oldest open snapshot, or kNoSnapshot.
     std::function<uint64_t()> oldest_cut;
-    // Tells whether a slot that was deleted at `sequence` was live at the cut of one of those that
-    // are being written now.
+    // Returns a function that tests whether a slot deleted at `sequence` is live in any currently
+    // open snapshot.
     std::function<InCuts()> in_cuts;
     const std::atomic<uint64_t>& slot_count;
-    std::atomic<uint64_t>& linked_count;  // nodes in the graph
-    // Dead or doomed, not free yet. Counted by whoever calls AddDead, before.
+    std::atomic<uint64_t>& linked_count;  // Number of nodes in the graph.
+    // Deleted slots that are not free yet. The caller increments it before calling AddDead.
     std::atomic<uint64_t>& dead_count;
-    // Searches that the dead stood in the way of. Set back to 0 here.
+    // Number of searches obstructed by deleted nodes. The consolidator resets it.
     std::atomic<uint64_t>& hindered_count;
   };
 
@@ -55,10 +57,10 @@ class Consolidator {
 
   explicit Consolidator(Context context);
 
-  // Apply thread. `sequence`: numbers deletions and cuts in the order of their
-  // happening; never less than at the call before.
+  // Registers a deleted slot. `sequence` orders deletions and snapshots and must not decrease
+  // between calls. Apply thread only.
   void AddDead(Slot slot, uint64_t sequence);
-  // True if it did something. Freed slots are appended to `freed`.
+  // Returns true if it did any work. Appends freed slots to `freed`.
   bool Step(std::vector<Slot>* freed);
 
   // True if no slot deleted before `sequence` is left in the graph. Otherwise makes the next pass
@@ -75,20 +77,20 @@ class Consolidator {
   };
 
   bool Begin() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // All of dead_, and what tells which of it are in cuts. The caller puts back what it does not
-  // take.
+  // Takes all entries from dead_ and sets `in_snapshots`. The caller passes the entries that it
+  // does not consume to PutBack.
   std::vector<Dead> LookAtDead(InCuts* in_cuts) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void PutBack(const std::vector<Dead>& left) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Moves what may be freed from dead_ to doomed_.
+  // Moves the slots that can be freed from dead_ to removing_.
   void TakeDead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // True if it did something.
+  // Frees deleted slots that were never linked. Returns true if it did any work.
   bool FreeUnlinked(std::vector<Slot>* freed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Moves what a cut held that is gone back to dead_.
+  // Moves the slots in held_ back to dead_ once the oldest snapshot has been released.
   void LetGo() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void MoveEntry() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Unmark() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Free(std::vector<Slot>* freed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Goes on with all nodes, as the phase says.
+  // Continues the sweep over all nodes, reparenting or repairing them depending on the phase.
   void Sweep() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   Context context_;
@@ -99,15 +101,16 @@ class Consolidator {
   Mutex mutex_;
   Phase phase_ ABSL_GUARDED_BY(mutex_) = Phase::kIdle;
   std::vector<Slot> doomed_ ABSL_GUARDED_BY(mutex_);
-  uint64_t oldest_doomed_ ABSL_GUARDED_BY(mutex_) = kNoCut;  // lowest sequence in doomed_
+  uint64_t oldest_doomed_ ABSL_GUARDED_BY(mutex_) = kNoCut;  // Lowest sequence number in removing_.
   bool is_expedited_ ABSL_GUARDED_BY(mutex_) = false;
-  std::vector<Dead> held_ ABSL_GUARDED_BY(mutex_);  // by cuts, the oldest of which is:
+  // Slots pinned by snapshots, the oldest of which is held_since_.
+  std::vector<Dead> held_ ABSL_GUARDED_BY(mutex_);
   uint64_t held_since_ ABSL_GUARDED_BY(mutex_) = kNoCut;
-  uint64_t epoch_ ABSL_GUARDED_BY(mutex_) = 0;      // waited for
-  uint64_t next_slot_ ABSL_GUARDED_BY(mutex_) = 0;  // of the sweep
+  uint64_t epoch_ ABSL_GUARDED_BY(mutex_) = 0;      // The epoch being waited for.
+  uint64_t next_slot_ ABSL_GUARDED_BY(mutex_) = 0;  // Position of the sweep.
   uint64_t end_slot_ ABSL_GUARDED_BY(mutex_) = 0;
-  std::unique_ptr<LinkScratch> scratch_ ABSL_GUARDED_BY(mutex_);  // during a pass
-  // Looked for once there are so many dead.
+  std::unique_ptr<LinkScratch> scratch_ ABSL_GUARDED_BY(mutex_);  // Allocated only during a pass.
+  // FreeUnlinked scans dead_ when it reaches this size.
   uint64_t unlinked_looked_at_ ABSL_GUARDED_BY(mutex_) = kUnlinkedMin;
   std::vector<Slot> unlinked_ ABSL_GUARDED_BY(mutex_);
   uint64_t unlinked_epoch_ ABSL_GUARDED_BY(mutex_) = 0;

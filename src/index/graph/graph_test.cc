@@ -13,7 +13,7 @@ namespace {
 
 constexpr uint64_t kSeed = 7;
 
-using Place = std::pair<Slot, int>;  // slot and level
+using Place = std::pair<Slot, int>;  // Slot and level.
 
 std::map<Place, std::atomic<Slot>*> AllLinks(const Graph& graph, Slot slots) {
   std::map<Place, std::atomic<Slot>*> links;
@@ -25,7 +25,7 @@ std::map<Place, std::atomic<Slot>*> AllLinks(const Graph& graph, Slot slots) {
   return links;
 }
 
-// With m = 2 half of the slots are above layer 0, a quarter above layer 1.
+// With m = 2, half of the slots are above layer 0 and a quarter are above layer 1.
 TEST(Graph, EveryLayerOfEverySlotHasLinksOfItsOwn) {
   constexpr Slot kSlots = 4096;
   Graph graph(2, kSeed);
@@ -52,7 +52,7 @@ TEST(Graph, GrowthLeavesLinksWhereTheyAre) {
   Graph graph(4, kSeed);
   ASSERT_TRUE(graph.Reserve(100));
   const auto before = AllLinks(graph, 100);
-  // Step by step, as vectors come, and by far, as a checkpoint is read.
+  // Grow both incrementally, as puts do, and in one large step, as checkpoint loading does.
   for (const uint64_t slots : {uint64_t{128}, uint64_t{192}, uint64_t{256}, uint64_t{200'000}}) {
     ASSERT_TRUE(graph.Reserve(slots));
     EXPECT_EQ(AllLinks(graph, 100), before);
@@ -71,8 +71,8 @@ TEST(Graph, LinksAboveTheLowestLayerTakeLittle) {
   constexpr uint64_t kSlots = 100'000;
   Graph graph(16, kSeed);
   ASSERT_TRUE(graph.Reserve(kSlots));
-  // 128 bytes on layer 0, a fifteenth of 64 above, a byte of state, 4 for the parent, 24 bytes for
-  // 64 slots to find the upper ones.
+  // Per slot: 128 bytes for layer 0, 64/15 for upper layers, 1 for the state, 4 for the parent, and
+  // 24/64 for the UpperGroup.
   EXPECT_LT(static_cast<double>(graph.memory_bytes()) / kSlots, 128 + 64.0 / 15 + 1 + 4 + 0.4 + 21);
 }
 

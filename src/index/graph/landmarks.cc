@@ -5,10 +5,10 @@
 namespace vectron::index {
 
 void Landmarks::Offer(Candidate node) {
-  if (!Takes(node.distance)) return;  // nearly all end here, without the lock
+  if (!Takes(node.distance)) return;  // Lock-free fast path for nearly all calls.
   MutexLock lock(mutex_);
   if (!Takes(node.distance)) return;
-  // The place that it has, or a new one, or that of the last.
+  // Find the node's current position. If it is absent, append it or replace the last entry.
   size_t rank = 0;
   while (rank < std::min(size(), kCountMax - 1) && (*this)[rank].slot != node.slot) ++rank;
   if (rank < size() && (*this)[rank].distance >= node.distance) return;

@@ -11,21 +11,23 @@
 
 namespace vectron::index {
 
-// The nodes that stand out most by some measure, the greatest first: places that walks look at
-// because no way of near neighbours leads there. See Graph::landmarks and Graph::longest.
+// A bounded set of the nodes with the highest values of some measure, in descending order. Searches
+// use them as extra entry points into regions that greedy traversal would not reach. See
+// Graph::entry_points() and Graph::max_norm_nodes().
 //
-// Thread-safe. Readers take no lock; beside a change they may see a node twice or miss it.
+// Thread-safe. Readers take no lock, and may see a node twice or miss it during a concurrent
+// update.
 class Landmarks {
  public:
   static constexpr size_t kCountMax = 4096;
 
-  // `node.distance` is the measure. Kept if it is among the greatest and there is memory; of a node
-  // that is there already, the greater one counts.
+  // Adds `node` if its measure, `node.distance`, is among the highest and memory is available. If
+  // the node is already present, keeps the higher value.
   void Offer(Candidate node);
   void Remove(const SlotBitmap& doomed);
 
   size_t size() const { return size_.load(std::memory_order_acquire); }
-  // `rank` is below a size() that was seen under the same epoch guard.
+  // `rank` must be less than a size() observed under the same epoch guard.
   Candidate operator[](size_t rank) const { return nodes_[rank].load(std::memory_order_acquire); }
 
   uint64_t memory_bytes() const { return nodes_.memory_bytes(); }
@@ -35,7 +37,7 @@ class Landmarks {
     return size() < kCountMax || distance > (*this)[kCountMax - 1].distance;
   }
 
-  Mutex mutex_;  // among writers
+  Mutex mutex_;  // Serializes writers.
   TypedSlabArray<std::atomic<Candidate>> nodes_;
   std::atomic<size_t> size_{0};
 };

@@ -6,7 +6,7 @@ namespace vectron::index {
 namespace {
 
 TEST(Landmarks, AreTheFarthestInOrder) {
-  constexpr uint32_t kCount = 10'007;  // a prime
+  constexpr uint32_t kCount = 10'007;  // Prime, so that the loop visits a permutation.
   Landmarks landmarks;
   for (uint32_t i = 0; i < kCount; ++i) {
     const uint32_t slot = i * 7'919 % kCount;

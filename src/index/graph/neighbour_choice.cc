@@ -12,7 +12,7 @@ namespace {
 
 float AlphaOf(const Scorer& scorer) { return scorer.squares() ? 1.21f : 1.1f; }
 
-// Of what a list has no room for, so many are looked at.
+// Number of candidates examined after the list is full.
 constexpr size_t kLookedAtMax = 8;
 
 }  // namespace
@@ -68,11 +68,11 @@ bool NeighbourChoice::Misleads(const Scorer& scorer, Slot slot, LinkScratch* scr
   const CodeNoise noise(exact.data(), coded.data(), count);
   const double bound = scorer.InMetric(scratch->walk.pool.bound());
   bool misled = noise.Loss(exact.data(), count, bound) > kLossMax;
-  // Ratios of distances decide which are chosen.
+  // Selection depends on ratios of distances, so also limit the relative error.
   const double noise_max = floats.squares() ? 0.25 : 0.125;
   const double sum = std::accumulate(exact.begin(), exact.begin() + count, 0.0);
-  // Vectors much nearer to each other than a step of their codes all seem to be as near: what codes
-  // are off by does not differ then, and is as much as the distances.
+  // Vectors much closer together than one quantization step all get the same code distance. Their
+  // error then appears as bias rather than deviation, and is as large as the distances.
   const double off_by = std::max(noise.deviation(), std::abs(noise.bias()));
   misled = misled || off_by * static_cast<double>(count) > noise_max * sum;
   scorer.Report(misled);
@@ -84,9 +84,9 @@ bool NeighbourChoice::IsTwin(const Scorer& scorer, const Candidate& candidate) c
   return candidate.distance <= (is_rounded ? 1e-6f : 0.0f);
 }
 
-// Vectors equal to the node's come first, all at distance 0, and none of them is nearer to
-// another than to the node: a node of a large clump would link to nothing else, and no walk
-// left the clump or found into it. So some random ones are kept, the others dropped.
+// Keeps a random `duplicates_max` of the candidates that equal the node. Such candidates sort first
+// and never occlude each other. Without a limit, nodes in a large cluster of duplicates would link
+// only to each other, and searches could neither enter nor leave it.
 void NeighbourChoice::ThinTwins(const Scorer& scorer, size_t twins_max,
                                 std::vector<Candidate>* candidates) const {
   size_t count = 0;

@@ -8,74 +8,74 @@
 
 namespace vectron::index {
 
-// Memory that linking needs, kept by its thread from one node to the next.
+// Per-thread buffers for graph construction, reused from one node to the next.
 struct LinkScratch {
   WalkScratch walk;
-  Prepared node;    // whose neighbours are sought
-  Prepared origin;  // whose list is pruned
-  Prepared pivot;   // a candidate, compared with those selected
+  Prepared node;    // The node being inserted.
+  Prepared origin;  // The node whose list is being pruned.
+  Prepared pivot;   // The candidate being compared with the selected neighbors.
   std::vector<Candidate> candidates;
   std::vector<Candidate> nearest;
   std::vector<Slot> neighbours;
   std::vector<Slot> selected;
-  std::vector<Slot> kin;         // that may take a node for their child
-  std::vector<uint8_t> crowded;  // whether a nearer one that was selected is nearer to it
+  std::vector<Slot> kin;
+  // For each selected neighbor, whether an earlier one is closer to it than the node is.
+  std::vector<uint8_t> crowded;
   std::vector<const std::byte*> rows;
   std::vector<float> distances;
   std::array<std::vector<Slot>, kLevelMax + 1> lists;
 };
 
-// Which of many candidates become a node's neighbours.
+// Selects a node's neighbors from a list of candidates.
 //
-// Lists are chosen by the heuristic of the HNSW paper (algorithm 4) relaxed by alpha as in
-// Vamana (Subramanya et al., "DiskANN", NeurIPS 2019): a candidate is dropped when
-// a selected neighbour is nearer to it by the factor alpha than the node is.
-// alpha > 1 keeps enough long links for the graph to survive replacement.
+// It uses the heuristic of the HNSW paper (algorithm 4), relaxed by alpha as in Vamana's
+// RobustPrune (Subramanya et al., "DiskANN", NeurIPS 2019). A candidate is occluded, and dropped,
+// if a selected neighbor is closer to it than the node is by a factor of alpha. With alpha > 1, the
+// graph keeps enough long links to withstand replacements.
 //
-// Candidates are in scratch->candidates, nearest first; what is chosen, in scratch->selected.
-// Thread-safe: a view, used by each thread with its own scratch.
+// The input is scratch->candidates, nearest first, and the output is scratch->selected. Thread-safe
+// if each thread uses its own scratch.
 class NeighbourChoice {
  public:
   NeighbourChoice(const Graph& graph, const SlotBitmap& live) : graph_(graph), live_(live) {}
 
-  // scratch->neighbours with their distances to `origin` become the candidates.
+  // Fills scratch->candidates with scratch->neighbors, sorted by distance to `origin`.
   void Measure(const Scorer& scorer, Slot origin, LinkScratch* scratch) const;
 
-  // Compares the nearest candidates, found for `slot`, with their exact distances. True if the
-  // scorer cannot tell what is near from what is not.
+  // Compares the code distances of the nearest candidates for `slot` with their exact distances.
+  // Returns true if the quantization error is too large to rank them.
   bool Misleads(const Scorer& scorer, Slot slot, LinkScratch* scratch) const;
 
-  // Leaves the dead out if there are enough living ones. Where there are not, the dead
-  // are the way to the rest of the graph, and consolidation will put what they
-  // lead to in their place: they come last, and take no living neighbour's place.
+  // Drops deleted candidates if there are enough live ones. Otherwise moves them to the end, where
+  // they cannot displace a live neighbor. They connect the node to the rest of the graph until
+  // consolidation replaces them with their own neighbors.
   void PreferLive(std::vector<Candidate>* candidates) const;
 
-  // Whether a candidate equals the node, as far as distances tell.
+  // Returns whether the candidate's distance indicates that it equals the node.
   bool IsTwin(const Scorer& scorer, const Candidate& candidate) const;
 
-  // Begins a choice with the candidates that the node's list on layer 0 must keep (Graph::Parent).
+  // Starts a layer 0 selection with the spanning tree edges, which must be kept (Graph::Parent).
   void SelectKin(Slot slot, LinkScratch* scratch) const;
 
-  // For a new node, whose candidates are far more than it may have neighbours. First those that no
-  // nearer one hides (alpha 1), so that all directions are led to; then what alpha lets in. Were it
-  // alpha alone, the nearest would fill the list where distances are alike.
+  // Selects neighbors for a new node, which has far more candidates than links. A first pass with
+  // alpha = 1 covers all directions, and a second pass uses the relaxed alpha. With only the
+  // relaxed alpha, the nearest candidates would fill the list when distances are similar.
   void SelectApart(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;
 
-  // Adds candidates until `count_max` are selected; earlier ones go first. Of those that equal the
-  // node, some random ones will do.
+  // Adds candidates in order until `count_max` are selected. Keeps only a random subset of the
+  // candidates that equal the node.
   void Select(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;
-  // The same. Of what is left over then, some are looked at: one that is nearer to the node than to
-  // any selected one leads to where none of these does, and takes the place of the farthest that
-  // does not.
+  // Like Select, but then examines a few more candidates. One that is closer to the node than to
+  // any selected neighbor covers a new direction, and replaces the farthest dominated neighbor.
   void SelectAndLookOn(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;
-  // As Select, but for equals.
+  // Like Select, but does not limit duplicates.
   void Extend(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;
 
  private:
   struct Limits {
     float alpha;
     size_t count_max;
-    size_t looked_at_max = 0;  // of what is left over
+    size_t looked_at_max = 0;  // Candidates to examine after the list is full.
   };
 
   void ThinTwins(const Scorer& scorer, size_t twins_max, std::vector<Candidate>* candidates) const;

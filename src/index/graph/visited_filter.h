@@ -8,25 +8,24 @@
 
 namespace vectron::index {
 
-// Which slots a walk has met, as far as it remembers: a table of slots, each at the one
-// place that its number gives it, from where the next of that place drives it out. What
-// was forgotten is met again, so a walk that uses it must not count on the difference.
+// A lossy visited set, implemented as a direct-mapped hash table in which a collision evicts the
+// previous slot. An evicted slot is reported as new again, so the search must tolerate revisits.
 //
-// It is as large as the walk's beam asks for, not as the index: some KB, which stay in the
-// first cache. Not thread-safe.
+// Its size depends on the beam width rather than the index size, and is typically a few KB, which
+// fit in the L1 cache. Not thread-safe.
 class VisitedFilter {
  public:
-  // What it takes for a walk with a beam of so many.
+  // Returns the table size in bytes for the given beam width.
   static size_t BytesOf(size_t beam) { return SizeOf(beam) * sizeof(uint32_t); }
 
-  // Empty, for such a walk.
+  // Clears the table and sizes it for the given beam width.
   void Reset(size_t beam) {
     const size_t size = SizeOf(beam);
     shift_ = 32 - std::countr_zero(size);
     entries_.assign(size, kNone);
   }
 
-  // False if it is known that it was met. Without a branch.
+  // Returns false if `slot` is known to have been visited. Branch-free.
   bool Insert(uint32_t slot) {
     uint32_t& entry = entries_[(slot * kMultiplier) >> shift_];
     const bool is_new = entry != slot;
@@ -35,7 +34,7 @@ class VisitedFilter {
   }
 
  private:
-  // A walk meets some twenty slots for each place of its beam (M = 16).
+  // A search visits about 20 slots per unit of beam width at M = 16.
   static constexpr size_t kEntriesPerBeam = 64;
   static constexpr size_t kBeamMin = 16;
   static constexpr size_t kBeamMax = size_t{1} << 16;
@@ -44,7 +43,7 @@ class VisitedFilter {
     return std::bit_ceil(std::clamp(beam, kBeamMin, kBeamMax) * kEntriesPerBeam);
   }
 
-  // Fibonacci hashing (Knuth, TAOCP 3, 6.4): 2^32 by the golden ratio.
+  // Fibonacci hashing (Knuth, TAOCP 3, 6.4): 2^32 divided by the golden ratio.
   static constexpr uint32_t kMultiplier = 0x9e3779b9;
 
   std::vector<uint32_t> entries_;

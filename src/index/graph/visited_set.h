@@ -6,11 +6,11 @@
 
 namespace vectron::index {
 
-// Which slots a walk has met: one bit each, and a log of the words that were
-// touched, so that clearing costs what was set. Not thread-safe.
+// An exact visited set with one bit per slot. It records which words were modified, so that
+// clearing takes time proportional to the number of visits. Not thread-safe.
 class VisitedSet {
  public:
-  // Empty, for slots below `slots`.
+  // Clears the set and sizes it for slots [0, slots).
   void Reset(size_t slots) {
     if (touched_.size() > words_.size() / 8) {
       words_.assign(words_.size(), 0);
@@ -23,7 +23,7 @@ class VisitedSet {
 
   bool Contains(uint32_t slot) const { return (words_[slot >> 6] >> (slot & 63)) & 1; }
 
-  // True the first time. `slot` is below the size of Reset.
+  // Returns true if `slot` is new. It must be below the size passed to Reset.
   bool Insert(uint32_t slot) {
     uint64_t& word = words_[slot >> 6];
     const uint64_t bit = uint64_t{1} << (slot & 63);

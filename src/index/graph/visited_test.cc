@@ -24,7 +24,7 @@ TEST(VisitedSet, KnowsWhatItMet) {
   for (uint64_t round = 0; round < 5; ++round) {
     visited.Reset(kSlots);
     std::set<uint32_t> met;
-    // Few and many: it is cleared in two ways.
+    // Alternate between few and many slots to cover both paths of Reset.
     for (const uint32_t slot : RandomSlots(round % 2 ? 10 : 4000, kSlots, round)) {
       EXPECT_EQ(visited.Contains(slot), met.contains(slot));
       EXPECT_EQ(visited.Insert(slot), met.insert(slot).second);
@@ -47,7 +47,7 @@ TEST(VisitedFilter, NeverSaysMetOfWhatIsNew) {
         forgotten += said_new;
       }
     }
-    // There are more slots than places.
+    // There are more slots than table entries.
     EXPECT_GT(forgotten, 0u);
   }
 }
@@ -69,11 +69,12 @@ TEST(VisitedFilter, HasTheSizeThatItTells) {
   EXPECT_EQ(VisitedFilter::BytesOf(0), VisitedFilter::BytesOf(16));
   EXPECT_EQ(VisitedFilter::BytesOf(64), 64u * 64 * sizeof(uint32_t));
   EXPECT_EQ(VisitedFilter::BytesOf(65), 2 * VisitedFilter::BytesOf(64));
-  // A beam as wide as the index must not take more than the index.
+  // The size is capped, so that a beam as wide as the index does not use more memory than the
+  // index.
   EXPECT_EQ(VisitedFilter::BytesOf(~size_t{0}), VisitedFilter::BytesOf(size_t{1} << 16));
 }
 
-// Large enough that searches use the filter.
+// The index is large enough for searches to use VisitedFilter.
 TEST(VisitedFilter, ASearchFindsEverythingOnceThoughItForgets) {
   constexpr size_t kCount = 40'000;
   constexpr uint32_t kEf = 16;
@@ -84,7 +85,7 @@ TEST(VisitedFilter, ASearchFindsEverythingOnceThoughItForgets) {
   options.ef_construction = 40;
   const auto index = testing::MakeIndex(options);
   testing::Vectors vectors = testing::ClusteredVectors(kCount, options.dimension, 1);
-  // Equals, whose distances do not tell them apart.
+  // Add identical vectors, which cannot be distinguished by distance.
   for (size_t i = 0; i + 1 < kCount; i += 10) vectors[i + 1] = vectors[i];
   testing::PutAll(*index, vectors);
   testing::LinkAll(*index);

@@ -34,7 +34,7 @@ const char* IsaName(Isa isa) {
 
 namespace {
 
-// Whether `text` names it, in any case and with or without dashes (AVX512-VNNI).
+// Returns whether `text` names `isa`, ignoring case and dashes (for example, AVX512-VNNI).
 bool IsNameOf(Isa isa, std::string_view text) {
   std::string plain;
   for (const char c : text) {

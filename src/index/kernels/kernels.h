@@ -3,27 +3,27 @@
 #include <cstddef>
 #include <cstdint>
 
-// Only plain types in this header: the files that implement it are compiled for
-// one instruction set each, and an inline function of the standard library
-// compiled there could be the copy that the linker keeps for everybody.
+// Use only plain types in this header. Each implementation file is compiled for its own instruction
+// set, and the linker could pick that file's copy of an inline standard library function for the
+// whole program.
 
 namespace vectron::index {
 
-// What Kernels::measure_factors says of query[d] * step[d], a vector's factors.
+// The result of Kernels::measure_factors. A query's factors are query[d] * step[d].
 struct FactorSums {
-  float largest;  // of their absolute values
-  float total;    // of those
-  float offset;   // sum over d of query[d] * low[d]
+  float largest;  // Largest absolute factor.
+  float total;    // Sum of the absolute factors.
+  float offset;   // Sum over d of query[d] * low[d].
 };
 
-// The inner loops, for one instruction set. Batches, not single vectors: one
-// indirect call for the 32 neighbours of a node costs nothing, and four rows
-// at a time share the loads of the query and one horizontal sum.
+// The distance and encoding kernels for one instruction set. They work on batches, so one indirect
+// call covers all 32 neighbors of a node, and four rows at a time share the query loads and one
+// horizontal sum.
 //
-// `rows[i]` are codes (`padded` bytes, a multiple of 64, zeros at the end) or
-// floats (`dimension` of them, no alignment). The result for a row does not
-// depend on its place in the batch. Code kernels give the same result on every
-// instruction set; float kernels differ by the order of summation.
+// `rows[i]` points to a code (`padded` bytes, a multiple of 64, zero-padded) or to `dimension`
+// floats, which need not be aligned. The result for a row does not depend on its position in the
+// batch. Code kernels give identical results on every instruction set; float kernels differ in
+// summation order.
 struct Kernels {
   const char* name;
 
@@ -31,8 +31,8 @@ struct Kernels {
   // query within 0..255.
   void (*l2_codes)(const int16_t* query, const std::byte* const* rows, size_t count, size_t padded,
                    uint32_t* sums);
-  // sums[i] = sum over d of weights[d] * (rows[i][d] - query[d])^2, with weights
-  // within 1..127 and a sum of weights of at most 66,051, so that it fits.
+  // sums[i] = sum over d of weights[d] * (rows[i][d] - query[d])^2. To avoid overflow, weights must
+  // be in 1..127 and sum to at most 66,051.
   void (*l2_weighted_codes)(const int16_t* query, const int16_t* weights,
                             const std::byte* const* rows, size_t count, size_t padded,
                             uint32_t* sums);
@@ -44,8 +44,8 @@ struct Kernels {
   // sums[i] = sum over d of |rows[i][d] - query[d]|. At most 65,536 dimensions.
   void (*l1_codes)(const uint8_t* query, const std::byte* const* rows, size_t count, size_t padded,
                    uint32_t* sums);
-  // sums[i] = sum over d of weights[d] * |rows[i][d] - query[d]|, with query within 0..255,
-  // weights within 1..32,767 and a sum of weights of at most 16,843,009, so that it fits.
+  // sums[i] = sum over d of weights[d] * |rows[i][d] - query[d]|, with query in 0..255. To avoid
+  // overflow, weights must be in 1..32,767 and sum to at most 16,843,009.
   void (*l1_weighted_codes)(const int16_t* query, const int16_t* weights,
                             const std::byte* const* rows, size_t count, size_t padded,
                             uint32_t* sums);
@@ -56,43 +56,43 @@ struct Kernels {
                     size_t dimension, float* distances);
   void (*dot_floats)(const float* query, const std::byte* const* rows, size_t count,
                      size_t dimension, float* products);
-  // Inner products with the query, and of each row with itself.
+  // Computes each row's inner product with the query and its squared norm.
   void (*dot_norm_floats)(const float* query, const std::byte* const* rows, size_t count,
                           size_t dimension, float* products, float* squares);
 
-  // code[d] = (vector[d] - low[d]) * inverse_step[d], rounded to the nearest (even)
-  // and clipped to 0..255. Returns how many were more than one half outside.
+  // code[d] = (vector[d] - low[d]) * inverse_step[d], rounded to nearest even and clipped to
+  // 0..255. Returns the number of components that were out of range by more than 0.5.
   size_t (*encode)(const float* vector, const float* low, const float* inverse_step,
                    size_t dimension, uint8_t* code);
 
-  // Not finite where that overflows.
+  // The results are not finite on overflow.
   FactorSums (*measure_factors)(const float* query, const float* low, const float* step,
                                 size_t dimension);
-  // factors[d] = query[d] * step[d] * scale, rounded to the nearest (even), where that is
-  // within 16 bits.
+  // factors[d] = query[d] * step[d] * scale, rounded to nearest even. The results must fit in 16
+  // bits.
   void (*round_factors)(const float* query, const float* step, float scale, size_t dimension,
                         int16_t* factors);
 };
 
 enum class Isa { kScalar, kAvx2, kAvx512, kAvx512Vnni, kNeon, kNeonDotprod };
-// Of one family of processors, better ones come later.
+// Within each architecture, instruction sets are listed from slowest to fastest.
 inline constexpr Isa kIsas[] = {Isa::kScalar,     Isa::kAvx2, Isa::kAvx512,
                                 Isa::kAvx512Vnni, Isa::kNeon, Isa::kNeonDotprod};
 
 const char* IsaName(Isa isa);  // "scalar", "avx2", "avx512", "avx512vnni", "neon", "neondotprod"
-bool IsaSupported(Isa isa);    // by this processor
-// The scalar ones where this program has no others, being for another family.
+bool IsaSupported(Isa isa);    // Whether this CPU supports `isa`.
+// Returns the scalar kernels if `isa` belongs to another architecture.
 const Kernels& KernelsFor(Isa isa);
 
-// Those of the instruction set named `wanted` (in any case, with or without dashes), else the best
-// for this processor. `complaint` says why it is not what was wanted; nullptr if it is, or if
-// nothing was (`wanted` is nullptr).
+// Returns the kernels of the instruction set named `wanted`, ignoring case and dashes. If `wanted`
+// is null, unknown or unsupported, returns the best kernels for this CPU. Sets `warning` to the
+// reason if a request could not be honored, and to nullptr otherwise.
 const Kernels& ChooseKernels(const char* wanted, const char** complaint);
-// What VECTRON_ISA in the environment asks for, else the best for this processor; a complaint is
-// logged. Chosen once a process.
+// Returns the kernels selected by the VECTRON_ISA environment variable, or otherwise the best for
+// this CPU. Logs a warning if the variable cannot be honored. The choice is made once per process.
 const Kernels& BestKernels();
 
-// One file each.
+// Each is defined in its own source file.
 extern const Kernels kScalarKernels;
 #if defined(__x86_64__)
 extern const Kernels kAvx2Kernels;

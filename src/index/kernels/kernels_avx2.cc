@@ -1,4 +1,4 @@
-// Compiled with -mavx2 -mfma; called only where the processor has them.
+// Compiled with -mavx2 -mfma. Called only if the CPU supports both.
 
 #include <immintrin.h>
 
@@ -7,7 +7,7 @@
 namespace vectron::index {
 namespace {
 
-// The four rows from `first` on; where the batch ends earlier, its last row again.
+// Four rows starting at `first`. The last row is repeated if the batch ends early.
 struct FourRows {
   const std::byte* row[4];
 
@@ -45,7 +45,7 @@ inline __m256i Load(const int16_t* values, size_t d) {
 
 enum class Form { kL2, kL2Weighted, kDot, kL1Weighted };
 
-// Sixteen codes' part of a sum.
+// Returns the partial sums for 16 components.
 template <Form kForm>
 inline __m256i Part(__m256i x, __m256i q, const int16_t* weights, size_t d) {
   if constexpr (kForm == Form::kDot) return _mm256_madd_epi16(x, q);
@@ -56,7 +56,7 @@ inline __m256i Part(__m256i x, __m256i q, const int16_t* weights, size_t d) {
   return _mm256_madd_epi16(x, kForm == Form::kL1Weighted ? w : _mm256_mullo_epi16(x, w));
 }
 
-// Two parts are added before they go to the sum: a shorter chain (docs/adr/0011).
+// Two partial sums are added before accumulating, to shorten the dependency chain (docs/adr/0011).
 template <Form kForm, size_t kRows>
 inline void CodeSumsOf(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
                        size_t padded, uint32_t* sums) {
@@ -110,7 +110,7 @@ void L1WeightedCodes(const int16_t* query, const int16_t* weights, const std::by
   CodeSums<Form::kL1Weighted>(query, weights, rows, count, padded, sums);
 }
 
-// Eight bytes' differences at a time come as one 64-bit sum, which fits 32 bits.
+// The SAD instruction gives one 64-bit sum per 8 bytes, which fits in 32 bits.
 void L1Codes(const uint8_t* query, const std::byte* const* rows, size_t count, size_t padded,
              uint32_t* sums) {
   for (size_t first = 0; first < count; first += 4) {
@@ -129,7 +129,7 @@ void L1Codes(const uint8_t* query, const std::byte* const* rows, size_t count, s
   }
 }
 
-// Eight floats from `d` on, zeros past the end.
+// Loads eight floats starting at `d`, padded with zeros past the end.
 inline __m256 Floats(const float* values, size_t d, size_t dimension) {
   if (d + 8 <= dimension) return _mm256_loadu_ps(values + d);
   const __m256i places = _mm256_setr_epi32(0, 1, 2, 3, 4, 5, 6, 7);
@@ -155,7 +155,7 @@ inline void FloatSums(const float* query, const std::byte* const* rows, size_t c
           const __m256 difference = _mm256_sub_ps(x, q);
           sum[i] = _mm256_fmadd_ps(difference, difference, sum[i]);
         } else if constexpr (kForm == FloatForm::kL1) {
-          // Without its sign.
+          // Clear the sign bit.
           const __m256 difference = _mm256_andnot_ps(_mm256_set1_ps(-0.0f), _mm256_sub_ps(x, q));
           sum[i] = _mm256_add_ps(sum[i], difference);
         } else {

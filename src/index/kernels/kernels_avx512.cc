@@ -1,5 +1,5 @@
-// Compiled with -mavx512f -mavx512bw -mavx512vl -mavx512dq -mfma; called only
-// where the processor has them.
+// Compiled with -mavx512f -mavx512bw -mavx512vl -mavx512dq -mfma. Called only if the CPU supports
+// them.
 
 #include <immintrin.h>
 

@@ -1,13 +1,13 @@
 #pragma once
 
-// The body of kernels_avx512.cc and kernels_avx512_vnni.cc, which define before
-// they include it MultiplyAdd(sum, a, b): sum + the products of 16-bit pairs,
-// added two by two into 32 bits. In an unnamed namespace: each has its own.
+// Shared implementation of kernels_avx512.cc and kernels_avx512_vnni.cc. Before including this
+// file, each defines MultiplyAdd(sum, a, b), which multiplies 16-bit lanes and adds adjacent
+// products to the 32-bit lanes of `sum`. The unnamed namespace gives each file its own copy.
 
 namespace vectron::index {
 namespace {
 
-// The four rows from `first` on; where the batch ends earlier, its last row again.
+// Four rows starting at `first`. The last row is repeated if the batch ends early.
 struct FourRows {
   const std::byte* row[4];
 
@@ -99,7 +99,7 @@ void L1WeightedCodes(const int16_t* query, const int16_t* weights, const std::by
   CodeSums<Form::kL1Weighted>(query, weights, rows, count, padded, sums);
 }
 
-// Eight bytes' differences at a time come as one 64-bit sum, which fits 32 bits.
+// The SAD instruction gives one 64-bit sum per 8 bytes, which fits in 32 bits.
 void L1Codes(const uint8_t* query, const std::byte* const* rows, size_t count, size_t padded,
              uint32_t* sums) {
   for (size_t first = 0; first < count; first += 4) {

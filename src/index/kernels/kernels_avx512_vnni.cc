@@ -1,5 +1,5 @@
-// Compiled with the flags of kernels_avx512.cc and -mavx512vnni; called only
-// where the processor has them.
+// Compiled with the flags of kernels_avx512.cc plus -mavx512vnni. Called only if the CPU supports
+// them.
 
 #include <immintrin.h>
 

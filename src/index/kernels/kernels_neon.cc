@@ -1,4 +1,4 @@
-// What every 64-bit ARM processor has.
+// Baseline NEON, which every 64-bit ARM CPU supports.
 
 #include <arm_neon.h>
 

@@ -1,4 +1,4 @@
-// Compiled with -march=armv8.2-a+dotprod; called only where the processor has it.
+// Compiled with -march=armv8.2-a+dotprod. Called only if the CPU supports it.
 
 #include <arm_neon.h>
 

@@ -1,13 +1,13 @@
 #pragma once
 
-// The body of kernels_neon.cc and kernels_neon_dotprod.cc, which define before they include it
-// AddSquares(sum, a): sum + the squares of 16 bytes, four by four, and AddSum(sum, a): sum + the
-// bytes. In an unnamed namespace: each has its own.
+// Shared implementation of kernels_neon.cc and kernels_neon_dotprod.cc. Before including this file,
+// each defines AddSquares(sum, a) and AddSum(sum, a), which add the squares or the values of 16
+// bytes to the four lanes of `sum`. The unnamed namespace gives each file its own copy.
 
 namespace vectron::index {
 namespace {
 
-// The four rows from `first` on; where the batch ends earlier, its last row again.
+// Four rows starting at `first`. The last row is repeated if the batch ends early.
 struct FourRows {
   const std::byte* row[4];
 
@@ -25,7 +25,7 @@ inline uint8x16_t Codes(const std::byte* row, size_t d) {
   return vld1q_u8(reinterpret_cast<const uint8_t*>(row + d));
 }
 
-// 16 of the query, which is within 0..255, as bytes.
+// Loads 16 query components, which are in 0..255, as bytes.
 inline uint8x16_t Narrow(const int16_t* query, size_t d) {
   return vcombine_u8(vqmovun_s16(vld1q_s16(query + d)), vqmovun_s16(vld1q_s16(query + d + 8)));
 }
@@ -34,7 +34,7 @@ inline uint16x8_t Weights(const int16_t* weights, size_t d) {
   return vreinterpretq_u16_s16(vld1q_s16(weights + d));
 }
 
-// sum + a[i] * b[i], two by two.
+// Adds the products a[i] * b[i] to `sum`, two per lane.
 inline uint32x4_t MultiplyAdd(uint32x4_t sum, uint16x8_t a, uint16x8_t b) {
   return vmlal_high_u16(vmlal_u16(sum, vget_low_u16(a), vget_low_u16(b)), a, b);
 }
@@ -43,8 +43,8 @@ inline int32x4_t MultiplyAdd(int32x4_t sum, int16x8_t a, int16x8_t b) {
   return vmlal_high_s16(vmlal_s16(sum, vget_low_s16(a), vget_low_s16(b)), a, b);
 }
 
-// Calls add(sum, differences, d) with the absolute differences of each row from the query, 16 at
-// a time.
+// Calls add(sum, differences, d) with the absolute differences between each row and the query, 16
+// components at a time.
 template <typename LoadQuery, typename Add>
 inline void DifferenceSums(const LoadQuery& load_query, const std::byte* const* rows, size_t count,
                            size_t padded, uint32_t* sums, const Add& add) {
@@ -115,7 +115,7 @@ void DotCodes(const int16_t* query, const std::byte* const* rows, size_t count, 
   }
 }
 
-// Four floats from `d` on, zeros past the end.
+// Loads four floats starting at `d`, padded with zeros past the end.
 inline float32x4_t Floats(const float* values, size_t d, size_t dimension) {
   if (d + 4 <= dimension) return vld1q_f32(values + d);
   float last[4] = {0, 0, 0, 0};
@@ -179,7 +179,7 @@ void DotNormFloats(const float* query, const std::byte* const* rows, size_t coun
 
 size_t Encode(const float* vector, const float* low, const float* inverse_step, size_t dimension,
               uint8_t* code) {
-  uint32x4_t outside = vdupq_n_u32(0);  // minus one for each
+  uint32x4_t outside = vdupq_n_u32(0);  // Accumulates -1 per out-of-range component.
   size_t d = 0;
   for (; d + 8 <= dimension; d += 8) {
     uint16x4_t words[2];
@@ -190,7 +190,7 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
       const uint32x4_t below = vcltq_f32(place, vdupq_n_f32(-0.5f));
       const uint32x4_t above = vcgtq_f32(place, vdupq_n_f32(255.5f));
       outside = vaddq_u32(outside, vorrq_u32(below, above));
-      // Of a number and NaN these give the number.
+      // If one operand is NaN, these intrinsics return the other.
       const float32x4_t clipped = vminnmq_f32(vmaxnmq_f32(place, vdupq_n_f32(0)), vdupq_n_f32(255));
       words[half] = vmovn_u32(vcvtnq_u32_f32(clipped));
     }

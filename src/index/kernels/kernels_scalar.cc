@@ -1,4 +1,4 @@
-// The definition of what the other files compute, and the fallback.
+// The reference implementation of the kernels, which is also the portable fallback.
 
 #include "index/kernels/kernels.h"
 
@@ -65,9 +65,8 @@ void L1WeightedCodes(const int16_t* query, const int16_t* weights, const std::by
   }
 }
 
-// term(0) + term(1) + ...: as sums of a few terms each, so that what is added is not small beside
-// what it is added to, as it would be at the end of 65,535 dimensions; and the compiler may work on
-// them side by side.
+// Returns term(0) + term(1) + ... using several accumulators. This limits the rounding error at up
+// to 65,535 dimensions and lets the compiler vectorize the loop.
 template <typename Term>
 float Sum(size_t dimension, Term term) {
   constexpr size_t kParts = 16;
@@ -124,7 +123,7 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
   for (size_t d = 0; d < dimension; ++d) {
     const float place = (vector[d] - low[d]) * inverse_step[d];
     outside += place < -0.5f || place > 255.5f;
-    // In this order NaN (infinity times zero) becomes 0, as in the other files.
+    // This comparison order maps NaN (infinity times zero) to 0, as the SIMD kernels do.
     const float clipped = !(place > 0.0f) ? 0.0f : place > 255.0f ? 255.0f : place;
     code[d] = static_cast<uint8_t>(__builtin_rintf(clipped));
   }

@@ -12,16 +12,15 @@
 
 #include "common/random.h"
 
-// Everything that runs here is run on every instruction set that the processor has, the scalar one
-// among them; what it lacks is shown as skipped. scripts/check-neon runs this file on
-// another processor.
+// These tests run on every instruction set that the CPU supports, including scalar; the others are
+// reported as skipped. scripts/check-neon runs this file for ARM.
 
 namespace vectron::index {
 namespace {
 
 constexpr size_t kDimensions[] = {1,  3,  7,   8,   15,  16,   17,   31,
                                   33, 64, 100, 128, 784, 1536, 2047, 65'535};
-// Batches of 0 to so many rows.
+// Batch sizes range from 0 to this value.
 constexpr size_t kCountMax = 9;
 constexpr uint32_t kUntouched = 12'345;
 
@@ -38,7 +37,7 @@ class EveryIsa : public ::testing::TestWithParam<Isa> {
 INSTANTIATE_TEST_SUITE_P(Kernels, EveryIsa, ::testing::ValuesIn(kIsas),
                          [](const auto& info) { return std::string(IsaName(info.param)); });
 
-// What a component of a row and of the query are made of, up to `limit` for the query.
+// Generators for row components and for query components, which are at most `limit`.
 struct Pattern {
   const char* name;
   std::function<int(Random& random)> code;
@@ -60,8 +59,8 @@ const Pattern kPatterns[] = {
      [](Random& random, int limit) { return limit * Between(random, 0, 1); }},
 };
 
-// Rows of codes, each in memory of its own, so that reading past its end is seen
-// by the address sanitizer; of every alignment.
+// Code rows with varying alignment. Each has its own allocation, so that AddressSanitizer detects
+// reads past its end.
 struct CodeRows {
   std::vector<std::vector<uint8_t>> memory;
   std::vector<const std::byte*> rows;
@@ -80,7 +79,7 @@ struct CodeRows {
   int At(size_t row, size_t d) const { return static_cast<int>(rows[row][d]); }
 };
 
-// Values from the second element on, so that they have no alignment either.
+// Values stored from the second element on, so that they are also misaligned.
 template <typename T>
 struct Values {
   std::vector<T> memory;
@@ -93,7 +92,8 @@ struct Values {
   int operator[](size_t d) const { return memory[1 + d]; }
 };
 
-// Calls `sums`(count, out) with batches of every size, and compares with `term`(row, d), summed up.
+// Calls sums(count, out) for every batch size and compares the results with the sums of term(row,
+// d).
 template <typename Sum>
 void ExpectSums(size_t dimension, const std::string& name,
                 const std::function<void(size_t count, Sum* out)>& sums,
@@ -114,7 +114,7 @@ void ExpectSums(size_t dimension, const std::string& name,
   }
 }
 
-// Calls `test` with rows of each pattern and a query up to `limit`.
+// Calls `test` for each pattern, with query components of at most `limit`.
 template <typename T>
 void ForEachPattern(size_t dimension, int limit,
                     const std::function<void(const char* name, const CodeRows& codes,
@@ -126,7 +126,8 @@ void ForEachPattern(size_t dimension, int limit,
   }
 }
 
-// Weights of 1 to the greatest that all could have with such a sum, or all of that.
+// Returns two sets of weights within the limits: random ones, and ones that all have the maximum
+// value.
 std::vector<Values<int16_t>> WeightsOf(size_t dimension, size_t sum_max, int weight_max) {
   Random random(dimension);
   const int most =
@@ -203,7 +204,7 @@ TEST_P(EveryIsa, ProductsOfCodesAreExact) {
     for (const int sign : {1, -1, 0}) {
       ForEachPattern<int16_t>(dimension, limit,
                               [&](const char* name, const auto& codes, const auto& sizes) {
-                                // Of one sign, or of both in turn.
+                                // Test positive, negative and alternating signs.
                                 size_t next = 0;
                                 const Values<int16_t> query(dimension, [&] {
                                   const size_t d = next++;
@@ -221,7 +222,7 @@ TEST_P(EveryIsa, ProductsOfCodesAreExact) {
   }
 }
 
-// Rows of floats that begin anywhere, each in memory of its own; the last is the query.
+// Float rows with varying alignment, each in its own allocation. The last row is the query.
 struct FloatRows {
   std::vector<std::vector<float>> memory;
   std::vector<const std::byte*> rows;
@@ -243,8 +244,8 @@ using FloatKernel = void (*)(const float* query, const std::byte* const* rows, s
                              size_t dimension, float* sums);
 using Term = double (*)(double x, double q);
 
-// Holds a kernel to the sums of `term`(x, query) in doubles. What is greater than any float is
-// not finite; a row's sum does not depend on its place in the batch.
+// Compares a kernel with the double-precision sums of term(x, query). Also checks that overflow
+// gives a non-finite result, and that a row's result does not depend on its position in the batch.
 void ExpectFloatSums(FloatKernel kernel, Term term, const FloatRows& floats, size_t dimension) {
   std::vector<float> alone(kCountMax);
   for (size_t i = 0; i < kCountMax; ++i) {
@@ -307,7 +308,7 @@ TEST_P(EveryIsa, FloatKernelsAgreeWithDoubles) {
   }
 }
 
-// One sum of them all would lose a half of what is added to it at the end.
+// A single accumulator would lose much of each term near the end of the sum.
 TEST_P(EveryIsa, ManyEqualComponentsLoseNothing) {
   constexpr size_t kDimension = 65'535;
   constexpr double kErrorMax = 1e-4;
@@ -332,7 +333,7 @@ TEST_P(EveryIsa, FloatKernelsOverflowWhereTheSumDoes) {
   }
 }
 
-// What has no place between low and high: the farthest floats, no range.
+// Includes out-of-range inputs such as extreme floats and empty ranges.
 TEST_P(EveryIsa, EncodesAsTheScalarOneDoes) {
   constexpr float kMost = 3.4e38f;
   Random random(5);
@@ -348,7 +349,7 @@ TEST_P(EveryIsa, EncodesAsTheScalarOneDoes) {
       if (d % 7 == 3 && d % 3 == 0) low[d] = d % 2 == 0 ? -kMost : kMost;
       if (d % 5 == 3) inverse_step[d] = 0;
       if (d % 11 == 5) inverse_step[d] = FLT_MAX;
-      // Half way between two codes, and between the last one and what is outside.
+      // Values halfway between two codes, and half a step outside the range.
       if (d % 4 == 2) {
         vector[d] = static_cast<float>(random.Below(258)) - 0.5f;
         low[d] = 0;
@@ -449,7 +450,7 @@ TEST(ChooseKernels, ElseTheBest) {
   EXPECT_STREQ(complaint, "is no instruction set");
   EXPECT_EQ(&ChooseKernels("", &complaint), &best);
   EXPECT_STREQ(complaint, "is no instruction set");
-  // An alias, whether this processor has it or not.
+  // The alternative spelling is recognized whether or not the CPU supports it.
   ChooseKernels("avx512-vnni", &complaint);
   if (complaint != nullptr) {
     EXPECT_STRNE(complaint, "is no instruction set");

@@ -5,17 +5,18 @@
 namespace vectron::index {
 namespace {
 
-// Threads start their search for a free entry at different places, so that they
-// seldom touch the same cache line.
+// Each thread starts searching for a free entry at a different index, to reduce cache line
+// contention.
 size_t StartOfThisThread() {
   static std::atomic<size_t> next{0};
   thread_local const size_t start = next.fetch_add(1, std::memory_order_relaxed);
   return start;
 }
 
-// Between announcing a guard and reading under it, and between unlinking and looking for guards:
-// one of the two sees the other. Orders the loads that follow too, which are no more than acquires.
-// TSan knows no fences, and takes the order of the atomics around it for enough.
+// Readers call this between publishing a guard and reading, and writers between unlinking and
+// checking for guards, so that at least one sees the other. It also orders the subsequent loads,
+// which are only acquires. TSan does not support fences and accepts the ordering of the surrounding
+// atomics.
 void Fence() {
 #ifndef __SANITIZE_THREAD__
   std::atomic_thread_fence(std::memory_order_seq_cst);
@@ -39,10 +40,9 @@ EpochManager::Guard EpochManager::Enter() const {
       std::atomic<uint64_t>& entry = block->entries[(start + i) % kEntriesPerBlock].epoch;
       uint64_t expected = 0;
       if (entry.load(std::memory_order_relaxed) != 0) continue;
-      // An epoch that is outdated by now only makes Passed wait longer.
+      // A stale epoch is safe; it only delays Passed.
       if (!entry.compare_exchange_strong(expected, epoch_.load())) continue;
-      // Either Passed sees this entry, or what we read from now on is what was there after the
-      // unlinking.
+      // Either Passed sees this entry, or all subsequent reads see the state after the unlinking.
       Fence();
       return Guard(&entry);
     }
@@ -75,7 +75,7 @@ void EpochManager::Retire(std::shared_ptr<void> object) {
 }
 
 void EpochManager::Collect() {
-  std::vector<std::shared_ptr<void>> dropped;  // destroyed outside the lock
+  std::vector<std::shared_ptr<void>> dropped;  // Destroyed after the lock is released.
   MutexLock lock(mutex_);
   while (!retired_.empty() && Passed(retired_.front().first)) {
     dropped.push_back(std::move(retired_.front().second));

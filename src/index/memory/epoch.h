@@ -11,13 +11,12 @@
 
 namespace vectron::index {
 
-// Epoch-based reclamation (Fraser, "Practical lock-freedom", 2004, section 5.2.3):
-// tells when nobody can still be looking at something that was made unreachable.
+// Epoch-based reclamation (Fraser, "Practical lock-freedom", 2004, section 5.2.3). Determines when
+// no reader can still access an object that was made unreachable.
 //
-// A reader holds a Guard while it follows links. Who makes something unreachable
-// calls Advance() afterwards and may reuse it once Passed(that epoch): every guard
-// that was entered before has been left. Thread-safe; Enter takes no lock and
-// waits for nobody.
+// A reader holds a Guard while it follows links. A writer calls Advance() after unlinking an
+// object, and may reuse it once Passed() is true for the returned epoch, which means that all
+// earlier guards have been released. Thread-safe; Enter takes no lock and never blocks.
 class EpochManager {
  public:
   class [[nodiscard]] Guard {
@@ -50,18 +49,18 @@ class EpochManager {
   uint64_t Advance();
   bool Passed(uint64_t epoch) const;
 
-  // Drops `object` once no guard of now is left: at a later Collect().
+  // Releases `object` in a later Collect(), after all current guards have been released.
   void Retire(std::shared_ptr<void> object);
   void Collect();
 
  private:
   static constexpr size_t kEntriesPerBlock = 64;
   struct alignas(64) Entry {
-    std::atomic<uint64_t> epoch{0};  // of the guard that holds it; 0: nobody does
+    std::atomic<uint64_t> epoch{0};  // Epoch of the guard holding this entry, or 0 if free.
   };
   struct Block {
     std::array<Entry, kEntriesPerBlock> entries;
-    std::atomic<Block*> next{nullptr};  // more blocks, when this many guards are held
+    std::atomic<Block*> next{nullptr};  // Allocated when all entries are in use.
   };
 
   std::atomic<uint64_t> epoch_{1};

@@ -23,11 +23,11 @@ Status FileError(std::string_view what, const std::string& dir, int error) {
                                std::generic_category().message(error)));
 }
 
-// -1 with errno set.
+// Returns a file descriptor, or -1 with errno set.
 int OpenUnnamed(const std::string& dir) {
   const int file = open(dir.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
   if (file >= 0 || (errno != EOPNOTSUPP && errno != EISDIR)) return file;
-  // Some file systems know no files that never had a name. mkostemp puts one in place of the X's.
+  // Some file systems do not support O_TMPFILE. Create a uniquely named file and unlink it instead.
   std::string path = dir + "/.vectors-XXXXXX";
   const int named = mkostemp(path.data(), O_CLOEXEC);
   if (named >= 0) unlink(path.c_str());
@@ -52,15 +52,15 @@ FileSlab::~FileSlab() {
   if (start_ != nullptr) munmap(start_, bytes_);
 }
 
-// A file for each extension: to keep one open would cost every index a descriptor, of which a
-// process has few.
+// Each extension uses a new file. Keeping one file open would cost a scarce file descriptor per
+// index.
 Status FileSlab::Extend(size_t bytes, const std::string& dir) {
   const size_t wanted = std::min(RoundUp(bytes, kPageBytes), bytes_);
   if (wanted <= mapped_bytes_) return OkStatus();
   const size_t added = wanted - mapped_bytes_;
   const int file = OpenUnnamed(dir);
   if (file < 0) return FileError("make", dir, errno);
-  // Not errno: it returns what is wrong.
+  // posix_fallocate returns the error code instead of setting errno.
   int error = posix_fallocate(file, 0, static_cast<off_t>(added));
   std::byte* const to = start_ + mapped_bytes_;
   if (error == 0 &&
@@ -69,7 +69,7 @@ Status FileSlab::Extend(size_t bytes, const std::string& dir) {
   }
   close(file);
   if (error != 0) return FileError("make room for", dir, error);
-  // Who reads one vector does not want those beside it.
+  // Vectors are accessed randomly, so disable readahead.
   madvise(to, added, MADV_RANDOM);
   mapped_bytes_ = wanted;
   return OkStatus();
@@ -88,7 +88,7 @@ bool FillHole(std::byte* start, size_t bytes) {
 }
 
 void ReadAhead(const std::byte* start, size_t bytes) {
-  constexpr size_t kAtOnce = size_t{128} << 10;  // more in one call, the system may leave out
+  constexpr size_t kAtOnce = size_t{128} << 10;  // The kernel may truncate larger requests.
   const auto address = reinterpret_cast<uintptr_t>(start);
   const uintptr_t end = address + bytes;
   for (uintptr_t page = address / kPageBytes * kPageBytes; page < end; page += kAtOnce) {

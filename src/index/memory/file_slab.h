@@ -7,13 +7,13 @@
 
 namespace vectron::index {
 
-// Memory that files stand for: the system writes it to disk and takes its pages back when others
-// need them. It grows in place. The files have no names, so nothing is left of them once the
-// process has ended, however it did; nor are they kept open.
+// File-backed memory that grows in place. The OS writes its pages to disk and evicts them under
+// memory pressure. The files are unnamed, so they disappear when the process exits or crashes, and
+// no file descriptors are kept open.
 class FileSlab {
  public:
-  // Room for up to `bytes`, none of which can be used yet. `start()` is nullptr when the system has
-  // no addresses left.
+  // Reserves address space for `bytes`, none of which is usable until Extend. start() is nullptr if
+  // the reservation failed.
   explicit FileSlab(size_t bytes);
   ~FileSlab();
   FileSlab(const FileSlab&) = delete;
@@ -21,20 +21,21 @@ class FileSlab {
 
   std::byte* start() const { return start_; }
   size_t size_bytes() const { return bytes_; }
-  // Usable, and taken from the disk. New bytes read as zeros.
+  // Returns the number of usable bytes, which are allocated on disk. New bytes are zero.
   size_t mapped_bytes() const { return mapped_bytes_; }
 
-  // Makes the first `bytes` usable, by new files in `dir`. Their blocks are taken from the disk
-  // before anything is written, which could only end the process if there were none. DISK_FULL.
+  // Makes the first `bytes` usable by mapping a new file in `dir`. The disk blocks are
+  // preallocated, because running out of space during a mapped write would kill the process.
+  // Returns DISK_FULL if there is not enough space.
   Status Extend(size_t bytes, const std::string& dir);
 
  private:
-  const size_t bytes_;  // whole pages
+  const size_t bytes_;  // A multiple of the page size.
   size_t mapped_bytes_ = 0;
   std::byte* start_ = nullptr;
 };
 
-// Has the system read [start, start + bytes), of a FileSlab, from disk. Does not wait.
+// Starts asynchronous readahead of [start, start + bytes) within a FileSlab.
 void ReadAhead(const std::byte* start, size_t bytes);
 
 // Frees the disk space of the whole pages in a range of a FileSlab. Does nothing where the kernel

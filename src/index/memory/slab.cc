@@ -24,15 +24,16 @@ uint64_t Discard(std::byte* start, size_t bytes) {
   return whole;
 }
 
-// Nothing is cut off, and all are of whole huge pages: so they lie side by side, and are one
-// mapping to the system, which gives a process some 65,000. A small index has 16 slabs.
+// The padding is not unmapped and sizes are multiples of the huge page size, so the kernel can
+// merge adjacent slabs into one mapping. A process is limited to about 65,000 mappings, and even a
+// small index has 16 slabs.
 Slab::Slab(size_t bytes)
     : bytes_(RoundUp(bytes, kPageBytes)),
       mapped_bytes_(RoundUp(bytes_, kHugePageBytes) + kHugePageBytes) {
   void* mapped = mmap(nullptr, mapped_bytes_, PROT_READ | PROT_WRITE,
                       MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
   if (mapped == MAP_FAILED) return;
-  // Where the system gives them unasked, the first touch of each small array would cost 2 MB.
+  // If huge pages are on by default, the first touch of each small array would cost 2 MB.
   madvise(mapped, mapped_bytes_, MADV_NOHUGEPAGE);
   mapped_ = static_cast<std::byte*>(mapped);
   const auto address = reinterpret_cast<uintptr_t>(mapped);

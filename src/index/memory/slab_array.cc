@@ -29,7 +29,7 @@ bool SlabArray::Reserve(uint64_t count) {
   }
   if (!huge_ && count * stride_ > kSmallBytesMax) {
     huge_ = true;
-    // The first slab was mapped when the array might have stayed small.
+    // The first slab was mapped without huge pages, in case the array stayed small.
     slabs_.front()->AskForHugePages();
   }
   reserved_.store(count, std::memory_order_relaxed);

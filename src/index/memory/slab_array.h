@@ -10,18 +10,17 @@
 
 namespace vectron::index {
 
-// An array of fixed-size elements that grows without moving: slabs of about
-// 16 MB behind a directory whose place never changes. New memory reads as zeros; past a
-// few megabytes huge pages are asked for, which makes random access about 1.1 to 1.2 times
-// as fast.
+// An array of fixed-size elements that grows without moving them. It consists of slabs of about 16
+// MB, reached through a directory at a fixed address. New elements are zero. Beyond a few megabytes
+// it uses huge pages, which speeds up random access by 10 to 20%.
 //
-// Thread-safety: Reserve by one thread at a time. At(i) by any thread that
-// learnt of i through an acquire load of something stored after Reserve(i + 1).
-// What is inside the elements is the callers' to synchronise.
+// Thread safety: one thread at a time may call Reserve. Any thread may call At(i) if it obtained i
+// through an acquire load of a value stored after Reserve(i + 1). Callers must synchronize access
+// to the elements' contents.
 class SlabArray {
  public:
-  // Where the elements are, by value: what a loop keeps in registers, also beside loads of
-  // atomics, after which gcc reads everything else anew.
+  // A copy of the addressing parameters that a loop can keep in registers. Otherwise gcc reloads
+  // the members after every atomic load.
   struct Places {
     const std::atomic<std::byte*>* directory;
     uint64_t mask;
@@ -37,8 +36,8 @@ class SlabArray {
   SlabArray(const SlabArray&) = delete;
   SlabArray& operator=(const SlabArray&) = delete;
 
-  // Makes [0, count) usable. False, and nothing changed, when the system gives no
-  // memory or the directory is full.
+  // Makes [0, count) usable. Returns false, with no visible change, if out of memory or if the
+  // directory is full.
   [[nodiscard]] bool Reserve(uint64_t count);
 
   Places places() const { return {directory_, mask_, stride_, shift_}; }
@@ -50,16 +49,16 @@ class SlabArray {
   }
 
   size_t stride_bytes() const { return stride_; }
-  // Elements side by side in memory: [i, i + n) with i a multiple of this and n
-  // up to this.
+  // Returns the number of elements per slab. Elements [i, i + n) are contiguous if i is a multiple
+  // of this value and n does not exceed it.
   uint64_t slab_count() const { return mask_ + 1; }
 
-  // Elements [first, first + count), all of them reserved, read as zeros from now on; their memory
-  // goes back to the system until they are written. Returns how many bytes that are. Any thread,
-  // while nobody uses them.
+  // Returns the memory of the reserved elements [first, first + count) to the OS. They read as
+  // zeros until written again. Returns the number of bytes released. Any thread may call this while
+  // the elements are unused.
   uint64_t Discard(uint64_t first, uint64_t count);
 
-  // What the reserved elements occupy, in whole pages. Any thread.
+  // Returns the memory used by the reserved elements, rounded up to pages. Thread-safe.
   uint64_t memory_bytes() const;
 
  private:
@@ -71,13 +70,13 @@ class SlabArray {
   const uint64_t slabs_max_;
   const size_t slab_bytes_;
   const Slab directory_memory_;
-  std::atomic<std::byte*>* const directory_;  // slabs_max_ entries; null: no memory
-  std::vector<std::unique_ptr<Slab>> slabs_;  // owner: the reserving thread
-  bool huge_ = false;                         // owner: the reserving thread
-  std::atomic<uint64_t> reserved_{0};         // elements
+  std::atomic<std::byte*>* const directory_;  // slabs_max_ entries. Null if allocation failed.
+  std::vector<std::unique_ptr<Slab>> slabs_;  // Accessed only by Reserve.
+  bool huge_ = false;                         // Accessed only by Reserve.
+  std::atomic<uint64_t> reserved_{0};         // Number of reserved elements.
 };
 
-// Elements of a type, by index.
+// A SlabArray with elements of type T.
 template <typename T>
 class TypedSlabArray {
  public:

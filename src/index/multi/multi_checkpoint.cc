@@ -10,8 +10,8 @@
 #include <filesystem>
 #include <fstream>
 
-// A header, and entries of a fixed part and values; the last has no values and says how many came
-// before. Numbers are little-endian.
+// The file consists of a Header followed by entries, each an Entry and its values. The final entry
+// has no values and stores the document count. All numbers are little-endian.
 
 namespace vectron::index {
 namespace {
@@ -25,16 +25,16 @@ struct Header {
   char magic[8];
   uint32_t version;
   uint32_t dimension;
-  uint64_t hash;  // XXH3 of what comes before
+  uint64_t hash;  // XXH3 of the preceding fields.
 };
 static_assert(sizeof(Header) == 24);
 
 struct Entry {
-  uint64_t label;  // of the last: how many there are
-  Slot slot;       // of the last: kNoSlot
+  uint64_t label;  // The document count in the final entry.
+  Slot slot;       // kNoSlot in the final entry.
   uint32_t value_count;
   uint64_t values_hash;  // XXH3
-  uint64_t hash;         // XXH3 of what comes before
+  uint64_t hash;         // XXH3 of the preceding fields.
 };
 static_assert(sizeof(Entry) == 32);
 

@@ -13,7 +13,8 @@
 
 namespace vectron::index {
 
-// The file of a MultiIndex: documents in the order of their slots. Errors as PacedFile.
+// Writes the checkpoint of a MultiIndex, with documents in slot order. Returns the same errors as
+// RateLimitedFile.
 class MultiCheckpointWriter {
  public:
   MultiCheckpointWriter(const std::string& path, const Clock& clock, uint64_t bytes_per_second_max)
@@ -28,8 +29,8 @@ class MultiCheckpointWriter {
   uint64_t document_count_ = 0;
 };
 
-// Calls `add` for each document of the file; an error of it ends the reading. What the file says is
-// not trusted. CORRUPTION, INCOMPATIBLE_FORMAT, INTERNAL.
+// Calls `add` for each document in the file and stops at its first error. The input is untrusted.
+// Returns CORRUPTION, INCOMPATIBLE_FORMAT or INTERNAL on failure.
 using AddDocument = std::function<Status(Slot slot, uint64_t label, std::vector<float> values)>;
 Status ReadMultiCheckpoint(const std::string& path, uint32_t dimension, const AddDocument& add);
 

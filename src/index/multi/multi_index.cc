@@ -16,7 +16,7 @@
 namespace vectron::index {
 namespace {
 
-// In several sums, which the compiler puts into one register.
+// Uses several accumulators, which the compiler keeps in one SIMD register.
 template <typename Term>
 float SumOver(const float* a, const float* b, size_t size, Term term) {
   constexpr size_t kLanes = 8;
@@ -35,7 +35,8 @@ float Product(const float* a, const float* b, size_t size) {
   return SumOver(a, b, size, [](float x, float y) { return x * y; });
 }
 
-// Smaller is nearer. Of l2: the square. Of cosine: to be divided by both lengths.
+// Smaller is nearer. For l2, returns the squared distance. For cosine, the caller must divide by
+// both norms.
 float DistanceOfPair(Metric metric, const float* a, const float* b, size_t size) {
   switch (metric) {
     case Metric::kL2:
@@ -78,7 +79,8 @@ void MultiIndex::Place(Slot slot, DocumentPtr document) {
   const auto bytes_of = [](const DocumentPtr& of) {
     return of == nullptr ? 0 : sizeof(Document) + of->values.capacity() * sizeof(float);
   };
-  std::shared_ptr<const Chunk> other = std::move(changed);  // what was there goes after the lock
+  // Destroys the old chunk after the lock is released.
+  std::shared_ptr<const Chunk> other = std::move(changed);
   MutexLock lock(mutex_);
   if (place >= chunks_.size()) chunks_.resize(place + 1);
   if (!is_there) stats_.memory_bytes += sizeof(Chunk);
@@ -156,7 +158,7 @@ float MultiIndex::Distance(std::span<const float> query, std::span<const float> 
     for (size_t j = 0; j < vectors.size(); j += size) {
       const float distance =
           DistanceOfPair(options_.metric, query.data() + i, vectors.data() + j, size);
-      // One after the other: of small vectors the product of both might be none.
+      // Divide twice, because the product of two small norms could underflow to 0.
       nearest = std::min(nearest, distance / length / lengths[j / size]);
     }
     sum += nearest;

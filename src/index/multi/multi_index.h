@@ -20,54 +20,55 @@ namespace vectron::index {
 struct MultiIndexOptions {
   uint32_t dimension = 0;
   Metric metric = Metric::kCosine;
-  uint64_t slots_max = kSlotsMax;       // Put refuses what would need more
-  const Clock* clock = &SystemClock();  // for deadlines; outlives the index
+  uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
+  const Clock* clock = &SystemClock();  // For deadlines. Must outlive the index.
 };
 
-// Documents of several vectors each, as late interaction has them: for every vector of a query the
-// similarity to the nearest of the document, summed up (MaxSim: Khattab and Zaharia, "ColBERT",
-// SIGIR 2020). Distances add up in the same way; under l2, their squares do.
+// An index of multi-vector documents for late interaction. A document's score is the sum, over the
+// query vectors, of the similarity to the document's nearest vector (MaxSim: Khattab and Zaharia,
+// "ColBERT", SIGIR 2020). Distances are summed in the same way; under l2, their squares are.
 //
-// A search looks at all that its filter passes: this is for ranking what others found.
+// A search scans every document that passes its filter, so this index is meant for reranking.
 //
-// Thread-safety: Put and Delete are called by one thread at a time (the apply thread); all else may
-// run on any number of threads beside them. Readers hold a lock for as long as it takes to copy a
-// pointer for each 1,024 documents.
+// Thread safety: Put and Delete must be called by one thread at a time (the apply thread). All
+// other methods may run concurrently on any number of threads. Readers hold a lock only to copy one
+// pointer per 1,024 documents.
 class MultiIndex {
  public:
   explicit MultiIndex(const MultiIndexOptions& options) : options_(options) {}
 
-  // Reads what WriteCheckpoint wrote. CORRUPTION for a torn or altered file, INCOMPATIBLE_FORMAT
-  // for another version or dimension, INTERNAL for one that cannot be read.
+  // Loads a file written by WriteCheckpoint. Returns CORRUPTION if it is truncated or modified,
+  // INCOMPATIBLE_FORMAT if it has another version or dimension, and INTERNAL if it cannot be read.
   static StatusOr<std::unique_ptr<MultiIndex>> Load(const MultiIndexOptions& options,
                                                     const std::string& path);
 
   const MultiIndexOptions& options() const { return options_; }
 
-  // Stores the vectors, one after the other, in a free slot. OVERLOADED when out of slots.
+  // Stores a document, given as concatenated vectors, in a free slot. Returns OVERLOADED if out of
+  // slots.
   StatusOr<Slot> Put(std::span<const float> vectors, uint64_t label);
-  // What was put with the vectors in `slot`, which must be live. Apply thread.
+  // Returns the label of `slot`, which must be live. Apply thread only.
   uint64_t Label(Slot slot) const;
-  // Searches that begin afterwards do not return `slot`. It must be live.
+  // Deletes `slot`, which must be live. Searches that start afterwards do not return it.
   void Delete(Slot slot);
 
-  // As VectorIndex::Search, of a query of one vector or more; exact.
+  // Like VectorIndex::Search, but exact, for a query of one or more concatenated vectors.
   StatusOr<std::vector<Hit>> Search(std::span<const float> query,
                                     const SearchOptions& options) const;
-  // As in Hit.
+  // Returns the distance as defined for Hit.
   float Distance(std::span<const float> query, std::span<const float> vectors) const;
-  // What was put, bit for bit. POINT_NOT_FOUND unless live.
+  // Returns a bit-exact copy of the stored vectors, or POINT_NOT_FOUND if `slot` is not live.
   StatusOr<std::vector<float>> GetVectors(Slot slot) const;
 
-  // The index at one moment. Apply thread.
+  // Returns a point-in-time view of the index. Apply thread only.
   std::unique_ptr<VectorIndex::Watermark> Cut() const;
-  // Writes to `path` (created, synced, not renamed) what was there at the watermark. DISK_FULL,
-  // INTERNAL.
+  // Creates and fsyncs a checkpoint of `snapshot` at `path`, without renaming it. Returns DISK_FULL
+  // or INTERNAL on failure.
   Status WriteCheckpoint(const VectorIndex::Watermark& watermark, const std::string& path,
                          uint64_t bytes_per_second_max) const;
 
   IndexStats Stats() const;
-  // Calls `visit` for each live document, in the order of slots.
+  // Calls `visit` for each live document, in slot order.
   void ForEachLive(const std::function<void(Slot slot, uint64_t label)>& visit) const;
 
  private:
@@ -76,7 +77,7 @@ class MultiIndex {
     std::vector<float> values;
   };
   using DocumentPtr = std::shared_ptr<const Document>;
-  // Never changes once it is in chunks_: a change puts another in its place.
+  // Chunks are copy-on-write: they are immutable once stored in chunks_.
   static constexpr size_t kChunkSlots = 1'024;
   using Chunk = std::array<DocumentPtr, kChunkSlots>;
   using Chunks = std::vector<std::shared_ptr<const Chunk>>;
@@ -86,7 +87,7 @@ class MultiIndex {
   DocumentPtr At(Slot slot) const;
   void Place(Slot slot, DocumentPtr document);
   StatusOr<Slot> TakeSlot();
-  // Of documents, from slot 0 on: visit(slot, document).
+  // Calls visit(slot, document) for each document, in slot order.
   template <typename Visit>
   static Status ForEach(const Chunks& chunks, Visit&& visit);
 
@@ -95,7 +96,8 @@ class MultiIndex {
   mutable Mutex mutex_;
   Chunks chunks_ ABSL_GUARDED_BY(mutex_);
   IndexStats stats_ ABSL_GUARDED_BY(mutex_);
-  // Of the apply thread: slots whose documents were deleted. They are free once nobody has those.
+  // Slots of deleted documents. A slot is reusable once no reader references its document. Apply
+  // thread only.
   std::deque<std::pair<Slot, std::weak_ptr<const Document>>> dead_;
   uint64_t slot_count_ = 0;
 };

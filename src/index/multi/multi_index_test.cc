@@ -62,7 +62,7 @@ TEST(MultiIndexTest, FollowsFiltersAndDeletions) {
   options.filter_slots = &some.roaring;
   EXPECT_EQ(LabelsOf(index.Search(query, options)), (std::vector<uint64_t>{7}));
   EXPECT_EQ(index.Stats().live_count, 2'999u);
-  // Nobody sees the deleted one any more: its slot is used again.
+  // No reader references the deleted document, so its slot is reused.
   EXPECT_EQ(*index.Put(query, 9'000), slots[0]);
 }
 
@@ -104,7 +104,8 @@ TEST(MultiIndexTest, ACheckpointIsOfItsMomentAndTellsDamage) {
   EXPECT_EQ(ReasonOf(MultiIndex::Load(Options(Metric::kDot), path).status()), Reason::kCorruption);
 }
 
-// Whoever replaces a document puts the new one first: one of the two is always there.
+// A replacement puts the new document before deleting the old one, so at least one is always
+// visible.
 TEST(MultiIndexTest, ASearchSeesOneOfTheVersionsOfADocument) {
   MultiIndex index(Options(Metric::kL2));
   const std::vector<float> vectors = {1, 1};

@@ -32,23 +32,23 @@ void CodeRounding::LookAt(const float* vector) {
   }
 }
 
-// A component's rounding has a variance of a twelfth of the step's square, and two vectors differ
-// by that of both. Of two that are much nearer to each other than a step, most components get one
-// code, and some get two: that is as uncertain as a coin.
+// The rounding error of one component has variance step^2 / 12, and the errors of the two vectors
+// add. For vectors much closer together than one step, most components share a code and a few
+// differ by one, which behaves like a coin flip.
 double CodeRounding::DeviationsBeyond(double distance, double seeming) const {
   if (std::isinf(seeming)) return HUGE_VAL;
   double mean = distance;
   double variance = square_sum_ / 12;
   if (metric_ == Metric::kManhattan) {
-    // A third of a step is added to what does not differ, and nothing to what differs by more than
-    // one: few components differ by less where they differ by many steps on average.
+    // Rounding adds a third of a step on average for equal components, and nothing for components
+    // more than one step apart. The latter dominate when the mean difference is many steps.
     const double few = distance > 0
                            ? static_cast<double>(squares_.size()) * square_sum_ / (6 * distance)
                            : HUGE_VAL;
     mean += std::min(step_sum_ / 3, few);
     variance = square_sum_ / 4;
   } else if (metric_ != Metric::kDot) {
-    // The squares are what rounding adds something to. 1 - cos(a, b) = |a - b|^2 / 2.
+    // Rounding errors add to the squared distance. 1 - cos(a, b) = |a - b|^2 / 2.
     const bool is_half_square = metric_ == Metric::kCosine;
     const double square = is_half_square ? 2 * distance : distance * distance;
     seeming = is_half_square ? 2 * seeming : seeming * seeming;

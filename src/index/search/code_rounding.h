@@ -6,36 +6,38 @@
 
 namespace vectron::index {
 
-// What rounding to codes does to the distances from one query. It is worked out from the steps of
-// the codes, as rounding moves each component by up to half a step, to either side alike. Not from
-// vectors that a search found: those were chosen by their codes, and look as if these were right.
+// Models how quantization perturbs the distances from one query. The model is derived from the
+// quantizer's steps, assuming that rounding moves each component uniformly by up to half a step in
+// either direction. Measuring the error on search results would underestimate it, because they were
+// selected by their codes.
 class CodeRounding {
  public:
-  // `query` as VectorSpace::Prepare made it; it outlives this.
+  // `query` comes from VectorSpace::Prepare and must outlive this object.
   CodeRounding(Metric metric, const Sq8Quantizer& quantizer, const float* query);
 
-  // Where some steps are wider than others, it matters along which components near vectors differ
-  // from the query. Until some were looked at, that is taken to be the widest.
+  // Returns whether the model benefits from AddSample. If steps differ in width, the error depends
+  // on the dimensions in which nearby vectors differ from the query. Without samples, the model
+  // assumes the widest step.
   bool asks_for_vectors() const { return asks_for_vectors_; }
-  // `vector` is normalised for cosine.
+  // Adds a vector near the query. It must be normalized for cosine.
   void LookAt(const float* vector);
 
-  // Both distances are as in Hit. By how many standard deviations `seeming` is beyond what the
-  // codes of vectors at `distance` seem on average: what seems farther than that hides as many of
-  // them as a normal distribution has there.
+  // Returns the number of standard deviations by which `code_distance` exceeds the mean code
+  // distance of vectors at the exact `distance`. Pruning at `code_distance` loses the corresponding
+  // normal tail of those vectors. Both arguments are in the units of Hit::distance.
   double DeviationsBeyond(double distance, double seeming) const;
 
  private:
   const Metric metric_;
   const float* const query_;
   bool asks_for_vectors_ = false;
-  std::vector<double> squares_;  // of the steps
-  double square_sum_ = 0;        // of these; for dot multiplied by the query's
+  std::vector<double> squares_;  // Squared steps.
+  double square_sum_ = 0;        // Sum of squares_, weighted by the squared query for dot.
   double step_sum_ = 0;
-  double fourth_power_sum_ = 0;  // of the steps
+  double fourth_power_sum_ = 0;  // Sum of step^4.
   double widest_square_ = 0;
-  double differences_ = 0;           // to the vectors that were looked at, squared
-  double weighted_differences_ = 0;  // each times its step's square
+  double differences_ = 0;  // Sum of squared differences between the samples and the query.
+  double weighted_differences_ = 0;  // The same sum, weighted by the squared steps.
 };
 
 }  // namespace vectron::index

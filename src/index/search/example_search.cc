@@ -17,28 +17,28 @@
 namespace vectron::index {
 namespace {
 
-// From all numbers to those between 0 and 1.
+// Maps any real number monotonically into (0, 1).
 float Squash(float x) { return 0.5f * (x / (1 + std::abs(x)) + 1); }
 
 bool GrowsWithDistance(Metric metric) { return IsBetterScore(metric, 0, 1); }
 
-// As ExampleScoring has it, of a distance as in Hit.
+// Converts a Hit's distance to the similarity that ExampleScoring uses.
 float SimilarityOf(Metric metric, float distance) {
   if (metric == Metric::kL2) return -distance * distance;
   return GrowsWithDistance(metric) ? -distance : ScoreOf(metric, distance);
 }
 
-// Vectors looked around in each round, and how many of them a round brings at least.
+// Number of seeds searched per round, and the minimum k of each search.
 constexpr size_t kSpringsARound = 8;
 constexpr uint32_t kAroundMin = 48;
 constexpr int kRoundsMax = 64;
-// Of the candidates so many are worth a look around, whatever k is.
+// Bounds on the number of top candidates that are used as seeds, regardless of k.
 constexpr size_t kBestMin = 24;
 constexpr size_t kBestMax = 256;
-// Anywhere: what is wanted may lie far from all examples.
+// Random seeds are used because the best results may be far from all examples.
 constexpr int kStraySprings = 8;
-// Of the nearest to a target so many are looked at for those on the right side of all pairs, each
-// time more by a factor.
+// Maximum k and its growth factor when searching near the target for points on the positive side of
+// all pairs.
 constexpr uint32_t kByTargetMax = 4'096;
 constexpr uint32_t kExampleDepthFactor = 4;
 
@@ -48,7 +48,7 @@ struct Scored {
   float score = 0;
 };
 
-// Of scores that grow with what is wanted.
+// Orders hits by descending score.
 class ScoredOrder {
  public:
   explicit ScoredOrder(const SearchOptions& options) : options_(options) {}
@@ -63,7 +63,7 @@ class ScoredOrder {
     if (hit.score != options_.after->score) return hit.score < options_.after->score;
     return options_.after->is_before && options_.after->is_before(hit.label);
   }
-  // The best of them, no label twice.
+  // Returns the best k hits, with unique labels.
   std::vector<ScoredHit> Best(std::vector<Scored> scored) const {
     std::erase_if(scored, [this](const Scored& hit) { return !IsWanted(hit); });
     std::sort(scored.begin(), scored.end(), *this);
@@ -95,7 +95,7 @@ class ExampleSearch {
     const bool is_small =
         matches * (made.dimension + kComponentsOfARow) <= made.scanned_components_max;
     if (is_small || options_.exact) {
-      // Some may have come since they were counted.
+      // Allow for vectors that were added after the count was read.
       constexpr uint64_t kMore = 1'024;
       const auto all = static_cast<uint32_t>(std::min(stats.live_count + kMore, kSlotsMax));
       VECTRON_RETURN_IF_ERROR(Score(options_, all));
@@ -110,7 +110,7 @@ class ExampleSearch {
   }
 
  private:
-  // Adds up to `count_max` of what passes to scored_.
+  // Scores up to `count_max` vectors that pass the filter and appends them to scored_.
   Status Score(SearchOptions passing, uint32_t count_max) {
     passing.exact = true;
     passing.k = count_max;
@@ -119,8 +119,8 @@ class ExampleSearch {
     const size_t width = query_.vectors().size();
     absl::flat_hash_map<Slot, size_t> places;
     std::vector<Scored> found;
-    std::vector<float> distances;  // `width` for each that was found
-    std::vector<size_t> known;     // how many of them are there
+    std::vector<float> distances;  // `width` distances per candidate.
+    std::vector<size_t> known;     // Number of distances computed per candidate.
     MemoryCharge memory;
     for (size_t i = 0; i < width; ++i) {
       VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits,
@@ -137,7 +137,7 @@ class ExampleSearch {
           known.push_back(0);
         }
         const auto place = places.find(hit.slot);
-        // Came meanwhile, or took the place of another.
+        // Skip vectors that were added or replaced since the first search.
         if (place == places.end() || found[place->second].label != hit.label) continue;
         distances[place->second * width + i] = hit.distance;
         ++known[place->second];
@@ -152,7 +152,8 @@ class ExampleSearch {
     return OkStatus();
   }
 
-  // Adds what lies around the vector and was not met before. Returns how far away the last is.
+  // Adds the unseen neighbors of `vector` to `candidates`. Returns the distance of the last hit, or
+  // infinity if there were fewer than `count`.
   StatusOr<float> LookAround(std::span<const float> vector, uint32_t count, Roaring* met) {
     SearchOptions around = options_;
     around.k = count;
@@ -193,7 +194,7 @@ class ExampleSearch {
     return ScoreMet(met);
   }
 
-  // Ever farther from the target, until what is there cannot be among the best.
+  // Searches ever farther from the target until more distant points cannot be among the best.
   Status LookByTarget() {
     const Metric metric = index_.options().metric;
     for (uint32_t depth = Around() * kExampleDepthFactor; depth <= kByTargetMax;
@@ -211,7 +212,7 @@ class ExampleSearch {
   }
 
   Status LookAroundTheBest() {
-    absl::flat_hash_set<Slot> springs;  // looked around before
+    absl::flat_hash_set<Slot> springs;  // Slots that were already used as seeds.
     for (int round = 0; round < kRoundsMax; ++round) {
       const size_t best_count =
           std::min(scored_.size(), std::clamp<size_t>(options_.k, kBestMin, kBestMax));
@@ -222,7 +223,7 @@ class ExampleSearch {
       for (size_t i = 0; i < best_count && count < kSpringsARound; ++i) {
         if (!springs.insert(scored_[i].slot).second) continue;
         const auto vector = index_.GetVector(scored_[i].slot);
-        if (!vector.ok()) continue;  // deleted meanwhile
+        if (!vector.ok()) continue;  // Deleted concurrently.
         VECTRON_RETURN_IF_ERROR(LookAround(*vector, Around(), &met).status());
         ++count;
       }
@@ -251,7 +252,7 @@ ExampleQuery::ExampleQuery(std::span<const float> target, const ExampleScoring& 
 
 std::vector<std::vector<float>> ExampleQuery::MakeGuides(Metric metric) const {
   const size_t dimension = vectors_[0].size();
-  // Adds `scale` times the sum of some vectors, of cosine that of their directions.
+  // Adds `scale` times the sum of the vectors, which are normalized for cosine.
   const auto add = [&](const std::vector<QueryVector>& some, float scale, std::vector<float>* sum) {
     for (const QueryVector& vector : some) {
       double square = 0;
@@ -265,13 +266,13 @@ std::vector<std::vector<float>> ExampleQuery::MakeGuides(Metric metric) const {
     return 1.0f / static_cast<float>(std::max<size_t>(some.size(), 1));
   };
   std::vector<std::vector<float>> guides;
-  // The sum of inner products is one with the sum of vectors.
+  // A sum of inner products equals the inner product with the sum of the vectors.
   if (!GrowsWithDistance(metric)) {
     guides.emplace_back(dimension);
     add(scoring_.positives, 1, &guides.back());
     add(scoring_.negatives, -1, &guides.back());
   }
-  // Farther and farther away from the negatives.
+  // Extrapolate increasingly far from the negative examples.
   for (const float step : {0.5f, 2.0f, 8.0f}) {
     std::vector<float>& guide = guides.emplace_back(dimension);
     if (has_target_) std::copy(vectors_[0].begin(), vectors_[0].end(), guide.begin());
@@ -279,7 +280,7 @@ std::vector<std::vector<float>> ExampleQuery::MakeGuides(Metric metric) const {
     add(scoring_.positives, from_start * mean_scale(scoring_.positives), &guide);
     add(scoring_.negatives, -step * mean_scale(scoring_.negatives), &guide);
   }
-  // No direction, or beyond what a float holds.
+  // Drop zero and non-finite vectors.
   std::erase_if(guides, [](const std::vector<float>& guide) {
     return std::all_of(guide.begin(), guide.end(), [](float value) { return value == 0; }) ||
            !std::all_of(guide.begin(), guide.end(),
@@ -290,7 +291,7 @@ std::vector<std::vector<float>> ExampleQuery::MakeGuides(Metric metric) const {
 
 float ExampleQuery::BestFrom(Metric metric, float distance) const {
   const float similarity = SimilarityOf(metric, distance);
-  // Beyond everything.
+  // The distance is infinite.
   if (!std::isfinite(similarity)) return static_cast<float>(scoring_.positives.size());
   return static_cast<float>(scoring_.positives.size()) + Squash(similarity);
 }
@@ -300,7 +301,7 @@ float ExampleQuery::Score(Metric metric, std::span<const float> distances) const
   const size_t first_positive = has_target_ ? 1 : 0;
   const size_t first_negative = first_positive + scoring_.positives.size();
   const size_t end = first_negative + scoring_.negatives.size();
-  // Of pairs.
+  // Returns the similarity difference for pair i.
   const auto difference = [&](size_t i) {
     return similarity(first_positive + i) - similarity(first_negative + i);
   };
@@ -341,7 +342,8 @@ StatusOr<std::vector<ScoredHit>> SearchByExamples(const VectorIndex& index,
 
 namespace {
 
-// By what a search for each example finds, which is exact: find(example, options) -> hits.
+// Scores the union of the results of one exact search per example. find(example, options) must
+// return the hits.
 template <typename Find>
 StatusOr<std::vector<Scored>> ScoreWhatIsFound(uint64_t live_count, Metric metric,
                                                const ExampleQuery& query,
@@ -351,7 +353,7 @@ StatusOr<std::vector<Scored>> ScoreWhatIsFound(uint64_t live_count, Metric metri
   all.after.reset();
   all.label_less = nullptr;
   const size_t example_count = query.vectors().size();
-  // Where a sparse vector shares no index with an example, their product is 0.
+  // Missing distances default to 0, the product of sparse vectors that share no term.
   absl::flat_hash_map<std::pair<Slot, uint64_t>, std::vector<float>> distances;
   MemoryCharge memory;
   for (size_t i = 0; i < example_count; ++i) {
@@ -384,7 +386,8 @@ void AddUnrelated(const SparseIndex& index, const ExampleQuery& query, const Sea
   if (std::count_if(scored->begin(), scored->end(), is_better) >= options.k) return;
   Roaring related;
   for (const Scored& hit : *scored) related.add(hit.slot);
-  std::priority_queue<Scored, std::vector<Scored>, ScoredOrder> best(order);  // the worst on top
+  // The worst hit is on top.
+  std::priority_queue<Scored, std::vector<Scored>, ScoredOrder> best(order);
   index.ForEachLive([&](Slot slot, uint64_t label) {
     const Scored hit{slot, label, score};
     if (related.contains(slot) || !order.IsWanted(hit)) return;

@@ -10,23 +10,23 @@
 
 namespace vectron::index {
 
-// The vectors that a search by examples compares with, and the score that it makes of how similar
-// they are. `target` may be empty.
+// The example vectors of a recommendation or discovery query, and the function that combines their
+// similarities into a score. `target` may be empty.
 class ExampleQuery {
  public:
-  // Both outlive it.
+  // Both arguments must outlive this object.
   ExampleQuery(std::span<const float> target, const ExampleScoring& scoring);
 
-  // The target, if there is one; the positives; the negatives.
+  // Returns the target (if any), then the positive examples, then the negative examples.
   const std::vector<std::span<const float>>& vectors() const { return vectors_; }
-  // Vectors around which high scores may be, beside the examples themselves.
+  // Returns additional vectors near which high-scoring points are likely.
   std::vector<std::vector<float>> MakeGuides(Metric metric) const;
-  // Whether there are pairs and a target: what is on the right side of every pair scores higher the
-  // nearer it is to that.
+  // Whether the query has both a target and context pairs. Points on the positive side of every
+  // pair then score higher the closer they are to the target.
   bool IsByTarget() const { return has_target_ && !scoring_.positives.empty(); }
-  // The best score that a vector may have so far from the target, or farther.
+  // Returns the best possible score of a vector that is at least `distance` from the target.
   float BestFrom(Metric metric, float distance) const;
-  // Of what was found at these distances (as in Hit) to each of vectors().
+  // Returns the score of a point, given its distance (as defined for Hit) to each of vectors().
   float Score(Metric metric, std::span<const float> distances) const;
 
  private:
@@ -40,23 +40,25 @@ struct ScoredHit {
   float score = 0;
 };
 
-// The up to k best by the score of `query`, best first, ties by options.label_less; no label twice.
+// Returns up to k hits with the best scores under `query`, best first and with unique labels. Ties
+// are broken by options.label_less.
 //
-// Few matches are all scored. Where there are more, candidates are what lies around the examples
-// and in the direction from the negative to the positive ones, and then around the best of them,
-// until there are no others. All scores are exact. Errors as VectorIndex::Search.
+// If there are few matches, all are scored. Otherwise candidates come from searches near the
+// examples and in the direction from the negative to the positive examples, and then near the best
+// candidates until no new ones appear. All scores are exact. Returns the same errors as
+// VectorIndex::Search.
 StatusOr<std::vector<ScoredHit>> SearchByExamples(const VectorIndex& index,
                                                   const ExampleQuery& query,
                                                   const SearchOptions& options);
 
-// The same over sparse vectors, `examples` being query.vectors() with their terms. All are scored,
-// including those that share no term with any example.
+// Overload for sparse vectors. `examples` holds the sparse form of query.vectors(). All vectors are
+// scored, including those that share no term with any example.
 StatusOr<std::vector<ScoredHit>> SearchByExamples(const SparseIndex& index,
                                                   std::span<const std::vector<TermWeight>> examples,
                                                   const ExampleQuery& query,
                                                   const SearchOptions& options);
 
-// The same over documents of several vectors each; all are scored.
+// Overload for multi-vector documents. All documents are scored.
 StatusOr<std::vector<ScoredHit>> SearchByExamples(const MultiIndex& index,
                                                   const ExampleQuery& query,
                                                   const SearchOptions& options);

@@ -32,7 +32,7 @@ struct Examples {
   ExampleScoring scoring;
 };
 
-// As the definitions have it, one vector at a time.
+// Reference implementation of the score of one vector.
 double TrueScore(Metric metric, const Examples& examples, const std::vector<float>& vector) {
   std::vector<double> positives;
   std::vector<double> negatives;
@@ -68,7 +68,7 @@ double TrueScore(Metric metric, const Examples& examples, const std::vector<floa
 
 class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kind>> {
  protected:
-  // `scanned_components_max` 0: the graph is walked.
+  // A `scanned_components_max` of 0 forces graph search.
   void Fill(uint64_t scanned_components_max) {
     IndexOptions options;
     options.dimension = kExampleDimension;
@@ -88,8 +88,7 @@ class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kin
     if (examples.scoring.kind == Kind::kDiscover) examples.target = some();
     return examples;
   }
-  // The part of the `k` best that is found, by scores: many are equal. Those that are found have
-  // the scores that they should.
+  // Returns recall@k, compared by score because ties are common. Also checks the score of each hit.
   double Recall(const Examples& examples, const SearchOptions& options,
                 const std::function<bool(size_t)>& passes) const {
     const Metric metric = std::get<0>(GetParam());

@@ -11,7 +11,7 @@
 namespace vectron::index {
 namespace {
 
-// So many are gathered before any is measured exactly: the nearest of them go first.
+// Number of candidates buffered before rescoring, so that the nearest can be rescored first.
 constexpr size_t kGathered = 256;
 constexpr size_t kMeasuredAtOnce = 16;
 
@@ -26,7 +26,7 @@ bool FullScan::Run(std::span<const float> query, size_t count, std::vector<Hit>*
     if (scorer.exact()) trust_ = Trust::kNone;
     if (!Scan(query, scorer)) return false;
     if (Holds(scorer)) break;
-    // Some vector that came meanwhile has a code that loses something, or hides it.
+    // A concurrently added vector has a lossy or clipped code. Scan again with weaker assumptions.
     if (trust_ == Trust::kBounds) scorer = scorer.OnFloats();
     trust_ = Trust::kBounds;
   }
@@ -54,7 +54,7 @@ bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
     candidates.push_back({distance, slot});
     if (candidates.size() == gathered_max) finished = finished && Settle(scorer);
   };
-  // What is put while the slots are scanned stands in the tail from here on.
+  // Vectors added during the scan appear in the unindexed queue after this position.
   Tail::Cursor cursor = core_.tail.End();
   SlotFilter::Listing listing(filter_, core_.SlotCount());
   const auto next = [&](size_t count_max, Slot* slots) {
@@ -64,7 +64,7 @@ bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
     return false;
   }
   if (core_.tail.End().position == cursor.position) return true;
-  // Some of it was scanned already.
+  // The first pass may already have found some of them.
   absl::flat_hash_set<Slot> found;
   for (const Hit& hit : best_) found.insert(hit.slot);
   const auto next_put = [&](size_t count_max, Slot* slots) {
@@ -76,7 +76,8 @@ bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
   return ScanSlots(scorer, scratch_.query, limit_, next_put, take) && finished && Settle(scorer);
 }
 
-// Measures the candidates that may be among the first, the nearest first, and forgets them.
+// Rescores the buffered candidates that could be in the top k, nearest first, and clears the
+// buffer.
 bool FullScan::Settle(const Scorer& scorer) {
   std::vector<Candidate>& candidates = scratch_.candidates;
   std::sort(candidates.begin(), candidates.end(), Nearer);
@@ -102,7 +103,7 @@ bool FullScan::MeasureSome(const Scorer& scorer, size_t first, size_t count) {
   std::array<Slot, kMeasuredAtOnce> slots;
   std::array<const std::byte*, kMeasuredAtOnce> rows;
   std::array<float, kMeasuredAtOnce> distances;
-  // A predicate may take any time, and is asked about none but these.
+  // The predicate is evaluated only here, and it may be arbitrarily slow.
   if (filter_.asks_caller() && limit_.Passed()) return false;
   size_t passed = 0;
   for (size_t i = 0; i < count; ++i) {

@@ -9,44 +9,44 @@
 
 namespace vectron::index {
 
-// Memory of one search, kept by its thread from one to the next.
+// Per-thread buffers, reused from one search to the next.
 struct SearchScratch {
   WalkScratch walk;
   CandidatePool found;
-  Prepared query;        // for the graph's distances
-  Prepared exact_query;  // for exact ones
+  Prepared query;        // Prepared for the graph's scorer.
+  Prepared exact_query;  // Prepared for exact distances.
   std::vector<Candidate> candidates;
   std::vector<const std::byte*> rows;
   std::vector<float> distances;
-  std::vector<float> multiple;  // of a tiny query
+  std::vector<float> multiple;  // Scaled copy of a tiny query; see DotProductScale.
 };
 
-// Looks at everything that passes a filter, so that none of the first hits is missing. It reads the
-// codes, where there are any, and the vectors of those only that may be among the first: codes
-// prove how near a vector is at most (Weber, Schek and Blott, "A Quantitative Analysis and
-// Performance Study for Similarity-Search Methods in High-Dimensional Spaces", VLDB 1998, section
-// 4). Where they tell nothing apart, all vectors are read.
+// An exact, exhaustive search over all vectors that pass a filter. If codes exist, it scans them
+// and reads the full vectors only of candidates that could be in the top k, since a code gives a
+// lower bound on the distance (Weber, Schek and Blott, "A Quantitative Analysis and Performance
+// Study for Similarity-Search Methods in High-Dimensional Spaces", VLDB 1998, section 4). If the
+// bounds prune nothing, all vectors are read.
 //
-// One object a search, under its epoch guard. A vector that is put meanwhile may be found or not;
-// of one that is replaced, the old or the new one is found, or both.
+// Create one per search and use it under the search's epoch guard. A concurrently added vector may
+// or may not be found. For a concurrently replaced vector, at least one version is found.
 class FullScan {
  public:
-  // scratch->exact_query is prepared.
+  // scratch->exact_query must be prepared.
   FullScan(const IndexCore& core, const WalkLimit& limit, const HitOrder& order, SlotFilter& filter,
            SearchScratch* scratch)
       : core_(core), limit_(limit), order_(order), filter_(filter), scratch_(*scratch) {}
 
-  // The `count` first, or as many as there are, into `hits`. False: the limit passed.
+  // Stores up to `count` best hits in `hits`. Returns false if the limit was exceeded.
   bool Run(std::span<const float> query, size_t count, std::vector<Hit>* hits);
 
  private:
-  // What codes are taken for.
+  // How code distances are interpreted: as exact, as bounds, or not used at all.
   enum class Trust { kAll, kBounds, kNone };
 
   bool Scan(std::span<const float> query, const Scorer& scorer);
-  // Whether codes were what they were taken for, also those of vectors that came meanwhile.
+  // Returns whether accuracy_ is still valid, given any vectors added during the scan.
   bool Holds(const Scorer& scorer) const;
-  // These return false when the limit passed.
+  // These return false if the limit was exceeded.
   bool Settle(const Scorer& scorer);
   bool MeasureSome(const Scorer& scorer, size_t first, size_t count);
   void Offer(float distance, Slot slot);
@@ -59,9 +59,9 @@ class FullScan {
 
   Trust trust_ = Trust::kAll;
   size_t count_ = 0;
-  double error_ = 0;       // of codes
-  float seems_most_ = 0;   // what seems farther is not among the first
-  std::vector<Hit> best_;  // a heap, the last in front
+  double error_ = 0;       // Bound on the quantization error.
+  float seems_most_ = 0;   // Candidates with a larger code distance cannot be in the top k.
+  std::vector<Hit> best_;  // A heap with the worst hit on top.
 };
 
 }  // namespace vectron::index

@@ -1,5 +1,5 @@
-// Small indexes answer exactly: whatever the data, filtered or not, from the first page to the
-// last.
+// Tests that small indexes return exact results for any data, with or without a filter, on every
+// page.
 
 #include <gtest/gtest.h>
 #include <roaring/roaring.h>
@@ -20,7 +20,7 @@ using testing::LinkAll;
 using testing::SearchOrDie;
 using testing::Vectors;
 
-// The first k of all that pass, by what the index says of each alone.
+// Returns the expected top k, computed by calling Distance for each matching slot.
 std::vector<Hit> Expected(const VectorIndex& index, std::span<const float> query, size_t k,
                           const std::function<bool(Slot)>& passes = {}) {
   const Metric metric = index.options().metric;
@@ -73,7 +73,7 @@ TEST_P(SmallIndex, AnswersExactly) {
                                   .quantization = GetParam().quantization,
                                   .m = 4,
                                   .ef_construction = 8});
-  // Labels are in another order than slots, and what comes last is not linked.
+  // Label order differs from slot order, and the last vectors are unindexed.
   for (size_t i = 0; i < data.count(); ++i) {
     ASSERT_TRUE(index->Put(data.Row(i), i * 997 % 2000).ok());
     if (i == 1800) LinkAll(*index);
@@ -103,7 +103,7 @@ TEST_P(SmallIndex, AnswersExactly) {
   roaring_bitmap_free(slots);
 }
 
-// One page after the other, each a search of its own, gives everything once and in order.
+// Paging with separate searches returns every vector exactly once, in order.
 TEST_P(SmallIndex, GoesOnBehindTheLastHit) {
   const KindData data = *testing::MakeKind(GetParam().kind, 500, 1, 12);
   const auto index = CreateOrDie({.dimension = static_cast<uint32_t>(data.dimension),
@@ -127,7 +127,7 @@ TEST_P(SmallIndex, GoesOnBehindTheLastHit) {
   EXPECT_EQ(all, Expected(*index, query, 500));
 }
 
-// Some are far outside of the ranges that were learnt: their codes are those of the border.
+// Some vectors are far outside the trained ranges, so their codes are clipped.
 TEST(FullScan, FindsWhatCodesClip) {
   for (const Metric metric : kMetrics) {
     Vectors vectors = testing::ClusteredVectors(1500, 24, 1);
@@ -160,7 +160,7 @@ TEST(FullScan, AsksAPredicateAboutTheNearestOnly) {
   EXPECT_LT(asked, 500u);
 }
 
-// As graphs of thousands of vectors are: the limit lies well above.
+// The scan threshold is well above a few thousand vectors.
 TEST(FullScan, TensOfThousandsAreStillFew) {
   const KindData data = *testing::MakeKind("rare-topic", 20'000, 1, 5);
   const auto index = CreateOrDie({.dimension = static_cast<uint32_t>(data.dimension),

@@ -5,11 +5,11 @@
 
 namespace vectron::index {
 
-// The order in which a search gives its hits: by score, then by label, then by slot. Scores and not
-// distances, as these are what a caller sees: of equal ones, the labels decide.
+// Orders hits by score, then label, then slot. It compares scores rather than distances because
+// callers see scores, so hits with equal scores must be ordered by label.
 class HitOrder {
  public:
-  // `options` outlive it. Hits' distances are in `unit`.
+  // `options` must outlive this object. The hits' distances are scaled by `unit`.
   HitOrder(Metric metric, const SearchOptions& options, const ProductUnit& unit)
       : metric_(metric), options_(options), unit_(unit) {}
 
@@ -24,7 +24,7 @@ class HitOrder {
     return a.slot < b.slot;
   }
 
-  // Whether it stands behind options.after.
+  // Whether `hit` comes after the pagination cursor options.after, if there is one.
   bool IsWanted(const Hit& hit) const {
     if (!options_.after.has_value()) return true;
     const float score = Score(hit);

@@ -8,18 +8,17 @@
 
 namespace vectron::index {
 
-// Pages of one result are searches of their own. One behind the first looks farther, and finds what
-// the beam of the first one missed: that would push as many hits from there to here, to be shown
-// again. So what the first page showed is found once more, by the same search, and taken for all
-// that comes so early.
+// The parameters of the search for the first page. With offset pagination each page is a separate
+// search. A later page uses a wider beam and may find hits that the first one missed, which would
+// push first-page hits onto the later page and show them twice. To prevent this, the first search
+// is repeated and its results are used as the prefix.
 struct FirstPage {
-  uint32_t k = 0;   // hits that it had
-  uint32_t ef = 0;  // its beam
+  uint32_t k = 0;   // Number of hits on the first page.
+  uint32_t ef = 0;  // Beam width of its search.
 };
 
-// The options.k first hits, the first page's before all others. `find` searches: it takes
-// SearchOptions, and returns StatusOr of hits of any kind, the best first; `comes_before` is their
-// order.
+// Returns the first options.k hits, starting with those of the first page. `find` takes
+// SearchOptions and returns a StatusOr of hits of any type, sorted by `comes_before`.
 template <typename Find, typename Order>
 auto SearchBehind(const FirstPage& page, const SearchOptions& options, Find&& find,
                   Order&& comes_before) -> decltype(find(options)) {
@@ -27,8 +26,8 @@ auto SearchBehind(const FirstPage& page, const SearchOptions& options, Find&& fi
   with.k = page.k;
   with.ef = page.ef;
   VECTRON_ASSIGN_OR_RETURN(auto hits, find(with));
-  if (hits.size() < page.k) return hits;  // that is all
-  with.k = options.k + page.k;            // so many may be left out
+  if (hits.size() < page.k) return hits;  // There are no more hits.
+  with.k = options.k + page.k;            // Allow for hits that are skipped below.
   with.ef = options.ef;
   VECTRON_ASSIGN_OR_RETURN(auto more, find(with));
   const auto last = hits.back();

@@ -26,7 +26,7 @@ StatusOr<std::vector<Hit>> SearchCursor::Next(size_t count) {
 Status SearchCursor::Deepen(size_t k) {
   SearchOptions options = options_;
   options.k = static_cast<uint32_t>(std::min<size_t>(k, kCountMax));
-  // What is given last should be found as surely as what is given first.
+  // Keep ef well above k, so that recall is as good for the last hits as for the first.
   options.ef = std::max(options.ef, options.k / 2 * 3);
   VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, index_.Search(query_, options));
   depth_ = k;

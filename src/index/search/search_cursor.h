@@ -9,25 +9,24 @@
 
 namespace vectron::index {
 
-// A search that goes on past its k: for pages, and for callers that drop some hits
-// (groups, filters of their own) and want others instead.
+// Iterates over search results beyond k. It is used for pagination and by callers that discard hits
+// (grouping, post-filtering) and need more.
 //
-// It searches anew, twice as deep each time, and leaves out what it gave before. So
-// going to any depth costs about twice one search of that depth, and between
-// two calls it holds nothing that the index would have to keep. Deletions and
-// vectors put meanwhile are seen from the next search on.
+// The cursor repeats the search, doubling k each time, and skips hits that it has already returned.
+// Reaching any depth therefore costs about twice as much as one search of that depth. It pins
+// nothing in the index between calls, and each new search sees concurrent puts and deletions.
 //
-// Hits of one call are nearest first. A later call may give one that is nearer than
-// those of earlier calls, if a narrower beam missed it or it is new. No label comes
-// twice: neither a vector that was replaced meanwhile, nor, where several have one label, another
-// of them than the nearest that was met. Not thread-safe.
+// Each call returns its hits nearest first. A later call may return a nearer hit than an earlier
+// one, if the hit is new or a narrower beam missed it. Each label is returned at most once, even if
+// its vector was replaced. If several vectors share a label, the nearest one found is returned. Not
+// thread-safe.
 class SearchCursor {
  public:
-  // `index`, and what `options` point to, outlive the cursor; options.k is not used.
+  // `index` and everything that `options` points to must outlive the cursor. options.k is ignored.
   SearchCursor(const VectorIndex& index, std::span<const float> query, SearchOptions options)
       : index_(index), query_(query.begin(), query.end()), options_(std::move(options)) {}
 
-  // Up to `count` more; fewer when there are no more. Errors as Search.
+  // Returns the next `count` hits, or fewer at the end. Returns the same errors as Search.
   StatusOr<std::vector<Hit>> Next(size_t count);
 
  private:
@@ -36,11 +35,11 @@ class SearchCursor {
   const VectorIndex& index_;
   const std::vector<float> query_;
   SearchOptions options_;
-  std::vector<Hit> found_;               // by the last search, and not given before
-  size_t next_ = 0;                      // of found_
-  size_t depth_ = 0;                     // of the last search
-  bool exhausted_ = false;               // it found all there is
-  absl::flat_hash_set<uint64_t> given_;  // labels
+  std::vector<Hit> found_;               // New hits from the last search.
+  size_t next_ = 0;                      // Index of the next hit in found_.
+  size_t depth_ = 0;                     // The k of the last search.
+  bool exhausted_ = false;               // Whether the last search found everything.
+  absl::flat_hash_set<uint64_t> given_;  // Labels returned so far.
 };
 
 }  // namespace vectron::index

@@ -95,7 +95,7 @@ TEST_F(Search, WithinARadiusKeepsToItsLimitAndItsFilter) {
   EXPECT_EQ(count(kInfinity, options), kCount / 2);
 }
 
-// The graph is walked, and a narrow beam misses some.
+// Uses a graph search with a beam narrow enough to miss some neighbors.
 TEST(Pages, ByOffsetRepeatNothingThatTheFirstOneShowed) {
   constexpr uint32_t kPage = 10;
   constexpr uint32_t kPages = 6;
@@ -132,12 +132,13 @@ TEST(Pages, ByOffsetRepeatNothingThatTheFirstOneShowed) {
   EXPECT_GE(found * 100, queries.size() * kPage * kPages * 90);
 }
 
-// A few scores for all, most of them of thousands: what a page leaves out among equals, none shows.
+// There are few distinct scores, most shared by thousands of vectors. A tied hit that one page
+// skips would never be returned.
 TEST(Pages, BehindAHitShowEverythingOnceAndInOrder) {
   constexpr uint32_t kCount = 20'000;
   Vectors vectors = ClusteredVectors(kCount, 3, 1);
   for (uint32_t i = 0; i < kCount; ++i) vectors[i][0] = i % 2 == 0 ? 1.0f : 2.0f;
-  // And half of the better ones are one and the same.
+  // Half of the higher-scoring vectors are identical.
   for (uint32_t i = 1; i < kCount; i += 4) vectors[i] = vectors[1];
   const auto index =
       MakeIndex({.dimension = 3, .metric = Metric::kDot, .m = 4, .ef_construction = 16});
@@ -164,7 +165,7 @@ TEST(Pages, BehindAHitShowEverythingOnceAndInOrder) {
   }
 }
 
-// Codes do not tell the equal ones from the many that are around them.
+// The codes cannot distinguish the identical vectors from their many close neighbors.
 TEST(Pages, BehindEqualVectorsShowAllOfThem) {
   constexpr uint32_t kCount = 12'000;
   constexpr uint32_t kPage = 50;
@@ -191,14 +192,14 @@ TEST(Pages, BehindEqualVectorsShowAllOfThem) {
   }
 }
 
-// As an array of what was found, this would move gigabytes.
+// Collecting these results in a sorted array would move gigabytes of memory.
 TEST(WideSearch, GivesTheWholeIndexInOrder) {
   constexpr size_t kPoints = 60'000;
   IndexOptions index_options;
   index_options.dimension = 4;
   const auto index = MakeIndex(index_options);
   const Vectors points = ClusteredVectors(kPoints, 4, 5);
-  PutAll(*index, points);  // not linked: all in the tail
+  PutAll(*index, points);  // All vectors stay unindexed.
   index->Delete(7);
   SearchOptions options;
   options.k = std::numeric_limits<uint32_t>::max();
@@ -220,7 +221,7 @@ TEST(WideSearch, GivesTheWholeIndexInOrder) {
   EXPECT_EQ(SearchOrDie(*index, points[0], options).size(), kPoints / 2 - 1);
 }
 
-// Where codes lose nothing, an exact search reads them: it must not show, whatever is asked for.
+// An exact search uses the codes if they are lossless. This must never change the results.
 TEST(ExactSearch, OfWholeNumbersIsAsExactAsOnFloats) {
   constexpr size_t kPoints = 1500;
   constexpr uint32_t kDimension = 600;
@@ -232,11 +233,11 @@ TEST(ExactSearch, OfWholeNumbersIsAsExactAsOnFloats) {
   options.quantization = Quantization::kNone;
   const auto plain = MakeIndex(options);
   Vectors points = ByteVectors(kPoints, kDimension, 3);
-  // As far from each other as can be: sums that a float does not hold to the last digit.
+  // Maximally distant vectors give sums that a float cannot represent exactly.
   for (size_t i = 0; i < kPoints; i += 3) points[i].assign(kDimension, i % 2 == 0 ? 0.0f : 255.0f);
   for (size_t i = 0; i < kPoints; i += 3) points[i][i % kDimension] = 101;
   PutAll(*coded, points);
-  LinkAll(*coded);  // learns the codes
+  LinkAll(*coded);  // Trains the quantizer.
   PutAll(*plain, points);
   const auto compare = [&](const std::vector<float>& query) {
     for (const uint32_t k : {10u, 1000u}) {
@@ -251,7 +252,7 @@ TEST(ExactSearch, OfWholeNumbersIsAsExactAsOnFloats) {
   std::vector<float> half = points[1];
   half[0] += 0.5f;
   compare(half);
-  // From here on, codes do lose something.
+  // This vector makes the codes lossy.
   for (const auto& index : {coded.get(), plain.get()}) ASSERT_TRUE(index->Put(half, 0).ok());
   compare(half);
   compare(points[1]);
@@ -273,7 +274,7 @@ TEST_F(Search, WithinARadiusNamesWhatIsWrong) {
             Reason::kDeadlineExceeded);
 }
 
-// Every look at it takes a millisecond.
+// A clock that advances by one millisecond on every read.
 class SlowClock final : public Clock {
  public:
   TimePoint Now() const override { return TimePoint(std::chrono::milliseconds(++looks_)); }
@@ -301,14 +302,14 @@ TEST(SearchLimits, AWalkLooksAtTheClockEvery64NodesAndBeforeAskingAPredicate) {
     if (plan != FilterPlan::kAuto) search.filter = [](Slot slot) { return slot % 8 != 0; };
     return index->Search(query, search).status();
   };
-  // Auto: without a filter.
+  // kAuto runs without a filter.
   for (const auto plan : {FilterPlan::kAuto, FilterPlan::kTwoHop, FilterPlan::kCollect}) {
     int64_t before = clock.looks();
     EXPECT_TRUE(search_until(1'000'000, plan).ok());
     const int64_t looks = clock.looks() - before;
     EXPECT_GE(looks, 1280 / 64);
     EXPECT_LE(looks, plan == FilterPlan::kAuto ? kCount / 64 + 2 : kCount);
-    // Some way through it.
+    // Let the deadline expire in mid-search.
     before = clock.looks();
     EXPECT_EQ(ReasonOf(search_until(before + 10, plan)), Reason::kDeadlineExceeded);
     EXPECT_EQ(clock.looks() - before, 10);
@@ -405,7 +406,7 @@ TEST_F(Search, ACursorSeesWhatIsDeletedAndHoldsNothing) {
   for (Slot slot = 0; slot < kCount; ++slot) {
     if (!given.contains(slot)) index_->Delete(slot);
   }
-  // Beyond what the last search had found.
+  // Only hits buffered by the last search remain.
   EXPECT_LE(cursor.Next(kCount)->size(), 64u);
   testing::ConsolidateAll(*index_);
   EXPECT_EQ(index_->Stats().deleted_count, 0u);

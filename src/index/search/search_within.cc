@@ -8,7 +8,7 @@ namespace {
 
 constexpr uint32_t kFirstDepth = 32;
 constexpr uint32_t kSubsetDepthFactor = 4;
-constexpr uint32_t kDepthMax = uint32_t{1} << 31;  // there are no more slots
+constexpr uint32_t kDepthMax = uint32_t{1} << 31;  // Exceeds the maximum number of slots.
 
 }  // namespace
 
@@ -18,7 +18,7 @@ StatusOr<std::vector<Hit>> VectorIndex::SearchWithin(std::span<const float> quer
   SearchOptions deeper = options;
   for (uint64_t depth = kFirstDepth;; depth *= kSubsetDepthFactor) {
     deeper.k = static_cast<uint32_t>(std::min<uint64_t>({options.k, depth, kDepthMax}));
-    // The border of what is within should be found as surely as its middle.
+    // Keep ef well above k, so that recall is as good near the radius as near the query.
     deeper.ef = std::max(options.ef, deeper.k / 2 * 3);
     VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, Search(query, deeper));
     const bool all = hits.size() < deeper.k || hits.back().distance > radius;

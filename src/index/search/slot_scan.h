@@ -10,15 +10,16 @@
 
 namespace vectron::index {
 
-// Measures slots one after the other. next(count_max, slots) gives some more, 0 at the end, and
-// take(distance, slot) is called for each. False if the limit passed.
+// Computes the distances to a sequence of slots. next(count_max, slots) supplies the next batch and
+// returns its size, or 0 at the end. take(distance, slot) is called for each slot. Returns false if
+// the limit was exceeded.
 //
-// Two batches in turn: while one is measured, the rows of the other are on their way.
+// The scan is double-buffered: it prefetches one batch while computing the distances of the other.
 template <typename Next, typename Take>
 bool ScanSlots(const Scorer& scorer, const Prepared& query, const WalkLimit& limit, Next&& next,
                Take&& take) {
   constexpr size_t kBatch = 32;
-  // Bytes of rows, and batches at the most, between two looks at the clock.
+  // Maximum number of row bytes and of batches between checks of the limit.
   constexpr size_t kBytesPerLook = size_t{2} << 20;
   constexpr size_t kBatchesPerLookMax = 32;
   constexpr size_t kBytesPerWorkUnit = 32;
@@ -44,7 +45,7 @@ bool ScanSlots(const Scorer& scorer, const Prepared& query, const WalkLimit& lim
     scorer.WithRows([coming](const auto& rows) {
       const size_t count = coming->count;
       for (size_t i = 0; i < count; ++i) coming->rows[i] = rows.Row(coming->slots[i]);
-      // Rows side by side the processor fetches ahead itself, and faster.
+      // The hardware prefetcher is faster for contiguous rows.
       if (count == 0 || coming->slots[count - 1] - coming->slots[0] == count - 1) return;
       for (size_t i = 0; i < count; ++i) rows.Prefetch(coming->rows[i]);
     });

@@ -9,25 +9,25 @@
 
 namespace vectron::index {
 
-// Goes through the postings of a term once, window by window. Under a guard of the epochs, as all
-// readers of lists.
+// A forward-only iterator over the postings of a term. Like all readers of posting lists, it
+// requires an epoch guard.
 class PostingCursor {
  public:
-  // Behind every slot.
+  // Greater than every slot.
   static constexpr uint64_t kEnd = std::numeric_limits<uint64_t>::max();
 
   explicit PostingCursor(const PostingList* list)
       : list_(list), block_count_(list->block_count()) {}
 
-  // What is known of the postings from where it is up to some slot, without looking at them.
+  // Weight bounds for a range of postings, taken from block metadata without reading the postings.
   struct Outlook {
     float weight_min = 0;
     float weight_max = 0;
-    uint32_t block_count = 0;  // that may have any
-    uint64_t until = kEnd;     // the same holds up to there
+    uint32_t block_count = 0;  // Number of blocks that may overlap the range.
+    uint64_t until = kEnd;     // The bounds are valid up to this slot.
   };
 
-  // Goes to the first posting at `slot` or behind it; not back.
+  // Advances to the first posting at or after `slot`. Cannot move backward.
   void GoTo(Slot slot) {
     from_ = slot;
     if (block_count_ == 0) return;
@@ -53,7 +53,8 @@ class PostingCursor {
     return outlook;
   }
 
-  // Calls visit(posting) for those before `end`. Returns a slot that none is before from there on.
+  // Calls visit(posting) for each posting before `end`. Returns a lower bound on the slot of the
+  // next posting.
   template <typename Visit>
   uint64_t VisitUpTo(uint64_t end, Visit&& visit) {
     while (number_ < block_count_) {
@@ -72,7 +73,7 @@ class PostingCursor {
     return kEnd;
   }
 
-  // The posting of a slot, or null. Slots ascend from call to call.
+  // Returns the posting of `slot`, or null. Slots must be ascending across calls.
   const Posting* Find(Slot slot) {
     if (block_count_ == 0) return nullptr;
     GoTo(slot);
@@ -86,7 +87,7 @@ class PostingCursor {
     postings_ = {};
     position_ = 0;
   }
-  // Looks at the block, and passes over what is before from_.
+  // Loads the current block and skips the postings before from_.
   void Enter() {
     if (postings_.empty()) {
       postings_ = list_->place(number_).block.load(std::memory_order_acquire)->postings();
@@ -101,9 +102,9 @@ class PostingCursor {
 
   const PostingList* list_;
   uint32_t block_count_;
-  uint32_t number_ = 0;  // of the block
+  uint32_t number_ = 0;  // Index of the current block.
   Slot from_ = 0;
-  std::span<const Posting> postings_;  // of the block, once it was looked at
+  std::span<const Posting> postings_;  // Postings of the current block, once loaded.
   size_t position_ = 0;
 };
 

@@ -10,12 +10,12 @@
 namespace vectron::index {
 namespace {
 
-// Blocks that hold fewer than so many on average are joined.
+// A list is compacted when its blocks hold fewer postings than this on average.
 constexpr uint64_t kPostingsMeanMin = PostingBlock::kPostingsMax / 4;
 
 bool IsBefore(const Posting& posting, Slot slot) { return posting.slot < slot; }
 
-// Room for some more, as a part of what there is.
+// Returns a capacity that leaves 50% for growth.
 size_t WithRoom(size_t count) { return count + count / 2; }
 
 }  // namespace
@@ -79,7 +79,7 @@ PostingList* PostingList::None() {
 
 uint32_t PostingList::Find(Slot slot, uint32_t from, uint32_t end) const {
   const BlockPlace* const places = start();
-  // Mostly it is near.
+  // Use galloping search, because the target is usually close.
   uint32_t step = 1;
   while (from + step < end && places[from + step].first <= slot) {
     from += step;
@@ -125,7 +125,7 @@ void PostingWriter::Add(Place* place, const Posting& posting) {
   ++list->posting_count_;
   home.Widen(posting.weight);
   if (is_behind && block->Append(posting)) return;
-  // Room for more only where more is likely to come.
+  // Reserve extra capacity only at the end of the list, where appends are likely.
   const bool grows = is_behind && number + 1 == block_count;
   const size_t count = postings.size() + 1;
   const size_t capacity =
@@ -151,7 +151,7 @@ void PostingWriter::AppendBlock(Place* place, const Posting& posting) {
     list = larger;
   }
   ++list->posting_count_;
-  // Most terms are in few vectors; where there are many, there will be more.
+  // Most terms are rare, but a term that has filled a block is likely to keep growing.
   constexpr size_t kRoomOfMany = PostingBlock::kPostingsMax / 8;
   const size_t capacity = count == 0 ? 1 : kRoomOfMany;
   list->Append(posting.slot, PostingBlock::Make({&posting, 1}, capacity, memory_));

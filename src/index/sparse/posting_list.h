@@ -8,14 +8,14 @@
 #include "index/sparse/retiring_memory.h"
 #include "index/vector_index.h"
 
-// The postings of a term: which vectors have it, and with what weight, ascending by slot, in
-// blocks of some whose least and greatest weights are known. A search passes over blocks that
-// cannot hold a hit (Ding and Suel, "Faster top-k document retrieval using block-max indexes",
-// SIGIR 2011).
+// A posting list holds the slots and weights of the vectors that contain a term, sorted by slot. It
+// is divided into blocks with known minimum and maximum weights, so that a search can skip blocks
+// that cannot contain a hit (Ding and Suel, "Faster top-k document retrieval using block-max
+// indexes", SIGIR 2011).
 //
-// One thread at a time changes a list; any reads it meanwhile, under a guard of the epochs that
-// free its memory. What a reader sees may lack what was put after it began and may have what was
-// deleted before: it asks by slot which is which. All else is there, once.
+// One thread at a time may modify a list, while any thread reads it under an epoch guard. A reader
+// may miss postings added after it started and may see postings deleted earlier, so it must check
+// each slot's visibility. It sees every other posting exactly once.
 
 namespace vectron::index {
 
@@ -25,7 +25,7 @@ struct Posting {
 };
 static_assert(sizeof(Posting) == 8);
 
-// Some postings. They never change, but there may come more behind them.
+// An append-only block of postings.
 class PostingBlock {
  public:
   static constexpr uint32_t kPostingsMax = 128;
@@ -37,7 +37,7 @@ class PostingBlock {
   std::span<const Posting> postings() const {
     return {start(), count_.load(std::memory_order_acquire)};
   }
-  // Writer. Behind the last; false where there is no room.
+  // Appends a posting, or returns false if the block is full. Writer only.
   bool Append(const Posting& posting);
 
  private:
@@ -52,35 +52,35 @@ class PostingBlock {
   const uint32_t capacity_;
 };
 
-// Where a block is, and what is known of it without looking there. The bounds hold for
-// whatever a reader may see in it, whichever it reads first.
+// A pointer to a block and its metadata. The weight bounds cover every posting that a reader can
+// see in the block, regardless of the order in which it loads the fields.
 struct BlockPlace {
   explicit BlockPlace(Slot first_slot) : first(first_slot) {}
 
-  // Writer.
+  // Writer only.
   void Hold(PostingBlock* with);
   void Widen(float weight);
 
   std::atomic<PostingBlock*> block{nullptr};
   std::atomic<float> weight_min{0};
   std::atomic<float> weight_max{0};
-  const Slot first;  // nothing in it is below; 0 for the first block
+  const Slot first;  // Lower bound on the block's slots; 0 for the first block.
 };
 
-// The blocks of a term. Blocks are replaced in place and come behind the last; for all else there
-// is a new list.
+// The blocks of one term. Blocks can be replaced or appended in place; any other change creates a
+// new list.
 class PostingList {
  public:
   static PostingList* Make(size_t capacity, RetiringMemory* memory);
   static void Retire(PostingList* list, RetiringMemory* memory);
-  // That of a term that no vector has. Not to be changed or retired.
+  // Returns the shared empty list, which must not be modified or retired.
   static PostingList* None();
 
   uint32_t block_count() const { return block_count_.load(std::memory_order_acquire); }
   const BlockPlace& place(uint32_t i) const { return start()[i]; }
-  // The last place from `from` on, and before `end`, whose block may have the slot.
+  // Returns the index of the last block in [from, end) that may contain `slot`.
   uint32_t Find(Slot slot, uint32_t from, uint32_t end) const;
-  // The posting of a slot; null if there is none.
+  // Returns the posting of `slot`, or null if there is none.
   const Posting* FindPosting(Slot slot) const;
 
  private:
@@ -94,34 +94,36 @@ class PostingList {
   static size_t BytesFor(size_t capacity) {
     return sizeof(PostingList) + capacity * sizeof(BlockPlace);
   }
-  // Writer. Behind the last; there is room.
+  // Appends a block. The list must have spare capacity. Writer only.
   void Append(Slot first, PostingBlock* block);
 
   std::atomic<uint32_t> block_count_{0};
   const uint32_t capacity_;
-  uint64_t posting_count_ = 0;  // writer's
+  uint64_t posting_count_ = 0;  // Writer only.
 };
 
-// Changes lists, each of which stands where readers find it. Not thread-safe.
+// Modifies posting lists and publishes them through the atomic pointers that readers load. Not
+// thread-safe.
 class PostingWriter {
  public:
   using Place = std::atomic<PostingList*>;
 
   explicit PostingWriter(RetiringMemory* memory) : memory_(memory) {}
 
-  // The slot has no posting there.
+  // The list must not already have a posting for the slot.
   void Add(Place* place, const Posting& posting);
-  // The slots, ascending, have postings there that no reader needs any more.
+  // Removes the postings of `slots`, which must be ascending, present, and no longer needed by any
+  // reader.
   void Remove(Place* place, std::span<const Slot> slots);
-  // Leaves None() there.
+  // Replaces the list with None().
   void RemoveAll(Place* place);
 
  private:
   void AppendBlock(Place* place, const Posting& posting);
   void Split(Place* place, uint32_t number, const Posting& posting);
-  // The places [first, end) of one list behind those of another.
+  // Appends the block entries [first, end) of `from` to `to`.
   void CopyPlaces(const PostingList& from, uint32_t first, uint32_t end, PostingList* to);
-  // All in full blocks.
+  // Repacks the postings into full blocks.
   void Compact(Place* place);
 
   RetiringMemory* const memory_;

@@ -28,7 +28,8 @@ class PostingListTest : public ::testing::Test {
   }
   const PostingList& list() const { return *place_.load(); }
 
-  // All postings in order, and all bounds true.
+  // Checks that the list has exactly the expected postings, in order, and that all block bounds
+  // hold.
   void Check() const {
     std::map<Slot, float> found;
     PostingCursor cursor(&list());
@@ -59,7 +60,7 @@ class PostingListTest : public ::testing::Test {
 TEST_F(PostingListTest, HoldsWhatIsAddedAndRemovedAnywhere) {
   Random random(1);
   for (int round = 0; round < 6; ++round) {
-    // Growing, and then shrinking to nearly nothing.
+    // Alternate between growing the list and shrinking it to almost nothing.
     const uint64_t added_of_10 = round % 2 == 0 ? 8 : 1;
     for (int i = 0; i < 4000; ++i) {
       if (random.Below(10) < added_of_10) {
@@ -80,7 +81,7 @@ TEST_F(PostingListTest, TakesEightBytesAPostingAndLittleMore) {
   constexpr Slot kCount = 100'000;
   for (Slot slot = 0; slot < kCount; ++slot) Add(slot * 3, 1);
   EXPECT_LT(memory_.bytes(), kCount * 8.5);
-  // Between those that are there.
+  // Insert between the existing postings.
   for (Slot slot = 0; slot < kCount; ++slot) Add(slot * 3 + 1, 1);
   EXPECT_LT(memory_.bytes(), kCount * 2 * 8.8);
   Check();
@@ -89,7 +90,7 @@ TEST_F(PostingListTest, TakesEightBytesAPostingAndLittleMore) {
 TEST_F(PostingListTest, GivesBackMemoryOfWhatIsRemoved) {
   constexpr Slot kCount = 100'000;
   for (Slot slot = 0; slot < kCount; ++slot) Add(slot, 1);
-  // Some of every block stay.
+  // Every block keeps a few postings.
   for (Slot slot = 0; slot < kCount; ++slot) {
     if (slot % 64 != 0) Remove({slot});
   }
@@ -104,7 +105,7 @@ TEST_F(PostingListTest, AReaderKeepsWhatItBeganWith) {
   Slot count = 0;
   cursor.VisitUpTo(1000, [&](const Posting&) { ++count; });
   EXPECT_EQ(count, 500);
-  // Splits and replaces every block.
+  // These insertions split and replace every block.
   for (Slot slot = 0; slot < 1000; ++slot) Add(slot * 2 + 1, 1);
   memory_.Collect();
   std::vector<Slot> seen;

@@ -10,30 +10,31 @@
 
 namespace vectron::index {
 
-// Memory that readers may still look at after the writer has put something else in its
-// place: it is freed once they are gone. What it holds needs no destructor.
+// An allocator with epoch-based reclamation. Retired memory is freed once no reader can still
+// access it. Destructors are not run.
 //
-// Thread-safety: one thread at a time; bytes() on any.
+// Thread safety: one thread at a time, except that any thread may call bytes().
 class RetiringMemory {
  public:
   explicit RetiringMemory(EpochManager* epochs) : epochs_(epochs) {}
   RetiringMemory(const RetiringMemory&) = delete;
   RetiringMemory& operator=(const RetiringMemory&) = delete;
 
-  // Aligned for any number.
+  // Returns memory aligned for any scalar type.
   void* Allocate(size_t bytes);
-  // `bytes`: as they were allocated. Nobody who begins to read from now on comes to it.
+  // Frees `memory` after all current readers have finished. It must be unreachable for new readers.
+  // `bytes` is the allocated size.
   void Retire(void* memory, size_t bytes);
-  // The same for what nobody looks at.
+  // Frees `memory` immediately. No reader may be using it.
   void Free(void* memory, size_t bytes);
-  // Frees what it may.
+  // Frees the retired memory that is no longer in use.
   void Collect();
 
-  // Allocated, and not retired since.
+  // Returns the number of bytes allocated and not yet retired or freed.
   uint64_t bytes() const { return bytes_.load(std::memory_order_relaxed); }
 
  private:
-  // Pieces that go together: each alone would cost more to keep than to free.
+  // Allocations are retired in batches, because tracking each one would cost more than freeing it.
   static constexpr size_t kPiecesAtOnce = 64;
   struct Pieces {
     ~Pieces();

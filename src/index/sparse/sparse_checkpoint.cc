@@ -16,8 +16,8 @@
 #include "index/sparse/posting_cursor.h"
 #include "index/sparse/sparse_vector.h"
 
-// A checkpoint is a header and blocks; numbers are little-endian. Order: the header; kVectors, all
-// by slot; kPostings, all by term and slot; kEnd, after which the file ends.
+// The file consists of a header, kVectors blocks sorted by slot, kPostings blocks sorted by term
+// and slot, and a final kEnd block. All numbers are little-endian.
 
 namespace vectron::index {
 namespace {
@@ -28,19 +28,19 @@ constexpr char kMagic[8] = {'V', 'E', 'C', 'T', 'S', 'P', 'R', '\n'};
 constexpr uint32_t kVersion = 1;
 constexpr size_t kBlockBytes = size_t{1} << 20;
 
-// Every version begins so, whatever it has behind it.
+// This header must be the same in all format versions.
 struct Header {
   char magic[8];
   uint32_t version;
   uint32_t unused;
   uint64_t slot_count;
-  uint64_t hash;  // XXH3 of what comes before
+  uint64_t hash;  // XXH3 of the preceding fields.
 };
 static_assert(sizeof(Header) == 32);
 
 enum class BlockType : uint32_t {
   kVectors = 1,   // VectorEntry
-  kPostings = 2,  // PostingsPrefix, then its postings; a term may go on in the next block
+  kPostings = 2,  // PostingsPrefix, then its postings. A term may continue in the next block.
   kEnd = 3,       // EndEntry
 };
 
@@ -48,7 +48,7 @@ struct BlockHeader {
   BlockType type;
   uint32_t payload_bytes;
   uint64_t payload_hash;  // XXH3
-  uint64_t header_hash;   // XXH3 of what comes before
+  uint64_t header_hash;   // XXH3 of the preceding fields.
 };
 static_assert(sizeof(BlockHeader) == 24);
 
@@ -65,12 +65,12 @@ struct PostingsPrefix {
 };
 
 struct EndEntry {
-  uint64_t block_count;  // without this one
+  uint64_t block_count;  // Excludes the end block.
   uint64_t vector_count;
   uint64_t posting_count;
 };
 
-// Gathers entries into blocks.
+// Buffers entries and writes them as blocks.
 class Writer {
  public:
   explicit Writer(PacedFile* file) : file_(*file) {}
@@ -156,7 +156,7 @@ class Writer {
   EndEntry end_{};
 };
 
-// The file, block by block, each held to its hash.
+// Reads the file block by block and verifies the checksums.
 class BlockReader {
  public:
   explicit BlockReader(std::string path) : path_(std::move(path)) {}
@@ -192,7 +192,7 @@ class BlockReader {
     if (header.header_hash != XXH3_64bits(&header, offsetof(BlockHeader, header_hash))) {
       return Damaged("a block's header does not match its hash");
     }
-    // Before memory is taken for it.
+    // Validate the size before allocating memory for the payload.
     if (header.payload_bytes > left_bytes_) return Damaged("the file ends within a block");
     payload->resize(header.payload_bytes);
     VECTRON_RETURN_IF_ERROR(Read(payload->data(), payload->size()));
@@ -235,7 +235,7 @@ class BlockReader {
   uint64_t left_bytes_ = 0;
 };
 
-// Puts what blocks hold into an empty index.
+// Loads the contents of the blocks into an empty index.
 class Restorer {
  public:
   Restorer(BlockReader* file, PostingWriter* writer, SparseCore* core)
@@ -271,11 +271,11 @@ class Restorer {
  private:
   static constexpr uint64_t kMoment = 1;
 
-  // What the file says of a vector, and how many of its terms came.
+  // A vector's entry in the file, and the number of its postings read so far.
   struct Restored {
     VectorEntry entry;
     uint32_t came_count;
-    uint64_t first_term;  // in terms_
+    uint64_t first_term;  // Offset in terms_.
   };
 
   Status AddVectors(std::span<const std::byte> payload) {
@@ -289,7 +289,7 @@ class Restorer {
       }
       vectors_.push_back({entry, 0, term_count_});
       term_count_ += entry.term_count;
-      // Before memory is taken for them.
+      // Validate the count before allocating memory for the terms.
       if (term_count_ > file_.size_bytes() / sizeof(Posting)) {
         return file_.Damaged("vectors have more terms than the file has bytes");
       }
@@ -344,7 +344,7 @@ class Restorer {
     return OkStatus();
   }
 
-  // Slots ascend within a term, and most terms have many: the next one is near.
+  // Uses galloping search, because slots ascend within a term and the next one is usually close.
   Restored* FindVector(Slot slot) {
     const auto is_before = [this, slot](size_t i) {
       return i < vectors_.size() && vectors_[i].entry.slot < slot;
@@ -388,7 +388,7 @@ class Restorer {
     for (; next < core_.slot_count.load(std::memory_order_relaxed); ++next) {
       free->push_back(static_cast<Slot>(next));
     }
-    // The lowest are to be used first.
+    // Reuse the lowest slots first.
     std::reverse(free->begin(), free->end());
     core_.live_count.store(vectors_.size(), std::memory_order_relaxed);
     core_.memory.Collect();
@@ -400,10 +400,10 @@ class Restorer {
   SparseCore& core_;
 
   EndEntry seen_{};
-  std::vector<Restored> vectors_;  // by slot
-  uint64_t term_count_ = 0;        // of all vectors
-  std::vector<uint32_t> terms_;    // of each vector, side by side
-  // Of the term whose postings come.
+  std::vector<Restored> vectors_;  // Sorted by slot.
+  uint64_t term_count_ = 0;        // Total over all vectors.
+  std::vector<uint32_t> terms_;    // The terms of all vectors, concatenated.
+  // State of the term whose postings are being read.
   bool is_first_term_ = true;
   uint32_t term_ = 0;
   uint64_t next_slot_ = 0;

@@ -11,14 +11,14 @@
 
 namespace vectron::index {
 
-// Writes what was there at `moment`, of which the caller holds a view, and syncs it.
+// Writes and fsyncs the state of the index as of `version`, for which the caller must hold a view.
 Status WriteSparseCheckpoint(const SparseCore& core, uint64_t moment, uint64_t slot_count,
                              PacedFile* file);
 
-// Reads it into an empty index that nobody uses yet; `writer` is its writer. Each vector gets the
-// slot that it had; `free` those below them that hold nothing. What the file says is not trusted.
-// CORRUPTION, INCOMPATIBLE_FORMAT, OVERLOADED, INTERNAL. The index is of no use after an
-// error.
+// Loads a checkpoint into an empty index that is not in use yet, using its `writer`. Vectors keep
+// their original slots, and the empty slots are stored in `free`. The input is untrusted. Returns
+// CORRUPTION, INCOMPATIBLE_FORMAT, OVERLOADED or INTERNAL on failure, after which the index is
+// unusable.
 Status ReadSparseCheckpoint(const std::string& path, PostingWriter* writer, SparseCore* core,
                             std::vector<Slot>* free);
 

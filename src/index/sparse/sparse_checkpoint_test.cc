@@ -59,7 +59,7 @@ TEST(SparseCheckpointTest, HoldsTheIndexAsItWasAtTheCut) {
     const auto query = RandomSparse({.negative = true}, &random);
     EXPECT_EQ(*(*loaded)->Search(query, {}), at_cut.Search(query, {}));
   }
-  // And it lives on: slots that were free are used.
+  // The loaded index accepts updates and reuses its free slots.
   SparseModel later = at_cut;
   Fill(1500, &random, loaded->get(), &later);
   EXPECT_EQ((*loaded)->Stats().slot_count, later.entries().size());

@@ -13,30 +13,32 @@
 
 namespace vectron::index {
 
-// What a sparse index consists of, shared by those who search it, change it and write it to disk.
+// The state of a sparse index, shared by searches, updates and checkpointing.
 //
-// Every change has a number, its moment. A reader remembers the latest one when it begins, and sees
-// the vectors that were there then: all of them in all lists, whatever is put, deleted or replaced
-// while it goes through them. Postings of a deleted vector are removed, and its slot used again,
-// when nobody reads any more who began before.
+// The index uses multi-version concurrency control. Every change increments `version`. A reader
+// records the version when it starts and sees exactly the vectors that were live at that version,
+// in all posting lists, regardless of concurrent changes. A deleted vector's postings are removed
+// and its slot is reused only after all earlier readers have finished.
 struct SparseCore {
   static constexpr uint64_t kNever = ~uint64_t{0};
 
   struct SlotState {
-    std::atomic<uint64_t> born;  // the moment of Put
-    std::atomic<uint64_t> died;  // that of Delete, or kNever; 0 where nothing was put yet
+    std::atomic<uint64_t> born;  // Version of the Put.
+    // Version of the Delete, kNever if live, or 0 if the slot was never used.
+    std::atomic<uint64_t> died;
     uint64_t label;
-    uint8_t* terms;  // EncodeTerms
+    uint8_t* terms;  // The vector's terms, in the format of EncodeTerms.
   };
   static_assert(sizeof(SlotState) == 32);
 
-  // A reader's: while it lives, what was there at the moment stays.
+  // A read view. Everything visible at `version` stays valid while the view exists.
   struct View {
     EpochManager::Guard guard;
     uint64_t moment = 0;
   };
   View Look() const {
-    // In this order: whoever deletes what this moment has sees the guard.
+    // Enter the guard first, so that a writer that deletes a vector visible at this version sees
+    // the guard.
     EpochManager::Guard guard = epochs.Enter();
     return {std::move(guard), moment.load(std::memory_order_acquire)};
   }
@@ -44,7 +46,7 @@ struct SparseCore {
   SlotState& State(Slot slot) const { return *slots.At<SlotState>(slot); }
   bool IsThere(Slot slot, uint64_t at) const {
     const SlotState& state = State(slot);
-    // In this order: a slot that is used again has the new birth first.
+    // Load deleted_at first, because reusing a slot writes created_at before deleted_at.
     return state.died.load(std::memory_order_acquire) > at &&
            state.born.load(std::memory_order_relaxed) <= at;
   }
@@ -53,7 +55,7 @@ struct SparseCore {
   RetiringMemory memory{&epochs};
   TermTable terms{&memory};
   SlabArray slots{sizeof(SlotState)};
-  std::atomic<uint64_t> slot_count{0};  // ever used
+  std::atomic<uint64_t> slot_count{0};  // Number of slots ever used.
   std::atomic<uint64_t> live_count{0};
   std::atomic<uint64_t> moment{0};
 };

@@ -14,7 +14,8 @@ namespace vectron::index {
 namespace {
 
 constexpr uint64_t kSlotsAtOnce = 64;
-// Postings that are removed at a time, about: they come out of each block together.
+// Approximate number of postings removed per batch. Batching rewrites each affected block only
+// once.
 constexpr size_t kRemovedAtOnce = 2048;
 
 }  // namespace
@@ -95,7 +96,7 @@ StatusOr<Slot> SparseIndex::Put(SparseView vector, uint64_t label) {
   if (slot == core_.slot_count.load(std::memory_order_relaxed)) {
     core_.slot_count.store(slot + uint64_t{1}, std::memory_order_release);
   }
-  // Now searches see it, with all of its terms.
+  // This store atomically publishes the vector with all of its terms.
   core_.moment.store(moment, std::memory_order_release);
   return slot;
 }
@@ -134,7 +135,7 @@ bool SparseIndex::Consolidate() {
 
 bool SparseIndex::RemoveDead() {
   if (dead_.empty() || !core_.epochs.Passed(dead_.front().epoch)) return false;
-  std::vector<std::pair<uint32_t, Slot>> postings;  // by term
+  std::vector<std::pair<uint32_t, Slot>> postings;  // Sorted by term below.
   std::vector<Slot> freed;
   std::vector<uint32_t> terms;
   while (!dead_.empty() && postings.size() < kRemovedAtOnce &&
@@ -159,7 +160,7 @@ bool SparseIndex::RemoveDead() {
   }
   core_.memory.Collect();
   dead_count_.fetch_sub(freed.size(), std::memory_order_relaxed);
-  // The lowest first: a shrunken index stays in few pages.
+  // Reuse low slots first, so that an index that has shrunk occupies few pages.
   std::sort(freed.begin(), freed.end(), std::greater<>());
   free_.Add(freed);
   return true;

@@ -19,19 +19,19 @@
 namespace vectron::index {
 
 struct SparseIndexOptions {
-  uint64_t slots_max = kSlotsMax;       // Put refuses what would need more
-  const Clock* clock = &SystemClock();  // for deadlines; outlives the index
+  uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
+  const Clock* clock = &SystemClock();  // For deadlines. Must outlive the index.
 };
 
-// An inverted index over sparse vectors. It finds those with the greatest inner products, exactly:
-// of all that have at least one term of the query. A posting takes 8 bytes, and its term one to
-// five more.
+// An inverted index for exact maximum inner product search over sparse vectors. Only vectors that
+// share at least one term with the query are considered. Each posting takes 8 bytes, plus 1 to 5
+// bytes for its term in the vector's term list.
 //
-// Thread-safety: Put and Delete are called by one thread at a time (the apply thread); all
-// else may run on any number of threads beside them. Readers take no lock.
+// Thread safety: Put and Delete must be called by one thread at a time (the apply thread). All
+// other methods may run concurrently on any number of threads. Readers take no locks.
 //
-// A search sees the index as it was when it began: of a vector that is replaced (Put of the new
-// one, then Delete of the old one) the old one, the new one, or both.
+// A search sees the index as it was when the search started. During a replacement (Put of the new
+// vector, then Delete of the old one), it sees at least one of the two.
 class SparseIndex {
  public:
   explicit SparseIndex(const SparseIndexOptions& options);
@@ -39,70 +39,72 @@ class SparseIndex {
   SparseIndex(const SparseIndex&) = delete;
   SparseIndex& operator=(const SparseIndex&) = delete;
 
-  // Reads what WriteCheckpoint wrote. CORRUPTION for a torn or altered file,
-  // INCOMPATIBLE_FORMAT for another version, INTERNAL for one that cannot be read.
+  // Loads a file written by WriteCheckpoint. Returns CORRUPTION if it is truncated or modified,
+  // INCOMPATIBLE_FORMAT if it has another version, and INTERNAL if it cannot be read.
   static StatusOr<std::unique_ptr<SparseIndex>> Load(const SparseIndexOptions& options,
                                                      const std::string& path);
 
-  // Stores `vector`, which may be empty, in a free slot, together with `label`: any number, that
-  // hits and checkpoints carry. INVALID_ARGUMENT, OVERLOADED when out of slots.
+  // Stores `vector`, which may be empty, in a free slot. `label` is an opaque value that is
+  // returned in hits and saved in checkpoints. Returns INVALID_ARGUMENT for an invalid vector, or
+  // OVERLOADED if out of slots.
   StatusOr<Slot> Put(SparseView vector, uint64_t label);
-  // What was put with the vector in `slot`, which must be live. Apply thread.
+  // Returns the label of `slot`, which must be live. Apply thread only.
   uint64_t Label(Slot slot) const;
-  // Searches that begin afterwards do not return `slot`. It must be live.
+  // Deletes `slot`, which must be live. Searches that start afterwards do not return it.
   void Delete(Slot slot);
-  // Frees what deleted vectors took, a bounded piece of work at a time. True if there was something
-  // to do. (Put does it too: only an index that nobody writes to any more needs it.)
+  // Performs a bounded amount of work to reclaim deleted vectors. Returns true if there was work to
+  // do. Put also does this, so only an index that receives no writes needs it.
   bool Consolidate();
 
-  // The up to k live vectors of greatest inner product with the query, among those that share a
-  // term with it. Hit::distance is minus that product. Of the options, `ef`, `exact` and those on
-  // how a filter is followed mean nothing here. INVALID_ARGUMENT, DEADLINE_EXCEEDED, CANCELLED.
+  // Returns up to k live vectors with the largest inner products, among those that share a term
+  // with the query. Hit::distance is the negated product. Ignores `ef`, `exact` and the filter
+  // planning options. Returns INVALID_ARGUMENT, DEADLINE_EXCEEDED or CANCELLED on failure.
   StatusOr<std::vector<Hit>> Search(SparseView query, const SearchOptions& options) const;
-  // What was put, bit for bit. POINT_NOT_FOUND unless live.
+  // Returns a bit-exact copy of the stored vector, or POINT_NOT_FOUND if `slot` is not live.
   StatusOr<std::vector<TermWeight>> GetVector(Slot slot) const;
 
   struct TermCounts {
-    std::vector<uint64_t>
-        counts;               // of live vectors that have the term, for each that was asked for
-    uint64_t live_count = 0;  // of all
+    std::vector<uint64_t> counts;  // Document frequency of each requested term.
+    uint64_t live_count = 0;       // Total number of vectors counted.
   };
-  // Of the vectors that `options` let pass: they may have a filter, a deadline, and `cancelled`.
-  // Without a filter no posting is looked at, and where vectors are written meanwhile, each count
-  // is of its own moment. DEADLINE_EXCEEDED, CANCELLED.
+  // Counts the live vectors that contain each term and pass the filter. Uses only the filter,
+  // deadline and `cancelled` from `options`. Without a filter it reads no postings, and the counts
+  // may be mutually inconsistent under concurrent writes. Returns DEADLINE_EXCEEDED or CANCELLED on
+  // failure.
   StatusOr<TermCounts> CountTerms(std::span<const uint32_t> terms,
                                   const SearchOptions& options) const;
 
-  // The index at one moment, to be written while work goes on. While it lives, nothing that is
-  // deleted is freed. Does not outlive the index. Apply thread.
+  // Returns a point-in-time view that can be checkpointed while updates continue. Vectors deleted
+  // while it exists are not reclaimed. It must not outlive the index. Apply thread only.
   std::unique_ptr<VectorIndex::Watermark> Cut() const;
-  // Writes to `path` (created, synced, not renamed) what was there at the watermark. Bytes per
-  // second are limited to `bytes_per_second_max` unless 0. DISK_FULL, INTERNAL.
+  // Creates and fsyncs a checkpoint of `snapshot` at `path`, without renaming it. The write rate is
+  // limited to `bytes_per_second_max` unless it is 0. Returns DISK_FULL or INTERNAL on failure.
   Status WriteCheckpoint(const VectorIndex::Watermark& watermark, const std::string& path,
                          uint64_t bytes_per_second_max) const;
 
   IndexStats Stats() const;
-  // Calls `visit` for each live vector, in the order of slots.
+  // Calls `visit` for each live vector, in slot order.
   void ForEachLive(const std::function<void(Slot slot, uint64_t label)>& visit) const;
 
  private:
   class Cutting;
   struct Dead {
     Slot slot;
-    uint64_t epoch;  // once it has passed, nobody can see the slot
+    uint64_t epoch;  // No reader can see the slot once this epoch has passed.
   };
 
   StatusOr<Slot> TakeSlot() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Removes postings of some that nobody sees any more. False if there are none.
+  // Removes the postings of a batch of deleted vectors that no reader can see. Returns false if
+  // there are none.
   bool RemoveDead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const SparseIndexOptions options_;
   SparseCore core_;
 
-  // Held by who changes lists: the apply thread, and for some vectors at a time Consolidate.
+  // Held while modifying posting lists, by the apply thread or by Consolidate for one batch.
   Mutex mutex_;
   PostingWriter writer_ ABSL_GUARDED_BY(mutex_){&core_.memory};
-  std::deque<Dead> dead_ ABSL_GUARDED_BY(mutex_);  // in the order of their deletion
+  std::deque<Dead> dead_ ABSL_GUARDED_BY(mutex_);  // In deletion order.
   std::atomic<uint64_t> dead_count_{0};
   FreeSlots free_;
 };

@@ -20,11 +20,11 @@ using testing::SparseModel;
 using testing::SparseShape;
 using testing::SparseVector;
 
-// An index and what it should hold.
+// An index and its reference model.
 struct Pair {
   SparseIndex index{SparseIndexOptions{}};
   SparseModel model;
-  std::vector<Slot> slots;  // live ones
+  std::vector<Slot> slots;  // The live slots.
   uint64_t next_label = 0;
 
   void Put(const SparseVector& vector, uint64_t label) {
@@ -41,7 +41,7 @@ struct Pair {
     slots.pop_back();
   }
   void Fill(size_t count, const SparseShape& shape, Random* random) {
-    // Labels in another order than slots, each once.
+    // Labels are unique and ordered differently from slots.
     for (size_t i = 0; i < count; ++i) {
       Put(RandomSparse(shape, random), next_label = (next_label + 7919) % 1'000'003);
     }
@@ -134,15 +134,15 @@ TEST_P(SparseSearch, HoldsUnderChange) {
       pair.ExpectSame(RandomSparse(GetParam().shape, &random), SearchOptions{});
     }
   }
-  // Slots are used again.
+  // Slots are reused.
   EXPECT_LE(pair.index.Stats().slot_count, 5000);
 }
 
-// In floats, and whatever the order in which it was added up.
+// The float score must not depend on the order in which a search sums the terms.
 TEST(SparseIndexTest, ScoresAreTheSameWhereverTheyAreComputed) {
   Random random(5);
   Pair pair;
-  // Sums that lie on the border between two floats, or hardly beside it.
+  // These sums lie on or very close to the rounding boundary between two floats.
   const float tiny = std::ldexp(1.0f, -24);
   for (int i = 0; i < 5000; ++i) {
     SparseVector vector = {{1, 1}};
@@ -195,7 +195,7 @@ TEST(SparseIndexTest, CountsTermsOfWhatPassesAFilter) {
 TEST(SparseIndexTest, OnlyVectorsThatShareATermAreHits) {
   Pair pair;
   pair.Put({}, 1);
-  pair.Put({{7, 0}}, 2);  // there, though it weighs nothing
+  pair.Put({{7, 0}}, 2);  // The term counts as present despite its zero weight.
   pair.Put({{8, 1}}, 3);
   pair.Put({{7, -4}}, 4);
   const auto hits = pair.index.Search(SparseVector{{7, 1}, {9, 1}}, SearchOptions{});
@@ -258,7 +258,7 @@ TEST(SparseIndexTest, MemoryOfDeletedVectorsIsFreed) {
   uint64_t postings = 0;
   for (const auto& [slot, entry] : pair.model.entries()) postings += entry.vector.size();
   const uint64_t full = pair.index.Stats().memory_bytes;
-  // Half of it is what some 20,000 terms take, with 20 postings each.
+  // Half of this is the overhead of about 20,000 terms with 20 postings each.
   EXPECT_LT(full, postings * 18);
   while (!pair.slots.empty()) pair.DeleteAny(&random);
   EXPECT_EQ(pair.index.Stats().deleted_count, kCount);

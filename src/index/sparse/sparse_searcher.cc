@@ -14,8 +14,8 @@ namespace vectron::index {
 namespace {
 
 constexpr double kInfinity = std::numeric_limits<double>::infinity();
-// Where a window has at most so many allowed slots for each of its blocks, asking the lists about
-// each costs less than going through them.
+// If a window has at most this many allowed slots per block, looking up each slot is cheaper than
+// iterating over the lists.
 constexpr uint64_t kAskedPerBlock = 16;
 
 }  // namespace
@@ -75,7 +75,8 @@ uint64_t SparseSearcher::SearchWindow(uint64_t first) {
     }
   }
   if (optional_count < terms_.size()) {
-    // Behind the window the optional terms are optional up to where the bounds hold.
+    // Beyond the window, the non-essential terms stay non-essential only as far as the bounds are
+    // valid.
     const uint64_t reached = Accumulate(first, optional_count);
     next = optional_count == 0 ? reached : std::min(reached, until);
   }
@@ -100,8 +101,9 @@ uint64_t SparseSearcher::LookAhead(uint64_t first) {
     term.most = std::max({a, b, 0.0});
     greatest_sum += std::max(std::abs(a), std::abs(b));
   }
-  // Four times what n additions can lose (Higham, "Accuracy and Stability of Numerical Algorithms",
-  // section 4.2): two sums may differ, and so may what is added to one and taken off again.
+  // Four times the error bound of n additions (Higham, "Accuracy and Stability of Numerical
+  // Algorithms", section 4.2). This covers the difference between two sums, and bounds that are
+  // added and later subtracted.
   error_ = 2 * greatest_sum * static_cast<double>(terms_.size() + 1) *
            std::numeric_limits<double>::epsilon();
   SetHopeless();
@@ -164,7 +166,7 @@ uint64_t SparseSearcher::Accumulate(uint64_t first, size_t from) {
 void SparseSearcher::Complete(size_t count) {
   double rest = 0;
   for (size_t i = 0; i < count; ++i) rest += terms_[i].most;
-  // Those that can add the most first: the sooner it is known which cannot be hits.
+  // Process the terms with the highest bounds first, to prune candidates early.
   for (size_t i = count; i-- > 0 && !candidates_.empty();) {
     if (!ChargeWork(candidates_.size() * work::kStep)) return candidates_.clear();
     Term& term = terms_[i];
@@ -182,7 +184,7 @@ void SparseSearcher::Complete(size_t count) {
   }
 }
 
-// What rounds to less than the last hit's score cannot take its place, nor stand beside it.
+// A sum that rounds to less than the worst hit's score can neither beat nor tie it.
 void SparseSearcher::SetHopeless() {
   if (best_.size() < options_.k) {
     hopeless_below_ = -kInfinity;

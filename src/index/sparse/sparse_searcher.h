@@ -13,17 +13,17 @@
 
 namespace vectron::index {
 
-// One search in a sparse index: MaxScore (Turtle and Flood, "Query evaluation: strategies and
-// optimizations", Information Processing & Management 1995) with the bounds of blocks, a window of
-// slots at a time.
+// Executes one search of a sparse index using block-max MaxScore (Turtle and Flood, "Query
+// evaluation: strategies and optimizations", Information Processing & Management 1995), one window
+// of slots at a time.
 //
-// A window's bounds tell which terms a hit must have one of, because all others together do not
-// make one. The products of those terms are summed up for all vectors of the window, list after
-// list; the other lists are asked only about vectors that may still become hits. A window in which
-// there can be none is passed over without a look at its postings.
+// In each window, the score bounds split the terms into essential and non-essential ones. The
+// non-essential terms together cannot produce a hit, so every hit contains an essential term. The
+// essential lists are accumulated term at a time, and the others are probed only for vectors that
+// can still become hits. A window without essential terms is skipped without reading its postings.
 class SparseSearcher {
  public:
-  // As the index was at `moment`, of which the caller holds a view.
+  // Searches the index as of `version`, for which the caller must hold a view.
   SparseSearcher(const SparseCore& core, uint64_t moment, const Clock& clock,
                  const SearchOptions& options);
 
@@ -35,9 +35,10 @@ class SparseSearcher {
 
   struct Term {
     PostingCursor cursor;
-    double weight = 0;  // the query's
-    // In the window:
-    double most = 0;  // of a product, at least 0: a vector may lack the term
+    double weight = 0;  // Weight in the query.
+    // The remaining fields describe the current window.
+    // Upper bound on the term's contribution. At least 0, because a vector may lack the term.
+    double most = 0;
     uint32_t block_count = 0;
   };
   struct Candidate {
@@ -46,25 +47,30 @@ class SparseSearcher {
     double sum = 0;
   };
 
-  // Searches [first, first + kWindow) and returns where the next window begins.
+  // Searches [first, first + kWindow) and returns the start of the next window.
   uint64_t SearchWindow(uint64_t first);
-  // What the terms can add in the window; returns up to where that holds.
+  // Computes each term's score bound for the window. Returns the slot up to which the bounds are
+  // valid.
   uint64_t LookAhead(uint64_t first);
-  // The slots of the window that the filter's bitmap has, from next_allowed_ on. Returns their
-  // number.
+  // Fills allowed_ with the window's slots that are in the filter bitmap, starting at
+  // next_allowed_. Returns their number.
   uint64_t ListAllowed(uint64_t first);
-  // How many of the terms, which are sorted by what they can add, make no hit together.
+  // Returns the length of the longest prefix of terms_, which is sorted by max_score, that cannot
+  // produce a hit on its own.
   size_t CountOptional() const;
-  // Sums up the products of terms [from, ...) and makes candidates of those that may become hits.
+  // Accumulates the scores of terms [from, ...) and collects the vectors that can still become hits
+  // as candidates.
   uint64_t Accumulate(uint64_t first, size_t from);
-  // Adds what terms [0, count) have of the candidates, and drops those that cannot be hits.
+  // Adds the contributions of terms [0, count) to the candidates and drops those that cannot be
+  // hits.
   void Complete(size_t count);
 
-  // Whether no vector with this sum at the most can be a hit.
+  // Returns true if a vector whose score is at most `max_score` cannot be a hit.
   bool IsHopeless(double most) const { return most < hopeless_below_; }
   void SetHopeless();
   void Offer(const Candidate& candidate);
-  // The sum in the order of terms, whatever the order was in which a search came by them.
+  // Returns the score summed in term order, independent of the order in which the search processed
+  // the terms.
   double SumInOrder(Slot slot) const;
 
   const SparseCore& core_;
@@ -75,15 +81,15 @@ class SparseSearcher {
 
   SparseView query_;
   std::vector<Term> terms_;
-  // By how much a sum may differ from the same in another order. Of the window.
+  // Bound on the difference between two summation orders in the current window.
   double error_ = 0;
   double hopeless_below_ = 0;
   std::array<double, kWindow> sums_{};
-  Bits met_{};      // have a sum
-  Bits allowed_{};  // by the filter's bitmap, if there is one
+  Bits met_{};      // Slots that have an entry in sums_.
+  Bits allowed_{};  // Slots in the filter bitmap, if there is one.
   roaring_uint32_iterator_t next_allowed_{};
   std::vector<Candidate> candidates_;
-  std::vector<Hit> best_;  // a heap, the last in front
+  std::vector<Hit> best_;  // A heap with the worst hit on top.
 };
 
 }  // namespace vectron::index

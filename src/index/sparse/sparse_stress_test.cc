@@ -11,7 +11,8 @@
 #include "index/sparse/testing/sparse_model.h"
 #include "index/testing/fixtures.h"
 
-// Everything at once. Meant for the thread sanitizer as much as for what it asserts.
+// Runs all operations concurrently. This test is intended for ThreadSanitizer as much as for its
+// assertions.
 
 namespace vectron::index {
 namespace {
@@ -25,8 +26,7 @@ using testing::TempFile;
 constexpr size_t kPoints = 3000;
 constexpr uint32_t kCommonTerm = 0;
 
-// Each version of a point has a score of its own under the query for the common term; other terms
-// come and go.
+// Each version of a point has a distinct score for the common term. Its other terms are random.
 SparseVector VersionOf(uint64_t point, uint64_t version, Random* random) {
   SparseVector vector = {{kCommonTerm, static_cast<float>(point * 1000 + version % 1000 + 1)}};
   for (const TermWeight& entry : RandomSparse({.vocabulary = 500, .terms_max = 12}, random)) {
@@ -64,7 +64,7 @@ TEST(SparseStress, AReplacedVectorIsNeverMissed) {
       ASSERT_TRUE(hits.ok());
       std::set<uint64_t> points;
       for (const Hit& hit : *hits) {
-        // Of one version, whole.
+        // The score and the label must come from the same version.
         ASSERT_EQ(-hit.distance, static_cast<float>(hit.label));
         points.insert(PointOf(hit.label));
       }

@@ -15,7 +15,8 @@ void ForEachByte(uint64_t value, Take&& take) {
   take(static_cast<uint8_t>(value));
 }
 
-// How many terms, the first one, and then by how much each is greater than the one before.
+// The encoding is the term count, the first term, and then the difference of each term from the
+// previous one.
 template <typename Take>
 void ForEachEncodedByte(std::span<const uint32_t> terms, Take&& take) {
   ForEachByte(terms.size(), take);

@@ -10,7 +10,7 @@
 
 namespace vectron::index {
 
-// A component of a sparse vector that is not zero, or is said to be there all the same.
+// A stored component of a sparse vector. The weight may be an explicit zero.
 struct TermWeight {
   uint32_t term = 0;
   float weight = 0;
@@ -18,22 +18,22 @@ struct TermWeight {
   bool operator==(const TermWeight&) const = default;
 };
 
-// A sparse vector: its terms ascending, each once, with finite weights.
+// A sparse vector. Its terms are strictly ascending and its weights are finite.
 using SparseView = std::span<const TermWeight>;
 
-// INVALID_ARGUMENT for what is none; `what` names it.
+// Returns INVALID_ARGUMENT if `vector` is not a valid SparseView. `what` names it in the message.
 Status ValidateSparse(SparseView vector, const char* what);
 
-// The score for a sum of products: infinite sums become the greatest or least number.
+// Converts a sum of products to a score, clamped to the finite range of floats.
 float SparseScore(double sum);
-// The inner product: summed up in doubles in the order of terms, so that it is the same wherever
-// it is computed. Nothing if they share no term.
+// Returns the inner product, or nullopt if the vectors share no term. It is summed in doubles in
+// term order, so the result is reproducible.
 std::optional<float> SparseProduct(SparseView a, SparseView b);
 
-// The terms of a vector, ascending, in as few bytes as their distances take (LEB128).
+// Encodes ascending terms as deltas in LEB128 varints.
 size_t EncodedTermsBytes(std::span<const uint32_t> terms);
 void EncodeTerms(std::span<const uint32_t> terms, uint8_t* to);
-// Into `terms`; returns how many bytes it read.
+// Decodes into `terms` and returns the number of bytes read.
 size_t DecodeTerms(const uint8_t* from, std::vector<uint32_t>* terms);
 
 }  // namespace vectron::index

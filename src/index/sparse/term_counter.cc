@@ -9,7 +9,7 @@
 namespace vectron::index {
 namespace {
 
-// A predicate may take microseconds.
+// A predicate call may take microseconds.
 constexpr uint64_t kSlotsPerLook = 1024;
 
 }  // namespace
@@ -19,7 +19,7 @@ StatusOr<SparseIndex::TermCounts> CountFiltered(const SparseCore& core, uint64_t
                                                 const SearchOptions& options) {
   const WalkLimit limit{&clock, options.deadline, options.cancelled};
   const uint64_t slot_count = core.slot_count.load(std::memory_order_acquire);
-  // The filter is asked about each vector once, however many of the terms it has.
+  // Evaluate the filter once per vector rather than once per posting.
   std::vector<bool> passing(slot_count);
   SparseIndex::TermCounts counts;
   for (uint64_t i = 0; i < slot_count; ++i) {

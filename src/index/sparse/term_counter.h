@@ -10,8 +10,8 @@
 
 namespace vectron::index {
 
-// SparseIndex::CountTerms where there is a filter: as the index was at `moment`, of which the
-// caller holds a view.
+// Implements SparseIndex::CountTerms with a filter, as of `version`, for which the caller must hold
+// a view.
 StatusOr<SparseIndex::TermCounts> CountFiltered(const SparseCore& core, uint64_t moment,
                                                 std::span<const uint32_t> terms, const Clock& clock,
                                                 const SearchOptions& options);

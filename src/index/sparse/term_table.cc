@@ -31,7 +31,7 @@ TermTable::Table* TermTable::Make(uint64_t entry_count) {
 }
 
 TermTable::Entry* TermTable::Probe(const Table& table, uint32_t term) {
-  // Fibonacci hashing: terms may be hashes, or numbers side by side.
+  // Fibonacci hashing works well whether terms are hashes or consecutive integers.
   uint64_t i = (term * uint64_t{0x9e3779b97f4a7c15}) >> 32;
   for (;; ++i) {
     Entry* const entry = table.entries() + (i & table.mask);
@@ -43,7 +43,7 @@ TermTable::Entry* TermTable::Probe(const Table& table, uint32_t term) {
 
 const TermTable::Entry* TermTable::FindIn(const Table& table, uint32_t term) {
   const Entry* const entry = Probe(table, term);
-  // What was free may have become another term's.
+  // An entry that Probe saw as unused may since have been assigned to another term.
   const bool is_used = entry->postings.load(std::memory_order_acquire) != nullptr;
   return is_used && entry->term == term ? entry : nullptr;
 }
@@ -56,7 +56,7 @@ const PostingList* TermTable::PostingsOf(uint32_t term) const {
 TermTable::Entry* TermTable::FindOrAdd(uint32_t term) {
   Entry* entry = Probe(*table_.load(std::memory_order_relaxed), term);
   if (entry->postings.load(std::memory_order_relaxed) != nullptr) return entry;
-  // A quarter stays free, so that one is found soon.
+  // Keep the load factor at most 3/4, so that probe sequences stay short.
   const uint64_t entry_count = table_.load(std::memory_order_relaxed)->mask + 1;
   if (used_count_ >= entry_count / 4 * 3) {
     Renew();

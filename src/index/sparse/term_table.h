@@ -10,37 +10,38 @@
 
 namespace vectron::index {
 
-// What is known of each term, by its number: a hash table with linear probing.
+// The term dictionary: a hash table with linear probing that maps each term to its posting list and
+// document frequency.
 //
-// One thread at a time changes it; any reads it meanwhile, under a guard of the epochs that free
-// its memory. A reader may look at a table that was replaced since it began; that one still leads
-// to every posting that it may see.
+// One thread at a time may modify it, while any thread reads it under an epoch guard. A reader may
+// still use a table that was replaced after it started; that table leads to every posting visible
+// to the reader.
 class TermTable {
  public:
   struct Entry {
     uint32_t term = 0;
-    std::atomic<uint32_t> live_count{0};          // of vectors that have it
-    std::atomic<PostingList*> postings{nullptr};  // null: the entry is free
+    std::atomic<uint32_t> live_count{0};          // Number of live vectors that contain the term.
+    std::atomic<PostingList*> postings{nullptr};  // Null if the entry is unused.
   };
 
   explicit TermTable(RetiringMemory* memory);
-  // Nobody reads any more. Frees the lists too.
+  // Also frees the posting lists. There must be no readers.
   ~TermTable();
   TermTable(const TermTable&) = delete;
   TermTable& operator=(const TermTable&) = delete;
 
-  // Null for a term that no vector has had lately.
+  // Returns null if the term is absent. A term without postings remains until the next rehash.
   const Entry* Find(uint32_t term) const {
     return FindIn(*table_.load(std::memory_order_acquire), term);
   }
-  // The postings of a term, or None().
+  // Returns the postings of `term`, or PostingList::None().
   const PostingList* PostingsOf(uint32_t term) const;
 
-  // Writer. The entry is good until the next call.
+  // Writer only. The entry is valid until the next call.
   Entry* FindOrAdd(uint32_t term);
   Entry* Find(uint32_t term) { return const_cast<Entry*>(std::as_const(*this).Find(term)); }
 
-  // Calls visit(entry) for each term that has postings, in no order.
+  // Calls visit(entry) for each term that has postings, in unspecified order.
   template <typename Visit>
   void ForEach(Visit&& visit) const {
     const Table& table = *table_.load(std::memory_order_acquire);
@@ -58,18 +59,18 @@ class TermTable {
       return sizeof(Table) + entry_count * sizeof(Entry);
     }
 
-    uint64_t mask = 0;  // entries, a power of two, less 1
+    uint64_t mask = 0;  // Entry count (a power of two) minus 1.
   };
 
   Table* Make(uint64_t entry_count);
-  // That of the term, or the free one where it would be.
+  // Returns the entry of `term`, or the unused entry where it would be inserted.
   static Entry* Probe(const Table& table, uint32_t term);
   static const Entry* FindIn(const Table& table, uint32_t term);
-  // With room for more terms, and without those that are in no vector any more.
+  // Rebuilds the table with space for more terms, dropping those that have no postings.
   void Renew();
 
   RetiringMemory* const memory_;
-  uint64_t used_count_ = 0;  // entries that are not free
+  uint64_t used_count_ = 0;  // Number of entries in use.
   std::atomic<Table*> table_;
 };
 

@@ -13,7 +13,7 @@
 namespace vectron::index::testing {
 namespace {
 
-// Roughly normal: the sum of uniform variables.
+// Approximates a normal distribution with a sum of uniform variables.
 float NormalFloat(Random& random) {
   double sum = 0;
   for (int i = 0; i < 6; ++i) sum += random.Uniform() - 0.5;
@@ -24,7 +24,7 @@ float NormalFloat(Random& random) {
 
 Vectors ClusteredVectors(size_t count, size_t dimension, uint64_t seed, size_t cluster_count,
                          const std::vector<float>& scales) {
-  // The centres are the same for every seed, so that queries lie where data does.
+  // The centers do not depend on the seed, so queries and data have the same distribution.
   Random centre_random(7);
   Vectors centres(cluster_count, std::vector<float>(dimension));
   for (auto& centre : centres) {
@@ -44,7 +44,7 @@ Vectors ClusteredVectors(size_t count, size_t dimension, uint64_t seed, size_t c
 Vectors ByteVectors(size_t count, size_t dimension, uint64_t seed) {
   Vectors vectors = ClusteredVectors(count, dimension, seed);
   for (auto& vector : vectors) {
-    // Plus zero: of minus zero it makes zero.
+    // Adding 0.0f converts negative zero to positive zero.
     for (float& x : vector) x = std::clamp(std::rint(x * 40 + 100), 0.0f, 255.0f) + 0.0f;
   }
   return vectors;

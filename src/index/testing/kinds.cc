@@ -16,7 +16,7 @@ void AddNormal(size_t dimension, double deviation, Random& random, Rows* rows) {
   }
 }
 
-// `count` rows, each around one of `centres` (rows themselves).
+// Returns `count` rows, each normally distributed around a random row of `centers`.
 Rows Around(const Rows& centres, size_t dimension, double deviation, size_t count, Random& random) {
   Rows rows;
   rows.reserve(count * dimension);
@@ -36,7 +36,7 @@ Rows NormalRows(size_t count, size_t dimension, double deviation, Random& random
   return rows;
 }
 
-// One row in `rare` becomes an odd one, from make().
+// Replaces one in every `rare` rows with an outlier from make().
 template <typename Make>
 void ReplaceSome(size_t rare, const Make& make, KindData* data) {
   for (size_t i = rare / 2; i < data->count(); i += rare) {
@@ -93,7 +93,7 @@ KindData Groups(size_t count, size_t query_count, Random& random) {
 
 KindData RareTopic(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 128;
-  constexpr size_t kRare = 200;  // one in so many
+  constexpr size_t kRare = 200;  // One row in this many is on the rare topic.
   const Rows topics = NormalRows(2, kDimension, 2, random);
   const Rows common(topics.begin(), topics.begin() + kDimension);
   const Rows rare(topics.begin() + kDimension, topics.end());
@@ -117,7 +117,7 @@ KindData Outliers(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-// Queries are new ones of the groups.
+// The queries are new points drawn from the small clusters.
 KindData Islands(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 64;
   constexpr size_t kRare = 20;
@@ -143,7 +143,7 @@ KindData OffTopic(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-// Nearly all products are negative: short vectors are the best.
+// Nearly all inner products are negative, so short vectors score best.
 KindData Averse(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 48;
   KindData data{.metric = Metric::kDot, .dimension = kDimension};
@@ -194,7 +194,7 @@ KindData Tiny(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-// Most of a town has one 8-bit code.
+// Most points in a town share the same 8-bit code.
 KindData Places(size_t count, size_t query_count, Random& random) {
   constexpr size_t kTowns = 12;
   Rows towns;

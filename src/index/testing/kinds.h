@@ -10,17 +10,17 @@
 #include "common/error.h"
 #include "common/random.h"
 
-// Data of the kinds that people store, made from a seed: for tests and for bench/.
+// A seeded synthetic dataset that imitates a real workload. Used by tests and by bench/.
 
 namespace vectron::index::testing {
 
 struct KindData {
   Metric metric = Metric::kL2;
   size_t dimension = 0;
-  uint32_t k = 10;  // neighbours that one asks for
+  uint32_t k = 10;  // Number of neighbors per query.
   std::vector<float> base;
   std::vector<float> queries;
-  // Rows of the base that lie far from all others, or from nearly all. May be empty.
+  // Indexes of the base rows that are outliers. May be empty.
   std::vector<uint32_t> odd;
 
   size_t count() const { return base.size() / dimension; }
@@ -36,7 +36,8 @@ struct Kind {
 
 std::span<const Kind> Kinds();
 
-// INVALID_ARGUMENT for an unknown name; the message has all. Both counts are at least 1.
+// Generates the named dataset. Both counts must be at least 1. For an unknown name, returns
+// INVALID_ARGUMENT with a list of the valid names.
 StatusOr<KindData> MakeKind(std::string_view name, size_t count, size_t query_count, uint64_t seed);
 
 double Normal(Random& random);

@@ -22,7 +22,7 @@ inline CollectionConfig Config(const std::string& name, uint32_t shard_count = 0
   return config;
 }
 
-// Nodes 1 to `count`, each with the store of that number.
+// Nodes 1 to `count`; each node's store id equals its node id.
 inline std::vector<rpc::NodeInfo> Founders(uint64_t count) {
   std::vector<rpc::NodeInfo> founders(count);
   for (uint64_t i = 0; i < count; ++i) {
@@ -32,7 +32,7 @@ inline std::vector<rpc::NodeInfo> Founders(uint64_t count) {
   return founders;
 }
 
-// Of a process that remembers nothing but its store.
+// The registration of a node that knows only its store id.
 inline RegisterNode Registration(uint64_t store, std::string address = "",
                                  rpc::Labels labels = {}) {
   RegisterNode command;
@@ -48,7 +48,7 @@ inline CommandResult Must(const Command& command, Catalog* catalog) {
   return result.value_or(CommandResult());
 }
 
-// Cluster c1: node 1 founded it, the others joined.
+// Cluster "c1", bootstrapped by node 1 and joined by the other nodes.
 inline Catalog ClusterOf(uint64_t node_count) {
   Catalog catalog;
   Must({1, InitCluster{"c1", Founders(1)}}, &catalog);

@@ -16,7 +16,7 @@
 
 namespace vectron::placement::testing {
 
-// Of the process of that node, or, for 0, of a new one.
+// The registration request of node `node`, or of a new node if it is 0.
 inline rpc::RegisterRequest RequestOf(uint64_t node, std::string cluster_id = "",
                                       std::string address = "", rpc::Labels labels = {}) {
   rpc::RegisterRequest request;
@@ -39,7 +39,7 @@ inline rpc::ReplicaReport LeaderOf(ShardId shard, ReplicaId replica) {
 
 inline Deadline In(Duration delay) { return SystemClock().Now() + delay; }
 
-// One process with a placement over a host whose disk survives it.
+// A single placement member on a fake Raft host whose disk survives restarts.
 class PlacementFixture : public ::testing::Test {
  protected:
   void SetUp() override {
@@ -68,7 +68,7 @@ class PlacementFixture : public ::testing::Test {
     ASSERT_TRUE(placement.ok()) << placement.status();
     placement_ = *std::move(placement);
   }
-  // What kill -9 leaves: nobody says goodbye.
+  // Simulates kill -9: no graceful shutdown and no checkpoint.
   void Crash() {
     placement_.reset();
     host_.reset();
@@ -106,7 +106,7 @@ class PlacementFixture : public ::testing::Test {
     return SyncCall<rpc::HeartbeatResponse>(
         [&](auto done) { placement_->Heartbeat(request, std::move(done)); });
   }
-  // As a worker that leads all shards the map gives it.
+  // Sends a heartbeat in which `node` leads every shard that the map assigns to it.
   void HeartbeatAsLeader(NodeId node) {
     const rpc::ClusterMapPtr map = Map();
     rpc::HeartbeatRequest request{node, map->version, {}};
@@ -138,7 +138,7 @@ class PlacementFixture : public ::testing::Test {
     caller.Join();
     return result.get();
   }
-  // A collection, ready.
+  // Creates a collection and waits until it is ready.
   rpc::CollectionInfo Created(const CollectionConfig& config) {
     auto info = StartCreate(config);
     HeartbeatAsLeader(NodeId(1));

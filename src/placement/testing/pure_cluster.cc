@@ -15,7 +15,7 @@ constexpr std::chrono::milliseconds kStep{250};
 constexpr std::chrono::seconds kAliveTimeout{5};
 constexpr int kCopySteps = 12;
 constexpr int kElectionSteps = 2;
-// Node 1 leads placement, and never fails here: placement's own failures are another test's.
+// Node 1 is the placement leader and never fails; other tests cover placement failures.
 constexpr NodeId kPlacementLeader{1};
 
 }  // namespace
@@ -91,7 +91,7 @@ void PureCluster::Run(Duration duration) {
 }
 
 bool PureCluster::Settle(Duration limit) {
-  // Longer than it takes to find that a node is gone.
+  // Longer than it takes to declare a node dead.
   const Duration quiet = options_.view.repair_after + std::chrono::seconds(10);
   TimePoint last = now_;
   for (const TimePoint end = now_ + limit; now_ < end;) {
@@ -126,7 +126,7 @@ void PureCluster::Step() {
   Schedule();
 }
 
-// Creates what the map gives the node, and destroys what has a tombstone.
+// Creates the replicas that the map assigns to the node and deletes those with a tombstone.
 void PureCluster::FollowMap(NodeId id, Node* node) {
   node->destroyed.clear();
   for (const auto& [name, collection] : node->map->collections) {
@@ -138,7 +138,7 @@ void PureCluster::FollowMap(NodeId id, Node* node) {
     node->destroyed.push_back(tombstone);
     const GroupState& group = groups_[tombstone.group];
     if (group.voters.contains(tombstone.replica)) {
-      // Only dropped collections end with all their members.
+      // A voter may be deleted only when its collection is dropped.
       const bool is_dropped = View().Find(tombstone.group) == nullptr;
       if (!is_dropped) Violate(fmt::format("a voter of group {} dies", tombstone.group.value()));
     }
@@ -157,7 +157,7 @@ void PureCluster::FollowMap(NodeId id, Node* node) {
   }
 }
 
-// A replica that became another one, which is the only voter.
+// Models unsafe recovery: the survivor becomes a new replica and the only voter.
 void PureCluster::Succeed(const rpc::ShardInfo& shard) {
   const GroupId id = GroupOf(shard.id);
   GroupState& group = groups_[id];
@@ -205,7 +205,7 @@ void PureCluster::StepGroup(GroupId id, GroupState* group) {
   group->conf_version = std::max<uint64_t>(group->conf_version, 1);
 }
 
-// The leader's step towards what its map asks for.
+// The leader takes one step toward the membership in its map.
 void PureCluster::ChangeMembers(GroupId id, GroupState* group) {
   const rpc::ClusterMap& map = *nodes_.at(group->voters.at(*group->leader)).map;
   const rpc::ShardInfo* shard = nullptr;
@@ -233,12 +233,12 @@ void PureCluster::ChangeMembers(GroupId id, GroupState* group) {
   next.voters = wanted;
   if (!all_ready || 2 * LiveVoters(id, next) <= wanted.size()) return;
   if (!wanted.contains(*group->leader)) {
-    // Hands over first; the next leader goes on.
+    // Transfer leadership first; the next leader continues the change.
     group->leader.reset();
     for (const auto& [replica, node] : group->voters) {
       if (wanted.contains(replica) && Serves(id, replica, node)) group->leader = replica;
     }
-    // Nobody of the old ones stays: whoever has caught up leads from the change on.
+    // No old member remains, so a new one leads from this change on.
     if (!group->leader.has_value()) {
       next.leader = wanted.begin()->first;
       next.term = Term(group->term.value() + 1);

@@ -15,52 +15,55 @@
 
 namespace vectron::placement::testing {
 
-// A cluster as values: the real catalogue, liveness and scheduler over workers and Raft groups that
-// are a few lines each. Time passes in steps; everything that takes time in a real one (an
-// election, a copy, a change of members, a report) takes some here, and a seed repeats a run.
+// A deterministic cluster simulation without I/O: the real catalog, liveness tracker and scheduler,
+// driving minimal models of workers and Raft groups. Time advances in steps. Elections, copies,
+// membership changes and reports each take several steps, and the same seed reproduces a run.
 //
-// Groups hold to what Raft promises: they decide by majorities of their members, and change those
-// as the leader's map asks (which may be an old one).
+// The group model keeps Raft's guarantees: decisions need a majority, and membership follows the
+// leader's map, which may be stale.
 class PureCluster {
  public:
   struct Options {
     uint64_t seed = 1;
     SchedulerOptions scheduler;
     ViewOptions view;
-    int loss_percent = 0;  // of commands and heartbeats; as many commands come twice, or late
+    // Percentage of commands and heartbeats that are lost. The same share of commands is duplicated
+    // or delayed.
+    int loss_percent = 0;
   };
 
   explicit PureCluster(const Options& options);
 
-  // A process with an empty directory.
+  // Adds a node with an empty data directory.
   NodeId AddNode(const std::string& address = "", const rpc::Labels& labels = {});
   void Kill(NodeId node) { nodes_.at(node).up = false; }
   void Start(NodeId node) { nodes_.at(node).up = true; }
   bool IsUp(NodeId node) const { return nodes_.at(node).up; }
-  // Its directory is lost; it comes back at the same address as another node, once that may be.
+  // Wipes the node and registers a new one at the same address. Returns nullopt if the old node has
+  // not timed out yet.
   std::optional<NodeId> Wipe(NodeId node);
   void FillDisk(NodeId node) { nodes_.at(node).is_full = true; }
   void Damage(NodeId node, ShardId shard) { nodes_.at(node).damaged.insert(GroupOf(shard)); }
 
   CommandResult Apply(decltype(Command::body) body);
   StatusOr<CommandResult> TryApply(decltype(Command::body) body);
-  // An operator's order, carried out as placement does it.
+  // Executes an admin command as the driver would.
   Status Order(const rpc::ClusterChange& change);
   void Create(const CollectionConfig& config);
 
-  // Lets time pass, in steps of a quarter of a second.
+  // Advances time in steps of 250 ms.
   void Run(Duration duration);
-  // Until nothing changes any more; false if that takes longer than `limit`.
+  // Runs until nothing changes. Returns false if that takes longer than `limit`.
   bool Settle(Duration limit = std::chrono::minutes(10));
 
   const Catalog& catalog() const { return catalog_; }
   ClusterView View() const;
   Plan CurrentPlan() const { return MakePlan(View(), options_.scheduler, pins_); }
   std::optional<NodeId> LeaderOf(ShardId shard) const;
-  // Copies of shards begun so far.
+  // The number of shard copies started so far.
   size_t copy_count() const { return copy_count_; }
   size_t transfer_count() const { return transfer_count_; }
-  // What should never be: empty if it never was.
+  // The first safety violation, or empty if there was none.
   const std::string& violation() const { return violation_; }
 
  private:
@@ -68,18 +71,18 @@ class PureCluster {
     bool up = true;
     bool is_full = false;
     std::string address;
-    std::set<std::pair<GroupId, ReplicaId>> replicas;  // that it has on disk
+    std::set<std::pair<GroupId, ReplicaId>> replicas;  // on disk
     std::set<GroupId> damaged;
     std::vector<rpc::Tombstone> destroyed;
     rpc::ClusterMapPtr map;
   };
   struct GroupState {
     std::map<ReplicaId, NodeId> voters;
-    std::map<ReplicaId, int> copied;  // of those that join: steps
+    std::map<ReplicaId, int> copied;  // copy steps done, per joining replica
     std::optional<ReplicaId> leader;
     Term term;
     uint64_t conf_version = 0;
-    int leaderless = 0;  // steps
+    int leaderless = 0;  // steps without a leader
   };
 
   void Step();
@@ -101,7 +104,7 @@ class PureCluster {
   std::map<NodeId, Node> nodes_;
   std::map<GroupId, GroupState> groups_;
   std::vector<Pin> pins_;
-  std::vector<UpdateReplicas> late_;  // commands that come once more
+  std::vector<UpdateReplicas> late_;  // redelivered in the next step
   uint64_t next_store_ = 1;
   size_t copy_count_ = 0;
   size_t transfer_count_ = 0;

@@ -16,28 +16,28 @@ namespace vectron::rpc {
 
 class ClientConnection;
 
-// How a call ended.
+// The outcome of a client call.
 struct CallEnd {
-  // The server's, or what happened to the connection.
+  // The server's status, or a transport error.
   grpc::Status status;
-  // False: the server has surely not served the call, as it never had the whole request.
+  // False if the server definitely did not process the call, because it never had the full request.
   bool maybe_served = true;
 };
 
-// A call of a client's, in bytes: what its connection asks for messages to send, and tells what
-// comes. Used for one call.
+// Base class for one outgoing call. The connection pulls request messages from it and delivers
+// response messages to it, both as raw bytes. An object is used for a single call.
 class ClientCall {
  public:
   struct Options {
-    std::string_view method;  // "/package.Service/Method"; outlives the call
+    std::string_view method;  // "/package.Service/Method". Must outlive the call.
     Deadline deadline = kNoDeadline;
-    // What the server is told of the deadline.
+    // The value sent to the server as grpc-timeout.
     std::optional<Duration> timeout = std::nullopt;
-    // If not null: set once nobody wants the answer any more, valid until OnEnd.
+    // Optional flag that the caller sets to cancel the call. Must stay valid until OnEnd.
     const std::atomic<bool>* cancelled = nullptr;
-    // Of a message that comes.
+    // Maximum size of a response message.
     size_t message_bytes_max = 256 << 20;
-    std::string_view cluster_id = {};  // of this process, if it has one; outlives the call
+    std::string_view cluster_id = {};  // This node's cluster id, if any. Must outlive the call.
   };
 
   explicit ClientCall(const Options& options)
@@ -46,23 +46,24 @@ class ClientCall {
   ClientCall(const ClientCall&) = delete;
   ClientCall& operator=(const ClientCall&) = delete;
 
-  // There is something to send again. Any thread, not with a lock held that TakeNext takes.
+  // Signals that TakeNext has something new to return. May be called from any thread, but not while
+  // holding a lock that TakeNext takes.
   void Resume();
 
  protected:
   enum class Next {
-    kNothing,      // until Resume
-    kMessage,      // and perhaps more
-    kLastMessage,  // of the request
-    kEnd,          // the request has ended with the message before
+    kNothing,      // Nothing to send until Resume is called.
+    kMessage,      // A message. More may follow.
+    kLastMessage,  // The final request message.
+    kEnd,          // No message. The previous one was the last.
   };
-  // What is to be sent next, once what came before has left. Called by any thread, one at a time,
-  // with the connection's lock held: calls nothing of the client's.
+  // Returns the next request message, after the previous one has been sent. Called serially from
+  // any thread with the connection's lock held, so it must not call back into the client.
   virtual Next TakeNext(std::string* message) = 0;
 
-  // On the client's thread: a message has come.
+  // Called on the loop thread for each response message.
   virtual void OnMessage(std::string message) = 0;
-  // The last, once; on the client's thread, or within ClientChannel::Start.
+  // Called exactly once and last, on the loop thread or from within ClientChannel::Start.
   virtual void OnEnd(CallEnd end) = 0;
 
  private:
@@ -71,24 +72,24 @@ class ClientCall {
   friend class ClientLoop;
   friend class ClientSession;
 
-  // Whether somebody waits for its end, who may cease to.
+  // Returns true if the call can time out or be cancelled, so that the loop must poll it.
   bool IsWatched() const {
     return options_.deadline != kNoDeadline || options_.cancelled != nullptr;
   }
-  // Why nobody waits any more, if that is so.
+  // Returns the error if the call was cancelled or is past its deadline.
   std::optional<grpc::Status> WhyOver(TimePoint now) const;
 
   const Options options_;
 
-  // Written before `is_bound_`, and never again.
+  // Written once, before `is_bound_` is set.
   std::shared_ptr<ClientConnection> connection_;
   std::atomic<bool> is_bound_{false};
 
-  // Its session's, under the connection's lock.
+  // Accessed by the session, under the connection's lock.
   int32_t id_ = 0;
   OutgoingMessage outgoing_;
-  bool is_last_taken_ = false;  // of the request's messages
-  bool is_sent_ = false;        // all of the request
+  bool is_last_taken_ = false;  // TakeNext has returned the end of the request.
+  bool is_sent_ = false;        // The whole request has been sent.
   MessageAssembler assembler_;
   int http_status_ = 0;
   std::optional<grpc::StatusCode> code_;

@@ -14,12 +14,12 @@
 namespace vectron::rpc {
 namespace {
 
-// How late a call that waits for a connection may learn that its time is over.
+// How often calls that wait for a connection are checked for timeout and cancellation.
 constexpr std::chrono::milliseconds kSweepPeriod{10};
-// The head start of one address over the next.
+// Delay between dialing one address and the next.
 constexpr std::chrono::milliseconds kDialStagger{50};
 
-// Of a call that was not sent.
+// Returns the outcome of a call that was never sent.
 CallEnd NotSent(const Status& why) {
   return {{grpc::StatusCode::UNAVAILABLE, std::string(why.message())}, /*maybe_served=*/false};
 }
@@ -208,8 +208,8 @@ void ClientChannel::OnOver(const Connection& connection, const Status& why) {
   MutexLock lock(mutex_);
   if (connection_ != connection) return;
   connection_ = nullptr;
-  // The machine would take a new connection in the process's place: calls fail at once, and can be
-  // made elsewhere, until it has answered one.
+  // The kernel of a hung server still accepts connections. Fail calls immediately, so that they can
+  // be retried elsewhere, until the server responds on a new connection.
   if (!connection->is_given_up()) return;
   failure_ = why;
   failed_at_ = SystemClock().Now();

@@ -32,32 +32,32 @@ class ClientHandshake {
 };
 
 struct ClientChannelOptions {
-  ClientConnectionOptions connection;  // with the address
-  // Calls wait for a connection that is being made. But so long after one could not be made they
-  // fail at once, while others are tried, each so long after the last.
+  ClientConnectionOptions connection;  // Includes the server address.
+  // Calls normally wait for a connection attempt. For `failure_memory` after a failed attempt they
+  // fail immediately instead, while the channel reconnects at intervals of `retry_delay`.
   std::chrono::milliseconds failure_memory{1'000};
   std::chrono::milliseconds retry_delay{50};
   size_t waiting_calls_max = 4'096;
   std::shared_ptr<Resolver> resolver = std::make_shared<Resolver>();
-  std::shared_ptr<const ClientHandshake> handshake = nullptr;  // null: any server is accepted
+  std::shared_ptr<const ClientHandshake> handshake = nullptr;  // If null, any server is accepted.
 };
 
-// Calls to one server: over one connection, which is made when it is needed, and again after it
-// broke. A host's addresses are dialled concurrently, with staggered starts (RFC 8305, section 5);
-// the first to pass the handshake wins. Thread-safe.
+// Sends calls to one server over a single connection, which is established on demand and again
+// after a failure. A host's addresses are dialed concurrently with staggered starts (RFC 8305,
+// section 5), and the first to pass the handshake wins. Thread-safe.
 class ClientChannel final : public ClientConnection::Owner,
                             public std::enable_shared_from_this<ClientChannel> {
  public:
-  // INVALID_ARGUMENT if the address is none. `loop` outlives the channel.
+  // Returns INVALID_ARGUMENT for a malformed address. `loop` must outlive the channel.
   static StatusOr<std::shared_ptr<ClientChannel>> Make(const ClientChannelOptions& options,
                                                        ClientLoop* loop);
 
-  // Begins a call, which is told its end whatever happens.
+  // Starts a call. Its OnEnd is always invoked eventually.
   void Start(std::shared_ptr<ClientCall> call);
-  // False from a failed connect or keepalive until the next successful connect, which this starts
-  // in the background.
+  // Returns false after a failed connect or keepalive, until the next successful connect. In that
+  // state it also starts a reconnect in the background.
   bool CheckHealth();
-  // Breaks the connection, and the calls with it; takes no more.
+  // Closes the connection, fails its calls, and rejects new calls.
   void Close();
 
   const std::string& address() const { return options_.connection.address; }
@@ -68,7 +68,7 @@ class ClientChannel final : public ClientConnection::Owner,
     TimePoint lookup_deadline;
     TimePoint next_dial;
     std::set<std::string> dialled_ips;
-    std::map<Connection, std::string> pending;  // with their IP addresses
+    std::map<Connection, std::string> pending;  // Maps each pending connection to its IP address.
     std::vector<std::string> errors;
   };
 
@@ -78,13 +78,14 @@ class ClientChannel final : public ClientConnection::Owner,
   void OnReady(const Connection& connection) override;
   void OnOver(const Connection& connection, const Status& why) override;
 
-  // Of a call that `known`, if any, does not take. OK if it waits, or may be started again now.
+  // Handles a call that `known` (the last connection seen, or null) did not accept. Returns OK if
+  // the call was queued, or if `*is_ready` is set and it can be started again now.
   Status Enqueue(const std::shared_ptr<ClientCall>& call, const Connection& known, bool* is_ready,
                  bool* connects);
 
   void PostConnect();
 
-  // On the loop's thread: one attempt to connect, over all addresses of the host.
+  // Starts one connection attempt across all addresses of the host. Loop thread only.
   void Connect();
   // Dials the next address when it is due, and fails the attempt when none is left.
   void Advance();
@@ -95,7 +96,7 @@ class ClientChannel final : public ClientConnection::Owner,
   void EndAttempt();
   void CloseLater(const Connection& connection);
   void OnFailed(const Status& why);
-  // While connecting: ends calls that have waited too long, and advances the attempt.
+  // Runs periodically while connecting. Fails expired waiting calls and advances the attempt.
   void SweepWaiting();
 
   const ClientChannelOptions options_;
@@ -103,14 +104,14 @@ class ClientChannel final : public ClientConnection::Owner,
   ClientLoop& loop_;
 
   Mutex mutex_;
-  Connection connection_ ABSL_GUARDED_BY(mutex_);  // that is ready
+  Connection connection_ ABSL_GUARDED_BY(mutex_);  // The established connection, or null.
   bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
   bool is_connecting_ ABSL_GUARDED_BY(mutex_) = false;
-  Status failure_ ABSL_GUARDED_BY(mutex_);  // of the last attempt
+  Status failure_ ABSL_GUARDED_BY(mutex_);  // Result of the last attempt.
   TimePoint failed_at_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::shared_ptr<ClientCall>> waiting_ ABSL_GUARDED_BY(mutex_);
 
-  // Of the loop's thread.
+  // Accessed only by the loop thread.
   std::optional<Attempt> attempt_;
   bool sweeps_ = false;
 };

@@ -23,11 +23,10 @@ using ::testing::HasSubstr;
 using vectron::testing::PortOf;
 using vectron::testing::TcpProxy;
 
-// Answers each message with itself. "hold" is answered once its client has given up; "fail"
-// fails.
+// Echoes each message. "hold" blocks until the client cancels, and "fail" returns an error.
 class Echo final : public CallHandler {
  public:
-  // `held_count`, `cancelled_count`: of all calls.
+  // The counters are shared by all calls.
   Echo(std::atomic<int>* held_count, std::atomic<int>* cancelled_count)
       : held_count_(*held_count), cancelled_count_(*cancelled_count) {}
 
@@ -98,7 +97,7 @@ class ClientChannelTest : public ::testing::Test {
     server_ = *std::move(server);
   }
 
-  // On a busy machine a server may be silent for long.
+  // Uses long timeouts, because a server on a loaded machine can be slow to respond.
   static ClientChannelOptions Patient() {
     ClientChannelOptions options;
     options.connection.keepalive_timeout = std::chrono::minutes(10);
@@ -213,7 +212,7 @@ TEST_F(ClientChannelTest, SaysWhetherACallMayHaveBeenServed) {
   EXPECT_EQ(broken.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
   EXPECT_TRUE(broken.end.maybe_served);
 
-  // More than the connection takes before it breaks.
+  // The connection breaks before the whole request is sent.
   Call(channel, "connects");
   proxy.BreakAfter(1 << 20);
   const Answer cut = Call(channel, std::string(32 << 20, 'x'));
@@ -234,7 +233,7 @@ TEST_F(ClientChannelTest, ConnectsAgainToAServerThatComesBack) {
   EXPECT_TRUE(Call(channel, "one").end.status.ok());
   server_.reset();
   EXPECT_FALSE(Call(channel, "two").end.status.ok());
-  // A connection could not be made: others do not wait for the next attempt.
+  // After a failed connect, calls fail without waiting for the next attempt.
   EXPECT_FALSE(Call(channel, "three").end.status.ok());
   StartServer(address_);
   const TimePoint back = SystemClock().Now();
@@ -255,15 +254,15 @@ TEST_F(ClientChannelTest, GivesAServerUpThatFallsSilent) {
   const Answer silent = Call(channel, "two");
   EXPECT_THAT(silent.end.status.error_message(), HasSubstr("no sign of life"));
   EXPECT_TRUE(silent.end.maybe_served);
-  // Nobody waits for what may become of another connection.
+  // The next call fails without waiting for a new connection.
   const Answer next = Call(channel, "three");
   EXPECT_THAT(next.end.status.error_message(), HasSubstr("no sign of life"));
   EXPECT_FALSE(next.end.maybe_served);
-  // It takes connections, and says nothing.
+  // The server accepts connections but never responds.
   const Answer mute = Call(MakeChannel(proxy.address(), options), "four");
   EXPECT_THAT(mute.end.status.error_message(), HasSubstr("no answer to a new connection"));
   EXPECT_FALSE(mute.end.maybe_served);
-  // One that waits for the connection has its own deadline.
+  // A call that waits for a connection still observes its own deadline.
   const Answer late =
       Call(MakeChannel(proxy.address()), "x", {.deadline = SystemClock().Now() + milliseconds(5)});
   EXPECT_EQ(late.end.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
@@ -280,7 +279,7 @@ TEST_F(ClientChannelTest, UrgentClientsDoNotWaitForWhatOthersAsk) {
   CondVar changed;
   bool is_busy = false;
   bool is_over = false;
-  // Keeps the thread that serves it.
+  // Blocks the server thread that handles it.
   class Busy final : public Service {
    public:
     explicit Busy(std::function<void()> work) : Service("test.Busy"), work_(std::move(work)) {
@@ -314,7 +313,7 @@ TEST_F(ClientChannelTest, UrgentClientsDoNotWaitForWhatOthersAsk) {
   options.connection.is_urgent = true;
   const auto urgent = MakeChannel(server->address(), options);
   EXPECT_EQ(Call(urgent, "now").response, "now");
-  // The thread is there for nothing else.
+  // The urgent thread serves only the urgent services.
   EXPECT_EQ(Call(urgent, "x", {.method = "/test.Busy/Work"}).end.status.error_code(),
             grpc::StatusCode::UNIMPLEMENTED);
   {
@@ -325,7 +324,7 @@ TEST_F(ClientChannelTest, UrgentClientsDoNotWaitForWhatOthersAsk) {
   other.Join();
 }
 
-// Sends what it is given, one message after the other, collects what comes back.
+// A streaming call that sends queued messages in order and collects the responses.
 class Stream final : public ClientCall {
  public:
   Stream() : ClientCall({.method = "/test.Echo/Echo"}) {}
@@ -436,7 +435,7 @@ TEST_F(ClientChannelTest, AConnectionThatNobodyNeedsIsClosed) {
   Call(channel, "x");
   std::weak_ptr<ClientChannel> gone = channel;
   channel.reset();
-  // Or the server would wait for it.
+  // If the connection stayed open, the server's shutdown would wait for it.
   const TimePoint begin = SystemClock().Now();
   while (!gone.expired()) ASSERT_LT(SystemClock().Now() - begin, seconds(10));
   server_->Shutdown(seconds(10));

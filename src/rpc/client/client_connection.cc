@@ -14,9 +14,9 @@
 namespace vectron::rpc {
 namespace {
 
-// Of one connection, before others have their turn.
+// Maximum recv calls per connection in one loop iteration, for fairness.
 constexpr int kReceivesPerTurn = 16;
-// Added to the keepalive timeout: enough for a ping that is retransmitted.
+// Round trips added to the keepalive timeout, enough for a ping to be retransmitted.
 constexpr int kPingRoundTrips = 4;
 
 }  // namespace
@@ -55,7 +55,7 @@ bool ClientConnection::Start(const std::shared_ptr<ClientCall>& call) {
     is_taken = session.TakesCalls();
     if (!is_taken) return;
     call->connection_ = shared_from_this();
-    // Before it is asked for its first message: what comes later is told by Resume.
+    // Bind before the first TakeNext, so that Resume cannot miss a later message.
     call->is_bound_.store(true, std::memory_order_release);
     is_taken = session.Start(call);
   });
@@ -113,7 +113,7 @@ bool ClientConnection::OnReady(uint32_t events, std::span<char> buffer) {
     }
     loop_.SettleLater(this);
   }
-  // What came before the end is still read.
+  // Read the data that arrived before an error or hangup.
   if (events & (EPOLLIN | EPOLLERR | EPOLLHUP)) return Receive(buffer);
   return true;
 }
@@ -162,7 +162,8 @@ bool ClientConnection::OnTick(TimePoint now, bool has_slept) {
     if (is_pinged_) {
       is_silent = IsPingOverdue(now);
     } else if (now - pinged_at_ >= options_.keepalive_interval) {
-      // Even while data arrives: the server's own ping may be stuck behind a large response.
+      // Ping even while data is arriving, because the server's own ping may be stuck behind a large
+      // response.
       session.Ping();
       is_pinged_ = true;
       pinged_at_ = now;

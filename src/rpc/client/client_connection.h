@@ -20,61 +20,64 @@ namespace vectron::rpc {
 class ClientLoop;
 
 struct ClientConnectionOptions {
-  std::string address;  // HOST:PORT, for messages and for the server
-  // From the first attempt to the server's first words.
+  std::string address;  // HOST:PORT, used in error messages and as :authority.
+  // Time allowed from the start of the connect until the server's SETTINGS frame arrives.
   std::chrono::milliseconds connect_timeout{1'000};
   // The server is pinged at this interval, and considered lost if nothing arrives within the
   // timeout. Time that a ping spends behind data on a slow link does not count.
   std::chrono::milliseconds keepalive_interval{1'000};
   std::chrono::milliseconds keepalive_timeout{2'000};
-  // Also without calls under way.
+  // Send keepalive pings even when no calls are in flight.
   bool is_always_watched = false;
-  // What is sent cannot wait behind the requests of others (GrpcServerOptions::urgent_services).
+  // Requests must not queue behind those of other clients. See GrpcServerOptions::urgent_services.
   bool is_urgent = false;
 };
 
-// A connection to a server: its socket and its session. What is received belongs to the thread of
-// its loop. What a call has to send is sent by the thread that brings it, or, on the loop's own
-// thread, all at once a little later.
+// The client side of one connection: a socket and its ClientSession.
+//
+// The loop thread does all receiving. Requests are written by the thread that produces them. Writes
+// made on the loop thread are batched and flushed at the end of the loop iteration.
 class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
  public:
-  // Who made it; told on the loop's thread.
+  // Receives connection state changes on the loop thread.
   class Owner {
    public:
     virtual ~Owner() = default;
-    // The server has answered: calls may begin.
+    // Called when the server has responded and calls can start.
     virtual void OnReady(const std::shared_ptr<ClientConnection>& connection) = 0;
-    // The last, once; the calls have ended.
+    // Called exactly once and last, after all calls have ended.
     virtual void OnOver(const std::shared_ptr<ClientConnection>& connection, const Status& why) = 0;
   };
 
-  // `socket` is being connected. `loop` outlives the connection.
+  // `socket` has a connect in progress. `loop` must outlive the connection.
   ClientConnection(const ClientConnectionOptions& options, ClientLoop* loop, OwnedFd socket,
                    std::weak_ptr<Owner> owner);
   ~ClientConnection();
 
-  // Any thread. False if it takes no more calls: the call is to be made elsewhere.
+  // Thread-safe. Returns false if the connection no longer accepts calls, in which case the caller
+  // must use another one.
   bool Start(const std::shared_ptr<ClientCall>& call);
   void Resume(ClientCall* call);
 
-  // For the loop's thread. False: the connection is over, Close it ---------------------
+  // Loop thread only. If a method returns false, the caller must Close the connection.
 
   int fd() const { return socket_.get(); }
   const ClientConnectionOptions& options() const { return options_; }
-  // `events` of epoll; `buffer` is for what is received.
+  // `events` are epoll events. `buffer` is scratch space for received data.
   bool OnReady(uint32_t events, std::span<char> buffer);
-  // `has_slept`: nothing was looked at for a while, so that nobody's silence counts.
+  // `has_slept` means that the loop itself was stalled, so the keepalive timeout restarts.
   bool OnTick(TimePoint now, bool has_slept);
   bool Settle();
   void Close();
-  // Whether it is among those that the loop is to settle: the loop's.
+  // True while the connection is in the loop's flush queue. Accessed only by the loop.
   bool is_unsettled = false;
-  // Over because the server fell silent, so that a new connection promises nothing.
+  // True if the connection ended with a keepalive timeout. A new one is unlikely to work either.
   bool is_given_up() const { return is_given_up_; }
   std::string why_over() const { return why_over_.empty() ? "the connection broke" : why_over_; }
 
  private:
-  // Acts on the session, sends what comes of it, now or later, then tells the calls.
+  // Runs `act` on the session under the lock, flushes the output (deferred if on the loop thread),
+  // and then dispatches the resulting events.
   template <typename Act>
   void With(Act&& act);
   void Flush() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -92,21 +95,21 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   Mutex mutex_;
   ClientSession session_ ABSL_GUARDED_BY(mutex_);
   FrameSender sender_ ABSL_GUARDED_BY(mutex_);
-  // The socket, until the loop says otherwise: also while it is being connected.
+  // True until the loop reports the socket as writable, including while it is connecting.
   bool is_full_ ABSL_GUARDED_BY(mutex_) = true;
-  bool awaits_room_ ABSL_GUARDED_BY(mutex_) = true;  // the loop does
+  bool awaits_room_ ABSL_GUARDED_BY(mutex_) = true;  // The loop is waiting for EPOLLOUT.
 
-  // Of the loop's thread.
+  // Accessed only by the loop thread.
   const TimePoint opened_at_;
   std::string why_over_;
   bool is_given_up_ = false;
   bool is_connected_ = false;
   bool is_ready_ = false;
-  bool is_heard_ = false;  // since the last tick
-  TimePoint heard_at_;     // at the tick after that
+  bool is_heard_ = false;  // Data has arrived since the last tick.
+  TimePoint heard_at_;     // Time of the last tick that saw new data.
   TimePoint pinged_at_;
-  uint64_t acknowledged_bytes_ = 0;  // by TCP, when a ping was last checked
-  bool is_pinged_ = false;           // since it was heard
+  uint64_t acknowledged_bytes_ = 0;  // Bytes acknowledged by TCP as of the last keepalive check.
+  bool is_pinged_ = false;           // A ping was sent after data last arrived.
 };
 
 }  // namespace vectron::rpc

@@ -20,12 +20,12 @@ using std::chrono::milliseconds;
 
 constexpr size_t kReceiveBytes = 256 << 10;
 constexpr int kEventsPerTurn = 64;
-// How late a call may learn that its time is over.
+// Tick period while calls are polled. Bounds how late a deadline or cancellation is noticed.
 constexpr milliseconds kTick{10};
 constexpr milliseconds kIdleTickMax{250};
-// So long after the last call that was watched, another one is expected.
+// The loop keeps the fast tick for this long after the last polled call, expecting another one.
 constexpr milliseconds kDozeAfter{200};
-// A tick that is so late says nothing about the servers.
+// A tick this late means that the loop was stalled, so it must not count against the servers.
 constexpr milliseconds kSleptAfter{200};
 
 thread_local const ClientLoop* this_loop = nullptr;
@@ -102,7 +102,7 @@ Status ClientLoop::Add(std::shared_ptr<ClientConnection> connection) {
 void ClientLoop::Watch(ClientConnection* connection, bool room) {
   epoll_event event{.events = EPOLLIN, .data = {.ptr = connection}};
   if (room) event.events |= EPOLLOUT;
-  // Fails only for one that the loop does not watch any more.
+  // This fails only if the connection was already removed.
   epoll_ctl(poll_.get(), EPOLL_CTL_MOD, connection->fd(), &event);
 }
 
@@ -165,7 +165,7 @@ void ClientLoop::TellCalls() {
   }
 }
 
-// The thread -----------------------------------------------------------------------
+// Event loop -----------------------------------------------------------------------
 
 void ClientLoop::Run() {
   this_loop = this;
@@ -190,7 +190,8 @@ void ClientLoop::Run() {
     RunTasks();
     const TimePoint now = SystemClock().Now();
     RunTimers(now);
-    // Whoever is silent has been so until now: what has come was received.
+    // Check timeouts only after reading the sockets, so that unread data is not mistaken for a
+    // timeout.
     if (now >= next_tick_) OnTick(now);
     TellCalls();
     SettleAll();
@@ -201,7 +202,7 @@ void ClientLoop::Run() {
     }
     if (is_last) break;
   }
-  // What is told at the end may post more.
+  // Callbacks that run during shutdown may post more work.
   for (;;) {
     const auto dropped = std::exchange(timers_, {});
     CloseAll();
@@ -221,7 +222,7 @@ Duration ClientLoop::TimeToSleep(TimePoint now) {
     if (!tasks_.empty()) return Duration::zero();
   }
   if (!events_.empty() || !unsettled_.empty()) return Duration::zero();
-  // Whoever begins a call while the thread dozes wakes it.
+  // A thread that starts a polled call while the loop is idle wakes it.
   dozes_.store(now >= watched_until_ && watched_calls_.load() == 0);
   if (watched_calls_.load() != 0) next_tick_ = std::min<TimePoint>(next_tick_, now + kTick);
   TimePoint until = next_tick_;

@@ -19,8 +19,8 @@
 
 namespace vectron::rpc {
 
-// A thread that receives what servers answer over the connections to them, and tells the calls.
-// Thread-safe, but for what is said of the loop's thread.
+// An epoll event loop for client connections. Its thread receives responses and runs the callbacks
+// of calls. Thread-safe, except for methods marked as loop thread only.
 class ClientLoop {
  public:
   struct Options {
@@ -28,34 +28,35 @@ class ClientLoop {
     ThreadPriority priority = ThreadPriority::kNormal;
   };
 
-  // INTERNAL if the system does not give what a loop needs.
+  // Returns INTERNAL if the loop's file descriptors cannot be set up.
   static StatusOr<std::unique_ptr<ClientLoop>> Start(const Options& options);
-  // Stops, if that was not done.
+  // Stops the loop if it is still running.
   ~ClientLoop();
   ClientLoop(const ClientLoop&) = delete;
   ClientLoop& operator=(const ClientLoop&) = delete;
 
-  // Breaks all calls, runs what was posted, drops what is to run later, joins the thread.
-  // Idempotent; not from the loop's thread.
+  // Fails all calls, runs posted tasks, drops delayed tasks, and joins the thread. Idempotent. Must
+  // not be called from the loop thread.
   void Stop();
 
-  // Runs `task`, which must not block, on the loop's thread; in order. False once it has stopped:
-  // the task is dropped.
+  // Runs `task` on the loop thread, in posting order. The task must not block. If the loop has
+  // stopped, drops the task and returns false.
   bool Post(std::function<void()> task);
   bool PostAfter(Duration delay, std::function<void()> task);
   bool IsThisThread() const;
 
-  // For its connections ----------------------------------------------------
+  // Used by ClientConnection -----------------------------------------------
 
-  // On the loop's thread.
+  // Loop thread only.
   Status Add(std::shared_ptr<ClientConnection> connection);
   void Close(ClientConnection* connection);
   void SettleLater(ClientConnection* connection);
-  // Any thread. `room`: the socket took no more, tell when it does.
+  // Sets whether epoll reports writability for the connection. Thread-safe.
   void Watch(ClientConnection* connection, bool room);
-  // Any thread, also with locks held that calls take: they are told a little later.
+  // Queues events for delivery on the loop thread. Never runs callbacks inline, so the caller may
+  // hold locks that they take. Thread-safe.
   void Tell(ClientEvents events);
-  // A call has begun whose caller may cease to wait.
+  // Called when a call with a deadline or a cancellation flag starts.
   void OnWatchedCall();
 
  private:
@@ -72,18 +73,19 @@ class ClientLoop {
   void TellCalls();
 
   const OwnedFd poll_;
-  const OwnedFd wake_;  // an eventfd
+  const OwnedFd wake_;  // An eventfd.
 
   Mutex mutex_;
   std::vector<std::function<void()>> tasks_ ABSL_GUARDED_BY(mutex_);
   bool stops_ ABSL_GUARDED_BY(mutex_) = false;
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
 
-  // Calls whose callers may cease to wait: they are looked at often.
+  // Number of calls with a deadline or a cancellation flag. The loop ticks faster while it is
+  // nonzero.
   std::atomic<int64_t> watched_calls_{0};
   std::atomic<bool> dozes_{false};
 
-  // Of the thread.
+  // Accessed only by the loop thread.
   absl::flat_hash_map<ClientConnection*, std::shared_ptr<ClientConnection>> connections_;
   std::vector<ClientConnection*> unsettled_;
   std::deque<ClientEvent> events_;
@@ -91,7 +93,7 @@ class ClientLoop {
   Duration idle_tick_;
   TimePoint next_tick_;
   TimePoint watched_until_;
-  Thread thread_;  // last: it uses the rest
+  Thread thread_;  // Declared last because it uses the other members.
 };
 
 }  // namespace vectron::rpc

@@ -14,15 +14,15 @@
 namespace vectron::rpc {
 namespace {
 
-// How much of an answer may be on its way: more than a network holds.
+// Flow-control windows for responses, chosen to exceed the bandwidth-delay product.
 constexpr int32_t kStreamWindowBytes = 4 << 20;
 constexpr int32_t kConnectionWindowBytes = 64 << 20;
-// Streams are numbered, and the numbers of one connection end.
+// Stream ids cannot be reused, so a connection is retired before it runs out of them.
 constexpr uint32_t kLastStreamId = 0x7ff00000;
 
 }  // namespace
 
-// nghttp2 calls these from within Receive and Send.
+// Callbacks that nghttp2 invokes from within Receive and Send.
 struct ClientSession::Callbacks {
   static ClientSession& Of(void* session) { return *static_cast<ClientSession*>(session); }
 
@@ -116,7 +116,8 @@ void ClientSession::Ping() {
 bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
   if (!TakesCalls()) return false;
   constexpr uint8_t kName = NGHTTP2_NV_FLAG_NO_COPY_NAME;
-  constexpr uint8_t kKept = kName | NGHTTP2_NV_FLAG_NO_COPY_VALUE;  // values outlive the call too
+  // These values are long-lived too.
+  constexpr uint8_t kKept = kName | NGHTTP2_NV_FLAG_NO_COPY_VALUE;
   const ClientCall::Options& options = call->options_;
   absl::InlinedVector<nghttp2_nv, 8> headers = {
       Header(":method", "POST", kKept),       Header(":scheme", "http", kKept),
@@ -129,7 +130,7 @@ bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
   std::string timeout;
   if (options.timeout.has_value()) {
     timeout = FormatGrpcTimeout(*options.timeout);
-    // Another one each time: nothing to be remembered for later headers.
+    // The value differs for every call, so keep it out of the HPACK dynamic table.
     headers.push_back(Header("grpc-timeout", timeout, kName | NGHTTP2_NV_FLAG_NO_INDEX));
   }
   const nghttp2_data_provider provider{.source = {.ptr = nullptr},
@@ -166,7 +167,7 @@ bool ClientSession::TakeNext(ClientCall* call) {
 
 ssize_t ClientSession::ReadRequest(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags) {
   ClientCall* const call = Find(id);
-  // It was broken; its reset is about to be sent.
+  // The call was aborted and RST_STREAM is queued.
   if (call == nullptr) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
   size_t bytes = 0;
   while (bytes < bytes_max && (call->outgoing_.unsent_bytes() > 0 || TakeNext(call))) {
@@ -181,7 +182,7 @@ ssize_t ClientSession::ReadRequest(int32_t id, uint8_t* out, size_t bytes_max, u
   return static_cast<ssize_t>(bytes);
 }
 
-// Answers --------------------------------------------------------------------
+// Responses ------------------------------------------------------------------
 
 void ClientSession::OnHeader(int32_t id, std::string_view name, std::string_view value) {
   ClientCall* const call = Find(id);
@@ -228,7 +229,7 @@ void ClientSession::OnData(int32_t id, std::string_view bytes) {
   }
 }
 
-// Its last frame has come: there may be more to send, which nobody will read.
+// Handles END_STREAM from the server. Any unsent part of the request is abandoned.
 void ClientSession::OnAnswered(int32_t id) {
   const ClientCall* const call = Find(id);
   if (call == nullptr) return;
@@ -257,7 +258,7 @@ void ClientSession::OnStreamClosed(int32_t id, uint32_t error) {
            maybe_served});
 }
 
-// Ends -----------------------------------------------------------------------
+// Call termination -----------------------------------------------------------
 
 void ClientSession::Break(int32_t id, grpc::Status why) {
   const bool maybe_served = Find(id)->is_sent_;

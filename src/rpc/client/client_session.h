@@ -14,7 +14,7 @@
 
 namespace vectron::rpc {
 
-// What a call is to be told: a message that has come, or its end.
+// A notification for a ClientCall: either a response message or the end of the call.
 struct ClientEvent {
   std::shared_ptr<ClientCall> call;
   std::string message;
@@ -22,21 +22,22 @@ struct ClientEvent {
 };
 using ClientEvents = absl::InlinedVector<ClientEvent, 2>;
 
-// The client's end of an HTTP/2 connection that carries gRPC calls, without its socket: bytes go
-// in and come out; the counterpart of Http2Session. What comes of an operation for the calls is
-// collected as events, to be told when no lock is held. Not thread-safe.
+// The client side of an HTTP/2 connection that carries gRPC calls, and the counterpart of
+// Http2Session. It does no I/O: the owner passes bytes in and takes bytes out. Notifications for
+// calls are collected as events, which the owner dispatches after it has released its lock. Not
+// thread-safe.
 class ClientSession {
  public:
-  // `authority`: of the server, as the client knows it. `is_urgent`: see ClientConnectionOptions.
+  // `authority` is sent as the :authority header. For `is_urgent`, see ClientConnectionOptions.
   explicit ClientSession(std::string authority, bool is_urgent = false);
-  // All calls have ended.
+  // All calls must have ended.
   ~ClientSession();
   ClientSession(const ClientSession&) = delete;
   ClientSession& operator=(const ClientSession&) = delete;
 
-  // Bytes of the server. False if it does not keep to HTTP/2.
+  // Processes bytes from the server. Returns false on a fatal HTTP/2 error.
   bool Receive(std::string_view bytes);
-  // Appends what is to be sent, until `out` has `bytes_max` or little more.
+  // Appends pending frames until `out` holds `bytes_max` or slightly more.
   void Send(size_t bytes_max, std::string* out);
   ClientEvents TakeEvents() {
     ClientEvents taken = std::move(events_);
@@ -44,20 +45,21 @@ class ClientSession {
     return taken;
   }
 
-  // False if it takes no more calls: the call is to be made elsewhere.
+  // Returns false if the session no longer accepts calls, in which case the caller must use another
+  // connection.
   bool Start(const std::shared_ptr<ClientCall>& call);
-  // The call has something to send again.
+  // Resumes sending the call's request messages.
   void Resume(ClientCall* call);
-  // Ends calls that nobody waits for any more.
+  // Ends calls that were cancelled or are past their deadline.
   void EndOverdue(TimePoint now);
   void Ping();
-  // The connection is gone, and all calls with it.
+  // Called when the connection is gone. Fails all calls.
   void Close(const grpc::Status& why);
 
-  // The server has said what must be said first.
+  // Returns true once the server's SETTINGS frame has arrived.
   bool is_greeted() const { return is_greeted_; }
   bool TakesCalls() const;
-  // Nothing more will come of it.
+  // Returns true if the session has nothing left to receive or send.
   bool IsOver() const;
   bool has_calls() const { return !calls_.empty(); }
 
@@ -70,10 +72,10 @@ class ClientSession {
   void OnAnswered(int32_t id);
   void OnStreamClosed(int32_t id, uint32_t error);
   ssize_t ReadRequest(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
-  // Puts what comes next into the call's `outgoing_`; false if there is nothing.
+  // Loads the call's next message into `outgoing_`. Returns false if there is none.
   static bool TakeNext(ClientCall* call);
 
-  // Ends the call before the server did.
+  // Aborts the call from the client side with RST_STREAM.
   void Break(int32_t id, grpc::Status why);
   void End(int32_t id, CallEnd end);
 

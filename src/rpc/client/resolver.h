@@ -14,22 +14,23 @@
 
 namespace vectron::rpc {
 
-// Suggests IP addresses for host names without ever blocking. It combines what peers said with the
-// last successful DNS response, which is served stale while DNS fails (RFC 8767). Any suggestion
-// may be wrong, so callers verify whom they reached. Thread-safe; must be owned by a shared_ptr.
+// Provides candidate IP addresses for host names without blocking. It combines addresses learned
+// from peers with the last successful DNS response, which is served stale while DNS fails (RFC
+// 8767). Any candidate may be wrong, so callers must verify which server they reached. Thread-safe.
+// Must be owned by a shared_ptr.
 class Resolver : public std::enable_shared_from_this<Resolver> {
  public:
   using LookUp = std::function<StatusOr<std::vector<std::string>>(const std::string& host)>;
   using HostIps = std::vector<std::pair<std::string, std::string>>;
 
   struct Candidates {
-    std::vector<std::string> ips;  // best first; may repeat
+    std::vector<std::string> ips;  // Best first. May contain duplicates.
     bool is_lookup_pending = false;
-    Status lookup_status;  // of the last finished lookup
+    Status lookup_status;  // Result of the last completed lookup.
   };
   enum class Source {
-    kObserved,  // on a connection with that host
-    kReported,  // by another node
+    kObserved,  // Seen on a connection with that host.
+    kReported,  // Reported by another node.
   };
 
   // `look_up` may block and may outlive the resolver.
@@ -42,7 +43,7 @@ class Resolver : public std::enable_shared_from_this<Resolver> {
 
   // Replaces the IP address of `host` from that source. Ignores malformed input.
   void Learn(const std::string& host, const std::string& ip, Source source);
-  // Sorted by host.
+  // Returns the kObserved addresses, sorted by host.
   HostIps Observed() const;
 
  private:

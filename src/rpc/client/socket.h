@@ -8,27 +8,28 @@
 #include "common/error.h"
 #include "rpc/owned_fd.h"
 
-// System calls for outgoing TCP connections. IP addresses are text, IPv6 without brackets.
+// Socket helpers for outgoing TCP connections. IP addresses are strings, with IPv6 unbracketed.
 
 namespace vectron::rpc {
 
 bool IsIpAddress(const std::string& host);
 
-// The IP addresses of `host`, best first. May block for many seconds. UNAVAILABLE.
+// Resolves `host` to IP addresses, best first. May block for many seconds. Returns UNAVAILABLE on
+// failure.
 StatusOr<std::vector<std::string>> LookUpHost(const std::string& host);
 
-// Starts a non-blocking connect. UNAVAILABLE if it fails immediately.
+// Starts a non-blocking connect. Returns UNAVAILABLE if it fails immediately.
 StatusOr<OwnedFd> BeginConnect(const std::string& ip, uint16_t port);
 
 // The local IP address of a connected socket; empty on error.
 std::string LocalIp(int socket);
 
 struct SendProgress {
-  Duration round_trip{};  // smoothed; includes queueing in the network
+  Duration round_trip{};  // Smoothed. Includes queueing in the network.
   uint64_t acknowledged_bytes = 0;
-  bool has_backlog = false;  // the kernel holds data that it could not send yet
+  bool has_backlog = false;  // The kernel holds data that it could not send yet.
 };
-// All zero on error.
+// Reads TCP_INFO. Returns all zeros on error.
 SendProgress SendProgressOf(int socket);
 
 }  // namespace vectron::rpc

@@ -9,10 +9,10 @@
 
 namespace vectron::rpc {
 
-// A call with one request and one response, each the bytes of a message.
+// A call with one request and one response, both serialized.
 class UnaryClientCall final : public ClientCall {
  public:
-  // Called once. `response` only if the status is OK.
+  // Called exactly once. `response` is valid only if the status is OK.
   using Done = absl::AnyInvocable<void(CallEnd end, std::string response)>;
 
   UnaryClientCall(const Options& options, std::string request, Done done)

@@ -7,12 +7,12 @@
 
 namespace vectron::rpc {
 
-// Where a service finds the part of the process that it serves, which is made after the service
-// and gone before it. Thread-safe.
+// A replaceable pointer from a service to the component that it exposes. The component is created
+// after the service and destroyed before it. Thread-safe.
 template <typename T>
 class Attached {
  public:
-  // Keeps the part while it is being called; empty if there is none.
+  // A guard that keeps the component attached during a call. Empty if none is attached.
   class Use {
    public:
     Use(Attached* from, T* part) : from_(from), part_(part) {}
@@ -31,7 +31,7 @@ class Attached {
     T* const part_;
   };
 
-  // Null: when this returns, the part is not being called and will not be.
+  // Attaches `part`. Passing null detaches, and blocks until all current uses have ended.
   void Set(T* part) {
     MutexLock lock(mutex_);
     part_ = part;

@@ -7,17 +7,17 @@
 
 namespace vectron::rpc {
 
-// The request of a call that takes nothing.
+// The request type of a method without arguments.
 struct Nothing {};
 
-// What the roles' interfaces take and answer (worker_api.h, placement_api.h), as bytes for another
-// process. Defined for the types listed at the end of convert_worker.cc, convert_placement.cc,
-// hello.cc and raft/stream_messages.cc; wire.h says how.
+// Serializes a request or response of worker_api.h or placement_api.h for another node. The
+// templates are instantiated for the types listed at the end of convert_worker.cc,
+// convert_placement.cc, hello.cc and raft/stream_messages.cc. wire.h describes the format.
 template <typename T>
 std::string Encode(const T& value);
 
-// INVALID_ARGUMENT if the bytes are none of a T, or of a version that says more than this one
-// understands.
+// Returns INVALID_ARGUMENT if `bytes` is not a valid T, or contains a value from a newer version
+// that this version cannot represent.
 template <typename T>
 StatusOr<T> Decode(std::string_view bytes);
 

@@ -2,7 +2,8 @@
 #include "rpc/peer/wire_value.h"
 #include "rpc/placement_api.h"
 
-// The fields of what placement_api.h names. Fields are added at the end, as are kinds of changes.
+// Wire schemas for the types in placement_api.h. New fields and new ClusterChange alternatives must
+// be appended at the end.
 
 namespace vectron::rpc {
 namespace wire {
@@ -128,7 +129,7 @@ struct Schema<CollectionInfo> {
                   &I::aliases, &I::changing);
 };
 
-// The cluster ------------------------------------------------------------------
+// Cluster ----------------------------------------------------------------------
 
 template <>
 struct Schema<NodeAddresses> {
@@ -297,7 +298,7 @@ struct Schema<ChangeAliases> {
   static constexpr auto kFields = FieldsOf<ChangeAliases>(&ChangeAliases::changes);
 };
 
-// Those that name a node, and nothing else.
+// Schema for the changes whose only field is a node id.
 template <typename Change>
 requires requires(Change change) {
   { change.node } -> std::same_as<NodeId&>;

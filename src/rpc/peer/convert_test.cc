@@ -13,8 +13,8 @@ namespace {
 using vectron::testing::AnyValue;
 using vectron::testing::Same;
 
-// Every field has a random value and must come back: one that was added to a struct and is not
-// taken along is found here, or does not even compile.
+// Every field gets a random value that must survive a round trip. A field that is added to a struct
+// but not serialized either fails this test or does not compile.
 template <typename T>
 class RoundTripTest : public ::testing::Test {};
 

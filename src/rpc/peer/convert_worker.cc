@@ -2,7 +2,7 @@
 #include "rpc/peer/wire_value.h"
 #include "rpc/worker_api.h"
 
-// The fields of what worker_api.h names. Fields are added at the end.
+// Wire schemas for the types in worker_api.h. New fields must be appended at the end.
 
 namespace vectron::rpc {
 namespace wire {
@@ -132,7 +132,7 @@ struct Schema<ShardRoute> {
 template <>
 struct Schema<WriteRequest> {
   using R = WriteRequest;
-  // The deadline travels as the call's timeout.
+  // The deadline is sent as the gRPC timeout.
   static constexpr auto kFields =
       FieldsOf<R>(&R::route, &R::session, &R::op, Local(&R::deadline), &R::not_after);
 };
@@ -148,7 +148,7 @@ struct Schema<WriteResult> {
 template <>
 struct Schema<ReadOptions> {
   using R = ReadOptions;
-  // The deadline travels as the call's timeout, the end of the caller's wish as that of the call.
+  // The deadline is sent as the gRPC timeout, and cancellation as a stream reset.
   static constexpr auto kFields =
       FieldsOf<R>(&R::consistency, &R::min_index, Local(&R::deadline), Local(&R::cancelled),
                   Local(&R::caller_is_wanted), &R::work_max, &R::memory_bytes_max);

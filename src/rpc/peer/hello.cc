@@ -11,7 +11,7 @@
 namespace vectron::rpc {
 namespace wire {
 
-// Fields are added at the end.
+// New fields must be appended at the end.
 template <>
 struct Schema<ProcessHello> {
   using H = ProcessHello;

@@ -15,25 +15,25 @@
 
 namespace vectron::rpc {
 
-// What a process says of itself to whoever asks, from its first moment on.
+// A node's description of itself, which it serves from the moment it starts.
 struct ProcessHello {
   StoreId store;
-  std::string version;  // of the program
-  // As far as it is part of a cluster.
+  std::string version;  // Version of the binary.
+  // Set once the node belongs to a cluster.
   NodeId node;
   std::string cluster_id;
-  // The processes that found the cluster together: their internal addresses, as this one was told;
-  // once it is formed, their stores, in the same order.
+  // The initial members of the cluster: their internal addresses as configured on this node and,
+  // after bootstrap, their store ids in the same order.
   std::vector<std::string> founders;
   std::vector<StoreId> founder_stores;
-  // Where placement's members listen, if it knows them.
+  // Addresses of the placement group's members, if known.
   std::vector<std::string> placement_addresses;
-  // What it does, and what those who found the cluster do, in their order.
+  // The roles of this node, and those of the initial members in the order above.
   Roles roles;
   std::vector<Roles> founder_roles;
-  // Random, of the run of the program: two that have the same store are still told apart.
+  // Random for each process start. Distinguishes two processes with the same store id.
   uint64_t instance = 0;
-  // kPeerProtocol, as far as it is said.
+  // The node's kPeerProtocol, or 1 if it did not send the field.
   uint32_t protocol = 1;
   // Advertised HOST:PORT; filled in by the service.
   std::string address;
@@ -43,19 +43,19 @@ struct ProcessHello {
   bool operator==(const ProcessHello&) const = default;
 };
 
-// Thread-safe.
+// Serves this node's ProcessHello. Thread-safe.
 class HelloService final : public ValueService {
  public:
-  // `identity` and `directory` may be null, and outlive the service.
+  // `identity` and `directory` are optional and must outlive the service.
   explicit HelloService(ProcessHello hello, const IdentityService* identity = nullptr,
                         const PeerDirectory* directory = nullptr);
 
-  // What is said from now on.
+  // Replaces the description that is served.
   void Set(ProcessHello hello);
 
-  // UNAVAILABLE, naming both, for a caller of another cluster: it seeks a process that had this
-  // address, and numbers of nodes and shards are alike in all clusters. Who is about to join has
-  // none.
+  // Returns UNAVAILABLE, with both cluster ids, for a caller from a different cluster. Such a
+  // caller is looking for a previous owner of this address, and node and shard ids are not unique
+  // across clusters. An empty id is accepted, because a joining node has none yet.
   Status CheckCaller(const std::string& cluster_id) const;
 
  private:
@@ -63,8 +63,8 @@ class HelloService final : public ValueService {
   ProcessHello hello_ ABSL_GUARDED_BY(mutex_);
 };
 
-// Asks the process that listens at `address`. INVALID_ARGUMENT if that is none; UNAVAILABLE,
-// DEADLINE_EXCEEDED.
+// Fetches the ProcessHello of the node at `address`. Errors: INVALID_ARGUMENT (malformed address),
+// UNAVAILABLE, DEADLINE_EXCEEDED.
 void AskHello(PeerChannels* channels, const std::string& address, Deadline deadline,
               Callback<ProcessHello> done, const ExpectedPeer& expected = {});
 

@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kProbeInterval{200};
 constexpr std::chrono::seconds kProbeTimeout{2};
-// As the indirect probes of SWIM (Das, Gupta and Motivala, 2002, section 3.1).
+// Modeled on the indirect probes of SWIM (Das, Gupta and Motivala, 2002, section 3.1).
 constexpr size_t kProbesPerRound = 3;
 
 }  // namespace
@@ -73,7 +73,7 @@ void PeerChannel::ProbeRelays(const Route& route) {
 
 void PeerChannel::Probe(const Channel& relay, StoreId store) {
   Callback<std::string> done = [self = shared_from_this(), relay](const auto& response) {
-    // The node may simply have a new IP address that DNS does not know yet.
+    // The node may simply have a new IP address that is not in DNS yet.
     if (response.ok()) self->channels_.identity().ReadIntroduction(*response, "").IgnoreError();
     MutexLock lock(self->mutex_);
     Channel& current = self->route_.relay;

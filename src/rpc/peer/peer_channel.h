@@ -16,11 +16,11 @@ namespace vectron::rpc {
 // Thread-safe; must be owned by a shared_ptr.
 class PeerChannel : public std::enable_shared_from_this<PeerChannel> {
  public:
-  // Both outlive the channel.
+  // `channels` and `directory` must outlive the channel.
   PeerChannel(PeerChannels* channels, const PeerDirectory* directory, NodeId node)
       : channels_(*channels), directory_(*directory), node_(node) {}
 
-  // As PeerChannels::CallBytes. UNAVAILABLE if the node is unknown or was removed.
+  // Like PeerChannels::CallBytes. Returns UNAVAILABLE if the node is unknown or was removed.
   void Call(const PeerCallOptions& options, std::string request, Callback<std::string> done);
 
  private:
@@ -28,7 +28,7 @@ class PeerChannel : public std::enable_shared_from_this<PeerChannel> {
   struct Route {
     StoreId store;
     Channel direct;
-    Channel relay;  // null: none is known to reach the node
+    Channel relay;  // Null if no relay is known to reach the node.
   };
 
   StatusOr<Route> CurrentRoute();
@@ -41,7 +41,7 @@ class PeerChannel : public std::enable_shared_from_this<PeerChannel> {
   const NodeId node_;
 
   Mutex mutex_;
-  uint64_t version_ ABSL_GUARDED_BY(mutex_) = 0;  // of the directory that `route_` reflects
+  uint64_t version_ ABSL_GUARDED_BY(mutex_) = 0;  // The directory version that `route_` reflects.
   Route route_ ABSL_GUARDED_BY(mutex_);
   TimePoint next_probe_ ABSL_GUARDED_BY(mutex_);
   size_t probe_round_ ABSL_GUARDED_BY(mutex_) = 0;

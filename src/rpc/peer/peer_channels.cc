@@ -11,10 +11,10 @@
 namespace vectron::rpc {
 namespace {
 
-// Decoding goes at about a GB/s: longer answers would hold up the calls behind them.
+// Decoding runs at about 1 GB/s, so a larger response would delay other calls.
 constexpr size_t kLargeBytes = 64 << 10;
-// The other process ends a call a little earlier than this one does, so that what it has to say of
-// that still comes.
+// The server's timeout is shortened by up to this margin, so that its more specific error arrives
+// before the local deadline.
 constexpr std::chrono::milliseconds kAnswerTimeMax{50};
 
 int ThreadCount(int asked) { return asked > 0 ? asked : std::max(1, UsableCores() / 4); }
@@ -23,7 +23,7 @@ Status UnknownOutcome(std::string_view why) {
   return MakeError(Reason::kOutcomeUnknown, fmt::format("the answer to a change is lost: {}", why));
 }
 
-// The error that a call ended with. What the other process said of it is kept: reason and details.
+// Converts a call's outcome to a Status. Preserves the reason and details of a server error.
 Status ToStatus(const CallEnd& end, const PeerCallOptions& options) {
   Status status = FromGrpcStatus(end.status);
   if (status.ok() || ReasonOf(status) != Reason::kNone) return status;
@@ -117,7 +117,7 @@ void PeerChannels::CallBytes(ClientChannel* channel, const PeerCallOptions& opti
       [this, options, done = std::move(done)](const CallEnd& end, std::string response) mutable {
         if (!end.status.ok()) return done(ToStatus(end, options));
         if (response.size() <= kLargeBytes) return done(std::move(response));
-        // A full queue is no reason to fail.
+        // If the pool's queue is full, run the callback inline instead of failing.
         auto shared = std::make_shared<std::pair<Callback<std::string>, std::string>>(
             std::move(done), std::move(response));
         const auto tell = [shared] { shared->first(std::move(shared->second)); };

@@ -25,58 +25,61 @@
 namespace vectron::rpc {
 
 struct PeerCallOptions {
-  std::string_view method;  // "/package.Service/Method"; outlives the call
+  std::string_view method;  // "/package.Service/Method". Must outlive the call.
   Deadline deadline = kNoDeadline;
-  const std::atomic<bool>* cancelled = nullptr;  // see ReadOptions
-  // Whether it changes something: then what may have been done is OUTCOME_UNKNOWN.
+  const std::atomic<bool>* cancelled = nullptr;  // See ReadOptions::cancelled.
+  // True if the call modifies state. A transport failure then yields OUTCOME_UNKNOWN if the server
+  // may have processed the call.
   bool is_change = false;
 };
 
-// Makes the calls of this process to others: owns the threads that wait for the answers, and a
-// channel to each node. Thread-safe.
+// The client for this node's calls to other nodes. Owns the client event loops and one channel per
+// node. Thread-safe.
 class PeerChannels {
  public:
   struct Options {
-    int thread_count = 0;  // 0: one for each four cores
+    int thread_count = 0;  // 0 means one per four cores.
     ClientChannelOptions channel;
     std::shared_ptr<IdentityService> identity = std::make_shared<IdentityService>();
   };
 
   static StatusOr<std::unique_ptr<PeerChannels>> Start(const Options& options);
-  // Stops, if that was not done.
+  // Calls Stop.
   ~PeerChannels();
 
-  // Ends all calls, joins the threads. Idempotent.
+  // Fails all in-flight calls and joins the threads. Idempotent.
   void Stop();
 
-  // From now on, calls say that they come from this cluster: processes of others refuse them. Once.
+  // Attaches `cluster_id` to all later calls, so that nodes of other clusters reject them. Call at
+  // most once.
   void SetCluster(std::string cluster_id);
 
   IdentityService& identity() { return *options_.identity; }
 
-  // A new channel to HOST:PORT. INVALID_ARGUMENT if the address is malformed.
+  // Creates a new channel to HOST:PORT. Returns INVALID_ARGUMENT if the address is malformed.
   StatusOr<std::shared_ptr<ClientChannel>> To(const std::string& address,
                                               const ExpectedPeer& expected = {});
-  // The shared direct channel to a node. UNAVAILABLE if it was removed or has no address.
+  // Returns the shared direct channel to a node, or UNAVAILABLE if the node was removed or has no
+  // address.
   StatusOr<std::shared_ptr<ClientChannel>> ToNode(const NodeInfo& node);
 
-  // Runs `task`, which must not block, on a thread of ours; drops it if that has stopped, or stops
-  // before.
+  // Runs `task` on a loop thread after `delay`. The task must not block. It is dropped if the loop
+  // stops first.
   void RunAfter(Duration delay, std::function<void()> task) {
     loops_[0]->PostAfter(delay, std::move(task));
   }
 
-  // Answers on a thread of ours, or within this call.
+  // Sends a unary call. `done` runs on one of this object's threads, or inline.
   template <typename Request, typename Response>
   void Call(ClientChannel* channel, const PeerCallOptions& options, const Request& request,
             Callback<Response> done) {
     CallBytes(channel, options, Encode(request), Decoding(options, std::move(done)));
   }
-  // The same for an encoded request and response.
+  // Like Call, but with a serialized request and response.
   void CallBytes(ClientChannel* channel, const PeerCallOptions& options, std::string request,
                  Callback<std::string> done);
 
-  // Adapts `done` to take an encoded response.
+  // Wraps `done` in a callback that takes a serialized response.
   template <typename Response>
   static Callback<std::string> Decoding(const PeerCallOptions& options, Callback<Response> done) {
     return [done = std::move(done), options](StatusOr<std::string> bytes) mutable {
@@ -92,9 +95,9 @@ class PeerChannels {
   static Status Garbled(const Status& why, const PeerCallOptions& options);
 
   const Options options_;
-  std::string cluster_id_;  // written before `has_cluster_`
+  std::string cluster_id_;  // Written before `has_cluster_` is set.
   std::atomic<bool> has_cluster_{false};
-  // Reads large answers, so that small ones do not wait behind them.
+  // Decodes large responses so that they do not delay small ones.
   ThreadPool large_;
   std::vector<std::unique_ptr<ClientLoop>> loops_;
   std::atomic<size_t> next_loop_{0};

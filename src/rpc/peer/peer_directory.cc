@@ -15,7 +15,8 @@ void PeerDirectory::Update(const std::vector<NodeInfo>& nodes) {
     const auto node = update.find(move.first);
     if (node == update.end()) return true;
     std::string& address = node->second.addresses.internal;
-    // Empty: another node has the address by now, and this one has yet to say where it is.
+    // An empty address means that another node has taken it over and this node has not reported its
+    // new one yet.
     if (!address.empty() && address != move.second.from) return true;
     address = move.second.to;
     return false;

@@ -13,31 +13,33 @@
 
 namespace vectron::rpc {
 
-// Who the cluster's processes are and where they listen, for all that calls them: a copy of the
-// map's nodes, or what is known before there is a map. Thread-safe.
+// The cluster's nodes and their addresses, shared by all code that calls other nodes. Holds a copy
+// of the map's node list, or the nodes known before the first map arrives. Thread-safe.
 class PeerDirectory {
  public:
   using NodeAddressMap = std::map<NodeId, std::string>;
 
-  // Takes the place of all that was known.
+  // Replaces all entries.
   void Update(const std::vector<NodeInfo>& nodes);
-  // Takes the place of what was known of this node.
+  // Adds or replaces the entry of one node.
   void Set(const NodeInfo& node);
-  // Somebody found the node's process there, and not where the map says. Counts until the map says
-  // something else. False if it is no news, or of a node that is not known as this store.
+  // Records that the node was found at a different address than the map has. The override lasts
+  // until the map's address changes. Returns false if the address is unchanged, or if the node is
+  // unknown or has a different store id.
   bool Relocate(NodeId node, StoreId store, const std::string& internal_address);
 
-  // Hides these addresses, whatever the map says: this may be a restored copy of a cluster whose
-  // original runs there. An entry ends when the map has another address for the node. All end when
-  // Relocate confirms one, which shows that the cluster has not moved.
+  // Hides these addresses even if the map contains them. This cluster may have been restored from a
+  // copy, with the original still running there. An entry is dropped when the map has a different
+  // address for the node. All entries are dropped when Relocate confirms one, which shows that the
+  // cluster has not moved.
   void Retire(NodeAddressMap addresses);
   NodeAddressMap Retired() const;
 
-  // Also of nodes that were removed.
+  // Includes removed nodes.
   std::optional<NodeInfo> Find(NodeId node) const;
   std::vector<NodeInfo> All() const;
 
-  // Grows with every change.
+  // Increases with every change.
   uint64_t version() const { return version_.load(std::memory_order_acquire); }
 
  private:

@@ -11,7 +11,7 @@ namespace vectron::rpc {
 
 struct IdentityService::Introduction {
   PeerIdentity sender;
-  std::string ip;  // of the client; empty in a response
+  std::string ip;  // The client's IP address. Empty in a response.
   Resolver::HostIps known_hosts;
 };
 
@@ -51,13 +51,15 @@ class IdentityService::Handshake final : public ClientHandshake {
   }
 
   Status Verify(const std::string& ip, const StatusOr<std::string>& response) const override {
-    // A release without this handshake. Raft streams and calls still check the cluster id.
+    // The peer runs a release without this handshake. Raft streams and calls still check the
+    // cluster id.
     if (ReasonOf(response.status()) == Reason::kUnknownRoute) return OkStatus();
     VECTRON_RETURN_IF_ERROR(response.status());
     const StatusOr<PeerIdentity> peer = service_->ReadIntroduction(*response, /*ip=*/"");
     // A seed may speak another protocol version, which the Hello call then reports.
     if (!peer.ok()) return expected_.store == StoreId() ? OkStatus() : peer.status();
-    // A call that any node may answer may go through a load balancer, whose IP is not that node's.
+    // A call addressed to any node may go through a load balancer, whose IP address must not be
+    // recorded as the node's.
     const bool wants_any_node = expected_.store == StoreId() && !expected_.is_member &&
                                 !expected_.advertises_address && peer->address != address_;
     if (!wants_any_node) service_->LearnFrom({.sender = *peer}, ip);
@@ -102,7 +104,8 @@ PeerIdentity IdentityService::Self() const {
 
 std::string IdentityService::EncodeIntroduction(const std::string& local_ip) {
   const Introduction introduction{Self(), local_ip, resolver_->Observed()};
-  // Later responses then tell this node's IP address to peers that only reach it through a relay.
+  // Record this node's own IP address, so that later responses pass it to peers that can reach this
+  // node only through a relay.
   LearnFrom({.sender = introduction.sender}, local_ip);
   return Encode(introduction);
 }

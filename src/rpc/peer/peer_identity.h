@@ -12,16 +12,18 @@
 namespace vectron::rpc {
 
 struct PeerIdentity {
-  std::string cluster_id;  // empty until the node has joined a cluster
+  std::string cluster_id;  // Empty until the node has joined a cluster.
   StoreId store;
-  std::string address;  // advertised HOST:PORT
+  std::string address;  // Advertised HOST:PORT.
 };
 
-// Whom a connection must reach. By default, any node.
+// Constraints on the node that a connection must reach. The default accepts any node.
 struct ExpectedPeer {
-  StoreId store = {};               // 0: any
-  bool advertises_address = false;  // the dialled HOST:PORT must be the node's own, not an alias
-  bool is_member = false;           // of this node's cluster, or of any while it has none
+  StoreId store = {};  // 0 accepts any store.
+  // The dialed HOST:PORT must be the node's advertised address, not an alias.
+  bool advertises_address = false;
+  // The peer must belong to this node's cluster, or to any cluster if this node has none yet.
+  bool is_member = false;
 };
 
 // Both sides of the handshake that opens every connection between nodes (ADR 50). The client drops
@@ -40,14 +42,15 @@ class IdentityService final : public ValueService,
   void SetSelf(PeerIdentity self);
   Resolver& resolver() { return *resolver_; }
 
-  // A channel that only connects to `expected`. Errors as ClientChannel::Make.
+  // Creates a channel that connects only to `expected`. Fails like ClientChannel::Make.
   StatusOr<std::shared_ptr<ClientChannel>> MakeChannel(ClientChannelOptions options,
                                                        const ExpectedPeer& expected,
                                                        ClientLoop* loop);
 
-  // The encoded request of kMethod. `local_ip` is empty if the call goes through a relay.
+  // Returns the serialized request for kMethod. `local_ip` is empty if the call is relayed.
   std::string EncodeIntroduction(const std::string& local_ip);
-  // Learns from the encoded response, and returns its sender. `ip` is empty after a relay.
+  // Records the addresses in a serialized response and returns its sender. `ip` is empty if the
+  // call was relayed.
   StatusOr<PeerIdentity> ReadIntroduction(std::string_view response, const std::string& ip);
 
  private:

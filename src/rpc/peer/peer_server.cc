@@ -13,7 +13,7 @@ StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(const PeerServerOptions&
   GrpcServerOptions grpc;
   grpc.listen = options.listen;
   grpc.thread_count = std::max(2, UsableCores() / 4);
-  // Who leads must not seem dead because the machine is busy, or searches are long.
+  // High load or slow searches must not delay Raft heartbeats and make a leader look dead.
   grpc.urgent_services = {&server->raft_};
   grpc.message_bytes_max = options.message_bytes_max;
   grpc.keepalive_interval = options.keepalive_interval;

@@ -16,25 +16,25 @@
 namespace vectron::rpc {
 
 struct PeerServerOptions {
-  std::string listen;  // HOST:PORT; port 0 takes a free one
-  // The largest write, and what its form adds.
+  std::string listen;  // HOST:PORT. Port 0 picks a free port.
+  // Must cover the largest write plus serialization overhead.
   size_t message_bytes_max = 128 << 20;
-  // A process that is silent for the first is asked for a sign of life, and lost if there is none
-  // within the second. This only frees resources: clients detect failures, and much sooner.
+  // A peer that sends nothing for the interval is pinged, and disconnected if it does not respond
+  // within the timeout. This only frees resources. Clients detect failures much sooner.
   std::chrono::milliseconds keepalive_interval{500};
   std::chrono::milliseconds keepalive_timeout{5'000};
-  // Served as well unless null; they outlive the server.
+  // Optional additional services. They must outlive the server.
   IdentityService* identity = nullptr;
   RelayService* relay = nullptr;
-  const PeerDirectory* directory = nullptr;  // for HelloService
+  const PeerDirectory* directory = nullptr;  // Passed to HelloService.
 };
 
-// What this process offers to the others of its cluster, on its internal address. It says who it is
-// from the beginning; its roles are attached as they come, and detached before they go.
+// The gRPC server on a node's internal address, which serves the other nodes of the cluster. Hello
+// is available from the start. Each role is attached when it starts and detached before it stops.
 // Thread-safe.
 class PeerServer {
  public:
-  // UNAVAILABLE if the address cannot be listened on (its message says which).
+  // Returns UNAVAILABLE, with the address in the message, if listening fails.
   static StatusOr<std::unique_ptr<PeerServer>> Start(const PeerServerOptions& options,
                                                      ProcessHello hello);
 
@@ -43,10 +43,10 @@ class PeerServer {
   PlacementService& placement() { return placement_; }
   RaftService& raft() { return raft_; }
 
-  // HOST:PORT, with the port that was taken.
+  // HOST:PORT, with the port that was actually bound.
   const std::string& address() const { return server_->address(); }
 
-  // See GrpcServer. The transport was stopped before, or its streams take all of `grace`.
+  // See GrpcServer::Shutdown. Stop the Raft transport first, or its streams use up all of `grace`.
   void Shutdown(std::chrono::milliseconds grace) { server_->Shutdown(grace); }
 
  private:
@@ -57,7 +57,7 @@ class PeerServer {
   WorkerService worker_{&hello_};
   PlacementService placement_{&hello_};
   RaftService raft_;
-  std::unique_ptr<GrpcServer> server_;  // last: it uses the rest
+  std::unique_ptr<GrpcServer> server_;  // Declared last because it uses the other members.
 };
 
 }  // namespace vectron::rpc

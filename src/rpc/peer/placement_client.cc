@@ -15,7 +15,7 @@ namespace {
 
 constexpr std::chrono::seconds kHeartbeatTime{2};
 
-// Whether another member may do better, or the same one soon.
+// Returns true if a retry, on this member or another, may succeed.
 bool IsTransient(const Status& status) {
   if (IsFenceFailure(status)) return false;
   switch (ReasonOf(status)) {
@@ -27,7 +27,7 @@ bool IsTransient(const Status& status) {
     case Reason::kOverloaded:
     case Reason::kDeadlineExceeded:
     case Reason::kUnknownRoute:
-    case Reason::kCorruption:  // that member has stopped applying its log
+    case Reason::kCorruption:  // That member has stopped applying its log.
     case Reason::kIncompatibleFormat:
       return true;
     default:
@@ -37,14 +37,14 @@ bool IsTransient(const Status& status) {
 
 }  // namespace
 
-// One that can be asked.
+// A candidate target for a request.
 struct PlacementClient::Member {
-  std::string name;  // tells it from others, also of another list
+  std::string name;  // A unique key that is stable across member lists.
   std::optional<NodeId> node;
-  std::shared_ptr<PlacementApi> stub;  // null: the one in this process
+  std::shared_ptr<PlacementApi> stub;  // Null for the member in this process.
 };
 
-// One call to placement: attempts until one has an answer that counts.
+// The retry state of one call. Makes attempts until one returns a final result.
 template <typename Response>
 class PlacementClient::Request : public std::enable_shared_from_this<Request<Response>> {
  public:
@@ -57,7 +57,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
         ask_(std::move(ask)),
         answer_(std::move(done)) {}
 
-  // Asks the next member, if there is one that was not asked yet in this round.
+  // Sends the request to the next member that has not been tried in this round.
   void AskNext() {
     std::shared_ptr<const Members> members;
     const Member* member = nullptr;
@@ -92,7 +92,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
   }
 
  private:
-  // The one that is said to lead, or the preferred one, or any other.
+  // Picks the hinted leader if there is one, then the preferred member, then any other.
   const Member* Choose() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     const Member* next = nullptr;
     for (const Member& member : *members_) {
@@ -118,7 +118,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
 
   void OnAnswer(const Member& member, StatusOr<Response> response) {
     const bool goes_on = !response.ok() && IsTransient(response.status());
-    // That there was no time for another attempt says less than the one before.
+    // An error after the deadline is less informative than the previous one.
     const bool is_late = SystemClock().Now() >= deadline_;
     {
       MutexLock lock(mutex_);
@@ -126,7 +126,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
       if (goes_on && kind_ != Kind::kWatch)
         window_.RecordFailure(response.status(), SystemClock().Now());
       if (goes_on && (!is_late || failure_.ok())) {
-        // A seed need not be a member, so its error says less.
+        // A seed may not be a member, so its error is less informative.
         if (failure_.ok() || member.node.has_value()) {
           failure_ = response.status();
         }
@@ -134,7 +134,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
       }
     }
     if (goes_on) return AskNext();
-    // Who has the map need not be up to date with it.
+    // A successful watch does not prove that the member is up to date.
     if (response.ok() && kind_ != Kind::kWatch) client_.Prefer(member);
     Finish(std::move(response));
   }
@@ -149,7 +149,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
     (*answer)(std::move(response));
   }
 
-  // None could answer: in a moment one may.
+  // Starts another round after a delay, once every member has failed.
   void BeginAgain() {
     Status failure;
     bool is_exhausted = false;
@@ -164,7 +164,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
                               fmt::format("placement has no reachable leader (last error: {})",
                                           std::string(failure.message()))));
     }
-    // A watch waits in any case.
+    // A watch is a long poll, so it can afford a longer delay.
     const Duration delay = client_.options_.retry_delay * (kind_ == Kind::kWatch ? 10 : 1);
     if (SystemClock().Now() + delay >= deadline_) {
       if (failure.ok())
@@ -181,11 +181,12 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
 
   Mutex mutex_;
   Answer<Response> answer_ ABSL_GUARDED_BY(mutex_);
-  std::shared_ptr<const Members> members_ ABSL_GUARDED_BY(mutex_);  // of this round
+  // The members for the current round.
+  std::shared_ptr<const Members> members_ ABSL_GUARDED_BY(mutex_);
   std::vector<const Member*> asked_ ABSL_GUARDED_BY(mutex_);
   int under_way_ ABSL_GUARDED_BY(mutex_) = 0;
   int attempt_count_ ABSL_GUARDED_BY(mutex_) = 0;
-  Status failure_ ABSL_GUARDED_BY(mutex_);  // the last
+  Status failure_ ABSL_GUARDED_BY(mutex_);  // The most recent error.
   RetryWindow window_ ABSL_GUARDED_BY(mutex_);
   std::optional<NodeId> leader_ ABSL_GUARDED_BY(mutex_);
 };
@@ -199,7 +200,7 @@ PlacementClient::PlacementClient(const PlacementClientOptions& options, PeerChan
 
 PlacementClient::~PlacementClient() = default;
 
-// Who can be asked ---------------------------------------------------------------------
+// Member list --------------------------------------------------------------------------
 
 void PlacementClient::AddAddresses(std::vector<std::string> addresses) {
   MutexLock lock(mutex_);
@@ -269,7 +270,8 @@ std::shared_ptr<const PlacementClient::Members> PlacementClient::MakeMembers() {
     if (std::find(nodes.begin(), nodes.end(), info.node) == nodes.end()) nodes.push_back(info.node);
   }
   for (const NodeId node : nodes) members.push_back(MemberOf(node));
-  // Also the seeds at known nodes' addresses: all those nodes may have been replaced by now.
+  // Include the seeds even if known nodes have the same addresses, because those nodes may have
+  // been replaced.
   for (const std::string& address : addresses_) members.push_back(MemberAt(address));
   std::stable_partition(members.begin(), members.end(),
                         [&](const Member& member) { return member.name == preferred; });
@@ -290,7 +292,7 @@ PlacementClient::Member PlacementClient::MemberOf(NodeId node) {
 PlacementClient::Member PlacementClient::MemberAt(const std::string& address) {
   std::shared_ptr<PlacementApi>& stub = stubs_[address];
   if (stub == nullptr) {
-    // Looked up now, so that the channel lives on with the stub.
+    // Create the channel now so that it lives as long as the stub.
     stub = std::make_shared<PlacementStub>(
         [&channels = channels_, channel = channels_.To(address, {.is_member = true})](
             const PeerCallOptions& options, std::string request, Callback<std::string> done) {

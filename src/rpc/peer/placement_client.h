@@ -16,36 +16,37 @@
 namespace vectron::rpc {
 
 struct PlacementClientOptions {
-  // Processes to ask before there is a map, each HOST:PORT, and when none of the map's answers.
+  // Seed addresses (HOST:PORT), used before the first map and when no node in the map responds.
   std::vector<std::string> addresses;
-  // A read that has no answer yet is asked of another member too.
+  // A read without a response after this long is also sent to another member.
   std::chrono::milliseconds hedge_after{200};
-  // Before the members are asked again, of which none could answer.
+  // Delay before the next round after all members have failed.
   std::chrono::milliseconds retry_delay{20};
 };
 
-// Placement, wherever it is led: asks one member after the other, the one that answered last (but
-// for watches) first, goes where NOT_LEADER points, and goes on for a RetryWindow with what may be
-// asked again. That is all but a change whose outcome is unknown. Thread-safe.
+// A PlacementApi that finds the placement leader. It tries the members one at a time, starting with
+// the last one that responded to anything but a watch, and follows NOT_LEADER hints. It retries
+// within a RetryWindow, but never retries a change whose outcome is unknown. Thread-safe.
 //
-// It reads the maps that it hands on: who the members are, and, for the directory, the nodes.
+// The client learns the current members from the maps that it returns, and updates the directory
+// with their nodes.
 class PlacementClient final : public PlacementApi {
  public:
-  // Both outlive the client, whose calls have ended when it is destroyed.
+  // `channels` and `directory` must outlive the client. All calls must end before it is destroyed.
   PlacementClient(const PlacementClientOptions& options, PeerChannels* channels,
                   PeerDirectory* directory);
   ~PlacementClient() override;
 
-  // More processes to ask, as PlacementClientOptions::addresses.
+  // Adds seed addresses. See PlacementClientOptions::addresses.
   void AddAddresses(std::vector<std::string> addresses);
 
-  // The member in this process, the node `self`. Null: there is none any more; when this returns,
-  // it gets no more calls.
+  // Sets the placement member that runs in this process, on node `self`. Passing null detaches it,
+  // and it receives no calls after this returns.
   void SetLocal(NodeId self, PlacementApi* placement);
 
-  // An old map, for those who have none while no member answers.
+  // Sets a cached map, which WatchMap returns to callers without a map until a member responds.
   void SetLastMap(ClusterMapPtr map);
-  // The newest map that any call has returned; null before the first.
+  // Returns the newest map seen so far, or null if there is none.
   ClusterMapPtr Map();
 
   void CreateCollection(CollectionSettings settings, Deadline deadline,
@@ -65,9 +66,9 @@ class PlacementClient final : public PlacementApi {
   struct Member;
   using Members = std::vector<Member>;
   enum class Kind {
-    kRead,    // asked of several at once
-    kWatch,   // asked again, of one at a time: it takes its time
-    kChange,  // asked again only if it was surely not done
+    kRead,    // Hedged across members.
+    kWatch,   // Retried on one member at a time, because it is a long poll.
+    kChange,  // Retried only if it definitely was not applied.
   };
 
   template <typename Response>
@@ -89,14 +90,16 @@ class PlacementClient final : public PlacementApi {
 
   Mutex mutex_;
   std::vector<std::string> addresses_ ABSL_GUARDED_BY(mutex_);
-  std::optional<NodeId> self_ ABSL_GUARDED_BY(mutex_);  // if it has a member
-  ClusterMapPtr last_map_ ABSL_GUARDED_BY(mutex_);      // null: none was set
+  std::optional<NodeId> self_ ABSL_GUARDED_BY(mutex_);  // Set if this node is a member.
+  ClusterMapPtr last_map_ ABSL_GUARDED_BY(mutex_);      // Null if there is no cached map.
   ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
-  std::vector<NodeId> nodes_ ABSL_GUARDED_BY(mutex_);  // of the members, by the map
+  std::vector<NodeId> nodes_ ABSL_GUARDED_BY(mutex_);  // The members according to the map.
   std::shared_ptr<const Members> members_ ABSL_GUARDED_BY(mutex_);
-  uint64_t directory_version_ ABSL_GUARDED_BY(mutex_) = 0;  // that they were made by
-  std::string preferred_ ABSL_GUARDED_BY(mutex_);  // the member that answered last, but for watches
-  // By the members' names; kept, as their connections are.
+  // The directory version that `members_` was built from.
+  uint64_t directory_version_ ABSL_GUARDED_BY(mutex_) = 0;
+  // The last member that responded to anything but a watch.
+  std::string preferred_ ABSL_GUARDED_BY(mutex_);
+  // Keyed by member name. Cached so that their connections are reused.
   StringMap<std::shared_ptr<PlacementApi>> stubs_ ABSL_GUARDED_BY(mutex_);
 };
 

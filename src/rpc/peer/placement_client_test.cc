@@ -23,8 +23,8 @@ using vectron::testing::Same;
 
 Deadline In(Duration time) { return SystemClock().Now() + time; }
 
-// A member of placement that leads, or knows who does, or keeps silent until it is told to answer.
-// Answers each call with the same, and remembers what it was asked.
+// A fake placement member that returns fixed responses and records the last request. It can be set
+// to fail, for example with NOT_LEADER, or to withhold its responses.
 class FakePlacement final : public PlacementApi {
  public:
   void CreateCollection(CollectionSettings settings, Deadline,
@@ -110,7 +110,7 @@ class FakePlacement final : public PlacementApi {
   std::vector<std::function<void()>> waiting_ ABSL_GUARDED_BY(mutex_);
 };
 
-// Three processes with a member each: nodes 1 to 3.
+// Runs three placement members, on nodes 1 to 3.
 class PlacementClientTest : public ::testing::Test {
  protected:
   struct Process {
@@ -137,7 +137,7 @@ class PlacementClientTest : public ::testing::Test {
   }
   void TearDown() override {
     channels_->Stop();
-    // A server waits for its calls.
+    // Release withheld responses, because server shutdown waits for in-flight calls.
     for (Process& process : processes_) process.placement.Speak();
   }
 
@@ -194,19 +194,19 @@ TEST_F(PlacementClientTest, EveryCallArrivesWhole) {
 }
 
 TEST_F(PlacementClientTest, GoesWhereALeaderIsSaidToBe) {
-  ASSERT_TRUE(GetMap().ok());  // tells who the members are
+  ASSERT_TRUE(GetMap().ok());  // Learn the members.
   for (const uint64_t node : {1, 2}) {
     At(node).placement.Fail(NotLeader(kPlacementGroup, NodeId(3)));
   }
   EXPECT_TRUE(Drop().ok());
   EXPECT_EQ(At(2).placement.call_count(), 0);
-  // And begins there from now on.
+  // Later calls go to the leader first.
   const int calls = At(1).placement.call_count();
   EXPECT_TRUE(Drop().ok());
   EXPECT_EQ(At(1).placement.call_count(), calls);
 }
 
-// That a member has a map does not say that it hears of newer ones.
+// A member that returns a map is not necessarily receiving newer ones.
 TEST_F(PlacementClientTest, AnsweringAWatchMakesNobodyTheFirstToAsk) {
   ASSERT_TRUE(GetMap().ok());
   At(1).placement.Fail(NotLeader(kPlacementGroup, NodeId(2)));
@@ -250,7 +250,7 @@ TEST_F(PlacementClientTest, WaitsForALeaderUntilTheDeadline) {
   for (Process& process : processes_) {
     process.placement.Fail(NotLeader(kPlacementGroup, std::nullopt));
   }
-  // The last answer may come too late to be heard.
+  // The last response may arrive after the deadline.
   EXPECT_THAT(ReasonOf(Drop(milliseconds(50)).status()),
               AnyOf(Reason::kNotLeader, Reason::kOutcomeUnknown));
   Thread election("election", ThreadPriority::kNormal, [&] {
@@ -278,7 +278,7 @@ TEST_F(PlacementClientTest, AsksTheMemberOfItsOwnProcessFirst) {
   EXPECT_EQ(local.call_count(), 1);
 }
 
-// As after a restart at another address, before there is a map.
+// Simulates a restart at a new address, before the node has a map.
 TEST_F(PlacementClientTest, AsksWhoeverIsWhereItsOwnProcessWas) {
   FakePlacement local;
   local.Fail(NotLeader(kPlacementGroup, NodeId(2)));

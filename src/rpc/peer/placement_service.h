@@ -7,19 +7,19 @@
 
 namespace vectron::rpc {
 
-// Serves this process's member of placement to other processes, whose stubs are in
-// placement_stub.h. Thread-safe.
+// Exposes this node's placement member to other nodes. The client is PlacementStub. Thread-safe.
 class PlacementService final : public ValueService {
  public:
-  // `hello` says which cluster's calls are served, and outlives this.
+  // `hello` determines which cluster's calls are accepted, and must outlive the service.
   explicit PlacementService(const HelloService* hello);
 
-  // From now on calls are `placement`'s; without one they are answered with UNAVAILABLE. Null: when
-  // this returns, it gets no more calls. It still answers those that it has.
+  // Routes calls to `placement`. While none is attached, calls fail with UNAVAILABLE. Passing null
+  // detaches it. It receives no new calls after this returns, but still completes those in flight.
   void Attach(PlacementApi* placement) { placement_.Set(placement); }
 
  private:
-  // `ask`: asks the placement, given a request, its deadline and the callback.
+  // Registers a method. `ask` is invoked with the PlacementApi, the request, the deadline and the
+  // callback.
   template <typename Request, typename Response, typename Ask>
   void Add(std::string_view name, Ask ask);
 

@@ -44,7 +44,7 @@ void PlacementStub::ChangeCluster(ClusterChange change, Deadline deadline,
        std::move(done));
 }
 
-// Done twice, it gives the same.
+// Registration is idempotent, so it is treated as a read.
 void PlacementStub::Register(RegisterRequest request, Deadline deadline,
                              Callback<RegisterResponse> done) {
   Call("/vectron.internal.Placement/Register", Kind::kRead, deadline, request, std::move(done));

@@ -9,11 +9,12 @@
 
 namespace vectron::rpc {
 
-// The placement member of one other process. What was surely not sent is UNAVAILABLE, a change
-// whose answer is lost OUTCOME_UNKNOWN; a heartbeat has two seconds. Thread-safe.
+// A client for the placement member on one remote node. A request that definitely was not sent
+// fails with UNAVAILABLE, and a change whose response is lost fails with OUTCOME_UNKNOWN.
+// Heartbeats time out after two seconds. Thread-safe.
 class PlacementStub final : public PlacementApi {
  public:
-  // Delivers an encoded request to the member, as PeerChannels::CallBytes does.
+  // Sends a serialized request to the member, like PeerChannels::CallBytes.
   using Send = std::function<void(const PeerCallOptions&, std::string, Callback<std::string>)>;
 
   explicit PlacementStub(Send send) : send_(std::move(send)) {}

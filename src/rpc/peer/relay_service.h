@@ -12,12 +12,12 @@ namespace vectron::rpc {
 
 inline constexpr std::string_view kForwardMethod = "/vectron.internal.Relay/Forward";
 
-// The response is the target's encoded response, as a string.
+// The request of kForwardMethod. The response is a string with the target's serialized response.
 struct ForwardRequest {
   NodeId node;
-  StoreId store;  // node ids repeat across clusters
+  StoreId store;  // Needed because node ids are not unique across clusters.
   std::string method;
-  std::string request;  // encoded
+  std::string request;  // Serialized.
   bool is_change = false;
 };
 
@@ -26,7 +26,7 @@ struct ForwardRequest {
 // UNAVAILABLE and OUTCOME_UNKNOWN. Thread-safe.
 class RelayService final : public ValueService {
  public:
-  // Both outlive the service.
+  // `channels` and `directory` must outlive the service.
   RelayService(PeerChannels* channels, const PeerDirectory* directory);
 
  private:

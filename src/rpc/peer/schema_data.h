@@ -6,7 +6,7 @@
 #include "rpc/peer/wire.h"
 #include "rpc/placement_api.h"
 
-// The fields of the values that all roles share. Fields are added at the end.
+// Wire schemas for the types shared by all roles. New fields must be appended at the end.
 
 namespace vectron::rpc::wire {
 

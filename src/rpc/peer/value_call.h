@@ -15,21 +15,21 @@
 
 namespace vectron::rpc {
 
-// A call with one request and one response, both plain values: see UnaryCall.
+// Like UnaryCall, but the request and response are plain structs, serialized by convert.h.
 template <typename Request, typename Response>
 class ValueCall final : public CallHandler {
  public:
-  // Takes the call over until it has called Finish, from any thread.
+  // The method implementation. It may keep `call` until it calls Finish, from any thread.
   using Serve = std::function<void(ValueCall* call, Request request)>;
 
-  // `serve` outlives the call.
+  // `serve` must outlive the call.
   explicit ValueCall(const Serve* serve) : serve_(*serve) {}
 
-  // No other call waits for this thread (see CallHandler).
+  // True if no other call is waiting for this thread. See CallHandler::OnRead.
   bool alone() const { return alone_; }
   Deadline deadline() const { return deadline_; }
   const std::string& cluster_id() const { return call_->cluster_id(); }
-  // Set when the caller gave up.
+  // Set when the call is cancelled.
   const std::atomic<bool>& cancelled() const { return cancelled_; }
 
   void Finish(const StatusOr<Response>& response) {
@@ -61,7 +61,7 @@ class ValueCall final : public CallHandler {
   std::string bytes_;
 };
 
-// A service whose calls are such.
+// A service whose methods are handled by ValueCall.
 class ValueService : public Service {
  protected:
   using Service::Service;

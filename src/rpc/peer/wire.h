@@ -20,19 +20,21 @@
 #include "common/ids.h"
 #include "common/point.h"
 
-// How plain values become bytes and the other way round, for other processes. A struct is written
-// down once, as the list of its fields, for both directions; the bytes are protobuf's, with
-// structs within others as its groups, which need no lengths: fields have numbers, and one that
-// the reader does not know is passed over. So structs may grow: at the end of their lists.
+// Serialization of plain structs for calls between nodes. A single field list per struct drives
+// both encoding and decoding.
+//
+// The format is the protobuf wire format, with nested structs encoded as groups so that they need
+// no length prefix. Fields are numbered and readers skip unknown ones, so new fields can be
+// appended to a list without breaking older versions.
 
 namespace vectron::rpc::wire {
 
-// Specialised for every struct that travels: a static constexpr kFields, made by FieldsOf. The
-// number of a field is its place in the list, from 1.
+// Specialize this for every serialized struct, with a static constexpr kFields built by FieldsOf. A
+// field's number is its 1-based position in the list.
 template <typename T>
 struct Schema;
 
-// Stands for a field that is of no use elsewhere: it keeps its default there.
+// Marks a field that is not serialized. It keeps its default value on the receiver.
 template <typename Member>
 struct Local {
   constexpr explicit Local(Member named) : member(named) {}
@@ -40,10 +42,10 @@ struct Local {
   Member member;
 };
 
-// Stands where a field was that there is no more.
+// A placeholder that reserves the number of a removed field.
 struct Gone {};
 
-// Does not compile if a field of T is missing.
+// Builds a field list. Fails to compile if a field of T is missing.
 template <typename T, typename... Members>
 constexpr auto FieldsOf(Members... members) {
   constexpr size_t kGone = (size_t{std::is_same_v<Members, Gone>} + ... + 0);
@@ -52,11 +54,12 @@ constexpr auto FieldsOf(Members... members) {
   return std::make_tuple(members...);
 }
 
-// Specialised for every enum that travels.
+// Specialize this for every serialized enum.
 template <typename Enum>
 struct EnumRange;  // static constexpr Enum kFirst, kLast
 
-// Specialised for types that travel as another one, Type: To and From convert.
+// Specialize this for a type that is serialized as another type. It must define Type, and the
+// conversions To and From.
 template <typename T>
 struct Proxy;
 template <typename T>
@@ -64,7 +67,7 @@ concept HasProxy = requires {
   typename Proxy<T>::Type;
 };
 
-// Maps from names, ordered or not.
+// Matches ordered and unordered maps with string keys.
 template <typename T>
 concept IsNamed = std::same_as<typename T::key_type, std::string> && requires {
   typename T::mapped_type;
@@ -134,7 +137,7 @@ class Writer {
   void Put(uint32_t number, const std::vector<std::vector<T>>& values) {
     for (const std::vector<T>& value : values) Group(number, [&] { Put(1, value); });
   }
-  // Nothing for null.
+  // Writes nothing for a null pointer.
   template <typename T>
   void Put(uint32_t number, const std::shared_ptr<const T>& value) {
     if (value != nullptr) Put(number, *value);
@@ -170,7 +173,7 @@ class Writer {
     put_content();
     Tag(number, WireType::kEnd);
   }
-  // Lets the reader make room once.
+  // Writes a size hint so that the reader can reserve capacity once.
   void PutCount(uint32_t number, size_t count) {
     if (count < 4) return;
     Tag(number, WireType::kFixed32);
@@ -204,16 +207,16 @@ class Writer {
     buffer_.resize(std::max({size_ + bytes, 2 * buffer_.size(), size_t{1'000}}));
   }
 
-  std::string buffer_;  // longer than what was written
+  std::string buffer_;  // Only the first `size_` bytes are valid.
   size_t size_ = 0;
 };
 
-// Reads what a Writer wrote, or anything else: each call is false once something was wrong.
+// Parses the output of Writer. Safe on untrusted input: methods return false on any error.
 class Reader {
  public:
   explicit Reader(std::string_view bytes) : at_(bytes.data()), end_(at_ + bytes.size()) {}
 
-  // What was Put as `number`, out of all there is; the value keeps its defaults where nothing is.
+  // Parses the whole input and stores field `number` in `value`. Absent fields keep their defaults.
   template <typename T>
   bool GetAll(uint32_t number, T* value) {
     while (at_ != end_) {
@@ -225,9 +228,9 @@ class Reader {
   }
 
  private:
-  // What nests deeper is nothing of ours, and would use up the stack.
+  // Valid messages never nest this deeply. The limit prevents a stack overflow.
   static constexpr int kDepthMax = 100;
-  // Lists of small things take more memory than their bytes.
+  // Bounds the memory for decoded elements, which can be much larger than their encoding.
   static constexpr size_t kElementBytesMax = 1 << 30;
   static constexpr size_t kPromisedCountMax = 1 << 16;
 
@@ -341,7 +344,7 @@ class Reader {
   template <size_t kIndex, typename... Ts>
   bool GetAlternative(const Field& field, std::variant<Ts...>* value) {
     if constexpr (kIndex == sizeof...(Ts)) {
-      return false;  // one that this version does not know
+      return false;  // An alternative that is unknown to this version.
     } else if (field.number != kIndex + 1) {
       return GetAlternative<kIndex + 1>(field, value);
     } else {
@@ -382,7 +385,7 @@ class Reader {
     return true;
   }
 
-  // `get`: takes one field of the group.
+  // Calls `get` for each field of the group.
   template <typename GetContent>
   bool GetGroup(const Field& group, GetContent&& get) {
     if (group.type != WireType::kBegin || depth_ == kDepthMax) return false;

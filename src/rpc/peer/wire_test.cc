@@ -9,7 +9,7 @@
 
 namespace vectron::rpc::wire {
 
-// One struct, as an older and as a newer version of the program know it.
+// Old and New are two versions of the same struct.
 struct Inner {
   std::vector<std::string> texts;
 };
@@ -83,7 +83,7 @@ TEST(WireTest, ANumberThatIsTooLargeIsRefused) {
   EXPECT_FALSE(Read(Write(uint64_t{0x100000000}), &small));
   bool flag = false;
   EXPECT_FALSE(Read(Write(uint64_t{2}), &flag));
-  // More than 64 bits.
+  // A varint with more than 64 bits.
   EXPECT_FALSE(Read("\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x02", &small));
 }
 
@@ -98,11 +98,11 @@ TEST(WireTest, WhatNestsTooDeeplyIsRefused) {
   EXPECT_TRUE(Read(Write(nested), &read));
   const std::string begins(1'000'000, '\x0b');
   EXPECT_FALSE(Read(begins, &read));
-  // Nor is it passed over.
+  // The limit also applies when skipping unknown fields.
   EXPECT_FALSE(Read(std::string(1'000'000, '\x7b'), &read));
 }
 
-// A billion of them are promised, or come as two bytes each.
+// The size hint claims a billion elements.
 TEST(WireTest, MemoryIsTakenForWhatHasComeOnly) {
   std::vector<Inner> values;
   EXPECT_TRUE(Read(std::string_view("\x0d\xff\xff\xff\x3f", 5), &values));

@@ -7,7 +7,8 @@
 #include "rpc/peer/convert.h"
 #include "rpc/peer/wire.h"
 
-// For the sources that have schemas: what convert.h declares.
+// Definitions of the templates declared in convert.h. Include this only from source files that
+// define schemas.
 
 namespace vectron::rpc {
 
@@ -30,7 +31,7 @@ StatusOr<T> Decode(std::string_view bytes) {
 
 }  // namespace vectron::rpc
 
-// Makes both for a type.
+// Explicitly instantiates Encode and Decode for a type.
 #define VECTRON_TRAVELS(...)                       \
   template std::string Encode(const __VA_ARGS__&); \
   template StatusOr<__VA_ARGS__> Decode(std::string_view)

@@ -7,14 +7,14 @@
 
 namespace vectron::rpc {
 
-// Serves a worker to other processes, whose stubs are in worker_stubs.h. Thread-safe.
+// Exposes this node's worker to other nodes. The client is WorkerStubs. Thread-safe.
 class WorkerService final : public ValueService {
  public:
-  // `hello` says which cluster's calls are served, and outlives this.
+  // `hello` determines which cluster's calls are accepted, and must outlive the service.
   explicit WorkerService(const HelloService* hello);
 
-  // From now on calls are `worker`'s; without one they are answered with STARTING. Null: when this
-  // returns, the worker gets no more calls. It still answers those that it has.
+  // Routes calls to `worker`. While none is attached, calls fail with STARTING. Passing null
+  // detaches it. It receives no new calls after this returns, but still completes those in flight.
   void Attach(WorkerApi* worker) { worker_.Set(worker); }
 
  private:

@@ -11,18 +11,20 @@
 
 namespace vectron::rpc {
 
-// Workers of other processes, by their nodes, wherever these listen at the moment. Thread-safe.
+// Clients for the workers on other nodes, keyed by node id. They follow address changes.
+// Thread-safe.
 class WorkerStubs {
  public:
-  // Both outlive the stubs.
+  // `channels` and `directory` must outlive the stubs.
   WorkerStubs(PeerChannels* channels, const PeerDirectory* directory);
-  // No call is under way.
+  // No call may be in flight.
   ~WorkerStubs();
   WorkerStubs(const WorkerStubs&) = delete;
   WorkerStubs& operator=(const WorkerStubs&) = delete;
 
-  // Lives as long as this. Calls to a node that nobody knows are UNAVAILABLE. What was surely not
-  // sent is UNAVAILABLE, a write whose answer is lost OUTCOME_UNKNOWN.
+  // Returns the stub for `node`, valid for the lifetime of this object. A call to an unknown node,
+  // or one that definitely was not sent, fails with UNAVAILABLE. A write whose response is lost
+  // fails with OUTCOME_UNKNOWN.
   WorkerApi* Find(NodeId node);
 
  private:

@@ -24,8 +24,8 @@ using vectron::testing::PortOf;
 using vectron::testing::Same;
 using vectron::testing::TcpProxy;
 
-// Answers with what it was told to, and remembers the last request of each kind. A read that is to
-// wait is answered once its caller has gone; a write that is to, never before Answer.
+// Returns preset responses and records the last request of each type. If `blocks` is set, a read
+// blocks until it is cancelled and a write blocks until CompleteWrite is called.
 class FakeWorker final : public WorkerApi {
  public:
   ~FakeWorker() override {
@@ -111,7 +111,7 @@ class FakeWorker final : public WorkerApi {
     if (!error.ok()) return done(error);
     if (!waits) return done(response);
     ++waiting_count;
-    // The server's thread would not hear that the caller has gone.
+    // Wait on another thread. A blocked server thread could not receive the cancellation.
     auto shared = std::make_shared<Callback<Response>>(std::move(done));
     readers_.push_back(std::make_unique<Thread>(
         "reader", ThreadPriority::kNormal, [this, cancelled = read.cancelled, shared] {
@@ -142,7 +142,7 @@ class WorkerStubsTest : public ::testing::Test {
   }
   void TearDown() override {
     channels_->Stop();
-    // A server waits for its calls.
+    // Release the pending write, because server shutdown waits for in-flight calls.
     worker_.waits = false;
     worker_.AnswerWrite();
   }
@@ -273,7 +273,7 @@ TEST_F(WorkerStubsTest, AWriteThatWasNotSentIsNotDone) {
   EXPECT_THAT(std::string(status.message()), HasSubstr("127.0.0.1:1"));
   stub_ = stubs_->Find(NodeId(77));
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, WriteRequest()).status()), Reason::kUnavailable);
-  // It may have another address next time.
+  // The stub picks up the node's new address.
   stub_ = stubs_->Find(kNode);
   SetAddress(server_->address());
   EXPECT_TRUE(Call(&WorkerApi::Write, WriteRequest()).ok());

@@ -13,7 +13,7 @@
 
 namespace vectron::testing {
 
-// A gRPC message behind its prefix.
+// Returns `message` with the gRPC length prefix.
 inline std::string Framed(std::string_view message) {
   std::string out(1, '\0');
   for (int shift = 24; shift >= 0; shift -= 8) {
@@ -22,21 +22,21 @@ inline std::string Framed(std::string_view message) {
   return out.append(message);
 }
 
-// A client's end of an HTTP/2 connection, without a socket: what it has to send is taken, what
-// it receives is given. Opens streams as it is told, also such as gRPC's own clients never would.
+// An in-memory HTTP/2 client for tests. Take returns its output and Receive feeds it input. It can
+// send requests that a real gRPC client never would.
 class Http2Peer {
  public:
   using Headers = std::vector<std::pair<std::string, std::string>>;
 
   struct Answer {
-    std::map<std::string, std::string> headers;  // and trailers
+    std::map<std::string, std::string> headers;  // Includes the trailers.
     std::string body;
     bool ended = false;
     bool closed = false;
-    uint32_t error = 0;  // with which it was closed
+    uint32_t error = 0;  // The HTTP/2 error code that closed the stream.
   };
 
-  // `window_bytes`: how much of an answer a stream takes before it says so.
+  // `window_bytes` is the initial flow-control window of each stream. Only OpenWindow extends it.
   explicit Http2Peer(uint32_t window_bytes = 65'535) {
     nghttp2_session_callbacks* callbacks = nullptr;
     VECTRON_CHECK(nghttp2_session_callbacks_new(&callbacks) == 0);
@@ -62,7 +62,8 @@ class Http2Peer {
             {":authority", "test"}, {"te", "trailers"},  {"content-type", "application/grpc"}};
   }
 
-  // A request with such a body, of which the end is sent too unless it `goes_on`; its stream.
+  // Submits a request and returns its stream id. Sends END_STREAM after `body` unless `goes_on` is
+  // set.
   int32_t Request(const Headers& headers, std::string body, bool goes_on = false) {
     std::vector<nghttp2_nv> fields;
     for (const auto& [name, value] : headers) {
@@ -75,7 +76,7 @@ class Http2Peer {
     bodies_[id] = {std::move(body), goes_on};
     return id;
   }
-  // More of the body of a request that goes on.
+  // Appends to the body of a request that is still open.
   void Send(int32_t id, std::string_view more, bool goes_on = false) {
     bodies_[id].bytes.append(more);
     bodies_[id].goes_on = goes_on;
@@ -84,13 +85,13 @@ class Http2Peer {
   void Reset(int32_t id) {
     nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
   }
-  // Takes more of the answer.
+  // Extends the stream and connection windows by `bytes`.
   void OpenWindow(int32_t id, int bytes) {
     nghttp2_submit_window_update(session_, NGHTTP2_FLAG_NONE, id, bytes);
     nghttp2_submit_window_update(session_, NGHTTP2_FLAG_NONE, 0, bytes);
   }
 
-  // What it has to send.
+  // Returns the pending output.
   std::string Take() {
     std::string out;
     const uint8_t* bytes = nullptr;
@@ -107,7 +108,7 @@ class Http2Peer {
 
   const Answer& answer(int32_t id) { return answers_[id]; }
   bool told_to_go() const { return told_to_go_; }
-  // Of the body of a request, not sent yet: the server's window is closed.
+  // Returns the size of the request body that the server's flow-control window is holding back.
   size_t unsent_bytes(int32_t id) { return bodies_[id].bytes.size(); }
 
  private:

@@ -11,12 +11,12 @@
 
 namespace vectron::testing {
 
-// Of HOST:PORT.
+// Returns the port of a HOST:PORT address.
 inline uint16_t PortOf(const std::string& address) {
   return static_cast<uint16_t>(std::stoi(address.substr(address.rfind(':') + 1)));
 }
 
-// A connection to 127.0.0.1 that waits for bytes 10 s at most, or none.
+// Connects to 127.0.0.1 with a 10 s receive timeout. Returns an invalid descriptor on failure.
 inline rpc::OwnedFd Connect(uint16_t port) {
   rpc::OwnedFd fd(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   sockaddr_in to{};

@@ -21,8 +21,8 @@
 
 namespace vectron::testing {
 
-// Stands between a client and a server on this machine, and is the network between them: it may
-// fall silent, break, or break after so many bytes. Thread-safe.
+// A loopback TCP proxy for fault injection. It can stall traffic, close all connections, or close
+// them after a given number of bytes. Thread-safe.
 class TcpProxy {
  public:
   explicit TcpProxy(uint16_t to_port) : to_port_(to_port) {
@@ -44,18 +44,18 @@ class TcpProxy {
 
   const std::string& address() const { return address_; }
 
-  // Nothing comes through any more, in either direction, on old connections and new ones.
+  // Stops forwarding in both directions, on existing and new connections.
   void FallSilent() {
     Do([this] { is_silent_ = true; });
   }
   void Speak() {
     Do([this] { is_silent_ = false; });
   }
-  // Ends all connections.
+  // Closes all connections.
   void Break() {
     Do([this] { pairs_.clear(); });
   }
-  // Each time so many more bytes went to the server, all connections end; `times` times.
+  // Closes all connections after every `bytes` sent to the server, up to `times` times.
   void BreakAfter(size_t bytes, int times = 1) {
     Do([this, bytes, times] {
       break_after_bytes_ = bytes;
@@ -63,7 +63,7 @@ class TcpProxy {
       breaks_left_ = times;
     });
   }
-  // So far: connections made, bytes that went to the server.
+  // Totals so far: accepted connections and bytes forwarded to the server.
   int connection_count() const { return connection_count_; }
   size_t sent_bytes() const { return sent_bytes_; }
 
@@ -73,7 +73,7 @@ class TcpProxy {
     rpc::OwnedFd server;
   };
 
-  // On the thread; returns when it was done.
+  // Runs `change` on the proxy thread and waits for it to finish.
   void Do(std::function<void()> change) {
     MutexLock lock(mutex_);
     change_ = std::move(change);
@@ -117,7 +117,7 @@ class TcpProxy {
     if (!client) return;
     ++connection_count_;
     rpc::OwnedFd server = Connect(to_port_);
-    // Closed at once if there is no server.
+    // If the server is unreachable, the client connection is closed immediately.
     if (server) pairs_.push_back({std::move(client), std::move(server)});
   }
 
@@ -149,7 +149,7 @@ class TcpProxy {
   CondVar done_;
   std::function<void()> change_ ABSL_GUARDED_BY(mutex_);
 
-  // Of the thread.
+  // Accessed only by the proxy thread.
   std::list<Pair> pairs_;
   bool is_silent_ = false;
   bool stops_ = false;

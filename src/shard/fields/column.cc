@@ -12,10 +12,11 @@
 namespace vectron::shard {
 namespace {
 
-// Ways to read one column's texts. More come only where an index is made anew with other options.
+// Maximum number of analyzers per column. Several occur only if an index is recreated with
+// different options.
 constexpr size_t kTextsMax = 4;
 
-// The numbers whose values are in the range.
+// Adds the versions whose values are in `range` to `found`.
 template <typename Value>
 void AddRange(const OrderedValues<Value>& values, const NumberRange& range, ::Roaring* found) {
   const ExactNumber low = std::max(range.gte.value_or(-HUGE_VALL), range.gt.value_or(-HUGE_VALL));
@@ -125,7 +126,7 @@ Column::Numbers Column::WithCount(const IsMeant& is_meant) const {
 Column::Numbers Column::Find(const FieldCondition& condition, const Numbers& all) const {
   if (condition.count.has_value()) {
     Numbers found = WithCount([&](uint64_t count) { return condition.count->Contain(count); });
-    // What is missing counts as none.
+    // A missing field has a count of 0.
     if (condition.count->Contain(0)) found |= all - WithCount([](uint64_t) { return true; });
     return found;
   }
@@ -214,7 +215,7 @@ void Column::FindBy(const MatchText& match, Found* found) const {
   } else if (match.kind == MatchText::Kind::kAny || !has_multiple_strings_) {
     found->numbers |= WithStrings(postings->Find(match));
   } else if (!match.tokens.empty()) {
-    // The tokens may be in different strings of a point: intersect points rather than strings.
+    // The tokens may be in different strings of a point, so intersect points rather than strings.
     Numbers with_all = WithStrings(postings->FindToken(match.tokens[0]));
     for (size_t i = 1; i < match.tokens.size() && !with_all.isEmpty(); ++i) {
       with_all &= WithStrings(postings->FindToken(match.tokens[i]));

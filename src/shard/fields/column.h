@@ -24,46 +24,46 @@
 
 namespace vectron::shard {
 
-// The values at one path of the payloads, each with the versions of points that have it (see
-// FieldColumns). Arrays stand for their elements. Nothing is ever taken out.
+// Inverted index for one payload path. Maps each value to the point versions that have it (see
+// PayloadIndexes). Arrays are indexed by their elements. Entries are never removed.
 //
-// Thread-safety: that of a container.
+// Concurrent reads are safe; writes require external synchronization.
 class Column {
  public:
   using Numbers = ::Roaring;
   using Strings = absl::node_hash_map<std::string, Numbers, StringHash, std::equal_to<>>;
-  using String = Strings::value_type;  // stays where it is
+  using String = Strings::value_type;  // Has a stable address.
 
-  // Adds what the payload of a version has there. False if `guard` refused; the column is then
-  // incomplete and must be discarded.
+  // Indexes the values at `path` in the payload of version `number`. Returns false if `guard`
+  // rejects the growth; the column is then incomplete and must be discarded.
   [[nodiscard]] bool Add(PayloadValue payload, const PayloadPath& path, uint32_t number,
                          GrowthGuard* guard);
-  // Whether the column has the text postings that the condition needs. Find requires it.
+  // Returns true if the column has the text postings that the condition needs. Required by Find.
   bool CanFind(const FieldCondition& condition) const;
-  // Those of `all` that the condition holds for, and maybe versions that `all` has not. Ends early,
-  // with some of them, when this thread's budget runs out.
+  // Returns the versions in `all` that match the condition, and possibly versions outside `all`.
+  // Returns a partial result if this thread's budget runs out.
   Numbers Find(const FieldCondition& condition, const Numbers& all) const;
 
-  // Makes an empty column index its strings by these tokens, too. Keeps only the last few
-  // analyzers.
+  // Adds a full-text index that uses `analyzer`. The column must be empty. Only the most recent few
+  // analyzers are kept.
   void AddPostings(std::shared_ptr<const TextAnalyzer> analyzer);
   const std::vector<TextPostings>& postings() const { return texts_; }
   const TextPostings* PostingsFor(const MatchText& match) const;
 
   const Strings& strings() const { return strings_; }
-  // By canonical UUID, the versions that have it in another spelling.
+  // Maps a canonical UUID to the versions that spell it differently.
   const StringMap<Numbers>& uuid_variants() const { return uuid_variants_; }
   const OrderedValues<int64_t>& integers() const { return integers_; }
   const OrderedValues<uint64_t>& large_integers() const { return large_integers_; }
   const OrderedValues<double>& fractions() const { return fractions_; }
   const OrderedValues<int64_t>& times() const { return times_; }
   const Numbers& having(bool value) const { return booleans_[value ? 1 : 0]; }
-  // How many values there are, of which one that several points have may count several times.
+  // Returns the number of entries. A value shared by several points may be counted more than once.
   size_t value_count() const {
     return strings_.size() + integers_.size() + large_integers_.size() + fractions_.size() +
            times_.size() + places_.size();
   }
-  // About what they take.
+  // Returns the approximate memory used by the values.
   size_t value_bytes() const { return string_bytes_ + kBytesPerValue * value_count(); }
 
  private:
@@ -71,17 +71,17 @@ class Column {
 
   bool AddValue(PayloadValue value, uint32_t number, GrowthGuard* guard);
   bool AddString(std::string_view text, uint32_t number, GrowthGuard* guard);
-  // The versions with a value of which is_meant(CountOf).
+  // Returns the versions with a value for which `predicate(CountOf(value))` is true.
   template <typename IsMeant>
   Numbers WithCount(const IsMeant& is_meant) const;
 
-  // The versions that have one of `strings`, which are positions in strings_in_order_.
+  // Returns the versions that have any of `strings`, which are indexes into strings_in_order_.
   Numbers WithStrings(const ::Roaring& strings) const;
 
-  // What one test finds goes to either.
+  // Accumulates matches, in whichever form is cheaper for the predicate.
   struct Found {
     Numbers numbers;
-    std::vector<uint32_t> listed;  // in any order
+    std::vector<uint32_t> listed;  // Unordered.
   };
   void FindBy(const MatchValues& match, Found* found) const;
   void FindExcept(const MatchValues& match, Found* found) const;
@@ -96,19 +96,19 @@ class Column {
   Strings strings_;
   size_t string_bytes_ = 0;
   std::vector<const String*> strings_in_order_;
-  std::vector<TextPostings> texts_;    // by analysis; of all strings
-  bool has_multiple_strings_ = false;  // some version has more than one
+  std::vector<TextPostings> texts_;    // One per analyzer, each covering all strings.
+  bool has_multiple_strings_ = false;  // True if any version has more than one string.
   StringMap<Numbers> uuid_variants_;
   // A number such as 2.0 is stored twice: it matches as an integer and is returned as a double.
   OrderedValues<int64_t> integers_;
-  OrderedValues<uint64_t> large_integers_;  // above INT64_MAX
+  OrderedValues<uint64_t> large_integers_;  // Values above INT64_MAX.
   OrderedValues<double> fractions_;
-  OrderedValues<int64_t> times_;  // strings that are dates: microseconds
+  OrderedValues<int64_t> times_;  // Datetime strings, in microseconds.
   GeoColumn places_;
   Numbers booleans_[2];
-  Numbers others_;                             // objects, and arrays in arrays
-  Numbers nulls_;                              // HasNull
-  absl::btree_map<uint64_t, Numbers> counts_;  // by CountOf
+  Numbers others_;                             // Versions with objects or nested arrays.
+  Numbers nulls_;                              // Versions for which HasNull is true.
+  absl::btree_map<uint64_t, Numbers> counts_;  // Keyed by CountOf.
 };
 
 }  // namespace vectron::shard

@@ -5,8 +5,8 @@
 
 namespace vectron::shard {
 
-// A std::shared_mutex whose writers get their turn: of the standard library's, readers that never
-// pause keep them waiting for ever. Not to be locked again by whoever has it.
+// A shared mutex that does not starve writers. With std::shared_mutex, a continuous stream of
+// readers can block a writer forever. Not reentrant.
 class FairSharedMutex {
  public:
   void lock() {
@@ -21,7 +21,7 @@ class FairSharedMutex {
   void unlock_shared() { mutex_.unlock_shared(); }
 
  private:
-  std::mutex turn_;  // held while waiting: whoever comes later waits behind
+  std::mutex turn_;  // Held while acquiring mutex_, so that later arrivals queue up.
   std::shared_mutex mutex_;
 };
 

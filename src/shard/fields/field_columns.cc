@@ -9,19 +9,20 @@
 namespace vectron::shard {
 namespace {
 
-// Versions that are gone and still counted in the columns: some of them cost less than new columns.
+// Below these thresholds, keeping obsolete versions is cheaper than rebuilding the columns.
 constexpr size_t kGoneMin = 1 << 20;
 constexpr size_t kGoneBytesMin = 64 << 20;
-// Of paths without an index: each write has to bring them all up to date. Others are looked at in
-// the payloads.
+// Maximum number of columns for paths without a declared index. Every write must update all
+// columns. Filters on further paths scan the payloads.
 constexpr size_t kColumnsMax = 64;
-// An attempt to build a column that did not fit is expensive.
+// Retrying a column that did not fit in memory is expensive.
 constexpr std::chrono::minutes kOversizedRetryDelay{5};
 
-// The work of an operation on the set.
+// Returns the work units for one operation on the set.
 uint64_t SetWork(const FieldColumns::Numbers& set) { return work::kRecord + set.getSizeInBytes(); }
 
-// What holds of every point that passes: some object has each value that one of them must have.
+// Returns flat conditions that are necessary for `nested` to match: if one array element satisfies
+// all `must` conditions, then each of them is satisfied by some element.
 std::vector<Condition> ImpliedBy(const Nested& nested) {
   std::vector<Condition> implied;
   for (const Condition& condition : nested.filter.must) {
@@ -35,7 +36,7 @@ std::vector<Condition> ImpliedBy(const Nested& nested) {
   return implied;
 }
 
-// Calls visit(field condition) for what columns are asked.
+// Calls visit(field condition) for each condition that is evaluated using a column.
 template <typename Visit>
 void ForEachField(const Filter& filter, const Visit& visit) {
   ForEachCondition(filter, "", [&](const Condition& condition, const std::string& outer) {
@@ -54,7 +55,7 @@ StringSet PathsOf(const Filter& filter) {
   return paths;
 }
 
-// Calls visit(match) for the texts that are looked at by their tokens.
+// Calls visit(match) for each text match that uses an analyzer.
 template <typename Visit>
 void ForEachTextMatch(const FieldCondition& condition, const Visit& visit) {
   for (const ValueTest& test : condition.tests) {
@@ -129,7 +130,7 @@ Status FieldColumns::NumberAll(const PointIndex& index) {
 }
 
 void FieldColumns::Declare(const Filter& filter) {
-  std::vector<Columns::node_type> dropped;  // go without the lock
+  std::vector<Columns::node_type> dropped;  // destroyed after the lock is released
   const std::unique_lock lock(mutex_);
   if (declared_ != PathsOf(filter)) oversized_.clear();
   for (const std::string& path : std::exchange(declared_, PathsOf(filter))) {
@@ -226,7 +227,7 @@ Status FieldColumns::Advance(const Moment& moment, Draft* draft) const {
     return ChargeWorkOrFail(work::kRecord);
   };
   if (draft->columns_.empty()) {
-    // Nothing is missing, or nothing fits.
+    // No columns are missing, or none fit in memory.
   } else if (draft->end_ == 0) {
     VECTRON_RETURN_IF_ERROR(
         ForEachPayload(moment.store.get(), [&](const PointId& id, std::string_view text) {
@@ -253,7 +254,7 @@ void FieldColumns::Adopt(Draft draft) {
   const std::unique_lock lock(mutex_);
   for (auto& [name, drafted] : draft.columns_) drafted.since = draft.end_;
   drafted_count_.store(0, std::memory_order_relaxed);
-  // Replaced columns stay in the draft, which is destroyed without the lock.
+  // Replaced columns stay in `pending`, which is destroyed after the lock is released.
   columns_.swap(draft.columns_);
   columns_.merge(draft.columns_);
   MarkOversized(draft.oversized_);
@@ -261,7 +262,7 @@ void FieldColumns::Adopt(Draft draft) {
 
 void FieldColumns::Put(const PointId& id, std::string_view payload) {
   thread_local PayloadParser parser;
-  // What is stored was valid.
+  // Stored payloads have already been validated.
   const StatusOr<PayloadValue> value = parser.Parse(payload);
   const std::unique_lock lock(mutex_);
   put_number_ = NewVersion(id);
@@ -279,7 +280,7 @@ void FieldColumns::Remove(const PointId& id) {
 
 void FieldColumns::OnSlot(size_t vector, index::Slot slot) {
   slots_[vector][slot].store(put_number_, std::memory_order_release);
-  // The next one may be behind it. Without memory there is none for the vector either.
+  // The next vector may use the following slot. If this allocation fails, so will the vector's.
   (void)slots_[vector].Reserve(uint64_t{slot} + 2);
   const std::unique_lock lock(mutex_);
   slots_of_[vector][put_number_] = slot;
@@ -315,7 +316,7 @@ FieldColumns::MomentPtr FieldColumns::NowWith(StringMap<std::shared_ptr<const Nu
 }
 
 void FieldColumns::EndWrites(LogIndex applied) {
-  MomentPtr before;  // goes without the lock
+  MomentPtr before;  // destroyed after the lock is released
   {
     MutexLock lock(moment_mutex_);
     before = std::move(latest_moment_);
@@ -338,8 +339,8 @@ const Column* FieldColumns::ColumnAt(const std::string& path, const Moment& mome
 
 std::optional<FieldColumns::Numbers> FieldColumns::SlotsOf(const Numbers& selected,
                                                            size_t vector) const {
-  // Listing costs as much for each match as asking about some slots on the way, of which a walk
-  // comes by the fewer the more match.
+  // Listing slots has a cost per match. Testing slots has a cost per visited graph node, and a
+  // graph search visits fewer nodes the more points match.
   constexpr uint64_t kPart = 4;
   const uint64_t count = selected.cardinality();
   const std::shared_lock lock(mutex_);
@@ -389,7 +390,7 @@ StatusOr<FieldColumns::Numbers> FieldColumns::Select(const Filter& filter,
 
 StatusOr<FieldColumns::Numbers> FieldColumns::Find(const Filter& filter, Numbers among,
                                                    const Moment& moment) const {
-  // What the columns answer goes first: the rest then looks at fewer payloads.
+  // Evaluate indexed conditions first, so that the others read fewer payloads.
   std::vector<const Condition*> rest;
   for (const Condition& condition : filter.must) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(among)));
@@ -416,7 +417,7 @@ StatusOr<FieldColumns::Numbers> FieldColumns::Find(const Filter& filter, Numbers
   }
   if (filter.min_should_count == 0) return among;
   MemoryCharge memory;
-  // By how many of the conditions hold: at_least[i] for more than i.
+  // at_least[i] holds the versions that match more than i of the conditions.
   std::vector<Numbers> at_least(
       std::min<uint64_t>(filter.min_should_count, filter.min_should.size() + 1));
   for (const Condition& condition : filter.min_should) {

@@ -33,117 +33,125 @@
 
 namespace vectron::shard {
 
-// A stored point, as a filter sees it. All three must outlive it.
+// Adapts a stored point for filter evaluation. All arguments must outlive the result.
 FilterSubject SubjectOf(const PointId& id, const RecordView& record, const Schema& schema);
 
-// What the payloads of a shard's points say, in memory and by value: filters are answered from it.
-// It is made when the first filter comes, with a column for each path that one looks at, and
-// follows every write from then on.
+// A shard's in-memory payload indexes, used to evaluate filters. They are created by the first
+// filtered read, have one Column per path that filters use, and are updated by every later write.
 //
-// Every version of a point has a number of its own, under which nothing ever changes. So a filter
-// is answered as of one moment, whatever is written meanwhile, without holding anybody up.
+// The indexes are multi-versioned. Each write of a point gets a new version number, whose indexed
+// values never change. A filter is evaluated against a ReadView, so it sees a consistent state
+// without blocking writes.
 //
-// Thread-safety: "writer" calls come from one thread at a time, with no other write to the shard
-// under way. The rest may run beside them on any thread.
+// Thread safety: "writer" methods must be called by one thread at a time, with no other write to
+// the shard in progress. Other methods may run concurrently on any thread.
 class FieldColumns final : public PointIndex::SlotObserver {
  public:
   using Numbers = Column::Numbers;
 
-  // The shard between two writes: a filter answers for it.
+  // A consistent view of the shard between two writes.
   struct Moment {
     Numbers visible;
-    uint32_t end = 0;  // numbers from here on are of versions that came later
+    uint32_t end = 0;  // Versions from this number on were written after the view.
     std::unique_ptr<storage::Snapshot> store;
     LogIndex applied;
-    StringMap<std::shared_ptr<const Numbers>> id_sets = {};  // of NowWith
+    StringMap<std::shared_ptr<const Numbers>> id_sets = {};  // Set by NewViewWithIdSets.
   };
   using MomentPtr = std::shared_ptr<const Moment>;
-  // Columns that are being made, from the payloads of one moment after the other.
+  // Columns under construction. They catch up through successive read views.
   class Draft;
 
-  // A column that outgrows `memory` (null: no limit) is dropped, and filters on its path read the
-  // payloads instead. All three arguments outlive this object.
+  // A column that outgrows `memory` (null means unlimited) is dropped, and filters on its path scan
+  // the payloads instead. All arguments must outlive this object.
   FieldColumns(const Store* store, const MemoryLimit* memory, const Clock* clock)
       : store_(*store), memory_(memory), clock_(*clock) {}
 
   // --- writer ---
 
-  // Numbers all points there are. Once, before anything else.
+  // Assigns a version number to every stored point. Call once, before any other method.
   Status NumberAll(const PointIndex& index);
-  // A new version of the point, whose vectors the index has or is about to get, with this as the
-  // observer.
+  // Adds a new version of the point. The caller must then report the slots of its vectors, by
+  // passing this object to PointIndex as the observer.
   void Put(const PointId& id, std::string_view payload);
   void Remove(const PointId& id);
-  // Of the vector in this slot, which belongs to the point that was Put last.
+  // Records a vector slot of the point most recently passed to Put.
   void OnSlot(size_t vector, index::Slot slot) override;
-  // Most of it is about versions that are gone: it should be made anew.
+  // Returns true if obsolete versions dominate and the indexes should be rebuilt.
   bool IsStale() const;
-  // The present moment, which is Latest() from now on.
+  // Creates a view of the current state and publishes it as Latest().
   MomentPtr Now(LogIndex applied);
-  // The same, which only one read looks at: by name, the versions whose ids are in stored sets.
+  // Creates an unpublished view for a single read. `id_sets` maps set names to their members'
+  // versions.
   MomentPtr NowWith(StringMap<std::shared_ptr<const Numbers>> id_sets, LogIndex applied) const;
-  // After some writes: now is another moment. It costs little while nobody asks for any.
+  // Invalidates or refreshes Latest() after a batch of writes. Cheap if no read has requested a
+  // view since the last batch.
   void EndWrites(LogIndex applied);
-  // What was drafted up to this moment is answered from, and follows every write.
+  // Installs columns that have caught up with the current state. They then serve filters and are
+  // updated by every write.
   void Adopt(Draft draft);
-  // Versions have the numbers from 1 on, before this one.
+  // Version numbers are in [1, VersionsEnd()).
   uint32_t VersionsEnd() const { return static_cast<uint32_t>(ids_.size()); }
   const PointId& IdOf(uint32_t version) const { return ids_[version]; }
-  // The one of the same point before it; 0: it is the first.
+  // Returns the previous version of the same point, or 0 if there is none.
   uint32_t VersionBefore(uint32_t version) const { return before_[version]; }
-  // Of a point that is or was there; 0 for others.
+  // Returns the point's latest version, even if that is a delete, or 0 if the id is unknown.
   uint32_t LatestOf(const PointId& id) const;
 
   // --- any thread ---
 
-  // After the last writes that have ended; null if nobody has asked since: Now() has it then.
+  // Returns the view as of the last completed write batch. Returns null if none has been created;
+  // call PublishView in that case.
   MomentPtr Latest() const;
-  // Whether filters are answered from columns at that moment, and what is at `path`, which may be
-  // null.
+  // Returns true if no column needs to be built to evaluate `filter` at `view` and to read the
+  // values at `path`, which may be null.
   bool Covers(const Filter& filter, const PayloadPath* path, const Moment& moment) const;
-  // The filter's fields are those with a payload index, which get a column however many others have
-  // one. Those that had an index before lose theirs. Not while there is a Draft.
+  // Sets the declared payload indexes to the filter's fields. These are exempt from the limit on
+  // the number of columns. Drops the columns of fields that are no longer declared. Must not be
+  // called while a PendingColumns exists.
   void Declare(const Filter& filter);
   bool IsDeclared(const Filter& filter) const;
-  // How many payloads were read for the last Draft, until it is adopted.
+  // Number of payloads read so far by the column build in progress.
   uint64_t drafted_count() const { return drafted_count_.load(std::memory_order_relaxed); }
-  // Of the columns that are missing for that.
+  // Starts building the columns that `filter` and `path` need and that do not exist yet.
   Draft Begin(const Filter& filter, const PayloadPath* path) const;
-  // Adds what was written up to this moment: the first time, that is everything.
+  // Adds the versions written up to `view` to `pending`. The first call scans all payloads.
   Status Advance(const Moment& moment, Draft* draft) const;
 
-  // The versions that pass. Errors of the store, and of this thread's budget.
+  // Returns the versions that match the filter. Fails on a storage error or if this thread's budget
+  // runs out.
   StatusOr<Numbers> Select(const Filter& filter, const Moment& moment) const;
-  // Whether what is in the slot is one of `selected`, or came after the moment.
+  // Returns true if the slot's version is in `selected` or is newer than the view.
   bool Passes(const Numbers& selected, const Moment& moment, size_t vector,
               index::Slot slot) const {
     const uint32_t number = slots_[vector][slot].load(std::memory_order_acquire);
     return number == 0 || number >= moment.end || selected.contains(number);
   }
-  // Whether what is in the slot is one of `selected`.
+  // Returns true if the slot's version is in `selected`.
   bool Holds(const Numbers& selected, size_t vector, index::Slot slot) const {
     return selected.contains(slots_[vector][slot].load(std::memory_order_acquire));
   }
-  // The slots of the versions; nothing where many are selected: Passes answers sooner then.
+  // Returns the slots of the selected versions, or nullopt if there are so many that calling Passes
+  // per slot is faster.
   std::optional<Numbers> SlotsOf(const Numbers& selected, size_t vector) const;
-  // The points of those versions that were replaced by now; `count_max` of them at the most.
+  // Returns up to `count_max` points whose selected version has since been overwritten.
   std::vector<PointId> RewrittenOf(const Numbers& selected, size_t count_max) const;
-  // The first `count_max` of the points from `from` on, in order.
+  // Returns the first `count_max` selected points in id order, starting at `from`.
   std::vector<PointId> PointsOf(const Numbers& selected, const std::optional<PointId>& from,
                                 size_t count_max) const;
 
-  // How many of `selected` have what at a path: each counts once for a value. RESPONSE_TOO_LARGE if
-  // that takes more than `bytes_max`.
+  // Counts the selected points per value at a path. A point counts once for each distinct value.
+  // Returns RESPONSE_TOO_LARGE if the result exceeds `bytes_max`.
   StatusOr<TallyResult> Tally(const FieldTally& tally, const Numbers& selected,
                               const Moment& moment, size_t bytes_max) const;
   struct Place {
     OrderValue value;
     PointId id;
   };
-  // The first `count_max` by the numbers and dates at a path, ties by id.
+  // Returns the first `count_max` points ordered by the numbers and datetimes at a path, with ties
+  // broken by id.
   StatusOr<std::vector<Place>> InOrder(const OrderBy& order, const Numbers& selected,
                                        const Moment& moment, size_t count_max) const;
-  // The same by a number that `seed` and the id make.
+  // Like InOrder, but orders by a pseudorandom function of `seed` and the id.
   StatusOr<std::vector<Place>> Sample(uint64_t seed, const Numbers& selected,
                                       size_t count_max) const;
 
@@ -151,46 +159,48 @@ class FieldColumns final : public PointIndex::SlotObserver {
   struct PathColumn {
     PayloadPath path;
     Column column;
-    // Of all versions that are visible at a moment that does not end before this.
+    // The column is complete for views whose `end` is at least this.
     uint32_t since = 0;
     GrowthGuard guard;
   };
-  using Columns = absl::node_hash_map<std::string, PathColumn>;  // by path
+  using Columns = absl::node_hash_map<std::string, PathColumn>;  // Keyed by path.
 
-  // Calls visit(id, payload) for each point that was stored at the snapshot; null: now.
+  // Calls visit(id, payload) for each point in `snapshot`, or in the current state if it is null.
   template <typename Visit>
   Status ForEachPayload(const storage::Snapshot* snapshot, Visit&& visit) const;
-  // Adds a version to all `columns`. Erases those that it does not fit, and lists their paths.
+  // Adds a version to all `columns`. Erases the columns that cannot grow and appends their paths to
+  // `dropped`.
   static void AddToAll(PayloadValue payload, uint32_t number, Columns* columns,
                        std::vector<std::string>* dropped);
-  // `mutex_` is held exclusively.
+  // Requires an exclusive lock on `mutex_`.
   void MarkOversized(const std::vector<std::string>& paths);
-  // A number for what becomes of the point now.
+  // Allocates the point's next version number and hides its previous version.
   uint32_t NewVersion(const PointId& id);
-  // As of the moment; 0 if it was not there.
+  // Returns the point's version as of `view`, or 0 if it had none.
   uint32_t VersionAt(const PointId& id, const Moment& moment) const;
 
-  // Calls visit(number, id, record) for each of these versions, as it is stored.
+  // Calls visit(number, id, record) with the stored record of each of these versions.
   template <typename Visit>
   Status ForEachRecord(const Numbers& numbers, const Moment& moment, Visit&& visit) const;
-  // Whether a path may get a column, beside those there are and `drafted`. `mutex_` is held.
+  // Returns true if `path` may have a column in addition to the existing ones and those in
+  // `building`. Requires `mutex_`.
   bool HasRoom(const std::string& path, const Columns& drafted) const;
-  // The column of a path, if it has all versions of the moment.
+  // Returns the path's column if it is complete for `view`, otherwise null.
   const Column* ColumnAt(const std::string& path, const Moment& moment) const;
-  // use(column) of the values at a path, whose column may be the one that all have or be made of
-  // `selected` alone. `mutex_` is held while it runs.
+  // Calls use(column) with `mutex_` held. The column is either the shared one for `path` or a
+  // temporary one built from `selected`.
   template <typename Use>
   Status WithColumn(const PayloadPath& path, const Numbers& selected, const Moment& moment,
                     Use&& use) const;
 
-  // Which of `among` the condition holds for.
+  // Returns the versions in `among` that match.
   StatusOr<Numbers> Find(const Filter& filter, Numbers among, const Moment& moment) const;
   StatusOr<Numbers> Find(const Condition& condition, const Numbers& among,
                          const Moment& moment) const;
-  // By what the columns have; nothing if they do not have what it takes.
+  // Evaluates the condition using only the indexes. Returns nullopt if they are insufficient.
   std::optional<Numbers> FindInColumns(const Condition& condition, const Moment& moment) const;
   StatusOr<Numbers> FindSlice(const Slice& slice, const Numbers& among) const;
-  // By looking at each payload.
+  // Evaluates the condition by reading each payload.
   StatusOr<Numbers> FindInPayloads(const Condition& condition, const Numbers& among,
                                    const Moment& moment) const;
 
@@ -198,41 +208,41 @@ class FieldColumns final : public PointIndex::SlotObserver {
   const MemoryLimit* const memory_;
   const Clock& clock_;
 
-  // Held by readers while they look at one column, by the writer while it changes them.
+  // Readers hold it while they use a column. The writer holds it exclusively for updates.
   mutable FairSharedMutex mutex_;
   Columns columns_;
   StringSet declared_;
-  StringMap<TimePoint> oversized_;  // by path: when its column may be tried again
+  StringMap<TimePoint> oversized_;  // Path -> earliest time to retry building its column.
   mutable std::atomic<uint64_t> drafted_count_{0};
-  std::vector<Numbers> having_;  // by vector: the versions that have it
-  IdTable latest_;               // with numbers for slots; deletions have one, too
-  // By number, from 1 on: whose version it is, and the one before; 0: there was none.
+  std::vector<Numbers> having_;  // Per vector number, the versions that have that vector.
+  IdTable latest_;  // Id -> latest version, stored as the slot. Deletes have versions too.
+  // Indexed by version number, from 1: the point's id and its previous version (0 if none).
   std::deque<PointId> ids_{PointId()};
   std::vector<uint32_t> before_{0};
   Numbers visible_;
 
-  // By vector and slot: the version that is there, 0 for none yet. Written by the writer, read
-  // without a lock.
+  // [vector][slot] -> version, or 0 if not yet assigned. Modified by the writer and read without a
+  // lock.
   std::vector<index::TypedSlabArray<std::atomic<uint32_t>>> slots_;
-  std::vector<std::vector<index::Slot>> slots_of_;  // by vector and version: the other way round
+  std::vector<std::vector<index::Slot>> slots_of_;  // [vector][version] -> slot.
   uint32_t put_number_ = 0;
 
   mutable Mutex moment_mutex_;
   MomentPtr latest_moment_ ABSL_GUARDED_BY(moment_mutex_);
-  // Somebody asked for it since the last writes.
+  // True if Latest() was called since the last EndWrites.
   mutable bool is_moment_wanted_ ABSL_GUARDED_BY(moment_mutex_) = false;
 };
 
 class FieldColumns::Draft {
  public:
-  // Versions from here on are not in it.
+  // Versions from this number on have not been added yet.
   uint32_t end() const { return end_; }
 
  private:
   friend class FieldColumns;
 
   Columns columns_;
-  std::vector<std::string> oversized_;  // paths that were given up
+  std::vector<std::string> oversized_;  // Paths dropped for lack of memory.
   uint32_t end_ = 0;
 };
 

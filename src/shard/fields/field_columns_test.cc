@@ -15,7 +15,7 @@
 namespace vectron::shard {
 namespace {
 
-// Filters that are answered from columns, held to what the conditions say of each payload.
+// Compares filter results from the payload indexes with direct evaluation on each payload.
 class FilteredShardTest : public ShardFixture {
  protected:
   FilteredShardTest() { Start(); }
@@ -38,7 +38,7 @@ class FilteredShardTest : public ShardFixture {
         return fmt::format(R"("{}")", std::string(1, static_cast<char>('a' + random_.Below(4))));
     }
   }
-  // Near the poles and the 180th meridian, too, and now and then on no map.
+  // Includes points near the poles and the antimeridian, and some invalid coordinates.
   std::string SomePlace() {
     constexpr double kLats[] = {-90, -89.5, 0, 1, 52.5, 89.9, 90, 1'000};
     constexpr double kLons[] = {-180, -179.9, -1, 0, 2, 179.95, 180, -1'000};
@@ -186,7 +186,7 @@ TEST_F(FilteredShardTest, AnswersAreThoseOfThePayloadsWhileTheseChange) {
       Start();
     }
     std::string filter = SomeFilter(2);
-    // Of two fields the texts are read by their words, of the second now and then in another way.
+    // Give two fields a text index. The analyzer options of the second vary between rounds.
     PayloadIndex text{.type = PayloadType::kText, .text = {.phrase_matching = true}};
     PayloadSchema schema = {{"x", text}};
     text.text.max_token_len = 1 + random_.Below(6);
@@ -205,7 +205,7 @@ TEST_F(FilteredShardTest, AnswersAreThoseOfThePayloadsWhileTheseChange) {
   }
 }
 
-// A tenant never sees another's points, though these change hands all the time.
+// A tenant never sees another tenant's points, even while points are being reassigned.
 TEST_F(FilteredShardTest, TenantsSeeTheirOwnWhileOthersWrite) {
   const auto give = [&](uint64_t id, uint64_t tenant) {
     Point point = MakePoint(PointId(id), &random_);
@@ -222,7 +222,7 @@ TEST_F(FilteredShardTest, TenantsSeeTheirOwnWhileOthersWrite) {
     while (!stops) {
       const auto hits = shard_->Search(query, {.payload = true});
       ASSERT_TRUE(hits.ok()) << hits.status();
-      // Points from 100 on are always the tenant's, or never.
+      // Points with ids from 100 on never change tenants.
       ASSERT_EQ(hits->size(), 20u);
       for (const ScoredRecord& hit : *hits) ASSERT_EQ(hit.record.payload, R"({"tenant":1})");
       ++searches;
@@ -254,7 +254,7 @@ TEST_F(FilteredShardTest, ColumnsAreMadeWhilePointsAreWritten) {
   std::atomic<bool> stops{false};
   Thread reader("reader", ThreadPriority::kNormal, [&] {
     for (int field = 0; field < 20; ++field) {
-      // Whatever is replaced meanwhile, each point has one value of the three.
+      // Every version of every point has one of the three values.
       const auto all =
           shard_->Count(fmt::format(R"({{"must":{{"key":"f{}","range":{{"gte":0}}}}}})", field));
       ASSERT_TRUE(all.ok()) << all.status();
@@ -286,7 +286,7 @@ TEST_F(FilteredShardTest, AnIndexGetsItsColumnWhateverWasAskedAndLosesItWhenDrop
   EXPECT_EQ(shard_->CountUnprepared(over("x")), 10u);
   for (int i = 0; i < 70; ++i) ASSERT_TRUE(shard_->Count(over(fmt::format("f{}", i))).ok());
   prepare(over("x"));
-  // Words are missing only where there is a column to have them.
+  // Missing text postings are reported only if the field can have a column.
   EXPECT_EQ(
       shard_->CountUnprepared(FilterOverIndexes({{"x", PayloadIndex{.type = PayloadType::kText}}})),
       10u);

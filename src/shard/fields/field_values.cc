@@ -12,28 +12,27 @@
 #include "common/random.h"
 #include "shard/fields/field_columns.h"
 
-// What FieldColumns says of the values themselves: how many points have each, and in what order
-// they put the points.
+// Value-based queries on PayloadIndexes: facet counts, ordering by a field, and sampling.
 
 namespace vectron::shard {
 namespace {
 
-// To read a payload takes as long as to pass over so many values of a column.
+// Reading one payload takes about as long as scanning this many column values.
 constexpr size_t kValuesPerPayload = 64;
 
-// The most frequent values of those that are added, or all.
+// Collects the most frequent values.
 class FrequentValues {
  public:
   using Counted = std::pair<TallyValue, uint64_t>;
 
-  // `limit` 0: all.
+  // A `limit` of 0 keeps all values.
   FrequentValues(uint32_t limit, size_t bytes_max) : limit_(limit), bytes_max_(bytes_max) {}
 
   template <typename Value>
   Status Add(const Value& value, uint64_t count) {
     if (count == 0) return OkStatus();
     const bool is_full = limit_ != 0 && kept_.size() == limit_;
-    // Most are less frequent than what is kept, and are not copied.
+    // Most values are less frequent than those kept, so avoid copying them.
     if (is_full && count < kept_.front().second) return OkStatus();
     Counted counted(TallyValue(value), count);
     if (is_full) {
@@ -55,7 +54,7 @@ class FrequentValues {
     return OkStatus();
   }
 
-  // Most frequent first, ties by value.
+  // Returns the values most frequent first, with ties broken by value.
   std::vector<Counted> Take() {
     std::sort(kept_.begin(), kept_.end(), IsBefore);
     return std::move(kept_);
@@ -73,7 +72,7 @@ class FrequentValues {
   const uint32_t limit_;
   const size_t bytes_max_;
   size_t bytes_ = 0;
-  std::vector<Counted> kept_;  // with a limit: a heap, the last in front
+  std::vector<Counted> kept_;  // With a limit, a heap with the least frequent value on top.
 };
 
 Status CountStrings(const Column& column, const FieldTally& tally, const Column::Numbers& selected,
@@ -116,7 +115,7 @@ struct Entry {
   uint32_t number = 0;
 };
 
-// The first `count_max` that are selected, and what equals the last of them.
+// Appends the first `count_max` selected entries, plus any that tie with the last one.
 template <typename Value>
 Status TakeFirst(const OrderedValues<Value>& values, const OrderBy& order,
                  const FieldColumns::Numbers& selected, size_t count_max,
@@ -161,7 +160,7 @@ Status FieldColumns::WithColumn(const PayloadPath& path, const Numbers& selected
   VECTRON_RETURN_IF_ERROR(ForEachRecord(
       selected, moment, [&](uint32_t number, const PointId&, const RecordView& record) -> Status {
         VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(record.payload));
-        GrowthGuard unlimited;  // the request pays for it
+        GrowthGuard unlimited;  // charged to the request's memory budget instead
         if (!column.Add(payload, path, number, &unlimited)) return CheckBudget();
         return memory.Add(column.value_bytes() - std::min(column.value_bytes(), memory.bytes()));
       }));
@@ -230,7 +229,7 @@ StatusOr<std::vector<FieldColumns::Place>> FieldColumns::InOrder(const OrderBy& 
 StatusOr<std::vector<FieldColumns::Place>> FieldColumns::Sample(uint64_t seed,
                                                                 const Numbers& selected,
                                                                 size_t count_max) const {
-  std::vector<std::pair<int64_t, uint32_t>> first;  // a heap, the last in front
+  std::vector<std::pair<int64_t, uint32_t>> first;  // max-heap
   const std::shared_lock lock(mutex_);
   for (const uint32_t number : selected) {
     if (!ChargeWork(work::kLookup)) return CheckBudget();

@@ -10,7 +10,7 @@
 #include "common/payload/value_test.h"
 #include "shard/testing/shard_fixture.h"
 
-// What a shard says of the values of a field, held to the payloads.
+// Compares facet counts and ordering with results computed directly from the payloads.
 
 namespace vectron::shard {
 namespace {
@@ -54,7 +54,7 @@ class FieldValuesTest : public ShardFixture {
     }
   }
 
-  // Calls visit(id, value) for each value at "x" of the points that pass.
+  // Calls visit(id, value) for each value at "x" in the points that match the filter.
   template <typename Visit>
   void ForEachValue(const std::string& filter, Visit&& visit) const {
     const Filter parsed = *ParseFilter(filter);
@@ -122,7 +122,7 @@ class FieldValuesTest : public ShardFixture {
 TEST_F(FieldValuesTest, CountsAreThoseOfThePayloadsWhileTheseChange) {
   for (int round = 0; round < 200; ++round) {
     WriteSome();
-    // The last one passes so few that their payloads are looked at.
+    // The last filter is selective enough that the payloads are read instead of the column.
     for (const std::string filter :
          {R"()", R"({"must":[{"key":"y","match":{"value":1}}]})", R"({"must":[{"has_id":[7]}]})"}) {
       auto expected = CountByPayloads(filter);
@@ -176,7 +176,7 @@ TEST_F(FieldValuesTest, PagesFollowTheValuesWhileTheseChange) {
 }
 
 TEST_F(FieldValuesTest, LargeIntegersKeepTheirOrder) {
-  constexpr int64_t kLarge = (int64_t{1} << 53) + 1;  // no double
+  constexpr int64_t kLarge = (int64_t{1} << 53) + 1;  // not representable as a double
   for (uint64_t id = 0; id < 4; ++id) {
     ASSERT_TRUE(Upsert({WithPayload(id, fmt::format(R"({{"x":{}}})", kLarge + int64_t(id)))}).ok());
   }
@@ -208,7 +208,7 @@ TEST_F(FieldValuesTest, SamplesAreRandomAndRepeatable) {
       ++seen[page->records[i].id];
     }
   }
-  // Each of the 100 is expected 20 times.
+  // Each of the 100 matching points should appear about 20 times.
   EXPECT_EQ(seen.size(), 100u);
   for (const auto& [id, count] : seen) {
     EXPECT_EQ(id.number() % 2, 1u);

@@ -6,9 +6,9 @@
 namespace vectron::shard {
 namespace {
 
-// Each is 3.5 km high: about what searches near a place look for.
+// Each strip is 3.5 km high, about the size of a typical proximity search.
 constexpr double kStripsPerDegree = 32;
-// Of what rounding may take from bounds.
+// Widens bounds to allow for rounding errors.
 constexpr double kMargin = 1e-6;
 
 double Degrees(double radians) { return radians * (180 / M_PI); }
@@ -36,7 +36,7 @@ GeoColumn::Bounds GeoColumn::BoundsOf(const GeoCircle& circle) {
   Bounds bounds;
   bounds.south = circle.center.lat - angle;
   bounds.north = circle.center.lat + angle;
-  // With a pole in it, it has places of every longitude.
+  // A circle that contains a pole spans all longitudes.
   if (bounds.south <= -90 || bounds.north >= 90) return bounds;
   const double sine = std::sin(angle * (M_PI / 180)) / std::cos(circle.center.lat * (M_PI / 180));
   const double half = Degrees(std::asin(std::min(1.0, sine))) + kMargin;

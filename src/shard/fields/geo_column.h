@@ -14,14 +14,15 @@
 
 namespace vectron::shard {
 
-// Places, and the versions of points that have them. They are kept in strips of latitude, in order
-// of their longitude there: what lies in an area is in a piece of each strip that it touches.
+// Geo index that maps locations to point versions. Locations are grouped into latitude strips and
+// sorted by longitude within each strip. A query scans one longitude range in each strip that the
+// area overlaps.
 //
-// Thread-safety: that of a container.
+// Concurrent reads are safe; writes require external synchronization.
 class GeoColumn {
  public:
   void Add(const GeoPoint& place, uint32_t number);
-  // Adds the versions with a place in the area to `numbers`, in no order.
+  // Appends the versions with a location in `area` to `numbers`, in no particular order.
   template <typename Area>
   void Find(const Area& area, std::vector<uint32_t>* numbers) const;
   size_t size() const { return places_.size(); }
@@ -37,19 +38,19 @@ class GeoColumn {
              std::tie(other.strip, other.at.lon, other.at.lat, other.number);
     }
   };
-  // Degrees; `west` is greater than `east` where it spans the 180th meridian.
+  // In degrees. `west` is greater than `east` if the box spans the antimeridian.
   struct Bounds {
     double south = -90;
     double north = 90;
     double west = -180;
     double east = 180;
   };
-  // What holds the area, and maybe more.
+  // Returns a bounding box of the area.
   static Bounds BoundsOf(const GeoBox& box);
   static Bounds BoundsOf(const GeoCircle& circle);
   static Bounds BoundsOf(const GeoPolygon& polygon);
   static int32_t StripOf(double lat);
-  // The strip of places that are on no map.
+  // The strip for out-of-range coordinates.
   static constexpr int32_t kNowhere = -1;
 
   absl::btree_set<Place> places_;

@@ -9,8 +9,8 @@
 
 namespace vectron::shard {
 
-// Stops a column from growing into the process's memory limit. A column can be a hundred times as
-// large as its payloads, so admitting the write that brings them is not enough. Not thread-safe.
+// Keeps a column from exceeding the process's memory limit. A column can be a hundred times larger
+// than its payloads, so admission control on writes is not enough. Not thread-safe.
 class GrowthGuard {
  public:
   GrowthGuard() = default;  // no limit
@@ -19,7 +19,7 @@ class GrowthGuard {
   GrowthGuard(const MemoryLimit* memory, bool is_declared)
       : memory_(memory), is_declared_(is_declared) {}
 
-  // Whether about `bytes` more may be allocated. Also false if this thread's budget has run out.
+  // Returns true if about `bytes` more may be allocated and this thread's budget has not run out.
   bool Admit(size_t bytes) {
     if (!ChargeWork(work::kLookup)) return false;
     unmeasured_bytes_ += bytes;

@@ -6,7 +6,7 @@
 namespace vectron::shard {
 
 ::Roaring SetOf(std::vector<uint32_t> numbers) {
-  // Many are put in order by marking them.
+  // Larger inputs are sorted with a bitset.
   constexpr size_t kFewMax = 1'024;
   if (numbers.size() <= kFewMax) {
     std::sort(numbers.begin(), numbers.end());

@@ -6,7 +6,7 @@
 
 namespace vectron::shard {
 
-// The set of `numbers`, which may be in any order and repeat.
+// Builds a bitmap from `numbers`, which may be unsorted and contain duplicates.
 ::Roaring SetOf(std::vector<uint32_t> numbers);
 
 }  // namespace vectron::shard

@@ -14,10 +14,10 @@
 
 namespace vectron::shard {
 
-// Numbers by value, in order of both. They are in blocks, each of which knows the set of its
-// numbers: a range takes most of what is in it as a whole.
+// A sorted set of (value, version number) pairs. The pairs are stored in blocks, each with a bitmap
+// of its version numbers, so a range query mostly takes the union of whole blocks.
 //
-// Thread-safety: that of a container.
+// Concurrent reads are safe; writes require external synchronization.
 template <typename Value>
 class OrderedValues {
  public:
@@ -26,14 +26,15 @@ class OrderedValues {
   void Insert(Value value, uint32_t number);
   size_t size() const { return size_; }
 
-  // Calls visit(value, number) for what is not before (from, 0), ascending, while it is true.
+  // Calls visit(value, number) in ascending order for values >= `from`, until it returns false.
   template <typename Visit>
   void Ascend(Value from, Visit&& visit) const;
-  // The same for what is not after (from, the greatest number), descending.
+  // Like Ascend, but in descending order for values <= `from`.
   template <typename Visit>
   void Descend(Value from, Visit&& visit) const;
-  // Adds the numbers of the values that pass. Those between two that pass do, too, and none is
-  // outside of [low, high]. Ends when goes_on() is false, which it asks now and then.
+  // Adds the versions whose values satisfy `passes` to `found`. The passing values must form one
+  // interval within [low, high]. Calls `should_continue` once per block and stops if it returns
+  // false.
   template <typename Passes, typename GoesOn>
   void AddRange(Value low, Value high, const Passes& passes, const GoesOn& goes_on,
                 Numbers* found) const;
@@ -42,7 +43,7 @@ class OrderedValues {
   static constexpr size_t kBlockMax = 1'024;
   static constexpr size_t kUnsortedMax = 64;
 
-  // Packed, for there are as many as points; and not a pair, whose copies are made one by one.
+  // Packed because there is an entry per point. Not a std::pair, which is not trivially copyable.
   struct [[gnu::packed]] Entry {
     Value value;
     uint32_t number;
@@ -52,18 +53,18 @@ class OrderedValues {
     }
   };
 
-  // New entries are appended, and put in their places some at a time: to make room for each would
-  // move half of a block that is in no cache.
+  // New entries are appended and sorted in batches. Inserting each one in place would move half of
+  // a block that is usually not in the CPU cache.
   struct Block {
-    // `sorted`: at least one.
+    // `sorted` must not be empty.
     explicit Block(std::span<const Entry> sorted);
 
     bool Has(const Entry& entry) const;
-    // The entries in order; `scratch` has them if they are not so here.
+    // Returns the entries in order, using `scratch` if they need sorting.
     const std::vector<Entry>& InOrder(std::vector<Entry>* scratch) const;
 
     std::vector<Entry> entries;
-    size_t sorted_count;  // the first so many are in order
+    size_t sorted_count;  // Length of the sorted prefix of `entries`.
     Value least;
     Numbers numbers;
   };
@@ -73,23 +74,23 @@ class OrderedValues {
     std::sort(middle, entries->end());
     std::inplace_merge(entries->begin(), middle, entries->end());
   }
-  // The first block with something that is not before the entry.
+  // Returns the first block whose last entry is not less than `entry`.
   size_t BlockOf(const Entry& entry) const {
     return static_cast<size_t>(std::lower_bound(lasts_.begin(), lasts_.end(), entry) -
                                lasts_.begin());
   }
-  // Of a block that is in order: the first `count` stay.
+  // Splits the sorted block `at` after its first `count` entries.
   void Split(size_t at, size_t count);
 
   std::vector<std::unique_ptr<Block>> blocks_;
-  std::vector<Entry> lasts_;  // the greatest of each block
+  std::vector<Entry> lasts_;  // The greatest entry of each block.
   size_t size_ = 0;
 };
 
 template <typename Value>
 OrderedValues<Value>::Block::Block(std::span<const Entry> sorted)
     : sorted_count(sorted.size()), least(sorted.front().value) {
-  entries.reserve(kBlockMax + 1);  // doubling would take twice as much
+  entries.reserve(kBlockMax + 1);  // avoids doubling the capacity
   entries.assign(sorted.begin(), sorted.end());
   std::vector<uint32_t> listed;
   listed.reserve(sorted.size());
@@ -134,7 +135,7 @@ void OrderedValues<Value>::Insert(Value value, uint32_t number) {
   const size_t count = block.entries.size();
   if (count <= std::min(block.sorted_count + kUnsortedMax, kBlockMax)) return;
   SortFrom(std::exchange(block.sorted_count, count), &block.entries);
-  // What only grows at its end fills its blocks.
+  // For ascending inserts, split at the end so that blocks stay full.
   if (count > kBlockMax) Split(at, is_last ? kBlockMax : kBlockMax / 2);
 }
 

@@ -7,19 +7,20 @@
 #include "common/logging.h"
 #include "shard/shard_read.h"
 
-// How a shard comes to the columns that filters are answered from, while points are written.
+// Builds a shard's payload index columns concurrently with writes.
 
 namespace vectron::shard {
 namespace {
 
-// So many versions are added to columns while no point is written.
+// A build catches up without blocking writes until a round adds at most this many versions. The
+// final round blocks writes.
 constexpr uint32_t kLastVersionsMax = 1'000;
 
 }  // namespace
 
 Status Shard::PrepareFiltering(Filtering* filtering) const {
   const std::shared_ptr<State> state = SharedState();
-  if (!state->serveable()) return OkStatus();  // the read will say so
+  if (!state->serveable()) return OkStatus();  // the read will report the error
   filtering->state = state;
   for (;;) {
     VECTRON_RETURN_IF_ERROR(SetMoment(*state, filtering));
@@ -45,7 +46,7 @@ uint64_t Shard::CountUnprepared(const std::string& filter) const {
   const uint64_t count = state->point_count.load(std::memory_order_relaxed);
   const std::shared_ptr<FieldColumns> columns = state->Columns();
   if (count == 0 || columns == nullptr) return count;
-  // Filters may have had them made before.
+  // Earlier filtered reads may already have built the columns.
   const StatusOr<Filter> parsed = ParseFilter(filter);
   if (parsed.ok() && columns->Covers(*parsed, nullptr, {.end = UINT32_MAX})) return 0;
   return count - std::min(count - 1, columns->drafted_count());
@@ -64,7 +65,7 @@ void Shard::PrepareFilter(const std::string& filter) {
     Filtering filtering;
     const Status status = Declare(filter, &filtering);
     const std::shared_ptr<State> prepared = filtering.state;
-    if (prepared == nullptr) return;  // soon
+    if (prepared == nullptr) return;  // not ready yet; the next call retries
     if (!status.ok()) {
       VECTRON_LOG_WARN("shard {}: the columns of its payload indexes cannot be made: {}",
                        options_.shard.value(), status.ToString());
@@ -77,7 +78,8 @@ void Shard::PrepareFilter(const std::string& filter) {
     MutexLock lock(prepared->columns_mutex);
     if (prepared->columns == filtering.columns) prepared->prepared_filter = filter;
   };
-  // Filters wait for columns that are being made, and writes while points get their numbers.
+  // Filtered reads wait for columns under construction, and writes wait while version numbers are
+  // assigned, so avoid the background pool.
   StartBackground(prepare,
                   environment_.awaited != nullptr ? environment_.awaited : environment_.background);
 }
@@ -117,7 +119,7 @@ Status Shard::SetMoment(State& state, Filtering* filtering) const {
 }
 
 Status Shard::MakeColumns(State& state, const Filtering& filtering) const {
-  // One at a time: whoever waits may find there what it needs.
+  // Only one build runs at a time. A waiting caller may find that it produced the needed columns.
   {
     MutexLock lock(state.columns_mutex);
     if (state.is_making_columns) {
@@ -147,7 +149,7 @@ Status Shard::MakeColumnsNow(State& state, const Filtering& filtering) const {
     VECTRON_RETURN_IF_ERROR(columns.Advance(*latest.moment, &draft));
     if (draft.end() - end <= kLastVersionsMax) break;
     VECTRON_RETURN_IF_ERROR(SetMoment(state, &latest));
-    if (latest.columns != filtering.columns) return OkStatus();  // others took their place
+    if (latest.columns != filtering.columns) return OkStatus();  // the indexes were replaced
   }
   MutexLock lock(apply_mutex_);
   VECTRON_RETURN_IF_ERROR(state.failure);

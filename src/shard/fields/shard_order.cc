@@ -4,7 +4,7 @@
 #include "shard/record.h"
 #include "shard/shard_read.h"
 
-// Pages of a shard in another order than that of the ids.
+// Scrolling in field order or in random order.
 
 namespace vectron::shard {
 
@@ -23,7 +23,7 @@ StatusOr<ScrollPage> Shard::ScrollOrdered(const ScrollQuery& query, const Select
                                  ? columns.InOrder(*query.order_by, selected, moment, query.limit)
                                  : columns.Sample(*query.sample_seed, selected, query.limit));
     explainer->EndPhase("order");
-    // No page follows that could bring the rest: what is too much is an error.
+    // There is no next page, so exceeding the size limit is an error.
     ReadMeter meter(limits);
     ScrollPage page;
     std::vector<std::string> keys;

@@ -15,31 +15,32 @@
 
 namespace vectron::shard {
 
-// Which strings have which tokens, so that each is cut into them once and not by every filter. For
-// one way to do so. Strings are numbered from 0 on.
+// Inverted index from tokens to strings for one analyzer, so that each string is tokenized once
+// instead of by every filter. Strings are numbered from 0.
 //
-// Thread-safety: that of a container.
+// Concurrent reads are safe; writes require external synchronization.
 class TextPostings {
  public:
   explicit TextPostings(std::shared_ptr<const TextAnalyzer> analyzer)
       : analyzer_(std::move(analyzer)) {}
 
-  // Whether its texts are read in this way.
+  // Returns true if `match` uses the same analyzer settings.
   bool IsFor(const MatchText& match) const {
     return match.analyzer != nullptr && match.analyzer->analysis() == analyzer_->analysis();
   }
   const std::shared_ptr<const TextAnalyzer>& analyzer() const { return analyzer_; }
-  // Adds the next string. False if `guard` refused; the postings are then incomplete.
+  // Adds the next string. Returns false if `guard` rejects the growth; the postings are then
+  // incomplete.
   [[nodiscard]] bool Add(std::string_view string, GrowthGuard* guard);
-  // The strings that have all of the tokens, or one for kAny. Ignores their order.
+  // Returns the strings that contain all of the tokens (any, for kAny), ignoring token order.
   ::Roaring Find(const MatchText& match) const;
-  // The strings that have this token.
+  // Returns the strings that contain `token`.
   ::Roaring FindToken(std::string_view token) const;
 
  private:
   std::shared_ptr<const TextAnalyzer> analyzer_;
   uint32_t string_count_ = 0;
-  StringMap<::Roaring> having_;  // by token
+  StringMap<::Roaring> having_;  // Token -> string numbers.
 };
 
 }  // namespace vectron::shard

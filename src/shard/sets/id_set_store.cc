@@ -17,9 +17,9 @@ namespace {
 using storage::Family;
 constexpr Family kFamily = Store::kIdSets;
 
-// Keys: this and a generation in big endian and PointId::Key, for each id ...
+// Key of a member: kIdTag, the big-endian generation, and PointId::Key.
 constexpr char kIdTag = 'i';
-// ... and this and the name, for each set.
+// Key of a set's metadata: kNameTag and the name.
 constexpr char kNameTag = 'n';
 constexpr char kEndTag = kNameTag + 1;
 
@@ -58,7 +58,7 @@ StatusOr<IdSetInfo> DecodeInfo(std::string_view value, const std::string& dir) {
                    numbers[3], numbers[4], std::string(value.substr(sizeof(numbers)))};
 }
 
-// Sets are no points: they do not count as such.
+// Unlike StateHash::Add and StateHash::Remove, these leave the point count unchanged.
 void Add(const PointHash& entry, StateHash* hash) {
   hash->low += entry.low;
   hash->high += entry.high;
@@ -68,14 +68,15 @@ void Remove(const PointHash& entry, StateHash* hash) {
   hash->high -= entry.high;
 }
 
-// One change on its way into the batch.
+// Stages one id set change in a write batch.
 class Stage {
  public:
   Stage(const storage::Database& database, LogIndex index, storage::WriteBatch* batch,
         StateHash* hash)
       : database_(database), reader_(&database), index_(index), batch_(*batch), hash_(*hash) {}
 
-  // How many ids changed. `refused` is the change's own error: then nothing was staged.
+  // Returns the number of ids changed. On an application error, sets `rejection` and stages
+  // nothing.
   StatusOr<uint64_t> Run(ChangeIdSet* given, Status* refused) {
     std::sort(given->ids.begin(), given->ids.end());
     given->ids.erase(std::unique(given->ids.begin(), given->ids.end()), given->ids.end());
@@ -118,7 +119,7 @@ class Stage {
     batch_.Put(kFamily, key, value);
   }
 
-  // The ids of a generation.
+  // Deletes all ids of the set's generation.
   void Drop(const IdSetInfo& set) {
     batch_.DeleteRange(kFamily, GenerationKey(set.generation), GenerationKey(set.generation + 1));
     Remove({set.low, set.high}, &hash_);
@@ -154,7 +155,7 @@ class Stage {
 
   StatusOr<uint64_t> Alter(const ChangeIdSet& change, const IdSetInfo& before, Status* refused) {
     const bool adds = change.kind == ChangeIdSet::Kind::kAdd;
-    std::vector<std::string> keys;  // of the ids that change
+    std::vector<std::string> keys;  // Keys of the ids that change.
     for (size_t first = 0; first < change.ids.size(); first += kIdsPerRead) {
       std::vector<std::string> some;
       const size_t end = std::min(first + kIdsPerRead, change.ids.size());
@@ -181,7 +182,7 @@ class Stage {
                           Status* refused) {
     VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> source, reader_.Find(change.source));
     if (!source.has_value()) {
-      // Asked again, since another shard had not done it: this one has.
+      // The request may be a retry for another shard that this shard has already applied.
       const bool is_done = before.has_value() && before->taken_from == change.source;
       if (!is_done) *refused = IdSetNotFound(change.source);
       return 0;

@@ -15,28 +15,30 @@
 #include "shard/state_hash.h"
 #include "storage/database.h"
 
-// The stored sets of ids, as far as they lie in a shard: a family of its store, written with the
-// log's other entries. A set's name leads to a generation, under which its ids are: to replace a
-// set, or give it another name, is one small write, whatever it has.
+// Storage for a shard's part of each stored id set. The sets have their own column family and are
+// modified through the Raft log. A set's name maps to a generation, and its ids are keyed by that
+// generation, so dropping a set's old contents or renaming it is one small write regardless of
+// size.
 
 namespace vectron::shard {
 
-// What one shard can have of a set. Part of what entries mean: never less.
+// Maximum size of a set within one shard. It is part of the log semantics and must never decrease.
 inline constexpr uint64_t kIdSetIdsMax = 1 << 24;
 
 struct IdSetInfo {
-  uint64_t generation = 0;  // the log index that began it
-  uint64_t revision = 0;    // the log index of its last change
+  uint64_t generation = 0;  // Log index at which the set was created or replaced.
+  uint64_t revision = 0;    // Log index of the last change.
   uint64_t count = 0;
-  // What its ids add to the shard's StateHash.
+  // The contribution of the set's ids to the shard's StateHash.
   uint64_t low = 0;
   uint64_t high = 0;
-  std::string taken_from = {};  // the set that became it, if it was not changed since
+  std::string taken_from = {};  // The source set, if the last change was a kTake.
 
   bool operator==(const IdSetInfo&) const = default;
 };
 
-// Reads as of a snapshot, or, without one, of what is there now. Must not outlive either.
+// Reads id sets as of `snapshot`, or from the current state if it is null. Must not outlive the
+// database or the snapshot.
 class IdSetReader final : public IdSets {
  public:
   explicit IdSetReader(const storage::Database* database,
@@ -44,17 +46,17 @@ class IdSetReader final : public IdSets {
       : database_(*database), snapshot_(snapshot) {}
 
   StatusOr<std::optional<IdSetInfo>> Find(std::string_view name) const;
-  // The same; IdSetNotFound.
+  // Like Find, but returns IdSetNotFound if the set does not exist.
   StatusOr<IdSetInfo> Require(std::string_view name) const;
   StatusOr<bool> Has(const IdSetInfo& set, const PointId& id) const;
   StatusOr<bool> Has(const std::string& set, const PointId& id) const override;
-  // Calls visit(id) for its ids from `from` on, in order, until that is false.
+  // Calls visit(id) for the set's ids in order, starting at `from`, until it returns false.
   Status ForEachId(const IdSetInfo& set, const std::optional<PointId>& from,
                    const std::function<StatusOr<bool>(PointId)>& visit) const;
-  // By name.
+  // Visits the sets in name order.
   Status ForEachSet(
       const std::function<Status(const std::string& name, const IdSetInfo& set)>& visit) const;
-  // What all of it adds to the StateHash.
+  // Adds the contribution of all sets to `hash`.
   Status AddHash(const std::function<Status()>& go_on, StateHash* hash) const;
 
  private:
@@ -62,8 +64,8 @@ class IdSetReader final : public IdSets {
   const storage::Snapshot* const snapshot_;
 };
 
-// Puts the change into `batch`, which has no other of a set, and into `hash`. `result` as of
-// WriteStage::Apply. The change's ids get in order, each once.
+// Adds the change to `batch`, which must contain no other id set change, and updates `hash`. Sorts
+// and deduplicates the change's ids. See WriteStage::Apply for `result`.
 Status StageIdSetChange(const storage::Database& database, LogIndex index, ChangeIdSet* change,
                         storage::WriteBatch* batch, StateHash* hash,
                         consensus::ApplyResult* result);

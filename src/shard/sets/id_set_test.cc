@@ -36,7 +36,7 @@ class IdSetTest : public ShardFixture {
     ASSERT_TRUE(Upsert(std::move(points)).ok());
   }
 
-  // Filters find the points of the model that are, or are not, in each of its sets.
+  // Checks filters on membership and non-membership in each set against the model.
   void ExpectFiltersAsInModel() {
     for (const auto& [name, ids] : model_.id_sets()) {
       uint64_t count = 0;
@@ -57,7 +57,7 @@ TEST_F(IdSetTest, AFilterByASetFollowsItAndThePoints) {
   PutPoints(1, 20);
   EXPECT_EQ(*Change("team", Kind::kReplace, Numbers(11, 40)), 30u);
   EXPECT_EQ(*shard_->Count(InSet("must", "team")), 10u);
-  PutPoints(15, 25);  // some anew, some for the first time
+  PutPoints(15, 25);  // some overwritten, some new
   EXPECT_EQ(*shard_->Count(InSet("must", "team")), 15u);
   EXPECT_EQ(*Change("team", Kind::kAdd, Numbers(1, 12)), 10u);
   EXPECT_EQ(*Change("team", Kind::kRemove, {PointId(1), PointId(99), PointId(40)}), 2u);

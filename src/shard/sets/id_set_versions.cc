@@ -7,7 +7,7 @@
 namespace vectron::shard {
 namespace {
 
-// Each may take a bit for every version of a point.
+// Each cached set may take one bit per point version.
 constexpr size_t kSetsMax = 256;
 
 }  // namespace
@@ -48,7 +48,7 @@ Status IdSetVersions::Follow(const ChangeIdSet& change, LogIndex index,
   const IdSetReader reader(&database);
   VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> now, reader.Find(change.name));
   Kept& kept = found->second;
-  // The change was refused, or changed nothing.
+  // The change was rejected or had no effect.
   if (!now.has_value() || now->revision != index.value()) return OkStatus();
   VECTRON_RETURN_IF_ERROR(CatchUp(reader, columns, &kept));
   Numbers& versions = Own(&kept);

@@ -12,40 +12,43 @@
 
 namespace vectron::shard {
 
-// Which versions of points have ids that are in a stored set, in memory: made when a filter first
-// names the set, and brought up to date when one does again. Writes of points do nothing for it.
+// Caches, for each stored id set, the point versions whose ids are members. An entry is built when
+// a filter first uses the set and is caught up on each later use, so point writes do not maintain
+// it.
 //
-// All calls are those of FieldColumns' writer.
+// Only the PayloadIndexes writer may call these methods.
 class IdSetVersions {
  public:
   using Numbers = FieldColumns::Numbers;
 
-  // For new columns, whose versions have other numbers.
+  // Call when the payload indexes are rebuilt, since that renumbers the versions.
   void Clear() { kept_.clear(); }
-  // All of the points there are now, and none that came later. IdSetNotFound.
+  // Returns the versions of the set's members as of now. Later writes do not affect the result.
+  // Returns IdSetNotFound if the set does not exist.
   StatusOr<std::shared_ptr<const Numbers>> Find(const std::string& name,
                                                 const storage::Database& database,
                                                 const FieldColumns& columns);
-  // `change` is what the log entry `index` did, and the store has it: spares reading the whole set
-  // again where only some of its ids changed.
+  // Applies `change`, which log entry `index` has already made to the store. This avoids rereading
+  // the whole set when only some ids changed.
   Status Follow(const ChangeIdSet& change, LogIndex index, const storage::Database& database,
                 const FieldColumns& columns);
 
  private:
   struct Kept {
-    IdSetInfo set;     // that it is of
-    uint32_t end = 0;  // it has all versions before this one
-    // Some of the ids had no version, and may get one.
+    IdSetInfo set;     // The revision that is cached.
+    uint32_t end = 0;  // Covers all versions below this number.
+    // True if some member had no version and may be inserted later.
     bool may_grow = false;
     std::shared_ptr<Numbers> versions;
-    bool is_read = false;  // somebody may look at `versions`
+    bool is_read = false;  // A reader may hold `versions`.
     uint64_t used = 0;
   };
 
   static Status Fill(const IdSetReader& reader, const FieldColumns& columns, Kept* kept);
-  // Adds the versions that came since. They are as those before them, unless `kept.set` changed.
+  // Adds the versions created since the last call. Each inherits the membership of its previous
+  // version, which requires that the set has not changed.
   static Status CatchUp(const IdSetReader& reader, const FieldColumns& columns, Kept* kept);
-  // To be changed: whoever reads it keeps what it has.
+  // Returns the bitmap for modification, copying it first if a reader may hold it.
   static Numbers& Own(Kept* kept);
   void DropOldest();
 

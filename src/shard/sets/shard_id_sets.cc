@@ -3,7 +3,7 @@
 #include "shard/sets/id_set_store.h"
 #include "shard/shard_read.h"
 
-// What a shard has of the stored sets of ids, for who asks for the sets themselves.
+// Reads that list or count the members of stored id sets.
 
 namespace vectron::shard {
 

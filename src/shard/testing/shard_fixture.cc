@@ -46,14 +46,14 @@ struct ModelWriter {
     return seen.size();
   }
 
-  // Whether a conditional write changes what is stored.
+  // Returns true if the stored point matches the condition.
   bool Passes(const PointId& id, const std::string& condition) const {
     const Point& point = points->at(id).point;
     FilterSubject subject{&id, point.payload, {}};
     for (const NamedVector& vector : point.vectors) subject.vector_names.push_back(vector.name);
     const ModelIdSets named(*id_sets);
     subject.id_sets = &named;
-    // A write on a condition that is refused changes nothing.
+    // A write whose condition cannot be evaluated changes nothing.
     return Matches(*ParseFilter(condition), subject).value_or(false);
   }
 
@@ -156,7 +156,7 @@ std::vector<NamedVector> Sorted(std::vector<NamedVector> vectors) {
   return vectors;
 }
 
-// Of two sparse vectors; nothing if they have no index in common.
+// Returns nullopt if the sparse vectors have no index in common.
 std::optional<double> InnerProduct(const NamedVector& a, const QueryVector& b) {
   std::optional<double> sum;
   for (size_t i = 0; i < a.indices.size(); ++i) {
@@ -211,7 +211,7 @@ ShardFixture::ShardFixture()
       .name = "words", .metric = Metric::kDot, .kind = VectorKind::kSparse};
   options_.checkpoint_changed_min = 1;
   options_.checkpoint_changed_fraction = 0;
-  options_.checkpoint_wait_max = std::chrono::milliseconds(0);  // nobody may be linking
+  options_.checkpoint_wait_max = std::chrono::milliseconds(0);  // there may be no indexing thread
 }
 
 ShardFixture::~ShardFixture() {
@@ -237,7 +237,7 @@ void ShardFixture::Start() {
 }
 
 void ShardFixture::Replay() {
-  // A few entries at a time, as a host would.
+  // Apply a few entries at a time, as the host does.
   while (shard_->AppliedIndex() < last()) {
     const uint64_t first = shard_->AppliedIndex().value() + 1;
     const auto applied = ApplyLog(first, std::min<uint64_t>(first + 6, last().value()));
@@ -339,7 +339,7 @@ void ShardFixture::ExpectEqualToModel(const Shard& shard) const {
   ASSERT_TRUE(computed.ok()) << computed.status();
   EXPECT_EQ(kept, *computed);
 
-  // The index: an exact search finds the same points, at the right distances.
+  // Check the index: an exact search must find the same points at the right distances.
   SearchQuery query;
   query.exact = true;
   query.k = static_cast<uint32_t>(model_.points().size()) + 10;

@@ -15,16 +15,16 @@
 
 namespace vectron::shard {
 
-// A log entry as the Raft log keeps it: outlives the shard.
+// An entry of the simulated Raft log, which outlives the shard.
 struct LoggedEntry {
   WriteSession session;
   std::string command;
 };
 
-// What a shard should hold: the writes carried out on plain maps.
+// Reference model of a shard, built on plain maps.
 class Model {
  public:
-  // Does what a shard should do and returns how many points changed, or the error.
+  // Applies a write. Returns the number of points changed, or the error that a shard should return.
   StatusOr<uint64_t> Apply(LogIndex index, const WriteOp& op);
 
   struct Stored {
@@ -40,44 +40,43 @@ class Model {
   IdSets id_sets_;
 };
 
-// Runs a shard on a disk that can fail, with a log from which it is replayed.
+// Runs a shard on a fault-injecting disk, with a log to replay after restarts.
 class ShardFixture : public ::testing::Test {
  protected:
   ShardFixture();
   ~ShardFixture() override;
 
-  // Opens the shard and replays what it lacks of the log.
+  // Opens the shard and replays the missing log entries.
   void Start();
   Status TryStart();
-  // The process ends without a word, the machine stays up: what was not flushed is
-  // gone.
+  // Simulates a process crash. Unflushed data is lost.
   void Kill() { shard_.reset(); }
-  // The machine loses power: what was not synced is gone too.
+  // Simulates a power loss. Unsynced data is lost too.
   void LosePower();
   void Replay();
 
-  // Appends to the log and applies. The model follows.
+  // Appends the write to the log and applies it to the shard and the model.
   StatusOr<uint64_t> Write(const WriteOp& op, const WriteSession& session = {});
-  // Appends several and applies them in one call.
+  // Appends several writes and applies them in one call.
   std::vector<StatusOr<uint64_t>> WriteTogether(const std::vector<WriteOp>& ops);
   StatusOr<uint64_t> Upsert(std::vector<Point> points) { return Write(UpsertPoints{points}); }
   StatusOr<std::vector<consensus::ApplyResult>> ApplyLog(uint64_t first, uint64_t last);
   LogIndex last() const { return LogIndex(log_.size()); }
 
-  // Waits until everything that is applied is durable.
+  // Waits until all applied entries are durable.
   void MakeDurable();
   void LinkAll();
 
-  // The shard holds exactly what the model does, in its store and its index.
+  // Checks that the shard's store and index match the model exactly.
   void ExpectEqualToModel(const Shard& shard) const;
   void ExpectEqualToModel() const { ExpectEqualToModel(*shard_); }
-  // The parts of it that are about stored sets of ids, and about the sparse vector.
+  // The parts of that check for id sets and for the sparse vector.
   void ExpectIdSetsEqualToModel(const Shard& shard) const;
   void ExpectSparseEqualToModel(const Shard& shard) const;
   std::vector<Record> ScrollAll(const Shard& shard) const;
 
   Point MakePoint(PointId id, Random* random) const;
-  // Of any kind, on a few points that there may be.
+  // Returns a random write of any type, on a small range of ids.
   WriteOp SomeWrite(Random* random) const;
   std::string StateDir() const;
   ShardEnvironment Environment();
@@ -87,7 +86,7 @@ class ShardFixture : public ::testing::Test {
   ThreadPool background_;
   std::shared_ptr<storage::SharedResources> resources_;
   ShardOptions options_;
-  std::vector<LoggedEntry> log_;  // of index 1 and on
+  std::vector<LoggedEntry> log_;  // log_[0] has log index 1.
   Model model_;
   std::shared_ptr<Shard> shard_;
 };

@@ -20,7 +20,7 @@ using rocksdb::IOOptions;
 using rocksdb::IOStatus;
 using rocksdb::Slice;
 
-// What all files of one disk share.
+// State shared by all files on one disk.
 struct DiskState {
   std::atomic<bool> full{false};
   std::atomic<bool> powerless{false};
@@ -51,7 +51,7 @@ class File : public rocksdb::FSWritableFileOwnerWrapper {
     return Append(data, options, debug);
   }
 
-  // The machine itself keeps its power: its disk need not hear of this.
+  // Skips the real sync, because the power loss is only simulated.
   IOStatus Sync(const IOOptions& /*options*/, IODebugContext* /*debug*/) override {
     const IOStatus status = disk_->Check();
     if (status.ok()) NoteSynced();
@@ -80,7 +80,7 @@ class File : public rocksdb::FSWritableFileOwnerWrapper {
   uint64_t written_bytes_ = 0;
 };
 
-// Names are never lost.
+// Directory entries always survive a simulated power loss.
 class Directory : public rocksdb::FSDirectory {
  public:
   IOStatus Fsync(const IOOptions& /*options*/, IODebugContext* /*debug*/) override {

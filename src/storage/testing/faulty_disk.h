@@ -8,27 +8,28 @@
 
 namespace vectron::testing {
 
-// A disk that runs full and loses power, on top of the machine's: for tests of
-// what lives in RocksDB. Thread-safe.
+// Wraps the real file system to simulate a full disk and power loss in tests that use RocksDB.
+// Thread-safe.
 class FaultyDisk {
  public:
   FaultyDisk();
   ~FaultyDisk();
 
-  // For SharedResources::Options; lives as long as this.
+  // Returns the environment for SharedResources::Options. It is owned by this object.
   rocksdb::Env* env();
 
-  // While full, every write fails for want of space and no room is reported.
+  // While the disk is full, every write fails with NoSpace and the free space is reported as 0.
   void SetFull(bool full);
 
-  // Called with a file's path before its size is told. Set while no database is open.
+  // Sets a hook that is called with the path before each GetFileSize. Set it only while no database
+  // is open.
   void SetBeforeSize(std::function<void(const std::string& path)> before_size);
 
-  // The power goes: from here on every change fails. What was written but not
-  // synced is lost by RestorePower.
+  // Simulates a power loss. All further modifications fail, and RestorePower discards unsynced
+  // data.
   void CutPower();
-  // After the databases on it were closed: cuts every file back to what was
-  // synced, and makes the disk work again.
+  // Truncates every file to its synced size and makes the disk usable again. Close all databases on
+  // the disk first.
   void RestorePower();
 
  private:

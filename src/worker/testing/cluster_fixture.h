@@ -22,7 +22,7 @@
 
 namespace vectron::worker::testing {
 
-// Workers of several processes in one, with hosts of their own and a network between them.
+// Runs several workers in one process, each with its own host, on an in-memory network.
 class ClusterFixture : public ::testing::Test {
  protected:
   struct Process {
@@ -68,7 +68,7 @@ class ClusterFixture : public ::testing::Test {
     for (uint64_t node = 1; node <= count; ++node) Start(NodeId(node));
   }
 
-  // What kill -9 leaves: nothing of it gets out any more, and the others notice.
+  // Simulates kill -9. The node sends nothing more, and its peers detect the crash.
   void Kill(NodeId node) {
     network_.Isolate(node, true);
     Process& process = processes_.at(node);
@@ -81,7 +81,7 @@ class ClusterFixture : public ::testing::Test {
   Worker& WorkerOf(NodeId node) { return *processes_.at(node).worker; }
   consensus::Host& HostOf(NodeId node) { return *processes_.at(node).host; }
 
-  // Who leads the shard, by its own account; the one of the latest term.
+  // Returns the node that claims leadership of the shard in the highest term.
   std::optional<NodeId> LeaderOf(ShardId shard) {
     std::optional<NodeId> leader;
     Term term;
@@ -94,7 +94,7 @@ class ClusterFixture : public ::testing::Test {
     return leader;
   }
 
-  // As a gateway would: from one worker to the next until one has done it.
+  // Tries each worker in turn until the write succeeds, as a gateway would.
   StatusOr<WriteResult> Write(ShardId shard, const WriteOp& op) {
     const WriteSession session{.session = 1, .sequence = ++sequence_, .acked_below = sequence_};
     StatusOr<WriteResult> result = MakeError(Reason::kUnavailable, "there is no worker");
@@ -127,7 +127,7 @@ class ClusterFixture : public ::testing::Test {
     return response->stats.point_count;
   }
 
-  // Every process has what it shall have, and nothing else is left.
+  // Waits until every node has its assigned replicas and all removed replicas are destroyed.
   void WaitSettled() {
     ASSERT_TRUE(WaitUntil([&] {
       if (!placement_.IsSettled()) return false;

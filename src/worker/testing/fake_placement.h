@@ -15,14 +15,14 @@
 
 namespace vectron::worker::testing {
 
-// A placement whose map a test sets. It remembers what workers tell it, and does what placement
-// does with that: a membership that a leader reports is settled, and a replica that is gone
-// leaves a tombstone until its node has destroyed it. Thread-safe.
+// A fake placement driver whose map the test controls. It records workers' requests and reacts like
+// the real one: it finalizes a membership change when the leader reports it, and keeps a tombstone
+// for a removed replica until its node has destroyed it. Thread-safe.
 class FakePlacement : public rpc::PlacementApi {
  public:
   explicit FakePlacement(std::string cluster_id = "c1") { map_.cluster_id = cluster_id; }
 
-  // Replaces the collections; watchers see it.
+  // Replaces the collections and notifies watchers.
   void SetCollections(std::vector<rpc::CollectionInfo> collections) {
     Change([&](rpc::ClusterMap* map) {
       std::set<rpc::Tombstone> gone = ReplicasOf(*map);
@@ -32,7 +32,7 @@ class FakePlacement : public rpc::PlacementApi {
         map->collections.emplace(name, std::move(info));
       }
       for (const rpc::Tombstone& replica : ReplicasOf(*map)) gone.erase(replica);
-      // One that became another is not gone.
+      // A replica with a successor gets no tombstone.
       for (const auto& [name, info] : map->collections) {
         for (const rpc::ShardInfo& shard : info.shards) {
           for (const rpc::ShardReplica& heir : shard.replicas) {
@@ -51,7 +51,7 @@ class FakePlacement : public rpc::PlacementApi {
     });
   }
 
-  // What the shard's members shall be, as the next conf_version.
+  // These change the shard's desired members and increment its conf_version.
   void AddReplica(ShardId shard, ReplicaId replica, NodeId node) {
     ChangeMembers(shard, [&](std::vector<rpc::ShardReplica>* replicas) {
       replicas->push_back({replica, node, rpc::ReplicaState::kJoining});
@@ -70,17 +70,17 @@ class FakePlacement : public rpc::PlacementApi {
     MutexLock lock(mutex_);
     down_ = down;
   }
-  // Watchers hear of nothing from now on.
+  // Stops notifying watchers.
   void Mute() {
     MutexLock lock(mutex_);
     is_mute_ = true;
   }
-  // As if placement had lost its memory of the workers.
+  // Simulates placement losing all worker registrations.
   void ForgetWorkers() {
     MutexLock lock(mutex_);
     registered_.clear();
   }
-  // Answers the next heartbeat of whoever leads there.
+  // Returns the transfer in the next heartbeat response.
   void OrderTransfer(const rpc::LeaderTransfer& transfer) {
     MutexLock lock(mutex_);
     transfers_.push_back(transfer);
@@ -110,7 +110,7 @@ class FakePlacement : public rpc::PlacementApi {
     MutexLock lock(mutex_);
     return map_;
   }
-  // All members are what they shall be, and what was removed is destroyed.
+  // Returns true if all membership changes are complete and all removed replicas are destroyed.
   bool IsSettled() const {
     MutexLock lock(mutex_);
     bool is_settled = map_.tombstones.empty();

@@ -18,14 +18,14 @@ namespace vectron::worker::testing {
 inline constexpr NodeId kNode{1};
 inline constexpr uint32_t kDimension = 4;
 
-// A collection of one l2 vector whose shards `ids` are all on kNode.
+// Returns a collection with one L2 vector, whose shards `ids` are all on kNode.
 inline rpc::CollectionInfo Collection(const std::string& name, std::vector<uint64_t> ids) {
   rpc::CollectionInfo info;
   info.id = CollectionId(ids.front());
   info.config.name = name;
   VectorConfig vector;
   vector.dimension = kDimension;
-  vector.hnsw.ef_construction = 16;  // thousands are linked soon, also under a sanitizer
+  vector.hnsw.ef_construction = 16;  // keeps indexing fast, even under a sanitizer
   info.config.vectors = {vector};
   info.config.shard_count = static_cast<uint32_t>(ids.size());
   const std::vector<HashRange> ranges = SplitHashSpace(info.config.shard_count);
@@ -40,7 +40,7 @@ inline Point MakePoint(uint64_t id, float x = 0) {
   return {PointId(id), {{"", {x, static_cast<float>(id), 0, 1}}}, "{\"id\":1}"};
 }
 
-// Small and quick.
+// Returns options with small buffers and fast polling.
 inline WorkerOptions TestOptions() {
   WorkerOptions options;
   options.disk_reserve_bytes = 0;
@@ -51,7 +51,7 @@ inline WorkerOptions TestOptions() {
   return options;
 }
 
-// One worker over a FakeHost and a FakePlacement, on a directory that survives it.
+// Runs one worker with a FakeHost and a FakePlacement. The data directory survives restarts.
 class WorkerFixture : public ::testing::Test {
  protected:
   WorkerFixture() {
@@ -69,7 +69,7 @@ class WorkerFixture : public ::testing::Test {
     ASSERT_TRUE(worker.ok()) << worker.status();
     worker_ = *std::move(worker);
   }
-  // What kill -9 leaves.
+  // Simulates kill -9.
   void Crash() {
     worker_.reset();
     host_.reset();
@@ -80,7 +80,7 @@ class WorkerFixture : public ::testing::Test {
              placement_.last_heartbeat().map_version == placement_.map_version();
     })) << worker_->Ready();
   }
-  // With collections, serving.
+  // Starts the worker with these collections and waits until it is ready.
   void StartWith(std::vector<rpc::CollectionInfo> collections) {
     placement_.SetCollections(std::move(collections));
     StartWorker();
@@ -100,7 +100,7 @@ class WorkerFixture : public ::testing::Test {
   }
 
   static Deadline In(Duration delay) { return SystemClock().Now() + delay; }
-  // Where the tests' collections have the only replica of a shard.
+  // Returns the directory of the shard's only replica, for collections from Collection().
   std::string FolderOf(uint64_t shard) const {
     return options_.dir + "/shard-" + std::to_string(shard) + "-r" + std::to_string(shard + 100);
   }

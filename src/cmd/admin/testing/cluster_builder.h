@@ -9,7 +9,7 @@
 
 namespace vectron::cmd {
 
-// Nodes, and what they are to a group: (m)ember, (j)oining, (l)eaving. The first one leads.
+// Node ids with their replica state: (m)ember, (j)oining or (l)eaving. The first is the leader.
 using Replicas = std::vector<std::pair<uint64_t, char>>;
 
 inline void FillGroup(const Replicas& replicas, v1::GroupStatus* group) {
@@ -27,7 +27,7 @@ inline void FillGroup(const Replicas& replicas, v1::GroupStatus* group) {
   }
 }
 
-// Five nodes that are alive, and placement's group.
+// A status with five live nodes and the given placement group.
 inline v1::ClusterStatusResponse Cluster(const Replicas& placement) {
   v1::ClusterStatusResponse status;
   status.set_cluster_id("test");

@@ -1,10 +1,9 @@
-//! Entries from the log on disk, for followers that need what memory no longer has.
+//! Sends entries from the on-disk log to followers that lag behind the in-memory cache.
 //!
-//! raft-rs would ask for them whenever there is something that it could send, with each
-//! answer and each heartbeat, and again while they are being read. So it is told that
-//! there are none (it sends an empty append, which finds out whether the follower has
-//! what it was sent before), and who gets what is decided here: a follower has one read
-//! under way at a time, and at most two blocks that it has not acknowledged.
+//! raft-rs would request these entries on every response and heartbeat, even while a read is
+//! already in flight. The cache therefore returns none, and raft-rs sends an empty append, which
+//! checks whether the follower received the earlier entries. This module does the flow control
+//! instead. Each follower has at most one read in flight and two unacknowledged blocks.
 
 use std::collections::BTreeMap;
 
@@ -16,19 +15,19 @@ use crate::log_cache::LogCache;
 
 #[derive(Default)]
 struct Follower {
-    /// The read under way.
+    /// ID of the read in flight.
     fetch: Option<u64>,
-    /// First entry of the last block that it was sent.
+    /// First index of the last block sent.
     sent_first: u64,
-    /// The last entry that it is known to have. How often it was sent what follows since it has
-    /// that, and how often that was wanted since then.
+    /// The follower's match index. The two counts below track how often the block after it was
+    /// sent, and how often it was requested since the last send.
     matched: u64,
     sent_count: u32,
     wanted_count: u32,
 }
 
 impl Follower {
-    /// Whether the entries from `first` on are to be read for it now.
+    /// Returns true if the entries starting at `first` should be read now.
     fn is_due(&mut self, first: u64, progress: &Progress) -> bool {
         if self.matched != progress.matched {
             self.matched = progress.matched;
@@ -38,13 +37,13 @@ impl Follower {
             return false;
         }
         if first > self.matched + 1 {
-            // Not while it is unknown where its log ends, nor after a loss.
+            // Do not pipeline while probing for the end of the follower's log, or after a loss.
             return progress.state == ProgressState::Replicate
                 && self.sent_first <= self.matched + 1
                 && self.sent_count <= 1;
         }
-        // What got lost once is sent again at once. But it may be that the follower has no room:
-        // then at growing intervals, up to some 32 heartbeats.
+        // Resend immediately after the first loss. Repeated losses may mean that the follower has
+        // no capacity, so back off exponentially, up to about 32 heartbeats.
         self.wanted_count += 1;
         self.wanted_count >= (1 << self.sent_count.min(6)) >> 1
     }
@@ -60,14 +59,14 @@ impl Follower {
 
 #[derive(Default)]
 pub struct CatchUp {
-    /// What follows holds for this term only.
+    /// The term for which `followers` is valid.
     term: u64,
     followers: BTreeMap<u64, Follower>,
     next_fetch: u64,
 }
 
-/// An empty append that is yet to be sent is of a place which may be out of date, and raft-rs
-/// would add the next entries to it, wherever they belong.
+/// Drops unsent empty appends to `to`. Their previous index may be stale, and raft-rs would batch
+/// the next entries onto them regardless.
 pub fn drop_empty_appends(raft: &mut Raft<LogCache>, to: u64) {
     raft.msgs.retain(|m| {
         m.to != to || m.get_msg_type() != MessageType::MsgAppend || !m.entries.is_empty()
@@ -75,7 +74,7 @@ pub fn drop_empty_appends(raft: &mut Raft<LogCache>, to: u64) {
 }
 
 impl CatchUp {
-    /// What is to be read now.
+    /// Returns the log reads to start now.
     pub fn take_fetches(&mut self, raft: &mut Raft<LogCache>) -> Vec<Fetch> {
         if !raft.mut_store().take_entries_wanted() || raft.state != StateRole::Leader {
             return Vec::new();
@@ -111,7 +110,7 @@ impl CatchUp {
         fetches
     }
 
-    /// Sends what was read to whom it was read for; nothing if it could not be read.
+    /// Sends the fetched entries to their follower. `entries` is empty if the read failed.
     pub fn on_fetched(&mut self, raft: &mut Raft<LogCache>, fetch: u64, entries: Vec<Entry>) {
         let Some((id, follower)) = self.followers.iter_mut().find(|f| f.1.fetch == Some(fetch))
         else {
@@ -125,8 +124,8 @@ impl CatchUp {
         raft.mut_store().lend(entries);
         while let Some(progress) = raft.mut_prs().get_mut(*id) {
             let next = progress.next_idx;
-            // Where its log ends is known: what gets lost shows by the next empty append, and
-            // needs not be sent with every heartbeat until it is acknowledged.
+            // The end of the follower's log is known, so stop probing. The next empty append
+            // detects any loss, which avoids resending the entries with every heartbeat.
             if progress.state == ProgressState::Probe && next == progress.matched + 1 {
                 progress.become_replicate();
             }
@@ -157,21 +156,21 @@ mod tests {
     use protobuf::Message as _;
     use raft::eraftpb::Message;
 
-    /// Follower 2 has the log up to `index`.
+    /// Follower 2 acknowledges the log up to `index`.
     fn acknowledge(node: &mut Node, index: u64) {
         let mut m = message(MessageType::MsgAppendResponse, 2);
         m.index = index;
         assert_eq!(step(node, m), Outcome::Ok);
     }
 
-    /// Its log ends at `last`, which is before what it was sent behind `index`.
+    /// Follower 2 rejects the append after `index`, because its log ends at `last`.
     fn reject(node: &mut Node, index: u64, last: u64) {
         let mut m = message(MessageType::MsgAppendResponse, 2);
         (m.reject, m.index, m.reject_hint, m.log_term) = (true, index, last, 1);
         assert_eq!(step(node, m), Outcome::Ok);
     }
 
-    /// The indexes of the entries that it is sent.
+    /// Returns the indexes of the entries sent to follower 2.
     fn sent(node: &mut Node) -> Vec<u64> {
         let mut ready = Ready::default();
         node.take_ready_to(&mut ready, &mut Vec::new(), &mut Vec::new());

@@ -1,16 +1,16 @@
-//! What is checked of a message before raft-rs sees it. raft-rs trusts its peers:
-//! each of these messages would make it panic or do harm (RAFT: "Pitfalls").
+//! Validates messages before they reach raft-rs. raft-rs trusts its peers, and each message
+//! rejected here would make it panic or misbehave.
 
 use std::collections::HashSet;
 
 use raft::eraftpb::{ConfState, Message, MessageType};
 use raft::{Raft, StateRole, Storage};
 
-/// Far beyond what a group can reach; a message with more is damaged or hostile.
+/// Far above any reachable value. A message that exceeds these limits is corrupt or malicious.
 const TERM_MAX: u64 = 1 << 48;
 const INDEX_MAX: u64 = 1 << 56;
 
-/// Whether `cs` is a membership that raft-rs can be given.
+/// Returns true if `cs` is a valid configuration for raft-rs.
 pub fn is_sound(cs: &ConfState) -> bool {
     fn set(ids: &[u64]) -> Option<HashSet<u64>> {
         let set: HashSet<u64> = ids.iter().copied().collect();
@@ -36,14 +36,14 @@ pub fn is_sound(cs: &ConfState) -> bool {
 fn is_allowed(raft: &Raft<impl Storage>, m: &Message) -> bool {
     use MessageType::*;
     match m.get_msg_type() {
-        // Proposals and transfers are made where the leader is, not sent to it.
+        // Local message types. Proposals and transfers start on the leader and are never forwarded.
         MsgHup | MsgBeat | MsgPropose | MsgUnreachable | MsgSnapStatus | MsgCheckQuorum
         | MsgTransferLeader => false,
-        // Forwarded without a term.
+        // Read index requests are forwarded without a term.
         MsgReadIndex => m.term == 0 && m.entries.len() == 1 && raft.prs().get(m.from).is_some(),
         MsgReadIndexResp => m.term > 0 && m.entries.len() == 1,
-        // Who has no log yet may have had one that was lost, and with it what it promised. New
-        // replicas learn before they vote.
+        // A replica with an empty log must not vote, because it may have lost its earlier Raft
+        // state. New replicas join as learners.
         MsgRequestVote | MsgRequestPreVote => m.term > 0 && raft.raft_log.last_index() > 0,
         MsgTimeoutNow => m.term > 0 && raft.prs().get(m.from).is_some(),
         _ => m.term > 0,
@@ -59,7 +59,7 @@ fn is_sound_append(raft: &Raft<impl Storage>, m: &Message) -> bool {
         if e.index != previous.0 + 1 || e.term < previous.1 || e.term > m.term || e.term == 0 {
             return false;
         }
-        // What is committed never changes.
+        // Committed entries must never change.
         if m.term >= raft.term
             && e.index <= raft.raft_log.committed
             && e.index >= raft.raft_log.first_index()
@@ -72,7 +72,7 @@ fn is_sound_append(raft: &Raft<impl Storage>, m: &Message) -> bool {
     true
 }
 
-/// Whether `m` may be given to `raft`.
+/// Returns true if it is safe to step `m`.
 pub fn is_acceptable(raft: &Raft<impl Storage>, m: &Message) -> bool {
     if m.to != raft.id || m.from == 0 || m.from == raft.id {
         return false;
@@ -126,7 +126,7 @@ pub mod tests {
         }
     }
 
-    /// Replica 1 of {1, 2, 3}: ten entries of term 1, six of them committed.
+    /// Returns replica 1 of {1, 2, 3} with ten entries of term 1, six of them committed.
     fn follower() -> Box<Node> {
         let config = config(6);
         let state = LogState {
@@ -353,7 +353,7 @@ pub mod tests {
     #[test]
     fn a_panic_poisons_the_node_and_only_it() {
         let mut node = follower();
-        assert_eq!(node.advance_apply(10), Outcome::Poisoned); // not committed
+        assert_eq!(node.advance_apply(10), Outcome::Poisoned);  // Entry 10 is not committed.
         assert!(node.error().contains("applied(10)"), "{}", node.error());
         assert_eq!(node.tick(), Outcome::Poisoned);
         assert_eq!(follower().tick(), Outcome::Ok);

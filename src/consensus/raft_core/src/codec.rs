@@ -1,6 +1,6 @@
-//! Entries as bytes: for each one its term (u64), type (u8), context length
-//! (u32), data length (u32), context, data; little-endian. Indexes are implied by
-//! the first one's.
+//! Entry encoding. Each entry is its term (u64), type (u8), context length (u32), data length
+//! (u32), context and data. Integers are little-endian. Indexes are implied by the first entry's
+//! index.
 
 use std::pin::Pin;
 
@@ -9,7 +9,7 @@ use raft::eraftpb::{Entry, EntryType};
 
 const HEADER_BYTES: usize = 17;
 
-/// Where encoded bytes go, so that large entries are copied once.
+/// Output buffer for encoding. Writing directly to it copies large entries only once.
 pub trait Sink {
     fn reserve(&mut self, bytes: usize);
     fn put(&mut self, bytes: &[u8]);
@@ -57,7 +57,7 @@ pub fn entry_type(value: u8) -> Option<EntryType> {
     }
 }
 
-/// None if `bytes` are not what `encode` gave.
+/// Returns None if `bytes` is malformed.
 pub fn decode(first_index: u64, mut bytes: &[u8]) -> Option<Vec<Entry>> {
     let mut entries = Vec::new();
     while !bytes.is_empty() {

@@ -1,9 +1,10 @@
-//! raft-rs for one Raft group, as C++ sees it: no I/O, no clock, no randomness.
+//! C++ interface to raft-rs for one Raft group. Has no I/O, clock or randomness.
 //!
-//! `node` drives raft-rs and turns panics into a poisoned group; `log_cache` is
-//! the `Storage` it works on; `catch_up` feeds followers from the log on disk; `checks`
-//! refuses the messages that would make raft-rs panic or misbehave; `codec` is the byte
-//! form of entries that crosses the boundary and that the log keeps.
+//! - `node` drives raft-rs and turns a panic into a poisoned group.
+//! - `log_cache` implements the raft-rs `Storage`.
+//! - `catch_up` sends on-disk entries to lagging followers.
+//! - `checks` rejects messages that would make raft-rs panic or misbehave.
+//! - `codec` defines the entry encoding used by the bridge and the log.
 
 mod catch_up;
 mod checks;
@@ -17,15 +18,16 @@ use node::{new_node, Node};
 
 #[cxx::bridge(namespace = "vectron::consensus::core")]
 mod ffi {
-    /// How a call went.
+    /// Result of a call.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     enum Outcome {
         Ok,
-        /// Raft did not take it now (no leader, transfer under way). Nothing happened.
+        /// Raft cannot accept the request now, for example without a leader or during a leadership
+        /// transfer. The call had no effect.
         Dropped,
-        /// The message is malformed or not for us. Nothing happened.
+        /// The message is malformed or misaddressed. The call had no effect.
         Refused,
-        /// raft-rs panicked, now or earlier. The group can only be discarded.
+        /// raft-rs panicked in this or an earlier call. The group must be discarded.
         Poisoned,
     }
 
@@ -66,14 +68,14 @@ mod ffi {
         auto_leave: bool,
     }
 
-    /// Entries from `first_index` up to the next run are of `term`.
+    /// Entries from `first_index` up to the next run have term `term`.
     #[derive(Debug, Clone)]
     struct TermRun {
         first_index: u64,
         term: u64,
     }
 
-    /// What the log on disk holds.
+    /// State of the on-disk log.
     struct LogState {
         hard_state: HardState,
         membership: Membership,
@@ -91,9 +93,9 @@ mod ffi {
 
     struct OutMessage {
         to: u64,
-        /// Of the snapshot that goes with it; 0: none does.
+        /// Index of the attached snapshot, or 0 if there is none.
         snapshot_index: u64,
-        /// Keeps a leader, or finds one.
+        /// True for heartbeat and election messages.
         is_urgent: bool,
         bytes: Vec<u8>,
     }
@@ -103,7 +105,7 @@ mod ffi {
         context: Vec<u8>,
     }
 
-    /// Entries that a lagging follower needs and memory no longer has.
+    /// A request to read entries that a lagging follower needs and that are no longer cached.
     struct Fetch {
         id: u64,
         first_index: u64,
@@ -162,9 +164,9 @@ mod ffi {
     extern "Rust" {
         type Node;
 
-        /// Fails with a message where the log's state makes no sense.
+        /// Returns an error if the log state is inconsistent.
         fn new_node(config: &Config, state: &LogState) -> Result<Box<Node>>;
-        /// Why the group is poisoned.
+        /// Returns the panic message of a poisoned group.
         fn error(self: &Node) -> String;
 
         fn step(self: &mut Node, message: &[u8]) -> Outcome;
@@ -215,7 +217,7 @@ mod ffi {
         fn status(self: &Node) -> Status;
         fn progress(self: &Node) -> Vec<Progress>;
         fn membership(self: &Node) -> Membership;
-        /// The data of an entry that adds a voter or a learner.
+        /// Returns the data of an entry that adds a voter or a learner.
         fn encode_addition(id: u64, learner: bool, context: &[u8]) -> Vec<u8>;
         fn encode_removal(id: u64) -> Vec<u8>;
     }

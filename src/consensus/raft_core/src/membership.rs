@@ -1,5 +1,4 @@
-//! Memberships between the bridge's form and raft-rs's, and the changes that lead from one
-//! to another.
+//! Converts memberships between the bridge and raft-rs types, and builds configuration changes.
 
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState};
@@ -31,7 +30,7 @@ pub fn from_conf_state(cs: &ConfState) -> Membership {
     }
 }
 
-/// The changes that lead from `current` to `target`.
+/// Returns the changes that turn `current` into `target`.
 pub fn changes_to(current: &Membership, target: &Membership) -> Vec<ConfChangeSingle> {
     let change = |id: u64, kind: ConfChangeType| {
         let mut single = ConfChangeSingle::default();

@@ -31,8 +31,8 @@ void WriteOptional(std::optional<NodeId> node, JsonWriter* json) {
   node.has_value() ? json->Value(node->value()) : json->Null();
 }
 
-// What placement's leader has applied is committed, and nothing of it waits. Of the others it is
-// not known how far they are.
+// Reports the placement leader's applied index as the commit index, with no pending operations. The
+// progress of the other members is not known.
 void WriteRaftInfo(const Group& placement, NodeId self, JsonWriter* json) {
   const Replica* leader =
       placement.leader.has_value() ? ReplicaOn(placement, *placement.leader) : nullptr;
@@ -52,8 +52,8 @@ std::string_view StateName(const Replica& replica) {
   return replica.info.state == rpc::ReplicaState::kJoining ? "Partial" : "Active";
 }
 
-// Each replica that is being filled, with the one that it replaces, or else the leader, from which
-// it comes.
+// Writes one transfer per joining replica. Its source is the replica that it replaces, if any, and
+// otherwise the leader.
 void WriteTransfers(const Group& group, JsonWriter* json) {
   std::vector<NodeId> leaving;
   for (const Replica& replica : group.replicas) {
@@ -82,7 +82,7 @@ std::string WriteClusterInfo(const rpc::ClusterStatus& status, NodeId self, int6
   json.Begin('{').Key("status").Value("enabled").Key("peer_id").Value(self.value());
   json.Key("peers").Begin('{');
   for (const rpc::ClusterStatus::Node& node : status.nodes) {
-    // One that died has no address once another process took it.
+    // A dead node loses its address when another process takes it over.
     const bool has_address = !node.info.addresses.internal.empty();
     if (node.info.state == rpc::NodeState::kRemoved || !has_address) continue;
     json.Key(std::to_string(node.info.node.value())).Begin('{').Key("uri");

@@ -8,15 +8,16 @@
 #include "common/ids.h"
 #include "rpc/placement_api.h"
 
-// The cluster as the dialect shows it, where peers are nodes and their consensus is placement's.
-// `self` is the node that answers.
+// Formats the cluster status in Qdrant's format. Peers are nodes, and the consensus state is that
+// of the placement group. `self` is the local node.
 
 namespace vectron::gateway::rest {
 
-// "disabled" of a process that no other can reach. `wall_ms`: when placement's leader told it.
+// Returns the result of GET /cluster. The status is "disabled" if no node has an internal address.
+// `wall_ms` is the time at which the placement leader reported `status`.
 std::string WriteClusterInfo(const rpc::ClusterStatus& status, NodeId self, int64_t wall_ms);
 
-// COLLECTION_NOT_FOUND.
+// Returns the result of GET /collections/{name}/cluster, or COLLECTION_NOT_FOUND.
 StatusOr<std::string> WriteCollectionClusterInfo(const rpc::ClusterStatus& status, NodeId self,
                                                  std::string_view collection);
 

@@ -62,8 +62,8 @@ Status ReadComparator(JsonReader* json, VectorConfig* config) {
   return config->is_multi() ? OkStatus() : json->Error("the 'comparator' is missing");
 }
 
-// The members of one vector's settings, without the braces, so that both the unnamed
-// and the named form can use it.
+// Parses the settings of one vector member by member, so that it works for both the unnamed and the
+// named form.
 class VectorFields {
  public:
   explicit VectorFields(VectorSettings* vector) : vector_(vector) {}
@@ -89,7 +89,7 @@ class VectorFields {
   }
 
   Status Finish(JsonReader* json) {
-    // Of several a point, which are in memory, it is only a hint.
+    // Multivectors are always kept in memory, so on_disk is ignored.
     if (vector_->config.is_multi()) vector_->config.on_disk = false;
     if (!sized_) return json->Error("'size' is missing");
     return measured_ ? OkStatus() : json->Error("'distance' is missing");
@@ -101,8 +101,8 @@ class VectorFields {
   bool measured_ = false;
 };
 
-// Whether `name`, the first member of "vectors", is a setting of the unnamed vector and
-// not the name of a vector.
+// Returns true if `name`, the first member of "vectors", is a setting of the unnamed vector rather
+// than a vector name.
 bool IsSetting(JsonReader* json, std::string_view name) {
   return json->Peek() != JsonReader::Kind::kObject ||
          IsOneOf(name, {"hnsw_config", "quantization_config", "multivector_config"});
@@ -110,7 +110,7 @@ bool IsSetting(JsonReader* json, std::string_view name) {
 
 // {"size":..., "distance":...} or {NAME:{"size":..., "distance":...}, ...}.
 Status ReadVectors(JsonReader* json, std::vector<VectorSettings>* vectors) {
-  vectors->reserve(kVectorNamesMax);  // `unnamed` points into it
+  vectors->reserve(kVectorNamesMax);  // `unnamed` holds a pointer into `vectors`.
   std::optional<VectorFields> unnamed;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view name) -> Status {
     if (vectors->empty() && IsSetting(json, name)) unnamed.emplace(&vectors->emplace_back());
@@ -238,8 +238,8 @@ void WriteSparseParams(const VectorConfig& vector, JsonWriter* json) {
   json->End('}');
 }
 
-// Each vector has its settings. Those that most dense ones have stand for the collection's own;
-// defaults if there is none.
+// Vectron stores settings per vector, whereas Qdrant also has collection-level settings. Derives
+// those from the most common values among the dense vectors, or returns defaults if there are none.
 VectorConfig CommonSettings(const CollectionConfig& config) {
   VectorConfig common;
   const auto choose = [&](auto member_of) {
@@ -294,7 +294,8 @@ void WriteParams(const CollectionConfig& config, size_t shard_count, JsonWriter*
   json->Key("on_disk_payload").Value(true).End('}');
 }
 
-// Members that clients require. The least that they take says "none" where we have no such setting.
+// Writes the members that Qdrant clients require. Settings that Vectron does not have are reported
+// with the lowest value that clients accept.
 void WriteConfig(const CollectionReport& report, JsonWriter* json) {
   const CollectionConfig& config = report.info.config;
   const VectorConfig common = CommonSettings(config);
@@ -333,7 +334,7 @@ StatusOr<rpc::CollectionSettings> ParseCreateCollection(std::string name, std::s
     }
   }
   CollectionConfig& config = request.config;
-  // Whoever names no number may get one replica.
+  // If the request has no replication factor, the collection may end up with one replica.
   VECTRON_RETURN_IF_ERROR(CheckWriteConsistency(request.write_consistency_factor,
                                                 std::max(config.replication_factor, 1u)));
   config.name = std::move(name);

@@ -12,15 +12,15 @@
 
 namespace vectron::gateway::rest {
 
-// The settings in the body of PUT /collections/{name}. What the dialect has and we do
-// not offer is refused where it would change what the collection does, and accepted
-// where it only hints at how (docs/API.md lists both).
+// Parses the body of PUT /collections/{name}. Qdrant settings that Vectron does not implement are
+// rejected if they would change the collection's behavior, and ignored if they are only tuning
+// hints. docs/API.md lists both.
 StatusOr<rpc::CollectionSettings> ParseCreateCollection(std::string name, std::string_view body);
 
-// How many points have something in a field, by its path.
+// Maps a field path to the number of points that have a value in that field.
 using IndexedCounts = std::map<std::string, uint64_t, std::less<>>;
 
-// The result of GET /collections/{name}. Fields that are not in `counts` show 0 points.
+// Returns the result of GET /collections/{name}. Fields missing from `counts` show 0 points.
 std::string WriteCollectionInfo(const CollectionReport& report, const IndexedCounts& counts);
 
 }  // namespace vectron::gateway::rest

@@ -17,7 +17,7 @@ namespace vectron::gateway::rest {
 namespace {
 
 constexpr size_t kPathsMax = 10'000;
-// They are prepared anew for each payload of an answer.
+// Lower than kPathsMax because selector paths are processed again for each payload in a response.
 constexpr size_t kSelectedPathsMax = 1'000;
 
 Status CheckSelected(const PayloadSelector& selector) {
@@ -28,7 +28,7 @@ Status CheckSelected(const PayloadSelector& selector) {
 
 constexpr std::string_view kIdForms = "a point id is an unsigned 64-bit integer or a UUID";
 
-// What is left of `payload` ("" for none) after `selector`.
+// Applies `selector` to `payload`, which is "" if the point has none.
 StatusOr<std::string> SelectPayload(const std::string& payload, const PayloadSelector& selector) {
   switch (selector.mode) {
     case PayloadSelector::Mode::kInclude:
@@ -60,7 +60,7 @@ void WriteVector(const NamedVector& vector, JsonWriter* json) {
     json->End(']');
     return;
   }
-  // One without values is sparse: dense ones have a dimension.
+  // An empty vector must be sparse, because dense vectors have a non-zero dimension.
   if (vector.indices.empty() && !vector.values.empty()) return WriteNumbers(vector.values, json);
   json->Begin('{').Key("indices");
   WriteNumbers(vector.indices, json);
@@ -76,7 +76,7 @@ void WriteVectors(const std::vector<NamedVector>& vectors, const VectorSelector&
   }
   json->Begin('{');
   for (const NamedVector& vector : vectors) {
-    // An answer may carry vectors that only another query of the batch asked for.
+    // The record may contain vectors that only another query in the batch requested.
     if (!selector.names.empty() && std::find(selector.names.begin(), selector.names.end(),
                                              vector.name) == selector.names.end()) {
       continue;
@@ -90,7 +90,7 @@ void WriteVectors(const std::vector<NamedVector>& vectors, const VectorSelector&
 }  // namespace
 
 StatusOr<PointId> PointIdFromText(std::string_view text) {
-  // First, as bodies and gRPC know no other meaning of such a text.
+  // Try UUID first, because that is how request bodies and gRPC interpret such a string.
   if (auto uuid = CanonicalUuid(text)) return PointId(*std::move(uuid));
   uint64_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -201,7 +201,7 @@ Status ReadVectorSelector(JsonReader* json, VectorSelector* selector) {
   }
   VECTRON_RETURN_IF_ERROR(
       json->ReadArray([&] { return json->ReadString(&selector->names.emplace_back()); }));
-  // They are searched for each vector of each record.
+  // Remove duplicates, because the list is searched for every vector of every record.
   std::vector<std::string>& names = selector->names;
   std::sort(names.begin(), names.end());
   names.erase(std::unique(names.begin(), names.end()), names.end());
@@ -224,7 +224,7 @@ Status ReadFilter(JsonReader* json, std::string* filter) {
   VECTRON_RETURN_IF_ERROR(ChargeDecodedFilter(raw));
   const StatusOr<Filter> parsed = ParseFilter(raw);
   if (!parsed.ok()) {
-    // Errors with details are about what a condition says, not how.
+    // An error with details is a validation error (422) rather than a syntax error.
     return DetailsOf(parsed.status()).empty()
                ? parsed.status()
                : json->Invalid(std::string(parsed.status().message()));

@@ -14,24 +14,24 @@
 #include "common/point.h"
 #include "gateway/rest/dialect/json_reader.h"
 
-// Fields that several requests share, and how records are written.
+// Parsers for fields that several requests share, and serializers for records.
 
 namespace vectron::gateway::rest {
 
-// The dialect's ids: an unsigned 64-bit number, or a UUID in any of its usual forms
-// (hyphens or not, either case, braces, urn:uuid:), which becomes the lower-case
-// hyphenated one.
+// Parse a point id in Qdrant's format: an unsigned 64-bit integer, or a UUID in any common form
+// (with or without hyphens, either case, braces, urn:uuid:). UUIDs are normalized to the lower-case
+// hyphenated form.
 //
-// Of a URL, where digits may be either: 32 of them are a UUID without hyphens. Else leading
-// zeros of a number do not count.
+// PointIdFromText parses a URL segment, where a string of digits is ambiguous. Exactly 32 digits
+// are a UUID without hyphens. Any other length is an integer, and leading zeros are ignored.
 StatusOr<PointId> PointIdFromText(std::string_view text);
 Status ReadPointId(JsonReader* json, PointId* id);
-// Where a page begins: a number, or any text an id can be, taken exactly as given. Points
-// stored over gRPC have such ids, and pages must lead on from each of them.
+// Reads a pagination cursor: an integer or any valid string id, which is not normalized. Points
+// written over gRPC can have arbitrary string ids, and paging must be able to resume from them.
 Status ReadPlace(JsonReader* json, PointId* id);
 Status ReadPointIds(JsonReader* json, const Limits& limits, std::vector<PointId>* ids);
 
-// Whether and which parts of a payload an answer has.
+// Selects the parts of the payload to include in a response.
 struct PayloadSelector {
   enum class Mode { kNone, kAll, kInclude, kExclude };
   Mode mode = Mode::kNone;
@@ -41,10 +41,10 @@ struct PayloadSelector {
   static PayloadSelector All() { return {Mode::kAll, {}}; }
 };
 
-// Whether and which vectors an answer has.
+// Selects the vectors to include in a response.
 struct VectorSelector {
   bool enabled = false;
-  std::vector<std::string> names;  // empty: all
+  std::vector<std::string> names;  // Empty selects all vectors.
 
   static VectorSelector All() { return {true, {}}; }
 };
@@ -55,22 +55,23 @@ Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector);
 Status ReadVectorSelector(JsonReader* json, VectorSelector* selector);
 Select MakeSelect(const PayloadSelector& payload, const VectorSelector& vectors);
 
-// Where something is in payloads. Without '.', '[', ']' and '"' it is a top-level key, whatever
-// else is in it.
+// Reads a payload path. A string without '.', '[', ']' or '"' is a top-level key, regardless of its
+// other characters.
 Status ReadPayloadPath(JsonReader* json, PayloadPath* path);
 Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths);
 
-// The text of a filter, checked; "" for null, and for an object without a condition.
+// Validates a filter and stores its JSON text. Stores "" for null or an object without conditions.
 Status ReadFilter(JsonReader* json, std::string* filter);
-// A member that is not supported unless it is null; `message` says what it is.
+// Reads a member that is unsupported unless it is null. The error is `message` followed by " not
+// supported".
 Status ReadOnlyNull(JsonReader* json, std::string_view message);
 inline Status ReadShardKey(JsonReader* json) { return ReadOnlyNull(json, "shard keys are"); }
-// A member that is accepted and has no effect; its JSON is checked.
+// Skips a member that is accepted but has no effect. Its JSON syntax is still validated.
 Status ReadHint(JsonReader* json);
-// A number from `low` to `high`; null leaves `value` as it is.
+// Reads an integer in [`low`, `high`]. Null leaves `value` unchanged.
 Status ReadUint32(JsonReader* json, uint32_t low, uint32_t high, uint32_t* value);
 
-// Reads the whole of a request's body with `visit`(reader, key) for each of its members.
+// Parses a whole request body, calling `visit`(reader, key) for each top-level member.
 template <typename Visit>
 Status ReadBody(std::string_view body, Visit visit) {
   VECTRON_RETURN_IF_ERROR(JsonReader::CheckUtf8(body));
@@ -80,7 +81,7 @@ Status ReadBody(std::string_view body, Visit visit) {
   return json.Finish();
 }
 
-// The members of a record after "id": payload and vector, as far as they were asked for.
+// Writes the members of a record that follow "id": the selected payload and vectors.
 Status WriteRecordParts(const Record& record, const PayloadSelector& payload,
                         const VectorSelector& vectors, JsonWriter* json);
 Status WriteRecord(const Record& record, const PayloadSelector& payload,

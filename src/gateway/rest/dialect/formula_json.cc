@@ -46,7 +46,7 @@ const Op* FindOp(const std::array<std::pair<std::string_view, Op>, kCount>& ops,
   return nullptr;
 }
 
-// "$score" or "$score[N]": the number of the prefetch.
+// Parses "$score" or "$score[N]" and returns the prefetch index.
 StatusOr<uint32_t> ParseScoreName(std::string_view name) {
   constexpr std::string_view kScore = "$score";
   if (name == kScore) return 0;
@@ -101,7 +101,7 @@ class FormulaParser {
     return OkStatus();
   }
 
-  // An object without other members than these.
+  // Returns `value` as an object. Fails if it has a member that is not in `known`.
   static StatusOr<simdjson::dom::object> ReadObject(Value value,
                                                     std::initializer_list<std::string_view> known) {
     simdjson::dom::object object;
@@ -129,7 +129,7 @@ class FormulaParser {
     return OkStatus();
   }
 
-  // Sets `is_known` to false if `key` is no operation.
+  // Sets `is_known` to false if `key` is not an operation.
   Status ReadOperation(std::string_view key, Value value, size_t depth, Expression* term,
                        bool* is_known) {
     if (const Op* op = FindOp(kListOps, key); op != nullptr) {
@@ -154,7 +154,7 @@ class FormulaParser {
     return OkStatus();
   }
 
-  // Sums and products have a list of them, the others one.
+  // Sums and products take an array of operands. The other operations take a single operand.
   Status ReadOperands(Value value, size_t depth, Expression* term) {
     if (term->op != Op::kSum && term->op != Op::kProduct) {
       return Read(value, depth + 1, &term->operands.emplace_back());

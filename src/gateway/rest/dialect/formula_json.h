@@ -9,10 +9,10 @@
 
 namespace vectron::gateway::rest {
 
-// A number, a field's path, "$score", "$score[1]", a condition, or an object such as
-// {"sum":["$score",{"mult":[0.5,"stars"]}]}.
+// Reads a formula: a number, a field path, "$score", "$score[1]", a condition, or an operation such
+// as {"sum":["$score",{"mult":[0.5,"stars"]}]}.
 Status ReadFormula(JsonReader* json, Expression* formula);
-// {"stars":0}: what fields and scores count where there are none.
+// Reads the default values for missing fields and scores, such as {"stars":0}.
 Status ReadFormulaDefaults(JsonReader* json, std::map<std::string, std::string>* defaults);
 
 }  // namespace vectron::gateway::rest

@@ -45,7 +45,7 @@ StatusOr<ChangeIdSet> ParseIdSetChange(std::string name, ChangeIdSet::Kind kind,
 
 StatusOr<ScrollQuery> ParseIdSetScroll(std::string name, std::string_view body) {
   constexpr uint32_t kLimit = 1'000;
-  // Without one, the request would be for points.
+  // An empty name would scroll through points instead.
   VECTRON_RETURN_IF_ERROR(ValidateIdSetName(name));
   ScrollQuery query{.limit = kLimit, .id_set = std::move(name)};
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {

@@ -6,16 +6,16 @@
 #include "common/data_ops.h"
 #include "common/error.h"
 
-// Bodies of requests about stored sets of ids, which Qdrant's dialect does not have.
+// Parsers for id set requests, which are a Vectron extension to Qdrant's API.
 
 namespace vectron::gateway::rest {
 
-// {"ids":[...]}, all that the set shall have, or {"take":"the name of another set"}.
+// Parses {"ids":[...]}, the new contents of the set, or {"rename_from":"name of another set"}.
 StatusOr<ChangeIdSet> ParsePutIdSet(std::string name, std::string_view body);
-// {"ids":[...]}, which are added or removed.
+// Parses {"ids":[...]}, the ids to add or remove.
 StatusOr<ChangeIdSet> ParseIdSetChange(std::string name, ChangeIdSet::Kind kind,
                                        std::string_view body);
-// {"offset","limit"}.
+// Parses {"offset","limit"}.
 StatusOr<ScrollQuery> ParseIdSetScroll(std::string name, std::string_view body);
 
 }  // namespace vectron::gateway::rest

@@ -32,7 +32,7 @@ Status ReadScalarQuantization(JsonReader* json) {
   return typed ? OkStatus() : json->Error("'type' is missing");
 }
 
-// Hints, but for a datatype that Qdrant refuses as well.
+// Ignores all members, except that it rejects the datatypes that Qdrant also rejects.
 Status ReadSparseIndex(JsonReader* json) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {

@@ -10,12 +10,12 @@
 #include "common/error.h"
 #include "gateway/rest/dialect/json_reader.h"
 
-// Settings of indexes over vectors, as collections are made and changed with them.
+// Parsers for the vector index settings in requests that create or update a collection.
 
 namespace vectron::gateway::rest {
 
-// Settings that may stand at the collection, at a vector, or at both: a vector's own
-// ones win, member by member.
+// Settings that may be given for the collection, for a vector, or both. Each per-vector setting
+// overrides the collection's.
 struct IndexSettings {
   std::optional<uint32_t> m;
   std::optional<uint32_t> ef_construct;
@@ -26,12 +26,12 @@ inline bool IsOneOf(std::string_view key, std::initializer_list<std::string_view
   return std::find(names.begin(), names.end(), key) != names.end();
 }
 
-// Null for what is as it was.
+// Reads "hnsw_config". Null leaves a setting unchanged.
 Status ReadHnswConfig(JsonReader* json, IndexSettings* index);
-// {"scalar":{"type":"int8"}}; "Disabled", which the dialect knows in updates, chooses
-// 32-bit floats. Null leaves the choice to us.
+// Reads {"scalar":{"type":"int8"}}, or "Disabled", which selects 32-bit floats and which Qdrant
+// accepts in updates. Null keeps the default.
 Status ReadQuantization(JsonReader* json, IndexSettings* index);
-// {"modifier":"idf"}; without a modifier `weighs_by_idf` stays as it is.
+// Reads {"modifier":"idf"}. Leaves `weighs_by_idf` unchanged if there is no modifier.
 Status ReadSparseVector(JsonReader* json, std::optional<bool>* weighs_by_idf);
 
 }  // namespace vectron::gateway::rest

@@ -14,15 +14,14 @@
 namespace vectron::gateway::rest {
 namespace {
 
-// Of a request with its payloads: what a payload may have, and room around it.
+// Maximum nesting depth of a request: that of a payload plus the enclosing levels.
 constexpr size_t kDepthMax = kPayloadDepthMax + 16;
-// Members that one object may have. No object that is visited knows as many.
+// Maximum number of members in a visited object. No request schema has this many.
 constexpr size_t kMembersMax = 64;
 
 bool IsDigit(char c) { return c >= '0' && c <= '9'; }
 
-// from_chars takes a little more than JSON's grammar ("01", "1.", "inf"); this is the
-// difference, for text that from_chars took.
+// Checks `text`, which from_chars has accepted, for forms that JSON forbids ("01", "1.", "inf").
 bool IsJsonNumber(std::string_view text) {
   const char* p = text.data();
   const char* const end = p + text.size();
@@ -33,7 +32,7 @@ bool IsJsonNumber(std::string_view text) {
   return p == end || *p != '.' || (p + 1 != end && IsDigit(p[1]));
 }
 
-// Appends `key` as a step of a path: as it is where that is unambiguous and short.
+// Appends `key` to an error path, truncating long keys.
 void AppendKey(std::string_view key, std::string* path) {
   constexpr size_t kShownMax = 64;
   if (!path->empty()) path->push_back('.');
@@ -170,7 +169,7 @@ Status JsonReader::ReadUint(uint64_t* value) {
 Status JsonReader::ReadDouble(double* value) {
   if (Peek() != Kind::kNumber) return Error("expected a number");
   std::string_view raw;
-  VECTRON_RETURN_IF_ERROR(ReadRaw(&raw));  // checks the grammar and the range
+  VECTRON_RETURN_IF_ERROR(ReadRaw(&raw));  // Validates the syntax and the range.
   absl::from_chars(raw.data(), raw.data() + raw.size(), *value);
   return OkStatus();
 }
@@ -185,7 +184,7 @@ Status JsonReader::ReadFloat(float* value) {
     scanner_.Advance(static_cast<size_t>(end - begin));
     return OkStatus();
   }
-  // Not a number, too large, or so small that it is zero: slowly, to tell which.
+  // The value is not a number, overflows or underflows to zero. The slow path finds out which.
   double wide = 0;
   VECTRON_RETURN_IF_ERROR(ReadDouble(&wide));
   *value = static_cast<float>(wide);

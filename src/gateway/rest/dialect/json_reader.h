@@ -10,73 +10,74 @@
 
 namespace vectron::gateway::rest {
 
-// Reads a request's JSON in one pass, straight into the types it stands for, without a
-// tree in between. Every value is checked as it is taken; errors are INVALID_ARGUMENT
-// and say where: "points[3].vector[7]: expected a number at byte 1234".
+// A single-pass JSON reader that parses a request directly into its target types, without building
+// a DOM. Each value is validated as it is read. Errors are INVALID_ARGUMENT and include the
+// location: "points[3].vector[7]: expected a number at byte 1234".
 //
-// It reads numbers with std::from_chars: a float is rounded once, from the digits that
-// were sent (a parser that goes through double rounds twice).
+// Numbers are parsed with std::from_chars, so a float is rounded once from its decimal digits.
+// Parsing through double would round twice.
 //
-// A member that appears twice is refused: which one counts would be a guess. `text`
-// must be UTF-8 (see CheckUtf8) and outlive the reader. For one thread.
+// Duplicate members are rejected as ambiguous. `text` must be UTF-8 (see CheckUtf8) and must
+// outlive the reader. Not thread-safe.
 class JsonReader {
  public:
   explicit JsonReader(std::string_view text);
 
-  // INVALID_ARGUMENT unless `text` is UTF-8.
+  // Returns INVALID_ARGUMENT unless `text` is valid UTF-8.
   static Status CheckUtf8(std::string_view text);
 
   enum class Kind { kObject, kArray, kString, kNumber, kBool, kNull, kNone };
-  // Of the next value, by its first byte; kNone if none begins here.
+  // Returns the type of the next value based on its first byte, or kNone if no value starts here.
   Kind Peek();
-  // Steps over a null.
+  // Consumes the next value and returns true if it is null.
   bool TryNull();
   Status ReadBool(bool* value);
   Status ReadUint(uint64_t* value);
   Status ReadDouble(double* value);
-  // Finite as a float.
+  // Fails unless the number is finite as a float.
   Status ReadFloat(float* value);
   Status ReadString(std::string* value);
-  // The text of the next value, whatever it is; checked, not read. `value` is its text.
+  // Validates the next value, of any type, and sets `value` to its JSON text.
   Status ReadRaw(std::string_view* value);
-  // An array of numbers, each finite as a float.
+  // Reads an array of numbers, each of which must be finite as a float.
   Status ReadFloats(std::vector<float>* values);
-  // The same, or an array of such, which are put one behind the other and must be of one length:
-  // `count` is their number then, else 0.
+  // Reads a flat array of numbers and sets `count` to 0, or reads an array of equal-length arrays,
+  // concatenates them and sets `count` to the number of arrays.
   Status ReadFloatArrays(std::vector<float>* values, uint32_t* count);
 
-  // `visit`(key) reads the member's value and returns a Status.
+  // Calls `visit`(key) for each member. It must read the value and return a Status.
   template <typename Visit>
   Status ReadObject(Visit visit);
-  // `visit`() reads the next element and returns a Status.
+  // Calls `visit`() for each element. It must read the element and return a Status.
   template <typename Visit>
   Status ReadArray(Visit visit);
 
-  // Nothing may follow.
+  // Fails if anything but whitespace remains.
   Status Finish();
 
-  // An error at the value that was read last, or is read now.
+  // Returns an error located at the current or most recently read value.
   Status Error(std::string_view message) const;
-  // For a value that is of its kind and breaks a rule, the request's or, with `member`, one inside
-  // it: code 422 in the dialect. `message` says what it must be.
+  // Returns a validation error (HTTP 422, as in Qdrant) for a value that has the right type but
+  // violates a constraint. `member`, if given, is appended to the path. `message` states the
+  // constraint.
   Status Invalid(std::string_view message, std::string_view member = {}) const;
-  // For a member that no visitor knows.
+  // Returns the error for an unrecognized member.
   Status UnknownField(std::string_view key) const;
-  // For one that is known, but not offered; `message` says what about it.
+  // Returns the error for a member that is recognized but not supported.
   Status Unsupported(std::string_view message) const;
 
  private:
-  // One level of the path to the value at hand.
+  // One level of the path to the current value.
   struct Step {
-    std::string_view key;  // raw, of a member
-    size_t index = 0;      // of an element
+    std::string_view key;  // Member name, still escaped.
+    size_t index = 0;      // Array index.
     bool is_index = false;
   };
 
   Status Wrap(const Status& status) const;
   std::string Where() const;
   Status TakeKey(std::string_view* raw, std::vector<std::string_view>* seen);
-  // Bounds what is visited; values taken raw are bounded by the scanner.
+  // Enters a nested value and enforces the depth limit. The scanner enforces it for raw values.
   Status Enter();
 
   const std::string_view text_;
@@ -84,7 +85,7 @@ class JsonReader {
   std::vector<Step> path_;
 };
 
-// ---- Implementation of the templates ----
+// Template implementations.
 
 template <typename Visit>
 Status JsonReader::ReadObject(Visit visit) {

@@ -6,7 +6,8 @@
 
 namespace vectron::gateway::rest {
 
-// "key", or {"key","direction":"asc"|"desc","start_from"}: a number, or a date as text.
+// Reads "key" or {"key","direction":"asc"|"desc","start_from"}. "start_from" is a number or a date
+// string.
 Status ReadOrderBy(JsonReader* json, OrderBy* order);
 
 }  // namespace vectron::gateway::rest

@@ -15,7 +15,7 @@ Status ReadOption(JsonReader* json, std::optional<bool>* option) {
   return json->ReadBool(&option->emplace());
 }
 
-// One of the names that `from_name` knows.
+// Reads a string and converts it to an enum with `from_name`.
 template <typename Value, typename Enum>
 Status ReadName(JsonReader* json, StatusOr<Enum> (*from_name)(std::string_view), Value* value) {
   std::string name;
@@ -72,7 +72,7 @@ StatusOr<FieldIndexRequest> ParseCreateFieldIndex(std::string_view body) {
       has_field = true;
       return json->ReadString(&request.field);
     }
-    // The second is what it was called once.
+    // "field_type" is the legacy name of "field_schema".
     if (key != "field_schema" && key != "field_type") return json->UnknownField(key);
     if (json->TryNull()) return OkStatus();
     if (has_schema) return json->Error("'field_schema' and 'field_type' together");

@@ -15,12 +15,13 @@ struct FieldIndexRequest {
   PayloadIndex index;
 };
 
-// The body of PUT /collections/{name}/index: {"field_name":"a.b","field_schema":"keyword"}, or
-// with options, {"type":"integer","range":false}. Which types have which is not checked here.
+// Parses the body of PUT /collections/{name}/index: {"field_name":"a.b","field_schema":"keyword"}.
+// The schema may also be an object with options, such as {"type":"integer","range":false}. Does not
+// check that the options are valid for the type.
 StatusOr<FieldIndexRequest> ParseCreateFieldIndex(std::string_view body);
 
-// One member of "payload_schema": {"data_type":"integer","params":{...},"points":0}, the params
-// as far as any were given. `indexed_count`: points whose values the index has.
+// Writes one member of "payload_schema": {"data_type":"integer","params":{...},"points":0}.
+// "params" is omitted if no option was set. `indexed_count` is the number of points in the index.
 void WritePayloadIndex(const PayloadIndex& index, uint64_t indexed_count, JsonWriter* json);
 
 }  // namespace vectron::gateway::rest

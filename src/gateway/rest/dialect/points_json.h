@@ -9,7 +9,7 @@
 #include "common/limits.h"
 #include "gateway/rest/dialect/fields.h"
 
-// Bodies of the reads of points other than searches.
+// Parsers for the bodies of point reads other than searches.
 
 namespace vectron::gateway::rest {
 
@@ -27,10 +27,10 @@ struct ScrollBody {
 };
 StatusOr<ScrollBody> ParseScroll(std::string_view body);
 
-// {"key","limit","filter"}. Counts are exact here as well.
+// Parses {"key","limit","filter"}. Counts are always exact.
 StatusOr<TallyQuery> ParseFacet(std::string_view body);
 
-// The filter, "" for none. Counts are exact whatever is asked for.
+// Returns the filter, or "" if there is none. "exact" is ignored because counts are always exact.
 StatusOr<std::string> ParseCount(std::string_view body);
 
 }  // namespace vectron::gateway::rest

@@ -19,7 +19,7 @@ using Kind = JsonReader::Kind;
 Status ReadQuantizationParams(JsonReader* json) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
-    // Results are ranked by the stored 32-bit vectors whatever these say.
+    // These are ignored: results are always rescored with the stored 32-bit vectors.
     if (key == "ignore" || key == "rescore" || key == "oversampling") return ReadHint(json);
     return json->UnknownField(key);
   });
@@ -54,7 +54,7 @@ Status ReadThreshold(JsonReader* json, QueryTree* tree) {
   return json->TryNull() ? OkStatus() : json->ReadFloat(&tree->score_threshold.emplace());
 }
 
-// An extension: the last hit of the page before, {"score":..., "id":...}.
+// Reads the last hit of the previous page, {"score":..., "id":...}. This is a Vectron extension.
 Status ReadAfter(JsonReader* json, QueryTree* tree) {
   if (json->TryNull()) return OkStatus();
   SearchQuery::Hit& after = tree->after.emplace(SearchQuery::Hit{});
@@ -73,7 +73,7 @@ Status ReadAfter(JsonReader* json, QueryTree* tree) {
                              : json->Error("expected the 'score' and the 'id' of a hit");
 }
 
-// search's "vector": an array, a sparse vector, or one of these with its name.
+// Reads the "vector" of a legacy search: an array or a sparse vector, optionally with a name.
 Status ReadSearchVector(JsonReader* json, QueryTree* tree) {
   VectorInput& input = tree->query.emplace<NearestQuery>().vector;
   if (json->Peek() != Kind::kObject) {
@@ -96,16 +96,16 @@ Status ReadSearchVector(JsonReader* json, QueryTree* tree) {
   return OkStatus();
 }
 
-// Reads queries of one request.
+// Reads the queries of one request.
 class QueryReader {
  public:
-  // Reads a member that only some requests have; false if it is none of these.
+  // Reads a member that is specific to one endpoint. Returns false if `key` is not such a member.
   using TryReadMore = std::function<bool(std::string_view key, Status* status)>;
 
   QueryReader(JsonReader* json, const Limits& limits, TryReadMore try_read_more = nullptr)
       : json_(json), limits_(limits), try_read_more_(std::move(try_read_more)) {}
 
-  // The members of a query object; the reader stands at its brace.
+  // Reads a query object. The reader must be positioned at its opening brace.
   Status ReadQuery(ParsedQuery* query) {
     node_count_ = 0;
     return ReadRequest(query, [&](std::string_view key, Status* status) {
@@ -161,7 +161,7 @@ class QueryReader {
     return OkStatus();
   }
 
-  // Members that only requests have, and not prefetches; false if `key` is none of them.
+  // Reads a member that all top-level requests accept. Returns false if `key` is not one.
   bool TryReadCommon(std::string_view key, ParsedQuery* query, Status* status) {
     QueryTree& tree = query->tree;
     if (key == "limit") {
@@ -185,7 +185,7 @@ class QueryReader {
   }
 
  private:
-  // Reads an object whose members are those that `try_read` knows, and the common ones.
+  // Reads an object that contains members handled by `try_read` and the common members.
   template <typename TryRead>
   Status ReadRequest(ParsedQuery* query, const TryRead& try_read) {
     VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
@@ -198,7 +198,7 @@ class QueryReader {
     return FinishLimit(query);
   }
 
-  // Those that tell how to search; prefetches have them as well.
+  // Reads a search setting. Prefetches accept these too.
   bool TryReadSetting(std::string_view key, QueryTree* tree, Status* status) {
     if (key == "params") {
       *status = ReadParams(json_, limits_, tree);
@@ -212,7 +212,7 @@ class QueryReader {
     return true;
   }
 
-  // Those that name vectors and points.
+  // Reads "using" or "lookup_from".
   bool TryReadVectorMember(std::string_view key, QueryTree* tree, Status* status) {
     if (key == "using") {
       *status = json_->TryNull() ? OkStatus() : json_->ReadString(&tree->vector_name);
@@ -249,11 +249,11 @@ class QueryReader {
     return from.collection.empty() ? json_->Error("'collection' is missing") : OkStatus();
   }
 
-  // One, or an array of them.
+  // Reads one prefetch or an array of prefetches.
   Status ReadPrefetches(QueryTree* tree) {
     if (json_->TryNull()) return OkStatus();
     const auto read = [&]() -> Status {
-      // Each takes much more memory than its text.
+      // Limit the count, because a parsed prefetch takes much more memory than its JSON text.
       if (++node_count_ >= kQueryNodesMax) {
         return json_->Error(fmt::format("more than {} prefetches", kQueryNodesMax - 1));
       }
@@ -271,7 +271,7 @@ class QueryReader {
     return json_->Peek() == Kind::kArray ? json_->ReadArray(read) : read();
   }
 
-  // A lookup that names no vector means the one that is searched.
+  // A lookup without a vector name defaults to the vector being searched.
   static void FinishTree(QueryTree* tree) {
     if (tree->lookup_from.has_value() && tree->lookup_from->vector_name.empty()) {
       tree->lookup_from->vector_name = tree->vector_name;
@@ -308,7 +308,7 @@ class QueryReader {
 
 using ReadOne = Status (QueryReader::*)(ParsedQuery*);
 
-// Names places as the dialect's own server does.
+// Prefixes the path in a validation error with "internal.", as Qdrant does.
 Status InRequest(const Status& status) {
   constexpr std::string_view kBegin = "Validation error in JSON body: [";
   const std::string_view message(status.message().data(), status.message().size());

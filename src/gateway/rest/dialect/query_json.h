@@ -13,12 +13,13 @@
 
 namespace vectron::gateway::rest {
 
-// A query as the dialect has it.
+// A query parsed from Qdrant's format.
 struct ParsedQuery {
   QueryTree tree;
   PayloadSelector payload;
   VectorSelector vectors;
-  // More hits were asked for than there may be: that is wrong if there are so many.
+  // Whether the requested limit exceeded the maximum and was reduced. The request fails only if the
+  // results reach the reduced limit.
   bool is_limit_cut = false;
 };
 
@@ -26,7 +27,7 @@ struct ParsedQuery {
 StatusOr<ParsedQuery> ParseQuery(std::string_view body, const Limits& limits);
 StatusOr<std::vector<ParsedQuery>> ParseQueryBatch(std::string_view body, const Limits& limits);
 
-// What it replaced: …/points/search, recommend and discover, each of which also has a batch.
+// The legacy endpoints …/points/search, recommend and discover, and their batch forms.
 StatusOr<ParsedQuery> ParseSearch(std::string_view body, const Limits& limits);
 StatusOr<std::vector<ParsedQuery>> ParseSearchBatch(std::string_view body, const Limits& limits);
 StatusOr<ParsedQuery> ParseRecommend(std::string_view body, const Limits& limits);
@@ -34,8 +35,8 @@ StatusOr<std::vector<ParsedQuery>> ParseRecommendBatch(std::string_view body, co
 StatusOr<ParsedQuery> ParseDiscover(std::string_view body, const Limits& limits);
 StatusOr<std::vector<ParsedQuery>> ParseDiscoverBatch(std::string_view body, const Limits& limits);
 
-// Hits by groups, and, if it is asked for, the points of another collection that have the groups'
-// values as ids.
+// A grouped query. `lookup`, if set, also fetches the points of another collection whose ids are
+// the group values.
 struct ParsedGroups {
   struct Lookup {
     std::string collection;
@@ -52,7 +53,7 @@ StatusOr<ParsedGroups> ParseQueryGroups(std::string_view body, const Limits& lim
 StatusOr<ParsedGroups> ParseSearchGroups(std::string_view body, const Limits& limits);
 StatusOr<ParsedGroups> ParseRecommendGroups(std::string_view body, const Limits& limits);
 
-// …/points/search/matrix/…: the nearest to each point of a sample, among the sample.
+// …/points/search/matrix/…: the nearest neighbors of each sampled point within the sample.
 StatusOr<MatrixQuery> ParseMatrix(std::string_view body, const Limits& limits);
 
 }  // namespace vectron::gateway::rest

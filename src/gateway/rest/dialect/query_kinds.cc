@@ -139,7 +139,7 @@ Status ReadFeedback(JsonReader* json, const Limits& limits, FeedbackQuery* query
   return OkStatus();
 }
 
-// An object that says which kind of query it is.
+// Parses the object form of "query", whose members determine the query type.
 class QueryObject {
  public:
   QueryObject(JsonReader* json, const Limits& limits, QueryTree* tree)

@@ -5,21 +5,21 @@
 #include "gateway/query/query_tree.h"
 #include "gateway/rest/dialect/json_reader.h"
 
-// The kinds of queries that the dialect has.
+// Parsers for Qdrant's query types.
 
 namespace vectron::gateway::rest {
 
-// The value of "query": a vector or a point's id, whose nearest are wanted, or an object that says
-// which kind of query it is.
+// Reads the value of "query": a vector or point id for a nearest neighbor search, or an object that
+// selects the query type.
 Status ReadQueryValue(JsonReader* json, const Limits& limits, QueryTree* tree);
 
-// Members of recommend and discover, which are also requests of their own. False if `key` is none
-// of them; else `status` says how reading it went.
+// Reads one member of a recommend query, which may also be a top-level request. Returns false if
+// `key` is not such a member. Otherwise stores the outcome in `status`.
 bool TryReadRecommend(JsonReader* json, std::string_view key, const Limits& limits,
                       RecommendQuery* query, Status* status);
-// With one example at least, and so many as may be.
+// Fails unless the query has at least one example.
 Status CheckExamples(const JsonReader& json, const RecommendQuery& query);
-// {"positive":...,"negative":...}, or an array of these; null for none.
+// Reads {"positive":...,"negative":...}, an array of such pairs, or null.
 Status ReadContext(JsonReader* json, const Limits& limits, std::vector<ContextPair>* pairs);
 
 }  // namespace vectron::gateway::rest

@@ -9,11 +9,11 @@
 #include "gateway/query/query_tree.h"
 #include "gateway/rest/dialect/json_reader.h"
 
-// Vectors as queries name them.
+// Parser for the vector inputs of queries.
 
 namespace vectron::gateway::rest {
 
-// An array of numbers, a VectorObject, or the id of a point that has the vector.
+// Reads an array of numbers, a VectorObject, or the id of a point whose vector is to be used.
 Status ReadVectorInput(JsonReader* json, VectorInput* input);
 
 }  // namespace vectron::gateway::rest

@@ -123,11 +123,11 @@ Status ApplySettingsPatch(const SettingsPatch& patch, rpc::CollectionSettings* s
   for (const auto& [name, change] : patch.vectors) {
     VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, Find(name, false, config));
     VECTRON_RETURN_IF_ERROR(CheckIndex(change.index, *vector));
-    if (vector->is_multi()) continue;  // it is a hint
+    if (vector->is_multi()) continue;  // on_disk is ignored for multivectors.
     VECTRON_RETURN_IF_ERROR(CheckSame("on_disk", *vector, change.on_disk, vector->on_disk));
   }
   for (const VectorConfig& vector : config->vectors) {
-    // One that has its own is not meant.
+    // Collection-wide settings do not apply to a vector that has its own entry in the patch.
     if (!vector.is_sparse() && !patch.vectors.contains(vector.name)) {
       VECTRON_RETURN_IF_ERROR(CheckIndex(patch.index, vector));
     }

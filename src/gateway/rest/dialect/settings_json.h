@@ -13,32 +13,32 @@
 
 namespace vectron::gateway::rest {
 
-// The body of PATCH /collections/{name}: what is absent stays as it is.
+// The body of PATCH /collections/{name}. Absent settings are left unchanged.
 struct SettingsPatch {
   struct Vector {
     IndexSettings index;
     std::optional<bool> on_disk;
   };
-  IndexSettings index;  // of all dense vectors
+  IndexSettings index;  // Applies to all dense vectors.
   std::map<std::string, Vector> vectors;
-  std::map<std::string, std::optional<bool>> weighs_by_idf;  // of sparse ones
+  std::map<std::string, std::optional<bool>> weighs_by_idf;  // By sparse vector name.
   std::optional<uint32_t> replication_factor;
   uint32_t write_consistency_factor = 1;
-  rpc::CollectionNotes notes;  // members are set one by one; null removes one of the metadata
+  rpc::CollectionNotes notes;  // Merged key by key. A null value removes a metadata key.
 };
 StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body);
 
-// Changes the settings of a collection that is in use. UNSUPPORTED, naming it, for one that it was
-// made with for good; INVALID_ARGUMENT for vectors that it does not have.
+// Applies `patch` to the settings of an existing collection. Returns UNSUPPORTED, naming the
+// setting, if it is immutable, and INVALID_ARGUMENT for an unknown vector.
 Status ApplySettingsPatch(const SettingsPatch& patch, rpc::CollectionSettings* settings);
 
-// {"a":1 ...}, or null for none.
+// Stores the text of a JSON object in `text`. Null leaves `text` unchanged.
 Status ReadMetadata(JsonReader* json, std::string* text);
-// The same of one that says what requests may ask for: see gateway/strict_mode.h.
+// Like ReadMetadata, but validates the object as a strict mode config (gateway/strict_mode.h).
 Status ReadStrictMode(JsonReader* json, std::string* text);
 
 constexpr uint32_t MajorityOf(uint32_t replicas) { return replicas / 2 + 1; }
-// UNSUPPORTED if more replicas shall acknowledge a write than do.
+// Returns UNSUPPORTED if `write_consistency_factor` exceeds a majority of the replicas.
 Status CheckWriteConsistency(uint32_t write_consistency_factor, uint32_t replication_factor);
 
 }  // namespace vectron::gateway::rest

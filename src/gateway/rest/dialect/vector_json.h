@@ -13,21 +13,22 @@
 #include "common/text/bm25.h"
 #include "gateway/rest/dialect/json_reader.h"
 
-// Vectors as clients send them, in points and in queries.
+// Parsers for the vectors in points and queries.
 
 namespace vectron::gateway::rest {
 
-// A vector written as an object: a sparse one, {"indices":[7,3],"values":[0.5,1]}, in any order,
-// each index once; or a text that becomes one,
-// {"text":"...","model":"qdrant/bm25","options":{...}}.
+// Parses a vector given as a JSON object, in one of two forms:
+// - A sparse vector with unique indices in any order: {"indices":[7,3],"values":[0.5,1]}.
+// - A text to embed as a sparse vector: {"text":"...","model":"qdrant/bm25","options":{...}}.
 class VectorObject {
  public:
   explicit VectorObject(Bm25Role role) : role_(role) {}
 
-  // False if `key` is none of its members; else `status` says how reading it went.
+  // Returns false if `key` is not a member of a vector object. Otherwise reads the value and stores
+  // the outcome in `status`.
   bool TryRead(JsonReader* json, std::string_view key, Status* status);
   bool empty() const { return !has_indices_ && !has_values_ && model_.empty() && !text_; }
-  // Once all members were read: its indices ascend.
+  // Returns the vector, sorted by index. Call after all members have been read.
   StatusOr<QueryVector> Finish(JsonReader* json);
 
  private:
@@ -45,11 +46,11 @@ class VectorObject {
 
 StatusOr<QueryVector> ReadVectorObject(JsonReader* json, Bm25Role role);
 
-// One vector: [0.5, 1], several that stand for one: [[0.5, 1], [1, 0]], or a VectorObject.
-// `expected_size` saves allocations.
+// Reads a dense vector ([0.5, 1]), a multivector ([[0.5, 1], [1, 0]]) or a VectorObject.
+// `expected_size` is a capacity hint.
 Status ReadVector(JsonReader* json, size_t expected_size, NamedVector* vector);
 
-// All vectors of a point: one, which has no name, or an object of them by name.
+// Reads the vectors of a point: a single unnamed vector, or an object that maps names to vectors.
 Status ReadVectorsByName(JsonReader* json, size_t expected_size, std::vector<NamedVector>* vectors);
 
 }  // namespace vectron::gateway::rest

@@ -34,7 +34,7 @@ Status CheckPointCount(size_t count, const Limits& limits) {
                    fmt::format("more than {} points in one request", limits.batch_points_max));
 }
 
-// A payload: an object, or null for none.
+// Reads a payload: an object, or null for none.
 Status ReadPayload(JsonReader* json, std::string* payload) {
   if (json->TryNull()) return OkStatus();
   if (json->Peek() != JsonReader::Kind::kObject) return json->Error("expected an object");
@@ -44,14 +44,14 @@ Status ReadPayload(JsonReader* json, std::string* payload) {
   return OkStatus();
 }
 
-// How long vectors are expected to be: as the one before, so that they are allocated once.
+// Returns the size of the previous point's vector, so that the next one is allocated only once.
 size_t SizeHint(const std::vector<Point>& points) {
   if (points.size() < 2) return 0;
   const auto& vectors = points[points.size() - 2].vectors;
   return vectors.empty() ? 0 : std::min<size_t>(vectors[0].values.size(), kDimensionMax);
 }
 
-// What is read of a point besides its id and vectors.
+// Whether to read the whole point or only its id and vectors.
 enum class PointParts { kAll, kVectors };
 
 Status ReadPoint(JsonReader* json, PointParts parts, size_t size_hint, Point* point) {
@@ -69,7 +69,7 @@ Status ReadPoint(JsonReader* json, PointParts parts, size_t size_hint, Point* po
       if (parts == PointParts::kAll || !point->vectors.empty()) return OkStatus();
       return json->Invalid("must specify vectors to update for point");
     }
-    // Clients send whole points where only the vectors count.
+    // Clients send whole points even when only the vectors are updated.
     if (parts == PointParts::kVectors) return ReadHint(json);
     return key == "payload" ? ReadPayload(json, &point->payload) : json->UnknownField(key);
   }));
@@ -86,13 +86,13 @@ Status ReadPointList(JsonReader* json, PointParts parts, const Limits& limits,
   });
 }
 
-// The columns of the batch form.
+// The parallel arrays of the "batch" format.
 struct Batch {
   std::vector<PointId> ids;
   std::vector<std::string> payloads;
   bool has_payloads = false;
   bool has_vectors = false;
-  // One for each name, as long as `ids`.
+  // One column per vector name, each as long as `ids`.
   std::vector<std::vector<NamedVector>> vectors;
 };
 
@@ -156,12 +156,12 @@ Status ReadBatch(JsonReader* json, const Limits& limits, std::vector<Point>* poi
   return OkStatus();
 }
 
-// The points that a request names: by their ids in "points", or by a "filter".
+// Parses the points that a request selects, either by id ("points") or by "filter".
 class PointSelection {
  public:
   PointSelection(JsonReader* json, const Limits& limits) : json_(json), limits_(limits) {}
 
-  // Reads the whole object: `visit`(key) the members that are not about which points.
+  // Reads the whole object, calling `visit`(key) for members that are not part of the selection.
   template <typename Visit>
   Status Read(Visit visit) {
     VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
@@ -172,7 +172,7 @@ class PointSelection {
       if (key == "filter") {
         has_filter_ = !json_->TryNull();
         if (has_filter_) VECTRON_RETURN_IF_ERROR(ReadFilter(json_, &filter));
-        // Every point passes: "" would mean that there is none.
+        // An empty filter matches all points. Use "{}", because "" means that there is no filter.
         if (has_filter_ && filter.empty()) filter = "{}";
         return OkStatus();
       }

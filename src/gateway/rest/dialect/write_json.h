@@ -10,12 +10,12 @@
 #include "gateway/batch_write.h"
 #include "gateway/rest/dialect/json_reader.h"
 
-// Bodies of writes. What the settings of the collection decide (dimensions, names, limits of a
-// payload) is checked by the gateway.
+// Parsers for the bodies of write requests. The gateway checks everything that depends on the
+// collection's settings, such as dimensions, vector names and payload limits.
 
 namespace vectron::gateway::rest {
 
-// Reads one from an object that comes next.
+// Parses one write from the next JSON object.
 using ReadWrite = StatusOr<WriteRequest> (*)(JsonReader* json, const Limits& limits);
 
 // {"points":[{"id","vector","payload"} ...]} or {"batch":{"ids","vectors","payloads"}}, with
@@ -23,20 +23,21 @@ using ReadWrite = StatusOr<WriteRequest> (*)(JsonReader* json, const Limits& lim
 StatusOr<WriteRequest> ReadUpsert(JsonReader* json, const Limits& limits);
 // {"points":[{"id","vector"} ...]}, with "update_filter".
 StatusOr<WriteRequest> ReadUpdateVectors(JsonReader* json, const Limits& limits);
-// Here and below: {"points":[ids]} or {"filter":...} say which points.
+// This and the following writes select their points with {"points":[ids]} or {"filter":...}.
 StatusOr<WriteRequest> ReadDelete(JsonReader* json, const Limits& limits);
-// And "vector":[names].
+// Also reads "vector":[names].
 StatusOr<WriteRequest> ReadDeleteVectors(JsonReader* json, const Limits& limits);
-// And "payload":{...}; "key":"a.b" says where in the points' payloads.
+// Also reads "payload":{...}. The optional "key":"a.b" is the path at which to set it.
 StatusOr<WriteRequest> ReadSetPayload(JsonReader* json, const Limits& limits);
 StatusOr<WriteRequest> ReadOverwritePayload(JsonReader* json, const Limits& limits);
-// And "keys":["a","b.c" ...].
+// Also reads "keys":["a","b.c" ...].
 StatusOr<WriteRequest> ReadDeletePayload(JsonReader* json, const Limits& limits);
 StatusOr<WriteRequest> ReadClearPayload(JsonReader* json, const Limits& limits);
 
-// A body that is one write.
+// Parses a body that contains a single write.
 StatusOr<WriteRequest> ParseWrite(std::string_view body, ReadWrite read, const Limits& limits);
-// {"operations":[{"upsert":{...}},{"delete":{...}} ...]}: each as its own route has it.
+// Parses {"operations":[{"upsert":{...}},{"delete":{...}} ...]}. Each operation has the same format
+// as the body of its own route.
 StatusOr<std::vector<WriteRequest>> ParseOperations(std::string_view body, const Limits& limits);
 
 }  // namespace vectron::gateway::rest

@@ -23,23 +23,23 @@ namespace asio = boost::asio;
 namespace beast = boost::beast;
 namespace http = boost::beast::http;
 
-// Of a body, at once.
+// Maximum size of one body read.
 constexpr size_t kReadBytes = 64 << 10;
 constexpr size_t kTimerStepBytes = 1 << 20;
-// Between the attempts to cancel what has timed out.
+// Interval between attempts to cancel an operation that has timed out.
 constexpr std::chrono::milliseconds kCancelInterval{10};
-// Answers that are sent whatever others wait to be taken: connections bound their sum, and
-// who asks whether the server lives must not be told that it is busy.
+// Responses up to this size are exempt from the limit on buffered responses. The connection limit
+// bounds their total, and health checks must not fail because the server is busy.
 constexpr size_t kSmallAnswerBytes = 64 << 10;
-// How much of a request that was refused is read and thrown away, so that the client
-// comes to reading the answer; for how long in all; and how long a silence ends it.
+// Limits on discarding the rest of a rejected request so that the client gets to read the response:
+// total bytes, total time and idle time.
 constexpr size_t kLingerBytesMax = 256 << 20;
 constexpr std::chrono::seconds kLingerTimeMax{30};
 constexpr std::chrono::milliseconds kLingerSilenceMax{2'000};
 
 std::string_view ToStd(beast::string_view s) { return {s.data(), s.size()}; }
 
-// The exchange of a request of one connection.
+// The HttpExchange for one request on a connection.
 class ConnectionExchange final : public HttpExchange {
  public:
   ConnectionExchange(HttpRequest request, std::shared_ptr<HttpLoop> loop, uint64_t connection,
@@ -65,7 +65,7 @@ class ConnectionExchange final : public HttpExchange {
   void Send(HttpResponse response) {
     loop_->Run([loop = loop_.get(), connection = connection_, number = number_,
                 response = std::move(response)]() mutable {
-      // The loop runs this, so it is there.
+      // The raw pointer is valid because the loop itself runs this task.
       if (HttpConnection* found = loop->Find(connection)) {
         found->Answer(number, std::move(response));
       }
@@ -82,7 +82,7 @@ class ConnectionExchange final : public HttpExchange {
 
 void HttpConnectionContext::OnConnectionGone() {
   if (connection_count.fetch_sub(1) != 1) return;
-  // Under the lock, so that a waiter cannot miss it between its look and its wait.
+  // Hold the lock so that a waiter cannot miss the notification between its check and its wait.
   MutexLock lock(mutex);
   gone.NotifyAll();
 }
@@ -180,7 +180,7 @@ void HttpConnection::AwaitRequest() {
   if (context_->draining.load()) return Finish();
   if (buffer_.size() > 0) return ReadHeader();
   state_ = State::kIdle;
-  // A client that comes and goes for hours must not keep its largest header.
+  // A long-lived connection must not retain a buffer sized for its largest header.
   buffer_.shrink_to_fit();
   SetTimer(context_->options.idle_timeout);
   socket_.async_wait(asio::ip::tcp::socket::wait_read,
@@ -208,10 +208,10 @@ void HttpConnection::ReadHeader() {
 void HttpConnection::OnHeader(ErrorCode error) {
   if (state_ != State::kHeader) return;
   if (error == http::error::bad_method && SkipEmptyLine()) {
-    // It may have come behind the request that it belongs to.
+    // The empty line may have arrived late, after the request that it terminates.
     return buffer_.size() > 0 ? ReadHeader() : AwaitRequest();
   }
-  // Of what is refused as well, as far as it was read: a page may see the error.
+  // Record the origin even if the request is rejected, so that a web page can read the error.
   origin_ = ToStd(parser_->get()[http::field::origin]);
   if (error) return OnReadError(error);
   skipped_empty_line_ = false;
@@ -222,7 +222,8 @@ void HttpConnection::OnHeader(ErrorCode error) {
   state_ = State::kBody;
   body_timer_bytes_ = 0;
   SetTimer(context_->options.body_timeout);
-  // A client of HTTP/1.0 would take it for the answer (RFC 9110, 10.1.1).
+  // An HTTP/1.0 client would mistake 100 Continue for the final response (RFC 9110, section
+  // 10.1.1).
   const bool is_old = parser_->get().version() < 11;
   if (is_old || parser_->get()[http::field::expect].empty()) return ReadBody();
   SendContinue();
@@ -276,7 +277,7 @@ void HttpConnection::SendContinue() {
 }
 
 void HttpConnection::ReadBody() {
-  // What is read at once is what there is room for, but for 512 bytes.
+  // Beast reads only as much as the buffer has spare capacity for (at least 512 bytes).
   const uint64_t left = parser_->content_length_remaining().value_or(kReadBytes);
   buffer_.reserve(std::max<size_t>(buffer_.size(), std::min<uint64_t>(left, kReadBytes)));
   http::async_read_some(
@@ -307,13 +308,14 @@ void HttpConnection::OnBody(ErrorCode error) {
 
 void HttpConnection::OnReadTimeout() {
   StopTimer();
-  // Half a request was not understood, and who sent it may never listen.
+  // While draining, close without a response. The request is incomplete, and the client may never
+  // read.
   if (context_->draining.load()) return Close();
   RefuseRequest(MakeError(Reason::kRequestTimeout, "the request took too long to arrive"));
 }
 
 void HttpConnection::OnReadError(ErrorCode error) {
-  // An error that came while the timer ran out says what is wrong all the same.
+  // If another error coincides with the timeout, report that error.
   if (timed_out_ && error == asio::error::operation_aborted) return OnReadTimeout();
   StopTimer();
   if (error == http::error::end_of_stream) return Linger();
@@ -330,7 +332,7 @@ void HttpConnection::OnReadError(ErrorCode error) {
   if (error == http::error::partial_message) {
     return RefuseRequest(InvalidArgument("the request ended before it was complete"));
   }
-  // The parser's errors have a category of their own; the rest is the network's.
+  // Parser errors have their own category. All others are network errors.
   if (error.category() == http::make_error_code(http::error::bad_method).category()) {
     return RefuseRequest(
         InvalidArgument(fmt::format("not a valid HTTP request: {}", error.message())));
@@ -342,7 +344,7 @@ void HttpConnection::HandleRequest() {
   auto& message = parser_->get();
   state_ = State::kHandling;
   request_complete_ = true;
-  // What an old client ends its body with is not its next request.
+  // Do not mistake an old client's trailing empty line for the start of its next request.
   SkipEmptyLine();
   keep_alive_ = message.keep_alive();
   is_head_ = message.method() == http::verb::head;
@@ -364,7 +366,7 @@ void HttpConnection::HandleRequest() {
   auto exchange =
       std::make_shared<ConnectionExchange>(std::move(request), loop_, number_, ++request_number_);
   exchange_ = exchange;
-  // The answer may come inside this call and close the connection.
+  // The handler may respond synchronously, which may close the connection.
   const auto self = shared_from_this();
   const uint64_t number = request_number_;
   try {
@@ -378,7 +380,7 @@ void HttpConnection::HandleRequest() {
 }
 
 void HttpConnection::WatchClient() {
-  if (buffer_.size() > 0) return;  // it has sent the next request already
+  if (buffer_.size() > 0) return;  // The client has already sent its next request.
   socket_.async_wait(asio::ip::tcp::socket::wait_read,
                      [self = shared_from_this(), number = request_number_](ErrorCode error) {
                        if (self->state_ == State::kHandling && self->request_number_ == number) {
@@ -388,7 +390,7 @@ void HttpConnection::WatchClient() {
 }
 
 void HttpConnection::OnClientHeard(ErrorCode error) {
-  // Bytes are its next request; the end, or an error, is its leaving.
+  // Data is a pipelined request. End of stream or an error means that the client disconnected.
   char byte = 0;
   const ssize_t got = error ? -1 : recv(socket_.native_handle(), &byte, 1, MSG_PEEK | MSG_DONTWAIT);
   if (got > 0 || (got < 0 && !error && (errno == EAGAIN || errno == EWOULDBLOCK))) return;
@@ -473,8 +475,8 @@ void HttpConnection::Finish() {
 }
 
 void HttpConnection::Linger() {
-  // Closing a socket with unread bytes resets it, and the reset can overtake the
-  // answer: end our side, and read until the client has ended its own.
+  // Closing a socket with unread data sends a reset, which can overtake the response. Instead, shut
+  // down the sending side and read until the client closes.
   state_ = State::kLingering;
   ErrorCode error;
   socket_.shutdown(asio::ip::tcp::socket::shutdown_send, error);
@@ -500,8 +502,8 @@ void HttpConnection::Discard() {
 
 void HttpConnection::Drain() {
   if (state_ == State::kIdle) return Close();
-  // While its request is handled nothing is awaited of the client; when the answer is
-  // written, the connection sees for itself that the server drains.
+  // No I/O is pending while a request is being handled. The connection notices the drain when it
+  // writes the response.
   if (state_ == State::kHandling || state_ == State::kClosed) return;
   SetTimer(context_->options.drain_patience);
 }
@@ -514,7 +516,7 @@ void HttpConnection::Close() {
   ErrorCode ignored;
   socket_.close(ignored);
   if (loop_ == nullptr) return;
-  // `this` may live only through the loop.
+  // The loop may hold the last reference to this connection.
   const auto self = shared_from_this();
   loop_->Remove(number_);
 }

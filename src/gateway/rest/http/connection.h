@@ -19,7 +19,7 @@
 
 namespace vectron::gateway::rest {
 
-// What all connections of a server share. Thread-safe.
+// State shared by all connections of a server. Thread-safe.
 struct HttpConnectionContext {
   HttpConnectionContext(HttpServerOptions options, HttpHandler handler, const Clock* clock)
       : options(std::move(options)), handler(std::move(handler)), clock(clock) {}
@@ -41,9 +41,9 @@ struct HttpConnectionContext {
   CondVar gone;
 };
 
-// One client's connection. Lives on its loop's thread; kept alive by the loop until it
-// is closed, and by whatever operation is under way. It is always in one state, and in
-// every state exactly one thing is awaited: bytes, the handler, or the end of a write.
+// One client connection. It is used only on its loop's thread, and is kept alive by the loop until
+// it is closed and by any operation in flight. In each state it waits for exactly one event:
+// incoming bytes, the handler's response, or the completion of a write.
 class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
  public:
   HttpConnection(std::shared_ptr<HttpConnectionContext> context, HttpLoop* loop,
@@ -51,11 +51,11 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   ~HttpConnection();
 
   void Start(std::shared_ptr<HttpLoop> loop);
-  // Instead of Start, for a connection too many: answers 503 and closes.
+  // Called instead of Start when the connection limit is exceeded. Responds with 503 and closes.
   void Refuse(std::shared_ptr<HttpLoop> loop);
-  // The answer to request number `request`; ignored unless that is being handled.
+  // Sends the response to request number `request`. Ignored unless that request is being handled.
   void Answer(uint64_t request, HttpResponse response);
-  // Finishes the request at hand, if there is one that has arrived, and closes.
+  // Finishes the current request, if one has been received, and then closes.
   void Drain();
   void Close();
 
@@ -68,43 +68,44 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   void AwaitRequest();
   void ReadHeader();
   void OnHeader(ErrorCode error);
-  // Takes an empty line at the buffer's beginning away, once between two requests: old clients
-  // end a body with one (RFC 9112, 2.2). False if there is none.
+  // Removes one empty line from the start of the buffer, at most once between two requests. Old
+  // clients send one after a body (RFC 9112, section 2.2). Returns false if nothing was removed.
   bool SkipEmptyLine();
-  // False after having refused the request for what its header says.
+  // Validates the header. If it is invalid, rejects the request and returns false.
   bool AcceptHeader();
   void SendContinue();
   void ReadBody();
   void OnBody(ErrorCode error);
   void HandleRequest();
-  // While a request is being answered: tells its exchange when the client goes.
+  // Notifies the exchange if the client disconnects while its request is being handled.
   void WatchClient();
   void OnClientHeard(ErrorCode error);
   void OnReadError(ErrorCode error);
-  // What was being read did not come in time.
+  // Called when the header or body did not arrive in time.
   void OnReadTimeout();
-  // Answers on the server's own account; the connection ends with it.
+  // Sends an error response without invoking the handler, and then closes the connection.
   void RefuseRequest(const Status& why);
   void Write(HttpResponse response);
-  // Writes what is left of out_head_ and out_body_.
+  // Writes the rest of out_head_ and out_body_.
   void WriteMore();
   void OnWritten(ErrorCode error, size_t bytes);
-  // Closes; after lingering, where the client may still be sending.
+  // Closes the connection, lingering first if the client may still be sending.
   void Finish();
   void Linger();
   void Discard();
   void Register(std::shared_ptr<HttpLoop> loop);
 
-  // Cancels the socket's operation when `timeout`, or the shorter patience of a server that
-  // drains, passes before the next SetTimer or StopTimer. Again and again, until one of them
-  // is called: an operation whose end is queued already cannot be cancelled, and what follows
-  // it would wait without a timer.
+  // Cancels the pending socket operation if `timeout` expires before the next SetTimer or
+  // StopTimer. While the server is draining, the timeout is capped at drain_patience. The
+  // cancellation is repeated until one of those functions is called, because an operation whose
+  // completion is already queued cannot be cancelled and its successor would otherwise have no
+  // timeout.
   void SetTimer(std::chrono::milliseconds timeout);
   void StopTimer();
   void AwaitTimer(std::chrono::milliseconds timeout);
   bool CountBody(size_t bytes);
   void UncountBody();
-  // Whether there is room for an answer's body of so many bytes; it is counted.
+  // Adds a response body to the server-wide total. Returns false if that exceeds the limit.
   bool CountAnswer(size_t bytes);
   void UncountAnswer();
 
@@ -114,26 +115,26 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   boost::asio::ip::tcp::socket socket_;
   boost::asio::steady_timer timer_;
   uint64_t timer_round_ = 0;
-  bool timed_out_ = false;  // in this round
+  bool timed_out_ = false;  // Whether the current timer has expired.
 
   State state_ = State::kIdle;
   boost::beast::flat_buffer buffer_;
   std::optional<Parser> parser_;
-  size_t body_counted_bytes_ = 0;  // in context_->bodies_bytes
-  size_t body_timer_bytes_ = 0;    // when the timer was last set
+  size_t body_counted_bytes_ = 0;  // This connection's share of context_->bodies_bytes.
+  size_t body_timer_bytes_ = 0;    // Body size when the timer was last set.
   uint64_t request_number_ = 0;
-  std::weak_ptr<HttpExchange> exchange_;  // of the request being handled
+  std::weak_ptr<HttpExchange> exchange_;  // The request being handled.
   bool keep_alive_ = false;
   bool request_complete_ = false;
   bool skipped_empty_line_ = false;
   bool is_head_ = false;
-  std::string origin_;  // of the request at hand
+  std::string origin_;  // Origin header of the current request.
   TimePoint received_at_;
 
   std::string out_head_;
   std::string out_body_;
-  size_t out_written_bytes_ = 0;     // of both
-  size_t answer_counted_bytes_ = 0;  // in context_->answers_bytes
+  size_t out_written_bytes_ = 0;     // Head and body combined.
+  size_t answer_counted_bytes_ = 0;  // This connection's share of context_->answers_bytes.
   TimePoint write_until_;
   size_t lingered_bytes_ = 0;
   TimePoint linger_until_;

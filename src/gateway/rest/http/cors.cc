@@ -8,10 +8,10 @@
 namespace vectron::gateway::rest {
 namespace {
 
-// Of our own headers, those that pages may read.
+// The response headers that pages may read.
 constexpr std::string_view kExposed =
     "Access-Control-Expose-Headers: Vectron-Session, Retry-After, Allow\r\n";
-// For so many seconds a browser need not ask again.
+// Number of seconds for which a browser may cache a preflight result.
 constexpr std::string_view kMaxAge = "7200";
 
 }  // namespace
@@ -26,10 +26,10 @@ bool CorsPolicy::Allows(std::string_view origin) const {
 
 std::string CorsPolicy::HeaderLines(std::string_view origin) const {
   if (origins_.empty()) return {};
-  // Without credentials, which a browser would not take with it: no page may act for a user
-  // whom a proxy before us has logged in, unless its origin was named.
+  // Browsers do not accept credentials with a wildcard. Only an explicitly listed origin can
+  // therefore act for a user who is logged in at a reverse proxy.
   if (allows_all_) return fmt::format("Access-Control-Allow-Origin: *\r\n{}", kExposed);
-  // Caches must not hand the answer for one origin, or none, to another.
+  // Caches must not reuse a response across origins, or for requests without one.
   constexpr std::string_view kVary = "Vary: Origin\r\n";
   if (!Allows(origin)) return std::string(kVary);
   return fmt::format(
@@ -48,7 +48,7 @@ std::optional<HttpResponse> CorsPolicy::AnswerPreflight(const HttpRequest& reque
   response.headers = {{"Access-Control-Allow-Methods", "GET, HEAD, POST, PUT, PATCH, DELETE"},
                       {"Access-Control-Max-Age", std::string(kMaxAge)},
                       {"Vary", "Access-Control-Request-Headers"}};
-  // Any header may be sent: what we do not know we do not read.
+  // Allow any header, because unknown ones are ignored.
   if (!asked_headers.empty()) {
     response.headers.emplace_back("Access-Control-Allow-Headers", asked_headers);
   }

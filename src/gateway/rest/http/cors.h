@@ -9,23 +9,23 @@
 
 namespace vectron::gateway::rest {
 
-// Which pages from elsewhere a browser lets read our answers, and send what a form could not
-// (the Fetch standard's "CORS protocol"). Others are no concern of it: they send no Origin, or
-// do not heed the answer's.
+// Implements the Fetch standard's CORS protocol, which controls the origins whose pages may read
+// responses and send non-simple requests. Clients other than browsers are unaffected, because they
+// send no Origin or ignore the response headers.
 class CorsPolicy {
  public:
-  // No page may.
+  // Allows no origin.
   CorsPolicy() = default;
-  // `origins` as NormalizeWebOrigin gives them; "*" alone stands for all of them.
+  // `origins` must be normalized by NormalizeWebOrigin. A single "*" allows all origins.
   explicit CorsPolicy(std::vector<std::string> origins);
 
-  // What every answer has, to a request with this Origin ("" for none): lines of its header,
-  // each with its end.
+  // Returns the CORS header lines, each ending in CRLF, for any response to a request with this
+  // Origin ("" for none).
   std::string HeaderLines(std::string_view origin) const;
 
-  // A browser's question whether a request may be sent, answered with yes whatever the path, so
-  // that the page gets to see what is wrong with it. Nothing for other requests, and for pages
-  // that may not.
+  // Returns the response to a preflight request from an allowed origin, and nullopt for any other
+  // request. The preflight succeeds for every path so that the page can see the actual request's
+  // error.
   std::optional<HttpResponse> AnswerPreflight(const HttpRequest& request,
                                               std::string_view asked_method,
                                               std::string_view asked_headers) const;

@@ -19,7 +19,7 @@ constexpr char kAsk[] =
 
 class CorsTest : public RestFixture {
  protected:
-  void SetUp() override {}  // each test has its own policy
+  void SetUp() override {}  // Each test starts the server with its own policy.
 
   void StartWith(std::vector<std::string> origins) {
     RestOptions options;

@@ -13,7 +13,7 @@ namespace vectron::gateway::rest {
 namespace asio = boost::asio;
 
 HttpLoop::HttpLoop(const std::string& name)
-    // One thread runs the loop, others only post to it.
+    // The concurrency hint is 1: one thread runs the loop, and the others only post to it.
     : io_(std::make_unique<asio::io_context>(1)), work_(asio::make_work_guard(*io_)) {
   thread_ = std::make_unique<Thread>(name, ThreadPriority::kNormal, [this] { ThreadBody(); });
 }
@@ -26,8 +26,8 @@ void HttpLoop::ThreadBody() noexcept {
       io_->run();
       return;
     } catch (const std::exception& error) {
-      // Handlers catch what is theirs; what is left (no memory, most likely) costs one
-      // event, not the process.
+      // Handlers catch their own exceptions. Any other exception (most likely out of memory) loses
+      // one event instead of crashing the process.
       VECTRON_LOG_ERROR("an event of the HTTP server failed: {}", error.what());
     }
   }
@@ -48,7 +48,7 @@ void HttpLoop::Run(absl::AnyInvocable<void()> task) {
       return;
     }
   }
-  // On its own thread the loop cannot stop meanwhile: Stop joins the thread first.
+  // The loop cannot stop while its own thread runs the task, because Stop joins the thread first.
   task();
 }
 
@@ -66,7 +66,7 @@ HttpConnection* HttpLoop::Find(uint64_t connection) {
 }
 
 void HttpLoop::DrainConnections() {
-  // Closing removes from the map: walk a copy.
+  // Iterate over a copy, because closing a connection removes it from the map.
   std::vector<std::shared_ptr<HttpConnection>> all;
   for (const auto& [number, connection] : connections_) all.push_back(connection);
   for (const auto& connection : all) connection->Drain();
@@ -90,7 +90,7 @@ void HttpLoop::Stop() {
     stopped_ = true;
     io = std::move(io_);
   }
-  // Connections close their sockets before the context that serves these goes.
+  // Connections must close their sockets before the io_context is destroyed.
   connections_.clear();
   io.reset();
 }

@@ -18,9 +18,9 @@ namespace vectron::gateway::rest {
 
 class HttpConnection;
 
-// An event loop and its thread. It owns the connections that were given to it; they
-// are touched and destroyed on its thread only. Others reach one by its number through
-// Post, which is safe at any time, also after Stop: exchanges keep the loop alive.
+// An event loop and its thread. It owns its connections, which are accessed and destroyed only on
+// that thread. Other threads reach a connection by number through Post. Post is safe at any time,
+// even after Stop, because exchanges keep the loop alive.
 class HttpLoop {
  public:
   explicit HttpLoop(const std::string& name);
@@ -28,20 +28,21 @@ class HttpLoop {
 
   boost::asio::io_context& io() { return *io_; }
 
-  // Runs `task` on the thread, later. Dropped if the loop has stopped.
+  // Queues `task` to run on the loop's thread. The task is dropped if the loop has stopped.
   void Post(absl::AnyInvocable<void()> task);
-  // The same, but now if this is the thread.
+  // Like Post, but runs `task` immediately if called on the loop's thread.
   void Run(absl::AnyInvocable<void()> task);
 
-  // On the thread only.
+  // Must be called on the loop's thread.
   uint64_t Add(std::shared_ptr<HttpConnection> connection);
   void Remove(uint64_t connection);
   HttpConnection* Find(uint64_t connection);
-  // Tells all connections to finish what they have and close; to close at once.
+  // DrainConnections lets each connection finish its request before closing. CloseConnections
+  // closes all of them immediately.
   void DrainConnections();
   void CloseConnections();
 
-  // Ends and joins the thread, then drops what is queued. Not from the thread.
+  // Stops and joins the thread, then drops queued tasks. Must not be called on the loop's thread.
   void Stop();
 
  private:
@@ -49,7 +50,7 @@ class HttpLoop {
 
   Mutex mutex_;
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
-  // Destroyed by Stop with whatever is queued in it.
+  // Destroyed by Stop, together with any queued tasks.
   std::unique_ptr<boost::asio::io_context> io_;
   std::optional<boost::asio::executor_work_guard<boost::asio::io_context::executor_type>> work_;
   absl::flat_hash_map<uint64_t, std::shared_ptr<HttpConnection>> connections_;

@@ -13,7 +13,7 @@ std::string_view Trim(std::string_view text) {
   return text.substr(begin, text.find_last_not_of(" \t") - begin + 1);
 }
 
-// Takes what stands before the next `divider` that is not within quotes, or all there is.
+// Consumes and returns the text before the next unquoted `divider`, or all of it if there is none.
 std::string_view TakePiece(char divider, std::string_view* rest) {
   bool is_quoted = false;
   size_t end = 0;
@@ -45,7 +45,7 @@ bool IsJsonContentType(std::string_view content_type) {
     if (value.size() >= 2 && value.starts_with('"') && value.ends_with('"')) {
       value = value.substr(1, value.size() - 2);
     }
-    // The second is what many call it, the third a part of it.
+    // "utf8" is a common misspelling, and ASCII is a subset of UTF-8.
     if (value != "utf-8" && value != "utf8" && value != "us-ascii") return false;
   }
   return true;

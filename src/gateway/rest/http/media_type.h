@@ -4,8 +4,8 @@
 
 namespace vectron::gateway::rest {
 
-// Whether `content_type`, a request's header, says JSON in UTF-8: "application/json", and what
-// is built on it ("application/vnd.x+json"), with any parameters but another charset.
+// Returns true if the Content-Type value denotes JSON in UTF-8: "application/json" or a derived
+// type such as "application/vnd.x+json". Any parameter is allowed except a different charset.
 bool IsJsonContentType(std::string_view content_type);
 
 }  // namespace vectron::gateway::rest

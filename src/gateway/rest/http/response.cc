@@ -15,8 +15,8 @@
 namespace vectron::gateway::rest {
 namespace {
 
-// When to come back, in whole seconds and at least one: 429 always says it, 503 where
-// it is known.
+// Returns the Retry-After value, rounded up to at least one second. A 429 always has one, and a 503
+// only if the delay is known.
 std::optional<std::string> RetryAfterSeconds(int http_code, const ErrorDetails& details) {
   if (http_code != 429 && http_code != 503) return std::nullopt;
   for (const auto& [key, value] : details) {
@@ -36,7 +36,8 @@ int CodeOf(const Status& status, const ErrorDetails& details) {
   return IsIdSetNotFound(status) ? 404 : HttpCodeOf(status);
 }
 
-// Messages quote what clients send: headers may have any byte, JSON may not.
+// Makes `text` valid UTF-8 for JSON. Messages may quote request headers, which can contain any
+// byte.
 std::string ToUtf8(std::string_view text) {
   std::string valid(text);
   if (simdjson::validate_utf8(text.data(), text.size())) return valid;
@@ -45,10 +46,11 @@ std::string ToUtf8(std::string_view text) {
   return valid;
 }
 
-// Clients of the dialect match these messages, in its words. Errors have the detail.
+// Qdrant clients match on the exact text of these messages. An error that has `detail` uses
+// Qdrant's wording.
 struct Wording {
   std::string_view detail;
-  std::string_view before;  // the detail's value
+  std::string_view before;  // Precedes the detail's value.
   std::string_view after;
 };
 constexpr Wording kWordings[] = {
@@ -56,7 +58,7 @@ constexpr Wording kWordings[] = {
     {"unknown_vector", "Wrong input: Not existing vector name error: ", ""},
 };
 
-// In our own words it is among the details then.
+// Returns the error message. If Qdrant's wording is used, the original is added to `details`.
 std::string MessageOf(const Status& status, ErrorDetails* details) {
   std::string own(status.message());
   for (const Wording& wording : kWordings) {

@@ -8,17 +8,17 @@
 
 namespace vectron::gateway::rest {
 
-// The envelope of every JSON answer: {"result":RESULT,"status":"ok","time":SECONDS}.
-// `result` is JSON text; `extra`, if any, is further members ("\"a\":1").
+// Returns a success response: {"result":RESULT,"status":"ok","time":SECONDS}. `result` is JSON
+// text, and `extra` optionally holds further members ("\"a\":1").
 HttpResponse MakeOkResponse(std::string result, double seconds, std::string_view extra = {});
 
-// Details of an error have this, and which one, if the request could be read and a member of it
-// breaks a rule. The dialect's code for these is 422.
+// Error detail that names the invalid field when a well-formed request fails validation. Such
+// errors use HTTP 422, as in Qdrant.
 inline constexpr std::string_view kInvalidFieldDetail = "field";
 
-// The code of HttpCodeOf, or 422, and {"result":RESULT,"status":{"error":MESSAGE,"reason":REASON,
-// "details":{...}},"time":SECONDS}; `result` is null unless given. With
-// Retry-After for overload, and for 503 whose details have "retry_after_ms".
+// Returns an error response with the status code from HttpCodeOf, or 422, and the body
+// {"result":RESULT,"status":{"error":MESSAGE,"reason":REASON,"details":{...}},"time":SECONDS}. Adds
+// Retry-After to every 429, and to a 503 that has the detail "retry_after_ms".
 HttpResponse MakeErrorResponse(const Status& status, double seconds,
                                std::string_view result = "null");
 

@@ -22,12 +22,13 @@ using asio::ip::tcp;
 using ErrorCode = boost::system::error_code;
 
 constexpr std::chrono::milliseconds kAcceptRetryDelay{100};
-// Connections beyond the limit that are being told so; more are closed without a word.
+// Number of connections over the limit that get a 503. Any further ones are closed immediately.
 constexpr size_t kRefusalsMax = 64;
 
 int ThreadCount(int asked) {
   if (asked > 0) return asked;
-  // Two at least: while one parses a large request, the other answers small ones.
+  // Use at least two threads, so that one can serve small requests while the other parses a large
+  // one.
   return std::clamp(UsableCores(), 2, 8);
 }
 
@@ -58,7 +59,7 @@ StatusOr<ListenAddress> ParseListenAddress(std::string_view text) {
 
 }  // namespace
 
-// Accepts connections on the first loop's thread and deals them out in turn.
+// Accepts connections on the first loop's thread and assigns them to the loops round-robin.
 class HttpAcceptor : public std::enable_shared_from_this<HttpAcceptor> {
  public:
   HttpAcceptor(std::shared_ptr<HttpConnectionContext> context,
@@ -96,7 +97,7 @@ class HttpAcceptor : public std::enable_shared_from_this<HttpAcceptor> {
                            });
   }
 
-  // On the first loop's thread.
+  // Must be called on the first loop's thread.
   void Close() {
     ErrorCode ignored;
     acceptor_.close(ignored);
@@ -108,7 +109,7 @@ class HttpAcceptor : public std::enable_shared_from_this<HttpAcceptor> {
     if (!acceptor_.is_open()) return;
     if (error == asio::error::connection_aborted) return Accept();
     if (error) {
-      // Out of file descriptors, most likely: trying again at once would spin.
+      // Most likely out of file descriptors. Retrying immediately would spin.
       VECTRON_LOG_WARN("cannot accept an HTTP connection: {}", error.message());
       retry_.expires_after(kAcceptRetryDelay);
       retry_.async_wait([self = shared_from_this()](ErrorCode cancelled) {

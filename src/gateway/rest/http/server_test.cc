@@ -19,8 +19,7 @@ namespace {
 using std::chrono::milliseconds;
 using testing::HasSubstr;
 
-// A server that answers with what it was asked: "METHOD TARGET BODY". Some targets do
-// something else; see Handle.
+// Runs a server that echoes "METHOD TARGET BODY". See Handle for the special targets.
 class HttpServerTest : public testing::Test {
  protected:
   void Start(HttpServerOptions options = {}) {
@@ -32,7 +31,7 @@ class HttpServerTest : public testing::Test {
     ASSERT_TRUE(server_->Start().ok());
   }
 
-  // Until no more than `count` are left; for 5 s at most.
+  // Waits up to 5 s until at most `count` connections remain.
   void WaitForConnections(size_t count) {
     for (int i = 0; i < 500 && server_->connection_count() > count; ++i) usleep(10'000);
     EXPECT_LE(server_->connection_count(), count);
@@ -171,7 +170,7 @@ TEST_F(HttpServerTest, ClosesWhenAskedTo) {
 
 TEST_F(HttpServerTest, RefusesABodyThatIsTooLargeSoThatTheClientReadsWhy) {
   Start({.body_bytes_max = 1 << 20});
-  // By its length, before it is sent; and after all of it was sent.
+  // Rejected by Content-Length alone, whether or not the client goes on to send the body.
   const std::string body(8 << 20, 'x');
   for (const bool send_body : {false, true}) {
     auto client = Connect();
@@ -321,8 +320,7 @@ TEST_F(HttpServerTest, TimeThatRunsOutWhileBytesAreTakenIsNoticed) {
          .body_bytes_max = 300 << 10,
          .header_timeout = milliseconds(300),
          .body_timeout = milliseconds(300)});
-  // When the loop is free again it finds both the bytes, which are more than it reads at once,
-  // and the time over.
+  // When the loop is unblocked, it sees both an expired timer and more data than fits in one read.
   const auto status = [&](const std::string& begin, const std::string& rest) {
     auto client = Connect();
     EXPECT_TRUE(client->Send(begin));
@@ -336,7 +334,7 @@ TEST_F(HttpServerTest, TimeThatRunsOutWhileBytesAreTakenIsNoticed) {
   const std::string put = "PUT / HTTP/1.1\r\nHost: x\r\n";
   EXPECT_EQ(status(put + "X: ", std::string(4 << 10, 'x')), 408);
   EXPECT_EQ(status(put + "Content-Length: 250000\r\n\r\n", std::string(200'000, 'x')), 408);
-  // What has come is looked at first.
+  // Data that has already arrived is processed before the timeout.
   EXPECT_EQ(status(put + "Content-Length: 600\r\n\r\n", std::string(600, 'x')), 200);
   EXPECT_EQ(status(put + "Transfer-Encoding: chunked\r\n\r\n1\r\n", "a\r\nfffff\r\n"), 413);
 }
@@ -352,7 +350,7 @@ TEST_F(HttpServerTest, ClosesOnClientsThatDoNotRead) {
 }
 
 TEST_F(HttpServerTest, ClosesAsSoonAsNothingIsTakenForTheTimeout) {
-  // For all of the answer it would be 3.3 s.
+  // The deadline for the whole response would be 3.3 s.
   Start({.write_timeout = milliseconds(100)});
   auto client = Connect();
   ASSERT_TRUE(client->Send(MakeRequest("GET", "/large", "")));
@@ -362,7 +360,7 @@ TEST_F(HttpServerTest, ClosesAsSoonAsNothingIsTakenForTheTimeout) {
 }
 
 TEST_F(HttpServerTest, AnswersThatNobodyTakesAreBoundedTogether) {
-  Start({.answers_bytes_max = 48 << 20});  // one and a half of the large ones
+  Start({.answers_bytes_max = 48 << 20});  // One and a half large responses.
   auto first = Connect();
   ASSERT_TRUE(first->Send(MakeRequest("GET", "/large", "")));
   ASSERT_TRUE(first->Peek());
@@ -372,11 +370,11 @@ TEST_F(HttpServerTest, AnswersThatNobodyTakesAreBoundedTogether) {
   EXPECT_THAT(refused.body, HasSubstr(R"("reason":"OVERLOADED")"));
   EXPECT_EQ(refused.Header("Retry-After"), "1");
   EXPECT_EQ(last_refusal_, 429);
-  // The connection goes on, and small answers are not held up.
+  // The connection stays open, and small responses are not affected.
   EXPECT_EQ(second->Do("GET", "/small").body, "GET /small ");
   EXPECT_EQ(first->Read().body.size(), 32u << 20);
   EXPECT_EQ(second->Do("GET", "/large").body.size(), 32u << 20);
-  // Who leaves makes room too.
+  // A disconnect also releases the reserved bytes.
   ASSERT_TRUE(first->Send(MakeRequest("GET", "/large", "")));
   ASSERT_TRUE(first->Peek());
   first.reset();
@@ -455,7 +453,7 @@ TEST_F(HttpServerTest, NoticesThatTheClientHasGone) {
     SleepUntil(SystemClock().Now() + milliseconds(1));
   }
   EXPECT_TRUE(*left->client_gone());
-  // What it sends ahead is no leaving.
+  // A pipelined request is not mistaken for a disconnect.
   stays->Send(MakeRequest("GET", "/next", ""));
   SleepUntil(SystemClock().Now() + milliseconds(50));
   EXPECT_FALSE(*waiting->client_gone());
@@ -499,7 +497,7 @@ TEST_F(HttpServerTest, StopGivesOnlyWholeRequestsTheirTime) {
   ASSERT_TRUE(clients[3]->Peek());
   ASSERT_TRUE(clients[5]->Peek());
   ASSERT_TRUE(clients[6]->Peek());
-  // Its rest comes while the server drains.
+  // The rest of this request arrives while the server is draining.
   auto late = Connect();
   ASSERT_TRUE(late->Send("GET /late HTTP/1.1\r\n"));
   SleepUntil(SystemClock().Now() + milliseconds(50));
@@ -509,7 +507,7 @@ TEST_F(HttpServerTest, StopGivesOnlyWholeRequestsTheirTime) {
   ASSERT_TRUE(late->Send("Host: x\r\n\r\n"));
   EXPECT_EQ(late->Read().body, "GET /late ");
   stopper.Join();
-  EXPECT_LT(SystemClock().Now() - begin, milliseconds(3'000));  // of ten seconds
+  EXPECT_LT(SystemClock().Now() - begin, milliseconds(3'000));  // The drain timeout is 10 s.
 }
 
 TEST_F(HttpServerTest, StopDoesNotWaitForEver) {

@@ -6,15 +6,15 @@
 
 namespace vectron::gateway::rest {
 
-// A blocking HTTP connection for tests, which sends exactly the bytes it is told to.
+// A blocking HTTP client for tests that sends raw bytes unmodified.
 class TestClient {
  public:
   struct Response {
-    int status = 0;  // 0: the server closed without a whole response
+    int status = 0;  // 0 if the server closed without sending a complete response.
     std::string head;
     std::string body;
 
-    // The value of a header, or "".
+    // Returns the value of a header, or "" if it is absent.
     std::string Header(std::string_view name) const;
   };
 
@@ -23,18 +23,19 @@ class TestClient {
   TestClient(const TestClient&) = delete;
   TestClient& operator=(const TestClient&) = delete;
 
-  // False when the server has closed.
+  // Returns false if the server has closed the connection.
   bool Send(std::string_view bytes);
-  // No more will be sent.
+  // Shuts down the sending side of the connection.
   void EndSending();
-  // The next response; `has_body` is false for those to HEAD.
+  // Reads the next response. Pass false for `has_body` after a HEAD request.
   Response Read(bool has_body = true);
-  // Waits for the first bytes of a response, and leaves them; false when the server closed.
+  // Waits for the first bytes of a response without consuming them. Returns false if the server
+  // closed the connection.
   bool Peek();
-  // A request with a JSON body, and its response.
+  // Sends a request with a JSON body and returns the response.
   Response Do(std::string_view method, std::string_view target, std::string_view body = {},
               std::string_view headers = {});
-  // True once the server has closed and nothing more comes; false after 5 s.
+  // Returns true if the server closes the connection without sending more data. Waits up to 5 s.
   bool IsClosed();
 
  private:
@@ -44,7 +45,7 @@ class TestClient {
   std::string buffer_;
 };
 
-// The bytes of a request.
+// Serializes a request.
 std::string MakeRequest(std::string_view method, std::string_view target, std::string_view body,
                         std::string_view headers = {});
 

@@ -15,41 +15,41 @@
 namespace vectron::gateway::rest {
 
 struct HttpRequest {
-  std::string method;  // "GET", as sent
-  std::string target;  // path and query, as sent
+  std::string method;  // As sent, such as "GET".
+  std::string target;  // Path and query, as sent.
   std::string content_type;
-  std::string session_token;  // the Vectron-Session header
-  std::string origin;         // where the page comes from whose browser sends it
+  std::string session_token;  // The Vectron-Session header.
+  std::string origin;         // The Origin header.
   std::string body;
-  TimePoint received_at;  // when its header was complete
+  TimePoint received_at;  // When the header was fully received.
 };
 
 struct HttpResponse {
   int status = 200;
   std::string content_type = "application/json";
   std::string body;
-  std::vector<std::pair<std::string, std::string>> headers;  // besides those of the message
+  // In addition to those that the server sets.
+  std::vector<std::pair<std::string, std::string>> headers;
 };
 
-// One request that waits for its response. Owned by whoever answers it; dropping it
-// unanswered answers 500. Thread-safe.
+// A request that is waiting for its response. It is owned by the code that will respond, and
+// destroying it without responding sends a 500. Thread-safe.
 class HttpExchange {
  public:
   virtual ~HttpExchange() = default;
 
   const HttpRequest& request() const { return request_; }
 
-  // Whether the client has closed its end since; valid as long as the exchange. Known only
-  // while the thread of the connection is not busy.
+  // Returns a flag that is set when the client disconnects. The pointer is valid for the lifetime
+  // of the exchange. The flag is not updated while the connection's thread is busy.
   const std::atomic<bool>* client_gone() const { return &client_gone_; }
   void MarkClientGone() { client_gone_.store(true, std::memory_order_relaxed); }
 
-  // Runs `task` on the thread of the connection, at once if this is that thread. For
-  // work that must not burden the thread that brings an answer. Dropped, unrun, when
-  // the server has stopped.
+  // Runs `task` on the connection's thread, immediately if called on it. Use it to move work off
+  // the thread that delivered a result. The task is dropped if the server has stopped.
   virtual void Run(absl::AnyInvocable<void()> task) = 0;
 
-  // The first call counts. After the client has gone it does nothing.
+  // Sends the response. Does nothing if it was already called or the client has disconnected.
   virtual void Respond(HttpResponse response) = 0;
 
  protected:
@@ -62,10 +62,10 @@ class HttpExchange {
 
 using HttpExchangePtr = std::shared_ptr<HttpExchange>;
 
-// Called on a server thread, which it must not block.
+// Called on a server thread. Must not block.
 using HttpHandler = std::function<void(HttpExchangePtr)>;
 
-// "OK" for 200, and so on; "Unknown" for a code we never send.
+// Returns the reason phrase, such as "OK" for 200, or "Unknown" for a code that is never sent.
 std::string_view HttpStatusText(int status);
 
 }  // namespace vectron::gateway::rest

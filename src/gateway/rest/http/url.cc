@@ -16,7 +16,7 @@ int HexDigit(char c) {
   return -1;
 }
 
-// '+' means a space in a query, and itself in a path.
+// '+' is a space in a query string and a literal plus sign in a path.
 enum class Plus { kLiteral, kSpace };
 
 StatusOr<std::string> Decode(std::string_view text, Plus plus) {
@@ -37,7 +37,7 @@ StatusOr<std::string> Decode(std::string_view text, Plus plus) {
     out.push_back(static_cast<char>(high * 16 + low));
     i += 2;
   }
-  // Parts of a URL come back in messages, which are JSON.
+  // Parts of the URL are echoed in JSON error messages, which must be valid UTF-8.
   if (!simdjson::validate_utf8(out)) {
     return InvalidArgument("the URL is not UTF-8 once its escapes are resolved");
   }
@@ -55,8 +55,8 @@ Status ForEachPiece(std::string_view text, char separator, Visit visit) {
   }
 }
 
-// Leaves "/a?b" of "http://host:1/a?b", which proxies send and every server must take (RFC 9112,
-// 3.2.2). False if `target` is of another form.
+// Reduces "http://host:1/a?b" to "/a?b". Proxies send this absolute form, and servers must accept
+// it (RFC 9112, section 3.2.2). Returns false if `target` is not in absolute form.
 bool RemoveAuthority(std::string_view* target) {
   for (const std::string_view scheme : {"http://", "https://"}) {
     if (!absl::StartsWithIgnoreCase({target->data(), target->size()},

@@ -10,14 +10,14 @@
 namespace vectron::gateway::rest {
 
 struct Target {
-  std::vector<std::string> segments;                       // of the path, decoded
-  std::vector<std::pair<std::string, std::string>> query;  // decoded, in order
+  std::vector<std::string> segments;                       // Decoded path segments.
+  std::vector<std::pair<std::string, std::string>> query;  // Decoded parameters, in order.
 };
 
-// Takes a request's target ("/a/b%20c?x=1", or "http://host/a...", of which the host does not
-// count) apart. More than one '/' at the path's beginning, and any at its end, do not count:
-// clients come to them by joining a base address and a path.
-// INVALID_ARGUMENT for a bad escape, a path that does not begin with '/', or what is not UTF-8.
+// Parses a request target, such as "/a/b%20c?x=1" or "http://host/a", whose host is ignored. Extra
+// leading slashes and all trailing slashes are ignored, because clients produce them when joining a
+// base URL and a path. Returns INVALID_ARGUMENT for a bad percent escape, a path that does not
+// begin with '/', or invalid UTF-8.
 StatusOr<Target> ParseTarget(std::string_view target);
 
 }  // namespace vectron::gateway::rest

@@ -465,7 +465,7 @@ void FakeGateway::ChangeCluster(rpc::ClusterChange change, Deadline, Callback<ui
       return ++write_count_;
     }
     if (const auto* aliases = std::get_if<rpc::ChangeAliases>(&change)) {
-      // New ones only.
+      // Supports only creating aliases.
       for (const rpc::AliasChange& one : aliases->changes) {
         VECTRON_ASSIGN_OR_RETURN(Collection * named, Find(one.collection));
         named->info.aliases.push_back(one.alias);

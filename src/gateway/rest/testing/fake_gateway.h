@@ -12,9 +12,9 @@
 
 namespace vectron::gateway::rest {
 
-// A gateway for tests: collections in memory, searched exactly, validated as the real
-// one does. Answers come from a thread of its own, as a cluster's would, and carry the
-// session token (16, number of writes).
+// An in-memory Gateway for tests, with exact search and the same validation as the real one. Like a
+// real cluster, it invokes callbacks on a separate thread. Responses carry the session token (shard
+// 16, number of writes).
 class FakeGateway final : public Gateway {
  public:
   FakeGateway();
@@ -37,10 +37,10 @@ class FakeGateway final : public Gateway {
               Callback<RecordsReport> done) override;
   void Count(std::string collection, std::string filter, RequestOptions options,
              Callback<uint64_t> done) override;
-  // Only sets of ids are counted.
+  // Supports only id sets.
   void Tally(std::string collection, TallyQuery query, RequestOptions options,
              Callback<TallyReport> done) override;
-  // As the real one does it, over the reads above.
+  // Uses the real query execution on top of the reads above.
   void Query(std::string collection, std::vector<QueryTree> queries, Select select,
              RequestOptions options, Callback<SearchReport> done) override;
   void QueryGroups(std::string collection, GroupQuery query, Select select, RequestOptions options,
@@ -50,7 +50,7 @@ class FakeGateway final : public Gateway {
   void ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) override;
   void ChangeCluster(rpc::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
-  // REST does not ask for it.
+  // Not used by the REST API.
   void VerifyShard(std::string, ShardId, RequestOptions, Callback<VerifyReport> done) override {
     done(MakeError(Reason::kUnsupported, "there are no replicas here"));
   }
@@ -59,18 +59,18 @@ class FakeGateway final : public Gateway {
   }
   NodeId node() const override { return NodeId(1); }
 
-  // Everything is answered with `status`, until it is OK again.
+  // Fails all requests with `status` until it is called again with OK.
   void FailWith(Status status);
-  // What the answers to Get name besides.
+  // Sets extra session token entries to return from Get.
   void ShowInGets(SessionToken token);
-  // Writes are answered with this report.
+  // Makes all writes return `report`.
   void ReportWrites(WriteReport report);
-  // The cluster is shown as this.
+  // Sets the result of ClusterStatus.
   void ShowCluster(rpc::ClusterStatus status);
-  // Answers wait until they are released.
+  // Hold delays all callbacks until Release is called.
   void Hold();
   void Release();
-  // What the last request asked for.
+  // The arguments of the most recent request.
   RequestOptions last_options();
   std::vector<SearchQuery> last_queries();
 
@@ -83,7 +83,7 @@ class FakeGateway final : public Gateway {
   };
   struct NamedSets;
 
-  // Runs `make` under the lock, and hands its StatusOr<T> to `done` on the pool's thread.
+  // Runs `make` under the lock and passes its StatusOr<T> to `done` on the pool's thread.
   template <typename T, typename Make>
   void Answer(Callback<T> done, Make make);
   StatusOr<Collection*> Find(const std::string& name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

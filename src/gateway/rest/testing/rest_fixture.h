@@ -16,7 +16,7 @@
 
 namespace vectron::gateway::rest {
 
-// The whole REST interface over loopback, on a gateway in memory.
+// Runs the full REST server over loopback on top of a FakeGateway.
 class RestFixture : public ::testing::Test {
  protected:
   using Response = TestClient::Response;
@@ -40,13 +40,13 @@ class RestFixture : public ::testing::Test {
   Response Do(std::string_view method, std::string_view target, std::string_view body = {},
               std::string_view headers = {}) {
     Response response = client_->Do(method, target, body, headers);
-    // Times differ: tests compare what comes before.
+    // Strip the "time" member, which differs between runs.
     const size_t time = response.body.rfind(",\"time\":");
     if (time != std::string::npos) response.body.resize(time);
     return response;
   }
 
-  // The result's JSON of a request that succeeds.
+  // Sends a request that must succeed and returns the JSON text of its "result".
   std::string Result(std::string_view method, std::string_view target, std::string_view body = {}) {
     const Response response = Do(method, target, body);
     EXPECT_EQ(response.status, 200) << response.body;
@@ -56,7 +56,7 @@ class RestFixture : public ::testing::Test {
     return response.body.substr(10, end - 10);
   }
 
-  // "CODE MESSAGE" of one that is refused.
+  // Sends a request and returns its status code and error message as "CODE MESSAGE".
   std::string Error(std::string_view method, std::string_view target, std::string_view body = {},
                     std::string_view headers = {}) {
     const Response response = Do(method, target, body, headers);
@@ -76,7 +76,7 @@ class RestFixture : public ::testing::Test {
               "true");
   }
 
-  // Points 1, 2 and 3 at (1,0), (2,0) and (3,0), and one with a UUID at (9,0).
+  // Upserts points 1, 2 and 3 at (1,0), (2,0) and (3,0), and a point with a UUID at (9,0).
   void UpsertFour() {
     ASSERT_EQ(Result("PUT", "/collections/c/points?wait=true",
                      fmt::format(R"({{"points":[

@@ -19,7 +19,7 @@ SparseVector RandomSparse(const SparseShape& shape, Random* random) {
     float weight = shape.whole ? static_cast<float>(random->Below(3))
                                : static_cast<float>(random->Uniform() * random->Uniform() * 5);
     if (shape.negative && random->Below(3) == 0) weight = -weight;
-    // Terms far apart and side by side, as hashes and numbers are.
+    // Mix small consecutive term ids with hash-like ones.
     weights[term % 2 == 0 ? term : term * 2'654'435'761u] = weight;
   }
   SparseVector vector;
@@ -71,7 +71,7 @@ void ExpectHolds(const SparseIndex& index, const SparseModel& model) {
   for (const auto& [slot, entry] : model.entries()) {
     for (const TermWeight& weight : entry.vector) ++term_counts[weight.term];
   }
-  std::vector<uint32_t> terms = {4'000'000'000u};  // in none
+  std::vector<uint32_t> terms = {4'000'000'000u};  // No vector has this term.
   std::vector<uint64_t> counts = {0};
   for (const auto& [term, count] : term_counts) {
     terms.push_back(term);

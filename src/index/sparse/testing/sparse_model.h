@@ -7,22 +7,22 @@
 #include "common/random.h"
 #include "index/sparse/sparse_index.h"
 
-// What the tests of sparse indexes share.
+// Shared helpers for sparse index tests.
 
 namespace vectron::index::testing {
 
 using SparseVector = std::vector<TermWeight>;
 
-// How random vectors look. Low terms are frequent, as words are.
+// Parameters for random sparse vectors. Low term ids are more frequent, like common words.
 struct SparseShape {
   uint32_t vocabulary = 2000;
   size_t terms_max = 30;
-  bool negative = false;  // a third of the weights
-  bool whole = false;     // small whole numbers: many scores are equal
+  bool negative = false;  // Negate a third of the weights.
+  bool whole = false;     // Use small integers, which produce many ties.
 };
 SparseVector RandomSparse(const SparseShape& shape, Random* random);
 
-// What an index should hold, searched by looking at everything.
+// A brute-force reference model of a sparse index.
 class SparseModel {
  public:
   struct Entry {
@@ -35,14 +35,14 @@ class SparseModel {
   void Delete(Slot slot) { entries_.erase(slot); }
   const std::map<Slot, Entry>& entries() const { return entries_; }
 
-  // As SparseIndex::Search.
+  // Equivalent to SparseIndex::Search.
   std::vector<Hit> Search(const SparseVector& query, const SearchOptions& options) const;
 
  private:
   std::map<Slot, Entry> entries_;
 };
 
-// Everything that an index says of what it holds, against the model.
+// Checks the index's vectors, labels, term counts and live count against the model.
 void ExpectHolds(const SparseIndex& index, const SparseModel& model);
 
 }  // namespace vectron::index::testing

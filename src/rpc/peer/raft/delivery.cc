@@ -22,7 +22,8 @@ void Delivery::OnBroken(NodeId node) {
 void Delivery::Deliver(NodeId from, std::vector<consensus::GroupMessage> messages) {
   MutexLock lock(mutex_);
   living_.insert(from);
-  // Even without a complete message: part of a large one shows that the peer is alive.
+  // Call the receiver even if `messages` is empty, because a fragment of a large message shows that
+  // the peer is alive.
   if (receiver_ != nullptr) receiver_->OnMessages(from, std::move(messages));
 }
 

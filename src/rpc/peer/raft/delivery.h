@@ -12,27 +12,27 @@
 
 namespace vectron::rpc {
 
-// Hands what arrives to the host of this process, and tells it of the processes that were lost.
-// Thread-safe.
+// Passes incoming Raft messages and snapshots to this node's consensus::Host, and reports lost
+// peers to it. Thread-safe.
 class Delivery {
  public:
   // See consensus::Transport.
   void SetReceiver(consensus::TransportReceiver* receiver);
 
-  // A stream from or to the node has begun.
+  // Called when a stream from or to `node` is established.
   void OnStream(NodeId node);
-  // One has broken. A process that dies breaks all that it has: the host is told once, unless
-  // something came from the node since then, which it may have believed.
+  // Called when a stream from or to `node` breaks. A crash breaks all of a node's streams, so the
+  // loss is reported only once, unless the host has received something from the node in between.
   void OnBroken(NodeId node);
 
   void Deliver(NodeId from, std::vector<consensus::GroupMessage> messages);
-  // See consensus::TransportReceiver::OnSnapshotOffered. UNAVAILABLE if there is nobody to take it.
+  // See consensus::TransportReceiver::OnSnapshotOffered. Returns UNAVAILABLE if no receiver is set.
   StatusOr<std::string> Offer(NodeId from, GroupId group, const std::string& name, uint64_t bytes);
-  // False if there is nobody to take it.
+  // Returns false if no receiver is set.
   bool Deliver(NodeId from, consensus::SnapshotTransfer transfer);
 
  private:
-  // Held while the receiver is called, which does not block.
+  // Held during calls to the receiver, which must not block.
   Mutex mutex_;
   consensus::TransportReceiver* receiver_ ABSL_GUARDED_BY(mutex_) = nullptr;
   absl::flat_hash_set<NodeId> living_ ABSL_GUARDED_BY(mutex_);

@@ -47,7 +47,7 @@ Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
         fmt::format("{} says that it is at an address of {} bytes, the limit is {}", caller,
                     hello.address.size(), kAddressBytesMax));
   }
-  // Of one that is not known yet, the map is still to come.
+  // Accept an unknown node, because the map that contains it may not have arrived yet.
   const std::optional<NodeInfo> known = directory.Find(hello.from.node);
   if (!known.has_value()) return OkStatus();
   if (known->store != hello.from.store) {

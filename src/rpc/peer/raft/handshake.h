@@ -9,23 +9,24 @@
 
 namespace vectron::rpc {
 
-// Who this process is.
+// The identity of this node.
 struct ProcessIdentity {
   std::string cluster_id;
   PeerId id;
-  std::string address = {};  // where others reach it; empty if nobody does
+  std::string address = {};  // The advertised address, or empty if there is none.
 };
 
 StreamHello HelloTo(const NodeInfo& peer, const ProcessIdentity& self);
 
-// Whether a stream that begins so is taken. Else INVALID_ARGUMENT, or INCOMPATIBLE_FORMAT for
-// another protocol, which name both sides: trying again is of no use until one of them changes.
+// Validates the first message of an incoming stream. Returns INCOMPATIBLE_FORMAT for a different
+// protocol version and INVALID_ARGUMENT for any other mismatch. The error names both nodes.
+// Retrying cannot succeed until one of them changes.
 Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
                   const PeerDirectory& directory);
 bool IsRefusal(const Status& status);
 
-// Lets through what is new, and what is not once a minute: for lines that would come again and
-// again. Not thread-safe.
+// Rate-limits a repeated log message. Allows a status if it differs from the previous one, and
+// otherwise once a minute. Not thread-safe.
 class OccasionalLog {
  public:
   bool Admits(const Status& status, TimePoint now);

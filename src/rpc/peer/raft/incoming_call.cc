@@ -54,7 +54,7 @@ void IncomingCall::OnWritten(bool ok) {
 }
 
 void IncomingCall::End(const grpc::Status& status) {
-  // The call may let it go.
+  // Finishing the call may release the last reference to this handler.
   const auto self = shared_from_this();
   MutexLock lock(mutex_);
   if (std::exchange(has_ended_, true)) return;

@@ -10,22 +10,22 @@
 
 namespace vectron::rpc {
 
-// A stream that another process has begun, in messages' bytes. Derived classes take them one at a
-// time, answer now and then, and end the stream when they like, from any thread.
+// Base class for the server side of a stream from another node. Subclasses receive serialized
+// messages one at a time. They may send responses and end the stream from any thread.
 class IncomingCall : public CallHandler, public std::enable_shared_from_this<IncomingCall> {
  public:
-  // Idempotent. Nothing more is sent or taken.
+  // Finishes the stream. Nothing more is sent or received. Idempotent.
   void End(const grpc::Status& status);
 
  protected:
-  // A message has come. The next one comes after ReadNext.
+  // Called for each message. The next one is delivered after ReadNext.
   virtual void OnMessage(std::string message) = 0;
-  // The last, once, unless End was called before: the other process sends no more, or is gone. The
-  // stream is still to be ended.
+  // Called once when the peer finishes sending or disconnects, unless End was called first. The
+  // subclass must still call End.
   virtual void OnOver() = 0;
 
   void ReadNext();
-  // One at a time: waits for what was answered before.
+  // Sends a response after the pending write completes. At most one response can be queued.
   void Answer(std::string message);
 
  private:
@@ -37,13 +37,13 @@ class IncomingCall : public CallHandler, public std::enable_shared_from_this<Inc
   void FinishIfIdle() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   Mutex mutex_;
-  ServerCall* call_ ABSL_GUARDED_BY(mutex_) = nullptr;  // until it is finished
+  ServerCall* call_ ABSL_GUARDED_BY(mutex_) = nullptr;  // Null after the call has finished.
   bool is_writing_ ABSL_GUARDED_BY(mutex_) = false;
   bool has_ended_ ABSL_GUARDED_BY(mutex_) = false;
   bool is_over_ ABSL_GUARDED_BY(mutex_) = false;
   grpc::Status status_ ABSL_GUARDED_BY(mutex_);
-  std::string answer_ ABSL_GUARDED_BY(mutex_);  // that waits
-  std::string message_;                         // of the read under way
+  std::string answer_ ABSL_GUARDED_BY(mutex_);  // The queued response.
+  std::string message_;                         // Destination of the pending read.
 };
 
 }  // namespace vectron::rpc

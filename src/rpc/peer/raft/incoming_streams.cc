@@ -56,8 +56,9 @@ class IncomingMessages final : public IncomingCall {
   }
 
   Attached<RaftTransport>& transport_;
-  std::optional<FrameReader> reader_;  // once the stream was taken
-  // 0 until then, and once it is over, which may be told on another thread.
+  std::optional<FrameReader> reader_;  // Set once the stream is accepted.
+  // The sender's node id, or 0 before the stream is accepted and after it ends. Atomic because the
+  // end may be reported on another thread.
   std::atomic<uint64_t> from_{0};
 };
 
@@ -86,7 +87,8 @@ class IncomingSnapshot final : public IncomingCall {
     End({grpc::StatusCode::ABORTED, "the stream ended before the snapshot did"});
   }
 
-  // On the receiver's thread: goes on, or ends with what `step` says.
+  // Runs `step` on the receiver thread. Ends the stream if the step fails or completes the
+  // snapshot, and otherwise reads the next message.
   template <typename Step>
   void Run(SnapshotReceiver* receiver, Step step) {
     const bool runs = receiver->Run([self = shared_from_this(), this, step = std::move(step)] {
@@ -109,7 +111,7 @@ class IncomingSnapshot final : public IncomingCall {
 
   Attached<RaftTransport>& transport_;
   bool is_admitted_ = false;
-  std::shared_ptr<Arriving> snapshot_;  // of the receiver's thread
+  std::shared_ptr<Arriving> snapshot_;  // Accessed only by the receiver thread.
 };
 
 }  // namespace

@@ -8,8 +8,8 @@
 
 namespace vectron::rpc {
 
-// The receiving ends of what PeerLink and SnapshotSender send. `transport` outlives the streams;
-// without one they are ended.
+// Create the handlers for the streams that PeerLink and SnapshotSender open. `transport` must
+// outlive the streams. A stream fails if no transport is attached.
 std::shared_ptr<IncomingCall> MakeIncomingMessages(Attached<RaftTransport>* transport);
 std::shared_ptr<IncomingCall> MakeIncomingSnapshot(Attached<RaftTransport>* transport);
 

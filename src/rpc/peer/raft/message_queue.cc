@@ -10,11 +10,11 @@ namespace {
 
 using consensus::GroupMessage;
 
-// Frames up to this are read by the thread that receives them, and leave urgent messages to wait
-// for little.
+// Frames of this size are small enough to be decoded on the receiver's loop thread and to delay
+// urgent messages only briefly.
 constexpr size_t kFrameBytes = 60 << 10;
 constexpr size_t kSmallBytes = 1 << 10;
-// Beside its bytes, in memory.
+// Estimated memory per message, in addition to its payload.
 constexpr size_t kMessageOverhead = 64;
 
 size_t BytesOf(const GroupMessage& message) { return message.bytes.size() + kMessageOverhead; }
@@ -69,7 +69,7 @@ bool MessageQueue::TakeFrame(MessageFrame* frame) {
     const size_t room = kFrameBytes - frame_bytes;
     const size_t left = next.bytes.size() - sent_bytes_;
     const bool is_whole = sent_bytes_ == 0 && left <= room;
-    // With the next frame it comes whole.
+    // The message fits into the next frame, so do not fragment it.
     if (!is_whole && sent_bytes_ == 0 && left <= kFrameBytes) break;
     if (!is_whole) {
       const size_t part = std::min(left, room);

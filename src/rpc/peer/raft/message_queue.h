@@ -12,14 +12,16 @@
 
 namespace vectron::rpc {
 
-// Messages for one process that wait for its stream. Bounded; what comes when it is full is
-// dropped, not what waits: followers can use entries up to a gap, and none behind one. Small
-// messages, which keep groups alive, find room for longer. Thread-safe.
+// A bounded queue of outgoing Raft messages for one peer. Thread-safe.
+//
+// When the queue is full, new messages are dropped instead of queued ones, because a follower can
+// use entries only up to the first gap. Small messages, which keep groups alive, have higher
+// limits.
 class MessageQueue {
  public:
   struct Limits {
-    size_t message_bytes_max = 256 << 20;  // of one message: the other side takes no more
-    size_t bytes_max = 64 << 20;           // of all; one alone may have more
+    size_t message_bytes_max = 256 << 20;  // Per message. The receiver rejects larger ones.
+    size_t bytes_max = 64 << 20;  // Total size. A single message in an empty queue may exceed it.
     size_t count_max = 1 << 16;
   };
 
@@ -27,15 +29,15 @@ class MessageQueue {
 
   struct Pushed {
     size_t dropped_count = 0;
-    // TakeFrame found nothing before, and is to be called again.
+    // True if the last TakeFrame found the queue empty, so the consumer must be woken.
     bool wakes = false;
   };
   Pushed Push(std::vector<consensus::GroupMessage> messages);
 
-  // What is to be sent next; false if there is nothing.
+  // Fills `frame` with the next data to send. Returns false if the queue is empty.
   bool TakeFrame(MessageFrame* frame);
 
-  // While closed, messages are dropped: nobody would get them before they are out of date.
+  // A closed queue drops all messages, because they would be stale by the time they are delivered.
   void Open();
   void Close();
 
@@ -51,18 +53,19 @@ class MessageQueue {
   bool is_awaited_ ABSL_GUARDED_BY(mutex_) = false;
   std::vector<consensus::GroupMessage> urgent_ ABSL_GUARDED_BY(mutex_);
   std::deque<consensus::GroupMessage> others_ ABSL_GUARDED_BY(mutex_);
-  size_t sent_bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // of the first of the others, as its parts
+  // Bytes of `others_.front()` already sent as fragments.
+  size_t sent_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
-// Puts the messages of one stream together again. Not thread-safe.
+// Reassembles the Raft messages of one stream from its frames. Not thread-safe.
 class FrameReader {
  public:
-  // A message may have at most `message_bytes_max`.
+  // `message_bytes_max` is the maximum message size.
   explicit FrameReader(size_t message_bytes_max) : message_bytes_max_(message_bytes_max) {}
 
-  // The messages that are complete with this frame. INVALID_ARGUMENT for what no MessageQueue
-  // gives out.
+  // Returns the messages that `frame` completes. Returns INVALID_ARGUMENT for a frame that a
+  // MessageQueue could not have produced.
   StatusOr<std::vector<consensus::GroupMessage>> Take(MessageFrame frame);
 
  private:
@@ -70,7 +73,7 @@ class FrameReader {
 
   const size_t message_bytes_max_;
   consensus::GroupMessage partial_;
-  uint64_t missing_bytes_ = 0;  // of it
+  uint64_t missing_bytes_ = 0;  // Bytes still missing from `partial_`.
 };
 
 }  // namespace vectron::rpc

@@ -13,7 +13,7 @@ GroupMessage Message(uint64_t group, size_t bytes, bool is_urgent = false) {
   return {GroupId(group), std::string(bytes, static_cast<char>('a' + group)), is_urgent};
 }
 
-// What arrives of all that is in the queue.
+// Passes all queued frames to `reader` and returns the reassembled messages.
 std::vector<GroupMessage> Drain(MessageQueue* queue, FrameReader* reader) {
   std::vector<GroupMessage> arrived;
   MessageFrame frame;
@@ -73,7 +73,7 @@ TEST(MessageQueueTest, AnUrgentMessageOvertakesTheRestOfALargeOne) {
 
 TEST(MessageQueueTest, WhenFullItDropsWhatComesAndSmallMessagesLast) {
   MessageQueue queue({.bytes_max = 10'000, .count_max = 100});
-  EXPECT_EQ(queue.Push({Message(1, 1 << 20)}).dropped_count, 0u);  // alone
+  EXPECT_EQ(queue.Push({Message(1, 1 << 20)}).dropped_count, 0u);  // The queue was empty.
   EXPECT_EQ(queue.Push({Message(2, 5'000)}).dropped_count, 1u);
   queue.Close();
   queue.Open();
@@ -84,7 +84,7 @@ TEST(MessageQueueTest, WhenFullItDropsWhatComesAndSmallMessagesLast) {
   EXPECT_EQ(arrived[0].group, GroupId(1));
   EXPECT_EQ(arrived[1].group, GroupId(3));
   EXPECT_EQ(queue.Push(std::vector<GroupMessage>(300, Message(1, 0))).dropped_count, 100u);
-  // The other side would end the stream.
+  // An oversized message would make the receiver end the stream.
   MessageQueue narrow({.message_bytes_max = 100});
   EXPECT_EQ(narrow.Push({Message(1, 101), Message(1, 100)}).dropped_count, 1u);
 }

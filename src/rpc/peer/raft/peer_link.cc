@@ -10,9 +10,9 @@
 namespace vectron::rpc {
 namespace {
 
-// A stream that broke earlier is no sign that the next one will hold.
+// The backoff is reset only if the stream lasted at least this long.
 constexpr std::chrono::seconds kSteadyAfter{1};
-// How often the directory is asked for a peer that is not in it.
+// How often the directory is polled for an unknown peer.
 constexpr std::chrono::milliseconds kUnknownDelay{100};
 // An unreachable peer is logged after the delay, and then at intervals.
 constexpr std::chrono::seconds kWarningDelay{2};
@@ -20,7 +20,7 @@ constexpr std::chrono::seconds kWarningInterval{30};
 
 }  // namespace
 
-// Sends the hello, then what the link's queue has.
+// Sends the hello message, followed by frames from the link's queue.
 class PeerLink::Stream final : public ClientCall {
  public:
   Stream(std::shared_ptr<PeerLink> link, const StreamHello& hello)
@@ -132,7 +132,7 @@ StatusOr<std::shared_ptr<ClientChannel>> PeerLink::ChannelTo(const NodeInfo& pee
                         .keepalive_timeout = options_.keepalive_timeout,
                         .is_always_watched = true,
                         .is_urgent = true};
-  // The link itself waits between its attempts.
+  // Disable fail-fast in the channel, because the link has its own backoff.
   options.failure_memory = std::chrono::milliseconds(0);
   VECTRON_ASSIGN_OR_RETURN(channel_, environment_.identity->MakeChannel(
                                          options, {.store = peer.store}, environment_.loop));
@@ -166,7 +166,7 @@ void PeerLink::OnEnd(const CallEnd& end) {
       VECTRON_LOG_WARN("node {} at {} refuses this process: {}", node_.value(), channel_->address(),
                        std::string(why.message()));
     }
-    channel_ = nullptr;  // the next attempt resolves the address again
+    channel_ = nullptr;  // The next attempt resolves the address again.
     return DialAfter(options_.refused_delay);
   }
   if (now >= next_warning_) {

@@ -20,23 +20,23 @@ namespace vectron::rpc {
 
 struct PeerLinkOptions {
   MessageQueue::Limits queue;
-  // A peer that does not say anything for the first is asked to, and is lost if it does not within
-  // the second.
+  // The peer is pinged at this interval, and considered lost if it does not respond within the
+  // timeout.
   std::chrono::milliseconds keepalive_interval{500};
   std::chrono::milliseconds keepalive_timeout{500};
   std::chrono::milliseconds connect_timeout{1'000};
-  // After a stream broke: the first attempt, and the longest wait between those that follow.
+  // The initial and maximum backoff for reconnecting after the stream breaks.
   std::chrono::milliseconds reconnect_delay{10};
   std::chrono::milliseconds reconnect_delay_max{1'000};
-  // After a peer has refused this process.
+  // The delay before reconnecting after the peer has rejected this node.
   std::chrono::milliseconds refused_delay{5'000};
 };
 
-// The way to one other process: a stream of messages over a connection of its own, begun again
-// whenever it breaks. Thread-safe.
+// The outgoing Raft message stream to one peer. It uses a dedicated connection and reconnects
+// whenever the stream breaks. Thread-safe.
 class PeerLink : public std::enable_shared_from_this<PeerLink> {
  public:
-  // Not owned; outlive the link.
+  // The pointers are not owned and must outlive the link.
   struct Environment {
     ClientLoop* loop = nullptr;
     const PeerDirectory* directory = nullptr;
@@ -44,24 +44,24 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     IdentityService* identity = nullptr;
   };
 
-  // To `node`, from `self`.
+  // Creates a link from `self` to `node`.
   PeerLink(const ProcessIdentity& self, const PeerLinkOptions& options,
            const Environment& environment, NodeId node);
   ~PeerLink();
 
-  // Begins to connect. Once.
+  // Starts connecting. Call once.
   void Start();
-  // How many messages were dropped.
+  // Queues the messages and returns the number that were dropped.
   size_t Send(std::vector<consensus::GroupMessage> messages);
-  // There is reason to believe that the peer can be reached now: an attempt that waits is made.
+  // Skips any pending backoff. Call this when the peer is likely to be reachable again.
   void Hurry();
-  // Ends the stream for good. The host is not told.
+  // Ends the stream permanently, without reporting the peer as lost.
   void Close();
 
  private:
   class Stream;
 
-  // On the loop's thread.
+  // Loop thread only.
   void Dial();
   void DialAfter(Duration delay);
   void OnWelcome();
@@ -78,9 +78,9 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   std::shared_ptr<Stream> stream_ ABSL_GUARDED_BY(mutex_);
   bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
 
-  // Of the loop's thread.
+  // Accessed only by the loop thread.
   std::shared_ptr<ClientChannel> channel_;
-  uint64_t dial_ = 0;  // the one that waits; others are out of date
+  uint64_t dial_ = 0;  // Sequence number of the scheduled dial. Older timers are ignored.
   bool waits_ = false;
   Duration delay_;
   bool is_welcome_ = false;

@@ -7,8 +7,7 @@
 
 namespace vectron::rpc {
 
-// Takes the streams in that other processes send their Raft messages and snapshots on.
-// Thread-safe.
+// Accepts the streams on which other nodes send Raft messages and snapshots. Thread-safe.
 class RaftService final : public Service {
  public:
   RaftService() : Service("vectron.internal.Raft") {
@@ -16,8 +15,9 @@ class RaftService final : public Service {
     AddMethod("Snapshot", [this] { return MakeIncomingSnapshot(&transport_); });
   }
 
-  // From now on streams are `transport`'s; without one they are refused for the moment. Null: when
-  // this returns, the transport gets nothing more. To be done before it is stopped.
+  // Routes streams to `transport`. While none is attached, streams fail with a retryable error.
+  // Passing null detaches it, and it receives nothing after this returns. Detach a transport before
+  // stopping it.
   void Attach(RaftTransport* transport) { transport_.Set(transport); }
 
  private:

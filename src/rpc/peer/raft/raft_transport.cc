@@ -18,7 +18,7 @@ prometheus::Counter& CounterOf(MetricsRegistry* registry, const char* name, cons
   return prometheus::BuildCounter().Name(name).Help(help).Register(*registry).Add({});
 }
 
-// Whether groups may have members there.
+// Returns true if the node can host Raft replicas.
 bool HasGroups(const NodeInfo& node) {
   return node.state != NodeState::kRemoved && !node.addresses.internal.empty() &&
          (node.roles.placement || node.roles.worker);
@@ -83,7 +83,7 @@ void RaftTransport::Stop() {
 
 void RaftTransport::SetReceiver(consensus::TransportReceiver* receiver) {
   delivery_.SetReceiver(receiver);
-  // Who asked for snapshots to be sent is the receiver too.
+  // The receiver also owns the callbacks of outgoing snapshots, so complete them now.
   if (receiver == nullptr) snapshots_out_->EndAll();
 }
 
@@ -123,7 +123,7 @@ void RaftTransport::FollowDirectory() {
     for (const NodeInfo& node : environment_.directory->All()) {
       if (node.node == options_.self.id.node) continue;
       if (HasGroups(node)) {
-        // It may be at another address now, or take this process in.
+        // The peer may have a new address, or may accept this node now.
         if (const auto link = LinkTo(node.node)) link->Hurry();
       } else {
         Leave(node.node);
@@ -157,7 +157,7 @@ void RaftTransport::Leave(NodeId node) {
 
 void RaftTransport::TidySnapshots() {
   SnapshotReceiver* const snapshots = snapshots_in_.get();
-  // With too many tasks there is nobody who waits for this one.
+  // If the queue is full, skip this round. Nothing waits for the cleanup.
   if (!snapshots->Run([snapshots] { snapshots->DropIdle(SystemClock().Now()); })) {
     VECTRON_LOG_DEBUG("snapshots that arrive are tidied later");
   }
@@ -197,7 +197,7 @@ Status RaftTransport::Admit(const std::shared_ptr<IncomingCall>& stream, const S
       environment_.directory->Relocate(hello.from.node, hello.from.store, hello.address)) {
     VECTRON_LOG_INFO("node {} is at {} now", hello.from.node.value(), hello.address);
   }
-  // It lives, so it can be reached.
+  // The peer is alive, so reconnect to it without waiting for the backoff.
   if (const auto link = LinkTo(hello.from.node)) link->Hurry();
   return OkStatus();
 }

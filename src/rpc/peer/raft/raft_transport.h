@@ -29,28 +29,29 @@ struct RaftTransportOptions {
   std::shared_ptr<IdentityService> identity = std::make_shared<IdentityService>();
 };
 
-// Carries the messages of all Raft groups between this process and the others of its cluster: one
-// stream for each other process and direction, whichever groups they share, and one for each
-// snapshot. RaftService takes the streams of the others in. Thread-safe.
+// Carries the messages of all Raft groups between this node and its peers. There is one stream per
+// peer and direction, shared by all groups, plus one stream per snapshot. RaftService accepts the
+// incoming streams. Thread-safe.
 //
-// Every process that may have members of groups is called from the beginning, and again soon after
-// a stream broke; one that comes back calls too, and is then called at once, where it says it is:
-// it may have moved, and a majority to agree on a new map may need it.
+// The transport connects eagerly to every node that can host replicas, and reconnects soon after a
+// stream breaks. When a restarted peer connects, the transport immediately connects back at the
+// address that the peer advertises. The peer may have moved, and it may be needed for the quorum
+// that commits its new address.
 class RaftTransport final : public consensus::Transport {
  public:
-  // Not owned; outlive the transport.
+  // The pointers are not owned and must outlive the transport.
   struct Environment {
     PeerDirectory* directory = nullptr;
     MetricsRegistry* metrics = nullptr;
   };
 
-  // INTERNAL.
+  // Returns INTERNAL if the event loops cannot be started.
   static StatusOr<std::unique_ptr<RaftTransport>> Start(const RaftTransportOptions& options,
                                                         const Environment& environment);
-  // Stops, if that was not done.
+  // Calls Stop.
   ~RaftTransport() override;
 
-  // Ends all streams: the others see that this process goes. Idempotent.
+  // Ends all streams, so that peers notice the shutdown. Idempotent.
   void Stop();
 
   void SetReceiver(consensus::TransportReceiver* receiver) override;
@@ -58,14 +59,14 @@ class RaftTransport final : public consensus::Transport {
   void SendSnapshot(NodeId to, consensus::SnapshotTransfer transfer,
                     std::function<void(Status)> done) override;
 
-  // For streams that others have begun ---------------------------------------------------
+  // Used by incoming streams -------------------------------------------------------------
 
-  // Why one that begins so is refused, if it is.
+  // Validates `hello` and logs a rejection.
   Status Check(const StreamHello& hello);
-  // The same; one that is taken is ended when the transport stops.
+  // Like Check, but also registers the stream so that it is ended when the transport stops.
   Status Admit(const std::shared_ptr<IncomingCall>& stream, const StreamHello& hello);
   void OnMessages(NodeId from, std::vector<consensus::GroupMessage> messages);
-  // Of one that was taken, once.
+  // Called once when an admitted stream ends.
   void OnBroken(const std::shared_ptr<IncomingCall>& stream, NodeId from);
 
   SnapshotReceiver* snapshots() const { return snapshots_in_.get(); }
@@ -82,9 +83,9 @@ class RaftTransport final : public consensus::Transport {
 
   RaftTransport(const RaftTransportOptions& options, const Environment& environment);
 
-  // Made if there is none; null once the transport has stopped.
+  // Returns the link to `node`, creating it if needed. Returns null after Stop.
   std::shared_ptr<PeerLink> LinkTo(NodeId node);
-  // Calls who is new in the directory, leaves who was removed; again and again.
+  // Periodically connects to nodes added to the directory and disconnects from removed ones.
   void FollowDirectory();
   void Leave(NodeId node);
   void TidySnapshots();
@@ -93,10 +94,10 @@ class RaftTransport final : public consensus::Transport {
   const Environment environment_;
   const Metrics metrics_;
   Delivery delivery_;
-  // Messages and snapshots have a thread each, so that the former never wait for the latter.
+  // Messages and snapshots use separate threads, so that snapshots never delay messages.
   std::unique_ptr<ClientLoop> message_loop_;
   std::unique_ptr<ClientLoop> snapshot_loop_;
-  ThreadPool snapshot_files_;  // reads those that are sent
+  ThreadPool snapshot_files_;  // Reads the files of outgoing snapshots.
   std::unique_ptr<SnapshotSender> snapshots_out_;
   std::unique_ptr<SnapshotReceiver> snapshots_in_;
 
@@ -106,7 +107,8 @@ class RaftTransport final : public consensus::Transport {
   std::map<std::shared_ptr<IncomingCall>, NodeId> incoming_ ABSL_GUARDED_BY(mutex_);
   OccasionalLog refusals_ ABSL_GUARDED_BY(mutex_);
 
-  uint64_t directory_version_ = 0;  // that is followed; of the messages' thread
+  // The last directory version processed. Accessed only by the message loop.
+  uint64_t directory_version_ = 0;
 };
 
 }  // namespace vectron::rpc

@@ -27,10 +27,10 @@ using vectron::testing::TestProcess;
 constexpr NodeId kOne{1};
 constexpr NodeId kTwo{2};
 
-// Two processes, and the network from each to the other.
+// Two nodes, with a TCP proxy in front of each.
 class RaftTransportTest : public ::testing::Test {
  protected:
-  // They know each other, and have not started.
+  // The nodes have each other's addresses but are not started yet.
   void SetUp() override {
     one_.directory.Update({one_.Info(), two_.Info(to_two_.address())});
     two_.directory.Update({one_.Info(to_one_.address()), two_.Info()});
@@ -68,7 +68,7 @@ TEST_F(RaftTransportTest, WhatComesWhileTheNetworkIsBusyGoesTogether) {
   to_two_.FallSilent();
   const int calls = two_.receiver.call_count();
   const size_t before = two_.receiver.WaitForMessages(kOne, 0).size();
-  // More than the sockets between them take.
+  // Larger than the socket buffers between the nodes.
   const std::string large(20 << 20, 'x');
   one_.Send(2, {large});
   for (int i = 0; i < 1'000; ++i) one_.Send(2, {"small"});
@@ -78,7 +78,7 @@ TEST_F(RaftTransportTest, WhatComesWhileTheNetworkIsBusyGoesTogether) {
 }
 
 TEST_F(RaftTransportTest, AProcessThatDiesIsReportedOnceAndReachedWhenItComesBack) {
-  // Nobody would try again for an hour by itself.
+  // With this backoff, only the restarted peer's own connection can trigger a reconnect.
   one_.options.link.reconnect_delay = hours(1);
   StartBoth();
   const std::string address = two_.address();
@@ -116,7 +116,7 @@ TEST_F(RaftTransportTest, AProcessThatFallsSilentIsLost) {
   one_.Reach(&two_);
 }
 
-// Nobody else may be left who could spread the news.
+// There may be no other node left that could report the new address.
 TEST_F(RaftTransportTest, AProcessThatCallsIsFoundWhereItSaysItIs) {
   two_.options.self.address = two_.address();
   one_.directory.Set(two_.Info("127.0.0.1:1"));
@@ -139,7 +139,7 @@ TEST_F(RaftTransportTest, ANodeThatWasRemovedIsLeftAndRefused) {
   EXPECT_EQ(one_.receiver.loss_count(kTwo), 0);
 }
 
-// What a process says that one of another kind has called.
+// Tests the errors for streams from a node with the wrong identity or version.
 class RefusalTest : public RaftTransportTest {
  protected:
   void ExpectRefused(const char* why) {
@@ -147,7 +147,7 @@ class RefusalTest : public RaftTransportTest {
     one_.options.link.reconnect_delay = milliseconds(0);
     one_.Start();
     two_.Start();
-    // Its own calls are taken, or not, for reasons of their own.
+    // Check only the direction from node 1 to node 2. The reverse streams are validated separately.
     const Status status = two_.transport->Check(HelloTo(two_.Info(), one_.options.self));
     EXPECT_THAT(std::string(status.message()), HasSubstr(why));
     EXPECT_TRUE(IsRefusal(status));
@@ -207,10 +207,10 @@ TEST_F(RefusalTest, AnAddressWithoutEndIsRefused) {
   EXPECT_THAT(std::string(two_.transport->Check(hello).message()), HasSubstr("301 bytes"));
 }
 
-// Bytes that no process of ours sends.
+// Sends input that a Vectron node never produces.
 class HostileStreamTest : public RaftTransportTest {
  protected:
-  // How a stream ends that sends these messages.
+  // Sends `messages` on a new stream and returns its final status.
   Status Call(std::string_view method, std::vector<std::string> messages) {
     class Stream final : public ClientCall {
      public:

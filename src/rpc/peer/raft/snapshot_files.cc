@@ -33,7 +33,7 @@ bool IsName(std::string_view name) {
          std::all_of(name.begin(), name.end(), [](char c) { return c > ' ' && c < '\x7f'; });
 }
 
-// Names with '/' between them, and perhaps at the end.
+// Returns true for valid names separated by '/', with an optional trailing '/'.
 bool IsPath(std::string_view path) {
   if (path.ends_with('/')) path.remove_suffix(1);
   for (;;) {

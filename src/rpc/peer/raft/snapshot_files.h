@@ -11,19 +11,20 @@
 
 namespace vectron::rpc {
 
-// A snapshot's folder travels as one sequence of bytes: its files, one after the other in the order
-// of their list. A folder without files is in the list with a '/' at its end.
+// A snapshot directory is transferred as a single byte sequence, the concatenation of its files in
+// list order. An empty directory appears in the list with a trailing '/'.
 
-// What is below `dir`. INTERNAL if something there is neither file nor folder, or cannot be read.
+// Lists `dir` recursively. Returns INTERNAL if an entry cannot be read or is neither a regular file
+// nor a directory.
 StatusOr<std::vector<SnapshotFile>> ListSnapshot(const std::string& dir);
 
-// INVALID_ARGUMENT, naming what is wrong, for a list that no process of ours sends: with paths that
-// lead out of the folder, names that are none, more bytes than there can be.
+// Validates an untrusted file list. Returns INVALID_ARGUMENT for paths that escape the directory,
+// invalid names, or an implausible total size.
 Status CheckSnapshotFiles(const std::vector<SnapshotFile>& files);
 
 uint64_t TotalBytes(const std::vector<SnapshotFile>& files);
 
-// Cuts the snapshot in `dir` into chunks. Not thread-safe.
+// Reads the snapshot in `dir` as a sequence of chunks. Not thread-safe.
 class SnapshotReader {
  public:
   SnapshotReader(std::string dir, std::vector<SnapshotFile> files)
@@ -33,9 +34,10 @@ class SnapshotReader {
 
   const std::vector<SnapshotFile>& files() const { return files_; }
 
-  // The next chunk begins at this byte, which there is, or is the end.
+  // Sets the offset of the next chunk. `position` must not exceed the total size.
   void SeekTo(uint64_t position);
-  // At most `bytes_max`, of one file. INTERNAL if that is not what it was.
+  // Reads up to `bytes_max` from a single file. Returns INTERNAL if the file has shrunk or cannot
+  // be read.
   StatusOr<SnapshotChunk> Next(size_t bytes_max);
 
  private:
@@ -43,21 +45,21 @@ class SnapshotReader {
   const std::vector<SnapshotFile> files_;
   uint64_t position_ = 0;
   size_t file_ = 0;
-  uint64_t offset_ = 0;  // in the file
-  OwnedFd fd_;           // of the file, once it is read
+  uint64_t offset_ = 0;  // Offset in the current file.
+  OwnedFd fd_;           // The current file, opened on first read.
 };
 
-// Puts a snapshot together in the new folder `dir`. Not thread-safe.
+// Writes a received snapshot into the new directory `dir`. Not thread-safe.
 class SnapshotWriter {
  public:
-  // `files` were checked.
+  // `files` must have passed CheckSnapshotFiles.
   SnapshotWriter(std::string dir, std::vector<SnapshotFile> files)
       : dir_(std::move(dir)), files_(std::move(files)), total_bytes_(TotalBytes(files_)) {}
 
-  // Makes the folder. DISK_FULL, INTERNAL.
+  // Creates the directory. Errors: DISK_FULL, INTERNAL.
   Status Begin();
-  // After the last chunk all is on disk. INVALID_ARGUMENT for one that does not follow those before
-  // it, or is damaged; DISK_FULL, INTERNAL.
+  // Writes one chunk. After the last chunk, all files are fsynced. Errors: INVALID_ARGUMENT (the
+  // chunk is out of sequence or corrupt), DISK_FULL, INTERNAL.
   Status Write(const SnapshotChunk& chunk);
 
   const std::string& dir() const { return dir_; }
@@ -65,7 +67,8 @@ class SnapshotWriter {
   uint64_t missing_bytes() const { return total_bytes_ - received_bytes_; }
 
  private:
-  // Ends the file, and makes those that follow up to one that has bytes.
+  // Syncs and closes the current file, then creates the following files up to the next non-empty
+  // one.
   Status NextFile();
   Status MakeFile(const SnapshotFile& file);
   Status SyncFolders() const;
@@ -75,7 +78,7 @@ class SnapshotWriter {
   const uint64_t total_bytes_;
   uint64_t received_bytes_ = 0;
   size_t next_file_ = 0;
-  OwnedFd fd_;  // of the one before it
+  OwnedFd fd_;  // The file being written, `files_[next_file_ - 1]`.
   uint64_t missing_of_file_ = 0;
 };
 

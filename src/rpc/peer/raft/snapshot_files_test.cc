@@ -18,7 +18,7 @@ using vectron::testing::ContentOf;
 using vectron::testing::MakeSnapshot;
 using vectron::testing::TempDir;
 
-// Goes on from `position` until `chunk_count` were copied, or all.
+// Resumes at the writer's position and copies up to `chunk_count` chunks.
 Status Copy(SnapshotReader* reader, SnapshotWriter* writer, int chunk_count = 1 << 30) {
   reader->SeekTo(writer->received_bytes());
   for (int i = 0; i < chunk_count; ++i) {
@@ -38,7 +38,7 @@ TEST(SnapshotFilesTest, AFolderArrivesAsItWas) {
   SnapshotReader reader(from, *files);
   SnapshotWriter writer(folder.path() + "/to", *files);
   ASSERT_TRUE(writer.Begin().ok());
-  // In several pieces, as if the stream had broken between them.
+  // Copy in several steps, as if the stream had broken in between.
   for (const int count : {1, 7, 0, 20}) ASSERT_TRUE(Copy(&reader, &writer, count).ok());
   EXPECT_GT(writer.missing_bytes(), 0u);
   ASSERT_TRUE(Copy(&reader, &writer).ok());
@@ -78,7 +78,7 @@ TEST(SnapshotFilesTest, ChunksThatDoNotFitAreRefused) {
   damaged.bytes[3] ^= 1;
   EXPECT_THAT(std::string(writer.Write(damaged).message()), HasSubstr("damaged"));
   EXPECT_TRUE(writer.Write(chunk(0, 10)).ok());
-  EXPECT_FALSE(writer.Write(chunk(10, 10)).ok());  // it is the last
+  EXPECT_FALSE(writer.Write(chunk(10, 10)).ok());  // The last chunk must set is_last.
   EXPECT_TRUE(writer.Write(chunk(10, 10, true)).ok());
 }
 

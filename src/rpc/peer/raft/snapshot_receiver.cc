@@ -10,7 +10,7 @@
 namespace vectron::rpc {
 namespace {
 
-// Whose senders may not have heard of the end.
+// Number of completed transfers to remember, in case a sender missed the final status and retries.
 constexpr size_t kCompleteMax = 256;
 
 void RemoveFolder(const std::string& dir) {
@@ -54,7 +54,7 @@ StatusOr<SnapshotWriter> SnapshotReceiver::Accept(const SnapshotOffer& offer) {
   VECTRON_ASSIGN_OR_RETURN(const std::string dir,
                            delivery_.Offer(offer.hello.from.node, offer.message.group, offer.name,
                                            TotalBytes(offer.files)));
-  // What an earlier attempt left, or still writes to: the sender has given that up.
+  // Discard any earlier transfer into the same directory. The sender has abandoned it.
   std::erase_if(arriving_, [&](const auto& entry) {
     const std::shared_ptr<Arriving>& other = entry.second;
     if (other->writer.dir() != dir) return false;

@@ -20,54 +20,54 @@ namespace vectron::rpc {
 
 struct SnapshotReceiverOptions {
   size_t concurrent_max = 4;
-  // What has arrived of a snapshot is kept so long for a stream that goes on with it.
+  // How long a partially received snapshot is kept for a new stream to resume it.
   std::chrono::milliseconds patience{60'000};
 };
 
-// Keeps the snapshots that arrive from other processes, each where the host wants it, until they
-// are complete and handed to the host. One thread does all of it: Run is thread-safe, the rest is
-// for what it runs.
+// Writes incoming snapshots to the directories that the host chooses, and hands each one to the
+// host when it is complete. All work happens on one thread. Run is thread-safe, and Begin, Write
+// and DropIdle must be called from tasks passed to it.
 class SnapshotReceiver {
  public:
-  // `delivery` outlives the receiver.
+  // `delivery` must outlive the receiver.
   SnapshotReceiver(const SnapshotReceiverOptions& options, Delivery* delivery);
 
-  // Runs `task` on the receiver's thread, in order. False if there are too many.
+  // Runs `task` on the receiver thread, in order. Returns false if the queue is full.
   bool Run(std::function<void()> task) { return thread_.TrySubmit(std::move(task)); }
-  // Runs what there is. Idempotent.
+  // Runs the queued tasks and stops the thread. Idempotent.
   void Stop() { thread_.Stop(); }
 
-  // A snapshot that is arriving.
+  // A snapshot that is being received.
   struct Arriving {
     SnapshotOffer offer;
     SnapshotWriter writer;
-    const void* stream = nullptr;  // that goes on with it
+    const void* stream = nullptr;  // The stream that currently owns the transfer.
     TimePoint used_at;
   };
 
-  // Begins to take the snapshot from `stream`, or goes on where another one ended. Null if it has
-  // arrived already. INVALID_ARGUMENT for what is no snapshot, OVERLOADED if others arrive, what
-  // the host refuses it with, DISK_FULL, INTERNAL.
+  // Starts receiving a snapshot from `stream`, or resumes an interrupted transfer. Returns null if
+  // the snapshot is already complete. Errors: INVALID_ARGUMENT (invalid offer), OVERLOADED (too
+  // many concurrent snapshots), DISK_FULL, INTERNAL, or the host's own rejection.
   StatusOr<std::shared_ptr<Arriving>> Begin(const SnapshotOffer& offer, const void* stream);
-  // True if that was all, which the host has now. UNAVAILABLE if the next stream should bring the
-  // chunk again; DISK_FULL, INTERNAL.
+  // Writes a chunk. Returns true if it was the last one and the host now has the snapshot. Errors:
+  // UNAVAILABLE (the sender should resend the chunk on a new stream), DISK_FULL, INTERNAL.
   StatusOr<bool> Write(const std::shared_ptr<Arriving>& snapshot, const void* stream,
                        const SnapshotChunk& chunk);
-  // Deletes what no stream goes on with.
+  // Deletes partial snapshots that have timed out.
   void DropIdle(TimePoint now);
 
  private:
-  using Key = std::pair<StoreId, uint64_t>;  // sender, its number of the transfer
+  using Key = std::pair<StoreId, uint64_t>;  // The sender's store id and the transfer id.
 
   static Key KeyOf(const SnapshotOffer& offer) { return {offer.hello.from.store, offer.transfer}; }
-  // Where its files are to be, in a new folder.
+  // Asks the host for a directory, creates it, and returns a writer for it.
   StatusOr<SnapshotWriter> Accept(const SnapshotOffer& offer);
 
   const SnapshotReceiverOptions options_;
   Delivery& delivery_;
   std::map<Key, std::shared_ptr<Arriving>> arriving_;
-  std::deque<Key> complete_;  // the latest
-  ThreadPool thread_;         // last: it uses the rest
+  std::deque<Key> complete_;  // The most recently completed transfers.
+  ThreadPool thread_;         // Declared last because it uses the other members.
 };
 
 }  // namespace vectron::rpc

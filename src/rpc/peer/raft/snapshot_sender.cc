@@ -20,7 +20,7 @@ Status ShuttingDown() { return MakeError(Reason::kShuttingDown, "the process is 
 
 }  // namespace
 
-// One snapshot on its way. The loop's thread makes the streams, that of the files reads them.
+// One outgoing snapshot. The loop thread manages its streams, and the file thread reads its chunks.
 class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
  public:
   Transfer(SnapshotSender* sender, NodeId to, consensus::SnapshotTransfer snapshot, Done done)
@@ -46,7 +46,7 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
     if (!runs) End(ShuttingDown());
   }
 
-  // Tells who asked for it, once.
+  // Ends the transfer and invokes its callback. Later calls do nothing.
   void End(const Status& status) {
     std::shared_ptr<ClientChannel> channel;
     {
@@ -67,18 +67,18 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void DialLater();
   void Watch();
-  // The receiver has this much.
+  // Called when the receiver reports the offset to resume from.
   void OnProgress(const std::shared_ptr<Stream>& stream, uint64_t position);
   void OnEnd(const Stream* stream, const CallEnd& end);
 
-  // Reads the next chunk, which is then given to the stream when its time has come.
+  // Reads the next chunk and passes it to the stream when the rate limit allows.
   void ReadNext(const std::shared_ptr<Stream>& stream, std::optional<uint64_t> position);
   void Offer(const std::shared_ptr<Stream>& stream, const SnapshotChunk& chunk);
   bool IsCurrent(const Stream* stream) {
     MutexLock lock(mutex_);
     return !has_ended_ && stream_.get() == stream;
   }
-  // False if there is none yet.
+  // Returns false if no chunk is ready.
   bool TakeChunk(const std::shared_ptr<Stream>& stream, std::string* message, bool* is_last);
 
   SnapshotSender& sender_;
@@ -88,17 +88,18 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
   const consensus::SnapshotTransfer snapshot_;
   const uint64_t id_ = RandomSeed();
   Done done_;
-  std::optional<SnapshotReader> reader_;  // of the files' thread, once the first stream begins
+  // Accessed only by the file thread once the first stream has started.
+  std::optional<SnapshotReader> reader_;
 
   Mutex mutex_;
   bool has_ended_ ABSL_GUARDED_BY(mutex_) = false;
   std::shared_ptr<ClientChannel> channel_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<Stream> stream_ ABSL_GUARDED_BY(mutex_);
-  std::optional<std::string> chunk_ ABSL_GUARDED_BY(mutex_);  // to be sent next
-  bool is_last_ ABSL_GUARDED_BY(mutex_) = false;              // the chunk
+  std::optional<std::string> chunk_ ABSL_GUARDED_BY(mutex_);  // The serialized chunk to send next.
+  bool is_last_ ABSL_GUARDED_BY(mutex_) = false;              // `chunk_` is the last chunk.
   TimePoint progressed_at_ ABSL_GUARDED_BY(mutex_);
 
-  Duration delay_;  // before the next stream; of the loop's thread
+  Duration delay_;  // Backoff before the next stream. Accessed only by the loop thread.
 };
 
 class SnapshotSender::Transfer::Stream final : public ClientCall,
@@ -156,7 +157,7 @@ StatusOr<std::shared_ptr<ClientChannel>> SnapshotSender::Transfer::ChannelTo(con
   if (channel_ != nullptr && channel_->address() == peer.addresses.internal) return channel_;
   ClientChannelOptions options;
   options.connection.address = peer.addresses.internal;
-  // The transfer itself waits between its attempts.
+  // Disable fail-fast in the channel, because the transfer has its own backoff.
   options.failure_memory = std::chrono::milliseconds(0);
   return environment_.identity->MakeChannel(options, {.store = peer.store}, environment_.loop);
 }
@@ -166,7 +167,7 @@ void SnapshotSender::Transfer::DialLater() {
   delay_ = std::min<Duration>(2 * delay_, options_.retry_delay_max);
 }
 
-// Gives a transfer up that gets no further, whatever the reason.
+// A periodic check that fails the transfer if it has stalled for any reason.
 void SnapshotSender::Transfer::Watch() {
   bool is_stuck = false;
   {
@@ -242,7 +243,7 @@ bool SnapshotSender::Transfer::TakeChunk(const std::shared_ptr<Stream>& stream,
   return true;
 }
 
-// The sender ---------------------------------------------------------------------------
+// SnapshotSender -----------------------------------------------------------------------
 
 SnapshotSender::SnapshotSender(const ProcessIdentity& self, const SnapshotSenderOptions& options,
                                const Environment& environment)
@@ -307,7 +308,7 @@ void SnapshotSender::EndAll() {
     waiting_.clear();
   }
   for (const auto& transfer : all) transfer->End(ShuttingDown());
-  // Some may be ended by others at this moment.
+  // Other threads may be ending some of the transfers right now.
   MutexLock lock(mutex_);
   while (!running_.empty()) idle_.Wait(mutex_);
 }

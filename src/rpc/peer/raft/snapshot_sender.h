@@ -22,44 +22,44 @@ namespace vectron::rpc {
 struct SnapshotSenderOptions {
   int concurrent_max = 2;
   size_t waiting_max = 1'024;
-  uint64_t bytes_per_second = 256 << 20;  // of all together; 0: as fast as it goes
+  uint64_t bytes_per_second = 256 << 20;  // Rate limit across all transfers. 0 means unlimited.
   size_t chunk_bytes = 256 << 10;
-  // A transfer that gets no further for so long is given up.
+  // A transfer fails if it makes no progress for this long.
   std::chrono::milliseconds patience{10'000};
   std::chrono::milliseconds retry_delay{100};
   std::chrono::milliseconds retry_delay_max{1'000};
 };
 
-// Sends snapshots to other processes, a few at a time, each on a stream of its own. A stream that
-// breaks is begun again, and goes on where the last one ended. Thread-safe.
+// Sends snapshots to other nodes, a few at a time, each on its own stream. If a stream breaks, the
+// transfer resumes on a new stream from the last received byte. Thread-safe.
 class SnapshotSender {
  public:
-  // Not owned; outlive the sender.
+  // The pointers are not owned and must outlive the sender.
   struct Environment {
     ClientLoop* loop = nullptr;
     const PeerDirectory* directory = nullptr;
-    ThreadPool* files = nullptr;  // reads the snapshots
+    ThreadPool* files = nullptr;  // Reads the snapshot files.
     IdentityService* identity = nullptr;
   };
   using Done = std::function<void(Status)>;
 
-  // Of the process `self`.
+  // `self` identifies this node.
   SnapshotSender(const ProcessIdentity& self, const SnapshotSenderOptions& options,
                  const Environment& environment);
   ~SnapshotSender();
 
   // See consensus::Transport.
   void Send(NodeId to, consensus::SnapshotTransfer snapshot, Done done);
-  // Ends what waits and what is under way: when this returns, all who asked were told. Not from
-  // within a Done.
+  // Fails all queued and running transfers, and returns after their callbacks have run. Must not be
+  // called from a Done callback.
   void EndAll();
-  // The same, and takes no more. Idempotent.
+  // Like EndAll, and also rejects new transfers. Idempotent.
   void Stop();
 
  private:
   class Transfer;
 
-  // When so many more bytes may be sent.
+  // Charges `bytes` to the rate limit and returns how long to wait before sending them.
   Duration Reserve(size_t bytes);
   void OnDone(const std::shared_ptr<Transfer>& transfer);
   void StartWaiting();
@@ -73,7 +73,7 @@ class SnapshotSender {
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::deque<std::shared_ptr<Transfer>> waiting_ ABSL_GUARDED_BY(mutex_);
   std::set<std::shared_ptr<Transfer>> running_ ABSL_GUARDED_BY(mutex_);
-  TimePoint free_at_ ABSL_GUARDED_BY(mutex_);  // when all that was reserved has been sent
+  TimePoint free_at_ ABSL_GUARDED_BY(mutex_);  // When the rate limit allows the next chunk.
 };
 
 }  // namespace vectron::rpc

@@ -34,7 +34,7 @@ class SnapshotTransferTest : public ::testing::Test {
     one_.Start();
     two_.Start();
   }
-  // Waits for the end.
+  // Sends the snapshot in `dir` and waits for the result.
   Status Send(const std::string& dir) {
     return SyncCall<bool>([&](Callback<bool> done) {
              auto shared = std::make_shared<Callback<bool>>(std::move(done));
@@ -73,7 +73,7 @@ TEST_F(SnapshotTransferTest, GoesOnWhereABrokenStreamEnded) {
   EXPECT_EQ(ContentOf(two_.receiver.WaitForSnapshot().second.dir), ContentOf(dir_));
   EXPECT_EQ(two_.receiver.snapshot_count(), 1u);
   EXPECT_GE(network_.connection_count(), 4);
-  // What was under way at a break is sent again. Beginning anew each time would take 1,900,000.
+  // Only the bytes in flight at each break are resent. Restarting from zero would send 1,900,000.
   EXPECT_LT(network_.sent_bytes(), 1'800'000u);
 }
 

@@ -4,7 +4,7 @@
 
 #include "rpc/peer/wire_value.h"
 
-// The fields of what streams carry. Fields are added at the end.
+// Wire schemas for the stream messages. New fields must be appended at the end.
 
 namespace vectron::rpc {
 namespace wire {

@@ -8,12 +8,12 @@
 #include "common/ids.h"
 #include "consensus/transport.h"
 
-// What the streams between the Raft hosts of two processes carry. All of it can be encoded and
-// decoded (peer/convert.h).
+// The messages on the streams between the Raft hosts of two nodes. All of them can be serialized
+// with peer/convert.h.
 
 namespace vectron::rpc {
 
-// Raised when processes of two versions would misunderstand each other.
+// The peer protocol version. Increment it for every incompatible change.
 inline constexpr uint32_t kPeerProtocol = 3;
 
 struct PeerId {
@@ -23,27 +23,27 @@ struct PeerId {
   bool operator==(const PeerId&) const = default;
 };
 
-// The first message of every stream: who calls whom.
+// The first message of every stream. Identifies the sender and the intended recipient.
 struct StreamHello {
   uint32_t protocol = kPeerProtocol;
   std::string cluster_id;
   PeerId from;
   PeerId to;
-  std::string address;  // where others reach who calls; empty if nobody does, or it does not say
+  std::string address;  // The sender's advertised address, or empty if it has none or omits it.
 };
 
-// The answer to one that is taken.
+// The response to an accepted StreamHello.
 struct StreamWelcome {
   uint32_t protocol = kPeerProtocol;
 };
 
-// Messages. One that is too long for a frame comes in parts, of which there is one a frame, and
-// between which urgent ones have their place.
+// A batch of Raft messages. A message that is too large for one frame is split into fragments, at
+// most one per frame, so that urgent messages can be interleaved with them.
 struct MessageFrame {
   struct Part {
     GroupId group;
     std::string bytes;
-    uint64_t missing_bytes = 0;  // that come with the next ones
+    uint64_t missing_bytes = 0;  // Bytes remaining in later fragments.
   };
   std::vector<consensus::GroupMessage> messages;
   std::optional<Part> part;
@@ -52,35 +52,35 @@ struct MessageFrame {
 // Snapshots ----------------------------------------------------------------------------
 
 struct SnapshotFile {
-  std::string path;  // below the snapshot's folder, with '/' between folders
+  std::string path;  // Relative to the snapshot directory, with '/' separators.
   uint64_t size_bytes = 0;
 
   bool operator==(const SnapshotFile&) const = default;
 };
 
-// Begins to send a snapshot, or goes on with it after the stream broke.
+// Starts a snapshot transfer, or resumes one after its stream broke.
 struct SnapshotOffer {
   StreamHello hello;
-  uint64_t transfer = 0;  // random, the same when it goes on
-  std::string name;       // as in consensus::SnapshotTransfer
+  uint64_t transfer = 0;  // A random id that stays the same when the transfer resumes.
+  std::string name;       // See consensus::SnapshotTransfer.
   consensus::GroupMessage message;
   std::vector<SnapshotFile> files;
 };
 
-// How many bytes of the files, one after the other, have arrived: the next chunk begins there.
+// The number of bytes of the concatenated files that have arrived. The next chunk starts there.
 struct SnapshotProgress {
   uint64_t received_bytes = 0;
 };
 
-// Bytes of one file, none of its neighbours.
+// A range of bytes from a single file.
 struct SnapshotChunk {
-  uint64_t begin = 0;  // as in SnapshotProgress
+  uint64_t begin = 0;  // Offset in the concatenated files.
   std::string bytes;
-  uint64_t checksum = 0;  // ChecksumOf
-  bool is_last = false;   // all has been sent
+  uint64_t checksum = 0;  // See ChecksumOf.
+  bool is_last = false;   // The final chunk of the snapshot.
 };
 
-// XXH3 of the bytes, seeded with their place.
+// Returns the XXH3 hash of the chunk's bytes, seeded with its offset.
 uint64_t ChecksumOf(const SnapshotChunk& chunk);
 
 }  // namespace vectron::rpc

@@ -16,8 +16,8 @@
 
 namespace vectron::testing {
 
-// Fills any plain value, all fields of structs included, and compares two of them: also structs
-// that are not written yet.
+// Fills any plain value with random data. Structs are traversed by reflection, so new structs and
+// fields are covered automatically. Same, below, compares two such values.
 class ValueFiller {
  public:
   explicit ValueFiller(uint64_t seed) : random_(seed) {}
@@ -92,7 +92,7 @@ class ValueFiller {
     Fill(&made);
     *queries = std::move(made);
   }
-  // What does not leave the process.
+  // These fields are not serialized.
   void Fill(Deadline*) {}
   void Fill(const std::atomic<bool>**) {}
   void Fill(rpc::ReadOptions* read) {
@@ -119,7 +119,7 @@ class ValueFiller {
   void FillEnum(T* value, uint64_t first, uint64_t last) {
     *value = static_cast<T>(first + random_.Below(last - first + 1));
   }
-  // Of any length.
+  // Returns a number with a random bit length.
   uint64_t AnyNumber() { return random_.Next() >> random_.Below(64); }
 
   Random random_;

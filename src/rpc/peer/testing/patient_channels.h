@@ -4,7 +4,8 @@
 
 namespace vectron::testing {
 
-// For tests that may run on a busy machine, where a server is silent for long.
+// Returns options with long timeouts, because a server on a loaded test machine can be slow to
+// respond.
 inline rpc::PeerChannels::Options PatientChannels() {
   rpc::PeerChannels::Options options;
   options.channel.connection.connect_timeout = std::chrono::minutes(10);

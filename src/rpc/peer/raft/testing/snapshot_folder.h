@@ -10,7 +10,8 @@
 
 namespace vectron::testing {
 
-// A folder of files, one of them of `bytes`, and folders, one of them empty; `dir`.
+// Creates a directory tree in `dir` that includes a file of size `bytes` and an empty directory.
+// Returns `dir`.
 inline std::string MakeSnapshot(const std::string& dir, size_t bytes) {
   std::filesystem::create_directories(dir + "/store/deep");
   std::filesystem::create_directories(dir + "/store/empty");
@@ -27,7 +28,7 @@ inline std::string MakeSnapshot(const std::string& dir, size_t bytes) {
   return dir;
 }
 
-// All that is below a folder: files and what they hold, folders with a '/' behind.
+// Maps every path under `dir` to its contents. Directories have a trailing '/'.
 inline std::map<std::string, std::string> ContentOf(const std::string& dir) {
   std::map<std::string, std::string> content;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(dir)) {

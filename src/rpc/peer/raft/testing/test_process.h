@@ -18,7 +18,7 @@
 
 namespace vectron::testing {
 
-// Remembers what it is told.
+// A TransportReceiver that records everything it receives.
 class RecordingReceiver final : public consensus::TransportReceiver {
  public:
   void OnMessages(NodeId from, std::vector<consensus::GroupMessage> messages) override {
@@ -27,7 +27,7 @@ class RecordingReceiver final : public consensus::TransportReceiver {
     for (auto& message : messages) messages_[from].push_back(std::move(message));
     changed_.NotifyAll();
   }
-  // Below `dir`, unless `refusal` says no.
+  // Returns a path under `dir`, or `refusal` if that is an error.
   StatusOr<std::string> OnSnapshotOffered(NodeId from, GroupId, const std::string& name,
                                           uint64_t) override {
     MutexLock lock(mutex_);
@@ -45,7 +45,8 @@ class RecordingReceiver final : public consensus::TransportReceiver {
     changed_.NotifyAll();
   }
 
-  // Wait until there are so many, or at least so many; what there is then.
+  // These methods block until at least `count` events have been recorded, and return the current
+  // state.
   std::vector<consensus::GroupMessage> WaitForMessages(NodeId from, size_t count) {
     MutexLock lock(mutex_);
     while (messages_[from].size() < count) changed_.Wait(mutex_);
@@ -74,27 +75,27 @@ class RecordingReceiver final : public consensus::TransportReceiver {
     return snapshots_.size();
   }
 
-  // Set before anything arrives.
+  // Set these before anything is received.
   std::string dir;
   Status refusal;
 
  private:
   Mutex mutex_;
   CondVar changed_;
-  int call_count_ ABSL_GUARDED_BY(mutex_) = 0;  // of OnMessages
+  int call_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Number of non-empty OnMessages calls.
   std::map<NodeId, std::vector<consensus::GroupMessage>> messages_ ABSL_GUARDED_BY(mutex_);
   std::map<NodeId, int> losses_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::pair<NodeId, consensus::SnapshotTransfer>> snapshots_ ABSL_GUARDED_BY(mutex_);
 };
 
-// A process of a cluster, as far as its transport goes. Its port is taken when it is made; it takes
-// part once it is started, and dies with its owner.
+// The Raft transport of one test node. The constructor binds its port, Start starts the transport,
+// and the destructor stops it.
 class TestProcess {
  public:
   explicit TestProcess(uint64_t node, const std::string& listen = "127.0.0.1:0") {
     options.self = {"cluster", {NodeId(node), StoreId(100 + node)}};
     receiver.dir = folder_.path();
-    // Silence is no sign of anything, unless a test says so.
+    // Effectively disable the keepalive timeout. Tests that need it override this.
     options.link.keepalive_timeout = std::chrono::minutes(10);
     auto started = rpc::GrpcServer::Start({.listen = listen}, {&service_});
     VECTRON_CHECK_OK(started);
@@ -117,7 +118,7 @@ class TestProcess {
     server_.reset();
     transport.reset();
   }
-  // As others know it. `address`: where they find it, if not where it listens.
+  // Returns this node's directory entry. If `address` is set, it replaces the listen address.
   rpc::NodeInfo Info(const std::string& address = "") const {
     return {.node = options.self.id.node,
             .store = options.self.id.store,
@@ -130,8 +131,8 @@ class TestProcess {
     for (std::string& text : texts) messages.push_back({GroupId(17), std::move(text)});
     transport->Send(NodeId(to), std::move(messages));
   }
-  // Sends until something arrives at `other`: the streams are there then. Nothing of it is under
-  // way afterwards.
+  // Sends messages until one arrives at `other`, which shows that the stream is established. None
+  // of them is still in flight on return.
   void Reach(TestProcess* other) {
     const NodeId self = options.self.id.node;
     const uint64_t to = other->options.self.id.node.value();
@@ -145,7 +146,7 @@ class TestProcess {
     while (other->receiver.WaitForMessages(self, count).back().bytes != "reached") ++count;
   }
 
-  rpc::RaftTransportOptions options;  // until Start
+  rpc::RaftTransportOptions options;  // May be modified before Start.
   rpc::PeerDirectory directory;
   RecordingReceiver receiver;
   std::unique_ptr<rpc::RaftTransport> transport;
