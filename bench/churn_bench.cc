@@ -43,8 +43,8 @@ struct Arguments {
 };
 
 // Sleep interval of an idle thread.
-constexpr Duration kPause = std::chrono::microseconds(200);
-constexpr int kIdleLooks = 100;
+constexpr Duration kIdleSleep = std::chrono::microseconds(200);
+constexpr int kIdlePolls = 100;
 
 // Pass/fail limits; see Churn::Run.
 constexpr double kRecallLossMax = 0.003;
@@ -54,7 +54,7 @@ constexpr double kMemoryFactorMax = 1.3;
 constexpr double kReplacementFactorMax = 0.25;
 
 // Number of hnswlib updates to time. Each takes about a millisecond.
-constexpr size_t kTheirUpdates = 5'000;
+constexpr size_t kHnswlibUpdates = 5'000;
 
 struct State {
   double recall = 0;
@@ -68,13 +68,13 @@ struct Loss {
 };
 
 // Returns the mean per-query drop in recall from `before` to `after`.
-Loss LossOf(const State& before, const State& after) {
+Loss ComputeRecallLoss(const State& before, const State& after) {
   const auto count = static_cast<double>(before.recalls.size());
   Loss loss{before.recall - after.recall};
   double squares = 0;
   for (size_t i = 0; i < before.recalls.size(); ++i) {
-    const double off = before.recalls[i] - after.recalls[i] - loss.mean;
-    squares += off * off;
+    const double deviation = before.recalls[i] - after.recalls[i] - loss.mean;
+    squares += deviation * deviation;
   }
   loss.error = std::sqrt(squares / std::max(1.0, count - 1) / count);
   return loss;
@@ -94,47 +94,51 @@ class Churn {
   bool Run() {
     StartBackground();
     const double recall_while_ingesting = Ingest();
-    Settle();
+    WaitUntilIdle();
     const State built = Report("built", *index_, 0);
     uint64_t memory_bytes = built.memory_bytes;
-    Loss lost;
+    Loss worst_loss;
     double slowest = 0;
     for (size_t round = 1; round <= arguments_.rounds; ++round) {
-      const double start = Seconds(Watch::kProcess);
+      const double start = Seconds(ClockType::kProcess);
       ReplaceAll(round);
-      Settle();
+      WaitUntilIdle();
       const double seconds =
-          (Seconds(Watch::kProcess) - start) / static_cast<double>(arguments_.count);
+          (Seconds(ClockType::kProcess) - start) / static_cast<double>(arguments_.count);
       slowest = std::max(slowest, seconds);
       const State state = Report(fmt::format("round {}", round), *index_, seconds);
       memory_bytes = std::max(memory_bytes, state.memory_bytes);
       // Recall depends on the data, so compare with a fresh index of the same vectors.
       if (round != 1 && round != arguments_.rounds) continue;
-      const Loss now = LossOf(BuildAnew(round), state);
+      const Loss now = ComputeRecallLoss(BuildFreshIndex(round), state);
       fmt::print("lost       {:.4f}, give or take {:.4f}\n", now.mean, now.error);
-      if (round == 1 || now.mean > lost.mean) lost = now;
+      if (round == 1 || now.mean > worst_loss.mean) worst_loss = now;
     }
-    ReplaceBesideSearches();
+    ReplaceWhileSearching();
     StopBackground();
-    const double theirs = UpdateTheirs();
+    const double theirs = MeasureHnswlibUpdate();
 
     fmt::print("\n");
-    bool good = Within(fmt::format("recall lost, +-{:.4f}", lost.error), lost.mean, kRecallLossMax);
-    good &= Within("recall lost while ingesting", built.recall - recall_while_ingesting,
-                   kRecallLossWhileIngestingMax);
-    good &= Within("memory, times what was built",
+    bool passed = CheckLimit(fmt::format("recall lost, +-{:.4f}", worst_loss.error),
+                             worst_loss.mean, kRecallLossMax);
+    passed &= CheckLimit("recall lost while ingesting", built.recall - recall_while_ingesting,
+                         kRecallLossWhileIngestingMax);
+    passed &=
+        CheckLimit("memory, times what was built",
                    static_cast<double>(memory_bytes) / static_cast<double>(built.memory_bytes),
                    kMemoryFactorMax);
-    good &= Within("us of processor a replacement", slowest * 1e6, arguments_.replacement_us_max);
-    return Within("a replacement, times hnswlib's", slowest / theirs, kReplacementFactorMax) &&
-           good;
+    passed &=
+        CheckLimit("us of processor a replacement", slowest * 1e6, arguments_.replacement_us_max);
+    return CheckLimit("a replacement, times hnswlib's", slowest / theirs, kReplacementFactorMax) &&
+           passed;
   }
 
  private:
-  static bool Within(const std::string& what, double value, double limit) {
-    const bool good = value <= limit;
-    fmt::print("{:<30} {:>9.4f}  at most {:<7g} {}\n", what, value, limit, good ? "ok" : "FAILED");
-    return good;
+  static bool CheckLimit(const std::string& name, double value, double limit) {
+    const bool passed = value <= limit;
+    fmt::print("{:<30} {:>9.4f}  at most {:<7g} {}\n", name, value, limit,
+               passed ? "ok" : "FAILED");
+    return passed;
   }
 
   std::unique_ptr<index::VectorIndex> MakeIndex() const {
@@ -153,21 +157,21 @@ class Churn {
   }
 
   // Builds and measures a fresh index of the vectors that are live after `round`.
-  State BuildAnew(size_t round) {
+  State BuildFreshIndex(size_t round) {
     const auto index = MakeIndex();
-    const double start = Seconds(Watch::kProcess);
+    const double start = Seconds(ClockType::kProcess);
     for (size_t i = 0; i < arguments_.count; ++i) Put(round * arguments_.count + i, index.get());
     RunInParallel("build", arguments_.threads + 1, [&](int) {
       while (index->LinkPending(64) > 0) {
       }
     });
-    const double seconds = Seconds(Watch::kProcess) - start;
+    const double seconds = Seconds(ClockType::kProcess) - start;
     return Report("built anew", *index, seconds / static_cast<double>(arguments_.count));
   }
 
   // Returns the CPU seconds that hnswlib takes to replace one vector, including the repair of its
   // incoming edges, in an index of the same size and data.
-  double UpdateTheirs() {
+  double MeasureHnswlibUpdate() {
     const index::IndexOptions options;
     HnswlibIndex theirs(options.metric, base_.dimension(), arguments_.count, options.m,
                         options.ef_construction);
@@ -175,18 +179,18 @@ class Churn {
       base_.CopyRow(row % base_.count(), row_);
       theirs.Add(row_.data(), static_cast<uint32_t>(label));
     };
-    const double start = Seconds(Watch::kProcess);
+    const double start = Seconds(ClockType::kProcess);
     for (size_t i = 0; i < arguments_.count; ++i) put(i, i);
-    const double built = Seconds(Watch::kProcess);
-    const size_t updates = std::min(arguments_.count, kTheirUpdates);
+    const double built = Seconds(ClockType::kProcess);
+    const size_t updates = std::min(arguments_.count, kHnswlibUpdates);
     for (size_t i = 0; i < updates; ++i) put(arguments_.count + i, i);
-    const double update = (Seconds(Watch::kProcess) - built) / static_cast<double>(updates);
+    const double update = (Seconds(ClockType::kProcess) - built) / static_cast<double>(updates);
     fmt::print("hnswlib    {:.0f} us a vector to build, {:.0f} us an update\n",
                (built - start) / static_cast<double>(arguments_.count) * 1e6, update * 1e6);
     return update;
   }
 
-  void KeepTailShort() {
+  void ThrottleInserts() {
     while (index_->Stats().pending_count > arguments_.pending_max) index_->LinkPending(64);
   }
 
@@ -197,7 +201,7 @@ class Churn {
       background_.push_back(std::make_unique<Thread>("link", ThreadPriority::kNormal, [this] {
         while (!stop_) {
           // Sleep so that idling is not counted as CPU time.
-          if (!Work()) SleepUntil(SystemClock().Now() + kPause);
+          if (!Work()) SleepUntil(SystemClock().Now() + kIdleSleep);
         }
       }));
     }
@@ -211,21 +215,21 @@ class Churn {
 
   // Waits until there has been no background work for a while. A single idle poll is not enough,
   // because another thread may be doing the work.
-  void Settle() {
-    for (int idle = 0; idle < kIdleLooks;) {
+  void WaitUntilIdle() {
+    for (int idle = 0; idle < kIdlePolls;) {
       const bool worked = Work();
       idle = worked || index_->Stats().pending_count > 0 ? 0 : idle + 1;
-      if (!worked) SleepUntil(SystemClock().Now() + kPause);
+      if (!worked) SleepUntil(SystemClock().Now() + kIdleSleep);
     }
   }
 
   // Inserts the vectors at full speed while searching concurrently. Returns the recall of those
   // searches.
   double Ingest() {
-    SearchBeside searches(*index_, queries_, arguments_.ef);
+    ConcurrentSearcher searches(*index_, queries_, arguments_.ef);
     for (size_t i = 0; i < arguments_.count; ++i) {
       slots_.push_back(Put(i, index_.get()));
-      KeepTailShort();
+      ThrottleInserts();
     }
     searches.Stop();
     fmt::print("during ingestion: {}\n", searches.Summary());
@@ -237,12 +241,12 @@ class Churn {
       const index::Slot old = slots_[i];
       slots_[i] = Put(round * arguments_.count + i, index_.get());
       index_->Delete(old);
-      KeepTailShort();
+      ThrottleInserts();
     }
   }
 
-  void ReplaceBesideSearches() {
-    SearchBeside searches(*index_, queries_, arguments_.ef);
+  void ReplaceWhileSearching() {
+    ConcurrentSearcher searches(*index_, queries_, arguments_.ef);
     ReplaceAll(arguments_.rounds + 1);
     searches.Stop();
     fmt::print("during replacement: {}\n", searches.Summary());
@@ -331,8 +335,8 @@ int main(int argc, char** argv) {
   app.add_option("--pending-max", arguments.pending_max,
                  "putting waits for linking while more vectors than this are not linked");
   CLI11_PARSE(app, argc, argv);
-  const auto good = vectron::bench::Run(arguments);
-  if (good.ok()) return *good ? 0 : 2;
-  fmt::print(stderr, "churn_bench: {}\n", std::string(good.status().message()));
+  const auto passed = vectron::bench::Run(arguments);
+  if (passed.ok()) return *passed ? 0 : 2;
+  fmt::print(stderr, "churn_bench: {}\n", std::string(passed.status().message()));
   return 1;
 }

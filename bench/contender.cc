@@ -10,8 +10,8 @@
 
 namespace vectron::bench {
 
-Contender BuildOurs(const BuildOptions& options, const DataSet& data,
-                    std::shared_ptr<index::VectorIndex>* index) {
+Contender BuildVectron(const BuildOptions& options, const DataSet& data,
+                       std::shared_ptr<index::VectorIndex>* index) {
   index::IndexOptions index_options;
   index_options.dimension = static_cast<uint32_t>(data.dimension);
   index_options.metric = data.metric;
@@ -24,16 +24,16 @@ Contender BuildOurs(const BuildOptions& options, const DataSet& data,
   const std::shared_ptr<index::VectorIndex> built = std::move(created).value();
 
   Contender ours{.name = "vectron"};
-  const double start = Seconds(options.watch);
+  const double start = Seconds(options.clock_type);
   for (size_t i = 0; i < data.count(); ++i) {
     VECTRON_CHECK_OK(built->Put({data.Row(i), data.dimension}, i));
   }
-  ours.put_seconds = Seconds(options.watch) - start;
+  ours.put_seconds = Seconds(options.clock_type) - start;
   RunInParallel("build", options.threads, [&](int) {
     while (built->LinkPending(64) > 0) {
     }
   });
-  ours.build_seconds = Seconds(options.watch) - start;
+  ours.build_seconds = Seconds(options.clock_type) - start;
   const index::IndexStats stats = built->Stats();
   const auto count = static_cast<double>(data.count());
   ours.bytes_per_vector = static_cast<double>(stats.memory_bytes) / count;
@@ -53,11 +53,11 @@ Contender BuildOurs(const BuildOptions& options, const DataSet& data,
   return ours;
 }
 
-Contender BuildTheirs(const BuildOptions& options, const DataSet& data) {
+Contender BuildHnswlib(const BuildOptions& options, const DataSet& data) {
   const auto index = std::make_shared<HnswlibIndex>(data.metric, data.dimension, data.count(),
                                                     options.m, options.ef_construction);
   Contender theirs{.name = "hnswlib"};
-  const double start = Seconds(options.watch);
+  const double start = Seconds(options.clock_type);
   // hnswlib needs its first element before the others are added in parallel.
   index->Add(data.Row(0), 0);
   std::atomic<size_t> next{1};
@@ -66,7 +66,7 @@ Contender BuildTheirs(const BuildOptions& options, const DataSet& data) {
       index->Add(data.Row(i), static_cast<uint32_t>(i));
     }
   });
-  theirs.build_seconds = Seconds(options.watch) - start;
+  theirs.build_seconds = Seconds(options.clock_type) - start;
   theirs.bytes_per_vector =
       static_cast<double>(index->memory_bytes()) / static_cast<double>(data.count());
   theirs.hot_bytes_per_vector = theirs.bytes_per_vector;  // Its graph search reads the floats.

@@ -20,14 +20,14 @@ struct Point {
 };
 
 // Recall at one commonly used ef.
-struct Found {
+struct RecallSample {
   uint32_t ef = 0;
   double recall = 0;
-  double odd = 0;  // Fraction of outliers that are found when used as their own query.
+  double outliers = 0;  // Fraction of outliers that are found when used as their own query.
 };
 
 // Throughput scaling from one search thread to several.
-struct ThreadGain {
+struct ThreadScaling {
   uint32_t ef = 0;
   double one_qps = 0;
   double many_qps = 0;  // Total over all threads.
@@ -39,7 +39,7 @@ struct BuildOptions {
   uint32_t m = 16;
   uint32_t ef_construction = 200;
   int threads = 2;
-  Watch watch = Watch::kWall;
+  ClockType clock_type = ClockType::kWall;
   // Whether Vectron scans an index when that is no more expensive than a graph search, as it does
   // in the database.
   bool scans_small = true;
@@ -58,15 +58,15 @@ struct Contender {
   // Returns the labels of the k nearest vectors in any order. Thread-safe.
   std::function<void(const float* query, std::vector<uint32_t>* labels)> search;
   std::vector<Point> points;
-  std::vector<Found> found;
-  ThreadGain threads;
+  std::vector<RecallSample> found;
+  ThreadScaling threads;
 };
 
 // Builds a Vectron index. `index` receives shared ownership of it.
-Contender BuildOurs(const BuildOptions& options, const DataSet& data,
-                    std::shared_ptr<index::VectorIndex>* index);
+Contender BuildVectron(const BuildOptions& options, const DataSet& data,
+                       std::shared_ptr<index::VectorIndex>* index);
 // Builds an index with the system's hnswlib package.
-Contender BuildTheirs(const BuildOptions& options, const DataSet& data);
+Contender BuildHnswlib(const BuildOptions& options, const DataSet& data);
 
 // Returns the QPS at `recall`, interpolated on a logarithmic scale between the two adjacent
 // measurements. Returns NaN if no measurement reached `recall`.

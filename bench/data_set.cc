@@ -33,7 +33,7 @@ StatusOr<size_t> CountRows(const VectorFile& file, const std::string& name, size
   return count;
 }
 
-void MakeDirection(std::span<float> row) {
+void NormalizeRow(std::span<float> row) {
   double squares = 0;
   for (const float x : row) squares += static_cast<double>(x) * x;
   for (float& x : row) x = static_cast<float>(x / std::sqrt(squares));
@@ -47,7 +47,7 @@ StatusOr<std::vector<float>> ReadRows(const VectorFile& file, const std::string&
     const std::span<float> row(rows.data() + i * file.dimension(), file.dimension());
     file.CopyRow(i, row);
     VECTRON_RETURN_IF_ERROR(CheckRow(row, name, i, metric));
-    if (metric == Metric::kCosine) MakeDirection(row);
+    if (metric == Metric::kCosine) NormalizeRow(row);
   }
   return rows;
 }
@@ -94,18 +94,18 @@ StatusOr<DataSet> ReadDataSet(const DataSetFiles& files, Metric metric) {
 
 StatusOr<DataSet> MakeDataSet(const std::string& kind, size_t count, size_t query_count,
                               uint64_t seed) {
-  VECTRON_ASSIGN_OR_RETURN(index::testing::KindData made,
-                           index::testing::MakeKind(kind, count, query_count, seed));
-  DataSet data{.metric = made.metric,
-               .dimension = made.dimension,
-               .k = made.k,
-               .base = std::move(made.base),
-               .queries = std::move(made.queries),
-               .odd = std::move(made.odd)};
+  VECTRON_ASSIGN_OR_RETURN(index::testing::SyntheticDataset generated,
+                           index::testing::GenerateDataset(kind, count, query_count, seed));
+  DataSet data{.metric = generated.metric,
+               .dimension = generated.dimension,
+               .k = generated.k,
+               .base = std::move(generated.base),
+               .queries = std::move(generated.queries),
+               .outliers = std::move(generated.outliers)};
   if (data.metric != Metric::kCosine) return data;
   for (std::vector<float>* rows : {&data.base, &data.queries}) {
     for (size_t first = 0; first < rows->size(); first += data.dimension) {
-      MakeDirection({rows->data() + first, data.dimension});
+      NormalizeRow({rows->data() + first, data.dimension});
     }
   }
   return data;
@@ -131,24 +131,24 @@ size_t CountFound(const std::vector<uint32_t>& labels, const std::vector<uint32_
   }));
 }
 
-void FindOdd(const index::VectorIndex& index, DataSet* data) {
-  constexpr size_t kLookedAt = 2000;
-  constexpr size_t kFarthest = 100;
+void FindOutliers(const index::VectorIndex& index, DataSet* data) {
+  constexpr size_t kSampleSize = 2000;
+  constexpr size_t kOutlierCount = 100;
   // Outliers are not defined for the inner product.
   if (data->metric == Metric::kDot) return;
   index::SearchOptions search;
   search.k = 2;
   search.exact = true;
   std::vector<std::pair<float, uint32_t>> nearest;
-  const size_t step = std::max<size_t>(data->count() / kLookedAt, 1);
+  const size_t step = std::max<size_t>(data->count() / kSampleSize, 1);
   for (size_t i = 0; i < data->count(); i += step) {
     const auto hits = index.Search({data->Row(i), data->dimension}, search);
     VECTRON_CHECK_OK(hits);
     nearest.emplace_back(hits->back().distance, static_cast<uint32_t>(i));
   }
   std::sort(nearest.begin(), nearest.end(), std::greater<>());
-  nearest.resize(std::min(nearest.size(), kFarthest));
-  for (const auto& [distance, row] : nearest) data->odd.push_back(row);
+  nearest.resize(std::min(nearest.size(), kOutlierCount));
+  for (const auto& [distance, row] : nearest) data->outliers.push_back(row);
 }
 
 double DistanceOf(const DataSet& data, const float* query, uint32_t row) {
@@ -164,7 +164,7 @@ double DistanceOf(const DataSet& data, const float* query, uint32_t row) {
   return sum;
 }
 
-std::vector<double> BoundsOf(const DataSet& data) {
+std::vector<double> KthNeighborDistances(const DataSet& data) {
   std::vector<double> bounds;
   for (size_t i = 0; i < data.truth.size(); ++i) {
     double bound = -std::numeric_limits<double>::infinity();
@@ -176,8 +176,8 @@ std::vector<double> BoundsOf(const DataSet& data) {
   return bounds;
 }
 
-size_t CountNear(const DataSet& data, const float* query, const std::vector<uint32_t>& labels,
-                 double bound) {
+size_t CountWithinDistance(const DataSet& data, const float* query,
+                           const std::vector<uint32_t>& labels, double bound) {
   constexpr double kRounding = 1e-6;  // The contenders compute distances in float.
   const double end = bound + kRounding * std::abs(bound);
   return static_cast<size_t>(std::count_if(labels.begin(), labels.end(), [&](uint32_t label) {
@@ -190,7 +190,7 @@ double RecallOf(const std::vector<std::vector<uint32_t>>& found, const std::vect
   size_t hits = 0;
   size_t wanted = 0;
   for (size_t i = 0; i < found.size(); ++i) {
-    hits += CountNear(data, data.Query(i), found[i], bounds[i]);
+    hits += CountWithinDistance(data, data.Query(i), found[i], bounds[i]);
     wanted += data.truth[i].size();
   }
   return static_cast<double>(hits) / static_cast<double>(wanted);

@@ -32,7 +32,7 @@ struct DataSet {
   std::vector<float> base;
   std::vector<float> queries;
   std::vector<std::vector<uint32_t>> truth;  // The k nearest rows for each query.
-  std::vector<uint32_t> odd;                 // Rows of `base` that are far from all others.
+  std::vector<uint32_t> outliers;            // Rows of `base` that are far from all others.
 
   size_t count() const { return base.size() / dimension; }
   size_t query_count() const { return queries.size() / dimension; }
@@ -58,20 +58,20 @@ StatusOr<DataSet> MakeDataSet(const std::string& kind, size_t count, size_t quer
 // computes the ground truth. FindOutliers samples a few thousand vectors and picks those with the
 // most distant nearest neighbor; it does nothing for the dot product.
 void FindTruth(const index::VectorIndex& index, DataSet* data);
-void FindOdd(const index::VectorIndex& index, DataSet* data);
+void FindOutliers(const index::VectorIndex& index, DataSet* data);
 
 // Returns the number of `labels` that are true neighbors.
 size_t CountFound(const std::vector<uint32_t>& labels, const std::vector<uint32_t>& truth);
 
 // Returns the distance to the k-th true neighbor of each query. Any result within that distance
 // counts as correct.
-std::vector<double> BoundsOf(const DataSet& data);
+std::vector<double> KthNeighborDistances(const DataSet& data);
 // Returns the distance-based recall. `found` has one row per query.
 double RecallOf(const std::vector<std::vector<uint32_t>>& found, const std::vector<double>& bounds,
                 const DataSet& data);
 // Returns the number of `labels` within distance `bound` of `query`.
-size_t CountNear(const DataSet& data, const float* query, const std::vector<uint32_t>& labels,
-                 double bound);
+size_t CountWithinDistance(const DataSet& data, const float* query,
+                           const std::vector<uint32_t>& labels, double bound);
 double DistanceOf(const DataSet& data, const float* query, uint32_t row);
 
 }  // namespace vectron::bench

@@ -35,7 +35,7 @@ struct Arguments {
 };
 
 constexpr index::FilterPlan kPlans[] = {index::FilterPlan::kScan, index::FilterPlan::kTwoHop,
-                                        index::FilterPlan::kCollect, index::FilterPlan::kAuto};
+                                        index::FilterPlan::kInline, index::FilterPlan::kAuto};
 constexpr size_t kPlanCount = std::size(kPlans);
 constexpr size_t kChosen = kPlanCount - 1;
 
@@ -43,7 +43,7 @@ constexpr double kRecallMin = 0.95;
 // Limit on the ratio of the chosen plan's latency to that of the fastest plan with enough recall.
 constexpr double kRatioMax = 1.2;
 
-bool HoldsSame(const index::VectorIndex& index, const DataSet& data) {
+bool ContainsDataSet(const index::VectorIndex& index, const DataSet& data) {
   if (index.Stats().live_count != data.count()) return false;
   bool same = true;
   index.ForEachLive([&](index::Slot slot, uint64_t label) {
@@ -62,7 +62,7 @@ StatusOr<std::unique_ptr<index::VectorIndex>> LoadOrBuild(const Arguments& argum
   struct stat stat {};
   if (!arguments.checkpoint.empty() && ::stat(arguments.checkpoint.c_str(), &stat) == 0) {
     VECTRON_ASSIGN_OR_RETURN(auto index, index::VectorIndex::Load(options, arguments.checkpoint));
-    if (HoldsSame(*index, data)) return index;
+    if (ContainsDataSet(*index, data)) return index;
     return InvalidArgument(
         fmt::format("{} holds other vectors than {}", arguments.checkpoint, arguments.files.base));
   }
@@ -75,7 +75,8 @@ StatusOr<std::unique_ptr<index::VectorIndex>> LoadOrBuild(const Arguments& argum
     }
   });
   if (!arguments.checkpoint.empty()) {
-    VECTRON_RETURN_IF_ERROR(index->WriteCheckpoint(*index->Cut(), arguments.checkpoint, 0));
+    VECTRON_RETURN_IF_ERROR(
+        index->WriteCheckpoint(*index->TakeSnapshot(), arguments.checkpoint, 0));
   }
   return index;
 }
@@ -102,8 +103,8 @@ class Measurement {
     Outcomes outcomes;
     for (int pass = 0; pass < arguments_.passes; ++pass) {
       for (size_t i = 0; i < kPlanCount; ++i) {
-        const size_t place = pass % 2 == 0 ? i : kPlanCount - 1 - i;
-        const size_t p = (static_cast<size_t>(pass / 2) + place) % kPlanCount;
+        const size_t position = pass % 2 == 0 ? i : kPlanCount - 1 - i;
+        const size_t p = (static_cast<size_t>(pass / 2) + position) % kPlanCount;
         const std::vector<std::vector<index::Hit>> found = RunPass(kPlans[p], &seconds[p]);
         if (pass == 0) outcomes[p].recall = RecallOfPass(found);
       }
@@ -122,9 +123,9 @@ class Measurement {
     for (size_t i = 0; i < data_.query_count(); ++i) {
       index::SearchOptions options = Options(i);
       options.filter_plan = plan;
-      const double start = Seconds(Watch::kWall);
+      const double start = Seconds(ClockType::kWall);
       found.push_back(Search(i, options));
-      (*seconds)[i] = std::min((*seconds)[i], Seconds(Watch::kWall) - start);
+      (*seconds)[i] = std::min((*seconds)[i], Seconds(ClockType::kWall) - start);
     }
     return found;
   }
@@ -152,7 +153,7 @@ class Measurement {
   }
 
   index::SearchOptions Options(size_t query) const {
-    const roaring_bitmap_t* set = filters_.OfQuery(query);
+    const roaring_bitmap_t* set = filters_.ForQuery(query);
     index::SearchOptions options;
     options.k = kK;
     options.ef = arguments_.ef;
@@ -180,8 +181,8 @@ class Measurement {
 };
 
 // Prints one table row. Returns true if the planner's choice meets the recall and latency limits.
-bool Report(Place place, double selectivity, const Outcomes& outcomes) {
-  fmt::print("{:<10} {:>7.4f}", PlaceName(place), selectivity);
+bool Report(MatchLayout layout, double selectivity, const Outcomes& outcomes) {
+  fmt::print("{:<10} {:>7.4f}", MatchLayoutName(layout), selectivity);
   double best = std::numeric_limits<double>::infinity();
   for (size_t p = 0; p < kPlanCount; ++p) {
     fmt::print("  {:.3f} {:>8.1f}", outcomes[p].recall, outcomes[p].microseconds);
@@ -191,10 +192,10 @@ bool Report(Place place, double selectivity, const Outcomes& outcomes) {
   }
   const double ratio = outcomes[kChosen].microseconds / best;
   const bool found = outcomes[kChosen].recall >= kRecallMin;
-  const bool good = found && ratio <= kRatioMax;
-  fmt::print(" {:>6.2f}x  {}\n", ratio, good ? "ok" : found ? "SLOW" : "RECALL");
+  const bool passed = found && ratio <= kRatioMax;
+  fmt::print(" {:>6.2f}x  {}\n", ratio, passed ? "ok" : found ? "SLOW" : "RECALL");
   std::fflush(stdout);
-  return good;
+  return passed;
 }
 
 StatusOr<bool> Run(const Arguments& arguments) {
@@ -210,16 +211,16 @@ StatusOr<bool> Run(const Arguments& arguments) {
              index::BestKernels().name, kK);
   fmt::print("{:<10} {:>7}  {:^14}  {:^14}  {:^14}  {:^14} {:>7}\n", "matches", "part", "scan",
              "two hops", "collect", "chosen", "of best");
-  bool good = true;
-  for (const Place place : kPlaces) {
+  bool passed = true;
+  for (const MatchLayout layout : kMatchLayouts) {
     for (const double selectivity : arguments.selectivities) {
       const double matches = selectivity * static_cast<double>(data.count());
       const FilterSets filters =
-          MakeFilterSets(place, data, std::max<size_t>(static_cast<size_t>(matches), 1));
-      good &= Report(place, selectivity, Measurement(arguments, *index, data, filters).Run());
+          MakeFilterSets(layout, data, std::max<size_t>(static_cast<size_t>(matches), 1));
+      passed &= Report(layout, selectivity, Measurement(arguments, *index, data, filters).Run());
     }
   }
-  return good;
+  return passed;
 }
 
 }  // namespace
@@ -246,8 +247,8 @@ int main(int argc, char** argv) {
   app.add_flag("--predicate", arguments.predicate,
                "give the filter as a predicate and a count, not as a bitmap");
   CLI11_PARSE(app, argc, argv);
-  const auto good = vectron::bench::Run(arguments);
-  if (good.ok()) return *good ? 0 : 2;
-  fmt::print(stderr, "filter_bench: {}\n", std::string(good.status().message()));
+  const auto passed = vectron::bench::Run(arguments);
+  if (passed.ok()) return *passed ? 0 : 2;
+  fmt::print(stderr, "filter_bench: {}\n", std::string(passed.status().message()));
   return 1;
 }

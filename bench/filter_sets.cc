@@ -38,7 +38,7 @@ Bitmap Around(const DataSet& data, const float* pivot, size_t matches) {
   return bitmap;
 }
 
-FilterSets Together(const DataSet& data, size_t matches, bool near) {
+FilterSets ClusteredAroundPivots(const DataSet& data, size_t matches, bool near) {
   Random random(7);
   FilterSets filters;
   std::vector<size_t> pivots;
@@ -72,29 +72,29 @@ FilterSets AroundEachQuery(const DataSet& data, size_t matches) {
 
 }  // namespace
 
-const char* PlaceName(Place place) {
-  switch (place) {
-    case Place::kScattered:
+const char* MatchLayoutName(MatchLayout layout) {
+  switch (layout) {
+    case MatchLayout::kScattered:
       return "scattered";
-    case Place::kVaried:
+    case MatchLayout::kVaried:
       return "varied";
-    case Place::kFar:
+    case MatchLayout::kFar:
       return "far";
-    case Place::kNear:
+    case MatchLayout::kNear:
       return "near";
-    case Place::kAmid:
+    case MatchLayout::kCentered:
       return "amid";
   }
   return "";
 }
 
-FilterSets MakeFilterSets(Place place, const DataSet& data, size_t matches) {
-  if (place == Place::kFar || place == Place::kNear) {
-    return Together(data, matches, place == Place::kNear);
+FilterSets MakeFilterSets(MatchLayout layout, const DataSet& data, size_t matches) {
+  if (layout == MatchLayout::kFar || layout == MatchLayout::kNear) {
+    return ClusteredAroundPivots(data, matches, layout == MatchLayout::kNear);
   }
-  if (place == Place::kAmid) return AroundEachQuery(data, matches);
+  if (layout == MatchLayout::kCentered) return AroundEachQuery(data, matches);
   FilterSets filters;
-  const size_t sets = place == Place::kVaried ? kVariedSets : 1;
+  const size_t sets = layout == MatchLayout::kVaried ? kVariedSets : 1;
   for (size_t set = 0; set < sets; ++set) {
     filters.sets.push_back(Scattered(data.count(), matches, matches + set));
   }

@@ -21,23 +21,24 @@ struct FilterSets {
   std::vector<Bitmap> sets;
   std::vector<size_t> set_of_query;
 
-  const roaring_bitmap_t* OfQuery(size_t query) const { return sets[set_of_query[query]].get(); }
+  const roaring_bitmap_t* ForQuery(size_t query) const { return sets[set_of_query[query]].get(); }
 };
 
 // How the matching vectors are distributed in space.
-enum class Place {
+enum class MatchLayout {
   kScattered,  // Random, and the same for all queries.
   kVaried,     // Random, and different between queries to defeat caching.
   kFar,        // Clustered around the pivot that is farthest from the query.
   kNear,       // Clustered around the pivot that is nearest to the query.
-  kAmid,       // Clustered around the query itself.
+  kCentered,   // Clustered around the query itself.
 };
-inline constexpr Place kPlaces[] = {Place::kScattered, Place::kVaried, Place::kFar, Place::kNear,
-                                    Place::kAmid};
+inline constexpr MatchLayout kMatchLayouts[] = {MatchLayout::kScattered, MatchLayout::kVaried,
+                                                MatchLayout::kFar, MatchLayout::kNear,
+                                                MatchLayout::kCentered};
 
-const char* PlaceName(Place place);
+const char* MatchLayoutName(MatchLayout layout);
 
 // Creates filters that each match `matches` rows of `data`.
-FilterSets MakeFilterSets(Place place, const DataSet& data, size_t matches);
+FilterSets MakeFilterSets(MatchLayout layout, const DataSet& data, size_t matches);
 
 }  // namespace vectron::bench

@@ -53,17 +53,17 @@ struct Arguments {
 constexpr uint32_t kEfs[] = {10, 12, 14, 16,  20,  24,  28,  32,  40,  48, 56,
                              64, 80, 96, 112, 128, 160, 192, 256, 384, 512};
 // The ef sweep stops once recall exceeds this value.
-constexpr double kRecallEnough = 0.995;
+constexpr double kSweepRecallMax = 0.995;
 // Recall is always reported for the default ef of a collection and for a typical high-recall ef.
-constexpr uint32_t kEfsOfFound[] = {100, 512};
+constexpr uint32_t kReportedEfs[] = {100, 512};
 // Number of queries in a synthetic data set.
-constexpr size_t kKindQueries = 1000;
+constexpr size_t kSyntheticQueryCount = 1000;
 // Thread scaling is measured at the lowest ef that reaches this recall.
-constexpr double kRecallOfThreads = 0.95;
+constexpr double kScalingRecall = 0.95;
 // The speed of a shared machine fluctuates on a shorter time scale, so both sides of the ratio see
 // fast and slow periods.
-constexpr double kSecondsOfThreads = 1;
-constexpr int kRoundsOfThreads = 9;
+constexpr double kScalingSeconds = 1;
+constexpr int kScalingRounds = 9;
 
 double Median(std::vector<double> values) {
   std::sort(values.begin(), values.end());
@@ -73,16 +73,16 @@ double Median(std::vector<double> values) {
 // Times writing and loading a checkpoint. The load is mostly served from the page cache.
 StatusOr<CheckpointTimes> MeasureCheckpoint(const Arguments& arguments, index::VectorIndex& index) {
   CheckpointTimes times;
-  const double start = Seconds(Watch::kWall);
-  VECTRON_RETURN_IF_ERROR(index.WriteCheckpoint(*index.Cut(), arguments.checkpoint, 0));
-  times.write_seconds = Seconds(Watch::kWall) - start;
+  const double start = Seconds(ClockType::kWall);
+  VECTRON_RETURN_IF_ERROR(index.WriteCheckpoint(*index.TakeSnapshot(), arguments.checkpoint, 0));
+  times.write_seconds = Seconds(ClockType::kWall) - start;
   times.size_bytes = std::filesystem::file_size(arguments.checkpoint);
   std::vector<double> seconds;
   for (int round = 0; round < arguments.rounds; ++round) {
-    const double begun = Seconds(Watch::kWall);
+    const double load_start = Seconds(ClockType::kWall);
     VECTRON_ASSIGN_OR_RETURN(const auto loaded,
                              index::VectorIndex::Load(index.options(), arguments.checkpoint));
-    seconds.push_back(Seconds(Watch::kWall) - begun);
+    seconds.push_back(Seconds(ClockType::kWall) - load_start);
     VECTRON_CHECK(loaded->Stats().live_count == index.Stats().live_count);
   }
   times.load_seconds = Median(seconds);
@@ -91,20 +91,20 @@ StatusOr<CheckpointTimes> MeasureCheckpoint(const Arguments& arguments, index::V
 
 // Measures recall and QPS at each ef, interleaving the contenders.
 void Sweep(const Arguments& arguments, const DataSet& data, std::vector<Contender>* contenders) {
-  const Watch watch = arguments.cpu_time ? Watch::kThread : Watch::kWall;
-  const std::vector<double> bounds = BoundsOf(data);
+  const ClockType clock_type = arguments.cpu_time ? ClockType::kThread : ClockType::kWall;
+  const std::vector<double> bounds = KthNeighborDistances(data);
   for (const uint32_t ef : kEfs) {
     std::vector<std::vector<double>> qps(contenders->size());
     std::vector<double> recall(contenders->size());
     for (int round = 0; round < arguments.rounds; ++round) {
       for (size_t c = 0; c < contenders->size(); ++c) {
         const Contender& contender = (*contenders)[c];
-        if (!contender.points.empty() && contender.points.back().recall > kRecallEnough) continue;
+        if (!contender.points.empty() && contender.points.back().recall > kSweepRecallMax) continue;
         contender.set_ef(ef);
         std::vector<std::vector<uint32_t>> found(data.query_count());
-        const double start = Seconds(watch);
+        const double start = Seconds(clock_type);
         for (size_t i = 0; i < found.size(); ++i) contender.search(data.Query(i), &found[i]);
-        qps[c].push_back(static_cast<double>(found.size()) / (Seconds(watch) - start));
+        qps[c].push_back(static_cast<double>(found.size()) / (Seconds(clock_type) - start));
         recall[c] = RecallOf(found, bounds, data);
       }
     }
@@ -115,74 +115,77 @@ void Sweep(const Arguments& arguments, const DataSet& data, std::vector<Contende
 }
 
 // Returns the fraction of outliers that are found when used as their own query.
-double FoundByThemselves(const DataSet& data, const Contender& contender) {
+double OutlierRecall(const DataSet& data, const Contender& contender) {
   std::vector<uint32_t> labels;
   size_t found = 0;
-  for (const uint32_t row : data.odd) {
+  for (const uint32_t row : data.outliers) {
     const float* const query = data.Row(row);
     contender.search(query, &labels);
-    found += CountNear(data, query, labels, DistanceOf(data, query, row)) > 0;
+    found += CountWithinDistance(data, query, labels, DistanceOf(data, query, row)) > 0;
   }
-  return data.odd.empty() ? std::nan("")
-                          : static_cast<double>(found) / static_cast<double>(data.odd.size());
+  return data.outliers.empty()
+             ? std::nan("")
+             : static_cast<double>(found) / static_cast<double>(data.outliers.size());
 }
 
-void AddFound(const DataSet& data, std::vector<Contender>* contenders) {
-  const std::vector<double> bounds = BoundsOf(data);
+void MeasureRecall(const DataSet& data, std::vector<Contender>* contenders) {
+  const std::vector<double> bounds = KthNeighborDistances(data);
   for (Contender& contender : *contenders) {
-    for (const uint32_t ef : kEfsOfFound) {
+    for (const uint32_t ef : kReportedEfs) {
       contender.set_ef(ef);
       std::vector<std::vector<uint32_t>> found(data.query_count());
       for (size_t i = 0; i < found.size(); ++i) contender.search(data.Query(i), &found[i]);
       contender.found.push_back(
-          {ef, RecallOf(found, bounds, data), FoundByThemselves(data, contender)});
+          {ef, RecallOf(found, bounds, data), OutlierRecall(data, contender)});
     }
   }
 }
 
 // Returns the total QPS of `threads` threads, each starting at a different query. With a CPU clock,
 // the result is scaled as if each thread had its own core.
-double QpsOn(int threads, Watch watch, const DataSet& data, const Contender& contender) {
+double MeasureQps(int threads, ClockType clock_type, const DataSet& data,
+                  const Contender& contender) {
   std::atomic<size_t> searches{0};
-  const double start = Seconds(watch);
-  const double end = Seconds(Watch::kWall) + kSecondsOfThreads;
+  const double start = Seconds(clock_type);
+  const double end = Seconds(ClockType::kWall) + kScalingSeconds;
   RunInParallel("search", threads, [&](int thread) {
     std::vector<uint32_t> labels;
     const size_t count = data.query_count();
     const size_t first = count / static_cast<size_t>(threads) * static_cast<size_t>(thread);
     size_t done = 0;
-    for (; Seconds(Watch::kWall) < end; ++done) {
+    for (; Seconds(ClockType::kWall) < end; ++done) {
       contender.search(data.Query((first + done) % count), &labels);
     }
     searches += done;
   });
-  const double seconds = Seconds(watch) - start;
-  return static_cast<double>(searches) / (watch == Watch::kWall ? seconds : seconds / threads);
+  const double seconds = Seconds(clock_type) - start;
+  return static_cast<double>(searches) /
+         (clock_type == ClockType::kWall ? seconds : seconds / threads);
 }
 
-// Measures thread scaling at the lowest ef that reaches kRecallOfThreads.
-void AddThreads(const Arguments& arguments, const DataSet& data,
-                std::vector<Contender>* contenders) {
-  const Watch watch = arguments.cpu_time ? Watch::kProcess : Watch::kWall;
+// Measures thread scaling at the lowest ef that reaches kScalingRecall.
+void MeasureThreadScaling(const Arguments& arguments, const DataSet& data,
+                          std::vector<Contender>* contenders) {
+  const ClockType clock_type = arguments.cpu_time ? ClockType::kProcess : ClockType::kWall;
   std::vector<std::vector<double>> one(contenders->size());
   std::vector<std::vector<double>> many(contenders->size());
   std::vector<std::vector<double>> ratio(contenders->size());
   for (Contender& contender : *contenders) {
     for (const Point& point : contender.points) {
       contender.threads.ef = point.ef;
-      if (point.recall >= kRecallOfThreads) break;
+      if (point.recall >= kScalingRecall) break;
     }
     contender.set_ef(contender.threads.ef);
   }
-  for (int round = 0; round < kRoundsOfThreads; ++round) {
+  for (int round = 0; round < kScalingRounds; ++round) {
     for (size_t c = 0; c < contenders->size(); ++c) {
-      one[c].push_back(QpsOn(1, watch, data, (*contenders)[c]));
-      many[c].push_back(QpsOn(arguments.search_threads, watch, data, (*contenders)[c]));
+      one[c].push_back(MeasureQps(1, clock_type, data, (*contenders)[c]));
+      many[c].push_back(MeasureQps(arguments.search_threads, clock_type, data, (*contenders)[c]));
       ratio[c].push_back(many[c].back() / one[c].back());
     }
   }
   for (size_t c = 0; c < contenders->size(); ++c) {
-    ThreadGain& gain = (*contenders)[c].threads;
+    ThreadScaling& gain = (*contenders)[c].threads;
     gain.one_qps = Median(one[c]);
     gain.many_qps = Median(many[c]);
     gain.ratio = Median(ratio[c]);
@@ -216,13 +219,13 @@ StatusOr<std::vector<Source>> SourcesOf(const Arguments& arguments) {
                                           : "",
                              .base_limit = arguments.base_limit,
                              .query_limit = arguments.query_limit};
-    const std::string folder = std::filesystem::absolute(bases[i]).parent_path().filename();
-    sources.push_back({folder, [files, metric] { return ReadDataSet(files, metric); }});
+    const std::string dir_name = std::filesystem::absolute(bases[i]).parent_path().filename();
+    sources.push_back({dir_name, [files, metric] { return ReadDataSet(files, metric); }});
   }
   for (const std::string& kind : arguments.kinds) {
     sources.push_back({kind, [kind, &arguments] {
                          return MakeDataSet(kind, arguments.count,
-                                            std::min(arguments.query_limit, kKindQueries),
+                                            std::min(arguments.query_limit, kSyntheticQueryCount),
                                             arguments.seed);
                        }});
   }
@@ -248,7 +251,7 @@ StatusOr<IndexReport> Measure(const Arguments& arguments, const Source& source) 
              report.vectors, report.queries, report.dimension, report.metric, report.isa);
   std::fflush(stdout);
   std::shared_ptr<index::VectorIndex> ours;
-  report.contenders.push_back(BuildOurs(arguments.build, data, &ours));
+  report.contenders.push_back(BuildVectron(arguments.build, data, &ours));
   fmt::print("vectron built in {:.2f} s\n", report.contenders[0].build_seconds);
   std::fflush(stdout);
   if (!arguments.checkpoint.empty()) {
@@ -259,15 +262,15 @@ StatusOr<IndexReport> Measure(const Arguments& arguments, const Source& source) 
     std::fflush(stdout);
   }
   if (!arguments.skip_hnswlib) {
-    report.contenders.push_back(BuildTheirs(arguments.build, data));
+    report.contenders.push_back(BuildHnswlib(arguments.build, data));
     fmt::print("hnswlib built in {:.2f} s\n", report.contenders[1].build_seconds);
     std::fflush(stdout);
   }
   if (data.truth.empty()) FindTruth(*ours, &data);
-  if (data.odd.empty()) FindOdd(*ours, &data);
+  if (data.outliers.empty()) FindOutliers(*ours, &data);
   Sweep(arguments, data, &report.contenders);
-  AddFound(data, &report.contenders);
-  if (arguments.search_threads > 1) AddThreads(arguments, data, &report.contenders);
+  MeasureRecall(data, &report.contenders);
+  if (arguments.search_threads > 1) MeasureThreadScaling(arguments, data, &report.contenders);
   PrintTables(report);
   if (!arguments.disk_dir.empty()) {
     VECTRON_ASSIGN_OR_RETURN(const std::vector<DiskTimes> times,
@@ -289,7 +292,7 @@ Status WriteJson(const Arguments& arguments, const std::vector<IndexReport>& rep
 Status Run(Arguments arguments) {
   VECTRON_ASSIGN_OR_RETURN(arguments.build.quantization,
                            QuantizationFromName(arguments.quantization));
-  arguments.build.watch = arguments.cpu_time ? Watch::kProcess : Watch::kWall;
+  arguments.build.clock_type = arguments.cpu_time ? ClockType::kProcess : ClockType::kWall;
   VECTRON_ASSIGN_OR_RETURN(const std::vector<Source> sources, SourcesOf(arguments));
   // Write the file up front to detect a bad path before a run that takes minutes, and again after
   // each data set in case the next one fails.
@@ -317,8 +320,8 @@ int main(int argc, char** argv) {
                  "true neighbours: .ivecs (- or none: found by scanning)");
   app.add_option("--metric", arguments.metrics, "l2 (default), cosine, dot or manhattan");
   std::string kinds = "data made from a seed:";
-  for (const auto& kind : vectron::index::testing::Kinds()) {
-    kinds += fmt::format("\n{}: {}", kind.name, kind.what);
+  for (const auto& kind : vectron::index::testing::DatasetGenerators()) {
+    kinds += fmt::format("\n{}: {}", kind.name, kind.description);
   }
   app.add_option("--kind", arguments.kinds, kinds);
   app.add_option("--count", arguments.count, "vectors of each kind")->check(CLI::PositiveNumber);

@@ -12,14 +12,14 @@ namespace {
 constexpr double kRecalls[] = {0.90, 0.95, 0.99};
 
 // The recall of both contenders at the same ef.
-struct EqualBeam {
+struct EqualEfRecall {
   uint32_t ef = 0;
   double ours = 0;
   double theirs = 0;
 };
 
-std::vector<EqualBeam> EqualBeams(const IndexReport& report) {
-  std::vector<EqualBeam> beams;
+std::vector<EqualEfRecall> EqualEfRecalls(const IndexReport& report) {
+  std::vector<EqualEfRecall> beams;
   if (report.contenders.size() < 2) return beams;
   for (const Point& ours : report.contenders[0].points) {
     for (const Point& theirs : report.contenders[1].points) {
@@ -30,9 +30,9 @@ std::vector<EqualBeam> EqualBeams(const IndexReport& report) {
 }
 
 // Returns the minimum of Vectron's recall minus hnswlib's, or NaN if they have no ef in common.
-double LeastDifference(const std::vector<EqualBeam>& beams) {
+double MinRecallDifference(const std::vector<EqualEfRecall>& beams) {
   double least = std::nan("");
-  for (const EqualBeam& beam : beams) least = std::fmin(least, beam.ours - beam.theirs);
+  for (const EqualEfRecall& beam : beams) least = std::fmin(least, beam.ours - beam.theirs);
   return least;
 }
 
@@ -45,22 +45,23 @@ void PrintPoints(const IndexReport& report) {
   }
 }
 
-void PrintFound(const IndexReport& report) {
+void PrintRecallSamples(const IndexReport& report) {
   for (const Contender& contender : report.contenders) {
-    for (const Found& found : contender.found) {
+    for (const RecallSample& found : contender.found) {
       fmt::print("{} at ef {}: recall {:.4f}", contender.name, found.ef, found.recall);
-      if (!std::isnan(found.odd)) fmt::print(", far vectors by themselves {:.3f}", found.odd);
+      if (!std::isnan(found.outliers))
+        fmt::print(", far vectors by themselves {:.3f}", found.outliers);
       fmt::print("\n");
     }
   }
 }
 
-void PrintEqualBeams(const IndexReport& report) {
-  const std::vector<EqualBeam> beams = EqualBeams(report);
+void PrintEqualEfRecalls(const IndexReport& report) {
+  const std::vector<EqualEfRecall> beams = EqualEfRecalls(report);
   if (beams.empty()) return;
   fmt::print("\nrecall at equal ef\n  {:>5} {:>8} {:>8} {:>11}\n", "ef", "vectron", "hnswlib",
              "difference");
-  for (const EqualBeam& beam : beams) {
+  for (const EqualEfRecall& beam : beams) {
     fmt::print("  {:>5} {:>8.4f} {:>8.4f} {:>+11.4f}\n", beam.ef, beam.ours, beam.theirs,
                beam.ours - beam.theirs);
   }
@@ -70,7 +71,7 @@ std::string Number(double value) {
   return std::isfinite(value) ? fmt::format("{:.6g}", value) : "null";
 }
 
-std::string ThreadsJson(const ThreadGain& gain) {
+std::string ThreadsJson(const ThreadScaling& gain) {
   return fmt::format("{{\"ef\": {}, \"qps_on_one\": {}, \"qps\": {}, \"ratio\": {}}}", gain.ef,
                      Number(gain.one_qps), Number(gain.many_qps), Number(gain.ratio));
 }
@@ -91,9 +92,9 @@ std::string RatioJson(const IndexReport& report) {
   return text + fmt::format("\"threads\": {}}}", Number(ours.threads.ratio));
 }
 
-std::string EqualBeamsJson(const std::vector<EqualBeam>& beams) {
+std::string EqualEfRecallsJson(const std::vector<EqualEfRecall>& beams) {
   std::string text =
-      fmt::format("{{\"least_difference\": {}, \"points\": [", Number(LeastDifference(beams)));
+      fmt::format("{{\"least_difference\": {}, \"points\": [", Number(MinRecallDifference(beams)));
   for (size_t i = 0; i < beams.size(); ++i) {
     text +=
         fmt::format("{}\n    {{\"ef\": {}, \"vectron\": {}, \"hnswlib\": {}}}", i > 0 ? "," : "",
@@ -115,9 +116,9 @@ std::string ContenderJson(const Contender& contender) {
   }
   text += "], \"found\": [";
   for (size_t i = 0; i < contender.found.size(); ++i) {
-    const Found& found = contender.found[i];
+    const RecallSample& found = contender.found[i];
     text += fmt::format("{}\n    {{\"ef\": {}, \"recall\": {}, \"far\": {}}}", i > 0 ? "," : "",
-                        found.ef, Number(found.recall), Number(found.odd));
+                        found.ef, Number(found.recall), Number(found.outliers));
   }
   return text + "]}";
 }
@@ -130,13 +131,13 @@ std::string ReportJson(const IndexReport& report) {
       "\"clock\": \"{}\", \"isa\": \"{}\"",
       report.name, report.vectors, report.dimension, report.queries, report.k, report.metric,
       report.build.m, report.build.ef_construction, report.build.threads, report.search_threads,
-      report.rounds, report.build.watch == Watch::kWall ? "wall" : "cpu", report.isa);
+      report.rounds, report.build.clock_type == ClockType::kWall ? "wall" : "cpu", report.isa);
   text += fmt::format(",\n  \"bytes_per_vector\": {}, \"hot_bytes_per_vector\": {}",
                       Number(report.contenders[0].bytes_per_vector),
                       Number(report.contenders[0].hot_bytes_per_vector));
   text += ",\n  \"ratio\": " + RatioJson(report);
   if (report.contenders.size() == 2) {
-    text += ",\n  \"recall_at_equal_ef\": " + EqualBeamsJson(EqualBeams(report));
+    text += ",\n  \"recall_at_equal_ef\": " + EqualEfRecallsJson(EqualEfRecalls(report));
   }
   if (report.checkpoint.has_value()) {
     text += fmt::format(
@@ -154,7 +155,7 @@ std::string ReportJson(const IndexReport& report) {
 
 void PrintTables(const IndexReport& report) {
   PrintPoints(report);
-  PrintEqualBeams(report);
+  PrintEqualEfRecalls(report);
   const std::vector<Contender>& contenders = report.contenders;
   fmt::print("\n{:<24}", "");
   for (const Contender& contender : contenders) fmt::print("{:>12}", contender.name);
@@ -186,16 +187,17 @@ void PrintTables(const IndexReport& report) {
   }
   fmt::print("\n");
   if (contenders.size() == 2) {
-    fmt::print("{:<24}{:>+12.4f}\n", "recall, least more", LeastDifference(EqualBeams(report)));
+    fmt::print("{:<24}{:>+12.4f}\n", "recall, least more",
+               MinRecallDifference(EqualEfRecalls(report)));
   }
-  PrintFound(report);
+  PrintRecallSamples(report);
   fmt::print("Of our build, putting took {:.2f} s.\n\n", contenders[0].put_seconds);
 }
 
 void PrintSummary(const std::vector<IndexReport>& reports) {
   fmt::print("{:<20} {:>9} {:>4}", "recall", "vectors", "k");
   for (const Contender& contender : reports[0].contenders) {
-    for (const Found& found : contender.found) {
+    for (const RecallSample& found : contender.found) {
       fmt::print(" {:>12} {:>6}", fmt::format("{} {}", contender.name, found.ef), "far");
     }
   }
@@ -203,9 +205,9 @@ void PrintSummary(const std::vector<IndexReport>& reports) {
   for (const IndexReport& report : reports) {
     fmt::print("{:<20} {:>9} {:>4}", report.name, report.vectors, report.k);
     for (const Contender& contender : report.contenders) {
-      for (const Found& found : contender.found) {
+      for (const RecallSample& found : contender.found) {
         fmt::print(" {:>12.4f} {:>6}", found.recall,
-                   std::isnan(found.odd) ? "" : fmt::format("{:.3f}", found.odd));
+                   std::isnan(found.outliers) ? "" : fmt::format("{:.3f}", found.outliers));
       }
     }
     fmt::print("\n");

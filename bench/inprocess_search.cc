@@ -46,10 +46,10 @@ constexpr uint64_t kPauseMaxUs = 10'000'000;
 
 // Returns the cost of reading the CPU clock once, in seconds.
 double MeasureClock() {
-  constexpr int kLooks = 10'000;
-  const double start = Seconds(Watch::kThread);
-  for (int i = 1; i < kLooks; ++i) Seconds(Watch::kThread);
-  return (Seconds(Watch::kThread) - start) / kLooks;
+  constexpr int kClockReads = 10'000;
+  const double start = Seconds(ClockType::kThread);
+  for (int i = 1; i < kClockReads; ++i) Seconds(ClockType::kThread);
+  return (Seconds(ClockType::kThread) - start) / kClockReads;
 }
 
 class Searches {
@@ -62,19 +62,19 @@ class Searches {
     std::vector<uint32_t> labels;
     size_t found = 0;
     double cpu = 0;
-    const double start = Seconds(Watch::kWall);
+    const double start = Seconds(ClockType::kWall);
     for (size_t i = 0; i < count; ++i, next_ = (next_ + 1) % data_.query_count()) {
       if (pause.count() > 0) std::this_thread::sleep_for(pause);
-      const double before = Seconds(Watch::kThread);
+      const double before = Seconds(ClockType::kThread);
       contender_.search(data_.Query(next_), &labels);
-      cpu += Seconds(Watch::kThread) - before - clock_seconds_;
+      cpu += Seconds(ClockType::kThread) - before - clock_seconds_;
       found += CountFound(labels, data_.truth[next_]);
     }
     const auto searches = static_cast<double>(count);
     fmt::print(
         "{{\"searches\": {}, \"cpu_us_per_query\": {:.2f}, \"queries_per_second\": {:.1f}, "
         "\"recall\": {:.5f}}}\n",
-        count, cpu * 1e6 / searches, searches / (Seconds(Watch::kWall) - start),
+        count, cpu * 1e6 / searches, searches / (Seconds(ClockType::kWall) - start),
         static_cast<double>(found) / (searches * kK));
     std::fflush(stdout);
   }
@@ -107,7 +107,7 @@ Status Run(char** argv) {
 
   std::shared_ptr<index::VectorIndex> ours;
   const Contender contender =
-      name == "hnswlib" ? BuildTheirs(options, data) : BuildOurs(options, data, &ours);
+      name == "hnswlib" ? BuildHnswlib(options, data) : BuildVectron(options, data, &ours);
   std::unique_ptr<SearchService> service;
   std::unique_ptr<rpc::GrpcServer> server;
   if (ours != nullptr) {

@@ -38,14 +38,14 @@ std::vector<Mapping> MappingsOf(const std::string& dir) {
 }
 
 // Writes the pages back and evicts them from the page cache.
-void Forget(const std::vector<Mapping>& mappings) {
+void EvictPages(const std::vector<Mapping>& mappings) {
   for (const Mapping& mapping : mappings) {
     VECTRON_CHECK(madvise(mapping.start, mapping.bytes, MADV_PAGEOUT) == 0);
   }
 }
 
 // Returns the fraction of pages that are resident.
-double Resident(const std::vector<Mapping>& mappings) {
+double ResidentFraction(const std::vector<Mapping>& mappings) {
   constexpr size_t kPageBytes = 4096;
   size_t pages = 0;
   size_t resident = 0;
@@ -72,14 +72,14 @@ Pass SearchAll(const DataSet& data, const index::VectorIndex& index, uint32_t ef
   std::vector<double> seconds;
   for (size_t i = 0; i < found.size(); ++i) {
     before();
-    const double start = Seconds(Watch::kWall);
+    const double start = Seconds(ClockType::kWall);
     const auto hits = index.Search({data.Query(i), data.dimension}, options);
-    seconds.push_back(Seconds(Watch::kWall) - start);
+    seconds.push_back(Seconds(ClockType::kWall) - start);
     VECTRON_CHECK_OK(hits);
     for (const index::Hit& hit : *hits) found[i].push_back(static_cast<uint32_t>(hit.label));
   }
   std::sort(seconds.begin(), seconds.end());
-  return {RecallOf(found, BoundsOf(data), data), seconds[seconds.size() / 2] * 1e6};
+  return {RecallOf(found, KthNeighborDistances(data), data), seconds[seconds.size() / 2] * 1e6};
 }
 
 }  // namespace
@@ -87,7 +87,7 @@ Pass SearchAll(const DataSet& data, const index::VectorIndex& index, uint32_t ef
 StatusOr<std::vector<DiskTimes>> MeasureOnDisk(const DataSet& data, index::VectorIndex& index,
                                                const std::string& dir) {
   const std::string checkpoint = dir + "/index_bench.checkpoint";
-  VECTRON_RETURN_IF_ERROR(index.WriteCheckpoint(*index.Cut(), checkpoint, 0));
+  VECTRON_RETURN_IF_ERROR(index.WriteCheckpoint(*index.TakeSnapshot(), checkpoint, 0));
   index::IndexOptions options = index.options();
   options.vectors_dir = std::filesystem::canonical(dir);
   const auto loaded = index::VectorIndex::Load(options, checkpoint);
@@ -99,13 +99,13 @@ StatusOr<std::vector<DiskTimes>> MeasureOnDisk(const DataSet& data, index::Vecto
   for (const Mapping& mapping : mappings) {
     VECTRON_CHECK(msync(mapping.start, mapping.bytes, MS_SYNC) == 0);
   }
-  Forget(mappings);
+  EvictPages(mappings);
   fmt::print("{} bytes of vectors on disk, {:.3f} of them in memory after they were forgotten\n",
-             on_disk.Stats().mapped_bytes, Resident(mappings));
+             on_disk.Stats().mapped_bytes, ResidentFraction(mappings));
   std::vector<DiskTimes> times;
   for (const uint32_t ef : kEfs) {
     const auto nothing = [] {};
-    const Pass cold = SearchAll(data, on_disk, ef, [&] { Forget(mappings); });
+    const Pass cold = SearchAll(data, on_disk, ef, [&] { EvictPages(mappings); });
     SearchAll(data, on_disk, ef, nothing);
     const Pass memory = SearchAll(data, index, ef, nothing);
     const Pass warm = SearchAll(data, on_disk, ef, nothing);

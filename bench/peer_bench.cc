@@ -46,7 +46,7 @@ class IdleWorker final : public rpc::WorkerApi {
   void Get(rpc::GetRequest, Callback<rpc::GetResponse>) override {}
   void Scroll(rpc::ScrollRequest, Callback<rpc::ScrollResponse>) override {}
   void Count(rpc::CountRequest, Callback<rpc::CountResponse>) override {}
-  void Tally(rpc::TallyRequest, Callback<rpc::TallyResponse>) override {}
+  void Aggregate(rpc::AggregationRequest, Callback<rpc::AggregationResponse>) override {}
   void Mark(rpc::MarkRequest, Callback<rpc::MarkResult>) override {}
   void Compact(rpc::CompactRequest, Callback<rpc::CompactResult>) override {}
   void Verify(rpc::VerifyRequest, Callback<rpc::ContentHash>) override {}
@@ -57,7 +57,7 @@ class Empty final : public rpc::CallHandler {
     call_ = call;
     call_->Read(&message_);
   }
-  void OnRead(bool /*ok*/, bool /*alone*/) override { call_->WriteAndFinish({}); }
+  void OnRead(bool /*ok*/, bool /*may_run_inline*/) override { call_->WriteAndFinish({}); }
 
   rpc::ServerCall* call_ = nullptr;
   std::string message_;
@@ -101,13 +101,13 @@ class Calls {
 
   void Run(const Begin& begin) {
     MutexLock lock(mutex_);
-    for (int begun = 0; begun < count_ || under_way_ > 0;) {
-      if (begun == count_ || under_way_ == window_) {
+    for (int started = 0; started < count_ || in_flight_ > 0;) {
+      if (started == count_ || in_flight_ == window_) {
         changed_.Wait(mutex_);
         continue;
       }
-      ++begun;
-      ++under_way_;
+      ++started;
+      ++in_flight_;
       mutex_.Unlock();
       begin();
       mutex_.Lock();
@@ -115,7 +115,7 @@ class Calls {
   }
   void Done() {
     MutexLock lock(mutex_);
-    --under_way_;
+    --in_flight_;
     changed_.NotifyOne();
   }
 
@@ -124,7 +124,7 @@ class Calls {
   const int count_;
   Mutex mutex_;
   CondVar changed_;
-  int under_way_ ABSL_GUARDED_BY(mutex_) = 0;
+  int in_flight_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
 struct Contender {
@@ -161,7 +161,7 @@ void RunGrpcClient(const std::string& address, Calls* calls) {
     call->reader->Finish(&call->response, &call->status, call);
   });
   queue.Shutdown();
-  answers.Join();
+  poller.Join();
 }
 
 int Run(int argc, char** argv) {

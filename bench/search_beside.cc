@@ -14,35 +14,35 @@ namespace vectron::bench {
 namespace {
 
 // Only one in this many searches is checked, because a check costs two full scans.
-constexpr size_t kLookAtPart = 256;
+constexpr size_t kCheckInterval = 256;
 
-double Percentile(std::vector<double> seconds, double part) {
+double Percentile(std::vector<double> seconds, double fraction) {
   if (seconds.empty()) return std::nan("");
   std::sort(seconds.begin(), seconds.end());
-  return seconds[static_cast<size_t>(part * static_cast<double>(seconds.size() - 1))];
+  return seconds[static_cast<size_t>(fraction * static_cast<double>(seconds.size() - 1))];
 }
 
 }  // namespace
 
-SearchBeside::SearchBeside(const index::VectorIndex& index,
-                           const std::vector<std::vector<float>>& queries, uint32_t ef)
+ConcurrentSearcher::ConcurrentSearcher(const index::VectorIndex& index,
+                                       const std::vector<std::vector<float>>& queries, uint32_t ef)
     : index_(index), queries_(queries), ef_(ef), thread_("search", ThreadPriority::kNormal, [this] {
         for (size_t i = 0; !stop_; ++i) {
-          if (i % kLookAtPart == 0) LookAtOne(i / kLookAtPart);
+          if (i % kCheckInterval == 0) CheckOne(i / kCheckInterval);
           TimeOne(i);
         }
       }) {}
 
-SearchBeside::~SearchBeside() {
+ConcurrentSearcher::~ConcurrentSearcher() {
   if (!stop_) Stop();
 }
 
-void SearchBeside::Stop() {
+void ConcurrentSearcher::Stop() {
   stop_ = true;
   thread_.Join();
 }
 
-std::vector<index::Hit> SearchBeside::Search(size_t i, bool exact) const {
+std::vector<index::Hit> ConcurrentSearcher::Search(size_t i, bool exact) const {
   index::SearchOptions options;
   options.ef = ef_;
   options.exact = exact;
@@ -51,15 +51,15 @@ std::vector<index::Hit> SearchBeside::Search(size_t i, bool exact) const {
   return std::move(hits).value();
 }
 
-void SearchBeside::TimeOne(size_t i) {
-  const double wall_start = Seconds(Watch::kWall);
-  const double cpu_start = Seconds(Watch::kThread);
+void ConcurrentSearcher::TimeOne(size_t i) {
+  const double wall_start = Seconds(ClockType::kWall);
+  const double cpu_start = Seconds(ClockType::kThread);
   Search(i, false);
-  cpu_seconds_.push_back(Seconds(Watch::kThread) - cpu_start);
-  wall_seconds_.push_back(Seconds(Watch::kWall) - wall_start);
+  cpu_seconds_.push_back(Seconds(ClockType::kThread) - cpu_start);
+  wall_seconds_.push_back(Seconds(ClockType::kWall) - wall_start);
 }
 
-void SearchBeside::LookAtOne(size_t i) {
+void ConcurrentSearcher::CheckOne(size_t i) {
   const auto before = Search(i, true);
   const auto hits = Search(i, false);
   const auto after = Search(i, true);
@@ -68,24 +68,24 @@ void SearchBeside::LookAtOne(size_t i) {
   for (const index::Hit& hit : before) {
     if (std::find(after.begin(), after.end(), hit) == after.end()) continue;
     if (hit.distance > farthest) continue;
-    ++wanted_;
+    ++expected_;
     found_ += std::find(hits.begin(), hits.end(), hit) != hits.end();
   }
 }
 
-double SearchBeside::recall() const {
-  return static_cast<double>(found_) / static_cast<double>(wanted_);
+double ConcurrentSearcher::recall() const {
+  return static_cast<double>(found_) / static_cast<double>(expected_);
 }
 
-std::string SearchBeside::Summary() const {
-  const auto microseconds = [](const std::vector<double>& seconds, double part) {
-    return Percentile(seconds, part) * 1e6;
+std::string ConcurrentSearcher::Summary() const {
+  const auto microseconds = [](const std::vector<double>& seconds, double fraction) {
+    return Percentile(seconds, fraction) * 1e6;
   };
   return fmt::format(
       "{} searches; us of processor: p50 {:.0f}, p99 {:.0f}; on the wall: p50 {:.0f}, p99 {:.0f}; "
       "recall@10 {:.4f} of {} neighbours",
       cpu_seconds_.size(), microseconds(cpu_seconds_, 0.5), microseconds(cpu_seconds_, 0.99),
-      microseconds(wall_seconds_, 0.5), microseconds(wall_seconds_, 0.99), recall(), wanted_);
+      microseconds(wall_seconds_, 0.5), microseconds(wall_seconds_, 0.99), recall(), expected_);
 }
 
 }  // namespace vectron::bench

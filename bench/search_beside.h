@@ -17,14 +17,14 @@ namespace vectron::bench {
 // To define recall on a changing index, an exact search runs before and after the checked one.
 // Vectors that both return were live and among the nearest throughout. Each of them that is no
 // farther than the farthest hit is expected to be a hit.
-class SearchBeside {
+class ConcurrentSearcher {
  public:
   // `index` and `queries` must outlive this object.
-  SearchBeside(const index::VectorIndex& index, const std::vector<std::vector<float>>& queries,
-               uint32_t ef);
-  ~SearchBeside();
-  SearchBeside(const SearchBeside&) = delete;
-  SearchBeside& operator=(const SearchBeside&) = delete;
+  ConcurrentSearcher(const index::VectorIndex& index,
+                     const std::vector<std::vector<float>>& queries, uint32_t ef);
+  ~ConcurrentSearcher();
+  ConcurrentSearcher(const ConcurrentSearcher&) = delete;
+  ConcurrentSearcher& operator=(const ConcurrentSearcher&) = delete;
 
   void Stop();
 
@@ -36,7 +36,7 @@ class SearchBeside {
  private:
   std::vector<index::Hit> Search(size_t i, bool exact) const;
   void TimeOne(size_t i);
-  void LookAtOne(size_t i);
+  void CheckOne(size_t i);
 
   const index::VectorIndex& index_;
   const std::vector<std::vector<float>>& queries_;
@@ -46,7 +46,7 @@ class SearchBeside {
   std::vector<double> wall_seconds_;
   std::vector<double> cpu_seconds_;
   size_t found_ = 0;
-  size_t wanted_ = 0;
+  size_t expected_ = 0;
   Thread thread_;  // Declared last because it uses the other members.
 };
 

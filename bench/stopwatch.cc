@@ -6,13 +6,13 @@
 
 namespace vectron::bench {
 
-double Seconds(Watch watch) {
-  if (watch == Watch::kWall) {
+double Seconds(ClockType clock_type) {
+  if (clock_type == ClockType::kWall) {
     return std::chrono::duration<double>(SystemClock().Now().time_since_epoch()).count();
   }
   timespec time{};
-  clock_gettime(watch == Watch::kThread ? CLOCK_THREAD_CPUTIME_ID : CLOCK_PROCESS_CPUTIME_ID,
-                &time);
+  clock_gettime(
+      clock_type == ClockType::kThread ? CLOCK_THREAD_CPUTIME_ID : CLOCK_PROCESS_CPUTIME_ID, &time);
   return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_nsec) * 1e-9;
 }
 

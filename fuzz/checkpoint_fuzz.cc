@@ -60,7 +60,7 @@ class MemoryFile {
 };
 
 // Recomputes the header and block hashes of `file`, for as many blocks as can be parsed.
-std::string WithHashes(std::string file) {
+std::string WithValidHashes(std::string file) {
   CheckpointHeader header;
   if (file.size() < sizeof(header)) return file;
   std::memcpy(&header, file.data(), sizeof(header));
@@ -80,7 +80,7 @@ std::string WithHashes(std::string file) {
   return file;
 }
 
-void CheckWorks(VectorIndex& index) {
+void CheckIndexWorks(VectorIndex& index) {
   const float query[kDimension] = {1, 2, 3};
   const auto live = [&] {
     uint64_t count = 0;
@@ -108,7 +108,7 @@ void CheckWorks(VectorIndex& index) {
   VECTRON_CHECK(index.Search(query, options)->size() == index.Stats().live_count);
 
   MemoryFile again("");
-  VECTRON_CHECK(index.WriteCheckpoint(*index.Cut(), again.path(), 0).ok());
+  VECTRON_CHECK(index.WriteCheckpoint(*index.TakeSnapshot(), again.path(), 0).ok());
   const auto copy = VectorIndex::Load(index.options(), again.path());
   VECTRON_CHECK(copy.ok() && (*copy)->Stats().live_count == index.Stats().live_count);
 }
@@ -130,7 +130,7 @@ std::string CheckpointOf(uint8_t choice, size_t count) {
     if (i % 5 == 4) (*index)->Delete(*slot);
   }
   MemoryFile file("");
-  VECTRON_CHECK((*index)->WriteCheckpoint(*(*index)->Cut(), file.path(), 0).ok());
+  VECTRON_CHECK((*index)->WriteCheckpoint(*(*index)->TakeSnapshot(), file.path(), 0).ok());
   return file.Content();
 }
 
@@ -139,9 +139,9 @@ std::string CheckpointOf(uint8_t choice, size_t count) {
 void FuzzOne(std::string_view input) {
   if (input.size() < 2) return;
   const std::string content(input.substr(2));
-  const MemoryFile file(input[1] % 8 == 0 ? content : WithHashes(content));
+  const MemoryFile file(input[1] % 8 == 0 ? content : WithValidHashes(content));
   const auto index = VectorIndex::Load(OptionsOf(static_cast<uint8_t>(input[0])), file.path());
-  if (index.ok()) CheckWorks(**index);
+  if (index.ok()) CheckIndexWorks(**index);
 }
 
 std::vector<std::string> FuzzSeeds() {

@@ -49,24 +49,24 @@ class Client {
   }
   ~Client() {
     session_.Close({grpc::StatusCode::UNAVAILABLE, "closed"});
-    Tell();
+    DrainEvents();
     VECTRON_CHECK(ended_ == calls_.size());
   }
 
   bool Receive(std::string_view bytes) {
-    const bool goes_on = session_.Receive(bytes);
-    Tell();
-    return goes_on;
+    const bool is_open = session_.Receive(bytes);
+    DrainEvents();
+    return is_open;
   }
   std::string Send() {
     std::string out;
     session_.Send(1 << 20, &out);
-    Tell();
+    DrainEvents();
     return out;
   }
 
  private:
-  void Tell() {
+  void DrainEvents() {
     for (const auto& event : session_.TakeEvents()) {
       VECTRON_CHECK(event.message.size() <= kMessageBytesMax);
       if (event.end.has_value()) ++ended_;
@@ -80,7 +80,7 @@ class Client {
 
 // Returns the bytes that our own server sends in response: a message if `with_message`, otherwise
 // an error.
-std::string Answers(bool with_message) {
+std::string ServerResponses(bool with_message) {
   std::atomic<size_t> received_bytes{0};
   std::vector<std::unique_ptr<Http2Stream>> streams;
   Http2Session server(
@@ -121,4 +121,4 @@ void FuzzOne(std::string_view input) {
   }
 }
 
-std::vector<std::string> FuzzSeeds() { return {Answers(true), Answers(false)}; }
+std::vector<std::string> FuzzSeeds() { return {ServerResponses(true), ServerResponses(false)}; }

@@ -89,7 +89,7 @@ class Server {
       case CallEvent::Kind::kClosed:
         VECTRON_CHECK(call->finished && !std::exchange(call->closed, true));
         return;
-      case CallEvent::Kind::kBroken:
+      case CallEvent::Kind::kAborted:
         VECTRON_CHECK(!std::exchange(call->closed, true));
         call->input_ended = true;
         break;

@@ -51,7 +51,7 @@ void CheckPoints(const std::vector<vectron::Point>& points) {
 }
 
 void CheckWrites(std::string_view body) {
-  for (const ReadWrite read :
+  for (const WriteParser read :
        {ReadUpsert, ReadUpdateVectors, ReadDelete, ReadDeleteVectors, ReadSetPayload,
         ReadOverwritePayload, ReadDeletePayload, ReadClearPayload}) {
     const auto write = ParseWrite(body, read, kLimits);

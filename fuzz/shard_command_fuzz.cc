@@ -16,8 +16,8 @@ namespace {
 
 std::string Encode(const vectron::shard::Command& command) {
   return command.op.has_value()
-             ? EncodeCommand(*command.op, command.terms)
-             : vectron::shard::EncodeDescriptionCommand(command.terms.description);
+             ? EncodeCommand(*command.op, command.header)
+             : vectron::shard::EncodeDescriptionCommand(command.header.description);
 }
 
 vectron::shard::DescriptionPtr SomeShard() {

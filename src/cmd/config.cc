@@ -173,7 +173,7 @@ std::string ShowRoles(const ServeConfig& config) {
 
 Status ParseInternalListen(std::string_view value, ServeConfig* config) {
   VECTRON_ASSIGN_OR_RETURN(config->internal_listen, ParseListenAddress(value));
-  config->internal_is_wanted = true;
+  config->internal_listen_required = true;
   return OkStatus();
 }
 
@@ -405,15 +405,15 @@ StatusOr<SettingValues> ReadMapping(const std::string& path, const YAML::Node& r
   if (!root.IsMap()) return InvalidArgument(fmt::format("{}: must be a mapping of settings", path));
   for (const auto& item : root) {
     const std::string key = item.first.IsScalar() ? item.first.Scalar() : std::string();
-    const std::string place = fmt::format("{}:{}", path, item.first.Mark().line + 1);
+    const std::string location = fmt::format("{}:{}", path, item.first.Mark().line + 1);
     const Setting* setting = FindSetting(key);
     if (setting == nullptr) {
-      return InvalidArgument(fmt::format("{}: there is no setting '{}'", place, key));
+      return InvalidArgument(fmt::format("{}: there is no setting '{}'", location, key));
     }
     auto value = FileValue(*setting, item.second);
-    if (!value.ok()) return Annotate(value.status(), fmt::format("{}: {}", place, key));
+    if (!value.ok()) return Annotate(value.status(), fmt::format("{}: {}", location, key));
     if (!values.emplace(key, *std::move(value)).second) {
-      return InvalidArgument(fmt::format("{}: {} is given twice", place, key));
+      return InvalidArgument(fmt::format("{}: {} is given twice", location, key));
     }
   }
   return values;
@@ -504,7 +504,7 @@ const ListenAddress& InternalAddressOf(const ServeConfig& config) {
 
 // Rejects a wildcard as the advertised address, because other nodes cannot connect to it.
 Status CheckAdvertised(const ServeConfig& config) {
-  if (!config.internal_is_wanted) return OkStatus();
+  if (!config.internal_listen_required) return OkStatus();
   const ListenAddress& address = InternalAddressOf(config);
   if (!address.is_wildcard()) return OkStatus();
   return InvalidArgument(fmt::format(
@@ -514,7 +514,7 @@ Status CheckAdvertised(const ServeConfig& config) {
 }
 
 // Validates the constraints that involve more than one setting.
-Status CheckTogether(ServeConfig* config) {
+Status CheckCombinedSettings(ServeConfig* config) {
   std::vector<std::string>& peers = config->peers;
   std::sort(peers.begin(), peers.end());
   if (std::adjacent_find(peers.begin(), peers.end()) != peers.end()) {
@@ -527,7 +527,7 @@ Status CheckTogether(ServeConfig* config) {
   // Pods share one command line, so a node that is not an initial member treats --peers as --join.
   if (!peers.empty() && !std::binary_search(peers.begin(), peers.end(), self)) {
     const bool is_stateful = config->roles.placement || config->roles.worker;
-    if (is_stateful && !config->internal_is_wanted && config->advertise.port == 0) {
+    if (is_stateful && !config->internal_listen_required && config->advertise.port == 0) {
       return InvalidArgument(
           fmt::format("this node's default address {} is not among --peers ({}): set "
                       "--internal-listen or --advertise",
@@ -535,7 +535,7 @@ Status CheckTogether(ServeConfig* config) {
     }
     config->join.swap(peers);
   }
-  if (!config->join.empty() || !peers.empty()) config->internal_is_wanted = true;
+  if (!config->join.empty() || !peers.empty()) config->internal_listen_required = true;
   if (config->rejoin && config->join.empty() && peers.empty()) {
     return InvalidArgument("--rejoin needs --peers or --join");
   }
@@ -579,7 +579,7 @@ StatusOr<ServeConfig> ResolveConfig(const SettingValues& flags, const SettingVal
       if (!status.ok()) return Annotate(status, source);
     }
   }
-  VECTRON_RETURN_IF_ERROR(CheckTogether(&config));
+  VECTRON_RETURN_IF_ERROR(CheckCombinedSettings(&config));
   return config;
 }
 

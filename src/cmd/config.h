@@ -33,10 +33,10 @@ struct ServeConfig {
   std::string data_dir = "./vectron-data";
   ListenAddress http_listen{"127.0.0.1", 6333};
   ListenAddress grpc_listen{"127.0.0.1", 6334};
-  // The address for node-to-node traffic. Failing to bind it is fatal only if internal_is_wanted; a
-  // standalone node that uses the default address runs without it.
+  // The address for node-to-node traffic. Failing to bind it is fatal only if
+  // internal_listen_required; a standalone node that uses the default address runs without it.
   ListenAddress internal_listen{"127.0.0.1", 6335};
-  bool internal_is_wanted = false;
+  bool internal_listen_required = false;
   // The address at which other nodes reach internal_listen. Port 0 means internal_listen itself.
   ListenAddress advertise;
   std::vector<std::string> peers;      // initial members including this node, sorted

@@ -31,7 +31,7 @@ class ConfigFileTest : public ::testing::Test {
   std::string path_;
 };
 
-TEST(ConfigTest, FlagBeatsVariableBeatsFileBeatsDefault) {
+TEST(ConfigTest, PrecedenceIsFlagThenEnvironmentThenFileThenDefault) {
   const SettingValues flags = {{"k-max", {"11"}}};
   const SettingValues environment = {{"k-max", {"12"}}, {"ef-max", {"22"}}};
   const SettingValues file = {
@@ -45,7 +45,7 @@ TEST(ConfigTest, FlagBeatsVariableBeatsFileBeatsDefault) {
   EXPECT_EQ(config->grpc_listen, (ListenAddress{"127.0.0.1", 6334}));
 }
 
-TEST(ConfigTest, EveryDefaultIsAValueThatTheSettingTakes) {
+TEST(ConfigTest, EveryDefaultValueRoundTrips) {
   for (const Setting& setting : ServeSettings()) {
     ServeConfig config;
     const std::string shown = setting.show(config);
@@ -56,7 +56,7 @@ TEST(ConfigTest, EveryDefaultIsAValueThatTheSettingTakes) {
   }
 }
 
-TEST(ConfigTest, OriginsAreNamedOrAll) {
+TEST(ConfigTest, CorsOriginsAreAListOrAWildcard) {
   const auto origins = [](std::vector<std::string> values) {
     return ResolveConfig({{"cors-origin", std::move(values)}}, {}, {}, "");
   };
@@ -69,7 +69,7 @@ TEST(ConfigTest, OriginsAreNamedOrAll) {
   }
 }
 
-TEST(ConfigTest, BadValuesAreRefusedByNameAndSource) {
+TEST(ConfigTest, InvalidValueErrorNamesSettingAndSource) {
   const auto error = [](const std::string& name, const std::string& value) {
     return MessageOf(ResolveConfig({{name, {value}}}, {}, {}, "").status());
   };
@@ -98,7 +98,7 @@ TEST(ConfigTest, BadValuesAreRefusedByNameAndSource) {
             "f.yaml: k-max: 'x' is not a whole number");
 }
 
-TEST(ConfigTest, ClusterSettingsMustFitTogether) {
+TEST(ConfigTest, ValidatesClusterSettingsTogether) {
   const auto resolve = [](const SettingValues& flags) { return ResolveConfig(flags, {}, {}, ""); };
   const auto error = [&](const SettingValues& flags) { return MessageOf(resolve(flags).status()); };
   const auto config = resolve({{"peers", {"127.0.0.1:3,127.0.0.1:1", "127.0.0.1:2"}},
@@ -123,7 +123,7 @@ TEST(ConfigTest, ClusterSettingsMustFitTogether) {
             "--roles: 'king' is not one of placement, worker, gateway");
 }
 
-TEST(ConfigTest, ListeningForOthersMustBeAskedFor) {
+TEST(ConfigTest, NonLoopbackAddressRequiresInsecure) {
   for (const char* name : {"http-listen", "grpc-listen", "internal-listen"}) {
     const SettingValues open = {{name, {"0.0.0.0:7000"}}};
     EXPECT_NE(MessageOf(ResolveConfig(open, {}, {}, "").status()).find("--insecure"),
@@ -133,7 +133,7 @@ TEST(ConfigTest, ListeningForOthersMustBeAskedFor) {
   }
 }
 
-TEST(ConfigTest, NobodyIsToldToCallAllAddresses) {
+TEST(ConfigTest, RejectsWildcardAdvertisedAddress) {
   const auto resolve = [](SettingValues flags) {
     flags["insecure"] = {"true"};
     return ResolveConfig(flags, {}, {}, "").status();
@@ -147,7 +147,7 @@ TEST(ConfigTest, NobodyIsToldToCallAllAddresses) {
   }
 }
 
-TEST(ConfigTest, AddressesReadBack) {
+TEST(ConfigTest, AddressesRoundTrip) {
   for (const char* text : {"127.0.0.1:0", "[::1]:6333", "db.example:65535"}) {
     const auto address = ParseListenAddress(text);
     ASSERT_TRUE(address.ok()) << address.status();
@@ -157,7 +157,7 @@ TEST(ConfigTest, AddressesReadBack) {
   EXPECT_FALSE(ParseListenAddress("host:").ok());
 }
 
-TEST(ConfigTest, EnvironmentGivesSettingsAndReportsWhatItDoesNotKnow) {
+TEST(ConfigTest, ReadsEnvironmentAndReportsUnknownVariables) {
   const auto read = ReadEnvironment({{"VECTRON_LABEL", "zone=a, rack=7 "},
                                      {"VECTRON_CONFIG", "x.yaml"},
                                      {"VECTRON_DATADIR", "/x"},
@@ -181,7 +181,7 @@ TEST_F(ConfigFileTest, ReadsScalarsAndLists) {
   EXPECT_TRUE(ReadConfigFile(Write("")).ok());
 }
 
-TEST_F(ConfigFileTest, RefusesWhatItDoesNotKnowByLineAndKey) {
+TEST_F(ConfigFileTest, ErrorsNameLineAndKey) {
   EXPECT_EQ(ErrorOf("k-max: 3\ndata_dir: x\n"), "2: there is no setting 'data_dir'");
   EXPECT_EQ(ErrorOf("k-max: 3\nk-max: 4\n"), "2: k-max is given twice");
   EXPECT_EQ(ErrorOf("k-max: [1, 2]\n"), "1: k-max: must be a single value");

@@ -92,28 +92,29 @@ Status CheckFormat(const std::string& dir) {
 StatusOr<bool> IsFresh(const std::string& dir) {
   std::error_code error;
   bool has_format = false;
-  std::vector<std::string> ours;
-  std::string stranger;
+  std::vector<std::string> known_dirs;
+  std::string unexpected_file;
   for (fs::directory_iterator it(dir, error), end; !error && it != end; it.increment(error)) {
     const std::string name = it->path().filename();
     if (name == "FORMAT") has_format = true;
-    if (name == "placement" || name == "raft" || name == "shards") ours.push_back(name);
+    if (name == "placement" || name == "raft" || name == "shards") known_dirs.push_back(name);
     // A crash may have left FORMAT.* behind.
-    if (name != "LOCK" && name != "lost+found" && name.rfind("FORMAT", 0) != 0) stranger = name;
+    if (name != "LOCK" && name != "lost+found" && name.rfind("FORMAT", 0) != 0)
+      unexpected_file = name;
   }
   if (error) return SystemError(dir, "cannot list", error.value());
   if (has_format) return false;
   // FORMAT is created first, so it must have been lost. A single familiar name could be a
   // coincidence.
-  if (ours.size() > 1) {
-    std::sort(ours.begin(), ours.end());
+  if (known_dirs.size() > 1) {
+    std::sort(known_dirs.begin(), known_dirs.end());
     return Corruption(
-        fmt::format("{}/FORMAT is missing, but there is {}", dir, fmt::join(ours, " and ")));
+        fmt::format("{}/FORMAT is missing, but there is {}", dir, fmt::join(known_dirs, " and ")));
   }
-  if (!stranger.empty()) {
+  if (!unexpected_file.empty()) {
     return InvalidArgument(
         fmt::format("{}: holds '{}' but no FORMAT file, so it is not a data directory of vectron",
-                    dir, stranger));
+                    dir, unexpected_file));
   }
   return true;
 }

@@ -25,13 +25,13 @@ class DataDirTest : public ::testing::Test {
   const std::string dir_ = root_.Join("a/b");
 };
 
-TEST_F(DataDirTest, IsMadeWhenMissingAndOpensAgain) {
+TEST_F(DataDirTest, CreatesMissingDirectoryAndReopensIt) {
   ASSERT_TRUE(OpenStatus().ok()) << OpenStatus();
   ASSERT_TRUE(OpenStatus().ok()) << OpenStatus();
   EXPECT_TRUE(std::filesystem::exists(dir_ + "/FORMAT"));
 }
 
-TEST_F(DataDirTest, OneProcessAtATimeAndTheErrorNamesIt) {
+TEST_F(DataDirTest, SecondOpenFailsAndNamesTheLockHolder) {
   auto first = DataDir::Open(dir_);
   ASSERT_TRUE(first.ok());
   const Status second = OpenStatus();
@@ -41,7 +41,7 @@ TEST_F(DataDirTest, OneProcessAtATimeAndTheErrorNamesIt) {
   EXPECT_TRUE(OpenStatus().ok());
 }
 
-TEST_F(DataDirTest, RefusesNewerAndMalformedFormats) {
+TEST_F(DataDirTest, RejectsNewerAndMalformedFormats) {
   ASSERT_TRUE(OpenStatus().ok());
   Write("FORMAT", "vectron data, format 2\n");
   EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kIncompatibleFormat);
@@ -54,14 +54,14 @@ TEST_F(DataDirTest, RefusesNewerAndMalformedFormats) {
   EXPECT_TRUE(OpenStatus().ok());
 }
 
-TEST_F(DataDirTest, DoesNotTouchADirectoryOfSomebodyElse) {
+TEST_F(DataDirTest, LeavesUnrelatedDirectoryUntouched) {
   std::filesystem::create_directories(dir_);
   Write("thesis.tex", "\\documentclass");
   EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kInvalidArgument);
   EXPECT_FALSE(std::filesystem::exists(dir_ + "/FORMAT"));
 }
 
-TEST_F(DataDirTest, AMissingFormatIsNamedWhereTheRestIsThere) {
+TEST_F(DataDirTest, ReportsMissingFormatFileAsCorruption) {
   std::filesystem::create_directories(dir_ + "/raft");
   EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kInvalidArgument);  // could be unrelated
   std::filesystem::create_directories(dir_ + "/shards");
@@ -73,12 +73,12 @@ TEST_F(DataDirTest, AMissingFormatIsNamedWhereTheRestIsThere) {
   EXPECT_FALSE(std::filesystem::exists(dir_ + "/FORMAT"));
 }
 
-TEST_F(DataDirTest, SaysWhyADirectoryCannotBeMade) {
+TEST_F(DataDirTest, CreationErrorNamesThePath) {
   std::ofstream(root_.Join("a")) << "a file";
   EXPECT_NE(OpenStatus().message().find(root_.path()), absl::string_view::npos) << OpenStatus();
 }
 
-TEST_F(DataDirTest, PortsAreReplacedWhole) {
+TEST_F(DataDirTest, WritePortsReplacesTheWholeFile) {
   auto dir = DataDir::Open(dir_);
   ASSERT_TRUE(dir.ok());
   ASSERT_TRUE((*dir)->WritePorts("{\"first\": 1, \"long\": true}").ok());

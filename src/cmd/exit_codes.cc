@@ -18,7 +18,7 @@ ExitCode ExitCodeOf(const Status& status) {
       return kExitUsage;
     case Reason::kCorruption:
     case Reason::kIncompatibleFormat:
-      return kExitDataRefused;
+      return kExitBadData;
     default:
       break;
   }

@@ -10,7 +10,7 @@ enum ExitCode : int {
   kExitFailure = 1,       // runtime failure
   kExitUsage = 2,         // invalid flag, variable, configuration file or input file
   kExitDataDirInUse = 3,  // another process has locked the data directory
-  kExitDataRefused = 4,   // the data is corrupt or has an incompatible format
+  kExitBadData = 4,       // the data is corrupt or has an incompatible format
 };
 
 // Maps the program's final status to its exit code.

@@ -13,7 +13,7 @@ struct FileBudget {
   int store_open_files_max = 0;  // total over all stores
   size_t shard_count_max = 0;
 
-  static FileBudget Of(uint64_t open_files_max, size_t connections_wanted);
+  static FileBudget Of(uint64_t open_files_max, size_t connections_requested);
 };
 
 // The current soft limit, which SetUpProcess raises to the hard limit.

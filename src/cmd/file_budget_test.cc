@@ -7,7 +7,7 @@
 namespace vectron::cmd {
 namespace {
 
-TEST(FileBudgetTest, PromisesNoMoreThanThereIs) {
+TEST(FileBudgetTest, NeverExceedsTheLimit) {
   for (uint64_t limit = 100; limit < 2'000'000; limit += limit / 7 + 1) {
     const FileBudget budget = FileBudget::Of(limit, 4096);
     const uint64_t promised =
@@ -21,19 +21,19 @@ TEST(FileBudgetTest, PromisesNoMoreThanThereIs) {
   }
 }
 
-TEST(FileBudgetTest, AnOrdinaryLimitIsEnoughForThousandsOfShardsAndAllConnections) {
+TEST(FileBudgetTest, TypicalLimitAllowsThousandsOfShardsAndAllConnections) {
   const FileBudget budget = FileBudget::Of(524'288, 4096);
   EXPECT_EQ(budget.connections_max, 4096u);
   EXPECT_GE(budget.shard_count_max, 4000u);
   EXPECT_GE(budget.store_open_files_max, 100 * 4096);
 }
 
-TEST(FileBudgetTest, ASmallLimitIsEnoughForDozensOfShards) {
+TEST(FileBudgetTest, SmallLimitAllowsDozensOfShards) {
   EXPECT_GE(FileBudget::Of(1024, 4096).shard_count_max, 35u);
   EXPECT_GE(FileBudget::Of(20'000, 4096).shard_count_max, 700u);
 }
 
-TEST(FileBudgetTest, AskedForFewConnectionsTakesFew) {
+TEST(FileBudgetTest, FewerConnectionsLeaveMoreForShards) {
   EXPECT_EQ(FileBudget::Of(4096, 10).connections_max, 10u);
   EXPECT_GT(FileBudget::Of(4096, 10).shard_count_max, FileBudget::Of(4096, 4096).shard_count_max);
 }

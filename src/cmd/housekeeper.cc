@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::chrono::seconds kInterval{1};
 // Counting open files and free heap blocks is too slow for every round.
-constexpr uint64_t kRoundsPerSurvey = 5;
+constexpr uint64_t kRoundsPerMetricsUpdate = 5;
 // Trimming less free heap than this is not worth the system calls.
 constexpr size_t kTrimBytesMin = 64 << 20;
 // Trim again only after free heap or resident memory has grown by this much. Free heap alone is not
@@ -95,7 +95,7 @@ Housekeeper::~Housekeeper() {
 void Housekeeper::Run() {
   for (uint64_t round = 0;; ++round) {
     WatchMemory();
-    if (round % kRoundsPerSurvey == 0) {
+    if (round % kRoundsPerMetricsUpdate == 0) {
       UpdateMetrics();
       TrimHeap();
     }
@@ -125,9 +125,9 @@ void Housekeeper::TrimHeap() {
   trimmed_free_bytes_ = std::min(trimmed_free_bytes_, free_bytes);
   trimmed_resident_bytes_ = std::min(trimmed_resident_bytes_, resident);
   if (free_bytes < kTrimBytesMin) return;
-  const bool is_more = free_bytes >= trimmed_free_bytes_ + kGrowthBytesMin ||
-                       resident >= trimmed_resident_bytes_ + kGrowthBytesMin;
-  if (!is_more) return;
+  const bool has_grown = free_bytes >= trimmed_free_bytes_ + kGrowthBytesMin ||
+                         resident >= trimmed_resident_bytes_ + kGrowthBytesMin;
+  if (!has_grown) return;
   ReleaseFreeHeap();
   trimmed_free_bytes_ = free_bytes;
   trimmed_resident_bytes_ = ResidentBytes();

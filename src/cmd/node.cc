@@ -32,7 +32,7 @@ namespace vectron::cmd {
 namespace {
 
 // Longer than a placement election or a simultaneous restart of all placement members.
-constexpr std::chrono::seconds kPlacementPatience{10};
+constexpr std::chrono::seconds kCachedMapFallbackDelay{10};
 constexpr std::chrono::seconds kProbeTimeout{1};
 constexpr std::chrono::milliseconds kDiscoveryPeriod{250};
 constexpr std::chrono::seconds kPlacementTimeout{2};
@@ -74,9 +74,9 @@ consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& d
   return options;
 }
 
-PlacementSeat::Options SeatOptionsOf(const ServeConfig& config, const DataDir& dir,
-                                     const FileBudget& files) {
-  PlacementSeat::Options options;
+PlacementMember::Options MemberOptionsOf(const ServeConfig& config, const DataDir& dir,
+                                         const FileBudget& files) {
+  PlacementMember::Options options;
   options.data_dir = dir.path();
   options.placement.dir = dir.placement_path();
   options.placement.replicas_per_worker_max = files.shard_count_max;
@@ -102,7 +102,7 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
 }
 
 // Whether the error may go away with time or through the action of other nodes.
-bool MayPass(const Status& status) {
+bool IsTransientError(const Status& status) {
   const Reason reason = ReasonOf(status);
   return !status.ok() && reason != Reason::kCorruption && reason != Reason::kIncompatibleFormat &&
          reason != Reason::kInvalidArgument;
@@ -138,7 +138,7 @@ Node::Node(const ServeConfig& config, const DataDir* dir)
       files_(FileBudget::Of(OpenFilesMax(), config.limits.connections_max)),
       metrics_(std::make_unique<MetricsRegistry>()),
       housekeeper_(std::make_unique<Housekeeper>(&SystemClock(), &memory_, metrics_.get())),
-      front_(std::make_unique<gateway::StartingGateway>()),
+      frontend_(std::make_unique<gateway::StartingGateway>()),
       ready_gauge_(prometheus::BuildGauge()
                        .Name("vectron_ready")
                        .Help("1 while /readyz reports ready")
@@ -173,22 +173,23 @@ void Node::DiscoverPeers() {
   if (now < next_discovery_) return;
   next_discovery_ = now + kDiscoveryPeriod;
   for (const std::string& address : config_.discovery) {
-    rpc::AskHello(network_->channels(), address, now + kProbeTimeout, [](const auto&) {});
+    rpc::FetchHello(network_->channels(), address, now + kProbeTimeout, [](const auto&) {});
   }
 }
 
-Status Node::Enrol() {
+Status Node::PollJoin() {
   DiscoverPeers();
-  if (enrolment_ == nullptr) {
+  if (joiner_ == nullptr) {
     rpc::PeerServer* server = network_->server();
-    enrolment_ = std::make_unique<Enrolment>(
-        Enrolment::Options{is_stateless_ ? "" : dir_->path(), config_.peers, config_.join, Self()},
-        Enrolment::Environment{&SystemClock(), network_->channels(), network_->placement(),
-                               server == nullptr ? nullptr : &server->hello(),
-                               std::bind_front(&PeerNetwork::Retire, network_.get())});
+    joiner_ = std::make_unique<ClusterJoiner>(
+        ClusterJoiner::Options{is_stateless_ ? "" : dir_->path(), config_.peers, config_.join,
+                               Self()},
+        ClusterJoiner::Environment{&SystemClock(), network_->channels(), network_->placement(),
+                                   server == nullptr ? nullptr : &server->hello(),
+                                   std::bind_front(&PeerNetwork::Retire, network_.get())});
   }
-  Status status = enrolment_->Poll(&identity_);
-  if (!status.ok()) front_->SetProgress(std::string(status.message()));
+  Status status = joiner_->Poll(&identity_);
+  if (!status.ok()) frontend_->SetProgress(std::string(status.message()));
   return status;
 }
 
@@ -196,11 +197,11 @@ Status Node::Open() {
   const Clock* clock = &SystemClock();
   opened_ = clock->Now();
   if (is_stateless_) {
-    view_ = std::make_unique<OwnView>(NodeId(), clock, nullptr);
+    local_status_ = std::make_unique<LocalStatus>(NodeId(), clock, nullptr);
     return OkStatus();
   }
   VECTRON_ASSIGN_OR_RETURN(generation_, GenerationFile::Open(dir_->path(), clock));
-  last_map_ = LoadLastMap(dir_->path());
+  cached_map_ = LoadCachedMap(dir_->path());
   VECTRON_RETURN_IF_ERROR(network_->StartTransport(identity_, metrics_.get()));
   VECTRON_ASSIGN_OR_RETURN(
       host_, consensus::Host::Open(HostOptionsOf(config_, *dir_, identity_.node, memory_),
@@ -208,17 +209,17 @@ Status Node::Open() {
                                     .transport = network_->transport(),
                                     .metrics = metrics_.get(),
                                     .memory = &memory_}));
-  view_ = std::make_unique<OwnView>(identity_.node, clock, host_.get());
-  placement_ = std::make_unique<PlacementSeat>(
-      SeatOptionsOf(config_, *dir_, files_),
-      PlacementSeat::Environment{
+  local_status_ = std::make_unique<LocalStatus>(identity_.node, clock, host_.get());
+  placement_ = std::make_unique<PlacementMember>(
+      MemberOptionsOf(config_, *dir_, files_),
+      PlacementMember::Environment{
           {clock, host_.get(), metrics_.get(),
            [channels = network_->channels()](const auto& address, Deadline deadline, auto done) {
-             rpc::AskHello(channels, address, deadline,
-                           [done = std::move(done)](StatusOr<rpc::ProcessHello> hello) mutable {
-                             if (!hello.ok()) return done(hello.status());
-                             done(hello->store);
-                           });
+             rpc::FetchHello(channels, address, deadline,
+                             [done = std::move(done)](StatusOr<rpc::ProcessHello> hello) mutable {
+                               if (!hello.ok()) return done(hello.status());
+                               done(hello->store);
+                             });
            }},
           network_->placement(),
           network_->server()},
@@ -233,74 +234,75 @@ Status Node::Open() {
   options.roles = self.roles;
   options.labels = self.labels;
   const auto on_map = [this](const rpc::ClusterMapPtr& map) {
-    view_->OnMap(map);
+    local_status_->OnMap(map);
     placement_->OnMap(map);
   };
   VECTRON_ASSIGN_OR_RETURN(
-      worker_,
-      worker::Worker::Start(
-          options, {.clock = clock,
-                    .host = host_.get(),
-                    .placement = network_->placement(),
-                    .metrics = metrics_.get(),
-                    .request_memory = request_memory_,
-                    .on_map = on_map,
-                    .destroyed = [this] { return placement_->Destroyed(); },
-                    .generation = [this] { return generation_->Current(); },
-                    .on_generation = [this](const auto& known) { generation_->OnKnown(known); },
-                    .memory = &memory_}));
+      worker_, worker::Worker::Start(
+                   options, {.clock = clock,
+                             .host = host_.get(),
+                             .placement = network_->placement(),
+                             .metrics = metrics_.get(),
+                             .request_memory = request_memory_,
+                             .on_map = on_map,
+                             .destroyed = [this] { return placement_->Destroyed(); },
+                             .generation = [this] { return generation_->Current(); },
+                             .on_generation =
+                                 [this](const auto& known) { generation_->OnAcknowledged(known); },
+                             .memory = &memory_}));
   if (network_->server() != nullptr) network_->server()->worker().Attach(worker_.get());
   return OkStatus();
 }
 
-void Node::ResumeIfAlone() {
-  const bool is_answered = view_->Map() != nullptr || worker_->Membership().ok();
-  if (is_answered || last_map_ == nullptr || last_map_->cluster_id != identity_.cluster_id ||
-      SystemClock().Now() < opened_ + kPlacementPatience) {
+void Node::MaybeResumeFromCachedMap() {
+  const bool has_reached_placement = local_status_->Map() != nullptr || worker_->Membership().ok();
+  if (has_reached_placement || cached_map_ == nullptr ||
+      cached_map_->cluster_id != identity_.cluster_id ||
+      SystemClock().Now() < opened_ + kCachedMapFallbackDelay) {
     return;
   }
   VECTRON_LOG_WARN(
       "placement does not answer: the shards go on by the cluster's map {}, the last "
       "that was seen here",
-      last_map_->version);
-  view_->OnMap(last_map_);
-  network_->placement()->SetLastMap(last_map_);
-  worker_->Resume(last_map_);
+      cached_map_->version);
+  local_status_->OnMap(cached_map_);
+  network_->placement()->SetCachedMap(cached_map_);
+  worker_->Resume(cached_map_);
 }
 
-Status Node::Tend() {
+Status Node::RunMaintenance() {
   if (is_stateless_) {
-    view_->OnMap(network_->placement()->Map());  // kept current by the gateway's watch
+    local_status_->OnMap(network_->placement()->Map());  // kept current by the gateway's watch
     return OkStatus();
   }
-  generation_->Tend();
+  generation_->RunMaintenance();
   network_->PersistAddresses().IgnoreError();  // retried by the next call
-  const rpc::ClusterMapPtr map = view_->Map();
+  const rpc::ClusterMapPtr map = local_status_->Map();
   // A single-node cluster needs no cached map, because placement is local.
-  const bool is_news =
-      map != nullptr && (last_map_ == nullptr || map->version != last_map_->version);
-  if (is_news && map->nodes.size() > 1) {
-    const Status saved = SaveLastMap(dir_->path(), map);
+  const bool is_new_map =
+      map != nullptr && (cached_map_ == nullptr || map->version != cached_map_->version);
+  if (is_new_map && map->nodes.size() > 1) {
+    const Status saved = SaveCachedMap(dir_->path(), map);
     if (!saved.ok()) VECTRON_LOG_WARN("keeping the cluster's map: {}", saved.ToString());
-    if (saved.ok()) last_map_ = map;
+    if (saved.ok()) cached_map_ = map;
   }
   Status membership = worker_->Membership();
   return ReasonOf(membership) == Reason::kInvalidArgument ? membership : OkStatus();
 }
 
-Status Node::Started() {
+Status Node::PollStartup() {
   DiscoverPeers();
   Status status = is_stateless_ ? FetchMap(network_->placement()).status() : worker_->Settled();
-  if (!is_stateless_ && MayPass(status)) {
-    ResumeIfAlone();
+  if (!is_stateless_ && IsTransientError(status)) {
+    MaybeResumeFromCachedMap();
     // Report the more specific cause if it is known.
-    const std::string trouble = view_->PlacementTrouble();
-    if (!trouble.empty()) status = MakeError(Reason::kUnavailable, trouble);
+    const std::string placement_problem = local_status_->PlacementError();
+    if (!placement_problem.empty()) status = MakeError(Reason::kUnavailable, placement_problem);
     // All peers may have changed their addresses since the last run.
-    for (const Peer& peer : enrolment_->FindPeers(identity_, network_->directory()))
+    for (const Peer& peer : joiner_->FindPeers(identity_, network_->directory()))
       network_->Relocate(peer);
   }
-  if (!status.ok()) front_->SetProgress(std::string(status.message()));
+  if (!status.ok()) frontend_->SetProgress(std::string(status.message()));
   return status;
 }
 
@@ -322,16 +324,16 @@ void Node::Serve() {
       .find_worker = [this](NodeId node) -> rpc::WorkerApi* {
         return node == identity_.node ? worker_.get() : network_->workers()->Find(node);
       },
-      .known_status =
+      .local_status =
           [this] {
-            return view_->Describe(is_stateless_ ? std::vector<rpc::ReplicaReport>()
-                                                 : worker_->Replicas());
+            return local_status_->Describe(is_stateless_ ? std::vector<rpc::ReplicaReport>()
+                                                         : worker_->Replicas());
           },
       .seed = RandomSeed(),
       .limits = config_.limits,
       .request_memory = request_memory_,
   });
-  front_->Open(gateway_.get());
+  frontend_->Open(gateway_.get());
   const auto placement_status = [this] {
     return SyncCall<rpc::ClusterStatus>([this](auto done) {
       network_->placement()->GetStatus(SystemClock().Now() + kPlacementTimeout, std::move(done));
@@ -339,7 +341,7 @@ void Node::Serve() {
   };
   readiness_checker_ = std::make_unique<ReadinessChecker>(
       identity_.node, config_.roles,
-      ReadinessChecker::Environment{&SystemClock(), [this] { return view_->Describe({}); },
+      ReadinessChecker::Environment{&SystemClock(), [this] { return local_status_->Describe({}); },
                                     placement_status,
                                     [this](const auto& probes) { return ProbeReplicas(probes); }});
 }
@@ -404,7 +406,7 @@ void Node::PublishReadiness(StatusOr<std::string> readiness) {
 StatusOr<std::string> Node::Readiness() const {
   MutexLock lock(mutex_);
   if (readiness_.has_value()) return *readiness_;
-  return front_->Starting();
+  return frontend_->Starting();
 }
 
 Status Node::ListenAll() {
@@ -417,7 +419,7 @@ Status Node::ListenAll() {
   }
   const Budget::Options decode_budget{.memory_bytes_max = config_.limits.request_memory_bytes_max,
                                       .pool = request_memory_};
-  grpc_service_ = gateway::MakeGrpcService({.gateway = front_.get(),
+  grpc_service_ = gateway::MakeGrpcService({.gateway = frontend_.get(),
                                             .clock = &SystemClock(),
                                             .limits = config_.limits,
                                             .decode_budget = decode_budget});
@@ -426,7 +428,7 @@ Status Node::ListenAll() {
   grpc_options.message_bytes_max = config_.limits.request_bytes_max;
   grpc_options.connections_max = files_.connections_max;
   memory_.Cap(&grpc_options.received_bytes_max, kQueueDivisor);
-  memory_.Cap(&grpc_options.answers_bytes_max, kQueueDivisor);
+  memory_.Cap(&grpc_options.responses_bytes_max, kQueueDivisor);
   prometheus::Counter& refused = prometheus::BuildCounter()
                                      .Name("vectron_grpc_connections_refused_total")
                                      .Help("gRPC connections beyond --connections-max")
@@ -442,11 +444,11 @@ Status Node::ListenAll() {
   rest_options.http.drain_timeout = std::chrono::seconds(config_.drain_seconds);
   rest_options.readiness = [this] { return Readiness(); };
   memory_.Cap(&rest_options.http.bodies_bytes_max, kQueueDivisor);
-  memory_.Cap(&rest_options.http.answers_bytes_max, kQueueDivisor);
+  memory_.Cap(&rest_options.http.responses_bytes_max, kQueueDivisor);
   rest_options.decode_budget = decode_budget;
   rest_options.limits = config_.limits;
   rest_options.limits.connections_max = files_.connections_max;
-  rest_server_ = std::make_unique<gateway::rest::RestServer>(rest_options, front_.get(),
+  rest_server_ = std::make_unique<gateway::rest::RestServer>(rest_options, frontend_.get(),
                                                              metrics_.get(), &SystemClock());
   return rest_server_->Start();
 }

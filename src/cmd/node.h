@@ -38,11 +38,11 @@ class Worker;
 
 namespace vectron::cmd {
 
-class Enrolment;
+class ClusterJoiner;
 class GenerationFile;
-class OwnView;
+class LocalStatus;
 class PeerNetwork;
-class PlacementSeat;
+class PlacementMember;
 
 // Whether the process is only a gateway to a running cluster. It then needs no data directory and
 // no internal port, and the catalog never learns of it (ADR 47).
@@ -51,9 +51,9 @@ bool IsStatelessGateway(const ServeConfig& config);
 // One server process. Owns the components of all roles and starts and stops them in this order:
 //
 // 1. Listen opens the gRPC, REST and internal ports. Clients get a "starting" error.
-// 2. `Enrol` bootstraps or joins a cluster to obtain a node id (cluster/cluster_joiner.h).
+// 2. `PollJoin` bootstraps or joins a cluster to obtain a node id (cluster/cluster_joiner.h).
 // 3. Open starts the Raft host, the local placement member (if any) and the worker.
-// 4. Serve starts the gateway, after `Started` has succeeded.
+// 4. Serve starts the gateway, after `PollStartup` has succeeded.
 // 5. Stop closes the ports, then stops each component, waiting for its in-flight work.
 //
 // Not thread-safe: one thread starts, monitors and stops the node.
@@ -71,7 +71,7 @@ class Node {
 
   // Call repeatedly until it returns OK. UNAVAILABLE describes what the node is waiting for, and is
   // also reported to clients. Other errors are fatal.
-  Status Enrol();
+  Status PollJoin();
 
   // Opens the data and starts the Raft groups. Errors: CORRUPTION (with the location),
   // INCOMPATIBLE_FORMAT.
@@ -80,18 +80,18 @@ class Node {
   // Call repeatedly after Open. Returns OK once this node has done its part to bring its shards
   // back into service (Worker::Settled). Otherwise the error describes what is missing, and is also
   // reported to clients.
-  Status Started();
+  Status PollStartup();
 
-  // Whether the node was removed from the cluster and holds no replicas. Call after `Started` has
-  // failed.
+  // Whether the node was removed from the cluster and holds no replicas. Call after `PollStartup`
+  // has failed.
   bool IsDecommissioned();
 
-  // Starts serving requests. Call after `Started` has succeeded.
+  // Starts serving requests. Call after `PollStartup` has succeeded.
   void Serve();
 
   // Call about once per second while serving. Returns INVALID_ARGUMENT, with the reason, if the
   // cluster no longer accepts this node.
-  Status Tend();
+  Status RunMaintenance();
 
   // Re-evaluates and publishes readiness; returns why the node is not ready. Blocks for a few
   // seconds at most, when peers do not respond.
@@ -116,7 +116,7 @@ class Node {
   Status ListenAll();
   rpc::NodeInfo Self() const;
   // Starts the shards from the cached cluster map if placement has been unreachable for too long.
-  void ResumeIfAlone();
+  void MaybeResumeFromCachedMap();
   // Sends a hello to each --discovery address, at most a few times per second. The handshake
   // exchanges known addresses.
   void DiscoverPeers();
@@ -137,17 +137,17 @@ class Node {
   const std::unique_ptr<MetricsRegistry> metrics_;
   const std::unique_ptr<Housekeeper> housekeeper_;
   std::unique_ptr<PeerNetwork> network_;
-  std::unique_ptr<Enrolment> enrolment_;
+  std::unique_ptr<ClusterJoiner> joiner_;
   std::unique_ptr<GenerationFile> generation_;
-  rpc::ClusterMapPtr last_map_;  // the map saved on disk, or null
+  rpc::ClusterMapPtr cached_map_;  // the map saved on disk, or null
   TimePoint opened_;
   TimePoint next_discovery_;
   std::unique_ptr<consensus::Host> host_;
-  std::unique_ptr<OwnView> view_;
-  std::unique_ptr<PlacementSeat> placement_;
+  std::unique_ptr<LocalStatus> local_status_;
+  std::unique_ptr<PlacementMember> placement_;
   std::unique_ptr<worker::Worker> worker_;
   std::unique_ptr<gateway::Gateway> gateway_;
-  const std::unique_ptr<gateway::StartingGateway> front_;  // called by REST and gRPC
+  const std::unique_ptr<gateway::StartingGateway> frontend_;  // called by REST and gRPC
   std::unique_ptr<ReadinessChecker> readiness_checker_;
   prometheus::Gauge& ready_gauge_;
   mutable Mutex mutex_;

@@ -82,7 +82,7 @@ class StopSignals {
   }
 
   // Makes the next signal exit the process immediately with code 128 + the signal number.
-  void EndAtNextOne() {
+  void ExitOnNextSignal() {
     for (int signal : {SIGTERM, SIGINT}) std::signal(signal, [](int s) { _exit(128 + s); });
     pthread_sigmask(SIG_UNBLOCK, &set_, nullptr);
   }
@@ -100,7 +100,7 @@ std::string PortsJson(const Node& node) {
   return json.Finish();
 }
 
-void Announce(const Node& node, const DataDir* dir) {
+void PrintReadyBanner(const Node& node, const DataDir* dir) {
   const Identity& identity = node.identity();
   const std::string address = node.internal_address();
   const std::string member =
@@ -121,37 +121,37 @@ void Announce(const Node& node, const DataDir* dir) {
 }
 
 // Waits until the node has a node id and a cluster id. Returns false if interrupted by a signal.
-StatusOr<bool> WaitEnrolled(Node* node, StopSignals* signals) {
+StatusOr<bool> WaitJoined(Node* node, StopSignals* signals) {
   constexpr std::chrono::milliseconds kPoll{10};
-  std::string said;
+  std::string last_logged;
   for (;;) {
-    const Status status = node->Enrol();
+    const Status status = node->PollJoin();
     if (status.ok()) return true;
     if (ReasonOf(status) != Reason::kUnavailable) return status;
-    if (said != status.message()) {
-      said = std::string(status.message());
-      VECTRON_LOG_INFO("{}", said);
+    if (last_logged != status.message()) {
+      last_logged = std::string(status.message());
+      VECTRON_LOG_INFO("{}", last_logged);
     }
     if (signals->Wait(kPoll) != 0) return false;
   }
 }
 
-// Waits until Node::Started succeeds. Returns false if interrupted by a signal.
+// Waits until Node::PollStartup succeeds. Returns false if interrupted by a signal.
 StatusOr<bool> WaitStarted(Node* node, StopSignals* signals) {
   constexpr std::chrono::milliseconds kPoll{10};
-  constexpr std::chrono::seconds kSayEvery{5};
-  TimePoint next_say = SystemClock().Now() + kSayEvery;
+  constexpr std::chrono::seconds kStartupLogPeriod{5};
+  TimePoint next_log = SystemClock().Now() + kStartupLogPeriod;
   for (;;) {
-    const Status status = node->Started();
+    const Status status = node->PollStartup();
     if (status.ok()) return true;
     const Reason reason = ReasonOf(status);
     if (reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat) return status;
     // Placement permanently rejects this node, for example because its data directory mixes files
     // from two nodes.
     if (reason == Reason::kInvalidArgument) return Corruption(std::string(status.message()));
-    if (SystemClock().Now() >= next_say) {
+    if (SystemClock().Now() >= next_log) {
       VECTRON_LOG_INFO("still starting: {}", std::string(status.message()));
-      next_say += kSayEvery;
+      next_log += kStartupLogPeriod;
     }
     if (signals->Wait(kPoll) != 0) return false;
   }
@@ -165,10 +165,10 @@ StatusOr<int> WaitStopped(Node* node, const DataDir* dir, StopSignals* signals) 
   bool is_announced = false;
   TimePoint next_log;
   for (;;) {
-    const Status status = node->Tend();
+    const Status status = node->RunMaintenance();
     if (!status.ok()) return Corruption(std::string(status.message()));  // as in WaitStarted
     const Status ready = node->UpdateReadiness();
-    if (ready.ok() && !std::exchange(is_announced, true)) Announce(*node, dir);
+    if (ready.ok() && !std::exchange(is_announced, true)) PrintReadyBanner(*node, dir);
     if (!ready.ok() && SystemClock().Now() >= next_log) {
       VECTRON_LOG_INFO("not ready: {}", std::string(ready.message()));
       next_log = SystemClock().Now() + kLogPeriod;
@@ -201,8 +201,8 @@ StatusOr<StartedNode> StartNode(const ServeConfig& config, DataDir* dir, StopSig
     };
     Status ports = write_ports();
     if (!ports.ok() && ReasonOf(ports) != Reason::kDiskFull) return ports;
-    VECTRON_ASSIGN_OR_RETURN(const bool enrolled, WaitEnrolled(node.get(), signals));
-    if (!enrolled) return StartedNode{std::move(node), true};
+    VECTRON_ASSIGN_OR_RETURN(const bool joined, WaitJoined(node.get(), signals));
+    if (!joined) return StartedNode{std::move(node), true};
     VECTRON_RETURN_IF_ERROR(node->Open());
     if (!ports.ok()) ports = write_ports();  // Open may have freed disk space
     if (!ports.ok()) VECTRON_LOG_WARN("{}", std::string(ports.message()));
@@ -229,7 +229,7 @@ Status Serve(const ServeConfig& config) {
   }
   VECTRON_ASSIGN_OR_RETURN(const StartedNode started, StartNode(config, dir.get(), &signals));
   Node* const node = started.node.get();
-  Status why = OkStatus();
+  Status exit_status = OkStatus();
   if (!started.is_interrupted) {
     node->Serve();
     for (const ListenAddress& address :
@@ -241,20 +241,20 @@ Status Serve(const ServeConfig& config) {
           address.ToString());
     }
     const StatusOr<int> signal = WaitStopped(node, dir.get(), &signals);
-    why = signal.status();
+    exit_status = signal.status();
     const char* reason = "the cluster has no place for this process";
     if (signal.ok()) reason = *signal == SIGINT ? "SIGINT" : "SIGTERM";
     fmt::print("Stopping ({}); a second signal ends it at once.\n", reason);
     std::fflush(stdout);
   }
-  signals.EndAtNextOne();
+  signals.ExitOnNextSignal();
   if (!started.is_interrupted) {
     node->AnnounceShutdown();
     SleepUntil(SystemClock().Now() + std::chrono::seconds(config.shutdown_delay_seconds));
   }
   node->Stop(std::chrono::seconds(config.drain_seconds));
   fmt::print("Stopped.\n");
-  return why;
+  return exit_status;
 }
 
 }  // namespace

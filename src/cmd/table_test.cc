@@ -5,7 +5,7 @@
 namespace vectron::cmd {
 namespace {
 
-TEST(TableTest, ColumnsAreAsWideAsTheirCellsLook) {
+TEST(TableTest, AlignsColumnsByDisplayWidth) {
   Table table({"NAME", "POINTS"});
   table.Add({"k\xc3\xa4se", "12"});
   table.Add({"\xe6\x9d\xb1\xe4\xba\xac", "7"});  // two characters, two columns each

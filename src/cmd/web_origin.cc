@@ -36,24 +36,24 @@ StatusOr<std::string> NormalizeWebOrigin(std::string_view text) {
   const std::string lower = absl::AsciiStrToLower({text.data(), text.size()});
   const std::string_view origin = lower;
   const size_t divider = origin.find(kDivider);
-  const auto wrong = [&] {
+  const auto invalid = [&] {
     return InvalidArgument(
         fmt::format("'{}' is not an origin of the form SCHEME://HOST or SCHEME://HOST:PORT, "
                     "without a path",
                     text));
   };
-  if (divider == std::string_view::npos || divider == 0) return wrong();
+  if (divider == std::string_view::npos || divider == 0) return invalid();
   const std::string_view scheme = origin.substr(0, divider);
-  if (!std::all_of(scheme.begin(), scheme.end(), IsSchemeByte)) return wrong();
+  if (!std::all_of(scheme.begin(), scheme.end(), IsSchemeByte)) return invalid();
   std::string_view host = origin.substr(divider + kDivider.size());
   std::string_view port;
   if (const size_t colon = host.rfind(':');
       colon != std::string_view::npos && !host.ends_with(']')) {
     port = host.substr(colon + 1);
     host = host.substr(0, colon);
-    if (!IsPort(port)) return wrong();
+    if (!IsPort(port)) return invalid();
   }
-  if (!IsHost(host)) return wrong();
+  if (!IsHost(host)) return invalid();
   const bool is_default =
       (scheme == "http" && port == "80") || (scheme == "https" && port == "443");
   if (port.empty() || is_default) return fmt::format("{}://{}", scheme, host);

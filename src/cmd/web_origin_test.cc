@@ -5,7 +5,7 @@
 namespace vectron::cmd {
 namespace {
 
-TEST(WebOriginTest, BecomesWhatABrowserSends) {
+TEST(WebOriginTest, NormalizesToBrowserForm) {
   const auto normal = [](std::string_view text) { return *NormalizeWebOrigin(text); };
   EXPECT_EQ(normal("https://app.example"), "https://app.example");
   EXPECT_EQ(normal("HTTPS://App.Example:443"), "https://app.example");
@@ -16,7 +16,7 @@ TEST(WebOriginTest, BecomesWhatABrowserSends) {
   EXPECT_EQ(normal("chrome-extension://abcdef"), "chrome-extension://abcdef");
 }
 
-TEST(WebOriginTest, RefusesWhatNoBrowserSends) {
+TEST(WebOriginTest, RejectsMalformedOrigins) {
   for (const char* text :
        {"", "*", "null", "app.example", "://app.example", "https://", "https://app.example/",
         "https://app.example/x", "https://user@app.example", "https://app.example:x",

@@ -13,15 +13,15 @@ namespace vectron {
 // been called, it responds with SHUTTING_DOWN, so its holder (a timer, a queue or another callback)
 // can safely be dropped. Not thread-safe.
 template <typename T>
-class Answer {
+class Responder {
  public:
-  explicit Answer(Callback<T> done) : done_(std::move(done)) {}
-  ~Answer() {
+  explicit Responder(Callback<T> done) : done_(std::move(done)) {}
+  ~Responder() {
     if (done_) (*this)(MakeError(Reason::kShuttingDown, "the process is shutting down"));
   }
-  Answer(Answer&& other) noexcept : done_(std::exchange(other.done_, nullptr)) {}
-  Answer(const Answer&) = delete;
-  Answer& operator=(const Answer&) = delete;
+  Responder(Responder&& other) noexcept : done_(std::exchange(other.done_, nullptr)) {}
+  Responder(const Responder&) = delete;
+  Responder& operator=(const Responder&) = delete;
 
   // Returns true until the callback has been invoked.
   bool pending() const { return static_cast<bool>(done_); }

@@ -30,7 +30,7 @@ TEST_F(AtomicFileTest, ReplacesTheWholeContent) {
   EXPECT_FALSE(std::filesystem::exists(path + ".tmp"));
 }
 
-TEST_F(AtomicFileTest, MakesAllMissingDirectoriesHoweverTheyAreWritten) {
+TEST_F(AtomicFileTest, CreatesMissingDirectoriesForAnyPathForm) {
   for (const std::string name : {"/c/d/e", "/f/g/", "/a/b", "/h"}) {
     ASSERT_TRUE(MakeDirectories(dir_ + name).ok()) << name;
     ASSERT_TRUE(MakeDirectories(dir_ + name).ok()) << name << ", again";
@@ -45,19 +45,19 @@ TEST_F(AtomicFileTest, MakesAllMissingDirectoriesHoweverTheyAreWritten) {
   EXPECT_FALSE(MakeDirectories("").ok());
 }
 
-TEST_F(AtomicFileTest, SaysWhichDirectoryCannotBeMade) {
+TEST_F(AtomicFileTest, DirectoryCreationErrorIncludesPath) {
   ASSERT_TRUE(WriteFileAtomically(dir_ + "/a/file", "x").ok());
   const Status status = MakeDirectories(dir_ + "/a/file/b/c");
   EXPECT_NE(status.ToString().find("/a/file/b/c"), std::string::npos) << status;
 }
 
-TEST_F(AtomicFileTest, NamesThePathThatFails) {
+TEST_F(AtomicFileTest, WriteErrorIncludesPath) {
   const Status status = WriteFileAtomically(dir_ + "/missing/value", "x");
   EXPECT_EQ(ReasonOf(status), Reason::kInternal);
   EXPECT_NE(status.ToString().find("/missing/value"), std::string::npos);
 }
 
-TEST_F(AtomicFileTest, FindsEveryAlteredByte) {
+TEST_F(AtomicFileTest, DetectsCorruptionOfAnyByte) {
   const std::string file = WrapWithChecksum(kMagic, 3, "payload");
   EXPECT_EQ(UnwrapChecked(kMagic, 3, file, "f").value(), "payload");
   for (size_t i = 0; i < file.size(); ++i) {

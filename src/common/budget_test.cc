@@ -9,7 +9,7 @@ Status SpendWork(Budget* budget, uint64_t units) {
   return RunWithBudget(budget, [units] { return ChargeWorkOrFail(units); });
 }
 
-TEST(BudgetTest, WorkAddsUpExactlyOverScopes) {
+TEST(BudgetTest, WorkAccumulatesAcrossScopes) {
   Budget budget({.work_max = 100});
   EXPECT_TRUE(SpendWork(&budget, 60).ok());
   EXPECT_TRUE(SpendWork(&budget, 40).ok());
@@ -37,13 +37,13 @@ TEST(BudgetTest, CancellationStopsALoopAndDiscardsItsResult) {
   EXPECT_EQ(ReasonOf(result.status()), Reason::kCancelled);
 }
 
-TEST(BudgetTest, NothingRunsAfterTheDeadline) {
+TEST(BudgetTest, ExpiredDeadlinePreventsWork) {
   Budget budget({.clock = &SystemClock(), .deadline = SystemClock().Now()});
   EXPECT_EQ(ReasonOf(SpendWork(&budget, 1)), Reason::kDeadlineExceeded);
   EXPECT_EQ(budget.work_used(), 0u);
 }
 
-TEST(BudgetTest, MemoryIsReturnedWithItsCharge) {
+TEST(BudgetTest, DestroyingChargeReleasesMemory) {
   const auto budget = std::make_shared<Budget>(Budget::Options{.memory_bytes_max = 100});
   MemoryCharge kept(budget);
   {

@@ -13,7 +13,7 @@ namespace {
 // displayed line, or text.size() if there is none. These are control characters (U+0000 to U+001F,
 // U+007F to U+009F), line separators and text direction marks (U+061C, U+200E, U+200F, U+2028 to
 // U+202E, U+2066 to U+2069).
-size_t FindUnshowable(std::string_view text) {
+size_t FindUnprintable(std::string_view text) {
   const auto byte = [&](size_t i) {
     return i < text.size() ? static_cast<unsigned char>(text[i]) : 0u;
   };
@@ -50,11 +50,11 @@ Status ValidateName(std::string_view what, std::string_view name) {
     return InvalidArgument(
         fmt::format("{} must not have '{}', which divides a URL's path", what, name[slash]));
   }
-  if (const size_t place = FindUnshowable(name); place != name.size()) {
+  if (const size_t offset = FindUnprintable(name); offset != name.size()) {
     return InvalidArgument(fmt::format(
         "{} must not have control characters, line separators or marks of text direction: there "
         "is one at byte {}",
-        what, place));
+        what, offset));
   }
   return OkStatus();
 }

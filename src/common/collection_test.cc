@@ -9,7 +9,7 @@ CollectionConfig Valid() {
   return {.name = "images", .vectors = {{.name = "", .dimension = 128}}, .shard_count = 1};
 }
 
-TEST(CollectionTest, NamesMayHaveWhateverAUrlCanCarry) {
+TEST(CollectionTest, AcceptsSpecialCharactersInNames) {
   for (const char* name :
        {"a.b_C-9", ".hidden", "...", "my docs", "a+b", "100%", "a:b?c#d&e=f", "\"<'*|~`{}[]>\"",
         "k\xc3\xa4se", "ka\xcc\x88se", "\xe6\x9d\xb1\xe4\xba\xac", "\xf0\x9f\x98\x80",
@@ -22,26 +22,29 @@ TEST(CollectionTest, NamesMayHaveWhateverAUrlCanCarry) {
   EXPECT_TRUE(ValidateCollectionName(std::string(255, 'x')).ok());
 }
 
-TEST(CollectionTest, SaysWhatANameMustNotHave) {
-  const auto refusal = [](std::string_view name) {
+TEST(CollectionTest, RejectsInvalidNames) {
+  const auto error_for = [](std::string_view name) {
     return std::string(ValidateCollectionName(name).message());
   };
-  EXPECT_EQ(refusal(""), "a collection's name must not be empty");
-  EXPECT_EQ(refusal(std::string(256, 'x')), "a collection's name has 256 bytes, the limit is 255");
-  EXPECT_EQ(refusal("k\xe4se"), "a collection's name is not valid UTF-8");
-  EXPECT_EQ(refusal(".."), "a collection's name must not be '..', which a URL's path cannot hold");
-  EXPECT_EQ(refusal("../x"), "a collection's name must not have '/', which divides a URL's path");
-  EXPECT_EQ(refusal("a\\b"), "a collection's name must not have '\\', which divides a URL's path");
+  EXPECT_EQ(error_for(""), "a collection's name must not be empty");
+  EXPECT_EQ(error_for(std::string(256, 'x')),
+            "a collection's name has 256 bytes, the limit is 255");
+  EXPECT_EQ(error_for("k\xe4se"), "a collection's name is not valid UTF-8");
+  EXPECT_EQ(error_for(".."),
+            "a collection's name must not be '..', which a URL's path cannot hold");
+  EXPECT_EQ(error_for("../x"), "a collection's name must not have '/', which divides a URL's path");
+  EXPECT_EQ(error_for("a\\b"),
+            "a collection's name must not have '\\', which divides a URL's path");
   for (const std::string& character :
        {std::string(1, '\0'), std::string("\n"), std::string("\x1f"), std::string("\x7f"),
         std::string("\xc2\x80"), std::string("\xc2\x9f"), std::string("\xe2\x80\xa8"),
         std::string("\xe2\x80\xae"), std::string("\xe2\x81\xa6"), std::string("\xe2\x81\xa9"),
         std::string("\xe2\x80\x8e"), std::string("\xe2\x80\x8f"), std::string("\xd8\x9c")}) {
-    EXPECT_TRUE(refusal("ab" + character + "c").ends_with("there is one at byte 2"));
+    EXPECT_TRUE(error_for("ab" + character + "c").ends_with("there is one at byte 2"));
   }
 }
 
-TEST(CollectionTest, VectorsAreNamedByTheSameRules) {
+TEST(CollectionTest, VectorNamesFollowCollectionNameRules) {
   CollectionConfig config = Valid();
   config.vectors[0].name = "\xe6\x9d\xb1 1";
   EXPECT_TRUE(ValidateCollectionConfig(config).ok());
@@ -50,7 +53,7 @@ TEST(CollectionTest, VectorsAreNamedByTheSameRules) {
             "a vector's name must not have '/', which divides a URL's path");
 }
 
-TEST(CollectionTest, NamesTheFieldThatIsOutOfRange) {
+TEST(CollectionTest, ErrorIdentifiesOutOfRangeField) {
   EXPECT_TRUE(ValidateCollectionConfig(Valid()).ok());
   CollectionConfig config = Valid();
   config.vectors[0].dimension = kDimensionMax + 1;
@@ -62,7 +65,7 @@ TEST(CollectionTest, NamesTheFieldThatIsOutOfRange) {
   EXPECT_EQ(ValidateCollectionConfig(config).message(), "vector name '' appears twice");
 }
 
-TEST(CollectionTest, MetricsHaveNames) {
+TEST(CollectionTest, MetricNamesRoundTrip) {
   for (const Metric metric : kMetrics) {
     const auto named = MetricFromName(MetricName(metric));
     ASSERT_TRUE(named.ok());
@@ -72,14 +75,14 @@ TEST(CollectionTest, MetricsHaveNames) {
             "metric 'l1' is not one of l2, cosine, dot, manhattan");
 }
 
-TEST(CollectionTest, ScoresThatAreDistancesAreBetterWhenSmaller) {
+TEST(CollectionTest, DistancesRankAscendingAndSimilaritiesDescending) {
   EXPECT_TRUE(IsBetterScore(Metric::kL2, 1, 2));
   EXPECT_TRUE(IsBetterScore(Metric::kManhattan, 1, 2));
   EXPECT_TRUE(IsBetterScore(Metric::kCosine, 2, 1));
   EXPECT_TRUE(IsBetterScore(Metric::kDot, 2, 1));
 }
 
-TEST(CollectionTest, ASparseVectorHasANameAndNoDimension) {
+TEST(CollectionTest, SparseVectorRequiresNameAndNoDimension) {
   CollectionConfig config = Valid();
   VectorConfig sparse{.name = "words", .metric = Metric::kDot, .kind = VectorKind::kSparse};
   config.vectors.push_back(sparse);
@@ -91,7 +94,7 @@ TEST(CollectionTest, ASparseVectorHasANameAndNoDimension) {
   EXPECT_EQ(ValidateCollectionConfig(config).message(), "a sparse vector needs a name");
 }
 
-TEST(CollectionTest, SeveralVectorsAPointAreKeptInMemory) {
+TEST(CollectionTest, RejectsOnDiskMultivector) {
   CollectionConfig config = Valid();
   config.vectors = {
       {.name = "pages", .dimension = 4, .metric = Metric::kDot, .kind = VectorKind::kMulti}};

@@ -261,32 +261,33 @@ struct ScrollPage {
 };
 
 // Aggregations count points per payload field value (a facet) or per sparse vector index.
-struct FieldTally {
+struct FieldAggregation {
   PayloadPath path;     // A field of strings, integers or booleans.
   uint32_t limit = 10;  // Number of most frequent values to return. 0 returns all.
   // Count all spellings of a UUID under its canonical form. Set by the gateway.
   bool merges_uuids = false;
 };
-struct IndexTally {
+struct SparseIndexAggregation {
   std::string vector_name;
   std::vector<uint32_t> indices;  // In ascending order.
 };
 // Counts the ids in stored id sets.
-struct IdSetTally {
+struct IdSetAggregation {
   std::string name;  // Empty selects all sets.
 };
-struct TallyQuery {
-  std::variant<FieldTally, IndexTally, IdSetTally> of;
-  std::string filter = {};  // See SearchQuery::filter. Must be empty for an IdSetTally.
+struct AggregationQuery {
+  std::variant<FieldAggregation, SparseIndexAggregation, IdSetAggregation> spec;
+  std::string filter = {};  // See SearchQuery::filter. Must be empty for an IdSetAggregation.
 };
 // uint64_t is used only for integers above INT64_MAX.
-using TallyValue = std::variant<std::string, int64_t, bool, uint64_t>;
-struct TallyResult {
-  // Number of points that match the filter and, for an IndexTally, have the vector.
+using AggregationValue = std::variant<std::string, int64_t, bool, uint64_t>;
+struct AggregationResult {
+  // Number of points that match the filter and, for an SparseIndexAggregation, have the vector.
   uint64_t point_count = 0;
-  // For a FieldTally, sorted by descending count and then by value. For an IndexTally, one entry
-  // per element of `indices`, in the same order. For an IdSetTally, sorted by set name.
-  std::vector<std::pair<TallyValue, uint64_t>> counts;
+  // For a FieldAggregation, sorted by descending count and then by value. For an
+  // SparseIndexAggregation, one entry per element of `indices`, in the same order. For an
+  // IdSetAggregation, sorted by set name.
+  std::vector<std::pair<AggregationValue, uint64_t>> counts;
 };
 
 enum class Consistency {
@@ -307,7 +308,7 @@ struct ShardStats {
   uint64_t index_bytes = 0;    // In memory.
   uint64_t store_bytes = 0;    // On disk.
   LogIndex applied;
-  uint64_t unindexed_count = 0;  // Points not yet added to the payload indexes.
+  uint64_t unindexed_payload_count = 0;  // Points not yet added to the payload indexes.
 };
 
 }  // namespace vectron

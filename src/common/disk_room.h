@@ -9,7 +9,7 @@
 namespace vectron {
 
 // Classifies a write by why it needs disk space.
-enum class RoomUse {
+enum class DiskSpaceUse {
   kGrowth,     // Adds data.
   kRemoval,    // Deletes data. Recording the deletion still takes some space.
   kEssential,  // A few bytes that the process needs in order to start or to free space.
@@ -20,10 +20,10 @@ enum class RoomUse {
 // flushing, compacting and checkpointing data that was already accepted. Removals are accepted down
 // to a quarter of the reserve, so that a user can free space. Essential writes are never rejected.
 // Thread-safe.
-class DiskRoom {
+class DiskSpaceGuard {
  public:
   // `dir` is used in error messages. A reserve of 0 disables all checks.
-  DiskRoom(uint64_t reserve_bytes, std::string dir)
+  DiskSpaceGuard(uint64_t reserve_bytes, std::string dir)
       : reserve_bytes_(reserve_bytes), dir_(std::move(dir)) {}
 
   // Records the current free space. To avoid flapping, growth resumes only when the free space
@@ -32,7 +32,7 @@ class DiskRoom {
 
   // Returns DISK_FULL if such a write must be rejected. The message includes the free space needed
   // to resume and the relevant flag.
-  Status Check(RoomUse use) const;
+  Status Check(DiskSpaceUse use) const;
   bool is_low() const { return is_low_.load(std::memory_order_relaxed); }
   uint64_t free_bytes() const { return free_bytes_.load(std::memory_order_relaxed); }
 

@@ -5,7 +5,7 @@
 namespace vectron {
 namespace {
 
-TEST(ErrorTest, KeepsReasonDetailsAndCodeThroughAnnotation) {
+TEST(ErrorTest, AnnotatePreservesReasonDetailsAndCode) {
   const Status status = Annotate(
       MakeError(Reason::kOverloaded, "tail is full", {{"retry_after_ms", "20"}}), "shard 17");
   EXPECT_EQ(status.code(), absl::StatusCode::kResourceExhausted);
@@ -15,7 +15,7 @@ TEST(ErrorTest, KeepsReasonDetailsAndCodeThroughAnnotation) {
   EXPECT_EQ(HttpCodeOf(status), 429);
 }
 
-TEST(ErrorTest, EveryReasonNameReadsBack) {
+TEST(ErrorTest, ReasonNamesRoundTrip) {
   for (int i = 0; i <= static_cast<int>(Reason::kInternal); ++i) {
     const auto reason = static_cast<Reason>(i);
     EXPECT_EQ(ReasonFromName(ReasonName(reason)), reason) << i;
@@ -23,7 +23,7 @@ TEST(ErrorTest, EveryReasonNameReadsBack) {
   EXPECT_EQ(ReasonFromName("no such reason"), Reason::kNone);
 }
 
-TEST(ErrorTest, NotLeaderCarriesTheLeaderWhereKnown) {
+TEST(ErrorTest, NotLeaderIncludesLeaderHintIfKnown) {
   EXPECT_EQ(LeaderHint(NotLeader(GroupId(3), NodeId(7))), NodeId(7));
   EXPECT_EQ(LeaderHint(NotLeader(GroupId(3), std::nullopt)), std::nullopt);
   EXPECT_EQ(LeaderHint(OkStatus()), std::nullopt);

@@ -8,7 +8,7 @@
 namespace vectron {
 namespace {
 
-TEST(FairExecutorTest, RunsOnTheCallersThreadWhileThereIsRoom) {
+TEST(FairExecutorTest, GrantsSlotsUpToConcurrency) {
   FairExecutor executor({"test", 2, 4});
   {
     const auto first = executor.TryEnter();
@@ -21,7 +21,7 @@ TEST(FairExecutorTest, RunsOnTheCallersThreadWhileThereIsRoom) {
   EXPECT_TRUE(executor.TryEnter());
 }
 
-TEST(FairExecutorTest, TheQueueIsBoundedAndWaitsForASlot) {
+TEST(FairExecutorTest, QueueIsBoundedAndWaitsForSlot) {
   FairExecutor executor({"test", 1, 2});
   std::atomic<int> ran{0};
   auto slot = std::make_unique<FairExecutor::Slot>(executor.TryEnter());
@@ -36,15 +36,15 @@ TEST(FairExecutorTest, TheQueueIsBoundedAndWaitsForASlot) {
   EXPECT_FALSE(executor.TrySubmit(1, [] {}));
 }
 
-TEST(FairExecutorTest, NeverMoreAtOnceThanAllowed) {
+TEST(FairExecutorTest, NeverExceedsConcurrency) {
   FairExecutor executor({"test", 2, 1000});
   std::atomic<int> running{0};
-  std::atomic<int> most{0};
+  std::atomic<int> running_max{0};
   std::atomic<int> done{0};
   const auto work = [&] {
     const int now = ++running;
-    int seen = most;
-    while (seen < now && !most.compare_exchange_weak(seen, now)) {
+    int seen = running_max;
+    while (seen < now && !running_max.compare_exchange_weak(seen, now)) {
     }
     --running;
     ++done;
@@ -65,7 +65,7 @@ TEST(FairExecutorTest, NeverMoreAtOnceThanAllowed) {
   for (auto& caller : callers) caller.get();
   executor.Stop();
   EXPECT_EQ(done, 2000);
-  EXPECT_LE(most, 2);
+  EXPECT_LE(running_max, 2);
 }
 
 // One regular thread, one extra and the reserved one. Tasks block until the test ends.
@@ -96,7 +96,7 @@ class SaturatedExecutorTest : public ::testing::Test {
   FairExecutor executor_{{.name = "test", .queue_count_max = 1, .extra_thread_count_max = 2}};
 };
 
-TEST_F(SaturatedExecutorTest, AFullQueueDoesNotAffectAnotherTenant) {
+TEST_F(SaturatedExecutorTest, FullQueueDoesNotAffectOtherTenants) {
   ASSERT_TRUE(Starts(SubmitBlocking(1)));
   SubmitBlocking(1);
   EXPECT_FALSE(executor_.TrySubmit(1, [] {}));
@@ -104,7 +104,7 @@ TEST_F(SaturatedExecutorTest, AFullQueueDoesNotAffectAnotherTenant) {
   EXPECT_EQ(executor_.queue_length(), 1u);
 }
 
-TEST_F(SaturatedExecutorTest, TheLastThreadIsReservedForPlacement) {
+TEST_F(SaturatedExecutorTest, LastThreadIsReservedForSystemTenant) {
   ASSERT_TRUE(Starts(SubmitBlocking(1)));
   ASSERT_TRUE(Starts(SubmitBlocking(2)));
   SubmitBlocking(3);
@@ -112,7 +112,7 @@ TEST_F(SaturatedExecutorTest, TheLastThreadIsReservedForPlacement) {
   EXPECT_EQ(executor_.queue_length(), 1u);
 }
 
-TEST_F(SaturatedExecutorTest, AnAbandonedTaskDoesNotWaitForItsTurn) {
+TEST_F(SaturatedExecutorTest, AbandonedTaskRunsOutOfTurn) {
   ASSERT_TRUE(Starts(SubmitBlocking(1)));
   const auto task = SubmitBlocking(1, [this] { return abandoned_.load(); });
   EXPECT_EQ(executor_.queue_length(), 1u);
@@ -120,7 +120,7 @@ TEST_F(SaturatedExecutorTest, AnAbandonedTaskDoesNotWaitForItsTurn) {
   EXPECT_TRUE(Starts(task));
 }
 
-TEST(FairExecutorTest, TenantsTakeTurns) {
+TEST(FairExecutorTest, ServesTenantsRoundRobin) {
   FairExecutor executor({.name = "test", .extra_thread_count_max = 0});
   std::vector<Tenant> order;
   {

@@ -35,8 +35,8 @@ Status CheckUtf8(std::string_view text) {
 // Scans `text`, which must contain exactly one object, and calls visit(raw key, member text) for
 // each member.
 template <typename Visit>
-Status WalkMembers(std::string_view text, JsonScanner* walker, Visit visit) {
-  JsonScanner& scanner = *walker;
+Status ScanMembers(std::string_view text, JsonScanner* scanner_ptr, Visit visit) {
+  JsonScanner& scanner = *scanner_ptr;
   scanner.SkipSpace();
   VECTRON_RETURN_IF_ERROR(scanner.Take('{', "an object"));
   scanner.SkipSpace();
@@ -59,11 +59,11 @@ Status WalkMembers(std::string_view text, JsonScanner* walker, Visit visit) {
   return scanner.AtEnd() ? OkStatus() : scanner.Error("more text after the object");
 }
 
-// Like WalkMembers, but prefixes an error with the JSON path at which it occurred.
+// Like ScanMembers, but prefixes an error with the JSON path at which it occurred.
 template <typename Visit>
 Status ForEachMember(std::string_view text, size_t depth_max, Visit visit) {
   JsonScanner scanner(text, depth_max);
-  const Status status = WalkMembers(text, &scanner, visit);
+  const Status status = ScanMembers(text, &scanner, visit);
   if (status.ok()) return status;
   const std::string path = JsonPathTo(text, scanner.offset());
   return path.empty() ? status : Annotate(status, path);
@@ -137,12 +137,12 @@ StatusOr<std::string> MergeJsonObjects(std::string_view base, std::string_view p
   }
   // The last occurrence of a key wins. Duplicates in `base` are collapsed too, so that no stale
   // duplicate of a changed key remains.
-  StringMap<size_t> places;
+  StringMap<size_t> positions;
   std::vector<Member> merged;
   merged.reserve(members.size() + changes.size());
   for (std::vector<Member>* source : {&members, &changes}) {
     for (Member& member : *source) {
-      const auto [it, inserted] = places.try_emplace(member.key, merged.size());
+      const auto [it, inserted] = positions.try_emplace(member.key, merged.size());
       if (inserted) {
         merged.push_back(std::move(member));
       } else {

@@ -29,7 +29,7 @@ TEST(JsonObjectTest, AcceptsEveryKindOfValue) {
   }
 }
 
-TEST(JsonObjectTest, RefusesWithTheOffset) {
+TEST(JsonObjectTest, RejectsInvalidJsonWithOffset) {
   EXPECT_EQ(Message(""), "expected an object at byte 0");
   EXPECT_EQ(Message("[1]"), "expected an object at byte 0");
   EXPECT_EQ(Message("{"), "expected a string at byte 1");
@@ -49,7 +49,7 @@ TEST(JsonObjectTest, RefusesWithTheOffset) {
   EXPECT_EQ(Message(std::string("{\"a\0\":1}", 8)), "control character in a string at byte 3");
 }
 
-TEST(JsonObjectTest, RefusesBadNumbers) {
+TEST(JsonObjectTest, RejectsInvalidNumbers) {
   EXPECT_EQ(Message(R"({"a":01})"), "a: a number with a leading zero at byte 6");
   EXPECT_EQ(Message(R"({"a":1.})"), "a: expected a digit at byte 7");
   EXPECT_EQ(Message(R"({"a":.5})"), "a: expected a value at byte 5");
@@ -63,7 +63,7 @@ TEST(JsonObjectTest, RefusesBadNumbers) {
   EXPECT_EQ(Message(R"({"a":0x10})"), "a: expected ',' or '}' at byte 6");
 }
 
-TEST(JsonObjectTest, ErrorsNameThePath) {
+TEST(JsonObjectTest, ErrorsIncludePath) {
   EXPECT_EQ(Message(R"({"x":[1,{"y\"}":2},"]"],"a":[[],{"b":{"c":[0,1,1e999]}}]})"),
             "a[1].b.c[2]: a number too large for a double at byte 47");
   EXPECT_EQ(Message(R"({"a":1,"b":[1,{"c":2},]})"), "b[2]: expected a value at byte 22");
@@ -74,7 +74,7 @@ TEST(JsonObjectTest, ErrorsNameThePath) {
   EXPECT_THAT(Message(deep), ::testing::HasSubstr("...: nested deeper than 64 at byte"));
 }
 
-TEST(JsonObjectTest, RefusesWhatIsNotUnicode) {
+TEST(JsonObjectTest, RejectsInvalidUnicode) {
   EXPECT_EQ(Message("{\"a\":\"\xff\"}"), "not valid UTF-8");
   EXPECT_EQ(Message("{\"a\":\"\xc0\x80\"}"), "not valid UTF-8");
   EXPECT_EQ(Message(R"({"a":"\ud800"})"), "a: unpaired surrogate at byte 12");
@@ -82,7 +82,7 @@ TEST(JsonObjectTest, RefusesWhatIsNotUnicode) {
   EXPECT_EQ(Message(R"({"a":"\ud800\u0041"})"), "a: unpaired surrogate at byte 18");
 }
 
-TEST(JsonObjectTest, HoldsToItsLimits) {
+TEST(JsonObjectTest, EnforcesSizeAndDepthLimits) {
   const auto nested = [](size_t depth) {
     std::string text = R"({"a":)";
     text.append(depth - 1, '[');
@@ -106,7 +106,7 @@ TEST(JsonObjectTest, MergeSetsTopLevelMembersOnly) {
   EXPECT_EQ(*MergeJsonObjects("", ""), "{}");
 }
 
-TEST(JsonObjectTest, ANullOfAPatchRemovesItsKeyAndOthersStay) {
+TEST(JsonObjectTest, OnlyTopLevelNullsInPatchRemoveKeys) {
   const std::string_view base = R"({"a":1,"b":null,"c":{"d":null}})";
   EXPECT_EQ(*MergeJsonObjects(base, R"({"a":null,"none": null})"), R"({"b":null,"c":{"d":null}})");
   EXPECT_EQ(*MergeJsonObjects(base, R"({"\u0062" : null ,"c":{"e":null},"f":[null]})"),
@@ -120,13 +120,13 @@ TEST(JsonObjectTest, ANullOfAPatchRemovesItsKeyAndOthersStay) {
             R"({"a":null,"b":null})");
 }
 
-TEST(JsonObjectTest, KeysMeanTheSameHoweverTheyAreEscaped) {
+TEST(JsonObjectTest, KeysAreComparedUnescaped) {
   EXPECT_EQ(*MergeJsonObjects(R"({"\u0061":1})", R"({"a":2})"), R"({"a":2})");
   EXPECT_EQ(*RemoveJsonKeys(R"({"\u00e9\n":1,"b":2})", {"\xc3\xa9\n"}), R"({"b":2})");
   EXPECT_EQ(*RemoveJsonKeys(R"({"\ud83d\ude00":1,"b\/":2})", {"\xf0\x9f\x98\x80", "b/"}), "{}");
 }
 
-TEST(JsonObjectTest, OfEqualKeysTheLastCounts) {
+TEST(JsonObjectTest, LastDuplicateKeyWins) {
   EXPECT_EQ(*MergeJsonObjects(R"({"a":1,"a":2,"b":0})", R"({"b":1,"b":2})"), R"({"a":2,"b":2})");
   EXPECT_EQ(*RemoveJsonKeys(R"({"a":1,"b":0,"a":2})", {"a"}), R"({"b":0})");
 }
@@ -142,7 +142,7 @@ TEST(JsonObjectTest, RemovesAndKeepsByKey) {
   EXPECT_FALSE(MergeJsonObjects("{}", "[]").ok());
 }
 
-TEST(JsonObjectTest, StringsReadBack) {
+TEST(JsonObjectTest, StringsRoundTrip) {
   std::string out;
   AppendJsonString("a\"b\\c\n\t\r\x01\x1f/\xc3\xa9", &out);
   EXPECT_EQ(out, "\"a\\\"b\\\\c\\n\\t\\r\\u0001\\u001f/\xc3\xa9\"");
@@ -150,7 +150,7 @@ TEST(JsonObjectTest, StringsReadBack) {
   EXPECT_EQ(*RemoveJsonKeys("{" + out + ":1}", {"a\"b\\c\n\t\r\x01\x1f/\xc3\xa9"}), "{}");
 }
 
-TEST(JsonObjectTest, NumbersReadBackExactly) {
+TEST(JsonObjectTest, NumbersRoundTripExactly) {
   Random random(7);
   for (int i = 0; i < 100'000; ++i) {
     const auto bits = static_cast<uint32_t>(random.Next());
@@ -173,7 +173,7 @@ TEST(JsonObjectTest, NumbersReadBackExactly) {
 
 // Each prefix is copied into an exactly sized heap block, so that AddressSanitizer detects any read
 // past its end.
-TEST(JsonObjectTest, RefusesEveryTruncation) {
+TEST(JsonObjectTest, RejectsEveryTruncation) {
   const std::string text =
       R"({"a":[1.5e3,true,null,{"b":"\u00e9\ud83d\ude00 0123456789"}],"c":{"d":-7}})";
   ASSERT_TRUE(ValidateJsonObject(text, {}).ok());

@@ -234,7 +234,7 @@ Status JsonScanner::SkipArray(size_t depth) {
 std::string JsonPathTo(std::string_view text, size_t offset) {
   struct Level {
     bool is_array = false;
-    bool wants_key = false;
+    bool expects_key = false;
     size_t index = 0;
     std::string_view key;
   };
@@ -243,7 +243,7 @@ std::string JsonPathTo(std::string_view text, size_t offset) {
   for (size_t i = 0; i < end; ++i) {
     switch (text[i]) {
       case '{':
-        levels.push_back({.wants_key = true});
+        levels.push_back({.expects_key = true});
         break;
       case '[':
         levels.push_back({.is_array = true});
@@ -255,15 +255,15 @@ std::string JsonPathTo(std::string_view text, size_t offset) {
       case ',':
         if (levels.empty()) break;
         ++levels.back().index;
-        levels.back().wants_key = !levels.back().is_array;
+        levels.back().expects_key = !levels.back().is_array;
         levels.back().key = {};
         break;
       case '"': {
         const size_t start = i + 1;
         for (++i; i < end && text[i] != '"'; ++i) i += text[i] == '\\' ? 1 : 0;
-        if (i >= end || levels.empty() || !levels.back().wants_key) break;
+        if (i >= end || levels.empty() || !levels.back().expects_key) break;
         levels.back().key = text.substr(start, i - start);
-        levels.back().wants_key = false;
+        levels.back().expects_key = false;
         break;
       }
       default:

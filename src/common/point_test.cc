@@ -25,7 +25,7 @@ TEST(PointIdTest, KeyOrderIsIdOrder) {
                              [](const auto& a, const auto& b) { return a.Key() < b.Key(); }));
 }
 
-TEST(PointIdTest, RefusesBadStringsAndKeys) {
+TEST(PointIdTest, RejectsInvalidStringsAndKeys) {
   EXPECT_EQ(ReasonOf(PointId::FromString("").status()), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(PointId::FromString(std::string(513, 'x')).status()), Reason::kLimitExceeded);
   EXPECT_EQ(ReasonOf(PointId::FromString("\xff").status()), Reason::kInvalidArgument);
@@ -35,7 +35,7 @@ TEST(PointIdTest, RefusesBadStringsAndKeys) {
   }
 }
 
-TEST(PointIdTest, RingHashIsPinned) {
+TEST(PointIdTest, RingHashIsStable) {
   EXPECT_EQ(PointId(uint64_t{1}).RingHash(), 746442697922379352u);
   EXPECT_EQ(PointId(std::string("a")).RingHash(), 2434250871652260420u);
 }

@@ -18,7 +18,7 @@ TEST(SelectTest, ProjectionDropsUnselectedFields) {
   EXPECT_EQ(*ProjectPayload(kProjected, SelectPaths({})), "");
 }
 
-TEST(SelectTest, TheClientsSelectionIsTheSameAfterAnyUnion) {
+TEST(SelectTest, UnionPreservesClientSelection) {
   std::vector<PayloadPath> paths;
   std::vector<Select> others = {{}, {.payload = true}};
   for (const char* text : {"a", "a[]", "a[1]", "a[1].x", "a[].y", "a[2][1]", "b.x", "c.d", "e"}) {

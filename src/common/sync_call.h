@@ -22,18 +22,18 @@ template <typename T, typename Call>
 StatusOr<T> SyncCall(Call&& call, Duration timeout = std::chrono::seconds(30)) {
   struct Shared {
     Mutex mutex;
-    CondVar answered;
+    CondVar completed;
     std::optional<StatusOr<T>> result ABSL_GUARDED_BY(mutex);
   };
   auto shared = std::make_shared<Shared>();
   std::forward<Call>(call)(Callback<T>([shared](StatusOr<T> result) {
     MutexLock lock(shared->mutex);
     shared->result = std::move(result);
-    shared->answered.NotifyAll();
+    shared->completed.NotifyAll();
   }));
   MutexLock lock(shared->mutex);
   while (!shared->result.has_value()) {
-    if (!shared->answered.WaitFor(shared->mutex, timeout) && !shared->result.has_value()) {
+    if (!shared->completed.WaitFor(shared->mutex, timeout) && !shared->result.has_value()) {
       return MakeError(Reason::kDeadlineExceeded, "no answer in time");
     }
   }

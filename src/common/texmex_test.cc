@@ -32,7 +32,7 @@ class TexmexTest : public ::testing::Test {
   const vectron::testing::TempDir temp_;
 };
 
-TEST_F(TexmexTest, ReadsFloatsAndBytesAlike) {
+TEST_F(TexmexTest, ReadsFloatAndByteVectors) {
   const auto floats =
       VectorFile::Open(Write("a.fvecs", Record<float>({1, 2.5}, 2) + Record<float>({-3, 255}, 2)));
   ASSERT_TRUE(floats.ok()) << floats.status();
@@ -50,7 +50,7 @@ TEST_F(TexmexTest, ReadsFloatsAndBytesAlike) {
   EXPECT_EQ(row, (std::vector<float>{4, 128, 255}));
 }
 
-TEST_F(TexmexTest, WhatIsWrittenReadsBack) {
+TEST_F(TexmexTest, IdFileRoundTrips) {
   const std::string path = temp_.Join("t.ivecs");
   auto writer = IdFileWriter::Create(path);
   ASSERT_TRUE(writer.ok());
@@ -64,7 +64,7 @@ TEST_F(TexmexTest, WhatIsWrittenReadsBack) {
   EXPECT_EQ(std::vector<int32_t>(row.begin(), row.end()), (std::vector<int32_t>{9, 1'000'000}));
 }
 
-TEST_F(TexmexTest, RefusesWhatIsNotWholeRecordsOfOneDimension) {
+TEST_F(TexmexTest, RejectsMalformedFiles) {
   const std::string good = Record<float>({1, 2}, 2);
   const auto message = [&](const std::string& name, const std::string& bytes) {
     const std::string path = Write(name, bytes);

@@ -17,7 +17,7 @@ TEST(ThreadPoolTest, RunsEverythingQueuedBeforeStop) {
   EXPECT_EQ(ran, 1000);
 }
 
-TEST(ThreadPoolTest, RefusesWhenTheQueueIsFull) {
+TEST(ThreadPoolTest, RejectsTasksWhenQueueIsFull) {
   std::atomic<bool> released{false};
   ThreadPool pool({.name = "pool", .thread_count = 1, .queue_count_max = 2});
   std::atomic<bool> started{false};

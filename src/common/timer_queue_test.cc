@@ -33,7 +33,7 @@ class Trace {
   std::vector<int> values_;
 };
 
-TEST(TimerQueueTest, RunsTasksInTheOrderOfTheirTimes) {
+TEST(TimerQueueTest, RunsTasksInTimeOrder) {
   Trace trace;
   TimerQueue timers("test-timers", SystemClock());
   const TimePoint now = SystemClock().Now();

@@ -56,7 +56,7 @@ Status LimitExceeded(std::string_view what, uint64_t value, uint64_t max) {
 }
 
 // Returns the error for a vector whose squared norm is NaN or too large.
-Status ExplainNorm(std::span<const float> values) {
+Status InvalidNormError(std::span<const float> values) {
   for (size_t i = 0; i < values.size(); ++i) {
     if (std::isnan(values[i])) return InvalidArgument(fmt::format("component {} is NaN", i));
     if (std::isinf(values[i])) return InvalidArgument(fmt::format("component {} is infinite", i));
@@ -79,7 +79,7 @@ Status ValidateSparse(std::span<const float> values, std::span<const uint32_t> i
                                ? fmt::format("index {} is given twice", indices[i])
                                : std::string("its indices are not in ascending order"));
   }
-  return SquaredNorm(values) < kSquaredNormMax ? OkStatus() : ExplainNorm(values);
+  return SquaredNorm(values) < kSquaredNormMax ? OkStatus() : InvalidNormError(values);
 }
 
 Status ValidateDense(const VectorConfig& config, std::span<const float> values) {
@@ -89,7 +89,7 @@ Status ValidateDense(const VectorConfig& config, std::span<const float> values) 
   }
   const float squared_norm = SquaredNorm(values);
   // The negated comparison also rejects NaN.
-  if (!(squared_norm < kSquaredNormMax)) return ExplainNorm(values);
+  if (!(squared_norm < kSquaredNormMax)) return InvalidNormError(values);
   if (config.metric == Metric::kCosine && squared_norm < std::numeric_limits<float>::min() &&
       IsZero(values)) {
     return InvalidArgument("it is zero: the cosine metric needs a direction");
@@ -376,13 +376,13 @@ Status ValidateScroll(const ScrollQuery& query) {
   return status.ok() ? status : Annotate(status, "the start of the page");
 }
 
-Status ValidateTally(const CollectionConfig& config, const TallyQuery& query) {
+Status ValidateAggregation(const CollectionConfig& config, const AggregationQuery& query) {
   VECTRON_RETURN_IF_ERROR(ParseFilter(query.filter).status());
-  const auto* of = std::get_if<IndexTally>(&query.of);
-  if (of == nullptr) return OkStatus();
-  VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, FindVectorConfig(config, of->vector_name));
+  const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec);
+  if (spec == nullptr) return OkStatus();
+  VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, FindVectorConfig(config, spec->vector_name));
   if (!vector->is_sparse()) {
-    return InvalidArgument(fmt::format("{} is not sparse", VectorLabel(of->vector_name)));
+    return InvalidArgument(fmt::format("{} is not sparse", VectorLabel(spec->vector_name)));
   }
   return OkStatus();
 }

@@ -15,7 +15,7 @@ Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query,
                       const Limits& limits);
 Status ValidateSelect(const CollectionConfig& config, const Select& select);
 Status ValidateScroll(const ScrollQuery& query);
-Status ValidateTally(const CollectionConfig& config, const TallyQuery& query);
+Status ValidateAggregation(const CollectionConfig& config, const AggregationQuery& query);
 // Id set names follow the same rules as collection names.
 Status ValidateIdSetName(std::string_view name);
 Status ValidateIds(const std::vector<PointId>& ids, const Limits& limits);

@@ -27,8 +27,8 @@ Point MakePoint(uint64_t id, std::vector<float> values) {
 std::string MessageOf(const Status& status) { return std::string(status.message()); }
 
 // Validates an upsert of 43 points, the last of which has the vector `values` and `payload`.
-Status StoreLast(const CollectionConfig& config, std::vector<float> values,
-                 std::string payload = "") {
+Status ValidateUpsertEndingWith(const CollectionConfig& config, std::vector<float> values,
+                                std::string payload = "") {
   UpsertPoints op;
   for (uint64_t id = 0; id < 42; ++id) op.points.push_back(MakePoint(id, {1, 2, 3, 4}));
   op.points.push_back(MakePoint(1000, std::move(values)));
@@ -36,54 +36,57 @@ Status StoreLast(const CollectionConfig& config, std::vector<float> values,
   return ValidateWrite(config, op, Limits{});
 }
 
-TEST(ValidationTest, AcceptsWhatIsRight) {
+TEST(ValidationTest, AcceptsValidPoints) {
   for (Metric metric : {Metric::kL2, Metric::kCosine, Metric::kDot}) {
-    EXPECT_TRUE(StoreLast(OneVector(metric), {0, 0, 0, 1}).ok());
-    EXPECT_TRUE(StoreLast(OneVector(metric), {0, 0, 0, -1}, R"({"a":[1,{"b":null}]})").ok());
+    EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(metric), {0, 0, 0, 1}).ok());
+    EXPECT_TRUE(
+        ValidateUpsertEndingWith(OneVector(metric), {0, 0, 0, -1}, R"({"a":[1,{"b":null}]})").ok());
   }
-  EXPECT_TRUE(StoreLast(OneVector(Metric::kL2), {0, 0, 0, 0}).ok());
+  EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kL2), {0, 0, 0, 0}).ok());
 }
 
-TEST(ValidationTest, NamesThePointWithTheWrongDimension) {
-  const Status status = StoreLast(OneVector(Metric::kL2), {1, 2, 3});
+TEST(ValidationTest, ErrorIdentifiesPointWithWrongDimension) {
+  const Status status = ValidateUpsertEndingWith(OneVector(Metric::kL2), {1, 2, 3});
   EXPECT_EQ(ReasonOf(status), Reason::kInvalidArgument);
   EXPECT_EQ(status.message(), "point 42 (id 1000): vector: dimension 3, expected 4");
-  EXPECT_THAT(MessageOf(StoreLast(OneVector(Metric::kL2), {})), HasSubstr("dimension 0"));
+  EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(OneVector(Metric::kL2), {})),
+              HasSubstr("dimension 0"));
 }
 
-TEST(ValidationTest, FindsNaNAndInfinityAtEveryPlace) {
+TEST(ValidationTest, RejectsNaNAndInfinityAtEveryPosition) {
   for (uint32_t dimension : {1u, 3u, 15u, 16u, 17u, 100u, 128u}) {
     const CollectionConfig config = OneVector(Metric::kL2, dimension);
-    for (uint32_t place = 0; place < dimension; ++place) {
+    for (uint32_t position = 0; position < dimension; ++position) {
       for (float bad : {kNaN, kInfinity, -kInfinity}) {
         std::vector<float> values(dimension, 0.5f);
-        values[place] = bad;
+        values[position] = bad;
         const Status status = ValidateWrite(config, UpsertPoints{{MakePoint(7, values)}}, Limits{});
         EXPECT_EQ(ReasonOf(status), Reason::kInvalidArgument);
-        EXPECT_EQ(status.message(), "point 0 (id 7): vector: component " + std::to_string(place) +
+        EXPECT_EQ(status.message(), "point 0 (id 7): vector: component " +
+                                        std::to_string(position) +
                                         (std::isnan(bad) ? " is NaN" : " is infinite"));
       }
     }
   }
 }
 
-TEST(ValidationTest, RefusesVectorsWhoseDistancesWouldOverflow) {
-  EXPECT_THAT(MessageOf(StoreLast(OneVector(Metric::kL2), {3e38f, 0, 0, 0})),
+TEST(ValidationTest, RejectsVectorsWhoseDistancesWouldOverflow) {
+  EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(OneVector(Metric::kL2), {3e38f, 0, 0, 0})),
               HasSubstr("its length is too large"));
-  EXPECT_TRUE(StoreLast(OneVector(Metric::kL2), {9e18f, 0, 0, 0}).ok());
+  EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kL2), {9e18f, 0, 0, 0}).ok());
 }
 
-TEST(ValidationTest, RefusesZeroUnderCosineOnly) {
-  EXPECT_THAT(MessageOf(StoreLast(OneVector(Metric::kCosine), {0, 0, 0, 0})),
+TEST(ValidationTest, RejectsZeroVectorOnlyForCosine) {
+  EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(OneVector(Metric::kCosine), {0, 0, 0, 0})),
               AllOf(StartsWith("point 42 (id 1000): vector: it is zero"), HasSubstr("cosine")));
   // The squares of these values underflow to zero in float32.
   for (const float tiny : {1e-30f, -std::numeric_limits<float>::denorm_min()}) {
-    EXPECT_TRUE(StoreLast(OneVector(Metric::kCosine), {tiny, 0, 0, 0}).ok()) << tiny;
+    EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kCosine), {tiny, 0, 0, 0}).ok()) << tiny;
   }
-  EXPECT_TRUE(StoreLast(OneVector(Metric::kDot), {0, 0, 0, 0}).ok());
+  EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kDot), {0, 0, 0, 0}).ok());
 }
 
-TEST(ValidationTest, MatchesVectorNames) {
+TEST(ValidationTest, ChecksVectorNames) {
   CollectionConfig config = OneVector(Metric::kL2, 2);
   config.vectors.push_back({.name = "image", .dimension = 1});
   const auto store = [&](std::vector<NamedVector> vectors) {
@@ -127,14 +130,14 @@ TEST(ValidationTest, ChecksBatchesAndIds) {
 TEST(ValidationTest, ChecksPayloads) {
   const CollectionConfig config = OneVector(Metric::kL2);
   const std::vector<float> good = {1, 2, 3, 4};
-  EXPECT_THAT(MessageOf(StoreLast(config, good, "[1]")),
+  EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(config, good, "[1]")),
               StartsWith("point 42 (id 1000): payload: "));
-  EXPECT_FALSE(StoreLast(config, good, R"({"a":)").ok());
-  EXPECT_FALSE(StoreLast(config, good, R"({"a":1} x)").ok());
+  EXPECT_FALSE(ValidateUpsertEndingWith(config, good, R"({"a":)").ok());
+  EXPECT_FALSE(ValidateUpsertEndingWith(config, good, R"({"a":1} x)").ok());
   const std::string large = R"({"a":")" + std::string(1 << 20, 'x') + R"("})";
-  EXPECT_EQ(ReasonOf(StoreLast(config, good, large)), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(ValidateUpsertEndingWith(config, good, large)), Reason::kLimitExceeded);
   const std::string deep = R"({"a":)" + std::string(64, '[') + std::string(64, ']') + "}";
-  EXPECT_EQ(ReasonOf(StoreLast(config, good, deep)), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(ValidateUpsertEndingWith(config, good, deep)), Reason::kLimitExceeded);
   const std::vector<PointId> ids = {PointId(uint64_t{1})};
   EXPECT_TRUE(ValidateWrite(config, SetPayload{ids, "{}"}, Limits{}).ok());
   EXPECT_FALSE(ValidateWrite(config, SetPayload{ids, ""}, Limits{}).ok());
@@ -146,7 +149,7 @@ TEST(ValidationTest, ChecksPayloads) {
   EXPECT_TRUE(ValidateWrite(config, ClearPayload{ids}, Limits{}).ok());
 }
 
-TEST(ValidationTest, ChecksVectorsOfEachKind) {
+TEST(ValidationTest, ChecksSparseVectorsAndMultivectors) {
   CollectionConfig config;
   config.vectors = {{.name = "words", .metric = Metric::kDot, .kind = VectorKind::kSparse},
                     {.name = "parts", .dimension = 2, .kind = VectorKind::kMulti}};
@@ -168,7 +171,7 @@ TEST(ValidationTest, ChecksVectorsOfEachKind) {
             "point 0 (id 5): vector 'parts': dimension 4, expected 2");
 }
 
-TEST(ValidationTest, ChecksWhereInAPayloadMembersAreSet) {
+TEST(ValidationTest, ChecksDepthOfSetPayloadPath) {
   const CollectionConfig config = OneVector(Metric::kL2);
   const auto set = [&](const std::string& path, const std::string& payload = "{}") {
     const SetPayload op{{PointId(uint64_t{1})}, payload, *PayloadPath::Parse(path)};
@@ -183,7 +186,7 @@ TEST(ValidationTest, ChecksWhereInAPayloadMembersAreSet) {
   EXPECT_EQ(ReasonOf(set(deep + ".a")), Reason::kLimitExceeded);
 }
 
-TEST(ValidationTest, ChecksWhatAChangeOfPayloadsWouldWrite) {
+TEST(ValidationTest, LimitsTotalBytesOfPayloadUpdate) {
   const CollectionConfig config = OneVector(Metric::kL2);
   Limits limits;
   limits.request_bytes_max = 1000;
@@ -240,7 +243,7 @@ TEST(ValidationTest, ChecksSearches) {
   EXPECT_EQ(search({.vector = {1, 0}, .k = 16'384, .ef = 65'536, .score_threshold = 0.5f}), "");
 }
 
-TEST(ValidationTest, ChecksWhatIsSelected) {
+TEST(ValidationTest, ChecksSelectedVectorNames) {
   const CollectionConfig config = OneVector(Metric::kL2);
   EXPECT_TRUE(ValidateSelect(config, {.vectors = true, .vector_names = {""}}).ok());
   EXPECT_EQ(MessageOf(ValidateSelect(config, {.vectors = true, .vector_names = {"", "x"}})),

@@ -23,7 +23,7 @@ WriteSession DecodeSession(std::string_view context) {
   return reader.Done() ? session : WriteSession{};
 }
 
-Status Replaced() {
+Status EntryOverwrittenError() {
   return MakeError(Reason::kUnavailable,
                    "the leader changed before the write was committed; it was not applied");
 }
@@ -87,7 +87,7 @@ Status Applier::Restore(const std::shared_ptr<Replica>& replica, const ApplyTask
 Status Applier::ApplyTasks(const std::shared_ptr<Replica>& replica,
                            const std::vector<ApplyTask>& tasks) {
   std::vector<std::pair<LogIndex, std::string_view>> blocks;
-  std::vector<PlacedProposal> proposals;
+  std::vector<AppendedProposal> proposals;
   for (const ApplyTask& task : tasks) {
     if (!task.in_memory) return ApplyFromLog(replica, task);
     blocks.emplace_back(task.first, task.block);
@@ -109,7 +109,7 @@ Status Applier::ApplyFromLog(const std::shared_ptr<Replica>& replica, const Appl
 
 Status Applier::ApplyBlocks(const std::shared_ptr<Replica>& replica,
                             const std::vector<std::pair<LogIndex, std::string_view>>& blocks,
-                            const std::vector<PlacedProposal>& proposals) {
+                            const std::vector<AppendedProposal>& proposals) {
   std::vector<CommittedEntry> entries;
   std::vector<AppliedChange> changes;
   for (const auto& [first, block] : blocks) {
@@ -130,16 +130,16 @@ Status Applier::ApplyBlocks(const std::shared_ptr<Replica>& replica,
   const LogIndex first = entries.front().index;
   const LogIndex last = entries.back().index;
   replica->SetApplied(last);
-  for (const PlacedProposal& proposal : proposals) {
+  for (const AppendedProposal& proposal : proposals) {
     if (proposal.index < first || proposal.index > last) continue;
     const size_t i = proposal.index.value() - first.value();
     VECTRON_CHECK(entries[i].index == proposal.index);
     if (entries[i].term != proposal.term) {
-      proposal.waiter->Answer(Replaced());
+      proposal.waiter->Complete(EntryOverwrittenError());
     } else if (results[i].ok()) {
-      proposal.waiter->Answer(Applied{proposal.index, std::move(*results[i])});
+      proposal.waiter->Complete(Applied{proposal.index, std::move(*results[i])});
     } else {
-      proposal.waiter->Answer(results[i].status());
+      proposal.waiter->Complete(results[i].status());
     }
   }
   report_({replica, last, std::move(changes), false, OkStatus()});

@@ -52,7 +52,7 @@ class Applier {
   Status ApplyFromLog(const std::shared_ptr<Replica>& replica, const ApplyTask& task);
   Status ApplyBlocks(const std::shared_ptr<Replica>& replica,
                      const std::vector<std::pair<LogIndex, std::string_view>>& blocks,
-                     const std::vector<PlacedProposal>& proposals);
+                     const std::vector<AppendedProposal>& proposals);
   Status Restore(const std::shared_ptr<Replica>& replica, const ApplyTask& task);
 
   Executor* const executor_;

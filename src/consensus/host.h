@@ -59,7 +59,7 @@ struct LocalReplica {
 struct Proposal {
   WriteSession session;
   std::string command;
-  RoomUse room = RoomUse::kGrowth;
+  DiskSpaceUse space_use = DiskSpaceUse::kGrowth;
 };
 
 struct Applied {
@@ -100,7 +100,7 @@ struct GroupStatus {
 };
 
 // An unreachable node that shares at least one group with this node.
-struct SilentPeer {
+struct UnreachablePeer {
   NodeId node;
   TimePoint since;
 };
@@ -214,7 +214,7 @@ class Host {
   // Returns NOT_FOUND if the group is not running on this node.
   virtual StatusOr<GroupStatus> GetStatus(GroupId group) const = 0;
 
-  virtual std::vector<SilentPeer> SilentPeers() const = 0;
+  virtual std::vector<UnreachablePeer> UnreachablePeers() const = 0;
 
   // If this replica is the leader, transfers leadership to voter `to`, or to the best candidate if
   // `to` is 0 (Raft thesis section 3.10). Poll GetStatus for the outcome.

@@ -91,7 +91,7 @@ class HostTest : public ::testing::Test {
   std::shared_ptr<TestMachine> machine_;
 };
 
-TEST_F(HostTest, ProposalIsAppliedAndAnswered) {
+TEST_F(HostTest, ProposalIsAppliedAndAcknowledged) {
   OpenAndStart();
   const auto applied = Propose("a");
   ASSERT_TRUE(applied.ok()) << applied.status();
@@ -118,7 +118,7 @@ TEST_F(HostTest, ReadSeesEveryAcknowledgedWrite) {
   }
 }
 
-TEST_F(HostTest, RestartReplaysWhatTheMachineLacks) {
+TEST_F(HostTest, RestartReplaysUnflushedEntries) {
   OpenAndStart();
   for (int i = 0; i < 300; ++i) ASSERT_TRUE(Propose("command" + std::to_string(i)).ok());
   const uint64_t hash = machine_->hash();
@@ -134,7 +134,7 @@ TEST_F(HostTest, RestartReplaysWhatTheMachineLacks) {
   EXPECT_EQ(machine_->hash(), hash2);
 }
 
-TEST_F(HostTest, AloneItLeadsAtOnceAfterACrashThatLostAllThatWasApplied) {
+TEST_F(HostTest, SoleVoterLeadsImmediatelyAfterLosingAppliedState) {
   OpenAndStart();
   ASSERT_TRUE(Propose("a").ok());
   // The log starts with the group's membership change, which must be applied again.
@@ -155,18 +155,18 @@ TEST_F(HostTest, RetryIsAppliedOnce) {
   EXPECT_EQ(machine_->CountOf("a"), 1);
 }
 
-TEST_F(HostTest, ManyProposersShareRounds) {
+TEST_F(HostTest, ConcurrentProposalsAreBatched) {
   OpenAndStart();
-  std::vector<std::future<StatusOr<Applied>>> answers;
-  for (int i = 0; i < 5000; ++i) answers.push_back(ProposeAsync(std::to_string(i)));
-  for (auto& answer : answers) ASSERT_TRUE(answer.get().ok());
+  std::vector<std::future<StatusOr<Applied>>> responses;
+  for (int i = 0; i < 5000; ++i) responses.push_back(ProposeAsync(std::to_string(i)));
+  for (auto& response : responses) ASSERT_TRUE(response.get().ok());
   EXPECT_EQ(machine_->command_count(), 5000u);
   const std::string text = RenderMetrics(metrics_);
   EXPECT_THAT(text, ::testing::HasSubstr("vectron_raft_proposals_total 5000"));
   EXPECT_THAT(text, ::testing::HasSubstr("vectron_log_fsync_seconds_count"));
 }
 
-TEST_F(HostTest, LargeCommandIsKept) {
+TEST_F(HostTest, LargeCommandSurvivesRestart) {
   OpenAndStart();
   const std::string large(64 << 20, 'x');
   ASSERT_TRUE(Propose(large).ok());
@@ -176,36 +176,36 @@ TEST_F(HostTest, LargeCommandIsKept) {
   EXPECT_EQ(machine_->CountOf(large), 1);
 }
 
-TEST_F(HostTest, TooLargeCommandIsRefused) {
+TEST_F(HostTest, OversizedCommandIsRejected) {
   options_.command_bytes_max = 1000;
   OpenAndStart();
   EXPECT_EQ(ReasonOf(Propose(std::string(1001, 'x')).status()), Reason::kLimitExceeded);
   EXPECT_TRUE(Propose(std::string(1000, 'x')).ok());
 }
 
-TEST_F(HostTest, TooManyBytesInFlightAreRefused) {
+TEST_F(HostTest, ProposalsOverInflightLimitAreRejected) {
   options_.inflight_bytes_max = 100'000;
   OpenAndStart();
-  std::vector<std::future<StatusOr<Applied>>> answers;
-  for (int i = 0; i < 200; ++i) answers.push_back(ProposeAsync(std::string(10'000, 'x')));
+  std::vector<std::future<StatusOr<Applied>>> responses;
+  for (int i = 0; i < 200; ++i) responses.push_back(ProposeAsync(std::string(10'000, 'x')));
   int done = 0;
-  int refused = 0;
-  for (auto& answer : answers) {
-    const auto result = answer.get();
+  int rejected = 0;
+  for (auto& response : responses) {
+    const auto result = response.get();
     if (result.ok()) {
       ++done;
     } else {
       EXPECT_EQ(ReasonOf(result.status()), Reason::kOverloaded) << result.status();
-      ++refused;
+      ++rejected;
     }
   }
   EXPECT_GT(done, 0);
-  EXPECT_GT(refused, 0);
+  EXPECT_GT(rejected, 0);
   EXPECT_EQ(machine_->command_count(), static_cast<uint64_t>(done));
   EXPECT_TRUE(Propose("a").ok());
 }
 
-TEST_F(HostTest, PassedDeadlineIsRefusedBeforeAnythingIsDone) {
+TEST_F(HostTest, ExpiredProposalIsRejectedAndNotApplied) {
   OpenAndStart();
   ASSERT_TRUE(Propose("a").ok());
   const auto late = ProposeAsync("late", {}, In(-milliseconds(1))).get();
@@ -214,7 +214,7 @@ TEST_F(HostTest, PassedDeadlineIsRefusedBeforeAnythingIsDone) {
   EXPECT_EQ(machine_->CountOf("late"), 0);
 }
 
-TEST_F(HostTest, UnknownGroupIsSaid) {
+TEST_F(HostTest, UnknownGroupReturnsNotFound) {
   Open();
   EXPECT_EQ(ReasonOf(Propose("a").status()), Reason::kShardNotFound);
   EXPECT_EQ(ReasonOf(ReadIndex().status()), Reason::kShardNotFound);
@@ -223,7 +223,7 @@ TEST_F(HostTest, UnknownGroupIsSaid) {
   EXPECT_EQ(ReasonOf(host_->StopGroup(kGroup)), Reason::kShardNotFound);
 }
 
-TEST_F(HostTest, SameGroupTwiceIsRefused) {
+TEST_F(HostTest, StartingGroupTwiceIsRejected) {
   OpenAndStart();
   GroupOptions options;
   options.group = kGroup;
@@ -255,14 +255,14 @@ class StuckMachine : public TestMachine {
     return TestMachine::Apply(entries);
   }
   bool is_applying() const { return is_applying_; }
-  void LetGo() { is_stuck_ = false; }
+  void Unblock() { is_stuck_ = false; }
 
  private:
   std::atomic<bool> is_applying_{false};
   std::atomic<bool> is_stuck_{true};
 };
 
-TEST_F(HostTest, GroupsStartAndStopWhileAnotherWaitsForItsMachine) {
+TEST_F(HostTest, BlockedStateMachineDoesNotBlockOtherGroups) {
   options_.apply_thread_count = 2;
   Open();
   auto stuck = std::make_shared<StuckMachine>();
@@ -274,11 +274,11 @@ TEST_F(HostTest, GroupsStartAndStopWhileAnotherWaitsForItsMachine) {
   StartGroup();
   EXPECT_TRUE(Propose("a").ok());
   EXPECT_TRUE(host_->StopGroup(kGroup).ok());
-  stuck->LetGo();
+  stuck->Unblock();
   stopper.join();
 }
 
-TEST_F(HostTest, StoppedGroupStartsAgainWhereItWas) {
+TEST_F(HostTest, StoppedGroupResumesWithItsState) {
   OpenAndStart();
   ASSERT_TRUE(Propose("a").ok());
   ASSERT_TRUE(host_->StopGroup(kGroup).ok());
@@ -303,7 +303,7 @@ TEST_F(HostTest, DestroyedGroupStartsEmpty) {
 
 // A removed group's pending writes must be ordered before its destroy record. Otherwise the log
 // would contain a group without its first entries and would fail to open.
-TEST_F(HostTest, NothingOfADestroyedGroupComesAfterItsEnd) {
+TEST_F(HostTest, NoWriteFollowsGroupDestroyRecord) {
   constexpr uint64_t kBusyCount = 40;
   constexpr uint64_t kDestroyedCount = 100;
   Open();
@@ -320,14 +320,14 @@ TEST_F(HostTest, NothingOfADestroyedGroupComesAfterItsEnd) {
   for (uint64_t id = 1; id <= kBusyCount; ++id) start(id);
   std::thread load([&] {
     while (!stop) {
-      std::vector<std::future<void>> answers;
+      std::vector<std::future<void>> responses;
       for (uint64_t id = 1; id <= kBusyCount; ++id) {
-        auto answered = std::make_shared<std::promise<void>>();
-        answers.push_back(answered->get_future());
+        auto completed = std::make_shared<std::promise<void>>();
+        responses.push_back(completed->get_future());
         host_->Propose(GroupId(id), {{}, "load"}, kNoDeadline,
-                       [answered](const StatusOr<Applied>&) { answered->set_value(); });
+                       [completed](const StatusOr<Applied>&) { completed->set_value(); });
       }
-      for (auto& answer : answers) answer.wait();
+      for (auto& response : responses) response.wait();
     }
   });
   for (uint64_t id = kBusyCount + 1; id <= kBusyCount + kDestroyedCount; ++id) {
@@ -349,7 +349,7 @@ TEST_F(HostTest, NothingOfADestroyedGroupComesAfterItsEnd) {
   }
 }
 
-TEST_F(HostTest, StatusTellsWhoLeads) {
+TEST_F(HostTest, StatusReportsLeader) {
   OpenAndStart();
   ASSERT_TRUE(Propose("a").ok());
   const auto status = host_->GetStatus(kGroup);
@@ -379,7 +379,7 @@ TEST_F(HostTest, FailedStateMachineStopsItsGroupOnly) {
   EXPECT_TRUE(promise.get_future().get().ok());
 }
 
-TEST_F(HostTest, WaitAppliedAnswersAtItsIndexOrItsDeadline) {
+TEST_F(HostTest, WaitAppliedCompletesAtIndexOrDeadline) {
   OpenAndStart();
   const auto first = Propose("a");
   ASSERT_TRUE(first.ok());
@@ -396,18 +396,18 @@ TEST_F(HostTest, WaitAppliedAnswersAtItsIndexOrItsDeadline) {
             Reason::kDeadlineExceeded);
 }
 
-TEST_F(HostTest, StopAnswersEveryone) {
+TEST_F(HostTest, StopCompletesAllPendingRequests) {
   OpenAndStart();
-  std::vector<std::future<StatusOr<Applied>>> answers;
-  for (int i = 0; i < 1000; ++i) answers.push_back(ProposeAsync(std::string(1000, 'x')));
+  std::vector<std::future<StatusOr<Applied>>> responses;
+  for (int i = 0; i < 1000; ++i) responses.push_back(ProposeAsync(std::string(1000, 'x')));
   auto promise = std::make_shared<std::promise<StatusOr<LogIndex>>>();
   host_->WaitApplied(kGroup, LogIndex(1'000'000), kNoDeadline,
                      [promise](auto r) { promise->set_value(r); });
   host_->Stop();
   host_->Stop();
   EXPECT_EQ(ReasonOf(promise->get_future().get().status()), Reason::kShuttingDown);
-  for (auto& answer : answers) {
-    const auto result = answer.get();
+  for (auto& response : responses) {
+    const auto result = response.get();
     if (result.ok()) continue;
     const Reason reason = ReasonOf(result.status());
     EXPECT_TRUE(reason == Reason::kShuttingDown || reason == Reason::kOutcomeUnknown);
@@ -417,32 +417,32 @@ TEST_F(HostTest, StopAnswersEveryone) {
 
 // A request that passes the availability check during Stop must complete without waiting for the
 // host's destructor.
-TEST_F(HostTest, RequestsThatRaceWithStopAreAnswered) {
+TEST_F(HostTest, RequestsRacingWithStopComplete) {
   for (int round = 0; round < 20; ++round) {
     OpenAndStart();
-    std::atomic<int> asked{0};
-    std::atomic<int> answered{0};
+    std::atomic<int> issued{0};
+    std::atomic<int> completed{0};
     std::atomic<bool> stop{false};
     std::vector<std::thread> clients;
     for (int t = 0; t < 3; ++t) {
       clients.emplace_back([&] {
         while (!stop) {
-          asked += 2;
-          host_->Propose(kGroup, {{}, "a"}, kNoDeadline, [&](const auto&) { ++answered; });
-          host_->ReadIndex(kGroup, kNoDeadline, [&](const auto&) { ++answered; });
+          issued += 2;
+          host_->Propose(kGroup, {{}, "a"}, kNoDeadline, [&](const auto&) { ++completed; });
+          host_->ReadIndex(kGroup, kNoDeadline, [&](const auto&) { ++completed; });
         }
       });
     }
-    while (asked < 100) {
+    while (issued < 100) {
     }
     host_->Stop();
     stop = true;
     for (std::thread& client : clients) client.join();
-    ASSERT_EQ(asked.load(), answered.load()) << "round " << round;
+    ASSERT_EQ(issued.load(), completed.load()) << "round " << round;
   }
 }
 
-TEST_F(HostTest, LogIsTruncatedBehindTheDurableState) {
+TEST_F(HostTest, LogIsTruncatedUpToDurableIndex) {
   options_.log_bytes_flush = 4 << 20;
   options_.log_segment_bytes = 1 << 20;
   OpenAndStart();

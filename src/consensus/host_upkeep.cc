@@ -12,10 +12,10 @@
 namespace vectron::consensus {
 namespace {
 
-constexpr std::chrono::milliseconds kDiskCheck{100};
+constexpr std::chrono::milliseconds kDiskCheckInterval{100};
 // If the log stays blocked this long, releasing the ballast did not help.
 constexpr std::chrono::seconds kDiskExhaustedAfter{2};
-constexpr std::chrono::seconds kSurvey{1};
+constexpr std::chrono::seconds kRefreshInterval{1};
 
 bool IsDue(std::atomic<int64_t>* next_ns, TimePoint now, Duration interval) {
   const int64_t now_ns = now.time_since_epoch().count();
@@ -25,34 +25,36 @@ bool IsDue(std::atomic<int64_t>* next_ns, TimePoint now, Duration interval) {
 
 }  // namespace
 
-void HostImpl::Upkeep() {
+void HostImpl::RunMaintenance() {
   CheckDisk();
-  SurveyGroups();
-  AskPeers();
+  RefreshPeersAndMetrics();
+  PingPeers();
   AnnounceMemoryPressure();
 }
 
 void HostImpl::CheckDisk() {
-  if (!IsDue(&next_disk_check_ns_, environment_.clock->Now(), kDiskCheck)) return;
+  if (!IsDue(&next_disk_check_ns_, environment_.clock->Now(), kDiskCheckInterval)) return;
   const auto space = file_system_->GetSpace(options_.dir);
   if (!space.ok()) return;  // A failing disk will also surface as write errors.
-  const bool changed = room_.Update(space->free_bytes);
+  const bool changed = disk_space_.Update(space->free_bytes);
   if (log_writer_->disk_full()) {
     running_ballast_.Release();
-  } else if (space->free_bytes >= room_.resume_floor_bytes()) {
-    running_ballast_.Take();
-    start_ballast_.Take();
+  } else if (space->free_bytes >= disk_space_.resume_floor_bytes()) {
+    running_ballast_.Allocate();
+    start_ballast_.Allocate();
   }
   log_blocked_checks_ = log_writer_->disk_full() ? log_blocked_checks_ + 1 : 0;
-  if (environment_.transport != nullptr && !CheckRoom(RoomUse::kGrowth).ok()) {
-    const bool is_exhausted = log_blocked_checks_.load() * kDiskCheck >= kDiskExhaustedAfter;
-    const std::string message(is_exhausted ? PeerMonitor::kDiskExhausted : PeerMonitor::kDiskFull);
+  if (environment_.transport != nullptr && !CheckDiskSpace(DiskSpaceUse::kGrowth).ok()) {
+    const bool is_exhausted =
+        log_blocked_checks_.load() * kDiskCheckInterval >= kDiskExhaustedAfter;
+    const std::string message(is_exhausted ? FailureDetector::kDiskExhausted
+                                           : FailureDetector::kDiskFull);
     for (const NodeId peer : peers_.Watched()) {
       environment_.transport->Send(peer, {{kHostGroup, message, /*is_urgent=*/true}});
     }
   }
   if (!changed) return;
-  const Status growth = room_.Check(RoomUse::kGrowth);
+  const Status growth = disk_space_.Check(DiskSpaceUse::kGrowth);
   if (growth.ok()) {
     VECTRON_LOG_INFO("{}: there is room again, writes are taken", options_.dir);
   } else {
@@ -60,14 +62,14 @@ void HostImpl::CheckDisk() {
   }
 }
 
-void HostImpl::AskPeers() {
+void HostImpl::PingPeers() {
   if (environment_.transport == nullptr) return;
-  const PeerMonitor::Changes changes = peers_.Tick(environment_.clock->Now());
-  for (const NodeId peer : changes.to_ask) {
+  const FailureDetector::Changes changes = peers_.Tick(environment_.clock->Now());
+  for (const NodeId peer : changes.to_ping) {
     environment_.transport->Send(
-        peer, {{kHostGroup, std::string(PeerMonitor::kQuestion), /*is_urgent=*/true}});
+        peer, {{kHostGroup, std::string(FailureDetector::kPing), /*is_urgent=*/true}});
   }
-  for (const NodeId peer : changes.silent) {
+  for (const NodeId peer : changes.unreachable) {
     for (const auto& worker : workers_) worker->PostPeerLost(peer);
   }
 }
@@ -81,12 +83,12 @@ void HostImpl::AnnounceMemoryPressure() {
   if (pressure == MemoryPressure::kNormal) return;
   for (const NodeId peer : peers_.Watched()) {
     environment_.transport->Send(
-        peer, {{kHostGroup, PeerMonitor::PressureMessage(pressure), /*is_urgent=*/true}});
+        peer, {{kHostGroup, FailureDetector::PressureMessage(pressure), /*is_urgent=*/true}});
   }
 }
 
-void HostImpl::SurveyGroups() {
-  if (!IsDue(&next_survey_ns_, environment_.clock->Now(), kSurvey)) return;
+void HostImpl::RefreshPeersAndMetrics() {
+  if (!IsDue(&next_refresh_ns_, environment_.clock->Now(), kRefreshInterval)) return;
   std::vector<std::shared_ptr<Replica>> replicas;
   {
     MutexLock lock(mutex_);
@@ -123,8 +125,8 @@ void HostImpl::RegisterMetrics(MetricsRegistry* metrics) {
     return &prometheus::BuildGauge().Name(name).Help(help).Register(*metrics).Add({});
   };
   proposals_ = counter("vectron_raft_proposals_total", "Proposals that were taken");
-  refused_ = counter("vectron_raft_proposals_refused_total",
-                     "Proposals refused for want of memory or disk");
+  rejected_ = counter("vectron_raft_proposals_refused_total",
+                      "Proposals refused for want of memory or disk");
   inflight_bytes_ = gauge("vectron_raft_inflight_bytes", "Bytes of proposals not yet answered");
   groups_gauge_ = gauge("vectron_raft_groups", "Groups that run in this process");
   leaders_gauge_ = gauge("vectron_raft_leaders", "Groups that this process leads");

@@ -27,7 +27,7 @@ bool Contains(const std::vector<ReplicaId>& replicas, ReplicaId replica) {
   return std::find(replicas.begin(), replicas.end(), replica) != replicas.end();
 }
 
-bool Membership::Knows(ReplicaId replica) const {
+bool Membership::HasReplica(ReplicaId replica) const {
   return Contains(voters, replica) || Contains(learners, replica) ||
          Contains(voters_outgoing, replica);
 }

@@ -22,7 +22,7 @@ struct Membership {
   std::map<ReplicaId, NodeId> nodes;  // Node that hosts each replica.
 
   bool IsJoint() const { return !voters_outgoing.empty(); }
-  bool Knows(ReplicaId replica) const;
+  bool HasReplica(ReplicaId replica) const;
   // Returns the voters, then the learners, each sorted by replica ID. Omits outgoing voters.
   std::vector<Member> Members() const;
 

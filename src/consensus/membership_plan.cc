@@ -25,27 +25,27 @@ std::vector<Member> AsVoters(std::span<const Member> members) {
 
 }  // namespace
 
-bool HasMembers(const GroupStatus& status, std::span<const Member> wanted) {
-  return !status.is_joint && status.members.size() == wanted.size() &&
-         std::all_of(wanted.begin(), wanted.end(),
+bool HasMembers(const GroupStatus& status, std::span<const Member> desired) {
+  return !status.is_joint && status.members.size() == desired.size() &&
+         std::all_of(desired.begin(), desired.end(),
                      [&](const Member& member) { return Votes(status.members, member.replica); });
 }
 
 std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
-                                               std::span<const Member> wanted) {
-  if (!status.is_leader || status.is_joint || wanted.empty()) return std::nullopt;
-  if (HasMembers(status, wanted)) return std::nullopt;
+                                               std::span<const Member> desired) {
+  if (!status.is_leader || status.is_joint || desired.empty()) return std::nullopt;
+  if (HasMembers(status, desired)) return std::nullopt;
 
-  const bool all_belong = std::all_of(wanted.begin(), wanted.end(), [&](const Member& member) {
-    return Find(status.members, member.replica) != nullptr;
-  });
-  if (!all_belong) {
+  const bool all_are_members = std::all_of(
+      desired.begin(), desired.end(),
+      [&](const Member& member) { return Find(status.members, member.replica) != nullptr; });
+  if (!all_are_members) {
     // Keep the current voters. Drop learners left over from an earlier target.
     std::vector<Member> next;
     for (const Member& member : status.members) {
       if (!member.learner) next.push_back(member);
     }
-    for (Member member : wanted) {
+    for (Member member : desired) {
       if (Votes(status.members, member.replica)) continue;
       member.learner = true;
       next.push_back(member);
@@ -53,12 +53,12 @@ std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
     return next;
   }
 
-  std::vector<Member> next = AsVoters(wanted);
-  const bool has_heir = std::any_of(wanted.begin(), wanted.end(), [&](const Member& member) {
-    return Votes(status.members, member.replica);
-  });
+  std::vector<Member> next = AsVoters(desired);
+  const bool has_transferee =
+      std::any_of(desired.begin(), desired.end(),
+                  [&](const Member& member) { return Votes(status.members, member.replica); });
   // If every desired member is new, keep the leader as a voter until one of them can take over.
-  if (!has_heir) next.push_back(*Find(status.members, status.self));
+  if (!has_transferee) next.push_back(*Find(status.members, status.self));
   return next;
 }
 

@@ -20,10 +20,10 @@ namespace vectron::consensus {
 // Returns nullopt on a non-leader, during joint consensus, once the target is reached, or if
 // `desired` is empty. Groups are never deleted by removing members.
 std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
-                                               std::span<const Member> wanted);
+                                               std::span<const Member> desired);
 
 // Returns true if, according to `status`, the group has exactly the desired voters and is not in
 // joint consensus. Former members are then no longer needed.
-bool HasMembers(const GroupStatus& status, std::span<const Member> wanted);
+bool HasMembers(const GroupStatus& status, std::span<const Member> desired);
 
 }  // namespace vectron::consensus

@@ -31,47 +31,48 @@ std::set<ReplicaId> VotersOf(const std::vector<Member>& members) {
 
 using Members = std::vector<Member>;
 
-TEST(MembershipPlanTest, WhoIsMissingLearnsBeforeItVotes) {
-  const Members wanted = {Voter(1), Voter(2), Voter(3)};
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1)}), wanted), (Members{Voter(1), Learner(2), Learner(3)}));
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Learner(2), Learner(3)}), wanted), wanted);
-  EXPECT_EQ(NextMembers(LedBy(1, wanted), wanted), std::nullopt);
-  EXPECT_TRUE(HasMembers(LedBy(1, wanted), wanted));
+TEST(MembershipPlanTest, MissingReplicaJoinsAsLearnerFirst) {
+  const Members desired = {Voter(1), Voter(2), Voter(3)};
+  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1)}), desired),
+            (Members{Voter(1), Learner(2), Learner(3)}));
+  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Learner(2), Learner(3)}), desired), desired);
+  EXPECT_EQ(NextMembers(LedBy(1, desired), desired), std::nullopt);
+  EXPECT_TRUE(HasMembers(LedBy(1, desired), desired));
 }
 
-TEST(MembershipPlanTest, AReplacedMemberVotesUntilTheOtherCan) {
-  const Members wanted = {Voter(1), Voter(2), Voter(4)};
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Voter(2), Voter(3)}), wanted),
+TEST(MembershipPlanTest, ReplacedVoterStaysUntilReplacementIsPromoted) {
+  const Members desired = {Voter(1), Voter(2), Voter(4)};
+  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Voter(2), Voter(3)}), desired),
             (Members{Voter(1), Voter(2), Voter(3), Learner(4)}));
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Voter(2), Voter(3), Learner(4)}), wanted), wanted);
+  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Voter(2), Voter(3), Learner(4)}), desired), desired);
 }
 
-TEST(MembershipPlanTest, ASingleReplicaMovesByWayOfTwo) {
-  const Members wanted = {Voter(2)};
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1)}), wanted), (Members{Voter(1), Learner(2)}));
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Learner(2)}), wanted), (Members{Voter(2), Voter(1)}));
+TEST(MembershipPlanTest, SingleReplicaMovesThroughTwoVoters) {
+  const Members desired = {Voter(2)};
+  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1)}), desired), (Members{Voter(1), Learner(2)}));
+  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Learner(2)}), desired), (Members{Voter(2), Voter(1)}));
   // The host transfers leadership, and the new leader completes the change.
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Voter(2)}), wanted), wanted);
-  EXPECT_EQ(NextMembers(LedBy(2, {Voter(1), Voter(2)}), wanted), wanted);
+  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Voter(2)}), desired), desired);
+  EXPECT_EQ(NextMembers(LedBy(2, {Voter(1), Voter(2)}), desired), desired);
 }
 
-TEST(MembershipPlanTest, NothingIsDoneByFollowersOrWhileAChangeIsHalfDone) {
+TEST(MembershipPlanTest, NoChangeOnFollowerOrDuringJointConsensus) {
   GroupStatus status = LedBy(1, {Voter(1), Voter(2)});
-  const Members wanted = {Voter(1)};
+  const Members desired = {Voter(1)};
   status.is_joint = true;
-  EXPECT_EQ(NextMembers(status, wanted), std::nullopt);
-  status.members = wanted;
-  EXPECT_FALSE(HasMembers(status, wanted));  // The outgoing voter is still needed.
+  EXPECT_EQ(NextMembers(status, desired), std::nullopt);
+  status.members = desired;
+  EXPECT_FALSE(HasMembers(status, desired));  // The outgoing voter is still needed.
   status = LedBy(1, {Voter(1), Voter(2)});
   status.is_leader = false;
-  EXPECT_EQ(NextMembers(status, wanted), std::nullopt);
+  EXPECT_EQ(NextMembers(status, desired), std::nullopt);
   EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Voter(2)}), {}), std::nullopt);
 }
 
 // Simulates the host executing each step, with random targets and leader changes.
-TEST(MembershipPlanTest, EveryGoalIsReachedFromEveryState) {
+TEST(MembershipPlanTest, ConvergesFromAnyMembership) {
   Random random(7);
-  const auto some = [&](uint64_t first, uint64_t last, bool learners) {
+  const auto random_members = [&](uint64_t first, uint64_t last, bool learners) {
     Members members;
     for (uint64_t id = first; id <= last; ++id) {
       if (random.Below(2) == 0) continue;
@@ -80,18 +81,18 @@ TEST(MembershipPlanTest, EveryGoalIsReachedFromEveryState) {
     return members;
   };
   for (int round = 0; round < 20'000; ++round) {
-    Members members = some(1, 5, /*learners=*/true);
+    Members members = random_members(1, 5, /*learners=*/true);
     if (VotersOf(members).empty()) members.push_back(Voter(6));
-    Members wanted = some(1, 7, /*learners=*/false);
-    if (wanted.empty()) wanted.push_back(Voter(7));
+    Members desired = random_members(1, 7, /*learners=*/false);
+    if (desired.empty()) desired.push_back(Voter(7));
     std::set<ReplicaId> voters = VotersOf(members);
     uint64_t leader = voters.begin()->value();
     int steps = 0;
     for (;; ++steps) {
       ASSERT_LT(steps, 8);
       const GroupStatus status = LedBy(leader, members);
-      const auto next = NextMembers(status, wanted);
-      ASSERT_EQ(next.has_value(), !HasMembers(status, wanted));
+      const auto next = NextMembers(status, desired);
+      ASSERT_EQ(next.has_value(), !HasMembers(status, desired));
       if (!next.has_value()) break;
       const std::set<ReplicaId> next_voters = VotersOf(*next);
       // Model the changes that the host rejects or handles with a leadership transfer.
@@ -100,22 +101,22 @@ TEST(MembershipPlanTest, EveryGoalIsReachedFromEveryState) {
                                 [&](const Member& member) { return member.replica == voter; }));
       }
       if (!next_voters.contains(ReplicaId(leader))) {
-        const auto heir = std::find_if(next_voters.begin(), next_voters.end(),
-                                       [&](ReplicaId id) { return voters.contains(id); });
-        ASSERT_NE(heir, next_voters.end());
-        leader = heir->value();
+        const auto transferee = std::find_if(next_voters.begin(), next_voters.end(),
+                                             [&](ReplicaId id) { return voters.contains(id); });
+        ASSERT_NE(transferee, next_voters.end());
+        leader = transferee->value();
         continue;
       }
       // The voter count never drops below both the previous and the desired count.
-      ASSERT_GE(next_voters.size(), std::min(voters.size(), wanted.size()));
+      ASSERT_GE(next_voters.size(), std::min(voters.size(), desired.size()));
       members = *next;
       voters = next_voters;
       if (random.Below(4) == 0) {
         leader = std::next(voters.begin(), static_cast<int>(random.Below(voters.size())))->value();
       }
     }
-    EXPECT_EQ(VotersOf(members), VotersOf(wanted));
-    EXPECT_EQ(members.size(), wanted.size());
+    EXPECT_EQ(VotersOf(members), VotersOf(desired));
+    EXPECT_EQ(members.size(), desired.size());
   }
 }
 

@@ -21,23 +21,23 @@ namespace vectron::consensus {
 //
 // Thread-safe. Time is counted in ticks, so a process that was paused handles its backlog of
 // messages before it suspects any peer.
-class PeerMonitor {
+class FailureDetector {
  public:
   // Probe messages exchanged between hosts.
-  static constexpr std::string_view kQuestion = "?";
-  static constexpr std::string_view kAnswer = "!";
+  static constexpr std::string_view kPing = "?";
+  static constexpr std::string_view kPong = "!";
 
   struct Options {
     Duration interval;  // Time between ticks.
     // A peer is unreachable after more than this many ticks without a message.
-    int unheard_ticks_max = 6;
+    int missed_ticks_max = 6;
   };
   struct Changes {
-    std::vector<NodeId> to_ask;
-    std::vector<NodeId> silent;  // Peers that became unreachable in this tick.
+    std::vector<NodeId> to_ping;
+    std::vector<NodeId> unreachable;  // Peers that became unreachable in this tick.
   };
 
-  explicit PeerMonitor(const Options& options) : options_(options) {}
+  explicit FailureDetector(const Options& options) : options_(options) {}
 
   // Sets the peers to monitor and discards the state of all others.
   void Watch(const std::set<NodeId>& peers);
@@ -47,21 +47,21 @@ class PeerMonitor {
   }
 
   // Records a message from `peer`. Returns true if the peer was unreachable.
-  bool OnHeard(NodeId peer);
+  bool OnMessageReceived(NodeId peer);
   // Part of a large message arrived. IsSendingBulk is then true for a few ticks.
   void OnPartialMessage(NodeId peer);
   bool IsSendingBulk(NodeId peer) const;
   // Marks `peer` unreachable because its connection broke. Returns false if it already was.
-  bool OnLost(NodeId peer, TimePoint now);
+  bool OnDisconnected(NodeId peer, TimePoint now);
 
   // Call frequently. Does nothing until Options::interval has elapsed since the last tick.
   Changes Tick(TimePoint now);
   // Returns when the next tick is due, or TimePoint::max() if no peers are watched.
   TimePoint NextTick() const;
 
-  bool IsSilent(NodeId peer) const;
+  bool IsUnreachable(NodeId peer) const;
   // Returns the unreachable peers and the time at which each was detected.
-  std::map<NodeId, TimePoint> Silent() const;
+  std::map<NodeId, TimePoint> UnreachableSince() const;
 
   // A host under memory pressure repeatedly sends this message to its watched peers. The pressure
   // expires when the messages stop, so a lost message or a dead peer cannot block writes forever.
@@ -77,15 +77,16 @@ class PeerMonitor {
   MemoryPressure PressureOf(NodeId peer) const;
   // Returns DISK_FULL if `members` cannot form a quorum for `use` without a peer whose disk is
   // full. Unreachable peers and `unusable` (0 for none) do not count toward the quorum.
-  Status CheckDiskQuorum(const std::vector<Member>& members, RoomUse use, NodeId unusable) const;
+  Status CheckDiskQuorum(const std::vector<Member>& members, DiskSpaceUse use,
+                         NodeId unusable) const;
   bool HasAnyFullDisk() const;
   std::vector<NodeId> Watched() const;
 
  private:
   struct Peer {
-    int unheard_ticks = 0;
-    bool is_silent = false;
-    TimePoint silent_since;
+    int missed_ticks = 0;
+    bool is_unreachable = false;
+    TimePoint unreachable_since;
     MemoryPressure pressure = MemoryPressure::kNormal;
     int pressure_ticks = 0;   // Ticks until `pressure` expires.
     int disk_full_ticks = 0;  // Ticks until the last kDiskFull expires.

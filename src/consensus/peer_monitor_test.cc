@@ -13,57 +13,57 @@ using ::testing::Pair;
 constexpr std::chrono::milliseconds kInterval{50};
 constexpr NodeId kPeer{2};
 
-class PeerMonitorTest : public ::testing::Test {
+class FailureDetectorTest : public ::testing::Test {
  protected:
-  PeerMonitorTest() { monitor_.Watch({kPeer}); }
+  FailureDetectorTest() { detector_.Watch({kPeer}); }
 
-  PeerMonitor::Changes NextTick() { return monitor_.Tick(now_ += kInterval); }
+  FailureDetector::Changes NextTick() { return detector_.Tick(now_ += kInterval); }
 
-  PeerMonitor monitor_{{kInterval, 3}};
+  FailureDetector detector_{{kInterval, 3}};
   TimePoint now_;
 };
 
-TEST_F(PeerMonitorTest, WhoIsNotHeardIsAskedAndThenSilent) {
-  EXPECT_THAT(NextTick().to_ask, IsEmpty());
-  EXPECT_THAT(NextTick().to_ask, ElementsAre(kPeer));
-  EXPECT_THAT(NextTick().silent, IsEmpty());
-  EXPECT_THAT(NextTick().silent, ElementsAre(kPeer));
-  EXPECT_TRUE(monitor_.IsSilent(kPeer));
+TEST_F(FailureDetectorTest, UnresponsivePeerIsPingedThenMarkedUnreachable) {
+  EXPECT_THAT(NextTick().to_ping, IsEmpty());
+  EXPECT_THAT(NextTick().to_ping, ElementsAre(kPeer));
+  EXPECT_THAT(NextTick().unreachable, IsEmpty());
+  EXPECT_THAT(NextTick().unreachable, ElementsAre(kPeer));
+  EXPECT_TRUE(detector_.IsUnreachable(kPeer));
   // Pings continue, but the failure is reported only once.
-  const PeerMonitor::Changes later = NextTick();
-  EXPECT_THAT(later.to_ask, ElementsAre(kPeer));
-  EXPECT_THAT(later.silent, IsEmpty());
-  EXPECT_TRUE(monitor_.OnHeard(kPeer));
-  EXPECT_FALSE(monitor_.OnHeard(kPeer));
-  EXPECT_FALSE(monitor_.IsSilent(kPeer));
+  const FailureDetector::Changes later = NextTick();
+  EXPECT_THAT(later.to_ping, ElementsAre(kPeer));
+  EXPECT_THAT(later.unreachable, IsEmpty());
+  EXPECT_TRUE(detector_.OnMessageReceived(kPeer));
+  EXPECT_FALSE(detector_.OnMessageReceived(kPeer));
+  EXPECT_FALSE(detector_.IsUnreachable(kPeer));
 }
 
-TEST_F(PeerMonitorTest, WhoAnswersIsNotSilent) {
+TEST_F(FailureDetectorTest, ResponsivePeerStaysReachable) {
   for (int i = 0; i < 20; ++i) {
-    EXPECT_THAT(NextTick().silent, IsEmpty());
-    EXPECT_FALSE(monitor_.OnHeard(kPeer));
+    EXPECT_THAT(NextTick().unreachable, IsEmpty());
+    EXPECT_FALSE(detector_.OnMessageReceived(kPeer));
   }
 }
 
-TEST_F(PeerMonitorTest, OwnPauseMakesNobodySilent) {
-  monitor_.Tick(now_);
+TEST_F(FailureDetectorTest, LocalPauseDoesNotMarkPeersUnreachable) {
+  detector_.Tick(now_);
   now_ += std::chrono::hours(1);
-  EXPECT_THAT(NextTick().silent, IsEmpty());
+  EXPECT_THAT(NextTick().unreachable, IsEmpty());
 }
 
-TEST_F(PeerMonitorTest, BrokenConnectionIsSilenceAtOnce) {
-  EXPECT_TRUE(monitor_.OnLost(kPeer, now_));
+TEST_F(FailureDetectorTest, BrokenConnectionMarksPeerUnreachableImmediately) {
+  EXPECT_TRUE(detector_.OnDisconnected(kPeer, now_));
   const TimePoint lost = std::exchange(now_, now_ + std::chrono::seconds(1));
-  EXPECT_FALSE(monitor_.OnLost(kPeer, now_));
-  EXPECT_TRUE(monitor_.IsSilent(kPeer));
-  EXPECT_THAT(monitor_.Silent(), ElementsAre(Pair(kPeer, lost)));
-  EXPECT_TRUE(monitor_.OnHeard(kPeer));
+  EXPECT_FALSE(detector_.OnDisconnected(kPeer, now_));
+  EXPECT_TRUE(detector_.IsUnreachable(kPeer));
+  EXPECT_THAT(detector_.UnreachableSince(), ElementsAre(Pair(kPeer, lost)));
+  EXPECT_TRUE(detector_.OnMessageReceived(kPeer));
 }
 
-TEST_F(PeerMonitorTest, NobodyIsAskedWhoIsNotWatched) {
-  monitor_.Watch({});
-  EXPECT_EQ(monitor_.NextTick(), TimePoint::max());
-  for (int i = 0; i < 5; ++i) EXPECT_THAT(NextTick().to_ask, IsEmpty());
+TEST_F(FailureDetectorTest, UnwatchedPeerIsNotPinged) {
+  detector_.Watch({});
+  EXPECT_EQ(detector_.NextTick(), TimePoint::max());
+  for (int i = 0; i < 5; ++i) EXPECT_THAT(NextTick().to_ping, IsEmpty());
 }
 
 }  // namespace

@@ -70,7 +70,7 @@ struct RawNode::Core {
         return OkStatus();
       case core::Outcome::Dropped:
         return MakeError(Reason::kUnavailable, "raft cannot take it now");
-      case core::Outcome::Refused:
+      case core::Outcome::Rejected:
         return InvalidArgument("raft refused it");
       default:
         return Internal(fmt::format("the raft core failed: {}", std::string(node->error())));
@@ -223,7 +223,7 @@ absl::Status RawNode::ApplyMembershipChange(std::string_view entry_data) {
     for (const auto& [replica, node] : target->nodes) membership_.nodes[replica] = node;
   }
   std::erase_if(membership_.nodes,
-                [&](const auto& node) { return !membership_.Knows(node.first); });
+                [&](const auto& node) { return !membership_.HasReplica(node.first); });
   return OkStatus();
 }
 

@@ -8,8 +8,8 @@ namespace vectron::consensus {
 namespace {
 
 void AbandonProposals(const ApplyTask& task) {
-  for (const PlacedProposal& proposal : task.proposals) {
-    proposal.waiter->Answer(
+  for (const AppendedProposal& proposal : task.proposals) {
+    proposal.waiter->Complete(
         MakeError(Reason::kOutcomeUnknown, "the group stopped before the write was applied"));
   }
 }
@@ -27,7 +27,7 @@ void Replica::SetApplied(LogIndex index) {
       waiters_.erase(waiters_.begin());
     }
   }
-  for (const auto& waiter : due) waiter->Answer(index);
+  for (const auto& waiter : due) waiter->Complete(index);
 }
 
 void Replica::WaitApplied(LogIndex index, WaiterPtr<LogIndex> waiter) {
@@ -44,9 +44,9 @@ void Replica::WaitApplied(LogIndex index, WaiterPtr<LogIndex> waiter) {
     }
   }
   if (failure.ok()) {
-    waiter->Answer(applied());
+    waiter->Complete(applied());
   } else {
-    waiter->Answer(failure);
+    waiter->Complete(failure);
   }
 }
 
@@ -64,17 +64,17 @@ void Replica::ExpireWaiters(TimePoint now) {
     }
   }
   for (const auto& waiter : due) {
-    waiter->Answer(MakeError(Reason::kDeadlineExceeded, "the entries were not applied in time"));
+    waiter->Complete(MakeError(Reason::kDeadlineExceeded, "the entries were not applied in time"));
   }
 }
 
-void Replica::RefuseWaiters(const Status& why) {
+void Replica::FailWaiters(const Status& error) {
   decltype(waiters_) waiters;
   {
     MutexLock lock(mutex_);
     waiters.swap(waiters_);
   }
-  for (const auto& [index, waiter] : waiters) waiter->Answer(why);
+  for (const auto& [index, waiter] : waiters) waiter->Complete(error);
 }
 
 bool Replica::HasWaiters() const {
@@ -109,7 +109,7 @@ void Replica::Fail(const Status& status) {
     status_.health = status;
     dropped = DropQueue();
   }
-  RefuseWaiters(status);
+  FailWaiters(status);
 }
 
 Status Replica::health() const {
@@ -181,17 +181,17 @@ std::vector<ApplyTask> Replica::Take(size_t bytes_max) {
 bool Replica::Enter() {
   MutexLock lock(mutex_);
   if (closed_) return false;
-  ++visitors_;
+  ++active_calls_;
   return true;
 }
 
 void Replica::Leave() {
   MutexLock lock(mutex_);
-  --visitors_;
+  --active_calls_;
   idle_.NotifyAll();
 }
 
-void Replica::Close(const Status& why) {
+void Replica::Close(const Status& error) {
   SetUnreadable();
   std::vector<WaiterPtr<LogIndex>> waiters;
   std::deque<ApplyTask> dropped;
@@ -203,24 +203,24 @@ void Replica::Close(const Status& why) {
     waiters_.clear();
     idle_.NotifyAll();
   }
-  for (const auto& waiter : waiters) waiter->Answer(why);
+  for (const auto& waiter : waiters) waiter->Complete(error);
   for (const ApplyTask& task : dropped) AbandonProposals(task);
 }
 
 void Replica::AwaitIdle() {
   MutexLock lock(mutex_);
-  while (applying_ || visitors_ > 0) idle_.Wait(mutex_);
+  while (applying_ || active_calls_ > 0) idle_.Wait(mutex_);
 }
 
 bool Replica::IsIdle() const {
   MutexLock lock(mutex_);
-  return !applying_ && visitors_ == 0;
+  return !applying_ && active_calls_ == 0;
 }
 
 void Replica::Release() {
   std::shared_ptr<StateMachine> machine;
   MutexLock lock(mutex_);
-  VECTRON_CHECK(closed_ && !applying_ && visitors_ == 0);
+  VECTRON_CHECK(closed_ && !applying_ && active_calls_ == 0);
   machine.swap(machine_);
 }
 

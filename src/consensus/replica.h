@@ -19,7 +19,7 @@
 namespace vectron::consensus {
 
 // A proposal that has been appended to the log.
-struct PlacedProposal {
+struct AppendedProposal {
   LogIndex index;
   Term term;
   WaiterPtr<Applied> waiter;
@@ -31,7 +31,7 @@ struct ApplyTask {
   LogIndex last;
   bool in_memory = false;
   std::string block;  // Encoded entries if `in_memory`. Otherwise they are read from the log.
-  std::vector<PlacedProposal> proposals;  // Local proposals with an index in [first, last].
+  std::vector<AppendedProposal> proposals;  // Local proposals with an index in [first, last].
   std::string snapshot_dir;  // If not empty, a snapshot to restore. `last` is its index.
 };
 
@@ -76,7 +76,7 @@ class Replica {
   // Fails the waiters whose deadline has passed.
   void ExpireWaiters(TimePoint now);
   // Fails all waiters.
-  void RefuseWaiters(const Status& why);
+  void FailWaiters(const Status& error);
   bool HasWaiters() const;
 
   void Publish(GroupStatus status);
@@ -106,7 +106,7 @@ class Replica {
   // Shutdown sequence. Close stops applying and fails all waiters. AwaitIdle blocks until the state
   // machine is no longer in use. Release then drops the state machine, because late events may keep
   // the Replica itself alive a little longer.
-  void Close(const Status& why);
+  void Close(const Status& error);
   void AwaitIdle();
   bool IsIdle() const;
   void Release();
@@ -133,7 +133,7 @@ class Replica {
   bool applying_ ABSL_GUARDED_BY(mutex_) = false;
   bool stalled_ ABSL_GUARDED_BY(mutex_) = false;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
-  int visitors_ ABSL_GUARDED_BY(mutex_) = 0;
+  int active_calls_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace vectron::consensus

@@ -87,11 +87,11 @@ SessionTable::SessionTable(const Options& options) : options_(options) {
 
 std::optional<ApplyResult> SessionTable::Find(const WriteSession& write) const {
   if (write.session == 0) return std::nullopt;
-  const auto unknown = [&](std::string_view why) {
+  const auto unknown = [&](std::string_view detail) {
     return ApplyResult(MakeError(
         Reason::kOutcomeForgotten,
         fmt::format("whether write {} of session {:016x} was applied earlier cannot be known: {}",
-                    write.sequence, write.session, why)));
+                    write.sequence, write.session, detail)));
   };
   if (write.sequence < write.acked_below) {
     return unknown("the session said that it had seen its outcome");
@@ -210,12 +210,12 @@ Status SessionTable::FinishLoad() {
   active_.clear();
   idle_.clear();
   for (const auto& [id, session] : sessions_) {
-    const bool sound =
+    const bool valid =
         session.last_index != LogIndex() &&
         (session.results.empty() || (session.results.begin()->first >= session.floor &&
                                      session.results.rbegin()->first <= session.sequence_max)) &&
         (session.idle ? idle_ : active_).emplace(session.last_index, id).second;
-    if (!sound)
+    if (!valid)
       return Corruption(fmt::format("session table: session {:016x} is inconsistent", id));
   }
   return OkStatus();

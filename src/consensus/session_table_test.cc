@@ -92,7 +92,7 @@ TEST_F(SessionTableTest, AcknowledgedResultsAreDroppedAndNeverAppliedAgain) {
   EXPECT_TRUE(table_.Find({7, 5, 3})->ok());
 }
 
-TEST_F(SessionTableTest, WriteBelowItsOwnAcknowledgementIsRefused) {
+TEST_F(SessionTableTest, WriteBelowAckedSequenceIsRejected) {
   EXPECT_EQ(FoundReason({7, 4, 9}), Reason::kOutcomeForgotten);
 }
 
@@ -103,7 +103,7 @@ TEST_F(SessionTableTest, SequencesMayArriveOutOfOrderAcrossShards) {
   EXPECT_FALSE(Apply({7, 499, 499}));
 }
 
-TEST_F(SessionTableTest, TooManyResultsOfOneSessionDropItsLowest) {
+TEST_F(SessionTableTest, ResultLimitEvictsLowestSequence) {
   for (uint64_t sequence = 1; sequence <= 5; ++sequence) ASSERT_TRUE(Apply({7, sequence, 0}));
   EXPECT_EQ(FoundReason({7, 1, 0}), Reason::kOutcomeForgotten);
   EXPECT_TRUE(table_.Find({7, 2, 0})->ok());
@@ -114,7 +114,7 @@ TEST_F(SessionTableTest, LargeResultIsNotKept) {
   EXPECT_EQ(FoundReason({7, 1, 0}), Reason::kOutcomeForgotten);
 }
 
-TEST_F(SessionTableTest, EvictedSessionRefusesRetriesAndTakesNewWrites) {
+TEST_F(SessionTableTest, EvictedSessionRejectsRetriesAndAcceptsNewWrites) {
   for (uint64_t session = 1; session <= 4; ++session) ASSERT_TRUE(Apply({session, 9, 0}));
   EXPECT_EQ(table_.session_count(), 3u);
   EXPECT_EQ(table_.idle_session_count(), 1u);
@@ -124,7 +124,7 @@ TEST_F(SessionTableTest, EvictedSessionRefusesRetriesAndTakesNewWrites) {
   EXPECT_FALSE(Apply({1, 10, 0}));
 }
 
-TEST_F(SessionTableTest, UseKeepsASessionFromEviction) {
+TEST_F(SessionTableTest, RecentlyUsedSessionIsNotEvicted) {
   for (uint64_t session = 1; session <= 3; ++session) ASSERT_TRUE(Apply({session, 1, 0}));
   ASSERT_TRUE(Apply({1, 2, 0}));
   ASSERT_TRUE(Apply({4, 1, 0}));
@@ -141,7 +141,7 @@ TEST_F(SessionTableTest, StoredFormIsBounded) {
   EXPECT_EQ(stored_.size(), 3 * (1 + 4) + 2u);
 }
 
-TEST_F(SessionTableTest, ReloadedTableBehavesAsTheOneThatWasStored) {
+TEST_F(SessionTableTest, ReloadedTableMatchesOriginal) {
   Random random(1);
   SessionTable other(options_);
   for (int step = 0; step < 3000; ++step) {

@@ -18,7 +18,7 @@ void RemoveNow(const std::string& path) {
 
 }  // namespace
 
-SnapshotFolders::Folder::~Folder() {
+SnapshotDirectories::Directory::~Directory() {
   // The directory counts toward the limit until its disk space is freed.
   owner_->executor_->Submit([owner = owner_, path = path_] {
     RemoveNow(path);
@@ -26,17 +26,18 @@ SnapshotFolders::Folder::~Folder() {
   });
 }
 
-SnapshotFolders::FolderPtr SnapshotFolders::TryMake(GroupId group, uint64_t incarnation) {
+SnapshotDirectories::DirectoryPtr SnapshotDirectories::TryReserve(GroupId group,
+                                                                  uint64_t incarnation) {
   if (count_.fetch_add(1, std::memory_order_relaxed) >= count_max_) {
     count_.fetch_sub(1, std::memory_order_relaxed);
     return nullptr;
   }
-  return std::make_shared<const Folder>(
+  return std::make_shared<const Directory>(
       this, fmt::format("{}/{}-{}-{}", root_, group.value(), incarnation,
                         next_.fetch_add(1, std::memory_order_relaxed)));
 }
 
-StatusOr<std::string> SnapshotFolders::Adopt(GroupId group, const std::string& path) {
+StatusOr<std::string> SnapshotDirectories::Adopt(GroupId group, const std::string& path) {
   std::string adopted = fmt::format("{}/{}-arrived-{}", root_, group.value(),
                                     next_.fetch_add(1, std::memory_order_relaxed));
   std::error_code error;
@@ -45,7 +46,7 @@ StatusOr<std::string> SnapshotFolders::Adopt(GroupId group, const std::string& p
   return adopted;
 }
 
-bool SnapshotFolders::HasAny(GroupId group) const {
+bool SnapshotDirectories::HasAny(GroupId group) const {
   const std::string prefix = fmt::format("{}-", group.value());
   std::error_code error;
   for (std::filesystem::directory_iterator it(root_, error), end; it != end; it.increment(error)) {
@@ -54,7 +55,7 @@ bool SnapshotFolders::HasAny(GroupId group) const {
   return error && error != std::errc::no_such_file_or_directory;
 }
 
-void SnapshotFolders::Remove(std::string path) {
+void SnapshotDirectories::Remove(std::string path) {
   executor_->Submit([path = std::move(path)] { RemoveNow(path); });
 }
 

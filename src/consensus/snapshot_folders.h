@@ -16,32 +16,33 @@ namespace vectron::consensus {
 // Deletion is slow and runs in the background.
 //
 // Thread-safe. Must outlive the Directory objects that it creates.
-class SnapshotFolders {
+class SnapshotDirectories {
  public:
   // Owns an outgoing snapshot directory and deletes it on destruction.
-  class Folder {
+  class Directory {
    public:
-    Folder(SnapshotFolders* owner, std::string path) : owner_(owner), path_(std::move(path)) {}
-    ~Folder();
-    Folder(const Folder&) = delete;
-    Folder& operator=(const Folder&) = delete;
+    Directory(SnapshotDirectories* owner, std::string path)
+        : owner_(owner), path_(std::move(path)) {}
+    ~Directory();
+    Directory(const Directory&) = delete;
+    Directory& operator=(const Directory&) = delete;
 
     const std::string& path() const { return path_; }
     // Unique among all snapshots ever created from this node's data.
     std::string name() const { return path_.substr(path_.rfind('/') + 1); }
 
    private:
-    SnapshotFolders* const owner_;
+    SnapshotDirectories* const owner_;
     const std::string path_;
   };
-  using FolderPtr = std::shared_ptr<const Folder>;
+  using DirectoryPtr = std::shared_ptr<const Directory>;
 
   // `root` must exist.
-  SnapshotFolders(std::string root, int count_max, Executor* executor)
+  SnapshotDirectories(std::string root, int count_max, Executor* executor)
       : root_(std::move(root)), count_max_(count_max), executor_(executor) {}
 
   // Reserves a new unique path without creating it. Returns null if the limit is reached.
-  FolderPtr TryMake(GroupId group, uint64_t incarnation);
+  DirectoryPtr TryReserve(GroupId group, uint64_t incarnation);
   // Moves a received snapshot from `path` to a unique path, which it returns. This protects it from
   // a retransmission by a sender that missed the acknowledgment.
   StatusOr<std::string> Adopt(GroupId group, const std::string& path);

@@ -14,11 +14,11 @@ constexpr size_t kSmallMessageSlackBytes = 128 << 20;
 // Limits catch-up ticks after a pause, so that queued messages are handled before timeouts fire.
 constexpr int kTicksPerRound = 2;
 // Hibernated groups are ticked once per this many ticks, to expire their waiters.
-constexpr int kSleepersTicks = 25;
+constexpr int kHibernatedTickPeriod = 25;
 // A multi-shard request arrives as one post per shard. This thread has a higher priority than the
 // poster, so each post would otherwise cost its own round, packet and sync. Once two groups have
 // sent within this interval, the worker waits this long to batch the following posts.
-constexpr std::chrono::microseconds kGatherTime{400};
+constexpr std::chrono::microseconds kBatchDelay{400};
 
 }  // namespace
 
@@ -83,9 +83,9 @@ void StepWorker::PostPeerLost(NodeId peer) {
   wake_.NotifyOne();
 }
 
-void StepWorker::PostPeerBack(NodeId peer) {
+void StepWorker::PostPeerRecovered(NodeId peer) {
   MutexLock lock(mutex_);
-  inbox_.returned_peers.push_back(peer);
+  inbox_.recovered_peers.push_back(peer);
   wake_.NotifyOne();
 }
 
@@ -93,12 +93,12 @@ void StepWorker::Wake() {
   MutexLock lock(mutex_);
   woken_ = true;
   wake_.NotifyAll();
-  gathering_.NotifyAll();
+  batch_delay_.NotifyAll();
 }
 
 void StepWorker::WaitForWork(TimePoint until) {
   MutexLock lock(mutex_);
-  if (std::exchange(is_burst_, false)) gathering_.WaitFor(mutex_, kGatherTime);
+  if (std::exchange(is_burst_, false)) batch_delay_.WaitFor(mutex_, kBatchDelay);
   while (inbox_.empty() && !woken_) {
     const Duration left = std::min(wait_until_, until) - services_.clock->Now();
     if (left <= Duration::zero()) break;
@@ -132,8 +132,9 @@ bool StepWorker::RunRound() {
   MutexLock lock(mutex_);
   group_count_ = groups_.size();
   wait_until_ = !touched_.empty() ? TimePoint()
-                : awake_.empty()  ? next_tick_ + (kSleepersTicks - 1) * services_.options->tick
-                                  : next_tick_;
+                : awake_.empty()
+                    ? next_tick_ + (kHibernatedTickPeriod - 1) * services_.options->tick
+                    : next_tick_;
   return !idle;
 }
 
@@ -150,9 +151,9 @@ void StepWorker::Deliver(Inbox inbox, Round* round) {
       touched_.insert(id);
     }
   }
-  for (const NodeId peer : inbox.returned_peers) {
+  for (const NodeId peer : inbox.recovered_peers) {
     for (const auto& [id, group] : groups_) {
-      group->OnPeerBack(peer, round);
+      group->OnPeerRecovered(peer, round);
       touched_.insert(id);
     }
   }
@@ -178,7 +179,7 @@ void StepWorker::TickIfDue(Round* round) {
   for (int i = 0; i < kTicksPerRound && next_tick_ <= round->now; ++i) {
     ++tick_count_;
     next_tick_ += services_.options->tick;
-    if (tick_count_ % kSleepersTicks == 0) {
+    if (tick_count_ % kHibernatedTickPeriod == 0) {
       for (const auto& [id, group] : groups_) group->Tick(round);
       touched_.insert(awake_.begin(), awake_.end());
       continue;
@@ -199,7 +200,7 @@ void StepWorker::ProcessTouched(Round* round) {
     Group& group = *groups_.at(id);
     group.Process(round);
     if (group.HasMore()) touched_.insert(id);
-    if (group.asleep() || group.failed()) {
+    if (group.hibernated() || group.failed()) {
       awake_.erase(id);
     } else {
       awake_.insert(id);
@@ -210,7 +211,7 @@ void StepWorker::ProcessTouched(Round* round) {
 void StepWorker::SendOut(Round round) {
   for (auto& [node, messages] : round.messages) {
     for (const GroupMessage& message : messages) {
-      is_burst_ |= message.group != last_sender_ && round.now - last_sent_ < kGatherTime;
+      is_burst_ |= message.group != last_sender_ && round.now - last_sent_ < kBatchDelay;
       last_sender_ = message.group;
       last_sent_ = round.now;
     }
@@ -237,7 +238,7 @@ void StepWorker::Write(LogBatch batch, std::vector<Round::Persist> persists) {
       });
 }
 
-void StepWorker::CloseAll(const Status& why) {
+void StepWorker::CloseAll(const Status& error) {
   Round round;
   round.now = services_.clock->Now();
   Inbox inbox;
@@ -248,7 +249,7 @@ void StepWorker::CloseAll(const Status& why) {
   }
   Deliver(std::move(inbox), &round);
   for (const auto& [id, group] : groups_) {
-    group->Close(why, &round);
+    group->Close(error, &round);
   }
   touched_.clear();
   awake_.clear();

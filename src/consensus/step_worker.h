@@ -44,7 +44,7 @@ class StepWorker {
   // Drops queued messages from `peer` and notifies the groups that it is unreachable.
   void PostPeerLost(NodeId peer);
   // Notifies the groups that `peer` is reachable again.
-  void PostPeerBack(NodeId peer);
+  void PostPeerRecovered(NodeId peer);
 
   // Runs one round. Returns false if there was nothing to do.
   bool RunRound();
@@ -54,7 +54,7 @@ class StepWorker {
   void Wake();
   // Runs a final round that fails all pending requests and writes deferred state. Later posts are
   // dropped.
-  void CloseAll(const Status& why);
+  void CloseAll(const Status& error);
 
   size_t group_count() const;
 
@@ -73,12 +73,12 @@ class StepWorker {
     std::vector<std::unique_ptr<Group>> added;
     std::vector<Item> items;
     std::vector<NodeId> lost_peers;
-    std::vector<NodeId> returned_peers;
+    std::vector<NodeId> recovered_peers;
     std::vector<Removal> removed;
     size_t message_bytes = 0;
 
     bool empty() const {
-      return added.empty() && items.empty() && lost_peers.empty() && returned_peers.empty() &&
+      return added.empty() && items.empty() && lost_peers.empty() && recovered_peers.empty() &&
              removed.empty();
     }
   };
@@ -108,7 +108,7 @@ class StepWorker {
 
   mutable Mutex mutex_;
   CondVar wake_;
-  CondVar gathering_;  // Used for the batching delay. Posts do not signal it.
+  CondVar batch_delay_;  // Used for the batching delay. Posts do not signal it.
   Inbox inbox_ ABSL_GUARDED_BY(mutex_);
   bool woken_ ABSL_GUARDED_BY(mutex_) = false;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;

@@ -16,9 +16,9 @@ namespace vectron::consensus {
 namespace {
 
 // Returns a Raft core with all membership changes in the log applied.
-StatusOr<std::unique_ptr<RawNode>> MembersAtTheEnd(const GroupOptions& options, LogIndex applied,
-                                                   const LogStore& log, const GroupLogState& state,
-                                                   const Membership& known) {
+StatusOr<std::unique_ptr<RawNode>> ReplayMembership(const GroupOptions& options, LogIndex applied,
+                                                    const LogStore& log, const GroupLogState& state,
+                                                    const Membership& known) {
   RawNode::Options core;
   core.group = options.group;
   core.self = options.successor_of;
@@ -52,17 +52,18 @@ std::vector<std::string> ChangesTo(const Member& sole, const Membership& from) {
 
 }  // namespace
 
-Status Succeed(const GroupOptions& options, NodeId node, LogIndex applied, const LogStore& log,
-               GroupLogState* state, LocalMembership* local, LogBatch* batch) {
+Status UnsafeRecover(const GroupOptions& options, NodeId node, LogIndex applied,
+                     const LogStore& log, GroupLogState* state, LocalMembership* local,
+                     LogBatch* batch) {
   VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<RawNode> members,
-                           MembersAtTheEnd(options, applied, log, *state, local->membership));
-  if (!members->membership().Knows(options.successor_of)) {
+                           ReplayMembership(options, applied, log, *state, local->membership));
+  if (!members->membership().HasReplica(options.successor_of)) {
     return InvalidArgument(
         fmt::format("replica {} of group {} is no member: it has nothing that "
                     "another one could go on with",
                     options.successor_of.value(), options.group.value()));
   }
-  const LogIndex old_end = state->last_index;
+  const LogIndex old_last_index = state->last_index;
   const Term last = state->term_runs.empty() ? state->truncated_term : state->term_runs.back().term;
   const Term term(std::max(state->hard_state.term, last).value() + 1);
   std::string block;
@@ -78,14 +79,15 @@ Status Succeed(const GroupOptions& options, NodeId node, LogIndex applied, const
       "group {}: replica {} goes on alone as replica {} from entry {} on, of which {} are not "
       "known "
       "to have been committed",
-      options.group.value(), options.successor_of.value(), options.self.value(), old_end.value(),
-      old_end.value() - std::min(old_end, state->hard_state.commit).value());
+      options.group.value(), options.successor_of.value(), options.self.value(),
+      old_last_index.value(),
+      old_last_index.value() - std::min(old_last_index, state->hard_state.commit).value());
   state->hard_state = {term, ReplicaId(), state->last_index};
-  state->term_runs.push_back({Next(old_end), term});
+  state->term_runs.push_back({Next(old_last_index), term});
   *local = {sole, options.self, false};
   state->membership = EncodeLocalMembership(*local);
   state->membership_index = state->last_index;
-  batch->Append(options.group, Next(old_end), std::move(block));
+  batch->Append(options.group, Next(old_last_index), std::move(block));
   batch->SetHardState(options.group, state->hard_state);
   batch->SetMembership(options.group, state->membership_index, state->membership);
   batch->RequireSync();

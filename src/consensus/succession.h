@@ -23,7 +23,8 @@ namespace vectron::consensus {
 // adds the corresponding log writes to `batch`. `node` is the local node and `applied` is the state
 // machine's applied index. Errors: CORRUPTION, or INVALID_ARGUMENT if the old replica is not a
 // member.
-Status Succeed(const GroupOptions& options, NodeId node, LogIndex applied, const LogStore& log,
-               GroupLogState* state, LocalMembership* local, LogBatch* batch);
+Status UnsafeRecover(const GroupOptions& options, NodeId node, LogIndex applied,
+                     const LogStore& log, GroupLogState* state, LocalMembership* local,
+                     LogBatch* batch);
 
 }  // namespace vectron::consensus

@@ -38,7 +38,7 @@ template <typename T>
 class Waiter {
  public:
   Waiter(Callback<T> done, Deadline deadline) : deadline_(deadline), done_(std::move(done)) {}
-  ~Waiter() { Answer(MakeError(Reason::kShuttingDown, "the request was dropped")); }
+  ~Waiter() { Complete(MakeError(Reason::kShuttingDown, "the request was dropped")); }
   Waiter(const Waiter&) = delete;
   Waiter& operator=(const Waiter&) = delete;
 
@@ -49,21 +49,21 @@ class Waiter {
   }
 
   // Runs the callback. Returns false if the request was already completed.
-  bool Answer(StatusOr<T> result) {
-    if (answered_.exchange(true, std::memory_order_acq_rel)) return false;
+  bool Complete(StatusOr<T> result) {
+    if (completed_.exchange(true, std::memory_order_acq_rel)) return false;
     if (inflight_ != nullptr) inflight_->Release(bytes_);
     Callback<T> done = std::move(done_);
     done(std::move(result));
     return true;
   }
 
-  bool answered() const { return answered_.load(std::memory_order_acquire); }
+  bool completed() const { return completed_.load(std::memory_order_acquire); }
   Deadline deadline() const { return deadline_; }
 
  private:
   const Deadline deadline_;
   Callback<T> done_;
-  std::atomic<bool> answered_{false};
+  std::atomic<bool> completed_{false};
   InflightBytes* inflight_ = nullptr;
   size_t bytes_ = 0;
 };

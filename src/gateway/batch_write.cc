@@ -20,14 +20,14 @@ struct Batch {
   std::vector<WriteRequest> requests;
   RequestOptions options;
   Callback<BatchReport> done;
-  RouteAnswer route;
+  CallbackWrapper wrap_callback;
   BatchReport report = {};
   uint64_t changed_count = 0;
 
-  void Take(StatusOr<WriteReport> written) {
+  void RecordResult(StatusOr<WriteReport> written) {
     report.status = written.ok() ? written->status : written.status();
     if (written.ok()) {  // A failed operation may be partly committed.
-      AddSeen(written->token, &report.token);
+      MergeSessionToken(written->token, &report.token);
       changed_count += written->changed_count;
     }
     if (report.status.ok()) {
@@ -43,18 +43,18 @@ struct Batch {
 
 // Runs the remaining writes. A write's callback may run before or after RunWrite returns. Whichever
 // happens second continues the batch, so the stack does not grow with the batch size.
-void GoOn(const std::shared_ptr<Batch>& batch) {
+void ContinueBatch(const std::shared_ptr<Batch>& batch) {
   BatchReport& report = batch->report;
   while (report.status.ok() && report.done.size() < batch->requests.size()) {
-    const auto one_came = std::make_shared<std::atomic<bool>>(false);
-    Callback<WriteReport> take = [batch, one_came](StatusOr<WriteReport> written) {
-      batch->Take(std::move(written));
-      if (one_came->exchange(true)) GoOn(batch);
+    const auto other_finished = std::make_shared<std::atomic<bool>>(false);
+    Callback<WriteReport> on_written = [batch, other_finished](StatusOr<WriteReport> written) {
+      batch->RecordResult(std::move(written));
+      if (other_finished->exchange(true)) ContinueBatch(batch);
     };
-    if (batch->route) take = batch->route(std::move(take));
+    if (batch->wrap_callback) on_written = batch->wrap_callback(std::move(on_written));
     RunWrite(batch->gateway, batch->collection, std::move(batch->requests[report.done.size()]),
-             batch->options, std::move(take));
-    if (!one_came->exchange(true)) return;
+             batch->options, std::move(on_written));
+    if (!other_finished->exchange(true)) return;
   }
   batch->done(std::move(report));
 }
@@ -76,11 +76,12 @@ void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
 }
 
 void RunWrites(Gateway* gateway, std::string collection, std::vector<WriteRequest> requests,
-               RequestOptions options, Callback<BatchReport> done, RouteAnswer route) {
+               RequestOptions options, Callback<BatchReport> done, CallbackWrapper wrap_callback) {
   options.write_session = {};
   EnsureSnapshot(CatalogSnapshot::Pin::kOnceConfirmed, &options.catalog);
-  GoOn(std::make_shared<Batch>(Batch{gateway, std::move(collection), std::move(requests),
-                                     std::move(options), std::move(done), std::move(route)}));
+  ContinueBatch(std::make_shared<Batch>(Batch{gateway, std::move(collection), std::move(requests),
+                                              std::move(options), std::move(done),
+                                              std::move(wrap_callback)}));
 }
 
 }  // namespace vectron::gateway

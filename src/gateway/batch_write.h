@@ -25,11 +25,12 @@ struct BatchReport {
   Status status;       // The error of the first operation that failed, or OK.
   SessionToken token;  // Covers everything committed, even by a failed operation.
 };
-using RouteAnswer = std::function<Callback<WriteReport>(Callback<WriteReport>)>;
+using CallbackWrapper = std::function<Callback<WriteReport>(Callback<WriteReport>)>;
 // Runs `requests` in order and stops at the first failure. Each is a separate write that sees the
 // previous ones, and the client's write session is not used. If `wrap_callback` is not null, it
 // wraps the callback of each write, for example to start the next write on another thread.
 void RunWrites(Gateway* gateway, std::string collection, std::vector<WriteRequest> requests,
-               RequestOptions options, Callback<BatchReport> done, RouteAnswer route = nullptr);
+               RequestOptions options, Callback<BatchReport> done,
+               CallbackWrapper wrap_callback = nullptr);
 
 }  // namespace vectron::gateway

@@ -53,13 +53,14 @@ void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions
   probe.deadline = FallbackDeadline(*core, options.deadline);
   probe.allow_partial = true;
   probe.catalog = copy;
-  RunRequest(core, StatsKind(name, "", std::move(probe),
-                             [name, copy, catalog = options.catalog,
-                              done = std::move(done)](const StatusOr<CollectionReport>&) mutable {
-                               const bool is_confirmed = !copy->FindUnconfirmed().has_value();
-                               if (is_confirmed) catalog->Confirm(name);
-                               done(is_confirmed);
-                             }));
+  RunOperation(core, StatsOperation(name, "", std::move(probe),
+                                    [name, copy, catalog = options.catalog, done = std::move(done)](
+                                        const StatusOr<CollectionReport>&) mutable {
+                                      const bool is_confirmed =
+                                          !copy->FindUnconfirmed().has_value();
+                                      if (is_confirmed) catalog->Confirm(name);
+                                      done(is_confirmed);
+                                    }));
 }
 
 void ConfirmName(Core* core, const std::string& name, const RequestOptions& options,
@@ -67,7 +68,8 @@ void ConfirmName(Core* core, const std::string& name, const RequestOptions& opti
   if (!options.catalog->Resolve(name, core->routing()).is_usable) {
     return ConfirmWithPlacement(core, options.catalog, options.deadline, std::move(done));
   }
-  auto or_shards = [core, name, options, done = std::move(done)](StatusOr<bool> replaced) mutable {
+  auto fall_back_to_shards = [core, name, options,
+                              done = std::move(done)](StatusOr<bool> replaced) mutable {
     if (replaced.ok()) return done(std::move(replaced));
     ConfirmWithShards(
         core, name, options, [core, options, done = std::move(done)](bool is_confirmed) mutable {
@@ -77,7 +79,7 @@ void ConfirmName(Core* core, const std::string& name, const RequestOptions& opti
         });
   };
   ConfirmWithPlacement(core, options.catalog, FallbackDeadline(*core, options.deadline),
-                       std::move(or_shards));
+                       std::move(fall_back_to_shards));
 }
 
 }  // namespace vectron::gateway

@@ -8,7 +8,8 @@ CatalogSnapshot::Resolution CatalogSnapshot::Resolve(const std::string& name,
                                                      const RoutingTable& routing) {
   MutexLock lock(mutex_);
   if (map_ == nullptr && names_.empty()) map_ = routing.Map();
-  Resolution resolved{.collection = FindIn(map_, name), .is_confirmed = IsConfirmed(Track(name))};
+  Resolution resolved{.collection = FindCollectionInMap(map_, name),
+                      .is_confirmed = IsConfirmed(Track(name))};
   if (!resolved.collection || state_ == State::kInvalid) return resolved;
   const bool via_alias = resolved.collection->config.name != name;
   if (!resolved.is_confirmed) resolved.stamp = {map_->version, via_alias};

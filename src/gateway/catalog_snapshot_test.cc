@@ -63,14 +63,14 @@ class StaleGatewayTest : public GatewayFixture {
   }
 };
 
-TEST_F(StaleGatewayTest, AFencedWriteGoesToTheNewCollection) {
+TEST_F(StaleGatewayTest, FencedWriteGoesToNewCollection) {
   Switch();
   EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
   EXPECT_EQ(PointsIn("blue"), 0u);
   EXPECT_EQ(PointsIn("green"), 20u);
 }
 
-TEST_F(StaleGatewayTest, AWriteThatOneShardAdmittedStaysInItsCollection) {
+TEST_F(StaleGatewayTest, WriteAdmittedByOneShardStaysInItsCollection) {
   cluster_.FenceShard(Blue(0));
   MoveAlias();
   EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
@@ -78,7 +78,7 @@ TEST_F(StaleGatewayTest, AWriteThatOneShardAdmittedStaysInItsCollection) {
   EXPECT_EQ(PointsIn("green"), 0u);
 }
 
-TEST_F(StaleGatewayTest, AMapThatAnnouncesAChangeIsNotTrusted) {
+TEST_F(StaleGatewayTest, MapWithPendingChangeIsNotTrusted) {
   FenceBlue();
   cluster_.EditMap([](auto& map) { map.collections.at("blue").changing = FenceScope::kAliases; });
   EXPECT_EQ(Write(Line(0, 5))->status, OkStatus());
@@ -87,21 +87,21 @@ TEST_F(StaleGatewayTest, AMapThatAnnouncesAChangeIsNotTrusted) {
   EXPECT_EQ(PointsIn("blue"), 5u);
 }
 
-TEST_F(StaleGatewayTest, ABatchStaysInOneCollection) {
+TEST_F(StaleGatewayTest, BatchStaysInOneCollection) {
   int step = 0;
   const auto report = Await<BatchReport>([&](auto done) {
     RunWrites(gateway_.get(), kName, {{Line(0, 10)}, {Line(10, 10)}}, {}, std::move(done),
-              [&](Callback<WriteReport> take) {
+              [&](Callback<WriteReport> on_written) {
                 if (++step == 2) Switch();
                 EXPECT_EQ(List(), OkStatus());
-                return take;
+                return on_written;
               });
   });
   EXPECT_EQ(report->status, OkStatus());
   EXPECT_EQ(PointsIn("blue"), 20u);
 }
 
-TEST_F(StaleGatewayTest, AMultiStageQueryStaysInOneCollection) {
+TEST_F(StaleGatewayTest, MultiStageQueryStaysInOneCollection) {
   ASSERT_EQ(Write(Line(0, 20))->status, OkStatus());
   cluster_.AfterRead(Blue(0), [&] { Switch(); });
   const uint64_t id = cluster_.IdsOn(Blue(0)).front().number();
@@ -109,7 +109,7 @@ TEST_F(StaleGatewayTest, AMultiStageQueryStaysInOneCollection) {
   EXPECT_EQ(ReasonOf(NearPoint(id).status()), Reason::kPointNotFound);
 }
 
-TEST_F(StaleGatewayTest, StrictModeAppliesAtOnceInBothDirections) {
+TEST_F(StaleGatewayTest, EnablingAndDisablingStrictModeApplyImmediately) {
   ASSERT_EQ(Write(Line(0, 20))->status, OkStatus());
   const std::function<Status()> reads[] = {[&] { return NearPoint(1).status(); },
                                            [&] { return Scroll({.limit = 10}).status(); }};
@@ -121,7 +121,7 @@ TEST_F(StaleGatewayTest, StrictModeAppliesAtOnceInBothDirections) {
   }
 }
 
-TEST_F(StaleGatewayTest, WithoutPlacementItServesOnlyWhatShardsConfirm) {
+TEST_F(StaleGatewayTest, ServesOnlyShardConfirmedRequestsWithoutPlacement) {
   cluster_.FailMaps(MakeError(Reason::kUnavailable, "down"));
   EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
   EXPECT_EQ(NearPoint(1).status(), OkStatus());

@@ -65,7 +65,7 @@ class Core {
   Duration Backoff(uint32_t attempt);
   // Returns a pseudorandom number for spreading reads over replicas. A plain counter would not
   // work: with three shards of three replicas, each shard would always pick the same replica.
-  size_t NextRead() {
+  size_t NextReplicaChoice() {
     return Random(next_read_.fetch_add(1, std::memory_order_relaxed)).Next() >> 1;
   }
 

@@ -19,20 +19,20 @@
 
 namespace vectron::gateway {
 
-template <typename Kind>
+template <typename Op>
 class FanOut;
 
 // The part of a request that goes to one shard.
-template <typename Kind>
+template <typename Op>
 struct Part {
   CollectionView collection;              // The metadata that the part was routed by.
   const rpc::ShardInfo* shard = nullptr;  // Points into `collection`.
-  typename Kind::Cargo cargo;
+  typename Op::Input input;
   // The result of the latest attempt. Final once the request finishes.
-  StatusOr<typename Kind::Response> outcome;
+  StatusOr<typename Op::Response> outcome;
   // Writes only: an attempt ended without a response, so the write may have been applied or may
   // still be applied.
-  bool maybe_done = false;
+  bool maybe_applied = false;
   CatalogStamp stamp;
   // Whether, and how, this part found the request's metadata to be outdated.
   enum class Outdated : uint8_t { kNo, kFenced, kDropped } outdated = Outdated::kNo;
@@ -40,19 +40,19 @@ struct Part {
   std::vector<Part> children;
 
   uint32_t attempts = 0;
-  uint32_t damaged_count = 0;  // Consecutive attempts that failed with corruption.
+  uint32_t corruption_count = 0;  // Consecutive attempts that failed with corruption.
   RetryWindow retry_window;
   Status disk_full;  // The last DISK_FULL error, if any.
   size_t first_replica = 0;
   NodeId target;                 // The node of the current attempt.
   std::optional<NodeId> leader;  // The leader hint from the last error.
-  FanOut<Kind>* owner = nullptr;
+  FanOut<Op>* owner = nullptr;
 
   rpc::ShardRoute Route() const { return {shard->id, shard->epoch.version, stamp}; }
 };
 
 // Base class of the operations that FanOut executes.
-struct RequestBase {
+struct OperationBase {
   std::string collection;
   RequestOptions options;  // Always has a deadline.
 
@@ -70,98 +70,98 @@ using ShardPointers = std::vector<const rpc::ShardInfo*>;
 // shared_ptr.
 //
 // If the metadata turns out to be outdated and nothing has been written, the operation restarts
-// with current metadata, and Validate, Begin and TakeWhole are called again.
+// with current metadata, and Validate, Begin and TakeInput are called again.
 //
 // Thread safety: each part is accessed by one thread at a time, the one that delivers the response
 // to its current attempt.
 //
-// `Op` derives from RequestBase and provides:
+// `Op` derives from OperationBase and provides:
 //
 //   using Input = ...;     // The data sent to one shard.
 //   using Response = ...;  // A worker's response.
 //   static constexpr bool kIsWrite;
 //   Status Validate(const rpc::CollectionInfo&, const Limits&);
 //   void Begin(Core&, const CollectionView&);  // Called before anything is sent.
-//   Input TakeWhole();                         // Returns the input to split.
+//   Input TakeInput();                         // Returns the input to split.
 //   std::vector<std::pair<const rpc::ShardInfo*, Input>> Split(Input, const ShardPointers&);
 //   void Send(rpc::WorkerApi&, const Part<Op>&, Deadline, Callback<Response>);
-//   void PutBack(std::vector<Input>);     // Optional. Undoes TakeWhole before a restart.
+//   void RestoreInput(std::vector<Input>);     // Optional. Undoes TakeInput before a restart.
 //   void Finish(Core&, const std::vector<Part<Op>*>&);  // All parts have an outcome.
 //   void Fail(Core&, Status);                  // Replaces Finish if nothing was applied.
-template <typename Kind>
-class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
+template <typename Op>
+class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
  public:
-  FanOut(Core* core, Kind kind)
-      : core_(*core), kind_(std::move(kind)), memory_(core->BudgetOf(&kind_.options)) {
-    EnsureSnapshot(CatalogSnapshot::Pin::kNever, &kind_.options.catalog);
+  FanOut(Core* core, Op op)
+      : core_(*core), op_(std::move(op)), memory_(core->BudgetOf(&op_.options)) {
+    EnsureSnapshot(CatalogSnapshot::Pin::kNever, &op_.options.catalog);
   }
 
   void Run() {
-    CatalogSnapshot::Resolution resolved = catalog().Resolve(kind_.collection, core_.routing());
-    Status refusal;
+    CatalogSnapshot::Resolution resolved = catalog().Resolve(op_.collection, core_.routing());
+    Status rejection;
     if (resolved.is_usable) {
-      refusal = kind_.Validate(*resolved.collection.info, core_.limits());
+      rejection = op_.Validate(*resolved.collection.info, core_.limits());
       stamp_ = resolved.stamp;
-      if (refusal.ok()) return Begin(std::move(resolved.collection));
+      if (rejection.ok()) return Begin(std::move(resolved.collection));
     } else if (resolved.collection) {
       catalog().Invalidate();
-      refusal = MetadataChanged();
+      rejection = MetadataChanged();
     } else {
-      refusal = ValidateCollectionName(kind_.collection);
-      if (!refusal.ok()) return kind_.Fail(core_, std::move(refusal));
-      refusal = CollectionNotFound(kind_.collection);
+      rejection = ValidateCollectionName(op_.collection);
+      if (!rejection.ok()) return op_.Fail(core_, std::move(rejection));
+      rejection = CollectionNotFound(op_.collection);
     }
     if (resolved.is_confirmed || catalog().is_pinned())
-      return kind_.Fail(core_, std::move(refusal));
+      return op_.Fail(core_, std::move(rejection));
     // The current metadata may allow a request that the cached map rejects.
-    ConfirmName(&core_, kind_.collection, kind_.options,
+    ConfirmName(&core_, op_.collection, op_.options,
                 [self = this->shared_from_this()](const StatusOr<bool>& confirmed) {
-                  confirmed.ok() ? self->Run() : self->kind_.Fail(self->core_, confirmed.status());
+                  confirmed.ok() ? self->Run() : self->op_.Fail(self->core_, confirmed.status());
                 });
   }
 
  private:
-  using Response = typename Kind::Response;
-  using PartType = Part<Kind>;
+  using Response = typename Op::Response;
+  using PartType = Part<Op>;
   using Outdated = typename PartType::Outdated;
 
   static constexpr std::chrono::seconds kRefreshTimeout{1};
 
-  CatalogSnapshot& catalog() { return *kind_.options.catalog; }
+  CatalogSnapshot& catalog() { return *op_.options.catalog; }
 
   Status MetadataChanged() const {
     return MakeError(
         Reason::kUnavailable,
         fmt::format("collection '{}' was changed or replaced during the request; send it again",
-                    kind_.collection));
+                    op_.collection));
   }
 
   void Begin(CollectionView collection) {
     const TimePoint now = core_.clock().Now();
-    part_deadline_ = kind_.options.deadline;
+    part_deadline_ = op_.options.deadline;
     if (part_deadline_ <= now) {
-      return kind_.Fail(core_, MakeError(Reason::kDeadlineExceeded,
-                                         "the deadline had passed before the request was sent"));
+      return op_.Fail(core_, MakeError(Reason::kDeadlineExceeded,
+                                       "the deadline had passed before the request was sent"));
     }
-    if (kind_.options.allow_partial) {
+    if (op_.options.allow_partial) {
       // Reserve time to return the results of the shards that did respond.
       part_deadline_ = now + (part_deadline_ - now) / 10 * 9;
     }
     Status fits = ChargeCopies(collection->shards);
-    if (!fits.ok()) return kind_.Fail(core_, std::move(fits));
+    if (!fits.ok()) return op_.Fail(core_, std::move(fits));
     // Even cheap reads of many shards would occupy the caller's thread for too long.
     constexpr size_t kInlineShardsMax = 8;
-    if (collection->shards.size() > kInlineShardsMax) kind_.options.caller_is_wanted = true;
-    kind_.Begin(core_, collection);
+    if (collection->shards.size() > kInlineShardsMax) op_.options.must_offload = true;
+    op_.Begin(core_, collection);
     if (stamp_.version == 0) {
       // This is a later stage of a long request, and replicas may have moved since its snapshot.
-      CollectionView latest = FindSame(core_.routing().Map(), *collection.info);
+      CollectionView latest = FindSameCollection(core_.routing().Map(), *collection.info);
       if (latest) collection = std::move(latest);
     }
     ShardPointers shards;
     shards.reserve(collection->shards.size());
     for (const rpc::ShardInfo& shard : collection->shards) shards.push_back(&shard);
-    MakeParts(collection, kind_.TakeWhole(), shards, &parts_);
+    MakeParts(collection, op_.TakeInput(), shards, &parts_);
     VECTRON_CHECK(!parts_.empty());
     pending_.store(parts_.size(), std::memory_order_relaxed);
     SendAll(&parts_);
@@ -172,29 +172,29 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     const size_t remote_count = std::count_if(shards.begin(), shards.end(), [&](const auto& shard) {
       return shard.replicas.size() != 1 || shard.replicas[0].node != core_.options().node;
     });
-    return memory_.Add(shards.size() * kind_.BytesPerShard() +
-                       remote_count * kind_.BytesPerRemoteShard());
+    return memory_.Add(shards.size() * op_.BytesPerShard() +
+                       remote_count * op_.BytesPerRemoteShard());
   }
 
-  void MakeParts(const CollectionView& collection, typename Kind::Cargo cargo,
+  void MakeParts(const CollectionView& collection, typename Op::Input input,
                  const ShardPointers& shards, std::vector<PartType>* parts) {
-    auto pieces = kind_.Split(std::move(cargo), shards);
+    auto pieces = op_.Split(std::move(input), shards);
     parts->reserve(pieces.size());
     for (auto& [shard, piece] : pieces) {
       PartType& part = parts->emplace_back();
       part.collection = collection;
       part.shard = shard;
-      part.cargo = std::move(piece);
+      part.input = std::move(piece);
       part.owner = this;
       part.stamp = stamp_;
-      if (!Kind::kIsWrite && shard->replicas.size() > 1) part.first_replica = FirstToRead(*shard);
+      if (!Op::kIsWrite && shard->replicas.size() > 1) part.first_replica = PickReadReplica(*shard);
     }
   }
 
   // Picks a random replica, preferring those that are not still joining.
-  size_t FirstToRead(const rpc::ShardInfo& shard) {
+  size_t PickReadReplica(const rpc::ShardInfo& shard) {
     const size_t count = shard.replicas.size();
-    const size_t any = core_.NextRead() % count;
+    const size_t any = core_.NextReplicaChoice() % count;
     for (size_t i = any; i < any + count; ++i) {
       if (shard.replicas[i % count].state != rpc::ReplicaState::kJoining) return i;
     }
@@ -208,22 +208,23 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
   }
 
   void Send(PartType* part) {
-    if (kind_.options.cancelled != nullptr && *kind_.options.cancelled) {
-      return OnAnswer(part, MakeError(Reason::kCancelled, "the caller has gone"));
+    if (op_.options.cancelled != nullptr && *op_.options.cancelled) {
+      return OnResponse(part, MakeError(Reason::kCancelled, "the caller has gone"));
     }
     if (!ChooseReplica(part)) {
-      return OnAnswer(part, MakeError(Reason::kUnavailable, "it has no replica"));
+      return OnResponse(part, MakeError(Reason::kUnavailable, "it has no replica"));
     }
     ++part->attempts;
     rpc::WorkerApi* worker = core_.options().find_worker(part->target);
     if (worker == nullptr) {
-      return OnAnswer(part, MakeError(Reason::kUnavailable,
-                                      fmt::format("node {} is not known", part->target.value())));
+      return OnResponse(part, MakeError(Reason::kUnavailable,
+                                        fmt::format("node {} is not known", part->target.value())));
     }
-    kind_.Send(
-        *worker, *part, part_deadline_,
-        [held = std::shared_ptr<PartType>(this->shared_from_this(), part)](
-            StatusOr<Response> answer) { held->owner->OnAnswer(held.get(), std::move(answer)); });
+    op_.Send(*worker, *part, part_deadline_,
+             [held = std::shared_ptr<PartType>(this->shared_from_this(), part)](
+                 StatusOr<Response> response) {
+               held->owner->OnResponse(held.get(), std::move(response));
+             });
   }
 
   bool ChooseReplica(PartType* part) {
@@ -232,7 +233,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     part->target = replicas[(part->first_replica + part->attempts) % replicas.size()].node;
     if (replicas.size() == 1) return true;
     std::optional<NodeId> leader = std::exchange(part->leader, std::nullopt);
-    if (!leader.has_value() && Kind::kIsWrite && part->attempts == 0) {
+    if (!leader.has_value() && Op::kIsWrite && part->attempts == 0) {
       leader = core_.leaders().Find(part->shard->id);
     }
     const auto it = std::find_if(replicas.begin(), replicas.end(),
@@ -242,7 +243,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
   }
 
   // Charges a read's response to the budget. A response that exceeds it is replaced by an error.
-  StatusOr<Response> Charged(StatusOr<Response> response) {
+  StatusOr<Response> ChargeResponse(StatusOr<Response> response) {
     if constexpr (requires { response->work_used; }) {
       if (!response.ok()) return response;
       memory_.budget()->AddWork(response->work_used);
@@ -252,32 +253,32 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     return response;
   }
 
-  void OnAnswer(PartType* part, StatusOr<Response> answer) {
-    part->outcome = Charged(std::move(answer));
+  void OnResponse(PartType* part, StatusOr<Response> response) {
+    part->outcome = ChargeResponse(std::move(response));
     if (part->outcome.ok()) {
-      if (Kind::kIsWrite && part->shard->replicas.size() > 1) {
+      if (Op::kIsWrite && part->shard->replicas.size() > 1) {
         core_.leaders().Set(part->shard->id, part->target);
       }
-      return Finished();
+      return OnPartFinished();
     }
     const Status& status = part->outcome.status();
     if (IsFenced(status)) {
       core_.metrics().Retried(status);
-      part->maybe_done = false;
+      part->maybe_applied = false;
       part->outdated = Outdated::kFenced;
       part->outcome = MetadataChanged();
-      return Finished();
+      return OnPartFinished();
     }
-    if (Kind::kIsWrite && IsOutcomeUnknown(status)) part->maybe_done = true;
+    if (Op::kIsWrite && IsOutcomeUnknown(status)) part->maybe_applied = true;
     if (ReasonOf(status) == Reason::kDiskFull) part->disk_full = status;
     part->retry_window.RecordFailure(status, core_.clock().Now());
-    switch (Judge(status, Kind::kIsWrite, part->shard->replicas.size())) {
-      case Verdict::kFinal:
-        return Conclude(part);
-      case Verdict::kRetry:
+    switch (ClassifyError(status, Op::kIsWrite, part->shard->replicas.size())) {
+      case RetryAction::kFinal:
+        return FailPart(part);
+      case RetryAction::kRetry:
         core_.metrics().Retried(status);
         return Retry(part);
-      case Verdict::kReroute:
+      case RetryAction::kReroute:
         core_.metrics().Retried(status);
         return Reroute(part);
     }
@@ -285,9 +286,10 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
 
   void Retry(PartType* part) {
     const size_t replica_count = part->shard->replicas.size();
-    part->damaged_count = IsDamage(part->outcome.status()) ? part->damaged_count + 1 : 0;
-    if (part->damaged_count > replica_count) return Conclude(part);
-    if (kind_.options.allow_partial && part->attempts > replica_count) return GiveUpOn(part);
+    part->corruption_count =
+        IsDataCorruption(part->outcome.status()) ? part->corruption_count + 1 : 0;
+    if (part->corruption_count > replica_count) return FailPart(part);
+    if (op_.options.allow_partial && part->attempts > replica_count) return StopRetrying(part);
     const std::optional<NodeId> leader = LeaderHint(part->outcome.status());
     if (leader.has_value() && *leader != part->target) part->leader = leader;
     // Try each replica without delay, and back off between rounds.
@@ -296,17 +298,17 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
   }
 
   void SendLater(PartType* part) {
-    const size_t laps = part->attempts / std::max<size_t>(part->shard->replicas.size(), 1);
-    const TimePoint when = core_.clock().Now() + core_.Backoff(static_cast<uint32_t>(laps));
-    if (when >= part_deadline_ || part->retry_window.IsExhausted()) return GiveUpOn(part);
+    const size_t rounds = part->attempts / std::max<size_t>(part->shard->replicas.size(), 1);
+    const TimePoint when = core_.clock().Now() + core_.Backoff(static_cast<uint32_t>(rounds));
+    if (when >= part_deadline_ || part->retry_window.IsExhausted()) return StopRetrying(part);
     core_.timers().RunAt(when, [held = std::shared_ptr<PartType>(this->shared_from_this(), part)] {
       held->owner->Send(held.get());
     });
   }
 
   void Reroute(PartType* part) {
-    if (kind_.options.allow_partial && part->attempts > part->shard->replicas.size() + 2) {
-      return GiveUpOn(part);
+    if (op_.options.allow_partial && part->attempts > part->shard->replicas.size() + 2) {
+      return StopRetrying(part);
     }
     // Another replica may serve the part even if placement is down.
     const Deadline deadline = std::min(part_deadline_, core_.clock().Now() + kRefreshTimeout);
@@ -321,52 +323,53 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
   }
 
   void OnRerouted(PartType* part, rpc::ClusterMapPtr map) {
-    CollectionView collection = FindSame(map, *part->collection.info);
+    CollectionView collection = FindSameCollection(map, *part->collection.info);
     if (!collection) {
       part->outdated = Outdated::kDropped;
-      part->outcome =
-          FindIn(map, kind_.collection) ? MetadataChanged() : CollectionNotFound(kind_.collection);
-      return Conclude(part);
+      part->outcome = FindCollectionInMap(map, op_.collection) ? MetadataChanged()
+                                                               : CollectionNotFound(op_.collection);
+      return FailPart(part);
     }
     ShardPointers shards;
     for (const rpc::ShardInfo& shard : collection->shards) {
-      const bool apart = shard.range.last < part->shard->range.first ||
-                         part->shard->range.last < shard.range.first;
-      if (!apart) shards.push_back(&shard);
+      const bool is_disjoint = shard.range.last < part->shard->range.first ||
+                               part->shard->range.last < shard.range.first;
+      if (!is_disjoint) shards.push_back(&shard);
     }
     if (shards.size() == 1 && shards[0]->id == part->shard->id) {
-      const bool news =
+      const bool replicas_changed =
           shards[0]->epoch != part->shard->epoch || shards[0]->replicas != part->shard->replicas;
       part->shard = shards[0];
       part->collection = std::move(collection);
-      return news ? Send(part) : SendLater(part);
+      return replicas_changed ? Send(part) : SendLater(part);
     }
-    MakeParts(collection, std::move(part->cargo), shards, &part->children);
-    for (PartType& child : part->children) child.maybe_done = part->maybe_done;
+    MakeParts(collection, std::move(part->input), shards, &part->children);
+    for (PartType& child : part->children) child.maybe_applied = part->maybe_applied;
     pending_.fetch_add(part->children.size() - 1, std::memory_order_acq_rel);
     SendAll(&part->children);
   }
 
-  void GiveUpOn(PartType* part) {
+  void StopRetrying(PartType* part) {
     // The leader's DISK_FULL error is more useful than a follower's redirect.
     if (LeaderHint(part->outcome.status()) && !part->disk_full.ok())
       part->outcome = part->disk_full;
-    part->outcome = GiveUp(*part->shard, part->outcome.status(), Kind::kIsWrite, part->maybe_done);
-    Finished();
+    part->outcome = RetriesExhaustedError(*part->shard, part->outcome.status(), Op::kIsWrite,
+                                          part->maybe_applied);
+    OnPartFinished();
   }
 
   // Finishes the part with its last error.
-  void Conclude(PartType* part) {
+  void FailPart(PartType* part) {
     // POINT_NOT_FOUND comes from the shard's state machine, for either the uncertain attempt or its
     // retry, so the outcome is now known.
-    const bool answered = ReasonOf(part->outcome.status()) == Reason::kPointNotFound;
-    if (part->maybe_done && !answered) return GiveUpOn(part);
-    part->outcome = NameShard(*part->shard, part->outcome.status());
-    part->maybe_done = false;
-    Finished();
+    const bool is_outcome_known = ReasonOf(part->outcome.status()) == Reason::kPointNotFound;
+    if (part->maybe_applied && !is_outcome_known) return StopRetrying(part);
+    part->outcome = AnnotateWithShard(*part->shard, part->outcome.status());
+    part->maybe_applied = false;
+    OnPartFinished();
   }
 
-  void Finished() {
+  void OnPartFinished() {
     if (pending_.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
     memory_.Release();  // The merged report is charged instead.
     std::vector<PartType*> leaves;
@@ -377,25 +380,25 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
     bool any_outdated = false;
     for (const PartType* part : leaves) {
       any_ok |= part->outcome.ok();
-      any_in_doubt |= part->maybe_done;
+      any_in_doubt |= part->maybe_applied;
       any_outdated |= part->outdated != Outdated::kNo;
     }
-    const bool has_effects = Kind::kIsWrite && (any_ok || any_in_doubt);
+    const bool has_effects = Op::kIsWrite && (any_ok || any_in_doubt);
     if (any_outdated && !has_effects) {
       catalog().Invalidate();
       if (!catalog().is_pinned()) return Restart(leaves);
     } else if (any_ok) {
-      catalog().Confirm(kind_.collection);
+      catalog().Confirm(op_.collection);
       if (any_outdated && ResendFenced(leaves)) return;
     }
-    kind_.Finish(core_, leaves);
+    op_.Finish(core_, leaves);
   }
 
   void Restart(const std::vector<PartType*>& leaves) {
-    if constexpr (requires { &Kind::PutBack; }) {
-      std::vector<typename Kind::Cargo> pieces;
-      for (PartType* part : leaves) pieces.push_back(std::move(part->cargo));
-      kind_.PutBack(std::move(pieces));
+    if constexpr (requires { &Op::RestoreInput; }) {
+      std::vector<typename Op::Input> pieces;
+      for (PartType* part : leaves) pieces.push_back(std::move(part->input));
+      op_.RestoreInput(std::move(pieces));
     }
     replaced_parts_.push_back(std::exchange(parts_, {}));
     Run();
@@ -428,7 +431,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
   }
 
   Core& core_;
-  Kind kind_;
+  Op op_;
   MemoryCharge memory_;  // Covers the parts and their responses.
   Deadline part_deadline_ = kNoDeadline;
   std::vector<PartType> parts_;  // Never resized while a part is in flight.
@@ -439,9 +442,9 @@ class FanOut : public std::enable_shared_from_this<FanOut<Kind>> {
   CatalogStamp stamp_;  // Given to new parts.
 };
 
-template <typename Kind>
-void RunRequest(Core* core, Kind kind) {
-  std::make_shared<FanOut<Kind>>(core, std::move(kind))->Run();
+template <typename Op>
+void RunOperation(Core* core, Op op) {
+  std::make_shared<FanOut<Op>>(core, std::move(op))->Run();
 }
 
 }  // namespace vectron::gateway

@@ -23,7 +23,7 @@ namespace {
 constexpr uint32_t kPagePoints = 1'000;
 // The maximum number of consecutive conflicts, where another client modifies a page's points
 // between the read and the write.
-constexpr int kDisturbedMax = 100;
+constexpr int kConflictsMax = 100;
 
 // Alternates between reading a page of matching ids and writing to them. Only one gateway call is
 // in flight at a time, and the thread that delivers its response issues the next one.
@@ -50,14 +50,15 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
  private:
   void Read() {
     ScrollQuery query{from_, kPagePoints, filter_};
-    if (!left_out_.empty()) {
-      some_ = std::min(some_, left_out_.size());
-      query = {std::nullopt, kPagePoints, FilterFor(std::span(left_out_).first(some_))};
+    if (!retry_ids_.empty()) {
+      retry_batch_size_ = std::min(retry_batch_size_, retry_ids_.size());
+      query = {std::nullopt, kPagePoints,
+               FilterFor(std::span(retry_ids_).first(retry_batch_size_))};
     }
     gateway_.Scroll(collection_, std::move(query), {}, options_,
                     [self = shared_from_this()](StatusOr<RecordsReport> page) {
                       if (!page.ok()) return self->Fail(page.status());
-                      if (self->left_out_.empty()) self->from_ = page->next;
+                      if (self->retry_ids_.empty()) self->from_ = page->next;
                       self->page_ = *std::move(page);
                       std::erase_if(self->page_.records, [&](const Record& record) {
                         return self->committed_.contains(record.id);
@@ -93,29 +94,30 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
         op);
     gateway_.Write(collection_, std::move(op), std::move(options),
                    [self = shared_from_this(), ids](StatusOr<WriteReport> report) {
-                     self->Take(ids, std::move(report));
+                     self->OnWritten(ids, std::move(report));
                    });
   }
 
-  void Take(const std::vector<PointId>& ids, StatusOr<WriteReport> report) {
+  void OnWritten(const std::vector<PointId>& ids, StatusOr<WriteReport> report) {
     const Status& status = report.ok() ? report->status : report.status();
     if (report.ok()) {  // Some shards may have committed even if the page failed.
-      AddSeen(report->token, &report_.token);
+      MergeSessionToken(report->token, &report_.token);
       report_.changed_count += report->changed_count;
       if (report->changed_count >= report->done.size()) {
         committed_.insert(report->done.begin(), report->done.end());
       }
     }
     // The payloads are too large for one write, so retry with fewer points.
-    if (ReasonOf(status) == Reason::kLimitExceeded && ids.size() > 1) return Repeat(ids);
+    if (ReasonOf(status) == Reason::kLimitExceeded && ids.size() > 1)
+      return RetryInSmallerBatches(ids);
     if (!status.ok()) return Fail(status);
-    report->changed_count >= ids.size() ? Advance() : RepeatDisturbed(ids);
+    report->changed_count >= ids.size() ? Advance() : RetryAfterConflict(ids);
   }
 
   // Handles a page in which concurrently modified points were skipped. They may still match, so
   // recheck them in smaller batches, which are less likely to conflict.
-  void RepeatDisturbed(const std::vector<PointId>& ids) {
-    if (++disturbed_count_ <= kDisturbedMax) return Repeat(ids);
+  void RetryAfterConflict(const std::vector<PointId>& ids) {
+    if (++conflict_count_ <= kConflictsMax) return RetryInSmallerBatches(ids);
     Fail(MakeError(Reason::kUnavailable, "concurrent writes keep changing the matching points"));
   }
 
@@ -129,21 +131,22 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     done_(std::move(report_));
   }
 
-  void Repeat(const std::vector<PointId>& ids) {
-    if (left_out_.empty()) {
-      left_out_ = ids;
-      some_ = ids.size();
+  void RetryInSmallerBatches(const std::vector<PointId>& ids) {
+    if (retry_ids_.empty()) {
+      retry_ids_ = ids;
+      retry_batch_size_ = ids.size();
     }
-    some_ = std::max<size_t>(some_ / 4, 1);
+    retry_batch_size_ = std::max<size_t>(retry_batch_size_ / 4, 1);
     Run();
   }
 
   void Advance() {
-    disturbed_count_ = 0;
-    left_out_.erase(left_out_.begin(), left_out_.begin() + static_cast<std::ptrdiff_t>(
-                                                               std::min(some_, left_out_.size())));
-    if (left_out_.empty()) committed_.clear();
-    if (left_out_.empty() && !from_.has_value()) return done_(std::move(report_));
+    conflict_count_ = 0;
+    retry_ids_.erase(retry_ids_.begin(),
+                     retry_ids_.begin() + static_cast<std::ptrdiff_t>(
+                                              std::min(retry_batch_size_, retry_ids_.size())));
+    if (retry_ids_.empty()) committed_.clear();
+    if (retry_ids_.empty() && !from_.has_value()) return done_(std::move(report_));
     Run();
   }
 
@@ -153,13 +156,13 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   const WriteOp op_;
   const std::string filter_;
   Callback<WriteReport> done_;
-  std::atomic<int> calls_{0};      // Pending calls, including the one that Run is issuing.
-  std::optional<PointId> from_;    // The start of the next page.
-  RecordsReport page_;             // The page to write next.
-  std::vector<PointId> left_out_;  // Ids from the last page that must be retried.
-  size_t some_ = 0;                // How many of those ids to retry together.
-  std::set<PointId> committed_;    // Points of a failed page that its retries skip.
-  int disturbed_count_ = 0;
+  std::atomic<int> calls_{0};       // Pending calls, including the one that Run is issuing.
+  std::optional<PointId> from_;     // The start of the next page.
+  RecordsReport page_;              // The page to write next.
+  std::vector<PointId> retry_ids_;  // Ids from the last page that must be retried.
+  size_t retry_batch_size_ = 0;     // How many of those ids to retry together.
+  std::set<PointId> committed_;     // Points of a failed page that its retries skip.
+  int conflict_count_ = 0;
   WriteReport report_;
 };
 

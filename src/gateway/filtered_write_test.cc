@@ -25,7 +25,7 @@ class FilteredWriteTest : public GatewayFixture {
   }
 };
 
-TEST_F(FilteredWriteTest, GoesPageByPageThroughAllThatPass) {
+TEST_F(FilteredWriteTest, WritesAllMatchingPointsInPages) {
   Create(Config(2));
   ASSERT_TRUE(Write(Line(0, 5'000)).ok());
   const std::string small = R"({"must":{"key":"n","range":{"lt":3500}}})";
@@ -42,12 +42,12 @@ TEST_F(FilteredWriteTest, GoesPageByPageThroughAllThatPass) {
   EXPECT_EQ(WriteWhere("{}", DeletePoints{})->changed_count, 0u);
 }
 
-TEST_F(FilteredWriteTest, AnErrorEndsIt) {
+TEST_F(FilteredWriteTest, StopsAtFirstError) {
   Create(Config(1));
   ASSERT_TRUE(Write(Line(0, 10)).ok());
   EXPECT_EQ(ReasonOf(WriteWhere("{", DeletePoints{}).status()), Reason::kInvalidArgument);
-  const auto refused = WriteWhere("{}", ClearPayload{});  // Not supported by FakeCluster.
-  EXPECT_EQ(ReasonOf(refused.ok() ? refused->status : refused.status()), Reason::kUnsupported);
+  const auto rejected = WriteWhere("{}", ClearPayload{});  // Not supported by FakeCluster.
+  EXPECT_EQ(ReasonOf(rejected.ok() ? rejected->status : rejected.status()), Reason::kUnsupported);
   EXPECT_EQ(Count(), 10u);
 }
 
@@ -68,7 +68,7 @@ TEST_F(FilteredWriteTest, FailedBatchCountsTheShardsThatCommitted) {
   ExpectPartial(report->status, Count());
 }
 
-TEST_F(FilteredWriteTest, OnlyAWriteThatChangedDataIsReportedAsPartial) {
+TEST_F(FilteredWriteTest, ReportsPartialOnlyIfDataChanged) {
   const rpc::CollectionInfo info = Create(Config(2));
   for (const auto& shard : info.shards) cluster_.Inject(shard.id, {Internal("injected")});
   EXPECT_THAT(DetailsOf(Write(Line(0, 40))->status), ::testing::IsEmpty());
@@ -77,7 +77,7 @@ TEST_F(FilteredWriteTest, OnlyAWriteThatChangedDataIsReportedAsPartial) {
   ExpectPartial(status, Count());
 }
 
-TEST_F(FilteredWriteTest, RejectsAWriteSession) {
+TEST_F(FilteredWriteTest, RejectsWriteSession) {
   Create(Config(1));
   const auto report = Await<WriteReport>([&](auto done) {
     RunWrite(gateway_.get(), kName, {DeletePoints{}, "{}"},

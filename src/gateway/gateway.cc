@@ -25,7 +25,7 @@ namespace {
 using std::chrono::milliseconds;
 
 // How long ClusterStatus waits for placement before it falls back to the possibly stale local view.
-constexpr std::chrono::seconds kPlacementPatience{2};
+constexpr std::chrono::seconds kPlacementStatusTimeout{2};
 
 class GatewayImpl final : public Gateway {
  public:
@@ -48,8 +48,8 @@ class GatewayImpl final : public Gateway {
               Callback<RecordsReport> done) override;
   void Count(std::string collection, std::string filter, RequestOptions options,
              Callback<uint64_t> done) override;
-  void Tally(std::string collection, TallyQuery query, RequestOptions options,
-             Callback<TallyReport> done) override;
+  void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
+                 Callback<AggregationReport> done) override;
   void Query(std::string collection, std::vector<QueryTree> queries, Select select,
              RequestOptions options, Callback<SearchReport> done) override;
   void QueryGroups(std::string collection, GroupQuery query, Select select, RequestOptions options,
@@ -77,13 +77,13 @@ class GatewayImpl final : public Gateway {
   template <typename Report>
   Callback<Report> Budgeted(std::string_view collection, RequestOptions* options,
                             Callback<Report> done) {
-    const bool is_part = options->budget != nullptr;
-    return [this, is_part, tenant = TenantOf(collection), budget = core_.BudgetOf(options),
+    const bool is_subrequest = options->budget != nullptr;
+    return [this, is_subrequest, tenant = TenantOf(collection), budget = core_.BudgetOf(options),
             done = std::move(done)](StatusOr<Report> report) mutable {
       if (report.ok()) {
         if (Status fits = ChargeReport(budget, &*report); !fits.ok()) report = std::move(fits);
       }
-      if (!is_part) return done(std::move(report));
+      if (!is_subrequest) return done(std::move(report));
       core_.Compute(tenant, budget, [done = std::move(done), report = std::move(report)]() mutable {
         done(std::move(report));
       });
@@ -104,10 +104,10 @@ class GatewayImpl final : public Gateway {
   // the change, and then replies with `result`. If the refresh fails, it replies anyway, and the
   // watch delivers the map later.
   template <typename T>
-  void AnswerWithNewMap(Deadline deadline, T answer, Reply<T> reply) {
+  void RefreshMapAndReply(Deadline deadline, T result, Reply<T> reply) {
     core_.routing().Refresh(
-        deadline, [answer = std::move(answer), reply = std::move(reply)](
-                      const StatusOr<rpc::ClusterMapPtr>&) mutable { reply(std::move(answer)); });
+        deadline, [result = std::move(result), reply = std::move(reply)](
+                      const StatusOr<rpc::ClusterMapPtr>&) mutable { reply(std::move(result)); });
   }
 
   void SendChange(rpc::ClusterChange change, Deadline deadline, Reply<uint64_t> reply);
@@ -132,9 +132,9 @@ class GatewayImpl final : public Gateway {
                        RequestOptions stage, Callback<T> finish) {
       const StatusOr<CollectionView> view = Resolve(collection, stage);
       if (!view.ok()) return finish(view.status());
-      const Status allowed = CheckStrictly(*view->info, stage, [&](const StrictModeCheck& strict) {
-        return check(strict, request);
-      });
+      const Status allowed =
+          EnforceStrictMode(*view->info, stage,
+                            [&](const StrictModeCheck& strict) { return check(strict, request); });
       if (!allowed.ok()) return finish(allowed);
       stage.origin = RequestOptions::Origin::kQuery;
       run(request, std::move(stage), std::move(finish));
@@ -158,7 +158,7 @@ void GatewayImpl::CreateCollection(rpc::CollectionSettings settings, Deadline de
       std::move(settings), deadline,
       [this, deadline, reply = std::move(reply)](StatusOr<rpc::CollectionInfo> info) mutable {
         if (!info.ok()) return reply(std::move(info));
-        AnswerWithNewMap(deadline, *std::move(info), std::move(reply));
+        RefreshMapAndReply(deadline, *std::move(info), std::move(reply));
       });
 }
 
@@ -171,7 +171,7 @@ void GatewayImpl::DropCollection(std::string name, Deadline deadline, Callback<b
       std::move(name), deadline,
       [this, deadline, reply = std::move(reply)](StatusOr<bool> existed) mutable {
         if (!existed.ok()) return reply(std::move(existed));
-        AnswerWithNewMap(deadline, *existed, std::move(reply));
+        RefreshMapAndReply(deadline, *existed, std::move(reply));
       });
 }
 
@@ -193,9 +193,9 @@ void GatewayImpl::SetPayloadIndex(rpc::SetPayloadIndex change, Deadline deadline
   auto send = [this, change = std::move(change), deadline,
                reply = std::move(reply)](StatusOr<rpc::ClusterMapPtr> map) mutable {
     if (!map.ok()) return reply(map.status());
-    const CollectionView view = FindIn(*std::move(map), change.collection);
+    const CollectionView view = FindCollectionInMap(*std::move(map), change.collection);
     if (!view) return reply(CollectionNotFound(change.collection));
-    const Status allowed = CheckStrictly(*view.info, {}, [&](const StrictModeCheck& strict) {
+    const Status allowed = EnforceStrictMode(*view.info, {}, [&](const StrictModeCheck& strict) {
       return change.index.has_value() ? strict.NewIndex(change.field) : OkStatus();
     });
     if (!allowed.ok()) return reply(allowed);
@@ -210,7 +210,7 @@ void GatewayImpl::SendChange(rpc::ClusterChange change, Deadline deadline, Reply
       std::move(change), deadline,
       [this, deadline, reply = std::move(reply)](StatusOr<uint64_t> version) mutable {
         if (!version.ok()) return reply(std::move(version));
-        AnswerWithNewMap(deadline, *version, std::move(reply));
+        RefreshMapAndReply(deadline, *version, std::move(reply));
       });
 }
 
@@ -241,7 +241,7 @@ void GatewayImpl::GetCollection(std::string name, Deadline deadline,
         if (!confirmed.ok()) return reply(confirmed.status());
         // Statistics are available without a quorum.
         options.consistency = Consistency::kEventual;
-        RunRequest(&core_, StatsKind(name, "", std::move(options), std::move(reply)));
+        RunOperation(&core_, StatsOperation(name, "", std::move(options), std::move(reply)));
       });
 }
 
@@ -264,56 +264,60 @@ void GatewayImpl::FindCollection(std::string name, RequestOptions options,
 void GatewayImpl::Write(std::string collection, WriteOp op, RequestOptions options,
                         Callback<WriteReport> done) {
   options.deadline = WriteDeadline(options.deadline);
-  RunRequest(&core_, WriteKind(std::move(collection), std::move(op), std::move(options),
-                               Metered(Operation::kWrite, std::move(done))));
+  RunOperation(&core_, WriteOperation(std::move(collection), std::move(op), std::move(options),
+                                      Metered(Operation::kWrite, std::move(done))));
 }
 
 void GatewayImpl::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
                          RequestOptions options, Callback<SearchReport> done) {
   options.deadline = ReadDeadline(options.deadline);
   done = Budgeted(collection, &options, std::move(done));
-  RunRequest(&core_, SearchKind(std::move(collection), std::move(queries), std::move(select),
-                                std::move(options), Metered(Operation::kSearch, std::move(done))));
+  RunOperation(&core_,
+               SearchOperation(std::move(collection), std::move(queries), std::move(select),
+                               std::move(options), Metered(Operation::kSearch, std::move(done))));
 }
 
 void GatewayImpl::Get(std::string collection, std::vector<PointId> ids, Select select,
                       RequestOptions options, Callback<RecordsReport> done) {
   options.deadline = ReadDeadline(options.deadline);
   done = Budgeted(collection, &options, std::move(done));
-  RunRequest(&core_,
-             GetKind(std::move(collection), std::move(ids), std::move(select), std::move(options),
-                     [reply = Metered(Operation::kGet, std::move(done))](
-                         StatusOr<RecordsReport> report) mutable { reply(std::move(report)); }));
+  RunOperation(
+      &core_,
+      GetOperation(std::move(collection), std::move(ids), std::move(select), std::move(options),
+                   [reply = Metered(Operation::kGet, std::move(done))](
+                       StatusOr<RecordsReport> report) mutable { reply(std::move(report)); }));
 }
 
 void GatewayImpl::Scroll(std::string collection, ScrollQuery query, Select select,
                          RequestOptions options, Callback<RecordsReport> done) {
   options.deadline = ReadDeadline(options.deadline);
   done = Budgeted(collection, &options, std::move(done));
-  RunRequest(&core_, ScrollKind(std::move(collection), std::move(query), std::move(select),
-                                std::move(options), Metered(Operation::kScroll, std::move(done))));
+  RunOperation(&core_,
+               ScrollOperation(std::move(collection), std::move(query), std::move(select),
+                               std::move(options), Metered(Operation::kScroll, std::move(done))));
 }
 
 void GatewayImpl::Count(std::string collection, std::string filter, RequestOptions options,
                         Callback<uint64_t> done) {
   options.deadline = ReadDeadline(options.deadline);
-  RunRequest(&core_, StatsKind(std::move(collection), std::move(filter), std::move(options),
-                               [reply = Metered(Operation::kCount, std::move(done))](
-                                   StatusOr<CollectionReport> report) mutable {
-                                 if (!report.ok()) return reply(report.status());
-                                 if (!report->failed_shards.empty()) {
-                                   return reply(report->failed_shards.front().second);
-                                 }
-                                 reply(report->stats.point_count);
-                               }));
+  RunOperation(&core_, StatsOperation(std::move(collection), std::move(filter), std::move(options),
+                                      [reply = Metered(Operation::kCount, std::move(done))](
+                                          StatusOr<CollectionReport> report) mutable {
+                                        if (!report.ok()) return reply(report.status());
+                                        if (!report->failed_shards.empty()) {
+                                          return reply(report->failed_shards.front().second);
+                                        }
+                                        reply(report->stats.point_count);
+                                      }));
 }
 
-void GatewayImpl::Tally(std::string collection, TallyQuery query, RequestOptions options,
-                        Callback<TallyReport> done) {
+void GatewayImpl::Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
+                            Callback<AggregationReport> done) {
   options.deadline = ReadDeadline(options.deadline);
   done = Budgeted(collection, &options, std::move(done));
-  RunRequest(&core_, TallyKind(std::move(collection), std::move(query), std::move(options),
-                               Metered(Operation::kTally, std::move(done))));
+  RunOperation(&core_,
+               AggregationOperation(std::move(collection), std::move(query), std::move(options),
+                                    Metered(Operation::kAggregate, std::move(done))));
 }
 
 void GatewayImpl::Query(std::string collection, std::vector<QueryTree> queries, Select select,
@@ -377,26 +381,26 @@ void GatewayImpl::QueryMatrix(std::string collection, MatrixQuery query, Request
 
 void GatewayImpl::ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) {
   auto reply = Metered(Operation::kClusterStatus, std::move(done));
-  const auto& known_status = core_.options().known_status;
+  const auto& local_status = core_.options().local_status;
   deadline = ReadDeadline(deadline);
-  if (known_status) {
-    rpc::ClusterStatus known = known_status();
-    if (!known.placement_trouble.empty()) return reply(std::move(known));
+  if (local_status) {
+    rpc::ClusterStatus local = local_status();
+    if (!local.placement_trouble.empty()) return reply(std::move(local));
     // Leave time to return the local view before the caller's deadline.
     const TimePoint now = core_.clock().Now();
-    deadline = std::min(deadline - (deadline - now) / 4, now + kPlacementPatience);
+    deadline = std::min(deadline - (deadline - now) / 4, now + kPlacementStatusTimeout);
   }
-  core_.placement().GetStatus(deadline, [&known_status, reply = std::move(reply)](
+  core_.placement().GetStatus(deadline, [&local_status, reply = std::move(reply)](
                                             StatusOr<rpc::ClusterStatus> status) mutable {
-    if (status.ok() || !known_status) return reply(std::move(status));
-    rpc::ClusterStatus known = known_status();
-    if (known.placement_trouble.empty()) {
-      known.placement_trouble = fmt::format(
+    if (status.ok() || !local_status) return reply(std::move(status));
+    rpc::ClusterStatus local = local_status();
+    if (local.placement_trouble.empty()) {
+      local.placement_trouble = fmt::format(
           "placement, which has the cluster's metadata, does not "
           "answer: {}",
           std::string(status.status().message()));
     }
-    reply(std::move(known));
+    reply(std::move(local));
   });
 }
 
@@ -404,8 +408,8 @@ void GatewayImpl::CompactShard(std::string collection, ShardId shard, RequestOpt
                                Callback<CompactReport> done) {
   const Deadline end = WithDefault(options.deadline, core_.options().verify_timeout);
   options.deadline = std::min(end, WriteDeadline(kNoDeadline));
-  RunRequest(&core_, MarkKind(std::move(collection), shard, end, std::move(options),
-                              Metered(Operation::kCompactShard, std::move(done))));
+  RunOperation(&core_, MarkOperation(std::move(collection), shard, end, std::move(options),
+                                     Metered(Operation::kCompactShard, std::move(done))));
 }
 
 void GatewayImpl::VerifyShard(std::string collection, ShardId shard, RequestOptions options,
@@ -413,8 +417,8 @@ void GatewayImpl::VerifyShard(std::string collection, ShardId shard, RequestOpti
   const Deadline end = WithDefault(options.deadline, core_.options().verify_timeout);
   // Only the read phase is slow. The log mark before it gets the normal write timeout.
   options.deadline = std::min(end, WriteDeadline(kNoDeadline));
-  RunRequest(&core_, MarkKind(std::move(collection), shard, end, std::move(options),
-                              Metered(Operation::kVerifyShard, std::move(done))));
+  RunOperation(&core_, MarkOperation(std::move(collection), shard, end, std::move(options),
+                                     Metered(Operation::kVerifyShard, std::move(done))));
 }
 
 }  // namespace

@@ -38,7 +38,7 @@ struct RequestOptions {
   bool allow_partial = false;  // Searches only: skip shards that do not respond.
   // Reads only. The calling thread has other requests to serve, so the work must run on another
   // thread.
-  bool caller_is_wanted = false;
+  bool must_offload = false;
   // Writes only. The client's exactly-once session, which lets it keep retrying after the gateway
   // has given up. If the session id is 0, the gateway uses its own.
   WriteSession write_session;
@@ -93,7 +93,7 @@ struct Matrix {
 
 struct GroupsReport {
   struct Group {
-    TallyValue value;
+    AggregationValue value;
     std::vector<ScoredRecord> hits;  // Best first.
   };
   std::vector<Group> groups;  // Ordered by their best hit.
@@ -102,8 +102,8 @@ struct GroupsReport {
   ReportMemory memory = nullptr;
 };
 
-struct TallyReport {
-  TallyResult result;  // Merged over all shards.
+struct AggregationReport {
+  AggregationResult result;  // Merged over all shards.
   SessionToken token;
   ReportMemory memory = nullptr;
 };
@@ -183,8 +183,8 @@ class Gateway {
   virtual void Count(std::string collection, std::string filter, RequestOptions options,
                      Callback<uint64_t> done) = 0;
 
-  virtual void Tally(std::string collection, TallyQuery query, RequestOptions options,
-                     Callback<TallyReport> done) = 0;
+  virtual void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
+                         Callback<AggregationReport> done) = 0;
 
   // Runs query trees. The report's `results` has one list per query.
   virtual void Query(std::string collection, std::vector<QueryTree> queries, Select select,
@@ -195,7 +195,7 @@ class Gateway {
                            Callback<Matrix> done) = 0;
 
   // Returns the status from placement. If placement is unavailable, returns this node's local view
-  // with placement_trouble set.
+  // with placement_error set.
   virtual void ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) = 0;
   // Submits an admin command or a payload index change, and returns the version of the first map
   // that includes it. Errors: INVALID_ARGUMENT if the change is impossible or would lose data or a
@@ -228,8 +228,8 @@ struct GatewayOptions {
   // worker must outlive the gateway.
   std::function<rpc::WorkerApi*(NodeId)> find_worker;
   // Returns this node's local view of the cluster, used when placement does not respond. Its
-  // placement_trouble is set if placement is already known to be unavailable. May be null.
-  std::function<rpc::ClusterStatus()> known_status = nullptr;
+  // placement_error is set if placement is already known to be unavailable. May be null.
+  std::function<rpc::ClusterStatus()> local_status = nullptr;
   uint64_t seed = 0;  // Seeds the write session ids. Use RandomSeed().
   Limits limits;
   std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // Null means no shared limit.

@@ -17,7 +17,7 @@ using ::testing::SizeIs;
 
 using GatewayReadsTest = GatewayFixture;
 
-TEST_F(GatewayReadsTest, ShardsTogetherAnswerAsOneWould) {
+TEST_F(GatewayReadsTest, MergesSearchResultsAcrossShards) {
   for (Metric metric : {Metric::kL2, Metric::kCosine, Metric::kDot}) {
     Create(Config(5, metric));
     ASSERT_TRUE(Write(Line(1, 200))->status.ok());
@@ -49,7 +49,7 @@ TEST_F(GatewayReadsTest, ShardsTogetherAnswerAsOneWould) {
   }
 }
 
-TEST_F(GatewayReadsTest, EqualScoresComeInTheOrderOfIds) {
+TEST_F(GatewayReadsTest, EqualScoresAreOrderedById) {
   Create(Config(4));
   UpsertPoints op;
   for (uint64_t id = 0; id < 50; ++id) op.points.push_back(MakePoint(id, {1, 1}));
@@ -60,7 +60,7 @@ TEST_F(GatewayReadsTest, EqualScoresComeInTheOrderOfIds) {
   }
 }
 
-TEST_F(GatewayReadsTest, OneShardIsAskedOnceForEverything) {
+TEST_F(GatewayReadsTest, SingleShardSearchTakesOneRoundTrip) {
   Create(Config(1));
   ASSERT_TRUE(Write(Line(0, 20))->status.ok());
   const auto report = Search({{.vector = {3, 1}, .k = 2}}, {.payload = true});
@@ -69,7 +69,7 @@ TEST_F(GatewayReadsTest, OneShardIsAskedOnceForEverything) {
   EXPECT_THAT(cluster_.Reads(), SizeIs(1));
 }
 
-TEST_F(GatewayReadsTest, PartialSearchesNameTheMissingShards) {
+TEST_F(GatewayReadsTest, PartialSearchListsMissingShards) {
   const rpc::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 60))->status.ok());
   const ShardId dead = info.shards[1].id;
@@ -91,7 +91,7 @@ TEST_F(GatewayReadsTest, PartialSearchesNameTheMissingShards) {
   EXPECT_EQ(ReasonOf(Search({{.vector = {1, 1}}}, {}, options).status()), Reason::kUnavailable);
 }
 
-TEST_F(GatewayReadsTest, APageOverManyShardsHoldsNoMoreThanItMay) {
+TEST_F(GatewayReadsTest, EnforcesResponseSizeLimitAcrossShards) {
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
   options.limits.response_bytes_max = 10 * 2 * sizeof(float);
   gateway_ = MakeGateway(std::move(options));
@@ -130,7 +130,7 @@ TEST_F(GatewayReadsTest, APageOverManyShardsHoldsNoMoreThanItMay) {
   EXPECT_EQ(search(10, 2), Reason::kResponseTooLarge);
 }
 
-TEST_F(GatewayReadsTest, AReadOfACollectionThatWasReplacedIsOneOfItsSuccessor) {
+TEST_F(GatewayReadsTest, ReadOfRecreatedCollectionUsesNewCollection) {
   Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   cluster_.HoldWatchers();
@@ -167,7 +167,7 @@ TEST_F(GatewayReadsTest, AReadOfACollectionThatWasReplacedIsOneOfItsSuccessor) {
   cluster_.ReleaseWatchers();
 }
 
-TEST_F(GatewayReadsTest, AHitThatChangesBeforeItIsFetchedIsSearchedForAgain) {
+TEST_F(GatewayReadsTest, SearchRestartsIfHitChangesBeforeFetch) {
   const rpc::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   // Point 0 is the nearest. Each change is applied after the last shard has been searched.
@@ -187,7 +187,7 @@ TEST_F(GatewayReadsTest, AHitThatChangesBeforeItIsFetchedIsSearchedForAgain) {
   }
 }
 
-TEST_F(GatewayReadsTest, HitsThatNeverStopChangingComeWithTheirOwnScores) {
+TEST_F(GatewayReadsTest, ContinuouslyChangingHitsMatchTheirScores) {
   const rpc::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   float place = 0;
@@ -206,7 +206,7 @@ TEST_F(GatewayReadsTest, HitsThatNeverStopChangingComeWithTheirOwnScores) {
   }
 }
 
-TEST_F(GatewayReadsTest, WhatWasFoundIsNotFetchedFromASuccessor) {
+TEST_F(GatewayReadsTest, HitsAreNotFetchedFromRecreatedCollection) {
   const rpc::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   const auto replace = [&] {
@@ -232,7 +232,7 @@ TEST_F(GatewayReadsTest, WhatWasFoundIsNotFetchedFromASuccessor) {
   EXPECT_EQ(page->records[0].vectors[0].values[0], 7);
 }
 
-TEST_F(GatewayReadsTest, AShardThatIsGoneWhenHitsAreFetchedIsMissingFromAPartialAnswer) {
+TEST_F(GatewayReadsTest, PartialSearchSkipsShardThatFailsDuringFetch) {
   const rpc::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   const ShardId gone = info.shards.front().id;
@@ -248,28 +248,28 @@ TEST_F(GatewayReadsTest, AShardThatIsGoneWhenHitsAreFetchedIsMissingFromAPartial
   EXPECT_GT(found->results[0].size(), 30u);
 }
 
-TEST_F(GatewayReadsTest, WhatWillBeRefusedAgainIsNotLookedForAgain) {
+TEST_F(GatewayReadsTest, DoesNotRestartAfterPersistentFetchError) {
   const rpc::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   for (const Reason reason : {Reason::kLimitExceeded, Reason::kInvalidArgument, Reason::kInternal,
                               Reason::kOverloaded, Reason::kCorruption}) {
-    const auto refuse_fetch = [&] {
+    const auto fail_fetch = [&] {
       cluster_.AfterRead(info.shards.back().id, [&] {
         cluster_.Inject(info.shards.back().id, {MakeError(reason, "refused")});
       });
     };
     const int searches = cluster_.search_count();
-    refuse_fetch();
+    fail_fetch();
     EXPECT_EQ(ReasonOf(Search({{.vector = {0, 1}, .k = 90}}, {.payload = true}).status()), reason);
     EXPECT_EQ(cluster_.search_count(), searches + 3) << ReasonName(reason);
     const int scrolls = cluster_.scroll_count();
-    refuse_fetch();
+    fail_fetch();
     EXPECT_EQ(ReasonOf(Scroll({.limit = 90}, {.payload = true}).status()), reason);
     EXPECT_EQ(cluster_.scroll_count(), scrolls + 3) << ReasonName(reason);
   }
 }
 
-TEST_F(GatewayReadsTest, APartialSearchGoesWithoutAShardThatIsOverloadedWhenHitsAreFetched) {
+TEST_F(GatewayReadsTest, PartialSearchSkipsShardOverloadedDuringFetch) {
   const rpc::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   const ShardId busy = info.shards.front().id;
@@ -282,21 +282,21 @@ TEST_F(GatewayReadsTest, APartialSearchGoesWithoutAShardThatIsOverloadedWhenHits
   EXPECT_THAT(found->missing_shards, ElementsAre(busy));
 }
 
-TEST_F(GatewayReadsTest, AScrollBeginsAgainAFewTimesOnly) {
+TEST_F(GatewayReadsTest, ScrollRestartsAreBounded) {
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
   options.limits.response_bytes_max = 10 * 2 * sizeof(float);
   gateway_ = MakeGateway(std::move(options));
   const rpc::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   const ShardId last = info.shards.back().id;
-  std::function<void()> refuse_fetch = [&] {
+  std::function<void()> fail_fetch = [&] {
     cluster_.AfterRead(last, [&] {
       cluster_.Inject(last, {MakeError(Reason::kShuttingDown, "stopping")});
       // Fail the fetch of the next scroll attempt too.
-      refuse_fetch();
+      fail_fetch();
     });
   };
-  refuse_fetch();
+  fail_fetch();
   const auto page = Scroll({.limit = 60}, {.vectors = true});
   cluster_.AfterRead(last, nullptr);
   // On the last attempt, the shards return vectors with the ids, and the page is truncated to the
@@ -333,7 +333,7 @@ class GatewayReplicasTest : public GatewayFixture {
   void ApplyDuringNextRead(WriteOp op) {
     const ShardId shard = ShardOfZero();
     cluster_.BeforeRead(shard, [this, shard, op = std::move(op)](NodeId node) {
-      cluster_.HoldReplicasBut(shard, node);
+      cluster_.FreezeOtherReplicas(shard, node);
       ASSERT_TRUE(Write(op)->status.ok());
     });
   }
@@ -341,7 +341,7 @@ class GatewayReplicasTest : public GatewayFixture {
   rpc::CollectionInfo info_;
 };
 
-TEST_F(GatewayReplicasTest, HitsAreFetchedFromAStateAsNewAsTheOneSearched) {
+TEST_F(GatewayReplicasTest, FetchIsAtLeastAsFreshAsSearch) {
   ASSERT_TRUE(Write(UpsertPoints{{MakePoint(0, {0.25f, 1})}})->status.ok());
   ApplyDuringNextRead(UpsertPoints{{MakePoint(0, {0.5f, 1})}});
   const auto found = Search({{.vector = {0, 1}, .k = 1}}, {.vectors = true});
@@ -351,7 +351,7 @@ TEST_F(GatewayReplicasTest, HitsAreFetchedFromAStateAsNewAsTheOneSearched) {
   EXPECT_EQ(found->results[0][0].record.vectors[0].values[0], 0.5f);
 }
 
-TEST_F(GatewayReplicasTest, TokensNameAllThatWasShown) {
+TEST_F(GatewayReplicasTest, TokensCoverEverythingReturned) {
   const ShardId shard = ShardOfZero();
   // Point 0 is deleted during a read and must not reappear in later session reads.
   const auto expect_gone = [&](const SessionToken& token) {
@@ -384,7 +384,7 @@ TEST_F(GatewayReplicasTest, TokensNameAllThatWasShown) {
   // Delete it after the page's ids are read but before its records are fetched.
   cluster_.AfterRead(shard, [&] {
     cluster_.BeforeRead(shard, [&](NodeId node) {
-      cluster_.HoldReplicasBut(shard, node);
+      cluster_.FreezeOtherReplicas(shard, node);
       ASSERT_TRUE(Write(DeletePoints{Ids(0, 1)})->status.ok());
     });
   });
@@ -394,12 +394,12 @@ TEST_F(GatewayReplicasTest, TokensNameAllThatWasShown) {
   expect_gone(fetched->token);
 }
 
-TEST_F(GatewayReplicasTest, ReplicasAreComparedAsOfOneMark) {
+TEST_F(GatewayReplicasTest, VerifyComparesReplicasAtOneLogIndex) {
   const ShardId shard = ShardOfZero();
   ASSERT_TRUE(Write(UpsertPoints{{MakePoint(0, {1, 1})}})->status.ok());
-  const auto verify = [&](ShardId of) {
+  const auto verify = [&](ShardId spec) {
     return Await<VerifyReport>(
-        [&](auto done) { gateway_->VerifyShard(kName, of, {}, std::move(done)); });
+        [&](auto done) { gateway_->VerifyShard(kName, spec, {}, std::move(done)); });
   };
   const auto equal = verify(shard);
   ASSERT_TRUE(equal.ok()) << equal.status();
@@ -411,7 +411,7 @@ TEST_F(GatewayReplicasTest, ReplicasAreComparedAsOfOneMark) {
   // The gateway must discover the new leader.
   const NodeId other = equal->replicas[1].info.node;
   cluster_.SetLeader(shard, other);
-  cluster_.HoldReplicasBut(shard, other);
+  cluster_.FreezeOtherReplicas(shard, other);
   ASSERT_TRUE(Write(DeletePoints{Ids(0, 1)})->status.ok());
   const auto different = verify(shard);
   ASSERT_TRUE(different.ok()) << different.status();
@@ -440,7 +440,7 @@ TEST_F(GatewayReadsTest, ScrollPagesCoverAllShardsInOrder) {
   EXPECT_EQ(pages, 10);
 }
 
-TEST_F(GatewayReadsTest, GetKeepsTheOrderOfTheRequestAndEachIdOnce) {
+TEST_F(GatewayReadsTest, GetKeepsRequestOrderAndDeduplicates) {
   Create(Config(4));
   ASSERT_TRUE(Write(Line(0, 20))->status.ok());
   std::vector<PointId> ids = {PointId(uint64_t{9}), PointId(uint64_t{500}), PointId(uint64_t{2}),
@@ -466,7 +466,7 @@ TEST_F(GatewayReadsTest, SessionTokensReachTheirShards) {
   EXPECT_EQ(reads[1].second.consistency, Consistency::kLinearizable);
 }
 
-TEST_F(GatewayReadsTest, BadSearchesAreRefused) {
+TEST_F(GatewayReadsTest, RejectsInvalidSearches) {
   Create(Config(2));
   const auto reason = [&](std::vector<SearchQuery> queries) {
     return ReasonOf(Search(std::move(queries)).status());

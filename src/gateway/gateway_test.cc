@@ -21,7 +21,7 @@ using ::testing::SizeIs;
 
 using GatewayTest = GatewayFixture;
 
-TEST_F(GatewayTest, EveryPointGoesToTheShardOfItsHash) {
+TEST_F(GatewayTest, RoutesPointsToShardsByHash) {
   const rpc::CollectionInfo info = Create(Config(4));
   const auto report = Write(Line(0, 1000));
   ASSERT_TRUE(report.ok()) << report.status();
@@ -40,7 +40,7 @@ TEST_F(GatewayTest, EveryPointGoesToTheShardOfItsHash) {
   EXPECT_EQ(Count(), 1000u);
 }
 
-TEST_F(GatewayTest, NothingIsSentOfABatchWithABadPoint) {
+TEST_F(GatewayTest, InvalidPointRejectsWholeBatch) {
   Create(Config(4));
   UpsertPoints op = Line(0, 100);
   op.points.back().vectors[0].values.push_back(3);
@@ -50,7 +50,7 @@ TEST_F(GatewayTest, NothingIsSentOfABatchWithABadPoint) {
   EXPECT_THAT(cluster_.Writes(), IsEmpty());
 }
 
-TEST_F(GatewayTest, NothingIsSentOfASmallRequestThatWouldWriteMuch) {
+TEST_F(GatewayTest, RejectsSmallRequestWithExcessiveWriteVolume) {
   Create(Config(4));
   const std::string payload = R"({"a":")" + std::string(1'000'000, 'x') + R"("})";
   const auto report = Write(SetPayload{Ids(0, 100), payload});
@@ -61,7 +61,7 @@ TEST_F(GatewayTest, NothingIsSentOfASmallRequestThatWouldWriteMuch) {
   EXPECT_THAT(cluster_.Writes(), IsEmpty());
 }
 
-TEST_F(GatewayTest, LastOfEqualIdsWins) {
+TEST_F(GatewayTest, LastDuplicateIdWins) {
   Create(Config(2));
   UpsertPoints op = Line(0, 10);
   op.points.push_back(MakePoint(3, {42, 42}));
@@ -71,7 +71,7 @@ TEST_F(GatewayTest, LastOfEqualIdsWins) {
   EXPECT_EQ(found->records[0].vectors[0].values, (std::vector<float>{42, 42}));
 }
 
-TEST_F(GatewayTest, RetriesGoUnderTheSameSessionAndSequence) {
+TEST_F(GatewayTest, RetriesUseSameSessionAndSequence) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {NotLeader(GroupOf(shard), std::nullopt)});
   cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "electing")});
@@ -92,7 +92,7 @@ TEST_F(GatewayTest, RetriesGoUnderTheSameSessionAndSequence) {
   }
 }
 
-TEST_F(GatewayTest, SequencesAreUniqueAndAckedBelowFollows) {
+TEST_F(GatewayTest, SequencesAreUniqueAndAckedBelowAdvances) {
   Create(Config(1));
   constexpr int kWriters = 4;
   constexpr int kEach = 50;
@@ -117,7 +117,7 @@ TEST_F(GatewayTest, SequencesAreUniqueAndAckedBelowFollows) {
   EXPECT_EQ(last.acked_below, last.sequence);
 }
 
-TEST_F(GatewayTest, AClientsSessionIsPassedOn) {
+TEST_F(GatewayTest, ForwardsClientWriteSession) {
   Create(Config(2));
   const WriteSession session{.session = 99, .sequence = 7, .acked_below = 5};
   ASSERT_TRUE(Write(Line(0, 10), {.write_session = session})->status.ok());
@@ -139,7 +139,7 @@ TEST_F(GatewayTest, AClientsSessionIsPassedOn) {
       Reason::kInvalidArgument);
 }
 
-TEST_F(GatewayTest, SaysWhichPointsAreDoneNotDoneAndUnknown) {
+TEST_F(GatewayTest, ReportsOutcomeOfEachPoint) {
   const rpc::CollectionInfo info = Create(Config(3));
   cluster_.Inject(info.shards[1].id, {MakeError(Reason::kDiskFull, "no room")});
   cluster_.Inject(info.shards[2].id, {MakeError(Reason::kOutcomeUnknown, "lost")}, 1000);
@@ -159,7 +159,7 @@ TEST_F(GatewayTest, SaysWhichPointsAreDoneNotDoneAndUnknown) {
   EXPECT_THAT(MessageOf(report->status), HasSubstr("of 90 points are done"));
 }
 
-TEST_F(GatewayTest, AWriteThatMayHaveBeenDoneStaysUnknown) {
+TEST_F(GatewayTest, UnknownOutcomeSurvivesLaterError) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true});
   cluster_.Inject(shard, {MakeError(Reason::kOverloaded, "busy")});
@@ -169,7 +169,7 @@ TEST_F(GatewayTest, AWriteThatMayHaveBeenDoneStaysUnknown) {
   EXPECT_THAT(report->not_done, IsEmpty());
 }
 
-TEST_F(GatewayTest, AnOutcomeThatNobodyKnowsAnyMoreIsAnsweredAtOnce) {
+TEST_F(GatewayTest, ForgottenOutcomeIsNotRetried) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true});
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeForgotten, "its outcome is no longer kept")},
@@ -181,7 +181,7 @@ TEST_F(GatewayTest, AnOutcomeThatNobodyKnowsAnyMoreIsAnsweredAtOnce) {
   EXPECT_THAT(cluster_.Writes(), SizeIs(2));
 }
 
-TEST_F(GatewayTest, AWriteThatMayHaveBeenDoneBeforeADropStaysUnknown) {
+TEST_F(GatewayTest, UnknownOutcomeSurvivesCollectionDrop) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true}, 100'000);
   StatusOr<WriteReport> report = Internal("not answered");
@@ -195,7 +195,7 @@ TEST_F(GatewayTest, AWriteThatMayHaveBeenDoneBeforeADropStaysUnknown) {
   EXPECT_THAT(MessageOf(report->status), HasSubstr("was dropped"));
 }
 
-TEST_F(GatewayTest, RefusalsThatAreFinalAreNotRepeated) {
+TEST_F(GatewayTest, DoesNotRetryFinalErrors) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOverloaded, "busy", {{"retry_after_ms", "20"}})});
   const auto report = Write(Line(0, 3));
@@ -206,7 +206,7 @@ TEST_F(GatewayTest, RefusalsThatAreFinalAreNotRepeated) {
   EXPECT_EQ(ReasonOf(Write(OverwritePayload{Ids(0, 1), "{}"})->status), Reason::kPointNotFound);
 }
 
-TEST_F(GatewayTest, GivesUpAtTheDeadline) {
+TEST_F(GatewayTest, StopsRetryingAtDeadline) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "no quorum")}, 1000);
   const TimePoint start = SystemClock().Now();
@@ -221,7 +221,7 @@ TEST_F(GatewayTest, GivesUpAtTheDeadline) {
             Reason::kDeadlineExceeded);
 }
 
-TEST_F(GatewayTest, ErrorsOfAShardNameIt) {
+TEST_F(GatewayTest, ShardErrorsIncludeShardId) {
   const ShardId shard = Create(Config(2)).shards[1].id;
   const std::string name = "shard " + std::to_string(shard.value());
   for (const Reason reason :
@@ -235,14 +235,14 @@ TEST_F(GatewayTest, ErrorsOfAShardNameIt) {
 }
 
 // Without a placement quorum, the gateway reports this node's local view.
-TEST_F(GatewayTest, TheStatusIsWhatThisProcessKnowsWherePlacementDecidesNothing) {
-  std::string trouble;
+TEST_F(GatewayTest, ClusterStatusFallsBackToLocalView) {
+  std::string error;
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
-  options.known_status = [&] {
-    rpc::ClusterStatus known;
-    known.cluster_id = "as known here";
-    known.placement_trouble = trouble;
-    return known;
+  options.local_status = [&] {
+    rpc::ClusterStatus local;
+    local.cluster_id = "as known here";
+    local.placement_trouble = error;
+    return local;
   };
   const auto gateway = MakeGateway(std::move(options));
   const auto status = [&] {
@@ -250,12 +250,12 @@ TEST_F(GatewayTest, TheStatusIsWhatThisProcessKnowsWherePlacementDecidesNothing)
         [&](auto done) { gateway->ClusterStatus(kNoDeadline, std::move(done)); });
   };
   EXPECT_NE(status()->cluster_id, "as known here");
-  trouble = "no majority";
+  error = "no majority";
   EXPECT_EQ(status()->cluster_id, "as known here");
-  EXPECT_EQ(status()->placement_trouble, trouble);
+  EXPECT_EQ(status()->placement_trouble, error);
 }
 
-TEST_F(GatewayTest, ADamagedShardIsPartOfWhatACollectionIs) {
+TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
   const rpc::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 30))->status.ok());
   const auto get = [&] {
@@ -263,24 +263,24 @@ TEST_F(GatewayTest, ADamagedShardIsPartOfWhatACollectionIs) {
         [&](auto done) { gateway_->GetCollection(kName, kNoDeadline, std::move(done)); });
   };
   EXPECT_EQ(get()->stats.point_count, 30u);
-  const ShardId damaged = info.shards[1].id;
-  cluster_.Inject(damaged, {MakeError(Reason::kCorruption, "a file is damaged")});
+  const ShardId corrupt_shard = info.shards[1].id;
+  cluster_.Inject(corrupt_shard, {MakeError(Reason::kCorruption, "a file is damaged")});
   const auto report = get();
   ASSERT_TRUE(report.ok()) << report.status();
   ASSERT_THAT(report->failed_shards, SizeIs(1));
-  EXPECT_EQ(report->failed_shards[0].first, damaged);
+  EXPECT_EQ(report->failed_shards[0].first, corrupt_shard);
   EXPECT_EQ(ReasonOf(report->failed_shards[0].second), Reason::kCorruption);
   EXPECT_LT(report->stats.point_count, 30u);
   // Count fails instead of returning a total over the remaining shards.
-  cluster_.Inject(damaged, {MakeError(Reason::kCorruption, "a file is damaged")});
+  cluster_.Inject(corrupt_shard, {MakeError(Reason::kCorruption, "a file is damaged")});
   const auto count = [&](auto done) { gateway_->Count(kName, "", {}, std::move(done)); };
   EXPECT_EQ(ReasonOf(Await<uint64_t>(count).status()), Reason::kCorruption);
   // A transient error fails the request instead of being listed as a failed shard.
-  cluster_.Inject(damaged, {MakeError(Reason::kOverloaded, "busy")});
+  cluster_.Inject(corrupt_shard, {MakeError(Reason::kOverloaded, "busy")});
   EXPECT_EQ(ReasonOf(get().status()), Reason::kOverloaded);
 }
 
-TEST_F(GatewayTest, WhoeverAsksDuringAStartIsToldHowFarItIs) {
+TEST_F(GatewayTest, RequestsDuringStartupReportProgress) {
   StartingGateway front;
   const auto count = [&] {
     return Await<uint64_t>([&](auto done) { front.Count(kName, "", {}, std::move(done)); });
@@ -301,7 +301,7 @@ TEST_F(GatewayTest, WhoeverAsksDuringAStartIsToldHowFarItIs) {
   EXPECT_EQ(*count(), 3u);
 }
 
-TEST_F(GatewayTest, UnknownCollectionIsAskedForBeforeItIsDenied) {
+TEST_F(GatewayTest, ChecksPlacementBeforeReturningCollectionNotFound) {
   EXPECT_EQ(ReasonOf(Write(Line(0, 1)).status()), Reason::kCollectionNotFound);
   EXPECT_EQ(cluster_.get_map_count(), 1);
   // The collection is created through another gateway, and the watch is delayed.
@@ -314,7 +314,7 @@ TEST_F(GatewayTest, UnknownCollectionIsAskedForBeforeItIsDenied) {
   cluster_.ReleaseWatchers();
 }
 
-TEST_F(GatewayTest, FollowsAShardThatWasSplit) {
+TEST_F(GatewayTest, FollowsShardSplit) {
   const rpc::CollectionInfo info = Create(Config(2));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   cluster_.HoldWatchers();
@@ -336,7 +336,7 @@ TEST_F(GatewayTest, FollowsAShardThatWasSplit) {
   cluster_.ReleaseWatchers();
 }
 
-TEST_F(GatewayTest, AWriteWhoseShardWasSplitMeanwhileIsDoneOnce) {
+TEST_F(GatewayTest, WriteDuringShardSplitIsAppliedOnce) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.HoldWatchers();
   // The write is applied, its response is lost, and the retry finds the shard split.
@@ -352,7 +352,7 @@ TEST_F(GatewayTest, AWriteWhoseShardWasSplitMeanwhileIsDoneOnce) {
   cluster_.ReleaseWatchers();
 }
 
-TEST_F(GatewayTest, ADroppedCollectionIsGoneAndItsSuccessorIsFound) {
+TEST_F(GatewayTest, DetectsDroppedAndRecreatedCollection) {
   Create(Config(2));
   ASSERT_TRUE(Write(Line(0, 10))->status.ok());
   cluster_.HoldWatchers();
@@ -376,7 +376,7 @@ TEST_F(GatewayTest, ADroppedCollectionIsGoneAndItsSuccessorIsFound) {
   cluster_.ReleaseWatchers();
 }
 
-TEST_F(GatewayTest, ItsOwnChangesOfCollectionsAreSeenAtOnce) {
+TEST_F(GatewayTest, SeesOwnCollectionChangesImmediately) {
   cluster_.HoldWatchers();
   const auto find = [&](auto done) { gateway_->FindCollection(kName, {}, std::move(done)); };
   EXPECT_EQ(ReasonOf(Await<rpc::CollectionInfo>(find).status()), Reason::kCollectionNotFound);
@@ -402,7 +402,7 @@ TEST_F(GatewayTest, ItsOwnChangesOfCollectionsAreSeenAtOnce) {
   cluster_.ReleaseWatchers();
 }
 
-TEST_F(GatewayTest, IndexesOverPayloadsAreSeenAtOnceUnderOneNameOfTheirField) {
+TEST_F(GatewayTest, PayloadIndexIsVisibleImmediatelyUnderCanonicalPath) {
   cluster_.HoldWatchers();
   Create(Config(1));
   const auto set = [&](const std::string& field, std::optional<PayloadIndex> index) {
@@ -430,10 +430,10 @@ TEST_F(GatewayTest, IndexesOverPayloadsAreSeenAtOnceUnderOneNameOfTheirField) {
   cluster_.ReleaseWatchers();
 }
 
-TEST_F(GatewayTest, OrdersThatCannotBeGoNoFurther) {
-  const auto change = [&](rpc::ClusterChange order) {
+TEST_F(GatewayTest, RejectsInvalidAdminCommandsLocally) {
+  const auto change = [&](rpc::ClusterChange command) {
     return MessageOf(Await<uint64_t>([&](auto done) {
-                       gateway_->ChangeCluster(std::move(order), kNoDeadline, std::move(done));
+                       gateway_->ChangeCluster(std::move(command), kNoDeadline, std::move(done));
                      }).status());
   };
   EXPECT_THAT(change(rpc::DrainNode{}), HasSubstr("the node is missing"));
@@ -453,7 +453,7 @@ TEST_F(GatewayTest, OrdersThatCannotBeGoNoFurther) {
   EXPECT_EQ(gateway_->node(), NodeId(1));
 }
 
-TEST_F(GatewayTest, WritesFollowTheLeaderAndReadsAreSpread) {
+TEST_F(GatewayTest, WritesGoToLeaderAndReadsAreSpread) {
   CollectionConfig config = Config(1);
   config.replication_factor = 3;
   const rpc::CollectionInfo info = Create(config);

@@ -10,11 +10,12 @@ namespace {
 
 // Sends `request` to all replicas, and calls `done` with a Report of their responses.
 template <typename Report, typename Request, typename Response, typename Done>
-void AskReplicas(Core& core, std::vector<rpc::ShardReplica> replicas,
-                 void (rpc::WorkerApi::*method)(Request, Callback<Response>),
-                 const Request& request, Done done) {
+void CallAllReplicas(Core& core, std::vector<rpc::ShardReplica> replicas,
+                     void (rpc::WorkerApi::*method)(Request, Callback<Response>),
+                     const Request& request, Done done) {
   struct Pending {
-    Pending(size_t its_count, Done its_done) : count(its_count), done(std::move(its_done)) {}
+    Pending(size_t initial_count, Done callback)
+        : count(initial_count), done(std::move(callback)) {}
     Report report;
     std::atomic<size_t> count;
     Done done;
@@ -38,14 +39,14 @@ void AskReplicas(Core& core, std::vector<rpc::ShardReplica> replicas,
 
 // Adds a failure for each copy of the shard in `map` that the compaction did not reach.
 void AddMissedReplicas(const rpc::ClusterMap& map, ShardId shard, CompactReport* report) {
-  const auto add = [&](ReplicaId replica, NodeId node, std::string_view why) {
+  const auto add = [&](ReplicaId replica, NodeId node, std::string_view message) {
     for (const CompactReport::Replica& asked : report->replicas) {
       if (asked.info.replica == replica) return;
     }
     CompactReport::Replica& missed = report->replicas.emplace_back();
     missed.info.replica = replica;
     missed.info.node = node;
-    missed.result = MakeError(Reason::kUnavailable, why);
+    missed.result = MakeError(Reason::kUnavailable, message);
   };
   for (const rpc::Tombstone& removed : map.tombstones) {
     if (removed.group != GroupOf(shard)) continue;
@@ -63,45 +64,45 @@ void AddMissedReplicas(const rpc::ClusterMap& map, ShardId shard, CompactReport*
 
 }  // namespace
 
-MarkKind::MarkKind(std::string collection, ShardId shard, Deadline end, RequestOptions options,
-                   AnyReply reply)
-    : RequestBase{std::move(collection), std::move(options)},
+MarkOperation::MarkOperation(std::string collection, ShardId shard, Deadline end,
+                             RequestOptions options, AnyReply reply)
+    : OperationBase{std::move(collection), std::move(options)},
       shard_(shard),
       end_(end),
       reply_(std::move(reply)) {}
 
-Status MarkKind::Validate(const rpc::CollectionInfo& info, const Limits&) const {
-  const bool has_it =
+Status MarkOperation::Validate(const rpc::CollectionInfo& info, const Limits&) const {
+  const bool has_shard =
       std::any_of(info.shards.begin(), info.shards.end(),
                   [this](const rpc::ShardInfo& shard) { return shard.id == shard_; });
-  if (has_it) return OkStatus();
+  if (has_shard) return OkStatus();
   return InvalidArgument(
       fmt::format("collection '{}' has no shard {}", info.config.name, shard_.value()));
 }
 
 // If the shard no longer exists because it was split, uses one of the resulting shards.
-std::vector<std::pair<const rpc::ShardInfo*, ShardId>> MarkKind::Split(
+std::vector<std::pair<const rpc::ShardInfo*, ShardId>> MarkOperation::Split(
     ShardId wanted, const ShardPointers& shards) const {
   const auto it = std::find_if(shards.begin(), shards.end(),
                                [wanted](const auto* shard) { return shard->id == wanted; });
   return {{it == shards.end() ? shards.front() : *it, wanted}};
 }
 
-void MarkKind::Send(rpc::WorkerApi& worker, const Part<MarkKind>& part, Deadline deadline,
-                    Callback<rpc::MarkResult> done) const {
+void MarkOperation::Send(rpc::WorkerApi& worker, const Part<MarkOperation>& part, Deadline deadline,
+                         Callback<rpc::MarkResult> done) const {
   worker.Mark({part.Route(), deadline}, std::move(done));
 }
 
-void MarkKind::Finish(Core& core, const std::vector<Part<MarkKind>*>& parts) {
-  const Part<MarkKind>& part = *parts.front();
+void MarkOperation::Finish(Core& core, const std::vector<Part<MarkOperation>*>& parts) {
+  const Part<MarkOperation>& part = *parts.front();
   if (!part.outcome.ok()) return Fail(core, part.outcome.status());
   rpc::ReadOptions read;
   read.deadline = end_;
   read.cancelled = options.cancelled;
   const LogIndex mark = part.outcome->index;
   if (auto* verified = std::get_if<Reply<VerifyReport>>(&reply_)) {
-    return AskReplicas<VerifyReport>(core, part.shard->replicas, &rpc::WorkerApi::Verify,
-                                     {part.Route(), read, mark}, std::move(*verified));
+    return CallAllReplicas<VerifyReport>(core, part.shard->replicas, &rpc::WorkerApi::Verify,
+                                         {part.Route(), read, mark}, std::move(*verified));
   }
   auto compacted =
       [&core, shard = shard_, end = end_,
@@ -117,8 +118,8 @@ void MarkKind::Finish(Core& core, const std::vector<Part<MarkKind>*>& parts) {
               reply(std::move(report));
             });
       };
-  AskReplicas<CompactReport>(core, part.shard->replicas, &rpc::WorkerApi::Compact,
-                             {part.Route(), read, mark}, std::move(compacted));
+  CallAllReplicas<CompactReport>(core, part.shard->replicas, &rpc::WorkerApi::Compact,
+                                 {part.Route(), read, mark}, std::move(compacted));
 }
 
 }  // namespace vectron::gateway

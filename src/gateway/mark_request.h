@@ -12,9 +12,9 @@ namespace vectron::gateway {
 
 // Verifies or compacts every replica of a shard (see FanOut). The leader first appends a mark to
 // the Raft log, and each replica then does the work as of that mark.
-class MarkKind : public RequestBase {
+class MarkOperation : public OperationBase {
  public:
-  using Cargo = ShardId;
+  using Input = ShardId;
   using Response = rpc::MarkResult;
   // Treated as a write so that it is routed to the leader. A duplicate mark is harmless.
   static constexpr bool kIsWrite = true;
@@ -23,17 +23,17 @@ class MarkKind : public RequestBase {
   using AnyReply = std::variant<Reply<VerifyReport>, Reply<CompactReport>>;
 
   // `options.deadline` applies to writing the mark, and `end` applies to the replicas' work.
-  MarkKind(std::string collection, ShardId shard, Deadline end, RequestOptions options,
-           AnyReply reply);
+  MarkOperation(std::string collection, ShardId shard, Deadline end, RequestOptions options,
+                AnyReply reply);
 
   Status Validate(const rpc::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core&, const CollectionView&) {}
-  ShardId TakeWhole() const { return shard_; }
+  ShardId TakeInput() const { return shard_; }
   std::vector<std::pair<const rpc::ShardInfo*, ShardId>> Split(ShardId wanted,
                                                                const ShardPointers& shards) const;
-  void Send(rpc::WorkerApi& worker, const Part<MarkKind>& part, Deadline deadline,
+  void Send(rpc::WorkerApi& worker, const Part<MarkOperation>& part, Deadline deadline,
             Callback<rpc::MarkResult> done) const;
-  void Finish(Core& core, const std::vector<Part<MarkKind>*>& parts);
+  void Finish(Core& core, const std::vector<Part<MarkOperation>*>& parts);
   void Fail(Core&, Status status) {
     std::visit([&](auto& reply) { reply(std::move(status)); }, reply_);
   }

@@ -36,9 +36,9 @@ inline size_t MemoryBytes(const Select& select) {
   return bytes;
 }
 
-inline size_t MemoryBytes(const TallyResult& tally) {
+inline size_t MemoryBytes(const AggregationResult& aggregation) {
   size_t bytes = 0;
-  for (const auto& count : tally.counts) {
+  for (const auto& count : aggregation.counts) {
     const auto* const text = std::get_if<std::string>(&count.first);
     bytes += sizeof(count) + (text == nullptr ? 0 : text->size());
   }
@@ -49,11 +49,11 @@ inline size_t MemoryBytes(const rpc::SearchResponse& r) { return MemoryBytes(r.r
 inline size_t MemoryBytes(const rpc::GetResponse& r) { return MemoryBytes(r.records); }
 inline size_t MemoryBytes(const rpc::ScrollResponse& r) { return MemoryBytes(r.page.records); }
 inline size_t MemoryBytes(const rpc::CountResponse&) { return 0; }
-inline size_t MemoryBytes(const rpc::TallyResponse& r) { return MemoryBytes(r.tally); }
+inline size_t MemoryBytes(const rpc::AggregationResponse& r) { return MemoryBytes(r.aggregation); }
 
 inline size_t MemoryBytes(const SearchReport& r) { return MemoryBytes(r.results); }
 inline size_t MemoryBytes(const RecordsReport& r) { return MemoryBytes(r.records); }
-inline size_t MemoryBytes(const TallyReport& r) { return MemoryBytes(r.result); }
+inline size_t MemoryBytes(const AggregationReport& r) { return MemoryBytes(r.result); }
 inline size_t MemoryBytes(const Matrix& r) { return MemoryBytes(r.nearest); }
 inline size_t MemoryBytes(const GroupsReport::Group& group) { return MemoryBytes(group.hits); }
 inline size_t MemoryBytes(const GroupsReport& r) { return MemoryBytes(r.groups); }

@@ -37,15 +37,15 @@ auto& ItemsOf(Op& op) {
 
 template <typename Item>
 std::vector<std::vector<Item>> SplitItems(std::vector<Item> items, const ShardPointers& shards) {
-  std::vector<size_t> places(items.size());
+  std::vector<size_t> positions(items.size());
   std::vector<size_t> counts(shards.size());
   for (size_t i = 0; i < items.size(); ++i) {
-    places[i] = IndexOf(shards, IdOf(items[i]));
-    ++counts[places[i]];
+    positions[i] = IndexOf(shards, IdOf(items[i]));
+    ++counts[positions[i]];
   }
   std::vector<std::vector<Item>> pieces(shards.size());
   for (size_t i = 0; i < shards.size(); ++i) pieces[i].reserve(counts[i]);
-  for (size_t i = 0; i < items.size(); ++i) pieces[places[i]].push_back(std::move(items[i]));
+  for (size_t i = 0; i < items.size(); ++i) pieces[positions[i]].push_back(std::move(items[i]));
   return pieces;
 }
 
@@ -110,10 +110,10 @@ std::vector<PointId> IdsOf(const WriteOp& op) {
         for (const auto& item : ItemsOf(typed)) ids.push_back(IdOf(item));
       },
       op);
-  return WithoutRepetitions(std::move(ids));
+  return DeduplicateIds(std::move(ids));
 }
 
-std::vector<PointId> WithoutRepetitions(std::vector<PointId> ids) {
+std::vector<PointId> DeduplicateIds(std::vector<PointId> ids) {
   if (ids.size() < 2) return ids;
   absl::flat_hash_set<PointId> seen;
   seen.reserve(ids.size());
@@ -189,7 +189,7 @@ ScrollPage MergePages(const std::vector<ScrollPage*>& pages, uint32_t limit) {
   return merged;
 }
 
-void CutPage(size_t bytes_max, ScrollPage* page) {
+void TruncatePage(size_t bytes_max, ScrollPage* page) {
   std::vector<Record>& records = page->records;
   size_t bytes = 0;
   for (size_t i = 0; i < records.size(); ++i) {
@@ -200,7 +200,7 @@ void CutPage(size_t bytes_max, ScrollPage* page) {
   }
 }
 
-void AddSeen(const SessionToken& other, SessionToken* token) {
+void MergeSessionToken(const SessionToken& other, SessionToken* token) {
   if (other.seen.empty()) return;
   auto& seen = token->seen;
   seen.insert(seen.end(), other.seen.begin(), other.seen.end());
@@ -213,14 +213,14 @@ void AddSeen(const SessionToken& other, SessionToken* token) {
 }
 
 std::vector<Record> OrderByIds(const std::vector<PointId>& ids, std::vector<Record> found) {
-  absl::flat_hash_map<PointId, size_t> places;
-  places.reserve(found.size());
-  for (size_t i = 0; i < found.size(); ++i) places.emplace(found[i].id, i);
+  absl::flat_hash_map<PointId, size_t> positions;
+  positions.reserve(found.size());
+  for (size_t i = 0; i < found.size(); ++i) positions.emplace(found[i].id, i);
   std::vector<Record> ordered;
   ordered.reserve(found.size());
   for (const PointId& id : ids) {
-    const auto it = places.find(id);
-    if (it != places.end()) ordered.push_back(std::move(found[it->second]));
+    const auto it = positions.find(id);
+    if (it != positions.end()) ordered.push_back(std::move(found[it->second]));
   }
   return ordered;
 }

@@ -26,7 +26,7 @@ WriteOp JoinWrite(std::vector<WriteOp> pieces);
 // Returns the distinct ids of the points that `op` affects, in request order.
 std::vector<PointId> IdsOf(const WriteOp& op);
 // Removes duplicate ids, keeping the first occurrence.
-std::vector<PointId> WithoutRepetitions(std::vector<PointId> ids);
+std::vector<PointId> DeduplicateIds(std::vector<PointId> ids);
 
 enum class ScoreOrder { kSmallestFirst, kLargestFirst };
 
@@ -48,10 +48,10 @@ std::vector<Record> MergeOrdered(const std::vector<ScrollPage*>& pages, bool is_
                                  uint32_t limit);
 
 // Truncates the page to at most `bytes_max` bytes of records, but always keeps the first record.
-void CutPage(size_t bytes_max, ScrollPage* page);
+void TruncatePage(size_t bytes_max, ScrollPage* page);
 
 // Merges `other` into `token`, keeping the larger log index for each shard.
-void AddSeen(const SessionToken& other, SessionToken* token);
+void MergeSessionToken(const SessionToken& other, SessionToken* token);
 
 // Returns `found` in the order of `ids`, which must be distinct.
 std::vector<Record> OrderByIds(const std::vector<PointId>& ids, std::vector<Record> found);

@@ -21,7 +21,7 @@ std::vector<uint64_t> NumbersOf(const ScrollPage& page) {
   return numbers;
 }
 
-TEST(MergePagesTest, StopsWhereAShardMayHaveMore) {
+TEST(MergePagesTest, StopsAtSmallestNextId) {
   // The first shard's page ends before id 4, so its later ids are unknown.
   ScrollPage cut{Records({1, 3}), PointId(uint64_t{4})};
   ScrollPage full{Records({2, 5, 6}), std::nullopt};
@@ -30,7 +30,7 @@ TEST(MergePagesTest, StopsWhereAShardMayHaveMore) {
   EXPECT_EQ(page.next, PointId(uint64_t{4}));
 }
 
-TEST(MergePagesTest, NextIsTheFirstThatDidNotFit) {
+TEST(MergePagesTest, NextIsFirstIdBeyondLimit) {
   ScrollPage a{Records({1, 4}), PointId(uint64_t{9})};
   ScrollPage b{Records({2, 3}), PointId(uint64_t{8})};
   const ScrollPage page = MergePages({&a, &b}, 2);
@@ -41,21 +41,21 @@ TEST(MergePagesTest, NextIsTheFirstThatDidNotFit) {
   EXPECT_EQ(MergePages({&last, &empty}, 1).next, std::nullopt);
 }
 
-TEST(MergePagesTest, ACutPageLeadsOnToWhatDidNotFit) {
+TEST(MergePagesTest, TruncatedPageContinuesAtFirstDroppedId) {
   ScrollPage page{Records({1, 2, 3}), PointId(uint64_t{9})};
   for (Record& record : page.records) record.payload = "12345";
-  CutPage(15, &page);
+  TruncatePage(15, &page);
   EXPECT_EQ(NumbersOf(page), (std::vector<uint64_t>{1, 2, 3}));
   EXPECT_EQ(page.next, PointId(uint64_t{9}));
-  CutPage(14, &page);
+  TruncatePage(14, &page);
   EXPECT_EQ(NumbersOf(page), (std::vector<uint64_t>{1, 2}));
   EXPECT_EQ(page.next, PointId(uint64_t{3}));
-  CutPage(1, &page);
+  TruncatePage(1, &page);
   EXPECT_EQ(NumbersOf(page), (std::vector<uint64_t>{1}));
   EXPECT_EQ(page.next, PointId(uint64_t{2}));
 }
 
-TEST(SplitWriteTest, EveryShardHearsOfASetOfIds) {
+TEST(SplitWriteTest, IdSetChangeGoesToEveryShard) {
   const std::vector<HashRange> ranges = SplitHashSpace(3);
   std::vector<rpc::ShardInfo> infos(3);
   ShardPointers shards;
@@ -75,7 +75,7 @@ TEST(SplitWriteTest, EveryShardHearsOfASetOfIds) {
   EXPECT_EQ(SplitWrite(DeletePoints{{PointId(7)}}, shards).size(), 1u);
 }
 
-TEST(AddSeenTest, TheLaterOfEachShardStays) {
+TEST(MergeSessionTokenTest, KeepsLargerIndexPerShard) {
   const auto token = [](std::vector<std::pair<uint64_t, uint64_t>> pairs) {
     SessionToken made;
     for (const auto& [shard, index] : pairs)
@@ -83,11 +83,11 @@ TEST(AddSeenTest, TheLaterOfEachShardStays) {
     return made;
   };
   SessionToken seen = token({{17, 5}, {16, 2}});
-  AddSeen(token({{16, 7}, {17, 4}, {20, 1}}), &seen);
+  MergeSessionToken(token({{16, 7}, {17, 4}, {20, 1}}), &seen);
   EXPECT_EQ(seen.seen, token({{16, 7}, {17, 5}, {20, 1}}).seen);
 }
 
-TEST(WriteSessionsTest, OneStuckWriteDoesNotFillASession) {
+TEST(WriteSessionsTest, StuckWriteStartsNewSession) {
   WriteSessions sessions(1);
   const auto stuck = sessions.Begin();
   EXPECT_EQ(stuck.identity.sequence, 1u);
@@ -105,7 +105,7 @@ TEST(WriteSessionsTest, OneStuckWriteDoesNotFillASession) {
   sessions.End(stuck);
 }
 
-TEST(WriteSessionsTest, AckedBelowWaitsForTheOldestOutcome) {
+TEST(WriteSessionsTest, AckedBelowWaitsForOldestWrite) {
   WriteSessions sessions(1);
   const auto first = sessions.Begin();
   const auto second = sessions.Begin();
@@ -117,28 +117,29 @@ TEST(WriteSessionsTest, AckedBelowWaitsForTheOldestOutcome) {
   EXPECT_EQ(fourth.identity.sequence, 4u);
 }
 
-TEST(RetryTest, OnlyWhatIsSafeAndOfUseIsRepeated) {
-  const auto judge = [](Reason reason, bool is_write, size_t replicas = 3) {
-    return Judge(MakeError(reason, ""), is_write, replicas);
+TEST(RetryTest, RetriesOnlyWhenSafeAndUseful) {
+  const auto classify = [](Reason reason, bool is_write, size_t replicas = 3) {
+    return ClassifyError(MakeError(reason, ""), is_write, replicas);
   };
   for (bool is_write : {false, true}) {
-    EXPECT_EQ(judge(Reason::kNotLeader, is_write), Verdict::kRetry);
-    EXPECT_EQ(judge(Reason::kUnavailable, is_write), Verdict::kRetry);
-    EXPECT_EQ(judge(Reason::kStaleEpoch, is_write), Verdict::kReroute);
-    EXPECT_EQ(judge(Reason::kShardNotFound, is_write), Verdict::kReroute);
-    EXPECT_EQ(judge(Reason::kShuttingDown, is_write), Verdict::kRetry);
-    EXPECT_EQ(judge(Reason::kShuttingDown, is_write, 1), Verdict::kFinal);
+    EXPECT_EQ(classify(Reason::kNotLeader, is_write), RetryAction::kRetry);
+    EXPECT_EQ(classify(Reason::kUnavailable, is_write), RetryAction::kRetry);
+    EXPECT_EQ(classify(Reason::kStaleEpoch, is_write), RetryAction::kReroute);
+    EXPECT_EQ(classify(Reason::kShardNotFound, is_write), RetryAction::kReroute);
+    EXPECT_EQ(classify(Reason::kShuttingDown, is_write), RetryAction::kRetry);
+    EXPECT_EQ(classify(Reason::kShuttingDown, is_write, 1), RetryAction::kFinal);
     for (Reason reason : {Reason::kInvalidArgument, Reason::kOverloaded, Reason::kDeadlineExceeded,
                           Reason::kInternal, Reason::kPointNotFound, Reason::kLimitExceeded}) {
-      EXPECT_EQ(judge(reason, is_write), Verdict::kFinal) << ReasonName(reason);
+      EXPECT_EQ(classify(reason, is_write), RetryAction::kFinal) << ReasonName(reason);
     }
   }
-  EXPECT_EQ(judge(Reason::kDiskFull, true), Verdict::kRetry);
-  EXPECT_EQ(judge(Reason::kDiskFull, true, 1), Verdict::kFinal);
-  EXPECT_EQ(judge(Reason::kOutcomeUnknown, true), Verdict::kRetry);
-  EXPECT_EQ(Judge(Corruption("damaged"), false, 3), Verdict::kRetry);
-  EXPECT_EQ(Judge(Corruption("damaged"), false, 1), Verdict::kFinal);
-  EXPECT_EQ(Judge(MakeError(Reason::kOutcomeForgotten, "forgotten"), true, 3), Verdict::kFinal);
+  EXPECT_EQ(classify(Reason::kDiskFull, true), RetryAction::kRetry);
+  EXPECT_EQ(classify(Reason::kDiskFull, true, 1), RetryAction::kFinal);
+  EXPECT_EQ(classify(Reason::kOutcomeUnknown, true), RetryAction::kRetry);
+  EXPECT_EQ(ClassifyError(Corruption("damaged"), false, 3), RetryAction::kRetry);
+  EXPECT_EQ(ClassifyError(Corruption("damaged"), false, 1), RetryAction::kFinal);
+  EXPECT_EQ(ClassifyError(MakeError(Reason::kOutcomeForgotten, "forgotten"), true, 3),
+            RetryAction::kFinal);
 }
 
 }  // namespace

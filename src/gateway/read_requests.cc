@@ -24,28 +24,28 @@ RequestOptions AtLeastAsNewAs(const SessionToken& first, const RequestOptions& o
 }
 
 // The ids to fetch. `id` prevents fetching them from a different collection with the same name.
-struct Found {
+struct FetchTarget {
   std::string collection;
   CollectionId id;
   std::vector<PointId> ids;
 };
 
-void Fetch(Core& core, Found found, const Select& select, RequestOptions options,
+void Fetch(Core& core, FetchTarget found, const Select& select, RequestOptions options,
            Callback<RecordsReport> done) {
-  GetKind get(std::move(found.collection), std::move(found.ids), select, std::move(options),
-              std::move(done));
-  get.Trust(found.id);
-  RunRequest(&core, std::move(get));
+  GetOperation get(std::move(found.collection), std::move(found.ids), select, std::move(options),
+                   std::move(done));
+  get.MarkAsFetchPhase(found.id);
+  RunOperation(&core, std::move(get));
 }
 
 // Returns whether a read should restart after its fetch phase failed with `status`. Errors caused
 // by the request itself would only recur.
-bool MayBeginAgain(const Status& status, const RequestOptions& options, const Clock& clock) {
+bool ShouldRestartRead(const Status& status, const RequestOptions& options, const Clock& clock) {
   if (!IsShardFailure(status) || clock.Now() >= options.deadline) return false;
   const Reason reason = ReasonOf(status);
   // The shard would fail again, so a restart helps only if the shard may be skipped.
-  const bool is_lasting = reason == Reason::kOverloaded || reason == Reason::kCorruption;
-  return !is_lasting || options.allow_partial;
+  const bool is_persistent = reason == Reason::kOverloaded || reason == Reason::kCorruption;
+  return !is_persistent || options.allow_partial;
 }
 
 Status ResponseTooLarge(const Limits& limits) {
@@ -98,7 +98,7 @@ StatusOr<bool> FillResults(const std::vector<Record>& fetched, const Limits& lim
 
 // The state of the fetch phase of a multi-shard scroll.
 struct PageFetch {
-  Found found;
+  FetchTarget found;
   ScrollQuery query;
   Select select;
   RequestOptions options;  // The scroll's options.
@@ -113,26 +113,26 @@ bool IsOrdered(const ScrollQuery& query) {
 
 // Replaces the entries of an ordered page with the fetched records. A point may appear more than
 // once. Returns false if a point was deleted or modified, which may have changed its position.
-StatusOr<bool> FillPlaces(const std::vector<Record>& fetched, const Limits& limits,
-                          std::vector<Record>* places) {
+StatusOr<bool> FillOrderedRecords(const std::vector<Record>& fetched, const Limits& limits,
+                                  std::vector<Record>* page) {
   absl::flat_hash_map<PointId, const Record*> records;
   for (const Record& record : fetched) records.emplace(record.id, &record);
   ResponseMeter meter(limits);
-  for (Record& place : *places) {
-    const auto it = records.find(place.id);
-    if (it == records.end() || it->second->version != place.version) return false;
-    const std::optional<OrderValue> value = place.order_value;
-    place = *it->second;
-    place.order_value = value;
-    VECTRON_RETURN_IF_ERROR(meter.Add(place));
+  for (Record& entry : *page) {
+    const auto it = records.find(entry.id);
+    if (it == records.end() || it->second->version != entry.version) return false;
+    const std::optional<OrderValue> value = entry.order_value;
+    entry = *it->second;
+    entry.order_value = value;
+    VECTRON_RETURN_IF_ERROR(meter.Add(entry));
   }
   return true;
 }
 
-void ScrollAgain(Core& core, const std::shared_ptr<PageFetch>& page) {
-  RunRequest(&core,
-             ScrollKind(std::move(page->found.collection), std::move(page->query), page->select,
-                        page->options, std::move(page->reply), page->attempt + 1));
+void RestartScroll(Core& core, const std::shared_ptr<PageFetch>& page) {
+  RunOperation(&core, ScrollOperation(std::move(page->found.collection), std::move(page->query),
+                                      page->select, page->options, std::move(page->reply),
+                                      page->attempt + 1));
 }
 
 bool ExceedsMemoryBudget(const Status& status) {
@@ -149,13 +149,13 @@ void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
           if (fetched.ok()) {
             if (is_ordered) {
               const StatusOr<bool> complete =
-                  FillPlaces(fetched->records, core.limits(), &page->report.records);
+                  FillOrderedRecords(fetched->records, core.limits(), &page->report.records);
               if (!complete.ok()) return page->reply(complete.status());
-              if (!*complete) return ScrollAgain(core, page);
+              if (!*complete) return RestartScroll(core, page);
             } else {
               page->report.records = std::move(fetched->records);
             }
-            AddSeen(fetched->token, &page->report.token);
+            MergeSessionToken(fetched->token, &page->report.token);
             return page->reply(std::move(page->report));
           }
           std::vector<PointId>& ids = page->found.ids;
@@ -167,20 +167,19 @@ void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
             ids.resize(half);
             return FetchPage(core, page);
           }
-          if (!MayBeginAgain(fetched.status(), page->options, core.clock())) {
+          if (!ShouldRestartRead(fetched.status(), page->options, core.clock())) {
             return page->reply(Annotate(fetched.status(), "fetching the page"));
           }
-          ScrollAgain(core, page);
+          RestartScroll(core, page);
         });
 }
 
 }  // namespace
 
-std::vector<std::pair<const rpc::ShardInfo*, Everything>> ToEveryShard(
-    const ShardPointers& shards) {
-  std::vector<std::pair<const rpc::ShardInfo*, Everything>> parts;
+std::vector<std::pair<const rpc::ShardInfo*, NoInput>> ToEveryShard(const ShardPointers& shards) {
+  std::vector<std::pair<const rpc::ShardInfo*, NoInput>> parts;
   parts.reserve(shards.size());
-  for (const rpc::ShardInfo* shard : shards) parts.emplace_back(shard, Everything{});
+  for (const rpc::ShardInfo* shard : shards) parts.emplace_back(shard, NoInput{});
   return parts;
 }
 
@@ -193,11 +192,11 @@ Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
   return OkStatus();
 }
 
-rpc::ReadOptions ReadFor(ShardId shard, const RequestOptions& options, Deadline deadline) {
+rpc::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& options, Deadline deadline) {
   rpc::ReadOptions read{.consistency = options.consistency,
                         .deadline = deadline,
                         .cancelled = options.cancelled,
-                        .caller_is_wanted = options.caller_is_wanted,
+                        .must_offload = options.must_offload,
                         .work_max = options.budget->work_left(),
                         .memory_bytes_max = options.budget->memory_bytes_left()};
   if (options.consistency != Consistency::kSession) return read;
@@ -213,14 +212,14 @@ rpc::ReadOptions ReadFor(ShardId shard, const RequestOptions& options, Deadline 
   return read;
 }
 
-SearchKind::SearchKind(std::string collection, std::vector<SearchQuery> queries, Select select,
-                       RequestOptions options, Reply<SearchReport> reply)
-    : RequestBase{std::move(collection), std::move(options)},
+SearchOperation::SearchOperation(std::string collection, std::vector<SearchQuery> queries,
+                                 Select select, RequestOptions options, Reply<SearchReport> reply)
+    : OperationBase{std::move(collection), std::move(options)},
       queries_(std::move(queries)),
       select_(std::move(select)),
       reply_(std::move(reply)) {}
 
-Status SearchKind::Validate(const rpc::CollectionInfo& info, const Limits& limits) const {
+Status SearchOperation::Validate(const rpc::CollectionInfo& info, const Limits& limits) const {
   const CollectionConfig& config = info.config;
   if (queries_.empty()) return InvalidArgument("the request has no queries");
   if (queries_.size() > limits.batch_queries_max) {
@@ -229,7 +228,7 @@ Status SearchKind::Validate(const rpc::CollectionInfo& info, const Limits& limit
                                  limits.batch_queries_max));
   }
   VECTRON_RETURN_IF_ERROR(ValidateSelect(config, select_));
-  VECTRON_RETURN_IF_ERROR(CheckStrictly(info, options, [this](const StrictModeCheck& strict) {
+  VECTRON_RETURN_IF_ERROR(EnforceStrictMode(info, options, [this](const StrictModeCheck& strict) {
     return strict.Searches(queries_.all());
   }));
   const BudgetScope scope(options.budget.get());
@@ -242,7 +241,7 @@ Status SearchKind::Validate(const rpc::CollectionInfo& info, const Limits& limit
   return OkStatus();
 }
 
-void SearchKind::Begin(Core&, const CollectionView& collection) {
+void SearchOperation::Begin(Core&, const CollectionView& collection) {
   // The queries are shared with requests in flight, so modify a copy.
   std::vector<SearchQuery> changed;
   for (size_t i = 0; i < queries_.size(); ++i) {
@@ -257,30 +256,30 @@ void SearchKind::Begin(Core&, const CollectionView& collection) {
   for (const VectorConfig& vector : collection->config.vectors) {
     ef_search_.push_back(vector.hnsw.ef_search);
   }
-  fetch_winners_ =
+  fetch_top_hits_ =
       collection->shards.size() > 1 && select_.anything() && attempt_ < kAttemptCountMax;
 }
 
-void SearchKind::Send(rpc::WorkerApi& worker, const Part<SearchKind>& part, Deadline deadline,
-                      Callback<rpc::SearchResponse> done) const {
-  worker.Search({part.Route(), ReadFor(part.shard->id, options, deadline), sent_queries_,
-                 fetch_winners_ ? Select{} : select_, ef_search_},
+void SearchOperation::Send(rpc::WorkerApi& worker, const Part<SearchOperation>& part,
+                           Deadline deadline, Callback<rpc::SearchResponse> done) const {
+  worker.Search({part.Route(), ShardReadOptions(part.shard->id, options, deadline), sent_queries_,
+                 fetch_top_hits_ ? Select{} : select_, ef_search_},
                 std::move(done));
 }
 
-size_t SearchKind::BytesPerRemoteShard() const {
+size_t SearchOperation::BytesPerRemoteShard() const {
   size_t bytes = 0;
   for (const SearchQuery& query : queries_) bytes += MemoryBytes(query);
   return bytes;
 }
 
-void SearchKind::Finish(Core& core, const std::vector<Part<SearchKind>*>& parts) {
+void SearchOperation::Finish(Core& core, const std::vector<Part<SearchOperation>*>& parts) {
   SearchReport report;
-  const Part<SearchKind>* answered = nullptr;
-  const Part<SearchKind>* failed = nullptr;
-  for (const Part<SearchKind>* part : parts) {
+  const Part<SearchOperation>* succeeded = nullptr;
+  const Part<SearchOperation>* failed = nullptr;
+  for (const Part<SearchOperation>* part : parts) {
     if (part->outcome.ok()) {
-      answered = part;
+      succeeded = part;
       continue;
     }
     const Status& status = part->outcome.status();
@@ -288,11 +287,11 @@ void SearchKind::Finish(Core& core, const std::vector<Part<SearchKind>*>& parts)
     report.missing_shards.push_back(part->shard->id);
     failed = part;
   }
-  if (answered == nullptr) return reply_(failed->outcome.status());
-  if (failed != nullptr) core.metrics().AnsweredPartially();
+  if (succeeded == nullptr) return reply_(failed->outcome.status());
+  if (failed != nullptr) core.metrics().RecordPartialSearch();
   report.token = TokenOf(parts);
   Merge(parts, &report);
-  if (fetch_winners_) return FetchWinners(core, answered->collection->id, std::move(report));
+  if (fetch_top_hits_) return FetchTopHits(core, succeeded->collection->id, std::move(report));
   // Each shard has checked only its own results against the limit.
   const Status fits =
       parts.size() > 1 ? CheckResponseSize(report.results, core.limits()) : OkStatus();
@@ -300,8 +299,9 @@ void SearchKind::Finish(Core& core, const std::vector<Part<SearchKind>*>& parts)
   reply_(std::move(report));
 }
 
-void SearchKind::Merge(const std::vector<Part<SearchKind>*>& parts, SearchReport* report) const {
-  for (Part<SearchKind>* part : parts) {
+void SearchOperation::Merge(const std::vector<Part<SearchOperation>*>& parts,
+                            SearchReport* report) const {
+  for (Part<SearchOperation>* part : parts) {
     if (!part->outcome.ok()) continue;
     std::vector<SearchExplanation>& explanations = part->outcome->explanations;
     for (size_t i = 0; i < explanations.size() && i < queries_.size(); ++i) {
@@ -313,8 +313,8 @@ void SearchKind::Merge(const std::vector<Part<SearchKind>*>& parts, SearchReport
     report->results = std::move(parts[0]->outcome->results);
     return;
   }
-  if (fetch_winners_) {
-    for (Part<SearchKind>* part : parts) {
+  if (fetch_top_hits_) {
+    for (Part<SearchOperation>* part : parts) {
       if (!part->outcome.ok()) continue;
       for (auto& result : part->outcome->results) {
         for (ScoredRecord& hit : result) hit.record.version = part->outcome->read_index.value();
@@ -326,7 +326,7 @@ void SearchKind::Merge(const std::vector<Part<SearchKind>*>& parts, SearchReport
   std::vector<std::vector<ScoredRecord>*> lists;
   for (size_t i = 0; i < queries_.size(); ++i) {
     lists.clear();
-    for (Part<SearchKind>* part : parts) {
+    for (Part<SearchOperation>* part : parts) {
       if (part->outcome.ok()) lists.push_back(&part->outcome->results[i]);
     }
     const VectorConfig& vector = **FindVectorConfig(config, queries_[i].vector_name);
@@ -334,12 +334,12 @@ void SearchKind::Merge(const std::vector<Part<SearchKind>*>& parts, SearchReport
   }
 }
 
-void SearchKind::FetchWinners(Core& core, CollectionId id, SearchReport report) {
+void SearchOperation::FetchTopHits(Core& core, CollectionId id, SearchReport report) {
   std::vector<PointId> ids;
   for (const auto& result : report.results) {
     for (const ScoredRecord& hit : result) ids.push_back(hit.record.id);
   }
-  ids = WithoutRepetitions(std::move(ids));
+  ids = DeduplicateIds(std::move(ids));
   if (ids.empty()) return reply_(std::move(report));
   if (Status fits = ChargeReport(options.budget, &report); !fits.ok()) return reply_(fits);
   RequestOptions second = AtLeastAsNewAs(report.token, options);
@@ -348,7 +348,7 @@ void SearchKind::FetchWinners(Core& core, CollectionId id, SearchReport report) 
     const TimePoint now = core.clock().Now();
     second.deadline = now + (options.deadline - now) / 2;
   }
-  Found found{collection, id, std::move(ids)};
+  FetchTarget found{collection, id, std::move(ids)};
   const Select select = select_;
   Fetch(core, std::move(found), select, std::move(second),
         [&core, report = std::move(report),
@@ -357,44 +357,44 @@ void SearchKind::FetchWinners(Core& core, CollectionId id, SearchReport report) 
         });
 }
 
-void SearchKind::OnFetched(Core& core, SearchReport report, StatusOr<RecordsReport> fetched) {
+void SearchOperation::OnFetched(Core& core, SearchReport report, StatusOr<RecordsReport> fetched) {
   if (!fetched.ok()) {
-    if (!MayBeginAgain(fetched.status(), options, core.clock())) {
+    if (!ShouldRestartRead(fetched.status(), options, core.clock())) {
       return reply_(Annotate(fetched.status(), "fetching the points found"));
     }
     const bool is_overloaded = ReasonOf(fetched.status()) == Reason::kOverloaded;
-    return is_overloaded ? BeginAgainLater(core) : BeginAgain(core);
+    return is_overloaded ? RestartSearchAfterBackoff(core) : RestartSearch(core);
   }
   const StatusOr<bool> complete = FillResults(fetched->records, core.limits(), &report.results);
   if (!complete.ok()) return reply_(complete.status());
-  if (!*complete) return BeginAgain(core);
+  if (!*complete) return RestartSearch(core);
   reply_(std::move(report));
 }
 
-void SearchKind::BeginAgain(Core& core) {
+void SearchOperation::RestartSearch(Core& core) {
   ++attempt_;
-  RunRequest(&core, std::move(*this));
+  RunOperation(&core, std::move(*this));
 }
 
-void SearchKind::BeginAgainLater(Core& core) {
+void SearchOperation::RestartSearchAfterBackoff(Core& core) {
   const TimePoint when = core.clock().Now() + core.Backoff(static_cast<uint32_t>(attempt_));
-  core.timers().RunAt(when, [&core, self = std::make_shared<SearchKind>(std::move(*this))] {
-    self->BeginAgain(core);
+  core.timers().RunAt(when, [&core, self = std::make_shared<SearchOperation>(std::move(*this))] {
+    self->RestartSearch(core);
   });
 }
 
-void SearchKind::Fail(Core&, Status status) { reply_(std::move(status)); }
+void SearchOperation::Fail(Core&, Status status) { reply_(std::move(status)); }
 
-GetKind::GetKind(std::string collection, std::vector<PointId> ids, Select select,
-                 RequestOptions options, Callback<RecordsReport> done)
-    : RequestBase{std::move(collection), std::move(options)},
+GetOperation::GetOperation(std::string collection, std::vector<PointId> ids, Select select,
+                           RequestOptions options, Callback<RecordsReport> done)
+    : OperationBase{std::move(collection), std::move(options)},
       ids_(std::move(ids)),
       select_(std::move(select)),
       done_(std::move(done)) {}
 
-Status GetKind::Validate(const rpc::CollectionInfo& info, const Limits& limits) const {
-  if (trusted_.has_value()) {
-    if (info.id == *trusted_) return OkStatus();
+Status GetOperation::Validate(const rpc::CollectionInfo& info, const Limits& limits) const {
+  if (source_collection_.has_value()) {
+    if (info.id == *source_collection_) return OkStatus();
     return MakeError(Reason::kUnavailable,
                      fmt::format("collection '{}' was replaced while it was read", collection));
   }
@@ -402,23 +402,24 @@ Status GetKind::Validate(const rpc::CollectionInfo& info, const Limits& limits) 
   return ValidateIds(ids_, limits);
 }
 
-std::vector<PointId> GetKind::TakeWhole() {
-  ids_ = WithoutRepetitions(std::move(ids_));
+std::vector<PointId> GetOperation::TakeInput() {
+  ids_ = DeduplicateIds(std::move(ids_));
   return ids_;
 }
 
-std::vector<std::pair<const rpc::ShardInfo*, std::vector<PointId>>> GetKind::Split(
+std::vector<std::pair<const rpc::ShardInfo*, std::vector<PointId>>> GetOperation::Split(
     std::vector<PointId> ids, const ShardPointers& shards) const {
   return SplitIds(std::move(ids), shards);
 }
 
-void GetKind::Send(rpc::WorkerApi& worker, const Part<GetKind>& part, Deadline deadline,
-                   Callback<rpc::GetResponse> done) const {
-  worker.Get({part.Route(), ReadFor(part.shard->id, options, deadline), part.cargo, select_},
-             std::move(done));
+void GetOperation::Send(rpc::WorkerApi& worker, const Part<GetOperation>& part, Deadline deadline,
+                        Callback<rpc::GetResponse> done) const {
+  worker.Get(
+      {part.Route(), ShardReadOptions(part.shard->id, options, deadline), part.input, select_},
+      std::move(done));
 }
 
-void GetKind::Finish(Core& core, const std::vector<Part<GetKind>*>& parts) {
+void GetOperation::Finish(Core& core, const std::vector<Part<GetOperation>*>& parts) {
   if (const auto* failed = FirstFailure(parts)) return done_(failed->outcome.status());
   RecordsReport report;
   report.token = TokenOf(parts);
@@ -427,7 +428,7 @@ void GetKind::Finish(Core& core, const std::vector<Part<GetKind>*>& parts) {
   } else {
     std::vector<Record> found;
     ResponseMeter meter(core.limits());
-    for (Part<GetKind>* part : parts) {
+    for (Part<GetOperation>* part : parts) {
       auto& records = part->outcome->records;
       for (const Record& record : records) {
         Status fits = meter.Add(record);
@@ -440,24 +441,24 @@ void GetKind::Finish(Core& core, const std::vector<Part<GetKind>*>& parts) {
   done_(std::move(report));
 }
 
-ScrollKind::ScrollKind(std::string collection, ScrollQuery query, Select select,
-                       RequestOptions options, Reply<RecordsReport> reply, int attempt)
-    : RequestBase{std::move(collection), std::move(options)},
+ScrollOperation::ScrollOperation(std::string collection, ScrollQuery query, Select select,
+                                 RequestOptions options, Reply<RecordsReport> reply, int attempt)
+    : OperationBase{std::move(collection), std::move(options)},
       query_(std::move(query)),
       select_(std::move(select)),
       reply_(std::move(reply)),
       attempt_(attempt) {}
 
-Status ScrollKind::Validate(const rpc::CollectionInfo& info, const Limits&) const {
+Status ScrollOperation::Validate(const rpc::CollectionInfo& info, const Limits&) const {
   VECTRON_RETURN_IF_ERROR(ValidateSelect(info.config, select_));
-  VECTRON_RETURN_IF_ERROR(CheckStrictly(info, options, [this](const StrictModeCheck& strict) {
+  VECTRON_RETURN_IF_ERROR(EnforceStrictMode(info, options, [this](const StrictModeCheck& strict) {
     if (options.origin != RequestOptions::Origin::kClient) return strict.Update(query_.filter);
     return strict.Read(query_.limit, query_.filter);
   }));
   return ValidateScroll(query_);
 }
 
-void ScrollKind::Begin(Core&, const CollectionView& collection) {
+void ScrollOperation::Begin(Core&, const CollectionView& collection) {
   sent_query_ = query_;
   AddIndexOptions(collection->payload_schema, &sent_query_.filter);
   // A page may end early to stay within the budget. A query stage cannot, because it has no next
@@ -472,19 +473,19 @@ void ScrollKind::Begin(Core&, const CollectionView& collection) {
                    (query_.filter.empty() || IsOrdered(query_)) && attempt_ < kAttemptCountMax;
 }
 
-void ScrollKind::Send(rpc::WorkerApi& worker, const Part<ScrollKind>& part, Deadline deadline,
-                      Callback<rpc::ScrollResponse> done) const {
-  worker.Scroll({part.Route(), ReadFor(part.shard->id, options, deadline), sent_query_,
+void ScrollOperation::Send(rpc::WorkerApi& worker, const Part<ScrollOperation>& part,
+                           Deadline deadline, Callback<rpc::ScrollResponse> done) const {
+  worker.Scroll({part.Route(), ShardReadOptions(part.shard->id, options, deadline), sent_query_,
                  fetch_records_ ? Select{} : select_, page_memory_bytes_max_},
                 std::move(done));
 }
 
-void ScrollKind::Finish(Core& core, const std::vector<Part<ScrollKind>*>& parts) {
+void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>*>& parts) {
   if (const auto* failed = FirstFailure(parts)) return reply_(failed->outcome.status());
   RecordsReport report;
   report.token = TokenOf(parts);
   std::vector<ScrollPage*> pages;
-  for (Part<ScrollKind>* part : parts) {
+  for (Part<ScrollOperation>* part : parts) {
     const auto& explanation = pages.emplace_back(&part->outcome->page)->explanation;
     if (explanation.has_value()) report.explanations.push_back({0, part->shard->id, *explanation});
   }
@@ -492,7 +493,7 @@ void ScrollKind::Finish(Core& core, const std::vector<Part<ScrollKind>*>& parts)
     return FinishOrdered(core, parts[0]->collection->id, pages, std::move(report));
   ScrollPage page = pages.size() == 1 ? std::move(*pages[0]) : MergePages(pages, query_.limit);
   // Each shard has checked only its own page against the limit.
-  if (pages.size() > 1) CutPage(core.limits().response_bytes_max, &page);
+  if (pages.size() > 1) TruncatePage(core.limits().response_bytes_max, &page);
   report.next = std::move(page.next);
   if (!fetch_records_ || page.records.empty()) {
     report.records = std::move(page.records);
@@ -501,14 +502,14 @@ void ScrollKind::Finish(Core& core, const std::vector<Part<ScrollKind>*>& parts)
   std::vector<PointId> ids;
   ids.reserve(page.records.size());
   for (Record& record : page.records) ids.push_back(std::move(record.id));
-  Found found{collection, parts[0]->collection->id, std::move(ids)};
+  FetchTarget found{collection, parts[0]->collection->id, std::move(ids)};
   FetchPage(core,
             std::make_shared<PageFetch>(PageFetch{std::move(found), query_, select_, options,
                                                   attempt_, std::move(report), std::move(reply_)}));
 }
 
-void ScrollKind::FinishOrdered(Core& core, CollectionId id, const std::vector<ScrollPage*>& pages,
-                               RecordsReport report) {
+void ScrollOperation::FinishOrdered(Core& core, CollectionId id,
+                                    const std::vector<ScrollPage*>& pages, RecordsReport report) {
   const bool is_descending = query_.order_by.has_value() && query_.order_by->is_descending;
   report.records = MergeOrdered(pages, is_descending, query_.limit);
   if (query_.sample_seed.has_value()) {
@@ -525,31 +526,31 @@ void ScrollKind::FinishOrdered(Core& core, CollectionId id, const std::vector<Sc
   }
   std::vector<PointId> ids;
   for (const Record& record : report.records) ids.push_back(record.id);
-  Found found{collection, id, WithoutRepetitions(std::move(ids))};
+  FetchTarget found{collection, id, DeduplicateIds(std::move(ids))};
   FetchPage(core,
             std::make_shared<PageFetch>(PageFetch{std::move(found), query_, select_, options,
                                                   attempt_, std::move(report), std::move(reply_)}));
 }
 
-StatsKind::StatsKind(std::string collection, std::string filter, RequestOptions options,
-                     Callback<CollectionReport> done)
-    : RequestBase{std::move(collection), std::move(options)},
+StatsOperation::StatsOperation(std::string collection, std::string filter, RequestOptions options,
+                               Callback<CollectionReport> done)
+    : OperationBase{std::move(collection), std::move(options)},
       filter_(std::move(filter)),
       done_(std::move(done)) {}
 
-void StatsKind::Send(rpc::WorkerApi& worker, const Part<StatsKind>& part, Deadline deadline,
-                     Callback<rpc::CountResponse> done) const {
-  worker.Count({part.Route(), ReadFor(part.shard->id, options, deadline), sent_filter_},
+void StatsOperation::Send(rpc::WorkerApi& worker, const Part<StatsOperation>& part,
+                          Deadline deadline, Callback<rpc::CountResponse> done) const {
+  worker.Count({part.Route(), ShardReadOptions(part.shard->id, options, deadline), sent_filter_},
                std::move(done));
 }
 
-void StatsKind::Finish(Core&, const std::vector<Part<StatsKind>*>& parts) {
+void StatsOperation::Finish(Core&, const std::vector<Part<StatsOperation>*>& parts) {
   CollectionReport report;
   report.info = *collection_.info;
-  for (const Part<StatsKind>* part : parts) {
+  for (const Part<StatsOperation>* part : parts) {
     if (const Status& status = part->outcome.status(); !status.ok()) {
       // Corruption is persistent, so it is listed in the report instead of failing the request.
-      if (!IsDamage(status)) return done_(status);
+      if (!IsDataCorruption(status)) return done_(status);
       report.failed_shards.emplace_back(part->shard->id, status);
       continue;
     }
@@ -557,7 +558,7 @@ void StatsKind::Finish(Core&, const std::vector<Part<StatsKind>*>& parts) {
     report.stats.point_count += stats.point_count;
     report.stats.linked_count += stats.linked_count;
     report.stats.pending_count += stats.pending_count;
-    report.stats.unindexed_count += stats.unindexed_count;
+    report.stats.unindexed_payload_count += stats.unindexed_payload_count;
     report.stats.index_bytes += stats.index_bytes;
     report.stats.store_bytes += stats.store_bytes;
   }

@@ -17,38 +17,38 @@
 namespace vectron::gateway {
 
 // Returns the first part that failed, or null.
-template <typename Kind>
-const Part<Kind>* FirstFailure(const std::vector<Part<Kind>*>& parts) {
+template <typename Op>
+const Part<Op>* FirstFailure(const std::vector<Part<Op>*>& parts) {
   const auto it = std::find_if(parts.begin(), parts.end(),
                                [](const auto* part) { return !part->outcome.ok(); });
   return it == parts.end() ? nullptr : *it;
 }
 
-template <typename Kind>
-SessionToken TokenOf(const std::vector<Part<Kind>*>& parts) {
+template <typename Op>
+SessionToken TokenOf(const std::vector<Part<Op>*>& parts) {
   SessionToken token;
   token.seen.reserve(parts.size());
-  for (const Part<Kind>* part : parts) {
+  for (const Part<Op>* part : parts) {
     if (part->outcome.ok()) token.seen.emplace_back(part->shard->id, part->outcome->seen_index);
   }
   return token;
 }
 
 // The input type of reads that send the same request to every shard.
-using Everything = std::monostate;
+using NoInput = std::monostate;
 
 // The maximum number of attempts for a search or scroll that restarts because points changed or
 // shards failed before the fetch phase. The last attempt has no separate fetch phase.
 inline constexpr int kAttemptCountMax = 3;
 
-std::vector<std::pair<const rpc::ShardInfo*, Everything>> ToEveryShard(const ShardPointers& shards);
+std::vector<std::pair<const rpc::ShardInfo*, NoInput>> ToEveryShard(const ShardPointers& shards);
 
 // Returns RESPONSE_TOO_LARGE if the hits exceed Limits::response_bytes_max in total.
 Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
                          const Limits& limits);
 
 // Returns the options for reading from `shard`.
-rpc::ReadOptions ReadFor(ShardId shard, const RequestOptions& options, Deadline deadline);
+rpc::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& options, Deadline deadline);
 
 // Searches every shard and merges the top k hits.
 //
@@ -56,35 +56,35 @@ rpc::ReadOptions ReadFor(ShardId shard, const RequestOptions& options, Deadline 
 // payloads and vectors of the merged top k from a state at least as recent. If one of those points
 // was modified or deleted in between, the search restarts. The last attempt asks the shards for
 // payloads and vectors together with the hits, so they always match the scores.
-class SearchKind : public RequestBase {
+class SearchOperation : public OperationBase {
  public:
-  using Cargo = Everything;
+  using Input = NoInput;
   using Response = rpc::SearchResponse;
   static constexpr bool kIsWrite = false;
 
-  SearchKind(std::string collection, std::vector<SearchQuery> queries, Select select,
-             RequestOptions options, Reply<SearchReport> reply);
+  SearchOperation(std::string collection, std::vector<SearchQuery> queries, Select select,
+                  RequestOptions options, Reply<SearchReport> reply);
 
   Status Validate(const rpc::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
-  Everything TakeWhole() const { return {}; }
-  std::vector<std::pair<const rpc::ShardInfo*, Everything>> Split(
-      Everything, const ShardPointers& shards) const {
+  NoInput TakeInput() const { return {}; }
+  std::vector<std::pair<const rpc::ShardInfo*, NoInput>> Split(NoInput,
+                                                               const ShardPointers& shards) const {
     return ToEveryShard(shards);
   }
-  void Send(rpc::WorkerApi& worker, const Part<SearchKind>& part, Deadline deadline,
+  void Send(rpc::WorkerApi& worker, const Part<SearchOperation>& part, Deadline deadline,
             Callback<rpc::SearchResponse> done) const;
   size_t BytesPerShard() const { return MemoryBytes(select_); }
   size_t BytesPerRemoteShard() const;
-  void Finish(Core& core, const std::vector<Part<SearchKind>*>& parts);
+  void Finish(Core& core, const std::vector<Part<SearchOperation>*>& parts);
   void Fail(Core& core, Status status);
 
  private:
-  void Merge(const std::vector<Part<SearchKind>*>& parts, SearchReport* report) const;
-  void FetchWinners(Core& core, CollectionId id, SearchReport report);
+  void Merge(const std::vector<Part<SearchOperation>*>& parts, SearchReport* report) const;
+  void FetchTopHits(Core& core, CollectionId id, SearchReport report);
   void OnFetched(Core& core, SearchReport report, StatusOr<RecordsReport> fetched);
-  void BeginAgain(Core& core);
-  void BeginAgainLater(Core& core);
+  void RestartSearch(Core& core);
+  void RestartSearchAfterBackoff(Core& core);
 
   rpc::SharedQueries queries_;
   rpc::SharedQueries sent_queries_ = queries_;  // With the current attempt's index options.
@@ -92,63 +92,63 @@ class SearchKind : public RequestBase {
   Select select_;
   Reply<SearchReport> reply_;
   int attempt_ = 1;
-  bool fetch_winners_ = false;
+  bool fetch_top_hits_ = false;
 };
 
 // Fetches points by id, in request order and without duplicates.
-class GetKind : public RequestBase {
+class GetOperation : public OperationBase {
  public:
-  using Cargo = std::vector<PointId>;
+  using Input = std::vector<PointId>;
   using Response = rpc::GetResponse;
   static constexpr bool kIsWrite = false;
 
-  GetKind(std::string collection, std::vector<PointId> ids, Select select, RequestOptions options,
-          Callback<RecordsReport> done);
+  GetOperation(std::string collection, std::vector<PointId> ids, Select select,
+               RequestOptions options, Callback<RecordsReport> done);
   // Marks this as the fetch phase of a search or scroll on collection `found_in`, which exempts it
   // from the limits on client requests. It fails with UNAVAILABLE if the name now refers to another
   // collection.
-  void Trust(CollectionId found_in) { trusted_ = found_in; }
+  void MarkAsFetchPhase(CollectionId found_in) { source_collection_ = found_in; }
 
   Status Validate(const rpc::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core&, const CollectionView&) {}
-  std::vector<PointId> TakeWhole();
+  std::vector<PointId> TakeInput();
   std::vector<std::pair<const rpc::ShardInfo*, std::vector<PointId>>> Split(
       std::vector<PointId> ids, const ShardPointers& shards) const;
-  void Send(rpc::WorkerApi& worker, const Part<GetKind>& part, Deadline deadline,
+  void Send(rpc::WorkerApi& worker, const Part<GetOperation>& part, Deadline deadline,
             Callback<rpc::GetResponse> done) const;
   size_t BytesPerShard() const { return MemoryBytes(select_); }
-  void Finish(Core& core, const std::vector<Part<GetKind>*>& parts);
+  void Finish(Core& core, const std::vector<Part<GetOperation>*>& parts);
   void Fail(Core&, Status status) { done_(std::move(status)); }
 
  private:
   std::vector<PointId> ids_;
   Select select_;
   Callback<RecordsReport> done_;
-  std::optional<CollectionId> trusted_;
+  std::optional<CollectionId> source_collection_;
 };
 
 // Reads one page of points. With several shards, payloads and vectors are fetched in a second
-// phase, except on the last attempt, as in SearchKind.
-class ScrollKind : public RequestBase {
+// phase, except on the last attempt, as in SearchOperation.
+class ScrollOperation : public OperationBase {
  public:
-  using Cargo = Everything;
+  using Input = NoInput;
   using Response = rpc::ScrollResponse;
   static constexpr bool kIsWrite = false;
 
-  ScrollKind(std::string collection, ScrollQuery query, Select select, RequestOptions options,
-             Reply<RecordsReport> reply, int attempt = 1);
+  ScrollOperation(std::string collection, ScrollQuery query, Select select, RequestOptions options,
+                  Reply<RecordsReport> reply, int attempt = 1);
 
   Status Validate(const rpc::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
-  Everything TakeWhole() const { return {}; }
-  std::vector<std::pair<const rpc::ShardInfo*, Everything>> Split(
-      Everything, const ShardPointers& shards) const {
+  NoInput TakeInput() const { return {}; }
+  std::vector<std::pair<const rpc::ShardInfo*, NoInput>> Split(NoInput,
+                                                               const ShardPointers& shards) const {
     return ToEveryShard(shards);
   }
-  void Send(rpc::WorkerApi& worker, const Part<ScrollKind>& part, Deadline deadline,
+  void Send(rpc::WorkerApi& worker, const Part<ScrollOperation>& part, Deadline deadline,
             Callback<rpc::ScrollResponse> done) const;
   size_t BytesPerShard() const { return query_.filter.size() + MemoryBytes(select_); }
-  void Finish(Core& core, const std::vector<Part<ScrollKind>*>& parts);
+  void Finish(Core& core, const std::vector<Part<ScrollOperation>*>& parts);
   void Fail(Core&, Status status) { reply_(std::move(status)); }
 
  private:
@@ -166,15 +166,15 @@ class ScrollKind : public RequestBase {
 };
 
 // Sums the statistics of all shards.
-class StatsKind : public RequestBase {
+class StatsOperation : public OperationBase {
  public:
-  using Cargo = Everything;
+  using Input = NoInput;
   using Response = rpc::CountResponse;
   static constexpr bool kIsWrite = false;
 
   // `filter` has the format of SearchQuery::filter and affects only the point count.
-  StatsKind(std::string collection, std::string filter, RequestOptions options,
-            Callback<CollectionReport> done);
+  StatsOperation(std::string collection, std::string filter, RequestOptions options,
+                 Callback<CollectionReport> done);
 
   Status Validate(const rpc::CollectionInfo&, const Limits&) const {
     return ParseFilter(filter_).status();
@@ -184,15 +184,15 @@ class StatsKind : public RequestBase {
     sent_filter_ = filter_;
     AddIndexOptions(collection->payload_schema, &sent_filter_);
   }
-  Everything TakeWhole() const { return {}; }
-  std::vector<std::pair<const rpc::ShardInfo*, Everything>> Split(
-      Everything, const ShardPointers& shards) const {
+  NoInput TakeInput() const { return {}; }
+  std::vector<std::pair<const rpc::ShardInfo*, NoInput>> Split(NoInput,
+                                                               const ShardPointers& shards) const {
     return ToEveryShard(shards);
   }
-  void Send(rpc::WorkerApi& worker, const Part<StatsKind>& part, Deadline deadline,
+  void Send(rpc::WorkerApi& worker, const Part<StatsOperation>& part, Deadline deadline,
             Callback<rpc::CountResponse> done) const;
   size_t BytesPerShard() const { return filter_.size(); }
-  void Finish(Core& core, const std::vector<Part<StatsKind>*>& parts);
+  void Finish(Core& core, const std::vector<Part<StatsOperation>*>& parts);
   void Fail(Core&, Status status) { done_(std::move(status)); }
 
  private:

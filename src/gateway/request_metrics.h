@@ -23,7 +23,7 @@ enum class Operation {
   kGet,
   kScroll,
   kCount,
-  kTally,
+  kAggregate,
   kQuery,
   kClusterStatus,
   kChangeCluster,
@@ -45,7 +45,7 @@ class RequestMetrics {
   TimePoint Now() const { return clock_->Now(); }
   void Finished(Operation operation, TimePoint start, const Status& status);
   void Retried(const Status& cause);
-  void AnsweredPartially() { partial_->Increment(); }
+  void RecordPartialSearch() { partial_->Increment(); }
 
  private:
   const Clock* const clock_;
@@ -63,12 +63,12 @@ class Reply {
   Reply(RequestMetrics* metrics, Operation operation, Callback<T> done)
       : metrics_(metrics), operation_(operation), start_(metrics->Now()), done_(std::move(done)) {}
 
-  void operator()(StatusOr<T> answer) { Answer(std::move(answer), OkStatus()); }
+  void operator()(StatusOr<T> result) { Respond(std::move(result), OkStatus()); }
   // Like operator(), but records a successful `result` as `outcome`. For reports that contain their
   // own status.
-  void Answer(StatusOr<T> answer, const Status& outcome) {
-    metrics_->Finished(operation_, start_, answer.ok() ? outcome : answer.status());
-    done_(std::move(answer));
+  void Respond(StatusOr<T> result, const Status& outcome) {
+    metrics_->Finished(operation_, start_, result.ok() ? outcome : result.status());
+    done_(std::move(result));
   }
 
  private:

@@ -14,34 +14,35 @@ std::string_view MessageOf(const Status& status) {
 
 }  // namespace
 
-Verdict Judge(const Status& status, bool is_write, size_t replica_count) {
+RetryAction ClassifyError(const Status& status, bool is_write, size_t replica_count) {
   switch (ReasonOf(status)) {
     case Reason::kNotLeader:
     case Reason::kUnavailable:
     case Reason::kStarting:
-      return Verdict::kRetry;
+      return RetryAction::kRetry;
     case Reason::kStaleEpoch:
     case Reason::kShardNotFound:
-      return Verdict::kReroute;
+      return RetryAction::kReroute;
     case Reason::kOutcomeUnknown:
       // The write session deduplicates the retry.
-      return is_write ? Verdict::kRetry : Verdict::kFinal;
+      return is_write ? RetryAction::kRetry : RetryAction::kFinal;
     case Reason::kDiskFull:  // Placement moves leaders off a full disk.
     case Reason::kShuttingDown:
     case Reason::kCorruption:
     case Reason::kIncompatibleFormat:
       // Another replica may be able to serve the request.
-      return replica_count > 1 ? Verdict::kRetry : Verdict::kFinal;
+      return replica_count > 1 ? RetryAction::kRetry : RetryAction::kFinal;
     case Reason::kNone:
       // A transport error. For a write that was already sent, the stub reports OUTCOME_UNKNOWN
       // instead.
-      return status.code() == absl::StatusCode::kUnavailable ? Verdict::kRetry : Verdict::kFinal;
+      return status.code() == absl::StatusCode::kUnavailable ? RetryAction::kRetry
+                                                             : RetryAction::kFinal;
     default:
-      return Verdict::kFinal;
+      return RetryAction::kFinal;
   }
 }
 
-bool IsDamage(const Status& status) {
+bool IsDataCorruption(const Status& status) {
   const Reason reason = ReasonOf(status);
   return reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat;
 }
@@ -66,20 +67,21 @@ bool IsShardFailure(const Status& status) {
   }
 }
 
-Status NameShard(const rpc::ShardInfo& shard, const Status& status) {
+Status AnnotateWithShard(const rpc::ShardInfo& shard, const Status& status) {
   const std::string name = fmt::format("shard {}", shard.id.value());
   const bool is_named = MessageOf(status).find(name) != std::string_view::npos;
   return is_named || !IsShardFailure(status) ? status : Annotate(status, name);
 }
 
-Status GiveUp(const rpc::ShardInfo& shard, const Status& last, bool is_write, bool maybe_done) {
-  if (is_write && maybe_done && ReasonOf(last) == Reason::kCollectionNotFound) {
+Status RetriesExhaustedError(const rpc::ShardInfo& shard, const Status& last, bool is_write,
+                             bool maybe_applied) {
+  if (is_write && maybe_applied && ReasonOf(last) == Reason::kCollectionNotFound) {
     return MakeError(Reason::kOutcomeUnknown,
                      fmt::format("shard {}: the write may or may not have been done before its "
                                  "collection was dropped ({})",
                                  shard.id.value(), MessageOf(last)));
   }
-  if (is_write && maybe_done && ReasonOf(last) != Reason::kOutcomeForgotten) {
+  if (is_write && maybe_applied && ReasonOf(last) != Reason::kOutcomeForgotten) {
     return MakeError(
         Reason::kOutcomeUnknown,
         fmt::format("shard {}: the write may or may not have been done (last error: {})",

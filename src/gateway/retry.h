@@ -5,7 +5,7 @@
 
 namespace vectron::gateway {
 
-enum class Verdict {
+enum class RetryAction {
   kFinal,    // Do not retry. It is futile or up to the client.
   kRetry,    // Resend the part, possibly to another replica.
   kReroute,  // Refresh the cluster map, then resend the part.
@@ -13,20 +13,21 @@ enum class Verdict {
 
 // Decides how to handle a worker's error for one part of a request. `replica_count` is the number
 // of replicas of the part's shard.
-Verdict Judge(const Status& status, bool is_write, size_t replica_count);
+RetryAction ClassifyError(const Status& status, bool is_write, size_t replica_count);
 
 // Returns true if the error means that the replica cannot serve until its files are repaired.
-bool IsDamage(const Status& status);
+bool IsDataCorruption(const Status& status);
 
 // Returns true if the error means that the shard cannot serve right now, as opposed to an error in
 // the request. A partial search skips such shards.
 bool IsShardFailure(const Status& status);
 
 // Adds the shard id to the message if `status` is a shard failure and does not mention it yet.
-Status NameShard(const rpc::ShardInfo& shard, const Status& status);
+Status AnnotateWithShard(const rpc::ShardInfo& shard, const Status& status);
 
 // Returns the error for a part that ran out of time or replicas. Internal routing errors, such as
 // NOT_LEADER, are reported to clients as UNAVAILABLE.
-Status GiveUp(const rpc::ShardInfo& shard, const Status& last, bool is_write, bool maybe_done);
+Status RetriesExhaustedError(const rpc::ShardInfo& shard, const Status& last, bool is_write,
+                             bool maybe_applied);
 
 }  // namespace vectron::gateway

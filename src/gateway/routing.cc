@@ -17,7 +17,7 @@ constexpr Duration kBackoffMax = milliseconds(1000);
 
 }  // namespace
 
-CollectionView FindIn(rpc::ClusterMapPtr map, std::string_view name) {
+CollectionView FindCollectionInMap(rpc::ClusterMapPtr map, std::string_view name) {
   CollectionView view{std::move(map)};
   if (view.map == nullptr) return view;
   const auto it = view.map->collections.find(name);
@@ -33,8 +33,8 @@ CollectionView FindIn(rpc::ClusterMapPtr map, std::string_view name) {
   return view;
 }
 
-CollectionView FindSame(rpc::ClusterMapPtr map, const rpc::CollectionInfo& collection) {
-  CollectionView view = FindIn(std::move(map), collection.config.name);
+CollectionView FindSameCollection(rpc::ClusterMapPtr map, const rpc::CollectionInfo& collection) {
+  CollectionView view = FindCollectionInMap(std::move(map), collection.config.name);
   return view && view->id == collection.id ? view : CollectionView();
 }
 
@@ -85,31 +85,31 @@ void RoutingTable::Watch() {
   const rpc::ClusterMapPtr map = Map();
   options_.placement->WatchMap(map == nullptr ? 0 : map->version,
                                options_.clock->Now() + kWatchTime,
-                               [weak = weak_from_this()](StatusOr<rpc::ClusterMapPtr> answer) {
-                                 if (auto self = weak.lock()) self->OnWatched(std::move(answer));
+                               [weak = weak_from_this()](StatusOr<rpc::ClusterMapPtr> result) {
+                                 if (auto self = weak.lock()) self->OnWatched(std::move(result));
                                });
   Leave();
 }
 
-void RoutingTable::OnWatched(StatusOr<rpc::ClusterMapPtr> answer) {
+void RoutingTable::OnWatched(StatusOr<rpc::ClusterMapPtr> result) {
   Duration delay = kBackoffMin;
   {
     MutexLock lock(mutex_);
     if (stopped_) return;
-    if (answer.ok()) {
+    if (result.ok()) {
       watch_backoff_ = kBackoffMin;
     } else {
       delay = watch_backoff_;
       watch_backoff_ = std::min(2 * watch_backoff_, kBackoffMax);
     }
   }
-  if (!answer.ok()) {
-    VECTRON_LOG_DEBUG("watching the cluster map: {}", answer.status().ToString());
+  if (!result.ok()) {
+    VECTRON_LOG_DEBUG("watching the cluster map: {}", result.status().ToString());
     WatchAfter(delay);
     return;
   }
   const rpc::ClusterMapPtr before = Map();
-  const rpc::ClusterMapPtr now = Install(*std::move(answer));
+  const rpc::ClusterMapPtr now = Install(*std::move(result));
   if (now != before) {
     Watch();
   } else {

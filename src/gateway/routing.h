@@ -23,11 +23,11 @@ struct CollectionView {
 };
 
 // Finds a collection by name or alias.
-CollectionView FindIn(rpc::ClusterMapPtr map, std::string_view name);
+CollectionView FindCollectionInMap(rpc::ClusterMapPtr map, std::string_view name);
 
 // Finds `collection` in another version of the map, ignoring aliases. Returns an empty view if it
 // was dropped.
-CollectionView FindSame(rpc::ClusterMapPtr map, const rpc::CollectionInfo& collection);
+CollectionView FindSameCollection(rpc::ClusterMapPtr map, const rpc::CollectionInfo& collection);
 
 // The gateway's cached cluster map, kept up to date by a watch on placement. The cache may be stale
 // at any time. Workers reject requests routed with an old epoch, and RefreshPast then fetches a

@@ -19,9 +19,10 @@ struct Change {
   int attempts = 0;
 };
 
-void Try(const std::shared_ptr<Change>& change);
+void AttemptSettingsChange(const std::shared_ptr<Change>& change);
 
-void Order(const std::shared_ptr<Change>& change, const rpc::CollectionSettings& from) {
+void SubmitSettingsChange(const std::shared_ptr<Change>& change,
+                          const rpc::CollectionSettings& from) {
   rpc::CollectionSettings to = from;
   Status status = change->alter(&to);
   if (!status.ok()) return change->done(std::move(status));
@@ -31,13 +32,13 @@ void Order(const std::shared_ptr<Change>& change, const rpc::CollectionSettings&
         if (ReasonOf(version.status()) != Reason::kStaleEpoch) {
           return change->done(std::move(version));
         }
-        if (++change->attempts < kAttemptsMax) return Try(change);
+        if (++change->attempts < kAttemptsMax) return AttemptSettingsChange(change);
         change->done(
             MakeError(Reason::kUnavailable, "too many concurrent changes of the settings"));
       });
 }
 
-void Try(const std::shared_ptr<Change>& change) {
+void AttemptSettingsChange(const std::shared_ptr<Change>& change) {
   using Infos = std::vector<rpc::CollectionInfo>;
   // Read the current settings from placement instead of the cached map.
   change->gateway.ListCollections(change->deadline, [change](const StatusOr<Infos>& infos) {
@@ -47,7 +48,7 @@ void Try(const std::shared_ptr<Change>& change) {
              std::binary_search(info.aliases.begin(), info.aliases.end(), change->collection);
     });
     if (found == infos->end()) return change->done(CollectionNotFound(change->collection));
-    Order(change, {found->config, found->notes});
+    SubmitSettingsChange(change, {found->config, found->notes});
   });
 }
 
@@ -56,7 +57,7 @@ void Try(const std::shared_ptr<Change>& change) {
 void ChangeSettings(Gateway* gateway, std::string collection,
                     std::function<Status(rpc::CollectionSettings*)> alter, Deadline deadline,
                     Callback<uint64_t> done) {
-  Try(std::make_shared<Change>(
+  AttemptSettingsChange(std::make_shared<Change>(
       Change{*gateway, std::move(collection), std::move(alter), deadline, std::move(done)}));
 }
 

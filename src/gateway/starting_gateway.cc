@@ -25,7 +25,7 @@ Status StartingGateway::Starting() const {
 }
 
 template <typename T>
-Gateway* StartingGateway::OpenOr(Callback<T>* done) {
+Gateway* StartingGateway::GatewayOrFail(Callback<T>* done) {
   Gateway* const gateway = gateway_.load(std::memory_order_acquire);
   if (gateway == nullptr) (*done)(Starting());
   return gateway;
@@ -33,46 +33,46 @@ Gateway* StartingGateway::OpenOr(Callback<T>* done) {
 
 void StartingGateway::CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
                                        Callback<rpc::CollectionInfo> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->CreateCollection(std::move(settings), deadline, std::move(done));
   }
 }
 
 void StartingGateway::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->DropCollection(std::move(name), deadline, std::move(done));
   }
 }
 
 void StartingGateway::ListCollections(Deadline deadline,
                                       Callback<std::vector<rpc::CollectionInfo>> done) {
-  if (Gateway* gateway = OpenOr(&done)) gateway->ListCollections(deadline, std::move(done));
+  if (Gateway* gateway = GatewayOrFail(&done)) gateway->ListCollections(deadline, std::move(done));
 }
 
 void StartingGateway::GetCollection(std::string name, Deadline deadline,
                                     Callback<CollectionReport> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->GetCollection(std::move(name), deadline, std::move(done));
   }
 }
 
 void StartingGateway::FindCollection(std::string name, RequestOptions options,
                                      Callback<rpc::CollectionInfo> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->FindCollection(std::move(name), std::move(options), std::move(done));
   }
 }
 
 void StartingGateway::Write(std::string collection, WriteOp op, RequestOptions options,
                             Callback<WriteReport> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Write(std::move(collection), std::move(op), std::move(options), std::move(done));
   }
 }
 
 void StartingGateway::Search(std::string collection, std::vector<SearchQuery> queries,
                              Select select, RequestOptions options, Callback<SearchReport> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Search(std::move(collection), std::move(queries), std::move(select),
                     std::move(options), std::move(done));
   }
@@ -80,7 +80,7 @@ void StartingGateway::Search(std::string collection, std::vector<SearchQuery> qu
 
 void StartingGateway::Get(std::string collection, std::vector<PointId> ids, Select select,
                           RequestOptions options, Callback<RecordsReport> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Get(std::move(collection), std::move(ids), std::move(select), std::move(options),
                  std::move(done));
   }
@@ -88,7 +88,7 @@ void StartingGateway::Get(std::string collection, std::vector<PointId> ids, Sele
 
 void StartingGateway::Scroll(std::string collection, ScrollQuery query, Select select,
                              RequestOptions options, Callback<RecordsReport> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Scroll(std::move(collection), std::move(query), std::move(select), std::move(options),
                     std::move(done));
   }
@@ -96,21 +96,22 @@ void StartingGateway::Scroll(std::string collection, ScrollQuery query, Select s
 
 void StartingGateway::Count(std::string collection, std::string filter, RequestOptions options,
                             Callback<uint64_t> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Count(std::move(collection), std::move(filter), std::move(options), std::move(done));
   }
 }
 
-void StartingGateway::Tally(std::string collection, TallyQuery query, RequestOptions options,
-                            Callback<TallyReport> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
-    gateway->Tally(std::move(collection), std::move(query), std::move(options), std::move(done));
+void StartingGateway::Aggregate(std::string collection, AggregationQuery query,
+                                RequestOptions options, Callback<AggregationReport> done) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
+    gateway->Aggregate(std::move(collection), std::move(query), std::move(options),
+                       std::move(done));
   }
 }
 
 void StartingGateway::Query(std::string collection, std::vector<QueryTree> queries, Select select,
                             RequestOptions options, Callback<SearchReport> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Query(std::move(collection), std::move(queries), std::move(select), std::move(options),
                    std::move(done));
   }
@@ -118,7 +119,7 @@ void StartingGateway::Query(std::string collection, std::vector<QueryTree> queri
 
 void StartingGateway::QueryGroups(std::string collection, GroupQuery query, Select select,
                                   RequestOptions options, Callback<GroupsReport> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->QueryGroups(std::move(collection), std::move(query), std::move(select),
                          std::move(options), std::move(done));
   }
@@ -126,33 +127,33 @@ void StartingGateway::QueryGroups(std::string collection, GroupQuery query, Sele
 
 void StartingGateway::QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
                                   Callback<Matrix> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->QueryMatrix(std::move(collection), std::move(query), std::move(options),
                          std::move(done));
   }
 }
 
 void StartingGateway::ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) {
-  if (Gateway* gateway = OpenOr(&done)) gateway->ClusterStatus(deadline, std::move(done));
+  if (Gateway* gateway = GatewayOrFail(&done)) gateway->ClusterStatus(deadline, std::move(done));
 }
 
 void StartingGateway::ChangeCluster(rpc::ClusterChange change, Deadline deadline,
                                     Callback<uint64_t> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->ChangeCluster(std::move(change), deadline, std::move(done));
   }
 }
 
 void StartingGateway::VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                                   Callback<VerifyReport> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->VerifyShard(std::move(collection), shard, std::move(options), std::move(done));
   }
 }
 
 void StartingGateway::CompactShard(std::string collection, ShardId shard, RequestOptions options,
                                    Callback<CompactReport> done) {
-  if (Gateway* gateway = OpenOr(&done)) {
+  if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->CompactShard(std::move(collection), shard, std::move(options), std::move(done));
   }
 }

@@ -37,8 +37,8 @@ class StartingGateway final : public Gateway {
               Callback<RecordsReport> done) override;
   void Count(std::string collection, std::string filter, RequestOptions options,
              Callback<uint64_t> done) override;
-  void Tally(std::string collection, TallyQuery query, RequestOptions options,
-             Callback<TallyReport> done) override;
+  void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
+                 Callback<AggregationReport> done) override;
   void Query(std::string collection, std::vector<QueryTree> queries, Select select,
              RequestOptions options, Callback<SearchReport> done) override;
   void QueryGroups(std::string collection, GroupQuery query, Select select, RequestOptions options,
@@ -57,7 +57,7 @@ class StartingGateway final : public Gateway {
  private:
   // Returns the gateway. Before Open, fails `done` with STARTING and returns null.
   template <typename T>
-  Gateway* OpenOr(Callback<T>* done);
+  Gateway* GatewayOrFail(Callback<T>* done);
 
   std::atomic<Gateway*> gateway_{nullptr};
   mutable Mutex mutex_;

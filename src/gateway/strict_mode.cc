@@ -33,14 +33,14 @@ constexpr std::pair<std::string_view, std::optional<uint64_t> StrictMode::*> kNu
     {"max_payload_index_count", &StrictMode::max_payload_index_count},
 };
 constexpr std::string_view kOversampling = "search_max_oversampling";
-constexpr std::string_view kNotOffered[] = {"max_collection_vector_size_bytes",
-                                            "max_collection_payload_size_bytes",
-                                            "max_points_count",
-                                            "max_resident_memory_percent",
-                                            "read_rate_limit",
-                                            "write_rate_limit",
-                                            "multivector_config",
-                                            "sparse_config"};
+constexpr std::string_view kUnsupportedLimits[] = {"max_collection_vector_size_bytes",
+                                                   "max_collection_payload_size_bytes",
+                                                   "max_points_count",
+                                                   "max_resident_memory_percent",
+                                                   "read_rate_limit",
+                                                   "write_rate_limit",
+                                                   "multivector_config",
+                                                   "sparse_config"};
 
 using Value = simdjson::dom::element;
 
@@ -75,8 +75,8 @@ Status ReadMember(std::string_view name, Value value, StrictMode* mode) {
     if (value.get(mode->search_max_oversampling.emplace()) == simdjson::SUCCESS) return OkStatus();
     return InvalidArgument(fmt::format("strict_mode_config.{}: expected a number", name));
   }
-  const bool is_known =
-      std::find(std::begin(kNotOffered), std::end(kNotOffered), name) != std::end(kNotOffered);
+  const bool is_known = std::find(std::begin(kUnsupportedLimits), std::end(kUnsupportedLimits),
+                                  name) != std::end(kUnsupportedLimits);
   if (is_known && is_null) return OkStatus();
   return is_known ? MakeError(Reason::kUnsupported,
                               fmt::format("strict_mode_config.{} is not supported", name))
@@ -88,8 +88,8 @@ uint64_t SizeOf(const Condition& condition) {
   if (const auto* has_id = std::get_if<HasId>(&condition.body)) return has_id->ids.size();
   const auto* field = std::get_if<FieldCondition>(&condition.body);
   uint64_t size = 1;
-  for (size_t i = 0; field != nullptr && i < field->tests.size(); ++i) {
-    const auto* match = std::get_if<MatchValues>(&field->tests[i]);
+  for (size_t i = 0; field != nullptr && i < field->predicates.size(); ++i) {
+    const auto* match = std::get_if<MatchValues>(&field->predicates[i]);
     if (match != nullptr) {
       size = std::max<uint64_t>(size, match->strings.size() + match->integers.size());
     }
@@ -97,7 +97,7 @@ uint64_t SizeOf(const Condition& condition) {
   return size;
 }
 
-bool IsFor(const PayloadIndex& index, const MatchValues& match) {
+bool IndexSupports(const PayloadIndex& index, const MatchValues& match) {
   const bool finds_integers = index.type == Type::kInteger && index.lookup.value_or(true);
   const bool finds_strings = index.type == Type::kKeyword || index.type == Type::kUuid;
   if (match.boolean.has_value()) return index.type == Type::kBool;
@@ -107,8 +107,8 @@ bool IsFor(const PayloadIndex& index, const MatchValues& match) {
 }
 
 // Returns whether Qdrant would use `index` to evaluate `test`.
-bool IsFor(const PayloadIndex& index, const ValueTest& test) {
-  if (const auto* match = std::get_if<MatchValues>(&test)) return IsFor(index, *match);
+bool IndexSupports(const PayloadIndex& index, const ValuePredicate& test) {
+  if (const auto* match = std::get_if<MatchValues>(&test)) return IndexSupports(index, *match);
   if (const auto* text = std::get_if<MatchText>(&test)) {
     if (text->kind == MatchText::Kind::kPrefix) {
       return index.type == Type::kKeyword && index.prefix.value_or(false);
@@ -217,15 +217,15 @@ Status StrictModeCheck::FilterWithin(const std::string& filter,
 
 Status StrictModeCheck::Indexed(const Filter& filter) const {
   Status status;
-  ForEachCondition(filter, "", [&](const Condition& condition, const std::string& around) {
+  ForEachCondition(filter, "", [&](const Condition& condition, const std::string& path_prefix) {
     const auto* field = std::get_if<FieldCondition>(&condition.body);
     if (field == nullptr || !status.ok()) return;
-    const std::string path = around + field->path.ToString();
+    const std::string path = path_prefix + field->path.ToString();
     const auto index = info_.payload_schema.find(path);
     const bool is_indexed =
         index != info_.payload_schema.end() &&
-        std::all_of(field->tests.begin(), field->tests.end(),
-                    [&](const ValueTest& test) { return IsFor(index->second, test); });
+        std::all_of(field->predicates.begin(), field->predicates.end(),
+                    [&](const ValuePredicate& test) { return IndexSupports(index->second, test); });
     if (!is_indexed) status = Unindexed(path);
   });
   return status;
@@ -295,7 +295,7 @@ Status StrictModeCheck::Groups(const GroupQuery& query) const {
   if (index == info_.payload_schema.end()) {
     return InvalidArgument(fmt::format("Index required but not found for \"{}\". {}", path, kHelp));
   }
-  if (IsFor(index->second, MatchValues())) return OkStatus();
+  if (IndexSupports(index->second, MatchValues())) return OkStatus();
   std::string type(PayloadTypeName(index->second.type));
   type[0] = static_cast<char>(type[0] - 'a' + 'A');
   return InvalidArgument(

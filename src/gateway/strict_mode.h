@@ -14,8 +14,8 @@
 
 namespace vectron::gateway {
 
-// Per-collection limits on requests, stored in rpc::CollectionNotes. The field names match the REST
-// API's strict_mode_config.
+// Per-collection limits on requests, stored in rpc::CollectionAttributes. The field names match the
+// REST API's strict_mode_config.
 struct StrictMode {
   std::optional<bool> enabled;
   std::optional<uint64_t> max_query_limit;
@@ -76,8 +76,8 @@ class StrictModeCheck {
 // Checks the timeout and calls check(StrictModeCheck). Returns OK without checking if strict mode
 // is off or the request is an internal stage of a query.
 template <typename Check>
-Status CheckStrictly(const rpc::CollectionInfo& info, const RequestOptions& options,
-                     const Check& check) {
+Status EnforceStrictMode(const rpc::CollectionInfo& info, const RequestOptions& options,
+                         const Check& check) {
   if (info.notes.strict_mode.empty() || options.origin == RequestOptions::Origin::kQuery) {
     return OkStatus();
   }

@@ -12,66 +12,66 @@ class StrictModeTest : public testing::Test {
  protected:
   void SetMode(const std::string& json) { info_.notes.strict_mode = json; }
   template <typename Check>
-  std::string Why(const Check& check, const RequestOptions& options = {}) const {
-    return std::string(CheckStrictly(info_, options, check).message());
+  std::string CheckMessage(const Check& check, const RequestOptions& options = {}) const {
+    return std::string(EnforceStrictMode(info_, options, check).message());
   }
-  std::string WhyNotFiltered(const std::string& filter) const {
-    return Why([&](const StrictModeCheck& strict) { return strict.Retrieval(filter); });
+  std::string FilterError(const std::string& filter) const {
+    return CheckMessage([&](const StrictModeCheck& strict) { return strict.Retrieval(filter); });
   }
 
   rpc::CollectionInfo info_;
 };
 
-TEST_F(StrictModeTest, LimitsCountOnlyWhileTheyAreEnabledAndForClients) {
+TEST_F(StrictModeTest, LimitsApplyOnlyWhenEnabledAndOnlyToClients) {
   const auto search = [](const StrictModeCheck& strict) {
     return strict.Searches({{.k = 15, .ef = 9, .exact = true, .offset = 10}});
   };
-  EXPECT_EQ(Why(search), "");
+  EXPECT_EQ(CheckMessage(search), "");
   SetMode(R"({"max_query_limit":4})");
-  EXPECT_EQ(Why(search), "");
+  EXPECT_EQ(CheckMessage(search), "");
   SetMode(R"({"enabled":true,"max_query_limit":5})");
-  EXPECT_EQ(Why(search), "") << "what was skipped does not count";
+  EXPECT_EQ(CheckMessage(search), "") << "what was skipped does not count";
   SetMode(R"({"enabled":true,"max_query_limit":4})");
-  EXPECT_THAT(Why(search), HasSubstr("Limit exceeded 5 > 4 for \"limit\""));
-  EXPECT_EQ(Why(search, {.origin = RequestOptions::Origin::kQuery}), "");
+  EXPECT_THAT(CheckMessage(search), HasSubstr("Limit exceeded 5 > 4 for \"limit\""));
+  EXPECT_EQ(CheckMessage(search, {.origin = RequestOptions::Origin::kQuery}), "");
   SetMode(R"({"enabled":true,"search_max_hnsw_ef":8})");
-  EXPECT_THAT(Why(search), HasSubstr("hnsw_ef"));
+  EXPECT_THAT(CheckMessage(search), HasSubstr("hnsw_ef"));
   SetMode(R"({"enabled":true,"search_allow_exact":false})");
-  EXPECT_THAT(Why(search), HasSubstr("Exact search disabled"));
+  EXPECT_THAT(CheckMessage(search), HasSubstr("Exact search disabled"));
   SetMode(R"({"enabled":true,"max_timeout":2})");
-  EXPECT_EQ(Why(search), "") << "none was named";
-  EXPECT_THAT(Why(search, {.timeout_s = 3}), HasSubstr("timeout"));
+  EXPECT_EQ(CheckMessage(search), "") << "none was named";
+  EXPECT_THAT(CheckMessage(search, {.timeout_s = 3}), HasSubstr("timeout"));
 }
 
-TEST_F(StrictModeTest, FiltersNeedAnIndexThatAnswersThem) {
+TEST_F(StrictModeTest, FiltersRequireSuitableIndex) {
   SetMode(R"({"enabled":true,"unindexed_filtering_retrieve":false})");
   const std::string equals = R"({"must":{"key":"n","match":{"value":1}}})";
   const std::string ranges = R"({"must_not":{"should":{"key":"n","range":{"lt":1}}}})";
-  EXPECT_THAT(WhyNotFiltered(equals), HasSubstr("\"n\""));
+  EXPECT_THAT(FilterError(equals), HasSubstr("\"n\""));
   info_.payload_schema["n"] = {.type = PayloadType::kInteger, .lookup = false};
-  EXPECT_THAT(WhyNotFiltered(equals), HasSubstr("\"n\""));
-  EXPECT_EQ(WhyNotFiltered(ranges), "");
+  EXPECT_THAT(FilterError(equals), HasSubstr("\"n\""));
+  EXPECT_EQ(FilterError(ranges), "");
   info_.payload_schema["n"] = {.type = PayloadType::kKeyword};
-  EXPECT_THAT(WhyNotFiltered(ranges), HasSubstr("\"n\""));
+  EXPECT_THAT(FilterError(ranges), HasSubstr("\"n\""));
   const std::string nested = R"({"must":{"nested":{"key":"a","filter":{"must":)"
                              R"({"key":"b","match":{"value":"x"}}}}}})";
-  EXPECT_THAT(WhyNotFiltered(nested), HasSubstr("a[].b"));
+  EXPECT_THAT(FilterError(nested), HasSubstr("a[].b"));
   info_.payload_schema["a[].b"] = {.type = PayloadType::kKeyword};
-  EXPECT_EQ(WhyNotFiltered(nested), "");
-  EXPECT_EQ(WhyNotFiltered(R"({"must":{"has_id":[1]}})"), "");
+  EXPECT_EQ(FilterError(nested), "");
+  EXPECT_EQ(FilterError(R"({"must":{"has_id":[1]}})"), "");
 }
 
-TEST_F(StrictModeTest, ConditionsAreCountedAndMeasured) {
+TEST_F(StrictModeTest, LimitsConditionCountAndSize) {
   const std::string filter = R"({"must":[{"key":"n","match":{"any":[1,2,3]}},{"has_id":[1]}]})";
   SetMode(R"({"enabled":true,"filter_max_conditions":2,"condition_max_size":3})");
-  EXPECT_EQ(WhyNotFiltered(filter), "");
+  EXPECT_EQ(FilterError(filter), "");
   SetMode(R"({"enabled":true,"filter_max_conditions":1})");
-  EXPECT_THAT(WhyNotFiltered(filter), HasSubstr("condition limit reached (2 > 1)"));
+  EXPECT_THAT(FilterError(filter), HasSubstr("condition limit reached (2 > 1)"));
   SetMode(R"({"enabled":true,"condition_max_size":2})");
-  EXPECT_THAT(WhyNotFiltered(filter), HasSubstr("size limit reached (3 > 2)"));
+  EXPECT_THAT(FilterError(filter), HasSubstr("size limit reached (3 > 2)"));
 }
 
-TEST_F(StrictModeTest, SaysWhatCannotBeALimit) {
+TEST_F(StrictModeTest, RejectsInvalidConfig) {
   EXPECT_EQ(WriteStrictMode(*ParseStrictMode(R"({"max_timeout":null,"enabled":true})")),
             R"({"enabled":true})");
   EXPECT_THAT(std::string(ParseStrictMode(R"({"max_timeout":-1})").status().message()),

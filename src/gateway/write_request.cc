@@ -72,22 +72,22 @@ Status Summarize(const WriteReport& report, const Status& worst) {
 
 }  // namespace
 
-WriteKind::WriteKind(std::string collection, WriteOp op, RequestOptions options,
-                     Reply<WriteReport> reply)
-    : RequestBase{std::move(collection), std::move(options)},
+WriteOperation::WriteOperation(std::string collection, WriteOp op, RequestOptions options,
+                               Reply<WriteReport> reply)
+    : OperationBase{std::move(collection), std::move(options)},
       op_(std::move(op)),
       reply_(std::move(reply)) {}
 
-Status WriteKind::Validate(const rpc::CollectionInfo& info, const Limits& limits) const {
+Status WriteOperation::Validate(const rpc::CollectionInfo& info, const Limits& limits) const {
   VECTRON_RETURN_IF_ERROR(ValidateSession(options.write_session));
   if (options.origin == RequestOptions::Origin::kClient) {
-    VECTRON_RETURN_IF_ERROR(CheckStrictly(
+    VECTRON_RETURN_IF_ERROR(EnforceStrictMode(
         info, options, [this](const StrictModeCheck& strict) { return strict.Write(op_); }));
   }
   return ValidateWrite(info.config, op_, limits);
 }
 
-void WriteKind::Begin(Core& core, const CollectionView& collection) {
+void WriteOperation::Begin(Core& core, const CollectionView& collection) {
   if (std::string* condition = ConditionOf(&op_)) {
     condition_ = *condition;
     AddIndexOptions(collection->payload_schema, condition);
@@ -98,31 +98,31 @@ void WriteKind::Begin(Core& core, const CollectionView& collection) {
   session_ = ticket_.identity;
 }
 
-void WriteKind::PutBack(std::vector<WriteOp> pieces) {
+void WriteOperation::RestoreInput(std::vector<WriteOp> pieces) {
   op_ = JoinWrite(std::move(pieces));
   if (std::string* condition = ConditionOf(&op_)) *condition = std::move(condition_);
 }
 
-std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> WriteKind::Split(
+std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> WriteOperation::Split(
     WriteOp op, const ShardPointers& shards) const {
   return SplitWrite(std::move(op), shards);
 }
 
-void WriteKind::Send(rpc::WorkerApi& worker, const Part<WriteKind>& part, Deadline deadline,
-                     Callback<WriteResult> done) const {
+void WriteOperation::Send(rpc::WorkerApi& worker, const Part<WriteOperation>& part,
+                          Deadline deadline, Callback<WriteResult> done) const {
   // The maximum version is sufficient, because all versions from one shard were read from the same
   // state.
   uint64_t not_after = 0;
   if (options.versions != nullptr) {
-    for (const PointId& id : IdsOf(part.cargo)) {
+    for (const PointId& id : IdsOf(part.input)) {
       not_after = std::max(not_after, options.versions->at(id));
     }
   }
   // Send a copy, because the part may be retried.
-  worker.Write({part.Route(), session_, part.cargo, deadline, not_after}, std::move(done));
+  worker.Write({part.Route(), session_, part.input, deadline, not_after}, std::move(done));
 }
 
-size_t WriteKind::BytesPerShard() const {
+size_t WriteOperation::BytesPerShard() const {
   return std::visit(
       [](const auto& op) {
         size_t bytes = 0;
@@ -137,11 +137,11 @@ size_t WriteKind::BytesPerShard() const {
       op_);
 }
 
-void WriteKind::Finish(Core& core, const std::vector<Part<WriteKind>*>& parts) {
+void WriteOperation::Finish(Core& core, const std::vector<Part<WriteOperation>*>& parts) {
   if (ticket_.identity.session != 0) core.sessions().End(ticket_);
   WriteReport report;
   const Status* worst = nullptr;
-  for (const Part<WriteKind>* part : parts) {
+  for (const Part<WriteOperation>* part : parts) {
     if (part->outcome.ok()) {
       report.changed_count += part->outcome->changed_count;
       report.token.seen.emplace_back(part->shard->id, part->outcome->index);
@@ -151,20 +151,20 @@ void WriteKind::Finish(Core& core, const std::vector<Part<WriteKind>*>& parts) {
     }
   }
   if (worst != nullptr) {
-    for (const Part<WriteKind>* part : parts) {
+    for (const Part<WriteOperation>* part : parts) {
       auto& list = part->outcome.ok()                         ? report.done
                    : IsOutcomeUnknown(part->outcome.status()) ? report.unknown
                                                               : report.not_done;
-      std::vector<PointId> ids = IdsOf(part->cargo);
+      std::vector<PointId> ids = IdsOf(part->input);
       std::move(ids.begin(), ids.end(), std::back_inserter(list));
     }
     report.status = Summarize(report, *worst);
   }
   const Status outcome = report.status;
-  reply_.Answer(std::move(report), outcome);
+  reply_.Respond(std::move(report), outcome);
 }
 
-void WriteKind::Fail(Core& core, Status status) {
+void WriteOperation::Fail(Core& core, Status status) {
   if (ticket_.identity.session != 0) core.sessions().End(ticket_);
   reply_(std::move(status));
 }

@@ -9,24 +9,25 @@ namespace vectron::gateway {
 
 // The write operation that FanOut executes. The whole write is validated before any part is sent.
 // Each shard applies its part atomically, and all parts share one session and sequence.
-class WriteKind : public RequestBase {
+class WriteOperation : public OperationBase {
  public:
-  using Cargo = WriteOp;
+  using Input = WriteOp;
   using Response = WriteResult;
   static constexpr bool kIsWrite = true;
 
-  WriteKind(std::string collection, WriteOp op, RequestOptions options, Reply<WriteReport> reply);
+  WriteOperation(std::string collection, WriteOp op, RequestOptions options,
+                 Reply<WriteReport> reply);
 
   Status Validate(const rpc::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
-  WriteOp TakeWhole() { return std::move(op_); }
-  void PutBack(std::vector<WriteOp> pieces);
+  WriteOp TakeInput() { return std::move(op_); }
+  void RestoreInput(std::vector<WriteOp> pieces);
   std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> Split(WriteOp op,
                                                                const ShardPointers& shards) const;
-  void Send(rpc::WorkerApi& worker, const Part<WriteKind>& part, Deadline deadline,
+  void Send(rpc::WorkerApi& worker, const Part<WriteOperation>& part, Deadline deadline,
             Callback<WriteResult> done) const;
   size_t BytesPerShard() const;
-  void Finish(Core& core, const std::vector<Part<WriteKind>*>& parts);
+  void Finish(Core& core, const std::vector<Part<WriteOperation>*>& parts);
   void Fail(Core& core, Status status);
 
  private:

@@ -8,15 +8,15 @@ namespace vectron::index {
 
 // Returns the probability that a normal variable is more than `deviations` standard deviations
 // above its mean.
-double PartBeyond(double deviations);
+double NormalTailProbability(double deviations);
 
 // Estimates the quantization error by comparing approximate distances with the exact distances of
 // the same vectors. The error is modeled as a constant bias, which does not affect ranking, plus
 // normally distributed noise.
-class CodeNoise {
+class QuantizationNoise {
  public:
   // `coded[i]` approximates `exact[i]`.
-  CodeNoise(const float* exact, const float* coded, size_t count);
+  QuantizationNoise(const float* exact, const float* coded, size_t count);
 
   double bias() const { return bias_; }
   double deviation() const { return deviation_; }
@@ -24,7 +24,7 @@ class CodeNoise {
   double Exact(double coded) const { return coded + bias_; }
   // Returns the expected fraction of vectors at the exact distances `nearest` that a search missed
   // because noise pushed them past `bound`, the approximate distance at which it pruned.
-  double Loss(const float* nearest, size_t count, double bound) const;
+  double ExpectedRecallLoss(const float* nearest, size_t count, double bound) const;
 
  private:
   double bias_ = 0;
@@ -34,25 +34,25 @@ class CodeNoise {
 // Tracks the moving average of how often an operation on quantized codes had to be repeated on
 // floats. Each generation of codes has its own tracker. Thread-safe; a race can only lose a single
 // report.
-class CodeTrust {
+class FallbackTracker {
  public:
   // Returns whether an operation should start on codes. If the fallback rate exceeds
   // `fallback_rate_max`, only one operation in 16 does, so that an improvement is still detected.
-  bool TryCodes(double misled_max) const {
-    return misled_part() <= misled_max ||
-           tries_.fetch_add(1, std::memory_order_relaxed) % kTriesPart == 0;
+  bool ShouldTryCodes(double fallback_rate_max) const {
+    return fallback_rate() <= fallback_rate_max ||
+           tries_.fetch_add(1, std::memory_order_relaxed) % kProbePeriod == 0;
   }
-  void Report(bool misled) const;
-  double misled_part() const {
-    return static_cast<double>(misled_.load(std::memory_order_relaxed)) / kOne;
+  void Report(bool needs_fallback) const;
+  double fallback_rate() const {
+    return static_cast<double>(scaled_rate_.load(std::memory_order_relaxed)) / kOne;
   }
 
  private:
   static constexpr int32_t kOne = 1 << 16;
   static constexpr int32_t kWindow = 64;  // Window of the moving average, in operations.
-  static constexpr uint32_t kTriesPart = 16;
+  static constexpr uint32_t kProbePeriod = 16;
 
-  mutable std::atomic<int32_t> misled_{0};  // Fixed point; kOne represents 1.0.
+  mutable std::atomic<int32_t> scaled_rate_{0};  // Fixed point; kOne represents 1.0.
   mutable std::atomic<uint32_t> tries_{0};
 };
 

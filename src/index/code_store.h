@@ -54,12 +54,12 @@ class CodeStore {
   [[nodiscard]] bool Restore(Sq8Quantizer quantizer, uint64_t sample_count, uint64_t slots);
   size_t RestoreCode(Slot slot, const float* vector);
   bool RestoreExact(Slot slot, const uint8_t* values);
-  void FinishRestore(uint64_t encoded_count, uint64_t misfit_count);
+  void FinishRestore(uint64_t encoded_count, uint64_t out_of_range_count);
 
   // Trains the quantizer if necessary. If another thread is already training, returns immediately
   // unless there are no codes yet. `live_count` (> 0) is the number of vectors available for
   // training.
-  void LearnIfDue(uint64_t live_count);
+  void TrainIfDue(uint64_t live_count);
 
   // Frees generations that are no longer in use. Thread-safe.
   void DropOld();
@@ -76,12 +76,12 @@ class CodeStore {
   };
 
   bool IsDue(uint64_t live_count) const;
-  void Learn(uint64_t live_count);
+  void Train(uint64_t live_count);
   std::vector<Slot> SampleSlots() const;
   // Returns the number of out-of-range components.
   size_t EncodeRow(CodeSet& set, Slot slot, const float* vector) const;
   void EncodeInto(CodeSet& set, Slot slot, const float* vector) const;
-  void CountMisfits(CodeSet& set, size_t misfits) const;
+  void CountOutOfRange(CodeSet& set, size_t out_of_range) const;
   void EncodeAll(CodeSet& set, uint64_t slots) const;
   void DropUnused() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -91,8 +91,8 @@ class CodeStore {
   const std::atomic<uint64_t>& slot_count_;
 
   std::atomic<CodeSet*> current_{nullptr};
-  std::atomic<uint32_t> hiding_learnt_{0};  // Number of retrainings caused by clipped codes.
-  Mutex learning_;                          // Held by the thread that is training.
+  std::atomic<uint32_t> clip_retrain_count_{0};  // Number of retrainings caused by clipped codes.
+  Mutex train_mutex_;                            // Held by the thread that is training.
   mutable Mutex mutex_;
   std::vector<Generation> generations_ ABSL_GUARDED_BY(mutex_);
   uint64_t reserved_ ABSL_GUARDED_BY(mutex_) = 0;  // Number of reserved slots.

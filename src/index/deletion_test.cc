@@ -58,7 +58,7 @@ TEST(Deletion, DeletedVectorsAreNotFound) {
 
 // LinkPending also consolidates, so tombstones cannot accumulate while linking is continuously
 // busy.
-TEST(Deletion, ReplacingAtFullSpeedDoesNotUseMoreAndMoreSlots) {
+TEST(Deletion, ContinuousReplacementKeepsSlotCountBounded) {
   const auto index = MakeIndex({.dimension = 8});
   const Vectors vectors = ClusteredVectors(2000, 8, 1);
   auto slots = PutAll(*index, vectors);
@@ -75,7 +75,7 @@ TEST(Deletion, ReplacingAtFullSpeedDoesNotUseMoreAndMoreSlots) {
 }
 
 // Replacing all vectors faster than they are linked temporarily doubles memory usage.
-TEST(Deletion, MemoryThatWasNeededForAWhileGoesBack) {
+TEST(Deletion, ReleasesMemoryAfterPeak) {
   constexpr size_t kCount = 3 * FreeSlots::kGroupSlots;
   IndexOptions options = {.dimension = 8};
   options.m = 4;
@@ -101,7 +101,7 @@ TEST(Deletion, MemoryThatWasNeededForAWhileGoesBack) {
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(50, 8, 2, 1), 200), 0.97);
 }
 
-TEST(Deletion, DeletedVectorsLeaveTheirFileAndTheSlotsAreReused) {
+TEST(Deletion, DeletionFreesDiskSpaceAndReusesSlots) {
   if (madvise(nullptr, 0, MADV_POPULATE_WRITE) != 0) GTEST_SKIP() << "needs Linux 5.14";
   const vectron::testing::TempDir dir;
   IndexOptions options = {.dimension = 2048};
@@ -122,7 +122,7 @@ TEST(Deletion, DeletedVectorsLeaveTheirFileAndTheSlotsAreReused) {
   EXPECT_EQ(index.Stats().slot_count, 256u);
 }
 
-TEST(Deletion, EverythingDeletedLeavesAnEmptyIndexThatWorks) {
+TEST(Deletion, IndexWorksAfterDeletingEverything) {
   const auto index = MakeIndex({.dimension = 16});
   for (int round = 0; round < 3; ++round) {
     const auto slots = PutAll(*index, ClusteredVectors(500, 16, 1));
@@ -139,7 +139,7 @@ TEST(Deletion, EverythingDeletedLeavesAnEmptyIndexThatWorks) {
 
 // The deleted nodes are below the consolidation threshold, but they fill the beam of nearby
 // searches.
-TEST(Deletion, ADeletedClusterIsTakenOutOnceItIsInTheWay) {
+TEST(Deletion, ConsolidatesDeletedClusterThatObstructsSearches) {
   constexpr size_t kCount = 20'000;
   const auto index = MakeIndex({.dimension = 8, .m = 8, .ef_construction = 32});
   const Vectors vectors = ClusteredVectors(kCount, 8, 1);
@@ -169,7 +169,7 @@ TEST(Deletion, ADeletedClusterIsTakenOutOnceItIsInTheWay) {
 
 // No neighbor list refers to an unlinked vector, so its slot can be freed without sweeping the
 // graph.
-TEST(Deletion, WhatWasNeverLinkedComesFreeByItself) {
+TEST(Deletion, FreesUnlinkedVectorsWithoutGraphSweep) {
   constexpr size_t kLinked = 50'000;
   constexpr size_t kReplaced = 4'500;
   const auto index = MakeIndex({.dimension = 4, .m = 4, .ef_construction = 8});
@@ -177,12 +177,12 @@ TEST(Deletion, WhatWasNeverLinkedComesFreeByItself) {
   LinkAll(*index);
   const Vectors vectors = ClusteredVectors(kReplaced, 4, 2);
   std::vector<Slot> slots = PutAll(*index, vectors);
-  auto cut = index->Cut();
+  auto snapshot = index->TakeSnapshot();
   for (size_t i = 0; i < kReplaced; ++i) index->Delete(slots[i]);
   LinkAll(*index);
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, kReplaced);  // Pinned by the snapshot.
-  cut.reset();
+  snapshot.reset();
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, 0u);
 
@@ -197,7 +197,7 @@ TEST(Deletion, WhatWasNeverLinkedComesFreeByItself) {
   EXPECT_EQ(SearchOrDie(*index, vectors[8], options)[0].slot, slots[8]);
 }
 
-TEST(Deletion, SlotsComeBackAfterConsolidationOnly) {
+TEST(Deletion, ReusesSlotsOnlyAfterConsolidation) {
   const auto index = MakeIndex({.dimension = 8});
   const auto slots = PutAll(*index, ClusteredVectors(100, 8, 1));
   LinkAll(*index);

@@ -24,7 +24,7 @@ class FreeSlotsTest : public ::testing::Test {
   std::vector<uint64_t> released_;
 };
 
-TEST_F(FreeSlotsTest, GivesEachSlotOnce) {
+TEST_F(FreeSlotsTest, ReturnsEachSlotOnce) {
   EXPECT_EQ(free_.Take(), std::nullopt);
   free_.Add(std::vector<Slot>{70'000, 5, 3});
   std::set<Slot> taken;
@@ -35,7 +35,7 @@ TEST_F(FreeSlotsTest, GivesEachSlotOnce) {
 }
 
 // Regardless of the order in which slots were freed, a few new vectors occupy only one group.
-TEST_F(FreeSlotsTest, AFewTakeTheMemoryOfOneGroup) {
+TEST_F(FreeSlotsTest, FewAllocationsUseOneGroup) {
   std::vector<Slot> slots(kGroups * FreeSlots::kGroupSlots);
   std::iota(slots.begin(), slots.end(), 0);
   Random random(1);
@@ -54,7 +54,7 @@ TEST_F(FreeSlotsTest, AFewTakeTheMemoryOfOneGroup) {
   EXPECT_EQ(free_.Take(), std::nullopt);
 }
 
-TEST_F(FreeSlotsTest, AGroupThatIsPartlyUsedIsTakenFirst) {
+TEST_F(FreeSlotsTest, PrefersPartlyUsedGroup) {
   std::vector<Slot> slots(FreeSlots::kGroupSlots);
   std::iota(slots.begin(), slots.end(), 0);
   free_.Add(slots);

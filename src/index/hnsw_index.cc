@@ -17,11 +17,11 @@ namespace vectron::index {
 namespace {
 
 // Slots are reserved in batches to amortize locking in the components.
-constexpr uint64_t kSlotsAtOnce = 64;
+constexpr uint64_t kSlotBatch = 64;
 
 // Backpressure: once more than a ninth of the nodes are deleted, LinkPending runs one consolidation
 // step per kLinksPerStep linked vectors.
-constexpr uint64_t kDeadPartMax = 9;
+constexpr uint64_t kBackpressureDeadDivisor = 9;
 constexpr size_t kLinksPerStep = 16;
 
 // Borrows the calling thread's reusable scratch memory. A nested call, such as a filter that
@@ -61,7 +61,7 @@ class ThreadScratch {
 // Memory is released in groups of about 1 MiB of vectors.
 uint64_t SlotsPerGroup(uint64_t dimension) {
   const uint64_t slots = std::bit_floor((uint64_t{1} << 20) / (dimension * sizeof(float)));
-  return std::clamp(slots, kSlotsAtOnce, FreeSlots::kGroupSlots);
+  return std::clamp(slots, kSlotBatch, FreeSlots::kGroupSlots);
 }
 
 Status ValidateOptions(const IndexOptions& options) {
@@ -93,25 +93,26 @@ Status ValidateOptions(const IndexOptions& options) {
 
 // A snapshot of an HnswIndex. Slots that were live when it was taken stay in the graph until it is
 // destroyed.
-class HnswIndex::Cutting final : public VectorIndex::Watermark {
+class HnswIndex::SnapshotImpl final : public VectorIndex::Snapshot {
  public:
-  Cutting(std::shared_ptr<Cuts> cuts, uint64_t sequence, CheckpointCut cut)
-      : cuts_(std::move(cuts)), cut_(std::make_shared<const CheckpointCut>(std::move(cut))) {
-    MutexLock lock(cuts_->mutex);
-    place_ = cuts_->alive.emplace(sequence, cut_);
+  SnapshotImpl(std::shared_ptr<SnapshotRegistry> snapshots, uint64_t sequence, LiveSlots live_slots)
+      : snapshots_(std::move(snapshots)),
+        live_slots_(std::make_shared<const LiveSlots>(std::move(live_slots))) {
+    MutexLock lock(snapshots_->mutex);
+    position_ = snapshots_->alive.emplace(sequence, live_slots_);
   }
-  ~Cutting() override {
-    MutexLock lock(cuts_->mutex);
-    cuts_->alive.erase(place_);
+  ~SnapshotImpl() override {
+    MutexLock lock(snapshots_->mutex);
+    snapshots_->alive.erase(position_);
   }
 
-  const CheckpointCut& cut() const { return *cut_; }
-  uint64_t sequence() const { return place_->first; }
+  const LiveSlots& live_slots() const { return *live_slots_; }
+  uint64_t sequence() const { return position_->first; }
 
  private:
-  const std::shared_ptr<Cuts> cuts_;
-  const std::shared_ptr<const CheckpointCut> cut_;
-  Cuts::Alive::iterator place_;
+  const std::shared_ptr<SnapshotRegistry> snapshots_;
+  const std::shared_ptr<const LiveSlots> live_slots_;
+  SnapshotRegistry::Alive::iterator position_;
 };
 
 float ScoreOf(Metric metric, float distance) {
@@ -142,11 +143,12 @@ StatusOr<std::unique_ptr<VectorIndex>> VectorIndex::Load(const IndexOptions& opt
 
 HnswIndex::HnswIndex(const IndexOptions& options)
     : core_(options, BestKernels()),
-      linker_(core_.graph, core_.live, doomed_, core_.slot_count, options.ef_construction),
-      consolidator_({core_.epochs, core_.graph, linker_, core_.live, doomed_,
-                     [this] { return core_.MakeRepairScorer(); }, [this] { return OldestCut(); },
-                     [this] { return InCuts(); }, core_.slot_count, core_.linked_count,
-                     core_.dead_count, core_.hindered_count}),
+      builder_(core_.graph, core_.live, removing_, core_.slot_count, options.ef_construction),
+      consolidator_({core_.epochs, core_.graph, builder_, core_.live, removing_,
+                     [this] { return core_.MakeRepairScorer(); },
+                     [this] { return OldestSnapshot(); }, [this] { return InSnapshots(); },
+                     core_.slot_count, core_.linked_count, core_.dead_count,
+                     core_.obstructed_count}),
       free_(
           [this](uint64_t first, uint64_t count) {
             const EpochManager::Guard guard = core_.epochs.Enter();
@@ -158,18 +160,18 @@ HnswIndex::HnswIndex(const IndexOptions& options)
 HnswIndex::~HnswIndex() = default;
 
 Status HnswIndex::Reserve(uint64_t slots) {
-  slots = RoundUp(slots, kSlotsAtOnce);
+  slots = RoundUp(slots, kSlotBatch);
   VECTRON_RETURN_IF_ERROR(core_.vectors.Reserve(slots));
   const bool rest = core_.live.Reserve(slots) && core_.labels.Reserve(slots) &&
-                    doomed_.Reserve(slots) && core_.graph.Reserve(slots) &&
+                    removing_.Reserve(slots) && core_.graph.Reserve(slots) &&
                     core_.codes.Reserve(slots);
   return rest ? OkStatus() : NoMemory();
 }
 
-Status HnswIndex::MakeRoom(uint64_t count) {
+Status HnswIndex::ReserveDiskSpace(uint64_t count) {
   if (core_.options.vectors_dir.empty()) return OkStatus();
   const uint64_t slots = core_.slot_count.load(std::memory_order_relaxed) + count;
-  return core_.vectors.Reserve(RoundUp(std::min(slots, core_.options.slots_max), kSlotsAtOnce));
+  return core_.vectors.Reserve(RoundUp(std::min(slots, core_.options.slots_max), kSlotBatch));
 }
 
 StatusOr<Slot> HnswIndex::TakeSlot() {
@@ -182,7 +184,7 @@ StatusOr<Slot> HnswIndex::TakeSlot() {
     return MakeError(Reason::kOverloaded, fmt::format("the index has used all of its {} slots",
                                                       core_.options.slots_max));
   }
-  if (slot % kSlotsAtOnce == 0) VECTRON_RETURN_IF_ERROR(Reserve(slot + 1));
+  if (slot % kSlotBatch == 0) VECTRON_RETURN_IF_ERROR(Reserve(slot + 1));
   return static_cast<Slot>(slot);
 }
 
@@ -209,7 +211,7 @@ StatusOr<Slot> HnswIndex::Put(std::span<const float> vector, uint64_t label) {
     core_.graph.AddState(slot, Graph::kUsed);
     core_.live.Set(slot);
   });
-  core_.tail.Append(slot);
+  core_.unindexed.Append(slot);
   return slot;
 }
 
@@ -235,13 +237,13 @@ void HnswIndex::Delete(Slot slot) {
 size_t HnswIndex::LinkPending(size_t count_max) {
   // Fast path for empty shards, which are common and polled often.
   if (core_.SlotCount() == 0) return 0;
-  if (core_.options.quantization == Quantization::kSq8 && core_.tail.length() > 0) {
-    core_.codes.LearnIfDue(core_.live_count.load(std::memory_order_relaxed));
+  if (core_.options.quantization == Quantization::kSq8 && core_.unindexed.length() > 0) {
+    core_.codes.TrainIfDue(core_.live_count.load(std::memory_order_relaxed));
   }
   ThreadScratch<LinkScratch> scratch;
   size_t count = 0;
-  Tail::Claimed claimed;
-  while (count < count_max && core_.tail.Claim(&claimed)) {
+  UnindexedQueue::Claimed claimed;
+  while (count < count_max && core_.unindexed.Claim(&claimed)) {
     LinkOne(claimed, scratch.get());
     ++count;
   }
@@ -250,7 +252,7 @@ size_t HnswIndex::LinkPending(size_t count_max) {
   // While vectors arrive faster than they are linked, background threads never get to call
   // Consolidate. Do it here so that tombstones and their memory stay bounded.
   const uint64_t linked_count = core_.linked_count.load(std::memory_order_relaxed);
-  if (core_.dead_count.load(std::memory_order_relaxed) * kDeadPartMax > linked_count) {
+  if (core_.dead_count.load(std::memory_order_relaxed) * kBackpressureDeadDivisor > linked_count) {
     const size_t steps = count / kLinksPerStep + 1;
     for (size_t i = 0; i < steps && Consolidate(); ++i) {
     }
@@ -258,22 +260,23 @@ size_t HnswIndex::LinkPending(size_t count_max) {
   return count;
 }
 
-void HnswIndex::LinkOne(const Tail::Claimed& claimed, LinkScratch* scratch) {
+void HnswIndex::LinkOne(const UnindexedQueue::Claimed& claimed, LinkScratch* scratch) {
   const EpochManager::Guard guard = core_.epochs.Enter();
   const uint8_t state = core_.graph.State(claimed.slot);
   if (state & Graph::kDead) {
     // Deleted vectors do not need to be linked.
   } else if (state & Graph::kLinked) {
-    linker_.Link(core_.MakeLinkScorer(), claimed.slot, scratch);  // Relink a weakly connected node.
+    // Relink a weakly connected node.
+    builder_.Link(core_.MakeLinkScorer(), claimed.slot, scratch);
   } else {
-    linker_.Link(core_.MakeLinkScorer(), claimed.slot, scratch);
+    builder_.Link(core_.MakeLinkScorer(), claimed.slot, scratch);
     core_.linked_count.fetch_add(1, std::memory_order_relaxed);
     if (!(core_.graph.AddState(claimed.slot, Graph::kLinked) & Graph::kDead)) {
       core_.pending_count.fetch_sub(1, std::memory_order_relaxed);
     }
   }
-  core_.graph.AddState(claimed.slot, Graph::kSettled);
-  core_.tail.Settle(claimed);
+  core_.graph.AddState(claimed.slot, Graph::kDequeued);
+  core_.unindexed.Complete(claimed);
 }
 
 bool HnswIndex::Consolidate() {
@@ -288,9 +291,9 @@ bool HnswIndex::Consolidate() {
   return worked;
 }
 
-bool HnswIndex::PurgeDeleted(const Watermark& watermark) {
+bool HnswIndex::PurgeDeleted(const Snapshot& snapshot) {
   MutexLock lock(consolidate_mutex_);
-  return consolidator_.Expedite(static_cast<const Cutting&>(watermark).sequence());
+  return consolidator_.Expedite(static_cast<const SnapshotImpl&>(snapshot).sequence());
 }
 
 std::vector<uint64_t> HnswIndex::FragmentedLabels() {
@@ -304,16 +307,16 @@ std::vector<uint64_t> HnswIndex::FragmentedLabels() {
   return labels;
 }
 
-uint64_t HnswIndex::OldestCut() const {
-  MutexLock lock(cuts_->mutex);
-  return cuts_->alive.empty() ? Consolidator::kNoCut : cuts_->alive.begin()->first;
+uint64_t HnswIndex::OldestSnapshot() const {
+  MutexLock lock(snapshots_->mutex);
+  return snapshots_->alive.empty() ? Consolidator::kNoSnapshot : snapshots_->alive.begin()->first;
 }
 
-std::function<bool(Slot slot, uint64_t sequence)> HnswIndex::InCuts() const {
-  MutexLock lock(cuts_->mutex);
-  return [alive = cuts_->alive](Slot slot, uint64_t sequence) {
+std::function<bool(Slot slot, uint64_t sequence)> HnswIndex::InSnapshots() const {
+  MutexLock lock(snapshots_->mutex);
+  return [alive = snapshots_->alive](Slot slot, uint64_t sequence) {
     return std::any_of(alive.begin(), alive.upper_bound(sequence),
-                       [slot](const auto& cut) { return cut.second->Live(slot); });
+                       [slot](const auto& live_slots) { return live_slots.second->Live(slot); });
   };
 }
 
@@ -329,10 +332,10 @@ StatusOr<std::vector<Hit>> HnswIndex::Search(std::span<const float> query,
 StatusOr<std::vector<Hit>> HnswIndex::Find(std::span<const float> query,
                                            const SearchOptions& options, SlotFilter& filter,
                                            SearchScratch* scratch) const {
-  const ProductUnit unit(core_.options.metric, query, &scratch->multiple);
+  const DotProductScale unit(core_.options.metric, query, &scratch->multiple);
   VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits,
                            Searcher(core_, options, unit, filter, scratch).Run(unit.vector()));
-  for (Hit& hit : hits) hit.distance = unit.InMetric(hit.distance);
+  for (Hit& hit : hits) hit.distance = unit.ToMetric(hit.distance);
   return hits;
 }
 
@@ -378,11 +381,11 @@ StatusOr<float> HnswIndex::Distance(std::span<const float> query,
 
 float HnswIndex::DistanceTo(std::span<const float> query, const std::byte* row) const {
   ThreadScratch<SearchScratch> scratch;
-  const ProductUnit unit(core_.options.metric, query, &scratch.get()->multiple);
+  const DotProductScale unit(core_.options.metric, query, &scratch.get()->multiple);
   core_.space.Prepare(unit.vector().data(), &scratch.get()->exact_query);
   float distance = 0;
   core_.space.Distances(scratch.get()->exact_query, &row, 1, &distance);
-  return unit.InMetric(distance);
+  return unit.ToMetric(distance);
 }
 
 StatusOr<std::vector<float>> HnswIndex::GetVector(Slot slot) const {
@@ -396,19 +399,19 @@ StatusOr<std::vector<float>> HnswIndex::GetVector(Slot slot) const {
   return vector;
 }
 
-std::unique_ptr<VectorIndex::Watermark> HnswIndex::Cut() {
+std::unique_ptr<VectorIndex::Snapshot> HnswIndex::TakeSnapshot() {
   const uint64_t slot_count = core_.SlotCount();
-  CheckpointCut cut{slot_count, core_.live_count.load(std::memory_order_relaxed),
-                    core_.live.Copy(slot_count)};
+  LiveSlots live_slots{slot_count, core_.live_count.load(std::memory_order_relaxed),
+                       core_.live.Copy(slot_count)};
   // Earlier deletions have a smaller sequence number; later ones have this number or a greater one.
   ++sequence_;
-  return std::make_unique<Cutting>(cuts_, sequence_, std::move(cut));
+  return std::make_unique<SnapshotImpl>(snapshots_, sequence_, std::move(live_slots));
 }
 
-Status HnswIndex::WriteCheckpoint(const Watermark& watermark, const std::string& path,
+Status HnswIndex::WriteCheckpoint(const Snapshot& snapshot, const std::string& path,
                                   uint64_t bytes_per_second_max) const {
-  const auto& cutting = static_cast<const Cutting&>(watermark);
-  return CheckpointWriter(core_, cutting.cut()).Write(path, bytes_per_second_max);
+  const auto& impl = static_cast<const SnapshotImpl&>(snapshot);
+  return CheckpointWriter(core_, impl.live_slots()).Write(path, bytes_per_second_max);
 }
 
 Status HnswIndex::Restore(const std::string& path) {
@@ -420,7 +423,7 @@ Status HnswIndex::Restore(const std::string& path) {
   std::reverse(free.begin(), free.end());
   free_.Add(free);
   const EpochManager::Guard guard = core_.epochs.Enter();
-  linker_.FindLandmarks(core_.MakeRepairScorer(), ThreadScratch<LinkScratch>().get());
+  builder_.RebuildEntryPoints(core_.MakeRepairScorer(), ThreadScratch<LinkScratch>().get());
   return OkStatus();
 }
 
@@ -434,14 +437,14 @@ IndexStats HnswIndex::Stats() const {
     const EpochManager::Guard guard = core_.epochs.Enter();
     const CodeSet* codes = core_.codes.current();
     if (codes != nullptr) {
-      stats.misled_part = codes->trust.misled_part();
+      stats.fallback_rate = codes->fallback_tracker.fallback_rate();
       stats.cold_bytes = core_.vectors.memory_bytes();
     }
   }
   stats.memory_bytes = core_.vectors.memory_bytes() + core_.graph.memory_bytes() +
                        core_.codes.memory_bytes() + core_.live.memory_bytes() +
-                       core_.labels.memory_bytes() + doomed_.memory_bytes() +
-                       core_.tail.memory_bytes() - free_.released_bytes();
+                       core_.labels.memory_bytes() + removing_.memory_bytes() +
+                       core_.unindexed.memory_bytes() - free_.released_bytes();
   stats.mapped_bytes = core_.vectors.mapped_bytes();
   stats.cold_bytes = std::min(stats.cold_bytes, stats.memory_bytes);
   return stats;

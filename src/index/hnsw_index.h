@@ -13,7 +13,7 @@
 
 namespace vectron::index {
 
-struct CheckpointCut;
+struct LiveSlots;
 class SlotFilter;
 struct SearchScratch;
 
@@ -28,7 +28,7 @@ class HnswIndex final : public VectorIndex {
 
   const IndexOptions& options() const override { return core_.options; }
   StatusOr<Slot> Put(std::span<const float> vector, uint64_t label) override;
-  Status MakeRoom(uint64_t count) override;
+  Status ReserveDiskSpace(uint64_t count) override;
   uint64_t Label(Slot slot) const override;
   void Delete(Slot slot) override;
   size_t LinkPending(size_t count_max) override;
@@ -41,10 +41,10 @@ class HnswIndex final : public VectorIndex {
   StatusOr<float> Distance(std::span<const float> query,
                            std::span<const float> vector) const override;
   StatusOr<std::vector<float>> GetVector(Slot slot) const override;
-  std::unique_ptr<Watermark> Cut() override;
-  Status WriteCheckpoint(const Watermark& watermark, const std::string& path,
+  std::unique_ptr<Snapshot> TakeSnapshot() override;
+  Status WriteCheckpoint(const Snapshot& snapshot, const std::string& path,
                          uint64_t bytes_per_second_max) const override;
-  bool PurgeDeleted(const Watermark& watermark) override;
+  bool PurgeDeleted(const Snapshot& snapshot) override;
   std::vector<uint64_t> FragmentedLabels() override;
   IndexStats Stats() const override;
   void ForEachLive(const std::function<void(Slot slot, uint64_t label)>& visit) const override;
@@ -56,7 +56,7 @@ class HnswIndex final : public VectorIndex {
   Status Restore(const std::string& path);
 
  private:
-  class Cutting;
+  class SnapshotImpl;
 
   // `query` must already be validated.
   StatusOr<std::vector<Hit>> Find(std::span<const float> query, const SearchOptions& options,
@@ -65,13 +65,13 @@ class HnswIndex final : public VectorIndex {
   StatusOr<Slot> TakeSlot();
   Status NoMemory() const;
   Status Reserve(uint64_t slots);
-  void LinkOne(const Tail::Claimed& claimed, LinkScratch* scratch);
-  uint64_t OldestCut() const;
-  std::function<bool(Slot slot, uint64_t sequence)> InCuts() const;
+  void LinkOne(const UnindexedQueue::Claimed& claimed, LinkScratch* scratch);
+  uint64_t OldestSnapshot() const;
+  std::function<bool(Slot slot, uint64_t sequence)> InSnapshots() const;
 
   IndexCore core_;
-  SlotBitmap doomed_;
-  Linker linker_;
+  SlotBitmap removing_;
+  GraphBuilder builder_;
   Consolidator consolidator_;
 
   uint64_t sequence_ = 1;  // Orders deletions and snapshots. Apply thread only.
@@ -81,13 +81,13 @@ class HnswIndex final : public VectorIndex {
 
   // The open snapshots, by sequence number. Ownership is shared with them because a snapshot may
   // outlive the index.
-  struct Cuts {
-    using Alive = std::multimap<uint64_t, std::shared_ptr<const CheckpointCut>>;
+  struct SnapshotRegistry {
+    using Alive = std::multimap<uint64_t, std::shared_ptr<const LiveSlots>>;
 
     Mutex mutex;
     Alive alive ABSL_GUARDED_BY(mutex);
   };
-  const std::shared_ptr<Cuts> cuts_ = std::make_shared<Cuts>();
+  const std::shared_ptr<SnapshotRegistry> snapshots_ = std::make_shared<SnapshotRegistry>();
 };
 
 }  // namespace vectron::index

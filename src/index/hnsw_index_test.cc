@@ -46,14 +46,14 @@ struct Kind {
   Quantization quantization;
 };
 
-class EveryKind : public ::testing::TestWithParam<Kind> {
+class EveryConfig : public ::testing::TestWithParam<Kind> {
  protected:
   IndexOptions Options(uint32_t dimension) const {
     return OptionsOf(dimension, GetParam().metric, GetParam().quantization);
   }
 };
 
-INSTANTIATE_TEST_SUITE_P(Index, EveryKind,
+INSTANTIATE_TEST_SUITE_P(Index, EveryConfig,
                          ::testing::Values(Kind{Metric::kL2, Quantization::kSq8},
                                            Kind{Metric::kL2, Quantization::kNone},
                                            Kind{Metric::kCosine, Quantization::kSq8},
@@ -67,7 +67,7 @@ INSTANTIATE_TEST_SUITE_P(Index, EveryKind,
                                   std::string(QuantizationName(info.param.quantization));
                          });
 
-TEST_P(EveryKind, FindsNearlyAllOfTheNearest) {
+TEST_P(EveryConfig, HasHighRecall) {
   const auto index = MakeIndex(Options(48));
   PutAll(*index, ClusteredVectors(2500, 48, 1));
   LinkAll(*index);
@@ -75,7 +75,7 @@ TEST_P(EveryKind, FindsNearlyAllOfTheNearest) {
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(100, 48, 2), 128), 0.97);
 }
 
-TEST_P(EveryKind, UnlinkedVectorsAreFoundExactly) {
+TEST_P(EveryConfig, UnlinkedVectorsAreFoundExactly) {
   const auto index = MakeIndex(Options(20));
   PutAll(*index, ClusteredVectors(500, 20, 1));
   // Link only some of the vectors.
@@ -84,7 +84,7 @@ TEST_P(EveryKind, UnlinkedVectorsAreFoundExactly) {
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(50, 20, 2), 300), 0.999);
 }
 
-TEST_P(EveryKind, DistancesAreThoseOfTheFloats) {
+TEST_P(EveryConfig, ReturnsExactFloatDistances) {
   const Vectors vectors = ClusteredVectors(300, 33, 1);
   const auto index = MakeIndex(Options(33));
   const auto slots = PutAll(*index, vectors);
@@ -102,7 +102,7 @@ TEST_P(EveryKind, DistancesAreThoseOfTheFloats) {
   }
 }
 
-TEST_P(EveryKind, ReturnsWhatWasPutBitForBit) {
+TEST_P(EveryConfig, GetVectorIsBitExact) {
   Vectors vectors = ClusteredVectors(50, 7, 1);
   vectors[3] = {1e-30f, -0.0f, FLT_MIN, 3e38f, -3e38f, 0.1f, 1.0f};
   const auto index = MakeIndex(Options(7));
@@ -115,7 +115,7 @@ TEST_P(EveryKind, ReturnsWhatWasPutBitForBit) {
   }
 }
 
-TEST_P(EveryKind, FiltersAtEverySelectivity) {
+TEST_P(EveryConfig, FiltersAtEverySelectivity) {
   const Vectors vectors = ClusteredVectors(3000, 24, 1);
   const auto index = MakeIndex(Options(24));
   PutAll(*index, vectors);
@@ -142,7 +142,7 @@ TEST_P(EveryKind, FiltersAtEverySelectivity) {
   }
 }
 
-TEST_P(EveryKind, SurvivesExtremeComponents) {
+TEST_P(EveryConfig, SurvivesExtremeComponents) {
   const auto index = MakeIndex(Options(4));
   const Vectors vectors = {{3.4e38f, -3.4e38f, 3.4e38f, 1},
                            {-3.4e38f, 3.4e38f, 1, 3.4e38f},
@@ -165,7 +165,7 @@ TEST_P(EveryKind, SurvivesExtremeComponents) {
 }
 
 // Scores are exact whether or not the codes are lossless and the search rescores.
-TEST(Index, ScoresOfWholeNumbersAreExactAlsoBesideOthers) {
+TEST(Index, IntegerVectorScoresStayExactWhenMixedWithFloats) {
   const Vectors vectors = ByteVectors(1100, 300, 1);
   for (const Metric metric : {Metric::kL2, Metric::kManhattan}) {
     const auto index = MakeIndex(OptionsOf(300, metric));
@@ -194,7 +194,7 @@ TEST(Index, ScoresOfWholeNumbersAreExactAlsoBesideOthers) {
   }
 }
 
-TEST(Index, WholeNumbersOfAByteAreSearchedLikeFloats) {
+TEST(Index, ByteVectorsHaveHighRecall) {
   for (const Metric metric : {Metric::kL2, Metric::kManhattan}) {
     const auto index = MakeIndex(OptionsOf(64, metric));
     PutAll(*index, ByteVectors(2500, 64, 1));
@@ -203,7 +203,7 @@ TEST(Index, WholeNumbersOfAByteAreSearchedLikeFloats) {
   }
 }
 
-TEST(Index, ScoresAreWhatTheMetricIsNamedFor) {
+TEST(Index, ScoresMatchMetricDefinitions) {
   EXPECT_EQ(ScoreOf(Metric::kL2, 9), 9);
   EXPECT_EQ(ScoreOf(Metric::kCosine, 0.25f), 0.75f);
   EXPECT_EQ(ScoreOf(Metric::kDot, -7), 7);
@@ -213,7 +213,7 @@ TEST(Index, ScoresAreWhatTheMetricIsNamedFor) {
   EXPECT_EQ(*index->Distance(std::vector<float>{0, 0, 0.5f}, 0), 5.5f);
 }
 
-TEST(Index, FindsTheTrueNeighboursInSiftsmall) {
+TEST(Index, FindsTrueNeighborsInSiftsmall) {
   const auto base = testing::ReadVectors("siftsmall/siftsmall_base.fvecs", 10'000);
   const auto queries = testing::ReadVectors("siftsmall/siftsmall_query.fvecs", 100);
   const auto truth = IdFile::Open(testing::DataPath("siftsmall/siftsmall_groundtruth.ivecs"));
@@ -231,7 +231,7 @@ TEST(Index, FindsTheTrueNeighboursInSiftsmall) {
   EXPECT_GE(static_cast<double>(found) / static_cast<double>(10 * queries->size()), 0.98);
 }
 
-TEST(Index, DimensionsOfDifferentScalesKeepTheirWeight) {
+TEST(Index, HandlesDimensionsWithDifferentScales) {
   // One dimension in four is up to 1,000 times larger than the others, but the small dimensions
   // still affect which neighbors are nearest.
   for (const Metric metric : kMetrics) {
@@ -244,7 +244,7 @@ TEST(Index, DimensionsOfDifferentScalesKeepTheirWeight) {
   }
 }
 
-TEST(Index, LearnsAgainWhenTheDataMoves) {
+TEST(Index, RetrainsQuantizerWhenDataDrifts) {
   const auto index = MakeIndex(OptionsOf(16));
   PutAll(*index, ClusteredVectors(1500, 16, 1));
   LinkAll(*index);
@@ -255,7 +255,7 @@ TEST(Index, LearnsAgainWhenTheDataMoves) {
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(100, 16, 3, 50, scales), 128), 0.97);
 }
 
-TEST(Index, CreateNamesTheOptionThatIsWrong) {
+TEST(Index, CreateErrorNamesInvalidOption) {
   const auto error_of = [](const IndexOptions& options) {
     const auto index = VectorIndex::Create(options);
     EXPECT_EQ(ReasonOf(index.status()), Reason::kInvalidArgument);
@@ -280,7 +280,7 @@ TEST(Index, CreateNamesTheOptionThatIsWrong) {
               HasSubstr("quantization"));
 }
 
-TEST(Index, NamesWhatIsWrongWithAVector) {
+TEST(Index, ErrorDescribesInvalidVector) {
   const auto index = MakeIndex(OptionsOf(3, Metric::kCosine));
   const auto error_of = [&](const std::vector<float>& vector) {
     return std::string(index->Put(vector, 0).status().message());
@@ -294,7 +294,7 @@ TEST(Index, NamesWhatIsWrongWithAVector) {
   EXPECT_THAT(std::string(search.status().message()), HasSubstr("the query has 2 dimensions"));
 }
 
-TEST(Index, ARefusedVectorChangesNothing) {
+TEST(Index, RejectedVectorLeavesIndexUnchanged) {
   const auto index = MakeIndex(OptionsOf(3, Metric::kCosine));
   PutAll(*index, ClusteredVectors(100, 3, 1));
   LinkAll(*index);
@@ -309,7 +309,7 @@ TEST(Index, ARefusedVectorChangesNothing) {
   EXPECT_EQ(SearchOrDie(*index, query, {}), before);
 }
 
-TEST(Index, WithoutSlotsPutIsRefusedUntilSomeAreFree) {
+TEST(Index, RejectsPutUntilSlotsAreFreed) {
   IndexOptions options = OptionsOf(8);
   options.slots_max = 200;
   const auto index = MakeIndex(options);
@@ -332,7 +332,7 @@ TEST(Index, WithoutSlotsPutIsRefusedUntilSomeAreFree) {
   EXPECT_EQ(SearchOrDie(*index, vector, {})[0], (Hit{*slot, 0.0f, 7}));
 }
 
-TEST(Index, ABeamNarrowerThanKIsWidened) {
+TEST(Index, RaisesEfToK) {
   const auto index = MakeIndex(OptionsOf(16));
   PutAll(*index, ClusteredVectors(2000, 16, 1));
   LinkAll(*index);
@@ -349,7 +349,7 @@ TEST(Index, ABeamNarrowerThanKIsWidened) {
   }
 }
 
-TEST(Index, RefusesVectorsThatDoNotFit) {
+TEST(Index, RejectsInvalidVectors) {
   const auto index = MakeIndex(OptionsOf(3, Metric::kCosine));
   const Vectors bad = {{}, {1, 2}, {1, 2, 3, 4}, {1, kNan, 2}, {kInfinity, 0, 0}, {0, -0.0f, 0}};
   for (const auto& vector : bad) {
@@ -385,7 +385,7 @@ TEST(Index, AnEmptyIndexIsSmall) {
   EXPECT_LT(MakeIndex(OptionsOf(1536))->Stats().memory_bytes, 100'000u);
 }
 
-TEST(Index, MoreThanThereIsGivesAll) {
+TEST(Index, ReturnsAllVectorsWhenKExceedsSize) {
   const auto index = MakeIndex(OptionsOf(8));
   PutAll(*index, ClusteredVectors(300, 8, 1));
   for (const size_t link : {0, 100, 200}) {
@@ -403,7 +403,7 @@ TEST(Index, MoreThanThereIsGivesAll) {
   }
 }
 
-TEST(Index, TiesAreInTheOrderOfSlots) {
+TEST(Index, BreaksTiesBySlot) {
   const auto index = MakeIndex(OptionsOf(2));
   PutAll(*index, Vectors(100, {1, 1}));
   LinkAll(*index);
@@ -415,7 +415,7 @@ TEST(Index, TiesAreInTheOrderOfSlots) {
 }
 
 // If more than k vectors tie, the result contains the lowest labels, regardless of ef.
-TEST(Index, TiesAtTheCutAreInTheOrderOfLabels) {
+TEST(Index, BreaksTiesAtKthResultByLabel) {
   constexpr uint32_t kDimension = 16;
   for (const bool bytes : {true, false}) {
     for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
@@ -447,7 +447,7 @@ TEST(Index, TiesAtTheCutAreInTheOrderOfLabels) {
   }
 }
 
-TEST(Index, AFilterThatMatchesNothingGivesNothing) {
+TEST(Index, FilterWithoutMatchesReturnsNoHits) {
   const auto index = MakeIndex(OptionsOf(8));
   PutAll(*index, ClusteredVectors(500, 8, 1));
   LinkAll(*index);
@@ -456,7 +456,7 @@ TEST(Index, AFilterThatMatchesNothingGivesNothing) {
   EXPECT_TRUE(SearchOrDie(*index, ClusteredVectors(1, 8, 2)[0], options).empty());
 }
 
-TEST(Index, AnExpiredDeadlineEndsTheSearch) {
+TEST(Index, ExpiredDeadlineAbortsSearch) {
   const auto index = MakeIndex(OptionsOf(8));
   PutAll(*index, ClusteredVectors(500, 8, 1));
   LinkAll(*index);
@@ -469,7 +469,7 @@ TEST(Index, AnExpiredDeadlineEndsTheSearch) {
   }
 }
 
-TEST(Index, ACancelledSearchEnds) {
+TEST(Index, CancellationAbortsSearch) {
   const auto index = MakeIndex(OptionsOf(8));
   PutAll(*index, ClusteredVectors(5000, 8, 1));
   LinkAll(*index);
@@ -485,17 +485,17 @@ TEST(Index, ACancelledSearchEnds) {
     EXPECT_EQ(ReasonOf(index->Search(query, options).status()), Reason::kCancelled);
     // Cancel in mid-search from the filter, which runs on the searching thread.
     cancelled = false;
-    uint64_t asked = 0;
+    uint64_t checked = 0;
     options.filter = [&](Slot) {
-      cancelled = ++asked > 1000;
+      cancelled = ++checked > 1000;
       return false;
     };
     EXPECT_EQ(ReasonOf(index->Search(query, options).status()), Reason::kCancelled);
-    EXPECT_LT(asked, 5000u);
+    EXPECT_LT(checked, 5000u);
   }
 }
 
-TEST(Index, TheSameSeedBuildsTheSameIndexOnOneThread) {
+TEST(Index, SingleThreadedBuildIsDeterministic) {
   const Vectors vectors = ClusteredVectors(2000, 16, 1);
   const auto a = MakeIndex(OptionsOf(16));
   const auto b = MakeIndex(OptionsOf(16));

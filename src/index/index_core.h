@@ -29,36 +29,41 @@ struct IndexCore {
         space(options.metric, vectors, kernels),
         graph(options.m, options.seed),
         codes(space, graph, epochs, slot_count),
-        tail(epochs) {}
+        unindexed(epochs) {}
 
   // Returns a scorer for searching. A search checks the quantization error and can fall back to
   // floats.
   Scorer MakeScorer() const {
-    return MakeScorerIf([](const CodeTrust& trust) { return trust.TryCodes(0.5); });
+    return MakeScorerIf([](const FallbackTracker& fallback_tracker) {
+      return fallback_tracker.ShouldTryCodes(0.5);
+    });
   }
   // Returns a scorer for graph construction, which can also fall back to floats. Neighbors must not
   // be selected with codes that cannot distinguish them.
   Scorer MakeLinkScorer() const {
-    return MakeScorerIf([](const CodeTrust& trust) { return trust.TryCodes(kMisledLinksMax); });
+    return MakeScorerIf([](const FallbackTracker& fallback_tracker) {
+      return fallback_tracker.ShouldTryCodes(kBuildFallbackRateMax);
+    });
   }
   // Returns a scorer for link repair, which has no fallback.
   Scorer MakeRepairScorer() const {
-    return MakeScorerIf(
-        [](const CodeTrust& trust) { return trust.misled_part() <= kMisledLinksMax; });
+    return MakeScorerIf([](const FallbackTracker& fallback_tracker) {
+      return fallback_tracker.fallback_rate() <= kBuildFallbackRateMax;
+    });
   }
   // Returns a scorer that uses codes if they exist, none is clipped, and `accepts` approves their
   // fallback rate. Otherwise the scorer uses floats.
-  template <typename Trusts>
-  Scorer MakeScorerIf(Trusts&& trusts) const {
+  template <typename Accepts>
+  Scorer MakeScorerIf(Accepts&& accepts) const {
     const CodeSet* set = options.quantization == Quantization::kSq8 ? codes.current() : nullptr;
-    const bool use =
-        set != nullptr && !set->hides.load(std::memory_order_relaxed) && trusts(set->trust);
+    const bool use = set != nullptr && !set->has_clipped_codes.load(std::memory_order_relaxed) &&
+                     accepts(set->fallback_tracker);
     return Scorer(space, use ? set : nullptr);
   }
   uint64_t SlotCount() const { return slot_count.load(std::memory_order_acquire); }
 
   // Maximum fallback rate at which codes are used to modify the graph.
-  static constexpr double kMisledLinksMax = 0.02;
+  static constexpr double kBuildFallbackRateMax = 0.02;
 
   const IndexOptions options;
   EpochManager epochs;
@@ -69,8 +74,8 @@ struct IndexCore {
   VectorSpace space;
   Graph graph;
   CodeStore codes;  // Unused without quantization.
-  Tail tail;
-  KnownCosts plan_costs;  // Cost model for filtered searches.
+  UnindexedQueue unindexed;
+  PlanCostCache plan_costs;  // Cost model for filtered searches.
 
   std::atomic<uint64_t> live_count{0};
   std::atomic<uint64_t> pending_count{0};  // Live vectors that are not linked yet.
@@ -79,7 +84,7 @@ struct IndexCore {
   std::atomic<uint64_t> dead_count{0};
   // Searches that found mostly deleted nodes. They trigger consolidation even if few nodes are
   // deleted overall.
-  mutable std::atomic<uint64_t> hindered_count{0};
+  mutable std::atomic<uint64_t> obstructed_count{0};
 };
 
 }  // namespace vectron::index

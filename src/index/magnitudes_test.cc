@@ -72,7 +72,7 @@ class Magnitudes : public ::testing::TestWithParam<MagnitudeCase> {
       OfSize(testing::ClusteredVectors(15, kScaledDimension, 2), GetParam().query_size);
 };
 
-TEST_P(Magnitudes, NearestComeFirst) {
+TEST_P(Magnitudes, ReturnsNearestFirst) {
   for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
     IndexOptions options{.dimension = kScaledDimension,
                          .metric = GetParam().metric,
@@ -80,15 +80,15 @@ TEST_P(Magnitudes, NearestComeFirst) {
                          .m = 6,
                          .ef_construction = 30};
     const auto scanned = testing::CreateOrDie(options);
-    const auto walked = testing::MakeIndex(options);
-    for (VectorIndex* index : {scanned.get(), walked.get()}) {
+    const auto searched = testing::MakeIndex(options);
+    for (VectorIndex* index : {scanned.get(), searched.get()}) {
       testing::PutAll(*index, vectors_);
       LinkAll(*index);
     }
     double recall = 0;
     for (const auto& query : queries_) {
       EXPECT_EQ(Check(*scanned, query), 1);
-      recall += Check(*walked, query) / static_cast<double>(queries_.size());
+      recall += Check(*searched, query) / static_cast<double>(queries_.size());
     }
     EXPECT_GE(recall, 0.97);
   }

@@ -22,7 +22,7 @@ float LargestComponent(std::span<const float> vector) {
 
 // Maps x in (0, FLT_MIN) to a subnormal float, preserving order. The 23 mantissa bits are used as 8
 // more exponent bits and a 15-bit mantissa, which covers any product of floats.
-float Squeezed(double x) {
+float ToOrderedSubnormal(double x) {
   constexpr int kDroppedBits = DBL_MANT_DIG - 1 - 15;
   constexpr double kLeast = 0x1p-382;  // FLT_MIN * 2^-256
   const uint64_t first = std::bit_cast<uint64_t>(kLeast) >> kDroppedBits;
@@ -32,7 +32,8 @@ float Squeezed(double x) {
 
 }  // namespace
 
-ProductUnit::ProductUnit(Metric metric, std::span<const float> vector, std::vector<float>* scratch)
+DotProductScale::DotProductScale(Metric metric, std::span<const float> vector,
+                                 std::vector<float>* scratch)
     : vector_(vector) {
   if (metric != Metric::kDot) return;
   const float largest = LargestComponent(vector);
@@ -44,11 +45,11 @@ ProductUnit::ProductUnit(Metric metric, std::span<const float> vector, std::vect
   vector_ = *scratch;
 }
 
-float ProductUnit::Divided(float distance) const {
+float DotProductScale::Divided(float distance) const {
   const double divided = distance / multiple_;
   const double size = std::abs(divided);
   if (size >= FLT_MIN || size == 0) return static_cast<float>(divided);
-  return std::copysign(Squeezed(size), distance);
+  return std::copysign(ToOrderedSubnormal(size), distance);
 }
 
 }  // namespace vectron::index

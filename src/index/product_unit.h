@@ -10,17 +10,17 @@ namespace vectron::index {
 // Prevents underflow in inner products. The product of two tiny vectors rounds to 0 as a float,
 // which destroys the ranking. This class scales one operand by a power of two, which is exact, and
 // converts the resulting distances back.
-class ProductUnit {
+class DotProductScale {
  public:
   // A vector is scaled if its largest component is below this value. Larger vectors keep full
   // precision in products with vectors of magnitude 1e-30.
   static constexpr float kLargestMin = 1.0f / 128;
 
   // No scaling.
-  ProductUnit() = default;
+  DotProductScale() = default;
   // If the metric is dot and `vector` is tiny, stores a scaled copy in `scratch`. Compute distances
   // with vector(), which is valid as long as `vector` and `scratch` are.
-  ProductUnit(Metric metric, std::span<const float> vector, std::vector<float>* scratch);
+  DotProductScale(Metric metric, std::span<const float> vector, std::vector<float>* scratch);
 
   std::span<const float> vector() const { return vector_; }
   // The scale factor. Distances to vector() must be divided by it.
@@ -28,7 +28,7 @@ class ProductUnit {
   // Converts a distance to vector() into the distance to the original vector. Results below FLT_MIN
   // map to subnormal floats that preserve order but not magnitude, so users see scores near 0 in
   // the correct order.
-  float InMetric(float distance) const { return multiple_ == 1 ? distance : Divided(distance); }
+  float ToMetric(float distance) const { return multiple_ == 1 ? distance : Divided(distance); }
 
  private:
   float Divided(float distance) const;

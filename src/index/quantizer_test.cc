@@ -15,8 +15,8 @@ using testing::ClusteredVectors;
 using testing::TrueDistance;
 using testing::Vectors;
 
-Sq8Quantizer LearnFrom(Metric metric, const Vectors& vectors) {
-  return Sq8Quantizer::Learn(
+Sq8Quantizer TrainOn(Metric metric, const Vectors& vectors) {
+  return Sq8Quantizer::Train(
       metric, vectors[0].size(), vectors.size(),
       [&](size_t i, float* row) { std::copy(vectors[i].begin(), vectors[i].end(), row); },
       BestKernels());
@@ -34,10 +34,10 @@ float CodeDistance(const Sq8Quantizer& quantizer, const std::vector<float>& quer
   return distance;
 }
 
-TEST(Quantizer, WholeNumbersOfAByteLoseNothing) {
+TEST(Quantizer, ByteValuesAreLossless) {
   const Vectors vectors = ByteVectors(100, 48, 1);
   for (const Metric metric : {Metric::kL2, Metric::kDot, Metric::kManhattan}) {
-    const Sq8Quantizer quantizer = LearnFrom(metric, vectors);
+    const Sq8Quantizer quantizer = TrainOn(metric, vectors);
     EXPECT_TRUE(quantizer.integral());
     std::vector<uint8_t> code(quantizer.padded_bytes());
     std::vector<float> decoded(48);
@@ -45,7 +45,7 @@ TEST(Quantizer, WholeNumbersOfAByteLoseNothing) {
       EXPECT_EQ(quantizer.Encode(vector.data(), code.data()), 0u);
       quantizer.Decode(code.data(), decoded.data());
       EXPECT_EQ(decoded, vector);
-      EXPECT_EQ(quantizer.InMetric(CodeDistance(quantizer, vectors[0], vector)),
+      EXPECT_EQ(quantizer.ToMetric(CodeDistance(quantizer, vectors[0], vector)),
                 TrueDistance(metric, vectors[0], vector));
     }
     std::vector<float> other = vectors[0];
@@ -58,7 +58,7 @@ TEST(Quantizer, WholeNumbersOfAByteLoseNothing) {
 TEST(Quantizer, DecodesToWithinAStep) {
   const Vectors vectors = ClusteredVectors(500, 40, 1, 20, {1.0f, 50.0f, 0.01f});
   for (const Metric metric : kMetrics) {
-    const Sq8Quantizer quantizer = LearnFrom(metric, vectors);
+    const Sq8Quantizer quantizer = TrainOn(metric, vectors);
     EXPECT_FALSE(quantizer.integral());
     // Steps for l2 and cosine are square roots of integer weights, so they are at least 1/11 of the
     // widest step. Steps for manhattan are integer multiples of a much smaller unit.
@@ -80,18 +80,18 @@ TEST(Quantizer, DecodesToWithinAStep) {
   }
 }
 
-TEST(Quantizer, DistancesFollowTheTrueOnes) {
+TEST(Quantizer, DistancesApproximateExactDistances) {
   for (const Metric metric : {Metric::kL2, Metric::kDot, Metric::kManhattan}) {
     for (const float scale : {1.0f, 30.0f}) {
       const Vectors vectors = ClusteredVectors(300, 64, 1, 20, {1.0f, scale, 1.0f, 0.1f});
-      const Sq8Quantizer quantizer = LearnFrom(metric, vectors);
+      const Sq8Quantizer quantizer = TrainOn(metric, vectors);
       const auto& query = vectors[0];
       double spread = 0;
       double error = 0;
       for (const auto& vector : vectors) {
         const double truth = TrueDistance(metric, query, vector);
         const double difference =
-            quantizer.InMetric(CodeDistance(quantizer, query, vector)) - truth;
+            quantizer.ToMetric(CodeDistance(quantizer, query, vector)) - truth;
         spread += truth * truth;
         error += difference * difference;
       }
@@ -101,10 +101,10 @@ TEST(Quantizer, DistancesFollowTheTrueOnes) {
 }
 
 // Covers factors both inside and outside the range of floats.
-TEST(Quantizer, ProductsFollowTheTrueOnesWhateverTheirSize) {
+TEST(Quantizer, InnerProductsAreAccurateAtAllMagnitudes) {
   for (const float size : {1e-16f, 1e-8f, 1.0f, 1e8f, 1e16f}) {
     const Vectors vectors = ClusteredVectors(300, 64, 1, 20, {size});
-    const Sq8Quantizer quantizer = LearnFrom(Metric::kDot, vectors);
+    const Sq8Quantizer quantizer = TrainOn(Metric::kDot, vectors);
     double spread = 0;
     double error = 0;
     for (const auto& vector : vectors) {
@@ -117,40 +117,40 @@ TEST(Quantizer, ProductsFollowTheTrueOnesWhateverTheirSize) {
   }
 }
 
-TEST(Quantizer, SumsFitInTheLargestDimension) {
+TEST(Quantizer, SumsDoNotOverflowAtMaxDimension) {
   for (const Metric metric : {Metric::kL2, Metric::kDot, Metric::kManhattan}) {
     Vectors vectors(2, std::vector<float>(kDimensionMax));
     for (size_t d = 0; d < kDimensionMax; ++d) {
       vectors[0][d] = -1.5f * static_cast<float>(1 + d % 3 * 40);
       vectors[1][d] = 1.5f * static_cast<float>(1 + d % 3 * 40);
     }
-    const Sq8Quantizer quantizer = LearnFrom(metric, vectors);
+    const Sq8Quantizer quantizer = TrainOn(metric, vectors);
     const double far = CodeDistance(quantizer, vectors[0], vectors[1]);
     const double near = CodeDistance(quantizer, vectors[0], vectors[0]);
     EXPECT_GT(far, near);
     if (metric != Metric::kL2) {
       const double truth = TrueDistance(metric, vectors[0], vectors[1]);
-      EXPECT_NEAR(quantizer.InMetric(static_cast<float>(far)), truth, 0.5 * std::abs(truth));
+      EXPECT_NEAR(quantizer.ToMetric(static_cast<float>(far)), truth, 0.5 * std::abs(truth));
     }
   }
 }
 
-TEST(Quantizer, ADimensionThatNeverChangesDoesNoHarm) {
+TEST(Quantizer, HandlesConstantDimension) {
   Vectors vectors = ClusteredVectors(100, 8, 1);
   for (auto& vector : vectors) vector[2] = 42;
-  const Sq8Quantizer quantizer = LearnFrom(Metric::kL2, vectors);
+  const Sq8Quantizer quantizer = TrainOn(Metric::kL2, vectors);
   std::vector<uint8_t> code(quantizer.padded_bytes());
   EXPECT_EQ(quantizer.Encode(vectors[0].data(), code.data()), 0u);
-  const Sq8Quantizer constant = LearnFrom(Metric::kL2, Vectors(3, std::vector<float>(8, 0.5f)));
+  const Sq8Quantizer constant = TrainOn(Metric::kL2, Vectors(3, std::vector<float>(8, 0.5f)));
   EXPECT_EQ(CodeDistance(constant, std::vector<float>(8, 0.5f), std::vector<float>(8, 0.5f)), 0.0f);
 }
 
 // Checks values both above and below the constant.
-TEST(Quantizer, WhatDiffersFromADimensionThatNeverChangedIsSeen) {
+TEST(Quantizer, DetectsDeviationFromConstantDimension) {
   for (const Metric metric : {Metric::kL2, Metric::kManhattan}) {
     for (const float value : {0.5f, 1.0f, -1.0f, 1e-20f, 12345.678f, -1e30f}) {
       const std::vector<float> same(8, value);
-      const Sq8Quantizer quantizer = LearnFrom(metric, Vectors(3, same));
+      const Sq8Quantizer quantizer = TrainOn(metric, Vectors(3, same));
       EXPECT_EQ(CodeDistance(quantizer, same, same), 0.0f);
       for (const float factor : {-1.0f, 1.0f}) {
         std::vector<float> other = same;
@@ -163,17 +163,17 @@ TEST(Quantizer, WhatDiffersFromADimensionThatNeverChangedIsSeen) {
 }
 
 // Another dimension varies widely, so the step is much wider than the narrow range requires.
-TEST(Quantizer, WhatComesFromOutsideANarrowRangeIsSeenOnBothSides) {
+TEST(Quantizer, DetectsValuesOnBothSidesOfNarrowRange) {
   Vectors vectors(300, std::vector<float>(8));
   for (size_t i = 0; i < vectors.size(); ++i) {
     vectors[i][0] = static_cast<float>(i);
     vectors[i][1] = 5 + 1e-4f * static_cast<float>(i % 7);
   }
-  const Sq8Quantizer quantizer = LearnFrom(Metric::kL2, vectors);
+  const Sq8Quantizer quantizer = TrainOn(Metric::kL2, vectors);
   for (const float offset : {-20.0f, 20.0f}) {
     std::vector<float> other = vectors[0];
     other[1] += offset;
-    const double seen = quantizer.InMetric(CodeDistance(quantizer, vectors[0], other));
+    const double seen = quantizer.ToMetric(CodeDistance(quantizer, vectors[0], other));
     // The value is clipped, but well outside the trained range.
     EXPECT_GT(seen, 10) << offset;
     EXPECT_LT(seen, 21) << offset;

@@ -12,14 +12,14 @@ namespace vectron::index {
 namespace {
 
 using testing::ConsolidateAll;
-using testing::CountOutOfReach;
-using testing::KindData;
+using testing::CountUnreachable;
 using testing::LinkAll;
 using testing::MakeIndex;
 using testing::SearchOrDie;
+using testing::SyntheticDataset;
 using testing::Vectors;
 
-Vectors RowsOf(const KindData& data) {
+Vectors RowsOf(const SyntheticDataset& data) {
   Vectors rows;
   for (size_t i = 0; i < data.count(); ++i)
     rows.emplace_back(data.Row(i).begin(), data.Row(i).end());
@@ -40,7 +40,7 @@ size_t CountMissed(const VectorIndex& index, const Vectors& vectors, uint32_t ef
 }
 
 // Returns recall@k over the dataset's queries.
-double RecallOf(const VectorIndex& index, const KindData& data, uint32_t ef) {
+double RecallOf(const VectorIndex& index, const SyntheticDataset& data, uint32_t ef) {
   const size_t count = data.queries.size() / data.dimension;
   size_t found = 0;
   for (size_t i = 0; i < count; ++i) {
@@ -53,29 +53,31 @@ double RecallOf(const VectorIndex& index, const KindData& data, uint32_t ef) {
   return static_cast<double>(found) / static_cast<double>(count * data.k);
 }
 
-IndexOptions OptionsOf(const KindData& data) {
+IndexOptions OptionsOf(const SyntheticDataset& data) {
   return {.dimension = static_cast<uint32_t>(data.dimension),
           .metric = data.metric,
           .m = 8,
           .ef_construction = 40};
 }
 
-class EveryData : public ::testing::TestWithParam<std::string_view> {};
+class EveryDataset : public ::testing::TestWithParam<std::string_view> {};
 
 std::vector<std::string_view> Names() {
   std::vector<std::string_view> names;
-  for (const testing::Kind& kind : testing::Kinds()) names.push_back(kind.name);
+  for (const testing::DatasetGenerator& kind : testing::DatasetGenerators())
+    names.push_back(kind.name);
   return names;
 }
 
-INSTANTIATE_TEST_SUITE_P(Reach, EveryData, ::testing::ValuesIn(Names()), [](const auto& info) {
-  std::string name(info.param);
-  std::erase(name, '-');
-  return name;
-});
+INSTANTIATE_TEST_SUITE_P(Reachability, EveryDataset, ::testing::ValuesIn(Names()),
+                         [](const auto& info) {
+                           std::string name(info.param);
+                           std::erase(name, '-');
+                           return name;
+                         });
 
-TEST_P(EveryData, StaysInReachWhileItGrowsAndShrinksAndAfterARestart) {
-  const KindData data = *testing::MakeKind(GetParam(), 3000, 1, 7);
+TEST_P(EveryDataset, StaysConnectedAfterInsertsDeletesAndReload) {
+  const SyntheticDataset data = *testing::GenerateDataset(GetParam(), 3000, 1, 7);
   const Vectors vectors = RowsOf(data);
   std::unique_ptr<VectorIndex> index = MakeIndex(OptionsOf(data));
   std::vector<Slot> slots;
@@ -83,32 +85,32 @@ TEST_P(EveryData, StaysInReachWhileItGrowsAndShrinksAndAfterARestart) {
     slots.push_back(*index->Put(vectors[i], i));
     if (i % 500 != 499) continue;
     LinkAll(*index);
-    EXPECT_EQ(CountOutOfReach(*index), 0u) << i;
+    EXPECT_EQ(CountUnreachable(*index), 0u) << i;
   }
   // Delete a contiguous range first, then scattered vectors.
   for (size_t i = 0; i < 700; ++i) index->Delete(slots[i]);
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, 0u);
-  EXPECT_EQ(CountOutOfReach(*index), 0u);
+  EXPECT_EQ(CountUnreachable(*index), 0u);
   for (size_t i = 700; i < 2000; i += 2) index->Delete(slots[i]);
   for (size_t i = 2000; i < 3000; ++i) ASSERT_TRUE(index->Put(vectors[i], i).ok());
   LinkAll(*index);
-  EXPECT_EQ(CountOutOfReach(*index), 0u);
+  EXPECT_EQ(CountUnreachable(*index), 0u);
 
   const testing::TempFile file;
-  ASSERT_TRUE(index->WriteCheckpoint(*index->Cut(), file.path(), 0).ok());
+  ASSERT_TRUE(index->WriteCheckpoint(*index->TakeSnapshot(), file.path(), 0).ok());
   auto loaded = VectorIndex::Load(index->options(), file.path());
   ASSERT_TRUE(loaded.ok()) << loaded.status();
-  EXPECT_EQ(CountOutOfReach(**loaded), 0u);
+  EXPECT_EQ(CountUnreachable(**loaded), 0u);
   ConsolidateAll(**loaded);
   EXPECT_EQ((*loaded)->Stats().deleted_count, 0u);
-  EXPECT_EQ(CountOutOfReach(**loaded), 0u);
+  EXPECT_EQ(CountUnreachable(**loaded), 0u);
   EXPECT_EQ(CountMissed(**loaded, {vectors.begin() + 2000, vectors.end()}, 2000), 0u);
 }
 
-TEST_P(EveryData, FindsNoLessWithAWiderBeamAndAllWithTheWidest) {
+TEST_P(EveryDataset, RecallGrowsWithEfAndReachesOne) {
   constexpr uint32_t kCount = 3000;
-  const KindData data = *testing::MakeKind(GetParam(), kCount, 100, 9);
+  const SyntheticDataset data = *testing::GenerateDataset(GetParam(), kCount, 100, 9);
   const auto index = MakeIndex(OptionsOf(data));
   testing::PutAll(*index, RowsOf(data));
   LinkAll(*index);
@@ -126,9 +128,9 @@ TEST_P(EveryData, FindsNoLessWithAWiderBeamAndAllWithTheWidest) {
 }
 
 // When far more than ef vectors share a code, code distances cannot rank them.
-TEST(Reach, VectorsThatShareACodeFindThemselves) {
+TEST(Reachability, FindsVectorsThatShareACode) {
   for (const std::string_view kind : {"places", "versions"}) {
-    const KindData data = *testing::MakeKind(kind, 6000, 1, 2);
+    const SyntheticDataset data = *testing::GenerateDataset(kind, 6000, 1, 2);
     const Vectors vectors = RowsOf(data);
     const auto index = MakeIndex(OptionsOf(data));
     testing::PutAll(*index, vectors);
@@ -145,12 +147,12 @@ TEST(Reach, VectorsThatShareACodeFindThemselves) {
 
 // Each cluster is several times larger than ef_construction, so its nodes' nearest neighbors are
 // all within the cluster.
-TEST(Reach, GroupsFarFromEachOtherAreFoundWhole) {
+TEST(Reachability, FindsAllMembersOfDistantClusters) {
   constexpr size_t kGroups = 100;
-  const Vectors centres = testing::ClusteredVectors(kGroups, 16, 1, kGroups);
+  const Vectors centers = testing::ClusteredVectors(kGroups, 16, 1, kGroups);
   Vectors vectors = testing::ClusteredVectors(12'000, 16, 2, 1, {0.001f});
   for (size_t i = 0; i < vectors.size(); ++i) {
-    for (size_t d = 0; d < 16; ++d) vectors[i][d] += centres[i % kGroups][d];
+    for (size_t d = 0; d < 16; ++d) vectors[i][d] += centers[i % kGroups][d];
   }
   const auto index = MakeIndex({.dimension = 16, .m = 8, .ef_construction = 40});
   testing::PutAll(*index, vectors);
@@ -159,7 +161,7 @@ TEST(Reach, GroupsFarFromEachOtherAreFoundWhole) {
 }
 
 // The first vectors in an empty region have no nearby nodes that link to them.
-TEST(Reach, GroupsFarFromAllThereWereStayWhole) {
+TEST(Reachability, NewDistantClustersStayConnected) {
   constexpr size_t kOld = 12'000;
   constexpr size_t kGroups = 60;
   // The existing vectors follow a random walk.
@@ -179,12 +181,12 @@ TEST(Reach, GroupsFarFromAllThereWereStayWhole) {
   const auto index = MakeIndex({.dimension = 8});
   testing::PutAll(*index, old);
   LinkAll(*index);
-  const Vectors centres = testing::ClusteredVectors(kGroups, 8, 2, kGroups, {40.0f});
+  const Vectors centers = testing::ClusteredVectors(kGroups, 8, 2, kGroups, {40.0f});
   Vectors news = testing::ClusteredVectors(6'000, 8, 3, 1, {0.2f});
   Random random(3);
   for (size_t i = 0; i < news.size(); ++i) {
-    const std::vector<float>& centre = centres[random.Below(kGroups)];
-    for (size_t d = 0; d < 8; ++d) news[i][d] += centre[d];
+    const std::vector<float>& center = centers[random.Below(kGroups)];
+    for (size_t d = 0; d < 8; ++d) news[i][d] += center[d];
     ASSERT_TRUE(index->Put(news[i], kOld + i).ok());
     if (i % 100 == 0) LinkAll(*index);
   }
@@ -192,32 +194,32 @@ TEST(Reach, GroupsFarFromAllThereWereStayWhole) {
   EXPECT_LE(CountMissed(*index, news, 100), news.size() / 1000);
 }
 
-TEST(Reach, WhatIsFarFromAllIsFoundAfterDeletionsAndARestart) {
+TEST(Reachability, FindsOutliersAfterDeletionsAndReload) {
   for (const std::string_view kind : {"outliers", "off-topic", "islands"}) {
-    const KindData data = *testing::MakeKind(kind, 12'000, 1, 4);
+    const SyntheticDataset data = *testing::GenerateDataset(kind, 12'000, 1, 4);
     const Vectors vectors = RowsOf(data);
     auto index = MakeIndex(OptionsOf(data));
     const std::vector<Slot> slots = testing::PutAll(*index, vectors);
     LinkAll(*index);
     constexpr size_t kDeleted = 4'000;  // Includes the first node of each cluster and many parents.
-    Vectors odd;
-    for (const uint32_t row : data.odd) {
-      if (row >= kDeleted) odd.push_back(vectors[row]);
+    Vectors outliers;
+    for (const uint32_t row : data.outliers) {
+      if (row >= kDeleted) outliers.push_back(vectors[row]);
     }
-    EXPECT_EQ(CountMissed(*index, odd, 32), 0u) << kind;
+    EXPECT_EQ(CountMissed(*index, outliers, 32), 0u) << kind;
     for (size_t i = 0; i < kDeleted; ++i) index->Delete(slots[i]);
     ConsolidateAll(*index);
-    EXPECT_EQ(CountMissed(*index, odd, 32), 0u) << kind;
+    EXPECT_EQ(CountMissed(*index, outliers, 32), 0u) << kind;
     const testing::TempFile file;
-    ASSERT_TRUE(index->WriteCheckpoint(*index->Cut(), file.path(), 0).ok());
+    ASSERT_TRUE(index->WriteCheckpoint(*index->TakeSnapshot(), file.path(), 0).ok());
     index = *VectorIndex::Load(index->options(), file.path());
-    EXPECT_EQ(CountMissed(*index, odd, 32), 0u) << kind;
+    EXPECT_EQ(CountMissed(*index, outliers, 32), 0u) << kind;
   }
 }
 
-TEST(Reach, DotFindsTheBestWhetherTheyAreTheShortestOrAFewLongOnes) {
+TEST(Reachability, DotFindsShortestAndLongestVectors) {
   for (const std::string_view kind : {"averse", "few-long"}) {
-    const KindData data = *testing::MakeKind(kind, 8'000, 100, 4);
+    const SyntheticDataset data = *testing::GenerateDataset(kind, 8'000, 100, 4);
     const auto index = MakeIndex(OptionsOf(data));
     testing::PutAll(*index, RowsOf(data));
     LinkAll(*index);
@@ -226,7 +228,7 @@ TEST(Reach, DotFindsTheBestWhetherTheyAreTheShortestOrAFewLongOnes) {
 }
 
 // Each vector lies on its own axis, so all are equidistant.
-TEST(Reach, VectorsWithoutNeighboursFindThemselves) {
+TEST(Reachability, FindsEquidistantVectors) {
   constexpr size_t kCount = 256;
   const auto index = MakeIndex({.dimension = kCount});
   Vectors vectors(kCount, std::vector<float>(kCount));
@@ -236,29 +238,29 @@ TEST(Reach, VectorsWithoutNeighboursFindThemselves) {
   }
   testing::PutAll(*index, vectors);
   LinkAll(*index);
-  EXPECT_EQ(CountOutOfReach(*index), 0u);
+  EXPECT_EQ(CountUnreachable(*index), 0u);
   EXPECT_EQ(CountMissed(*index, vectors, kCount), 0u);
 }
 
 // Far more nodes link to the same few hubs than fit in a neighbor list.
-TEST(Reach, TheSmallestListsSuffice) {
+TEST(Reachability, StaysConnectedWithMinimumM) {
   for (const std::string_view kind : {"one-hot", "groups", "recommender"}) {
-    const KindData data = *testing::MakeKind(kind, 1500, 1, 3);
+    const SyntheticDataset data = *testing::GenerateDataset(kind, 1500, 1, 3);
     IndexOptions options = OptionsOf(data);
     options.m = kMMin;
     const auto index = MakeIndex(options);
     std::vector<Slot> slots = testing::PutAll(*index, RowsOf(data));
     LinkAll(*index);
-    EXPECT_EQ(CountOutOfReach(*index), 0u) << kind;
+    EXPECT_EQ(CountUnreachable(*index), 0u) << kind;
     for (size_t i = 0; i < slots.size(); i += 3) index->Delete(slots[i]);
     ConsolidateAll(*index);
-    EXPECT_EQ(CountOutOfReach(*index), 0u) << kind;
+    EXPECT_EQ(CountUnreachable(*index), 0u) << kind;
   }
 }
 
 // A search returns all copies of a vector, regardless of their number and of which ones were
 // deleted.
-TEST(Twins, AreFoundTogether) {
+TEST(Duplicates, SearchReturnsAllCopies) {
   for (const Metric metric : kMetrics) {
     constexpr size_t kGroups = 150;
     const Vectors vectors = testing::ClusteredVectors(kGroups, 16, 3);
@@ -271,7 +273,7 @@ TEST(Twins, AreFoundTogether) {
     }
     LinkAll(*index);
     const auto expect_found = [&](const char* when) {
-      EXPECT_EQ(CountOutOfReach(*index), 0u) << when;
+      EXPECT_EQ(CountUnreachable(*index), 0u) << when;
       for (size_t group = 0; group < kGroups; ++group) {
         // Under dot, the best hits may belong to other groups.
         const auto count = static_cast<uint32_t>(members[group].size());
@@ -295,7 +297,7 @@ TEST(Twins, AreFoundTogether) {
     }
     expect_found("deleted");
     const testing::TempFile file;
-    ASSERT_TRUE(index->WriteCheckpoint(*index->Cut(), file.path(), 0).ok());
+    ASSERT_TRUE(index->WriteCheckpoint(*index->TakeSnapshot(), file.path(), 0).ok());
     ConsolidateAll(*index);
     expect_found("consolidated");
     index = *VectorIndex::Load(index->options(), file.path());
@@ -306,8 +308,8 @@ TEST(Twins, AreFoundTogether) {
   }
 }
 
-TEST(Reach, EverythingIsReplacedByManyThreads) {
-  const KindData data = *testing::MakeKind("clusters", 6000, 1, 5);
+TEST(Reachability, StaysConnectedUnderConcurrentReplacement) {
+  const SyntheticDataset data = *testing::GenerateDataset("clusters", 6000, 1, 5);
   const Vectors vectors = RowsOf(data);
   const auto index = MakeIndex(OptionsOf(data));
   std::vector<Slot> slots(2000);
@@ -328,7 +330,7 @@ TEST(Reach, EverythingIsReplacedByManyThreads) {
     done = true;
   });
   ConsolidateAll(*index);
-  EXPECT_EQ(CountOutOfReach(*index), 0u);
+  EXPECT_EQ(CountUnreachable(*index), 0u);
 }
 
 }  // namespace

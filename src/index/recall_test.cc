@@ -150,7 +150,7 @@ const Case kCases[] = {
      }},
 };
 
-TEST(CodeNoise, LossIsThePartThatNoiseMovedOutOfTheBeam) {
+TEST(QuantizationNoise, EstimatesFractionPushedOutOfBeam) {
   // Exact distances have a bias of 10 and alternating noise of +1 and -1.
   std::vector<float> coded;
   std::vector<float> exact;
@@ -158,31 +158,31 @@ TEST(CodeNoise, LossIsThePartThatNoiseMovedOutOfTheBeam) {
     coded.push_back(static_cast<float>(2 * i));
     exact.push_back(static_cast<float>(2 * i + 10 + (i % 2 == 0 ? 1 : -1)));
   }
-  const CodeNoise noise(exact.data(), coded.data(), coded.size());
+  const QuantizationNoise noise(exact.data(), coded.data(), coded.size());
   EXPECT_NEAR(noise.Exact(6), 16, 1e-6);
   EXPECT_NEAR(noise.deviation(), 1.25, 0.01);
-  EXPECT_EQ(noise.Loss(exact.data(), 10, std::numeric_limits<float>::infinity()), 0);
-  EXPECT_LT(noise.Loss(exact.data(), 10, 78), 1e-6);
+  EXPECT_EQ(noise.ExpectedRecallLoss(exact.data(), 10, std::numeric_limits<float>::infinity()), 0);
+  EXPECT_LT(noise.ExpectedRecallLoss(exact.data(), 10, 78), 1e-6);
   // At the bound itself, half are lost.
   const float at_bound = 16;
-  EXPECT_NEAR(noise.Loss(&at_bound, 1, 6), 0.5, 1e-6);
+  EXPECT_NEAR(noise.ExpectedRecallLoss(&at_bound, 1, 6), 0.5, 1e-6);
 }
 
-TEST(CodeTrust, IsLostWhenMostOperationsAreMisledAndComesBack) {
-  CodeTrust trust;
-  EXPECT_TRUE(trust.TryCodes(0.02));
-  for (int i = 0; i < 200; ++i) trust.Report(true);
-  EXPECT_GT(trust.misled_part(), 0.9);
+TEST(FallbackTracker, DisablesCodesAtHighFallbackRateAndRecovers) {
+  FallbackTracker fallback_tracker;
+  EXPECT_TRUE(fallback_tracker.ShouldTryCodes(0.02));
+  for (int i = 0; i < 200; ++i) fallback_tracker.Report(true);
+  EXPECT_GT(fallback_tracker.fallback_rate(), 0.9);
   int tries = 0;
-  for (int i = 0; i < 160; ++i) tries += trust.TryCodes(0.5);
+  for (int i = 0; i < 160; ++i) tries += fallback_tracker.ShouldTryCodes(0.5);
   EXPECT_EQ(tries, 10);
-  for (int i = 0; i < 500; ++i) trust.Report(false);
-  EXPECT_TRUE(trust.TryCodes(0.02));
+  for (int i = 0; i < 500; ++i) fallback_tracker.Report(false);
+  EXPECT_TRUE(fallback_tracker.ShouldTryCodes(0.02));
 }
 
-class CodesBesideFloats : public ::testing::TestWithParam<Case> {};
+class QuantizedVersusFloat : public ::testing::TestWithParam<Case> {};
 
-INSTANTIATE_TEST_SUITE_P(Recall, CodesBesideFloats, ::testing::ValuesIn(kCases),
+INSTANTIATE_TEST_SUITE_P(Recall, QuantizedVersusFloat, ::testing::ValuesIn(kCases),
                          [](const auto& info) { return info.param.name; });
 
 // Returns recall@10. A hit that ties with the tenth nearest counts as correct.
@@ -214,7 +214,7 @@ std::unique_ptr<VectorIndex> Build(const Case& a_case, const Data& data,
   return index;
 }
 
-TEST_P(CodesBesideFloats, FindAsMuch) {
+TEST_P(QuantizedVersusFloat, HaveSimilarRecall) {
   const Case& a_case = GetParam();
   const Data data = a_case.make();
   const auto codes = Build(a_case, data, Quantization::kSq8);
@@ -230,20 +230,20 @@ TEST_P(CodesBesideFloats, FindAsMuch) {
   }
 }
 
-TEST(Recall, StatsTellWhereCodesMislead) {
-  const auto misled_part = [](const Case& a_case) {
+TEST(Recall, StatsReportFallbackRate) {
+  const auto fallback_rate = [](const Case& a_case) {
     const auto index = Build(a_case, a_case.make(), Quantization::kSq8);
     LinkAll(*index);
-    return index->Stats().misled_part;
+    return index->Stats().fallback_rate;
   };
-  EXPECT_LT(misled_part(kCases[0]), 0.1);
+  EXPECT_LT(fallback_rate(kCases[0]), 0.1);
   const Case outlier{"", Metric::kDot, [] { return OneOutlier(1e6); }, 0};
-  EXPECT_GT(misled_part(outlier), 0.02);
+  EXPECT_GT(fallback_rate(outlier), 0.02);
 }
 
 // Uses real vectors with a different scale and offset per dimension, so that neither integral codes
 // nor a uniform step apply.
-TEST(Recall, RealFloatsOfManyScalesAreFoundAsByFloats) {
+TEST(Recall, QuantizationKeepsRecallOnRealDataWithMixedScales) {
   const auto base = testing::ReadVectors("siftsmall/siftsmall_base.fvecs", 4000);
   const auto queries = testing::ReadVectors("siftsmall/siftsmall_query.fvecs", 100);
   if (!base.ok() || !queries.ok()) GTEST_SKIP() << base.status();
@@ -271,7 +271,7 @@ TEST(Recall, RealFloatsOfManyScalesAreFoundAsByFloats) {
         EXPECT_GE(Recall(*codes, data.queries, ef), Recall(*floats, data.queries, ef) - 0.01)
             << MetricName(metric) << ", " << orders << " orders, ef " << ef;
       }
-      EXPECT_LT(codes->Stats().misled_part, 0.1) << MetricName(metric) << ", " << orders;
+      EXPECT_LT(codes->Stats().fallback_rate, 0.1) << MetricName(metric) << ", " << orders;
     }
   }
 }
@@ -288,7 +288,7 @@ Vectors Drifted(size_t count, uint64_t seed, size_t step) {
   return vectors;
 }
 
-TEST(Recall, RangesAreLearntAnewWhenTheDataDrift) {
+TEST(Recall, RetrainsWhenDataDrifts) {
   constexpr size_t kSteps = 12;
   for (const Metric metric : kMetrics) {
     Data data;
@@ -306,12 +306,12 @@ TEST(Recall, RangesAreLearntAnewWhenTheDataDrift) {
         << MetricName(metric);
     // Check that the recall comes from the codes and not from falling back to floats.
     for (int i = 0; i < 3; ++i) Recall(*codes, data.queries, 64);
-    EXPECT_LT(codes->Stats().misled_part, 0.1) << MetricName(metric);
+    EXPECT_LT(codes->Stats().fallback_rate, 0.1) << MetricName(metric);
   }
 }
 
 // New vectors may occupy a tiny part of the trained ranges, or exceed them in only one dimension.
-TEST(Recall, RangesAreLearntAnewWhenCodesMislead) {
+TEST(Recall, RetrainsWhenFallbackRateIsHigh) {
   constexpr size_t kCount = 2000;
   const auto narrow = [](size_t count, uint64_t seed) {
     Vectors vectors = Gaussian(count, kDimension, seed);
@@ -340,7 +340,7 @@ TEST(Recall, RangesAreLearntAnewWhenCodesMislead) {
       testing::ConsolidateAll(*index);
     }
     Recall(*index, Vectors(after.begin(), after.begin() + 100), 64);
-    return index->Stats().misled_part;
+    return index->Stats().fallback_rate;
   };
   EXPECT_LT(replaced(Gaussian(kCount, kDimension, 1), narrow(kCount, 2)), 0.1);
   EXPECT_LT(replaced(Gaussian(kCount, 256, 3), one_far(kCount, 4)), 0.1);
@@ -348,7 +348,7 @@ TEST(Recall, RangesAreLearntAnewWhenCodesMislead) {
 
 // One non-integer component in 128 is below the 1% out-of-range threshold, yet it is what
 // distinguishes these vectors.
-TEST(Recall, CodesOfWholeNumbersAreLearntAnewOnceTheyLoseSomething) {
+TEST(Recall, RetrainsIntegralCodesWhenTheyBecomeLossy) {
   Random random(3);
   const auto sparse = [&](size_t count, bool whole) {
     Vectors vectors(count, std::vector<float>(128));
@@ -366,11 +366,11 @@ TEST(Recall, CodesOfWholeNumbersAreLearntAnewOnceTheyLoseSomething) {
     LinkAll(*index);
   }
   Recall(*index, sparse(200, false), 64);
-  EXPECT_LT(index->Stats().misled_part, 0.02);
+  EXPECT_LT(index->Stats().fallback_rate, 0.02);
 }
 
 // A search must be able to leave a cluster of identical vectors and reach the surrounding nodes.
-TEST(Recall, AClumpOfIdenticalVectorsIsNoTrap) {
+TEST(Recall, SearchEscapesClusterOfIdenticalVectors) {
   for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
     const Case a_case{"", Metric::kL2, {}, 0};
     const Data data{Join(Same(1000, 32, 1), Gaussian(3000, 32, 1)), Gaussian(50, 32, 2)};
@@ -384,7 +384,7 @@ TEST(Recall, AClumpOfIdenticalVectorsIsNoTrap) {
 
 // The few links to a distant cluster are the longest ones, so full neighbor lists would prune them
 // first.
-TEST(Recall, AFarIslandIsFound) {
+TEST(Recall, FindsDistantCluster) {
   constexpr size_t kCount = 20'000;
   constexpr size_t kPart = 333;
   Vectors vectors = ClusteredVectors(kCount, 32, 5, /*cluster_count=*/1);

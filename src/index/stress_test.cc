@@ -36,9 +36,9 @@ constexpr int kScale = 4;
 #endif
 
 // Runs each function in a loop on its own thread until Join() or destruction.
-class Crowd {
+class ThreadGroup {
  public:
-  ~Crowd() { Join(); }
+  ~ThreadGroup() { Join(); }
 
   void Add(const std::string& name, std::function<void()> round) {
     threads_.push_back(std::make_unique<Thread>(name, ThreadPriority::kNormal, [this, round] {
@@ -73,7 +73,7 @@ INSTANTIATE_TEST_SUITE_P(Index, Stress,
                                   std::string(QuantizationName(info.param.quantization));
                          });
 
-TEST_P(Stress, EverythingAtOnce) {
+TEST_P(Stress, AllOperationsRunConcurrently) {
   constexpr uint32_t kDimension = 24;
   constexpr size_t kPoints = 400;
   IndexOptions options;
@@ -91,11 +91,11 @@ TEST_P(Stress, EverythingAtOnce) {
     return vector;
   };
 
-  Crowd crowd;
-  for (int i = 0; i < 2; ++i) crowd.Add("link", [&] { index->LinkPending(7); });
-  crowd.Add("consolidate", [&] { index->Consolidate(); });
+  ThreadGroup threads;
+  for (int i = 0; i < 2; ++i) threads.Add("link", [&] { index->LinkPending(7); });
+  threads.Add("consolidate", [&] { index->Consolidate(); });
   for (uint64_t i = 0; i < 2; ++i) {
-    crowd.Add("search", [&, random = std::make_shared<Random>(i)] {
+    threads.Add("search", [&, random = std::make_shared<Random>(i)] {
       SearchOptions search;
       search.exact = random->Below(10) == 0;
       search.ef = 32;
@@ -110,14 +110,14 @@ TEST_P(Stress, EverythingAtOnce) {
     });
   }
   const TempFile file;
-  std::unique_ptr<VectorIndex::Watermark> watermark;
-  Mutex watermark_mutex;
+  std::unique_ptr<VectorIndex::Snapshot> snapshot;
+  Mutex snapshot_mutex;
   std::atomic<int> checkpoints{0};
-  std::map<Slot, uint64_t> at_cut;
-  crowd.Add("checkpoint", [&] {
-    MutexLock lock(watermark_mutex);
-    if (watermark == nullptr) return;
-    ASSERT_TRUE(index->WriteCheckpoint(*watermark, file.path(), 0).ok());
+  std::map<Slot, uint64_t> at_snapshot;
+  threads.Add("checkpoint", [&] {
+    MutexLock lock(snapshot_mutex);
+    if (snapshot == nullptr) return;
+    ASSERT_TRUE(index->WriteCheckpoint(*snapshot, file.path(), 0).ok());
     const auto loaded = VectorIndex::Load(options, file.path());
     ASSERT_TRUE(loaded.ok()) << loaded.status();
     std::map<Slot, uint64_t> found;
@@ -125,18 +125,18 @@ TEST_P(Stress, EverythingAtOnce) {
       found[slot] = version;
       ASSERT_EQ((*loaded)->GetVector(slot).value(), vector_of(version));
     });
-    ASSERT_EQ(found, at_cut);
-    watermark.reset();
+    ASSERT_EQ(found, at_snapshot);
+    snapshot.reset();
     checkpoints.fetch_add(1);
   });
 
   std::vector<Slot> slots(kPoints, kNoSlot);
-  const auto cut = [&] {
-    if (watermark != nullptr) return;
-    watermark = index->Cut();
-    at_cut.clear();
+  const auto round = [&] {
+    if (snapshot != nullptr) return;
+    snapshot = index->TakeSnapshot();
+    at_snapshot.clear();
     for (const Slot live : slots) {
-      if (live != kNoSlot) at_cut[live] = index->Label(live);
+      if (live != kNoSlot) at_snapshot[live] = index->Label(live);
     }
   };
   uint64_t version = 0;
@@ -148,21 +148,21 @@ TEST_P(Stress, EverythingAtOnce) {
     ++version;
     if (slots[point] != kNoSlot) index->Delete(slots[point]);
     slots[point] = *slot;
-    if (i % 100 == 0 && watermark_mutex.TryLock()) {
-      cut();
-      watermark_mutex.Unlock();
+    if (i % 100 == 0 && snapshot_mutex.TryLock()) {
+      take_snapshot();
+      snapshot_mutex.Unlock();
     }
   }
   {
     // Every TryLock above may have failed.
-    MutexLock lock(watermark_mutex);
-    cut();
+    MutexLock lock(snapshot_mutex);
+    take_snapshot();
   }
   while (checkpoints.load() == 0) {
   }
-  crowd.Join();
+  threads.Join();
 
-  watermark.reset();
+  snapshot.reset();
   LinkAll(*index);
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().live_count, kPoints);
@@ -174,22 +174,22 @@ TEST_P(Stress, EverythingAtOnce) {
 
 // The first vectors of an index are not representative. Ranges trained on them must not cause later
 // vectors to be missed.
-TEST(Stress, EachOfTheFirstVectorsIsFoundWhileTheyAreLinked) {
+TEST(Stress, FindsFirstVectorsDuringLinking) {
   constexpr uint32_t kDimension = 8;
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     IndexOptions options;
     options.dimension = kDimension;
     const auto index = MakeIndex(options);
     const Vectors vectors = ClusteredVectors(60, kDimension, seed, 60);
-    Crowd crowd;
-    for (int i = 0; i < 2; ++i) crowd.Add("link", [&] { index->LinkPending(64); });
+    ThreadGroup threads;
+    for (int i = 0; i < 2; ++i) threads.Add("link", [&] { index->LinkPending(64); });
     SearchOptions nearest;
     nearest.k = 1;
     for (const std::vector<float>& vector : vectors) {
       ASSERT_TRUE(index->Put(vector, 1).ok());
       ASSERT_EQ(SearchOrDie(*index, vector, nearest).at(0).distance, 0.0f) << seed;
     }
-    crowd.Join();
+    threads.Join();
     LinkAll(*index);
     for (const std::vector<float>& vector : vectors) {
       EXPECT_EQ(SearchOrDie(*index, vector, nearest).at(0).distance, 0.0f) << seed;
@@ -199,7 +199,7 @@ TEST(Stress, EachOfTheFirstVectorsIsFoundWhileTheyAreLinked) {
 
 // A vector may be deleted right after a snapshot, just as a consolidation pass starts. Its slot
 // must not be reused while the snapshot is open.
-TEST(Stress, SlotsThatLiveAtACutAreKept) {
+TEST(Stress, SnapshotPinsLiveSlots) {
   constexpr uint32_t kDimension = 4;
   constexpr size_t kReplaced = 30;
   const auto index = MakeIndex({.dimension = kDimension, .m = 4, .ef_construction = 20});
@@ -207,12 +207,12 @@ TEST(Stress, SlotsThatLiveAtACutAreKept) {
   std::vector<Slot> slots =
       testing::PutAll(*index, Vectors(vectors.begin(), vectors.begin() + 200));
   LinkAll(*index);
-  Crowd crowd;
-  for (int i = 0; i < 4; ++i) crowd.Add("consolidate", [&] { index->Consolidate(); });
+  ThreadGroup threads;
+  for (int i = 0; i < 4; ++i) threads.Add("consolidate", [&] { index->Consolidate(); });
   Random random(3);
   const TimePoint end = SystemClock().Now() + std::chrono::seconds(5);
-  for (int cut = 0; cut < 100 * kScale && SystemClock().Now() < end; ++cut) {
-    const auto watermark = index->Cut();
+  for (int round = 0; round < 100 * kScale && SystemClock().Now() < end; ++round) {
+    const auto snapshot = index->TakeSnapshot();
     const std::set<Slot> held(slots.begin(), slots.end());
     for (size_t i = 0; i < kReplaced; ++i) {
       std::swap(slots[random.Below(slots.size())], slots.back());
@@ -222,14 +222,14 @@ TEST(Stress, SlotsThatLiveAtACutAreKept) {
     for (int i = 0; i < 200; ++i) std::this_thread::yield();
     for (size_t i = 0; i < kReplaced; ++i) {
       slots.push_back(index->Put(vectors[random.Below(vectors.size())], 1).value());
-      ASSERT_FALSE(held.contains(slots.back())) << "cut " << cut;
+      ASSERT_FALSE(held.contains(slots.back())) << "cut " << round;
     }
     LinkAll(*index);
   }
 }
 
 // Slots are reused while memory is being returned to the OS. No written vector may be lost.
-TEST(Stress, MemoryGoesBackBesideSearchesAndPuts) {
+TEST(Stress, ReleasesMemoryDuringSearchesAndPuts) {
   constexpr uint32_t kDimension = 4;
   const auto index = MakeIndex({.dimension = kDimension, .m = 4, .ef_construction = 20});
   // Spans several slot groups. Most vectors are deleted before they are linked.
@@ -237,10 +237,10 @@ TEST(Stress, MemoryGoesBackBesideSearchesAndPuts) {
   const Vectors kept(vectors.begin(), vectors.begin() + 100);
   const std::vector<Slot> places = testing::PutAll(*index, kept);
   LinkAll(*index);
-  Crowd crowd;
-  crowd.Add("link", [&] { index->LinkPending(64); });
-  crowd.Add("consolidate", [&] { index->Consolidate(); });
-  crowd.Add("search", [&] {
+  ThreadGroup threads;
+  threads.Add("link", [&] { index->LinkPending(64); });
+  threads.Add("consolidate", [&] { index->Consolidate(); });
+  threads.Add("search", [&] {
     for (const auto& vector : kept) {
       ASSERT_EQ(SearchOrDie(*index, vector, {.exact = true})[0].distance, 0);
     }
@@ -261,7 +261,7 @@ TEST(Stress, MemoryGoesBackBesideSearchesAndPuts) {
     }
     slots.clear();
   }
-  crowd.Join();
+  threads.Join();
   LinkAll(*index);
   ConsolidateAll(*index);
   for (size_t i = 0; i < kept.size(); ++i) {
@@ -283,11 +283,11 @@ TEST(Stress, AReplacedPointIsNeverMissed) {
   Slot slot = index->Put(place, kPoint).value();
 
   std::atomic<uint64_t> searches{0};
-  Crowd crowd;
-  crowd.Add("link", [&] { index->LinkPending(1); });
-  crowd.Add("consolidate", [&] { index->Consolidate(); });
+  ThreadGroup threads;
+  threads.Add("link", [&] { index->LinkPending(1); });
+  threads.Add("consolidate", [&] { index->Consolidate(); });
   for (int kind = 0; kind < 3; ++kind) {
-    crowd.Add("search", [&, kind] {
+    threads.Add("search", [&, kind] {
       SearchOptions search;
       search.k = 3;
       search.exact = kind == 1;

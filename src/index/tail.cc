@@ -2,12 +2,12 @@
 
 namespace vectron::index {
 
-Tail::Tail(EpochManager& epochs)
+UnindexedQueue::UnindexedQueue(EpochManager& epochs)
     : epochs_(epochs), head_chunk_(new Chunk(0)), end_chunk_(head_chunk_.load()) {
   claim_chunk_ = head_chunk_.load();
 }
 
-Tail::~Tail() {
+UnindexedQueue::~UnindexedQueue() {
   for (Chunk* chunk = head_chunk_.load(); chunk != nullptr;) {
     Chunk* next = chunk->next.load();
     delete chunk;
@@ -15,7 +15,7 @@ Tail::~Tail() {
   }
 }
 
-void Tail::Append(Slot slot) {
+void UnindexedQueue::Append(Slot slot) {
   const uint64_t position = end_.load(std::memory_order_relaxed);
   Chunk* chunk = end_chunk_.load(std::memory_order_relaxed);
   if (!chunk->Holds(position)) {
@@ -28,31 +28,31 @@ void Tail::Append(Slot slot) {
   end_.store(position + 1, std::memory_order_release);
 }
 
-Tail::Cursor Tail::Head() const {
+UnindexedQueue::Cursor UnindexedQueue::Head() const {
   const Chunk* chunk = head_chunk_.load(std::memory_order_acquire);
   return {chunk, head_.load(std::memory_order_acquire)};
 }
 
-Tail::Cursor Tail::End() const {
+UnindexedQueue::Cursor UnindexedQueue::End() const {
   // This load order guarantees that the chunk is at or before the one containing the position.
   const Chunk* chunk = end_chunk_.load(std::memory_order_acquire);
   return {chunk, end_.load(std::memory_order_acquire)};
 }
 
-size_t Tail::Read(Cursor* cursor, size_t count_max, Slot* slots) const {
+size_t UnindexedQueue::Read(Cursor* cursor, size_t count_max, Slot* slots) const {
   size_t count = 0;
   while (count < count_max && cursor->position < end_.load(std::memory_order_acquire)) {
     while (!cursor->chunk->Holds(cursor->position)) {
       cursor->chunk = cursor->chunk->next.load(std::memory_order_acquire);
     }
-    const uint64_t place = cursor->position - cursor->chunk->base;
-    slots[count++] = cursor->chunk->slots[place].load(std::memory_order_relaxed);
+    const uint64_t offset = cursor->position - cursor->chunk->base;
+    slots[count++] = cursor->chunk->slots[offset].load(std::memory_order_relaxed);
     ++cursor->position;
   }
   return count;
 }
 
-bool Tail::Claim(Claimed* claimed) {
+bool UnindexedQueue::Claim(Claimed* claimed) {
   MutexLock lock(mutex_);
   if (claimed_ == end_.load(std::memory_order_acquire)) return false;
   while (!claim_chunk_->Holds(claimed_)) {
@@ -65,19 +65,19 @@ bool Tail::Claim(Claimed* claimed) {
   return true;
 }
 
-void Tail::Settle(const Claimed& claimed) {
+void UnindexedQueue::Complete(const Claimed& claimed) {
   MutexLock lock(mutex_);
   Chunk* first = head_chunk_.load(std::memory_order_relaxed);
   Chunk* chunk = first;
   while (!chunk->Holds(claimed.position)) chunk = chunk->next.load(std::memory_order_acquire);
-  chunk->settled[claimed.position - chunk->base] = true;
+  chunk->completed[claimed.position - chunk->base] = true;
 
   uint64_t head = head_.load(std::memory_order_relaxed);
   if (head != claimed.position) return;
   chunk = first;
   while (head < claimed_) {
     while (!chunk->Holds(head)) chunk = chunk->next.load(std::memory_order_acquire);
-    if (!chunk->settled[head - chunk->base]) break;
+    if (!chunk->completed[head - chunk->base]) break;
     ++head;
   }
   head_.store(head, std::memory_order_release);
@@ -91,6 +91,8 @@ void Tail::Settle(const Claimed& claimed) {
   }
 }
 
-uint64_t Tail::memory_bytes() const { return (length() / kChunkEntries + 1) * sizeof(Chunk); }
+uint64_t UnindexedQueue::memory_bytes() const {
+  return (length() / kChunkEntries + 1) * sizeof(Chunk);
+}
 
 }  // namespace vectron::index

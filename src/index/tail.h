@@ -18,14 +18,14 @@ namespace vectron::index {
 // Thread safety: only the apply thread calls Append. Any graph builder thread may call Claim and
 // Complete. Any thread may call Head, End and Read, but must hold one epoch guard from before Head
 // or End until after Read, because consumed chunks are reclaimed by epoch.
-class Tail {
+class UnindexedQueue {
  public:
   struct Cursor;
 
-  explicit Tail(EpochManager& epochs);
-  ~Tail();
-  Tail(const Tail&) = delete;
-  Tail& operator=(const Tail&) = delete;
+  explicit UnindexedQueue(EpochManager& epochs);
+  ~UnindexedQueue();
+  UnindexedQueue(const UnindexedQueue&) = delete;
+  UnindexedQueue& operator=(const UnindexedQueue&) = delete;
 
   void Append(Slot slot);
 
@@ -55,7 +55,7 @@ class Tail {
   // Claims the first unclaimed entry, or returns false if there is none. The caller must pass the
   // entry to Complete.
   bool Claim(Claimed* claimed);
-  void Settle(const Claimed& claimed);
+  void Complete(const Claimed& claimed);
 
   // Returns the number of entries that a search has to scan.
   uint64_t length() const {
@@ -75,7 +75,7 @@ class Tail {
 
     const uint64_t base;  // Position of the first entry.
     std::array<std::atomic<Slot>, kChunkEntries> slots{};
-    std::array<bool, kChunkEntries> settled{};  // Guarded by UnindexedQueue::mutex_.
+    std::array<bool, kChunkEntries> completed{};  // Guarded by UnindexedQueue::mutex_.
     std::atomic<Chunk*> next{nullptr};
   };
 

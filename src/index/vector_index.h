@@ -72,10 +72,10 @@ struct Hit {
 
 // The strategy of a filtered search.
 enum class FilterPlan {
-  kAuto,     // Lowest estimated cost. Small indexes are scanned.
-  kScan,     // Computes the distance to every match (pre-filtering).
-  kTwoHop,   // Traverses only matches, hopping over non-matching nodes (ACORN-1).
-  kCollect,  // Traverses all nodes and collects the matches. The beam widens as matches get rarer.
+  kAuto,    // Lowest estimated cost. Small indexes are scanned.
+  kScan,    // Computes the distance to every match (pre-filtering).
+  kTwoHop,  // Traverses only matches, hopping over non-matching nodes (ACORN-1).
+  kInline,  // Traverses all nodes and collects the matches. The beam widens as matches get rarer.
 };
 
 struct SearchOptions {
@@ -128,7 +128,7 @@ struct IndexStats {
   uint64_t cold_bytes = 0;
   // Fraction of recent operations on 8-bit codes that were too inaccurate and were repeated on
   // floats. Above 0.5, most operations start on floats.
-  double misled_part = 0;
+  double fallback_rate = 0;
 };
 
 // An HNSW index (Malkov and Yashunin, "Efficient and robust approximate nearest neighbor search
@@ -167,7 +167,7 @@ class VectorIndex {
 
   // If vectors are stored on disk, preallocates space so that the next `count` puts cannot fail
   // with DISK_FULL. Returns DISK_FULL if that is not possible. Apply thread only.
-  virtual Status MakeRoom(uint64_t count) = 0;
+  virtual Status ReserveDiskSpace(uint64_t count) = 0;
 
   // Returns the label of `slot`, which must be live. Apply thread only.
   virtual uint64_t Label(Slot slot) const = 0;
@@ -211,22 +211,22 @@ class VectorIndex {
 
   // A point-in-time view of the slots' contents, which can be checkpointed while updates continue.
   // It must be taken on the apply thread, between calls to Put and Delete.
-  class Watermark {
+  class Snapshot {
    public:
-    virtual ~Watermark() = default;
+    virtual ~Snapshot() = default;
   };
-  virtual std::unique_ptr<Watermark> Cut() = 0;
+  virtual std::unique_ptr<Snapshot> TakeSnapshot() = 0;
 
   // Creates and fsyncs a checkpoint at `path`, without renaming it. Vectors and labels are exactly
   // as of `snapshot`, while links are a fuzzy copy: Load drops links to newer vectors and treats
   // vectors without saved links as unindexed. The write rate is limited to `bytes_per_second_max`
   // unless it is 0. Blocks on disk I/O. Thread-safe.
-  virtual Status WriteCheckpoint(const Watermark& watermark, const std::string& path,
+  virtual Status WriteCheckpoint(const Snapshot& snapshot, const std::string& path,
                                  uint64_t bytes_per_second_max) const = 0;
 
-  // True once every vector deleted before `watermark` has left the graph, so that no later
+  // True once every vector deleted before `snapshot` has left the graph, so that no later
   // checkpoint holds it. Until then, each call makes Consolidate ignore its threshold. Any thread.
-  virtual bool PurgeDeleted(const Watermark& watermark) = 0;
+  virtual bool PurgeDeleted(const Snapshot& snapshot) = 0;
   // Returns the labels of the vectors that keep sparsely used memory from being released. Putting
   // each again and deleting its old slot compacts the index. Thread-safe.
   virtual std::vector<uint64_t> FragmentedLabels() = 0;

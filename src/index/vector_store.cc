@@ -12,7 +12,7 @@ namespace {
 
 // Number of components processed per branch-free inner loop, which the compiler vectorizes. With
 // 16, gcc 12 unrolls the loop instead.
-constexpr size_t kAtOnce = 32;
+constexpr size_t kChunkSize = 32;
 
 // Adding 2^23 moves an integer below 2^23 into the low mantissa bits. The result is arbitrary for
 // values that are not bytes.
@@ -33,11 +33,11 @@ Status NoMemory(uint64_t count, size_t dimension) {
 
 }  // namespace
 
-bool HoldsBytes(const float* vector, size_t dimension) {
+bool FitsInBytes(const float* vector, size_t dimension) {
   size_t d = 0;
-  for (; d + kAtOnce <= dimension; d += kAtOnce) {
+  for (; d + kChunkSize <= dimension; d += kChunkSize) {
     uint32_t lost = 0;
-    for (size_t i = 0; i < kAtOnce; ++i) lost |= LostBits(vector[d + i]);
+    for (size_t i = 0; i < kChunkSize; ++i) lost |= LostBits(vector[d + i]);
     if (lost != 0) return false;
   }
   for (; d < dimension; ++d) {
@@ -52,20 +52,20 @@ void Narrow(const float* vector, size_t dimension, uint8_t* bytes) {
 
 void Widen(const uint8_t* bytes, size_t dimension, float* vector) {
   size_t d = 0;
-  for (; d + kAtOnce <= dimension; d += kAtOnce) {
-    for (size_t i = 0; i < kAtOnce; ++i) vector[d + i] = static_cast<float>(bytes[d + i]);
+  for (; d + kChunkSize <= dimension; d += kChunkSize) {
+    for (size_t i = 0; i < kChunkSize; ++i) vector[d + i] = static_cast<float>(bytes[d + i]);
   }
   for (; d < dimension; ++d) vector[d] = static_cast<float>(bytes[d]);
 }
 
-VectorStore::VectorStore(size_t dimension, bool begins_with_bytes, EpochManager& epochs,
+VectorStore::VectorStore(size_t dimension, bool prefer_bytes, EpochManager& epochs,
                          std::string disk_dir)
     : dimension_(dimension),
       float_stride_(dimension * sizeof(float)),
       byte_stride_(RoundUp(dimension, 2)),
       shift_(SlabShift(float_stride_)),
       mask_((uint64_t{1} << shift_) - 1),
-      begins_with_bytes_(begins_with_bytes && disk_dir.empty()),
+      prefer_bytes_(prefer_bytes && disk_dir.empty()),
       slabs_max_(std::min(kSlabsMax, (kSlotsMax >> shift_) + 1)),
       epochs_(epochs),
       disk_dir_(std::move(disk_dir)),
@@ -84,7 +84,7 @@ Status VectorStore::Reserve(uint64_t count) {
     if (!AddSlab()) return NoMemory(count, dimension_);
   }
   reserved_.store(count, std::memory_order_release);
-  AskForHugePagesIfLarge();
+  EnableHugePagesIfLarge();
   return OkStatus();
 }
 
@@ -104,50 +104,50 @@ Status VectorStore::ReserveOnDisk(uint64_t count) {
     file_slabs_.push_back(std::move(slab));
   }
   FileSlab& first = *file_slabs_.front();
-  const size_t wanted = std::min<size_t>(count * float_stride_, first.size_bytes());
+  const size_t needed = std::min<size_t>(count * float_stride_, first.size_bytes());
   const size_t before = first.mapped_bytes();
-  if (wanted <= before) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(first.Extend(std::max({wanted, 2 * before, kFirstBytes}), disk_dir_));
+  if (needed <= before) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(first.Extend(std::max({needed, 2 * before, kFirstBytes}), disk_dir_));
   mapped_bytes_.fetch_add(first.mapped_bytes() - before, std::memory_order_relaxed);
   return OkStatus();
 }
 
 // Once the store is large, enables huge pages for the slabs that were mapped while it was small.
-void VectorStore::AskForHugePagesIfLarge() {
+void VectorStore::EnableHugePagesIfLarge() {
   if (huge_ || memory_bytes() <= kSmallBytesMax) return;
   huge_ = true;
-  for (const auto& slab : slabs_) slab->AskForHugePages();
+  for (const auto& slab : slabs_) slab->EnableHugePages();
 }
 
 bool VectorStore::AddSlab() {
   if (directory_ == nullptr || slabs_.size() == slabs_max_) return false;
-  auto slab = std::make_shared<Slab>(SlabBytes(begins_with_bytes_ ? byte_stride_ : float_stride_));
+  auto slab = std::make_shared<Slab>(SlabBytes(prefer_bytes_ ? byte_stride_ : float_stride_));
   if (slab->start() == nullptr) return false;
-  if (huge_) slab->AskForHugePages();
-  directory_[slabs_.size()].store(slab->start() + (begins_with_bytes_ ? kBytesMark : 0),
+  if (huge_) slab->EnableHugePages();
+  directory_[slabs_.size()].store(slab->start() + (prefer_bytes_ ? kBytesMark : 0),
                                   std::memory_order_release);
   slabs_.push_back(std::move(slab));
   return true;
 }
 
-bool VectorStore::GoOnWithFloats(uint64_t number) {
+bool VectorStore::ConvertToFloats(uint64_t number) {
   auto slab = std::make_shared<Slab>(SlabBytes(float_stride_));
   if (slab->start() == nullptr) return false;
   const uint64_t first = number << shift_;
-  if (huge_) slab->AskForHugePages();
+  if (huge_) slab->EnableHugePages();
   auto* to = reinterpret_cast<float*>(slab->start());
   for (uint64_t slot = first; slot < std::min(written_, first + mask_ + 1); ++slot) {
     Vector(Row(static_cast<Slot>(slot)), to + (slot - first) * dimension_);
   }
   directory_[number].store(slab->start(), std::memory_order_release);
   epochs_.Retire(std::exchange(slabs_[number], std::move(slab)));
-  AskForHugePagesIfLarge();
+  EnableHugePagesIfLarge();
   return true;
 }
 
 bool VectorStore::Write(Slot slot, const float* vector) {
-  const bool stays = !IsBytes(Row(slot)) || HoldsBytes(vector, dimension_);
-  if (!stays && !GoOnWithFloats(slot >> shift_)) return false;
+  const bool fits = !IsBytes(Row(slot)) || FitsInBytes(vector, dimension_);
+  if (!fits && !ConvertToFloats(slot >> shift_)) return false;
   Restore(slot, vector);
   written_ = std::max(written_, uint64_t{slot} + 1);
   return true;
@@ -156,7 +156,7 @@ bool VectorStore::Write(Slot slot, const float* vector) {
 bool VectorStore::KeepAsFloats(uint64_t first, uint64_t count) {
   for (uint64_t slab = first >> shift_; slab << shift_ < first + count; ++slab) {
     if (!IsBytes(Row(static_cast<Slot>(slab << shift_)))) continue;
-    if (!GoOnWithFloats(slab)) return false;
+    if (!ConvertToFloats(slab)) return false;
     // Free the byte slabs now, or they would all stay mapped alongside the float slabs.
     epochs_.Collect();
   }
@@ -201,9 +201,9 @@ void VectorStore::Fetch(const std::byte* const* rows, size_t count) const {
 void VectorStore::ReadAhead(uint64_t first, uint64_t count) const {
   if (disk_dir_.empty()) return;
   for (uint64_t slot = first; slot < first + count;) {
-    const uint64_t beside = std::min(first + count - slot, mask_ + 1 - (slot & mask_));
-    index::ReadAhead(At(static_cast<Slot>(slot)), beside * float_stride_);
-    slot += beside;
+    const uint64_t contiguous = std::min(first + count - slot, mask_ + 1 - (slot & mask_));
+    index::ReadAhead(At(static_cast<Slot>(slot)), contiguous * float_stride_);
+    slot += contiguous;
   }
 }
 
@@ -214,15 +214,15 @@ bool VectorStore::PrepareReuse(Slot slot) {
 uint64_t VectorStore::Discard(uint64_t first, uint64_t count) {
   uint64_t bytes = 0;
   for (uint64_t slot = first; slot < first + count;) {
-    const uint64_t beside = std::min(first + count - slot, mask_ + 1 - (slot & mask_));
+    const uint64_t contiguous = std::min(first + count - slot, mask_ + 1 - (slot & mask_));
     std::byte* row = At(static_cast<Slot>(slot));
     if (disk_dir_.empty()) {
-      bytes += IsBytes(row) ? index::Discard(row - kBytesMark, beside * byte_stride_)
-                            : index::Discard(row, beside * float_stride_);
+      bytes += IsBytes(row) ? index::Discard(row - kBytesMark, contiguous * byte_stride_)
+                            : index::Discard(row, contiguous * float_stride_);
     } else {
-      PunchHole(row, beside * float_stride_);
+      PunchHole(row, contiguous * float_stride_);
     }
-    slot += beside;
+    slot += contiguous;
   }
   return bytes;
 }
@@ -236,7 +236,7 @@ uint64_t VectorStore::memory_bytes() const {
     const size_t stride = IsBytes(slab) ? byte_stride_ : float_stride_;
     used += RoundUp(std::min(count - first, mask_ + 1) * stride, kPageBytes);
   }
-  return InWholePages(used);
+  return FootprintBytes(used);
 }
 
 }  // namespace vectron::index

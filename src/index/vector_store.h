@@ -16,7 +16,7 @@
 namespace vectron::index {
 
 // Returns whether all components are integers in 0..255, so that bytes represent them bit-exactly.
-bool HoldsBytes(const float* vector, size_t dimension);
+bool FitsInBytes(const float* vector, size_t dimension);
 // Convert between floats and bytes. The vector must satisfy FitsInBytes.
 void Narrow(const float* vector, size_t dimension, uint8_t* bytes);
 void Widen(const uint8_t* bytes, size_t dimension, float* vector);
@@ -39,8 +39,7 @@ class VectorStore {
   // Byte rows must be widened for every distance computation, so set `prefer_bytes` only if graph
   // searches use codes. If `disk_dir` is set, vectors are stored there, always as floats
   // (IndexOptions::vectors_dir).
-  VectorStore(size_t dimension, bool begins_with_bytes, EpochManager& epochs,
-              std::string disk_dir = {});
+  VectorStore(size_t dimension, bool prefer_bytes, EpochManager& epochs, std::string disk_dir = {});
   VectorStore(const VectorStore&) = delete;
   VectorStore& operator=(const VectorStore&) = delete;
 
@@ -103,8 +102,8 @@ class VectorStore {
   size_t SlabBytes(size_t stride) const { return stride << shift_; }
   Status ReserveOnDisk(uint64_t count);
   bool AddSlab();
-  void AskForHugePagesIfLarge();
-  bool GoOnWithFloats(uint64_t slab);
+  void EnableHugePagesIfLarge();
+  bool ConvertToFloats(uint64_t slab);
   std::byte* At(Slot slot) const {
     std::byte* slab = directory_[slot >> shift_].load(std::memory_order_acquire);
     return slab + (slot & mask_) * (IsBytes(slab) ? byte_stride_ : float_stride_);
@@ -115,7 +114,7 @@ class VectorStore {
   const size_t byte_stride_;  // Even, so that all byte rows have odd addresses.
   const uint32_t shift_;
   const uint64_t mask_;
-  const bool begins_with_bytes_;
+  const bool prefer_bytes_;
   const uint64_t slabs_max_;
   EpochManager& epochs_;
   const std::string disk_dir_;  // Empty if vectors are in memory.

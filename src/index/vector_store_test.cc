@@ -56,23 +56,23 @@ void ExpectBytes(const VectorStore& store, uint64_t count, bool kept_as_bytes) {
   }
 }
 
-TEST(HoldsBytes, OfWholeNumbersOfAByteOnly) {
+TEST(FitsInBytes, AcceptsOnlyIntegersInByteRange) {
   for (const size_t dimension : {size_t{1}, size_t{15}, size_t{16}, size_t{17}, size_t{100}}) {
     const std::vector<float> bytes = BytesOf(3, dimension);
-    EXPECT_TRUE(HoldsBytes(bytes.data(), dimension)) << dimension;
+    EXPECT_TRUE(FitsInBytes(bytes.data(), dimension)) << dimension;
     for (size_t d = 0; d < dimension; ++d) {
       for (const float other :
            {-0.0f, -1.0f, 0.5f, 255.5f, 256.0f, 1e-30f, std::numeric_limits<float>::denorm_min(),
             std::nextafter(255.0f, 0.0f), 1e30f}) {
         std::vector<float> vector = bytes;
         vector[d] = other;
-        EXPECT_FALSE(HoldsBytes(vector.data(), dimension)) << other << " at " << d;
+        EXPECT_FALSE(FitsInBytes(vector.data(), dimension)) << other << " at " << d;
       }
     }
   }
 }
 
-TEST(VectorStore, KeepsWholeNumbersInBytes) {
+TEST(VectorStore, StoresByteValuesAsBytes) {
   constexpr uint64_t kSlots = 1000;
   EpochManager epochs;
   VectorStore store(kDimension, true, epochs);
@@ -82,7 +82,7 @@ TEST(VectorStore, KeepsWholeNumbersInBytes) {
   EXPECT_LE(store.memory_bytes(), kSlots * (kDimension + 1) + 3 * kPageBytes);
 }
 
-TEST(VectorStore, KeepsFloatsWhereItDoesNotBeginWithBytes) {
+TEST(VectorStore, StoresFloatsUnlessBytesArePreferred) {
   EpochManager epochs;
   VectorStore store(kDimension, false, epochs);
   ASSERT_TRUE(store.Reserve(1).ok());
@@ -91,7 +91,7 @@ TEST(VectorStore, KeepsFloatsWhereItDoesNotBeginWithBytes) {
   EXPECT_TRUE(SameBits(Stored(store, 0), BytesOf(0)));
 }
 
-TEST(VectorStore, GoesOnWithFloatsFromTheFirstThatAsksForThem) {
+TEST(VectorStore, ConvertsToFloatsOnFirstNonByteVector) {
   constexpr uint64_t kSlots = 1000;
   constexpr Slot kOther = 700;
   EpochManager epochs;
@@ -110,7 +110,7 @@ TEST(VectorStore, GoesOnWithFloatsFromTheFirstThatAsksForThem) {
 }
 
 // A row of 65,535 floats takes 256 KiB, so a slab holds 64 rows.
-TEST(VectorStore, OnlyTheSlabOfAVectorGoesOnWithFloats) {
+TEST(VectorStore, ConvertsOnlyTheAffectedSlab) {
   constexpr size_t kWide = kDimensionMax;
   constexpr uint64_t kSlots = 130;
   EpochManager epochs;
@@ -149,7 +149,7 @@ TEST(VectorStore, ARowStaysReadableWhileItsGuardIsHeld) {
   EXPECT_TRUE(SameBits(Stored(store, 0), BytesOf(0)));
 }
 
-TEST(VectorStore, ReadersSeeTheirVectorsWhileSlabsGoOnWithFloats) {
+TEST(VectorStore, ReadsAreCorrectDuringConcurrentConversion) {
   constexpr uint64_t kSlots = 3000;
   constexpr size_t kWide = 4096;  // 1,024 slots per slab.
   EpochManager epochs;
@@ -185,7 +185,7 @@ TEST(VectorStore, ReadersSeeTheirVectorsWhileSlabsGoOnWithFloats) {
 }
 
 // Distances do not depend on the storage format of the rows.
-TEST(VectorStore, AnIndexOfBothKindsMeasuresLikeOneOfFloats) {
+TEST(VectorStore, ByteAndFloatStorageGiveSameDistances) {
   constexpr size_t kCount = 2000;
   constexpr uint32_t kWide = 96;
   Vectors vectors = testing::ByteVectors(kCount, kWide, 11);
@@ -223,7 +223,7 @@ TEST(VectorStore, AnIndexOfBothKindsMeasuresLikeOneOfFloats) {
 }
 
 // Checkpoint blocks and slabs each choose bytes or floats, and their choices can differ.
-TEST(VectorStore, ComesBackFromACheckpoint) {
+TEST(VectorStore, RestoresFromCheckpoint) {
   constexpr size_t kCount = 5000;
   constexpr uint32_t kWide = 4096;  // 1,024 slots per slab, 256 per block.
   IndexOptions options;
@@ -238,7 +238,7 @@ TEST(VectorStore, ComesBackFromACheckpoint) {
   const auto index = MakeIndex(options);
   for (size_t i = 0; i < kCount; ++i) ASSERT_TRUE(index->Put(vector_of(i), i).ok());
   TempFile file;
-  ASSERT_TRUE(index->WriteCheckpoint(*index->Cut(), file.path(), 0).ok());
+  ASSERT_TRUE(index->WriteCheckpoint(*index->TakeSnapshot(), file.path(), 0).ok());
   const auto loaded = VectorIndex::Load(options, file.path());
   ASSERT_TRUE(loaded.ok()) << loaded.status().ToString();
   for (size_t i = 0; i < kCount; ++i) {

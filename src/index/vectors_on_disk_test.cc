@@ -14,7 +14,7 @@ using testing::LinkAll;
 using testing::SearchOrDie;
 using testing::TempFile;
 using testing::Vectors;
-using vectron::testing::SmallFiles;
+using vectron::testing::ScopedFileSizeLimit;
 
 constexpr uint32_t kDiskDimension = 256;  // 1 KiB per vector.
 
@@ -45,7 +45,7 @@ void ExpectAlike(const VectorIndex& a, const VectorIndex& b) {
       [&](Slot slot, uint64_t) { EXPECT_EQ(*a.GetVector(slot), *b.GetVector(slot)) << slot; });
 }
 
-TEST_F(VectorsOnDisk, AreFoundAsThoseInMemoryAre) {
+TEST_F(VectorsOnDisk, ResultsMatchInMemoryIndex) {
   const Vectors vectors = ClusteredVectors(1500, kDiskDimension, 1);
   for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
     const auto on_disk = testing::MakeIndex(OnDisk(quantization));
@@ -70,7 +70,7 @@ TEST_F(VectorsOnDisk, AreFoundAsThoseInMemoryAre) {
 }
 
 // Destructors do not run after a crash, so the files must be unnamed.
-TEST_F(VectorsOnDisk, AreInNoFileThatCouldBeLeftBehind) {
+TEST_F(VectorsOnDisk, LeavesNoFilesInDirectory) {
   const auto index = testing::MakeIndex(OnDisk());
   testing::PutAll(*index, ClusteredVectors(100, kDiskDimension, 1));
   EXPECT_GT(index->Stats().mapped_bytes, 0u);
@@ -78,7 +78,7 @@ TEST_F(VectorsOnDisk, AreInNoFileThatCouldBeLeftBehind) {
 }
 
 // The vectors exceed one 16 MB slab.
-TEST_F(VectorsOnDisk, ComeBackFromACheckpointWhereverTheyWere) {
+TEST_F(VectorsOnDisk, CheckpointLoadsInEitherStorageMode) {
   constexpr size_t kCount = 20'000;
   const auto vector_of = [](size_t i) {
     std::vector<float> vector(kDiskDimension, static_cast<float>(i % 100));
@@ -90,7 +90,7 @@ TEST_F(VectorsOnDisk, ComeBackFromACheckpointWhereverTheyWere) {
     const auto index = testing::CreateOrDie(options);
     for (size_t i = 0; i < kCount; ++i) ASSERT_TRUE(index->Put(vector_of(i), i).ok());
     const TempFile file;
-    ASSERT_TRUE(index->WriteCheckpoint(*index->Cut(), file.path(), 0).ok());
+    ASSERT_TRUE(index->WriteCheckpoint(*index->TakeSnapshot(), file.path(), 0).ok());
     const auto loaded = VectorIndex::Load(was_on_disk ? InMemory(options) : OnDisk(), file.path());
     ASSERT_TRUE(loaded.ok()) << loaded.status();
     EXPECT_EQ((*loaded)->Stats().mapped_bytes == 0, was_on_disk);
@@ -100,32 +100,32 @@ TEST_F(VectorsOnDisk, ComeBackFromACheckpointWhereverTheyWere) {
   }
 }
 
-TEST_F(VectorsOnDisk, AFullDiskRefusesVectorsAndKeepsThoseThatAreThere) {
+TEST_F(VectorsOnDisk, FullDiskRejectsPutsAndKeepsExistingVectors) {
   const auto index = testing::CreateOrDie(OnDisk());
   const Vectors vectors = ClusteredVectors(5000, kDiskDimension, 1);
   size_t count = 0;
   {
-    const SmallFiles full(2 << 20);
+    const ScopedFileSizeLimit full(2 << 20);
     Status status;
     while (status.ok() && count < vectors.size()) {
       status = index->Put(vectors[count], count).status();
       count += status.ok();
     }
     EXPECT_EQ(ReasonOf(status), Reason::kDiskFull) << status;
-    EXPECT_EQ(ReasonOf(index->MakeRoom(1)), Reason::kDiskFull);
+    EXPECT_EQ(ReasonOf(index->ReserveDiskSpace(1)), Reason::kDiskFull);
     EXPECT_GT(count, 1000u);
     EXPECT_EQ(index->Stats().live_count, count);
     EXPECT_EQ(SearchOrDie(*index, vectors[count - 1], {})[0].label, count - 1);
   }
-  EXPECT_TRUE(index->MakeRoom(vectors.size() - count).ok());
-  const SmallFiles full(1 << 16);
+  EXPECT_TRUE(index->ReserveDiskSpace(vectors.size() - count).ok());
+  const ScopedFileSizeLimit full(1 << 16);
   for (; count < vectors.size(); ++count) {
     ASSERT_TRUE(index->Put(vectors[count], count).ok()) << count;
   }
   EXPECT_EQ(SearchOrDie(*index, vectors.back(), {})[0].label, count - 1);
 }
 
-TEST_F(VectorsOnDisk, ADirectoryThatIsNotThereIsNamed) {
+TEST_F(VectorsOnDisk, ErrorNamesMissingDirectory) {
   IndexOptions options = OnDisk();
   options.vectors_dir = dir_.Join("missing");
   const Status status =

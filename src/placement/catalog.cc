@@ -21,14 +21,14 @@ using rpc::ShardReplica;
 constexpr size_t kGroupReplicasMax = 4 * kReplicationFactorMax;
 
 // Should not happen: proposers wait for initialization first.
-Status NotInitialised() { return Internal("the cluster is not initialised"); }
+Status NotInitialized() { return Internal("the cluster is not initialised"); }
 
 ReplicaId NewReplica(Catalog* catalog) {
   return std::exchange(catalog->next_replica, ReplicaId(catalog->next_replica.value() + 1));
 }
 
 // Records that `replica` must be deleted from its node, unless that node was permanently removed.
-void Bury(GroupId group, const ShardReplica& replica, Catalog* catalog) {
+void AddTombstone(GroupId group, const ShardReplica& replica, Catalog* catalog) {
   const auto node = catalog->nodes.find(replica.node);
   if (node != catalog->nodes.end() && node->second.state == NodeState::kRemoved) return;
   catalog->tombstones.insert({group, replica.replica, replica.node});
@@ -45,15 +45,15 @@ StatusOr<CommandResult> Apply(const InitCluster& command, int64_t, Catalog* cata
     return InvalidArgument("a cluster's placement begins in its founders");
   }
   absl::flat_hash_set<NodeId> nodes;
-  for (const NodeInfo& founder : command.founders) {
-    if (founder.node == NodeId() || !nodes.insert(founder.node).second) {
+  for (const NodeInfo& initial_member : command.founders) {
+    if (initial_member.node == NodeId() || !nodes.insert(initial_member.node).second) {
       return InvalidArgument("the founders need an id each");
     }
   }
   catalog->cluster_id = command.cluster_id;
-  for (const NodeInfo& founder : command.founders) {
-    catalog->nodes[founder.node] = founder;
-    catalog->next_node = std::max(catalog->next_node, NodeId(founder.node.value() + 1));
+  for (const NodeInfo& initial_member : command.founders) {
+    catalog->nodes[initial_member.node] = initial_member;
+    catalog->next_node = std::max(catalog->next_node, NodeId(initial_member.node.value() + 1));
   }
   const uint32_t count = command.member_count;
   for (uint32_t i = 0; i < count; ++i) {
@@ -109,14 +109,14 @@ StatusOr<const NodeInfo*> Identify(const RegisterNode& command, const Catalog& c
   return known;
 }
 
-// Whether a data directory that reports `told` is a stale copy of one that reported `seen`.
+// Whether a data directory that reports `reported` is a stale copy of one that reported `seen`.
 // Repeating the last generation is valid, because after a crash the node may not know that it was
 // acknowledged. So is skipping ahead, which happens when placement itself was restored from a
 // backup.
-bool IsOlder(const rpc::StoreGeneration& told, const rpc::StoreGeneration& seen) {
-  if (told.number == seen.number) return told.mark != seen.mark;
-  if (told.number == seen.number + 1) return told.previous_mark != seen.mark;
-  return told.number < seen.number;
+bool IsOlder(const rpc::StoreGeneration& reported, const rpc::StoreGeneration& seen) {
+  if (reported.number == seen.number) return reported.mark != seen.mark;
+  if (reported.number == seen.number + 1) return reported.previous_mark != seen.mark;
+  return reported.number < seen.number;
 }
 
 // Rejects a stale copy, because it lacks votes and log entries that other nodes rely on.
@@ -149,7 +149,7 @@ StatusOr<NodeInfo*> FindDisplaced(const RegisterNode& command, NodeId self, Cata
   return nullptr;
 }
 
-void RemoveForGood(NodeInfo* info, Catalog* catalog) {
+void RemovePermanently(NodeInfo* info, Catalog* catalog) {
   info->state = NodeState::kRemoved;
   catalog->generations.erase(info->node);
   std::erase_if(catalog->tombstones,
@@ -157,7 +157,7 @@ void RemoveForGood(NodeInfo* info, Catalog* catalog) {
 }
 
 StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* catalog) {
-  if (catalog->cluster_id.empty()) return NotInitialised();
+  if (catalog->cluster_id.empty()) return NotInitialized();
   VECTRON_ASSIGN_OR_RETURN(const NodeInfo* known, Identify(command, *catalog));
   NodeInfo info = command.info;
   info.node = known == nullptr ? NodeId() : known->node;
@@ -165,7 +165,7 @@ StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* cat
   VECTRON_ASSIGN_OR_RETURN(NodeInfo * displaced, FindDisplaced(command, info.node, catalog));
   if (displaced != nullptr) {
     displaced->addresses = {};
-    if (command.remove_silent) RemoveForGood(displaced, catalog);
+    if (command.remove_silent) RemovePermanently(displaced, catalog);
   }
   if (known == nullptr) {
     info.node = catalog->next_node;
@@ -198,7 +198,7 @@ StatusOr<CommandResult> Apply(const SetNodeState& command, int64_t, Catalog* cat
     return InvalidArgument(fmt::format("node {} was removed for good", command.node.value()));
   }
   info.state = command.state;
-  if (command.state == NodeState::kRemoved) RemoveForGood(&info, catalog);
+  if (command.state == NodeState::kRemoved) RemovePermanently(&info, catalog);
   return CommandResult{info.node.value(), ++catalog->map_version};
 }
 
@@ -284,20 +284,21 @@ StatusOr<CommandResult> Apply(const ChangeAliases& command, int64_t, Catalog* ca
   return CommandResult{0, ++catalog->map_version};
 }
 
-Status CheckNote(std::string_view what, std::string_view json) {
+Status CheckAttribute(std::string_view what, std::string_view json) {
   if (json.empty()) return OkStatus();
-  return Annotate(ValidateJsonObject(json, {.bytes_max = rpc::kCollectionNotesBytesMax}), what);
+  return Annotate(ValidateJsonObject(json, {.bytes_max = rpc::kCollectionAttributesBytesMax}),
+                  what);
 }
 
-Status CheckNotes(const rpc::CollectionNotes& notes) {
-  VECTRON_RETURN_IF_ERROR(CheckNote("metadata", notes.metadata));
-  return CheckNote("strict_mode_config", notes.strict_mode);
+Status CheckAttributes(const rpc::CollectionAttributes& notes) {
+  VECTRON_RETURN_IF_ERROR(CheckAttribute("metadata", notes.metadata));
+  return CheckAttribute("strict_mode_config", notes.strict_mode);
 }
 
 StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, Catalog* catalog) {
-  if (catalog->cluster_id.empty()) return NotInitialised();
+  if (catalog->cluster_id.empty()) return NotInitialized();
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(command.config));
-  VECTRON_RETURN_IF_ERROR(CheckNotes(command.notes));
+  VECTRON_RETURN_IF_ERROR(CheckAttributes(command.notes));
   if (command.config.replication_factor == 0) return NoReplicationFactor();
   const auto existing = catalog->collections.find(command.config.name);
   if (existing != catalog->collections.end()) {
@@ -339,7 +340,8 @@ StatusOr<CommandResult> Apply(const DropCollection& command, int64_t, Catalog* c
   const auto found = catalog->collections.find(command.name);
   if (found == catalog->collections.end()) return CommandResult{0, catalog->map_version};
   for (const rpc::ShardInfo& shard : found->second.shards) {
-    for (const ShardReplica& replica : shard.replicas) Bury(GroupOf(shard.id), replica, catalog);
+    for (const ShardReplica& replica : shard.replicas)
+      AddTombstone(GroupOf(shard.id), replica, catalog);
   }
   const CommandResult result{found->second.id.value(), ++catalog->map_version};
   catalog->collections.erase(found);
@@ -363,13 +365,13 @@ StatusOr<CommandResult> Apply(const SetReplicationFactor& command, int64_t, Cata
 // Rejects changes to settings that are fixed when a shard is created, because existing shards would
 // not pick them up.
 Status CheckSameShards(const CollectionConfig& from, const CollectionConfig& to) {
-  CollectionConfig made = to;
-  made.replication_factor = from.replication_factor;
-  for (size_t i = 0; i < std::min(made.vectors.size(), from.vectors.size()); ++i) {
-    made.vectors[i].weighs_by_idf = from.vectors[i].weighs_by_idf;
-    made.vectors[i].hnsw.ef_search = from.vectors[i].hnsw.ef_search;
+  CollectionConfig normalized = to;
+  normalized.replication_factor = from.replication_factor;
+  for (size_t i = 0; i < std::min(normalized.vectors.size(), from.vectors.size()); ++i) {
+    normalized.vectors[i].weighs_by_idf = from.vectors[i].weighs_by_idf;
+    normalized.vectors[i].hnsw.ef_search = from.vectors[i].hnsw.ef_search;
   }
-  if (made == from) return OkStatus();
+  if (normalized == from) return OkStatus();
   return InvalidArgument(
       fmt::format("collection '{}' cannot get such settings any more", from.name));
 }
@@ -379,7 +381,7 @@ StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* c
   if (found == catalog->collections.end()) return CollectionNotFound(command.from.config.name);
   VECTRON_RETURN_IF_ERROR(CheckSameShards(command.from.config, command.to.config));
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(command.to.config));
-  VECTRON_RETURN_IF_ERROR(CheckNotes(command.to.notes));
+  VECTRON_RETURN_IF_ERROR(CheckAttributes(command.to.notes));
   if (command.to.config.replication_factor == 0) return NoReplicationFactor();
   rpc::CollectionInfo& info = found->second;
   const rpc::CollectionSettings present{info.config, info.notes};
@@ -429,13 +431,13 @@ GroupMembers FindGroup(GroupId group, Catalog* catalog) {
   return {};
 }
 
-bool Settle(const Settlement& settlement, Catalog* catalog) {
-  const GroupMembers group = FindGroup(settlement.group, catalog);
-  if (group.replicas == nullptr || *group.conf_version != settlement.conf_version) return false;
+bool CompleteChange(const Settlement& completion, Catalog* catalog) {
+  const GroupMembers group = FindGroup(completion.group, catalog);
+  if (group.replicas == nullptr || *group.conf_version != completion.conf_version) return false;
   std::vector<ShardReplica> members;
   for (ShardReplica replica : *group.replicas) {
     if (replica.state == ReplicaState::kLeaving) {
-      Bury(settlement.group, replica, catalog);
+      AddTombstone(completion.group, replica, catalog);
       continue;
     }
     replica.state = ReplicaState::kMember;
@@ -452,11 +454,11 @@ bool CanHost(GroupId group, NodeId node, const std::vector<ShardReplica>& replic
   if (found == catalog.nodes.end() || found->second.state != NodeState::kUp) return false;
   const rpc::Roles& roles = found->second.roles;
   if (!(group == kPlacementGroup ? roles.placement : roles.worker)) return false;
-  const auto is_there = [&](const auto& replica) { return replica.node == node; };
-  if (std::any_of(replicas.begin(), replicas.end(), is_there)) return false;
+  const auto is_on_node = [&](const auto& replica) { return replica.node == node; };
+  if (std::any_of(replicas.begin(), replicas.end(), is_on_node)) return false;
   // A node hosts at most one replica of a group, so its previous replica must be deleted first.
-  const auto grave = catalog.tombstones.lower_bound({group, ReplicaId(), NodeId()});
-  for (auto it = grave; it != catalog.tombstones.end() && it->group == group; ++it) {
+  const auto tombstone_entry = catalog.tombstones.lower_bound({group, ReplicaId(), NodeId()});
+  for (auto it = tombstone_entry; it != catalog.tombstones.end() && it->group == group; ++it) {
     if (it->node == node) return false;
   }
   return true;
@@ -468,7 +470,7 @@ bool Change(const ReplicaChange& change, Catalog* catalog) {
   if (change.add.empty() && change.remove.empty() && change.keep.empty()) return false;
   std::vector<ShardReplica> replicas = *group.replicas;
   // Returns false if the replica does not exist or is already in that state.
-  const auto turn = [&](ReplicaId id, bool leaves) {
+  const auto set_leaving = [&](ReplicaId id, bool leaves) {
     const auto found = std::find_if(replicas.begin(), replicas.end(),
                                     [&](const auto& r) { return r.replica == id; });
     if (found == replicas.end() || (found->state == ReplicaState::kLeaving) == leaves) return false;
@@ -476,10 +478,10 @@ bool Change(const ReplicaChange& change, Catalog* catalog) {
     return true;
   };
   for (const ReplicaId id : change.remove) {
-    if (!turn(id, true)) return false;
+    if (!set_leaving(id, true)) return false;
   }
   for (const ReplicaId id : change.keep) {
-    if (!turn(id, false)) return false;
+    if (!set_leaving(id, false)) return false;
   }
   ReplicaId next = catalog->next_replica;
   for (const ShardReplica& replica : replicas) {
@@ -490,10 +492,11 @@ bool Change(const ReplicaChange& change, Catalog* catalog) {
     replicas.push_back({next, node, ReplicaState::kJoining});
     next = ReplicaId(next.value() + 1);
   }
-  const auto stays = std::count_if(replicas.begin(), replicas.end(), [](const auto& replica) {
-    return replica.state != ReplicaState::kLeaving;
-  });
-  if (stays == 0 || stays > kReplicationFactorMax || replicas.size() > kGroupReplicasMax) {
+  const auto remaining_count =
+      std::count_if(replicas.begin(), replicas.end(),
+                    [](const auto& replica) { return replica.state != ReplicaState::kLeaving; });
+  if (remaining_count == 0 || remaining_count > kReplicationFactorMax ||
+      replicas.size() > kGroupReplicasMax) {
     return false;
   }
   *group.replicas = std::move(replicas);
@@ -514,14 +517,15 @@ StatusOr<CommandResult> Apply(const ChangePlacement& command, int64_t, Catalog* 
 }
 
 StatusOr<CommandResult> Apply(const UpdateReplicas& command, int64_t, Catalog* catalog) {
-  bool has_news = false;
-  for (const Settlement& settlement : command.settled) has_news |= Settle(settlement, catalog);
+  bool has_updates = false;
+  for (const Settlement& completion : command.settled)
+    has_updates |= CompleteChange(completion, catalog);
   for (const rpc::Tombstone& tombstone : command.destroyed) {
-    has_news |= catalog->tombstones.erase(tombstone) > 0;
+    has_updates |= catalog->tombstones.erase(tombstone) > 0;
   }
   uint64_t changed = 0;
   for (const ReplicaChange& change : command.changes) changed += Change(change, catalog) ? 1 : 0;
-  if (has_news || changed > 0) ++catalog->map_version;
+  if (has_updates || changed > 0) ++catalog->map_version;
   return CommandResult{changed, catalog->map_version};
 }
 
@@ -540,14 +544,14 @@ StatusOr<CommandResult> Apply(const RecoverShard& command, int64_t, Catalog* cat
         fmt::format("shard {} has no replica {}", command.shard.value(), command.survivor.value()));
   }
   // Use a new replica id, so that messages from the old group's other members are ignored.
-  const ShardReplica heir{NewReplica(catalog), survivor->node, ReplicaState::kMember,
-                          survivor->replica};
+  const ShardReplica replacement{NewReplica(catalog), survivor->node, ReplicaState::kMember,
+                                 survivor->replica};
   for (const ShardReplica& replica : *group.replicas) {
-    if (replica.replica != command.survivor) Bury(id, replica, catalog);
+    if (replica.replica != command.survivor) AddTombstone(id, replica, catalog);
   }
-  *group.replicas = {heir};
+  *group.replicas = {replacement};
   ++*group.conf_version;
-  return CommandResult{heir.replica.value(), ++catalog->map_version};
+  return CommandResult{replacement.replica.value(), ++catalog->map_version};
 }
 
 StatusOr<CommandResult> Apply(const RaiseFences& command, int64_t, Catalog* catalog) {
@@ -602,12 +606,12 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog) {
 }
 
 Status CollectionExists(const CollectionConfig& config, const CollectionConfig& existing) {
-  CollectionConfig wanted = config;
-  if (wanted.shard_count == 0) wanted.shard_count = existing.shard_count;
-  if (wanted.replication_factor == 0) wanted.replication_factor = existing.replication_factor;
+  CollectionConfig desired = config;
+  if (desired.shard_count == 0) desired.shard_count = existing.shard_count;
+  if (desired.replication_factor == 0) desired.replication_factor = existing.replication_factor;
   return MakeError(Reason::kCollectionExists,
                    fmt::format("collection '{}' already exists, with {} settings", config.name,
-                               wanted == existing ? "the same" : "other"));
+                               desired == existing ? "the same" : "other"));
 }
 
 rpc::ClusterMapPtr MakeClusterMap(const Catalog& catalog) {

@@ -60,7 +60,7 @@ struct RegisterNode {
   rpc::NodeInfo info;      // node id 0: look it up by store id, or allocate one
   std::string cluster_id;  // empty if the node does not know it yet
   // An unreachable node that loses its internal address if `info` has the same one. If
-  // remove_silent is set, because no data depends on that node, it is also removed permanently.
+  // remove_displaced is set, because no data depends on that node, it is also removed permanently.
   // Otherwise it may return at another address.
   NodeId silent;
   bool remove_silent = false;
@@ -83,7 +83,7 @@ struct CreateCollection {
   // The workers that get a replica: one list per shard, in hash range order. A list is shorter than
   // the replication factor if there are too few workers.
   std::vector<std::vector<NodeId>> placements;
-  rpc::CollectionNotes notes = {};
+  rpc::CollectionAttributes notes = {};
 
   bool operator==(const CreateCollection&) const = default;
 };

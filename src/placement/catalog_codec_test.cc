@@ -11,7 +11,7 @@ namespace {
 
 using testing::ClusterOf;
 using testing::Config;
-using testing::Founders;
+using testing::InitialMembers;
 using testing::Must;
 using testing::Registration;
 
@@ -89,8 +89,9 @@ Command AnyCommand(const Catalog& catalog, Random* random) {
   const auto time = static_cast<int64_t>(random->Below(1'000'000));
   switch (random->Below(13)) {
     case 0:
-      return {time, InitCluster{random->Below(2) == 0 ? "x" : "y", Founders(1 + random->Below(5)),
-                                static_cast<uint32_t>(random->Below(4))}};
+      return {time,
+              InitCluster{random->Below(2) == 0 ? "x" : "y", InitialMembers(1 + random->Below(5)),
+                          static_cast<uint32_t>(random->Below(4))}};
     case 1: {
       RegisterNode node = Registration(random->Below(9), name, {{"zone", name}});
       node.info.node = random->Below(2) == 0 ? NodeId() : AnyNode(random);
@@ -171,8 +172,8 @@ void CheckInvariants(const Catalog& catalog) {
 
 // Applies the same commands to two catalogs, one of them through serialization and periodic
 // restarts, and checks that they stay equal.
-TEST(CatalogCodecTest, EqualLogsGiveEqualCatalogues) {
-  size_t made = 0;
+TEST(CatalogCodecTest, EqualLogsProduceEqualCatalogs) {
+  size_t applied_changes = 0;
   for (uint64_t seed = 1; seed <= 40; ++seed) {
     Random random(seed);
     Catalog direct;
@@ -190,7 +191,7 @@ TEST(CatalogCodecTest, EqualLogsGiveEqualCatalogues) {
       if (a.ok()) {
         ASSERT_EQ(*a, *b);
         ASSERT_EQ(*DecodeResult(EncodeResult(*a)), *a);
-        made += std::holds_alternative<UpdateReplicas>(command.body) ? a->id : 0;
+        applied_changes += std::holds_alternative<UpdateReplicas>(command.body) ? a->id : 0;
       } else {
         ASSERT_EQ(a.status(), b.status());
         ASSERT_EQ(direct, before);
@@ -208,30 +209,30 @@ TEST(CatalogCodecTest, EqualLogsGiveEqualCatalogues) {
       ASSERT_EQ(direct, stored) << "seed " << seed << " step " << step;
     }
   }
-  EXPECT_GT(made, 100u) << "too few changes of replicas fit";
+  EXPECT_GT(applied_changes, 100u) << "too few changes of replicas fit";
 }
 
 // Decoding arbitrary bytes must never crash.
-TEST(CatalogCodecTest, DamagedBytesAreRefusedOrDecoded) {
+TEST(CatalogCodecTest, DecodingCorruptBytesNeverCrashes) {
   Catalog catalog = ClusterOf(4);
   Must({1, CreateCollection{Config("a", 0, 2), {{NodeId(1)}, {NodeId(2), NodeId(3)}}}}, &catalog);
   Must({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
   Must({1, DropCollection{"b"}}, &catalog);
   const std::string good = EncodeCheckpoint({LogIndex(5), catalog, {{"k", "v"}}});
   Random random(3);
-  size_t refused = 0;
+  size_t rejected = 0;
   for (int i = 0; i < 4000; ++i) {
     std::string bytes = good;
     bytes[random.Below(bytes.size())] = static_cast<char>(random.Next());
     if (random.Below(4) == 0) bytes.resize(random.Below(bytes.size()));
     const auto state = DecodeCheckpoint(bytes);
     if (!state.ok()) {
-      ++refused;
+      ++rejected;
       continue;
     }
     MakeClusterMap(state->catalog);
   }
-  EXPECT_GT(refused, 100u);
+  EXPECT_GT(rejected, 100u);
   EXPECT_EQ(ReasonOf(DecodeCommand("").status()), Reason::kCorruption);
   EXPECT_EQ(ReasonOf(DecodeCommand("\xff\xff").status()), Reason::kCorruption);
   for (int i = 0; i < 4000; ++i) {
@@ -245,7 +246,7 @@ TEST(CatalogCodecTest, DamagedBytesAreRefusedOrDecoded) {
 }
 
 // The format from before multi-node clusters.
-TEST(CatalogCodecTest, AnOlderClusterOfOneIsRead) {
+TEST(CatalogCodecTest, ReadsLegacySingleNodeFormat) {
   internal::placement::Checkpoint old;
   old.mutable_catalog()->set_cluster_id("c1");
   old.mutable_catalog()->set_next_node(2);
@@ -253,17 +254,17 @@ TEST(CatalogCodecTest, AnOlderClusterOfOneIsRead) {
   old.mutable_catalog()->mutable_nodes(0)->set_state(1);
   const auto state = DecodeCheckpoint(old.SerializeAsString());
   ASSERT_TRUE(state.ok()) << state.status();
-  const std::vector<rpc::ShardReplica> alone{{ReplicaId(1), NodeId(1)}};
-  EXPECT_EQ(state->catalog.placement.replicas, alone);
+  const std::vector<rpc::ShardReplica> sole_member{{ReplicaId(1), NodeId(1)}};
+  EXPECT_EQ(state->catalog.placement.replicas, sole_member);
 
-  internal::placement::Command birth;
-  birth.mutable_init_cluster()->set_cluster_id("c1");
-  birth.mutable_init_cluster()->set_founder_count(1);
-  const auto command = DecodeCommand(birth.SerializeAsString());
+  internal::placement::Command init_command;
+  init_command.mutable_init_cluster()->set_cluster_id("c1");
+  init_command.mutable_init_cluster()->set_founder_count(1);
+  const auto command = DecodeCommand(init_command.SerializeAsString());
   ASSERT_TRUE(command.ok()) << command.status();
   Catalog catalog;
   Must(*command, &catalog);
-  EXPECT_EQ(catalog.placement.replicas, alone);
+  EXPECT_EQ(catalog.placement.replicas, sole_member);
   EXPECT_TRUE(catalog.nodes.contains(NodeId(1)));
 }
 

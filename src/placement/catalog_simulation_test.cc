@@ -20,7 +20,7 @@ using consensus::CommittedEntry;
 using vectron::testing::SimMachine;
 
 // Creates directories that are deleted on destruction.
-class Folders {
+class TempDirs {
  public:
   std::string New() { return dir_.Join(std::to_string(++count_)); }
 
@@ -32,7 +32,8 @@ class Folders {
 // A CatalogMachine that a simulated crash resets to its last flush.
 class CatalogReplica final : public SimMachine {
  public:
-  CatalogReplica(Folders* folders, std::string dir) : folders_(*folders), dir_(std::move(dir)) {
+  CatalogReplica(TempDirs* temp_dirs, std::string dir)
+      : temp_dirs_(*temp_dirs), dir_(std::move(dir)) {
     std::filesystem::create_directories(dir_);
     // Checkpoints are written only on request, and synchronously.
     auto machine = CatalogMachine::Open(
@@ -55,13 +56,13 @@ class CatalogReplica final : public SimMachine {
   Status RestoreSnapshot(const std::string& dir) override { return machine_->RestoreSnapshot(dir); }
 
   std::shared_ptr<SimMachine> CloneDurable() const override {
-    const std::string copy = folders_.New();
+    const std::string copy = temp_dirs_.New();
     std::filesystem::copy(dir_, copy, std::filesystem::copy_options::recursive);
-    return std::make_shared<CatalogReplica>(&folders_, copy);
+    return std::make_shared<CatalogReplica>(&temp_dirs_, copy);
   }
 
  private:
-  Folders& folders_;
+  TempDirs& temp_dirs_;
   const std::string dir_;
   std::shared_ptr<CatalogMachine> machine_;
 };
@@ -69,13 +70,13 @@ class CatalogReplica final : public SimMachine {
 class CatalogSubject final : public vectron::testing::Subject {
  public:
   std::shared_ptr<SimMachine> MakeMachine(bool) override {
-    return std::make_shared<CatalogReplica>(&folders_, folders_.New());
+    return std::make_shared<CatalogReplica>(&temp_dirs_, temp_dirs_.New());
   }
 
   std::string MakeCommand(uint64_t number, LogIndex, Random* random) override {
     // Repeat InitCluster, because the first attempts may be lost.
     if (number <= 3 || random->Below(100) == 0) {
-      return Encode(number, InitCluster{"c1", testing::Founders(3), 3});
+      return Encode(number, InitCluster{"c1", testing::InitialMembers(3), 3});
     }
     const NodeId node(1 + random->Below(8));
     const std::string name = fmt::format("c{}", random->Below(6));
@@ -129,7 +130,7 @@ class CatalogSubject final : public vectron::testing::Subject {
     return EncodeCommand({static_cast<int64_t>(number), std::move(body)});
   }
 
-  Folders folders_;
+  TempDirs temp_dirs_;
   Catalog catalog_;
 };
 
@@ -138,20 +139,20 @@ constexpr uint64_t kSeeds = 12;
 
 using CatalogSimulationTest = vectron::testing::SimTest;
 
-TEST_F(CatalogSimulationTest, TheSameSeedGivesTheSameRun) {
-  const auto tally = [] {
+TEST_F(CatalogSimulationTest, SameSeedGivesSameRun) {
+  const auto run_counters = [] {
     CatalogSubject subject;
     vectron::testing::RandomRun run(1, &subject);
     EXPECT_EQ(run.Run(), std::nullopt);
-    return run.GetTally();
+    return run.GetStats();
   };
-  EXPECT_EQ(tally(), tally());
+  EXPECT_EQ(run_counters(), run_counters());
 }
 
 class CatalogSeedsTest : public CatalogSimulationTest,
                          public ::testing::WithParamInterface<uint64_t> {};
 
-TEST_P(CatalogSeedsTest, AllReplicasComeToWhatTheLogSays) {
+TEST_P(CatalogSeedsTest, AllReplicasConvergeToTheModel) {
   vectron::testing::ForSeeds(GetParam(), kParts, kSeeds, [](uint64_t seed) {
     CatalogSubject subject;
     return vectron::testing::RandomRun(seed, &subject).Run();

@@ -14,7 +14,7 @@ using rpc::ReplicaState;
 using rpc::ShardReplica;
 using testing::ClusterOf;
 using testing::Config;
-using testing::Founders;
+using testing::InitialMembers;
 using testing::Must;
 using testing::Registration;
 
@@ -30,17 +30,17 @@ std::string MessageFor(const Command& command, Catalog* catalog) {
   return std::string(ApplyCommand(command, catalog).status().message());
 }
 
-TEST(CatalogTest, ASecondBirthChangesNothing) {
+TEST(CatalogTest, SecondInitClusterIsANoOp) {
   Catalog catalog = ClusterOf(1);
   const Catalog before = catalog;
-  ASSERT_TRUE(ApplyCommand({5, InitCluster{"c2", Founders(3)}}, &catalog).ok());
+  ASSERT_TRUE(ApplyCommand({5, InitCluster{"c2", InitialMembers(3)}}, &catalog).ok());
   EXPECT_EQ(catalog, before);
   EXPECT_EQ(catalog.cluster_id, "c1");
 }
 
-TEST(CatalogTest, FoundersAreItsFirstNodesAndPlacement) {
+TEST(CatalogTest, InitClusterRegistersInitialMembersAndPlacementGroup) {
   Catalog catalog;
-  Must({1, InitCluster{"c1", Founders(6), 5}}, &catalog);
+  Must({1, InitCluster{"c1", InitialMembers(6), 5}}, &catalog);
   EXPECT_EQ(catalog.nodes.size(), 6u);
   EXPECT_EQ(catalog.next_node, NodeId(7));
   EXPECT_EQ(catalog.placement.conf_version, 1u);
@@ -50,20 +50,21 @@ TEST(CatalogTest, FoundersAreItsFirstNodesAndPlacement) {
   EXPECT_GT(catalog.next_replica, ReplicaId(5));
 }
 
-TEST(CatalogTest, NothingIsAcceptedBeforeTheBirth) {
+TEST(CatalogTest, RejectsCommandsBeforeInitAndInvalidInit) {
   Catalog catalog;
   EXPECT_EQ(ReasonFor({1, RegisterNode{}}, &catalog), Reason::kInternal);
   EXPECT_EQ(ReasonFor({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog),
             Reason::kInternal);
   EXPECT_EQ(ReasonFor({1, InitCluster{}}, &catalog), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonFor({1, InitCluster{"c1", {}, 0}}, &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor({1, InitCluster{"c1", Founders(2), 3}}, &catalog), Reason::kInvalidArgument);
-  std::vector<rpc::NodeInfo> twins = Founders(2);
-  twins[1].node = NodeId(1);
-  EXPECT_EQ(ReasonFor({1, InitCluster{"c1", twins}}, &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonFor({1, InitCluster{"c1", InitialMembers(2), 3}}, &catalog),
+            Reason::kInvalidArgument);
+  std::vector<rpc::NodeInfo> duplicates = InitialMembers(2);
+  duplicates[1].node = NodeId(1);
+  EXPECT_EQ(ReasonFor({1, InitCluster{"c1", duplicates}}, &catalog), Reason::kInvalidArgument);
 }
 
-TEST(CatalogTest, AStoreHasOneNodeForEver) {
+TEST(CatalogTest, StoreKeepsItsNodeId) {
   Catalog catalog = ClusterOf(3);
   EXPECT_EQ(catalog.nodes.size(), 3u);
   EXPECT_EQ(catalog.next_node, NodeId(4));
@@ -81,29 +82,29 @@ TEST(CatalogTest, AStoreHasOneNodeForEver) {
   EXPECT_EQ(Must({9, Registration(99)}, &catalog).id, 4u);
 }
 
-TEST(CatalogTest, StrangersAreRefused) {
+TEST(CatalogTest, RejectsForeignNodes) {
   Catalog catalog = ClusterOf(2);
-  RegisterNode stranger = Registration(50);
-  stranger.info.node = NodeId(9);
-  EXPECT_EQ(MessageFor({1, stranger}, &catalog), "node 9 was never part of this cluster");
-  stranger.info.node = NodeId(2);
-  EXPECT_EQ(MessageFor({1, stranger}, &catalog), "the data directory is not that of node 2");
-  stranger = Registration(2);
-  stranger.info.node = NodeId(1);
-  EXPECT_EQ(MessageFor({1, stranger}, &catalog),
+  RegisterNode unknown = Registration(50);
+  unknown.info.node = NodeId(9);
+  EXPECT_EQ(MessageFor({1, unknown}, &catalog), "node 9 was never part of this cluster");
+  unknown.info.node = NodeId(2);
+  EXPECT_EQ(MessageFor({1, unknown}, &catalog), "the data directory is not that of node 2");
+  unknown = Registration(2);
+  unknown.info.node = NodeId(1);
+  EXPECT_EQ(MessageFor({1, unknown}, &catalog),
             "the data directory is that of node 2, not of node 1");
-  stranger = Registration(2);
-  stranger.cluster_id = "other";
-  EXPECT_EQ(MessageFor({1, stranger}, &catalog),
+  unknown = Registration(2);
+  unknown.cluster_id = "other";
+  EXPECT_EQ(MessageFor({1, unknown}, &catalog),
             "the node's data directory belongs to cluster other, this is cluster c1");
   EXPECT_EQ(ReasonFor({1, RegisterNode{}}, &catalog), Reason::kInvalidArgument);
 }
 
-TEST(CatalogTest, ANodeOfAnOlderCatalogueIsGivenItsStore) {
+TEST(CatalogTest, LegacyNodeAdoptsReportedStoreId) {
   Catalog catalog;
-  std::vector<rpc::NodeInfo> founder(1);
-  founder[0].node = NodeId(1);
-  Must({1, InitCluster{"c1", founder}}, &catalog);
+  std::vector<rpc::NodeInfo> initial_member(1);
+  initial_member[0].node = NodeId(1);
+  Must({1, InitCluster{"c1", initial_member}}, &catalog);
   RegisterNode first = Registration(7);
   first.info.node = NodeId(1);
   EXPECT_EQ(Must({1, first}, &catalog).id, 1u);
@@ -112,7 +113,7 @@ TEST(CatalogTest, ANodeOfAnOlderCatalogueIsGivenItsStore) {
   EXPECT_EQ(ReasonFor({1, first}, &catalog), Reason::kInvalidArgument);
 }
 
-TEST(CatalogTest, AnOlderCopyOfADataDirectoryIsRefused) {
+TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
   Catalog catalog = ClusterOf(2);
   const auto with = [](uint64_t number, uint64_t mark, uint64_t previous_mark) {
     RegisterNode command = Registration(2);
@@ -141,28 +142,28 @@ TEST(CatalogTest, AnOlderCopyOfADataDirectoryIsRefused) {
   EXPECT_EQ(ReasonFor(with(4, 40, 30), &catalog), Reason::kInvalidArgument);
 }
 
-TEST(CatalogTest, AnAddressHasOneNode) {
+TEST(CatalogTest, AddressBelongsToAtMostOneNode) {
   Catalog catalog = ClusterOf(1);
   Must({1, Registration(2, "h:1")}, &catalog);
   EXPECT_EQ(MessageFor({1, Registration(3, "h:1")}, &catalog),
             "h:1 is the address of node 2, which is alive, and cannot be that of a new node too");
   // The old node is unreachable and can be removed without losing data.
-  RegisterNode heir = Registration(3, "h:1");
-  heir.silent = NodeId(2);
-  heir.remove_silent = true;
-  EXPECT_EQ(Must({1, heir}, &catalog).id, 3u);
+  RegisterNode replacement = Registration(3, "h:1");
+  replacement.silent = NodeId(2);
+  replacement.remove_silent = true;
+  EXPECT_EQ(Must({1, replacement}, &catalog).id, 3u);
   EXPECT_EQ(catalog.nodes.at(NodeId(2)).state, NodeState::kRemoved);
   EXPECT_NE(MessageFor({1, Registration(2)}, &catalog).find("was removed from this cluster"),
             std::string::npos);
   // Here the old node's data is needed, so it may return at another address.
-  RegisterNode guest = Registration(4, "h:1");
-  guest.silent = NodeId(3);
-  EXPECT_EQ(Must({1, guest}, &catalog).id, 4u);
+  RegisterNode newcomer = Registration(4, "h:1");
+  newcomer.silent = NodeId(3);
+  EXPECT_EQ(Must({1, newcomer}, &catalog).id, 4u);
   EXPECT_EQ(catalog.nodes.at(NodeId(3)).addresses.internal, "");
   EXPECT_EQ(Must({1, Registration(3, "h:2")}, &catalog).id, 3u);
 }
 
-TEST(CatalogTest, RemovalIsForGoodAndByWhatIsSoNow) {
+TEST(CatalogTest, RemovalIsPermanentAndRequiresCurrentMapVersion) {
   Catalog catalog = ClusterOf(2);
   const NodeId node(2);
   Must({1, SetNodeState{node, NodeState::kDraining}}, &catalog);
@@ -222,7 +223,7 @@ TEST(CatalogTest, CreationErrors) {
   Must(create(two, {{NodeId(1)}}), &catalog);  // the second replica is added later
 }
 
-TEST(CatalogTest, IndexesOverPayloadsBelongToTheirCollection) {
+TEST(CatalogTest, PayloadIndexesBelongToTheirCollection) {
   Catalog catalog = ClusterOf(1);
   const CreateCollection create{Config("a"), {{NodeId(1)}}};
   ASSERT_TRUE(ApplyCommand({1, create}, &catalog).ok());
@@ -251,7 +252,7 @@ TEST(CatalogTest, IndexesOverPayloadsBelongToTheirCollection) {
   EXPECT_TRUE(catalog.collections.at("a").payload_schema.empty());
 }
 
-TEST(CatalogTest, ExistsSaysWhetherTheSettingsAreTheSame) {
+TEST(CatalogTest, ExistsErrorReportsWhetherSettingsMatch) {
   const auto message = [](const CollectionConfig& config, const CollectionConfig& existing) {
     return std::string(CollectionExists(config, existing).message());
   };
@@ -276,7 +277,7 @@ TEST(CatalogTest, TheReplicationFactorCanBeChanged) {
   EXPECT_EQ(ReasonFor({1, SetReplicationFactor{"b", 3}}, &catalog), Reason::kCollectionNotFound);
 }
 
-TEST(CatalogTest, SettingsChangeUnlessShardsWereMadeWithThemOrOthersChangedThem) {
+TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
   Catalog catalog = ClusterOf(1);
   Must({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
   const rpc::CollectionInfo& info = catalog.collections.at("a");
@@ -290,23 +291,23 @@ TEST(CatalogTest, SettingsChangeUnlessShardsWereMadeWithThemOrOthersChangedThem)
   EXPECT_EQ(info.notes, to.notes);
   EXPECT_EQ(ReasonFor({1, ChangeSettings{from, to}}, &catalog), Reason::kStaleEpoch);
 
-  const auto refused = [&](auto change) {
+  const auto is_rejected = [&](auto change) {
     rpc::CollectionSettings other = to;
     change(&other);
     return ReasonFor({1, ChangeSettings{to, other}}, &catalog) == Reason::kInvalidArgument;
   };
-  EXPECT_TRUE(refused([](auto* other) { other->config.vectors[0].dimension = 3; }));
-  EXPECT_TRUE(refused([](auto* other) { other->config.vectors[0].hnsw.m = 5; }));
-  EXPECT_TRUE(refused([](auto* other) { other->config.vectors.clear(); }));
-  EXPECT_TRUE(refused([](auto* other) { other->config.shard_count = 9; }));
-  EXPECT_TRUE(refused([](auto* other) { other->notes.metadata = "[]"; }));
+  EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors[0].dimension = 3; }));
+  EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors[0].hnsw.m = 5; }));
+  EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors.clear(); }));
+  EXPECT_TRUE(is_rejected([](auto* other) { other->config.shard_count = 9; }));
+  EXPECT_TRUE(is_rejected([](auto* other) { other->notes.metadata = "[]"; }));
   rpc::CollectionSettings missing = to;
   missing.config.name = "b";
   EXPECT_EQ(ReasonFor({1, ChangeSettings{missing, missing}}, &catalog),
             Reason::kCollectionNotFound);
 }
 
-TEST(CatalogTest, AliasesChangeTogetherOrNotAtAll) {
+TEST(CatalogTest, AliasChangesAreAtomic) {
   Catalog catalog = ClusterOf(1);
   Must({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
   Must({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
@@ -337,7 +338,7 @@ TEST(CatalogTest, AliasesChangeTogetherOrNotAtAll) {
   Must({1, CreateCollection{Config("live"), {{NodeId(1)}}}}, &catalog);
 }
 
-TEST(CatalogTest, TheMapShowsAllOfIt) {
+TEST(CatalogTest, ClusterMapReflectsCatalog) {
   Catalog catalog = ClusterOf(2);
   Must({1, CreateCollection{Config("a"), {{NodeId(1)}, {NodeId(2)}}}}, &catalog);
   Must({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
@@ -368,7 +369,7 @@ class ReplicaChangeTest : public ::testing::Test {
     update.changes = {{GroupOf(shard().id), conf_version, std::move(add), std::move(remove)}};
     return Must({1, update}, &catalog_).id;
   }
-  void Settle(uint64_t conf_version) {
+  void CompleteChange(uint64_t conf_version) {
     UpdateReplicas update;
     update.settled = {{GroupOf(shard().id), conf_version}};
     Must({1, update}, &catalog_);
@@ -377,7 +378,7 @@ class ReplicaChangeTest : public ::testing::Test {
   Catalog catalog_ = ClusterOf(5);
 };
 
-TEST_F(ReplicaChangeTest, AMoveGoesThroughItsStates) {
+TEST_F(ReplicaChangeTest, MovePassesThroughJoiningLeavingAndTombstone) {
   const ShardReplica old = replicas()[2];
   EXPECT_EQ(Change(1, {NodeId(4)}, {old.replica}), 1u);
   EXPECT_EQ(shard().epoch, (Epoch{1, 2}));
@@ -387,32 +388,32 @@ TEST_F(ReplicaChangeTest, AMoveGoesThroughItsStates) {
   EXPECT_GT(replicas()[3].replica, old.replica);
   EXPECT_TRUE(catalog_.tombstones.empty()) << "it serves until it is out";
 
-  Settle(1);  // stale version
+  CompleteChange(1);  // stale version
   EXPECT_EQ(replicas().size(), 4u);
-  Settle(2);
+  CompleteChange(2);
   ASSERT_EQ(replicas().size(), 3u);
   EXPECT_EQ(replicas()[2].state, ReplicaState::kMember);
   EXPECT_EQ(replicas()[2].node, NodeId(4));
-  const rpc::Tombstone grave{GroupOf(shard().id), old.replica, old.node};
-  EXPECT_EQ(catalog_.tombstones, std::set{grave});
+  const rpc::Tombstone tombstone_entry{GroupOf(shard().id), old.replica, old.node};
+  EXPECT_EQ(catalog_.tombstones, std::set{tombstone_entry});
 
   // The node can host a new replica only after the old one is deleted.
   EXPECT_EQ(Change(2, {old.node}, {}), 0u);
   UpdateReplicas done;
-  done.destroyed = {grave};
+  done.destroyed = {tombstone_entry};
   Must({1, done}, &catalog_);
   EXPECT_TRUE(catalog_.tombstones.empty());
   EXPECT_EQ(Change(2, {old.node}, {}), 1u);
 }
 
-TEST_F(ReplicaChangeTest, AMoveCanBeTakenBack) {
+TEST_F(ReplicaChangeTest, MoveCanBeRolledBack) {
   const std::vector<ShardReplica> before = replicas();
   EXPECT_EQ(Change(1, {NodeId(4)}, {before[2].replica}), 1u);
   UpdateReplicas back;
   back.changes = {{GroupOf(shard().id), 2, {}, {replicas()[3].replica}, {before[2].replica}}};
   EXPECT_EQ(Must({1, back}, &catalog_).id, 1u);
   EXPECT_EQ(replicas()[2], before[2]);
-  Settle(3);
+  CompleteChange(3);
   EXPECT_EQ(replicas(), before);
   // There is no leaving replica left to reinstate.
   back.changes[0].conf_version = 3;
@@ -420,7 +421,7 @@ TEST_F(ReplicaChangeTest, AMoveCanBeTakenBack) {
   EXPECT_EQ(Must({1, back}, &catalog_).id, 0u);
 }
 
-TEST_F(ReplicaChangeTest, WhatDoesNotFitChangesNothing) {
+TEST_F(ReplicaChangeTest, InvalidChangesAreIgnored) {
   const ReplicaId first = replicas()[0].replica;
   const Catalog before = catalog_;
   EXPECT_EQ(Change(0, {NodeId(4)}, {}), 0u) << "of another conf_version";
@@ -433,11 +434,11 @@ TEST_F(ReplicaChangeTest, WhatDoesNotFitChangesNothing) {
   EXPECT_EQ(Change(1, {}, {first, first}), 0u);
   EXPECT_EQ(Change(1, {}, {first, replicas()[1].replica, replicas()[2].replica}), 0u)
       << "nobody would be left";
-  UpdateReplicas stranger;
-  stranger.changes = {{GroupId(4711), 1, {NodeId(4)}, {}}};
-  stranger.settled = {{GroupId(4711), 1}};
-  stranger.destroyed = {{GroupId(4711), ReplicaId(1), NodeId(1)}};
-  EXPECT_EQ(Must({1, stranger}, &catalog_).id, 0u);
+  UpdateReplicas unknown;
+  unknown.changes = {{GroupId(4711), 1, {NodeId(4)}, {}}};
+  unknown.settled = {{GroupId(4711), 1}};
+  unknown.destroyed = {{GroupId(4711), ReplicaId(1), NodeId(1)}};
+  EXPECT_EQ(Must({1, unknown}, &catalog_).id, 0u);
   EXPECT_EQ(catalog_, before);
   catalog_.nodes.at(NodeId(4)).state = NodeState::kDraining;
   catalog_.nodes.at(NodeId(5)).roles.worker = false;
@@ -445,11 +446,12 @@ TEST_F(ReplicaChangeTest, WhatDoesNotFitChangesNothing) {
   EXPECT_EQ(Change(1, {NodeId(5)}, {}), 0u);
 }
 
-TEST_F(ReplicaChangeTest, ARecoveredShardIsItsSurvivorsHeir) {
+TEST_F(ReplicaChangeTest, RecoveryConvertsSurvivorIntoSoleNewReplica) {
   const std::vector<rpc::ShardReplica> old = replicas();
   const RecoverShard recovery{shard().id, 1, old[1].replica};
-  const uint64_t heir = Must({1, recovery}, &catalog_).id;
-  const rpc::ShardReplica sole{ReplicaId(heir), old[1].node, ReplicaState::kMember, old[1].replica};
+  const uint64_t replacement = Must({1, recovery}, &catalog_).id;
+  const rpc::ShardReplica sole{ReplicaId(replacement), old[1].node, ReplicaState::kMember,
+                               old[1].replica};
   EXPECT_EQ(replicas(), std::vector{sole});
   EXPECT_GT(sole.replica, old[2].replica);
   EXPECT_EQ(shard().epoch.conf_version, 2u);
@@ -475,7 +477,7 @@ TEST_F(ReplicaChangeTest, DroppedShardsLeaveTombstonesButNotOnRemovedNodes) {
   EXPECT_EQ(catalog_.tombstones.size(), 1u);
 }
 
-TEST_F(ReplicaChangeTest, PlacementsOwnMembersChangeInTheSameWay) {
+TEST_F(ReplicaChangeTest, PlacementGroupMembershipChangesLikeAShard) {
   ReplicaChange change{kPlacementGroup, 1, {NodeId(2), NodeId(3)}, {}};
   Must({1, ChangePlacement{change, 0}}, &catalog_);
   ASSERT_EQ(catalog_.placement.replicas.size(), 3u);

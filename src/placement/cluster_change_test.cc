@@ -53,7 +53,7 @@ class ClusterChangeTest : public testing::PlacementFixture {
 
   // Each of `nodes` reports the replicas that the map assigns to it. `leader` leads all of its
   // shards and reports that they have reached the desired membership.
-  void Beat(const std::vector<NodeId>& nodes, NodeId leader) {
+  void SendHeartbeats(const std::vector<NodeId>& nodes, NodeId leader) {
     const rpc::ClusterMapPtr map = Map();
     for (const NodeId node : nodes) {
       rpc::HeartbeatRequest request{node, map->version, {}};
@@ -79,9 +79,9 @@ class ClusterChangeTest : public testing::PlacementFixture {
     }
   }
   template <typename Condition>
-  bool BeatUntil(const std::vector<NodeId>& nodes, const Condition& condition) {
+  bool HeartbeatUntil(const std::vector<NodeId>& nodes, const Condition& condition) {
     for (int i = 0; i < 3000; ++i) {
-      Beat(nodes, nodes.front());
+      SendHeartbeats(nodes, nodes.front());
       if (condition()) return true;
       Pause(milliseconds(10));
     }
@@ -109,7 +109,7 @@ class ClusterChangeTest : public testing::PlacementFixture {
 
 using Nodes = std::vector<NodeId>;
 
-TEST_F(ClusterChangeTest, ACollectionGetsItsReplicasWhenWorkersCome) {
+TEST_F(ClusterChangeTest, CollectionGainsReplicasWhenWorkersJoin) {
   Created(Config("a", 1, 3));
   EXPECT_EQ(Members(), Nodes{NodeId(1)});
   const rpc::ClusterStatus status = Status();
@@ -119,30 +119,30 @@ TEST_F(ClusterChangeTest, ACollectionGetsItsReplicasWhenWorkersCome) {
   EXPECT_EQ(status.groups[1].replica_count, 3u);
   EXPECT_EQ(status.groups[1].waits_for, "has 1 of 3 replicas: 2 more workers are needed");
   const Nodes all{NodeId(1), Join(2), Join(3)};
-  EXPECT_TRUE(BeatUntil(all, [&] { return Members() == all; }));
+  EXPECT_TRUE(HeartbeatUntil(all, [&] { return Members() == all; }));
   EXPECT_EQ(Map()->collections.at("a").shards[0].epoch, (Epoch{1, 2}));
 }
 
-TEST_F(ClusterChangeTest, AWorkerThatFallsSilentIsReplaced) {
+TEST_F(ClusterChangeTest, UnreachableWorkerIsReplaced) {
   const Nodes all{NodeId(1), Join(2), Join(3), Join(4)};
-  ASSERT_TRUE(BeatUntil(all, [] { return true; }));
+  ASSERT_TRUE(HeartbeatUntil(all, [] { return true; }));
   Created(Config("a", 1, 3));
   const Nodes before = Members();
   const NodeId victim = before.back();
   Nodes rest = all;
   std::erase(rest, victim);
-  EXPECT_TRUE(BeatUntil(rest, [&] { return Members() == rest; }));
+  EXPECT_TRUE(HeartbeatUntil(rest, [&] { return Members() == rest; }));
   // The tombstone remains until the node reports that it has deleted the replica.
   ASSERT_EQ(Map()->tombstones.size(), 1u);
   EXPECT_EQ(Map()->tombstones[0].node, victim);
-  EXPECT_TRUE(BeatUntil(all, [&] { return Map()->tombstones.empty(); }));
+  EXPECT_TRUE(HeartbeatUntil(all, [&] { return Map()->tombstones.empty(); }));
 }
 
-TEST_F(ClusterChangeTest, StatusShowsWhoLeadsWhoLagsAndWhatChanges) {
+TEST_F(ClusterChangeTest, StatusShowsLeadersAndLag) {
   const Nodes all{NodeId(1), Join(2), Join(3)};
-  Beat(all, all[0]);
+  SendHeartbeats(all, all[0]);
   Created(Config("a", 1, 3));
-  Beat(all, all[0]);
+  SendHeartbeats(all, all[0]);
   rpc::ClusterStatus status = Status();
   EXPECT_EQ(status.placement_leader, NodeId(1));
   ASSERT_EQ(status.groups.size(), 2u);
@@ -159,11 +159,11 @@ TEST_F(ClusterChangeTest, StatusShowsWhoLeadsWhoLagsAndWhatChanges) {
   EXPECT_EQ(status.nodes[2].replicas.size(), 1u);
 }
 
-TEST_F(ClusterChangeTest, LeadershipIsHandedOverAndTheAnswerWaitsForIt) {
+TEST_F(ClusterChangeTest, LeadershipTransferRespondsOnCompletion) {
   const Nodes all{NodeId(1), Join(2), Join(3)};
-  Beat(all, all[0]);
+  SendHeartbeats(all, all[0]);
   const ShardId shard = Created(Config("a", 1, 3)).shards[0].id;
-  Beat(all, all[0]);
+  SendHeartbeats(all, all[0]);
   const auto late = Change(rpc::TransferLeadership{shard, all[1]}, milliseconds(300));
   EXPECT_EQ(ReasonOf(late.status()), Reason::kUnavailable);
   EXPECT_NE(late.status().message().find("did not take over"), absl::string_view::npos);
@@ -172,28 +172,28 @@ TEST_F(ClusterChangeTest, LeadershipIsHandedOverAndTheAnswerWaitsForIt) {
     return Change(rpc::TransferLeadership{shard, all[1]});
   });
   transfers_.clear();
-  ASSERT_TRUE(BeatUntil(all, [&] { return !transfers_.empty(); }));
+  ASSERT_TRUE(HeartbeatUntil(all, [&] { return !transfers_.empty(); }));
   EXPECT_EQ(transfers_[0].shard, shard);
   EXPECT_EQ(transfers_[0].term, Term(1));
   EXPECT_EQ(moved.wait_for(milliseconds(20)), std::future_status::timeout);
-  Beat(all, all[1]);
+  SendHeartbeats(all, all[1]);
   const auto done = moved.get();
   EXPECT_TRUE(done.ok()) << done.status();
 }
 
-TEST_F(ClusterChangeTest, ADrainedWorkerIsEmptiedAndRemoved) {
+TEST_F(ClusterChangeTest, DrainedWorkerIsEmptiedAndRemoved) {
   const Nodes all{NodeId(1), Join(2), Join(3), Join(4)};
-  Beat(all, all[0]);
+  SendHeartbeats(all, all[0]);
   Created(Config("a", 1, 3));
   const NodeId victim = Members().back();
-  Beat(all, all[0]);
+  SendHeartbeats(all, all[0]);
   EXPECT_EQ(ReasonOf(Change(rpc::RemoveNode{victim}).status()), Reason::kInvalidArgument);
   ASSERT_TRUE(Change(rpc::DrainNode{victim}).ok());
-  ASSERT_TRUE(BeatUntil(all, [&] {
+  ASSERT_TRUE(HeartbeatUntil(all, [&] {
     const Nodes members = Members();
     return members.size() == 3 && !std::binary_search(members.begin(), members.end(), victim);
   }));
-  ASSERT_TRUE(BeatUntil(all, [&] { return Map()->tombstones.empty(); }));
+  ASSERT_TRUE(HeartbeatUntil(all, [&] { return Map()->tombstones.empty(); }));
   const auto removed = Change(rpc::RemoveNode{victim});
   ASSERT_TRUE(removed.ok()) << removed.status();
   EXPECT_GE(Map()->version, *removed);
@@ -201,35 +201,35 @@ TEST_F(ClusterChangeTest, ADrainedWorkerIsEmptiedAndRemoved) {
   EXPECT_NE(beat.status().message().find("was removed"), absl::string_view::npos);
 }
 
-TEST_F(ClusterChangeTest, AnEmptiedDirectoryReplacesTheNodeOfItsAddress) {
+TEST_F(ClusterChangeTest, WipedNodeReplacesPreviousNodeAtItsAddress) {
   const Nodes all{NodeId(1), Join(2, "h:2"), Join(3, "h:3")};
-  Beat(all, all[0]);
+  SendHeartbeats(all, all[0]);
   Created(Config("a", 1, 3));
-  Beat(all, all[0]);
+  SendHeartbeats(all, all[0]);
   rpc::RegisterRequest wiped = Worker(33, "h:3");
-  const auto refused = Register(wiped);
-  EXPECT_EQ(ReasonOf(refused.status()), Reason::kUnavailable);
-  EXPECT_EQ(refused.status().message(),
+  const auto rejected = Register(wiped);
+  EXPECT_EQ(ReasonOf(rejected.status()), Reason::kUnavailable);
+  EXPECT_EQ(rejected.status().message(),
             "h:3 is the address of node 3, which is alive: give this process another one, or end "
             "that one's and try again 1 s later");
   const Nodes others{all[0], all[1]};
-  ASSERT_TRUE(BeatUntil(others, [&] { return !Status().nodes[2].alive; }));
+  ASSERT_TRUE(HeartbeatUntil(others, [&] { return !Status().nodes[2].alive; }));
   EXPECT_EQ(Join(33, "h:3"), NodeId(4));
   EXPECT_EQ(Map()->nodes[2].state, rpc::NodeState::kRemoved);
   const Nodes now{all[0], all[1], NodeId(4)};
-  EXPECT_TRUE(BeatUntil(now, [&] { return Members() == now; }));
+  EXPECT_TRUE(HeartbeatUntil(now, [&] { return Members() == now; }));
   EXPECT_EQ(ReasonOf(Register(Worker(3, "h:9")).status()), Reason::kInvalidArgument);
 }
 
-TEST_F(ClusterChangeTest, AWrongDirectoryDoesNotCostTheRightOnesData) {
+TEST_F(ClusterChangeTest, StartingWithWrongDirectoryDoesNotLoseData) {
   const NodeId second = Join(2, "h:2");
-  Beat({NodeId(1), second}, second);
+  SendHeartbeats({NodeId(1), second}, second);
   auto created = StartCreate(Config("a", 2, 1));  // one shard on each
   while (!Map()->collections.contains("a")) Pause(milliseconds(1));
-  Beat({NodeId(1)}, NodeId(1));
-  Beat({second}, second);
+  SendHeartbeats({NodeId(1)}, NodeId(1));
+  SendHeartbeats({second}, second);
   ASSERT_TRUE(created.get().ok());
-  ASSERT_TRUE(BeatUntil({NodeId(1)}, [&] { return !Status().nodes[1].alive; }));
+  ASSERT_TRUE(HeartbeatUntil({NodeId(1)}, [&] { return !Status().nodes[1].alive; }));
   // The node is started with an empty directory by mistake...
   EXPECT_EQ(Join(44, "h:2"), NodeId(3));
   EXPECT_EQ(Map()->nodes[1].state, rpc::NodeState::kUp);
@@ -237,7 +237,7 @@ TEST_F(ClusterChangeTest, AWrongDirectoryDoesNotCostTheRightOnesData) {
   EXPECT_EQ(Join(2, "h:5"), second);
 }
 
-TEST_F(ClusterChangeTest, OrdersThatCannotBeAreRefusedWithTheReason) {
+TEST_F(ClusterChangeTest, InvalidAdminCommandsAreRejected) {
   Created(Config("a", 1, 1));
   EXPECT_EQ(ReasonOf(Change(rpc::SetReplicationFactor{"zoo", 3}).status()),
             Reason::kCollectionNotFound);

@@ -58,9 +58,9 @@ rpc::ClusterStatus::Group DescribeGroup(const ClusterView::Group& group) {
 }
 
 // Describes the first replica whose node has a disk or memory problem; empty if there is none.
-std::string DescribeDiskTrouble(const ClusterView::Group& group, const ClusterView& view) {
+std::string DescribeResourceAlarm(const ClusterView::Group& group, const ClusterView& view) {
   for (const ClusterView::Replica& replica : group.replicas) {
-    if (!view.nodes()[replica.node].has_disk_trouble) continue;
+    if (!view.nodes()[replica.node].has_resource_alarm) continue;
     return fmt::format(
         "the disk of node {} is full or hangs, or its memory is full: fix that, or drain the node",
         replica.info.node.value());
@@ -100,12 +100,12 @@ rpc::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan,
     out.replicas = liveness.Replicas(node.info->node);
   }
   std::map<GroupId, const std::string*> reasons;
-  for (const Waiting& waiting : plan.waiting) reasons[waiting.group] = &waiting.why;
+  for (const BlockedGroup& blocked : plan.blocked) reasons[blocked.group] = &blocked.reason;
   for (const ClusterView::Group& group : view.groups()) {
     rpc::ClusterStatus::Group& out = status.groups.emplace_back(DescribeGroup(group));
     const auto reason = reasons.find(group.group);
     if (reason != reasons.end()) out.waits_for = *reason->second;
-    if (out.waits_for.empty()) out.waits_for = DescribeDiskTrouble(group, view);
+    if (out.waits_for.empty()) out.waits_for = DescribeResourceAlarm(group, view);
     if (out.waits_for.empty()) out.waits_for = DescribeLag(out, lags, now);
   }
   status.placement_leader = status.groups.front().leader;

@@ -34,11 +34,11 @@ size_t ClusterView::Group::live_voter_count() const {
 }
 
 bool ClusterView::Group::has_quorum_after_change() const {
-  int lead = 0;
+  int margin = 0;
   for (const Replica& replica : replicas) {
-    if (!replica.is_leaving()) lead += replica.lost ? -1 : 1;
+    if (!replica.is_leaving()) margin += replica.lost ? -1 : 1;
   }
-  return lead > 0;
+  return margin > 0;
 }
 
 ClusterView::ClusterView(const Catalog& catalog, const Liveness& liveness, TimePoint now,
@@ -65,9 +65,9 @@ void ClusterView::AddNodes(const Liveness& liveness, TimePoint now, NodeId self,
     const bool removed = info.state == rpc::NodeState::kRemoved;
     node.alive = !removed && (id == self || liveness.IsAlive(id, now));
     node.heard = node.alive && (id == self || liveness.LastHeard(id).has_value());
-    node.settled = !removed && liveness.IsSettled(id, now);
-    node.has_disk_trouble = node.alive && liveness.HasDiskTrouble(id);
-    node.gone = removed || (id != self && liveness.SilentFor(id, now) > options.repair_after);
+    node.stable = !removed && liveness.IsStable(id, now);
+    node.has_resource_alarm = node.alive && liveness.HasResourceAlarm(id);
+    node.dead = removed || (id != self && liveness.TimeSinceHeard(id, now) > options.repair_after);
   }
   shared_labels_.resize(nodes_.size() * nodes_.size());
   for (size_t a = 0; a < nodes_.size(); ++a) {
@@ -89,7 +89,7 @@ void ClusterView::AddPlacement(const PlacementLeadership& leadership) {
     replica.info = info;
     replica.node = IndexOf(info.node);
     replica.live = nodes_[replica.node].alive;
-    replica.lost = nodes_[replica.node].gone;
+    replica.lost = nodes_[replica.node].dead;
     if (info.node == leadership.node && !replica.is_leaving()) {
       group.leader = Leader{group.replicas.size() - 1, leadership.term, leadership.conf_version,
                             leadership.applied};
@@ -112,11 +112,11 @@ void ClusterView::AddShard(const rpc::CollectionInfo& collection, const rpc::Sha
     replica.node = IndexOf(info.node);
     Node& node = nodes_[replica.node];
     replica.report = liveness.ReportOf(shard.id, info);
-    replica.earlier_report = liveness.EarlierReportOf(shard.id, info);
+    replica.previous_report = liveness.PreviousReportOf(shard.id, info);
     const bool failed = replica.report != nullptr && !replica.report->failure.empty();
     replica.live = node.alive && !failed;
     replica.lost =
-        node.gone || (failed && liveness.FailedFor(shard.id, info, now) >= options.failed_after);
+        node.dead || (failed && liveness.FailedFor(shard.id, info, now) >= options.failed_after);
     if (!replica.is_leaving()) ++node.replica_count;
     if (info.state == rpc::ReplicaState::kJoining) ++node.joining_count;
     const bool leads = replica.live && replica.report != nullptr && replica.report->is_leader;

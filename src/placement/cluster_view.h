@@ -36,10 +36,10 @@ class ClusterView {
   struct Node {
     const rpc::NodeInfo* info = nullptr;
     bool alive = false;
-    bool heard = false;             // confirmed alive, not just presumed so by a new leader
-    bool gone = false;              // unreachable for longer than repair_after, or removed
-    bool settled = false;           // see Liveness::IsSettled
-    bool has_disk_trouble = false;  // gets no new replicas or leaders
+    bool heard = false;               // confirmed alive, not just presumed so by a new leader
+    bool dead = false;                // unreachable for longer than repair_after, or removed
+    bool stable = false;              // see Liveness::IsStable
+    bool has_resource_alarm = false;  // gets no new replicas or leaders
     // The number of shard replicas, excluding leaving ones.
     size_t replica_count = 0;
     size_t joining_count = 0;  // how many of those are joining
@@ -47,19 +47,19 @@ class ClusterView {
 
     // Whether the node has the role for this kind of group and is not draining or removed. It need
     // not be alive.
-    bool Serves(bool of_placement) const {
-      const bool has_role = of_placement ? info->roles.placement : info->roles.worker;
+    bool IsEligible(bool for_placement) const {
+      const bool has_role = for_placement ? info->roles.placement : info->roles.worker;
       return has_role && info->state == rpc::NodeState::kUp;
     }
     // Whether the node may get new replicas of this kind of group.
-    bool Takes(bool of_placement) const { return alive && Serves(of_placement); }
+    bool AcceptsReplicas(bool for_placement) const { return alive && IsEligible(for_placement); }
   };
 
   struct Replica {
     rpc::ShardReplica info;
     size_t node = 0;  // index in nodes()
     const rpc::ReplicaReport* report = nullptr;
-    const rpc::ReplicaReport* earlier_report = nullptr;  // from the preceding heartbeat
+    const rpc::ReplicaReport* previous_report = nullptr;  // from the preceding heartbeat
     bool live = false;  // its node is alive and has not reported a failure
     bool lost = false;  // must be replaced: its node is dead or it has failed
 

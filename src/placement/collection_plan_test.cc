@@ -37,13 +37,13 @@ class CollectionPlanTest : public ::testing::Test {
   std::set<NodeId> dead_;
 };
 
-TEST_F(CollectionPlanTest, AsManyShardsAsWorkersUnlessTold) {
+TEST_F(CollectionPlanTest, DefaultsToOneShardPerLiveWorker) {
   Kill(3);
   EXPECT_EQ(Plan(Config("a", 0, 1))->size(), 4u);
   EXPECT_EQ(Plan(Config("a", 7, 1))->size(), 7u);
 }
 
-TEST_F(CollectionPlanTest, MoreReplicasThanWorkersWaitForWorkers) {
+TEST_F(CollectionPlanTest, UsesFewerReplicasWhenWorkersAreMissing) {
   EXPECT_EQ((*Plan(Config("a", 1, 7)))[0].size(), 5u);
   catalog_ = ClusterOf(4);
   EXPECT_EQ((*Plan(Config("a", 1, 7)))[0].size(), 3u) << "four are no better than three";
@@ -53,7 +53,7 @@ TEST_F(CollectionPlanTest, MoreReplicasThanWorkersWaitForWorkers) {
 }
 
 // Collections created during a rolling upgrade must not end up with a single replica.
-TEST_F(CollectionPlanTest, SilentWorkersGetReplicasWhereMostOfThemLive) {
+TEST_F(CollectionPlanTest, UnreachableWorkersGetReplicasIfAQuorumIsAlive) {
   catalog_ = ClusterOf(3);
   Kill(1);
   const auto plan = Plan(Config("a", 4, 3));
@@ -70,7 +70,7 @@ TEST_F(CollectionPlanTest, SilentWorkersGetReplicasWhereMostOfThemLive) {
   EXPECT_EQ((*Plan(Config("a", 1, 3)))[0].size(), 1u) << "one that was removed never comes back";
 }
 
-TEST_F(CollectionPlanTest, ErrorsSayWhatIsMissing) {
+TEST_F(CollectionPlanTest, ErrorsDescribeWhatIsMissing) {
   const auto full = Plan(Config("a", 9, 1), {.replicas_per_worker_max = 1});
   EXPECT_EQ(ReasonOf(full.status()), Reason::kTooManyShards);
   EXPECT_TRUE(Plan(Config("a", 10, 1), {.replicas_per_worker_max = 2}).ok());
@@ -83,7 +83,7 @@ TEST_F(CollectionPlanTest, ErrorsSayWhatIsMissing) {
 }
 
 // The error must not be retryable, because waiting does not help.
-TEST_F(CollectionPlanTest, WhereAllWorkersAreDrainedWaitingIsOfNoUse) {
+TEST_F(CollectionPlanTest, FailsPermanentlyWhenAllWorkersAreDraining) {
   for (auto& [node, info] : catalog_.nodes) info.state = rpc::NodeState::kDraining;
   const Status drained = Plan(Config("a", 1, 1)).status();
   EXPECT_EQ(ReasonOf(drained), Reason::kInvalidArgument);
@@ -94,7 +94,7 @@ TEST_F(CollectionPlanTest, WhereAllWorkersAreDrainedWaitingIsOfNoUse) {
   EXPECT_EQ((*Plan(Config("a", 1, 3)))[0], std::vector{NodeId(4)});
 }
 
-TEST_F(CollectionPlanTest, NewReplicasGoToTheEmptiestWorkersThatAreUp) {
+TEST_F(CollectionPlanTest, NewReplicasGoToLeastLoadedWorkers) {
   catalog_ = ClusterOf(4);
   const NodeId first(1);
   Must({1, CreateCollection{Config("old"), {{first}, {first}, {first}, {NodeId(2)}, {NodeId(2)}}}},
@@ -111,7 +111,7 @@ TEST_F(CollectionPlanTest, NewReplicasGoToTheEmptiestWorkersThatAreUp) {
 
 // In random clusters, each shard's replicas must be on distinct workers, a majority of them alive
 // (all, if there are enough), balanced, and spread over the available zones.
-TEST_F(CollectionPlanTest, PlacementsHoldTheirPromises) {
+TEST_F(CollectionPlanTest, RandomPlacementsSatisfyInvariants) {
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     Random random(seed);
     catalog_ = ClusterOf(1 + random.Below(12));
@@ -133,7 +133,7 @@ TEST_F(CollectionPlanTest, PlacementsHoldTheirPromises) {
     ASSERT_EQ(plan->size(), config.shard_count == 0 ? alive : config.shard_count);
     std::map<NodeId, size_t> load;
     for (const std::vector<NodeId>& nodes : *plan) {
-      ASSERT_GE(nodes.size(), ReachableSize(config.replication_factor, alive));
+      ASSERT_GE(nodes.size(), AchievableSize(config.replication_factor, alive));
       ASSERT_LE(nodes.size(), config.replication_factor);
       ASSERT_EQ(std::set(nodes.begin(), nodes.end()).size(), nodes.size()) << "seed " << seed;
       std::set<std::string> used;

@@ -12,8 +12,8 @@ using vectron::placement::ToProto;
 
 void Encode(const InitCluster& command, pb::Command* out) {
   out->mutable_init_cluster()->set_cluster_id(command.cluster_id);
-  for (const rpc::NodeInfo& founder : command.founders) {
-    ToProto(founder, out->mutable_init_cluster()->add_founders());
+  for (const rpc::NodeInfo& initial_member : command.founders) {
+    ToProto(initial_member, out->mutable_init_cluster()->add_founders());
   }
   out->mutable_init_cluster()->set_member_count(command.member_count);
 }
@@ -22,8 +22,8 @@ StatusOr<InitCluster> Decode(const pb::InitCluster& in) {
   InitCluster command;
   command.cluster_id = in.cluster_id();
   command.member_count = in.member_count();
-  for (const pb::Node& founder : in.founders()) {
-    VECTRON_ASSIGN_OR_RETURN(rpc::NodeInfo info, FromProto(founder));
+  for (const pb::Node& initial_member : in.founders()) {
+    VECTRON_ASSIGN_OR_RETURN(rpc::NodeInfo info, FromProto(initial_member));
     command.founders.push_back(std::move(info));
   }
   if (in.founder_count() > kPlacementSizeMax) return Malformed("number of founders");
@@ -120,10 +120,10 @@ StatusOr<ChangePlacement> Decode(const pb::ChangePlacement& in) {
 
 void Encode(const UpdateReplicas& command, pb::Command* out) {
   pb::UpdateReplicas* body = out->mutable_update_replicas();
-  for (const Settlement& settlement : command.settled) {
+  for (const Settlement& completion : command.settled) {
     pb::Settlement* s = body->add_settled();
-    s->set_group(settlement.group.value());
-    s->set_conf_version(settlement.conf_version);
+    s->set_group(completion.group.value());
+    s->set_conf_version(completion.conf_version);
   }
   for (const rpc::Tombstone& tombstone : command.destroyed) {
     ToProto(tombstone, body->add_destroyed());

@@ -19,9 +19,9 @@ std::string MakeClusterId(Random* random) {
   return fmt::format("{:016x}{:016x}", random->Next(), random->Next());
 }
 
-std::vector<consensus::Member> FirstMembers(const PlacementOptions& options) {
+std::vector<consensus::Member> InitialRaftMembers(const PlacementOptions& options) {
   std::vector<consensus::Member> members;
-  while (members.size() < FoundingMemberCount(options.founders)) {
+  while (members.size() < InitialPlacementSize(options.founders)) {
     const NodeId node = options.founders[members.size()].node;
     members.push_back({ReplicaId(members.size() + 1), node, false});
   }
@@ -50,8 +50,8 @@ Status Driver::Start() {
     // Maps replayed at startup are older than those that watchers have already seen.
     if (self->ready_) self->watchers_->Publish(map);
     // Deferred because a pending change may call into the host, which must not happen inside Apply.
-    self->timers_.RunAfter(Duration::zero(), [self] { self->AnswerPending(); });
-    self->Hurry();
+    self->timers_.RunAfter(Duration::zero(), [self] { self->CompletePending(); });
+    self->WakeScheduler();
   };
   std::error_code error;
   if (environment_.host->HasLog(kPlacementGroup) && !std::filesystem::exists(options_.dir, error) &&
@@ -68,10 +68,10 @@ Status Driver::Start() {
   // A missing checkpoint is detected here, as a gap between the applied index and the log.
   VECTRON_RETURN_IF_ERROR(
       Annotate(environment_.host->StartGroup(
-                   {kPlacementGroup, options_.self, FirstMembers(options_)}, machine_),
+                   {kPlacementGroup, options_.self, InitialRaftMembers(options_)}, machine_),
                options_.dir));
-  last_led_ = Now();
-  ScheduleDuties(Duration::zero());
+  leader_last_seen_ = Now();
+  ScheduleMaintenance(Duration::zero());
   client_->Read(kNoDeadline, [weak = weak_from_this()](const StatusOr<CatalogPtr>& catalog) {
     const std::shared_ptr<Driver> self = weak.lock();
     if (self != nullptr && catalog.ok()) self->OnReady();
@@ -97,13 +97,13 @@ void Driver::Stop(bool with_checkpoint) {
   if (!saved.ok()) VECTRON_LOG_WARN("placement: {}", saved.ToString());
 }
 
-void Driver::InitialiseCluster() {
-  if (options_.founders.empty() || initialising_.exchange(true)) return;
-  const size_t member_count = FoundingMemberCount(options_.founders);
-  InitCluster birth{cluster_id_, options_.founders, static_cast<uint32_t>(member_count)};
-  client_->Change(Timed(std::move(birth)), Now() + kInitTimeout,
+void Driver::InitializeCluster() {
+  if (options_.founders.empty() || initializing_.exchange(true)) return;
+  const size_t member_count = InitialPlacementSize(options_.founders);
+  InitCluster init_command{cluster_id_, options_.founders, static_cast<uint32_t>(member_count)};
+  client_->Change(WithTimestamp(std::move(init_command)), Now() + kInitTimeout,
                   [self = shared_from_this()](const StatusOr<CommandResult>& result) {
-                    self->initialising_ = false;  // allows a retry on failure
+                    self->initializing_ = false;  // allows a retry on failure
                     if (!result.ok()) {
                       VECTRON_LOG_WARN("placement: initialising the cluster: {}",
                                        result.status().ToString());

@@ -51,17 +51,17 @@ class Driver : public std::enable_shared_from_this<Driver> {
   struct CreateCall {
     rpc::CollectionSettings settings;
     Deadline deadline;
-    Answer<rpc::CollectionInfo> answer;
+    Responder<rpc::CollectionInfo> respond;
   };
   struct ChangeCall {
     rpc::ClusterChange change;
     Deadline deadline;
-    Answer<uint64_t> answer;
+    Responder<uint64_t> respond;
   };
   struct RegisterCall {
     rpc::RegisterRequest request;
     Deadline deadline;
-    Answer<rpc::RegisterResponse> answer;
+    Responder<rpc::RegisterResponse> respond;
   };
 
   // Exported at /metrics.
@@ -97,17 +97,17 @@ class Driver : public std::enable_shared_from_this<Driver> {
   };
 
   TimePoint Now() const { return environment_.clock->Now(); }
-  Command Timed(decltype(Command::body) body) const {
+  Command WithTimestamp(decltype(Command::body) body) const {
     return {environment_.clock->WallTimeMs(), std::move(body)};
   }
 
   // driver.cc
-  void InitialiseCluster();
+  void InitializeCluster();
   void OnReady();
 
   // driver_maintenance.cc
-  void ScheduleDuties(Duration delay);
-  void RunDuties();
+  void ScheduleMaintenance(Duration delay);
+  void RunMaintenance();
   // Fails the map watchers if this member no longer receives updates, so that they switch to
   // another member.
   void CheckWatchers(const StatusOr<consensus::GroupStatus>& group);
@@ -115,25 +115,25 @@ class Driver : public std::enable_shared_from_this<Driver> {
   // new term begins.
   Status CheckLeader();
   // Schedules a scheduler run shortly, in response to a change.
-  void Hurry();
-  void Lead();
+  void WakeScheduler();
+  void RunSchedulerIfCaughtUp();
   void CatchUp(Term term);
   // Takes one step toward the placement group membership that the catalog specifies. Returns true
   // once it is reached.
-  bool KeepMembers(const consensus::GroupStatus& group);
-  void AskForMembers(consensus::MembershipChange change);
+  bool ReconcileMembers(const consensus::GroupStatus& group);
+  void ProposeMembershipChange(consensus::MembershipChange change);
   void RunScheduler();
   void OnUpdated(uint64_t known_version, const StatusOr<CommandResult>& result);
-  void AnswerPending();
+  void CompletePending();
   // Clears the marks that failed changes and earlier leaders left behind.
   void AbortAbandonedChanges();
   void UpdateGauges(bool is_leader);
-  void ShowShards(const ClusterView& view, const Plan& plan, Duration lag);
+  void UpdateShardGauges(const ClusterView& view, const Plan& plan, Duration lag);
   ClusterView MakeView(const Catalog& catalog) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::vector<Pin> Pins() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   // driver_requests.cc
-  Status RefuseIfBusy();
+  Status RejectIfBusy();
   // Whether leadership is so recent that workers may not have reported yet.
   bool IsNewLeader() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void BeginCreation(const std::shared_ptr<CreateCall>& call);
@@ -142,18 +142,18 @@ class Driver : public std::enable_shared_from_this<Driver> {
   // Proposes `body` once the fences that it needs, if any, are enforced.
   void CommitFenced(decltype(Command::body) body, const Catalog& catalog, FencedChange::Mode mode,
                     Deadline deadline, Callback<CommandResult> done);
-  void Decide(const std::shared_ptr<ChangeCall>& call);
-  // Replans the command after a transient failure, or responds with `why` at the deadline.
-  void DecideLater(const std::shared_ptr<ChangeCall>& call, const Status& why);
-  void CarryOut(const std::shared_ptr<ChangeCall>& call, const Catalog& catalog);
-  void OnCarriedOut(const std::shared_ptr<ChangeCall>& call, std::optional<Pin> pin,
-                    uint64_t map_version);
+  void StartAdminCommand(const std::shared_ptr<ChangeCall>& call);
+  // Replans the command after a transient failure, or responds with `error` at the deadline.
+  void RetryAdminCommand(const std::shared_ptr<ChangeCall>& call, const Status& error);
+  void ExecuteAdminCommand(const std::shared_ptr<ChangeCall>& call, const Catalog& catalog);
+  void OnAdminCommandApplied(const std::shared_ptr<ChangeCall>& call, std::optional<Pin> pin,
+                             uint64_t map_version);
   // Admits a new node only if it is reachable at its advertised address. Otherwise it would be
   // assigned replicas that can never be filled.
-  void CallBack(const std::shared_ptr<RegisterCall>& call);
+  void VerifyAddress(const std::shared_ptr<RegisterCall>& call);
   void Admit(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog);
-  // Sets up `command` to take its address from `neighbour`. Fails if that node is alive.
-  Status Displace(const rpc::NodeInfo& neighbour, const Catalog& catalog, RegisterNode* command);
+  // Sets up `command` to take its address from `holder`. Fails if that node is alive.
+  Status Displace(const rpc::NodeInfo& holder, const Catalog& catalog, RegisterNode* command);
 
   const PlacementOptions options_;
   const PlacementEnvironment environment_;
@@ -164,15 +164,15 @@ class Driver : public std::enable_shared_from_this<Driver> {
   std::shared_ptr<CatalogMachine> machine_;
   std::shared_ptr<GroupClient> client_;
   std::atomic<bool> ready_{false};  // has read the initialized catalog at least once
-  std::atomic<bool> initialising_{false};
+  std::atomic<bool> initializing_{false};
   std::atomic<bool> stopped_{false};
 
-  std::atomic<bool> in_a_hurry_{false};
+  std::atomic<bool> wakeup_pending_{false};
   std::atomic<bool> catching_up_{false};
   std::atomic<bool> changing_members_{false};
   std::atomic<bool> aborting_{false};
-  std::atomic<bool> updating_{false};    // an UpdateReplicas is in flight
-  std::atomic<bool> look_again_{false};  // a run was requested during that update
+  std::atomic<bool> updating_{false};         // an UpdateReplicas is in flight
+  std::atomic<bool> rerun_scheduler_{false};  // a run was requested during that update
 
   Mutex leadership_mutex_;  // serializes CheckLeader; acquired before mutex_
   Mutex mutex_;
@@ -184,9 +184,9 @@ class Driver : public std::enable_shared_from_this<Driver> {
   // Leadership transfers to send in the next heartbeat responses.
   std::map<NodeId, std::vector<rpc::LeaderTransfer>> transfers_ ABSL_GUARDED_BY(mutex_);
   TimePoint next_schedule_ ABSL_GUARDED_BY(mutex_);
-  TimePoint last_look_ ABSL_GUARDED_BY(mutex_);  // when CheckLeader last ran
+  TimePoint last_leader_check_ ABSL_GUARDED_BY(mutex_);  // when CheckLeader last ran
 
-  TimePoint last_led_;  // accessed only by RunDuties
+  TimePoint leader_last_seen_;  // accessed only by RunMaintenance
 
   TimerQueue timers_;
   std::shared_ptr<MapWatchers> watchers_;

@@ -10,11 +10,11 @@ namespace vectron::placement {
 namespace {
 
 constexpr std::chrono::milliseconds kStartPeriod{10};  // until the cluster is initialized
-constexpr std::chrono::milliseconds kDutyPeriod{250};
+constexpr std::chrono::milliseconds kMaintenancePeriod{250};
 constexpr std::chrono::milliseconds kBusyPeriod{50};  // during a membership change
 // The wakeup delay batches changes that arrive together. The scheduler also runs periodically,
 // because liveness changes with time alone.
-constexpr std::chrono::milliseconds kHurryDelay{10};
+constexpr std::chrono::milliseconds kWakeupDelay{10};
 constexpr std::chrono::milliseconds kSchedulePeriod{1000};
 constexpr std::chrono::seconds kUpdateTimeout{5};
 constexpr std::chrono::seconds kPauseMin{2};
@@ -55,45 +55,45 @@ Driver::Gauges::Gauges(MetricsRegistry* registry)
       changes(MakeGauge(registry, "vectron_placement_changes",
                         "Groups whose members are being changed; 0 on followers")) {}
 
-void Driver::ScheduleDuties(Duration delay) {
+void Driver::ScheduleMaintenance(Duration delay) {
   timers_.RunAfter(delay, [weak = weak_from_this()] {
     const std::shared_ptr<Driver> self = weak.lock();
-    if (self != nullptr) self->RunDuties();
+    if (self != nullptr) self->RunMaintenance();
   });
 }
 
-void Driver::RunDuties() {
+void Driver::RunMaintenance() {
   const StatusOr<consensus::GroupStatus> group = environment_.host->GetStatus(kPlacementGroup);
   CheckWatchers(group);
   const bool is_leader = CheckLeader().ok() && group.ok();
   bool is_settled = true;
   if (is_leader && machine_->Current()->cluster_id.empty()) {
-    InitialiseCluster();
+    InitializeCluster();
   } else if (is_leader) {
-    is_settled = KeepMembers(*group);
+    is_settled = ReconcileMembers(*group);
     bool is_due = false;
     {
       MutexLock lock(mutex_);
       is_due = Now() >= next_schedule_;
     }
-    if (is_due) Lead();
+    if (is_due) RunSchedulerIfCaughtUp();
     AbortAbandonedChanges();
   }
-  AnswerPending();
+  CompletePending();
   UpdateGauges(is_leader);
-  ScheduleDuties(!ready_ ? kStartPeriod : is_settled ? kDutyPeriod : kBusyPeriod);
+  ScheduleMaintenance(!ready_ ? kStartPeriod : is_settled ? kMaintenancePeriod : kBusyPeriod);
 }
 
 void Driver::CheckWatchers(const StatusOr<consensus::GroupStatus>& group) {
   if (!group.ok() || group->is_removed) {
-    return watchers_->SetTrouble(
+    return watchers_->SetError(
         MakeError(Reason::kUnavailable, "this process is no member of placement any more"));
   }
-  if (!group->health.ok()) return watchers_->SetTrouble(group->health);
-  if (group->leader.has_value()) last_led_ = Now();
-  const bool is_left_alone = Now() - last_led_ > kLeaderlessMax;
-  watchers_->SetTrouble(
-      is_left_alone ? MakeError(Reason::kUnavailable, "this member of placement hears of no leader")
+  if (!group->health.ok()) return watchers_->SetError(group->health);
+  if (group->leader.has_value()) leader_last_seen_ = Now();
+  const bool is_leaderless = Now() - leader_last_seen_ > kLeaderlessMax;
+  watchers_->SetError(
+      is_leaderless ? MakeError(Reason::kUnavailable, "this member of placement hears of no leader")
                     : OkStatus());
 }
 
@@ -110,7 +110,7 @@ Status Driver::CheckLeader() {
     return NotLeader(kPlacementGroup, group->leader->node);
   }
   // Maintenance calls this continuously, so a long gap means that the process was suspended.
-  const Duration gap = Now() - std::exchange(last_look_, Now());
+  const Duration gap = Now() - std::exchange(last_leader_check_, Now());
   if (gap > kPauseMin) liveness_.OnPause(gap);
   if (!leadership_.has_value() || leadership_->term != group->term) {
     leadership_ = Leadership{group->term, Now()};
@@ -123,17 +123,17 @@ Status Driver::CheckLeader() {
   return OkStatus();
 }
 
-void Driver::Hurry() {
-  if (in_a_hurry_.exchange(true)) return;
-  timers_.RunAfter(kHurryDelay, [weak = weak_from_this()] {
+void Driver::WakeScheduler() {
+  if (wakeup_pending_.exchange(true)) return;
+  timers_.RunAfter(kWakeupDelay, [weak = weak_from_this()] {
     const std::shared_ptr<Driver> self = weak.lock();
     if (self == nullptr) return;
-    self->in_a_hurry_ = false;
-    if (self->CheckLeader().ok()) self->Lead();
+    self->wakeup_pending_ = false;
+    if (self->CheckLeader().ok()) self->RunSchedulerIfCaughtUp();
   });
 }
 
-void Driver::Lead() {
+void Driver::RunSchedulerIfCaughtUp() {
   std::optional<Term> behind;
   {
     MutexLock lock(mutex_);
@@ -156,36 +156,37 @@ void Driver::CatchUp(Term term) {
       const bool still = self->leadership_.has_value() && self->leadership_->term == term;
       if (still) self->leadership_->has_caught_up = true;
     }
-    self->Hurry();
+    self->WakeScheduler();
   });
 }
 
-bool Driver::KeepMembers(const consensus::GroupStatus& group) {
+bool Driver::ReconcileMembers(const consensus::GroupStatus& group) {
   const CatalogPtr catalog = machine_->Current();
-  std::vector<consensus::Member> wanted;
+  std::vector<consensus::Member> desired;
   for (const rpc::ShardReplica& replica : catalog->placement.replicas) {
     if (replica.state == rpc::ReplicaState::kLeaving) continue;
-    wanted.push_back({replica.replica, replica.node, false});
+    desired.push_back({replica.replica, replica.node, false});
   }
-  const bool has_them = HasMembers(group, wanted);
-  bool is_news = false;
-  bool is_time = false;
+  const bool has_desired_members = HasMembers(group, desired);
+  bool has_changed = false;
+  bool is_step_due = false;
   {
     MutexLock lock(mutex_);
     if (!leadership_.has_value() || leadership_->term != group.term) return false;
     if (!leadership_->has_caught_up) return false;
-    const uint64_t reached = has_them ? catalog->placement.conf_version : 0;
-    is_news = std::exchange(leadership_->conf_version, reached) != reached;
-    is_time = Now() >= leadership_->next_step;
+    const uint64_t reached = has_desired_members ? catalog->placement.conf_version : 0;
+    has_changed = std::exchange(leadership_->conf_version, reached) != reached;
+    is_step_due = Now() >= leadership_->next_step;
   }
-  if (is_news) Hurry();
-  if (has_them) return true;
-  auto next = NextMembers(group, wanted);
-  if (next.has_value() && is_time) AskForMembers({*std::move(next), group.members_index});
+  if (has_changed) WakeScheduler();
+  if (has_desired_members) return true;
+  auto next = NextMembers(group, desired);
+  if (next.has_value() && is_step_due)
+    ProposeMembershipChange({*std::move(next), group.members_index});
   return false;
 }
 
-void Driver::AskForMembers(consensus::MembershipChange change) {
+void Driver::ProposeMembershipChange(consensus::MembershipChange change) {
   if (changing_members_.exchange(true)) return;
   environment_.host->ChangeMembers(kPlacementGroup, std::move(change), Now() + kStepTimeout,
                                    [self = shared_from_this()](const StatusOr<LogIndex>& index) {
@@ -221,10 +222,10 @@ std::vector<Pin> Driver::Pins() {
 
 void Driver::RunScheduler() {
   if (updating_.exchange(true)) {
-    look_again_ = true;
+    rerun_scheduler_ = true;
     return;
   }
-  look_again_ = false;
+  rerun_scheduler_ = false;
   const CatalogPtr catalog = machine_->Current();
   UpdateReplicas update;
   std::optional<ReplicaId> next_leader;
@@ -235,8 +236,8 @@ void Driver::RunScheduler() {
     Plan plan = MakePlan(view, scheduler_options_, Pins());
     transfers_.clear();
     for (const auto& [node, transfer] : plan.transfers) transfers_[node].push_back(transfer);
-    lags_.Look(view, Now());
-    ShowShards(view, plan, lags_.Longest(Now()));
+    lags_.Update(view, Now());
+    UpdateShardGauges(view, plan, lags_.Longest(Now()));
     update = std::move(plan.update);
     next_leader = plan.placement_leader;
   }
@@ -245,7 +246,7 @@ void Driver::RunScheduler() {
     updating_ = false;
     return;
   }
-  client_->Change(Timed(std::move(update)), Now() + kUpdateTimeout,
+  client_->Change(WithTimestamp(std::move(update)), Now() + kUpdateTimeout,
                   [self = shared_from_this(), known = catalog->map_version](
                       const StatusOr<CommandResult>& result) { self->OnUpdated(known, result); });
 }
@@ -256,24 +257,24 @@ void Driver::OnUpdated(uint64_t known_version, const StatusOr<CommandResult>& re
     VECTRON_LOG_DEBUG("placement: changing replicas: {}", result.status().ToString());
   }
   // An update that changed the map may unblock further changes.
-  const bool has_news = result.ok() && result->map_version > known_version;
-  if (look_again_ || has_news) Hurry();
+  const bool has_updates = result.ok() && result->map_version > known_version;
+  if (rerun_scheduler_ || has_updates) WakeScheduler();
 }
 
-void Driver::AnswerPending() {
-  PendingChanges::Answers answers;
+void Driver::CompletePending() {
+  PendingChanges::Completions completions;
   {
     MutexLock lock(mutex_);
     if (pending_.size() == 0) return;
     // Read under the lock, so that the catalog is as new as every waiting change.
-    answers = pending_.Collect(*machine_->Current(), liveness_, Now());
+    completions = pending_.Collect(*machine_->Current(), liveness_, Now());
     if (!leadership_.has_value()) {
       // Heartbeats now go to the new leader, so redirect the callers there.
       const auto failed = pending_.FailFences(NotLeader(kPlacementGroup, std::nullopt));
-      answers.insert(answers.end(), failed.begin(), failed.end());
+      completions.insert(completions.end(), failed.begin(), failed.end());
     }
   }
-  for (const std::function<void()>& answer : answers) answer();
+  for (const std::function<void()>& respond : completions) respond();
 }
 
 // Aborting a live change between two of its steps is harmless: it restarts.
@@ -284,11 +285,11 @@ void Driver::AbortAbandonedChanges() {
     abort.fences = pending_.AbandonedFences(*machine_->Current());
   }
   if (abort.fences.empty() || aborting_.exchange(true)) return;
-  client_->Change(Timed(std::move(abort)), Now() + kUpdateTimeout,
+  client_->Change(WithTimestamp(std::move(abort)), Now() + kUpdateTimeout,
                   [self = shared_from_this()](const auto&) { self->aborting_ = false; });
 }
 
-void Driver::ShowShards(const ClusterView& view, const Plan& plan, Duration lag) {
+void Driver::UpdateShardGauges(const ClusterView& view, const Plan& plan, Duration lag) {
   size_t leaderless = 0;
   size_t missing = 0;
   size_t changing = plan.update.changes.size();

@@ -14,13 +14,13 @@ namespace {
 
 constexpr std::chrono::milliseconds kRetryDelay{20};
 // A new leader receives a heartbeat from every live node within this time.
-constexpr std::chrono::seconds kHearingTime{3};
+constexpr std::chrono::seconds kNewLeaderGracePeriod{3};
 // How long rebalancing leaves a shard alone after an operator has moved it.
 constexpr std::chrono::hours kPinTime{1};
 constexpr std::chrono::minutes kTransferTimeMax{1};
 constexpr std::chrono::minutes kFenceTimeMax{1};
 // How long a new node may take to respond at its advertised address.
-constexpr std::chrono::seconds kCallBackTimeMax{2};
+constexpr std::chrono::seconds kVerifyAddressTimeout{2};
 
 Status ValidateRegistration(const rpc::RegisterRequest& request) {
   const rpc::NodeAddresses& addresses = request.addresses;
@@ -45,11 +45,11 @@ uint32_t DefaultReplicationFactor(const Catalog& catalog) {
 
 // Whether most workers that are presumed alive have sent a heartbeat. One that has not may have
 // failed together with the previous leader.
-bool KnowsMost(const ClusterView& view) {
+bool HasHeardFromMostWorkers(const ClusterView& view) {
   size_t heard = 0;
   size_t alive = 0;
   for (const ClusterView::Node& node : view.nodes()) {
-    if (!node.Takes(/*of_placement=*/false)) continue;
+    if (!node.AcceptsReplicas(/*for_placement=*/false)) continue;
     ++alive;
     heard += node.heard ? 1 : 0;
   }
@@ -57,7 +57,8 @@ bool KnowsMost(const ClusterView& view) {
 }
 
 // Returns the other node that has the request's internal address, or null.
-const rpc::NodeInfo* FindNeighbour(const rpc::RegisterRequest& request, const Catalog& catalog) {
+const rpc::NodeInfo* FindAddressHolder(const rpc::RegisterRequest& request,
+                                       const Catalog& catalog) {
   if (request.addresses.internal.empty()) return nullptr;
   for (const auto& [node, info] : catalog.nodes) {
     if (info.state == rpc::NodeState::kRemoved) continue;
@@ -74,10 +75,10 @@ const rpc::NodeInfo* FindNeighbour(const rpc::RegisterRequest& request, const Ca
 }  // namespace
 
 bool Driver::IsNewLeader() const {
-  return leadership_.has_value() && Now() < leadership_->since + kHearingTime;
+  return leadership_.has_value() && Now() < leadership_->since + kNewLeaderGracePeriod;
 }
 
-Status Driver::RefuseIfBusy() {
+Status Driver::RejectIfBusy() {
   if (stopped_) return MakeError(Reason::kShuttingDown, "placement is shutting down");
   MutexLock lock(mutex_);
   if (pending_.size() < options_.change_count_max) return OkStatus();
@@ -89,16 +90,16 @@ Status Driver::RefuseIfBusy() {
 void Driver::CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
                               Callback<rpc::CollectionInfo> done) {
   Status status = ValidateCollectionConfig(settings.config);
-  if (status.ok()) status = RefuseIfBusy();
+  if (status.ok()) status = RejectIfBusy();
   if (!status.ok()) return done(std::move(status));
   BeginCreation(std::make_shared<CreateCall>(
-      CreateCall{std::move(settings), deadline, Answer(std::move(done))}));
+      CreateCall{std::move(settings), deadline, Responder(std::move(done))}));
 }
 
 void Driver::BeginCreation(const std::shared_ptr<CreateCall>& call) {
   client_->Read(call->deadline,
                 [self = shared_from_this(), call](const StatusOr<CatalogPtr>& catalog) {
-                  if (!catalog.ok()) return call->answer(catalog.status());
+                  if (!catalog.ok()) return call->respond(catalog.status());
                   self->PlanCreation(call, *catalog);
                 });
 }
@@ -106,14 +107,14 @@ void Driver::BeginCreation(const std::shared_ptr<CreateCall>& call) {
 void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const CatalogPtr& catalog) {
   const auto existing = catalog->collections.find(call->settings.config.name);
   if (existing != catalog->collections.end()) {
-    return call->answer(CollectionExists(call->settings.config, existing->second.config));
+    return call->respond(CollectionExists(call->settings.config, existing->second.config));
   }
   const Status leader = CheckLeader();  // only the leader tracks liveness
-  if (!leader.ok()) return call->answer(leader);
+  if (!leader.ok()) return call->respond(leader);
   if (catalog->collections.size() >= options_.collection_count_max) {
-    return call->answer(MakeError(Reason::kLimitExceeded,
-                                  fmt::format("the cluster has {} collections, which is the limit",
-                                              catalog->collections.size())));
+    return call->respond(MakeError(Reason::kLimitExceeded,
+                                   fmt::format("the cluster has {} collections, which is the limit",
+                                               catalog->collections.size())));
   }
   CollectionConfig config = call->settings.config;
   if (config.replication_factor == 0) {
@@ -127,17 +128,17 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
   {
     MutexLock lock(mutex_);
     const ClusterView view = MakeView(*catalog);
-    is_early = is_early && IsNewLeader() && !KnowsMost(view);
+    is_early = is_early && IsNewLeader() && !HasHeardFromMostWorkers(view);
     if (!is_early) placements = PlanCollection(config, view, scheduler_options_);
   }
   if (is_early) {
     timers_.RunAfter(kRetryDelay, [self = shared_from_this(), call] { self->BeginCreation(call); });
     return;
   }
-  if (!placements.ok()) return call->answer(placements.status());
+  if (!placements.ok()) return call->respond(placements.status());
   auto body = vectron::placement::CreateCollection{std::move(config), *std::move(placements),
                                                    call->settings.notes};
-  client_->Change(Timed(std::move(body)), call->deadline,
+  client_->Change(WithTimestamp(std::move(body)), call->deadline,
                   [self = shared_from_this(), call](const StatusOr<CommandResult>& result) {
                     self->OnCreated(call, result);
                   });
@@ -149,40 +150,40 @@ void Driver::OnCreated(const std::shared_ptr<CreateCall>& call,
     // A chosen worker was drained or removed concurrently; plan again.
     return BeginCreation(call);
   }
-  if (!result.ok()) return call->answer(result.status());
-  auto answer = [call](StatusOr<rpc::CollectionInfo> info) {
+  if (!result.ok()) return call->respond(result.status());
+  auto respond = [call](StatusOr<rpc::CollectionInfo> info) {
     // SHUTTING_DOWN would claim that nothing was done, and the retry would get COLLECTION_EXISTS.
     if (ReasonOf(info.status()) == Reason::kShuttingDown) {
       info = MakeError(Reason::kOutcomeUnknown,
                        "the collection was created, but placement stopped before it was ready");
     }
-    call->answer(std::move(info));
+    call->respond(std::move(info));
   };
   {
     MutexLock lock(mutex_);
     pending_.AddCreation(call->settings.config.name, CollectionId(result->id), call->deadline,
-                         std::move(answer));
+                         std::move(respond));
   }
-  timers_.RunAt(call->deadline, [self = shared_from_this()] { self->AnswerPending(); });
-  AnswerPending();
+  timers_.RunAt(call->deadline, [self = shared_from_this()] { self->CompletePending(); });
+  CompletePending();
 }
 
 void Driver::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
   Status status = ValidateCollectionName(name);
-  if (status.ok()) status = RefuseIfBusy();
+  if (status.ok()) status = RejectIfBusy();
   if (!status.ok()) return done(std::move(status));
-  auto answer = std::make_shared<Answer<bool>>(std::move(done));
-  client_->Read(deadline, [self = shared_from_this(), answer, name = std::move(name),
+  auto respond = std::make_shared<Responder<bool>>(std::move(done));
+  client_->Read(deadline, [self = shared_from_this(), respond, name = std::move(name),
                            deadline](const StatusOr<CatalogPtr>& catalog) {
-    if (!catalog.ok()) return (*answer)(catalog.status());
-    if (!(*catalog)->collections.contains(name)) return (*answer)(false);
+    if (!catalog.ok()) return (*respond)(catalog.status());
+    if (!(*catalog)->collections.contains(name)) return (*respond)(false);
     const Status leader = self->CheckLeader();  // only the leader sees fence reports
-    if (!leader.ok()) return (*answer)(leader);
+    if (!leader.ok()) return (*respond)(leader);
     self->CommitFenced(vectron::placement::DropCollection{name}, **catalog,
                        FencedChange::Mode::kAbort, deadline,
-                       [answer](const StatusOr<CommandResult>& result) {
-                         if (!result.ok()) return (*answer)(result.status());
-                         (*answer)(result->id != 0);
+                       [respond](const StatusOr<CommandResult>& result) {
+                         if (!result.ok()) return (*respond)(result.status());
+                         (*respond)(result->id != 0);
                        });
   });
 }
@@ -204,20 +205,20 @@ void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog,
       }
     }
     if (enforced) return enforced(MakeError(Reason::kShuttingDown, "placement is shutting down"));
-    self->timers_.RunAt(until, [self] { self->AnswerPending(); });
-    self->AnswerPending();
+    self->timers_.RunAt(until, [self] { self->CompletePending(); });
+    self->CompletePending();
   };
   std::make_shared<FencedChange>(
       FencedChange::Environment{environment_.clock, client_, std::move(await_fences)},
-      Timed(std::move(body)), mode, deadline, std::move(done))
+      WithTimestamp(std::move(body)), mode, deadline, std::move(done))
       ->Start(catalog);
 }
 
 void Driver::GetMap(Deadline deadline, Callback<rpc::ClusterMapPtr> done) {
-  client_->Read(deadline, [self = shared_from_this(), answer = Answer(std::move(done))](
+  client_->Read(deadline, [self = shared_from_this(), respond = Responder(std::move(done))](
                               const StatusOr<CatalogPtr>& catalog) mutable {
-    if (!catalog.ok()) return answer(catalog.status());
-    answer(self->machine_->Map());  // at least as new as `catalog`
+    if (!catalog.ok()) return respond(catalog.status());
+    respond(self->machine_->Map());  // at least as new as `catalog`
   });
 }
 
@@ -227,63 +228,66 @@ void Driver::WatchMap(uint64_t known_version, Deadline deadline,
 }
 
 void Driver::ChangeCluster(rpc::ClusterChange change, Deadline deadline, Callback<uint64_t> done) {
-  const Status status = RefuseIfBusy();
+  const Status status = RejectIfBusy();
   if (!status.ok()) return done(status);
-  Decide(std::make_shared<ChangeCall>(
-      ChangeCall{std::move(change), deadline, Answer(std::move(done))}));
+  StartAdminCommand(std::make_shared<ChangeCall>(
+      ChangeCall{std::move(change), deadline, Responder(std::move(done))}));
 }
 
-void Driver::Decide(const std::shared_ptr<ChangeCall>& call) {
+void Driver::StartAdminCommand(const std::shared_ptr<ChangeCall>& call) {
   client_->Read(call->deadline,
                 [self = shared_from_this(), call](const StatusOr<CatalogPtr>& catalog) {
-                  if (!catalog.ok()) return call->answer(catalog.status());
-                  self->CarryOut(call, **catalog);
+                  if (!catalog.ok()) return call->respond(catalog.status());
+                  self->ExecuteAdminCommand(call, **catalog);
                 });
 }
 
-void Driver::CarryOut(const std::shared_ptr<ChangeCall>& call, const Catalog& catalog) {
+void Driver::ExecuteAdminCommand(const std::shared_ptr<ChangeCall>& call, const Catalog& catalog) {
   const Status leader = CheckLeader();
-  if (!leader.ok()) return call->answer(leader);
-  StatusOr<Order> order;
-  bool may_not_know = false;
+  if (!leader.ok()) return call->respond(leader);
+  StatusOr<AdminPlan> admin_plan;
+  bool is_new_leader = false;
   {
     MutexLock lock(mutex_);
-    order = PlanOrder(call->change, MakeView(catalog));
-    may_not_know = IsNewLeader();
+    admin_plan = PlanAdminCommand(call->change, MakeView(catalog));
+    is_new_leader = IsNewLeader();
   }
-  if (!order.ok()) {
+  if (!admin_plan.ok()) {
     // The workers may not have reported to the new leader yet.
-    const bool may_change = ReasonOf(order.status()) == Reason::kUnavailable && may_not_know;
-    return may_change ? DecideLater(call, order.status()) : call->answer(order.status());
+    const bool may_change = ReasonOf(admin_plan.status()) == Reason::kUnavailable && is_new_leader;
+    return may_change ? RetryAdminCommand(call, admin_plan.status())
+                      : call->respond(admin_plan.status());
   }
-  if (!order->command.has_value()) return OnCarriedOut(call, order->pin, catalog.map_version);
+  if (!admin_plan->command.has_value())
+    return OnAdminCommandApplied(call, admin_plan->pin, catalog.map_version);
   const bool must_change =
-      std::holds_alternative<UpdateReplicas>(*order->command) ||
-      std::holds_alternative<vectron::placement::DropCollection>(*order->command);
+      std::holds_alternative<UpdateReplicas>(*admin_plan->command) ||
+      std::holds_alternative<vectron::placement::DropCollection>(*admin_plan->command);
   const auto mode = std::holds_alternative<rpc::ForceDropCollection>(call->change)
                         ? FencedChange::Mode::kForce
                         : FencedChange::Mode::kAbort;
-  CommitFenced(*std::move(order->command), catalog, mode, call->deadline,
+  CommitFenced(*std::move(admin_plan->command), catalog, mode, call->deadline,
                [self = shared_from_this(), call, must_change,
-                pin = order->pin](const StatusOr<CommandResult>& result) {
-                 const bool is_late = ReasonOf(result.status()) == Reason::kStaleEpoch ||
-                                      (result.ok() && must_change && result->id == 0);
-                 if (is_late) {
-                   return self->DecideLater(
+                pin = admin_plan->pin](const StatusOr<CommandResult>& result) {
+                 const bool is_stale = ReasonOf(result.status()) == Reason::kStaleEpoch ||
+                                       (result.ok() && must_change && result->id == 0);
+                 if (is_stale) {
+                   return self->RetryAdminCommand(
                        call, MakeError(Reason::kUnavailable, "the cluster changes all the time"));
                  }
-                 if (!result.ok()) return call->answer(result.status());
-                 self->OnCarriedOut(call, pin, result->map_version);
+                 if (!result.ok()) return call->respond(result.status());
+                 self->OnAdminCommandApplied(call, pin, result->map_version);
                });
 }
 
-void Driver::DecideLater(const std::shared_ptr<ChangeCall>& call, const Status& why) {
-  if (Now() + kRetryDelay >= call->deadline) return call->answer(why);
-  timers_.RunAfter(kRetryDelay, [self = shared_from_this(), call] { self->Decide(call); });
+void Driver::RetryAdminCommand(const std::shared_ptr<ChangeCall>& call, const Status& error) {
+  if (Now() + kRetryDelay >= call->deadline) return call->respond(error);
+  timers_.RunAfter(kRetryDelay,
+                   [self = shared_from_this(), call] { self->StartAdminCommand(call); });
 }
 
-void Driver::OnCarriedOut(const std::shared_ptr<ChangeCall>& call, std::optional<Pin> pin,
-                          uint64_t map_version) {
+void Driver::OnAdminCommandApplied(const std::shared_ptr<ChangeCall>& call, std::optional<Pin> pin,
+                                   uint64_t map_version) {
   const bool is_transfer = pin.has_value() && pin->leader != NodeId();
   const Deadline until = std::min(call->deadline, Now() + kTransferTimeMax);
   if (pin.has_value()) {
@@ -291,13 +295,13 @@ void Driver::OnCarriedOut(const std::shared_ptr<ChangeCall>& call, std::optional
     pins_[pin->shard] = {pin->leader, until, Now() + kPinTime};
     if (is_transfer) {
       pending_.AddTransfer(pin->shard, pin->leader, until,
-                           [call](const auto& version) { call->answer(version); });
+                           [call](const auto& version) { call->respond(version); });
     }
   }
-  Hurry();
-  if (!is_transfer) return call->answer(map_version);
-  timers_.RunAt(until, [self = shared_from_this()] { self->AnswerPending(); });
-  AnswerPending();
+  WakeScheduler();
+  if (!is_transfer) return call->respond(map_version);
+  timers_.RunAt(until, [self = shared_from_this()] { self->CompletePending(); });
+  CompletePending();
 }
 
 void Driver::Register(rpc::RegisterRequest request, Deadline deadline,
@@ -305,30 +309,30 @@ void Driver::Register(rpc::RegisterRequest request, Deadline deadline,
   const Status status = ValidateRegistration(request);
   if (!status.ok()) return done(status);
   auto call = std::make_shared<RegisterCall>(
-      RegisterCall{std::move(request), deadline, Answer(std::move(done))});
+      RegisterCall{std::move(request), deadline, Responder(std::move(done))});
   client_->Read(deadline, [self = shared_from_this(), call](const StatusOr<CatalogPtr>& catalog) {
-    if (!catalog.ok()) return call->answer(catalog.status());
+    if (!catalog.ok()) return call->respond(catalog.status());
     const rpc::RegisterRequest& request = call->request;
     const bool is_new = request.node == NodeId() && !request.addresses.internal.empty();
-    if (is_new && self->environment_.ask_store && self->CheckLeader().ok()) {
-      return self->CallBack(call);
+    if (is_new && self->environment_.fetch_store_id && self->CheckLeader().ok()) {
+      return self->VerifyAddress(call);
     }
     self->Admit(call, **catalog);
   });
 }
 
-void Driver::CallBack(const std::shared_ptr<RegisterCall>& call) {
-  environment_.ask_store(
-      call->request.addresses.internal, std::min(call->deadline, Now() + kCallBackTimeMax),
+void Driver::VerifyAddress(const std::shared_ptr<RegisterCall>& call) {
+  environment_.fetch_store_id(
+      call->request.addresses.internal, std::min(call->deadline, Now() + kVerifyAddressTimeout),
       [self = shared_from_this(), call](const StatusOr<StoreId>& store) {
         const CatalogPtr catalog = self->machine_->Current();
         // If the address is taken, Admit produces a more specific error.
-        const bool is_known = FindNeighbour(call->request, *catalog) != nullptr;
+        const bool is_known = FindAddressHolder(call->request, *catalog) != nullptr;
         if (is_known || (store.ok() && *store == call->request.store)) {
           return self->Admit(call, *catalog);
         }
         // Not retryable, because other placement members would get the same result.
-        call->answer(Internal(fmt::format(
+        call->respond(Internal(fmt::format(
             "placement (node {}) does not reach this process at {}: {}. Give it an address that "
             "the others reach (--advertise)",
             self->options_.node.value(), call->request.addresses.internal,
@@ -338,7 +342,7 @@ void Driver::CallBack(const std::shared_ptr<RegisterCall>& call) {
 
 void Driver::Admit(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog) {
   const Status leader = CheckLeader();
-  if (!leader.ok()) return call->answer(leader);
+  if (!leader.ok()) return call->respond(leader);
   const rpc::RegisterRequest& request = call->request;
   RegisterNode body{{.node = request.node,
                      .store = request.store,
@@ -347,40 +351,40 @@ void Driver::Admit(const std::shared_ptr<RegisterCall>& call, const Catalog& cat
                      .labels = request.labels},
                     request.cluster_id};
   body.generation = request.generation;
-  if (const rpc::NodeInfo* neighbour = FindNeighbour(request, catalog)) {
-    const Status displaced = Displace(*neighbour, catalog, &body);
-    if (!displaced.ok()) return call->answer(displaced);
+  if (const rpc::NodeInfo* holder = FindAddressHolder(request, catalog)) {
+    const Status displaced = Displace(*holder, catalog, &body);
+    if (!displaced.ok()) return call->respond(displaced);
   }
   client_->Change(
-      Timed(std::move(body)), call->deadline,
+      WithTimestamp(std::move(body)), call->deadline,
       [self = shared_from_this(), call](const StatusOr<CommandResult>& result) {
-        if (!result.ok()) return call->answer(result.status());
+        if (!result.ok()) return call->respond(result.status());
         const NodeId node(result->id);
         if (self->CheckLeader().ok()) {
           MutexLock lock(self->mutex_);
           self->liveness_.OnRegister(node, self->Now());
         }
-        call->answer(rpc::RegisterResponse{node, self->machine_->Current()->cluster_id});
+        call->respond(rpc::RegisterResponse{node, self->machine_->Current()->cluster_id});
       });
 }
 
-Status Driver::Displace(const rpc::NodeInfo& neighbour, const Catalog& catalog,
+Status Driver::Displace(const rpc::NodeInfo& holder, const Catalog& catalog,
                         RegisterNode* command) {
   MutexLock lock(mutex_);
-  if (neighbour.node == options_.node || liveness_.IsAlive(neighbour.node, Now())) {
+  if (holder.node == options_.node || liveness_.IsAlive(holder.node, Now())) {
     const auto timeout = std::chrono::ceil<std::chrono::seconds>(options_.worker_alive_timeout);
     return MakeError(
         Reason::kUnavailable,
         fmt::format(
             "{} is the address of node {}, which is alive: give this process another one, or "
             "end that one's and try again {} s later",
-            neighbour.addresses.internal, neighbour.node.value(), timeout.count()));
+            holder.addresses.internal, holder.node.value(), timeout.count()));
   }
-  command->silent = neighbour.node;
+  command->silent = holder.node;
   // The node may have been started with the wrong directory by mistake. Do not remove the old node
   // if its data is still needed.
   const bool is_new = command->info.node == NodeId();
-  command->remove_silent = is_new && CheckExpendable(MakeView(catalog), neighbour.node).ok();
+  command->remove_silent = is_new && CheckSafeToRemove(MakeView(catalog), holder.node).ok();
   return OkStatus();
 }
 
@@ -402,24 +406,24 @@ void Driver::Heartbeat(const rpc::HeartbeatRequest& request,
         fmt::format("node {} was removed from this cluster for good", request.node.value())));
   }
   rpc::HeartbeatResponse response{catalog->map_version};
-  bool has_news = false;
+  bool has_updates = false;
   {
     MutexLock lock(mutex_);
-    has_news = liveness_.OnHeartbeat(request, Now());
+    has_updates = liveness_.OnHeartbeat(request, Now());
     const auto transfers = transfers_.find(request.node);
     if (transfers != transfers_.end()) response.transfers = transfers->second;
   }
-  AnswerPending();
-  if (has_news) Hurry();
+  CompletePending();
+  if (has_updates) WakeScheduler();
   done(std::move(response));
 }
 
 void Driver::GetStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) {
-  client_->Read(deadline, [self = shared_from_this(), answer = Answer(std::move(done))](
+  client_->Read(deadline, [self = shared_from_this(), respond = Responder(std::move(done))](
                               const StatusOr<CatalogPtr>& catalog) mutable {
-    if (!catalog.ok()) return answer(catalog.status());
+    if (!catalog.ok()) return respond(catalog.status());
     const Status leader = self->CheckLeader();
-    if (!leader.ok()) return answer(leader);
+    if (!leader.ok()) return respond(leader);
     rpc::ClusterStatus status;
     {
       MutexLock lock(self->mutex_);
@@ -427,7 +431,7 @@ void Driver::GetStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) {
       const Plan plan = MakePlan(view, self->scheduler_options_, self->Pins());
       status = DescribeCluster(view, plan, self->liveness_, self->lags_, self->Now());
     }
-    answer(std::move(status));
+    respond(std::move(status));
   });
 }
 

@@ -12,12 +12,12 @@ FencedChange::FencedChange(Environment environment, Command command, Mode mode, 
       command_(std::move(command)),
       mode_(mode),
       deadline_(deadline),
-      answer_(std::move(done)) {}
+      respond_(std::move(done)) {}
 
 void FencedChange::Start(const Catalog& catalog) {
   Catalog changed = catalog;
   const Status dry_run = ApplyCommand(command_, &changed).status();
-  if (!dry_run.ok()) return answer_(dry_run);
+  if (!dry_run.ok()) return respond_(dry_run);
   FenceScopes scopes = RequiredFences(catalog, changed);
   if (scopes.empty()) return Commit(FenceVersions());
   if (RaisedFences(scopes, catalog).ok()) return AwaitFences(std::move(scopes));
@@ -25,9 +25,9 @@ void FencedChange::Start(const Catalog& catalog) {
       {command_.time_ms, RaiseFences{scopes}}, deadline_,
       [self = shared_from_this(), scopes](const StatusOr<CommandResult>& raised) {
         if (raised.ok()) return self->AwaitFences(scopes);
-        if (!IsOutcomeUnknown(raised.status())) return self->answer_(raised.status());
+        if (!IsOutcomeUnknown(raised.status())) return self->respond_(raised.status());
         // Only the fence is in doubt; the command was never proposed.
-        self->answer_(MakeError(Reason::kUnavailable, "placement could not prepare the change"));
+        self->respond_(MakeError(Reason::kUnavailable, "placement could not prepare the change"));
       });
 }
 
@@ -37,7 +37,7 @@ void FencedChange::AwaitFences(FenceScopes scopes) {
         if (fences.ok()) return self->Commit(*std::move(fences));
         if (ReasonOf(fences.status()) == Reason::kStaleEpoch) return self->Restart();
         const bool is_forced = self->mode_ == Mode::kForce && IsFenceFailure(fences.status());
-        is_forced ? self->Commit(std::nullopt) : self->answer_(fences.status());
+        is_forced ? self->Commit(std::nullopt) : self->respond_(fences.status());
       });
 }
 
@@ -46,18 +46,18 @@ void FencedChange::Commit(std::optional<FenceVersions> fences) {
                               [self = shared_from_this()](StatusOr<CommandResult> result) {
                                 if (ReasonOf(result.status()) == Reason::kStaleEpoch)
                                   return self->Restart();
-                                self->answer_(std::move(result));
+                                self->respond_(std::move(result));
                               });
 }
 
 void FencedChange::Restart() {
   if (environment_.clock->Now() >= deadline_) {
-    return answer_(MakeError(Reason::kUnavailable,
-                             "timed out behind concurrent changes; nothing was changed"));
+    return respond_(MakeError(Reason::kUnavailable,
+                              "timed out behind concurrent changes; nothing was changed"));
   }
   environment_.client->Read(deadline_,
                             [self = shared_from_this()](const StatusOr<CatalogPtr>& catalog) {
-                              if (!catalog.ok()) return self->answer_(catalog.status());
+                              if (!catalog.ok()) return self->respond_(catalog.status());
                               self->Start(**catalog);
                             });
 }

@@ -41,7 +41,7 @@ class FencedChange : public std::enable_shared_from_this<FencedChange> {
   const Command command_;
   const Mode mode_;
   const Deadline deadline_;
-  Answer<CommandResult> answer_;
+  Responder<CommandResult> respond_;
 };
 
 }  // namespace vectron::placement

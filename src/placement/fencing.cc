@@ -53,7 +53,7 @@ bool EnforcesFence(const rpc::ShardInfo& shard, const Liveness& liveness) {
   const auto is_stuck_and_informed = [&](const rpc::ShardReplica& replica) {
     const rpc::ReplicaReport* report = liveness.ReportOf(shard.id, replica);
     const bool has_failed = report != nullptr && !report->failure.empty();
-    return (has_failed || liveness.HasDiskTrouble(replica.node)) &&
+    return (has_failed || liveness.HasResourceAlarm(replica.node)) &&
            liveness.MapVersion(replica.node) >= version;
   };
   return std::any_of(shard.replicas.begin(), shard.replicas.end(), has_applied) ||

@@ -53,7 +53,7 @@ TEST_F(FencingTest, OnlyChangesThatInvalidateCachesNeedFences) {
   EXPECT_TRUE(Needs(SetReplicationFactor{"blue", 3}).empty());
 }
 
-TEST_F(FencingTest, AFenceServesOneChangeOfItsScope) {
+TEST_F(FencingTest, FenceIsValidForOneChangeWithinItsScope) {
   EXPECT_EQ(ReasonOf(Commit(PointAliasAt("green"), FenceVersions())), Reason::kStaleEpoch);
   const FenceVersions fences = Raise(aliases_);
   EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, fences)), Reason::kStaleEpoch);

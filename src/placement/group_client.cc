@@ -15,18 +15,18 @@ constexpr std::chrono::milliseconds kLeaderWait{1'500};
 
 Status ShuttingDown() { return MakeError(Reason::kShuttingDown, "placement is shutting down"); }
 
-Status OutcomeUnknown(std::string_view why) {
+Status OutcomeUnknown(std::string_view reason) {
   return MakeError(Reason::kOutcomeUnknown,
-                   fmt::format("it is unknown whether the change was made: {}", why));
+                   fmt::format("it is unknown whether the change was made: {}", reason));
 }
 
 // Other commands are small and are needed to start a node or to free space, so they are allowed on
 // a nearly full disk.
-RoomUse RoomUseOf(const Command& command) {
+DiskSpaceUse SpaceUseOf(const Command& command) {
   const auto* set_index = std::get_if<SetPayloadIndex>(&command.body);
   const bool adds = std::holds_alternative<CreateCollection>(command.body) ||
                     (set_index != nullptr && set_index->index.has_value());
-  return adds ? RoomUse::kGrowth : RoomUse::kEssential;
+  return adds ? DiskSpaceUse::kGrowth : DiskSpaceUse::kEssential;
 }
 
 }  // namespace
@@ -34,27 +34,27 @@ RoomUse RoomUseOf(const Command& command) {
 struct GroupClient::ReadCall {
   TimePoint start;
   Deadline deadline;
-  Answer<CatalogPtr> answer;
+  Responder<CatalogPtr> respond;
 };
 
 struct GroupClient::ChangeCall {
   ChangeCall(const Command& change, Deadline until, Callback<CommandResult> done)
       : command(EncodeCommand(change)),
-        room(RoomUseOf(change)),
+        space_use(SpaceUseOf(change)),
         deadline(until),
-        answer(std::move(done)) {}
+        respond(std::move(done)) {}
   // Handles a call that is destroyed between two attempts.
   ~ChangeCall() {
-    if (maybe_done && answer.pending()) answer(OutcomeUnknown("placement is shutting down"));
+    if (maybe_applied && respond.pending()) respond(OutcomeUnknown("placement is shutting down"));
   }
 
   const std::string command;
-  const RoomUse room;
+  const DiskSpaceUse space_use;
   WriteSession session;
   TimePoint start;
   const Deadline deadline;
-  bool maybe_done = false;  // an earlier attempt's outcome is unknown
-  Answer<CommandResult> answer;
+  bool maybe_applied = false;  // an earlier attempt's outcome is unknown
+  Responder<CommandResult> respond;
 };
 
 GroupClient::GroupClient(const Environment& environment, uint64_t session)
@@ -77,7 +77,7 @@ bool GroupClient::IsTransient(const Status& status) const {
 bool GroupClient::HasTimeToRetry(TimePoint start, Deadline deadline) const {
   const TimePoint next = environment_.clock->Now() + kProposalRetryDelay;
   if (next >= deadline) return false;
-  return next < start + kLeaderWait || environment_.host->SilentPeers().empty();
+  return next < start + kLeaderWait || environment_.host->UnreachablePeers().empty();
 }
 
 void GroupClient::Read(Deadline deadline, Callback<CatalogPtr> done) {
@@ -86,22 +86,22 @@ void GroupClient::Read(Deadline deadline, Callback<CatalogPtr> done) {
     if (!catalog->cluster_id.empty()) return done(std::move(catalog));
   }
   TryRead(std::make_shared<ReadCall>(
-      ReadCall{environment_.clock->Now(), deadline, Answer(std::move(done))}));
+      ReadCall{environment_.clock->Now(), deadline, Responder(std::move(done))}));
 }
 
 void GroupClient::TryRead(const std::shared_ptr<ReadCall>& call) {
-  if (stopped_) return call->answer(ShuttingDown());
+  if (stopped_) return call->respond(ShuttingDown());
   environment_.host->ReadIndex(
       kPlacementGroup, call->deadline,
       [self = shared_from_this(), call](const StatusOr<LogIndex>& index) {
         Status status = index.status();
         if (index.ok()) {
           CatalogPtr catalog = self->environment_.machine->Current();
-          if (!catalog->cluster_id.empty()) return call->answer(std::move(catalog));
+          if (!catalog->cluster_id.empty()) return call->respond(std::move(catalog));
           status = MakeError(Reason::kUnavailable, "the cluster is being initialised");
         }
         const bool in_time = self->HasTimeToRetry(call->start, call->deadline);
-        if (!self->IsTransient(status) || !in_time) return call->answer(std::move(status));
+        if (!self->IsTransient(status) || !in_time) return call->respond(std::move(status));
         self->environment_.timers->RunAfter(kProposalRetryDelay,
                                             [self, call] { self->TryRead(call); });
       });
@@ -112,7 +112,7 @@ void GroupClient::Change(const Command& command, Deadline deadline, Callback<Com
   call->start = environment_.clock->Now();
   // An undecodable entry would stop every replica.
   const Status decodable = DecodeCommand(call->command).status();
-  if (!decodable.ok()) return call->answer(InvalidArgument(std::string(decodable.message())));
+  if (!decodable.ok()) return call->respond(InvalidArgument(std::string(decodable.message())));
   {
     MutexLock lock(mutex_);
     call->session = {session_, next_sequence_++, 0};
@@ -128,7 +128,7 @@ void GroupClient::TryChange(const std::shared_ptr<ChangeCall>& call) {
     call->session.acked_below = *outstanding_.begin();
   }
   environment_.host->Propose(
-      kPlacementGroup, {call->session, call->command, call->room}, call->deadline,
+      kPlacementGroup, {call->session, call->command, call->space_use}, call->deadline,
       [self = shared_from_this(), call](const StatusOr<consensus::Applied>& applied) {
         self->OnProposed(call, applied);
       });
@@ -138,7 +138,7 @@ void GroupClient::OnProposed(const std::shared_ptr<ChangeCall>& call,
                              const StatusOr<consensus::Applied>& applied) {
   if (applied.ok()) return Finish(call, DecodeResult(applied->result));
   const Status& status = applied.status();
-  if (IsOutcomeUnknown(status)) call->maybe_done = true;
+  if (IsOutcomeUnknown(status)) call->maybe_applied = true;
   const bool in_time = HasTimeToRetry(call->start, call->deadline);
   if (IsTransient(status) && in_time) {
     environment_.timers->RunAfter(kProposalRetryDelay,
@@ -158,10 +158,10 @@ void GroupClient::Finish(const std::shared_ptr<ChangeCall>& call, StatusOr<Comma
                         reason == Reason::kOverloaded || reason == Reason::kDiskFull ||
                         reason == Reason::kMemoryFull || reason == Reason::kShuttingDown;
   // The last attempt had no effect, but an earlier one may have been applied.
-  if (call->maybe_done && not_done) {
+  if (call->maybe_applied && not_done) {
     result = OutcomeUnknown(std::string(result.status().message()));
   }
-  call->answer(std::move(result));
+  call->respond(std::move(result));
 }
 
 }  // namespace vectron::placement

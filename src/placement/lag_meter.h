@@ -17,20 +17,20 @@ class LagMeter {
  public:
   // Compares the latest reports. Call about once per second. The measurement restarts for a replica
   // that has reached its target.
-  void Look(const ClusterView& view, TimePoint now);
+  void Update(const ClusterView& view, TimePoint now);
 
   // Zero if the replica is caught up or unknown.
   Duration LagOf(GroupId group, ReplicaId replica, TimePoint now) const;
   Duration Longest(TimePoint now) const;
 
  private:
-  struct Goal {
+  struct Target {
     LogIndex applied;  // the leader's applied index at `since`
     TimePoint since;
   };
 
   // Contains only replicas that were behind their target in their last report.
-  std::map<std::pair<GroupId, ReplicaId>, Goal> goals_;
+  std::map<std::pair<GroupId, ReplicaId>, Target> targets_;
 };
 
 }  // namespace vectron::placement

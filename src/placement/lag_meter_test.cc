@@ -22,17 +22,17 @@ class LagMeterTest : public ::testing::Test {
   }
 
   // Advances one second, then both replicas report their applied index.
-  void Beat(uint64_t leader, uint64_t other) {
+  void SendHeartbeats(uint64_t leader, uint64_t other) {
     now_ += seconds(1);
     Report(0, leader);
     Report(1, other);
-    meter_.Look(View(), now_);
+    meter_.Update(View(), now_);
   }
   ClusterView View() const {
     return ClusterView(catalog_, liveness_, now_, {NodeId(1), Term(1)}, {});
   }
   // The shard's message in the cluster status.
-  std::string Trouble() const {
+  std::string StatusMessage() const {
     return DescribeCluster(View(), {}, liveness_, meter_, now_).groups[1].waits_for;
   }
   Duration Lag() const {
@@ -56,26 +56,26 @@ class LagMeterTest : public ::testing::Test {
   LagMeter meter_;
 };
 
-TEST_F(LagMeterTest, WhoFollowsALoadedLeaderDoesNotLag) {
+TEST_F(LagMeterTest, FollowerThatKeepsUpWithLoadedLeaderDoesNotLag) {
   for (uint64_t i = 1; i <= 30; ++i) {
-    Beat(i * 5000, i * 5000 - 4000);
+    SendHeartbeats(i * 5000, i * 5000 - 4000);
     EXPECT_LE(Lag(), seconds(1));
   }
-  Beat(200'000, 200'000);
+  SendHeartbeats(200'000, 200'000);
   EXPECT_EQ(Lag(), seconds(0));
 }
 
-TEST_F(LagMeterTest, WhoDoesNotGetThereLags) {
-  Beat(100, 100);
-  for (int i = 0; i < 20; ++i) Beat(413, 100);
+TEST_F(LagMeterTest, StuckFollowerLags) {
+  SendHeartbeats(100, 100);
+  for (int i = 0; i < 20; ++i) SendHeartbeats(413, 100);
   EXPECT_EQ(Lag(), seconds(19));
   EXPECT_EQ(meter_.Longest(now_), seconds(19));
-  EXPECT_EQ(Trouble(),
+  EXPECT_EQ(StatusMessage(),
             "the replica on node 2 has been behind its leader for 19 s, now by 313 entries");
-  Beat(500, 413);
+  SendHeartbeats(500, 413);
   EXPECT_EQ(Lag(), seconds(0)) << "it has what it lacked, and now lacks something newer";
-  EXPECT_EQ(Trouble(), "");
-  Beat(500, 500);
+  EXPECT_EQ(StatusMessage(), "");
+  SendHeartbeats(500, 500);
   EXPECT_EQ(meter_.Longest(now_ + seconds(9)), seconds(0));
 }
 

@@ -5,7 +5,7 @@
 namespace vectron::placement {
 namespace {
 
-bool SaysTheSame(const rpc::ReplicaReport& a, const rpc::ReplicaReport& b) {
+bool HasSameState(const rpc::ReplicaReport& a, const rpc::ReplicaReport& b) {
   return a.shard == b.shard && a.replica == b.replica && a.is_leader == b.is_leader &&
          a.term == b.term && a.conf_version == b.conf_version &&
          a.failure.empty() == b.failure.empty();
@@ -44,19 +44,19 @@ void Liveness::OnRegister(NodeId node, TimePoint now) {
 }
 
 bool Liveness::OnHeartbeat(const rpc::HeartbeatRequest& request, TimePoint now) {
-  bool has_news = !IsAlive(request.node, now);
+  bool has_updates = !IsAlive(request.node, now);
   const auto [known, is_first] = entries_.try_emplace(request.node);
   Entry& entry = known->second;
-  if (is_first || has_news) entry.since = now;
+  if (is_first || has_updates) entry.since = now;
   entry.heard = now;
-  entry.has_disk_trouble = request.has_disk_trouble;
+  entry.has_resource_alarm = request.has_resource_alarm;
   entry.map_version = request.map_version;
   std::vector<rpc::ReplicaReport> replicas = request.replicas;
   std::sort(replicas.begin(), replicas.end(),
             [](const auto& a, const auto& b) { return a.shard < b.shard; });
-  has_news |= !std::equal(replicas.begin(), replicas.end(), entry.replicas.begin(),
-                          entry.replicas.end(), SaysTheSame);
-  entry.earlier_replicas = std::exchange(entry.replicas, std::move(replicas));
+  has_updates |= !std::equal(replicas.begin(), replicas.end(), entry.replicas.begin(),
+                             entry.replicas.end(), HasSameState);
+  entry.previous_replicas = std::exchange(entry.replicas, std::move(replicas));
   std::map<std::pair<ShardId, ReplicaId>, TimePoint> failing;
   for (const rpc::ReplicaReport& report : entry.replicas) {
     if (report.failure.empty()) continue;
@@ -70,10 +70,10 @@ bool Liveness::OnHeartbeat(const rpc::HeartbeatRequest& request, TimePoint now) 
   for (const rpc::Tombstone& tombstone : request.destroyed) {
     if (tombstone.node == request.node) entry.destroyed.push_back(tombstone);
   }
-  return has_news || !entry.destroyed.empty();
+  return has_updates || !entry.destroyed.empty();
 }
 
-Duration Liveness::SilentFor(NodeId node, TimePoint now) const {
+Duration Liveness::TimeSinceHeard(NodeId node, TimePoint now) const {
   const auto entry = entries_.find(node);
   return now - (entry == entries_.end() ? leader_since_ : entry->second.heard);
 }
@@ -84,7 +84,7 @@ std::optional<TimePoint> Liveness::LastHeard(NodeId node) const {
   return entry->second.heard;
 }
 
-bool Liveness::IsSettled(NodeId node, TimePoint now) const {
+bool Liveness::IsStable(NodeId node, TimePoint now) const {
   const auto entry = entries_.find(node);
   return entry != entries_.end() && IsAlive(node, now) &&
          now - entry->second.since > alive_timeout_;
@@ -101,11 +101,11 @@ const rpc::ReplicaReport* Liveness::ReportOf(ShardId shard,
   return FindReport(Replicas(replica.node), shard, replica.replica);
 }
 
-const rpc::ReplicaReport* Liveness::EarlierReportOf(ShardId shard,
-                                                    const rpc::ShardReplica& replica) const {
+const rpc::ReplicaReport* Liveness::PreviousReportOf(ShardId shard,
+                                                     const rpc::ShardReplica& replica) const {
   const auto entry = entries_.find(replica.node);
   if (entry == entries_.end()) return nullptr;
-  return FindReport(entry->second.earlier_replicas, shard, replica.replica);
+  return FindReport(entry->second.previous_replicas, shard, replica.replica);
 }
 
 Duration Liveness::FailedFor(ShardId shard, const rpc::ShardReplica& replica, TimePoint now) const {
@@ -115,9 +115,9 @@ Duration Liveness::FailedFor(ShardId shard, const rpc::ShardReplica& replica, Ti
   return since == entry->second.failing.end() ? Duration::zero() : now - since->second;
 }
 
-bool Liveness::HasDiskTrouble(NodeId node) const {
+bool Liveness::HasResourceAlarm(NodeId node) const {
   const auto entry = entries_.find(node);
-  return entry != entries_.end() && entry->second.has_disk_trouble;
+  return entry != entries_.end() && entry->second.has_resource_alarm;
 }
 
 uint64_t Liveness::MapVersion(NodeId node) const {

@@ -31,23 +31,25 @@ class Liveness {
   // Records a heartbeat. Returns whether anything other than statistics changed.
   bool OnHeartbeat(const rpc::HeartbeatRequest& request, TimePoint now);
 
-  bool IsAlive(NodeId node, TimePoint now) const { return SilentFor(node, now) <= alive_timeout_; }
+  bool IsAlive(NodeId node, TimePoint now) const {
+    return TimeSinceHeard(node, now) <= alive_timeout_;
+  }
   // The time since the node's last heartbeat or, if there was none, since this node became the
   // leader.
-  Duration SilentFor(NodeId node, TimePoint now) const;
+  Duration TimeSinceHeard(NodeId node, TimePoint now) const;
   // nullopt if this leader has not heard from the node.
   std::optional<TimePoint> LastHeard(NodeId node) const;
   // Whether the node has been continuously alive for longer than `alive_timeout`. By then, the
   // death of any node that it replaces has been detected, so it is not mistaken for additional
   // capacity.
-  bool IsSettled(NodeId node, TimePoint now) const;
-  bool HasDiskTrouble(NodeId node) const;
+  bool IsStable(NodeId node, TimePoint now) const;
+  bool HasResourceAlarm(NodeId node) const;
   // The node's latest replica reports; empty if there are none.
   const std::vector<rpc::ReplicaReport>& Replicas(NodeId node) const;
   // The latest report for one replica, or null.
   const rpc::ReplicaReport* ReportOf(ShardId shard, const rpc::ShardReplica& replica) const;
   // Like ReportOf, but from the preceding heartbeat.
-  const rpc::ReplicaReport* EarlierReportOf(ShardId shard, const rpc::ShardReplica& replica) const;
+  const rpc::ReplicaReport* PreviousReportOf(ShardId shard, const rpc::ShardReplica& replica) const;
   // How long the replica has been reported as failed; zero if it has not failed.
   Duration FailedFor(ShardId shard, const rpc::ShardReplica& replica, TimePoint now) const;
   // The map version in the node's latest heartbeat, or 0.
@@ -64,10 +66,10 @@ class Liveness {
     TimePoint since = heard;  // continuously alive since
     uint64_t map_version = 0;
     std::vector<rpc::ReplicaReport> replicas = {};  // sorted by shard
-    std::vector<rpc::ReplicaReport> earlier_replicas = {};
+    std::vector<rpc::ReplicaReport> previous_replicas = {};
     std::map<std::pair<ShardId, ReplicaId>, TimePoint> failing = {};  // start of each failure
     std::vector<rpc::Tombstone> destroyed = {};
-    bool has_disk_trouble = false;
+    bool has_resource_alarm = false;
   };
 
   const std::chrono::nanoseconds alive_timeout_;

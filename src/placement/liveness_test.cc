@@ -11,7 +11,7 @@ constexpr TimePoint kStart{std::chrono::hours(1)};
 constexpr NodeId kNode{7};
 constexpr ShardId kShard{16};
 
-rpc::HeartbeatRequest Beat(std::vector<rpc::ReplicaReport> replicas = {}) {
+rpc::HeartbeatRequest MakeHeartbeat(std::vector<rpc::ReplicaReport> replicas = {}) {
   return {kNode, 1, std::move(replicas)};
 }
 
@@ -29,52 +29,53 @@ class LivenessTest : public ::testing::Test {
   Liveness liveness_;
 };
 
-TEST_F(LivenessTest, WhoIsSilentIsDeadAfterAWhile) {
+TEST_F(LivenessTest, NodeWithoutHeartbeatsIsDeadAfterTimeout) {
   EXPECT_TRUE(liveness_.IsAlive(kNode, kStart + seconds(5))) << "this leader is new";
   EXPECT_FALSE(liveness_.IsAlive(kNode, kStart + seconds(6)));
-  EXPECT_TRUE(liveness_.OnHeartbeat(Beat(), kStart + seconds(8)));
+  EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat(), kStart + seconds(8)));
   EXPECT_TRUE(liveness_.IsAlive(kNode, kStart + seconds(13)));
-  EXPECT_EQ(liveness_.SilentFor(kNode, kStart + seconds(48)), seconds(40));
+  EXPECT_EQ(liveness_.TimeSinceHeard(kNode, kStart + seconds(48)), seconds(40));
 }
 
-TEST_F(LivenessTest, NobodyIsBlamedForAPauseOfOnesOwn) {
-  liveness_.OnHeartbeat(Beat({Report(1, "damaged")}), kStart);
+TEST_F(LivenessTest, OwnPauseDoesNotCountAgainstNodes) {
+  liveness_.OnHeartbeat(MakeHeartbeat({Report(1, "damaged")}), kStart);
   liveness_.OnPause(seconds(60));
   EXPECT_TRUE(liveness_.IsAlive(kNode, kStart + seconds(61)));
   EXPECT_EQ(liveness_.FailedFor(kShard, {ReplicaId(1), kNode}, kStart + seconds(61)), seconds(1));
   EXPECT_TRUE(liveness_.IsAlive(NodeId(8), kStart + seconds(61)));
 }
 
-TEST_F(LivenessTest, AFailureCountsFromWhenItBegan) {
+TEST_F(LivenessTest, FailureDurationStartsAtFirstReport) {
   const rpc::ShardReplica replica{ReplicaId(1), kNode};
   for (int second = 0; second <= 4; ++second) {
-    liveness_.OnHeartbeat(Beat({Report(1, "no room")}), kStart + seconds(second));
+    liveness_.OnHeartbeat(MakeHeartbeat({Report(1, "no room")}), kStart + seconds(second));
   }
   EXPECT_EQ(liveness_.FailedFor(kShard, replica, kStart + seconds(6)), seconds(6));
-  liveness_.OnHeartbeat(Beat({Report(1)}), kStart + seconds(7));
+  liveness_.OnHeartbeat(MakeHeartbeat({Report(1)}), kStart + seconds(7));
   EXPECT_EQ(liveness_.FailedFor(kShard, replica, kStart + seconds(8)), seconds(0));
-  liveness_.OnHeartbeat(Beat({Report(2, "no room")}), kStart + seconds(9));
+  liveness_.OnHeartbeat(MakeHeartbeat({Report(2, "no room")}), kStart + seconds(9));
   EXPECT_EQ(liveness_.FailedFor(kShard, replica, kStart + seconds(10)), seconds(0));
 }
 
-TEST_F(LivenessTest, OnlyNewsAreNews) {
-  EXPECT_TRUE(liveness_.OnHeartbeat(Beat({Report(1)}), kStart));
+TEST_F(LivenessTest, OnHeartbeatReportsOnlySignificantChanges) {
+  EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({Report(1)}), kStart));
   rpc::ReplicaReport grown = Report(1);
   grown.stats.applied = LogIndex(5);
-  EXPECT_FALSE(liveness_.OnHeartbeat(Beat({grown}), kStart + seconds(1)));
+  EXPECT_FALSE(liveness_.OnHeartbeat(MakeHeartbeat({grown}), kStart + seconds(1)));
   grown.is_leader = true;
-  EXPECT_TRUE(liveness_.OnHeartbeat(Beat({grown}), kStart + seconds(2)));
-  EXPECT_TRUE(liveness_.OnHeartbeat(Beat({grown}), kStart + seconds(60))) << "it was silent";
-  rpc::HeartbeatRequest done = Beat({grown});
+  EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({grown}), kStart + seconds(2)));
+  EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({grown}), kStart + seconds(60)))
+      << "it was silent";
+  rpc::HeartbeatRequest done = MakeHeartbeat({grown});
   done.destroyed = {{GroupId(9), ReplicaId(3), kNode}, {GroupId(9), ReplicaId(4), NodeId(8)}};
   EXPECT_TRUE(liveness_.OnHeartbeat(done, kStart + seconds(61)));
   EXPECT_EQ(liveness_.Destroyed(), std::vector{done.destroyed[0]}) << "it speaks for itself alone";
 }
 
-TEST_F(LivenessTest, AReplicaIsNotTakenForItsSuccessor) {
+TEST_F(LivenessTest, ReportOfOldReplicaIsNotAttributedToItsSuccessor) {
   rpc::ReplicaReport leader = Report(1);
   leader.is_leader = true;
-  liveness_.OnHeartbeat(Beat({leader}), kStart);
+  liveness_.OnHeartbeat(MakeHeartbeat({leader}), kStart);
   rpc::ShardInfo shard;
   shard.id = kShard;
   shard.replicas = {{ReplicaId(1), kNode}};

@@ -8,7 +8,7 @@
 namespace vectron::placement {
 
 void MapWatchers::Publish(const rpc::ClusterMapPtr& map) {
-  std::vector<Waiter> answered;
+  std::vector<Waiter> notified;
   {
     MutexLock lock(mutex_);
     if (map_ != nullptr && map->version <= map_->version) return;
@@ -18,13 +18,13 @@ void MapWatchers::Publish(const rpc::ClusterMapPtr& map) {
         ++waiter;
         continue;
       }
-      answered.push_back(std::move(waiter->second));
+      notified.push_back(std::move(waiter->second));
       waiter = waiters_.erase(waiter);
     }
   }
-  for (Waiter& waiter : answered) {
+  for (Waiter& waiter : notified) {
     timers_->Cancel(waiter.timer);
-    waiter.answer(map);
+    waiter.respond(map);
   }
 }
 
@@ -37,8 +37,8 @@ void MapWatchers::Watch(uint64_t known_version, Deadline deadline,
       now = MakeError(Reason::kShuttingDown, "placement is shutting down");
     } else if (map_ != nullptr && map_->version > known_version) {
       now = map_;
-    } else if (!trouble_.ok()) {
-      now = trouble_;
+    } else if (!error_.ok()) {
+      now = error_;
     } else if (waiters_.size() >= count_max_) {
       now = MakeError(Reason::kOverloaded,
                       fmt::format("{} callers wait for the map already", count_max_),
@@ -47,7 +47,7 @@ void MapWatchers::Watch(uint64_t known_version, Deadline deadline,
       const uint64_t id = next_id_++;
       const auto timer =
           timers_->RunAt(deadline, [self = shared_from_this(), id] { self->Expire(id); });
-      waiters_.emplace(id, Waiter{known_version, Answer(std::move(done)), timer});
+      waiters_.emplace(id, Waiter{known_version, Responder(std::move(done)), timer});
       return;
     }
   }
@@ -66,24 +66,24 @@ void MapWatchers::Expire(uint64_t id) {
     map = map_;
   }
   if (map != nullptr) {
-    expired.front().answer(map);
+    expired.front().respond(map);
   } else {
-    expired.front().answer(
+    expired.front().respond(
         MakeError(Reason::kUnavailable, "placement has not caught up with its group yet"));
   }
 }
 
-void MapWatchers::SetTrouble(const Status& trouble) {
-  std::map<uint64_t, Waiter> sent_away;
+void MapWatchers::SetError(const Status& error) {
+  std::map<uint64_t, Waiter> failed;
   {
     MutexLock lock(mutex_);
-    trouble_ = trouble;
-    if (trouble.ok()) return;
-    sent_away.swap(waiters_);
+    error_ = error;
+    if (error.ok()) return;
+    failed.swap(waiters_);
   }
-  for (auto& [id, waiter] : sent_away) {
+  for (auto& [id, waiter] : failed) {
     timers_->Cancel(waiter.timer);
-    waiter.answer(trouble);
+    waiter.respond(error);
   }
 }
 

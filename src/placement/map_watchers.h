@@ -28,7 +28,7 @@ class MapWatchers : public std::enable_shared_from_this<MapWatchers> {
 
   // A non-OK status means that this member no longer receives updates. Pending watchers, and new
   // ones that already have the latest map, fail with it so that they can try another member.
-  void SetTrouble(const Status& trouble);
+  void SetError(const Status& error);
 
   // Fails all pending and future watchers with SHUTTING_DOWN.
   void Close();
@@ -38,7 +38,7 @@ class MapWatchers : public std::enable_shared_from_this<MapWatchers> {
  private:
   struct Waiter {
     uint64_t known_version = 0;
-    Answer<rpc::ClusterMapPtr> answer;
+    Responder<rpc::ClusterMapPtr> respond;
     TimerQueue::TimerId timer = 0;
   };
 
@@ -49,7 +49,7 @@ class MapWatchers : public std::enable_shared_from_this<MapWatchers> {
   mutable Mutex mutex_;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
   rpc::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);  // null until the first Publish
-  Status trouble_ ABSL_GUARDED_BY(mutex_);
+  Status error_ ABSL_GUARDED_BY(mutex_);
   uint64_t next_id_ ABSL_GUARDED_BY(mutex_) = 1;
   std::map<uint64_t, Waiter> waiters_ ABSL_GUARDED_BY(mutex_);
 };

@@ -5,7 +5,7 @@
 
 namespace vectron::placement {
 
-NodeChoice::NodeChoice(const ClusterView& view, const Limits& limits)
+NodeSelector::NodeSelector(const ClusterView& view, const Limits& limits)
     : view_(&view), limits_(limits) {
   for (const ClusterView::Node& node : view.nodes()) {
     replica_counts_.push_back(node.replica_count);
@@ -13,10 +13,10 @@ NodeChoice::NodeChoice(const ClusterView& view, const Limits& limits)
   }
 }
 
-bool NodeChoice::CanHost(const ClusterView::Group& group, size_t node) const {
+bool NodeSelector::CanHost(const ClusterView::Group& group, size_t node) const {
   const ClusterView::Node& entry = view_->nodes()[node];
-  if (!entry.Serves(group.is_placement())) return false;
-  if (limits_.only_heard && (!entry.alive || entry.has_disk_trouble)) return false;
+  if (!entry.IsEligible(group.is_placement())) return false;
+  if (limits_.only_heard && (!entry.alive || entry.has_resource_alarm)) return false;
   if (!group.is_placement() && replica_counts_[node] >= limits_.replicas_max) return false;
   const auto is_there = [&](const ClusterView::Replica& replica) { return replica.node == node; };
   if (std::any_of(group.replicas.begin(), group.replicas.end(), is_there)) return false;
@@ -29,37 +29,39 @@ bool NodeChoice::CanHost(const ClusterView::Group& group, size_t node) const {
   return true;
 }
 
-bool NodeChoice::IsOpen(const ClusterView::Group& group, size_t node) const {
+bool NodeSelector::CanHostNow(const ClusterView::Group& group, size_t node) const {
   // The placement group's state is small, so it is exempt from the joining limit.
-  const bool has_time = group.is_placement() || joining_counts_[node] < limits_.joining_max;
+  const bool has_join_capacity =
+      group.is_placement() || joining_counts_[node] < limits_.joining_max;
   const bool is_there = view_->nodes()[node].heard || !limits_.only_heard;
-  return has_time && is_there && CanHost(group, node);
+  return has_join_capacity && is_there && CanHost(group, node);
 }
 
-size_t NodeChoice::CountOpen(const ClusterView::Group& group) const {
+size_t NodeSelector::CountAvailableNow(const ClusterView::Group& group) const {
   size_t count = 0;
-  for (size_t node = 0; node < replica_counts_.size(); ++node) count += IsOpen(group, node) ? 1 : 0;
+  for (size_t node = 0; node < replica_counts_.size(); ++node)
+    count += CanHostNow(group, node) ? 1 : 0;
   return count;
 }
 
-size_t NodeChoice::CountPossible(const ClusterView::Group& group) const {
+size_t NodeSelector::CountCandidates(const ClusterView::Group& group) const {
   size_t count = 0;
   for (size_t node = 0; node < replica_counts_.size(); ++node)
     count += CanHost(group, node) ? 1 : 0;
   return count;
 }
 
-std::optional<size_t> NodeChoice::Take(const ClusterView::Group& group,
-                                       const std::vector<size_t>& others) {
+std::optional<size_t> NodeSelector::Select(const ClusterView::Group& group,
+                                           const std::vector<size_t>& others) {
   std::optional<size_t> best;
   std::tuple<int, bool, size_t, size_t> best_cost;
   for (size_t node = 0; node < replica_counts_.size(); ++node) {
-    if (!IsOpen(group, node) || std::find(others.begin(), others.end(), node) != others.end()) {
+    if (!CanHostNow(group, node) || std::find(others.begin(), others.end(), node) != others.end()) {
       continue;
     }
     const ClusterView::Node& entry = view_->nodes()[node];
-    const int silence = entry.heard ? 0 : entry.alive ? 1 : 2;
-    const std::tuple cost(silence, entry.has_disk_trouble, SharedLabels(node, others),
+    const int liveness_rank = entry.heard ? 0 : entry.alive ? 1 : 2;
+    const std::tuple cost(liveness_rank, entry.has_resource_alarm, SharedLabels(node, others),
                           replica_counts_[node]);
     if (best.has_value() && best_cost <= cost) continue;
     best = node;
@@ -69,13 +71,13 @@ std::optional<size_t> NodeChoice::Take(const ClusterView::Group& group,
   return best;
 }
 
-size_t NodeChoice::SharedLabels(size_t node, const std::vector<size_t>& others) const {
+size_t NodeSelector::SharedLabels(size_t node, const std::vector<size_t>& others) const {
   size_t count = 0;
   for (const size_t other : others) count += other == node ? 0 : view_->SharedLabels(node, other);
   return count;
 }
 
-void NodeChoice::OnAdded(size_t node) {
+void NodeSelector::OnAdded(size_t node) {
   ++replica_counts_[node];
   ++joining_counts_[node];
 }

@@ -10,7 +10,7 @@ namespace vectron::placement {
 
 // Selects nodes for new replicas. Tracks replica counts, so each selection accounts for the
 // previous ones. Nodes are identified by their index in ClusterView::nodes(). Not thread-safe.
-class NodeChoice {
+class NodeSelector {
  public:
   struct Limits {
     size_t replicas_max = 0;  // per node
@@ -19,7 +19,7 @@ class NodeChoice {
     bool only_heard = true;
   };
 
-  NodeChoice(const ClusterView& view, const Limits& limits);
+  NodeSelector(const ClusterView& view, const Limits& limits);
 
   // Selects a node for a new replica of `group`, whose other replicas are or will be on `others`,
   // and counts the replica against it. Returns nullopt if no node is available now. Prefers, in
@@ -29,13 +29,13 @@ class NodeChoice {
   // - the fewest labels shared with `others`
   // - the fewest replicas
   // - the lowest index
-  std::optional<size_t> Take(const ClusterView::Group& group, const std::vector<size_t>& others);
+  std::optional<size_t> Select(const ClusterView::Group& group, const std::vector<size_t>& others);
 
   // Whether the node can host a new replica of the group right now, or eventually.
-  bool IsOpen(const ClusterView::Group& group, size_t node) const;
+  bool CanHostNow(const ClusterView::Group& group, size_t node) const;
   bool CanHost(const ClusterView::Group& group, size_t node) const;
-  size_t CountOpen(const ClusterView::Group& group) const;
-  size_t CountPossible(const ClusterView::Group& group) const;
+  size_t CountAvailableNow(const ClusterView::Group& group) const;
+  size_t CountCandidates(const ClusterView::Group& group) const;
 
   // The total number of labels that `node` shares with `others`, excluding itself.
   size_t SharedLabels(size_t node, const std::vector<size_t>& others) const;

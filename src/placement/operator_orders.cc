@@ -42,7 +42,7 @@ std::string NameOf(const Group& group) {
 }
 
 // Checks that a membership change can start now.
-Status CheckSteady(const Group& group) {
+Status CheckStable(const Group& group) {
   if (group.is_changing()) {
     return MakeError(Reason::kUnavailable,
                      fmt::format("the members of {} are being changed; try again when that is done",
@@ -55,7 +55,7 @@ Status CheckSteady(const Group& group) {
 }
 
 // Checks that `node`, which has no replica of the group, can receive one.
-Status CheckTakes(const Group& group, const Node& node) {
+Status CheckCanHost(const Group& group, const Node& node) {
   const NodeId id = node.info->node;
   const bool has_role = group.is_placement() ? node.info->roles.placement : node.info->roles.worker;
   if (!has_role) {
@@ -71,44 +71,44 @@ Status CheckTakes(const Group& group, const Node& node) {
   return OkStatus();
 }
 
-StatusOr<Order> Decide(const rpc::SetReplicationFactor& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const rpc::SetReplicationFactor& change, const ClusterView& view) {
   if (!view.catalog().collections.contains(change.collection)) {
     return CollectionNotFound(change.collection);
   }
-  return Order{SetReplicationFactor{change.collection, change.replication_factor}, {}};
+  return AdminPlan{SetReplicationFactor{change.collection, change.replication_factor}, {}};
 }
 
-StatusOr<Order> Decide(const rpc::ChangeSettings& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const rpc::ChangeSettings& change, const ClusterView& view) {
   const std::string& name = change.from.config.name;
   const auto found = view.catalog().collections.find(name);
   if (found == view.catalog().collections.end()) return CollectionNotFound(name);
   const rpc::CollectionSettings present{found->second.config, found->second.notes};
-  if (present == change.to) return Order{};  // a retry; already applied
-  if (present == change.from) return Order{change, {}};
+  if (present == change.to) return AdminPlan{};  // a retry; already applied
+  if (present == change.from) return AdminPlan{change, {}};
   return MakeError(
       Reason::kStaleEpoch,
       fmt::format("the settings of collection '{}' were changed by somebody else", name));
 }
 
-StatusOr<Order> Decide(const rpc::ForceDropCollection& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const rpc::ForceDropCollection& change, const ClusterView& view) {
   if (!view.catalog().collections.contains(change.name)) return CollectionNotFound(change.name);
-  return Order{DropCollection{change.name}, {}};
+  return AdminPlan{DropCollection{change.name}, {}};
 }
 
-StatusOr<Order> Decide(const rpc::ChangeAliases& change, const ClusterView&) {
-  return Order{change, {}};
+StatusOr<AdminPlan> PlanChange(const rpc::ChangeAliases& change, const ClusterView&) {
+  return AdminPlan{change, {}};
 }
 
-StatusOr<Order> Decide(const rpc::SetPayloadIndex& change, const ClusterView&) {
+StatusOr<AdminPlan> PlanChange(const rpc::SetPayloadIndex& change, const ClusterView&) {
   SetPayloadIndex command = change;
   VECTRON_RETURN_IF_ERROR(PayloadPath::Parse(command.field).status());
   if (command.index.has_value()) {
     VECTRON_RETURN_IF_ERROR(NormalizePayloadIndex(&*command.index));
   }
-  return Order{std::move(command), {}};
+  return AdminPlan{std::move(command), {}};
 }
 
-StatusOr<Order> Decide(const rpc::MoveReplica& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const rpc::MoveReplica& change, const ClusterView& view) {
   VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, change.shard));
   VECTRON_RETURN_IF_ERROR(FindNode(view, change.from).status());
   VECTRON_ASSIGN_OR_RETURN(const Node* to, FindNode(view, change.to));
@@ -116,7 +116,7 @@ StatusOr<Order> Decide(const rpc::MoveReplica& change, const ClusterView& view) 
   const Replica* target = ReplicaOn(*group, change.to);
   const bool is_gone = source == nullptr || source->is_leaving();
   // a retry; already applied
-  if (is_gone && target != nullptr && !target->is_leaving()) return Order{};
+  if (is_gone && target != nullptr && !target->is_leaving()) return AdminPlan{};
   if (is_gone) {
     return InvalidArgument(
         fmt::format("node {} has no replica of {}", change.from.value(), NameOf(*group)));
@@ -125,14 +125,14 @@ StatusOr<Order> Decide(const rpc::MoveReplica& change, const ClusterView& view) 
     return InvalidArgument(
         fmt::format("node {} has a replica of {} already", change.to.value(), NameOf(*group)));
   }
-  VECTRON_RETURN_IF_ERROR(CheckTakes(*group, *to));
-  VECTRON_RETURN_IF_ERROR(CheckSteady(*group));
+  VECTRON_RETURN_IF_ERROR(CheckCanHost(*group, *to));
+  VECTRON_RETURN_IF_ERROR(CheckStable(*group));
   UpdateReplicas update;
   update.changes = {{group->group, group->conf_version, {change.to}, {source->info.replica}}};
-  return Order{std::move(update), Pin{change.shard, {}}};
+  return AdminPlan{std::move(update), Pin{change.shard, {}}};
 }
 
-StatusOr<Order> Decide(const rpc::TransferLeadership& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const rpc::TransferLeadership& change, const ClusterView& view) {
   VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, change.shard));
   VECTRON_ASSIGN_OR_RETURN(const Node* to, FindNode(view, change.to));
   const Replica* target = ReplicaOn(*group, change.to);
@@ -145,34 +145,35 @@ StatusOr<Order> Decide(const rpc::TransferLeadership& change, const ClusterView&
                      fmt::format("the replica of {} on node {} does not serve", NameOf(*group),
                                  change.to.value()));
   }
-  return Order{{}, Pin{change.shard, change.to}};
+  return AdminPlan{{}, Pin{change.shard, change.to}};
 }
 
-StatusOr<Order> Decide(const rpc::DrainNode& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const rpc::DrainNode& change, const ClusterView& view) {
   VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
-  return Order{SetNodeState{change.node, rpc::NodeState::kDraining}, {}};
+  return AdminPlan{SetNodeState{change.node, rpc::NodeState::kDraining}, {}};
 }
 
-StatusOr<Order> Decide(const rpc::UndrainNode& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const rpc::UndrainNode& change, const ClusterView& view) {
   VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
-  return Order{SetNodeState{change.node, rpc::NodeState::kUp}, {}};
+  return AdminPlan{SetNodeState{change.node, rpc::NodeState::kUp}, {}};
 }
 
-StatusOr<Order> Decide(const rpc::RemoveNode& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const rpc::RemoveNode& change, const ClusterView& view) {
   const Node* node = view.Find(change.node);
-  if (node != nullptr && node->info->state == rpc::NodeState::kRemoved) return Order{};
+  if (node != nullptr && node->info->state == rpc::NodeState::kRemoved) return AdminPlan{};
   VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
-  const auto is_there = [&](const Group& group) {
+  const auto is_on_node = [&](const Group& group) {
     return ReplicaOn(group, change.node) != nullptr;
   };
-  const auto used = std::find_if(view.groups().begin(), view.groups().end(), is_there);
+  const auto used = std::find_if(view.groups().begin(), view.groups().end(), is_on_node);
   if (node->alive && used != view.groups().end()) {
     return InvalidArgument(fmt::format(
         "node {} is alive and has replicas, one of {}: drain it first, or end its process",
         change.node.value(), NameOf(*used)));
   }
-  VECTRON_RETURN_IF_ERROR(CheckExpendable(view, change.node));
-  return Order{SetNodeState{change.node, rpc::NodeState::kRemoved, view.catalog().map_version}, {}};
+  VECTRON_RETURN_IF_ERROR(CheckSafeToRemove(view, change.node));
+  return AdminPlan{SetNodeState{change.node, rpc::NodeState::kRemoved, view.catalog().map_version},
+                   {}};
 }
 
 // The live voter with the highest applied index, or null if there is none.
@@ -188,7 +189,7 @@ const Replica* FindSurvivor(const Group& group) {
 }
 
 // Checks that the group has lost its quorum, as far as heartbeats show.
-Status CheckLost(const Group& group, const ClusterView& view) {
+Status CheckQuorumLost(const Group& group, const ClusterView& view) {
   std::string present;
   size_t live = 0;
   for (const Replica& replica : group.replicas) {
@@ -229,9 +230,9 @@ std::string DescribeLoss(const Group& group, const Replica& survivor) {
       survivor.report->stats.point_count, others);
 }
 
-StatusOr<Order> Decide(const rpc::RecoverShard& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const rpc::RecoverShard& change, const ClusterView& view) {
   VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, change.shard));
-  VECTRON_RETURN_IF_ERROR(CheckLost(*group, view));
+  VECTRON_RETURN_IF_ERROR(CheckQuorumLost(*group, view));
   const Replica* survivor = FindSurvivor(*group);
   if (survivor == nullptr) {
     return InvalidArgument(
@@ -239,33 +240,33 @@ StatusOr<Order> Decide(const rpc::RecoverShard& change, const ClusterView& view)
                     "the collection",
                     NameOf(*group)));
   }
-  if (!change.accepts_loss) return InvalidArgument(DescribeLoss(*group, *survivor));
-  return Order{RecoverShard{change.shard, group->conf_version, survivor->info.replica}, {}};
+  if (!change.accept_data_loss) return InvalidArgument(DescribeLoss(*group, *survivor));
+  return AdminPlan{RecoverShard{change.shard, group->conf_version, survivor->info.replica}, {}};
 }
 
-StatusOr<Order> Decide(const rpc::AddPlacementMember& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const rpc::AddPlacementMember& change, const ClusterView& view) {
   VECTRON_ASSIGN_OR_RETURN(const Node* node, FindNode(view, change.node));
   const Group& group = view.groups().front();
   const Replica* present = ReplicaOn(group, change.node);
-  if (present != nullptr && !present->is_leaving()) return Order{};
-  VECTRON_RETURN_IF_ERROR(CheckTakes(group, *node));
-  VECTRON_RETURN_IF_ERROR(CheckSteady(group));
+  if (present != nullptr && !present->is_leaving()) return AdminPlan{};
+  VECTRON_RETURN_IF_ERROR(CheckCanHost(group, *node));
+  VECTRON_RETURN_IF_ERROR(CheckStable(group));
   const auto size = static_cast<uint32_t>(group.replicas.size() + 1);
   if (size > kPlacementSizeMax) {
     return InvalidArgument(
         fmt::format("placement has {} members, more would only make it slower", size - 1));
   }
-  return Order{ChangePlacement{{group.group, group.conf_version, {change.node}, {}},
-                               size <= kPlacementSizeDefault ? 0 : size},
-               {}};
+  return AdminPlan{ChangePlacement{{group.group, group.conf_version, {change.node}, {}},
+                                   size <= kPlacementSizeDefault ? 0 : size},
+                   {}};
 }
 
-StatusOr<Order> Decide(const rpc::RemovePlacementMember& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const rpc::RemovePlacementMember& change, const ClusterView& view) {
   VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
   const Group& group = view.groups().front();
   const Replica* replica = ReplicaOn(group, change.node);
-  if (replica == nullptr || replica->is_leaving()) return Order{};
-  VECTRON_RETURN_IF_ERROR(CheckSteady(group));
+  if (replica == nullptr || replica->is_leaving()) return AdminPlan{};
+  VECTRON_RETURN_IF_ERROR(CheckStable(group));
   if (group.replicas.size() == 1) {
     return InvalidArgument(fmt::format(
         "node {} is the last member of placement, which has all metadata: add another one first",
@@ -279,17 +280,17 @@ StatusOr<Order> Decide(const rpc::RemovePlacementMember& change, const ClusterVi
                     "decide anything",
                     change.node.value(), live, size));
   }
-  return Order{
+  return AdminPlan{
       ChangePlacement{{group.group, group.conf_version, {}, {replica->info.replica}}, size}, {}};
 }
 
 }  // namespace
 
-StatusOr<Order> PlanOrder(const rpc::ClusterChange& change, const ClusterView& view) {
-  return std::visit([&](const auto& body) { return Decide(body, view); }, change);
+StatusOr<AdminPlan> PlanAdminCommand(const rpc::ClusterChange& change, const ClusterView& view) {
+  return std::visit([&](const auto& body) { return PlanChange(body, view); }, change);
 }
 
-Status CheckExpendable(const ClusterView& view, NodeId node) {
+Status CheckSafeToRemove(const ClusterView& view, NodeId node) {
   for (const Group& group : view.groups()) {
     const Replica* replica = ReplicaOn(group, node);
     if (replica == nullptr || replica->info.state == rpc::ReplicaState::kJoining) continue;

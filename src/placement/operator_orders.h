@@ -13,7 +13,7 @@
 namespace vectron::placement {
 
 // The actions that carry out an admin command.
-struct Order {
+struct AdminPlan {
   // The command to propose; unset if the cluster is already in the requested state.
   std::optional<decltype(Command::body)> command;
   // Takes effect once the command, if any, has been applied.
@@ -23,10 +23,10 @@ struct Order {
 // Validates an admin command and plans it. Pure. Errors describe the problem and the remedy:
 // COLLECTION_NOT_FOUND or INVALID_ARGUMENT if the command is impossible or would lose data or a
 // quorum, and UNAVAILABLE if it may succeed later.
-StatusOr<Order> PlanOrder(const rpc::ClusterChange& change, const ClusterView& view);
+StatusOr<AdminPlan> PlanAdminCommand(const rpc::ClusterChange& change, const ClusterView& view);
 
 // Returns an error if immediately and permanently removing `node` would leave a group without a
 // quorum.
-Status CheckExpendable(const ClusterView& view, NodeId node);
+Status CheckSafeToRemove(const ClusterView& view, NodeId node);
 
 }  // namespace vectron::placement

@@ -14,9 +14,9 @@ using testing::PureCluster;
 
 // Node 1 runs only placement, and nodes 2 to 5 are workers. Collection `a` has one shard with
 // replicas on nodes 2, 3 and 4; `b` has one replica, on node 5.
-class OperatorOrdersTest : public ::testing::Test {
+class AdminCommandsTest : public ::testing::Test {
  protected:
-  OperatorOrdersTest() : cluster_(PureCluster::Options{}) {
+  AdminCommandsTest() : cluster_(PureCluster::Options{}) {
     RegisterNode first = testing::Registration(1);
     first.info.roles.worker = false;
     cluster_.Apply(first);
@@ -32,15 +32,15 @@ class OperatorOrdersTest : public ::testing::Test {
   const rpc::ShardInfo& Shard(const std::string& name) const {
     return cluster_.catalog().collections.at(name).shards[0];
   }
-  std::string Refusal(const rpc::ClusterChange& change, Reason reason = Reason::kInvalidArgument) {
+  std::string ErrorOf(const rpc::ClusterChange& change, Reason reason = Reason::kInvalidArgument) {
     const Catalog before = cluster_.catalog();
-    const Status status = cluster_.Order(change);
+    const Status status = cluster_.RunAdminCommand(change);
     EXPECT_EQ(ReasonOf(status), reason) << status;
     EXPECT_EQ(cluster_.catalog(), before);
     return std::string(status.message());
   }
   void Do(const rpc::ClusterChange& change) {
-    const Status status = cluster_.Order(change);
+    const Status status = cluster_.RunAdminCommand(change);
     EXPECT_TRUE(status.ok()) << status;
   }
 
@@ -49,40 +49,40 @@ class OperatorOrdersTest : public ::testing::Test {
   ShardId b_;
 };
 
-TEST_F(OperatorOrdersTest, WhatDoesNotExistIsNamed) {
-  const NodeId nobody(99);
-  EXPECT_EQ(Refusal(rpc::DrainNode{nobody}), "there is no node 99");
-  EXPECT_EQ(Refusal(rpc::UndrainNode{nobody}), "there is no node 99");
-  EXPECT_EQ(Refusal(rpc::RemoveNode{nobody}), "there is no node 99");
-  EXPECT_EQ(Refusal(rpc::AddPlacementMember{nobody}), "there is no node 99");
-  EXPECT_EQ(Refusal(rpc::RemovePlacementMember{nobody}), "there is no node 99");
-  EXPECT_EQ(Refusal(rpc::MoveReplica{a_, NodeId(2), nobody}), "there is no node 99");
-  EXPECT_EQ(Refusal(rpc::MoveReplica{ShardId(99), NodeId(2), NodeId(5)}), "there is no shard 99");
-  EXPECT_EQ(Refusal(rpc::TransferLeadership{ShardId(1), NodeId(2)}), "there is no shard 1");
-  EXPECT_EQ(Refusal(rpc::SetReplicationFactor{"zoo", 3}, Reason::kCollectionNotFound),
+TEST_F(AdminCommandsTest, ErrorsNameUnknownNodesAndShards) {
+  const NodeId missing_node(99);
+  EXPECT_EQ(ErrorOf(rpc::DrainNode{missing_node}), "there is no node 99");
+  EXPECT_EQ(ErrorOf(rpc::UndrainNode{missing_node}), "there is no node 99");
+  EXPECT_EQ(ErrorOf(rpc::RemoveNode{missing_node}), "there is no node 99");
+  EXPECT_EQ(ErrorOf(rpc::AddPlacementMember{missing_node}), "there is no node 99");
+  EXPECT_EQ(ErrorOf(rpc::RemovePlacementMember{missing_node}), "there is no node 99");
+  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), missing_node}), "there is no node 99");
+  EXPECT_EQ(ErrorOf(rpc::MoveReplica{ShardId(99), NodeId(2), NodeId(5)}), "there is no shard 99");
+  EXPECT_EQ(ErrorOf(rpc::TransferLeadership{ShardId(1), NodeId(2)}), "there is no shard 1");
+  EXPECT_EQ(ErrorOf(rpc::SetReplicationFactor{"zoo", 3}, Reason::kCollectionNotFound),
             "there is no collection 'zoo'");
-  Refusal(rpc::SetReplicationFactor{"a", 0});
+  ErrorOf(rpc::SetReplicationFactor{"a", 0});
 }
 
-TEST_F(OperatorOrdersTest, MovesThatMakeNoSenseAreRefused) {
-  EXPECT_EQ(Refusal(rpc::MoveReplica{a_, NodeId(5), NodeId(1)}),
+TEST_F(AdminCommandsTest, RejectsInvalidMoves) {
+  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(5), NodeId(1)}),
             "node 5 has no replica of shard 16 of collection 'a'");
-  EXPECT_EQ(Refusal(rpc::MoveReplica{a_, NodeId(2), NodeId(3)}),
+  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), NodeId(3)}),
             "node 3 has a replica of shard 16 of collection 'a' already");
-  EXPECT_EQ(Refusal(rpc::MoveReplica{a_, NodeId(2), NodeId(1)}), "node 1 has not the role worker");
-  EXPECT_EQ(Refusal(rpc::TransferLeadership{a_, NodeId(5)}),
+  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), NodeId(1)}), "node 1 has not the role worker");
+  EXPECT_EQ(ErrorOf(rpc::TransferLeadership{a_, NodeId(5)}),
             "node 5 is no member of shard 16 of collection 'a'");
   Do(rpc::DrainNode{NodeId(5)});
-  EXPECT_EQ(Refusal(rpc::MoveReplica{a_, NodeId(2), NodeId(5)}), "node 5 is being drained");
+  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), NodeId(5)}), "node 5 is being drained");
 }
 
-TEST_F(OperatorOrdersTest, AMoveAskedForTwiceIsOneMove) {
+TEST_F(AdminCommandsTest, MoveIsIdempotent) {
   const rpc::MoveReplica move{a_, NodeId(2), NodeId(5)};
   Do(move);
-  const Catalog under_way = cluster_.catalog();
+  const Catalog in_progress = cluster_.catalog();
   Do(move);
-  EXPECT_EQ(cluster_.catalog(), under_way);
-  EXPECT_NE(Refusal(rpc::MoveReplica{a_, NodeId(3), NodeId(2)}).find("has a replica"),
+  EXPECT_EQ(cluster_.catalog(), in_progress);
+  EXPECT_NE(ErrorOf(rpc::MoveReplica{a_, NodeId(3), NodeId(2)}).find("has a replica"),
             std::string::npos)
       << "it is there until the other one is ready";
   EXPECT_TRUE(cluster_.Settle());
@@ -91,27 +91,27 @@ TEST_F(OperatorOrdersTest, AMoveAskedForTwiceIsOneMove) {
   EXPECT_EQ(cluster_.catalog(), done);
 }
 
-TEST_F(OperatorOrdersTest, OneChangeOfAShardAtATime) {
+TEST_F(AdminCommandsTest, AllowsOneMembershipChangePerShardAtATime) {
   Do(rpc::MoveReplica{b_, NodeId(5), NodeId(2)});
-  EXPECT_NE(Refusal(rpc::MoveReplica{b_, NodeId(2), NodeId(3)}, Reason::kUnavailable)
+  EXPECT_NE(ErrorOf(rpc::MoveReplica{b_, NodeId(2), NodeId(3)}, Reason::kUnavailable)
                 .find("are being changed"),
             std::string::npos);
 }
 
-TEST_F(OperatorOrdersTest, RemovalNeverLosesData) {
-  EXPECT_EQ(Refusal(rpc::RemoveNode{NodeId(5)}),
+TEST_F(AdminCommandsTest, RemovalNeverLosesData) {
+  EXPECT_EQ(ErrorOf(rpc::RemoveNode{NodeId(5)}),
             "node 5 is alive and has replicas, one of shard 17 of collection 'b': drain it first, "
             "or end its process");
   cluster_.Kill(NodeId(5));
   cluster_.Run(seconds(10));
-  EXPECT_NE(Refusal(rpc::RemoveNode{NodeId(5)}).find("shard 17 of collection 'b'"),
+  EXPECT_NE(ErrorOf(rpc::RemoveNode{NodeId(5)}).find("shard 17 of collection 'b'"),
             std::string::npos);
   cluster_.Start(NodeId(5));
   cluster_.Kill(NodeId(2));
   cluster_.Run(seconds(10));
   Do(rpc::RemoveNode{NodeId(2)});  // the other two replicas are alive
   Do(rpc::RemoveNode{NodeId(2)});
-  EXPECT_EQ(Refusal(rpc::UndrainNode{NodeId(2)}), "node 2 was removed for good");
+  EXPECT_EQ(ErrorOf(rpc::UndrainNode{NodeId(2)}), "node 2 was removed for good");
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_EQ(Shard("a").replicas.size(), 3u);
 
@@ -120,23 +120,23 @@ TEST_F(OperatorOrdersTest, RemovalNeverLosesData) {
   EXPECT_EQ(Shard("b").replicas[0].node, NodeId(3)) << "drained to the emptiest";
 }
 
-TEST_F(OperatorOrdersTest, AShardIsRecoveredOnlyOnceItLostItsMajorityAndOnlyIfLossIsAccepted) {
-  EXPECT_EQ(Refusal(rpc::RecoverShard{ShardId(99), true}), "there is no shard 99");
-  EXPECT_EQ(Refusal(rpc::RecoverShard{a_, true}),
+TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndAcceptedDataLoss) {
+  EXPECT_EQ(ErrorOf(rpc::RecoverShard{ShardId(99), true}), "there is no shard 99");
+  EXPECT_EQ(ErrorOf(rpc::RecoverShard{a_, true}),
             "shard 16 of collection 'a' has a leader: there is nothing to recover");
   cluster_.Kill(NodeId(2));
   cluster_.Run(seconds(10));
-  EXPECT_NE(Refusal(rpc::RecoverShard{a_, true}).find("has a leader"), std::string::npos);
+  EXPECT_NE(ErrorOf(rpc::RecoverShard{a_, true}).find("has a leader"), std::string::npos);
   cluster_.Kill(NodeId(3));
   cluster_.Run(seconds(10));
-  const std::string warning = Refusal(rpc::RecoverShard{a_, false});
+  const std::string warning = ErrorOf(rpc::RecoverShard{a_, false});
   for (const char* part : {"shard 16 of collection 'a' has 1 of 3 replicas", "on node 4",
                            "may lose data", "what the nodes 2, 3 have", "--accept-data-loss"}) {
     EXPECT_NE(warning.find(part), std::string::npos) << warning;
   }
   Do(rpc::RecoverShard{a_, true});
   EXPECT_TRUE(cluster_.Settle());
-  EXPECT_NE(Refusal(rpc::RecoverShard{a_, true}).find("has a leader"), std::string::npos);
+  EXPECT_NE(ErrorOf(rpc::RecoverShard{a_, true}).find("has a leader"), std::string::npos);
   // The old nodes return and delete their stale replicas, and the shard regains three replicas.
   cluster_.Start(NodeId(2));
   cluster_.Start(NodeId(3));
@@ -147,16 +147,16 @@ TEST_F(OperatorOrdersTest, AShardIsRecoveredOnlyOnceItLostItsMajorityAndOnlyIfLo
   EXPECT_EQ(cluster_.violation(), "");
 }
 
-TEST_F(OperatorOrdersTest, AShardOfWhichNothingIsLeftIsNotRecovered) {
+TEST_F(AdminCommandsTest, RecoveryFailsWithoutASurvivor) {
   for (const uint64_t node : {2, 3, 4}) cluster_.Kill(NodeId(node));
   cluster_.Run(seconds(10));
   EXPECT_EQ(
-      Refusal(rpc::RecoverShard{a_, true}),
+      ErrorOf(rpc::RecoverShard{a_, true}),
       "no replica of shard 16 of collection 'a' is left: bring one of its nodes back with its "
       "disk, or drop the collection");
 }
 
-TEST_F(OperatorOrdersTest, ADrainedNodeCanBeRemovedWhileItLives) {
+TEST_F(AdminCommandsTest, DrainedNodeCanBeRemovedWhileAlive) {
   Do(rpc::RemovePlacementMember{NodeId(2)});
   EXPECT_TRUE(cluster_.Settle());
   Do(rpc::DrainNode{NodeId(2)});
@@ -165,7 +165,7 @@ TEST_F(OperatorOrdersTest, ADrainedNodeCanBeRemovedWhileItLives) {
   EXPECT_EQ(cluster_.catalog().nodes.at(NodeId(2)).state, rpc::NodeState::kRemoved);
 }
 
-TEST_F(OperatorOrdersTest, PlacementKeepsAMajority) {
+TEST_F(AdminCommandsTest, PlacementMemberRemovalPreservesQuorum) {
   const auto& placement = cluster_.catalog().placement.replicas;
   ASSERT_EQ(placement.size(), 3u);
   NodeId outsider(2);
@@ -186,7 +186,7 @@ TEST_F(OperatorOrdersTest, PlacementKeepsAMajority) {
   cluster_.Run(seconds(5));
   cluster_.Kill(third);
   cluster_.Run(seconds(10));
-  EXPECT_EQ(Refusal(rpc::RemovePlacementMember{outsider}),
+  EXPECT_EQ(ErrorOf(rpc::RemovePlacementMember{outsider}),
             "without node " + std::to_string(outsider.value()) +
                 " only 1 of 2 members of placement would be alive, too few to decide anything");
   Do(rpc::RemovePlacementMember{third});
@@ -194,7 +194,7 @@ TEST_F(OperatorOrdersTest, PlacementKeepsAMajority) {
   Do(rpc::RemovePlacementMember{outsider});
   cluster_.Run(seconds(5));
   EXPECT_EQ(placement.size(), 1u);
-  EXPECT_NE(Refusal(rpc::RemovePlacementMember{NodeId(1)}).find("is the last member"),
+  EXPECT_NE(ErrorOf(rpc::RemovePlacementMember{NodeId(1)}).find("is the last member"),
             std::string::npos);
   cluster_.Run(seconds(20));
   EXPECT_EQ(placement.size(), 1u) << "it stays as it was asked to be";

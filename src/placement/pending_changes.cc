@@ -25,18 +25,18 @@ std::optional<StatusOr<rpc::CollectionInfo>> CreationOutcome(const std::string& 
                      fmt::format("collection '{}' was dropped while it was being created", name));
   }
   const std::vector<rpc::ShardInfo>& shards = found->second.shards;
-  const auto unled = std::find_if(shards.begin(), shards.end(), [&](const auto& shard) {
+  const auto leaderless_shard = std::find_if(shards.begin(), shards.end(), [&](const auto& shard) {
     return !liveness.HasLeader(shard, now);
   });
-  if (unled == shards.end()) return found->second;
+  if (leaderless_shard == shards.end()) return found->second;
   const size_t alive_count =
-      std::count_if(unled->replicas.begin(), unled->replicas.end(),
+      std::count_if(leaderless_shard->replicas.begin(), leaderless_shard->replicas.end(),
                     [&](const auto& replica) { return liveness.IsAlive(replica.node, now); });
-  if (!expired && 2 * alive_count > unled->replicas.size()) return std::nullopt;
+  if (!expired && 2 * alive_count > leaderless_shard->replicas.size()) return std::nullopt;
   return MakeError(
       Reason::kOutcomeUnknown,
       fmt::format("collection '{}' was created, but is not ready: shard {} has no leader yet", name,
-                  unled->id.value()));
+                  leaderless_shard->id.value()));
 }
 
 // Returns nullopt while a shard may still commit its fence.
@@ -80,8 +80,8 @@ std::optional<StatusOr<uint64_t>> TransferOutcome(ShardId shard, NodeId node, bo
 }
 
 template <typename T>
-std::function<void()> Answering(Answer<T> answer, StatusOr<T> result) {
-  auto shared = std::make_shared<Answer<T>>(std::move(answer));
+std::function<void()> BindCompletion(Responder<T> respond, StatusOr<T> result) {
+  auto shared = std::make_shared<Responder<T>>(std::move(respond));
   return [shared, result = std::move(result)] { (*shared)(result); };
 }
 
@@ -89,13 +89,13 @@ std::function<void()> Answering(Answer<T> answer, StatusOr<T> result) {
 
 void PendingChanges::AddCreation(std::string name, CollectionId id, Deadline deadline,
                                  Callback<rpc::CollectionInfo> done) {
-  creations_.push_back({std::move(name), id, deadline, Answer(std::move(done))});
+  creations_.push_back({std::move(name), id, deadline, Responder(std::move(done))});
 }
 
 void PendingChanges::AddFences(FenceScopes scopes, Deadline leaderless_deadline, Deadline deadline,
                                Callback<FenceVersions> done) {
   fence_waits_.push_back(
-      {std::move(scopes), leaderless_deadline, deadline, Answer(std::move(done))});
+      {std::move(scopes), leaderless_deadline, deadline, Responder(std::move(done))});
 }
 
 FenceVersions PendingChanges::AbandonedFences(const Catalog& catalog) const {
@@ -109,28 +109,28 @@ FenceVersions PendingChanges::AbandonedFences(const Catalog& catalog) const {
   return fences;
 }
 
-PendingChanges::Answers PendingChanges::FailFences(const Status& status) {
-  Answers answers;
+PendingChanges::Completions PendingChanges::FailFences(const Status& status) {
+  Completions completions;
   for (FenceWait& wait : std::exchange(fence_waits_, {})) {
-    answers.push_back(Answering<FenceVersions>(std::move(wait.answer), status));
+    completions.push_back(BindCompletion<FenceVersions>(std::move(wait.respond), status));
   }
-  return answers;
+  return completions;
 }
 
 void PendingChanges::AddTransfer(ShardId shard, NodeId node, Deadline deadline,
                                  Callback<uint64_t> done) {
-  transfers_.push_back({shard, node, deadline, Answer(std::move(done))});
+  transfers_.push_back({shard, node, deadline, Responder(std::move(done))});
 }
 
-PendingChanges::Answers PendingChanges::Collect(const Catalog& catalog, const Liveness& liveness,
-                                                TimePoint now) {
-  Answers answers;
+PendingChanges::Completions PendingChanges::Collect(const Catalog& catalog,
+                                                    const Liveness& liveness, TimePoint now) {
+  Completions completions;
   std::vector<Creation> creations;
   for (Creation& creation : creations_) {
     auto outcome = CreationOutcome(creation.name, creation.id, now >= creation.deadline, catalog,
                                    liveness, now);
     if (outcome.has_value()) {
-      answers.push_back(Answering(std::move(creation.answer), *std::move(outcome)));
+      completions.push_back(BindCompletion(std::move(creation.respond), *std::move(outcome)));
     } else {
       creations.push_back(std::move(creation));
     }
@@ -140,7 +140,7 @@ PendingChanges::Answers PendingChanges::Collect(const Catalog& catalog, const Li
     auto outcome =
         FenceOutcome(wait.scopes, wait.leaderless_deadline, wait.deadline, catalog, liveness, now);
     if (outcome.has_value()) {
-      answers.push_back(Answering(std::move(wait.answer), *std::move(outcome)));
+      completions.push_back(BindCompletion(std::move(wait.respond), *std::move(outcome)));
     } else {
       fence_waits_.push_back(std::move(wait));
     }
@@ -150,13 +150,13 @@ PendingChanges::Answers PendingChanges::Collect(const Catalog& catalog, const Li
     auto outcome =
         TransferOutcome(transfer.shard, transfer.node, now >= transfer.deadline, catalog, liveness);
     if (outcome.has_value()) {
-      answers.push_back(Answering(std::move(transfer.answer), *std::move(outcome)));
+      completions.push_back(BindCompletion(std::move(transfer.respond), *std::move(outcome)));
     } else {
       transfers.push_back(std::move(transfer));
     }
   }
   transfers_ = std::move(transfers);
-  return answers;
+  return completions;
 }
 
 }  // namespace vectron::placement

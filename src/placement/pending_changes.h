@@ -19,7 +19,7 @@ namespace vectron::placement {
 // owner calls Collect after each state change and runs the returned callbacks with no locks held.
 class PendingChanges {
  public:
-  using Answers = std::vector<std::function<void()>>;
+  using Completions = std::vector<std::function<void()>>;
 
   void AddCreation(std::string name, CollectionId id, Deadline deadline,
                    Callback<rpc::CollectionInfo> done);
@@ -31,13 +31,13 @@ class PendingChanges {
   // Collections that are marked as changing although no change waits for them.
   FenceVersions AbandonedFences(const Catalog& catalog) const;
   // Removes all fence waits and returns callbacks that fail them with `status`.
-  Answers FailFences(const Status& status);
+  Completions FailFences(const Status& status);
 
   // Waits until `node` leads the shard, then responds with the current map version.
   void AddTransfer(ShardId shard, NodeId node, Deadline deadline, Callback<uint64_t> done);
 
   // Removes the requests that have completed or expired and returns their callbacks.
-  Answers Collect(const Catalog& catalog, const Liveness& liveness, TimePoint now);
+  Completions Collect(const Catalog& catalog, const Liveness& liveness, TimePoint now);
 
   size_t size() const { return creations_.size() + fence_waits_.size() + transfers_.size(); }
 
@@ -46,20 +46,20 @@ class PendingChanges {
     std::string name;
     CollectionId id;
     Deadline deadline;
-    Answer<rpc::CollectionInfo> answer;
+    Responder<rpc::CollectionInfo> respond;
   };
   struct FenceWait {
     FenceScopes scopes;
     Deadline leaderless_deadline;
     Deadline deadline;
-    Answer<FenceVersions> answer;
+    Responder<FenceVersions> respond;
   };
 
   struct Transfer {
     ShardId shard;
     NodeId node;
     Deadline deadline;
-    Answer<uint64_t> answer;
+    Responder<uint64_t> respond;
   };
 
   std::vector<Creation> creations_;

@@ -20,10 +20,11 @@ namespace vectron::placement {
 // The number of initial members that form the placement group. Always odd (or 0), because an even
 // size tolerates no more failures than the next smaller one. Nodes with the placement role must
 // come first in the list.
-inline size_t FoundingMemberCount(const std::vector<rpc::NodeInfo>& founders) {
-  const auto able = std::count_if(founders.begin(), founders.end(),
-                                  [](const rpc::NodeInfo& info) { return info.roles.placement; });
-  return able >= 5 ? 5 : able >= 3 ? 3 : able >= 1 ? 1 : 0;
+inline size_t InitialPlacementSize(const std::vector<rpc::NodeInfo>& founders) {
+  const auto eligible =
+      std::count_if(founders.begin(), founders.end(),
+                    [](const rpc::NodeInfo& info) { return info.roles.placement; });
+  return eligible >= 5 ? 5 : eligible >= 3 ? 3 : eligible >= 1 ? 1 : 0;
 }
 
 struct PlacementOptions {
@@ -32,7 +33,7 @@ struct PlacementOptions {
   // This member's replica id, as recorded in the cluster map or the Raft log.
   ReplicaId self{1};
   // The initial members of a new cluster; must be identical on all of them. The first
-  // FoundingMemberCount() form the placement group, as replicas 1, 2 and so on. Ignored once a log
+  // InitialPlacementSize() form the placement group, as replicas 1, 2 and so on. Ignored once a log
   // exists. Empty if this member joins an existing group.
   std::vector<rpc::NodeInfo> founders;
   // The id for a new cluster; must be identical on all initial members. Empty means random.
@@ -62,7 +63,7 @@ struct PlacementEnvironment {
   // Fetches the store id of the node at an internal address. If null, new nodes are admitted
   // without checking that they are reachable.
   std::function<void(const std::string& address, Deadline deadline, Callback<StoreId> done)>
-      ask_store = {};
+      fetch_store_id = {};
 };
 
 // One member of the placement driver. Runs kPlacementGroup on the given Raft host, maintains the

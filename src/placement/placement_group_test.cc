@@ -21,7 +21,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 using testing::Config;
-using testing::Founders;
+using testing::InitialMembers;
 
 Deadline DeadlineIn(Duration delay) { return SystemClock().Now() + delay; }
 
@@ -94,8 +94,8 @@ class PlacementGroupTest : public ::testing::Test {
     ASSERT_TRUE(placement.ok()) << placement.status();
     process.placement = *std::move(placement);
   }
-  void Found(uint64_t count) {
-    options_.founders = Founders(count);
+  void Bootstrap(uint64_t count) {
+    options_.founders = InitialMembers(count);
     options_.cluster_id = "c1";
     for (uint64_t node = 1; node <= count; ++node) {
       StartHost(NodeId(node));
@@ -129,16 +129,16 @@ class PlacementGroupTest : public ::testing::Test {
 
   // Retries the call on the current leader until it responds, as a client stub does.
   template <typename T, typename Call>
-  StatusOr<T> AskLeader(const Call& call) {
-    StatusOr<T> answer = MakeError(Reason::kUnavailable, "no leader");
+  StatusOr<T> CallLeader(const Call& call) {
+    StatusOr<T> reply = MakeError(Reason::kUnavailable, "no leader");
     WaitUntil([&] {
       const NodeId leader = Leader();
       if (leader == NodeId()) return false;
-      answer = SyncCall<T>([&](auto done) { call(At(leader), std::move(done)); });
-      const Reason reason = ReasonOf(answer.status());
+      reply = SyncCall<T>([&](auto done) { call(At(leader), std::move(done)); });
+      const Reason reason = ReasonOf(reply.status());
       return reason != Reason::kNotLeader && reason != Reason::kUnavailable;
     });
-    return answer;
+    return reply;
   }
   rpc::ClusterMapPtr MapAt(NodeId node) {
     const auto map = SyncCall<rpc::ClusterMapPtr>(
@@ -157,7 +157,7 @@ class PlacementGroupTest : public ::testing::Test {
 
   // Sends a heartbeat from every node with the replicas that the map assigns to it, as its worker
   // would. The first live replica of each shard is its leader.
-  void Beat() {
+  void SendHeartbeats() {
     const rpc::ClusterMapPtr map = LeadersMap();
     const NodeId leader = Leader();
     if (leader == NodeId()) return;
@@ -186,9 +186,9 @@ class PlacementGroupTest : public ::testing::Test {
       At(leader).Heartbeat(request, [](const auto&) {});
     }
   }
-  bool BeatUntil(const std::function<bool()>& condition) {
+  bool HeartbeatUntil(const std::function<bool()>& condition) {
     return WaitUntil([&] {
-      Beat();
+      SendHeartbeats();
       Pause(milliseconds(20));
       return condition();
     });
@@ -196,8 +196,8 @@ class PlacementGroupTest : public ::testing::Test {
   void Create(const std::string& name) {
     std::atomic<bool> done = false;
     Thread caller("caller", ThreadPriority::kNormal, [&] {
-      const auto info = AskLeader<rpc::CollectionInfo>([&](Placement& placement, auto answer) {
-        placement.CreateCollection({Config(name, 2)}, DeadlineIn(seconds(10)), std::move(answer));
+      const auto info = CallLeader<rpc::CollectionInfo>([&](Placement& placement, auto reply) {
+        placement.CreateCollection({Config(name, 2)}, DeadlineIn(seconds(10)), std::move(reply));
       });
       // If the leader died, the response may be lost and the retry finds that the collection
       // exists.
@@ -205,11 +205,11 @@ class PlacementGroupTest : public ::testing::Test {
           << info.status();
       done = true;
     });
-    EXPECT_TRUE(BeatUntil([&] { return done.load(); }));
+    EXPECT_TRUE(HeartbeatUntil([&] { return done.load(); }));
     caller.Join();
   }
   // Retries, because the scheduler may change the map between two reads.
-  void ExpectTheSameEverywhere() {
+  void ExpectMapsConverge() {
     EXPECT_TRUE(WaitUntil([&] {
       const rpc::ClusterMapPtr map = MapAt(Leader());
       return std::all_of(processes_.begin(), processes_.end(), [&](const auto& process) {
@@ -236,8 +236,8 @@ class PlacementGroupTest : public ::testing::Test {
   void Join(uint64_t store) {
     rpc::RegisterRequest request;
     request.store = StoreId(store);
-    const auto response = AskLeader<rpc::RegisterResponse>([&](Placement& placement, auto answer) {
-      placement.Register(request, DeadlineIn(seconds(10)), std::move(answer));
+    const auto response = CallLeader<rpc::RegisterResponse>([&](Placement& placement, auto reply) {
+      placement.Register(request, DeadlineIn(seconds(10)), std::move(reply));
     });
     ASSERT_TRUE(response.ok()) << response.status();
     StartHost(response->node);
@@ -260,26 +260,26 @@ class PlacementGroupTest : public ::testing::Test {
   Thread pump_;
 };
 
-TEST_F(PlacementGroupTest, ChangesGoOnWhenTheLeaderIsKilled) {
-  Found(3);
+TEST_F(PlacementGroupTest, ChangesContinueAfterLeaderCrash) {
+  Bootstrap(3);
   Create("a");
   const NodeId first = Leader();
   Kill(first);
   Create("b");
   EXPECT_NE(Leader(), first);
-  ExpectTheSameEverywhere();
+  ExpectMapsConverge();
   StartHost(first);
   StartPlacement(first);
   Kill(Leader());
   Create("c");
-  ExpectTheSameEverywhere();
+  ExpectMapsConverge();
   const rpc::ClusterMapPtr map = MapAt(Leader());
   EXPECT_EQ(map->collections.size(), 3u);
   EXPECT_EQ(map->cluster_id, "c1");
 }
 
-TEST_F(PlacementGroupTest, AllStartAgainWithAllTheyHad) {
-  Found(3);
+TEST_F(PlacementGroupTest, StateSurvivesRestartOfAllMembers) {
+  Bootstrap(3);
   Create("a");
   const rpc::ClusterMapPtr before = MapAt(Leader());
   for (uint64_t node = 1; node <= 3; ++node) Kill(NodeId(node));
@@ -289,11 +289,11 @@ TEST_F(PlacementGroupTest, AllStartAgainWithAllTheyHad) {
   }
   ASSERT_TRUE(WaitUntil([&] { return Leader() != NodeId(); }));
   EXPECT_EQ(MapAt(Leader())->collections, before->collections);
-  ExpectTheSameEverywhere();
+  ExpectMapsConverge();
 }
 
-TEST_F(PlacementGroupTest, FollowersServeTheMapAndNameTheLeader) {
-  Found(3);
+TEST_F(PlacementGroupTest, FollowersServeMapAndRedirectOtherCalls) {
+  Bootstrap(3);
   Create("a");
   const NodeId leader = Leader();
   const NodeId follower(leader.value() % 3 + 1);
@@ -329,28 +329,28 @@ TEST_F(PlacementGroupTest, FollowersServeTheMapAndNameTheLeader) {
 }
 
 // Watchers must not stay on a member that receives no updates.
-TEST_F(PlacementGroupTest, WatchersAreSentAwayByAMemberThatHearsNoNews) {
-  Found(3);
+TEST_F(PlacementGroupTest, RemovedOrPartitionedMemberRejectsWatchers) {
+  Bootstrap(3);
   Create("a");
-  const auto sends_away = [&](NodeId node) {
+  const auto rejects_watch = [&](NodeId node) {
     const auto map = SyncCall<rpc::ClusterMapPtr>([&](auto done) {
       At(node).WatchMap(UINT64_MAX, DeadlineIn(seconds(20)), std::move(done));
     });
     return ReasonOf(map.status()) == Reason::kUnavailable;
   };
   const NodeId removed = Leader();
-  const auto answer = AskLeader<uint64_t>([&](Placement& placement, auto done) {
+  const auto reply = CallLeader<uint64_t>([&](Placement& placement, auto done) {
     placement.ChangeCluster(rpc::RemovePlacementMember{removed}, DeadlineIn(seconds(10)),
                             std::move(done));
   });
-  ASSERT_TRUE(answer.ok()) << answer.status();
-  ASSERT_TRUE(BeatUntil([&] { return Voters().size() == 2; }));
-  EXPECT_TRUE(sends_away(removed));
+  ASSERT_TRUE(reply.ok()) << reply.status();
+  ASSERT_TRUE(HeartbeatUntil([&] { return Voters().size() == 2; }));
+  EXPECT_TRUE(rejects_watch(removed));
 
   const NodeId leader = Leader();
   const NodeId cut_off(6 - removed.value() - leader.value());
   network_.Isolate(cut_off, true);
-  EXPECT_TRUE(sends_away(cut_off));
+  EXPECT_TRUE(rejects_watch(cut_off));
   network_.Isolate(cut_off, false);
   EXPECT_TRUE(WaitUntil([&] {
     const auto map = SyncCall<rpc::ClusterMapPtr>([&](auto done) {
@@ -360,52 +360,52 @@ TEST_F(PlacementGroupTest, WatchersAreSentAwayByAMemberThatHearsNoNews) {
   }));
 }
 
-TEST_F(PlacementGroupTest, OneProcessGrowsToThreeAndCanThenBeLost) {
-  Found(1);
+TEST_F(PlacementGroupTest, SingleMemberGrowsToThreeAndSurvivesItsLoss) {
+  Bootstrap(1);
   Create("a");
   Join(2);
   Join(3);
   const std::set all{NodeId(1), NodeId(2), NodeId(3)};
-  ASSERT_TRUE(BeatUntil([&] {
+  ASSERT_TRUE(HeartbeatUntil([&] {
     FollowMap();
     return Voters() == all;
   }));
-  ASSERT_TRUE(BeatUntil([&] {
+  ASSERT_TRUE(HeartbeatUntil([&] {
     const rpc::PlacementGroup placement = LeadersMap()->placement;
     return placement.conf_version == 2 &&
            std::all_of(placement.replicas.begin(), placement.replicas.end(),
                        [](const auto& r) { return r.state == rpc::ReplicaState::kMember; });
   }));
-  ExpectTheSameEverywhere();
+  ExpectMapsConverge();
   Kill(NodeId(1));
   Create("b");
   EXPECT_EQ(MapAt(Leader())->collections.size(), 2u);
 }
 
-TEST_F(PlacementGroupTest, AMemberThatIsGoneIsReplaced) {
-  Found(3);
+TEST_F(PlacementGroupTest, DeadMemberIsReplaced) {
+  Bootstrap(3);
   Create("a");
   Join(4);
   Kill(NodeId(2));
   const std::set others{NodeId(1), NodeId(3), NodeId(4)};
-  ASSERT_TRUE(BeatUntil([&] {
+  ASSERT_TRUE(HeartbeatUntil([&] {
     FollowMap();
     return Voters() == others;
   }));
   Create("b");
-  ExpectTheSameEverywhere();
+  ExpectMapsConverge();
 }
 
-TEST_F(PlacementGroupTest, ALeaderThatIsToGoHandsOver) {
-  Found(3);
+TEST_F(PlacementGroupTest, RemovedLeaderTransfersLeadership) {
+  Bootstrap(3);
   Create("a");
   const NodeId leader = Leader();
-  const auto removed = AskLeader<uint64_t>([&](Placement& placement, auto answer) {
+  const auto removed = CallLeader<uint64_t>([&](Placement& placement, auto reply) {
     placement.ChangeCluster(rpc::RemovePlacementMember{leader}, DeadlineIn(seconds(10)),
-                            std::move(answer));
+                            std::move(reply));
   });
   ASSERT_TRUE(removed.ok()) << removed.status();
-  ASSERT_TRUE(BeatUntil([&] { return Voters().size() == 2; }));
+  ASSERT_TRUE(HeartbeatUntil([&] { return Voters().size() == 2; }));
   EXPECT_FALSE(Voters().contains(leader));
   Create("b");
 
@@ -419,17 +419,17 @@ TEST_F(PlacementGroupTest, ALeaderThatIsToGoHandsOver) {
   process.placement.reset();
   const std::string dir = temp_.Join(std::to_string(leader.value()) + "/placement");
   for (int i = 0; i < 2; ++i) EXPECT_EQ(Placement::Destroy(dir, process.host.get()), OkStatus());
-  ASSERT_TRUE(BeatUntil([&] { return !has_tombstone(); }));
-  const auto added = AskLeader<uint64_t>([&](Placement& placement, auto answer) {
+  ASSERT_TRUE(HeartbeatUntil([&] { return !has_tombstone(); }));
+  const auto added = CallLeader<uint64_t>([&](Placement& placement, auto reply) {
     placement.ChangeCluster(rpc::AddPlacementMember{leader}, DeadlineIn(seconds(10)),
-                            std::move(answer));
+                            std::move(reply));
   });
   ASSERT_TRUE(added.ok()) << added.status();
-  ASSERT_TRUE(BeatUntil([&] {
+  ASSERT_TRUE(HeartbeatUntil([&] {
     FollowMap();
     return Voters().size() == 3;
   }));
-  ExpectTheSameEverywhere();
+  ExpectMapsConverge();
 }
 
 }  // namespace

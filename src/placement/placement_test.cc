@@ -36,12 +36,12 @@ class SlowHost : public FakeHost {
   }
 
   // Blocks until a GetStatus result computed after this call is being held.
-  void HoldAnAnswer() {
+  void HoldNextResponse() {
     MutexLock lock(mutex_);
     hold_next_ = true;
     while (!holding_) changed_.Wait(mutex_);
   }
-  void LetGo() {
+  void Release() {
     MutexLock lock(mutex_);
     holding_ = false;
     changed_.NotifyAll();
@@ -62,7 +62,7 @@ class PlacementTest : public testing::PlacementFixture {
   SlowHost& slow_host() { return static_cast<SlowHost&>(*host_); }
 };
 
-TEST_F(PlacementTest, CreationAnswersOnceEveryShardHasALeader) {
+TEST_F(PlacementTest, CreateRespondsOnceEveryShardHasALeader) {
   ASSERT_EQ(Register(RequestOf(1))->node, NodeId(1));
   auto created = StartCreate(Config("a", 2));
   EXPECT_EQ(created.wait_for(milliseconds(50)), std::future_status::timeout);
@@ -76,7 +76,7 @@ TEST_F(PlacementTest, CreationAnswersOnceEveryShardHasALeader) {
   EXPECT_EQ(info->config.shard_count, 2u);
 }
 
-TEST_F(PlacementTest, CreationThatIsNotReadyInTimeSaysThatItHappened) {
+TEST_F(PlacementTest, CreateTimeoutReportsThatCollectionExists) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   const auto info = Create(Config("a"), milliseconds(100));
   EXPECT_EQ(ReasonOf(info.status()), Reason::kOutcomeUnknown);
@@ -85,7 +85,7 @@ TEST_F(PlacementTest, CreationThatIsNotReadyInTimeSaysThatItHappened) {
   EXPECT_TRUE(Map()->collections.contains("a"));
 }
 
-TEST_F(PlacementTest, CreationErrorsAreClear) {
+TEST_F(PlacementTest, RejectsInvalidCreations) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   EXPECT_EQ(ReasonOf(Create(Config("../x")).status()), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(Create(Config("")).status()), Reason::kInvalidArgument);
@@ -103,7 +103,7 @@ TEST_F(PlacementTest, CreationErrorsAreClear) {
   EXPECT_EQ(ReasonOf(Drop("../x").status()), Reason::kInvalidArgument);
 }
 
-TEST_F(PlacementTest, TheReplicationFactorFollowsFromTheWorkersUnlessNamed) {
+TEST_F(PlacementTest, DefaultReplicationFactorDependsOnWorkerCount) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   EXPECT_EQ(Created(Config("one", 1, 0)).config.replication_factor, 1u);
   const rpc::CollectionInfo wide = Created(Config("wide", 1, 3));
@@ -121,7 +121,7 @@ TEST_F(PlacementTest, TheReplicationFactorFollowsFromTheWorkersUnlessNamed) {
   EXPECT_EQ(Map()->collections.at("draining").config.replication_factor, 3u);
 }
 
-TEST_F(PlacementTest, RegistrationErrorsAreClear) {
+TEST_F(PlacementTest, RejectsInvalidRegistrations) {
   Map();  // wait until the member has caught up
   EXPECT_EQ(ReasonOf(Register(RequestOf(1, "", std::string(400, 'h'), {})).status()),
             Reason::kLimitExceeded);
@@ -141,9 +141,9 @@ TEST_F(PlacementTest, RegistrationErrorsAreClear) {
   EXPECT_EQ(Register(RequestOf(0, "", "", {{"zone", "zürich"}}))->node, NodeId(2));
 }
 
-TEST_F(PlacementTest, NewProcessesAreTakenInWhereTheyCanBeReached) {
+TEST_F(PlacementTest, AdmitsOnlyReachableNewNodes) {
   Crash();
-  ask_store_ = [](const std::string& address, Deadline, Callback<StoreId> done) {
+  fetch_store_id_ = [](const std::string& address, Deadline, Callback<StoreId> done) {
     if (address == "db2:6335") return done(StoreId(77));
     if (address == "db3:6335") return done(StoreId(78));
     done(MakeError(Reason::kUnavailable, "connection refused"));
@@ -205,7 +205,7 @@ TEST_F(PlacementTest, ANewLeaderAbortsAnInterruptedChange) {
 
 // Runs concurrent creations and drops of a few names. Each name must be created at most once
 // between drops, and the final map must agree with the responses.
-TEST_F(PlacementTest, RacesOfCreationAndDrop) {
+TEST_F(PlacementTest, ConcurrentCreatesAndDropsAreConsistent) {
   options_.fence_timeout = milliseconds(1);
   Crash();
   StartProcess();
@@ -269,7 +269,7 @@ TEST_F(PlacementTest, AllMetadataSurvivesRestarts) {
   EXPECT_EQ(Register(RequestOf(0))->node, NodeId(2));
 }
 
-TEST_F(PlacementTest, ChangesWithUnknownOutcomeAreMadeOnce) {
+TEST_F(PlacementTest, ChangesWithUnknownOutcomeAreAppliedOnce) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   const uint64_t version = Map()->version;
   const Status unknown = MakeError(Reason::kOutcomeUnknown, "lost");
@@ -284,7 +284,7 @@ TEST_F(PlacementTest, ChangesWithUnknownOutcomeAreMadeOnce) {
   EXPECT_EQ(Map()->nodes.size(), 2u);
 }
 
-TEST_F(PlacementTest, AnUnknownOutcomeIsNotCalledAFailure) {
+TEST_F(PlacementTest, UnknownOutcomeIsNotReportedAsFailure) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   host_->FailProposals(kPlacementGroup, {MakeError(Reason::kOutcomeUnknown, "lost"),
                                          NotLeader(kPlacementGroup, NodeId(7))});
@@ -293,7 +293,7 @@ TEST_F(PlacementTest, AnUnknownOutcomeIsNotCalledAFailure) {
   EXPECT_EQ(LeaderHint(Create(Config("b")).status()), NodeId(7));
 }
 
-TEST_F(PlacementTest, WithoutALeaderCallsWaitAndThenSayUnavailable) {
+TEST_F(PlacementTest, CallsWaitForALeaderUntilTheDeadline) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   host_->SetLeading(kPlacementGroup, false);
   const auto map = SyncCall<rpc::ClusterMapPtr>(
@@ -349,7 +349,7 @@ TEST_F(PlacementTest, WatchersSeeEveryChangeAndAreBounded) {
   EXPECT_EQ(ReasonOf(watch(0, seconds(1)).status()), Reason::kShuttingDown);
 }
 
-TEST_F(PlacementTest, StopAnswersWhatWaits) {
+TEST_F(PlacementTest, StopFailsPendingCalls) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   auto created = StartCreate(Config("a"));
   placement_->Stop();
@@ -374,17 +374,17 @@ TEST_F(PlacementTest, StatusShowsWorkersAndTheirReports) {
 
 // Maintenance and heartbeats both check leadership. A stale result from before the election must
 // not reset the liveness recorded in the new term.
-TEST_F(PlacementTest, AHeartbeatIsNotForgottenOverOldNewsOfTheLeadership) {
+TEST_F(PlacementTest, StaleLeadershipStatusDoesNotDiscardHeartbeat) {
   ASSERT_TRUE(Register(RequestOf(1, "", "h:1", {})).ok());
   Created(Config("a", 3));
   host_->SetLeading(kPlacementGroup, false);
-  slow_host().HoldAnAnswer();  // maintenance now holds a status without a leader
+  slow_host().HoldNextResponse();  // maintenance now holds a status without a leader
   host_->SetLeading(kPlacementGroup, true);
   std::future<void> heartbeat =
       std::async(std::launch::async, [&] { HeartbeatAsLeader(NodeId(1)); });
   // If the heartbeat is not blocked behind maintenance, it finishes within this time.
   heartbeat.wait_for(milliseconds(100));
-  slow_host().LetGo();
+  slow_host().Release();
   heartbeat.get();
   // Check across the rest of that maintenance round and the following ones.
   for (int round = 0; round < 5; ++round) {
@@ -399,7 +399,7 @@ TEST_F(PlacementTest, AHeartbeatIsNotForgottenOverOldNewsOfTheLeadership) {
   }
 }
 
-TEST_F(PlacementTest, ADamagedCheckpointStopsTheStart) {
+TEST_F(PlacementTest, CorruptCheckpointFailsStart) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   placement_->Stop();
   Crash();
@@ -413,7 +413,7 @@ TEST_F(PlacementTest, ADamagedCheckpointStopsTheStart) {
   EXPECT_NE(placement.status().message().find(dir_), absl::string_view::npos);
 }
 
-TEST_F(PlacementTest, RemembersHowNewADataDirectoryWas) {
+TEST_F(PlacementTest, DataDirectoryGenerationSurvivesRestart) {
   const auto at = [&](uint64_t number) {
     rpc::RegisterRequest request = RequestOf(1);
     request.generation = {number, 10 * number, 10 * (number - 1)};
@@ -457,10 +457,10 @@ consensus::CommittedEntry Entry(uint64_t index, const std::string& command, uint
   return {LogIndex(index), Term(1), {77, sequence, 0}, command};
 }
 
-TEST_F(PlacementTest, TheMachineAppliesARetryOnceEvenAfterACheckpoint) {
+TEST_F(PlacementTest, MachineDeduplicatesRetryAcrossCheckpoint) {
   CatalogMachine::Options options;
   options.dir = dir_ + "/machine";
-  const std::string init = EncodeCommand({1, InitCluster{"c1", testing::Founders(1)}});
+  const std::string init = EncodeCommand({1, InitCluster{"c1", testing::InitialMembers(1)}});
   const std::string join = EncodeCommand({1, testing::Registration(2)});
   {
     auto machine = *CatalogMachine::Open(options);
@@ -481,9 +481,9 @@ TEST_F(PlacementTest, TheMachineAppliesARetryOnceEvenAfterACheckpoint) {
   EXPECT_EQ(machine->Current()->nodes.size(), 2u);
 }
 
-TEST_F(PlacementTest, TheMachineStopsAtACommandThatItCannotDecode) {
+TEST_F(PlacementTest, MachineStopsAtUndecodableCommand) {
   auto machine = *CatalogMachine::Open({.dir = dir_ + "/machine", .on_map = {}});
-  const std::string init = EncodeCommand({1, InitCluster{"c1", testing::Founders(1)}});
+  const std::string init = EncodeCommand({1, InitCluster{"c1", testing::InitialMembers(1)}});
   const std::string unknown_field = "\xf8\x07\x01";
   for (const std::string& bad : {std::string("\xff"), unknown_field, init + unknown_field}) {
     const consensus::CommittedEntry entries[] = {Entry(1, init, 1), Entry(2, bad, 2)};
@@ -493,11 +493,11 @@ TEST_F(PlacementTest, TheMachineStopsAtACommandThatItCannotDecode) {
   }
 }
 
-TEST_F(PlacementTest, ASnapshotCarriesAllOfTheState) {
+TEST_F(PlacementTest, SnapshotContainsAllState) {
   CatalogMachine::Options options;
   options.dir = dir_ + "/machine";
   auto machine = *CatalogMachine::Open(options);
-  const std::string init = EncodeCommand({1, InitCluster{"c1", testing::Founders(1)}});
+  const std::string init = EncodeCommand({1, InitCluster{"c1", testing::InitialMembers(1)}});
   const std::string join = EncodeCommand({1, testing::Registration(2)});
   const consensus::CommittedEntry entries[] = {Entry(1, init, 1), Entry(2, join, 2)};
   ASSERT_TRUE(machine->Apply(entries).ok());
@@ -522,7 +522,7 @@ TEST_F(PlacementTest, ASnapshotCarriesAllOfTheState) {
   EXPECT_EQ(reopened->Current()->nodes.size(), 2u);
 }
 
-TEST_F(PlacementTest, TheMachineWritesCheckpointsByItself) {
+TEST_F(PlacementTest, MachineCheckpointsAutomatically) {
   CatalogMachine::Options options;
   options.dir = dir_ + "/machine";
   options.checkpoint_entries = 8;

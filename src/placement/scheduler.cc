@@ -20,10 +20,11 @@ bool IsUneven(size_t more, size_t less) { return more >= less + 2 + less / 10; }
 
 // Whether the leader's disk is full or hung while a quorum of the group has healthy disks.
 bool ShouldLeaveDisk(const ClusterView& view, const Group& group) {
-  if (!view.nodes()[group.replicas[group.leader->replica].node].has_disk_trouble) return false;
+  if (!view.nodes()[group.replicas[group.leader->replica].node].has_resource_alarm) return false;
   const size_t healthy =
       std::count_if(group.replicas.begin(), group.replicas.end(), [&](const Replica& replica) {
-        return replica.is_member() && replica.live && !view.nodes()[replica.node].has_disk_trouble;
+        return replica.is_member() && replica.live &&
+               !view.nodes()[replica.node].has_resource_alarm;
       });
   return 2 * healthy > group.voter_count();
 }
@@ -33,7 +34,7 @@ std::optional<ReplicaId> NextPlacementLeader(const ClusterView& view) {
   if (!group.leader.has_value() || !ShouldLeaveDisk(view, group)) return std::nullopt;
   for (const Replica& replica : group.replicas) {
     const ClusterView::Node& node = view.nodes()[replica.node];
-    if (replica.is_member() && node.alive && node.heard && !node.has_disk_trouble)
+    if (replica.is_member() && node.alive && node.heard && !node.has_resource_alarm)
       return replica.info.replica;
   }
   return std::nullopt;
@@ -44,19 +45,19 @@ class Planner {
   Planner(const ClusterView& view, const SchedulerOptions& options, const std::vector<Pin>& pins)
       : view_(view),
         options_(options),
-        choice_(view, {options.replicas_per_worker_max, options.joining_per_node_max}) {
+        selector_(view, {options.replicas_per_worker_max, options.joining_per_node_max}) {
     for (const Pin& pin : pins) pinned_.insert(GroupOf(pin.shard));
   }
 
   Plan Run() {
     plan_.update.destroyed = view_.destroyed();
     for (const Group& group : view_.groups()) {
-      if (group.is_changing()) Continue(group);
+      if (group.is_changing()) AdvanceChange(group);
     }
-    ForSteady(options_.repairs_max, &Planner::Replace);
-    ForSteady(options_.repairs_max, &Planner::Resize);
-    ForSteady(options_.repairs_max, &Planner::Empty);
-    ForSteady(options_.moves_max, &Planner::Spread);
+    ForEachStableGroup(options_.repairs_max, &Planner::Replace);
+    ForEachStableGroup(options_.repairs_max, &Planner::Resize);
+    ForEachStableGroup(options_.repairs_max, &Planner::Evacuate);
+    ForEachStableGroup(options_.moves_max, &Planner::Spread);
     Balance();
     return std::move(plan_);
   }
@@ -64,11 +65,11 @@ class Planner {
  private:
   // Completes or repairs a change in progress. A change that waits for a lost node does not count
   // toward the concurrency limits.
-  void Continue(const Group& group) {
+  void AdvanceChange(const Group& group) {
     busy_.insert(group.group);
     if (group.leader.has_value() && group.leader->conf_version >= group.conf_version) {
       plan_.update.settled.push_back({group.group, group.conf_version});
-    } else if (!Amend(group)) {
+    } else if (!RepairChange(group)) {
       const bool moves =
           std::none_of(group.replicas.begin(), group.replicas.end(), [](const Replica& replica) {
             return replica.lost && replica.info.state == rpc::ReplicaState::kJoining;
@@ -80,7 +81,7 @@ class Planner {
   // Replaces a joining replica that was lost or, if no node is available, reinstates the replica
   // that it was meant to replace. Also reinstates a leaving replica in place of a lost member if
   // the new membership would otherwise have no quorum.
-  bool Amend(const Group& group) {
+  bool RepairChange(const Group& group) {
     Change change(group);
     bool is_needed = false;
     for (const Replica& replica : group.replicas) {
@@ -88,23 +89,26 @@ class Planner {
     }
     for (const Replica& replica : group.replicas) {
       if (replica.is_member() && replica.lost && !group.has_quorum_after_change() &&
-          KeepOne(group, &change)) {
+          ReinstateOne(group, &change)) {
         Remove(replica, &change);
       }
       if (replica.info.state != rpc::ReplicaState::kJoining || !replica.lost) continue;
       const bool replaced = AddInsteadOf(replica, group, &change);
-      if (!replaced && choice_.CountPossible(group) > 0) continue;  // a node will be available soon
-      if (replaced || (!is_needed && change.stays.size() > 1) || KeepOne(group, &change)) {
+      // a node will be available soon
+      if (!replaced && selector_.CountCandidates(group) > 0) continue;
+      if (replaced || (!is_needed && change.target_nodes.size() > 1) ||
+          ReinstateOne(group, &change)) {
         Remove(replica, &change);
       } else {
-        Wait(group, fmt::format("waits for node {}, or for another node that can take its place",
-                                replica.info.node.value()));
+        ReportBlocked(group,
+                      fmt::format("waits for node {}, or for another node that can take its place",
+                                  replica.info.node.value()));
       }
     }
     return Submit(std::move(change));
   }
 
-  void ForSteady(size_t changes_max, void (Planner::*step)(const Group&)) {
+  void ForEachStableGroup(size_t changes_max, void (Planner::*step)(const Group&)) {
     for (const Group& group : view_.groups()) {
       if (changing_count_ >= changes_max) return;
       if (busy_.contains(group.group)) continue;
@@ -123,15 +127,17 @@ class Planner {
     for (const Replica& replica : group.replicas) {
       if (!replica.lost) continue;
       const ClusterView::Node& node = view_.nodes()[replica.node];
-      const bool is_for_good = !node.gone || node.info->state == rpc::NodeState::kRemoved;
+      const bool is_permanent = !node.dead || node.info->state == rpc::NodeState::kRemoved;
       const bool replaced = AddInsteadOf(replica, group, &change);
-      if (!replaced && choice_.CountPossible(group) > 0) continue;  // a node will be available soon
+      // a node will be available soon
+      if (!replaced && selector_.CountCandidates(group) > 0) continue;
       // Removing a permanently lost replica costs nothing, and lets its node host a new one.
-      if (replaced || (is_for_good && change.stays.size() > 1)) {
+      if (replaced || (is_permanent && change.target_nodes.size() > 1)) {
         Remove(replica, &change);
       } else {
-        Wait(group, fmt::format("lacks the replica on node {}, and no other node can have one",
-                                replica.info.node.value()));
+        ReportBlocked(group,
+                      fmt::format("lacks the replica on node {}, and no other node can have one",
+                                  replica.info.node.value()));
       }
     }
     Submit(std::move(change));
@@ -141,17 +147,17 @@ class Planner {
     const size_t count = group.replicas.size();
     if (count > group.size) return Shrink(group);
     if (count == group.size) return;
-    const size_t possible = count + choice_.CountPossible(group);
-    const size_t target = ReachableSize(group.size, possible);
+    const size_t possible = count + selector_.CountCandidates(group);
+    const size_t target = AchievableSize(group.size, possible);
     if (target < group.size && !group.is_placement()) {
-      Wait(group, fmt::format("has {} of {} replicas: {} more {} needed", count, group.size,
-                              group.size - possible,
-                              group.size - possible == 1 ? "worker is" : "workers are"));
+      ReportBlocked(group, fmt::format("has {} of {} replicas: {} more {} needed", count,
+                                       group.size, group.size - possible,
+                                       group.size - possible == 1 ? "worker is" : "workers are"));
     }
-    if (target <= count || count + choice_.CountOpen(group) < target) return;
+    if (target <= count || count + selector_.CountAvailableNow(group) < target) return;
     Change change(group);
-    while (change.stays.size() < target) {
-      if (!Add(choice_.Take(group, change.stays), &change)) break;
+    while (change.target_nodes.size() < target) {
+      if (!Add(selector_.Select(group, change.target_nodes), &change)) break;
     }
     Submit(std::move(change));
   }
@@ -160,14 +166,14 @@ class Planner {
     Change change(group);
     std::vector<const Replica*> victims;
     for (const Replica& replica : group.replicas) victims.push_back(&replica);
-    while (change.stays.size() > group.size) {
+    while (change.target_nodes.size() > group.size) {
       const auto cost = [&](const Replica* replica) {
         const ClusterView::Node& node = view_.nodes()[replica->node];
         const bool leads = replica == &group.replicas[group.leader->replica];
-        return std::tuple(!replica->live, node.has_disk_trouble,
+        return std::tuple(!replica->live, node.has_resource_alarm,
                           node.info->state != rpc::NodeState::kUp,
-                          choice_.SharedLabels(replica->node, change.stays),
-                          choice_.replica_count(replica->node), !leads);
+                          selector_.SharedLabels(replica->node, change.target_nodes),
+                          selector_.replica_count(replica->node), !leads);
       };
       const auto worst =
           std::max_element(victims.begin(), victims.end(),
@@ -179,31 +185,32 @@ class Planner {
   }
 
   // Moves a replica off a node that is draining or no longer has the required role.
-  void Empty(const Group& group) {
+  void Evacuate(const Group& group) {
     for (const Replica& replica : group.replicas) {
       const ClusterView::Node& node = view_.nodes()[replica.node];
-      if (node.Serves(group.is_placement())) continue;
+      if (node.IsEligible(group.is_placement())) continue;
       Change change(group);
       if (AddInsteadOf(replica, group, &change)) {
         Remove(replica, &change);
         Submit(std::move(change));
         return;
       }
-      if (choice_.CountPossible(group) > 0) return;  // a node will be available soon
-      Wait(group, fmt::format("stays on node {} until another node can have its replica",
-                              node.info->node.value()));
+      if (selector_.CountCandidates(group) > 0) return;  // a node will be available soon
+      ReportBlocked(group, fmt::format("stays on node {} until another node can have its replica",
+                                       node.info->node.value()));
     }
   }
 
   // Moves a replica that shares labels with the others to a node that shares fewer.
   void Spread(const Group& group) {
-    if (pinned_.contains(group.group) || !IsWhole(group)) return;
+    if (pinned_.contains(group.group) || !AllReplicasLive(group)) return;
     for (const Replica& replica : group.replicas) {
       std::optional<size_t> best;
-      std::tuple cost(Shared(replica.node, group, replica), size_t{0});
+      std::tuple cost(SharedLabelCount(replica.node, group, replica), size_t{0});
       for (size_t node = 0; node < view_.nodes().size() && std::get<0>(cost) > 0; ++node) {
-        const std::tuple other(Shared(node, group, replica), choice_.replica_count(node));
-        if (other >= cost || !MayGain(group, node)) continue;
+        const std::tuple other(SharedLabelCount(node, group, replica),
+                               selector_.replica_count(node));
+        if (other >= cost || !CanReceiveMove(group, node)) continue;
         best = node;
         cost = other;
       }
@@ -219,7 +226,7 @@ class Planner {
           continue;
         }
         if (!group.leader.has_value() || group.leader->conf_version < group.conf_version) continue;
-        if (IsWhole(group)) FindBalancing(group, &best);
+        if (AllReplicasLive(group)) FindBalancing(group, &best);
       }
       if (!best.has_value()) return;
       Move(*best->group, *best->replica, best->to);
@@ -235,44 +242,45 @@ class Planner {
 
   void FindBalancing(const Group& group, std::optional<Step>* best) const {
     for (const Replica& replica : group.replicas) {
-      const size_t more = choice_.replica_count(replica.node);
+      const size_t more = selector_.replica_count(replica.node);
       const bool follows = &replica != &group.replicas[group.leader->replica];
       for (size_t node = 0; node < view_.nodes().size(); ++node) {
-        const size_t less = choice_.replica_count(node);
+        const size_t less = selector_.replica_count(node);
         if (!IsUneven(more, less)) continue;
         const std::tuple gain(more - less, follows);
         if (best->has_value() && gain <= (*best)->gain) continue;
-        if (!MayGain(group, node)) continue;
-        if (Shared(node, group, replica) > Shared(replica.node, group, replica)) continue;
+        if (!CanReceiveMove(group, node)) continue;
+        if (SharedLabelCount(node, group, replica) > SharedLabelCount(replica.node, group, replica))
+          continue;
         *best = Step{&group, &replica, node, gain};
       }
     }
   }
 
-  // A change under construction. `stays` lists the nodes that are members after it.
+  // A change under construction. `target_nodes` lists the nodes that are members after it.
   struct Change {
     explicit Change(const Group& group) : body{group.group, group.conf_version, {}, {}} {
       for (const Replica& replica : group.replicas) {
-        if (!replica.is_leaving()) stays.push_back(replica.node);
+        if (!replica.is_leaving()) target_nodes.push_back(replica.node);
       }
     }
     ReplicaChange body;
-    std::vector<size_t> stays;
+    std::vector<size_t> target_nodes;
   };
 
   // Whether `node` may be the target of a non-urgent move. A node that has just joined may be
   // replacing one whose death is not detected yet. Moving another replica of that node's shards
   // would leave them with two members that lack the data.
-  bool MayGain(const Group& group, size_t node) const {
-    return view_.nodes()[node].settled && choice_.IsOpen(group, node);
+  bool CanReceiveMove(const Group& group, size_t node) const {
+    return view_.nodes()[node].stable && selector_.CanHostNow(group, node);
   }
 
-  static bool IsWhole(const Group& group) {
+  static bool AllReplicasLive(const Group& group) {
     return group.live_voter_count() == group.replicas.size();
   }
 
   // The number of labels that `node` would share with the other replicas if it hosted `replica`.
-  size_t Shared(size_t node, const Group& group, const Replica& replica) const {
+  size_t SharedLabelCount(size_t node, const Group& group, const Replica& replica) const {
     size_t count = 0;
     for (const Replica& other : group.replicas) {
       if (&other != &replica) count += view_.SharedLabels(node, other.node);
@@ -281,15 +289,15 @@ class Planner {
   }
 
   bool AddInsteadOf(const Replica& replica, const Group& group, Change* change) {
-    std::vector<size_t> others = change->stays;
+    std::vector<size_t> others = change->target_nodes;
     std::erase(others, replica.node);
-    return Add(choice_.Take(group, others), change);
+    return Add(selector_.Select(group, others), change);
   }
 
   // Reinstates the live leaving replica with the highest applied index. Requires a leader, whose
   // report shows that the replica has not been removed yet. The placement group is exempt, because
   // its leader runs this code and may itself be leaving.
-  bool KeepOne(const Group& group, Change* change) {
+  bool ReinstateOne(const Group& group, Change* change) {
     if (!group.leader.has_value() && !group.is_placement()) return false;
     const Replica* best = nullptr;
     for (const Replica& replica : group.replicas) {
@@ -303,27 +311,28 @@ class Planner {
     }
     if (best == nullptr) return false;
     change->body.keep.push_back(best->info.replica);
-    change->stays.push_back(best->node);
-    if (!group.is_placement()) choice_.OnAdded(best->node);
+    change->target_nodes.push_back(best->node);
+    if (!group.is_placement()) selector_.OnAdded(best->node);
     return true;
   }
 
   bool Add(std::optional<size_t> node, Change* change) {
     if (!node.has_value()) return false;
     change->body.add.push_back(view_.nodes()[*node].info->node);
-    change->stays.push_back(*node);
+    change->target_nodes.push_back(*node);
     return true;
   }
 
   void Remove(const Replica& replica, Change* change) {
     change->body.remove.push_back(replica.info.replica);
-    change->stays.erase(std::find(change->stays.begin(), change->stays.end(), replica.node));
-    if (change->body.group != kPlacementGroup) choice_.OnRemoved(replica.node);
+    change->target_nodes.erase(
+        std::find(change->target_nodes.begin(), change->target_nodes.end(), replica.node));
+    if (change->body.group != kPlacementGroup) selector_.OnRemoved(replica.node);
   }
 
   void Move(const Group& group, const Replica& replica, size_t to) {
     Change change(group);
-    if (!group.is_placement()) choice_.OnAdded(to);
+    if (!group.is_placement()) selector_.OnAdded(to);
     Add(to, &change);
     Remove(replica, &change);
     Submit(std::move(change));
@@ -337,13 +346,13 @@ class Planner {
     return true;
   }
 
-  void Wait(const Group& group, std::string why) {
-    plan_.waiting.push_back({group.group, std::move(why)});
+  void ReportBlocked(const Group& group, std::string reason) {
+    plan_.blocked.push_back({group.group, std::move(reason)});
   }
 
   const ClusterView& view_;
   const SchedulerOptions& options_;
-  NodeChoice choice_;
+  NodeSelector selector_;
   std::set<GroupId> pinned_;
   std::set<GroupId> busy_;
   size_t changing_count_ = 0;
@@ -370,7 +379,7 @@ class LeaderPlanner {
         if (pin == pinned.end() || ShouldLeaveDisk(view_, group)) {
           Consider(group, is_urgent);
         } else if (is_urgent) {
-          Follow(group, pin->second);
+          ApplyPin(group, pin->second);
         }
       }
     }
@@ -384,16 +393,16 @@ class LeaderPlanner {
   static bool CanLead(const Group& group, const Replica& replica, bool is_urgent) {
     constexpr uint64_t kUrgentLagMax = 1000;
     if (!replica.live || replica.report == nullptr) return false;
-    const rpc::ReplicaReport* earlier = group.replicas[group.leader->replica].earlier_report;
-    const LogIndex wanted = earlier != nullptr ? earlier->stats.applied : group.leader->applied;
+    const rpc::ReplicaReport* earlier = group.replicas[group.leader->replica].previous_report;
+    const LogIndex desired = earlier != nullptr ? earlier->stats.applied : group.leader->applied;
     return replica.report->stats.applied.value() + (is_urgent ? kUrgentLagMax : 0) >=
-           wanted.value();
+           desired.value();
   }
 
-  void Follow(const Group& group, NodeId wanted) {
+  void ApplyPin(const Group& group, NodeId desired) {
     for (const Replica& replica : group.replicas) {
-      if (view_.nodes()[replica.node].has_disk_trouble) continue;
-      if (replica.info.node == wanted && CanLead(group, replica, /*is_urgent=*/true)) {
+      if (view_.nodes()[replica.node].has_resource_alarm) continue;
+      if (replica.info.node == desired && CanLead(group, replica, /*is_urgent=*/true)) {
         Transfer(group, replica);
       }
     }
@@ -401,14 +410,14 @@ class LeaderPlanner {
 
   void Consider(const Group& group, bool is_urgent) {
     const size_t from = group.replicas[group.leader->replica].node;
-    const bool must_go =
-        !view_.nodes()[from].Takes(/*of_placement=*/false) || ShouldLeaveDisk(view_, group);
-    if (must_go != is_urgent) return;
+    const bool must_transfer = !view_.nodes()[from].AcceptsReplicas(/*for_placement=*/false) ||
+                               ShouldLeaveDisk(view_, group);
+    if (must_transfer != is_urgent) return;
     const Replica* best = nullptr;
     for (const Replica& replica : group.replicas) {
-      if (!view_.nodes()[replica.node].Takes(/*of_placement=*/false)) continue;
-      if (view_.nodes()[replica.node].has_disk_trouble) continue;
-      if (!must_go && !IsUneven(counts_[from], counts_[replica.node])) continue;
+      if (!view_.nodes()[replica.node].AcceptsReplicas(/*for_placement=*/false)) continue;
+      if (view_.nodes()[replica.node].has_resource_alarm) continue;
+      if (!must_transfer && !IsUneven(counts_[from], counts_[replica.node])) continue;
       if (!CanLead(group, replica, is_urgent)) continue;
       if (best == nullptr || counts_[replica.node] < counts_[best->node]) best = &replica;
     }
@@ -433,9 +442,9 @@ class LeaderPlanner {
 
 // The replica count for each shard of a new collection, given `live` workers and `present` workers
 // including unreachable ones. A majority of the replicas must be on live workers.
-size_t FirstSize(size_t wanted, size_t live, size_t present) {
-  if (live >= wanted) return wanted;
-  return std::min(ReachableSize(wanted, present), 2 * live - 1);
+size_t InitialReplicaCount(size_t desired, size_t live, size_t present) {
+  if (live >= desired) return desired;
+  return std::min(AchievableSize(desired, present), 2 * live - 1);
 }
 
 // The error for when no worker can host a new collection.
@@ -459,8 +468,8 @@ Status NoWorkers(const ClusterView& view) {
 
 }  // namespace
 
-size_t ReachableSize(size_t wanted, size_t possible) {
-  if (possible >= wanted) return wanted;
+size_t AchievableSize(size_t desired, size_t possible) {
+  if (possible >= desired) return desired;
   return possible % 2 == 0 && possible > 0 ? possible - 1 : possible;
 }
 
@@ -476,24 +485,25 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig
                                                           const ClusterView& view,
                                                           const SchedulerOptions& options) {
   // New replicas are empty, so the joining limit does not apply. The total is checked below.
-  NodeChoice choice(view, {.replicas_max = SIZE_MAX, .joining_max = SIZE_MAX, .only_heard = false});
+  NodeSelector selector(view,
+                        {.replicas_max = SIZE_MAX, .joining_max = SIZE_MAX, .only_heard = false});
   ClusterView::Group shard;
   const rpc::CollectionInfo collection{.config = config};
   shard.collection = &collection;
-  const auto worker_count = static_cast<size_t>(
-      std::count_if(view.nodes().begin(), view.nodes().end(),
-                    [](const auto& node) { return node.Takes(/*of_placement=*/false); }));
+  const auto worker_count = static_cast<size_t>(std::count_if(
+      view.nodes().begin(), view.nodes().end(),
+      [](const auto& node) { return node.AcceptsReplicas(/*for_placement=*/false); }));
   if (worker_count == 0) return NoWorkers(view);
   size_t shard_count = config.shard_count;
   if (shard_count == 0) shard_count = std::min<size_t>(worker_count, kShardCountMax);
   const size_t size =
-      FirstSize(config.replication_factor, worker_count, choice.CountPossible(shard));
+      InitialReplicaCount(config.replication_factor, worker_count, selector.CountCandidates(shard));
   std::vector<std::vector<NodeId>> placements;
   std::vector<size_t> leader_counts;
   for (const ClusterView::Node& node : view.nodes()) leader_counts.push_back(node.leader_count);
   for (size_t i = 0; i < shard_count; ++i) {
     std::vector<size_t> chosen;
-    while (chosen.size() < size) chosen.push_back(*choice.Take(shard, chosen));
+    while (chosen.size() < size) chosen.push_back(*selector.Select(shard, chosen));
     // The first replica of a new group becomes its first leader.
     const auto cost = [&](size_t node) {
       return std::pair(!view.nodes()[node].alive, leader_counts[node]);
@@ -505,7 +515,7 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig
     std::vector<NodeId>& nodes = placements.emplace_back();
     for (const size_t node : chosen) {
       nodes.push_back(view.nodes()[node].info->node);
-      if (choice.replica_count(node) <= options.replicas_per_worker_max) continue;
+      if (selector.replica_count(node) <= options.replicas_per_worker_max) continue;
       return MakeError(Reason::kTooManyShards,
                        fmt::format("the workers would have more than {} shard replicas each, the "
                                    "limit (it follows from how many files a process may have open)",

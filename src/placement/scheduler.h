@@ -32,16 +32,16 @@ struct Pin {
 };
 
 // Why a group cannot reach its desired state.
-struct Waiting {
+struct BlockedGroup {
   GroupId group;
-  std::string why;
+  std::string reason;
 };
 
 struct Plan {
   UpdateReplicas update;
   // Sent to each shard's current leader, repeatedly until the transfer completes.
   std::vector<std::pair<NodeId, rpc::LeaderTransfer>> transfers;
-  std::vector<Waiting> waiting;
+  std::vector<BlockedGroup> blocked;
   std::optional<ReplicaId> placement_leader;  // transferee for the placement group
 };
 
@@ -76,8 +76,8 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig
                                                           const ClusterView& view,
                                                           const SchedulerOptions& options);
 
-// The size of a group that should have `wanted` replicas when `possible` nodes can host one. If
+// The size of a group that should have `desired` replicas when `possible` nodes can host one. If
 // that is too few, the size is rounded down to an odd number.
-size_t ReachableSize(size_t wanted, size_t possible);
+size_t AchievableSize(size_t desired, size_t possible);
 
 }  // namespace vectron::placement

@@ -34,7 +34,7 @@ class History {
 
   void Run(int events) {
     for (int i = 0; i < events; ++i) {
-      Happen();
+      InjectEvent();
       cluster_.Run(seconds(random_.Below(random_.Below(2) == 0 ? 3 : 60)));
     }
   }
@@ -71,7 +71,7 @@ class History {
   NodeId Any() { return workers_[random_.Below(workers_.size())]; }
 
   // A node with a joining replica. Killing it causes a failure in the middle of a change.
-  std::optional<NodeId> AnyThatFills() const {
+  std::optional<NodeId> AnyJoiningNode() const {
     for (const auto& [name, collection] : cluster_.catalog().collections) {
       for (const rpc::ShardInfo& shard : collection.shards) {
         for (const rpc::ShardReplica& replica : shard.replicas) {
@@ -82,13 +82,13 @@ class History {
     return std::nullopt;
   }
 
-  void Happen() {
+  void InjectEvent() {
     const NodeId node = Any();
     switch (random_.Below(9)) {
       case 0:
       case 1:
         // Kill one node at a time, so that every shard keeps a quorum.
-        if (down_.empty()) Kill(AnyThatFills().value_or(node));
+        if (down_.empty()) Kill(AnyJoiningNode().value_or(node));
         break;
       case 2:
       case 3:
@@ -100,14 +100,14 @@ class History {
         break;
       case 5:
         // A rejected command has no effect.
-        cluster_.Order(rpc::DrainNode{node}).IgnoreError();
+        cluster_.RunAdminCommand(rpc::DrainNode{node}).IgnoreError();
         break;
       case 6:
-        cluster_.Order(rpc::UndrainNode{node}).IgnoreError();
+        cluster_.RunAdminCommand(rpc::UndrainNode{node}).IgnoreError();
         break;
       case 7: {
         const rpc::SetReplicationFactor factor{"b", static_cast<uint32_t>(1 + random_.Below(5))};
-        ASSERT_TRUE(cluster_.Order(factor).ok());
+        ASSERT_TRUE(cluster_.RunAdminCommand(factor).ok());
         break;
       }
       default:
@@ -122,16 +122,16 @@ class History {
 
   // Wipes the node only if that cannot lose data.
   void Wipe(NodeId node) {
-    if (!down_.empty() || !CheckWhole()) return;
+    if (!down_.empty() || !AllShardsHealthy()) return;
     cluster_.Kill(node);
     cluster_.Run(seconds(6));
-    const auto heir = cluster_.Wipe(node);
-    ASSERT_TRUE(heir.has_value());
-    std::replace(workers_.begin(), workers_.end(), node, *heir);
+    const auto replacement = cluster_.Wipe(node);
+    ASSERT_TRUE(replacement.has_value());
+    std::replace(workers_.begin(), workers_.end(), node, *replacement);
   }
 
   // Whether every shard has at least three replicas, all of them live members.
-  bool CheckWhole() const {
+  bool AllShardsHealthy() const {
     const ClusterView view = cluster_.View();
     return std::all_of(view.groups().begin(), view.groups().end(), [](const auto& group) {
       return group.is_placement() || (!group.is_changing() && group.live_voter_count() >= 3 &&
@@ -143,11 +143,11 @@ class History {
     const ClusterView view = cluster_.View();
     const auto usable =
         std::count_if(view.nodes().begin(), view.nodes().end(),
-                      [](const ClusterView::Node& node) { return node.Takes(false); });
+                      [](const ClusterView::Node& node) { return node.AcceptsReplicas(false); });
     for (const ClusterView::Group& group : view.groups()) {
       EXPECT_FALSE(group.is_changing());
       if (group.is_placement()) continue;
-      const size_t reachable = ReachableSize(group.size, static_cast<size_t>(usable));
+      const size_t reachable = AchievableSize(group.size, static_cast<size_t>(usable));
       EXPECT_GE(group.replicas.size(), reachable) << group.group.value();
       EXPECT_LE(group.replicas.size(), group.size);
       EXPECT_EQ(group.live_voter_count(), group.replicas.size());
@@ -161,7 +161,7 @@ class History {
     size_t most = 0;
     size_t least = SIZE_MAX;
     for (const ClusterView::Node& node : view.nodes()) {
-      if (!node.Takes(false)) {
+      if (!node.AcceptsReplicas(false)) {
         EXPECT_EQ(node.leader_count, 0u);
         continue;
       }
@@ -178,7 +178,7 @@ class History {
   std::set<NodeId> down_;
 };
 
-TEST(SchedulerSimulationTest, ItConvergesAndDoesNoHarmOnTheWay) {
+TEST(SchedulerSimulationTest, ConvergesWithoutSafetyViolations) {
   for (uint64_t seed = 1; seed <= 25; ++seed) {
     History history(seed);
     history.Run(40);

@@ -57,15 +57,15 @@ class SchedulerTest : public ::testing::Test {
     EXPECT_TRUE(cluster_->Settle());
     EXPECT_EQ(cluster_->violation(), "");
   }
-  std::string WhyWaiting() const {
+  std::string BlockedReason() const {
     const Plan plan = cluster_->CurrentPlan();
-    return plan.waiting.empty() ? "" : plan.waiting.front().why;
+    return plan.blocked.empty() ? "" : plan.blocked.front().reason;
   }
 
   std::unique_ptr<PureCluster> cluster_;
 };
 
-TEST_F(SchedulerTest, ABalancedClusterIsLeftAlone) {
+TEST_F(SchedulerTest, BalancedClusterIsUnchanged) {
   AddWorkers(3);
   cluster_->Create(Config("a", 16, 3));
   cluster_->Run(minutes(2));
@@ -77,7 +77,7 @@ TEST_F(SchedulerTest, ABalancedClusterIsLeftAlone) {
   EXPECT_EQ(leaders.size(), 3u);
 }
 
-TEST(LeaderBalance, WaitsForReplicasToCatchUpUnlessAnOperatorAsks) {
+TEST(LeaderBalance, WaitsForReplicasToCatchUpUnlessPinned) {
   Catalog catalog = testing::ClusterOf(2);
   const std::vector nodes{NodeId(1), NodeId(2)};
   testing::Must({1, CreateCollection{Config("a", 2, 2), {nodes, nodes}}}, &catalog);
@@ -103,21 +103,21 @@ TEST(LeaderBalance, WaitsForReplicasToCatchUpUnlessAnOperatorAsks) {
   EXPECT_EQ(transfers_after({9000, 110}), 1u) << "it lacks many, all of the last second";
 }
 
-TEST_F(SchedulerTest, ShardsThatShrinkJustAfterADeathEndOnTheLiving) {
+TEST_F(SchedulerTest, ShrinkingRightAfterACrashKeepsLiveReplicas) {
   for (const uint32_t factor : {1, 2}) {
     Begin({});
     const NodeId dead = AddWorkers(3);
     cluster_->Create(Config("a", 12, 3));
     cluster_->Run(seconds(10));
     cluster_->Kill(dead);
-    ASSERT_TRUE(cluster_->Order(rpc::SetReplicationFactor{"a", factor}).ok());
+    ASSERT_TRUE(cluster_->RunAdminCommand(rpc::SetReplicationFactor{"a", factor}).ok());
     ExpectSettled();
     EXPECT_FALSE(Load().contains(dead));
     for (const rpc::ShardInfo& shard : Shards()) EXPECT_EQ(shard.replicas.size(), factor);
   }
 }
 
-TEST_F(SchedulerTest, AWorkerWhoseDiskIsFullGetsNothing) {
+TEST_F(SchedulerTest, WorkerWithFullDiskGetsNoReplicas) {
   const NodeId full = AddWorkers(4);
   cluster_->FillDisk(full);
   cluster_->Run(seconds(1));
@@ -140,25 +140,26 @@ TEST_F(SchedulerTest, LeadersLeaveAFullDiskOnlyForAHealthyQuorum) {
   EXPECT_GT(leaders_after_filling(NodeId(3)), 0);
 }
 
-TEST_F(SchedulerTest, ANewWorkerInThePlaceOfADeadOneTakesNothingFromTheLiving) {
+TEST_F(SchedulerTest, NewWorkerGetsNoMovesFromShardsOfUndetectedDeadWorker) {
   AddWorkers(4);
   cluster_->Create(Config("a", 16, 3));
   cluster_->Run(minutes(1));
   const NodeId dead(5);
   cluster_->Kill(dead);
   cluster_->Run(seconds(1));
-  const NodeId heir = cluster_->AddNode();
+  const NodeId replacement = cluster_->AddNode();
   cluster_->Run(seconds(20));
   size_t gained = 0;
   for (const rpc::ShardInfo& shard : Shards()) {
     const std::set<NodeId> nodes = NodesOf(shard);
-    gained += nodes.contains(heir) ? 1 : 0;
-    EXPECT_FALSE(nodes.contains(dead) && nodes.contains(heir)) << "shard " << shard.id.value();
+    gained += nodes.contains(replacement) ? 1 : 0;
+    EXPECT_FALSE(nodes.contains(dead) && nodes.contains(replacement))
+        << "shard " << shard.id.value();
   }
   EXPECT_GT(gained, 0u) << "of shards that are whole it may have some";
 }
 
-TEST_F(SchedulerTest, AWorkerIsReplacedAfterHalfAMinuteAndNotBefore) {
+TEST_F(SchedulerTest, DeadWorkerIsReplacedOnlyAfterRepairDelay) {
   const NodeId first = AddWorkers(4);
   cluster_->Create(Config("a", 4, 3));
   cluster_->Run(seconds(10));
@@ -177,21 +178,21 @@ TEST_F(SchedulerTest, AWorkerIsReplacedAfterHalfAMinuteAndNotBefore) {
   EXPECT_GE(Load()[first], 2u);
 }
 
-TEST_F(SchedulerTest, WithoutAnotherWorkerADeadOneIsWaitedFor) {
+TEST_F(SchedulerTest, WaitsForDeadWorkerWhenThereIsNoReplacement) {
   const NodeId first = AddWorkers(3);
   cluster_->Create(Config("a", 2, 3));
   cluster_->Kill(first);
   ExpectSettled();
   EXPECT_EQ(cluster_->copy_count(), 0u);
   EXPECT_EQ(Shards()[0].replicas.size(), 3u);
-  EXPECT_EQ(WhyWaiting(), "lacks the replica on node 2, and no other node can have one");
+  EXPECT_EQ(BlockedReason(), "lacks the replica on node 2, and no other node can have one");
   cluster_->Start(first);
   ExpectSettled();
   EXPECT_EQ(cluster_->copy_count(), 0u);
-  EXPECT_EQ(WhyWaiting(), "");
+  EXPECT_EQ(BlockedReason(), "");
 }
 
-TEST_F(SchedulerTest, AWipedWorkerIsReplacedByWhatCameInItsPlace) {
+TEST_F(SchedulerTest, WipedWorkerIsReplacedByNewNodeAtItsAddress) {
   cluster_->AddNode("h:1");
   cluster_->AddNode("h:2");
   const NodeId third = cluster_->AddNode("h:3");
@@ -199,21 +200,21 @@ TEST_F(SchedulerTest, AWipedWorkerIsReplacedByWhatCameInItsPlace) {
   cluster_->Run(seconds(10));
   EXPECT_EQ(cluster_->Wipe(third), std::nullopt) << "it was alive a moment ago";
   cluster_->Run(seconds(10));
-  const auto heir = cluster_->Wipe(third);
-  ASSERT_TRUE(heir.has_value());
+  const auto replacement = cluster_->Wipe(third);
+  ASSERT_TRUE(replacement.has_value());
   cluster_->Run(seconds(10));  // shorter than repair_after
   for (const rpc::ShardInfo& shard : Shards()) {
-    EXPECT_TRUE(NodesOf(shard).contains(*heir));
+    EXPECT_TRUE(NodesOf(shard).contains(*replacement));
     EXPECT_EQ(shard.replicas.size(), 3u);
   }
   EXPECT_EQ(cluster_->violation(), "");
 }
 
-TEST_F(SchedulerTest, ADamagedReplicaIsMadeAnewOnItsNodeIfNoOtherHasRoom) {
+TEST_F(SchedulerTest, CorruptReplicaIsRecreatedInPlaceIfNoOtherNodeIsAvailable) {
   const NodeId first = AddWorkers(3);
   cluster_->Create(Config("a", 1, 3));
   cluster_->Run(seconds(10));
-  cluster_->Damage(first, Shards()[0].id);
+  cluster_->Corrupt(first, Shards()[0].id);
   cluster_->Run(seconds(4));
   EXPECT_EQ(Shards()[0].epoch.conf_version, 1u) << "it may pass";
   ExpectSettled();
@@ -222,22 +223,22 @@ TEST_F(SchedulerTest, ADamagedReplicaIsMadeAnewOnItsNodeIfNoOtherHasRoom) {
   EXPECT_EQ(cluster_->copy_count(), 1u);
 }
 
-TEST_F(SchedulerTest, TheOnlyReplicaIsNeverTakenAway) {
+TEST_F(SchedulerTest, SoleReplicaIsNeverRemoved) {
   const NodeId first = AddWorkers(2);
   cluster_->Create(Config("a", 2, 1));
   cluster_->Run(seconds(10));
   const rpc::ShardInfo shard = Shards()[0];
   ASSERT_EQ(shard.replicas[0].node, first);
-  cluster_->Damage(first, shard.id);
+  cluster_->Corrupt(first, shard.id);
   ExpectSettled();
   EXPECT_EQ(Shards()[0], shard);
 }
 
-TEST_F(SchedulerTest, CollectionsGrowWhenWorkersCome) {
+TEST_F(SchedulerTest, CollectionsGainReplicasWhenWorkersJoin) {
   AddWorkers(1);
   cluster_->Create(Config("a", 1, 3));
   cluster_->Run(seconds(10));
-  EXPECT_EQ(WhyWaiting(), "has 1 of 3 replicas: 2 more workers are needed");
+  EXPECT_EQ(BlockedReason(), "has 1 of 3 replicas: 2 more workers are needed");
   AddWorkers(1);
   cluster_->Run(minutes(1));
   // With two replicas, every write would need both.
@@ -248,12 +249,12 @@ TEST_F(SchedulerTest, CollectionsGrowWhenWorkersCome) {
   EXPECT_EQ(cluster_->copy_count(), 2u);
 }
 
-TEST_F(SchedulerTest, TheReplicationFactorIsReachedInBothDirections) {
+TEST_F(SchedulerTest, ReplicationFactorCanBeRaisedAndLowered) {
   AddWorkers(5);
   cluster_->Create(Config("a", 5, 1));
   cluster_->Run(seconds(10));
   for (const uint32_t factor : {3u, 5u, 2u, 1u}) {
-    ASSERT_TRUE(cluster_->Order(rpc::SetReplicationFactor{"a", factor}).ok());
+    ASSERT_TRUE(cluster_->RunAdminCommand(rpc::SetReplicationFactor{"a", factor}).ok());
     ExpectSettled();
     for (const rpc::ShardInfo& shard : Shards()) EXPECT_EQ(shard.replicas.size(), factor);
     for (const auto& [node, count] : Load()) EXPECT_LE(count, factor + 1);
@@ -261,26 +262,26 @@ TEST_F(SchedulerTest, TheReplicationFactorIsReachedInBothDirections) {
   }
 }
 
-TEST_F(SchedulerTest, DrainingEmptiesANodeAndWaitsWhereNobodyElseIsLeft) {
+TEST_F(SchedulerTest, DrainEmptiesNodeOrWaitsForAnotherNode) {
   const NodeId first = AddWorkers(4);
   cluster_->Create(Config("a", 8, 3));
   cluster_->Run(seconds(10));
-  ASSERT_TRUE(cluster_->Order(rpc::DrainNode{first}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(rpc::DrainNode{first}).ok());
   ExpectSettled();
   EXPECT_EQ(Load()[first], 0u);
   const NodeId second(first.value() + 1);
-  ASSERT_TRUE(cluster_->Order(rpc::DrainNode{second}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(rpc::DrainNode{second}).ok());
   ExpectSettled();
   EXPECT_EQ(Load()[second], 8u) << "three replicas need three nodes";
-  EXPECT_EQ(WhyWaiting(), "stays on node 3 until another node can have its replica");
+  EXPECT_EQ(BlockedReason(), "stays on node 3 until another node can have its replica");
   for (const rpc::ShardInfo& shard : Shards()) EXPECT_NE(cluster_->LeaderOf(shard.id), second);
-  ASSERT_TRUE(cluster_->Order(rpc::UndrainNode{first}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(rpc::UndrainNode{first}).ok());
   ExpectSettled();
   EXPECT_EQ(Load()[second], 0u);
   EXPECT_EQ(Load()[first], 8u);
 }
 
-TEST_F(SchedulerTest, ReplicasMoveApartWhereLabelsSayThatTheyShareAFate) {
+TEST_F(SchedulerTest, ReplicasSpreadAcrossFailureDomains) {
   AddWorkers(3, {{"zone", "a"}});
   cluster_->Create(Config("a", 4, 3));
   cluster_->Run(seconds(10));
@@ -293,7 +294,7 @@ TEST_F(SchedulerTest, ReplicasMoveApartWhereLabelsSayThatTheyShareAFate) {
   }
 }
 
-TEST_F(SchedulerTest, ANewWorkerGetsItsShareAndNoMore) {
+TEST_F(SchedulerTest, NewWorkerGetsItsShareWithoutExtraMoves) {
   AddWorkers(3);
   cluster_->Create(Config("a", 40, 3));
   ExpectSettled();
@@ -305,30 +306,32 @@ TEST_F(SchedulerTest, ANewWorkerGetsItsShareAndNoMore) {
   EXPECT_EQ(cluster_->copy_count(), share) << "each move counts";
 }
 
-TEST_F(SchedulerTest, WhatAnOperatorMovedStaysThere) {
+TEST_F(SchedulerTest, OperatorMoveIsNotUndoneByRebalancing) {
   const NodeId first = AddWorkers(4);
   cluster_->Create(Config("a", 4, 3));
   ExpectSettled();
   const rpc::ShardInfo shard = Shards()[0];
   NodeId free = first;
   while (NodesOf(shard).contains(free)) free = NodeId(free.value() + 1);
-  ASSERT_TRUE(cluster_->Order(rpc::MoveReplica{shard.id, shard.replicas[0].node, free}).ok());
+  ASSERT_TRUE(
+      cluster_->RunAdminCommand(rpc::MoveReplica{shard.id, shard.replicas[0].node, free}).ok());
   ExpectSettled();
   EXPECT_TRUE(NodesOf(Shards()[0]).contains(free));
   EXPECT_FALSE(NodesOf(Shards()[0]).contains(shard.replicas[0].node));
-  ASSERT_TRUE(cluster_->Order(rpc::TransferLeadership{shard.id, free}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(rpc::TransferLeadership{shard.id, free}).ok());
   ExpectSettled();
   EXPECT_EQ(cluster_->LeaderOf(shard.id), free);
 }
 
-TEST_F(SchedulerTest, AMoveWhoseTargetDiesIsTakenBack) {
+TEST_F(SchedulerTest, MoveIsRolledBackWhenTargetDies) {
   const NodeId first = AddWorkers(4);
   cluster_->Create(Config("a", 1, 3));
   ExpectSettled();
   const rpc::ShardInfo shard = Shards()[0];
   NodeId free = first;
   while (NodesOf(shard).contains(free)) free = NodeId(free.value() + 1);
-  ASSERT_TRUE(cluster_->Order(rpc::MoveReplica{shard.id, shard.replicas[0].node, free}).ok());
+  ASSERT_TRUE(
+      cluster_->RunAdminCommand(rpc::MoveReplica{shard.id, shard.replicas[0].node, free}).ok());
   cluster_->Run(seconds(1));
   cluster_->Kill(free);
   cluster_->Run(seconds(20));
@@ -339,7 +342,7 @@ TEST_F(SchedulerTest, AMoveWhoseTargetDiesIsTakenBack) {
   EXPECT_EQ(cluster_->violation(), "");
 }
 
-TEST_F(SchedulerTest, AMoveGoesElsewhereWhenItsTargetDies) {
+TEST_F(SchedulerTest, MoveIsRedirectedWhenTargetDies) {
   const NodeId first = AddWorkers(5);
   cluster_->Create(Config("a", 1, 3));
   ExpectSettled();
@@ -349,7 +352,8 @@ TEST_F(SchedulerTest, AMoveGoesElsewhereWhenItsTargetDies) {
     const NodeId node(first.value() + i);
     if (!NodesOf(shard).contains(node)) free.push_back(node);
   }
-  ASSERT_TRUE(cluster_->Order(rpc::MoveReplica{shard.id, shard.replicas[0].node, free[0]}).ok());
+  ASSERT_TRUE(
+      cluster_->RunAdminCommand(rpc::MoveReplica{shard.id, shard.replicas[0].node, free[0]}).ok());
   cluster_->Run(seconds(1));
   cluster_->Kill(free[0]);
   cluster_->Run(minutes(2));
@@ -358,23 +362,23 @@ TEST_F(SchedulerTest, AMoveGoesElsewhereWhenItsTargetDies) {
 }
 
 // This also works for a sole replica, and takes effect as soon as the operator removes the node.
-TEST_F(SchedulerTest, RemovingTheTargetEndsAMove) {
+TEST_F(SchedulerTest, RemovingTargetNodeCancelsMove) {
   const NodeId first = AddWorkers(2);
   cluster_->Create(Config("a", 1, 1));
   ExpectSettled();
   const rpc::ShardInfo shard = Shards()[0];
   const NodeId from = shard.replicas[0].node;
   const NodeId to(2 * first.value() + 1 - from.value());
-  ASSERT_TRUE(cluster_->Order(rpc::MoveReplica{shard.id, from, to}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(rpc::MoveReplica{shard.id, from, to}).ok());
   cluster_->Kill(to);
   cluster_->Run(seconds(10));
   ASSERT_EQ(Shards()[0].replicas.size(), 2u);
-  ASSERT_TRUE(cluster_->Order(rpc::RemoveNode{to}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(rpc::RemoveNode{to}).ok());
   cluster_->Run(seconds(5));
   EXPECT_EQ(Shards()[0].replicas, shard.replicas);
 }
 
-TEST_F(SchedulerTest, PlacementGrowsToThreeAndReplacesWhoIsGone) {
+TEST_F(SchedulerTest, PlacementGroupGrowsToThreeAndReplacesDeadMember) {
   const auto members = [&] {
     std::set<NodeId> nodes;
     for (const rpc::ShardReplica& replica : cluster_->catalog().placement.replicas) {
@@ -395,7 +399,7 @@ TEST_F(SchedulerTest, PlacementGrowsToThreeAndReplacesWhoIsGone) {
   EXPECT_FALSE(members().contains(first));
 }
 
-TEST_F(SchedulerTest, AFewShardsMoveAtATime) {
+TEST_F(SchedulerTest, ConcurrentChangesAreLimited) {
   PureCluster::Options options;
   options.scheduler.repairs_max = 5;
   options.scheduler.moves_max = 2;
@@ -423,7 +427,7 @@ TEST_F(SchedulerTest, AFewShardsMoveAtATime) {
   ExpectSettled();
 }
 
-TEST_F(SchedulerTest, AShardThatNeverHadALeaderKeepsItsFirstMembers) {
+TEST_F(SchedulerTest, ShardThatNeverHadALeaderKeepsItsInitialMembers) {
   const NodeId first = AddWorkers(6);
   cluster_->Create(Config("a", 1, 3));
   for (uint64_t i = 0; i < 3; ++i) cluster_->Kill(NodeId(first.value() + i));

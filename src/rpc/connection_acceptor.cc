@@ -90,14 +90,14 @@ OwnedFd ListenOn(const addrinfo& info, uint16_t* port, int* error) {
 std::vector<OwnedFd> ListenOnAll(const addrinfo* first, uint16_t* port, int* error) {
   std::vector<OwnedFd> listeners;
   for (const addrinfo* info = first; info != nullptr; info = info->ai_next) {
-    int why = 0;
-    OwnedFd fd = ListenOn(*info, port, &why);
+    int cause = 0;
+    OwnedFd fd = ListenOn(*info, port, &cause);
     if (fd) {
       listeners.push_back(std::move(fd));
       continue;
     }
-    *error = why;
-    if (why != EADDRNOTAVAIL && why != EAFNOSUPPORT) return {};
+    *error = cause;
+    if (cause != EADDRNOTAVAIL && cause != EAFNOSUPPORT) return {};
   }
   return listeners;
 }
@@ -116,9 +116,9 @@ bool IsOutOfResources(int error) {
 StatusOr<std::unique_ptr<ConnectionAcceptor>> ConnectionAcceptor::Listen(
     ConnectionAcceptorOptions options) {
   VECTRON_ASSIGN_OR_RETURN(const HostPort where, ParseHostPort(options.listen));
-  const auto cannot = [&](std::string_view why) {
+  const auto cannot = [&](std::string_view cause) {
     return MakeError(Reason::kUnavailable,
-                     fmt::format("cannot listen on {}: {}", options.listen, why));
+                     fmt::format("cannot listen on {}: {}", options.listen, cause));
   };
   addrinfo hints{};
   hints.ai_family = AF_UNSPEC;
@@ -138,7 +138,7 @@ StatusOr<std::unique_ptr<ConnectionAcceptor>> ConnectionAcceptor::Listen(
   if (listeners.empty()) return cannot(ErrorText(error));
   for (const OwnedFd& listener : listeners) {
     constexpr int kSecondsMax = 1;
-    if (!options.awaits_bytes) break;
+    if (!options.defer_accept) break;
     // Without this, the server could not identify urgent clients at accept time.
     setsockopt(listener.get(), IPPROTO_TCP, TCP_DEFER_ACCEPT, &kSecondsMax, sizeof(kSecondsMax));
   }
@@ -146,7 +146,7 @@ StatusOr<std::unique_ptr<ConnectionAcceptor>> ConnectionAcceptor::Listen(
   if (!wake) return cannot(ErrorText(errno));
   return std::unique_ptr<ConnectionAcceptor>(
       new ConnectionAcceptor(std::move(options), std::move(listeners), std::move(wake),
-                             fmt::format("{}:{}", where.shown_host, port)));
+                             fmt::format("{}:{}", where.display_host, port)));
 }
 
 ConnectionAcceptor::ConnectionAcceptor(ConnectionAcceptorOptions options,
@@ -179,13 +179,13 @@ void ConnectionAcceptor::Stop() {
 }
 
 void ConnectionAcceptor::Run() {
-  while (Await()) {
+  while (Poll()) {
     for (int listener : ready_) AcceptFrom(listener);
     ServeRefused();
   }
 }
 
-bool ConnectionAcceptor::Await() {
+bool ConnectionAcceptor::Poll() {
   const TimePoint now = options_.clock->Now();
   TimePoint until = TimePoint::max();
   std::vector<pollfd> polled = {{.fd = wake_.get(), .events = POLLIN, .revents = 0}};
@@ -247,14 +247,14 @@ void ConnectionAcceptor::Admit(OwnedFd socket) {
   const auto timeout_ms = static_cast<unsigned>(options_.unacknowledged_max.count());
   setsockopt(socket.get(), IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
   open_count_->fetch_add(1, std::memory_order_relaxed);
-  const auto give_back = [count = open_count_](void*) {
+  const auto release_slot = [count = open_count_](void*) {
     count->fetch_sub(1, std::memory_order_relaxed);
   };
-  take_({.place = std::shared_ptr<void>(nullptr, give_back), .fd = std::move(socket)});
+  take_({.slot = std::shared_ptr<void>(nullptr, release_slot), .fd = std::move(socket)});
 }
 
 void ConnectionAcceptor::Refuse(OwnedFd socket) {
-  if (refused_.size() >= kRefusedMax || !SendAll(socket.get(), refusal_.greeting())) return;
+  if (refused_.size() >= kRefusedMax || !SendAll(socket.get(), refusal_.preface())) return;
   refused_.push_back({std::move(socket), options_.clock->Now() + kRefusedTimeMax});
 }
 
@@ -263,7 +263,7 @@ void ConnectionAcceptor::ServeRefused() {
   const auto ended = std::remove_if(refused_.begin(), refused_.end(), [&](Refused& refused) {
     if (!Read(&refused)) return true;
     if (now < refused.close_at) return false;
-    if (!refused.answered) SendAll(refused.socket.get(), refusal_.Answer({}));
+    if (!refused.responded) SendAll(refused.socket.get(), refusal_.Respond({}));
     return true;
   });
   refused_.erase(ended, refused_.end());
@@ -279,9 +279,9 @@ bool ConnectionAcceptor::Read(Refused* refused) {
   if (got < 0) return errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR;
   std::vector<uint32_t> streams;
   refused->finder.Read({bytes.data(), static_cast<size_t>(got)}, &streams);
-  if (streams.empty() || refused->answered) return true;
-  refused->answered = true;
-  return SendAll(fd, refusal_.Answer(streams)) && shutdown(fd, SHUT_WR) == 0;
+  if (streams.empty() || refused->responded) return true;
+  refused->responded = true;
+  return SendAll(fd, refusal_.Respond(streams)) && shutdown(fd, SHUT_WR) == 0;
 }
 
 }  // namespace vectron::rpc

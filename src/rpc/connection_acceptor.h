@@ -24,7 +24,7 @@ struct ConnectionAcceptorOptions {
   std::chrono::milliseconds unacknowledged_max{10'000};
   // Briefly delays accept until the client has sent data (TCP_DEFER_ACCEPT), so that its first
   // bytes can be inspected.
-  bool awaits_bytes = false;
+  bool defer_accept = false;
   // Called on the acceptor thread for every rejected connection.
   std::function<void()> on_refused = [] {};
   const Clock* clock = &SystemClock();
@@ -59,7 +59,7 @@ class ConnectionAcceptor {
     OwnedFd socket;
     TimePoint close_at;
     Http2RequestFinder finder{};
-    bool answered = false;
+    bool responded = false;
   };
 
   ConnectionAcceptor(ConnectionAcceptorOptions options, std::vector<OwnedFd> listeners,
@@ -67,7 +67,7 @@ class ConnectionAcceptor {
 
   void Run();
   // Blocks until a socket is ready or a timeout expires. Returns false if the thread must stop.
-  bool Await();
+  bool Poll();
   void AcceptFrom(int listener);
   void OnAcceptError(int error);
   void Admit(OwnedFd socket);

@@ -81,7 +81,7 @@ class Taken {
   std::vector<AdmittedSocket> sockets_;
 };
 
-TEST(ConnectionAcceptorTest, HandsOnAsManyAsItMayAndTakesMoreWhenSomeWereClosed) {
+TEST(ConnectionAcceptorTest, EnforcesConnectionLimitAndAdmitsAgainAfterClose) {
   Taken taken;
   std::atomic<int> refused = 0;
   ConnectionAcceptorOptions options;
@@ -110,7 +110,7 @@ TEST(ConnectionAcceptorTest, HandsOnAsManyAsItMayAndTakesMoreWhenSomeWereClosed)
   EXPECT_FALSE(Connect(port));
 }
 
-TEST(ConnectionAcceptorTest, ListensOnEveryKindOfAddress) {
+TEST(ConnectionAcceptorTest, ListensOnIpv4Ipv6AndHostNames) {
   for (const std::string host : {"127.0.0.1", "localhost", "0.0.0.0", "[::]", "[::1]"}) {
     ConnectionAcceptorOptions options;
     options.listen = host + ":0";
@@ -133,7 +133,7 @@ TEST(ConnectionAcceptorTest, ListensOnEveryKindOfAddress) {
   }
 }
 
-TEST(ConnectionAcceptorTest, RefusesWhatIsNoAddress) {
+TEST(ConnectionAcceptorTest, RejectsInvalidAddresses) {
   for (const char* listen :
        {"nowhere", "", ":1", "127.0.0.1:", "127.0.0.1:65536", "127.0.0.1:x", "::1:5", "[::1:5"}) {
     ConnectionAcceptorOptions options;
@@ -148,7 +148,7 @@ TEST(ConnectionAcceptorTest, RefusesWhatIsNoAddress) {
             Reason::kUnavailable);
 }
 
-TEST(ConnectionAcceptorTest, WaitsWhenThereAreNoDescriptors) {
+TEST(ConnectionAcceptorTest, BacksOffWhenOutOfFileDescriptors) {
   Taken taken;
   ConnectionAcceptorOptions options;
   options.listen = "127.0.0.1:0";
@@ -202,7 +202,7 @@ grpc::Status Check(const std::shared_ptr<grpc::Channel>& channel) {
   return status;
 }
 
-TEST(GrpcServerTest, CallsOfAConnectionTooManyFailWithTheReason) {
+TEST(GrpcServerTest, CallsBeyondConnectionLimitFailWithReason) {
   std::atomic<int> refused = 0;
   auto server = GrpcServer::Start(
       {.listen = "127.0.0.1:0", .connections_max = 2, .on_connection_refused = [&] { ++refused; }},
@@ -228,7 +228,7 @@ TEST(GrpcServerTest, CallsOfAConnectionTooManyFailWithTheReason) {
   EXPECT_TRUE(Eventually([&] { return Check(third).ok(); }));
 }
 
-TEST(GrpcServerTest, ConnectionsThatComeAndGoLeaveNothingBehind) {
+TEST(GrpcServerTest, ConnectionChurnLeaksNoFileDescriptors) {
   auto server = GrpcServer::Start({.listen = "127.0.0.1:0", .connections_max = 64}, {});
   ASSERT_TRUE(server.ok()) << server.status();
   EXPECT_TRUE(Check(MakeChannel((*server)->address(), {.own_connection = true})).ok());
@@ -240,7 +240,7 @@ TEST(GrpcServerTest, ConnectionsThatComeAndGoLeaveNothingBehind) {
       [&] { return Check(MakeChannel((*server)->address(), {.own_connection = true})).ok(); }));
 }
 
-TEST(GrpcServerTest, WhatGrpcLogsGoesToOurLog) {
+TEST(GrpcServerTest, RedirectsGrpcLogOutput) {
   ASSERT_TRUE(GrpcServer::Start({.listen = "127.0.0.1:0"}, {}).ok());
   std::ostringstream lines;
   const auto before = spdlog::default_logger();
@@ -251,17 +251,17 @@ TEST(GrpcServerTest, WhatGrpcLogsGoesToOurLog) {
   EXPECT_THAT(lines.str(), HasSubstr("gRPC: it went wrong"));
 }
 
-TEST(GrpcServerTest, AConnectionThatSaysNothingIsClosed) {
+TEST(GrpcServerTest, ClosesConnectionAfterHandshakeTimeout) {
   auto server =
       GrpcServer::Start({.listen = "127.0.0.1:0", .handshake_timeout = milliseconds(200)}, {});
   ASSERT_TRUE(server.ok()) << server.status();
-  const OwnedFd silent = Connect(PortOf((*server)->address()));
+  const OwnedFd idle = Connect(PortOf((*server)->address()));
   const TimePoint begin = SystemClock().Now();
-  ReadAll(silent.get());
+  ReadAll(idle.get());
   EXPECT_LT(SystemClock().Now() - begin, seconds(5));
 }
 
-TEST(GrpcServerTest, AnIdleConnectionIsClosed) {
+TEST(GrpcServerTest, ClosesConnectionAfterIdleTimeout) {
   auto server = GrpcServer::Start({.listen = "127.0.0.1:0", .idle_timeout = milliseconds(300)}, {});
   ASSERT_TRUE(server.ok()) << server.status();
   const auto channel = MakeChannel((*server)->address(), {.own_connection = true});

@@ -49,8 +49,8 @@ GrpcServer::GrpcServer(const GrpcServerOptions& options, const std::vector<Servi
         names.push_back(health_.name());
         return names;
       }()),
-      calls_(options.calls_max, options.answers_bytes_max),
-      large_({.name = "grpc-large", .thread_count = DefaultThreadCount()}) {
+      calls_(options.calls_max, options.responses_bytes_max),
+      decode_pool_({.name = "grpc-large", .thread_count = DefaultThreadCount()}) {
   for (const Service* service : services) AddMethods(*service, &methods_);
   AddMethods(health_, &methods_);
   AddMethods(reflection_, &methods_);
@@ -66,12 +66,12 @@ Status GrpcServer::Build(const GrpcServerOptions& options) {
   listening.listen = options.listen;
   listening.connections_max = options.connections_max;
   listening.unacknowledged_max = options.keepalive_timeout;
-  listening.awaits_bytes = !options.urgent_services.empty();
+  listening.defer_accept = !options.urgent_services.empty();
   listening.on_refused = options.on_connection_refused;
   VECTRON_ASSIGN_OR_RETURN(acceptor_, ConnectionAcceptor::Listen(std::move(listening)));
   ServerLoop::Environment environment{
       .methods = &methods_,
-      .large = &large_,
+      .decode_pool = &decode_pool_,
       .calls = &calls_,
       .connections = {.session = {.message_bytes_max = options.message_bytes_max,
                                   .streams_max = options.streams_per_connection_max,
@@ -80,7 +80,7 @@ Status GrpcServer::Build(const GrpcServerOptions& options) {
                       .keepalive_timeout = options.keepalive_timeout,
                       .handshake_timeout = options.handshake_timeout,
                       .idle_timeout = options.idle_timeout,
-                      .request_patience = options.request_patience}};
+                      .request_timeout = options.request_timeout}};
   const int thread_count = options.thread_count > 0 ? options.thread_count : DefaultThreadCount();
   for (int i = 0; i < thread_count; ++i) {
     loops_.push_back(std::make_unique<ServerLoop>(fmt::format("grpc-{}", i), environment));
@@ -111,11 +111,11 @@ void GrpcServer::Shutdown(std::chrono::milliseconds grace) {
   health_.Shutdown();
   for (const auto& loop : loops_) loop->Drain();
   if (!calls_.live.WaitNone(grace)) {
-    for (const auto& loop : loops_) loop->BreakCalls();
+    for (const auto& loop : loops_) loop->AbortCalls();
     calls_.live.WaitNone();
   }
   for (const auto& loop : loops_) loop->Stop();
-  large_.Stop();
+  decode_pool_.Stop();
 }
 
 }  // namespace vectron::rpc

@@ -35,7 +35,7 @@ struct GrpcServerOptions {
   // call that receives more data fails with OVERLOADED.
   size_t received_bytes_max = 1 << 30;
   // Limit on response data that clients have not read yet. Above it, calls fail with OVERLOADED.
-  size_t answers_bytes_max = 512 << 20;
+  size_t responses_bytes_max = 512 << 20;
   int streams_per_connection_max = 1024;
   // Limit on in-flight calls across all connections. Further calls get REFUSED_STREAM and can be
   // retried elsewhere.
@@ -48,7 +48,7 @@ struct GrpcServerOptions {
   std::chrono::milliseconds handshake_timeout{10'000};
   std::chrono::milliseconds idle_timeout{3'600'000};
   // A call is cancelled if its first message has not fully arrived after about this long.
-  std::chrono::milliseconds request_patience{120'000};
+  std::chrono::milliseconds request_timeout{120'000};
   // Initial status of the health service.
   bool serving = true;
 };
@@ -92,7 +92,7 @@ class GrpcServer {
   Methods urgent_methods_;
   ServerCall::Shared calls_;
   // Decodes and serves large requests so that they do not delay small ones.
-  ThreadPool large_;
+  ThreadPool decode_pool_;
 
   // Each member depends on the members declared above it.
   // The last loop serves urgent clients if there are urgent services.

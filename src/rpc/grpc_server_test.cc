@@ -83,7 +83,7 @@ class ServedCallsTest : public ::testing::Test {
     auto server = GrpcServer::Start({.listen = "127.0.0.1:0",
                                      .thread_count = 2,
                                      .message_bytes_max = 1 << 20,
-                                     .answers_bytes_max = 1 << 20},
+                                     .responses_bytes_max = 1 << 20},
                                     {&echo_});
     ASSERT_TRUE(server.ok()) << server.status();
     server_ = *std::move(server);
@@ -109,12 +109,12 @@ class ServedCallsTest : public ::testing::Test {
     return Call(method, request, response, &context);
   }
 
-  grpc::Status Echo(const std::string& text, std::string* answer) {
+  grpc::Status Echo(const std::string& text, std::string* reply) {
     HealthCheckRequest request;
     request.set_service(text);
     HealthCheckRequest response;
     const grpc::Status status = Call("/test.Echo/Echo", request, &response);
-    *answer = response.service();
+    *reply = response.service();
     return status;
   }
 
@@ -130,17 +130,17 @@ TEST_F(ServedCallsTest, ServesSmallAndLargeCallsFromManyClients) {
       for (int i = 0; i < 50; ++i) {
         // Every other request is large enough to be decoded on the thread pool.
         const std::string text(i % 2 == 0 ? 1 + i : 200'000 + i, static_cast<char>('a' + c));
-        std::string answer;
-        const grpc::Status status = Echo(text, &answer);
+        std::string reply;
+        const grpc::Status status = Echo(text, &reply);
         ASSERT_TRUE(status.ok()) << status.error_message();
-        ASSERT_TRUE(answer == text);
+        ASSERT_TRUE(reply == text);
       }
     }));
   }
   for (auto& client : clients) client->Join();
 }
 
-TEST_F(ServedCallsTest, RefusesUnknownMethodsAndWhatIsNoMessage) {
+TEST_F(ServedCallsTest, RejectsUnknownMethodsAndInvalidMessages) {
   std::string text;
   HealthCheckRequest request;
   HealthCheckRequest response;
@@ -151,8 +151,8 @@ TEST_F(ServedCallsTest, RefusesUnknownMethodsAndWhatIsNoMessage) {
 
   const grpc::Slice garbage("\xff\xff\xff");
   const grpc::ByteBuffer bytes(&garbage, 1);
-  grpc::ByteBuffer answer;
-  EXPECT_EQ(ReasonOf(FromGrpcStatus(Call("/test.Echo/Echo", bytes, &answer))),
+  grpc::ByteBuffer reply;
+  EXPECT_EQ(ReasonOf(FromGrpcStatus(Call("/test.Echo/Echo", bytes, &reply))),
             Reason::kInvalidArgument);
 
   request.set_service(std::string(2 << 20, 'x'));
@@ -163,7 +163,7 @@ TEST_F(ServedCallsTest, RefusesUnknownMethodsAndWhatIsNoMessage) {
 }
 
 // A compressed message could expand by a factor of thousands, so it is never decompressed.
-TEST_F(ServedCallsTest, RefusesCompressedMessages) {
+TEST_F(ServedCallsTest, RejectsCompressedMessages) {
   HealthCheckRequest request;
   request.set_service(std::string(100'000, 'x'));
   HealthCheckRequest response;
@@ -176,7 +176,7 @@ TEST_F(ServedCallsTest, RefusesCompressedMessages) {
   }
 }
 
-TEST_F(ServedCallsTest, AnswersThatNobodyTakesAreBounded) {
+TEST_F(ServedCallsTest, BoundsUnreadResponseBytes) {
   const std::string large(1'040'000, 'x');  // Just below the limit.
   HealthCheckRequest request;
   request.set_service(large);
@@ -197,12 +197,12 @@ TEST_F(ServedCallsTest, AnswersThatNobodyTakesAreBounded) {
   ASSERT_TRUE(next());
 
   // The response to that call now fills the window and stays buffered.
-  std::string answer;
+  std::string reply;
   grpc::Status refused;
-  for (int i = 0; i < 1000 && refused.ok(); ++i) refused = Echo(large, &answer);
+  for (int i = 0; i < 1000 && refused.ok(); ++i) refused = Echo(large, &reply);
   EXPECT_EQ(ReasonOf(FromGrpcStatus(refused)), Reason::kOverloaded) << refused.error_message();
-  EXPECT_TRUE(Echo("small", &answer).ok());
-  EXPECT_TRUE(Echo(std::string(60'000, 'x'), &answer).ok());
+  EXPECT_TRUE(Echo("small", &reply).ok());
+  EXPECT_TRUE(Echo(std::string(60'000, 'x'), &reply).ok());
 
   HealthCheckRequest response;
   idle->Read(&response, nullptr);
@@ -213,16 +213,16 @@ TEST_F(ServedCallsTest, AnswersThatNobodyTakesAreBounded) {
   ASSERT_TRUE(next());
   EXPECT_TRUE(status.ok());
   for (int i = 0; i < 1000; ++i) {
-    status = Echo(large, &answer);
+    status = Echo(large, &reply);
     if (status.ok()) break;
   }
   EXPECT_TRUE(status.ok()) << status.error_message();
 }
 
-TEST(GrpcServerTest, CallsWhoseRequestDoesNotComeAreCancelled) {
+TEST(GrpcServerTest, CancelsCallAfterRequestTimeout) {
   EchoService echo;
   const auto server =
-      GrpcServer::Start({.listen = "127.0.0.1:0", .request_patience = milliseconds(200)}, {&echo});
+      GrpcServer::Start({.listen = "127.0.0.1:0", .request_timeout = milliseconds(200)}, {&echo});
   ASSERT_TRUE(server.ok()) << server.status();
   const auto channel = MakeChannel((*server)->address(), {.own_connection = true});
   grpc::TemplatedGenericStub<HealthCheckRequest, HealthCheckRequest> stub(channel);
@@ -230,19 +230,19 @@ TEST(GrpcServerTest, CallsWhoseRequestDoesNotComeAreCancelled) {
   const auto next = [&queue] { return Next(&queue); };
   grpc::ClientContext context;
   context.set_deadline(std::chrono::system_clock::now() + std::chrono::seconds(20));
-  const auto silent = stub.PrepareCall(&context, "/test.Echo/Echo", &queue);
-  silent->StartCall(nullptr);
+  const auto no_request = stub.PrepareCall(&context, "/test.Echo/Echo", &queue);
+  no_request->StartCall(nullptr);
   ASSERT_TRUE(next());
   HealthCheckRequest response;
-  silent->Read(&response, nullptr);
+  no_request->Read(&response, nullptr);
   EXPECT_FALSE(next());
   grpc::Status status;
-  silent->Finish(&status, nullptr);
+  no_request->Finish(&status, nullptr);
   ASSERT_TRUE(next());
   EXPECT_EQ(status.error_code(), grpc::StatusCode::CANCELLED) << status.error_message();
 }
 
-TEST_F(ServedCallsTest, TellsACallThatItsClientHasGone) {
+TEST_F(ServedCallsTest, HandlerSeesClientCancellation) {
   grpc::ClientContext context;
   Thread client("client", ThreadPriority::kNormal, [&] {
     HealthCheckRequest request;
@@ -258,58 +258,58 @@ TEST_F(ServedCallsTest, TellsACallThatItsClientHasGone) {
   echo_.Release();
 }
 
-TEST_F(ServedCallsTest, AStopWaitsForCallsUnderWay) {
-  std::string answer;
-  Thread client("client", ThreadPriority::kNormal,
-                [&] { EXPECT_TRUE(Echo("held", &answer).ok()); });
+TEST_F(ServedCallsTest, ShutdownWaitsForInFlightCalls) {
+  std::string reply;
+  Thread client("client", ThreadPriority::kNormal, [&] { EXPECT_TRUE(Echo("held", &reply).ok()); });
   echo_.WaitHeld();
   Thread stop("stop", ThreadPriority::kNormal, [&] { server_->Shutdown(milliseconds(20'000)); });
   echo_.Release();
   client.Join();
   stop.Join();
-  EXPECT_EQ(answer, "held");
-  EXPECT_FALSE(Echo("too late", &answer).ok());
+  EXPECT_EQ(reply, "held");
+  EXPECT_FALSE(Echo("too late", &reply).ok());
 }
 
 // The peer has no calls in flight and ignores GOAWAY.
-TEST_F(ServedCallsTest, AStopDoesNotWaitForPeersThatDoNotHangUp) {
-  const OwnedFd mute = Connect(PortOf(server_->address()));
+TEST_F(ServedCallsTest, ShutdownDoesNotWaitForIdlePeers) {
+  const OwnedFd stalled = Connect(PortOf(server_->address()));
   // Send only the connection preface and an empty SETTINGS frame (RFC 9113, section 3.4).
   constexpr std::string_view kHello("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0", 33);
-  ASSERT_EQ(send(mute.get(), kHello.data(), kHello.size(), 0), static_cast<ssize_t>(kHello.size()));
+  ASSERT_EQ(send(stalled.get(), kHello.data(), kHello.size(), 0),
+            static_cast<ssize_t>(kHello.size()));
   char settings = 0;
-  ASSERT_EQ(recv(mute.get(), &settings, 1, 0), 1);
+  ASSERT_EQ(recv(stalled.get(), &settings, 1, 0), 1);
   const TimePoint begin = SystemClock().Now();
   server_->Shutdown(milliseconds(60'000));
   EXPECT_LT(SystemClock().Now() - begin, milliseconds(30'000));
 }
 
 // Helps users who mistake the gRPC port for the REST port.
-TEST_F(ServedCallsTest, SaysWhatItSpeaks) {
-  const OwnedFd stranger = Connect(PortOf(server_->address()));
+TEST_F(ServedCallsTest, RespondsToHttp1WithExplanation) {
+  const OwnedFd http1_client = Connect(PortOf(server_->address()));
   constexpr std::string_view kRequest = "GET /collections HTTP/1.1\r\nHost: x\r\n\r\n";
-  ASSERT_EQ(send(stranger.get(), kRequest.data(), kRequest.size(), 0),
+  ASSERT_EQ(send(http1_client.get(), kRequest.data(), kRequest.size(), 0),
             static_cast<ssize_t>(kRequest.size()));
-  std::string answer(1'000, '\0');
-  const ssize_t bytes = recv(stranger.get(), answer.data(), answer.size(), MSG_WAITALL);
+  std::string reply(1'000, '\0');
+  const ssize_t bytes = recv(http1_client.get(), reply.data(), reply.size(), MSG_WAITALL);
   ASSERT_GT(bytes, 0);
-  answer.resize(static_cast<size_t>(bytes));
-  EXPECT_THAT(answer, ::testing::StartsWith("HTTP/1.1 400 "));
-  EXPECT_THAT(answer, HasSubstr("speaks gRPC"));
-  const size_t body = answer.find("\r\n\r\n") + 4;
-  EXPECT_THAT(answer, HasSubstr("Content-Length: " + std::to_string(answer.size() - body)));
+  reply.resize(static_cast<size_t>(bytes));
+  EXPECT_THAT(reply, ::testing::StartsWith("HTTP/1.1 400 "));
+  EXPECT_THAT(reply, HasSubstr("speaks gRPC"));
+  const size_t body = reply.find("\r\n\r\n") + 4;
+  EXPECT_THAT(reply, HasSubstr("Content-Length: " + std::to_string(reply.size() - body)));
 }
 
 // Some clients wait for the server's SETTINGS frame before they send anything.
-TEST_F(ServedCallsTest, SpeaksFirstIfNobodyElseDoes) {
-  const OwnedFd silent = Connect(PortOf(server_->address()));
+TEST_F(ServedCallsTest, SendsSettingsBeforeClientPreface) {
+  const OwnedFd no_request = Connect(PortOf(server_->address()));
   char frame[9];
-  ASSERT_EQ(recv(silent.get(), frame, sizeof(frame), MSG_WAITALL), 9);
+  ASSERT_EQ(recv(no_request.get(), frame, sizeof(frame), MSG_WAITALL), 9);
   EXPECT_EQ(frame[3], 4) << "not SETTINGS";
 }
 
 // Clients disconnect at various points while other threads serve their calls.
-TEST_F(ServedCallsTest, ClientsMayGoAtAnyMoment) {
+TEST_F(ServedCallsTest, SurvivesClientDisconnectsAtAnyPoint) {
   constexpr int kRounds = 60;
   std::vector<std::unique_ptr<Thread>> clients;
   for (int c = 0; c < 4; ++c) {
@@ -339,14 +339,14 @@ TEST_F(ServedCallsTest, ClientsMayGoAtAnyMoment) {
           sent += static_cast<size_t>(part);
         }
         if (i % 4 != 0) continue;
-        char answer[1024];
-        ASSERT_GT(recv(fd.get(), answer, sizeof(answer), 0), 0);
+        char reply[1024];
+        ASSERT_GT(recv(fd.get(), reply, sizeof(reply), 0), 0);
       }
     }));
   }
   for (auto& client : clients) client->Join();
-  std::string answer;
-  EXPECT_TRUE(Echo("goes on", &answer).ok());
+  std::string reply;
+  EXPECT_TRUE(Echo("goes on", &reply).ok());
 }
 
 TEST_F(ServedCallsTest, ChecksAndWatchesHealth) {
@@ -385,7 +385,7 @@ TEST_F(ServedCallsTest, ChecksAndWatchesHealth) {
   stop.Join();
 }
 
-TEST_F(ServedCallsTest, DescribesItsServices) {
+TEST_F(ServedCallsTest, ReflectionDescribesServices) {
   using reflection::ServerReflectionRequest;
   using reflection::ServerReflectionResponse;
   for (const char* version : {"v1", "v1alpha"}) {

@@ -15,7 +15,7 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 using vectron::testing::Framed;
 
-TEST(GrpcTimeoutTest, HasADigitAtLeastAndAUnit) {
+TEST(GrpcTimeoutTest, RequiresDigitsAndUnit) {
   EXPECT_EQ(ParseGrpcTimeout("1H"), hours(1));
   EXPECT_EQ(ParseGrpcTimeout("2M"), seconds(120));
   EXPECT_EQ(ParseGrpcTimeout("30S"), seconds(30));
@@ -29,7 +29,7 @@ TEST(GrpcTimeoutTest, HasADigitAtLeastAndAUnit) {
   EXPECT_EQ(ParseGrpcTimeout("99999999H"), std::nullopt);
 }
 
-TEST(GrpcTimeoutTest, IsWrittenAsItIsRead) {
+TEST(GrpcTimeoutTest, RoundTrips) {
   for (const Duration timeout : {Duration(1), Duration(milliseconds(1)), Duration(seconds(30)),
                                  Duration(hours(30)), Duration(hours(8'000))}) {
     const std::optional<Duration> read = ParseGrpcTimeout(FormatGrpcTimeout(timeout));
@@ -40,13 +40,13 @@ TEST(GrpcTimeoutTest, IsWrittenAsItIsRead) {
   EXPECT_TRUE(IsGrpcTimeout(FormatGrpcTimeout(Duration::max())));
 }
 
-TEST(GrpcMessageTest, ShowsPrintableAsciiAsItIs) {
+TEST(GrpcMessageTest, EscapesOnlyPercentAndNonPrintableBytes) {
   EXPECT_EQ(EncodeGrpcMessage("plain ~ text"), "plain ~ text");
   EXPECT_EQ(EncodeGrpcMessage("100%\n\xc3\xa9"), "100%25%0A%C3%A9");
   EXPECT_EQ(EncodeGrpcMessage(""), "");
 }
 
-TEST(GrpcMessageTest, IsReadAsItWasMeant) {
+TEST(GrpcMessageTest, DecodesEscapesAndKeepsInvalidOnes) {
   EXPECT_EQ(DecodeGrpcMessage(EncodeGrpcMessage("100%\n\xc3\xa9")), "100%\n\xc3\xa9");
   EXPECT_EQ(DecodeGrpcMessage("50% of %4 and %zz%c3%A9"), "50% of %4 and %zz\xc3\xa9");
 }
@@ -58,7 +58,7 @@ TEST(BinaryHeaderTest, HasNoPadding) {
   EXPECT_EQ(EncodeBinaryHeader("abc"), "YWJj");
 }
 
-TEST(BinaryHeaderTest, IsReadWithAndWithoutPadding) {
+TEST(BinaryHeaderTest, DecodesWithAndWithoutPadding) {
   for (const char* text : {"", "a", "ab", "abc", "\xff\x80 x"}) {
     EXPECT_EQ(DecodeBinaryHeader(EncodeBinaryHeader(text)), text);
   }
@@ -66,7 +66,7 @@ TEST(BinaryHeaderTest, IsReadWithAndWithoutPadding) {
   EXPECT_EQ(DecodeBinaryHeader("no base64!"), "");
 }
 
-TEST(OutgoingMessageTest, IsGivenOutInPartsOfAnySize) {
+TEST(OutgoingMessageTest, CanBeCopiedInPiecesOfAnySize) {
   const std::string whole = Framed("some message");
   for (size_t step = 1; step <= whole.size() + 1; ++step) {
     OutgoingMessage message;
@@ -79,7 +79,7 @@ TEST(OutgoingMessageTest, IsGivenOutInPartsOfAnySize) {
   }
 }
 
-TEST(MessageAssemblerTest, PutsMessagesTogetherHoweverTheyAreCut) {
+TEST(MessageAssemblerTest, ReassemblesMessagesSplitAtAnyOffset) {
   const std::string bytes = Framed("first") + Framed("") + Framed(std::string(300, 'x'));
   for (size_t step = 1; step <= bytes.size(); ++step) {
     MessageAssembler assembler(300);
@@ -96,7 +96,7 @@ TEST(MessageAssemblerTest, PutsMessagesTogetherHoweverTheyAreCut) {
   }
 }
 
-TEST(MessageAssemblerTest, TakesNothingBehindACompleteMessage) {
+TEST(MessageAssemblerTest, StopsAtEndOfMessage) {
   MessageAssembler assembler(10);
   EXPECT_EQ(assembler.Feed(Framed("one") + "more"), 8u);
   EXPECT_EQ(assembler.Feed("more"), 0u);
@@ -106,7 +106,7 @@ TEST(MessageAssemblerTest, TakesNothingBehindACompleteMessage) {
   EXPECT_FALSE(assembler.is_empty());
 }
 
-TEST(MessageAssemblerTest, StopsAtWhatItCannotTake) {
+TEST(MessageAssemblerTest, StopsAtOversizedOrCompressedMessage) {
   MessageAssembler small(10);
   EXPECT_EQ(small.Feed(Framed("eleven bytes")), kMessagePrefixBytes);
   EXPECT_EQ(small.state(), State::kTooLarge);

@@ -38,7 +38,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
     }
     {
       MutexLock lock(mutex_);
-      known_ = service_.Knows(request_.service());
+      known_ = service_.HasService(request_.service());
       ready_ = true;
     }
     service_.Add(shared_from_this());
@@ -105,7 +105,7 @@ HealthService::HealthService(const std::vector<std::string>& services)
     : Service(kService), names_(WithServer(services)) {
   AddUnary<HealthRequest, HealthResponse>(
       "Check", [this](UnaryCall<HealthRequest, HealthResponse>* call) {
-        if (!Knows(call->request().service())) {
+        if (!HasService(call->request().service())) {
           return call->Finish({grpc::StatusCode::NOT_FOUND,
                                fmt::format("there is no service '{}'", call->request().service())});
         }

@@ -26,7 +26,7 @@ class HealthService final : public Service {
  private:
   class Watcher;
 
-  bool Knows(const std::string& service) const { return names_.contains(service); }
+  bool HasService(const std::string& service) const { return names_.contains(service); }
   bool IsServing() const;
   void Add(const std::shared_ptr<Watcher>& watcher);
   void Remove(Watcher* watcher);

@@ -12,7 +12,7 @@ namespace vectron::rpc {
 struct HostPort {
   std::string host;
   uint16_t port = 0;
-  std::string shown_host;  // The host as written, including any brackets.
+  std::string display_host;  // The host as written, including any brackets.
 };
 
 // Returns INVALID_ARGUMENT, quoting `text`, if it is malformed.

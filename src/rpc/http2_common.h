@@ -16,7 +16,7 @@ namespace vectron::rpc {
 inline constexpr std::string_view kClusterHeader = "vectron-cluster";
 
 inline constexpr uint32_t kFrameBytesMax = 64 << 10;
-inline constexpr uint32_t kHeadBytesMax = 16 << 10;
+inline constexpr uint32_t kHeaderListBytesMax = 16 << 10;
 
 struct Nghttp2Deleter {
   void operator()(nghttp2_session* session) const { nghttp2_session_del(session); }

@@ -37,43 +37,43 @@ Http2Connection::Http2Connection(const Http2ConnectionOptions& options, ServerLo
                }),
       sender_(socket_.fd.get()),
       opened_at_(SystemClock().Now()),
-      heard_at_(opened_at_),
+      last_received_at_(opened_at_),
       idle_since_(opened_at_) {}
 
 template <typename Act>
-void Http2Connection::With(Act&& act) {
+void Http2Connection::WithSession(Act&& act) {
   CallEvents events;
   // Dispatching an event may release the last reference to this connection.
   ServerLoop& loop = loop_;
-  const bool is_here = loop.IsThisThread();
+  const bool on_loop_thread = loop.IsThisThread();
   bool is_closed = false;
   {
     MutexLock lock(mutex_);
     act(session_);
-    if (!is_here) Flush();
+    if (!on_loop_thread) Flush();
     events = session_.TakeEvents();
     is_closed = is_closed_;
   }
   // The loop no longer tracks a connection that it has closed.
-  if (is_here && !is_closed) loop.SettleLater(this);
-  loop.Tell(events);
+  if (on_loop_thread && !is_closed) loop.ScheduleFlush(this);
+  loop.Dispatch(events);
 }
 
-bool Http2Connection::Settle() {
+bool Http2Connection::FlushDeferred() {
   CallEvents events;
-  bool is_over = false;
+  bool is_finished = false;
   {
     MutexLock lock(mutex_);
     Flush();
-    is_over = IsOver();
+    is_finished = IsFinished();
     events = session_.TakeEvents();
   }
-  loop_.Tell(events);
-  return !is_over || Linger();
+  loop_.Dispatch(events);
+  return !is_finished || Linger();
 }
 
-bool Http2Connection::IsOver() const {
-  return sender_.is_broken() || (session_.IsOver() && !sender_.has_unsent());
+bool Http2Connection::IsFinished() const {
+  return sender_.is_broken() || (session_.IsFinished() && !sender_.has_unsent());
 }
 
 bool Http2Connection::Lingers() {
@@ -83,24 +83,24 @@ bool Http2Connection::Lingers() {
 
 void Http2Connection::Flush() {
   if (is_closed_ || sender_.is_broken() || lingers_) return;
-  if (!sender_.SendAll(&session_)) return Await(/*room=*/true);
+  if (!sender_.SendAll(&session_)) return UpdateInterest(/*writable=*/true);
   // If the session has ended, wait for writability. That fires immediately and makes the loop close
   // the connection.
-  Await(IsOver() && !loop_.IsThisThread());
+  UpdateInterest(IsFinished() && !loop_.IsThisThread());
 }
 
-void Http2Connection::Await(bool room) {
-  const bool bytes = !room || !session_.IsCongested();
-  if (room == awaits_room_ && bytes == awaits_bytes_) return;
-  awaits_room_ = room;
-  awaits_bytes_ = bytes;
-  loop_.Watch(this, bytes, room);
+void Http2Connection::UpdateInterest(bool writable) {
+  const bool readable = !writable || !session_.IsCongested();
+  if (writable == wants_write_ && readable == wants_read_) return;
+  wants_write_ = writable;
+  wants_read_ = readable;
+  loop_.Watch(this, readable, writable);
 }
 
 bool Http2Connection::OnReady(uint32_t events, std::span<char> buffer) {
   // Requests received before the hangup could still be served, but the responses are undeliverable.
   if (events & (EPOLLERR | EPOLLHUP)) return false;
-  if (events & EPOLLOUT) loop_.SettleLater(this);
+  if (events & EPOLLOUT) loop_.ScheduleFlush(this);
   return !(events & EPOLLIN) || Receive(buffer);
 }
 
@@ -110,24 +110,24 @@ bool Http2Connection::Receive(std::span<char> buffer) {
     const ssize_t got = recv(socket_.fd.get(), buffer.data(), buffer.size(), MSG_DONTWAIT);
     if (got == 0) return false;
     if (got < 0) return errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR;
-    is_heard_ = true;
+    received_data_ = true;
     bool is_http2 = true;
-    bool may_go_on = true;
+    bool may_continue = true;
     if (!lingers) {
-      With([&](Http2Session& session) {
+      WithSession([&](Http2Session& session) {
         is_http2 = session.Receive({buffer.data(), static_cast<size_t>(got)});
         if (!is_http2) session.Close();
-        may_go_on = !session.IsOver() && !session.IsCongested();
+        may_continue = !session.IsFinished() && !session.IsCongested();
       });
     }
-    if (!is_http2) Explain();
+    if (!is_http2) SendHttp1Error();
     // epoll is level-triggered, so it reports any remaining data again.
-    if (!may_go_on || static_cast<size_t>(got) < buffer.size()) return true;
+    if (!may_continue || static_cast<size_t>(got) < buffer.size()) return true;
   }
   return true;
 }
 
-void Http2Connection::Explain() {
+void Http2Connection::SendHttp1Error() {
   MutexLock lock(mutex_);
   sender_.Send(kNotHttp2);
 }
@@ -137,28 +137,28 @@ bool Http2Connection::Linger() {
   if (lingers_) return true;
   lingers_ = true;
   linger_until_ = SystemClock().Now() + kLingerTimeMax;
-  Await(/*room=*/false);
+  UpdateInterest(/*writable=*/false);
   return !sender_.is_broken() && shutdown(socket_.fd.get(), SHUT_WR) == 0;
 }
 
 bool Http2Connection::OnTick(TimePoint now) {
   if (Lingers()) return now < linger_until_;
-  if (std::exchange(is_heard_, false)) {
-    heard_at_ = now;
-    is_pinged_ = false;
+  if (std::exchange(received_data_, false)) {
+    last_received_at_ = now;
+    ping_outstanding_ = false;
   }
   bool is_late = false;
-  With([&](Http2Session& session) {
-    session.Begin();
-    session.BreakLate(now, options_.request_patience);
+  WithSession([&](Http2Session& session) {
+    session.AllowPreface();
+    session.AbortTimedOut(now, options_.request_timeout);
     if (session.call_count() > 0) idle_since_ = now;
-    if (!session.is_greeted()) {
+    if (!session.settings_received()) {
       is_late = now - opened_at_ >= options_.handshake_timeout;
-    } else if (is_pinged_) {
+    } else if (ping_outstanding_) {
       is_late = now - pinged_at_ >= options_.keepalive_timeout;
-    } else if (now - heard_at_ >= options_.keepalive_interval) {
+    } else if (now - last_received_at_ >= options_.keepalive_interval) {
       session.Ping();
-      is_pinged_ = true;
+      ping_outstanding_ = true;
       pinged_at_ = now;
     }
     if (now - idle_since_ >= options_.idle_timeout) session.GoAway();
@@ -167,11 +167,11 @@ bool Http2Connection::OnTick(TimePoint now) {
 }
 
 void Http2Connection::Drain() {
-  With([](Http2Session& session) { session.GoAway(); });
+  WithSession([](Http2Session& session) { session.GoAway(); });
 }
 
-void Http2Connection::BreakCalls(const grpc::Status& status) {
-  With([&](Http2Session& session) { session.BreakAll(status); });
+void Http2Connection::AbortCalls(const grpc::Status& status) {
+  WithSession([&](Http2Session& session) { session.AbortAll(status); });
 }
 
 void Http2Connection::Close() {
@@ -184,23 +184,23 @@ void Http2Connection::Close() {
     session_.Close();
     events = session_.TakeEvents();
   }
-  loop_.Tell(events);
+  loop_.Dispatch(events);
 }
 
 void Http2Connection::Read(Http2Stream* stream, std::string* message) {
-  With([&](Http2Session& session) { session.Read(stream, message); });
+  WithSession([&](Http2Session& session) { session.Read(stream, message); });
 }
 
 void Http2Connection::Write(Http2Stream* stream, std::string message) {
-  With([&](Http2Session& session) { session.Write(stream, std::move(message)); });
+  WithSession([&](Http2Session& session) { session.Write(stream, std::move(message)); });
 }
 
 void Http2Connection::Finish(Http2Stream* stream, const grpc::Status& status) {
-  With([&](Http2Session& session) { session.Finish(stream, status); });
+  WithSession([&](Http2Session& session) { session.Finish(stream, status); });
 }
 
 void Http2Connection::WriteAndFinish(Http2Stream* stream, std::string message) {
-  With([&](Http2Session& session) { session.WriteAndFinish(stream, std::move(message)); });
+  WithSession([&](Http2Session& session) { session.WriteAndFinish(stream, std::move(message)); });
 }
 
 }  // namespace vectron::rpc

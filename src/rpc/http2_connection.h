@@ -22,7 +22,7 @@ struct Http2ConnectionOptions {
   std::chrono::milliseconds keepalive_timeout{0};
   std::chrono::milliseconds handshake_timeout{0};
   std::chrono::milliseconds idle_timeout{0};
-  std::chrono::milliseconds request_patience{0};
+  std::chrono::milliseconds request_timeout{0};
 };
 
 // The server side of one client connection: a socket and its Http2Session.
@@ -45,13 +45,13 @@ class Http2Connection : public std::enable_shared_from_this<Http2Connection> {
   bool OnReady(uint32_t events, std::span<char> buffer);
   bool OnTick(TimePoint now);
   // Flushes the writes that were made on the loop thread.
-  bool Settle();
+  bool FlushDeferred();
   // Stops accepting calls. The connection ends soon after its in-flight calls finish.
   void Drain();
-  void BreakCalls(const grpc::Status& status);
+  void AbortCalls(const grpc::Status& status);
   void Close();
   // True while the connection is in the loop's flush queue. Accessed only by the loop.
-  bool is_unsettled = false;
+  bool needs_flush = false;
 
   // Called by ServerCall, from any thread.
 
@@ -64,16 +64,16 @@ class Http2Connection : public std::enable_shared_from_this<Http2Connection> {
   // Runs `act` on the session under the lock, flushes the output (deferred if on the loop thread),
   // and then dispatches the resulting events.
   template <typename Act>
-  void With(Act&& act);
+  void WithSession(Act&& act);
   // Sends until nothing is left or the socket is full.
   void Flush() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Updates the epoll events that the loop waits for on this socket.
-  void Await(bool room) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  bool IsOver() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void UpdateInterest(bool writable) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool IsFinished() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool Lingers();
   bool Receive(std::span<char> buffer);
   // Sends an HTTP/1.1 error response to a client that does not use HTTP/2.
-  void Explain();
+  void SendHttp1Error();
   // Called when the session has ended. Shuts down the write side and waits briefly for the client
   // to close, because closing a socket with unread data would discard what was already sent.
   bool Linger();
@@ -85,17 +85,17 @@ class Http2Connection : public std::enable_shared_from_this<Http2Connection> {
   Mutex mutex_;
   Http2Session session_ ABSL_GUARDED_BY(mutex_);
   FrameSender sender_ ABSL_GUARDED_BY(mutex_);
-  bool awaits_room_ ABSL_GUARDED_BY(mutex_) = false;
-  bool awaits_bytes_ ABSL_GUARDED_BY(mutex_) = true;
+  bool wants_write_ ABSL_GUARDED_BY(mutex_) = false;
+  bool wants_read_ ABSL_GUARDED_BY(mutex_) = true;
   bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
   bool lingers_ ABSL_GUARDED_BY(mutex_) = false;
 
   // Accessed only by the loop thread.
   const TimePoint opened_at_;
-  bool is_heard_ = false;  // Data has arrived since the last tick.
-  TimePoint heard_at_;     // Time of the last tick that saw new data.
+  bool received_data_ = false;  // Data has arrived since the last tick.
+  TimePoint last_received_at_;  // Time of the last tick that saw new data.
   TimePoint pinged_at_;
-  bool is_pinged_ = false;  // A ping was sent after data last arrived.
+  bool ping_outstanding_ = false;  // A ping was sent after data last arrived.
   TimePoint idle_since_;
   TimePoint linger_until_;
 };

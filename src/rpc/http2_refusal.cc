@@ -61,9 +61,9 @@ void AppendField(std::string_view name, std::string_view value, std::string* out
 
 }  // namespace
 
-Http2Refusal::Http2Refusal(const Status& why) {
-  AppendFrame(kSettings, 0, 0, {}, &greeting_);
-  const grpc::Status status = ToGrpcStatus(why);
+Http2Refusal::Http2Refusal(const Status& cause) {
+  AppendFrame(kSettings, 0, 0, {}, &preface_);
+  const grpc::Status status = ToGrpcStatus(cause);
   text_ = status.error_message();
   headers_ += static_cast<char>(0x88);  // :status 200 (RFC 7541, appendix A)
   AppendField("content-type", "application/grpc", &headers_);
@@ -72,7 +72,7 @@ Http2Refusal::Http2Refusal(const Status& why) {
   AppendField("grpc-status-details-bin", absl::Base64Escape(status.error_details()), &headers_);
 }
 
-std::string Http2Refusal::Answer(std::span<const uint32_t> streams) const {
+std::string Http2Refusal::Respond(std::span<const uint32_t> streams) const {
   std::string out;
   for (const uint32_t stream : streams) {
     AppendFrame(kHeaders, kEndStream | kEndHeaders, stream, headers_, &out);

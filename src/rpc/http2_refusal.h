@@ -17,15 +17,15 @@ namespace vectron::rpc {
 // and then the connection is closed.
 class Http2Refusal {
  public:
-  explicit Http2Refusal(const Status& why);
+  explicit Http2Refusal(const Status& cause);
 
   // The server connection preface, an empty SETTINGS frame.
-  const std::string& greeting() const { return greeting_; }
+  const std::string& preface() const { return preface_; }
   // Returns a gRPC error response for each of `streams` (in ascending order), followed by GOAWAY.
-  std::string Answer(std::span<const uint32_t> streams) const;
+  std::string Respond(std::span<const uint32_t> streams) const;
 
  private:
-  std::string greeting_;
+  std::string preface_;
   std::string text_;
   std::string headers_;  // HPACK-encoded.
 };

@@ -58,9 +58,9 @@ struct Http2Session::Callbacks {
   }
   static int OnFrame(nghttp2_session*, const nghttp2_frame* frame, void* self) {
     const nghttp2_frame_hd& head = frame->hd;
-    if (head.type == NGHTTP2_SETTINGS) Of(self).is_greeted_ = true;
+    if (head.type == NGHTTP2_SETTINGS) Of(self).settings_received_ = true;
     if (head.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
-      Of(self).OnHead(head.stream_id);
+      Of(self).OnRequestHeaders(head.stream_id);
     }
     const bool may_end = head.type == NGHTTP2_HEADERS || head.type == NGHTTP2_DATA;
     if (may_end && (head.flags & NGHTTP2_FLAG_END_STREAM)) Of(self).OnInputEnd(head.stream_id);
@@ -81,32 +81,32 @@ struct Http2Session::Callbacks {
     Of(self).OnStreamClosed(id);
     return 0;
   }
-  static ssize_t ReadAnswer(nghttp2_session*, int32_t id, uint8_t* out, size_t bytes_max,
-                            uint32_t* flags, nghttp2_data_source*, void* self) {
-    return Of(self).ReadAnswer(id, out, bytes_max, flags);
+  static ssize_t ReadResponse(nghttp2_session*, int32_t id, uint8_t* out, size_t bytes_max,
+                              uint32_t* flags, nghttp2_data_source*, void* self) {
+    return Of(self).ReadResponse(id, out, bytes_max, flags);
   }
 
   static const nghttp2_session_callbacks* All() {
     static const nghttp2_session_callbacks* const all = [] {
-      nghttp2_session_callbacks* made = nullptr;
-      VECTRON_CHECK(nghttp2_session_callbacks_new(&made) == 0);
-      nghttp2_session_callbacks_set_on_begin_headers_callback(made, OnBeginHeaders);
-      nghttp2_session_callbacks_set_on_header_callback(made, OnHeader);
-      nghttp2_session_callbacks_set_on_data_chunk_recv_callback(made, OnData);
-      nghttp2_session_callbacks_set_on_frame_recv_callback(made, OnFrame);
-      nghttp2_session_callbacks_set_on_frame_send_callback(made, OnFrameSent);
-      nghttp2_session_callbacks_set_on_frame_not_send_callback(made, OnFrameNotSent);
-      nghttp2_session_callbacks_set_on_stream_close_callback(made, OnStreamClosed);
-      return made;
+      nghttp2_session_callbacks* created = nullptr;
+      VECTRON_CHECK(nghttp2_session_callbacks_new(&created) == 0);
+      nghttp2_session_callbacks_set_on_begin_headers_callback(created, OnBeginHeaders);
+      nghttp2_session_callbacks_set_on_header_callback(created, OnHeader);
+      nghttp2_session_callbacks_set_on_data_chunk_recv_callback(created, OnData);
+      nghttp2_session_callbacks_set_on_frame_recv_callback(created, OnFrame);
+      nghttp2_session_callbacks_set_on_frame_send_callback(created, OnFrameSent);
+      nghttp2_session_callbacks_set_on_frame_not_send_callback(created, OnFrameNotSent);
+      nghttp2_session_callbacks_set_on_stream_close_callback(created, OnStreamClosed);
+      return created;
     }();
     return all;
   }
   static const nghttp2_option* Options() {
     static const nghttp2_option* const options = [] {
-      nghttp2_option* made = nullptr;
-      VECTRON_CHECK(nghttp2_option_new(&made) == 0);
-      SetUp(made);
-      return made;
+      nghttp2_option* created = nullptr;
+      VECTRON_CHECK(nghttp2_option_new(&created) == 0);
+      SetUp(created);
+      return created;
     }();
     return options;
   }
@@ -115,21 +115,21 @@ struct Http2Session::Callbacks {
 Http2Session::Http2Session(const Options& options, std::atomic<size_t>* received_bytes,
                            Accept accept)
     : options_(options), received_bytes_(*received_bytes), accept_(std::move(accept)) {
-  nghttp2_session* made = nullptr;
-  VECTRON_CHECK(nghttp2_session_server_new2(&made, Callbacks::All(), this, Callbacks::Options()) ==
-                0);
-  http_.reset(made);
+  nghttp2_session* created = nullptr;
+  VECTRON_CHECK(
+      nghttp2_session_server_new2(&created, Callbacks::All(), this, Callbacks::Options()) == 0);
+  http_.reset(created);
   const std::array<nghttp2_settings_entry, 5> settings = {{
       {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, static_cast<uint32_t>(options.streams_max)},
       {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, kStreamWindowBytes},
       {NGHTTP2_SETTINGS_MAX_FRAME_SIZE, kFrameBytesMax},
-      {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, kHeadBytesMax},
+      {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, kHeaderListBytesMax},
       // The priority tree costs CPU time, and gRPC does not use priorities.
       {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
   }};
   VECTRON_CHECK(
-      nghttp2_submit_settings(made, NGHTTP2_FLAG_NONE, settings.data(), settings.size()) == 0);
-  VECTRON_CHECK(nghttp2_session_set_local_window_size(made, NGHTTP2_FLAG_NONE, 0,
+      nghttp2_submit_settings(created, NGHTTP2_FLAG_NONE, settings.data(), settings.size()) == 0);
+  VECTRON_CHECK(nghttp2_session_set_local_window_size(created, NGHTTP2_FLAG_NONE, 0,
                                                       kConnectionWindowBytes) == 0);
 }
 
@@ -140,7 +140,7 @@ bool Http2Session::Receive(std::string_view bytes) {
   const ssize_t taken = nghttp2_session_mem_recv(
       http_.get(), reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size());
   if (taken >= 0) {
-    opening_bytes_ = std::min<size_t>(opening_bytes_ + bytes.size(), NGHTTP2_CLIENT_MAGIC_LEN);
+    preface_bytes_ = std::min<size_t>(preface_bytes_ + bytes.size(), NGHTTP2_CLIENT_MAGIC_LEN);
     return true;
   }
   if (taken == NGHTTP2_ERR_BAD_CLIENT_MAGIC) return false;
@@ -152,11 +152,11 @@ bool Http2Session::Receive(std::string_view bytes) {
 
 void Http2Session::Send(size_t bytes_max, std::string* out) {
   // Hold back the server preface so that a non-HTTP/2 client receives only the HTTP/1.1 error.
-  if (http_ == nullptr || (opening_bytes_ < NGHTTP2_CLIENT_MAGIC_LEN && !may_begin_)) return;
+  if (http_ == nullptr || (preface_bytes_ < NGHTTP2_CLIENT_MAGIC_LEN && !may_send_preface_)) return;
   if (!TakeFrames(http_.get(), bytes_max, out)) is_failed_ = true;
 }
 
-bool Http2Session::IsOver() const {
+bool Http2Session::IsFinished() const {
   return http_ == nullptr || is_failed_ || HasEnded(http_.get());
 }
 
@@ -169,7 +169,7 @@ bool Http2Session::IsCongested() const {
 void Http2Session::OnHeader(std::string_view name, std::string_view value) {
   // Header list size as defined by RFC 9113.
   head_.bytes += name.size() + value.size() + 32;
-  if (head_.bytes > kHeadBytesMax) return;
+  if (head_.bytes > kHeaderListBytesMax) return;
   if (name == ":path") {
     head_.path = value;
   } else if (name == ":method") {
@@ -183,16 +183,16 @@ void Http2Session::OnHeader(std::string_view name, std::string_view value) {
   }
 }
 
-void Http2Session::OnHead(int32_t id) {
+void Http2Session::OnRequestHeaders(int32_t id) {
   constexpr std::string_view kContentType = "application/grpc";
-  if (goes_away_) return RefuseStream(id);
-  if (head_.bytes > kHeadBytesMax) return RefuseHead(id, "431");
-  if (head_.verb != "POST") return RefuseHead(id, "405");
+  if (goaway_sent_) return RefuseStream(id);
+  if (head_.bytes > kHeaderListBytesMax) return RejectWithHttpStatus(id, "431");
+  if (head_.verb != "POST") return RejectWithHttpStatus(id, "405");
   const std::string_view type = head_.content_type;
   const bool is_grpc = type.starts_with(kContentType) &&
                        (type.size() == kContentType.size() || type[kContentType.size()] == '+' ||
                         type[kContentType.size()] == ';');
-  if (!is_grpc) return RefuseHead(id, "415");
+  if (!is_grpc) return RejectWithHttpStatus(id, "415");
   if (nghttp2_session_find_stream(http_.get(), id) == nullptr) return;
   std::optional<Duration> timeout;
   if (head_.timeout.has_value()) {
@@ -211,7 +211,7 @@ void Http2Session::OnHead(int32_t id) {
   if (timeout.has_value()) stream->deadline_ = stream->opened_at_ + *timeout;
   streams_.insert(stream);
   VECTRON_CHECK(nghttp2_session_set_stream_user_data(http_.get(), id, stream) == 0);
-  Tell(CallEvent::Kind::kAccepted, stream);
+  Emit(CallEvent::Kind::kAccepted, stream);
 }
 
 // REFUSED_STREAM guarantees that the request was not processed, so the client may retry it.
@@ -220,7 +220,7 @@ void Http2Session::RefuseStream(int32_t id) {
 }
 
 // Sends a plain HTTP error. A gRPC client never sends such a request.
-void Http2Session::RefuseHead(int32_t id, const char* http_status) {
+void Http2Session::RejectWithHttpStatus(int32_t id, const char* http_status) {
   const nghttp2_nv header = Header(":status", http_status);
   nghttp2_submit_response(http_.get(), id, &header, 1, nullptr);
 }
@@ -290,10 +290,10 @@ void Http2Session::Advance(Http2Stream* stream) {
                                     "compressed messages are not taken: send them as they are"));
     case State::kComplete:
       stream->had_message_ = true;
-      stream->in_parts_since_ = Http2Stream::kNever;
-      if (stream->wanted_ != nullptr) {
-        *std::exchange(stream->wanted_, nullptr) = assembler.Take();
-        Tell(CallEvent::Kind::kRead, stream);
+      stream->partial_since_ = Http2Stream::kNever;
+      if (stream->read_target_ != nullptr) {
+        *std::exchange(stream->read_target_, nullptr) = assembler.Take();
+        Emit(CallEvent::Kind::kRead, stream);
       }
       return Count(stream);
     case State::kIncomplete:
@@ -302,20 +302,20 @@ void Http2Session::Advance(Http2Stream* stream) {
       if (!assembler.is_empty()) {
         return Fail(stream, InvalidArgument("the request ends within a message"));
       }
-      if (std::exchange(stream->wanted_, nullptr) == nullptr) return;
-      return Tell(CallEvent::Kind::kReadFailed, stream);
+      if (std::exchange(stream->read_target_, nullptr) == nullptr) return;
+      return Emit(CallEvent::Kind::kReadFailed, stream);
   }
 }
 
 // Input stays buffered until the handler reads it, except for the first message, which every
 // handler reads.
 bool Http2Session::WantsInput(const Http2Stream& stream) {
-  return stream.wanted_ != nullptr || !stream.had_message_;
+  return stream.read_target_ != nullptr || !stream.had_message_;
 }
 
-// The handler sees the end of the input, and `fault` overrides the status that it returns.
-void Http2Session::Fail(Http2Stream* stream, const Status& fault) {
-  if (!stream->fault_.has_value()) stream->fault_ = ToGrpcStatus(fault);
+// The handler sees the end of the input, and `input_error` overrides the status that it returns.
+void Http2Session::Fail(Http2Stream* stream, const Status& input_error) {
+  if (!stream->input_error_.has_value()) stream->input_error_ = ToGrpcStatus(input_error);
   StopInput(stream);
 }
 
@@ -329,56 +329,56 @@ void Http2Session::StopInput(Http2Stream* stream) {
   stream->pending_begin_ = 0;
   stream->assembler_.Drop();
   Count(stream);
-  if (std::exchange(stream->wanted_, nullptr) == nullptr) return;
-  Tell(CallEvent::Kind::kReadFailed, stream);
+  if (std::exchange(stream->read_target_, nullptr) == nullptr) return;
+  Emit(CallEvent::Kind::kReadFailed, stream);
 }
 
 void Http2Session::Read(Http2Stream* stream, std::string* message) {
   if (!stream->is_open_ || stream->discards_input_) {
-    return Tell(CallEvent::Kind::kReadFailed, stream);
+    return Emit(CallEvent::Kind::kReadFailed, stream);
   }
-  stream->wanted_ = message;
+  stream->read_target_ = message;
   Advance(stream);
 }
 
 // Responses ------------------------------------------------------------------
 
 void Http2Session::Write(Http2Stream* stream, std::string message) {
-  if (!stream->is_open_) return Tell(CallEvent::Kind::kWriteFailed, stream);
-  stream->writes_ = true;
-  Answer(stream, std::move(message));
+  if (!stream->is_open_) return Emit(CallEvent::Kind::kWriteFailed, stream);
+  stream->write_pending_ = true;
+  SubmitResponse(stream, std::move(message));
 }
 
 void Http2Session::WriteAndFinish(Http2Stream* stream, std::string message) {
-  if (stream->fault_.has_value()) return Finish(stream, grpc::Status::OK);
+  if (stream->input_error_.has_value()) return Finish(stream, grpc::Status::OK);
   if (!stream->is_open_) return;
   StopInput(stream);
-  stream->finishes_ = true;
-  Answer(stream, std::move(message));
+  stream->is_finishing_ = true;
+  SubmitResponse(stream, std::move(message));
 }
 
-void Http2Session::Answer(Http2Stream* stream, std::string message) {
+void Http2Session::SubmitResponse(Http2Stream* stream, std::string message) {
   stream->message_.Set(std::move(message));
-  if (stream->answers_) {
+  if (stream->response_started_) {
     nghttp2_session_resume_data(http_.get(), stream->id_);
     return;
   }
-  stream->answers_ = true;
+  stream->response_started_ = true;
   const std::array<nghttp2_nv, 2> headers = {
       Header(":status", "200"),
       Header("content-type", "application/grpc"),
   };
   nghttp2_data_provider provider{.source = {.ptr = nullptr},
-                                 .read_callback = Callbacks::ReadAnswer};
+                                 .read_callback = Callbacks::ReadResponse};
   nghttp2_submit_response(http_.get(), stream->id_, headers.data(), headers.size(), &provider);
 }
 
 void Http2Session::Finish(Http2Stream* stream, grpc::Status status) {
   if (!stream->is_open_) return;
   StopInput(stream);
-  stream->finishes_ = true;
-  stream->status_ = stream->fault_.has_value() ? *stream->fault_ : std::move(status);
-  if (stream->answers_) {
+  stream->is_finishing_ = true;
+  stream->status_ = stream->input_error_.has_value() ? *stream->input_error_ : std::move(status);
+  if (stream->response_started_) {
     nghttp2_session_resume_data(http_.get(), stream->id_);
   } else {
     SubmitStatus(stream->id_, stream->status_, /*is_trailer=*/false);
@@ -412,23 +412,23 @@ void Http2Session::SubmitStatus(int32_t id, const grpc::Status& status, bool is_
   }
 }
 
-ssize_t Http2Session::ReadAnswer(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags) {
+ssize_t Http2Session::ReadResponse(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags) {
   Http2Stream* const stream = Find(id);
   if (stream == nullptr) {
-    const auto end = ends_.find(id);
+    const auto end = pending_trailers_.find(id);
     // Without a saved status, the stream was aborted in mid-message and RST_STREAM is queued.
-    if (end == ends_.end()) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+    if (end == pending_trailers_.end()) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     SubmitEnd(id, end->second, flags);
-    ends_.erase(end);
+    pending_trailers_.erase(end);
     return 0;
   }
   const size_t bytes = stream->message_.Take(reinterpret_cast<char*>(out), bytes_max);
   if (stream->message_.unsent_bytes() > 0) return static_cast<ssize_t>(bytes);
-  if (stream->writes_) {
-    stream->writes_ = false;
-    Tell(CallEvent::Kind::kWritten, stream);
+  if (stream->write_pending_) {
+    stream->write_pending_ = false;
+    Emit(CallEvent::Kind::kWritten, stream);
   }
-  if (stream->finishes_) {
+  if (stream->is_finishing_) {
     SubmitEnd(id, stream->status_, flags);
     return static_cast<ssize_t>(bytes);
   }
@@ -447,7 +447,7 @@ void Http2Session::OnHeaderLost(int32_t id) {
 
 void Http2Session::OnEndSent(int32_t id) {
   Http2Stream* const stream = Find(id);
-  if (stream != nullptr) stream->is_over_ = true;
+  if (stream != nullptr) stream->end_stream_sent_ = true;
   // Ask the client to stop sending, unless it has already finished (RFC 9113, section 8.1).
   if (nghttp2_session_get_stream_remote_close(http_.get(), id) == 0) {
     nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR);
@@ -457,7 +457,7 @@ void Http2Session::OnEndSent(int32_t id) {
 // Stream termination ---------------------------------------------------------
 
 void Http2Session::OnStreamClosed(int32_t id) {
-  ends_.erase(id);
+  pending_trailers_.erase(id);
   if (Http2Stream* const stream = Find(id)) Detach(stream);
 }
 
@@ -465,18 +465,18 @@ void Http2Session::Detach(Http2Stream* stream) {
   stream->is_open_ = false;
   streams_.erase(stream);
   StopInput(stream);
-  if (std::exchange(stream->writes_, false)) Tell(CallEvent::Kind::kWriteFailed, stream);
-  Tell(stream->is_over_ ? CallEvent::Kind::kClosed : CallEvent::Kind::kBroken, stream);
+  if (std::exchange(stream->write_pending_, false)) Emit(CallEvent::Kind::kWriteFailed, stream);
+  Emit(stream->end_stream_sent_ ? CallEvent::Kind::kClosed : CallEvent::Kind::kAborted, stream);
 }
 
-void Http2Session::Break(Http2Stream* stream, const grpc::Status& status) {
+void Http2Session::Abort(Http2Stream* stream, const grpc::Status& status) {
   if (!stream->is_open_) return;
   const int32_t id = stream->id_;
   nghttp2_session_set_stream_user_data(http_.get(), id, nullptr);
-  if (!stream->answers_ && !stream->finishes_) {
+  if (!stream->response_started_ && !stream->is_finishing_) {
     SubmitStatus(id, status, /*is_trailer=*/false);
-  } else if (stream->answers_ && stream->message_.unsent_bytes() == 0) {
-    ends_.emplace(id, status);
+  } else if (stream->response_started_ && stream->message_.unsent_bytes() == 0) {
+    pending_trailers_.emplace(id, status);
     nghttp2_session_resume_data(http_.get(), id);
   } else {
     nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
@@ -484,29 +484,29 @@ void Http2Session::Break(Http2Stream* stream, const grpc::Status& status) {
   Detach(stream);
 }
 
-bool Http2Session::IsMute(Http2Stream* stream, TimePoint now, Duration patience) {
+bool Http2Session::IsRequestStalled(Http2Stream* stream, TimePoint now, Duration request_timeout) {
   if (stream->input_ended_) return false;
-  if (!stream->had_message_) return now - stream->opened_at_ >= patience;
+  if (!stream->had_message_) return now - stream->opened_at_ >= request_timeout;
   if (stream->assembler_.is_empty()) return false;
-  if (stream->in_parts_since_ == Http2Stream::kNever) stream->in_parts_since_ = now;
-  return now - stream->in_parts_since_ >= patience;
+  if (stream->partial_since_ == Http2Stream::kNever) stream->partial_since_ = now;
+  return now - stream->partial_since_ >= request_timeout;
 }
 
-void Http2Session::BreakLate(TimePoint now, Duration patience) {
+void Http2Session::AbortTimedOut(TimePoint now, Duration request_timeout) {
   const auto is_due = [&](const Http2Stream* stream) { return stream->deadline_ <= now; };
   std::vector<Http2Stream*> late;
   for (Http2Stream* stream : streams_) {
-    if (is_due(stream) || IsMute(stream, now, patience)) late.push_back(stream);
+    if (is_due(stream) || IsRequestStalled(stream, now, request_timeout)) late.push_back(stream);
   }
   if (late.empty()) return;
   const grpc::Status due(grpc::StatusCode::DEADLINE_EXCEEDED, "the call's time is over");
-  const grpc::Status mute(grpc::StatusCode::CANCELLED, "the request took too long to arrive");
-  for (Http2Stream* stream : late) Break(stream, is_due(stream) ? due : mute);
+  const grpc::Status stalled(grpc::StatusCode::CANCELLED, "the request took too long to arrive");
+  for (Http2Stream* stream : late) Abort(stream, is_due(stream) ? due : stalled);
 }
 
-void Http2Session::BreakAll(const grpc::Status& status) {
+void Http2Session::AbortAll(const grpc::Status& status) {
   const std::vector<Http2Stream*> all(streams_.begin(), streams_.end());
-  for (Http2Stream* stream : all) Break(stream, status);
+  for (Http2Stream* stream : all) Abort(stream, status);
 }
 
 void Http2Session::Ping() {
@@ -514,7 +514,7 @@ void Http2Session::Ping() {
 }
 
 void Http2Session::GoAway() {
-  if (http_ == nullptr || std::exchange(goes_away_, true)) return;
+  if (http_ == nullptr || std::exchange(goaway_sent_, true)) return;
   nghttp2_submit_goaway(http_.get(), NGHTTP2_FLAG_NONE,
                         nghttp2_session_get_last_proc_stream_id(http_.get()), NGHTTP2_NO_ERROR,
                         nullptr, 0);

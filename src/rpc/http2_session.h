@@ -55,22 +55,22 @@ class Http2Stream {
   size_t pending_begin_ = 0;  // Offset of the first unconsumed byte.
   // Bytes in assembler_ and pending_ that are charged to the server-wide total.
   size_t counted_bytes_ = 0;
-  std::string* wanted_ = nullptr;  // Destination of the pending Read.
+  std::string* read_target_ = nullptr;  // Destination of the pending Read.
   bool input_ended_ = false;
   bool discards_input_ = false;
   bool had_message_ = false;
   // Time of the first tick that found the current message incomplete.
-  TimePoint in_parts_since_ = kNever;
+  TimePoint partial_since_ = kNever;
   std::string_view pending() const { return std::string_view(pending_).substr(pending_begin_); }
 
   // An error in the request stream. It overrides the status that the handler returns.
-  std::optional<grpc::Status> fault_;
+  std::optional<grpc::Status> input_error_;
 
   // Response state.
-  bool answers_ = false;  // The response headers have been submitted.
-  bool writes_ = false;   // A Write is pending.
-  bool finishes_ = false;
-  bool is_over_ = false;  // END_STREAM has been sent.
+  bool response_started_ = false;  // The response headers have been submitted.
+  bool write_pending_ = false;     // A Write is pending.
+  bool is_finishing_ = false;
+  bool end_stream_sent_ = false;  // END_STREAM has been sent.
   OutgoingMessage message_;
   grpc::Status status_;
 
@@ -88,7 +88,7 @@ struct CallEvent {
     kWriteFailed,
     // Exactly one of these is the last event of a stream.
     kClosed,
-    kBroken,  // The stream ended before the response was complete.
+    kAborted,  // The stream ended before the response was complete.
   };
   Kind kind;
   ServerCall* call;
@@ -124,11 +124,11 @@ class Http2Session {
   // Allows the server preface to be sent before the client preface has arrived. The gRPC C++ client
   // may not send its preface until it next polls the socket, by which time its connect timeout can
   // have expired.
-  void Begin() { may_begin_ = true; }
+  void AllowPreface() { may_send_preface_ = true; }
   // Appends pending frames until `out` holds `bytes_max` or slightly more.
   void Send(size_t bytes_max, std::string* out);
   // Returns true if the session has nothing left to receive or send.
-  bool IsOver() const;
+  bool IsFinished() const;
   // Returns true if the client triggers responses faster than it reads them. The owner should then
   // stop receiving.
   bool IsCongested() const;
@@ -146,8 +146,8 @@ class Http2Session {
 
   // Aborts calls that are past their deadline, and calls whose first message, or a partially
   // received later message, is still incomplete after the given timeout.
-  void BreakLate(TimePoint now, Duration patience);
-  void BreakAll(const grpc::Status& status);
+  void AbortTimedOut(TimePoint now, Duration request_timeout);
+  void AbortAll(const grpc::Status& status);
   void Ping();
   // Sends GOAWAY and stops accepting calls. The session ends when its in-flight calls finish.
   void GoAway();
@@ -155,7 +155,7 @@ class Http2Session {
   void Close();
 
   // Returns true once the client's SETTINGS frame has arrived.
-  bool is_greeted() const { return is_greeted_; }
+  bool settings_received() const { return settings_received_; }
   size_t call_count() const { return streams_.size(); }
 
  private:
@@ -171,8 +171,8 @@ class Http2Session {
   };
 
   void OnHeader(std::string_view name, std::string_view value);
-  void OnHead(int32_t id);
-  void RefuseHead(int32_t id, const char* http_status);
+  void OnRequestHeaders(int32_t id);
+  void RejectWithHttpStatus(int32_t id, const char* http_status);
   void RefuseStream(int32_t id);
   void OnData(int32_t id, std::string_view bytes);
   void OnInputEnd(int32_t id);
@@ -180,42 +180,42 @@ class Http2Session {
   void OnEndSent(int32_t id);
   // Called when nghttp2 failed to send a HEADERS frame.
   void OnHeaderLost(int32_t id);
-  ssize_t ReadAnswer(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
+  ssize_t ReadResponse(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
 
   Http2Stream* Find(int32_t id) const;
   // Assembles buffered input into messages and delivers them to the call.
   void Advance(Http2Stream* stream);
   static bool WantsInput(const Http2Stream& stream);
-  static bool IsMute(Http2Stream* stream, TimePoint now, Duration patience);
+  static bool IsRequestStalled(Http2Stream* stream, TimePoint now, Duration request_timeout);
   void FeedPending(Http2Stream* stream);
   // Passes bytes to the assembler and reopens the flow-control window by the amount consumed.
   size_t Feed(Http2Stream* stream, std::string_view bytes);
-  void Fail(Http2Stream* stream, const Status& fault);
+  void Fail(Http2Stream* stream, const Status& input_error);
   void Count(Http2Stream* stream);
   void StopInput(Http2Stream* stream);
-  void Answer(Http2Stream* stream, std::string message);
+  void SubmitResponse(Http2Stream* stream, std::string message);
   void SubmitStatus(int32_t id, const grpc::Status& status, bool is_trailer);
   // Submits the trailers after the last message. Called from ReadResponse.
   void SubmitEnd(int32_t id, const grpc::Status& status, uint32_t* flags);
   // Aborts the stream. Sends `status`, or RST_STREAM if a message was partially sent.
-  void Break(Http2Stream* stream, const grpc::Status& status);
+  void Abort(Http2Stream* stream, const grpc::Status& status);
   // Detaches the stream from the nghttp2 session and emits its final event.
   void Detach(Http2Stream* stream);
-  void Tell(CallEvent::Kind kind, Http2Stream* stream) { events_.push_back({kind, stream->call_}); }
+  void Emit(CallEvent::Kind kind, Http2Stream* stream) { events_.push_back({kind, stream->call_}); }
 
   const Options options_;
   std::atomic<size_t>& received_bytes_;
   const Accept accept_;
   Nghttp2Session http_;
-  size_t opening_bytes_ = 0;  // Bytes of the client preface received so far.
-  bool may_begin_ = false;
-  bool is_greeted_ = false;
-  bool goes_away_ = false;
+  size_t preface_bytes_ = 0;  // Bytes of the client preface received so far.
+  bool may_send_preface_ = false;
+  bool settings_received_ = false;
+  bool goaway_sent_ = false;
   bool is_failed_ = false;
   Head head_;
   absl::flat_hash_set<Http2Stream*> streams_;  // Open streams.
   // The statuses of aborted streams whose trailers have not been sent yet.
-  absl::flat_hash_map<int32_t, grpc::Status> ends_;
+  absl::flat_hash_map<int32_t, grpc::Status> pending_trailers_;
   CallEvents events_;
 };
 

@@ -32,7 +32,7 @@ class OwnedFd {
 struct AdmittedSocket {
   // Releases the connection slot when its last copy is destroyed. Declared before `fd` so that the
   // socket is closed first.
-  std::shared_ptr<void> place;
+  std::shared_ptr<void> slot;
   OwnedFd fd;
 };
 

@@ -54,14 +54,14 @@ struct ShardInfo {
 };
 
 // Limit per field. Every gateway keeps these fields in memory.
-inline constexpr size_t kCollectionNotesBytesMax = 64 << 10;
+inline constexpr size_t kCollectionAttributesBytesMax = 64 << 10;
 
 // Collection attributes that do not affect shards. Each is a JSON object or an empty string.
-struct CollectionNotes {
+struct CollectionAttributes {
   std::string metadata;     // User-defined metadata.
   std::string strict_mode;  // Request limits. See gateway/strict_mode.h.
 
-  bool operator==(const CollectionNotes&) const = default;
+  bool operator==(const CollectionAttributes&) const = default;
 };
 
 struct CollectionInfo {
@@ -70,7 +70,7 @@ struct CollectionInfo {
   std::vector<ShardInfo> shards;  // Sorted by range. Together they cover the hash space.
   int64_t created_at_ms = 0;      // Wall-clock time.
   PayloadSchema payload_schema;
-  CollectionNotes notes;
+  CollectionAttributes notes;
   std::vector<std::string> aliases = {};  // Alternative names, sorted.
   // A change is being prepared: requests in this scope must not be resolved from a cached map.
   FenceScope changing = FenceScope::kNone;
@@ -169,7 +169,7 @@ struct HeartbeatRequest {
   std::vector<ReplicaReport> replicas;
   // The tombstones of that map whose data this node has fully deleted.
   std::vector<Tombstone> destroyed = {};
-  bool has_disk_trouble = false;  // The disk is full or stalled, or the memory limit is reached.
+  bool has_resource_alarm = false;  // The disk is full or stalled, or the memory limit is reached.
 };
 
 // Asks a shard's leader to transfer leadership. It has no effect in a different term.
@@ -267,7 +267,7 @@ struct SetPayloadIndex {
 
 struct CollectionSettings {
   CollectionConfig config;
-  CollectionNotes notes = {};
+  CollectionAttributes notes = {};
 
   bool operator==(const CollectionSettings&) const = default;
 };
@@ -283,7 +283,7 @@ struct ChangeSettings {
 
 // One alias operation:
 // - If `collection` is set, points `alias` at that collection.
-// - Otherwise, if `instead_of` is set, renames that alias to `alias`.
+// - Otherwise, if `rename_from` is set, renames that alias to `alias`.
 // - Otherwise, deletes `alias`.
 struct AliasChange {
   std::string alias;
@@ -333,7 +333,7 @@ struct RemoveNode {
 // is discarded if they return.
 struct RecoverShard {
   ShardId shard;
-  bool accepts_loss = false;  // If false, the response only describes the possible data loss.
+  bool accept_data_loss = false;  // If false, the response only describes the possible data loss.
 };
 struct AddPlacementMember {
   NodeId node;

@@ -52,7 +52,7 @@ class ReflectionService::Stream final : public StreamCall<Request, Response> {
     Response response;
     response.set_valid_host(request_.host());
     *response.mutable_original_request() = request_;
-    Answer(&response);
+    Respond(&response);
     StartWrite(response);
   }
 
@@ -63,7 +63,7 @@ class ReflectionService::Stream final : public StreamCall<Request, Response> {
   }
 
  private:
-  void Answer(Response* out) const {
+  void Respond(Response* out) const {
     const DescriptorPool& pool = *DescriptorPool::generated_pool();
     switch (request_.message_request_case()) {
       case Request::kListServices:

@@ -29,60 +29,60 @@ ServerCall::ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id, 
 void ServerCall::Serve(std::shared_ptr<CallHandler> handler) {
   handler_ = std::move(handler);
   // Hold a reference during OnStart, which may finish the call.
-  Begin();
+  Ref();
   handler_->OnStart(this);
-  End();
+  Unref();
 }
 
 void ServerCall::Read(std::string* message) {
-  Begin();
+  Ref();
   message_ = message;
   connection_->Read(&stream_, message);
 }
 
 void ServerCall::Write(std::string message) {
-  Begin();
+  Ref();
   connection_->Write(&stream_, std::move(message));
 }
 
 void ServerCall::Finish(const grpc::Status& status) {
   VECTRON_CHECK(!finished_.exchange(true));
   connection_->Finish(&stream_, status);
-  End();
+  Unref();
 }
 
 void ServerCall::WriteAndFinish(std::string message) {
   const size_t bytes = message.size();
-  if (!shared_.untaken.TryAdd(bytes)) {
+  if (!shared_.unread_responses.TryAdd(bytes)) {
     return Finish(ToGrpcStatus(MakeError(
         Reason::kOverloaded, fmt::format("the answers that clients have not taken have more than "
                                          "{} bytes",
-                                         shared_.untaken.bytes_max()))));
+                                         shared_.unread_responses.bytes_max()))));
   }
-  answer_bytes_ = bytes;
+  response_bytes_ = bytes;
   VECTRON_CHECK(!finished_.exchange(true));
   connection_->WriteAndFinish(&stream_, std::move(message));
-  End();
+  Unref();
 }
 
-void ServerCall::DeliverRead(bool ok, bool alone) {
-  handler_->OnRead(ok, alone);
-  End();
+void ServerCall::DeliverRead(bool ok, bool may_run_inline) {
+  handler_->OnRead(ok, may_run_inline);
+  Unref();
 }
 
 void ServerCall::OnWritten(bool ok) {
   handler_->OnWritten(ok);
-  End();
+  Unref();
 }
 
-void ServerCall::OnBroken() {
+void ServerCall::OnAborted() {
   handler_->OnCancelled();
-  End();
+  Unref();
 }
 
-void ServerCall::End() {
-  if (under_way_.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
-  shared_.untaken.Remove(answer_bytes_);
+void ServerCall::Unref() {
+  if (ref_count_.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
+  shared_.unread_responses.Remove(response_bytes_);
   Shared& shared = shared_;
   delete this;
   shared.live.Leave();

@@ -34,8 +34,8 @@ class LiveCalls {
     while (count_ > 0) none_.Wait(mutex_);
   }
   // Returns false if calls are still in flight after the timeout.
-  bool WaitNone(Duration patience) {
-    const TimePoint until = SystemClock().Now() + patience;
+  bool WaitNone(Duration timeout) {
+    const TimePoint until = SystemClock().Now() + timeout;
     MutexLock lock(mutex_);
     while (count_ > 0) {
       const Duration left = until - SystemClock().Now();
@@ -52,9 +52,9 @@ class LiveCalls {
 };
 
 // Tracks the total size of the responses that clients have not read yet. Thread-safe.
-class UntakenAnswers {
+class UnreadResponses {
  public:
-  explicit UntakenAnswers(size_t bytes_max) : bytes_max_(bytes_max) {}
+  explicit UnreadResponses(size_t bytes_max) : bytes_max_(bytes_max) {}
 
   // Adds `bytes`, or returns false if that would exceed the limit. A response of any size is
   // accepted if no other is pending. Small responses are always accepted, because a write that was
@@ -86,9 +86,9 @@ class CallHandler {
   // receives callbacks.
   virtual void OnStart(ServerCall* call) = 0;
   // Called when a Read completes. `ok` is false if the client finished sending or the call was
-  // aborted. `alone` is true if no other call is waiting for this thread, so the handler may do its
-  // work inline instead of offloading it.
-  virtual void OnRead(bool ok, bool alone) = 0;
+  // aborted. `may_run_inline` is true if no other call is waiting for this thread, so the handler
+  // may do its work inline instead of offloading it.
+  virtual void OnRead(bool ok, bool may_run_inline) = 0;
   // `ok` is false if the call was aborted.
   virtual void OnWritten(bool /*ok*/) {}
   // Called if the client cancelled or disconnected, or the server aborted the call. The handler
@@ -107,12 +107,12 @@ class ServerCall {
  public:
   // State shared by all calls of a server. Must outlive them.
   struct Shared {
-    Shared(size_t calls_max, size_t answers_bytes_max)
-        : calls_max(calls_max), untaken(answers_bytes_max) {}
+    Shared(size_t calls_max, size_t responses_bytes_max)
+        : calls_max(calls_max), unread_responses(responses_bytes_max) {}
 
     const size_t calls_max;
     LiveCalls live;  // Counts each call from acceptance to destruction.
-    UntakenAnswers untaken;
+    UnreadResponses unread_responses;
     // Request bytes that were received but not yet delivered to handlers.
     std::atomic<size_t> received_bytes{0};
   };
@@ -145,19 +145,19 @@ class ServerCall {
   // Size of the message that was read.
   size_t ReadBytes() const { return message_->size(); }
   // Delivers kRead or kReadFailed. The loop may defer these events.
-  void DeliverRead(bool ok, bool alone);
+  void DeliverRead(bool ok, bool may_run_inline);
   void OnWritten(bool ok);
-  // Deliver kClosed and kBroken. As with the methods above, the call may be deleted on return.
-  void OnClosed() { End(); }
-  void OnBroken();
+  // Deliver kClosed and kAborted. As with the methods above, the call may be deleted on return.
+  void OnClosed() { Unref(); }
+  void OnAborted();
 
  private:
   ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id, CallHead head,
              size_t message_bytes_max, Shared* shared);
   ~ServerCall() = default;
 
-  void Begin() { under_way_.fetch_add(1, std::memory_order_relaxed); }
-  void End();
+  void Ref() { ref_count_.fetch_add(1, std::memory_order_relaxed); }
+  void Unref();
 
   Shared& shared_;
   const CallHead head_;
@@ -165,10 +165,11 @@ class ServerCall {
   Http2Stream stream_;  // Accessed under the connection's lock.
   std::shared_ptr<CallHandler> handler_;
   // Reference count: one per pending operation, one until the stream closes, and one until Finish.
-  std::atomic<int> under_way_{2};
+  std::atomic<int> ref_count_{2};
   std::atomic<bool> finished_{false};
   std::string* message_ = nullptr;  // Destination of the last Read.
-  size_t answer_bytes_ = 0;  // Charged to the shared total of unread responses until the call ends.
+  // Charged to the shared total of unread responses until the call ends.
+  size_t response_bytes_ = 0;
 };
 
 }  // namespace vectron::rpc

@@ -23,7 +23,7 @@ using std::chrono::milliseconds;
 constexpr size_t kReceiveBytes = 256 << 10;
 constexpr int kEventsPerTurn = 64;
 // Maximum call events dispatched before the sockets are polled again.
-constexpr int kToldPerTurn = 256;
+constexpr int kCallEventsPerTurn = 256;
 // Maximum iterations by which a tick is postponed while sockets still have unread data.
 constexpr int kTurnsWithoutTickMax = 16;
 // Decoding runs at about 1 GB/s, so a larger message would delay other calls by tens of
@@ -31,7 +31,7 @@ constexpr int kTurnsWithoutTickMax = 16;
 constexpr size_t kLargeBytes = 64 << 10;
 constexpr milliseconds kTickPeriodMax{250};
 // How long an idle client has to close its connection during shutdown.
-constexpr milliseconds kHangUpPatience{1'000};
+constexpr milliseconds kClientCloseTimeout{1'000};
 
 thread_local const ServerLoop* this_loop = nullptr;
 
@@ -42,14 +42,14 @@ class UnknownMethod final : public CallHandler {
         ToGrpcStatus(MakeError(Reason::kUnknownRoute, fmt::format("there is no method {}",
                                                                   call->method().substr(0, 256)))));
   }
-  void OnRead(bool /*ok*/, bool /*alone*/) override {}
+  void OnRead(bool /*ok*/, bool /*may_run_inline*/) override {}
 };
 
 // Returns a period short enough for all of the timeouts.
 milliseconds TickPeriod(const Http2ConnectionOptions& options) {
   const milliseconds shortest =
       std::min({options.keepalive_interval, options.keepalive_timeout, options.handshake_timeout,
-                options.idle_timeout, options.request_patience});
+                options.idle_timeout, options.request_timeout});
   return std::clamp(shortest / 4, milliseconds(1), kTickPeriodMax);
 }
 
@@ -79,23 +79,23 @@ Status ServerLoop::Start() {
 }
 
 void ServerLoop::Add(AdmittedSocket socket) {
-  Wish([&](Wishes& wishes) { wishes.sockets.push_back(std::move(socket)); });
+  PostToInbox([&](Inbox& inbox) { inbox.sockets.push_back(std::move(socket)); });
 }
 
 void ServerLoop::Drain() {
   if (thread_ == nullptr) return;
-  Wish([](Wishes& wishes) { wishes.drains = true; });
+  PostToInbox([](Inbox& inbox) { inbox.drains = true; });
   MutexLock lock(mutex_);
   while (!is_drained_) drained_cond_.Wait(mutex_);
 }
 
-void ServerLoop::BreakCalls() {
-  Wish([](Wishes& wishes) { wishes.breaks_calls = true; });
+void ServerLoop::AbortCalls() {
+  PostToInbox([](Inbox& inbox) { inbox.aborts_calls = true; });
 }
 
 void ServerLoop::Stop() {
   if (thread_ == nullptr) return;
-  Wish([](Wishes& wishes) { wishes.stops = true; });
+  PostToInbox([](Inbox& inbox) { inbox.stops = true; });
   thread_->Join();
   thread_ = nullptr;
 }
@@ -103,36 +103,36 @@ void ServerLoop::Stop() {
 bool ServerLoop::IsThisThread() const { return this_loop == this; }
 
 template <typename Change>
-void ServerLoop::Wish(Change&& change) {
+void ServerLoop::PostToInbox(Change&& change) {
   bool is_first = false;
   {
     MutexLock lock(mutex_);
-    is_first = wishes_.empty();
-    change(wishes_);
+    is_first = inbox_.empty();
+    change(inbox_);
   }
   if (is_first) VECTRON_CHECK(eventfd_write(wake_.get(), 1) == 0);
 }
 
-void ServerLoop::Tell(const CallEvents& events) {
-  const bool is_here = IsThisThread();
+void ServerLoop::Dispatch(const CallEvents& events) {
+  const bool on_loop_thread = IsThisThread();
   std::vector<CallEvent> elsewhere;
   for (const CallEvent& event : events) {
     if (event.kind == CallEvent::Kind::kClosed) {
       event.call->OnClosed();
     } else {
-      is_here ? events_.push_back(event) : elsewhere.push_back(event);
+      on_loop_thread ? events_.push_back(event) : elsewhere.push_back(event);
     }
   }
   if (elsewhere.empty()) return;
-  Wish([&](Wishes& wishes) {
-    wishes.events.insert(wishes.events.end(), elsewhere.begin(), elsewhere.end());
+  PostToInbox([&](Inbox& inbox) {
+    inbox.events.insert(inbox.events.end(), elsewhere.begin(), elsewhere.end());
   });
 }
 
-void ServerLoop::Watch(Http2Connection* connection, bool bytes, bool room) {
+void ServerLoop::Watch(Http2Connection* connection, bool readable, bool writable) {
   epoll_event event{.events = 0, .data = {.ptr = connection}};
-  if (bytes) event.events |= EPOLLIN;
-  if (room) event.events |= EPOLLOUT;
+  if (readable) event.events |= EPOLLIN;
+  if (writable) event.events |= EPOLLOUT;
   // This fails only if the connection has not been added yet or was already removed.
   epoll_ctl(poll_.get(), EPOLL_CTL_MOD, connection->fd(), &event);
 }
@@ -157,43 +157,43 @@ void ServerLoop::Run() {
         if (!connection->OnReady(event.events, buffer)) Close(connection);
       }
     }
-    if (is_woken) GrantWishes();
+    if (is_woken) ProcessInbox();
     // Check timeouts only after reading all ready sockets, so that a busy loop does not make
     // clients look late.
     if (ticks && (count < kEventsPerTurn || ++turns_without_tick_ > kTurnsWithoutTickMax)) OnTick();
-    TellCalls();
-    SettleAll();
+    DeliverEvents();
+    FlushAll();
   }
 }
 
-void ServerLoop::GrantWishes() {
+void ServerLoop::ProcessInbox() {
   eventfd_t ignored = 0;
   eventfd_read(wake_.get(), &ignored);
-  Wishes wishes;
+  Inbox inbox;
   {
     MutexLock lock(mutex_);
-    std::swap(wishes, wishes_);
+    std::swap(inbox, inbox_);
   }
-  for (const CallEvent& event : wishes.events) events_.push_back(event);
-  for (AdmittedSocket& socket : wishes.sockets) Welcome(std::move(socket));
-  if (wishes.drains) {
+  for (const CallEvent& event : inbox.events) events_.push_back(event);
+  for (AdmittedSocket& socket : inbox.sockets) AddConnection(std::move(socket));
+  if (inbox.drains) {
     drains_ = true;
     for (const auto& [connection, owner] : connections_) connection->Drain();
     MutexLock lock(mutex_);
     is_drained_ = true;
     drained_cond_.NotifyAll();
   }
-  if (wishes.breaks_calls) {
-    const grpc::Status why(grpc::StatusCode::UNAVAILABLE, "the server stops");
-    for (const auto& [connection, owner] : connections_) connection->BreakCalls(why);
+  if (inbox.aborts_calls) {
+    const grpc::Status cause(grpc::StatusCode::UNAVAILABLE, "the server stops");
+    for (const auto& [connection, owner] : connections_) connection->AbortCalls(cause);
   }
-  if (wishes.stops) {
+  if (inbox.stops) {
     stops_ = true;
-    stop_at_ = SystemClock().Now() + kHangUpPatience;
+    stop_at_ = SystemClock().Now() + kClientCloseTimeout;
   }
 }
 
-void ServerLoop::Welcome(AdmittedSocket socket) {
+void ServerLoop::AddConnection(AdmittedSocket socket) {
   if (drains_ || stops_) return;
   auto connection = std::make_shared<Http2Connection>(
       environment_.connections, this, std::move(socket), &environment_.calls->received_bytes);
@@ -221,46 +221,46 @@ void ServerLoop::OnTick() {
   turns_without_tick_ = 0;
   const TimePoint now = SystemClock().Now();
   const bool is_late = stops_ && now >= stop_at_;
-  std::vector<Http2Connection*> over;
+  std::vector<Http2Connection*> expired;
   for (const auto& [connection, owner] : connections_) {
-    if (is_late || !connection->OnTick(now)) over.push_back(connection);
+    if (is_late || !connection->OnTick(now)) expired.push_back(connection);
   }
-  for (Http2Connection* connection : over) Close(connection);
+  for (Http2Connection* connection : expired) Close(connection);
 }
 
 void ServerLoop::Close(Http2Connection* connection) {
   epoll_ctl(poll_.get(), EPOLL_CTL_DEL, connection->fd(), nullptr);
   connection->Close();
-  if (connection->is_unsettled) std::erase(unsettled_, connection);
+  if (connection->needs_flush) std::erase(flush_queue_, connection);
   connections_.erase(connection);
   if (connections_.empty()) SetTicking(false);
 }
 
-void ServerLoop::SettleLater(Http2Connection* connection) {
-  if (std::exchange(connection->is_unsettled, true)) return;
-  unsettled_.push_back(connection);
+void ServerLoop::ScheduleFlush(Http2Connection* connection) {
+  if (std::exchange(connection->needs_flush, true)) return;
+  flush_queue_.push_back(connection);
 }
 
-void ServerLoop::SettleAll() {
-  while (!unsettled_.empty()) {
-    Http2Connection* const connection = unsettled_.back();
-    unsettled_.pop_back();
-    connection->is_unsettled = false;
-    if (!connection->Settle()) Close(connection);
+void ServerLoop::FlushAll() {
+  while (!flush_queue_.empty()) {
+    Http2Connection* const connection = flush_queue_.back();
+    flush_queue_.pop_back();
+    connection->needs_flush = false;
+    if (!connection->FlushDeferred()) Close(connection);
   }
 }
 
-void ServerLoop::TellCalls() {
+void ServerLoop::DeliverEvents() {
   // Events that the handlers generate are dispatched too, up to the limit.
-  for (int told = 0; told < kToldPerTurn && !events_.empty(); ++told) {
+  for (int delivered = 0; delivered < kCallEventsPerTurn && !events_.empty(); ++delivered) {
     const CallEvent event = events_.front();
     events_.pop_front();
-    TellCall(event);
+    DeliverEvent(event);
   }
   DeliverMessages();
 }
 
-void ServerLoop::TellCall(const CallEvent& event) {
+void ServerLoop::DeliverEvent(const CallEvent& event) {
   switch (event.kind) {
     case CallEvent::Kind::kAccepted:
       return Serve(event.call);
@@ -274,8 +274,8 @@ void ServerLoop::TellCall(const CallEvent& event) {
       return event.call->OnWritten(false);
     case CallEvent::Kind::kClosed:
       return event.call->OnClosed();
-    case CallEvent::Kind::kBroken:
-      return event.call->OnBroken();
+    case CallEvent::Kind::kAborted:
+      return event.call->OnAborted();
   }
 }
 
@@ -290,10 +290,10 @@ void ServerLoop::DeliverMessages() {
     const Message message = messages_[i];
     const bool is_last = i + 1 == messages_.size();
     // The last handler may do its work inline, so flush the earlier responses first.
-    if (is_last && i > 0) SettleAll();
+    if (is_last && i > 0) FlushAll();
     if (message.ok && message.call->ReadBytes() > kLargeBytes &&
-        environment_.large->TrySubmit(
-            [call = message.call] { call->DeliverRead(true, /*alone=*/false); })) {
+        environment_.decode_pool->TrySubmit(
+            [call = message.call] { call->DeliverRead(true, /*may_run_inline=*/false); })) {
       continue;
     }
     message.call->DeliverRead(message.ok, is_last);

@@ -27,7 +27,7 @@ class ServerLoop {
     // The pointers are not owned and must outlive the loop.
     const StringMap<const Service::MakeHandler*>* methods = nullptr;
     // Handles requests that are expensive to decode.
-    ThreadPool* large = nullptr;
+    ThreadPool* decode_pool = nullptr;
     ServerCall::Shared* calls = nullptr;
     Http2ConnectionOptions connections;
   };
@@ -46,7 +46,7 @@ class ServerLoop {
   // After this returns, no new calls are accepted. Each connection closes when its calls finish.
   void Drain();
   // Aborts all calls. Their handlers must still finish them.
-  void BreakCalls();
+  void AbortCalls();
   // Joins the thread. Call after Drain, once no calls are left. Clients get one second to close
   // their connections.
   void Stop();
@@ -55,11 +55,11 @@ class ServerLoop {
 
   // Queues events for delivery on the loop thread, except kClosed, which is delivered inline. May
   // be called from any thread, but not while holding a lock.
-  void Tell(const CallEvents& events);
+  void Dispatch(const CallEvents& events);
   // Sets whether epoll reports readability and writability for the connection. Thread-safe.
-  void Watch(Http2Connection* connection, bool bytes, bool room);
+  void Watch(Http2Connection* connection, bool readable, bool writable);
   // Schedules a flush of the connection after the current batch of events. Loop thread only.
-  void SettleLater(Http2Connection* connection);
+  void ScheduleFlush(Http2Connection* connection);
   bool IsThisThread() const;
   ServerCall::Shared* shared_calls() const { return environment_.calls; }
 
@@ -69,32 +69,32 @@ class ServerLoop {
     bool ok = false;
   };
   // Work that other threads have posted to the loop.
-  struct Wishes {
+  struct Inbox {
     std::vector<AdmittedSocket> sockets;
     std::vector<CallEvent> events;
     bool drains = false;
-    bool breaks_calls = false;
+    bool aborts_calls = false;
     bool stops = false;
 
     bool empty() const {
-      return sockets.empty() && events.empty() && !drains && !breaks_calls && !stops;
+      return sockets.empty() && events.empty() && !drains && !aborts_calls && !stops;
     }
   };
 
   void Run();
   template <typename Change>
-  void Wish(Change&& change);
-  void GrantWishes();
-  void Welcome(AdmittedSocket socket);
+  void PostToInbox(Change&& change);
+  void ProcessInbox();
+  void AddConnection(AdmittedSocket socket);
   void OnTick();
   void SetTicking(bool ticks);
   void Close(Http2Connection* connection);
-  void SettleAll();
+  void FlushAll();
 
   // Dispatches a bounded number of queued events, so that a call with many small messages cannot
   // starve the others.
-  void TellCalls();
-  void TellCall(const CallEvent& event);
+  void DeliverEvents();
+  void DeliverEvent(const CallEvent& event);
   void Serve(ServerCall* call);
   void DeliverMessages();
 
@@ -109,11 +109,11 @@ class ServerLoop {
   Mutex mutex_;
   CondVar drained_cond_;
   bool is_drained_ ABSL_GUARDED_BY(mutex_) = false;
-  Wishes wishes_ ABSL_GUARDED_BY(mutex_);
+  Inbox inbox_ ABSL_GUARDED_BY(mutex_);
 
   // Accessed only by the loop thread.
   absl::flat_hash_map<Http2Connection*, std::shared_ptr<Http2Connection>> connections_;
-  std::vector<Http2Connection*> unsettled_;
+  std::vector<Http2Connection*> flush_queue_;
   std::deque<CallEvent> events_;
   std::vector<Message> messages_;
   int turns_without_tick_ = 0;

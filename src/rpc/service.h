@@ -48,7 +48,7 @@ class UnaryCall final : public CallHandler {
     return response_;
   }
   // True if no other call is waiting for this thread. See CallHandler::OnRead.
-  bool alone() const { return alone_; }
+  bool may_run_inline() const { return may_run_inline_; }
   Deadline DeadlineBy(const Clock& clock) const { return call_->DeadlineBy(clock); }
   // Set when the call is cancelled.
   const std::atomic<bool>& cancelled() const { return cancelled_; }
@@ -69,8 +69,8 @@ class UnaryCall final : public CallHandler {
     call_->Read(&bytes_);
   }
 
-  void OnRead(bool ok, bool alone) override {
-    alone_ = alone;
+  void OnRead(bool ok, bool may_run_inline) override {
+    may_run_inline_ = may_run_inline;
     if (!ok) {
       return call_->Finish(ToGrpcStatus(InvalidArgument("the call came without a request")));
     }
@@ -98,7 +98,7 @@ class UnaryCall final : public CallHandler {
 
   const Serve& serve_;
   ServerCall* call_ = nullptr;
-  bool alone_ = false;
+  bool may_run_inline_ = false;
   std::atomic<bool> cancelled_{false};
   std::string bytes_;
   alignas(16) char first_block_[4096];
@@ -116,10 +116,10 @@ class StreamCall : public CallHandler {
     call_ = call;
     OnBegin();
   }
-  void OnRead(bool ok, bool /*alone*/) final {
-    garbled_ = ok && !reading_->ParseFromString(bytes_);
+  void OnRead(bool ok, bool /*may_run_inline*/) final {
+    malformed_ = ok && !reading_->ParseFromString(bytes_);
     bytes_ = std::string();
-    OnReadDone(ok && !garbled_);
+    OnReadDone(ok && !malformed_);
   }
 
  protected:
@@ -142,13 +142,13 @@ class StreamCall : public CallHandler {
   void Finish(const grpc::Status& status) { call_->Finish(status); }
   Deadline DeadlineBy(const Clock& clock) const { return call_->DeadlineBy(clock); }
   // True if the last message read was malformed. Valid in OnReadDone and after the last read.
-  bool garbled() const { return garbled_; }
+  bool malformed() const { return malformed_; }
 
  private:
   ServerCall* call_ = nullptr;
   std::string bytes_;
   Request* reading_ = nullptr;
-  bool garbled_ = false;
+  bool malformed_ = false;
 };
 
 // A gRPC service for GrpcServer. Maps method paths ("/package.Service/Method") to handler

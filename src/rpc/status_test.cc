@@ -27,14 +27,14 @@ TEST(GrpcStatusTest, KeepsReasonMessageAndDetails) {
   EXPECT_TRUE(FromGrpcStatus(grpc::Status::OK).ok());
 }
 
-TEST(GrpcStatusTest, EveryReasonComesBack) {
+TEST(GrpcStatusTest, EveryReasonRoundTrips) {
   for (int i = 1; i <= static_cast<int>(Reason::kInternal); ++i) {
     const Status status = MakeError(static_cast<Reason>(i), "m");
     EXPECT_EQ(ReasonOf(FromGrpcStatus(ToGrpcStatus(status))), static_cast<Reason>(i));
   }
 }
 
-TEST(GrpcStatusTest, TakesStatusesOfOthers) {
+TEST(GrpcStatusTest, ConvertsStatusWithoutErrorInfo) {
   const Status plain = FromGrpcStatus({grpc::StatusCode::UNAVAILABLE, "connection lost"});
   EXPECT_EQ(plain.code(), absl::StatusCode::kUnavailable);
   EXPECT_EQ(ReasonOf(plain), Reason::kNone);
@@ -42,7 +42,7 @@ TEST(GrpcStatusTest, TakesStatusesOfOthers) {
             absl::StatusCode::kInternal);
 }
 
-TEST(GrpcStatusTest, StaysWithinATrailer) {
+TEST(GrpcStatusTest, FitsTrailerSizeLimit) {
   std::string text(2000, 'x');
   text.replace(1023, 2, "\xc3\xa9");  // A character that straddles the limit.
   const grpc::Status cut = ToGrpcStatus(InvalidArgument(text));
@@ -53,7 +53,7 @@ TEST(GrpcStatusTest, StaysWithinATrailer) {
   EXPECT_EQ(large.error_code(), grpc::StatusCode::INTERNAL);
 }
 
-TEST(GrpcServerTest, NamesAnAddressThatCannotBeListenedOn) {
+TEST(GrpcServerTest, ListenErrorNamesAddress) {
   auto first = GrpcServer::Start({.listen = "127.0.0.1:0"}, {});
   ASSERT_TRUE(first.ok()) << first.status();
   auto second = GrpcServer::Start({.listen = (*first)->address()}, {});

@@ -31,7 +31,7 @@ struct ReadOptions {
   const std::atomic<bool>* cancelled = nullptr;
   // The calling thread has other requests to serve, so an in-process worker must not run the read
   // on it.
-  bool caller_is_wanted = false;
+  bool must_offload = false;
   // The request's remaining budget. The worker's own limits apply as well.
   std::optional<uint64_t> work_max = {};
   std::optional<uint64_t> memory_bytes_max = {};
@@ -133,16 +133,16 @@ struct CountResponse {
   uint64_t work_used = 0;
 };
 
-struct TallyRequest {
+struct AggregationRequest {
   ShardRoute route;
   ReadOptions read;
-  TallyQuery query;
+  AggregationQuery query;
 };
 
-struct TallyResponse {
+struct AggregationResponse {
   LogIndex read_index;
   LogIndex seen_index;
-  TallyResult tally;
+  AggregationResult aggregation;
   uint64_t work_used = 0;
 };
 
@@ -197,7 +197,7 @@ class WorkerApi {
   virtual void Get(GetRequest request, Callback<GetResponse> done) = 0;
   virtual void Scroll(ScrollRequest request, Callback<ScrollResponse> done) = 0;
   virtual void Count(CountRequest request, Callback<CountResponse> done) = 0;
-  virtual void Tally(TallyRequest request, Callback<TallyResponse> done) = 0;
+  virtual void Aggregate(AggregationRequest request, Callback<AggregationResponse> done) = 0;
 
   // Returns the log index of the marker entry. Leader only.
   virtual void Mark(MarkRequest request, Callback<MarkResult> done) = 0;

@@ -5,9 +5,9 @@
 namespace vectron::shard {
 namespace {
 
-constexpr std::chrono::milliseconds kLookPeriod{500};
+constexpr std::chrono::milliseconds kSamplePeriod{500};
 // Relinking up to 1/64 of the vectors is cheaper than writing a full checkpoint.
-constexpr uint64_t kTailPart = 64;
+constexpr uint64_t kBacklogDivisor = 64;
 
 }  // namespace
 
@@ -32,8 +32,8 @@ void CheckpointPolicy::Request() {
 }
 
 // The largest number of unindexed vectors that justifies neither a wait nor another checkpoint.
-uint64_t CheckpointPolicy::TailMax(const Observed& index) const {
-  return std::max(options_.changed_min, index.vector_count / kTailPart);
+uint64_t CheckpointPolicy::NegligibleBacklog(const Observed& index) const {
+  return std::max(options_.changed_min, index.vector_count / kBacklogDivisor);
 }
 
 // Returns how many of the checkpoint's unindexed vectors have been linked since. Vectors are linked
@@ -44,7 +44,7 @@ uint64_t CheckpointPolicy::LinkedSince(const Observed& index) const {
 }
 
 bool CheckpointPolicy::HasLinkedMany(const Observed& index) const {
-  return LinkedSince(index) > TailMax(index);
+  return LinkedSince(index) > NegligibleBacklog(index);
 }
 
 bool CheckpointPolicy::IsWorthwhile(const Observed& index) const {
@@ -61,18 +61,18 @@ bool CheckpointPolicy::IsUnchanged(const Observed& index) const {
          !HasLinkedMany(index);
 }
 
-void CheckpointPolicy::Look(const Observed& index, TimePoint now) {
-  if (looked_at_.has_value() && now - *looked_at_ < kLookPeriod) return;
-  is_shrinking_ = looked_at_.has_value() && index.pending_count < looked_pending_;
-  looked_at_ = now;
-  looked_pending_ = index.pending_count;
+void CheckpointPolicy::SampleBacklog(const Observed& index, TimePoint now) {
+  if (sampled_at_.has_value() && now - *sampled_at_ < kSamplePeriod) return;
+  is_shrinking_ = sampled_at_.has_value() && index.pending_count < sampled_backlog_;
+  sampled_at_ = now;
+  sampled_backlog_ = index.pending_count;
 }
 
 bool CheckpointPolicy::IsDue(const Observed& index, TimePoint now) {
   MutexLock lock(mutex_);
-  Look(index, now);
+  SampleBacklog(index, now);
   const bool is_shrinking = is_shrinking_ && index.pending_count > 0;
-  const bool is_linked = !is_shrinking && index.pending_count <= TailMax(index);
+  const bool is_linked = !is_shrinking && index.pending_count <= NegligibleBacklog(index);
   if (is_linked && HasLinkedMany(index)) return true;
   const bool is_wanted = requested_ || now - last_ >= options_.interval;
   if (!is_wanted || !IsWorthwhile(index)) return false;

@@ -54,11 +54,11 @@ class CheckpointPolicy {
   bool IsUnchanged(const Observed& index) const;
 
  private:
-  uint64_t TailMax(const Observed& index) const;
+  uint64_t NegligibleBacklog(const Observed& index) const;
   uint64_t LinkedSince(const Observed& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool IsWorthwhile(const Observed& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasLinkedMany(const Observed& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Look(const Observed& index, TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void SampleBacklog(const Observed& index, TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const Options options_;
   mutable Mutex mutex_;
@@ -69,8 +69,8 @@ class CheckpointPolicy {
   std::optional<TimePoint> wanted_since_ ABSL_GUARDED_BY(mutex_);
 
   // Periodic samples that show whether the backlog of unindexed vectors is shrinking.
-  std::optional<TimePoint> looked_at_ ABSL_GUARDED_BY(mutex_);
-  uint64_t looked_pending_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::optional<TimePoint> sampled_at_ ABSL_GUARDED_BY(mutex_);
+  uint64_t sampled_backlog_ ABSL_GUARDED_BY(mutex_) = 0;
   bool is_shrinking_ ABSL_GUARDED_BY(mutex_) = false;
 };
 

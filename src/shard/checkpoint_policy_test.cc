@@ -43,19 +43,19 @@ class CheckpointPolicyTest : public ::testing::Test {
   Observed index_;
 };
 
-TEST_F(CheckpointPolicyTest, NothingIsNotWorthACheckpoint) {
+TEST_F(CheckpointPolicyTest, EmptyIndexIsCheckpointedOnlyOnRequest) {
   EXPECT_EQ(SecondsUntilDue(1000), 0);
   policy_.Request();
   EXPECT_TRUE(IsDue());  // needed for log truncation
 }
 
-TEST_F(CheckpointPolicyTest, AFewVectorsWaitForTheInterval) {
+TEST_F(CheckpointPolicyTest, SmallIndexWaitsForInterval) {
   Put(10);
   Link(10);
   EXPECT_EQ(SecondsUntilDue(200), 120);
 }
 
-TEST_F(CheckpointPolicyTest, ALoadIsWrittenOnceWhenItIsLinked) {
+TEST_F(CheckpointPolicyTest, BulkLoadIsCheckpointedOnceAfterIndexing) {
   for (int i = 0; i < 20; ++i) {
     Put(50'000);
     Link(10'000);
@@ -73,7 +73,7 @@ TEST_F(CheckpointPolicyTest, ALoadIsWrittenOnceWhenItIsLinked) {
   EXPECT_EQ(SecondsUntilDue(1000), 0);
 }
 
-TEST_F(CheckpointPolicyTest, ATailThatDoesNotGetShorterIsNotWaitedForLong) {
+TEST_F(CheckpointPolicyTest, WaitForStalledBacklogTimesOut) {
   Put(1'000'000);
   policy_.Request();
   ASSERT_EQ(SecondsUntilDue(300), 101);
@@ -92,7 +92,7 @@ TEST_F(CheckpointPolicyTest, ATailThatDoesNotGetShorterIsNotWaitedForLong) {
   EXPECT_EQ(SecondsUntilDue(1000), 0);
 }
 
-TEST_F(CheckpointPolicyTest, OneThatGetsShorterIsWaitedForLongerButNotForEver) {
+TEST_F(CheckpointPolicyTest, ShrinkingBacklogExtendsWaitUpToLimit) {
   Put(1'000'000);
   policy_.Request();
   ASSERT_FALSE(IsDue());
@@ -104,7 +104,7 @@ TEST_F(CheckpointPolicyTest, OneThatGetsShorterIsWaitedForLongerButNotForEver) {
   EXPECT_EQ(waited, 500);
 }
 
-TEST_F(CheckpointPolicyTest, LinksThatAreQuicklyMadeAgainAreNotWorthIt) {
+TEST_F(CheckpointPolicyTest, FewNewLinksDoNotTriggerCheckpoint) {
   Put(1'000'000);
   Link(985'000);
   policy_.Request();
@@ -119,7 +119,7 @@ TEST_F(CheckpointPolicyTest, LinksThatAreQuicklyMadeAgainAreNotWorthIt) {
   EXPECT_FALSE(policy_.IsUnchanged(index_));
 }
 
-TEST_F(CheckpointPolicyTest, AfterwardsAQuarterMustHaveChanged) {
+TEST_F(CheckpointPolicyTest, NextCheckpointRequiresChangedFraction) {
   Put(100'000);
   Link(100'000);
   ASSERT_TRUE(IsDue());
@@ -134,7 +134,7 @@ TEST_F(CheckpointPolicyTest, AfterwardsAQuarterMustHaveChanged) {
   EXPECT_TRUE(IsDue());
 }
 
-TEST_F(CheckpointPolicyTest, WhoCutsTheLogNeedsNotWaitForTheInterval) {
+TEST_F(CheckpointPolicyTest, RequestBypassesInterval) {
   Put(100'000);
   Link(100'000);
   ASSERT_TRUE(IsDue());

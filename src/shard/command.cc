@@ -32,8 +32,8 @@ constexpr uint32_t kRangeVersionFormat = 5;
 constexpr uint32_t kNullRemovesFormat = 4;
 constexpr uint32_t kChangeBytesFormat = 3;
 // Defaults for entries that omit the limits. Changing them would make replicas diverge.
-constexpr uint64_t kUnsaidPayloadBytesMax = 1 << 20;
-constexpr uint64_t kUnsaidChangeBytesMax = std::numeric_limits<uint64_t>::max();
+constexpr uint64_t kDefaultPayloadBytesMax = 1 << 20;
+constexpr uint64_t kDefaultChangeBytesMax = std::numeric_limits<uint64_t>::max();
 
 namespace pb = ::vectron::internal;
 
@@ -76,7 +76,7 @@ bool EncodePoint(const Point& point, pb::Point* out) {
 // Each operator returns the lowest format that can represent the write.
 struct Encoder {
   pb::ShardCommand* command;
-  const CommandTerms& terms;
+  const CommandHeader& header;
 
   template <typename Message>
   bool EncodePoints(const std::vector<Point>& points, Message* out) const {
@@ -98,13 +98,13 @@ struct Encoder {
   uint32_t operator()(const UpdateVectors& op) const {
     EncodePoints(op.points, command->mutable_update_vectors());
     command->mutable_update_vectors()->set_condition(op.condition);
-    command->set_change_bytes_max(terms.change_bytes_max);
+    command->set_change_bytes_max(header.change_bytes_max);
     return op.condition.empty() ? kSparseFormat : kFilterV2Format;
   }
   uint32_t operator()(const DeleteVectors& op) const {
     EncodeIds(op.ids, command->mutable_delete_vectors());
     for (const std::string& name : op.names) command->mutable_delete_vectors()->add_names(name);
-    command->set_change_bytes_max(terms.change_bytes_max);
+    command->set_change_bytes_max(header.change_bytes_max);
     return kSparseFormat;
   }
   uint32_t operator()(const DeletePoints& op) const {
@@ -114,16 +114,16 @@ struct Encoder {
   uint32_t operator()(const SetPayload& op) const {
     EncodeIds(op.ids, command->mutable_set_payload());
     command->mutable_set_payload()->set_payload(op.payload);
-    command->set_payload_bytes_max(terms.payload_bytes_max);
-    command->set_change_bytes_max(terms.change_bytes_max);
+    command->set_payload_bytes_max(header.payload_bytes_max);
+    command->set_change_bytes_max(header.change_bytes_max);
     command->mutable_set_payload()->set_at(op.at.ToString());
     return kNullRemovesFormat;
   }
   uint32_t operator()(const OverwritePayload& op) const {
     EncodeIds(op.ids, command->mutable_overwrite_payload());
     command->mutable_overwrite_payload()->set_payload(op.payload);
-    command->set_payload_bytes_max(terms.payload_bytes_max);
-    command->set_change_bytes_max(terms.change_bytes_max);
+    command->set_payload_bytes_max(header.payload_bytes_max);
+    command->set_change_bytes_max(header.change_bytes_max);
     return kChangeBytesFormat;
   }
   uint32_t operator()(const DeletePayloadKeys& op) const {
@@ -131,7 +131,7 @@ struct Encoder {
     EncodeIds(op.ids, out);
     for (const std::string& key : op.keys) out->add_keys(key);
     for (const PayloadPath& path : op.paths) out->add_paths(path.ToString());
-    command->set_change_bytes_max(terms.change_bytes_max);
+    command->set_change_bytes_max(header.change_bytes_max);
     return op.paths.empty() ? kChangeBytesFormat : kSparseFormat;
   }
   uint32_t operator()(const ChangeIdSet& op) const {
@@ -311,30 +311,30 @@ StatusOr<WriteOp> DecodeOp(const pb::ShardCommand& command) {
 
 }  // namespace
 
-std::string EncodeCommand(const WriteOp& op, const CommandTerms& terms) {
+std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
   google::protobuf::Arena arena;
   auto* command = google::protobuf::Arena::CreateMessage<pb::ShardCommand>(&arena);
-  uint32_t format = std::visit(Encoder{command, terms}, op);
-  if (terms.range_version != 0) {
-    command->set_range_version(terms.range_version);
+  uint32_t format = std::visit(Encoder{command, header}, op);
+  if (header.range_version != 0) {
+    command->set_range_version(header.range_version);
     format = std::max(format, kRangeVersionFormat);
   }
-  if (terms.work_max != UINT64_MAX && ChargesWork(op)) {
-    command->set_work_max(terms.work_max);
+  if (header.work_max != UINT64_MAX && ChargesWork(op)) {
+    command->set_work_max(header.work_max);
     format = std::max(format, kWorkBudgetFormat);
   }
-  if (terms.catalog.version != 0) {
-    command->set_catalog_version(terms.catalog.version);
-    command->set_via_alias(terms.catalog.via_alias);
+  if (header.catalog.version != 0) {
+    command->set_catalog_version(header.catalog.version);
+    command->set_via_alias(header.catalog.via_alias);
     format = std::max(format, kFenceFormat);
   }
-  if (terms.not_after != 0) {
-    command->set_not_after(terms.not_after);
+  if (header.not_after != 0) {
+    command->set_not_after(header.not_after);
     format = std::max(format, kNotAfterFormat);
   }
-  if (terms.description != nullptr) {
-    EncodeDescription(*terms.description, command->mutable_description());
-    format = std::max(format, FormatOf(terms.description));
+  if (header.description != nullptr) {
+    EncodeDescription(*header.description, command->mutable_description());
+    format = std::max(format, FormatOf(header.description));
   }
   command->set_format(format);
   std::string encoded;
@@ -383,21 +383,21 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
       message->format() >= kNullRemovesFormat ? NullMember::kRemoves : NullMember::kSets;
   decoded.filter_version =
       message->format() >= kFilterV2Format ? FilterVersion::kV2 : FilterVersion::kV1;
-  CommandTerms& terms = decoded.terms;
-  terms.payload_bytes_max =
-      message->has_payload_bytes_max() ? message->payload_bytes_max() : kUnsaidPayloadBytesMax;
-  terms.change_bytes_max =
-      message->has_change_bytes_max() ? message->change_bytes_max() : kUnsaidChangeBytesMax;
-  terms.range_version = message->range_version();
-  terms.not_after = message->not_after();
-  if (message->has_work_max()) terms.work_max = message->work_max();
-  terms.catalog = {message->catalog_version(), message->via_alias()};
+  CommandHeader& header = decoded.header;
+  header.payload_bytes_max =
+      message->has_payload_bytes_max() ? message->payload_bytes_max() : kDefaultPayloadBytesMax;
+  header.change_bytes_max =
+      message->has_change_bytes_max() ? message->change_bytes_max() : kDefaultChangeBytesMax;
+  header.range_version = message->range_version();
+  header.not_after = message->not_after();
+  if (message->has_work_max()) header.work_max = message->work_max();
+  header.catalog = {message->catalog_version(), message->via_alias()};
   if (message->has_fence()) {
     decoded.fence = Fence{message->fence().by_name(), message->fence().by_alias()};
   }
   if (message->has_description()) {
     VECTRON_ASSIGN_OR_RETURN(Description description, DecodeDescription(message->description()));
-    terms.description = std::make_shared<const Description>(std::move(description));
+    header.description = std::make_shared<const Description>(std::move(description));
   }
   return decoded;
 }

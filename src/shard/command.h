@@ -18,7 +18,7 @@
 namespace vectron::shard {
 
 // Parameters stored in a log entry alongside the write, so that all replicas apply it identically.
-struct CommandTerms {
+struct CommandHeader {
   // Maximum size to which SetPayload or OverwritePayload may grow a payload.
   uint64_t payload_bytes_max = Limits{}.payload_bytes_max;
   // Maximum total size of the resulting payloads of a multi-point SetPayload, OverwritePayload or
@@ -41,14 +41,14 @@ struct CommandTerms {
 
 struct Command {
   std::optional<WriteOp> op;  // Unset if the entry only carries a description.
-  CommandTerms terms;
+  CommandHeader header;
   NullMember null_member = NullMember::kRemoves;           // Meaning of null in SetPayload.
   FilterVersion filter_version = FilterVersion::kCurrent;  // Semantics of the write's condition.
   std::optional<Fence> fence = {};                         // Mutually exclusive with `op`.
 };
 
 // Encodes a validated write as a log entry.
-std::string EncodeCommand(const WriteOp& op, const CommandTerms& terms = {});
+std::string EncodeCommand(const WriteOp& op, const CommandHeader& header = {});
 // Encodes an entry that carries only the description. It also serves as a mark for Shard::Verify.
 std::string EncodeDescriptionCommand(const DescriptionPtr& description);
 // Encodes an entry that raises the fence. It may be the first command in the log, so it carries the

@@ -15,7 +15,7 @@ WriteOp RoundTrip(const WriteOp& op) {
   return *decoded->op;
 }
 
-TEST(CommandTest, EveryWriteComesBackAsItWas) {
+TEST(CommandTest, AllWriteTypesRoundTrip) {
   const std::vector<PointId> ids = {PointId(0), PointId(~uint64_t{0}), PointId("\xc3\xa4"),
                                     PointId(std::string("a\0b", 3))};
   UpsertPoints upsert;
@@ -49,7 +49,7 @@ Reason DecodeReason(const vectron::internal::ShardCommand& command) {
   return ReasonOf(DecodeCommand(command.SerializeAsString()).status());
 }
 
-TEST(CommandTest, WhatIsNoCommandIsCorruption) {
+TEST(CommandTest, MalformedCommandIsCorruption) {
   EXPECT_EQ(ReasonOf(DecodeCommand("").status()), Reason::kCorruption);
   EXPECT_EQ(ReasonOf(DecodeCommand("\xff\x01garbage").status()), Reason::kCorruption);
   const std::string whole = EncodeCommand(DeletePoints{{PointId("abcdef")}});
@@ -72,13 +72,13 @@ TEST(CommandTest, WhatIsNoCommandIsCorruption) {
   EXPECT_EQ(DecodeReason(command), Reason::kCorruption);
 }
 
-TEST(CommandTest, ANewerFormatIsNotCorruption) {
+TEST(CommandTest, NewerFormatIsIncompatible) {
   vectron::internal::ShardCommand command;
   command.set_format(1'000);
   EXPECT_EQ(DecodeReason(command), Reason::kIncompatibleFormat);
 }
 
-TEST(CommandTest, WhatANullOfAPayloadMeansIsToldByTheEntrysFormat) {
+TEST(CommandTest, NullSemanticsDependOnEntryFormat) {
   vectron::internal::ShardCommand command;
   const std::string encoded = EncodeCommand(SetPayload{{PointId(1)}, R"({"a":null})"});
   EXPECT_EQ(DecodeCommand(encoded)->null_member, NullMember::kRemoves);
@@ -90,12 +90,12 @@ TEST(CommandTest, WhatANullOfAPayloadMeansIsToldByTheEntrysFormat) {
   }
 }
 
-TEST(CommandTest, WhatAPayloadMayGrowToTravelsWithTheEntry) {
+TEST(CommandTest, PayloadSizeLimitIsStoredInEntry) {
   vectron::internal::ShardCommand command;
   for (const WriteOp& op :
        {WriteOp(SetPayload{{PointId(1)}, "{}"}), WriteOp(OverwritePayload{{PointId(1)}, "{}"})}) {
     const std::string encoded = EncodeCommand(op, {.payload_bytes_max = 4 << 20});
-    EXPECT_EQ(DecodeCommand(encoded)->terms.payload_bytes_max, 4u << 20);
+    EXPECT_EQ(DecodeCommand(encoded)->header.payload_bytes_max, 4u << 20);
     ASSERT_TRUE(command.ParseFromString(encoded));
     EXPECT_GE(command.format(), 3u);  // versions that lack these fields must reject it
   }
@@ -103,7 +103,7 @@ TEST(CommandTest, WhatAPayloadMayGrowToTravelsWithTheEntry) {
   command.set_format(1);
   command.clear_payload_bytes_max();
   command.clear_change_bytes_max();
-  EXPECT_EQ(DecodeCommand(command.SerializeAsString())->terms.payload_bytes_max, 1u << 20);
+  EXPECT_EQ(DecodeCommand(command.SerializeAsString())->header.payload_bytes_max, 1u << 20);
   // Other operations keep the old format.
   ASSERT_TRUE(command.ParseFromString(
       EncodeCommand(DeletePoints{{PointId(1)}}, {.payload_bytes_max = 4 << 20})));
@@ -111,19 +111,19 @@ TEST(CommandTest, WhatAPayloadMayGrowToTravelsWithTheEntry) {
   EXPECT_FALSE(command.has_payload_bytes_max());
 }
 
-TEST(CommandTest, WhatAChangeMayWriteTravelsWithTheEntry) {
+TEST(CommandTest, TotalChangeSizeLimitIsStoredInEntry) {
   vectron::internal::ShardCommand command;
   for (const WriteOp& op :
        {WriteOp(SetPayload{{PointId(1)}, "{}"}), WriteOp(OverwritePayload{{PointId(1)}, "{}"}),
         WriteOp(DeletePayloadKeys{{PointId(1)}, {"k"}})}) {
     const std::string encoded = EncodeCommand(op, {1000, 5000});
-    EXPECT_EQ(DecodeCommand(encoded)->terms.change_bytes_max, 5000u);
+    EXPECT_EQ(DecodeCommand(encoded)->header.change_bytes_max, 5000u);
     ASSERT_TRUE(command.ParseFromString(encoded));
     EXPECT_GE(command.format(), 3u);
     // An entry in an old format stays unlimited.
     command.set_format(2);
     command.clear_change_bytes_max();
-    EXPECT_EQ(DecodeCommand(command.SerializeAsString())->terms.change_bytes_max, ~uint64_t{0});
+    EXPECT_EQ(DecodeCommand(command.SerializeAsString())->header.change_bytes_max, ~uint64_t{0});
   }
   ASSERT_TRUE(command.ParseFromString(EncodeCommand(ClearPayload{{PointId(1)}}, {1000, 5000})));
   EXPECT_EQ(command.format(), 1u);
@@ -139,27 +139,27 @@ Description SomeDescription() {
   return description;
 }
 
-TEST(CommandTest, WhatTheShardIsTravelsWithTheEntry) {
+TEST(CommandTest, DescriptionRoundTrips) {
   const auto description = std::make_shared<const Description>(SomeDescription());
   const auto write = DecodeCommand(
       EncodeCommand(ClearPayload{{PointId(1)}}, {.range_version = 7, .description = description}));
   ASSERT_TRUE(write.ok()) << write.status();
-  EXPECT_EQ(write->terms.range_version, 7u);
-  EXPECT_EQ(*write->terms.description, *description);
+  EXPECT_EQ(write->header.range_version, 7u);
+  EXPECT_EQ(*write->header.description, *description);
   const auto alone = DecodeCommand(EncodeDescriptionCommand(description));
   ASSERT_TRUE(alone.ok()) << alone.status();
   EXPECT_FALSE(alone->op.has_value());
-  EXPECT_EQ(*alone->terms.description, *description);
+  EXPECT_EQ(*alone->header.description, *description);
   // Most entries omit the description.
-  EXPECT_EQ(DecodeCommand(EncodeCommand(ClearPayload{{PointId(1)}}))->terms.description, nullptr);
+  EXPECT_EQ(DecodeCommand(EncodeCommand(ClearPayload{{PointId(1)}}))->header.description, nullptr);
 }
 
-TEST(CommandTest, ADescriptionOfNoShardIsCorruption) {
+TEST(CommandTest, InvalidDescriptionIsCorruption) {
   const auto reason = [](const Description& description) {
     return ReasonOf(DecodeDescription(EncodeDescription(description)).status());
   };
   EXPECT_EQ(reason(SomeDescription()), Reason::kNone);
-  for (const auto& damage : std::vector<std::function<void(Description*)>>{
+  for (const auto& corruption : std::vector<std::function<void(Description*)>>{
            [](Description* d) { d->vectors.clear(); },
            [](Description* d) { d->vectors[0].dimension = 0; },
            [](Description* d) { d->vectors[0].name = "other"; },
@@ -172,13 +172,13 @@ TEST(CommandTest, ADescriptionOfNoShardIsCorruption) {
            [](Description* d) { d->version = 0; },
        }) {
     Description description = SomeDescription();
-    damage(&description);
+    corruption(&description);
     EXPECT_EQ(reason(description), Reason::kCorruption);
   }
   EXPECT_EQ(ReasonOf(DecodeDescription("\xff\x01garbage").status()), Reason::kCorruption);
 }
 
-TEST(CommandTest, OutcomesComeBack) {
+TEST(CommandTest, OutcomeRoundTrips) {
   EXPECT_EQ(*DecodeOutcome(EncodeOutcome(123456789)), 123456789u);
   EXPECT_EQ(ReasonOf(DecodeOutcome("abc").status()), Reason::kCorruption);
 }

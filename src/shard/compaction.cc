@@ -36,7 +36,7 @@ Status Compaction::Run() {
   Status status = shard_.Checkpoint(rule);
   if (!garbage_.empty()) status.Update(PurgeStore());
   VECTRON_RETURN_IF_ERROR(CheckActive());
-  return shard_.Noted(*state_, status);
+  return shard_.RecordIfCorrupt(*state_, status);
 }
 
 Status Compaction::Begin() {
@@ -47,7 +47,7 @@ Status Compaction::Begin() {
   index_ = state_->applied();
   garbage_ = state_->store_state.garbage;
   store_sequence_ = state_->store->database().LatestSequence();
-  const std::shared_ptr<FieldColumns> columns = state_->Columns();
+  const std::shared_ptr<PayloadIndexes> columns = state_->Columns();
   if (columns == nullptr) return OkStatus();
   // Renew the payload indexes' store snapshot, which an idle shard would hold indefinitely.
   columns->EndWrites(index_);
@@ -79,7 +79,7 @@ Status Compaction::PurgeIndex() {
 Status Compaction::DefragmentIndex(size_t vector) {
   std::vector<PointId> ids;
   {
-    const auto guard = shard_.gate_.Enter();
+    const auto guard = shard_.epochs_.Enter();
     ids = state_->index->FragmentedPoints(vector);
   }
   for (size_t first = 0; first < ids.size(); first += kBatchCount) {
@@ -95,7 +95,7 @@ Status Compaction::DefragmentIndex(size_t vector) {
 Status Compaction::Relocate(size_t vector, std::span<const PointId> ids) {
   MutexLock lock(shard_.apply_mutex_);
   VECTRON_RETURN_IF_ERROR(state_->failure);
-  const std::shared_ptr<FieldColumns> columns = state_->Columns();
+  const std::shared_ptr<PayloadIndexes> columns = state_->Columns();
   ++state_->relocations_begun;
   Status status;
   for (const PointId& id : ids) status.Update(RelocateOne(vector, id, columns.get()));
@@ -105,7 +105,7 @@ Status Compaction::Relocate(size_t vector, std::span<const PointId> ids) {
 }
 
 // The vector index and the payload indexes see this as an overwrite with the same content.
-Status Compaction::RelocateOne(size_t vector, const PointId& id, FieldColumns* columns) {
+Status Compaction::RelocateOne(size_t vector, const PointId& id, PayloadIndexes* columns) {
   const Store& store = *state_->store;
   const std::string key = id.Key();
   VECTRON_ASSIGN_OR_RETURN(const auto records, store.ReadRecords({&key, 1}, nullptr));
@@ -117,7 +117,7 @@ Status Compaction::RelocateOne(size_t vector, const PointId& id, FieldColumns* c
   if (values.empty()) return OkStatus();
   if (columns != nullptr) {
     columns->Put(id, record.payload);
-    state_->index->TellSlots(id, columns);
+    state_->index->ReportSlots(id, columns);
   }
   return state_->index->Relocate(vector, id, values.front(), columns);
 }

@@ -35,7 +35,7 @@ class Compaction {
   Status PurgeIndex();
   Status DefragmentIndex(size_t vector);
   Status Relocate(size_t vector, std::span<const PointId> ids);
-  Status RelocateOne(size_t vector, const PointId& id, FieldColumns* columns);
+  Status RelocateOne(size_t vector, const PointId& id, PayloadIndexes* columns);
   Status PurgeStore();
   Status CheckActive() const;
   Status WaitUntil(const std::function<StatusOr<bool>()>& condition);

@@ -112,7 +112,7 @@ TEST_F(CompactionTest, FreesScatteredVectorsWithoutDisturbingFilteredSearches) {
   ExpectEqualToModel();
 }
 
-TEST_F(CompactionTest, KeepsWritesThatRunBesideIt) {
+TEST_F(CompactionTest, KeepsConcurrentWrites) {
   Start();
   for (int round = 0; round < 5; ++round) {
     std::thread compactor([&] { Compact(); });

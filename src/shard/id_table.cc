@@ -12,7 +12,7 @@ namespace {
 
 constexpr size_t kCapacityMin = 16;
 // Maximum load factor, in eighths.
-constexpr size_t kFillMax8 = 6;
+constexpr size_t kMaxLoadEighths = 6;
 
 }  // namespace
 
@@ -29,7 +29,8 @@ uint32_t IdTable::HashOf(const PointId& id) {
 
 void IdTable::Insert(uint32_t hash, index::Slot slot) {
   VECTRON_CHECK(slot != index::kNoSlot);
-  if ((size_ + 1) * 8 > entries_.size() * kFillMax8) Rehash(entries_.size() + entries_.size() / 2);
+  if ((size_ + 1) * 8 > entries_.size() * kMaxLoadEighths)
+    Rehash(entries_.size() + entries_.size() / 2);
   size_t i = Home(hash);
   while (entries_[i].slot != index::kNoSlot) i = NextPosition(i);
   entries_[i] = {hash, slot};
@@ -65,7 +66,7 @@ void IdTable::Erase(uint32_t hash, index::Slot slot) {
 }
 
 void IdTable::Reserve(size_t count) {
-  const size_t capacity = count * 8 / kFillMax8 + kCapacityMin;
+  const size_t capacity = count * 8 / kMaxLoadEighths + kCapacityMin;
   if (capacity > entries_.size()) Rehash(capacity);
 }
 

@@ -13,7 +13,7 @@ using index::kNoSlot;
 using index::Slot;
 
 // Uses few distinct hashes so that entries collide and probe sequences wrap around.
-TEST(IdTableTest, HoldsWhatAMapHoldsUnderRandomChanges) {
+TEST(IdTableTest, MatchesStdMapUnderRandomOperations) {
   for (const uint64_t hash_count : {3u, 50u, 100'000u}) {
     Random random(hash_count);
     IdTable table;
@@ -45,7 +45,7 @@ TEST(IdTableTest, HoldsWhatAMapHoldsUnderRandomChanges) {
   }
 }
 
-TEST(IdTableTest, TakesAboutTwelveBytesAPointAndFindsAllOfThem) {
+TEST(IdTableTest, FindsAllEntriesWithinMemoryBound) {
   IdTable table;
   constexpr Slot kCount = 200'000;
   for (Slot slot = 0; slot < kCount; ++slot) {
@@ -58,7 +58,7 @@ TEST(IdTableTest, TakesAboutTwelveBytesAPointAndFindsAllOfThem) {
   EXPECT_LE(table.memory_bytes(), 17u * kCount);
 }
 
-TEST(IdTableTest, NumbersAndTheirTextsHashApart) {
+TEST(IdTableTest, NumericAndStringIdsHashDifferently) {
   EXPECT_NE(IdTable::HashOf(PointId(5)), IdTable::HashOf(PointId("5")));
   EXPECT_NE(IdTable::HashOf(PointId(5)), IdTable::HashOf(PointId(6)));
 }

@@ -41,7 +41,7 @@ StatusOr<vectron::internal::IndexManifest> ReadManifest(const std::string& dir) 
 }
 
 StatusOr<std::unique_ptr<PointIndex>> LoadFrom(const std::string& dir, LogIndex applied,
-                                               const Schema& schema, ReaderGate* gate,
+                                               const Schema& schema, ReadEpochs* epochs,
                                                const std::string& vectors_dir) {
   VECTRON_ASSIGN_OR_RETURN(const auto manifest, ReadManifest(dir));
   if (manifest.applied() != applied.value()) {
@@ -57,7 +57,7 @@ StatusOr<std::unique_ptr<PointIndex>> LoadFrom(const std::string& dir, LogIndex 
     }
     files.push_back(file.name());
   }
-  return PointIndex::Load(schema, gate, vectors_dir, dir, files);
+  return PointIndex::Load(schema, epochs, vectors_dir, dir, files);
 }
 
 bool NeverCopy(const std::string&) { return false; }
@@ -85,7 +85,8 @@ StatusOr<std::vector<LogIndex>> IndexCheckpoints::List() {
 }
 
 StatusOr<std::optional<IndexCheckpoints::Loaded>> IndexCheckpoints::Load(
-    const Schema& schema, ReaderGate* gate, const std::string& vectors_dir, LogIndex applied_max) {
+    const Schema& schema, ReadEpochs* epochs, const std::string& vectors_dir,
+    LogIndex applied_max) {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<LogIndex> found, List());
   for (const LogIndex applied : found) {
     const std::string dir = PathOf(applied);
@@ -93,7 +94,7 @@ StatusOr<std::optional<IndexCheckpoints::Loaded>> IndexCheckpoints::Load(
       VECTRON_LOG_WARN("{} is newer than its store and not used", dir);
       continue;
     }
-    auto index = LoadFrom(dir, applied, schema, gate, vectors_dir);
+    auto index = LoadFrom(dir, applied, schema, epochs, vectors_dir);
     if (index.ok()) return std::optional<Loaded>({*std::move(index), applied});
     // An older checkpoint or a rebuild from the store would need as much space.
     if (ReasonOf(index.status()) == Reason::kDiskFull) return index.status();

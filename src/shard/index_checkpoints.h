@@ -26,7 +26,7 @@ class IndexCheckpoints {
   // Loads the newest intact checkpoint that is not newer than `applied_max`. Logs and skips corrupt
   // checkpoints, and removes incomplete ones left by a crash. Fails if the directory cannot be read
   // or `vectors_dir` (see PointIndex::Create) is out of space.
-  StatusOr<std::optional<Loaded>> Load(const Schema& schema, ReaderGate* gate,
+  StatusOr<std::optional<Loaded>> Load(const Schema& schema, ReadEpochs* epochs,
                                        const std::string& vectors_dir, LogIndex applied_max);
 
   // Writes `cut`, which reflects the log up to `applied`, and removes all other checkpoints.

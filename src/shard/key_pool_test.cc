@@ -24,7 +24,7 @@ TEST(KeyPoolTest, NumbersBelowTheTopBitAreTheirOwnLabels) {
   EXPECT_EQ(pool.Resolve(42), PointId(42));
 }
 
-TEST(KeyPoolTest, LabelsResolveUntilTheyAreRetiredAndPlacesAreUsedAgain) {
+TEST(KeyPoolTest, LabelsResolveUntilRetiredAndSpaceIsReused) {
   Random random(1);
   KeyPool pool;
   std::map<uint64_t, PointId> live;
@@ -51,7 +51,7 @@ TEST(KeyPoolTest, LabelsResolveUntilTheyAreRetiredAndPlacesAreUsedAgain) {
   EXPECT_LE(pool.memory_bytes(), memory_bytes + memory_bytes / 2);
 }
 
-TEST(KeyPoolTest, AFrozenPoolIsSerializedAsItWas) {
+TEST(KeyPoolTest, SerializeReturnsStateAtFreeze) {
   Random random(2);
   KeyPool pool;
   std::map<uint64_t, PointId> live;
@@ -97,7 +97,7 @@ TEST(KeyPoolTest, AFrozenPoolIsSerializedAsItWas) {
   EXPECT_LE(loaded.memory_bytes(), memory_bytes + (256u << 10));
 }
 
-TEST(KeyPoolTest, DamagedPoolsAreRefused) {
+TEST(KeyPoolTest, LoadRejectsCorruptInput) {
   KeyPool pool;
   const uint64_t first = *pool.Add(PointId("first"));
   const uint64_t second = *pool.Add(PointId("second, which is longer than a unit"));
@@ -111,10 +111,10 @@ TEST(KeyPoolTest, DamagedPoolsAreRefused) {
   EXPECT_FALSE(load(serialized, {first + 100}).ok());
   EXPECT_FALSE(load(serialized.substr(0, serialized.size() - 1), {first}).ok());
   EXPECT_FALSE(load(serialized.substr(0, 32), {first, second}).ok());
-  std::string damaged = serialized;
-  damaged[0] = '\x7f';
-  damaged[1] = '\x7f';
-  EXPECT_FALSE(load(damaged, {first, second}).ok());
+  std::string corrupted = serialized;
+  corrupted[0] = '\x7f';
+  corrupted[1] = '\x7f';
+  EXPECT_FALSE(load(corrupted, {first, second}).ok());
 }
 
 }  // namespace

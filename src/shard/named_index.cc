@@ -36,17 +36,17 @@ class IndexOf : public NamedIndex {
  public:
   explicit IndexOf(std::unique_ptr<Index> index) : index_(std::move(index)) {}
 
-  Status MakeRoom(uint64_t) override { return OkStatus(); }  // no disk space needed
+  Status ReserveDiskSpace(uint64_t) override { return OkStatus(); }  // no disk space needed
   uint64_t Label(Slot slot) const override { return index_->Label(slot); }
   void Delete(Slot slot) override { index_->Delete(slot); }
-  std::unique_ptr<Watermark> Cut() override { return index_->Cut(); }
+  std::unique_ptr<Snapshot> TakeSnapshot() override { return index_->TakeSnapshot(); }
   StatusOr<SparseIndex::TermCounts> CountIndices(std::span<const uint32_t>,
                                                  const index::SearchOptions&) const override {
     return InvalidArgument("a dense vector has no indices to count");
   }
-  Status WriteCheckpoint(const Watermark& watermark, const std::string& path,
+  Status WriteCheckpoint(const Snapshot& snapshot, const std::string& path,
                          uint64_t bytes_per_second_max) const override {
-    return index_->WriteCheckpoint(watermark, path, bytes_per_second_max);
+    return index_->WriteCheckpoint(snapshot, path, bytes_per_second_max);
   }
   index::IndexStats Stats() const override { return index_->Stats(); }
   void ForEachLive(const std::function<void(Slot, uint64_t)>& visit) const override {
@@ -61,7 +61,7 @@ class DenseIndex final : public IndexOf<VectorIndex> {
  public:
   using IndexOf::IndexOf;
 
-  Status MakeRoom(uint64_t count) override { return index_->MakeRoom(count); }
+  Status ReserveDiskSpace(uint64_t count) override { return index_->ReserveDiskSpace(count); }
   StatusOr<Slot> Put(VectorView vector, uint64_t label) override {
     return index_->Put(vector.values, label);
   }
@@ -95,7 +95,7 @@ class DenseIndex final : public IndexOf<VectorIndex> {
     const bool linked = index_->LinkPending(count_max) > 0;
     return index_->Consolidate() || linked;
   }
-  bool PurgeDeleted(const Watermark& watermark) override { return index_->PurgeDeleted(watermark); }
+  bool PurgeDeleted(const Snapshot& snapshot) override { return index_->PurgeDeleted(snapshot); }
   std::vector<uint64_t> FragmentedLabels() override { return index_->FragmentedLabels(); }
 };
 

@@ -20,8 +20,8 @@ namespace vectron::shard {
 
 // Non-owning view of a dense or sparse vector or query.
 struct VectorView {
-  VectorView(std::span<const float> its_values, std::span<const uint32_t> its_indices = {})
-      : values(its_values), indices(its_indices) {}
+  VectorView(std::span<const float> vector_values, std::span<const uint32_t> vector_indices = {})
+      : values(vector_values), indices(vector_indices) {}
   VectorView(const NamedVector& vector) : VectorView(vector.values, vector.indices) {}
   VectorView(const QueryVector& vector) : VectorView(vector.values, vector.indices) {}
 
@@ -35,7 +35,7 @@ struct VectorView {
 // Thread safety and all other guarantees are those of index::VectorIndex and index::SparseIndex.
 class NamedIndex {
  public:
-  using Watermark = index::VectorIndex::Watermark;
+  using Snapshot = index::VectorIndex::Snapshot;
 
   // On-disk vectors are stored in `vectors_dir`.
   static StatusOr<std::unique_ptr<NamedIndex>> Create(const VectorConfig& config,
@@ -48,12 +48,12 @@ class NamedIndex {
 
   // --- apply thread ---
 
-  // See VectorIndex::MakeRoom.
-  virtual Status MakeRoom(uint64_t count) = 0;
+  // See VectorIndex::ReserveDiskSpace.
+  virtual Status ReserveDiskSpace(uint64_t count) = 0;
   virtual StatusOr<index::Slot> Put(VectorView vector, uint64_t label) = 0;
   virtual uint64_t Label(index::Slot slot) const = 0;
   virtual void Delete(index::Slot slot) = 0;
-  virtual std::unique_ptr<Watermark> Cut() = 0;
+  virtual std::unique_ptr<Snapshot> TakeSnapshot() = 0;
 
   // --- any thread ---
 
@@ -75,9 +75,9 @@ class NamedIndex {
   virtual bool DoWork(size_t count_max) = 0;
   // See VectorIndex. The other index types free deleted vectors automatically and never checkpoint
   // them.
-  virtual bool PurgeDeleted(const Watermark&) { return true; }
+  virtual bool PurgeDeleted(const Snapshot&) { return true; }
   virtual std::vector<uint64_t> FragmentedLabels() { return {}; }
-  virtual Status WriteCheckpoint(const Watermark& watermark, const std::string& path,
+  virtual Status WriteCheckpoint(const Snapshot& snapshot, const std::string& path,
                                  uint64_t bytes_per_second_max) const = 0;
   virtual index::IndexStats Stats() const = 0;
   virtual void ForEachLive(

@@ -73,7 +73,7 @@ class PointIndex::Cut {
   Cut(const Cut&) = delete;
   Cut& operator=(const Cut&) = delete;
 
-  std::vector<std::unique_ptr<NamedIndex::Watermark>> watermarks;  // Indexed by vector number.
+  std::vector<std::unique_ptr<NamedIndex::Snapshot>> snapshots;  // Indexed by vector number.
   const uint64_t frozen_keys;
 
  private:
@@ -84,16 +84,16 @@ void PointIndex::CutDeleter::operator()(Cut* cut) const { delete cut; }
 
 PointIndex::~PointIndex() = default;
 
-StatusOr<std::unique_ptr<PointIndex>> PointIndex::Create(const Schema& schema, ReaderGate* gate,
+StatusOr<std::unique_ptr<PointIndex>> PointIndex::Create(const Schema& schema, ReadEpochs* epochs,
                                                          const std::string& vectors_dir) {
-  return Load(schema, gate, vectors_dir, "", {});
+  return Load(schema, epochs, vectors_dir, "", {});
 }
 
-StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, ReaderGate* gate,
+StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, ReadEpochs* epochs,
                                                        const std::string& vectors_dir,
                                                        const std::string& dir,
                                                        std::span<const std::string> files) {
-  std::unique_ptr<PointIndex> loaded(new PointIndex(schema, gate));
+  std::unique_ptr<PointIndex> loaded(new PointIndex(schema, epochs));
   loaded->fields_.resize(schema.size());
   const auto has = [&](std::string_view name) {
     return std::find(files.begin(), files.end(), name) != files.end();
@@ -149,9 +149,9 @@ Slot PointIndex::FindSlot(const Field& field, const PointId& id, uint32_t hash) 
   return field.ids.Find(hash, [&](Slot slot) { return IsLabelOf(field.index->Label(slot), id); });
 }
 
-Status PointIndex::MakeRoom(size_t count) {
+Status PointIndex::ReserveDiskSpace(size_t count) {
   for (const Field& field : fields_) {
-    VECTRON_RETURN_IF_ERROR(field.index->MakeRoom(count));
+    VECTRON_RETURN_IF_ERROR(field.index->ReserveDiskSpace(count));
   }
   return OkStatus();
 }
@@ -178,7 +178,7 @@ void PointIndex::RetireIfGone(const PointId& id, uint32_t hash, uint64_t label) 
   for (const Field& field : fields_) {
     if (FindSlot(field, id, hash) != kNoSlot) return;
   }
-  pool_.Retire(label, gate_->Epoch());
+  pool_.Retire(label, epochs_->Epoch());
 }
 
 void PointIndex::Erase(Field& field, uint32_t hash, Slot slot) {
@@ -203,7 +203,7 @@ Status PointIndex::Replace(size_t number, uint32_t hash, Slot old, uint64_t labe
   return OkStatus();
 }
 
-void PointIndex::TellSlots(const PointId& id, SlotObserver* observer) const {
+void PointIndex::ReportSlots(const PointId& id, SlotObserver* observer) const {
   const uint32_t hash = IdTable::HashOf(id);
   for (size_t number = 0; number < fields_.size(); ++number) {
     const Slot slot = FindSlot(fields_[number], id, hash);
@@ -286,7 +286,7 @@ Status PointIndex::Relocate(size_t number, const PointId& id, VectorView vector,
 bool PointIndex::PurgeDeleted(const Cut& cut) {
   bool is_done = true;
   for (size_t number = 0; number < fields_.size(); ++number) {
-    is_done &= fields_[number].index->PurgeDeleted(*cut.watermarks[number]);
+    is_done &= fields_[number].index->PurgeDeleted(*cut.snapshots[number]);
   }
   return is_done;
 }
@@ -300,12 +300,12 @@ std::vector<PointId> PointIndex::FragmentedPoints(size_t number) {
 }
 
 void PointIndex::Reclaim() {
-  if (pool_.HasRetired()) pool_.Reclaim(gate_->TryAdvance());
+  if (pool_.HasRetired()) pool_.Reclaim(epochs_->TryAdvance());
 }
 
 PointIndex::CutPtr PointIndex::MakeCut() {
   CutPtr cut(new Cut(&pool_, pool_.Freeze()));
-  for (const Field& field : fields_) cut->watermarks.push_back(field.index->Cut());
+  for (const Field& field : fields_) cut->snapshots.push_back(field.index->TakeSnapshot());
   return cut;
 }
 
@@ -325,7 +325,7 @@ void PointIndex::OrderByIds(const SearchQuery::Hit* after, index::SearchOptions*
                     }};
 }
 
-StatusOr<std::vector<PointIndex::Neighbour>> PointIndex::Search(
+StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::Search(
     size_t number, VectorView query, index::SearchOptions options,
     const SearchQuery::Hit* after) const {
   const NamedIndex& index = *fields_[number].index;
@@ -339,26 +339,26 @@ StatusOr<std::vector<PointIndex::Neighbour>> PointIndex::Search(
     DropRepeated(&hits);
     if (hits.size() > k) hits.resize(k);
   }
-  std::vector<Neighbour> neighbours;
-  neighbours.reserve(hits.size());
+  std::vector<Neighbor> neighbors;
+  neighbors.reserve(hits.size());
   const Metric metric = schema_.vector(number).metric;
   for (const index::Hit& hit : hits) {
-    neighbours.push_back({pool_.Resolve(hit.label), index::ScoreOf(metric, hit.distance)});
+    neighbors.push_back({pool_.Resolve(hit.label), index::ScoreOf(metric, hit.distance)});
   }
-  return neighbours;
+  return neighbors;
 }
 
-StatusOr<std::vector<PointIndex::Neighbour>> PointIndex::SearchByExamples(
+StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::SearchByExamples(
     size_t number, const SearchQuery& query, index::SearchOptions options) const {
   OrderByIds(query.after.has_value() ? &*query.after : nullptr, &options);
   VECTRON_ASSIGN_OR_RETURN(const std::vector<index::ScoredHit> hits,
                            fields_[number].index->SearchByExamples(query, options));
-  std::vector<Neighbour> neighbours;
-  neighbours.reserve(hits.size());
+  std::vector<Neighbor> neighbors;
+  neighbors.reserve(hits.size());
   for (const index::ScoredHit& hit : hits) {
-    neighbours.push_back({pool_.Resolve(hit.label), hit.score});
+    neighbors.push_back({pool_.Resolve(hit.label), hit.score});
   }
-  return neighbours;
+  return neighbors;
 }
 
 CheckpointPolicy::Observed PointIndex::Observe() const {
@@ -386,7 +386,7 @@ StatusOr<std::vector<std::string>> PointIndex::WriteFiles(const Cut& cut, const 
   for (size_t number = 0; number < fields_.size(); ++number) {
     files.push_back(FileOf(number, schema_.vector(number)));
     VECTRON_RETURN_IF_ERROR(fields_[number].index->WriteCheckpoint(
-        *cut.watermarks[number], dir + "/" + files.back(), bytes_per_second_max));
+        *cut.snapshots[number], dir + "/" + files.back(), bytes_per_second_max));
   }
   files.emplace_back(kIdsFile);
   VECTRON_RETURN_IF_ERROR(WriteFileAtomically(

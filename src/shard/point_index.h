@@ -29,7 +29,7 @@ namespace vectron::shard {
 // concurrently on any thread that holds a ReadEpochs::Guard.
 class PointIndex {
  public:
-  struct Neighbour {
+  struct Neighbor {
     PointId id;
     float score = 0;  // See index::ScoreOf.
   };
@@ -54,11 +54,11 @@ class PointIndex {
 
   // `epochs` tracks readers and is not owned. On-disk vectors are stored in unnamed files in
   // `vectors_dir`.
-  static StatusOr<std::unique_ptr<PointIndex>> Create(const Schema& schema, ReaderGate* gate,
+  static StatusOr<std::unique_ptr<PointIndex>> Create(const Schema& schema, ReadEpochs* epochs,
                                                       const std::string& vectors_dir);
   // Loads the `files` that WriteFiles wrote to `dir`. Returns CORRUPTION or another error if they
   // are unusable. Named vectors without a file get an empty index.
-  static StatusOr<std::unique_ptr<PointIndex>> Load(const Schema& schema, ReaderGate* gate,
+  static StatusOr<std::unique_ptr<PointIndex>> Load(const Schema& schema, ReadEpochs* epochs,
                                                     const std::string& vectors_dir,
                                                     const std::string& dir,
                                                     std::span<const std::string> files);
@@ -69,13 +69,13 @@ class PointIndex {
   bool Contains(const PointId& id) const;
   // Reserves disk space for the vectors of `count` points, so that inserting them cannot run out of
   // space. Returns DISK_FULL on failure.
-  Status MakeRoom(size_t count);
+  Status ReserveDiskSpace(size_t count);
   // Replaces the point's vectors, which must match the schema. For each named vector, a concurrent
   // search finds the old value, the new value or both. `observer` may be null.
   Status Set(const PointId& id, std::span<const NamedVector> vectors,
              SlotObserver* observer = nullptr);
   // Reports the current slots of the point's vectors to `observer`.
-  void TellSlots(const PointId& id, SlotObserver* observer) const;
+  void ReportSlots(const PointId& id, SlotObserver* observer) const;
   void ForEachLive(
       const std::function<void(size_t vector, index::Slot slot, const PointId& id)>& visit) const;
   void Remove(const PointId& id);
@@ -94,12 +94,12 @@ class PointIndex {
 
   // Returns the nearest distinct points, best first, with ties broken by id. If `after` is not
   // null, returns only points that follow it in this order.
-  StatusOr<std::vector<Neighbour>> Search(size_t number, VectorView query,
-                                          index::SearchOptions options,
-                                          const SearchQuery::Hit* after = nullptr) const;
+  StatusOr<std::vector<Neighbor>> Search(size_t number, VectorView query,
+                                         index::SearchOptions options,
+                                         const SearchQuery::Hit* after = nullptr) const;
   // Like Search, but scores by query.examples. Higher scores are better.
-  StatusOr<std::vector<Neighbour>> SearchByExamples(size_t number, const SearchQuery& query,
-                                                    index::SearchOptions options) const;
+  StatusOr<std::vector<Neighbor>> SearchByExamples(size_t number, const SearchQuery& query,
+                                                   index::SearchOptions options) const;
   StatusOr<float> ScoreByExamples(size_t number, const SearchQuery& query,
                                   VectorView vector) const {
     return fields_[number].index->ScoreByExamples(query, vector);
@@ -133,7 +133,7 @@ class PointIndex {
     IdTable ids;
   };
 
-  PointIndex(const Schema& schema, ReaderGate* gate) : schema_(schema), gate_(gate) {}
+  PointIndex(const Schema& schema, ReadEpochs* epochs) : schema_(schema), epochs_(epochs) {}
 
   index::Slot FindSlot(const Field& field, const PointId& id, uint32_t hash) const;
   bool LabelLess(uint64_t a, uint64_t b) const;
@@ -151,7 +151,7 @@ class PointIndex {
   bool HoldsExactly(const PointId& id, uint32_t hash, std::span<const NamedVector> vectors) const;
 
   const Schema schema_;
-  ReaderGate* const gate_;
+  ReadEpochs* const epochs_;
   std::vector<Field> fields_;  // Indexed by vector number.
   KeyPool pool_;
   std::atomic<uint64_t> change_count_{0};  // Modified only by the writer.

@@ -11,7 +11,7 @@ size_t ThreadNumber() {
 
 }  // namespace
 
-ReaderGate::Guard ReaderGate::Enter() const {
+ReadEpochs::Guard ReadEpochs::Enter() const {
   Stripe& stripe = stripes_[ThreadNumber() % kStripeCount];
   while (true) {
     const uint64_t epoch = epoch_.load(std::memory_order_seq_cst);
@@ -24,7 +24,7 @@ ReaderGate::Guard ReaderGate::Enter() const {
   }
 }
 
-uint64_t ReaderGate::TryAdvance() {
+uint64_t ReadEpochs::TryAdvance() {
   const uint64_t epoch = epoch_.load(std::memory_order_seq_cst);
   for (const Stripe& stripe : stripes_) {
     if (stripe.active[(epoch + 1) & 1].load(std::memory_order_seq_cst) != 0) return epoch;

@@ -14,7 +14,7 @@ namespace vectron::shard {
 //
 // Thread safety: any thread may call Enter, and readers never block. TryAdvance must be called by
 // one thread at a time.
-class ReaderGate {
+class ReadEpochs {
  public:
   // While a Guard exists, objects unlinked after its construction are not reclaimed. It cannot be
   // copied or moved, so it stays on the reader's stack.
@@ -25,15 +25,15 @@ class ReaderGate {
     Guard& operator=(const Guard&) = delete;
 
    private:
-    friend class ReaderGate;
+    friend class ReadEpochs;
     explicit Guard(std::atomic<uint64_t>* active) : active_(active) {}
 
     std::atomic<uint64_t>* const active_;
   };
 
-  ReaderGate() = default;
-  ReaderGate(const ReaderGate&) = delete;
-  ReaderGate& operator=(const ReaderGate&) = delete;
+  ReadEpochs() = default;
+  ReadEpochs(const ReadEpochs&) = delete;
+  ReadEpochs& operator=(const ReadEpochs&) = delete;
 
   [[nodiscard]] Guard Enter() const;
 

@@ -11,27 +11,27 @@
 namespace vectron::shard {
 namespace {
 
-TEST(ReaderGateTest, EpochsWaitForReadersOfTheOneBefore) {
-  ReaderGate gate;
-  const uint64_t start = gate.Epoch();
+TEST(ReadEpochsTest, AdvanceWaitsForReadersOfPreviousEpoch) {
+  ReadEpochs epochs;
+  const uint64_t start = epochs.Epoch();
   {
-    const auto guard = gate.Enter();
-    EXPECT_EQ(gate.TryAdvance(), start + 1);
-    EXPECT_EQ(gate.TryAdvance(), start + 1);
-    const auto later = gate.Enter();
-    EXPECT_EQ(gate.TryAdvance(), start + 1);
+    const auto guard = epochs.Enter();
+    EXPECT_EQ(epochs.TryAdvance(), start + 1);
+    EXPECT_EQ(epochs.TryAdvance(), start + 1);
+    const auto later = epochs.Enter();
+    EXPECT_EQ(epochs.TryAdvance(), start + 1);
   }
-  EXPECT_EQ(gate.TryAdvance(), start + 2);
-  EXPECT_EQ(gate.TryAdvance(), start + 3);
+  EXPECT_EQ(epochs.TryAdvance(), start + 2);
+  EXPECT_EQ(epochs.TryAdvance(), start + 3);
 }
 
 // The writer keeps replacing a cell and zeroes old cells once they are reclaimable. No reader may
 // see a zeroed cell.
-TEST(ReaderGateTest, NothingIsReclaimedUnderAReader) {
+TEST(ReadEpochsTest, NothingIsReclaimedWhileVisibleToReader) {
   struct Cell {
     std::atomic<uint64_t> value{1};
   };
-  ReaderGate gate;
+  ReadEpochs epochs;
   std::vector<std::unique_ptr<Cell>> cells;
   cells.push_back(std::make_unique<Cell>());
   std::atomic<Cell*> current{cells.back().get()};
@@ -39,7 +39,7 @@ TEST(ReaderGateTest, NothingIsReclaimedUnderAReader) {
   std::atomic<uint64_t> failure_count{0};
   const auto read = [&] {
     while (!stop) {
-      const auto guard = gate.Enter();
+      const auto guard = epochs.Enter();
       const Cell* cell = current.load(std::memory_order_acquire);
       for (int i = 0; i < 10; ++i) failure_count += cell->value.load() == 0 ? 1 : 0;
     }
@@ -56,8 +56,8 @@ TEST(ReaderGateTest, NothingIsReclaimedUnderAReader) {
     Cell* old = current.load();
     cells.push_back(std::make_unique<Cell>());
     current.store(cells.back().get(), std::memory_order_release);
-    retired.push_back({old, gate.Epoch()});
-    const uint64_t epoch = gate.TryAdvance();
+    retired.push_back({old, epochs.Epoch()});
+    const uint64_t epoch = epochs.TryAdvance();
     while (reclaimed_count < retired.size() && retired[reclaimed_count].epoch + 2 <= epoch) {
       retired[reclaimed_count++].cell->value.store(0);
     }

@@ -76,16 +76,16 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
   if (is_new) {
     VECTRON_ASSIGN_OR_RETURN(path, directory.PrepareNext());
   }
-  State::First first;
+  State::InitialState first;
   if (!is_new || !options.joins) {
     first.description = std::make_shared<const Description>(options.description);
   }
   VECTRON_ASSIGN_OR_RETURN(
       auto state, State::Open(path, is_new ? State::Mode::kCreate : State::Mode::kOpen, first,
-                              options, environment, &shard->gate_));
+                              options, environment, &shard->epochs_));
   if (is_new) VECTRON_RETURN_IF_ERROR(directory.SwitchToNext());
   VECTRON_RETURN_IF_ERROR(directory.RemoveOthers());
-  if (!is_new && state->serveable()) shard->SayServeable(*state);
+  if (!is_new && state->serveable()) shard->LogReady(*state);
   shard->SetState(std::move(state));
   {
     MutexLock lock(shard->apply_mutex_);
@@ -114,32 +114,32 @@ void Shard::SetState(std::shared_ptr<State> state) {
 }
 
 LogIndex Shard::AppliedIndex() const {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   return CurrentState().applied();
 }
 
 LogIndex Shard::StoredIndex() const {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   return CurrentState().stored();
 }
 
 LogIndex Shard::SeenIndex() const {
-  const auto guard = gate_.Enter();
-  return LogIndex(CurrentState().store_reach.load(std::memory_order_acquire));
+  const auto guard = epochs_.Enter();
+  return LogIndex(CurrentState().store_visible_max.load(std::memory_order_acquire));
 }
 
 LogIndex Shard::ServeableIndex() const {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   return CurrentState().serveable_from;
 }
 
 DescriptionPtr Shard::description() const {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   return CurrentState().store->description();
 }
 
 Status Shard::CheckRoute(uint64_t range_version) const {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   return CheckRouteIn(CurrentState(), range_version);
 }
 
@@ -154,19 +154,19 @@ Status Shard::CheckRouteIn(const State& state, uint64_t range_version) const {
 }
 
 Fence Shard::fence() const {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   const State& state = CurrentState();
   const uint64_t by_alias = state.fence_by_alias;
   return {state.fence_by_name, by_alias};
 }
 
 bool Shard::IsDescribedInLog() const {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   return CurrentState().is_described_in_log.load(std::memory_order_relaxed);
 }
 
 LogIndex Shard::DurableIndex() const {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   const State& state = CurrentState();
   return std::min(state.store->DurableApplied(),
                   LogIndex(state.checkpoint_applied.load(std::memory_order_acquire)));
@@ -195,7 +195,7 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
   RelieveMemory();
   MutexLock lock(apply_mutex_);
   std::shared_ptr<State> state = SharedState();
-  VECTRON_RETURN_IF_ERROR(state->Damage());
+  VECTRON_RETURN_IF_ERROR(state->CorruptionStatus());
   VECTRON_RETURN_IF_ERROR(state->failure);
   std::vector<ApplyResult> results;
   if (entries.empty()) return results;
@@ -215,7 +215,7 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
   if (old_count > 0) {
     VECTRON_RETURN_IF_ERROR(Replay(*state, entries.first(old_count)));
     results.insert(results.end(), old_count, ApplyResult(std::string()));
-    if (state->serveable()) SayServeable(*state);
+    if (state->serveable()) LogReady(*state);
   }
   turn_work_ = 0;
   for (entries = entries.subspan(old_count); !entries.empty();) {
@@ -236,7 +236,7 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
   return results;
 }
 
-void Shard::SayServeable(const State& state) const {
+void Shard::LogReady(const State& state) const {
   const auto ms = [](Duration duration) {
     return std::chrono::duration_cast<std::chrono::milliseconds>(duration).count();
   };
@@ -260,9 +260,9 @@ Status Shard::Replay(State& state, std::span<const CommittedEntry> entries) {
   for (const CommittedEntry& entry : entries) {
     if (entry.command.empty()) continue;
     VECTRON_ASSIGN_OR_RETURN(const Command command, Decode(entry));
-    if (command.terms.description != nullptr) state.is_described_in_log = true;
+    if (command.header.description != nullptr) state.is_described_in_log = true;
     if (!command.op.has_value()) continue;
-    VECTRON_RETURN_IF_ERROR(Noted(state, ReconcileIndex(state, TouchedIds(*command.op))));
+    VECTRON_RETURN_IF_ERROR(RecordIfCorrupt(state, ReconcileIndex(state, TouchedIds(*command.op))));
   }
   state.index_applied.store(entries.back().index.value(), std::memory_order_release);
   return OkStatus();
@@ -291,24 +291,24 @@ Status Shard::ReconcileIndex(State& state, std::span<const PointId> ids) {
 
 StatusOr<std::vector<ApplyResult>> Shard::ApplyNext(std::shared_ptr<State>* state,
                                                     std::span<const CommittedEntry> entries) {
-  if (!(*state)->is_blank()) return ApplySome(**state, entries);
+  if (!(*state)->is_blank()) return ApplyBatch(**state, entries);
   const auto first_command = std::find_if(entries.begin(), entries.end(),
                                           [](const auto& entry) { return !entry.command.empty(); });
   const auto blank_count = static_cast<size_t>(first_command - entries.begin());
-  if (blank_count > 0) return ApplySome(**state, entries.first(blank_count));
+  if (blank_count > 0) return ApplyBatch(**state, entries.first(blank_count));
   VECTRON_RETURN_IF_ERROR(LearnDescription(**state, entries.front()));
   *state = SharedState();
-  return ApplySome(**state, entries);
+  return ApplyBatch(**state, entries);
 }
 
 Status Shard::LearnDescription(const State& blank, const CommittedEntry& entry) {
   VECTRON_ASSIGN_OR_RETURN(const Command command, Decode(entry));
-  State::First first{command.terms.description, blank.applied()};
+  State::InitialState first{command.header.description, blank.applied()};
   if (first.description == nullptr) {
     first.description = std::make_shared<const Description>(options_.description);
   }
   return ReplaceState([&](const std::string& next) {
-    return State::Open(next, State::Mode::kCreate, first, options_, environment_, &gate_);
+    return State::Open(next, State::Mode::kCreate, first, options_, environment_, &epochs_);
   });
 }
 
@@ -319,21 +319,21 @@ StatusOr<Command> Shard::Decode(const CommittedEntry& entry) const {
                                                 entry.index.value()));
 }
 
-StatusOr<std::vector<ApplyResult>> Shard::ApplySome(State& state,
-                                                    std::span<const CommittedEntry> entries) {
+StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(State& state,
+                                                     std::span<const CommittedEntry> entries) {
   WriteStage stage(*state.store, *state.index, state.store_state);
-  StatusOr<std::vector<ApplyResult>> results = StageSome(state, entries, &stage);
+  StatusOr<std::vector<ApplyResult>> results = StageBatch(state, entries, &stage);
   turn_work_ += stage.work_used();
   Status status = results.status();
   // Reserve space first, because the index update must not fail once the store is written.
-  if (status.ok()) status = MakeRoom(state, stage);
+  if (status.ok()) status = ReserveDiskSpace(state, stage);
   if (status.ok()) {
-    state.store_reach.store(stage.state().applied().value(), std::memory_order_release);
+    state.store_visible_max.store(stage.state().applied().value(), std::memory_order_release);
     status = state.store->database().Write(stage.batch());
   }
   if (!status.ok()) {
     // Only the in-memory session table was modified, so reload it.
-    state.store_reach.store(state.stored().value(), std::memory_order_release);
+    state.store_visible_max.store(state.stored().value(), std::memory_order_release);
     StatusOr<consensus::SessionTable> sessions = state.store->ReadSessions();
     if (!sessions.ok()) return state.failure = sessions.status();
     state.sessions = *std::move(sessions);
@@ -345,9 +345,9 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplySome(State& state,
   return results;
 }
 
-StatusOr<std::vector<ApplyResult>> Shard::StageSome(State& state,
-                                                    std::span<const CommittedEntry> entries,
-                                                    WriteStage* stage) {
+StatusOr<std::vector<ApplyResult>> Shard::StageBatch(State& state,
+                                                     std::span<const CommittedEntry> entries,
+                                                     WriteStage* stage) {
   std::vector<ApplyResult> results;
   std::vector<consensus::SessionChange> session_changes;
   for (const CommittedEntry& entry : entries) {
@@ -362,7 +362,7 @@ StatusOr<std::vector<ApplyResult>> Shard::StageSome(State& state,
       continue;
     }
     VECTRON_ASSIGN_OR_RETURN(Command command, Decode(entry));
-    if (command.terms.description != nullptr) state.is_described_in_log = true;
+    if (command.header.description != nullptr) state.is_described_in_log = true;
     if (!command.op.has_value()) {
       command.fence.has_value() ? stage->RaiseFence(*command.fence) : stage->Mark(entry.index);
       results.emplace_back(EncodeOutcome(0));
@@ -370,23 +370,24 @@ StatusOr<std::vector<ApplyResult>> Shard::StageSome(State& state,
     }
     // Id sets are read from the store, not from the stage, so each id set change needs a batch of
     // its own.
-    const bool is_of_set = std::holds_alternative<ChangeIdSet>(*command.op);
-    if (is_of_set && !results.empty()) break;
-    const uint64_t range_version = command.terms.range_version;
+    const bool is_id_set_change = std::holds_alternative<ChangeIdSet>(*command.op);
+    if (is_id_set_change && !results.empty()) break;
+    const uint64_t range_version = command.header.range_version;
     Status routed = range_version == 0 ? OkStatus() : CheckRouteIn(state, range_version);
-    if (!stage->state().fence.Admits(command.terms.catalog)) routed = Fenced();
+    if (!stage->state().fence.Admits(command.header.catalog)) routed = Fenced();
     if (!routed.ok()) {
       // Do not record this in the session: the rerouted write will reuse the sequence number.
       results.emplace_back(std::move(routed));
       continue;
     }
     // Column families are created lazily, on the first write.
-    VECTRON_RETURN_IF_ERROR(state.store->database().MakeFamilies());
+    VECTRON_RETURN_IF_ERROR(state.store->database().CreateMissingFamilies());
     ApplyResult result;
-    VECTRON_RETURN_IF_ERROR(Noted(state, stage->Apply(entry.index, std::move(command), &result)));
+    VECTRON_RETURN_IF_ERROR(
+        RecordIfCorrupt(state, stage->Apply(entry.index, std::move(command), &result)));
     state.sessions.Record(entry.session, entry.index, result, &session_changes);
     results.push_back(std::move(result));
-    if (is_of_set) break;
+    if (is_id_set_change) break;
   }
   stage->SetApplied(entries[results.size() - 1].index);
   Store::PutState(stage->state(), &stage->batch());
@@ -394,19 +395,19 @@ StatusOr<std::vector<ApplyResult>> Shard::StageSome(State& state,
   return results;
 }
 
-Status Shard::MakeRoom(State& state, const WriteStage& stage) {
+Status Shard::ReserveDiskSpace(State& state, const WriteStage& stage) {
   size_t count = 0;
   VECTRON_RETURN_IF_ERROR(stage.ForEachChange([&](const WriteStage::Change& change) {
     count += change.exists && change.vectors_changed ? 1 : 0;
     return OkStatus();
   }));
-  return count == 0 ? OkStatus() : state.index->MakeRoom(count);
+  return count == 0 ? OkStatus() : state.index->ReserveDiskSpace(count);
 }
 
 // Runs after the store is written. If the process crashes in between, Replay repairs the index.
 Status Shard::ApplyToIndex(State& state, const WriteStage& stage) {
   PointIndex& index = *state.index;
-  const std::shared_ptr<FieldColumns> columns = state.Columns();
+  const std::shared_ptr<PayloadIndexes> columns = state.Columns();
   const Status status = stage.ForEachChange([&](const WriteStage::Change& change) -> Status {
     if (!change.exists) {
       index.Remove(change.id);
@@ -417,14 +418,14 @@ Status Shard::ApplyToIndex(State& state, const WriteStage& stage) {
     if (change.vectors_changed) {
       VECTRON_RETURN_IF_ERROR(index.Set(change.id, change.vectors, columns.get()));
     } else if (columns != nullptr) {
-      index.TellSlots(change.id, columns.get());
+      index.ReportSlots(change.id, columns.get());
     }
     return OkStatus();
   });
   if (columns != nullptr && stage.id_set_change().has_value()) {
-    const Status followed = state.id_sets.Follow(*stage.id_set_change(), stage.state().applied(),
-                                                 state.store->database(), *columns);
-    if (!followed.ok()) state.id_sets.Clear();  // the next reader will report the error
+    const Status cache_status = state.id_sets.ApplyChange(
+        *stage.id_set_change(), stage.state().applied(), state.store->database(), *columns);
+    if (!cache_status.ok()) state.id_sets.Clear();  // the next reader will report the error
   }
   if (columns != nullptr && (!status.ok() || columns->IsStale())) {
     MutexLock lock(state.columns_mutex);
@@ -444,21 +445,21 @@ Status Shard::ApplyToIndex(State& state, const WriteStage& stage) {
 Status Shard::RestoreSnapshot(const std::string& dir) {
   const std::string context = fmt::format("shard {}: snapshot {}", options_.shard.value(), dir);
   MemoryLimit* const memory = environment_.memory;
-  VECTRON_ASSIGN_OR_RETURN(const auto noted, ReadWholeFile(dir + kIndexBytesFile));
+  VECTRON_ASSIGN_OR_RETURN(const auto size_file, ReadWholeFile(dir + kIndexBytesFile));
   uint64_t bytes = 0;
   // Snapshots from earlier versions do not record their index size.
-  const bool reserves = memory != nullptr && absl::SimpleAtoi(noted.value_or(""), &bytes);
+  const bool reserves = memory != nullptr && absl::SimpleAtoi(size_file.value_or(""), &bytes);
   if (reserves) {
     if (!memory->Fits(bytes)) VECTRON_RETURN_IF_ERROR(UnloadIndex());
     VECTRON_RETURN_IF_ERROR(Annotate(memory->Reserve(bytes), context));
   }
   MutexLock lock(apply_mutex_);
-  const Status status =
-      ReplaceState([&](const std::string& next) -> StatusOr<std::shared_ptr<State>> {
-        VECTRON_RETURN_IF_ERROR(storage::CloneTree(dir, next, IsMutable));
-        const State::First first{std::make_shared<const Description>(options_.description), {}};
-        return State::Open(next, State::Mode::kAdopt, first, options_, environment_, &gate_);
-      });
+  const Status status = ReplaceState([&](const std::string& next)
+                                         -> StatusOr<std::shared_ptr<State>> {
+    VECTRON_RETURN_IF_ERROR(storage::CloneTree(dir, next, IsMutable));
+    const State::InitialState first{std::make_shared<const Description>(options_.description), {}};
+    return State::Open(next, State::Mode::kAdopt, first, options_, environment_, &epochs_);
+  });
   if (reserves) memory->Unreserve(bytes);
   return Annotate(status, context);
 }
@@ -471,7 +472,7 @@ Status Shard::UnloadIndex() {
     auto empty =
         std::make_shared<State>(old->path, old->store, options_, environment_.clock->Now());
     VECTRON_ASSIGN_OR_RETURN(empty->index,
-                             PointIndex::Create(old->store->schema(), &gate_, old->path));
+                             PointIndex::Create(old->store->schema(), &epochs_, old->path));
     empty->Publish(old->store_state);
     empty->index_applied = old->index_applied.load();
     // Keeps reads, writes and checkpoints away from the empty index.
@@ -505,8 +506,8 @@ std::shared_ptr<Shard::State> Shard::SwapState(std::shared_ptr<State> next) {
   std::shared_ptr<State> old = SharedState();
   SetState(std::move(next));
   // After two epochs, no reader can still be using the old state.
-  const uint64_t epoch = gate_.Epoch();
-  while (gate_.TryAdvance() < epoch + 2) SleepUntil(SystemClock().Now() + kPollPeriod);
+  const uint64_t epoch = epochs_.Epoch();
+  while (epochs_.TryAdvance() < epoch + 2) SleepUntil(SystemClock().Now() + kPollPeriod);
   old->store->database().CancelManualCompactions();
   return old;
 }

@@ -35,7 +35,7 @@
 
 namespace vectron::shard {
 
-class FieldColumns;
+class PayloadIndexes;
 struct Command;
 struct RecordHeader;
 class WriteStage;
@@ -52,8 +52,8 @@ struct ShardOptions {
   // the log or a snapshot. `description` is then the fallback for old log entries that have none.
   bool joins = false;
 
-  // Maximum time a search should spend scanning unindexed vectors. See TailFill.
-  std::chrono::microseconds tail_scan_max{5000};
+  // Maximum time a search should spend scanning unindexed vectors. See IndexingBacklog.
+  std::chrono::microseconds unindexed_scan_max{5000};
   // Tick starts an index checkpoint when the last one is `checkpoint_interval` old and both the
   // given fraction and the minimum number of vectors have changed. (A checkpoint writes all
   // vectors, whereas replaying a change is cheap.) It first waits for unindexed vectors to be
@@ -76,7 +76,7 @@ struct ReadLimits {
   // Maximum total ContentBytes of the records.
   size_t bytes_max = std::numeric_limits<size_t>::max();
   // Lets a single record exceed bytes_max, since the client cannot request less.
-  bool one_in_any_case = true;
+  bool allow_one_oversized = true;
   // A page in id order ends once the MemoryBytes of its records reach this limit.
   size_t page_memory_bytes_max = std::numeric_limits<size_t>::max();
   // Default ef for searches that specify none. 0 means the value in the shard's description.
@@ -91,7 +91,7 @@ struct ShardEnvironment {
   ThreadPool* background = nullptr;
   // Runs tasks that reads and writes may wait for. It has normal priority because background
   // threads starve on a busy machine. If null, `background` is used.
-  ThreadPool* awaited = nullptr;
+  ThreadPool* foreground = nullptr;
   MemoryLimit* memory = nullptr;  // Null means unlimited.
 };
 
@@ -156,7 +156,8 @@ class Shard : public consensus::StateMachine {
   // Counts the points that match `filter` (see SearchQuery::filter).
   StatusOr<uint64_t> Count(const std::string& filter) const;
   // Returns RESPONSE_TOO_LARGE if the values exceed `limits`.
-  StatusOr<TallyResult> Tally(const TallyQuery& query, const ReadLimits& limits = {}) const;
+  StatusOr<AggregationResult> Aggregate(const AggregationQuery& query,
+                                        const ReadLimits& limits = {}) const;
   ShardStats Stats() const;
 
   // Get and Scroll reflect all entries up to this index. A Search that selects no fields reflects
@@ -181,14 +182,14 @@ class Shard : public consensus::StateMachine {
 
   // --- admission of writes, before they are proposed ---
 
-  // Returns the backlog of unindexed vectors as a fraction of the limit implied by tail_scan_max,
-  // for the named vector with the highest fraction. The worker delays writes as this approaches 1
-  // and rejects them from 1 on.
-  double TailFill() const;
+  // Returns the backlog of unindexed vectors as a fraction of the limit implied by
+  // unindexed_scan_max, for the named vector with the highest fraction. The worker delays writes as
+  // this approaches 1 and rejects them from 1 on.
+  double IndexingBacklog() const;
   // Returns OK if the store accepts writes, otherwise the reason (such as DISK_FULL).
   Status StoreHealth() const;
   // Returns CORRUPTION, with the file and offset, once corruption has been detected. Otherwise OK.
-  Status Damage() const;
+  Status CorruptionStatus() const;
 
   // --- background work, called by the worker's threads ---
 
@@ -203,18 +204,18 @@ class Shard : public consensus::StateMachine {
   // Builds the payload indexes for the fields in `filter` in the background, and drops the indexes
   // that only the previous filter declared. An empty filter declares none. Call about once a
   // second; it is cheap if the indexes are up to date.
-  void PrepareFilter(const std::string& filter);
-  bool IsPrepared(const std::string& filter) const;
+  void SyncPayloadIndexes(const std::string& filter);
+  bool HasPayloadIndexes(const std::string& filter) const;
   // Returns the number of points that must still be read to build the indexes for `filter`.
-  uint64_t CountUnprepared(const std::string& filter) const;
-  struct ScrubPiece {
+  uint64_t CountUnindexedPayloads(const std::string& filter) const;
+  struct ScrubProgress {
     uint64_t read_bytes = 0;
     bool is_last = false;  // The pass is complete. The next call starts a new one.
   };
   // Verifies the checksums of roughly the next `bytes_max` bytes of the store's files. CORRUPTION
   // is recorded in CorruptionStatus(). After other errors, such as a temporarily unreadable file,
   // the file is left to the next pass. Calls must not overlap.
-  StatusOr<ScrubPiece> Scrub(uint64_t bytes_max);
+  StatusOr<ScrubProgress> Scrub(uint64_t bytes_max);
   // Makes all applied entries durable in both the store and the index, so that the next Open has
   // nothing to replay. Call after the last Apply.
   Status Close();
@@ -230,7 +231,7 @@ class Shard : public consensus::StateMachine {
   // Otherwise returns the hash as of `mark`, the log index of an EncodeDescriptionCommand entry.
   // Returns UNAVAILABLE unless this replica applied that entry recently and since it was opened.
   // Calls `check_cancelled` every few points and stops if it returns an error.
-  StatusOr<StateHash> Verify(LogIndex mark, const std::function<Status()>& go_on) const;
+  StatusOr<StateHash> Verify(LogIndex mark, const std::function<Status()>& check_cancelled) const;
 
   // For metrics.
   storage::DatabaseStats StoreStats() const;
@@ -251,7 +252,7 @@ class Shard : public consensus::StateMachine {
   void SetState(std::shared_ptr<State> state);
 
   // A parsed filter, with the payload indexes and read view to evaluate it against.
-  struct Filtering;
+  struct FilterContext;
   class Explainer;
   // Returns read(state, filter_context), called under an epoch guard. The context is null if
   // `filter` is empty. If `values` is not null, the column for that path is prepared too.
@@ -259,37 +260,40 @@ class Shard : public consensus::StateMachine {
   auto ReadFrom(const std::string& filter, Read&& read, const PayloadPath* values = nullptr) const;
   // Takes a read view between two writes and builds any missing columns, which scans all points.
   // Must not be called under an epoch guard: it may wait for writes, which may wait for readers.
-  Status PrepareFiltering(Filtering* filtering) const;
-  Status Declare(const std::string& filter, Filtering* filtering) const;
-  Status SetMoment(State& state, Filtering* filtering) const;
-  Status MakeColumns(State& state, const Filtering& filtering) const;
-  Status MakeColumnsNow(State& state, const Filtering& filtering) const;
+  Status PrepareFilterContext(FilterContext* filter_context) const;
+  Status Declare(const std::string& filter, FilterContext* filter_context) const;
+  Status AcquireReadView(State& state, FilterContext* filter_context) const;
+  Status BuildColumns(State& state, const FilterContext& filter_context) const;
+  Status RunColumnBuild(State& state, const FilterContext& filter_context) const;
 
   Status CheckServeable(const State& state) const;
   // Returns `status`, the result of an operation on `state`. If it is CORRUPTION, also marks the
   // shard as corrupt so that it stops serving.
-  Status Noted(const State& state, Status status) const;
+  Status RecordIfCorrupt(const State& state, Status status) const;
   StatusOr<std::vector<ScoredRecord>> SearchIn(const State& state, const SearchQuery& query,
-                                               const Filtering* filtering, const Select& select,
-                                               const ReadLimits& limits,
+                                               const FilterContext* filter_context,
+                                               const Select& select, const ReadLimits& limits,
                                                Explainer* explainer) const;
   StatusOr<std::vector<Record>> GetFrom(const State& state, std::span<const PointId> ids,
                                         const Select& select, const ReadLimits& limits) const;
   StatusOr<ScrollPage> ScrollIn(const State& state, const ScrollQuery& query, const Select& select,
                                 const ReadLimits& limits) const;
   StatusOr<ScrollPage> ScrollFiltered(const State& state, const ScrollQuery& query,
-                                      const Filtering& filtering, const Select& select,
+                                      const FilterContext& filter_context, const Select& select,
                                       const ReadLimits& limits, Explainer* explainer) const;
   StatusOr<ScrollPage> ScrollOrdered(const ScrollQuery& query, const Select& select,
                                      const ReadLimits& limits, Explainer* explainer) const;
-  StatusOr<TallyResult> TallyField(const FieldTally& tally, const std::string& filter,
-                                   const ReadLimits& limits) const;
+  StatusOr<AggregationResult> AggregateField(const FieldAggregation& aggregation,
+                                             const std::string& filter,
+                                             const ReadLimits& limits) const;
   // Points that are written concurrently may or may not be counted.
-  StatusOr<TallyResult> TallyIndices(const IndexTally& of, const std::string& filter) const;
+  StatusOr<AggregationResult> AggregateSparseIndices(const SparseIndexAggregation& spec,
+                                                     const std::string& filter) const;
   StatusOr<ScrollPage> ScrollIdSet(const ScrollQuery& query, const ReadLimits& limits) const;
-  StatusOr<TallyResult> TallyIdSets(const IdSetTally& of, const ReadLimits& limits) const;
+  StatusOr<AggregationResult> AggregateIdSets(const IdSetAggregation& spec,
+                                              const ReadLimits& limits) const;
   // Logs the startup timings when the shard becomes ready to serve reads.
-  void SayServeable(const State& state) const;
+  void LogReady(const State& state) const;
   // Brings the index up to date with entries that the store has already applied.
   Status Replay(State& state, std::span<const consensus::CommittedEntry> entries)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
@@ -306,14 +310,14 @@ class Shard : public consensus::StateMachine {
   StatusOr<Command> Decode(const consensus::CommittedEntry& entry) const;
   Status CheckRouteIn(const State& state, uint64_t range_version) const;
   // Applies as many entries as fit in one write batch and returns their results.
-  StatusOr<std::vector<consensus::ApplyResult>> ApplySome(
+  StatusOr<std::vector<consensus::ApplyResult>> ApplyBatch(
       State& state, std::span<const consensus::CommittedEntry> entries)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
-  StatusOr<std::vector<consensus::ApplyResult>> StageSome(
+  StatusOr<std::vector<consensus::ApplyResult>> StageBatch(
       State& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
   // Reserves disk space for the vectors that `stage` adds to the index.
-  static Status MakeRoom(State& state, const WriteStage& stage);
+  static Status ReserveDiskSpace(State& state, const WriteStage& stage);
   Status ApplyToIndex(State& state, const WriteStage& stage)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
   using MakeState = std::function<StatusOr<std::shared_ptr<State>>(const std::string& path)>;
@@ -341,19 +345,19 @@ class Shard : public consensus::StateMachine {
   // Points written since then are rescored, so that each hit's score, vectors and payload belong to
   // the same version. Returns false if any hit was dropped or now scores worse.
   StatusOr<bool> FillRecords(const State& state, const SearchQuery& query, LogIndex seen,
-                             const Filtering* filtering, const Select& select,
+                             const FilterContext* filter_context, const Select& select,
                              const ReadLimits& limits, std::vector<ScoredRecord>* results) const;
   // Scores a stored point. Returns nullopt if it lacks the vector or cannot match the query.
-  StatusOr<std::optional<float>> ScoreNow(const State& state, const SearchQuery& query,
-                                          std::string_view key, const RecordHeader& header,
-                                          const storage::Snapshot& snapshot) const;
-  uint64_t TailCountMax(const VectorConfig& config) const;
+  StatusOr<std::optional<float>> ScoreStoredPoint(const State& state, const SearchQuery& query,
+                                                  std::string_view key, const RecordHeader& header,
+                                                  const storage::Snapshot& snapshot) const;
+  uint64_t UnindexedCountMax(const VectorConfig& config) const;
 
   const ShardOptions options_;
   const ShardEnvironment environment_;
 
   // Protects readers of current_ and of the ids that index labels refer to.
-  ReaderGate gate_;
+  ReadEpochs epochs_;
   std::atomic<State*> current_{nullptr};
   mutable Mutex state_mutex_;
   std::shared_ptr<State> state_ ABSL_GUARDED_BY(state_mutex_);

@@ -14,7 +14,7 @@
 namespace vectron::shard {
 
 bool Shard::DoIndexWork(size_t count_max) {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   return CurrentState().index->DoWork(count_max);
 }
 
@@ -95,10 +95,10 @@ Status Shard::Checkpoint(CheckpointRule rule) {
 void Shard::Tick() {
   const std::shared_ptr<State> state = SharedState();
   const TimePoint now = environment_.clock->Now();
-  if (!state->Damage().ok()) return;
+  if (!state->CorruptionStatus().ok()) return;
   const Status store_error = state->store->database().BackgroundError();
   if (ReasonOf(store_error) == Reason::kCorruption) {
-    Noted(*state, store_error).IgnoreError();  // detected by a RocksDB compaction
+    RecordIfCorrupt(*state, store_error).IgnoreError();  // detected by a RocksDB compaction
     return;
   }
   if (!store_error.ok()) {
@@ -116,17 +116,17 @@ Garbage Shard::garbage() const {
   return state->published_garbage;
 }
 
-StatusOr<Shard::ScrubPiece> Shard::Scrub(uint64_t bytes_max) {
+StatusOr<Shard::ScrubProgress> Shard::Scrub(uint64_t bytes_max) {
   const std::shared_ptr<State> state = SharedState();
-  VECTRON_RETURN_IF_ERROR(state->Damage());
+  VECTRON_RETURN_IF_ERROR(state->CorruptionStatus());
   const storage::Database& database = state->store->database();
   if (state->scrub == nullptr) {
     VECTRON_ASSIGN_OR_RETURN(state->scrub, storage::FileScrub::Begin(database));
   }
-  const auto piece = state->scrub->Step(bytes_max);
-  if (!piece.ok()) return Noted(*state, piece.status());
-  if (piece->is_last) state->scrub.reset();
-  return ScrubPiece{piece->read_bytes, piece->is_last};
+  const auto progress = state->scrub->Step(bytes_max);
+  if (!progress.ok()) return RecordIfCorrupt(*state, progress.status());
+  if (progress->is_last) state->scrub.reset();
+  return ScrubProgress{progress->read_bytes, progress->is_last};
 }
 
 Status Shard::Close() {
@@ -135,7 +135,7 @@ Status Shard::Close() {
     closing_ = true;
     while (background_running_) background_done_.Wait(background_mutex_);
   }
-  VECTRON_RETURN_IF_ERROR(Damage());
+  VECTRON_RETURN_IF_ERROR(CorruptionStatus());
   return Checkpoint(CheckpointRule::kIfChanged);
 }
 

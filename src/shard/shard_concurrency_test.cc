@@ -34,7 +34,7 @@ class ShardConcurrencyTest : public ShardFixture {
   std::vector<std::unique_ptr<Thread>> threads_;
 };
 
-TEST_F(ShardConcurrencyTest, SearchesNeverMissAPointThatIsReplacedMeanwhile) {
+TEST_F(ShardConcurrencyTest, SearchNeverMissesConcurrentlyReplacedPoint) {
   Start();
   std::vector<Point> others;
   for (uint64_t i = 10; i < 200; ++i) {
@@ -79,7 +79,7 @@ TEST_F(ShardConcurrencyTest, SearchesNeverMissAPointThatIsReplacedMeanwhile) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardConcurrencyTest, SearchesFindAsManyAsThereAreWhilePointsComeAndGo) {
+TEST_F(ShardConcurrencyTest, SearchReturnsKHitsDuringConcurrentDeletes) {
   Start();
   std::vector<Point> points;
   for (uint64_t i = 0; i < 60; ++i) {
@@ -110,7 +110,7 @@ TEST_F(ShardConcurrencyTest, SearchesFindAsManyAsThereAreWhilePointsComeAndGo) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardConcurrencyTest, ScoreVectorAndPayloadOfAHitAreOfOneVersion) {
+TEST_F(ShardConcurrencyTest, HitScoreVectorAndPayloadComeFromSameVersion) {
   Start();
   const auto points_at = [](int round) {
     std::vector<Point> points;
@@ -153,7 +153,7 @@ TEST_F(ShardConcurrencyTest, ScoreVectorAndPayloadOfAHitAreOfOneVersion) {
   EXPECT_EQ(disordered_count, 0u);
 }
 
-TEST_F(ShardConcurrencyTest, NothingIsShownThatTheIndicesDoNotName) {
+TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
   Start();
   // Each write moves point 0 to a position that encodes the write's log index.
   const auto moved = [&] {
@@ -192,14 +192,14 @@ TEST_F(ShardConcurrencyTest, NothingIsShownThatTheIndicesDoNotName) {
 }
 
 // Background threads can starve on a busy machine.
-TEST_F(ShardConcurrencyTest, PayloadIndexesDoNotWaitForTheBackground) {
+TEST_F(ShardConcurrencyTest, PayloadIndexBuildDoesNotWaitForBackgroundPool) {
   Start();
   ASSERT_TRUE(Upsert({{PointId(1), {{"", Vector(1)}}, "{\"colour\":\"red\"}"}}).ok());
   MakeDurable();
   Kill();
-  ThreadPool awaited({.name = "awaited"});
+  ThreadPool foreground({.name = "awaited"});
   ShardEnvironment environment = Environment();
-  environment.awaited = &awaited;
+  environment.foreground = &foreground;
   auto opened = Shard::Open(options_, environment);
   ASSERT_TRUE(opened.ok()) << opened.status();
   shard_ = *std::move(opened);
@@ -211,16 +211,16 @@ TEST_F(ShardConcurrencyTest, PayloadIndexesDoNotWaitForTheBackground) {
     while (is_busy) pause();
   }));
   const std::string filter = R"({"must_not":[{"is_empty":{"key":"colour"}}]})";
-  for (int i = 0; i < 10'000 && !shard_->IsPrepared(filter); ++i) {
-    shard_->PrepareFilter(filter);
+  for (int i = 0; i < 10'000 && !shard_->HasPayloadIndexes(filter); ++i) {
+    shard_->SyncPayloadIndexes(filter);
     pause();
   }
-  EXPECT_TRUE(shard_->IsPrepared(filter));
+  EXPECT_TRUE(shard_->HasPayloadIndexes(filter));
   is_busy = false;
   Kill();  // the shard must be destroyed before the pool
 }
 
-TEST_F(ShardConcurrencyTest, EverythingMayRunAtOnce) {
+TEST_F(ShardConcurrencyTest, AllOperationsRunConcurrently) {
   Start();
   std::atomic<uint64_t> error_count{0};
   const auto expect_ok = [&](const Status& status) {
@@ -238,7 +238,7 @@ TEST_F(ShardConcurrencyTest, EverythingMayRunAtOnce) {
     expect_ok(shard_->Scroll({.from = std::nullopt, .limit = 20}, kAll).status());
     expect_ok(shard_->Get(std::vector<PointId>{PointId(1), PointId("s2")}, kAll).status());
     shard_->Stats();
-    shard_->TailFill();
+    shard_->IndexingBacklog();
     shard_->CurrentStateHash();
   });
   Spawn("link", [&] { shard_->DoIndexWork(8); });

@@ -28,7 +28,7 @@ Metric OrderOf(const SearchQuery& query, const VectorConfig& config) {
 }
 
 // Returns true if a hit passes the query's score threshold and pagination cursor.
-bool IsWanted(const SearchQuery& query, Metric metric, float score, const PointId& id) {
+bool IsWithinBounds(const SearchQuery& query, Metric metric, float score, const PointId& id) {
   if (query.score_threshold.has_value() &&
       !PassesThreshold(metric, score, *query.score_threshold)) {
     return false;
@@ -44,28 +44,28 @@ bool IsBetter(Metric metric, const ScoredRecord& a, const ScoredRecord& b) {
 }
 
 // `default_ef` is ReadLimits::ef.
-uint32_t UsualBeam(const SearchQuery& query, uint32_t usual, const VectorConfig& config) {
+uint32_t BaseEf(const SearchQuery& query, uint32_t default_ef, const VectorConfig& config) {
   if (query.ef != 0) return query.ef;
-  return usual != 0 ? usual : config.hnsw.ef_search;
+  return default_ef != 0 ? default_ef : config.hnsw.ef_search;
 }
 
 // Each page of a result is a separate search, and searches with different beam widths find
 // different hits, especially with narrow beams. All pages after the first therefore use a wide
 // beam, rounded so that consecutive pages share the same width.
-uint32_t BeamOf(const SearchQuery& query, uint32_t usual, const VectorConfig& config) {
+uint32_t EffectiveEf(const SearchQuery& query, uint32_t default_ef, const VectorConfig& config) {
   constexpr uint32_t kPageBeamMin = 256;
-  const uint32_t ef = UsualBeam(query, usual, config);
+  const uint32_t ef = BaseEf(query, default_ef, config);
   if (query.after.has_value()) return std::max(ef, kPageBeamMin);
   return query.offset == 0 ? ef : std::max({ef, kPageBeamMin, std::bit_ceil(2 * query.k)});
 }
 
 // Returns the number of extra hits to fetch on the given search attempt.
-uint32_t SparesOf(int attempt) { return attempt == 1 ? 0 : 16u << (2 * (attempt - 2)); }
+uint32_t ExtraHits(int attempt) { return attempt == 1 ? 0 : 16u << (2 * (attempt - 2)); }
 
 }  // namespace
 
 Status Shard::CheckServeable(const State& state) const {
-  VECTRON_RETURN_IF_ERROR(state.Damage());
+  VECTRON_RETURN_IF_ERROR(state.CorruptionStatus());
   if (state.serveable()) return OkStatus();
   if (state.is_blank()) {
     return MakeError(
@@ -78,24 +78,24 @@ Status Shard::CheckServeable(const State& state) const {
                                 state.serveable_from.value()));
 }
 
-Status Shard::Noted(const State& state, Status status) const {
+Status Shard::RecordIfCorrupt(const State& state, Status status) const {
   if (ReasonOf(status) != Reason::kCorruption) return status;
   status = Annotate(status, fmt::format("shard {}", options_.shard.value()));
-  state.SetDamage(status);
-  return state.Damage();
+  state.MarkCorrupt(status);
+  return state.CorruptionStatus();
 }
 
 StatusOr<std::vector<ScoredRecord>> Shard::Search(const SearchQuery& query, const Select& select,
                                                   const ReadLimits& limits,
                                                   SearchExplanation* explanation) const {
   Explainer explainer(*environment_.clock, explanation);
-  return ReadFrom(query.filter, [&](const State& state, const Filtering* filtering) {
-    return SearchIn(state, query, filtering, select, limits, &explainer);
+  return ReadFrom(query.filter, [&](const State& state, const FilterContext* filter_context) {
+    return SearchIn(state, query, filter_context, select, limits, &explainer);
   });
 }
 
 StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const SearchQuery& query,
-                                                    const Filtering* filtering,
+                                                    const FilterContext* filter_context,
                                                     const Select& select, const ReadLimits& limits,
                                                     Explainer* explainer) const {
   const Schema& schema = state.store->schema();
@@ -104,18 +104,19 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const Se
   const Metric metric = OrderOf(query, config);
   index::SearchOptions options;
   options.k = query.k;
-  options.ef = BeamOf(query, limits.ef, config);
+  options.ef = EffectiveEf(query, limits.ef, config);
   options.exact = query.exact;
 
   // A hit may be deleted or updated before its payload is read, and another point may then belong
   // in the result. In that case the search is retried with extra hits. Dropping some of them is
   // harmless as long as the k-th remaining hit is no worse than the last one found.
   constexpr int kAttemptCountMax = 4;
-  std::optional<FieldColumns::Numbers> slots;
-  FieldColumns::Numbers selected;
-  if (filtering != nullptr) {
-    const FieldColumns& columns = *filtering->columns;
-    VECTRON_ASSIGN_OR_RETURN(selected, columns.Select(filtering->filter, *filtering->moment));
+  std::optional<PayloadIndexes::VersionSet> slots;
+  PayloadIndexes::VersionSet selected;
+  if (filter_context != nullptr) {
+    const PayloadIndexes& columns = *filter_context->columns;
+    VECTRON_ASSIGN_OR_RETURN(selected,
+                             columns.Select(filter_context->filter, *filter_context->view));
     explainer->SetMatching(selected.cardinality());
     explainer->EndPhase("filter");
     if (selected.isEmpty()) return std::vector<ScoredRecord>();
@@ -126,14 +127,14 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const Se
   }
   const index::SearchTrace trace;
   for (int attempt = 1;; ++attempt) {
-    LogIndex seen = filtering != nullptr ? filtering->moment->applied : state.applied();
-    const uint64_t relocations =
-        filtering != nullptr ? filtering->relocations_ended : state.relocations_ended.load();
-    options.k = query.k + SparesOf(attempt);
+    LogIndex seen = filter_context != nullptr ? filter_context->view->applied : state.applied();
+    const uint64_t relocations = filter_context != nullptr ? filter_context->relocations_ended
+                                                           : state.relocations_ended.load();
+    options.k = query.k + ExtraHits(attempt);
     options.filter_slots = slots.has_value() ? &slots->roaring : nullptr;
-    if (filtering != nullptr && !slots.has_value()) {
+    if (filter_context != nullptr && !slots.has_value()) {
       options.filter = [&, number](index::Slot slot) {
-        return filtering->columns->Passes(selected, *filtering->moment, number, slot);
+        return filter_context->columns->Passes(selected, *filter_context->view, number, slot);
       };
     }
     const auto find = [&](const index::SearchOptions& with) {
@@ -145,40 +146,40 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const Se
     const auto comes_before = [&](const auto& a, const auto& b) {
       return a.score != b.score ? IsBetterScore(metric, a.score, b.score) : a.id < b.id;
     };
-    const bool is_behind = !query.exact && query.offset > 0 && query.offset < query.k;
-    const index::FirstPage page{query.k - query.offset, UsualBeam(query, limits.ef, config)};
-    VECTRON_ASSIGN_OR_RETURN(
-        auto neighbours,
-        is_behind ? index::SearchBehind(page, options, find, comes_before) : find(options));
+    const bool is_later_page = !query.exact && query.offset > 0 && query.offset < query.k;
+    const index::FirstPage page{query.k - query.offset, BaseEf(query, limits.ef, config)};
+    VECTRON_ASSIGN_OR_RETURN(auto neighbors, is_later_page ? index::SearchAfterFirstPage(
+                                                                 page, options, find, comes_before)
+                                                           : find(options));
     explainer->EndSearch(trace);
     // A compaction may have moved any point to another slot, so treat all as rewritten.
     if (state.relocations_begun > relocations) seen = LogIndex();
     // Points written after the read view was taken bypassed the filter and must be rechecked.
-    const bool is_unsure = (filtering != nullptr || query.examples.has_value()) &&
-                           LogIndex(state.store_reach.load()) > seen;
+    const bool needs_recheck = (filter_context != nullptr || query.examples.has_value()) &&
+                               LogIndex(state.store_visible_max.load()) > seen;
     // A rewritten point has a new slot that is not in the list, so the search may have missed it.
     std::vector<PointId> rewritten;
-    if (is_unsure && slots.has_value()) {
+    if (needs_recheck && slots.has_value()) {
       constexpr size_t kRewrittenMax = 100;
-      rewritten = filtering->columns->RewrittenOf(selected, kRewrittenMax + 1);
+      rewritten = filter_context->columns->RewrittenOf(selected, kRewrittenMax + 1);
       if (rewritten.size() > kRewrittenMax) {
         slots.reset();
         continue;
       }
     }
     // True if searching for more hits cannot add to the result.
-    bool is_all = neighbours.size() < options.k;
+    bool is_exhausted = neighbors.size() < options.k;
     std::vector<ScoredRecord> results;
-    results.reserve(neighbours.size());
-    for (PointIndex::Neighbour& neighbour : neighbours) {
+    results.reserve(neighbors.size());
+    for (PointIndex::Neighbor& neighbor : neighbors) {
       if (query.score_threshold.has_value() &&
-          !PassesThreshold(metric, neighbour.score, *query.score_threshold)) {
-        is_all = true;  // all remaining hits are worse
+          !PassesThreshold(metric, neighbor.score, *query.score_threshold)) {
+        is_exhausted = true;  // all remaining hits are worse
         break;
       }
       ScoredRecord& result = results.emplace_back();
-      result.record.id = std::move(neighbour.id);
-      result.score = neighbour.score;
+      result.record.id = std::move(neighbor.id);
+      result.score = neighbor.score;
     }
     const float worst = IsBetterScore(metric, 0, 1) ? HUGE_VALF : -HUGE_VALF;
     const float last_score = results.empty() ? worst : results.back().score;
@@ -190,19 +191,19 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const Se
       results.emplace_back().record.id = std::move(id);
       results.back().score = worst;
     }
-    if ((!select.anything() && !is_unsure) || results.empty()) return results;
-    VECTRON_ASSIGN_OR_RETURN(const bool complete,
-                             FillRecords(state, query, seen, filtering, select, limits, &results));
+    if ((!select.anything() && !needs_recheck) || results.empty()) return results;
+    VECTRON_ASSIGN_OR_RETURN(const bool complete, FillRecords(state, query, seen, filter_context,
+                                                              select, limits, &results));
     explainer->EndPhase("records");
     const bool enough =
         results.size() >= query.k && !IsBetterScore(metric, last_score, results[query.k - 1].score);
     if (results.size() > query.k) results.resize(query.k);
-    if (complete || is_all || enough || attempt == kAttemptCountMax) return results;
+    if (complete || is_exhausted || enough || attempt == kAttemptCountMax) return results;
   }
 }
 
 StatusOr<bool> Shard::FillRecords(const State& state, const SearchQuery& query, LogIndex seen,
-                                  const Filtering* filtering, const Select& select,
+                                  const FilterContext* filter_context, const Select& select,
                                   const ReadLimits& limits,
                                   std::vector<ScoredRecord>* results) const {
   const Schema& schema = state.store->schema();
@@ -220,7 +221,7 @@ StatusOr<bool> Shard::FillRecords(const State& state, const SearchQuery& query, 
   std::vector<ScoredRecord> filled;
   filled.reserve(results->size());
   bool complete = true;
-  bool measured_again = false;
+  bool rescored = false;
   for (size_t first = 0; first < keys.size(); first += kRecordsPerRead) {
     const size_t count = std::min(kRecordsPerRead, keys.size() - first);
     const auto some = std::span(keys).subspan(first, count);
@@ -236,14 +237,14 @@ StatusOr<bool> Shard::FillRecords(const State& state, const SearchQuery& query, 
       // The store is written before the index, so a record with a version of at most `seen` belongs
       // to the vector that the search found.
       if (view.header.version > seen.value()) {
-        measured_again = true;
+        rescored = true;
         VECTRON_ASSIGN_OR_RETURN(const std::optional<float> score,
-                                 ScoreNow(state, query, keys[i], view.header, *snapshot));
-        bool passes = score.has_value() && IsWanted(query, metric, *score, result.record.id);
-        if (passes && filtering != nullptr) {
+                                 ScoreStoredPoint(state, query, keys[i], view.header, *snapshot));
+        bool passes = score.has_value() && IsWithinBounds(query, metric, *score, result.record.id);
+        if (passes && filter_context != nullptr) {
           FilterSubject subject = SubjectOf(result.record.id, view, schema);
           subject.id_sets = &id_sets;
-          VECTRON_ASSIGN_OR_RETURN(passes, Matches(filtering->filter, subject));
+          VECTRON_ASSIGN_OR_RETURN(passes, Matches(filter_context->filter, subject));
         }
         const float before = std::exchange(result.score, score.value_or(0));
         if (!passes || IsBetterScore(metric, before, *score)) {
@@ -258,7 +259,7 @@ StatusOr<bool> Shard::FillRecords(const State& state, const SearchQuery& query, 
       filled.push_back(std::move(result));
     }
   }
-  if (measured_again) {
+  if (rescored) {
     std::sort(filled.begin(), filled.end(), [metric](const ScoredRecord& a, const ScoredRecord& b) {
       return IsBetter(metric, a, b);
     });
@@ -267,9 +268,10 @@ StatusOr<bool> Shard::FillRecords(const State& state, const SearchQuery& query, 
   return complete;
 }
 
-StatusOr<std::optional<float>> Shard::ScoreNow(const State& state, const SearchQuery& query,
-                                               std::string_view key, const RecordHeader& header,
-                                               const storage::Snapshot& snapshot) const {
+StatusOr<std::optional<float>> Shard::ScoreStoredPoint(const State& state, const SearchQuery& query,
+                                                       std::string_view key,
+                                                       const RecordHeader& header,
+                                                       const storage::Snapshot& snapshot) const {
   const Schema& schema = state.store->schema();
   VECTRON_ASSIGN_OR_RETURN(const size_t number, schema.Require(query.vector_name));
   VECTRON_ASSIGN_OR_RETURN(
@@ -287,11 +289,11 @@ StatusOr<std::optional<float>> Shard::ScoreNow(const State& state, const SearchQ
 
 StatusOr<std::vector<Record>> Shard::Get(std::span<const PointId> ids, const Select& select,
                                          const ReadLimits& limits) const {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   const State& state = CurrentState();
   VECTRON_RETURN_IF_ERROR(CheckServeable(state));
   auto records = GetFrom(state, ids, select, limits);
-  if (!records.ok()) return Noted(state, records.status());
+  if (!records.ok()) return RecordIfCorrupt(state, records.status());
   return records;
 }
 
@@ -322,10 +324,10 @@ StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& selec
   if (!query.id_set.empty()) return ScrollIdSet(query, limits);
   SearchExplanation explanation;
   Explainer explainer(*environment_.clock, query.explain ? &explanation : nullptr);
-  const auto by_ids = [&](const State& state, const Filtering* filtering) {
+  const auto by_ids = [&](const State& state, const FilterContext* filter_context) {
     explainer.SetPlan("order of ids");
-    if (filtering != nullptr)
-      return ScrollFiltered(state, query, *filtering, select, limits, &explainer);
+    if (filter_context != nullptr)
+      return ScrollFiltered(state, query, *filter_context, select, limits, &explainer);
     explainer.SetMatching(state.point_count.load(std::memory_order_relaxed));
     return ScrollIn(state, query, select, limits);
   };
@@ -339,16 +341,18 @@ StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& selec
 }
 
 StatusOr<ScrollPage> Shard::ScrollFiltered(const State& state, const ScrollQuery& query,
-                                           const Filtering& filtering, const Select& select,
-                                           const ReadLimits& limits, Explainer* explainer) const {
-  const storage::Snapshot* const snapshot = filtering.moment->store.get();
-  VECTRON_ASSIGN_OR_RETURN(const FieldColumns::Numbers selected,
-                           filtering.columns->Select(filtering.filter, *filtering.moment));
+                                           const FilterContext& filter_context,
+                                           const Select& select, const ReadLimits& limits,
+                                           Explainer* explainer) const {
+  const storage::Snapshot* const snapshot = filter_context.view->store.get();
+  VECTRON_ASSIGN_OR_RETURN(
+      const PayloadIndexes::VersionSet selected,
+      filter_context.columns->Select(filter_context.filter, *filter_context.view));
   explainer->SetMatching(selected.cardinality());
   explainer->EndPhase("filter");
   const size_t limit =
       std::min<size_t>(query.limit, limits.page_memory_bytes_max / sizeof(Record) + 1);
-  std::vector<PointId> ids = filtering.columns->PointsOf(selected, query.from, limit + 1);
+  std::vector<PointId> ids = filter_context.columns->PointsOf(selected, query.from, limit + 1);
   ScrollPage page;
   if (ids.size() > limit) {
     page.next = std::move(ids.back());
@@ -379,36 +383,40 @@ StatusOr<ScrollPage> Shard::ScrollFiltered(const State& state, const ScrollQuery
 
 StatusOr<uint64_t> Shard::Count(const std::string& filter) const {
   return ReadFrom(
-      filter, [&](const State& state, const Filtering* filtering) -> StatusOr<uint64_t> {
-        if (filtering == nullptr) return state.point_count.load(std::memory_order_relaxed);
-        VECTRON_ASSIGN_OR_RETURN(const FieldColumns::Numbers selected,
-                                 filtering->columns->Select(filtering->filter, *filtering->moment));
+      filter, [&](const State& state, const FilterContext* filter_context) -> StatusOr<uint64_t> {
+        if (filter_context == nullptr) return state.point_count.load(std::memory_order_relaxed);
+        VECTRON_ASSIGN_OR_RETURN(
+            const PayloadIndexes::VersionSet selected,
+            filter_context->columns->Select(filter_context->filter, *filter_context->view));
         return selected.cardinality();
       });
 }
 
-StatusOr<TallyResult> Shard::TallyIndices(const IndexTally& of, const std::string& filter) const {
-  const auto tally = [&](const State& state, const Filtering* filtering) -> StatusOr<TallyResult> {
-    VECTRON_ASSIGN_OR_RETURN(const size_t number, state.store->schema().Require(of.vector_name));
+StatusOr<AggregationResult> Shard::AggregateSparseIndices(const SparseIndexAggregation& spec,
+                                                          const std::string& filter) const {
+  const auto aggregation = [&](const State& state,
+                               const FilterContext* filter_context) -> StatusOr<AggregationResult> {
+    VECTRON_ASSIGN_OR_RETURN(const size_t number, state.store->schema().Require(spec.vector_name));
     index::SearchOptions options;
-    FieldColumns::Numbers selected;
-    if (filtering != nullptr) {
-      const FieldColumns& columns = *filtering->columns;
-      VECTRON_ASSIGN_OR_RETURN(selected, columns.Select(filtering->filter, *filtering->moment));
+    PayloadIndexes::VersionSet selected;
+    if (filter_context != nullptr) {
+      const PayloadIndexes& columns = *filter_context->columns;
+      VECTRON_ASSIGN_OR_RETURN(selected,
+                               columns.Select(filter_context->filter, *filter_context->view));
       options.filter = [&, number](index::Slot slot) {
         return columns.Holds(selected, number, slot);
       };
     }
     VECTRON_ASSIGN_OR_RETURN(const index::SparseIndex::TermCounts counted,
-                             state.index->CountIndices(number, of.indices, options));
-    TallyResult result;
+                             state.index->CountIndices(number, spec.indices, options));
+    AggregationResult result;
     result.point_count = counted.live_count;
-    for (size_t i = 0; i < of.indices.size(); ++i) {
-      result.counts.emplace_back(int64_t{of.indices[i]}, counted.counts[i]);
+    for (size_t i = 0; i < spec.indices.size(); ++i) {
+      result.counts.emplace_back(int64_t{spec.indices[i]}, counted.counts[i]);
     }
     return result;
   };
-  return ReadFrom(filter, tally);
+  return ReadFrom(filter, aggregation);
 }
 
 StatusOr<ScrollPage> Shard::ScrollIn(const State& state, const ScrollQuery& query,
@@ -437,7 +445,7 @@ StatusOr<ScrollPage> Shard::ScrollIn(const State& state, const ScrollQuery& quer
 }
 
 ShardStats Shard::Stats() const {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   const State& state = CurrentState();
   ShardStats stats;
   stats.applied = state.applied();
@@ -453,46 +461,47 @@ ShardStats Shard::Stats() const {
 }
 
 storage::DatabaseStats Shard::StoreStats() const {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   return CurrentState().store->database().Stats();
 }
 
 Status Shard::StoreHealth() const {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   return CurrentState().store->database().BackgroundError();
 }
 
-Status Shard::Damage() const {
-  const auto guard = gate_.Enter();
-  return CurrentState().Damage();
+Status Shard::CorruptionStatus() const {
+  const auto guard = epochs_.Enter();
+  return CurrentState().CorruptionStatus();
 }
 
 // Assumes 4 ns to scan the 128 bytes of an 8-bit code with 128 dimensions. Floats take four times
 // as many bytes.
-uint64_t Shard::TailCountMax(const VectorConfig& config) const {
+uint64_t Shard::UnindexedCountMax(const VectorConfig& config) const {
   constexpr double kNanosecondsPerByte = 4.0 / 128;
   const double bytes_per_value = config.quantization == Quantization::kSq8 ? 1 : sizeof(float);
   const double scan_ns =
       std::max(1.0, kNanosecondsPerByte * bytes_per_value * static_cast<double>(config.dimension));
-  const auto budget = std::chrono::duration_cast<std::chrono::nanoseconds>(options_.tail_scan_max);
+  const auto budget =
+      std::chrono::duration_cast<std::chrono::nanoseconds>(options_.unindexed_scan_max);
   return std::max<uint64_t>(1,
                             static_cast<uint64_t>(static_cast<double>(budget.count()) / scan_ns));
 }
 
-double Shard::TailFill() const {
-  const auto guard = gate_.Enter();
+double Shard::IndexingBacklog() const {
+  const auto guard = epochs_.Enter();
   const State& state = CurrentState();
   double fill = 0;
   for (size_t number = 0; number < state.store->schema().size(); ++number) {
     const auto pending = static_cast<double>(state.index->Stats(number).pending_count);
-    const auto most = static_cast<double>(TailCountMax(state.store->schema().vector(number)));
+    const auto most = static_cast<double>(UnindexedCountMax(state.store->schema().vector(number)));
     fill = std::max(fill, pending / most);
   }
   return fill;
 }
 
 StateHash Shard::CurrentStateHash() const {
-  const auto guard = gate_.Enter();
+  const auto guard = epochs_.Enter();
   return CurrentState().hash();
 }
 
@@ -502,15 +511,16 @@ StatusOr<StateHash> Shard::ComputeStateHash() const {
   return check.computed;
 }
 
-StatusOr<StateHash> Shard::Verify(LogIndex mark, const std::function<Status()>& go_on) const {
+StatusOr<StateHash> Shard::Verify(LogIndex mark,
+                                  const std::function<Status()>& check_cancelled) const {
   const std::shared_ptr<State> state = SharedState();
   const std::optional<StateHash> marked = state->HashAt(mark);
   if (!marked.has_value()) {
     return MakeError(Reason::kUnavailable,
                      "this replica came by a snapshot or a restart since it was to be compared");
   }
-  const StatusOr<Store::HashCheck> check = state->store->CheckHash(go_on);
-  if (!check.ok()) return Noted(*state, check.status());
+  const StatusOr<Store::HashCheck> check = state->store->CheckHash(check_cancelled);
+  if (!check.ok()) return RecordIfCorrupt(*state, check.status());
   if (check->kept == check->computed) return *marked;
   return Corruption(fmt::format(
       "shard {}: the {} stored points are not the {} that were written, as of log index {}",

@@ -41,7 +41,7 @@ class ReadMeter {
   Status AddOrFail(const Record& record) {
     VECTRON_RETURN_IF_ERROR(Add(record));
     if (bytes_ <= limits_.bytes_max) return OkStatus();
-    if (records_ == 1 && limits_.one_in_any_case) return OkStatus();
+    if (records_ == 1 && limits_.allow_one_oversized) return OkStatus();
     return MakeError(Reason::kResponseTooLarge,
                      fmt::format("the points asked for have more than {} bytes of payload and "
                                  "vectors; ask for fewer at once, or leave out what is not needed",
@@ -96,11 +96,11 @@ class Shard::Explainer {
   TimePoint begin_;
 };
 
-struct Shard::Filtering {
+struct Shard::FilterContext {
   std::shared_ptr<State> state;  // Declared first so that it outlives the other members.
   Filter filter;
-  std::shared_ptr<FieldColumns> columns;
-  FieldColumns::MomentPtr moment;
+  std::shared_ptr<PayloadIndexes> columns;
+  PayloadIndexes::ReadViewPtr view;
   uint64_t relocations_ended = 0;       // State::relocations_ended, read before `view` was taken.
   const PayloadPath* values = nullptr;  // Optional extra path whose values the read needs.
   bool declares = false;  // The filter lists the fields with a declared payload index.
@@ -112,27 +112,28 @@ inline std::string FilterOrAll(const std::string& filter) { return filter.empty(
 template <typename Read>
 auto Shard::ReadFrom(const std::string& filter, Read&& read, const PayloadPath* values) const {
   using Result = decltype(read(CurrentState(), nullptr));
-  Filtering filtering;
-  filtering.values = values;
+  FilterContext filter_context;
+  filter_context.values = values;
   if (!filter.empty()) {
     StatusOr<Filter> parsed = ParseFilter(filter);
     if (!parsed.ok()) return Result(parsed.status());
-    filtering.filter = *std::move(parsed);
+    filter_context.filter = *std::move(parsed);
   }
   for (;;) {
     if (!filter.empty()) {
-      const Status prepared = PrepareFiltering(&filtering);
+      const Status prepared = PrepareFilterContext(&filter_context);
       if (!prepared.ok()) return Result(prepared);
     }
-    const auto guard = gate_.Enter();
+    const auto guard = epochs_.Enter();
     const State& state = CurrentState();
     const Status serveable = CheckServeable(state);
     if (!serveable.ok()) return Result(serveable);
     // A snapshot restore may have replaced the prepared state.
-    const bool is_ready = filtering.columns != nullptr && state.Columns() == filtering.columns;
+    const bool is_ready =
+        filter_context.columns != nullptr && state.Columns() == filter_context.columns;
     if (!filter.empty() && !is_ready) continue;
-    Result result = read(state, filter.empty() ? nullptr : &filtering);
-    if (!result.ok()) return Result(Noted(state, result.status()));
+    Result result = read(state, filter.empty() ? nullptr : &filter_context);
+    if (!result.ok()) return Result(RecordIfCorrupt(state, result.status()));
     return result;
   }
 }

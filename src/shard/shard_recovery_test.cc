@@ -55,10 +55,10 @@ class ShardRecoveryTest : public ShardFixture {
 // log replay must restore the same state.
 class ShardCrashTest : public ShardRecoveryTest, public ::testing::WithParamInterface<int> {};
 
-TEST_P(ShardCrashTest, AfterAnyCrashTheReplayedShardIsAsBefore) {
+TEST_P(ShardCrashTest, ReplayRestoresStateAfterAnyCrash) {
   Random random(static_cast<uint64_t>(GetParam()));
   Start();
-  for (int life = 0; life < 6; ++life) {
+  for (int restart = 0; restart < 6; ++restart) {
     const uint64_t step_count = 1 + random.Below(25);
     for (uint64_t step = 0; step < step_count; ++step) {
       WriteMany(1 + static_cast<int>(random.Below(4)), &random);
@@ -151,7 +151,7 @@ TEST_F(ShardRecoveryTest, ReadsWaitUntilTheIndexHasCaughtUp) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, ACheckpointOfLittleIsNoReasonToReplayTheRest) {
+TEST_F(ShardRecoveryTest, OutdatedSmallCheckpointIsRebuiltInsteadOfReplayed) {
   Random random(8);
   options_.checkpoint_changed_min = 1'000'000;
   Start();
@@ -166,7 +166,7 @@ TEST_F(ShardRecoveryTest, ACheckpointOfLittleIsNoReasonToReplayTheRest) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, ADamagedIndexCheckpointIsBuiltAgainFromTheStore) {
+TEST_F(ShardRecoveryTest, CorruptIndexCheckpointIsRebuiltFromStore) {
   Random random(4);
   Start();
   WriteMany(60, &random);
@@ -190,14 +190,14 @@ TEST_F(ShardRecoveryTest, ADamagedIndexCheckpointIsBuiltAgainFromTheStore) {
 }
 
 // Open verifies everything that it reads.
-TEST_F(ShardRecoveryTest, AStoreWhoseStateTablesOrSizesAreDamagedIsRefusedByName) {
+TEST_F(ShardRecoveryTest, OpenReportsCorruptStoreFileByName) {
   Random random(5);
   options_.description.vectors[0].dimension = 100;  // large enough for blob files
   Start();
   WriteMany(60, &random);
   ASSERT_TRUE(shard_->Close().ok());
   Kill();
-  const auto expect_refused = [&](const fs::path& file) {
+  const auto expect_rejected = [&](const fs::path& file) {
     const Status status = TryStart();
     EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << file << ": " << status;
     EXPECT_THAT(ErrorText(status), HasSubstr(file.string()));
@@ -206,13 +206,13 @@ TEST_F(ShardRecoveryTest, AStoreWhoseStateTablesOrSizesAreDamagedIsRefusedByName
   for (const fs::path& table : FilesEnding(store, ".sst")) {
     const uint64_t size = fs::file_size(table);
     FlipByte(table, size - 5);
-    expect_refused(table);
+    expect_rejected(table);
     FlipByte(table, size - 5);
   }
   for (const fs::path& blob : FilesEnding(store, ".blob")) {
     const uint64_t size = fs::file_size(blob);
     fs::resize_file(blob, size + 1);
-    expect_refused(blob);
+    expect_rejected(blob);
     fs::resize_file(blob, size);
   }
   // The shard's metadata is near the start of one of the SST files.
@@ -226,7 +226,7 @@ TEST_F(ShardRecoveryTest, AStoreWhoseStateTablesOrSizesAreDamagedIsRefusedByName
 }
 
 // Scrubbing finds corruption in data that Open does not read.
-TEST_F(ShardRecoveryTest, ScrubFindsDamageAndTheShardServesNoMore) {
+TEST_F(ShardRecoveryTest, ScrubDetectsCorruptionAndShardStopsServing) {
   Random random(13);
   options_.description.vectors[0].dimension = 100;
   Start();
@@ -234,8 +234,8 @@ TEST_F(ShardRecoveryTest, ScrubFindsDamageAndTheShardServesNoMore) {
   ASSERT_TRUE(shard_->Close().ok());
   const auto scrub_all = [&]() -> Status {
     while (true) {
-      VECTRON_ASSIGN_OR_RETURN(const Shard::ScrubPiece piece, shard_->Scrub(1));
-      if (piece.is_last) return OkStatus();
+      VECTRON_ASSIGN_OR_RETURN(const Shard::ScrubProgress progress, shard_->Scrub(1));
+      if (progress.is_last) return OkStatus();
     }
   };
   EXPECT_TRUE(scrub_all().ok());
@@ -247,36 +247,36 @@ TEST_F(ShardRecoveryTest, ScrubFindsDamageAndTheShardServesNoMore) {
   SearchQuery query;
   query.vector.assign(100, 0);
   EXPECT_TRUE(shard_->Search(query, {}).ok());
-  EXPECT_TRUE(shard_->Damage().ok());
+  EXPECT_TRUE(shard_->CorruptionStatus().ok());
 
-  const auto expect_damage = [&](const Status& status) {
+  const auto expect_corruption = [&](const Status& status) {
     EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
     EXPECT_THAT(ErrorText(status), HasSubstr(blob.string()));
     EXPECT_THAT(ErrorText(status), HasSubstr("at offset 30"));
   };
-  expect_damage(scrub_all());
-  expect_damage(shard_->Damage());
-  expect_damage(shard_->Scrub(1).status());
-  expect_damage(shard_->Search(query, {}).status());
-  expect_damage(shard_->Get(std::vector<PointId>{PointId(1)}, kAll).status());
-  expect_damage(shard_->Scroll({}, {}).status());
-  expect_damage(shard_->SaveSnapshot(dir_.Join("snapshot")).status());
-  expect_damage(shard_->Close());
+  expect_corruption(scrub_all());
+  expect_corruption(shard_->CorruptionStatus());
+  expect_corruption(shard_->Scrub(1).status());
+  expect_corruption(shard_->Search(query, {}).status());
+  expect_corruption(shard_->Get(std::vector<PointId>{PointId(1)}, kAll).status());
+  expect_corruption(shard_->Scroll({}, {}).status());
+  expect_corruption(shard_->SaveSnapshot(dir_.Join("snapshot")).status());
+  expect_corruption(shard_->Close());
   const std::string command = log_[0].command;
   const consensus::CommittedEntry entry{Next(last()), Term(1), {}, command};
-  expect_damage(shard_->Apply({&entry, 1}).status());
+  expect_corruption(shard_->Apply({&entry, 1}).status());
 
   // The shard also fails to open until the file is repaired.
   Kill();
-  expect_damage(TryStart());
-  expect_damage(TryStart());
+  expect_corruption(TryStart());
+  expect_corruption(TryStart());
   FlipByte(blob, 30 + 200);
   Start();
   EXPECT_TRUE(scrub_all().ok());
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, AReadThatMeetsDamageIsCorruptionAndEndsTheService) {
+TEST_F(ShardRecoveryTest, ReadDetectsCorruptionAndShardStopsServing) {
   options_.description.vectors[0].dimension = 100;
   Start();
   for (uint64_t id = 0; id < 20; ++id) {
@@ -296,12 +296,12 @@ TEST_F(ShardRecoveryTest, AReadThatMeetsDamageIsCorruptionAndEndsTheService) {
   EXPECT_EQ(ReasonOf(get(0)), Reason::kCorruption) << get(0);
   EXPECT_THAT(ErrorText(get(0)), HasSubstr(StateDir() + "/store"));
   EXPECT_EQ(ReasonOf(get(1)), Reason::kCorruption);
-  EXPECT_EQ(ReasonOf(shard_->Damage()), Reason::kCorruption);
+  EXPECT_EQ(ReasonOf(shard_->CorruptionStatus()), Reason::kCorruption);
   Kill();
   EXPECT_EQ(ReasonOf(TryStart()), Reason::kCorruption);
 }
 
-TEST_F(ShardRecoveryTest, ASnapshotIsVerifiedWholeBeforeItIsAdopted) {
+TEST_F(ShardRecoveryTest, SnapshotIsFullyVerifiedBeforeInstall) {
   options_.description.vectors[0].dimension = 100;
   Random random(15);
   Start();
@@ -314,7 +314,7 @@ TEST_F(ShardRecoveryTest, ASnapshotIsVerifiedWholeBeforeItIsAdopted) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, AMissingStoreIsNotTakenForAnEmptyOne) {
+TEST_F(ShardRecoveryTest, MissingStoreIsNotTreatedAsEmpty) {
   Random random(12);
   Start();
   WriteMany(5, &random);
@@ -335,7 +335,7 @@ TEST_F(ShardRecoveryTest, AMissingStoreIsNotTakenForAnEmptyOne) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, AShardThatMustExistIsNotMade) {
+TEST_F(ShardRecoveryTest, MustExistPreventsCreation) {
   Random random(13);
   Start();
   WriteMany(5, &random);
@@ -367,7 +367,7 @@ TEST_F(ShardRecoveryTest, AShardThatMustExistIsNotMade) {
   EXPECT_EQ(ReasonOf(TryStart()), Reason::kCorruption);
 }
 
-TEST_F(ShardRecoveryTest, ADirectoryOfANewerFormatIsRefused) {
+TEST_F(ShardRecoveryTest, NewerDirectoryFormatIsRejected) {
   Start();
   Kill();
   ASSERT_TRUE(
@@ -375,7 +375,7 @@ TEST_F(ShardRecoveryTest, ADirectoryOfANewerFormatIsRefused) {
   EXPECT_EQ(ReasonOf(TryStart()), Reason::kIncompatibleFormat);
 }
 
-TEST_F(ShardRecoveryTest, AStoreOfANewerFormatIsRefused) {
+TEST_F(ShardRecoveryTest, NewerStoreFormatIsRejected) {
   Start();
   const std::string dir = StateDir() + "/store";
   Kill();
@@ -393,7 +393,7 @@ TEST_F(ShardRecoveryTest, AStoreOfANewerFormatIsRefused) {
 }
 
 // The current cluster map may be newer or older than the shard's log.
-TEST_F(ShardRecoveryTest, AShardKnowsItselfWhatItIs) {
+TEST_F(ShardRecoveryTest, StoredDescriptionOverridesOptions) {
   Random random(6);
   Start();
   WriteMany(20, &random);
@@ -410,7 +410,7 @@ TEST_F(ShardRecoveryTest, AShardKnowsItselfWhatItIs) {
 }
 
 // Earlier versions stored only the names, dimensions and metrics of the vectors.
-TEST_F(ShardRecoveryTest, AStoreOfTheFirstFormatIsCompleted) {
+TEST_F(ShardRecoveryTest, FirstStoreFormatIsUpgraded) {
   Random random(6);
   Start();
   WriteMany(20, &random);
@@ -455,13 +455,13 @@ TEST_F(ShardRecoveryTest, AStoreOfTheFirstFormatIsCompleted) {
   EXPECT_EQ(shard_->description()->range, (HashRange{0, 1000}));
 }
 
-TEST_F(ShardRecoveryTest, AShardIsOpenOnlyOnce) {
+TEST_F(ShardRecoveryTest, ShardCannotBeOpenedTwice) {
   Start();
   const auto second = Shard::Open(options_, Environment());
   EXPECT_EQ(ReasonOf(second.status()), Reason::kUnavailable) << second.status();
 }
 
-TEST_F(ShardRecoveryTest, AFullDiskRefusesWritesKeepsReadsAndResumes) {
+TEST_F(ShardRecoveryTest, FullDiskRejectsWritesServesReadsAndResumes) {
   Random random(7);
   Start();
   WriteMany(20, &random);
@@ -498,7 +498,7 @@ TEST_F(ShardRecoveryTest, AFullDiskRefusesWritesKeepsReadsAndResumes) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, ASnapshotMakesAnotherShardTheSame) {
+TEST_F(ShardRecoveryTest, RestoredSnapshotMatchesSource) {
   Random random(8);
   Start();
   WriteMany(80, &random);
@@ -541,7 +541,7 @@ TEST_F(ShardRecoveryTest, ASnapshotMakesAnotherShardTheSame) {
   ExpectEqualToModel(**other);
 }
 
-TEST_F(ShardRecoveryTest, ABadSnapshotLeavesTheShardAsItWas) {
+TEST_F(ShardRecoveryTest, FailedRestoreLeavesShardUnchanged) {
   Random random(9);
   Start();
   WriteMany(20, &random);
@@ -594,7 +594,7 @@ TEST_F(ShardRecoveryTest, ACheckpointWaitsForVectorsToBeLinked) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, LinksThatACheckpointLacksMakeANewOne) {
+TEST_F(ShardRecoveryTest, NewLinksTriggerCheckpoint) {
   Random random(17);
   options_.checkpoint_interval = std::chrono::hours(1);
   Start();
@@ -615,7 +615,7 @@ TEST_F(ShardRecoveryTest, LinksThatACheckpointLacksMakeANewOne) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, ClosingKeepsLinksThatTheCheckpointLacks) {
+TEST_F(ShardRecoveryTest, ClosePersistsLinksAddedSinceCheckpoint) {
   Random random(18);
   Start();
   WriteMany(60, &random);
@@ -628,7 +628,7 @@ TEST_F(ShardRecoveryTest, ClosingKeepsLinksThatTheCheckpointLacks) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardRecoveryTest, OldCheckpointsAreRemovedAndRareChangesDoNotMakeNewOnes) {
+TEST_F(ShardRecoveryTest, OldCheckpointsAreRemovedAndFewChangesDoNotTriggerOne) {
   Random random(11);
   options_.checkpoint_changed_min = 10;
   options_.checkpoint_changed_fraction = 0.5;

@@ -39,7 +39,7 @@ class ShardReplicaTest : public ShardFixture {
   void Log(std::string command) { log_.push_back({{}, std::move(command)}); }
 };
 
-TEST_F(ShardReplicaTest, AJoiningReplicaLearnsFromTheLogWhatItIs) {
+TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptionFromLog) {
   Start();
   EXPECT_FALSE(shard_->IsDescribedInLog());
   Log("");  // a new leader's no-op entry
@@ -82,7 +82,7 @@ TEST_F(ShardReplicaTest, AnEmptyShardIsDescribedWithoutAWrite) {
 }
 
 // Logs from earlier versions contain no description.
-TEST_F(ShardReplicaTest, ALogThatDoesNotSayIsOfTheShardInTheMap) {
+TEST_F(ShardReplicaTest, LogWithoutDescriptionFallsBackToOptions) {
   Start();
   ASSERT_TRUE(Upsert({{PointId(1), {{"", std::vector<float>(8, 1)}}, ""}}).ok());
   const std::shared_ptr<Shard> other = OpenJoining();
@@ -91,7 +91,7 @@ TEST_F(ShardReplicaTest, ALogThatDoesNotSayIsOfTheShardInTheMap) {
   EXPECT_EQ(other->Stats().point_count, 1u);
 }
 
-TEST_F(ShardReplicaTest, AJoiningReplicaLearnsFromASnapshotWhatItIs) {
+TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptionFromSnapshot) {
   Random random(3);
   Start();
   for (uint64_t id = 1; id <= 50; ++id) ASSERT_TRUE(Upsert({MakePoint(PointId(id), &random)}).ok());
@@ -110,7 +110,7 @@ TEST_F(ShardReplicaTest, AJoiningReplicaLearnsFromASnapshotWhatItIs) {
   ExpectEqualToModel(*other);
 }
 
-TEST_F(ShardReplicaTest, AWriteThatWasRoutedByAnotherVersionOfTheRangeChangesNothing) {
+TEST_F(ShardReplicaTest, WriteWithWrongRangeVersionHasNoEffect) {
   Start();
   const WriteOp op = UpsertPoints{{{PointId(1), {{"", std::vector<float>(8, 1)}}, ""}}};
   const WriteSession session{.session = 5, .sequence = 1};

@@ -41,7 +41,7 @@ class ShardSparseTest : public ShardFixture {
   }
 };
 
-TEST_F(ShardSparseTest, TheGreatestProductsComeFirstAndStrangersNotAtAll) {
+TEST_F(ShardSparseTest, RanksByDotProductAndOmitsDisjointVectors) {
   Start();
   ASSERT_TRUE(Upsert({MakeWords(1, {1, 5}, {1, 1}), MakeWords(2, {5}, {3}), MakeWords(3, {7}, {9}),
                       MakeWords(4, {1}, {-2}), MakeWords(5, {}, {}), MakeWords(6, {1, 5}, {1, 1})})
@@ -58,7 +58,7 @@ TEST_F(ShardSparseTest, TheGreatestProductsComeFirstAndStrangersNotAtAll) {
   EXPECT_TRUE(Search(QueryFor({}, {})).empty());
 }
 
-TEST_F(ShardSparseTest, FiltersAndRecordsAreAsForOthers) {
+TEST_F(ShardSparseTest, SupportsFiltersAndRecordSelection) {
   Start();
   Random random(1);
   std::vector<Point> points;
@@ -85,18 +85,19 @@ TEST_F(ShardSparseTest, FiltersAndRecordsAreAsForOthers) {
     EXPECT_EQ(Search(query), expected);
     EXPECT_EQ(Search(query, kAll), expected);
 
-    const auto tally = shard_->Tally({IndexTally{"words", {0, 3, 7, 90}}, query.filter});
-    ASSERT_TRUE(tally.ok()) << tally.status();
-    EXPECT_EQ(tally->point_count, expected.size());
+    const auto aggregation =
+        shard_->Aggregate({SparseIndexAggregation{"words", {0, 3, 7, 90}}, query.filter});
+    ASSERT_TRUE(aggregation.ok()) << aggregation.status();
+    EXPECT_EQ(aggregation->point_count, expected.size());
     std::vector<uint64_t> counts(4);
     for (const auto& [id, score] : expected) {
       counts[0] += id % 5 == 0;
       counts[1] += id % 5 == 3;
       ++counts[3];
     }
-    ASSERT_EQ(tally->counts.size(), 4);
-    for (size_t i = 0; i < 4; ++i) EXPECT_EQ(tally->counts[i].second, counts[i]) << i;
-    EXPECT_EQ(tally->counts[3].first, TallyValue(int64_t{90}));
+    ASSERT_EQ(aggregation->counts.size(), 4);
+    for (size_t i = 0; i < 4; ++i) EXPECT_EQ(aggregation->counts[i].second, counts[i]) << i;
+    EXPECT_EQ(aggregation->counts[3].first, AggregationValue(int64_t{90}));
   }
   query.k = 1;
   query.filter.clear();
@@ -107,19 +108,19 @@ TEST_F(ShardSparseTest, FiltersAndRecordsAreAsForOthers) {
   EXPECT_EQ(record.vectors, points[record.id.number()].vectors);
 }
 
-TEST_F(ShardSparseTest, TalliesFollowWritesAndRestarts) {
+TEST_F(ShardSparseTest, IndexCountsReflectWritesAndRestarts) {
   Start();
   ASSERT_TRUE(
       Upsert({MakeWords(1, {1, 2}, {1, 1}), MakeWords(2, {2}, {3}), MakeWords(3, {2}, {1})}).ok());
   ASSERT_TRUE(Upsert({MakeWords(1, {2, 3}, {1, 1})}).ok());
   ASSERT_TRUE(Write(DeletePoints{{PointId(uint64_t{3})}}).ok());
   const auto check = [&] {
-    const auto tally = shard_->Tally({IndexTally{"words", {1, 2, 3}}, ""});
-    ASSERT_TRUE(tally.ok()) << tally.status();
-    EXPECT_EQ(tally->point_count, 2);
-    const std::vector<std::pair<TallyValue, uint64_t>> expected = {
+    const auto aggregation = shard_->Aggregate({SparseIndexAggregation{"words", {1, 2, 3}}, ""});
+    ASSERT_TRUE(aggregation.ok()) << aggregation.status();
+    EXPECT_EQ(aggregation->point_count, 2);
+    const std::vector<std::pair<AggregationValue, uint64_t>> expected = {
         {int64_t{1}, 0}, {int64_t{2}, 2}, {int64_t{3}, 1}};
-    EXPECT_EQ(tally->counts, expected);
+    EXPECT_EQ(aggregation->counts, expected);
     ExpectEqualToModel();
   };
   check();
@@ -132,7 +133,7 @@ TEST_F(ShardSparseTest, TalliesFollowWritesAndRestarts) {
   check();
 }
 
-TEST_F(ShardSparseTest, ADamagedCheckpointIsBuiltAgainFromTheStore) {
+TEST_F(ShardSparseTest, CorruptCheckpointIsRebuiltFromStore) {
   Start();
   Random random(2);
   std::vector<Point> points;
@@ -140,18 +141,18 @@ TEST_F(ShardSparseTest, ADamagedCheckpointIsBuiltAgainFromTheStore) {
   ASSERT_TRUE(Upsert(points).ok());
   ASSERT_TRUE(shard_->Close().ok());
   Kill();
-  size_t damaged_count = 0;
+  size_t corrupted_count = 0;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(options_.dir)) {
     if (entry.path().extension() != ".sparse") continue;
     std::filesystem::resize_file(entry.path(), entry.file_size() - 1);
-    ++damaged_count;
+    ++corrupted_count;
   }
-  EXPECT_EQ(damaged_count, 1);
+  EXPECT_EQ(corrupted_count, 1);
   Start();
   ExpectEqualToModel();
 }
 
-TEST_F(ShardSparseTest, WhatIsNoSparseVectorIsAnApplicationError) {
+TEST_F(ShardSparseTest, InvalidSparseVectorIsApplicationError) {
   Start();
   const std::vector<std::pair<Point, std::string>> wrong = {
       {MakeWords(1, {1, 2}, {1}), "has 2 indices and 1 values"},
@@ -163,7 +164,7 @@ TEST_F(ShardSparseTest, WhatIsNoSparseVectorIsAnApplicationError) {
     EXPECT_EQ(ReasonOf(status), Reason::kInvalidArgument);
     EXPECT_NE(status.message().find(message), std::string_view::npos) << status;
   }
-  EXPECT_EQ(ReasonOf(shard_->Tally({IndexTally{"small", {1}}, ""}).status()),
+  EXPECT_EQ(ReasonOf(shard_->Aggregate({SparseIndexAggregation{"small", {1}}, ""}).status()),
             Reason::kInvalidArgument);
   EXPECT_EQ(shard_->Stats().point_count, 0);
 }

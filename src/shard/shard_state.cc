@@ -19,10 +19,10 @@ constexpr size_t kMarksMax = 16;
 }  // namespace
 
 StatusOr<std::shared_ptr<Shard::State>> Shard::State::Open(const std::string& path, Mode mode,
-                                                           const First& first,
+                                                           const InitialState& first,
                                                            const ShardOptions& options,
                                                            const ShardEnvironment& environment,
-                                                           ReaderGate* gate) {
+                                                           ReadEpochs* epochs) {
   if (mode == Mode::kCreate) VECTRON_RETURN_IF_ERROR(MakeDirectories(path));
   Store::Options store_options;
   store_options.create_if_missing = mode == Mode::kCreate;
@@ -41,7 +41,7 @@ StatusOr<std::shared_ptr<Shard::State>> Shard::State::Open(const std::string& pa
   state->serveable_from = stored.applied();
   state->Publish(stored);
   const TimePoint store_opened = environment.clock->Now();
-  VECTRON_RETURN_IF_ERROR(state->OpenIndex(gate, store_opened));
+  VECTRON_RETURN_IF_ERROR(state->OpenIndex(epochs, store_opened));
   times.store = store_opened - times.begun;
   times.opened = environment.clock->Now();
   times.index = times.opened - store_opened;
@@ -60,29 +60,30 @@ Shard::State::~State() {
 }
 
 Status Shard::State::VerifyStore(Mode mode) {
-  VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> mark, ReadWholeFile(DamageMarkPath()));
+  VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> mark,
+                           ReadWholeFile(CorruptionMarkerPath()));
   if (!mark.has_value() && mode != Mode::kAdopt) return OkStatus();
   VECTRON_RETURN_IF_ERROR(storage::VerifyFiles(store->database()));
   if (!mark.has_value()) return OkStatus();
   VECTRON_LOG_WARN("{}: was damaged, and all of its files are intact again", path);
-  return storage::RemoveTree(DamageMarkPath());
+  return storage::RemoveTree(CorruptionMarkerPath());
 }
 
-Status Shard::State::Damage() const {
-  if (!is_damaged_.load(std::memory_order_acquire)) return OkStatus();
-  MutexLock lock(damage_mutex_);
-  return damage_;
+Status Shard::State::CorruptionStatus() const {
+  if (!is_corrupt_.load(std::memory_order_acquire)) return OkStatus();
+  MutexLock lock(corruption_mutex_);
+  return corruption_;
 }
 
-void Shard::State::SetDamage(const Status& damage) const {
-  MutexLock lock(damage_mutex_);
-  if (is_damaged_.load(std::memory_order_relaxed)) return;
-  damage_ = damage;
-  is_damaged_.store(true, std::memory_order_release);
-  const std::string message(damage.message().data(), damage.message().size());
+void Shard::State::MarkCorrupt(const Status& corruption) const {
+  MutexLock lock(corruption_mutex_);
+  if (is_corrupt_.load(std::memory_order_relaxed)) return;
+  corruption_ = corruption;
+  is_corrupt_.store(true, std::memory_order_release);
+  const std::string message(corruption.message().data(), corruption.message().size());
   VECTRON_LOG_ERROR("{}; the shard does not serve any more", message);
   // Open normally verifies only what it reads. The marker file makes it verify everything.
-  const Status marked = WriteFileAtomically(DamageMarkPath(), message + "\n");
+  const Status marked = WriteFileAtomically(CorruptionMarkerPath(), message + "\n");
   if (!marked.ok()) VECTRON_LOG_WARN("{}", marked.ToString());
 }
 
@@ -91,7 +92,7 @@ void Shard::State::Publish(const StoreState& state, std::span<const StateHash> n
   fence_by_name = state.fence.by_name;
   fence_by_alias = state.fence.by_alias;
   point_count.store(state.hash.point_count, std::memory_order_relaxed);
-  store_reach.store(state.applied().value(), std::memory_order_release);
+  store_visible_max.store(state.applied().value(), std::memory_order_release);
   store_applied.store(state.applied().value(), std::memory_order_release);
   MutexLock lock(hash_mutex);
   published_hash = state.hash;
@@ -107,14 +108,14 @@ std::optional<StateHash> Shard::State::HashAt(LogIndex mark) const {
   return it == marks.end() ? std::nullopt : std::optional(*it);
 }
 
-Status Shard::State::OpenIndex(ReaderGate* gate, TimePoint now) {
+Status Shard::State::OpenIndex(ReadEpochs* epochs, TimePoint now) {
   VECTRON_ASSIGN_OR_RETURN(auto loaded,
-                           checkpoints.Load(store->schema(), gate, path, store_state.applied()));
+                           checkpoints.Load(store->schema(), epochs, path, store_state.applied()));
   // For a checkpoint from early in a bulk load, rebuilding is faster than replaying the rest.
-  constexpr uint64_t kOutgrown = 8;
+  constexpr uint64_t kRebuildGrowthFactor = 8;
   if (!loaded.has_value() ||
-      loaded->index->Observe().vector_count * kOutgrown < store_state.hash.point_count) {
-    return BuildIndex(gate);
+      loaded->index->Observe().vector_count * kRebuildGrowthFactor < store_state.hash.point_count) {
+    return BuildIndex(epochs);
   }
   index = std::move(loaded->index);
   index_applied.store(loaded->applied.value());
@@ -123,12 +124,12 @@ Status Shard::State::OpenIndex(ReaderGate* gate, TimePoint now) {
   return OkStatus();
 }
 
-Status Shard::State::BuildIndex(ReaderGate* gate) {
+Status Shard::State::BuildIndex(ReadEpochs* epochs) {
   if (store_state.hash.point_count > 0) {
     VECTRON_LOG_WARN("{}: no checkpoint of the index is of use; it is built from {} points", path,
                      store_state.hash.point_count);
   }
-  VECTRON_ASSIGN_OR_RETURN(index, PointIndex::Create(store->schema(), gate, path));
+  VECTRON_ASSIGN_OR_RETURN(index, PointIndex::Create(store->schema(), epochs, path));
   for (size_t number = 0; number < store->schema().size(); ++number) {
     storage::IterateOptions options;
     options.read.fill_cache = false;

@@ -35,14 +35,15 @@ struct Shard::State {
     kAdopt,  // A copy from another replica. Fully verified before use.
   };
   // Initial contents of a newly created state.
-  struct First {
+  struct InitialState {
     DescriptionPtr description;
     LogIndex applied;
   };
   static StatusOr<std::shared_ptr<State>> Open(const std::string& path, Mode mode,
-                                               const First& first, const ShardOptions& options,
+                                               const InitialState& first,
+                                               const ShardOptions& options,
                                                const ShardEnvironment& environment,
-                                               ReaderGate* gate);
+                                               ReadEpochs* epochs);
   State(std::string state_path, std::shared_ptr<Store> opened, const ShardOptions& options,
         TimePoint now)
       : path(std::move(state_path)),
@@ -63,9 +64,9 @@ struct Shard::State {
   // A blank state has no description yet and cannot hold points.
   bool is_blank() const { return store->description() == nullptr; }
   // Returns the first corruption detected, or OK. The OK case is cheap.
-  Status Damage() const;
+  Status CorruptionStatus() const;
   // Records the first corruption in memory and on disk, and logs it. Thread-safe.
-  void SetDamage(const Status& damage) const;
+  void MarkCorrupt(const Status& corruption) const;
   void Publish(const StoreState& state, std::span<const StateHash> new_marks = {});
   StateHash hash() const {
     MutexLock lock(hash_mutex);
@@ -103,7 +104,7 @@ struct Shard::State {
   std::atomic<uint64_t> store_applied{0};
   // Like store_applied, but advanced before the store is written, so it is an upper bound on the
   // entries that a reader can observe.
-  std::atomic<uint64_t> store_reach{0};
+  std::atomic<uint64_t> store_visible_max{0};
   std::atomic<uint64_t> index_applied{0};
   std::atomic<uint64_t> point_count{0};
   // Written in this order and read in the opposite one, so a fence is never behind its version.
@@ -125,16 +126,16 @@ struct Shard::State {
 
   // Returns the payload indexes, or null if no filter has needed them yet. They are replaced and
   // modified under Shard::apply_mutex_.
-  std::shared_ptr<FieldColumns> Columns() const {
+  std::shared_ptr<PayloadIndexes> Columns() const {
     MutexLock lock(columns_mutex);
     return columns;
   }
   mutable Mutex columns_mutex;
-  std::shared_ptr<FieldColumns> columns ABSL_GUARDED_BY(columns_mutex);
+  std::shared_ptr<PayloadIndexes> columns ABSL_GUARDED_BY(columns_mutex);
   // True while missing columns are being built.
-  bool is_making_columns ABSL_GUARDED_BY(columns_mutex) = false;
-  CondVar columns_made;
-  // The last filter that Shard::PrepareFilter completed for the current `columns`.
+  bool is_building_columns ABSL_GUARDED_BY(columns_mutex) = false;
+  CondVar columns_built;
+  // The last filter that Shard::SyncPayloadIndexes completed for the current `columns`.
   std::string prepared_filter ABSL_GUARDED_BY(columns_mutex);
 
   // Guarded by Shard::checkpoint_mutex_.
@@ -146,14 +147,14 @@ struct Shard::State {
  private:
   // Verifies all files if the state is a received snapshot or was marked corrupt.
   Status VerifyStore(Mode mode);
-  Status OpenIndex(ReaderGate* gate, TimePoint now);
-  Status BuildIndex(ReaderGate* gate);
-  std::string DamageMarkPath() const { return path + "/DAMAGED"; }
+  Status OpenIndex(ReadEpochs* epochs, TimePoint now);
+  Status BuildIndex(ReadEpochs* epochs);
+  std::string CorruptionMarkerPath() const { return path + "/DAMAGED"; }
 
   // Mutable because const reads may detect corruption.
-  mutable std::atomic<bool> is_damaged_{false};
-  mutable Mutex damage_mutex_;
-  mutable Status damage_ ABSL_GUARDED_BY(damage_mutex_);
+  mutable std::atomic<bool> is_corrupt_{false};
+  mutable Mutex corruption_mutex_;
+  mutable Status corruption_ ABSL_GUARDED_BY(corruption_mutex_);
 };
 
 }  // namespace vectron::shard

@@ -4,23 +4,27 @@
 
 namespace vectron::shard {
 
-StatusOr<TallyResult> Shard::Tally(const TallyQuery& query, const ReadLimits& limits) const {
-  if (const auto* of = std::get_if<IndexTally>(&query.of)) {
-    return TallyIndices(*of, query.filter);
+StatusOr<AggregationResult> Shard::Aggregate(const AggregationQuery& query,
+                                             const ReadLimits& limits) const {
+  if (const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec)) {
+    return AggregateSparseIndices(*spec, query.filter);
   }
-  if (const auto* of = std::get_if<IdSetTally>(&query.of)) return TallyIdSets(*of, limits);
-  return TallyField(std::get<FieldTally>(query.of), query.filter, limits);
+  if (const auto* spec = std::get_if<IdSetAggregation>(&query.spec))
+    return AggregateIdSets(*spec, limits);
+  return AggregateField(std::get<FieldAggregation>(query.spec), query.filter, limits);
 }
 
-StatusOr<TallyResult> Shard::TallyField(const FieldTally& tally, const std::string& filter,
-                                        const ReadLimits& limits) const {
-  const auto read = [&](const State&, const Filtering* filtering) -> StatusOr<TallyResult> {
-    const FieldColumns& columns = *filtering->columns;
-    VECTRON_ASSIGN_OR_RETURN(const FieldColumns::Numbers selected,
-                             columns.Select(filtering->filter, *filtering->moment));
-    return columns.Tally(tally, selected, *filtering->moment, limits.bytes_max);
+StatusOr<AggregationResult> Shard::AggregateField(const FieldAggregation& aggregation,
+                                                  const std::string& filter,
+                                                  const ReadLimits& limits) const {
+  const auto read = [&](const State&,
+                        const FilterContext* filter_context) -> StatusOr<AggregationResult> {
+    const PayloadIndexes& columns = *filter_context->columns;
+    VECTRON_ASSIGN_OR_RETURN(const PayloadIndexes::VersionSet selected,
+                             columns.Select(filter_context->filter, *filter_context->view));
+    return columns.Aggregate(aggregation, selected, *filter_context->view, limits.bytes_max);
   };
-  return ReadFrom(FilterOrAll(filter), read, &tally.path);
+  return ReadFrom(FilterOrAll(filter), read, &aggregation.path);
 }
 
 }  // namespace vectron::shard

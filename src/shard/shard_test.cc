@@ -51,7 +51,7 @@ class ShardTest : public ShardFixture {
   }
 };
 
-TEST_F(ShardTest, APointComesBackBitForBitAndCanBeFound) {
+TEST_F(ShardTest, PointRoundTripsBitExactAndIsSearchable) {
   Point point{PointId(7), {Default(-0.0f, 1e-42f), Small(1, 2, 3)}, "{ \"a\" : 1.50 }"};
   point.vectors[0].values[2] = std::numeric_limits<float>::denorm_min();
   EXPECT_EQ(*Upsert({point}), 1u);
@@ -66,7 +66,7 @@ TEST_F(ShardTest, APointComesBackBitForBitAndCanBeFound) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardTest, SearchesSeePointsBeforeAndAfterTheyAreLinked) {
+TEST_F(ShardTest, SearchFindsPointsBeforeAndAfterIndexing) {
   std::vector<Point> points;
   for (int i = 0; i < 50; ++i) {
     points.push_back({PointId(static_cast<uint64_t>(i)), {Default(static_cast<float>(i))}, ""});
@@ -74,14 +74,14 @@ TEST_F(ShardTest, SearchesSeePointsBeforeAndAfterTheyAreLinked) {
   ASSERT_TRUE(Upsert(points).ok());
   EXPECT_EQ(shard_->Stats().pending_count, 50u);
   EXPECT_THAT(Ids(*Search(Near(20.1f))), ElementsAre(20, 21, 19));
-  EXPECT_GT(shard_->TailFill(), 0);
+  EXPECT_GT(shard_->IndexingBacklog(), 0);
   LinkAll();
   EXPECT_EQ(shard_->Stats().linked_count, 50u);
-  EXPECT_EQ(shard_->TailFill(), 0);
+  EXPECT_EQ(shard_->IndexingBacklog(), 0);
   EXPECT_THAT(Ids(*Search(Near(20.1f))), ElementsAre(20, 21, 19));
 }
 
-TEST_F(ShardTest, ScoresAreAsTheMetricSaysAndTiesAreOrderedById) {
+TEST_F(ShardTest, ScoresFollowMetricAndTiesBreakById) {
   ASSERT_TRUE(Upsert({{PointId(5), {Default(3), Small(1, 0, 0)}, ""},
                       {PointId(4), {Default(-3), Small(0, 2, 0)}, ""},
                       {PointId(9), {Default(1), Small(3, 3, 0)}, ""}})
@@ -107,7 +107,7 @@ TEST_F(ShardTest, ScoresAreAsTheMetricSaysAndTiesAreOrderedById) {
   EXPECT_THAT(Ids(*Search(near)), ElementsAre(9));
 }
 
-TEST_F(ShardTest, OfEqualsTheFirstIdsAreTheResultWhateverTheLimit) {
+TEST_F(ShardTest, TiesReturnLowestIdsForAnyLimit) {
   // More than one page of ties, inserted in descending id order. Only some are indexed.
   constexpr uint64_t kCount = 600;
   for (uint64_t id = kCount; id > 0; id -= 100) {
@@ -130,7 +130,7 @@ TEST_F(ShardTest, OfEqualsTheFirstIdsAreTheResultWhateverTheLimit) {
   }
 }
 
-TEST_F(ShardTest, EqualsWithStringIdsAreOrderedToo) {
+TEST_F(ShardTest, TiesBreakByIdForStringIds) {
   std::vector<Point> points;
   std::vector<PointId> ids;
   for (int i = 0; i < 40; ++i) ids.emplace_back(fmt::format("p{:02}", (i * 17) % 40));
@@ -148,7 +148,7 @@ TEST_F(ShardTest, EqualsWithStringIdsAreOrderedToo) {
 }
 
 // The client passes the last hit of each page as the cursor for the next.
-TEST_F(ShardTest, ASearchGoesOnBehindTheLastHitThatWasShown) {
+TEST_F(ShardTest, SearchPaginatesAfterCursor) {
   std::vector<Point> points;
   std::vector<PointId> expected;
   for (int i = 0; i < 200; ++i) {
@@ -184,7 +184,7 @@ TEST_F(ShardTest, ASearchGoesOnBehindTheLastHitThatWasShown) {
   EXPECT_THAT(Ids(*Search(query)), ElementsAre(53, 55, 56, 58, 59, 61, 64));
 }
 
-TEST_F(ShardTest, SelectDecidesWhatASearchFetches) {
+TEST_F(ShardTest, SelectControlsReturnedFields) {
   ASSERT_TRUE(Upsert({{PointId(1), {Default(1), Small(1, 1, 1)}, "{\"k\":1}"}}).ok());
   const auto bare = *Search(Near(1));
   EXPECT_EQ(bare[0].record.payload, "");
@@ -198,7 +198,7 @@ TEST_F(ShardTest, SelectDecidesWhatASearchFetches) {
   EXPECT_EQ(one[0].record.payload, "");
 }
 
-TEST_F(ShardTest, AReplacementTakesTheOldPointsPlaceAndDropsVectorsItLacks) {
+TEST_F(ShardTest, UpsertReplacesPointAndDropsOmittedVectors) {
   ASSERT_TRUE(Upsert({{PointId(1), {Default(1), Small(1, 0, 0)}, "{\"a\":1}"}}).ok());
   EXPECT_EQ(*Upsert({{PointId(1), {Default(100)}, ""}}), 1u);
   const Record record = GetOne(PointId(1));
@@ -214,7 +214,7 @@ TEST_F(ShardTest, AReplacementTakesTheOldPointsPlaceAndDropsVectorsItLacks) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardTest, OfDuplicateIdsInABatchTheLastOneWins) {
+TEST_F(ShardTest, LastDuplicateIdInBatchWins) {
   EXPECT_EQ(*Upsert({{PointId(1), {Default(1), Small(1, 1, 1)}, "{\"v\":1}"},
                      {PointId(2), {Default(2)}, ""},
                      {PointId(1), {Default(5)}, "{\"v\":2}"}}),
@@ -277,7 +277,7 @@ TEST_F(ShardTest, SettingAKeyToNullRemovesItAndOldEntriesKeepTheirMeaning) {
   EXPECT_EQ(GetOne(ids[1]).payload, R"({"a":null})");
 }
 
-TEST_F(ShardTest, APayloadWriteWithAMissingIdNamesItAndChangesNothing) {
+TEST_F(ShardTest, PayloadWriteWithMissingIdFailsAtomically) {
   ASSERT_TRUE(Upsert({{PointId(1), {Default(1)}, "{\"a\":1}"}}).ok());
   const std::vector<PointId> ids = {PointId(1), PointId("gone"), PointId(8)};
   const std::vector<WriteOp> ops = {SetPayload{ids, "{\"a\":2}"}, OverwritePayload{ids, "{}"},
@@ -293,7 +293,7 @@ TEST_F(ShardTest, APayloadWriteWithAMissingIdNamesItAndChangesNothing) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardTest, APayloadThatWouldGrowPastTheLimitIsRefused) {
+TEST_F(ShardTest, PayloadGrowthBeyondLimitIsRejected) {
   ASSERT_TRUE(Upsert({{PointId(1), {Default(1)}, ""}}).ok());
   const std::string half(600 << 10, 'x');
   ASSERT_TRUE(Write(SetPayload{{PointId(1)}, "{\"a\":\"" + half + "\"}"}).ok());
@@ -304,7 +304,7 @@ TEST_F(ShardTest, APayloadThatWouldGrowPastTheLimitIsRefused) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardTest, TheLimitOfAPayloadIsItsEntrys) {
+TEST_F(ShardTest, PayloadLimitComesFromLogEntry) {
   const auto text = [](char key, size_t bytes) {
     return fmt::format(R"({{"{}":"{}"}})", key, std::string(bytes, 'x'));
   };
@@ -348,7 +348,7 @@ TEST_F(ShardTest, EntriesAppliedTogetherSeeEachOther) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardTest, ARetryIsAppliedOnceAlsoAfterARestart) {
+TEST_F(ShardTest, RetryIsAppliedOnceAcrossRestart) {
   const WriteOp op = UpsertPoints{{{PointId(1), {Default(1)}, ""}}};
   const WriteSession session{.session = 77, .sequence = 1};
   ASSERT_EQ(*Write(op, session), 1u);
@@ -368,7 +368,7 @@ TEST_F(ShardTest, ARetryIsAppliedOnceAlsoAfterARestart) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardTest, NumbersAndStringsAreScrolledInTheirOrder) {
+TEST_F(ShardTest, ScrollOrdersIntegerIdsBeforeStringIds) {
   const std::string long_id(kPointIdBytesMax, 'z');
   std::vector<Point> points;
   for (const PointId& id : {PointId("b"), PointId(300), PointId(long_id), PointId(~uint64_t{0}),
@@ -388,7 +388,7 @@ TEST_F(ShardTest, NumbersAndStringsAreScrolledInTheirOrder) {
   EXPECT_EQ(rest.next, std::nullopt);
 }
 
-TEST_F(ShardTest, LargePayloadsSurviveAsTheyAre) {
+TEST_F(ShardTest, LargePayloadSurvivesRestart) {
   const std::string payload = "{\"text\":\"" + std::string(900'000, 'q') + "\"}";
   ASSERT_TRUE(Upsert({{PointId(1), {Default(1)}, payload}}).ok());
   MakeDurable();
@@ -429,7 +429,7 @@ TEST_F(ShardTest, WrongVectorsInALogEntryAreAnApplicationError) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardTest, WrongSearchesAreRefusedWithAReason) {
+TEST_F(ShardTest, InvalidSearchIsRejectedWithReason) {
   SearchQuery query = Near(1);
   query.vector.pop_back();
   EXPECT_EQ(ReasonOf(Search(query).status()), Reason::kInvalidArgument);
@@ -437,7 +437,7 @@ TEST_F(ShardTest, WrongSearchesAreRefusedWithAReason) {
   EXPECT_THAT(Message(Search(query).status()), HasSubstr("there are: \"\", \"small\""));
 }
 
-TEST_F(ShardTest, ALogEntryThatDoesNotParseStopsTheShardWithoutChangingIt) {
+TEST_F(ShardTest, MalformedLogEntryFailsApplyWithoutChanges) {
   ASSERT_TRUE(Upsert({{PointId(1), {Default(1)}, ""}}).ok());
   log_.push_back({{}, EncodeCommand(UpsertPoints{{{PointId(2), {Default(1)}, ""}}})});
   log_.push_back({{}, "\xff\xff not a command"});
@@ -450,7 +450,7 @@ TEST_F(ShardTest, ALogEntryThatDoesNotParseStopsTheShardWithoutChangingIt) {
 }
 
 // Uses one positive and one negative example. Higher scores are better for every metric.
-TEST_F(ShardTest, SearchesByExamplesPageAndKeepToAFilter) {
+TEST_F(ShardTest, SearchByExamplesSupportsPagingAndFilter) {
   std::vector<Point> points;
   for (uint64_t id = 0; id < 20; ++id) {
     points.push_back({PointId(id),
@@ -484,7 +484,7 @@ TEST_F(ShardTest, SearchesByExamplesPageAndKeepToAFilter) {
   EXPECT_THAT(Ids(*Search(query)), ElementsAre(13, 11));
 }
 
-TEST_F(ShardTest, EmptyEntriesMoveTheIndexOn) {
+TEST_F(ShardTest, EmptyEntriesAdvanceAppliedIndex) {
   log_.resize(3);
   const auto applied = ApplyLog(1, 3);
   ASSERT_TRUE(applied.ok());
@@ -500,7 +500,7 @@ TEST_F(ShardTest, EmptyEntriesMoveTheIndexOn) {
   EXPECT_EQ(shard_->AppliedIndex(), LogIndex(5));
 }
 
-TEST_F(ShardTest, PointsThatWereWrittenSinceAreLeftOut) {
+TEST_F(ShardTest, NotAfterSkipsPointsWrittenLater) {
   Random random(1);
   for (uint64_t id = 1; id <= 3; ++id) {
     ASSERT_TRUE(Upsert({MakePoint(PointId(id), &random)}).ok());
@@ -522,8 +522,8 @@ TEST_F(ShardTest, PointsThatWereWrittenSinceAreLeftOut) {
   EXPECT_EQ(write(DeletePoints{{PointId(3)}}), 1u);
 }
 
-TEST_F(ShardTest, VerifiesAsOfAMark) {
-  const auto go_on = [] { return OkStatus(); };
+TEST_F(ShardTest, VerifyReturnsHashAtMark) {
+  const auto check_cancelled = [] { return OkStatus(); };
   Random random(1);
   ASSERT_TRUE(Upsert({MakePoint(PointId(1), &random), MakePoint(PointId(2), &random)}).ok());
   const StateHash before = shard_->CurrentStateHash();
@@ -531,19 +531,19 @@ TEST_F(ShardTest, VerifiesAsOfAMark) {
   const LogIndex mark = last();
   ASSERT_TRUE(ApplyLog(mark.value(), mark.value()).ok());
   ASSERT_TRUE(Write(DeletePoints{{PointId(1)}}).ok());
-  const auto marked = shard_->Verify(mark, go_on);
+  const auto marked = shard_->Verify(mark, check_cancelled);
   ASSERT_TRUE(marked.ok()) << marked.status();
   EXPECT_EQ(marked->index, mark);
   EXPECT_EQ(marked->point_count, 2u);
   EXPECT_EQ(marked->low, before.low);
   EXPECT_NE(marked->low, shard_->CurrentStateHash().low);
 
-  EXPECT_EQ(ReasonOf(shard_->Verify(last(), go_on).status()), Reason::kUnavailable);
+  EXPECT_EQ(ReasonOf(shard_->Verify(last(), check_cancelled).status()), Reason::kUnavailable);
   const auto cancelled = [] { return MakeError(Reason::kCancelled, "no more"); };
   EXPECT_EQ(ReasonOf(shard_->Verify(mark, cancelled).status()), Reason::kCancelled);
 }
 
-TEST_F(ShardTest, VerifyFindsWhatNobodyWrote) {
+TEST_F(ShardTest, VerifyDetectsModifiedRecord) {
   Random random(1);
   const Point point = MakePoint(PointId(1), &random);
   ASSERT_TRUE(Upsert({point}).ok());
@@ -563,14 +563,14 @@ TEST_F(ShardTest, VerifyFindsWhatNobodyWrote) {
   Start();
   log_.push_back({{}, EncodeDescriptionCommand(shard_->description())});
   ASSERT_TRUE(ApplyLog(last().value(), last().value()).ok());
-  const auto damaged = shard_->Verify(last(), [] { return OkStatus(); });
-  EXPECT_EQ(ReasonOf(damaged.status()), Reason::kCorruption) << damaged.status();
+  const auto corrupted = shard_->Verify(last(), [] { return OkStatus(); });
+  EXPECT_EQ(ReasonOf(corrupted.status()), Reason::kCorruption) << corrupted.status();
   // The mismatch is only reported. The shard keeps serving, as other replicas may have the same
   // data.
-  EXPECT_TRUE(shard_->Damage().ok());
+  EXPECT_TRUE(shard_->CorruptionStatus().ok());
 }
 
-TEST_F(ShardTest, TwoShardsWithTheSamePointsHaveTheSameHashInAnyOrder) {
+TEST_F(ShardTest, StateHashIsOrderIndependent) {
   StateHash a;
   StateHash b;
   a.Add(HashPoint("k1", "r1"));

@@ -62,7 +62,7 @@ storage::DatabaseOptions DatabaseOptionsOf(const Store::Options& options) {
   database.dir = options.dir;
   database.durability = storage::Durability::kFlush;
   database.create_if_missing = options.create_if_missing;
-  database.families_when_needed = true;
+  database.create_families_lazily = true;
   database.families.resize(4);
   database.families[Store::kMeta] = {"meta", FamilyProfile::kMeta, 1 << 20};
   database.families[Store::kPoints] = {"points", FamilyProfile::kRecords, 8 << 20};
@@ -269,7 +269,7 @@ StatusOr<Record> Store::MakeRecord(PointId id, std::string_view key, std::string
   return made;
 }
 
-StatusOr<Store::HashCheck> Store::CheckHash(const std::function<Status()>& go_on) const {
+StatusOr<Store::HashCheck> Store::CheckHash(const std::function<Status()>& check_cancelled) const {
   const auto snapshot = database_->NewSnapshot();
   VECTRON_ASSIGN_OR_RETURN(const auto value,
                            database_->Get(kMeta, kStateKey, {.snapshot = snapshot.get()}));
@@ -281,7 +281,7 @@ StatusOr<Store::HashCheck> Store::CheckHash(const std::function<Status()>& go_on
       database_->NewIterator(kPoints, {.read = {.snapshot = snapshot.get(), .fill_cache = false}});
   std::string record;
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
-    if (hash.point_count % kRecordsPerRead == 0) VECTRON_RETURN_IF_ERROR(go_on());
+    if (hash.point_count % kRecordsPerRead == 0) VECTRON_RETURN_IF_ERROR(check_cancelled());
     const auto view = DecodeRecord(it->value());
     if (!view.ok()) return At(database_->dir(), view.status());
     VECTRON_ASSIGN_OR_RETURN(const std::vector<NamedVector> vectors,
@@ -294,7 +294,8 @@ StatusOr<Store::HashCheck> Store::CheckHash(const std::function<Status()>& go_on
     hash.Add(HashPoint(it->key(), record));
   }
   VECTRON_RETURN_IF_ERROR(it->status());
-  VECTRON_RETURN_IF_ERROR(IdSetReader(database_.get(), snapshot.get()).AddHash(go_on, &hash));
+  VECTRON_RETURN_IF_ERROR(
+      IdSetReader(database_.get(), snapshot.get()).AddHash(check_cancelled, &hash));
   return HashCheck{state.hash, hash};
 }
 

@@ -98,7 +98,7 @@ class Store {
     StateHash kept;
     StateHash computed;
   };
-  StatusOr<HashCheck> CheckHash(const std::function<Status()>& go_on) const;
+  StatusOr<HashCheck> CheckHash(const std::function<Status()>& check_cancelled) const;
 
  private:
   Store() = default;

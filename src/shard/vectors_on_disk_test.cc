@@ -24,7 +24,7 @@ class VectorsOnDiskTest : public ShardFixture {
   Random random_{3};
 };
 
-TEST_F(VectorsOnDiskTest, AreThereAfterAStartWithAndWithoutACheckpoint) {
+TEST_F(VectorsOnDiskTest, SurviveRestartWithAndWithoutCheckpoint) {
   Start();
   ASSERT_TRUE(Write(Points(0, 200)).ok());
   ASSERT_TRUE(Write(Points(100, 50)).ok());
@@ -41,11 +41,11 @@ TEST_F(VectorsOnDiskTest, AreThereAfterAStartWithAndWithoutACheckpoint) {
 }
 
 // The index must accept whatever the store accepted, so its disk space is reserved first.
-TEST_F(VectorsOnDiskTest, AWriteWithoutRoomForThemChangesNothingAndIsAppliedLater) {
+TEST_F(VectorsOnDiskTest, WriteOnFullDiskChangesNothingAndIsAppliedLater) {
   Start();
   ASSERT_TRUE(Write(Points(0, 100)).ok());
   {
-    const testing::SmallFiles full(1 << 20);
+    const testing::ScopedFileSizeLimit full(1 << 20);
     EXPECT_EQ(ReasonOf(Write(Points(50, 400)).status()), Reason::kDiskFull);
     EXPECT_EQ(shard_->AppliedIndex(), LogIndex(1));
     EXPECT_EQ(shard_->Stats().point_count, 100u);
@@ -61,7 +61,7 @@ TEST_F(VectorsOnDiskTest, AWriteWithoutRoomForThemChangesNothingAndIsAppliedLate
 TEST_F(VectorsOnDiskTest, PointsAreDeletedOnAFullDisk) {
   Start();
   ASSERT_TRUE(Write(Points(0, 100)).ok());
-  const testing::SmallFiles full(1 << 16);
+  const testing::ScopedFileSizeLimit full(1 << 16);
   const auto deleted = Write(DeletePoints{{PointId(3)}});
   EXPECT_TRUE(deleted.ok()) << deleted.status();
   EXPECT_EQ(shard_->Stats().point_count, 99u);

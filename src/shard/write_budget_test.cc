@@ -100,7 +100,7 @@ TEST_F(WriteBudgetTest, ApplyYieldsBetweenExpensiveEntriesAndKeepsTheirResults) 
 
 TEST_F(WriteBudgetTest, EntriesWithoutABudgetAreUnlimited) {
   const WriteOp write = SetPayload{{PointId(1)}, "{}"};
-  EXPECT_EQ(DecodeCommand(EncodeCommand(write))->terms.work_max, UINT64_MAX);
+  EXPECT_EQ(DecodeCommand(EncodeCommand(write))->header.work_max, UINT64_MAX);
 }
 
 TEST_F(WriteBudgetTest, PlainUpsertsNeedNoBudget) {

@@ -44,12 +44,12 @@ class ConditionIdSets final : public IdSets {
   explicit ConditionIdSets(const Store& store) : reader_(&store.database()) {}
 
   // Sets `rejection` if the filter refers to a set that does not exist.
-  Status Check(const Filter& filter, Status* refused) const {
+  Status Check(const Filter& filter, Status* rejection) const {
     Status failure;
     ForEachIdSet(filter, [&](const std::string& name) {
       const StatusOr<std::optional<IdSetInfo>> found = reader_.Find(name);
       if (!found.ok()) failure = found.status();
-      if (found.ok() && !found->has_value()) *refused = IdSetNotFound(name);
+      if (found.ok() && !found->has_value()) *rejection = IdSetNotFound(name);
     });
     return failure;
   }
@@ -71,13 +71,13 @@ WriteStage::WriteStage(const Store& store, const PointIndex& index, const StoreS
     : store_(store), index_(index), state_(state), batch_(store.database()) {}
 
 Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult* result) {
-  payload_bytes_max_ = command.terms.payload_bytes_max;
-  change_bytes_max_ = command.terms.change_bytes_max;
-  not_after_ = command.terms.not_after;
+  payload_bytes_max_ = command.header.payload_bytes_max;
+  change_bytes_max_ = command.header.change_bytes_max;
+  not_after_ = command.header.not_after;
   null_member_ = command.null_member;
   filter_version_ = command.filter_version;
   // No deadline and no pool: every replica must reach the same outcome.
-  Budget budget({.work_max = command.terms.work_max});
+  Budget budget({.work_max = command.header.work_max});
   Status status;
   {
     const BudgetScope scope(&budget);
@@ -85,11 +85,11 @@ Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult
         [&](auto&& typed) { return ApplyOp(index, std::forward<decltype(typed)>(typed), result); },
         *std::move(command.op));
   }
-  if (command.terms.work_max != UINT64_MAX) work_used_ += budget.work_used();
+  if (command.header.work_max != UINT64_MAX) work_used_ += budget.work_used();
   return status;
 }
 
-std::vector<size_t> WriteStage::Enter(std::span<const PointId> ids) {
+std::vector<size_t> WriteStage::TrackPoints(std::span<const PointId> ids) {
   std::vector<size_t> entered;
   absl::flat_hash_set<size_t> seen;
   entered.reserve(ids.size());
@@ -106,7 +106,7 @@ std::vector<size_t> WriteStage::Enter(std::span<const PointId> ids) {
   return entered;
 }
 
-Status WriteStage::Know(std::span<const size_t> positions) {
+Status WriteStage::LoadRecordInfo(std::span<const size_t> positions) {
   std::vector<size_t> unknown;
   for (const size_t position : positions) {
     if (!points_[position].record.is_known) unknown.push_back(position);
@@ -161,7 +161,7 @@ Status WriteStage::VisitRecords(std::span<const size_t> positions, Visit&& visit
   return OkStatus();
 }
 
-void WriteStage::Forget(const Staged& point) {
+void WriteStage::SubtractFromState(const Staged& point) {
   if (!point.record.exists) return;
   state_.hash.Remove(point.record.hash);
   state_.garbage.record_bytes += point.record.size_bytes;
@@ -169,7 +169,7 @@ void WriteStage::Forget(const Staged& point) {
 }
 
 void WriteStage::Put(Staged& point, const RecordHeader& header, std::string_view payload) {
-  Forget(point);
+  SubtractFromState(point);
   const EncodedRecordHeader encoded = EncodeRecordHeader(header);
   const std::string_view parts[] = {{encoded.data(), encoded.size()}, payload};
   StagedRecord& record = point.record;
@@ -184,7 +184,7 @@ void WriteStage::Put(Staged& point, const RecordHeader& header, std::string_view
 }
 
 void WriteStage::Remove(Staged& point) {
-  Forget(point);
+  SubtractFromState(point);
   batch_.Delete(Store::kPoints, point.key);
   for (size_t number = 0; number < store_.schema().size(); ++number) {
     if (!point.record.header.Has(number)) continue;
@@ -218,19 +218,20 @@ void WriteStage::DeleteVector(const Staged& point, size_t number) {
   ++state_.garbage.vector_count;
 }
 
-StatusOr<WriteStage::Choice> WriteStage::Choose(std::span<const size_t> positions,
-                                                const std::string& condition) {
-  Choice choice;
+StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
+    std::span<const size_t> positions, const std::string& condition) {
+  ConditionResult evaluation;
   const StatusOr<Filter> filter = ParseFilter(condition, filter_version_);
   if (!filter.ok()) {
-    choice.refused = Annotate(filter.status(), "the condition");
-    return choice;
+    evaluation.rejection = Annotate(filter.status(), "the condition");
+    return evaluation;
   }
   const ConditionIdSets id_sets(store_);
-  VECTRON_RETURN_IF_ERROR(id_sets.Check(*filter, &choice.refused));
-  if (!choice.refused.ok()) return choice;
+  VECTRON_RETURN_IF_ERROR(id_sets.Check(*filter, &evaluation.rejection));
+  if (!evaluation.rejection.ok()) return evaluation;
   Status over_budget;
-  const auto look = [&](const Staged& point, const std::optional<RecordView>& present) -> Status {
+  const auto evaluate = [&](const Staged& point,
+                            const std::optional<RecordView>& present) -> Status {
     bool passes = present.has_value();
     if (passes) ChargeWork(work::kRecord + present->payload.size());
     if (passes && !filter->empty()) {
@@ -239,33 +240,33 @@ StatusOr<WriteStage::Choice> WriteStage::Choose(std::span<const size_t> position
       const StatusOr<bool> matched = Matches(*filter, subject);
       VECTRON_RETURN_IF_ERROR(id_sets.failure());
       // This is an application error and must not stop the replicas.
-      if (!matched.ok()) choice.refused = Annotate(matched.status(), point.id.ToString());
+      if (!matched.ok()) evaluation.rejection = Annotate(matched.status(), point.id.ToString());
       passes = matched.value_or(false);
     }
     over_budget = CheckBudget();
     VECTRON_RETURN_IF_ERROR(over_budget);
-    choice.passes.push_back(passes);
-    if (!present.has_value() && !choice.missing.has_value()) choice.missing = point.id;
-    if (passes) choice.payload_bytes += present->payload.size();
+    evaluation.passes.push_back(passes);
+    if (!present.has_value() && !evaluation.missing.has_value()) evaluation.missing = point.id;
+    if (passes) evaluation.payload_bytes += present->payload.size();
     return OkStatus();
   };
-  const Status visited = VisitRecords(positions, look);
+  const Status visited = VisitRecords(positions, evaluate);
   if (over_budget.ok()) {
     VECTRON_RETURN_IF_ERROR(visited);
   } else {
-    choice.refused = over_budget;
+    evaluation.rejection = over_budget;
   }
-  return choice;
+  return evaluation;
 }
 
 Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
   const Schema& schema = store_.schema();
-  Status refused = CheckVectors(op.points);
-  if (!refused.ok()) {
-    *result = std::move(refused);
+  Status rejection = CheckVectors(op.points);
+  if (!rejection.ok()) {
+    *result = std::move(rejection);
     return OkStatus();
   }
-  const std::vector<size_t> touched = Enter(IdsOf(op.points));
+  const std::vector<size_t> touched = TrackPoints(IdsOf(op.points));
   if (touched.size() < op.points.size()) {
     // If an id occurs more than once, the last point wins.
     absl::flat_hash_map<PointId, size_t> last;
@@ -276,22 +277,22 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
     }
     op.points = std::move(kept);
   }
-  Choice choice;
+  ConditionResult evaluation;
   if (op.condition.empty()) {
-    VECTRON_RETURN_IF_ERROR(Know(touched));
-    choice.passes.assign(touched.size(), true);
+    VECTRON_RETURN_IF_ERROR(LoadRecordInfo(touched));
+    evaluation.passes.assign(touched.size(), true);
   } else {
-    VECTRON_ASSIGN_OR_RETURN(choice, Choose(touched, op.condition));
+    VECTRON_ASSIGN_OR_RETURN(evaluation, EvaluateCondition(touched, op.condition));
   }
-  if (!choice.refused.ok()) {
-    *result = choice.refused;
+  if (!evaluation.rejection.ok()) {
+    *result = evaluation.rejection;
     return OkStatus();
   }
   uint64_t changed_count = 0;
   for (size_t i = 0; i < touched.size(); ++i) {
     Staged& staged = points_[touched[i]];
     const bool exists = staged.record.exists;
-    if (exists && (op.mode == UpdateMode::kInsertOnly || !choice.passes[i])) continue;
+    if (exists && (op.mode == UpdateMode::kInsertOnly || !evaluation.passes[i])) continue;
     if (!exists && op.mode == UpdateMode::kUpdateOnly) continue;
     Point& point = op.points[i];
     RecordHeader header;
@@ -316,7 +317,7 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
   return OkStatus();
 }
 
-Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* refused) {
+Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* rejection) {
   // Vectors are read, hashed and compared with the index. The charge also bounds their memory.
   constexpr uint64_t kWorkPerByte = 4;
   std::vector<std::pair<Staged*, std::vector<NamedVector>>> loaded;
@@ -331,8 +332,8 @@ Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* refuse
     for (const NamedVector& vector : point.vectors_changed ? point.vectors : loaded.back().second) {
       ChargeWork(ContentBytes(vector) * kWorkPerByte);
     }
-    *refused = CheckBudget();
-    if (!refused->ok()) return OkStatus();
+    *rejection = CheckBudget();
+    if (!rejection->ok()) return OkStatus();
   }
   for (auto& [point, vectors] : loaded) {
     for (const NamedVector& vector : vectors) vector_bytes_ += ContentBytes(vector);
@@ -346,29 +347,31 @@ Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* refuse
 template <typename Alter>
 Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched,
                                  const std::string& condition, const Alter& alter, Result* result) {
-  VECTRON_ASSIGN_OR_RETURN(const Choice choice, Choose(touched, condition));
-  Status refused = choice.refused;
-  if (refused.ok() && choice.missing.has_value() && not_after_ == 0) {
-    refused = PointNotFound(*choice.missing);
+  VECTRON_ASSIGN_OR_RETURN(const ConditionResult evaluation, EvaluateCondition(touched, condition));
+  Status rejection = evaluation.rejection;
+  if (rejection.ok() && evaluation.missing.has_value() && not_after_ == 0) {
+    rejection = PointNotFound(*evaluation.missing);
   }
   // Rewriting the records also rewrites their payloads.
-  if (refused.ok() && touched.size() > 1 && choice.payload_bytes > kRewrittenBytesMax) {
-    refused = MakeError(Reason::kLimitExceeded,
-                        fmt::format("the payloads of these {} points have {} bytes together, the "
-                                    "limit is {}; change fewer points at once",
-                                    touched.size(), choice.payload_bytes, kRewrittenBytesMax));
+  if (rejection.ok() && touched.size() > 1 && evaluation.payload_bytes > kRewrittenBytesMax) {
+    rejection =
+        MakeError(Reason::kLimitExceeded,
+                  fmt::format("the payloads of these {} points have {} bytes together, the "
+                              "limit is {}; change fewer points at once",
+                              touched.size(), evaluation.payload_bytes, kRewrittenBytesMax));
   }
-  if (!refused.ok()) {
-    *result = std::move(refused);
+  if (!rejection.ok()) {
+    *result = std::move(rejection);
     return OkStatus();
   }
   std::vector<size_t> chosen;
   for (size_t i = 0; i < touched.size(); ++i) {
-    if (choice.passes[i] && !IsLeftOut(points_[touched[i]].record)) chosen.push_back(touched[i]);
+    if (evaluation.passes[i] && !IsExcluded(points_[touched[i]].record))
+      chosen.push_back(touched[i]);
   }
-  VECTRON_RETURN_IF_ERROR(LoadVectors(chosen, &refused));
-  if (!refused.ok()) {
-    *result = std::move(refused);
+  VECTRON_RETURN_IF_ERROR(LoadVectors(chosen, &rejection));
+  if (!rejection.ok()) {
+    *result = std::move(rejection);
     return OkStatus();
   }
   const auto write = [&](Staged& point, const std::optional<RecordView>& present) -> Status {
@@ -386,13 +389,13 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched
 }
 
 Status WriteStage::ApplyOp(LogIndex index, UpdateVectors op, Result* result) {
-  Status refused = CheckVectors(op.points);
-  if (!refused.ok()) {
-    *result = std::move(refused);
+  Status rejection = CheckVectors(op.points);
+  if (!rejection.ok()) {
+    *result = std::move(rejection);
     return OkStatus();
   }
   const std::vector<PointId> ids = IdsOf(op.points);
-  const std::vector<size_t> touched = Enter(ids);
+  const std::vector<size_t> touched = TrackPoints(ids);
   absl::flat_hash_map<size_t, std::vector<size_t>> given;  // points_ index -> op.points indexes
   for (size_t i = 0; i < ids.size(); ++i) given[positions_.at(ids[i])].push_back(i);
   const auto update = [&](Staged& point, RecordHeader* header) {
@@ -427,16 +430,16 @@ Status WriteStage::ApplyOp(LogIndex index, DeleteVectors op, Result* result) {
       EraseVector(store_.schema().vector(number).name, &point.vectors);
     }
   };
-  return ChangeVectors(index, Enter(op.ids), "", remove, result);
+  return ChangeVectors(index, TrackPoints(op.ids), "", remove, result);
 }
 
 Status WriteStage::ApplyOp(LogIndex, DeletePoints op, Result* result) {
-  const std::vector<size_t> touched = Enter(op.ids);
-  VECTRON_RETURN_IF_ERROR(Know(touched));
+  const std::vector<size_t> touched = TrackPoints(op.ids);
+  VECTRON_RETURN_IF_ERROR(LoadRecordInfo(touched));
   uint64_t deleted_count = 0;
   for (const size_t position : touched) {
     const StagedRecord& record = points_[position].record;
-    if (!record.exists || IsLeftOut(record)) continue;
+    if (!record.exists || IsExcluded(record)) continue;
     Remove(points_[position]);
     ++deleted_count;
   }
@@ -475,7 +478,7 @@ Status WriteStage::CheckPayload(std::string_view payload, std::string_view prese
 template <typename NewPayload>
 Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
                                   const NewPayload& new_payload, Result* result) {
-  const std::vector<size_t> touched = Enter(ids);
+  const std::vector<size_t> touched = TrackPoints(ids);
   // The new records may be many times larger than the entry, so each goes straight into the batch.
   // If one is rejected, the earlier ones are rolled back.
   batch_.SetSavePoint();
@@ -484,19 +487,20 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
   before.reserve(touched.size());
   uint64_t written_bytes = 0;
   uint64_t changed_count = 0;
-  Status refused;
+  Status rejection;
   const auto change = [&](Staged& point, const std::optional<RecordView>& present) -> Status {
-    if (IsLeftOut(point.record)) {
+    if (IsExcluded(point.record)) {
       before.push_back(point.record);
       return OkStatus();
     }
-    if (!present.has_value()) return refused = PointNotFound(point.id);
+    if (!present.has_value()) return rejection = PointNotFound(point.id);
     const StatusOr<std::string> payload = new_payload(present->payload);
-    refused = payload.ok() ? CheckPayload(*payload, present->payload, before.size(), written_bytes)
-                           : payload.status();
-    refused.Update(CheckBudget());
-    if (!refused.ok()) {
-      return refused = Annotate(refused, fmt::format("point {}", point.id.ToString()));
+    rejection = payload.ok()
+                    ? CheckPayload(*payload, present->payload, before.size(), written_bytes)
+                    : payload.status();
+    rejection.Update(CheckBudget());
+    if (!rejection.ok()) {
+      return rejection = Annotate(rejection, fmt::format("point {}", point.id.ToString()));
     }
     written_bytes += payload->size();
     before.push_back(point.record);
@@ -507,7 +511,7 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
     return OkStatus();
   };
   const Status visited = VisitRecords(touched, change);
-  if (refused.ok()) {
+  if (rejection.ok()) {
     VECTRON_RETURN_IF_ERROR(visited);
     batch_.DropSavePoint();
     *result = EncodeOutcome(changed_count);
@@ -516,7 +520,7 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
   batch_.RollBackToSavePoint();
   state_ = state_before;
   for (size_t i = 0; i < before.size(); ++i) points_[touched[i]].record = before[i];
-  *result = std::move(refused);
+  *result = std::move(rejection);
   return OkStatus();
 }
 

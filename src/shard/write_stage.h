@@ -93,7 +93,7 @@ class WriteStage {
     PointHash hash;         // Valid if exists.
     size_t size_bytes = 0;  // Valid if exists.
     // Valid if exists and changed. Unchanged records are in the store.
-    storage::WriteBatch::ValuePlace in_batch;
+    storage::WriteBatch::ValueLocation in_batch;
   };
   struct Staged {
     PointId id;
@@ -116,20 +116,21 @@ class WriteStage {
   Status ApplyOp(LogIndex index, DeleteVectors op, Result* result);
   Status ApplyOp(LogIndex index, ChangeIdSet op, Result* result);
   // Result of evaluating a write's condition.
-  struct Choice {
+  struct ConditionResult {
     std::vector<bool> passes;        // Per point: it exists and matches the condition.
     std::optional<PointId> missing;  // The first point that does not exist.
     uint64_t payload_bytes = 0;      // Total for the matching points.
-    Status refused;                  // Set if the condition cannot be evaluated.
+    Status rejection;                // Set if the condition cannot be evaluated.
   };
   // Evaluates `condition` on the current state of the points, loading their records. An empty
   // condition matches every existing point.
-  StatusOr<Choice> Choose(std::span<const size_t> positions, const std::string& condition);
+  StatusOr<ConditionResult> EvaluateCondition(std::span<const size_t> positions,
+                                              const std::string& condition);
   // Returns an error for the first point whose vectors do not match the schema.
   Status CheckVectors(std::span<const Point> points) const;
   // Stages the current vectors of existing points. If they exceed the budget, sets `rejection` and
   // stages none.
-  Status LoadVectors(std::span<const size_t> positions, Status* refused);
+  Status LoadVectors(std::span<const size_t> positions, Status* rejection);
   // `alter(Staged&, RecordHeader*)` updates the point's vectors, its vector mask and the batch.
   template <typename Alter>
   Status ChangeVectors(LogIndex index, std::span<const size_t> touched,
@@ -145,14 +146,14 @@ class WriteStage {
                       uint64_t written_bytes) const;
 
   // Returns true if the command's not_after excludes the point.
-  bool IsLeftOut(const StagedRecord& record) const {
+  bool IsExcluded(const StagedRecord& record) const {
     return not_after_ != 0 && (!record.exists || record.header.version > not_after_);
   }
 
   // Adds the ids to points_ if necessary. Returns their positions in order, without duplicates.
-  std::vector<size_t> Enter(std::span<const PointId> ids);
+  std::vector<size_t> TrackPoints(std::span<const PointId> ids);
   // Loads the record metadata of the points for which it is not known yet.
-  Status Know(std::span<const size_t> positions);
+  Status LoadRecordInfo(std::span<const size_t> positions);
   // Calls `visit(Staged&, const std::optional<RecordView>&) -> Status` for each point in order,
   // with its current record. Reads the records in small batches.
   template <typename Visit>
@@ -166,7 +167,7 @@ class WriteStage {
   void Put(Staged& point, const RecordHeader& header, std::string_view payload);
   void Remove(Staged& point);
   // Removes the point's current record, if any, from the state hash and the counters.
-  void Forget(const Staged& point);
+  void SubtractFromState(const Staged& point);
 
   const Store& store_;
   const PointIndex& index_;

@@ -104,16 +104,16 @@ TEST_F(WriteStageTest, OldLogEntriesReplayWithOldFilterSemantics) {
   EXPECT_EQ(*DecodeOutcome(*applied->front()), 1u);
 }
 
-TEST_F(WriteStageTest, WhatAChangeLeavesOnSeveralPointsIsBoundedByItsEntry) {
+TEST_F(WriteStageTest, EntryLimitsTotalSizeOfChangedPayloads) {
   // More than one read batch.
   const std::vector<PointId> ids = Ids(150);
   ASSERT_TRUE(Write(Points(1, 150, Text('a', 1000))).ok());
   const std::vector<WriteOp> ops = {SetPayload{ids, R"({"b":1})"}, DeletePayloadKeys{ids, {"b"}},
                                     OverwritePayload{ids, Text('c', 1000)}};
   for (const WriteOp& op : ops) {
-    const Status refused = Apply(op, 100'000);
-    EXPECT_EQ(ReasonOf(refused), Reason::kLimitExceeded);
-    EXPECT_THAT(std::string(refused.message()), HasSubstr("the limit is 100000"));
+    const Status rejection = Apply(op, 100'000);
+    EXPECT_EQ(ReasonOf(rejection), Reason::kLimitExceeded);
+    EXPECT_THAT(std::string(rejection.message()), HasSubstr("the limit is 100000"));
   }
   ExpectEqualToModel();
   for (const WriteOp& op : ops) EXPECT_TRUE(Apply(op, 200'000).ok());
@@ -126,7 +126,7 @@ TEST_F(WriteStageTest, WhatAChangeLeavesOnSeveralPointsIsBoundedByItsEntry) {
   ExpectEqualToModel();
 }
 
-TEST_F(WriteStageTest, AWriteThatIsRefusedHalfWayIsTakenBackToWhatEarlierEntriesLeft) {
+TEST_F(WriteStageTest, RejectedWriteRollsBackToPreviousEntryInBatch) {
   const std::vector<PointId> ids = Ids(100);
   std::vector<PointId> more = ids;
   more.emplace_back(1000);
@@ -160,7 +160,7 @@ std::string OlderThan(int version) {
   return fmt::format(R"({{"must":{{"key":"version","range":{{"lt":{}}}}}}})", version);
 }
 
-TEST_F(WriteStageTest, AConditionSpeaksOfWhatEarlierEntriesLeft) {
+TEST_F(WriteStageTest, ConditionSeesEarlierEntriesInBatch) {
   const auto outcomes = WriteTogether({
       UpsertPoints{{{PointId(1), {}, Version(5)}, {PointId(2), {}, Version(3)}}},
       // 1 stays, 2 is replaced, 3 is new.
@@ -189,7 +189,7 @@ TEST_F(WriteStageTest, AConditionSpeaksOfWhatEarlierEntriesLeft) {
   ExpectEqualToModel();
 }
 
-TEST_F(WriteStageTest, InsertsOnlyOrUpdatesOnly) {
+TEST_F(WriteStageTest, InsertOnlyAndUpdateOnlyModes) {
   ASSERT_TRUE(Write(Points(1, 2, Version(1))).ok());
   EXPECT_EQ(*Write(UpsertPoints{Points(2, 2, Version(2)).points, UpdateMode::kInsertOnly}), 1u);
   EXPECT_EQ(*Write(UpsertPoints{Points(3, 2, Version(3)).points, UpdateMode::kUpdateOnly}), 1u);
@@ -199,7 +199,7 @@ TEST_F(WriteStageTest, InsertsOnlyOrUpdatesOnly) {
   EXPECT_EQ(model_.points().size(), 3u);
 }
 
-TEST_F(WriteStageTest, ChangesSomeVectorsOfAPointAndKeepsTheRest) {
+TEST_F(WriteStageTest, VectorUpdateKeepsOtherVectors) {
   const auto big = [](float x) { return NamedVector{"", std::vector<float>(8, x)}; };
   const auto small = [](float x) { return NamedVector{"small", {x, 1, 0}}; };
   const std::vector<PointId> ids = Ids(3);
@@ -230,7 +230,7 @@ TEST_F(WriteStageTest, ChangesSomeVectorsOfAPointAndKeepsTheRest) {
   ExpectEqualToModel();
 }
 
-TEST_F(WriteStageTest, VectorsAreChangedOfAsManyPayloadsAsOneEntryMayWrite) {
+TEST_F(WriteStageTest, VectorUpdateLimitsRewrittenPayloadBytes) {
   StoreLarge(80);
   EXPECT_EQ(ReasonOf(Apply(UpdateVectors{Points(1, 80, "").points}, kNoBound)),
             Reason::kLimitExceeded);
@@ -238,7 +238,7 @@ TEST_F(WriteStageTest, VectorsAreChangedOfAsManyPayloadsAsOneEntryMayWrite) {
   EXPECT_TRUE(Apply(UpdateVectors{Points(1, 20, "").points}, kNoBound).ok());
 }
 
-TEST_F(WriteStageTest, RemovesMembersAnywhereInThePayloads) {
+TEST_F(WriteStageTest, DeletesNestedPayloadKeys) {
   ASSERT_TRUE(Write(Points(1, 2, R"({"a":[{"b":1,"c":2},{"b":3}],"d":{"e":4},"f":5})")).ok());
   ASSERT_TRUE(Write(DeletePayloadKeys{
                         Ids(2), {"f"}, {*PayloadPath::Parse("a[].b"), *PayloadPath::Parse("d.e")}})
@@ -247,7 +247,7 @@ TEST_F(WriteStageTest, RemovesMembersAnywhereInThePayloads) {
   EXPECT_EQ(model_.points().at(PointId(1)).point.payload, R"({"a":[{"c":2},{}],"d":{}})");
 }
 
-TEST_F(WriteStageTest, ADiskThatRunsFullBetweenTwoBatchesLosesNoOutcome) {
+TEST_F(WriteStageTest, DiskFullBetweenBatchesLosesNoResults) {
   ASSERT_TRUE(Write(Points(1, 50, "")).ok());
   MakeDurable();
   const uint64_t first = last().value() + 1;
@@ -280,14 +280,14 @@ TEST_F(WriteStageTest, ADiskThatRunsFullBetweenTwoBatchesLosesNoOutcome) {
 
 #ifndef VECTRON_SANITIZED  // sanitizers distort memory usage
 
-TEST_F(WriteStageTest, ADeleteDoesNotHoldThePayloadsOfItsPoints) {
+TEST_F(WriteStageTest, DeleteDoesNotKeepPayloadsInMemory) {
   StoreLarge(256);
   EXPECT_LT(PeakBytes(DeletePoints{Ids(256)}, 0), 256u << 20);
   EXPECT_EQ(shard_->Stats().point_count, 0u);
 }
 
 // A legacy entry has no size limit. Only the batch may hold a copy of its payloads.
-TEST_F(WriteStageTest, AChangeOfManyPayloadsHoldsThemOnce) {
+TEST_F(WriteStageTest, LargePayloadChangeKeepsOneCopyInMemory) {
   ASSERT_TRUE(Write(Points(1, 128, "")).ok());
   MakeDurable();
   // The batch is briefly duplicated when it grows and when it is written.

@@ -123,13 +123,13 @@ WriteBatch::WriteBatch(const Database& database, size_t reserved_bytes)
 WriteBatch::~WriteBatch() = default;
 WriteBatch::WriteBatch(WriteBatch&&) noexcept = default;
 
-WriteBatch::ValuePlace WriteBatch::Put(Family family, std::string_view key,
-                                       std::string_view value) {
+WriteBatch::ValueLocation WriteBatch::Put(Family family, std::string_view key,
+                                          std::string_view value) {
   return Put(family, key, std::span<const std::string_view>(&value, 1));
 }
 
-WriteBatch::ValuePlace WriteBatch::Put(Family family, std::string_view key,
-                                       std::span<const std::string_view> value_parts) {
+WriteBatch::ValueLocation WriteBatch::Put(Family family, std::string_view key,
+                                          std::span<const std::string_view> value_parts) {
   constexpr size_t kPartsMax = 8;
   VECTRON_CHECK(value_parts.size() <= kPartsMax);
   rocksdb::Slice parts[kPartsMax];
@@ -146,10 +146,10 @@ WriteBatch::ValuePlace WriteBatch::Put(Family family, std::string_view key,
   return {batch_->GetDataSize() - size, size};
 }
 
-std::string_view WriteBatch::ValueAt(const ValuePlace& place) const {
+std::string_view WriteBatch::ValueAt(const ValueLocation& location) const {
   const std::string_view data = batch_->Data();
-  VECTRON_CHECK(place.offset <= data.size() && place.size <= data.size() - place.offset);
-  return data.substr(place.offset, place.size);
+  VECTRON_CHECK(location.offset <= data.size() && location.size <= data.size() - location.offset);
+  return data.substr(location.offset, location.size);
 }
 
 void WriteBatch::SetSavePoint() { batch_->SetSavePoint(); }
@@ -266,7 +266,7 @@ rocksdb::ReadOptions ToRocks(const ReadOptions& options, const rocksdb::Snapshot
 
 StatusOr<bool> Database::Get(Family family, std::string_view key, PinnedValue* value,
                              const ReadOptions& options) const {
-  rocksdb::ColumnFamilyHandle* const handle = HandleIfMade(family);
+  rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
   if (handle == nullptr) return false;
   const auto* snapshot = options.snapshot == nullptr ? nullptr : options.snapshot->snapshot_;
   const rocksdb::Status got = db_->Get(ToRocks(options, snapshot), handle, ToSlice(key), value);
@@ -289,7 +289,7 @@ StatusOr<std::vector<bool>> Database::MultiGet(Family family,
                                                const ReadOptions& options) const {
   VECTRON_CHECK(keys.size() == values.size());
   std::vector<bool> found(keys.size());
-  rocksdb::ColumnFamilyHandle* const handle = HandleIfMade(family);
+  rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
   if (handle == nullptr) return found;
   const auto* snapshot = options.snapshot == nullptr ? nullptr : options.snapshot->snapshot_;
   std::vector<rocksdb::Slice> slices;
@@ -319,7 +319,7 @@ std::unique_ptr<Iterator> Database::NewIterator(Family family, IterateOptions op
   if (!bounds->lower.empty()) rocks.iterate_lower_bound = &bounds->lower_slice;
   if (!bounds->upper.empty()) rocks.iterate_upper_bound = &bounds->upper_slice;
   std::unique_ptr<Iterator> iterator(new Iterator(options_.dir, std::move(bounds)));
-  rocksdb::ColumnFamilyHandle* const handle = HandleIfMade(family);
+  rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
   iterator->iterator_.reset(handle == nullptr ? rocksdb::NewEmptyIterator()
                                               : db_->NewIterator(rocks, handle));
   return iterator;
@@ -445,7 +445,7 @@ Status Database::Checkpoint(const std::string& dir) {
 }
 
 Status Database::DropFilesInRange(Family family, std::string_view begin, std::string_view end) {
-  rocksdb::ColumnFamilyHandle* const handle = HandleIfMade(family);
+  rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
   if (handle == nullptr) return OkStatus();
   const rocksdb::Slice begin_slice = ToSlice(begin);
   const rocksdb::Slice end_slice = ToSlice(end);
@@ -454,7 +454,7 @@ Status Database::DropFilesInRange(Family family, std::string_view begin, std::st
 }
 
 Status Database::CompactRange(Family family, std::string_view begin, std::string_view end) {
-  rocksdb::ColumnFamilyHandle* const handle = HandleIfMade(family);
+  rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
   if (handle == nullptr) return OkStatus();
   const rocksdb::Slice begin_slice = ToSlice(begin);
   const rocksdb::Slice end_slice = ToSlice(end);
@@ -464,7 +464,7 @@ Status Database::CompactRange(Family family, std::string_view begin, std::string
 
 Status Database::Purge(Family family, std::atomic<bool>* cancelled) {
   using Properties = rocksdb::DB::Properties;
-  rocksdb::ColumnFamilyHandle* const handle = HandleIfMade(family);
+  rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
   if (handle == nullptr) return OkStatus();
   const auto bytes = [&](const std::string& name) { return IntProperty(db_.get(), handle, name); };
   rocksdb::CompactRangeOptions options;
@@ -532,12 +532,12 @@ StatusOr<uint64_t> Database::FreeBytes() const {
 DatabaseStats Database::Stats() const {
   const std::pair as_of(listener_->file_change_count(), db_->GetLatestSequenceNumber());
   MutexLock lock(stats_mutex_);
-  if (!stats_.has_value() || stats_as_of_ != as_of) stats_ = TakeStats();
+  if (!stats_.has_value() || stats_as_of_ != as_of) stats_ = ComputeStats();
   stats_as_of_ = as_of;
   return *stats_;
 }
 
-DatabaseStats Database::TakeStats() const {
+DatabaseStats Database::ComputeStats() const {
   using Properties = rocksdb::DB::Properties;
   DatabaseStats stats;
   for (rocksdb::ColumnFamilyHandle* handle : Handles()) {

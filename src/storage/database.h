@@ -76,9 +76,10 @@ enum class WalRecovery {
 struct DatabaseOptions {
   std::string dir;
   std::vector<FamilyOptions> families;  // The first is stored as RocksDB's "default" family.
-  // If true, a new database has only the first family until MakeFamilies() is called. The others
-  // read as empty and must not be written. This saves about 45 KB of memory per unused family.
-  bool families_when_needed = false;
+  // If true, a new database has only the first family until CreateMissingFamilies() is called. The
+  // others read as empty and must not be written. This saves about 45 KB of memory per unused
+  // family.
+  bool create_families_lazily = false;
   Durability durability = Durability::kWriteAheadLog;
   WalRecovery wal_recovery = WalRecovery::kPointInTime;
   // For kWriteAheadLog. When the log exceeds this size, the families with the oldest data are
@@ -174,21 +175,21 @@ class WriteBatch {
   WriteBatch& operator=(const WriteBatch&) = delete;
 
   // The location of a value within the batch.
-  struct ValuePlace {
+  struct ValueLocation {
     size_t offset = 0;
     size_t size = 0;
   };
-  ValuePlace Put(Family family, std::string_view key, std::string_view value);
+  ValueLocation Put(Family family, std::string_view key, std::string_view value);
   // Stores the concatenation of `value_parts`.
-  ValuePlace Put(Family family, std::string_view key,
-                 std::span<const std::string_view> value_parts);
+  ValueLocation Put(Family family, std::string_view key,
+                    std::span<const std::string_view> value_parts);
   void Delete(Family family, std::string_view key);
   // Deletes all keys in [begin, end).
   void DeleteRange(Family family, std::string_view begin, std::string_view end);
 
   // Returns the value stored by an earlier Put that has not been rolled back, so that callers need
   // not keep a copy. The view is valid until the batch is modified.
-  std::string_view ValueAt(const ValuePlace& place) const;
+  std::string_view ValueAt(const ValueLocation& location) const;
 
   // Changes after a save point can be rolled back. Save points nest, and each must be ended by
   // RollBackToSavePoint or DropSavePoint.
@@ -237,8 +238,9 @@ class Database {
 
   const std::string& dir() const { return options_.dir; }
 
-  // Creates the families deferred by DatabaseOptions::families_when_needed. A no-op if they exist.
-  Status MakeFamilies();
+  // Creates the families deferred by DatabaseOptions::create_families_lazily. A no-op if they
+  // exist.
+  Status CreateMissingFamilies();
 
   // Sync::kYes requires kWriteAheadLog. The batch may be reused after Clear().
   Status Write(WriteBatch& batch, Sync sync = Sync::kNo);
@@ -320,10 +322,10 @@ class Database {
   // Requires that the family exists.
   rocksdb::ColumnFamilyHandle* Handle(Family family) const;
   // Returns null if the family has not been created yet.
-  rocksdb::ColumnFamilyHandle* HandleIfMade(Family family) const;
+  rocksdb::ColumnFamilyHandle* HandleIfExists(Family family) const;
   std::vector<rocksdb::ColumnFamilyHandle*> Handles() const;
   Status FlushFamilies() ABSL_EXCLUSIVE_LOCKS_REQUIRED(families_mutex_);
-  DatabaseStats TakeStats() const;
+  DatabaseStats ComputeStats() const;
   Status CheckFiles() const;
   bool HasImmutableMemtables() const;
   Status FromRocks(const rocksdb::Status& status) const;

@@ -21,7 +21,7 @@ rocksdb::ColumnFamilyDescriptor Database::Describe(Family family) const {
 std::vector<Family> Database::FamiliesToOpen(const rocksdb::DBOptions& rocks) const {
   std::vector<Family> families(options_.families.size());
   std::iota(families.begin(), families.end(), 0);
-  if (!options_.families_when_needed) return families;
+  if (!options_.create_families_lazily) return families;
   if (rocks.env->FileExists(options_.dir + "/CURRENT").IsNotFound()) return {0};
   std::vector<std::string> names;
   // Ignore a failure here, because opening the database reports a better error.
@@ -53,13 +53,13 @@ void Database::SetHandles(std::span<const Family> families,
   has_all_families_.store(Handles().size() == handles_.size(), std::memory_order_release);
 }
 
-Status Database::MakeFamilies() {
+Status Database::CreateMissingFamilies() {
   if (has_all_families_.load(std::memory_order_acquire)) return OkStatus();
   MutexLock lock(families_mutex_);
   std::vector<Family> missing;
   std::vector<rocksdb::ColumnFamilyDescriptor> descriptors;
   for (Family family = 0; family < handles_.size(); ++family) {
-    if (HandleIfMade(family) != nullptr) continue;
+    if (HandleIfExists(family) != nullptr) continue;
     missing.push_back(family);
     descriptors.push_back(Describe(family));
   }
@@ -69,13 +69,13 @@ Status Database::MakeFamilies() {
   return FromRocks(status);
 }
 
-rocksdb::ColumnFamilyHandle* Database::HandleIfMade(Family family) const {
+rocksdb::ColumnFamilyHandle* Database::HandleIfExists(Family family) const {
   VECTRON_CHECK(family < handles_.size());
   return handles_[family].load(std::memory_order_acquire);
 }
 
 rocksdb::ColumnFamilyHandle* Database::Handle(Family family) const {
-  rocksdb::ColumnFamilyHandle* const handle = HandleIfMade(family);
+  rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
   VECTRON_CHECK(handle != nullptr);
   return handle;
 }

@@ -73,7 +73,7 @@ class DatabaseTest : public ::testing::Test {
   FaultyDisk disk_;
 };
 
-TEST_F(DatabaseTest, ABatchIsVisibleAsAWholeAndSurvivesAReopenWhenSynced) {
+TEST_F(DatabaseTest, SyncedBatchSurvivesPowerLoss) {
   auto db = Open(Durability::kWriteAheadLog);
   WriteBatch batch(*db);
   EXPECT_TRUE(batch.empty());
@@ -92,7 +92,7 @@ TEST_F(DatabaseTest, ABatchIsVisibleAsAWholeAndSurvivesAReopenWhenSynced) {
   EXPECT_EQ(Read(*db, kRecords, "a"), "<none>");
 }
 
-TEST_F(DatabaseTest, ABatchTellsWhatWasPutAndCanBeTakenBackToASavePoint) {
+TEST_F(DatabaseTest, BatchSupportsValueAtAndSavePoints) {
   auto db = Open(Durability::kFlush);
   WriteBatch batch(*db);
   const std::string large(100'000, 'l');
@@ -120,7 +120,7 @@ TEST_F(DatabaseTest, ABatchTellsWhatWasPutAndCanBeTakenBackToASavePoint) {
   EXPECT_EQ(Read(*db, kMeta, "last"), "9");
 }
 
-TEST_F(DatabaseTest, WithoutALogOnlyWhatWasFlushedSurvivesAndInAllFamiliesAlike) {
+TEST_F(DatabaseTest, WithoutWalOnlyFlushedWritesSurviveInAllFamilies) {
   auto db = Open(Durability::kFlush);
   for (const char* value : {"1", "2"}) {
     WriteBatch batch(*db);
@@ -144,7 +144,7 @@ TEST_F(DatabaseTest, WithoutALogOnlyWhatWasFlushedSurvivesAndInAllFamiliesAlike)
   EXPECT_EQ(Read(*db, kVectors, "vector"), std::string(1000, '1'));
 }
 
-TEST_F(DatabaseTest, IteratorsKeepToTheirBoundsAndSnapshotsToTheirTime) {
+TEST_F(DatabaseTest, IteratorsRespectBoundsAndSnapshots) {
   auto db = Open(Durability::kFlush);
   for (char c = 'a'; c <= 'f'; ++c) {
     ASSERT_TRUE(Put(*db, kRecords, std::string(1, c), std::string(2, c)).ok());
@@ -174,7 +174,7 @@ TEST_F(DatabaseTest, IteratorsKeepToTheirBoundsAndSnapshotsToTheirTime) {
   EXPECT_EQ(it->value(), "bb");
 }
 
-TEST_F(DatabaseTest, MultiGetTellsWhichKeysThereAre) {
+TEST_F(DatabaseTest, MultiGetReportsFoundKeys) {
   auto db = Open(Durability::kFlush);
   ASSERT_TRUE(Put(*db, kVectors, "x", std::string(300, 'x')).ok());
   ASSERT_TRUE(db->Flush().ok());
@@ -188,9 +188,9 @@ TEST_F(DatabaseTest, MultiGetTellsWhichKeysThereAre) {
   EXPECT_EQ(values[2].ToString(), std::string(300, 'x'));
 }
 
-TEST_F(DatabaseTest, FamiliesThatNothingIsInAreMadeWhenTheyAreNeeded) {
+TEST_F(DatabaseTest, CreatesFamiliesLazily) {
   DatabaseOptions options = Options(Durability::kFlush);
-  options.families_when_needed = true;
+  options.create_families_lazily = true;
   const auto open = [&] { return *Database::Open(options, Resources()); };
   auto db = open();
   ASSERT_TRUE(Put(*db, kMeta, "a", "1").ok());
@@ -213,17 +213,17 @@ TEST_F(DatabaseTest, FamiliesThatNothingIsInAreMadeWhenTheyAreNeeded) {
   EXPECT_EQ(Read(*db, kMeta, "a"), "1");
   EXPECT_TRUE(is_empty(kVectors));
   const auto before = db->NewSnapshot();
-  ASSERT_TRUE(db->MakeFamilies().ok());
-  ASSERT_TRUE(db->MakeFamilies().ok());
+  ASSERT_TRUE(db->CreateMissingFamilies().ok());
+  ASSERT_TRUE(db->CreateMissingFamilies().ok());
   EXPECT_TRUE(is_empty(kVectors));
   ASSERT_TRUE(Put(*db, kVectors, "a", "2").ok());
   EXPECT_EQ(Read(*db, kVectors, "a"), "2");
   EXPECT_EQ(Read(*db, kVectors, "a", {.snapshot = before.get()}), "<none>");
 }
 
-TEST_F(DatabaseTest, AFlushWhileFamiliesAreMadeLeavesNoHalfOfABatch) {
+TEST_F(DatabaseTest, FlushDuringFamilyCreationKeepsBatchesAtomic) {
   DatabaseOptions options = Options(Durability::kFlush);
-  options.families_when_needed = true;
+  options.create_families_lazily = true;
   for (int i = 0; i < 20; ++i) {
     options.dir = dir_.Join("db-" + std::to_string(i));
     auto db = *Database::Open(options, Resources());
@@ -232,7 +232,7 @@ TEST_F(DatabaseTest, AFlushWhileFamiliesAreMadeLeavesNoHalfOfABatch) {
       while (!stop) ASSERT_TRUE(Put(*db, kMeta, "x", "").ok() && db->Flush().ok());
     });
     Wait(std::chrono::milliseconds(i % 5));
-    ASSERT_TRUE(db->MakeFamilies().ok());
+    ASSERT_TRUE(db->CreateMissingFamilies().ok());
     WriteBatch batch(*db);
     batch.Put(kMeta, "applied", "1");
     batch.Put(kRecords, "record", "1");
@@ -246,7 +246,7 @@ TEST_F(DatabaseTest, AFlushWhileFamiliesAreMadeLeavesNoHalfOfABatch) {
   }
 }
 
-TEST_F(DatabaseTest, TheStatsAreOfNow) {
+TEST_F(DatabaseTest, StatsAreUpToDate) {
   auto db = Open(Durability::kFlush);
   const uint64_t disk_bytes = db->Stats().disk_bytes;
   const uint64_t memtable_bytes = db->Stats().memtable_bytes;
@@ -256,7 +256,7 @@ TEST_F(DatabaseTest, TheStatsAreOfNow) {
   EXPECT_GT(db->Stats().disk_bytes, disk_bytes);
 }
 
-TEST_F(DatabaseTest, ACheckpointIsADatabaseOfItsOwn) {
+TEST_F(DatabaseTest, CheckpointIsIndependentDatabase) {
   auto db = Open(Durability::kFlush);
   ASSERT_TRUE(Put(*db, kVectors, "k", std::string(500, 'a')).ok());
   ASSERT_TRUE(db->Checkpoint(dir_.Join("copy")).ok());
@@ -271,7 +271,7 @@ TEST_F(DatabaseTest, ACheckpointIsADatabaseOfItsOwn) {
   EXPECT_EQ(Read(*db, kVectors, "k"), std::string(500, 'b'));
 }
 
-TEST_F(DatabaseTest, ASecondOpenIsRefusedWithAClearError) {
+TEST_F(DatabaseTest, RejectsSecondOpen) {
   auto db = Open(Durability::kFlush);
   const auto second = Database::Open(Options(Durability::kFlush), Resources());
   ASSERT_FALSE(second.ok());
@@ -279,7 +279,7 @@ TEST_F(DatabaseTest, ASecondOpenIsRefusedWithAClearError) {
   EXPECT_THAT(std::string(second.status().message()), HasSubstr("in use by another process"));
 }
 
-TEST_F(DatabaseTest, AMissingDatabaseAndUnknownFamiliesAreToldApart) {
+TEST_F(DatabaseTest, DistinguishesMissingDatabaseFromUnknownFamilies) {
   DatabaseOptions options = Options(Durability::kFlush);
   options.create_if_missing = false;
   EXPECT_TRUE(absl::IsNotFound(Database::Open(options, Resources()).status()));
@@ -289,7 +289,7 @@ TEST_F(DatabaseTest, AMissingDatabaseAndUnknownFamiliesAreToldApart) {
   EXPECT_EQ(ReasonOf(opened.status()), Reason::kIncompatibleFormat) << opened.status();
 }
 
-TEST_F(DatabaseTest, DamageIsReportedAsCorruptionOfTheDirectory) {
+TEST_F(DatabaseTest, CorruptionErrorIncludesDirectory) {
   auto db = Open(Durability::kFlush);
   ASSERT_TRUE(Put(*db, kRecords, "k", "v").ok());
   ASSERT_TRUE(db->Flush().ok());
@@ -307,8 +307,8 @@ TEST_F(DatabaseTest, DamageIsReportedAsCorruptionOfTheDirectory) {
 }
 
 // Open starts compacting the files from the previous run while it is still checking them.
-TEST_F(DatabaseTest, FilesThatACompactionTakesAwayAreNotMissing) {
-  disk_.SetBeforeSize([opener = std::this_thread::get_id()](const std::string& path) {
+TEST_F(DatabaseTest, OpenToleratesConcurrentCompaction) {
+  disk_.SetGetFileSizeHook([opener = std::this_thread::get_id()](const std::string& path) {
     if (std::this_thread::get_id() != opener || !path.ends_with(".sst")) return;
     for (int i = 0; i < 10 && std::filesystem::exists(path); ++i) Wait(10ms);
   });
@@ -317,12 +317,12 @@ TEST_F(DatabaseTest, FilesThatACompactionTakesAwayAreNotMissing) {
     ASSERT_NE(db, nullptr) << "start " << i;
     for (const char* key : {"a", "b"}) ASSERT_TRUE(Put(*db, kRecords, key, "value").ok());
   }
-  disk_.SetBeforeSize(nullptr);
+  disk_.SetGetFileSizeHook(nullptr);
   auto db = Open(Durability::kWriteAheadLog);
   EXPECT_EQ(Read(*db, kRecords, "b"), "value");
 }
 
-TEST_F(DatabaseTest, AFullDiskRefusesWritesNotReadsAndResumes) {
+TEST_F(DatabaseTest, FullDiskRejectsWritesButServesReadsAndResumes) {
   auto db = Open(Durability::kFlush);
   ASSERT_TRUE(Put(*db, kRecords, "before", "1").ok());
   disk_.SetFull(true);
@@ -350,7 +350,7 @@ TEST_F(DatabaseTest, AFullDiskRefusesWritesNotReadsAndResumes) {
   EXPECT_EQ(Read(*db, kRecords, "after"), "3");
 }
 
-TEST_F(DatabaseTest, BlobFilesAreRewrittenOnlyOnceGarbageDominates) {
+TEST_F(DatabaseTest, PurgeReclaimsBlobGarbage) {
   auto db = Open(Durability::kFlush);
   const auto write_all = [&](char fill) {
     for (int i = 0; i < 200; ++i) {
@@ -378,7 +378,7 @@ TEST_F(DatabaseTest, BlobFilesAreRewrittenOnlyOnceGarbageDominates) {
   EXPECT_EQ(Read(*db, kVectors, "key0"), "<none>");
 }
 
-TEST_F(DatabaseTest, SharedResourcesCountWhatIsWritten) {
+TEST_F(DatabaseTest, SharedResourcesCountWrittenBytes) {
   const auto resources = Resources();
   auto db = *Database::Open(Options(Durability::kFlush), resources);
   ASSERT_TRUE(Put(*db, kVectors, "k", std::string(100'000, 'a')).ok());

@@ -77,12 +77,13 @@ std::string DescribeBlobFile(const StoredFile& file, rocksdb::Env* env) {
     const uint64_t key_bytes = LoadFixed64(header.data());
     const uint64_t value_bytes = LoadFixed64(header.data() + 8);
     const uint64_t body = offset + kBlobRecordHeaderBytes;
-    const uint64_t room = end - body;
-    const bool is_whole =
+    const uint64_t bytes_left = end - body;
+    const bool is_valid =
         MaskedCrc(std::string_view(header).substr(0, kBlobRecordChecksummedBytes)) ==
             LoadFixed32(header.data() + kBlobRecordChecksummedBytes) &&
-        key_bytes <= kBlobKeyBytesMax && key_bytes <= room && value_bytes <= room - key_bytes;
-    if (!is_whole) return fmt::format("in the header of the value at offset {}", offset);
+        key_bytes <= kBlobKeyBytesMax && key_bytes <= bytes_left &&
+        value_bytes <= bytes_left - key_bytes;
+    if (!is_valid) return fmt::format("in the header of the value at offset {}", offset);
     const std::string_view content = read(body, key_bytes + value_bytes);
     if (content.size() != key_bytes + value_bytes) {
       return fmt::format("at offset {}: {}", body, status.ToString());
@@ -97,7 +98,7 @@ std::string DescribeBlobFile(const StoredFile& file, rocksdb::Env* env) {
 
 }  // namespace
 
-std::string DescribeDamage(const StoredFile& file, rocksdb::Env* env) {
+std::string DescribeCorruption(const StoredFile& file, rocksdb::Env* env) {
   return file.is_blob ? DescribeBlobFile(file, env) : DescribeTable(file, env);
 }
 

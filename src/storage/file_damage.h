@@ -12,7 +12,7 @@ struct StoredFile;
 
 // Reads a file that failed its checksum and describes the location of the corruption for an error
 // message, such as "in the value at offset 4711".
-std::string DescribeDamage(const StoredFile& file, rocksdb::Env* env);
+std::string DescribeCorruption(const StoredFile& file, rocksdb::Env* env);
 
 // Lists the tables in `dir` that cannot be opened, or returns "" if there are none. Used when a
 // database fails to open, because RocksDB blames the manifest for any corrupt table.

@@ -38,32 +38,32 @@ FileScrub::FileScrub(const Database& database, std::vector<StoredFile> files)
 
 FileScrub::~FileScrub() = default;
 
-StatusOr<FileScrub::Piece> FileScrub::Step(uint64_t bytes_max) {
-  Piece piece;
-  while (next_ < files_.size() && piece.read_bytes < bytes_max) {
+StatusOr<FileScrub::StepResult> FileScrub::Step(uint64_t bytes_max) {
+  StepResult step_result;
+  while (next_ < files_.size() && step_result.read_bytes < bytes_max) {
     if (file_ == nullptr) {
       auto opened = OpenFile();
-      if (!opened.ok() || *opened == nullptr) LeaveFile();
+      if (!opened.ok() || *opened == nullptr) AdvanceToNextFile();
       if (!opened.ok()) return opened.status();
       if (*opened == nullptr) continue;
       file_ = *std::move(opened);
       checksum_ = rocksdb::GetFileChecksumGenCrc32cFactory()->CreateFileChecksumGenerator(
           rocksdb::FileChecksumGenContext());
     }
-    const StatusOr<uint64_t> read_bytes = ReadOn();
+    const StatusOr<uint64_t> read_bytes = ReadNextChunk();
     if (!read_bytes.ok()) {
-      LeaveFile();
+      AdvanceToNextFile();
       return read_bytes.status();
     }
-    piece.read_bytes += *read_bytes;
+    step_result.read_bytes += *read_bytes;
     if (offset_ < files_[next_].size_bytes) continue;
     const Status finished = FinishFile();
-    LeaveFile();
+    AdvanceToNextFile();
     VECTRON_RETURN_IF_ERROR(finished);
   }
-  piece.is_last = next_ == files_.size();
-  if (piece.is_last) buffer_.reset();
-  return piece;
+  step_result.is_last = next_ == files_.size();
+  if (step_result.is_last) buffer_.reset();
+  return step_result;
 }
 
 StatusOr<std::unique_ptr<rocksdb::RandomAccessFile>> FileScrub::OpenFile() const {
@@ -87,7 +87,7 @@ StatusOr<std::unique_ptr<rocksdb::RandomAccessFile>> FileScrub::OpenFile() const
   return Corruption(fmt::format("database {}: {} is missing", database_.dir(), stored.path));
 }
 
-StatusOr<uint64_t> FileScrub::ReadOn() {
+StatusOr<uint64_t> FileScrub::ReadNextChunk() {
   if (buffer_ == nullptr) {
     buffer_.reset(static_cast<char*>(std::aligned_alloc(kAlignment, kReadBytes)));
     VECTRON_CHECK(buffer_ != nullptr);
@@ -113,10 +113,11 @@ Status FileScrub::FinishFile() {
   checksum_->Finalize();
   if (checksum_->GetChecksum() == stored.checksum) return OkStatus();
   return Corruption(fmt::format("database {}: {} does not match its checksum: {}", database_.dir(),
-                                stored.path, DescribeDamage(stored, database_.resources().env_)));
+                                stored.path,
+                                DescribeCorruption(stored, database_.resources().env_)));
 }
 
-void FileScrub::LeaveFile() {
+void FileScrub::AdvanceToNextFile() {
   file_.reset();
   checksum_.reset();
   offset_ = 0;
@@ -126,8 +127,8 @@ void FileScrub::LeaveFile() {
 Status VerifyFiles(const Database& database) {
   VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<FileScrub> scrub, FileScrub::Begin(database));
   while (true) {
-    VECTRON_ASSIGN_OR_RETURN(const FileScrub::Piece piece, scrub->Step(~uint64_t{0}));
-    if (piece.is_last) return OkStatus();
+    VECTRON_ASSIGN_OR_RETURN(const FileScrub::StepResult step_result, scrub->Step(~uint64_t{0}));
+    if (step_result.is_last) return OkStatus();
   }
 }
 

@@ -27,14 +27,14 @@ class FileScrub {
   static StatusOr<std::unique_ptr<FileScrub>> Begin(const Database& database);
   ~FileScrub();
 
-  struct Piece {
+  struct StepResult {
     uint64_t read_bytes = 0;
     bool is_last = false;
   };
   // Verifies about `bytes_max` more bytes. A CORRUPTION error identifies the file and the location
   // in it. After any other error, such as a temporarily unreadable file, the next call continues
   // with the next file.
-  StatusOr<Piece> Step(uint64_t bytes_max);
+  StatusOr<StepResult> Step(uint64_t bytes_max);
 
   // Returns the total size of the files that the scrub covers.
   uint64_t total_bytes() const { return total_bytes_; }
@@ -45,9 +45,9 @@ class FileScrub {
   // Opens files_[next_]. Returns null if the file has since become obsolete and been deleted.
   StatusOr<std::unique_ptr<rocksdb::RandomAccessFile>> OpenFile() const;
   // Reads the next chunk of file_ and returns its size.
-  StatusOr<uint64_t> ReadOn();
+  StatusOr<uint64_t> ReadNextChunk();
   Status FinishFile();
-  void LeaveFile();
+  void AdvanceToNextFile();
 
   const Database& database_;
   const std::vector<StoredFile> files_;

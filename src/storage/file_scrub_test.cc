@@ -83,7 +83,7 @@ class FileScrubTest : public ::testing::Test {
   std::unique_ptr<Database> database_;
 };
 
-TEST_F(FileScrubTest, IntactFilesAreReadOnceAndInBoundedPieces) {
+TEST_F(FileScrubTest, ReadsIntactFilesOnceInBoundedSteps) {
   uint64_t total = 0;
   for (const StoredFile& file : Files()) {
     EXPECT_EQ(file.size_bytes, fs::file_size(file.path));
@@ -94,20 +94,20 @@ TEST_F(FileScrubTest, IntactFilesAreReadOnceAndInBoundedPieces) {
   ASSERT_TRUE(scrub.ok()) << scrub.status();
   EXPECT_EQ((*scrub)->total_bytes(), total);
   uint64_t read_bytes = 0;
-  int piece_count = 0;
-  for (bool is_last = false; !is_last; ++piece_count) {
-    const auto piece = (*scrub)->Step(1);
-    ASSERT_TRUE(piece.ok()) << piece.status();
-    EXPECT_LE(piece->read_bytes, 1u << 20);
-    read_bytes += piece->read_bytes;
-    is_last = piece->is_last;
+  int step_count = 0;
+  for (bool is_last = false; !is_last; ++step_count) {
+    const auto step_result = (*scrub)->Step(1);
+    ASSERT_TRUE(step_result.ok()) << step_result.status();
+    EXPECT_LE(step_result->read_bytes, 1u << 20);
+    read_bytes += step_result->read_bytes;
+    is_last = step_result->is_last;
   }
   EXPECT_EQ(read_bytes, total);
-  EXPECT_GE(piece_count, 4);  // At least one step per file.
+  EXPECT_GE(step_count, 4);  // At least one step per file.
   EXPECT_TRUE(VerifyFiles(*database_).ok());
 }
 
-TEST_F(FileScrubTest, AFlippedByteAnywhereIsFoundAndTheFileNamed) {
+TEST_F(FileScrubTest, DetectsFlippedByteAndReportsFile) {
   for (const StoredFile& file : Files()) {
     for (uint64_t at = 0; at < file.size_bytes; at += 1 + file.size_bytes / 25) {
       Flip(file.path, at);
@@ -120,7 +120,7 @@ TEST_F(FileScrubTest, AFlippedByteAnywhereIsFoundAndTheFileNamed) {
   EXPECT_TRUE(VerifyFiles(*database_).ok());
 }
 
-TEST_F(FileScrubTest, ThePlaceOfTheDamageIsNamed) {
+TEST_F(FileScrubTest, ReportsOffsetOfCorruption) {
   const StoredFile blob = BlobFile();
   // After the file header, each record has a 32-byte header, the key and the value.
   constexpr uint64_t kFileHeader = 30;
@@ -142,13 +142,13 @@ TEST_F(FileScrubTest, ThePlaceOfTheDamageIsNamed) {
   }
 }
 
-TEST_F(FileScrubTest, AReadOfWhatIsDamagedIsCorruptionAndOfTheRestIsNot) {
+TEST_F(FileScrubTest, OnlyReadsOfCorruptDataFail) {
   const StoredFile blob = BlobFile();
   Flip(blob.path, 30 + 100);  // Within the first value.
   ASSERT_TRUE(TryOpen().ok());
-  const auto damaged = database_->Get(kVectorsFamily, KeyOf(0));
-  EXPECT_EQ(ReasonOf(damaged.status()), Reason::kCorruption) << damaged.status();
-  EXPECT_THAT(std::string(damaged.status().message()), HasSubstr(options_.dir));
+  const auto corrupt = database_->Get(kVectorsFamily, KeyOf(0));
+  EXPECT_EQ(ReasonOf(corrupt.status()), Reason::kCorruption) << corrupt.status();
+  EXPECT_THAT(std::string(corrupt.status().message()), HasSubstr(options_.dir));
   EXPECT_EQ(**database_->Get(kVectorsFamily, KeyOf(1)), std::string(kVectorBytes, 'a'));
   for (const StoredFile& file : Files()) {
     if (!file.is_blob) Flip(file.path, 5);  // Within the only data block.
@@ -157,34 +157,34 @@ TEST_F(FileScrubTest, AReadOfWhatIsDamagedIsCorruptionAndOfTheRestIsNot) {
   EXPECT_EQ(ReasonOf(database_->Get(kRecordsFamily, KeyOf(7)).status()), Reason::kCorruption);
 }
 
-TEST_F(FileScrubTest, OpenRefusesFilesThatAreMissingCutOffOrWithoutAnEnd) {
+TEST_F(FileScrubTest, OpenRejectsMissingResizedOrCorruptFiles) {
   for (const StoredFile& file : Files()) {
-    const auto expect_refused = [&] {
+    const auto expect_rejected = [&] {
       const Status status = TryOpen();
       EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
       EXPECT_THAT(std::string(status.message()),
                   AllOf(HasSubstr(options_.dir), HasSubstr(fs::path(file.path).stem())));
     };
     database_.reset();
-    const std::string away = dir_.Join("away");
-    fs::copy_file(file.path, away, fs::copy_options::overwrite_existing);
+    const std::string backup = dir_.Join("away");
+    fs::copy_file(file.path, backup, fs::copy_options::overwrite_existing);
     fs::resize_file(file.path, file.size_bytes - 1);
-    expect_refused();
+    expect_rejected();
     fs::resize_file(file.path, file.size_bytes + 1);
-    expect_refused();
+    expect_rejected();
     fs::remove(file.path);
-    expect_refused();
-    fs::copy_file(away, file.path);
+    expect_rejected();
+    fs::copy_file(backup, file.path);
     if (!file.is_blob) {
       Flip(file.path, file.size_bytes - 3);  // the footer's magic number
-      expect_refused();
+      expect_rejected();
       Flip(file.path, file.size_bytes - 3);
     }
     ASSERT_TRUE(TryOpen().ok());
   }
 }
 
-TEST_F(FileScrubTest, FilesThatAreDeletedMeanwhileAreNotMissed) {
+TEST_F(FileScrubTest, SkipsFilesDeletedDuringScrub) {
   auto scrub = FileScrub::Begin(*database_);
   ASSERT_TRUE(scrub.ok()) << scrub.status();
   Fill('b');
@@ -193,23 +193,23 @@ TEST_F(FileScrubTest, FilesThatAreDeletedMeanwhileAreNotMissed) {
   }
   ASSERT_TRUE(database_->Purge(kVectorsFamily, nullptr).ok());
   while (true) {
-    const auto piece = (*scrub)->Step(1 << 20);
-    ASSERT_TRUE(piece.ok()) << piece.status();
-    if (piece->is_last) break;
+    const auto step_result = (*scrub)->Step(1 << 20);
+    ASSERT_TRUE(step_result.ok()) << step_result.status();
+    if (step_result->is_last) break;
   }
   EXPECT_TRUE(VerifyFiles(*database_).ok());
 }
 
-TEST_F(FileScrubTest, AFileThatIsMissingAndInUseIsCorruption) {
+TEST_F(FileScrubTest, MissingLiveFileIsCorruption) {
   auto scrub = FileScrub::Begin(*database_);
   ASSERT_TRUE(scrub.ok()) << scrub.status();
   const std::string blob = BlobFile().path;
   fs::remove(blob);
   Status status;
   for (bool is_last = false; !is_last && status.ok();) {
-    const auto piece = (*scrub)->Step(1 << 20);
-    status = piece.status();
-    is_last = piece.ok() && piece->is_last;
+    const auto step_result = (*scrub)->Step(1 << 20);
+    status = step_result.status();
+    is_last = step_result.ok() && step_result->is_last;
   }
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
   EXPECT_THAT(std::string(status.message()), HasSubstr(blob + " is missing"));

@@ -51,7 +51,7 @@ class OpenFileSharesTest : public ::testing::Test {
   std::vector<std::unique_ptr<rocksdb::DB>> databases_;
 };
 
-TEST_F(OpenFileSharesTest, TogetherTheyStayWithinWhatThereIs) {
+TEST_F(OpenFileSharesTest, TotalStaysWithinBudget) {
   for (int i = 0; i < 17; ++i) {
     OpenOne();
     const std::vector<int> limits = Limits();
@@ -62,7 +62,7 @@ TEST_F(OpenFileSharesTest, TogetherTheyStayWithinWhatThereIs) {
   EXPECT_EQ(Limits().front(), kFiles / 32);
 }
 
-TEST_F(OpenFileSharesTest, WhoStaysGetsMoreWhenOthersHaveLeft) {
+TEST_F(OpenFileSharesTest, SharesGrowAfterDatabasesClose) {
   for (int i = 0; i < 9; ++i) OpenOne();
   CloseLast();
   EXPECT_EQ(Limits().front(), kFiles / 16);  // Unchanged, because of hysteresis.
@@ -70,7 +70,7 @@ TEST_F(OpenFileSharesTest, WhoStaysGetsMoreWhenOthersHaveLeft) {
   EXPECT_EQ(Limits(), std::vector<int>(4, kFiles / 8));
 }
 
-TEST_F(OpenFileSharesTest, OneThatCouldNotBeOpenedTakesNothing) {
+TEST_F(OpenFileSharesTest, FailedOpenReleasesItsShare) {
   for (int i = 0; i < 20; ++i) {
     shares_.Reserve();
     shares_.Remove(nullptr);
@@ -79,7 +79,7 @@ TEST_F(OpenFileSharesTest, OneThatCouldNotBeOpenedTakesNothing) {
   EXPECT_EQ(Limits().front(), kFiles / 8);
 }
 
-TEST(OpenFileShares, NobodyGetsLessThanRocksDbTakes) {
+TEST(OpenFileShares, ShareIsAtLeastRocksDbMinimum) {
   OpenFileShares shares(10);
   EXPECT_EQ(shares.Reserve(), OpenFileShares::kShareMin);
 }

@@ -31,7 +31,7 @@ ClusterLink::ClusterLink(Options options, const Environment& environment)
       cluster_id_(options_.self.cluster_id),
       registered_(MakeError(Reason::kUnavailable, "the worker is not registered yet")) {}
 
-void ClusterLink::Later(Duration delay, void (ClusterLink::*step)()) {
+void ClusterLink::ScheduleAfter(Duration delay, void (ClusterLink::*step)()) {
   environment_.timers->RunAfter(delay, [weak = weak_from_this(), step] {
     const std::shared_ptr<ClusterLink> self = weak.lock();
     if (self != nullptr && !self->stopped_) ((*self).*step)();
@@ -39,19 +39,19 @@ void ClusterLink::Later(Duration delay, void (ClusterLink::*step)()) {
 }
 
 template <typename Take>
-auto ClusterLink::OnTimers(Take take) {
-  return [weak = weak_from_this(), take](const auto& answer) {
+auto ClusterLink::OnTimerThread(Take take) {
+  return [weak = weak_from_this(), take](const auto& response) {
     const std::shared_ptr<ClusterLink> self = weak.lock();
     if (self == nullptr) return;
-    self->environment_.timers->RunAfter(Duration::zero(), [self, take, answer] {
-      if (!self->stopped_) take(*self, answer);
+    self->environment_.timers->RunAfter(Duration::zero(), [self, take, response] {
+      if (!self->stopped_) take(*self, response);
     });
   };
 }
 
 void ClusterLink::Start() {
-  Later(Duration::zero(), &ClusterLink::Register);
-  Later(Duration::zero(), &ClusterLink::Poll);
+  ScheduleAfter(Duration::zero(), &ClusterLink::Register);
+  ScheduleAfter(Duration::zero(), &ClusterLink::Poll);
 }
 
 rpc::StoreGeneration ClusterLink::Generation() const {
@@ -63,15 +63,16 @@ void ClusterLink::Register() {
   rpc::RegisterRequest request = options_.self;
   request.cluster_id = cluster_id_;
   request.generation = Generation();
-  const rpc::StoreGeneration told = request.generation;
-  environment_.placement->Register(std::move(request), environment_.clock->Now() + kCallTimeout,
-                                   OnTimers([told](ClusterLink& self, const auto& response) {
-                                     self.OnRegistered(response, told);
-                                   }));
+  const rpc::StoreGeneration sent_generation = request.generation;
+  environment_.placement->Register(
+      std::move(request), environment_.clock->Now() + kCallTimeout,
+      OnTimerThread([sent_generation](ClusterLink& self, const auto& response) {
+        self.OnRegistered(response, sent_generation);
+      }));
 }
 
 void ClusterLink::OnRegistered(const StatusOr<rpc::RegisterResponse>& response,
-                               const rpc::StoreGeneration& told) {
+                               const rpc::StoreGeneration& sent_generation) {
   is_registering_ = false;
   Status status = response.status();
   if (response.ok() && response->node != options_.self.node) {
@@ -90,12 +91,12 @@ void ClusterLink::OnRegistered(const StatusOr<rpc::RegisterResponse>& response,
   if (!status.ok()) {
     if (status != before) VECTRON_LOG_WARN("worker: registering: {}", status.ToString());
     retry_delay_ = std::clamp(2 * retry_delay_, kRetryMin, kRetryMax);
-    return Later(retry_delay_, &ClusterLink::Register);
+    return ScheduleAfter(retry_delay_, &ClusterLink::Register);
   }
   retry_delay_ = {};
   cluster_id_ = response->cluster_id;
-  known_generation_ = told.number;
-  if (environment_.on_generation) environment_.on_generation(told);
+  known_generation_ = sent_generation.number;
+  if (environment_.on_generation) environment_.on_generation(sent_generation);
   // When registering again, the map is already being watched.
   if (environment_.lifecycle->map_version() == 0) FetchMap();
 }
@@ -109,30 +110,30 @@ Status ClusterLink::Registered() const {
 // on this node, and they would be recreated.
 void ClusterLink::FetchMap() {
   environment_.placement->GetMap(environment_.clock->Now() + kCallTimeout,
-                                 OnTimers([](ClusterLink& self, const auto& map) {
-                                   if (self.TakeMap(map)) return self.WatchMap();
-                                   self.Later(kRetryMin, &ClusterLink::FetchMap);
+                                 OnTimerThread([](ClusterLink& self, const auto& map) {
+                                   if (self.ApplyMap(map)) return self.WatchMap();
+                                   self.ScheduleAfter(kRetryMin, &ClusterLink::FetchMap);
                                  }));
 }
 
 void ClusterLink::WatchMap() {
   environment_.placement->WatchMap(
       environment_.lifecycle->map_version(), environment_.clock->Now() + kWatchTimeout,
-      OnTimers([](ClusterLink& self, const auto& map) {
+      OnTimerThread([](ClusterLink& self, const auto& map) {
         // An unchanged map arrives only at the deadline, but an error may be immediate, so back
         // off.
-        const Duration delay = self.TakeMap(map) || map.ok() ? Duration::zero() : kRetryMax / 4;
-        self.Later(delay, &ClusterLink::WatchMap);
+        const Duration delay = self.ApplyMap(map) || map.ok() ? Duration::zero() : kRetryMax / 4;
+        self.ScheduleAfter(delay, &ClusterLink::WatchMap);
       }));
 }
 
 void ClusterLink::CatchUp() {
   environment_.placement->GetMap(
       environment_.clock->Now() + kCallTimeout,
-      OnTimers([](ClusterLink& self, const auto& map) { self.TakeMap(map); }));
+      OnTimerThread([](ClusterLink& self, const auto& map) { self.ApplyMap(map); }));
 }
 
-bool ClusterLink::TakeMap(const StatusOr<rpc::ClusterMapPtr>& map) {
+bool ClusterLink::ApplyMap(const StatusOr<rpc::ClusterMapPtr>& map) {
   if (!map.ok()) {
     VECTRON_LOG_DEBUG("worker: the cluster map: {}", map.status().ToString());
     return false;
@@ -149,7 +150,7 @@ bool ClusterLink::TakeMap(const StatusOr<rpc::ClusterMapPtr>& map) {
   return true;
 }
 
-void ClusterLink::Poll() { Later(Inspect(), &ClusterLink::Poll); }
+void ClusterLink::Poll() { ScheduleAfter(Inspect(), &ClusterLink::Poll); }
 
 void ClusterLink::InspectSoon() {
   if (std::exchange(is_inspection_queued_, true)) return;
@@ -165,41 +166,42 @@ void ClusterLink::CommitFence(const HostedShard& hosted) {
   if (description == nullptr || !fencing_.insert(hosted.info.id).second) return;
   environment_.host->Propose(
       hosted.group(),
-      {{}, shard::EncodeFenceCommand(hosted.info.fence, *description), RoomUse::kEssential},
+      {{}, shard::EncodeFenceCommand(hosted.info.fence, *description), DiskSpaceUse::kEssential},
       environment_.clock->Now() + kCallTimeout,
-      OnTimers([shard = hosted.info.id](ClusterLink& self, const auto& applied) {
+      OnTimerThread([shard = hosted.info.id](ClusterLink& self, const auto& applied) {
         self.fencing_.erase(shard);
         if (applied.ok()) self.InspectSoon();  // otherwise the next poll retries
       }));
 }
 
 Duration ClusterLink::Inspect() {
-  std::map<ShardId, Seen> seen;
-  bool all_led = true;
+  std::map<ShardId, ReplicaSummary> summary;
+  bool all_have_leader = true;
   for (const HostedShardPtr& hosted : environment_.table->All()) {
     const auto status = environment_.host->GetStatus(hosted->group());
-    Seen& now = seen[hosted->info.id];
-    all_led &= status.ok() && status->leader.has_value();
+    ReplicaSummary& now = summary[hosted->info.id];
+    all_have_leader &= status.ok() && status->leader.has_value();
     if (!status.ok()) continue;
-    now = SeenOf(*hosted, *status);
+    now = SummaryOf(*hosted, *status);
     if (status->is_leader) CommitFence(*hosted);
-    if (environment_.clock->Now() < map_is_fresh_until_) environment_.keeper->Tend(hosted, *status);
+    if (environment_.clock->Now() < map_is_fresh_until_)
+      environment_.reconciler->Reconcile(hosted, *status);
   }
-  const size_t seen_count = seen.size();
-  const bool has_news = seen != reported_ ||
-                        environment_.lifecycle->map_version() != reported_map_version_ ||
-                        Destroyed() != reported_destroyed_;
+  const size_t replica_count = summary.size();
+  const bool has_changes = summary != reported_ ||
+                           environment_.lifecycle->map_version() != reported_map_version_ ||
+                           Destroyed() != reported_destroyed_;
   const bool is_due = environment_.clock->Now() >= next_heartbeat_;
-  has_unsent_news_ = has_news && heartbeat_under_way_;
-  if (Registered().ok() && (has_news || is_due) && !heartbeat_under_way_.exchange(true)) {
-    SendHeartbeat(std::move(seen));
+  has_unreported_changes_ = has_changes && heartbeat_in_flight_;
+  if (Registered().ok() && (has_changes || is_due) && !heartbeat_in_flight_.exchange(true)) {
+    SendHeartbeat(std::move(summary));
   }
   if (Registered().ok() && Generation().number != known_generation_) Register();
   const ShardLifecycle::Counts counts = environment_.lifecycle->Count();
-  const bool is_quiet = all_led && !has_news && counts.opening == 0 && counts.destroying == 0 &&
-                        environment_.keeper->IsIdle();
+  const bool is_quiet = all_have_leader && !has_changes && counts.opening == 0 &&
+                        counts.destroying == 0 && environment_.reconciler->IsIdle();
   const auto quiet_poll =
-      std::clamp(static_cast<int>(seen_count) * kQuietPollPerReplica, kQuietPoll, kQuietPollMax);
+      std::clamp(static_cast<int>(replica_count) * kQuietPollPerReplica, kQuietPoll, kQuietPollMax);
   return is_quiet ? std::max(options_.poll, quiet_poll) : options_.poll;
 }
 
@@ -211,53 +213,53 @@ std::vector<rpc::Tombstone> ClusterLink::Destroyed() const {
   return destroyed;
 }
 
-ClusterLink::Seen ClusterLink::SeenOf(const HostedShard& hosted,
-                                      const consensus::GroupStatus& status) {
+ClusterLink::ReplicaSummary ClusterLink::SummaryOf(const HostedShard& hosted,
+                                                   const consensus::GroupStatus& status) {
   return {status.is_leader, status.term, ReachedConfVersion(hosted.info, status), status.is_stalled,
           hosted.shard->fence().version()};
 }
 
-rpc::ReplicaReport ClusterLink::ReportOf(const HostedShard& hosted, const Seen& seen) {
+rpc::ReplicaReport ClusterLink::ReportOf(const HostedShard& hosted, const ReplicaSummary& summary) {
   return {.shard = hosted.info.id,
           .replica = hosted.replica,
-          .is_leader = seen.is_leader,
-          .term = seen.term,
-          .conf_version = seen.conf_version,
+          .is_leader = summary.is_leader,
+          .term = summary.term,
+          .conf_version = summary.conf_version,
           .stats = hosted.shard->Stats(),
-          .fence_version = seen.fence_version};
+          .fence_version = summary.fence_version};
 }
 
 std::vector<rpc::ReplicaReport> ClusterLink::Replicas() const {
   std::vector<rpc::ReplicaReport> reports;
   for (const HostedShardPtr& hosted : environment_.table->All()) {
     const auto status = environment_.host->GetStatus(hosted->group());
-    if (status.ok()) reports.push_back(ReportOf(*hosted, SeenOf(*hosted, *status)));
+    if (status.ok()) reports.push_back(ReportOf(*hosted, SummaryOf(*hosted, *status)));
   }
   return reports;
 }
 
-void ClusterLink::SendHeartbeat(std::map<ShardId, Seen> seen) {
+void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
   rpc::HeartbeatRequest request;
   request.node = options_.self.node;
-  request.has_disk_trouble = environment_.is_full();
+  request.has_resource_alarm = environment_.is_full();
   // Read the version before the table, so that replicas tombstoned in this version are not
   // reported.
   request.map_version = environment_.lifecycle->map_version();
   for (const HostedShardPtr& hosted : environment_.table->All()) {
-    const auto known = seen.find(hosted->info.id);
-    if (known == seen.end()) continue;  // just added; reported in the next heartbeat
+    const auto known = summary.find(hosted->info.id);
+    if (known == summary.end()) continue;  // just added; reported in the next heartbeat
     request.replicas.push_back(ReportOf(*hosted, known->second));
-    request.has_disk_trouble |= known->second.is_stalled;
+    request.has_resource_alarm |= known->second.is_stalled;
   }
   for (const ShardLifecycle::Failure& failure : environment_.lifecycle->Failures()) {
     rpc::ReplicaReport& report = request.replicas.emplace_back();
     report.shard = failure.key.shard;
     report.replica = failure.key.replica;
-    report.failure = std::string(failure.why.message());
+    report.failure = std::string(failure.error.message());
   }
   request.destroyed = Destroyed();
   reported_destroyed_ = request.destroyed;
-  reported_ = std::move(seen);
+  reported_ = std::move(summary);
   reported_map_version_ = request.map_version;
   heartbeat_sent_ = environment_.clock->Now();
   next_heartbeat_ = heartbeat_sent_ + options_.heartbeat;
@@ -270,10 +272,10 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, Seen> seen) {
 
 void ClusterLink::OnHeartbeat(const StatusOr<rpc::HeartbeatResponse>& response) {
   environment_.timers->RunAfter(Duration::zero(), [self = shared_from_this(), response] {
-    self->heartbeat_under_way_ = false;
+    self->heartbeat_in_flight_ = false;
     if (self->stopped_) return;
     if (response.ok()) {
-      if (self->has_unsent_news_) self->InspectSoon();
+      if (self->has_unreported_changes_) self->InspectSoon();
       const uint64_t known = self->environment_.lifecycle->map_version();
       const uint64_t before = std::exchange(self->newest_map_version_, response->map_version);
       if (response->map_version <= known) {
@@ -284,7 +286,7 @@ void ClusterLink::OnHeartbeat(const StatusOr<rpc::HeartbeatResponse>& response) 
         self->CatchUp();
       }
       for (const rpc::LeaderTransfer& transfer : response->transfers) {
-        self->environment_.keeper->Transfer(transfer);
+        self->environment_.reconciler->Transfer(transfer);
       }
       return;
     }

@@ -38,7 +38,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     TimerQueue* timers = nullptr;
     ShardTable* table = nullptr;
     std::shared_ptr<ShardLifecycle> lifecycle;
-    std::shared_ptr<MembershipKeeper> keeper;
+    std::shared_ptr<MembershipReconciler> reconciler;
     // See WorkerEnvironment.
     std::function<void(const rpc::ClusterMapPtr&)> on_map;
     std::function<std::vector<rpc::Tombstone>()> destroyed;
@@ -60,25 +60,25 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
 
  private:
   // The replica state whose changes trigger an immediate heartbeat.
-  struct Seen {
+  struct ReplicaSummary {
     bool is_leader = false;
     Term term;
     uint64_t conf_version = 0;
     bool is_stalled = false;
     uint64_t fence_version = 0;
-    bool operator==(const Seen&) const = default;
+    bool operator==(const ReplicaSummary&) const = default;
   };
-  static Seen SeenOf(const HostedShard& hosted, const consensus::GroupStatus& status);
-  static rpc::ReplicaReport ReportOf(const HostedShard& hosted, const Seen& seen);
+  static ReplicaSummary SummaryOf(const HostedShard& hosted, const consensus::GroupStatus& status);
+  static rpc::ReplicaReport ReportOf(const HostedShard& hosted, const ReplicaSummary& summary);
 
-  void Later(Duration delay, void (ClusterLink::*step)());
+  void ScheduleAfter(Duration delay, void (ClusterLink::*step)());
   // Returns a callback that runs take(link, response) on the timer thread, unless the link has been
   // stopped or destroyed.
   template <typename Take>
-  auto OnTimers(Take take);
+  auto OnTimerThread(Take take);
   void Register();
   void OnRegistered(const StatusOr<rpc::RegisterResponse>& response,
-                    const rpc::StoreGeneration& told);
+                    const rpc::StoreGeneration& sent_generation);
   rpc::StoreGeneration Generation() const;
   void FetchMap();
   void WatchMap();
@@ -87,7 +87,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   void CatchUp();
   // Applies the map. Returns false on an error, or if the map is from another cluster or is not
   // new.
-  bool TakeMap(const StatusOr<rpc::ClusterMapPtr>& map);
+  bool ApplyMap(const StatusOr<rpc::ClusterMapPtr>& map);
   void Poll();
   // Reconciles the replicas and sends a heartbeat if one is due. Returns the time until the next
   // poll.
@@ -98,7 +98,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   void CommitFence(const HostedShard& hosted);
   // Returns the tombstones whose replicas have been completely removed from this node.
   std::vector<rpc::Tombstone> Destroyed() const;
-  void SendHeartbeat(std::map<ShardId, Seen> seen);
+  void SendHeartbeat(std::map<ShardId, ReplicaSummary> summary);
   void OnHeartbeat(const StatusOr<rpc::HeartbeatResponse>& response);
 
   const Options options_;
@@ -109,10 +109,10 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   std::string cluster_id_;
   bool is_registering_ = false;
   bool is_inspection_queued_ = false;
-  bool has_unsent_news_ = false;   // A change was found while a heartbeat was in flight.
-  std::set<ShardId> fencing_;      // Shards with a fence proposal in flight.
-  uint64_t known_generation_ = 0;  // The generation that placement has acknowledged.
-  std::map<ShardId, Seen> reported_;
+  bool has_unreported_changes_ = false;  // A change was found while a heartbeat was in flight.
+  std::set<ShardId> fencing_;            // Shards with a fence proposal in flight.
+  uint64_t known_generation_ = 0;        // The generation that placement has acknowledged.
+  std::map<ShardId, ReplicaSummary> reported_;
   uint64_t reported_map_version_ = 0;
   std::vector<rpc::Tombstone> reported_destroyed_;
   TimePoint next_heartbeat_;
@@ -123,7 +123,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   TimePoint map_is_fresh_until_;
   std::chrono::milliseconds retry_delay_{0};
 
-  std::atomic<bool> heartbeat_under_way_{false};
+  std::atomic<bool> heartbeat_in_flight_{false};
   mutable Mutex mutex_;
   Status registered_ ABSL_GUARDED_BY(mutex_);
 };

@@ -35,12 +35,12 @@ class ClusterTest : public testing::ClusterFixture {
     return count.ok() ? static_cast<int64_t>(*count) : -1;
   }
 
-  bool HasFolder(NodeId node, uint64_t replica) const {
+  bool HasReplicaDir(NodeId node, uint64_t replica) const {
     return std::filesystem::exists(DirOf(node) + "/shards/shard-16-r" + std::to_string(replica));
   }
 };
 
-TEST_F(ClusterTest, EveryReplicaShowsWhatWasWritten) {
+TEST_F(ClusterTest, AllReplicasSeeAcknowledgedWrites) {
   CreateShard(3);
   StartAll(3);
   WaitSettled();
@@ -50,7 +50,7 @@ TEST_F(ClusterTest, EveryReplicaShowsWhatWasWritten) {
   }
 }
 
-TEST_F(ClusterTest, AnotherReplicaLeadsWhenTheLeaderDies) {
+TEST_F(ClusterTest, NewLeaderIsElectedAfterLeaderCrash) {
   CreateShard(3);
   StartAll(3);
   int id = 0;
@@ -66,7 +66,7 @@ TEST_F(ClusterTest, AnotherReplicaLeadsWhenTheLeaderDies) {
   }
 }
 
-TEST_F(ClusterTest, WithoutPlacementReplicasGoOnByTheLastMapAndNoneIsMade) {
+TEST_F(ClusterTest, CachedMapReopensReplicasButCreatesNone) {
   CreateShard(3);
   StartAll(3);
   WaitSettled();
@@ -89,14 +89,14 @@ TEST_F(ClusterTest, WithoutPlacementReplicasGoOnByTheLastMapAndNoneIsMade) {
   WorkerOf(NodeId(3)).Resume(last);
   EXPECT_TRUE(WorkerOf(NodeId(3)).Settled().ok());
   EXPECT_EQ(ReasonOf(Count(NodeId(3), kShard).status()), Reason::kUnavailable);
-  EXPECT_FALSE(HasFolder(NodeId(3), 103));
+  EXPECT_FALSE(HasReplicaDir(NodeId(3), 103));
 
   placement_.SetDown(false);
   placement_.SetCollections({});
-  EXPECT_TRUE(WaitUntil([&] { return !HasFolder(back, 102); })) << "it follows the map again";
+  EXPECT_TRUE(WaitUntil([&] { return !HasReplicaDir(back, 102); })) << "it follows the map again";
 }
 
-TEST_F(ClusterTest, ReplicasComeAndGoAsTheMapSays) {
+TEST_F(ClusterTest, ReplicasAreAddedAndRemovedToMatchMap) {
   CreateShard(1);
   StartAll(4);
   for (uint64_t id = 1; id <= 50; ++id) ASSERT_TRUE(Upsert(kShard, {MakePoint(id)}).ok());
@@ -109,8 +109,8 @@ TEST_F(ClusterTest, ReplicasComeAndGoAsTheMapSays) {
   placement_.AddReplica(kShard, ReplicaId(104), NodeId(4));
   placement_.RemoveReplica(kShard, ReplicaId(101));
   WaitSettled();
-  EXPECT_FALSE(HasFolder(NodeId(1), 101));
-  EXPECT_TRUE(HasFolder(NodeId(4), 104));
+  EXPECT_FALSE(HasReplicaDir(NodeId(1), 101));
+  EXPECT_TRUE(HasReplicaDir(NodeId(4), 104));
   EXPECT_EQ(ReasonOf(Count(NodeId(1), kShard).status()), Reason::kShardNotFound);
   ASSERT_TRUE(Upsert(kShard, {MakePoint(51)}).ok());
   for (const uint64_t node : {2, 3, 4}) EXPECT_EQ(PointsAt(NodeId(node), kShard), 51);

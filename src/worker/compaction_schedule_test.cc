@@ -25,7 +25,7 @@ TEST(CompactionSchedule, MuchGarbageIsDueSoonEvenIfDeletesContinue) {
   EXPECT_EQ(SecondsUntilDue(300'000, 1), 60);
 }
 
-TEST(CompactionSchedule, ATenthOfGarbageIsDueWithinMinutes) {
+TEST(CompactionSchedule, TenPercentGarbageIsDueWithinMinutes) {
   EXPECT_NEAR(SecondsUntilDue(111'111, 0), 240, 1);
 }
 

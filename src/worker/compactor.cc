@@ -17,7 +17,7 @@ namespace {
 constexpr std::chrono::seconds kRunTime{10};
 // After an automatic run, the thread pauses for as long as the run took, up to this limit, unless
 // memory is full.
-constexpr Duration kRestMax = std::chrono::minutes(1);
+constexpr Duration kPauseMax = std::chrono::minutes(1);
 // Lets the shards of a dropped collection share one purge of the log.
 constexpr std::chrono::seconds kAbandonedDelay{10};
 // How long to wait for lagging replicas and snapshot transfers. The timeout for a requested
@@ -137,21 +137,21 @@ void Compactor::RunDue() {
   const TimePoint end = environment_.clock->Now();
   MutexLock lock(mutex_);
   log_clean_at_ = end;  // also delays the retry of a purge that failed
-  next_run_ = end + std::min(end - begin, kRestMax);
+  next_run_ = end + std::min(end - begin, kPauseMax);
 }
 
 void Compactor::Compact(ShardId shard, const rpc::ReadOptions& read,
                         Callback<rpc::CompactResult> done) {
-  auto answer = std::make_shared<Answer<rpc::CompactResult>>(std::move(done));
-  const bool queued = thread_.TrySubmit([this, shard, read, answer] {
+  auto responder = std::make_shared<Responder<rpc::CompactResult>>(std::move(done));
+  const bool queued = thread_.TrySubmit([this, shard, read, responder] {
     std::vector<std::unique_ptr<Job>> jobs;
     const Job& job = *jobs.emplace_back(Begin(shard, read, kRequestedLogTimeout));
     Finish(jobs);
-    if (!job.status.ok()) return (*answer)(job.status);
-    (*answer)(rpc::CompactResult{job.hosted->shard->Stats().store_bytes});
+    if (!job.status.ok()) return (*responder)(job.status);
+    (*responder)(rpc::CompactResult{job.hosted->shard->Stats().store_bytes});
   });
   if (!queued && !stopping_)
-    (*answer)(MakeError(Reason::kOverloaded, "too many compactions are queued"));
+    (*responder)(MakeError(Reason::kOverloaded, "too many compactions are queued"));
 }
 
 std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const rpc::ReadOptions& read,

@@ -6,7 +6,7 @@ namespace vectron::worker {
 namespace {
 
 // Vectors per batch. A batch takes tens of milliseconds, after which the next shard gets a turn.
-constexpr size_t kPieceCount = 64;
+constexpr size_t kVectorsPerBatch = 64;
 // Idle threads also poll, because followers apply entries without calling Notify.
 constexpr std::chrono::milliseconds kSleepMin{5};
 constexpr std::chrono::milliseconds kSleepMax{500};
@@ -53,7 +53,7 @@ void IndexThreads::Run(size_t first) {
       const std::vector<HostedShardPtr> shards = table_->All();
       for (size_t i = 0; i < shards.size() && !stop_; ++i) {
         const HostedShardPtr& hosted = shards[(first + i) % shards.size()];
-        worked |= hosted->shard->DoIndexWork(kPieceCount);
+        worked |= hosted->shard->DoIndexWork(kVectorsPerBatch);
       }
     }
     if (worked) {

@@ -13,14 +13,14 @@
 namespace vectron::worker {
 
 // Returns the desired membership of the shard's Raft group.
-std::vector<consensus::Member> WantedMembers(const rpc::ShardInfo& info);
+std::vector<consensus::Member> DesiredMembers(const rpc::ShardInfo& info);
 
 // Changes the membership of the Raft groups that this node leads to match the cluster map, one step
 // per shard at a time (consensus/membership_plan.h). It has no essential state, so a new leader
 // simply continues from the current membership.
 //
 // Thread-safe.
-class MembershipKeeper : public std::enable_shared_from_this<MembershipKeeper> {
+class MembershipReconciler : public std::enable_shared_from_this<MembershipReconciler> {
  public:
   struct Options {
     // Timeout of one step, which waits for new members to catch up. The step is then replanned.
@@ -29,12 +29,12 @@ class MembershipKeeper : public std::enable_shared_from_this<MembershipKeeper> {
   };
 
   // `clock` and `host` must outlive this object.
-  MembershipKeeper(const Options& options, const Clock* clock, consensus::Host* host)
+  MembershipReconciler(const Options& options, const Clock* clock, consensus::Host* host)
       : options_(options), clock_(clock), host_(host) {}
 
   // Starts the next step, if one is needed and none is in flight. Call periodically with the
   // group's current status.
-  void Tend(const HostedShardPtr& hosted, const consensus::GroupStatus& status);
+  void Reconcile(const HostedShardPtr& hosted, const consensus::GroupStatus& status);
 
   // Returns true if no shard had steps remaining when it was last reconciled.
   bool IsIdle() const;
@@ -44,7 +44,7 @@ class MembershipKeeper : public std::enable_shared_from_this<MembershipKeeper> {
 
  private:
   struct Work {
-    bool is_under_way = false;
+    bool is_in_progress = false;
     TimePoint not_before;
   };
 

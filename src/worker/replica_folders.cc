@@ -51,7 +51,7 @@ std::optional<ReplicaKey> KeyOf(std::string_view name) {
 
 }  // namespace
 
-StatusOr<std::vector<ReplicaKey>> ReplicaFolders::List() const {
+StatusOr<std::vector<ReplicaKey>> ReplicaDirectories::List() const {
   std::vector<ReplicaKey> keys;
   std::error_code error;
   for (const fs::directory_entry& item : fs::directory_iterator(dir_, error)) {
@@ -68,19 +68,19 @@ StatusOr<std::vector<ReplicaKey>> ReplicaFolders::List() const {
   return keys;
 }
 
-std::string ReplicaFolders::PathOf(const ReplicaKey& key) const {
+std::string ReplicaDirectories::PathOf(const ReplicaKey& key) const {
   std::string path = fmt::format("{}/{}{}", dir_, kShardPrefix, key.shard.value());
   if (key.replica != ReplicaId()) path += fmt::format("{}{}", kReplicaPrefix, key.replica.value());
   return path;
 }
 
-bool ReplicaFolders::Exists(const ReplicaKey& key) const {
+bool ReplicaDirectories::Exists(const ReplicaKey& key) const {
   std::error_code error;
   // Treat an error as existence. Opening the path will then report a better error.
   return fs::exists(PathOf(key), error) || error;
 }
 
-Status ReplicaFolders::TakeOver(const ReplicaKey& key, ReplicaId from) const {
+Status ReplicaDirectories::TakeOver(const ReplicaKey& key, ReplicaId from) const {
   const ReplicaKey old{key.shard, from};
   if (!Exists(old)) return OkStatus();
   if (from == ReplicaId()) {
@@ -89,11 +89,11 @@ Status ReplicaFolders::TakeOver(const ReplicaKey& key, ReplicaId from) const {
   return storage::RenameDurably(PathOf(old), PathOf(key));
 }
 
-std::string ReplicaFolders::ClusterPath(const ReplicaKey& key) const {
+std::string ReplicaDirectories::ClusterPath(const ReplicaKey& key) const {
   return PathOf(key) + "/CLUSTER";
 }
 
-StatusOr<std::string> ReplicaFolders::ClusterOf(const ReplicaKey& key) const {
+StatusOr<std::string> ReplicaDirectories::ClusterOf(const ReplicaKey& key) const {
   const std::string path = ClusterPath(key);
   VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> file, ReadWholeFile(path));
   if (!file.has_value()) return std::string();
@@ -102,14 +102,15 @@ StatusOr<std::string> ReplicaFolders::ClusterOf(const ReplicaKey& key) const {
   return std::string(cluster);
 }
 
-Status ReplicaFolders::NoteCluster(const ReplicaKey& key, const std::string& cluster_id) const {
-  const StatusOr<std::string> noted = ClusterOf(key);
-  if (noted.ok() && *noted == cluster_id) return OkStatus();
+Status ReplicaDirectories::RecordCluster(const ReplicaKey& key,
+                                         const std::string& cluster_id) const {
+  const StatusOr<std::string> recorded = ClusterOf(key);
+  if (recorded.ok() && *recorded == cluster_id) return OkStatus();
   return WriteFileAtomically(ClusterPath(key),
                              WrapWithChecksum(kClusterMagic, kClusterFormat, cluster_id));
 }
 
-Status ReplicaFolders::Remove(const ReplicaKey& key) const {
+Status ReplicaDirectories::Remove(const ReplicaKey& key) const {
   return storage::RemoveTree(PathOf(key));
 }
 

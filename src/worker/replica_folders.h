@@ -20,9 +20,9 @@ struct ReplicaKey {
 // Manages this node's replica directories. Each is named after both the shard and the replica,
 // because a replaced replica may still be being deleted when its replacement is assigned.
 // Immutable.
-class ReplicaFolders {
+class ReplicaDirectories {
  public:
-  explicit ReplicaFolders(std::string dir) : dir_(std::move(dir)) {}
+  explicit ReplicaDirectories(std::string dir) : dir_(std::move(dir)) {}
 
   // Lists the replicas on disk. Replica id 0 denotes a legacy directory named after the shard
   // alone; see TakeOver. Returns INVALID_ARGUMENT for an unexpected subdirectory and INTERNAL for
@@ -40,7 +40,7 @@ class ReplicaFolders {
   // joined. A replica that has joined must have a Raft log, or it could contradict its earlier
   // votes. Fails with CORRUPTION or INCOMPATIBLE_FORMAT.
   StatusOr<std::string> ClusterOf(const ReplicaKey& key) const;
-  Status NoteCluster(const ReplicaKey& key, const std::string& cluster_id) const;
+  Status RecordCluster(const ReplicaKey& key, const std::string& cluster_id) const;
 
   Status Remove(const ReplicaKey& key) const;
 

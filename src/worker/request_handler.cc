@@ -44,13 +44,13 @@ Status OutOfRange(const PointId& id, const HostedShard& hosted) {
 Status CheckRange(const WriteOp& op, const HostedShard& hosted) {
   const shard::DescriptionPtr shard = hosted.shard->description();
   if (shard == nullptr || shard->range == HashRange{}) return OkStatus();
-  const PointId* stranger = nullptr;
+  const PointId* out_of_range = nullptr;
   ForEachId(op, [&](const PointId& id) {
     if (shard->range.Contains(id.RingHash())) return true;
-    stranger = &id;
+    out_of_range = &id;
     return false;
   });
-  return stranger == nullptr ? OkStatus() : OutOfRange(*stranger, hosted);
+  return out_of_range == nullptr ? OkStatus() : OutOfRange(*out_of_range, hosted);
 }
 
 Status CheckRange(const std::vector<PointId>& ids, const HostedShard& hosted) {
@@ -90,7 +90,7 @@ Status ValidateSearches(const CollectionConfig& config, const rpc::SearchRequest
 // client has disconnected.
 constexpr uint64_t kSmallSearchNodes = 1'024;
 constexpr size_t kSmallReadPoints = 256;
-// Covers the scan of a full backlog of unindexed vectors (WorkerOptions::tail_scan_max).
+// Covers the scan of a full backlog of unindexed vectors (WorkerOptions::unindexed_scan_max).
 constexpr uint64_t kSmallReadWork = 8'000'000;
 
 // Returns the search's ef. The request's default takes precedence because the collection's setting
@@ -126,7 +126,7 @@ bool IsSmall(const rpc::ScrollRequest& request, const CollectionConfig&) {
 bool IsSmall(const rpc::CountRequest& request, const CollectionConfig&) {
   return request.filter.empty();
 }
-bool IsSmall(const rpc::TallyRequest&, const CollectionConfig&) { return false; }
+bool IsSmall(const rpc::AggregationRequest&, const CollectionConfig&) { return false; }
 
 // Returns the log index up to which this type of read currently reflects all entries. Reads by id
 // use only the store, so they need not wait for the vector index.
@@ -144,16 +144,16 @@ LogIndex ServedIndex(const shard::Shard& shard, const Request&) {
   return shard.AppliedIndex();
 }
 
-RoomUse RoomUseOf(const WriteOp& op) {
+DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
   if (const auto* set = std::get_if<ChangeIdSet>(&op)) {
     const bool grows =
         set->kind == ChangeIdSet::Kind::kReplace || set->kind == ChangeIdSet::Kind::kAdd;
-    return grows ? RoomUse::kGrowth : RoomUse::kRemoval;
+    return grows ? DiskSpaceUse::kGrowth : DiskSpaceUse::kRemoval;
   }
   const bool removes =
       std::holds_alternative<DeletePoints>(op) || std::holds_alternative<DeleteVectors>(op) ||
       std::holds_alternative<DeletePayloadKeys>(op) || std::holds_alternative<ClearPayload>(op);
-  return removes ? RoomUse::kRemoval : RoomUse::kGrowth;
+  return removes ? DiskSpaceUse::kRemoval : DiskSpaceUse::kGrowth;
 }
 
 // Returns the memory that a write's sparse indices need if each is a new term with its own posting
@@ -198,7 +198,7 @@ size_t BytesOf(const WriteOp& op) {
 
 Status ShuttingDown() { return MakeError(Reason::kShuttingDown, "the worker is shutting down"); }
 
-Status WhyNotNow(const rpc::ReadOptions& read, TimePoint now) {
+Status CheckReadActive(const rpc::ReadOptions& read, TimePoint now) {
   if (read.cancelled != nullptr && read.cancelled->load(std::memory_order_relaxed)) {
     return MakeError(Reason::kCancelled, "the caller has gone");
   }
@@ -209,7 +209,7 @@ Status WhyNotNow(const rpc::ReadOptions& read, TimePoint now) {
 struct RequestHandler::WriteCall {
   rpc::WriteRequest request;
   HostedShardPtr hosted;
-  Answer<WriteResult> answer;
+  Responder<WriteResult> responder;
 };
 
 // The ticket is declared first so that it is released only after the response is sent.
@@ -218,22 +218,22 @@ struct RequestHandler::ReadCall {
   RequestTracker::Ticket ticket;
   Request request;
   HostedShardPtr hosted;
-  Answer<Response> answer;
+  Responder<Response> responder;
 };
 
 StatusOr<HostedShardPtr> RequestHandler::FindShard(const rpc::ShardRoute& route) const {
   HostedShardPtr hosted = environment_.table->Find(route.shard);
-  if (hosted == nullptr) return environment_.lifecycle->WhyNotServing(route.shard);
+  if (hosted == nullptr) return environment_.lifecycle->NotServingError(route.shard);
   const Status routed = hosted->shard->CheckRoute(route.version);
   // If the route is newer, this replica may just be lagging and can still catch up.
   if (ReasonOf(routed) == Reason::kStaleEpoch) return routed;
   return hosted;
 }
 
-Status RequestHandler::WhyDropped(const Status& status, ShardId shard) const {
+Status RequestHandler::TranslateGroupError(const Status& status, ShardId shard) const {
   if (ReasonOf(status) != Reason::kShuttingDown) return status;
   if (environment_.table->Find(shard) != nullptr) return status;
-  return environment_.lifecycle->WhyNotServing(shard);
+  return environment_.lifecycle->NotServingError(shard);
 }
 
 void RequestHandler::Write(rpc::WriteRequest request, Callback<WriteResult> done) {
@@ -253,23 +253,23 @@ void RequestHandler::Write(rpc::WriteRequest request, Callback<WriteResult> done
   if (!delay.ok()) return finish(delay.status());
 
   auto call = std::make_shared<WriteCall>(
-      WriteCall{std::move(request), *std::move(hosted), Answer(std::move(finish))});
+      WriteCall{std::move(request), *std::move(hosted), Responder(std::move(finish))});
   if (*delay <= Duration::zero()) return Propose(call);
   const Status queued =
-      environment_.gate->RunLater(*delay, BytesOf(call->request.op),
-                                  [self = shared_from_this(), call] { self->Propose(call); });
-  if (!queued.ok()) call->answer(queued);
+      environment_.admission->RunLater(*delay, BytesOf(call->request.op),
+                                       [self = shared_from_this(), call] { self->Propose(call); });
+  if (!queued.ok()) call->responder(queued);
 }
 
 StatusOr<Duration> RequestHandler::Admit(const WriteOp& op, const HostedShard& hosted,
                                          Deadline deadline) const {
-  VECTRON_RETURN_IF_ERROR(environment_.gate->CheckRoom(RoomUseOf(op)));
+  VECTRON_RETURN_IF_ERROR(environment_.admission->CheckDiskSpace(DiskSpaceUseOf(op)));
   VECTRON_RETURN_IF_ERROR(hosted.shard->StoreHealth());
   // Only writes with vectors add to the indexing backlog.
   const bool has_vectors =
       std::holds_alternative<UpsertPoints>(op) || std::holds_alternative<UpdateVectors>(op);
   if (!has_vectors) return Duration::zero();
-  return environment_.gate->DelayOf(hosted.shard->TailFill(), deadline);
+  return environment_.admission->DelayOf(hosted.shard->IndexingBacklog(), deadline);
 }
 
 bool RequestHandler::Leads(const HostedShard& hosted) const {
@@ -288,12 +288,12 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
   uint64_t reserved_bytes = SparseTermBytes(call->request.op);
   if (reserved_bytes > 0 && environment_.memory != nullptr && Leads(*call->hosted)) {
     const Status reserved = environment_.memory->Reserve(reserved_bytes);
-    if (!reserved.ok()) return call->answer(Annotate(reserved, "indexing these sparse vectors"));
+    if (!reserved.ok()) return call->responder(Annotate(reserved, "indexing these sparse vectors"));
   } else {
     reserved_bytes = 0;
   }
   const shard::Shard& shard = *call->hosted->shard;
-  const shard::CommandTerms terms{
+  const shard::CommandHeader header{
       .payload_bytes_max = limits_.payload_bytes_max,
       .change_bytes_max = limits_.request_bytes_max,
       .work_max = limits_.write_work_max,
@@ -301,26 +301,28 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
       .not_after = call->request.not_after,
       .description = shard.IsDescribedInLog() ? nullptr : shard.description(),
       .catalog = call->request.route.catalog};
-  consensus::Proposal proposal{call->request.session, shard::EncodeCommand(call->request.op, terms),
-                               RoomUseOf(call->request.op)};
+  consensus::Proposal proposal{call->request.session,
+                               shard::EncodeCommand(call->request.op, header),
+                               DiskSpaceUseOf(call->request.op)};
   call->request.op = WriteOp();  // free its memory
   environment_.host->Propose(
       call->hosted->group(), std::move(proposal), call->request.deadline,
       [self = shared_from_this(), call, reserved_bytes](StatusOr<consensus::Applied> applied) {
         if (reserved_bytes > 0) self->environment_.memory->Unreserve(reserved_bytes);
         if (!applied.ok()) {
-          return call->answer(self->WhyDropped(applied.status(), call->hosted->info.id));
+          return call->responder(
+              self->TranslateGroupError(applied.status(), call->hosted->info.id));
         }
         self->environment_.index_threads->Notify();
         const StatusOr<uint64_t> changed = shard::DecodeOutcome(applied->result);
-        if (!changed.ok()) return call->answer(changed.status());
-        call->answer(WriteResult{applied->index, *changed});
+        if (!changed.ok()) return call->responder(changed.status());
+        call->responder(WriteResult{applied->index, *changed});
       });
 }
 
 template <typename Request>
-std::optional<LogIndex> RequestHandler::ReadPointNow(const HostedShard& hosted,
-                                                     const Request& request) const {
+std::optional<LogIndex> RequestHandler::TryGetReadIndex(const HostedShard& hosted,
+                                                        const Request& request) const {
   if (request.read.consistency == Consistency::kLinearizable) {
     return environment_.host->TryReadIndex(hosted.group());
   }
@@ -331,7 +333,7 @@ std::optional<LogIndex> RequestHandler::ReadPointNow(const HostedShard& hosted,
   return served;
 }
 
-void RequestHandler::AwaitReadPoint(const HostedShard& hosted, const rpc::ReadOptions& read,
+void RequestHandler::AwaitReadIndex(const HostedShard& hosted, const rpc::ReadOptions& read,
                                     Callback<LogIndex> done) {
   consensus::Host* const host = environment_.host;
   const GroupId group = hosted.group();
@@ -377,14 +379,14 @@ void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, 
       [self = shared_from_this(), call, run, index, is_small] {
         auto response = run(*call->hosted, call->request, index, is_small);
         if (!response.has_value()) return self->Enqueue(call, run, index, /*is_small=*/false);
-        call->answer(*std::move(response));
+        call->responder(*std::move(response));
       },
       [&read = call->request.read, clock = environment_.clock] {
-        return !WhyNotNow(read, clock->Now()).ok();
+        return !CheckReadActive(read, clock->Now()).ok();
       });
   if (queued) return;
-  call->answer(MakeError(Reason::kOverloaded, "too many searches wait on this worker",
-                         {{"retry_after_ms", "50"}}));
+  call->responder(MakeError(Reason::kOverloaded, "too many searches wait on this worker",
+                            {{"retry_after_ms", "50"}}));
 }
 
 template <typename Request, typename Response, typename Validate, typename Execute>
@@ -395,18 +397,18 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   const auto report = [this, operation, begin](const Status& status) {
     environment_.metrics->OnRequest(operation, status, environment_.clock->Now() - begin);
   };
-  const auto refuse = [&](Status status) {
+  const auto reject = [&](Status status) {
     report(status);
     done(std::move(status));
   };
-  if (!ticket) return refuse(ShuttingDown());
+  if (!ticket) return reject(ShuttingDown());
   StatusOr<HostedShardPtr> found = FindShard(request.route);
-  if (!found.ok()) return refuse(found.status());
+  if (!found.ok()) return reject(found.status());
   const HostedShardPtr hosted = *std::move(found);
-  if (!hosted->info.fence.Admits(request.route.catalog)) return refuse(Fenced());
-  Status status = WhyNotNow(request.read, begin);
+  if (!hosted->info.fence.Admits(request.route.catalog)) return reject(Fenced());
+  Status status = CheckReadActive(request.read, begin);
   if (status.ok()) status = CheckCaughtUp(*hosted);
-  if (!status.ok()) return refuse(std::move(status));
+  if (!status.ok()) return reject(std::move(status));
 
   const auto run = [this, validate, execute](const HostedShard& at, const Request& r,
                                              LogIndex index, bool is_small) {
@@ -420,10 +422,10 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
     });
   };
   bool is_small = IsSmall(request, *hosted->collection);
-  const std::optional<LogIndex> now = ReadPointNow(*hosted, request);
+  const std::optional<LogIndex> now = TryGetReadIndex(*hosted, request);
   // Statistics take the lock of the payload index, which a long filter may hold.
   constexpr bool kMayBlock = std::is_same_v<Request, rpc::CountRequest>;
-  if (now.has_value() && !request.read.caller_is_wanted && !kMayBlock && is_small) {
+  if (now.has_value() && !request.read.must_offload && !kMayBlock && is_small) {
     // Fast path: no thread handoff and no call state to allocate.
     if (const FairExecutor::Slot slot = environment_.executor->TryEnter()) {
       if (auto response = run(*hosted, request, *now, is_small)) {
@@ -441,18 +443,19 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   };
   using Call = ReadCall<Request, Response>;
   auto call = std::make_shared<Call>(
-      Call{std::move(ticket), std::move(request), hosted, Answer(std::move(finish))});
+      Call{std::move(ticket), std::move(request), hosted, Responder(std::move(finish))});
   const auto run_at = [self = shared_from_this(), call, run, is_small](LogIndex index) {
     self->Enqueue(call, run, index, is_small);
   };
   if (now.has_value()) return run_at(*now);
-  AwaitReadPoint(*hosted, call->request.read,
-                 [self = shared_from_this(), call, run_at](const StatusOr<LogIndex>& index) {
-                   if (!index.ok()) {
-                     return call->answer(self->WhyDropped(index.status(), call->hosted->info.id));
-                   }
-                   run_at(*index);
-                 });
+  AwaitReadIndex(
+      *hosted, call->request.read,
+      [self = shared_from_this(), call, run_at](const StatusOr<LogIndex>& index) {
+        if (!index.ok()) {
+          return call->responder(self->TranslateGroupError(index.status(), call->hosted->info.id));
+        }
+        run_at(*index);
+      });
 }
 
 void RequestHandler::Search(rpc::SearchRequest request, Callback<rpc::SearchResponse> done) {
@@ -478,7 +481,7 @@ void RequestHandler::Search(rpc::SearchRequest request, Callback<rpc::SearchResp
       VECTRON_ASSIGN_OR_RETURN(auto hits, shard.Search(query, r.select, limits, explanation));
       for (const ScoredRecord& hit : hits) {
         limits.bytes_max -= std::min(limits.bytes_max, ContentBytes(hit.record));
-        limits.one_in_any_case = false;
+        limits.allow_one_oversized = false;
       }
       VECTRON_RETURN_IF_ERROR(memory.Add(MemoryBytes(hits)));
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
@@ -537,7 +540,7 @@ void RequestHandler::Count(rpc::CountRequest request, Callback<rpc::CountRespons
       return Recovering("the shard is being replayed");
     }
     ShardStats stats = shard.Stats();
-    stats.unindexed_count = shard.CountUnprepared(*hosted.index_filter);
+    stats.unindexed_payload_count = shard.CountUnindexedPayloads(*hosted.index_filter);
     if (!r.filter.empty()) {
       VECTRON_ASSIGN_OR_RETURN(stats.point_count, shard.Count(r.filter));
     }
@@ -547,19 +550,21 @@ void RequestHandler::Count(rpc::CountRequest request, Callback<rpc::CountRespons
                                               std::move(done), validate, execute);
 }
 
-void RequestHandler::Tally(rpc::TallyRequest request, Callback<rpc::TallyResponse> done) {
-  const auto validate = [](const HostedShard& hosted, const rpc::TallyRequest& r) {
-    return ValidateTally(*hosted.collection, r.query);
+void RequestHandler::Aggregate(rpc::AggregationRequest request,
+                               Callback<rpc::AggregationResponse> done) {
+  const auto validate = [](const HostedShard& hosted, const rpc::AggregationRequest& r) {
+    return ValidateAggregation(*hosted.collection, r.query);
   };
   const auto execute = [bytes_max = limits_.response_bytes_max](
-                           const HostedShard& hosted, const rpc::TallyRequest& r,
-                           LogIndex index) -> StatusOr<rpc::TallyResponse> {
+                           const HostedShard& hosted, const rpc::AggregationRequest& r,
+                           LogIndex index) -> StatusOr<rpc::AggregationResponse> {
     const shard::Shard& shard = *hosted.shard;
-    VECTRON_ASSIGN_OR_RETURN(TallyResult tally, shard.Tally(r.query, {.bytes_max = bytes_max}));
-    return rpc::TallyResponse{index, shard.SeenIndex(), std::move(tally)};
+    VECTRON_ASSIGN_OR_RETURN(AggregationResult tally,
+                             shard.Aggregate(r.query, {.bytes_max = bytes_max}));
+    return rpc::AggregationResponse{index, shard.SeenIndex(), std::move(tally)};
   };
-  Read<rpc::TallyRequest, rpc::TallyResponse>(Operation::kTally, std::move(request),
-                                              std::move(done), validate, execute);
+  Read<rpc::AggregationRequest, rpc::AggregationResponse>(Operation::kTally, std::move(request),
+                                                          std::move(done), validate, execute);
 }
 
 }  // namespace vectron::worker

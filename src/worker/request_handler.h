@@ -24,7 +24,7 @@ namespace vectron::worker {
 
 Status ShuttingDown();
 // Returns CANCELLED or DEADLINE_EXCEEDED if the caller no longer waits for the read, otherwise OK.
-Status WhyNotNow(const rpc::ReadOptions& read, TimePoint now);
+Status CheckReadActive(const rpc::ReadOptions& read, TimePoint now);
 
 // The worker's data path: validates requests, then proposes writes or executes reads.
 //
@@ -50,7 +50,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
     ThreadPool* background = nullptr;
     MemoryLimit* memory = nullptr;  // Null means unlimited.
     Compactor* compactor = nullptr;
-    WriteGate* gate = nullptr;
+    AdmissionControl* admission = nullptr;
     IndexThreads* index_threads = nullptr;
     WorkerMetrics* metrics = nullptr;
     std::shared_ptr<RequestTracker> tracker;
@@ -64,7 +64,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   void Get(rpc::GetRequest request, Callback<rpc::GetResponse> done);
   void Scroll(rpc::ScrollRequest request, Callback<rpc::ScrollResponse> done);
   void Count(rpc::CountRequest request, Callback<rpc::CountResponse> done);
-  void Tally(rpc::TallyRequest request, Callback<rpc::TallyResponse> done);
+  void Aggregate(rpc::AggregationRequest request, Callback<rpc::AggregationResponse> done);
   void Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> done);
   void Compact(rpc::CompactRequest request, Callback<rpc::CompactResult> done);
   void Verify(rpc::VerifyRequest request, Callback<rpc::ContentHash> done);
@@ -91,7 +91,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   StatusOr<HostedShardPtr> FindShard(const rpc::ShardRoute& route) const;
   // Translates an error from a shard's group. A stopping group returns SHUTTING_DOWN. If only this
   // shard is leaving the worker, the error is replaced so that the caller refreshes its map.
-  Status WhyDropped(const Status& status, ShardId shard) const;
+  Status TranslateGroupError(const Status& status, ShardId shard) const;
 
   void Propose(const std::shared_ptr<WriteCall>& call);
   bool Leads(const HostedShard& hosted) const;
@@ -114,8 +114,8 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   void Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index, bool is_small);
   // Returns the read index if it is available without waiting.
   template <typename Request>
-  std::optional<LogIndex> ReadPointNow(const HostedShard& hosted, const Request& request) const;
-  void AwaitReadPoint(const HostedShard& hosted, const rpc::ReadOptions& read,
+  std::optional<LogIndex> TryGetReadIndex(const HostedShard& hosted, const Request& request) const;
+  void AwaitReadIndex(const HostedShard& hosted, const rpc::ReadOptions& read,
                       Callback<LogIndex> done);
 
   // Runs a verification. Called on a background thread.
@@ -124,7 +124,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   const Limits limits_;
   const Environment environment_;
   // Allows only one verification at a time, leaving the other background threads free for flushes.
-  std::atomic<bool> verifies_{false};
+  std::atomic<bool> is_verifying_{false};
 };
 
 }  // namespace vectron::worker

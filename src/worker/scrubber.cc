@@ -47,9 +47,9 @@ HostedShardPtr Scrubber::Choose(TimePoint now) {
                                           : Schedule{now + options_.first_delay, {}, false, {}})
             .first->second;
     // Finish a pass in progress before starting another.
-    if (schedule.due > now || !hosted->shard->Damage().ok()) continue;
-    if (best == nullptr || schedule.is_under_way > best->is_under_way ||
-        (schedule.is_under_way == best->is_under_way && schedule.due < best->due)) {
+    if (schedule.due > now || !hosted->shard->CorruptionStatus().ok()) continue;
+    if (best == nullptr || schedule.is_in_progress > best->is_in_progress ||
+        (schedule.is_in_progress == best->is_in_progress && schedule.due < best->due)) {
       best = &schedule;
       chosen = hosted;
     }
@@ -57,31 +57,31 @@ HostedShardPtr Scrubber::Choose(TimePoint now) {
   schedules_ = std::move(schedules);
   if (chosen == nullptr) return nullptr;
   Schedule& schedule = schedules_.at(chosen->info.id);
-  if (!schedule.is_under_way) schedule.begun = now;
-  schedule.is_under_way = true;
+  if (!schedule.is_in_progress) schedule.begun = now;
+  schedule.is_in_progress = true;
   return chosen;
 }
 
 void Scrubber::Read(const HostedShardPtr& hosted, uint64_t bytes_max) {
-  const auto piece = hosted->shard->Scrub(bytes_max);
+  const auto progress = hosted->shard->Scrub(bytes_max);
   // The shard has already logged any corruption.
-  if (!piece.ok() && ReasonOf(piece.status()) != Reason::kCorruption) {
+  if (!progress.ok() && ReasonOf(progress.status()) != Reason::kCorruption) {
     VECTRON_LOG_WARN("shard {}: a file could not be verified: {}", hosted->info.id.value(),
-                     piece.status().ToString());
+                     progress.status().ToString());
   }
   MutexLock lock(mutex_);
   is_reading_ = false;
-  if (!piece.ok()) {
+  if (!progress.ok()) {
     ++stats_.failure_count;
     return;
   }
-  stats_.read_bytes += piece->read_bytes;
-  if (!piece->is_last) return;
+  stats_.read_bytes += progress->read_bytes;
+  if (!progress->is_last) return;
   ++stats_.pass_count;
   const auto found = schedules_.find(hosted->info.id);
   if (found == schedules_.end()) return;
   Schedule& schedule = found->second;
-  schedule.is_under_way = false;
+  schedule.is_in_progress = false;
   schedule.due = schedule.begun + options_.interval;
   schedule.passed = clock_->Now();
 }

@@ -43,7 +43,7 @@ class Scrubber {
   struct Schedule {
     TimePoint due;
     TimePoint begun;
-    bool is_under_way = false;
+    bool is_in_progress = false;
     std::optional<TimePoint> passed;
   };
 

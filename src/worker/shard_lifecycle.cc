@@ -17,7 +17,7 @@ namespace {
 constexpr std::chrono::milliseconds kInUseDelay{20};
 constexpr size_t kTaskCountMax = 1 << 20;  // at most one per shard
 // Failed attempts before a replica is reported to placement, which will then replace it.
-constexpr int kFailuresToTell = 3;
+constexpr int kFailuresBeforeReport = 3;
 
 // Returns true if retrying cannot fix the error.
 bool IsPermanent(const Status& status) {
@@ -34,13 +34,13 @@ std::string NameOf(const ReplicaKey& key) {
 ShardLifecycle::ShardLifecycle(Options options, const Environment& environment)
     : options_(std::move(options)),
       environment_(environment),
-      folders_(options_.dir),
+      directories_(options_.dir),
       pool_({.name = "shard-open",
              .thread_count = options_.thread_count,
              .queue_count_max = kTaskCountMax}) {}
 
 Status ShardLifecycle::Scan() {
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<ReplicaKey> keys, folders_.List());
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<ReplicaKey> keys, directories_.List());
   MutexLock lock(mutex_);
   for (const ReplicaKey& key : keys) entries_[key].exists = true;
   return OkStatus();
@@ -52,11 +52,11 @@ void ShardLifecycle::Apply(const rpc::ClusterMapPtr& map) {
   MutexLock lock(mutex_);
   if (stopping_ || map->version <= map_version_) return;
   for (auto& [key, entry] : entries_) {
-    entry.wanted.reset();
-    entry.heir = ReplicaId();
-    entry.is_doomed = false;
+    entry.desired.reset();
+    entry.successor = ReplicaId();
+    entry.is_tombstoned = false;
   }
-  Take(*map);
+  LoadDesiredState(*map);
   map_version_ = map->version;
   cluster_id_ = map->cluster_id;
   AdvanceRange(entries_.begin(), entries_.end());
@@ -65,15 +65,15 @@ void ShardLifecycle::Apply(const rpc::ClusterMapPtr& map) {
 void ShardLifecycle::Resume(const rpc::ClusterMapPtr& map) {
   MutexLock lock(mutex_);
   if (stopping_ || map_version_ != 0 || has_resumed_) return;
-  Take(*map);
+  LoadDesiredState(*map);
   tombstones_.clear();
   has_resumed_ = true;
   cluster_id_ = map->cluster_id;
   std::erase_if(entries_, [](const auto& entry) { return !entry.second.exists; });
   for (auto& [key, entry] : entries_) {
-    entry.is_doomed = false;
-    entry.heir = ReplicaId();
-    if (entry.wanted.has_value()) Advance(key, &entry);
+    entry.is_tombstoned = false;
+    entry.successor = ReplicaId();
+    if (entry.desired.has_value()) Advance(key, &entry);
   }
 }
 
@@ -82,7 +82,7 @@ bool ShardLifecycle::HasResumed() const {
   return has_resumed_;
 }
 
-void ShardLifecycle::Take(const rpc::ClusterMap& map) {
+void ShardLifecycle::LoadDesiredState(const rpc::ClusterMap& map) {
   is_alone_ = std::none_of(map.nodes.begin(), map.nodes.end(), [&](const rpc::NodeInfo& info) {
     return info.node != options_.node && info.state != rpc::NodeState::kRemoved;
   });
@@ -93,11 +93,11 @@ void ShardLifecycle::Take(const rpc::ClusterMap& map) {
     for (const rpc::ShardInfo& info : collection.shards) {
       for (const rpc::ShardReplica& replica : info.replicas) {
         if (replica.node != options_.node) continue;
-        EntryOf({info.id, replica.replica}).wanted =
-            Wanted{info, replica.state, config, replica.successor_of, index_filter};
+        EntryOf({info.id, replica.replica}).desired =
+            DesiredState{info, replica.state, config, replica.successor_of, index_filter};
         if (replica.successor_of == ReplicaId()) continue;
         const auto old = entries_.find({info.id, replica.successor_of});
-        if (old != entries_.end()) old->second.heir = replica.replica;
+        if (old != entries_.end()) old->second.successor = replica.replica;
       }
     }
   }
@@ -114,7 +114,7 @@ void ShardLifecycle::Take(const rpc::ClusterMap& map) {
       continue;
     }
     Entry& entry = EntryOf(key);
-    entry.is_doomed = true;
+    entry.is_tombstoned = true;
     entry.exists = true;
   }
 }
@@ -152,7 +152,7 @@ void ShardLifecycle::AdvanceRange(Entries::iterator it, Entries::iterator end) {
   while (it != end) {
     Advance(it->first, &it->second);
     const Entry& entry = it->second;
-    const bool is_over = !entry.exists && !entry.wanted.has_value() && !entry.is_doomed &&
+    const bool is_over = !entry.exists && !entry.desired.has_value() && !entry.is_tombstoned &&
                          (entry.state == State::kIdle || entry.state == State::kFailed);
     it = is_over ? entries_.erase(it) : std::next(it);
   }
@@ -163,46 +163,46 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
       entry->state == State::kHandingOver) {
     return;
   }
-  if (entry->is_doomed) {
-    if (entry->state == State::kServing) LeaveTable(key);
+  if (entry->is_tombstoned) {
+    if (entry->state == State::kServing) RemoveFromTable(key);
     entry->state = State::kDestroying;
     Submit([this, key] { Destroy(key); });
     return;
   }
-  if (entry->heir != ReplicaId()) {
-    if (entry->state == State::kServing) LeaveTable(key);
+  if (entry->successor != ReplicaId()) {
+    if (entry->state == State::kServing) RemoveFromTable(key);
     entry->state = State::kHandingOver;
-    Submit([this, key, heir = entry->heir] { HandOver(key, heir); });
+    Submit([this, key, successor = entry->successor] { HandOver(key, successor); });
     return;
   }
-  if (!entry->wanted.has_value()) {
+  if (!entry->desired.has_value()) {
     if (entry->state == State::kIdle && entry->exists && !std::exchange(entry->is_stray, true)) {
       VECTRON_LOG_WARN("worker: {} is in no map; {} is left as it is", NameOf(key),
-                       folders_.PathOf(key));
+                       directories_.PathOf(key));
     }
     return;
   }
   if (entry->state == State::kServing) {
     const HostedShardPtr now = environment_.table->Find(key.shard);
     VECTRON_CHECK(now != nullptr);
-    const Wanted& wanted = *entry->wanted;
-    if (now->info != wanted.info || *now->collection != *wanted.collection ||
-        *now->index_filter != *wanted.index_filter) {
+    const DesiredState& desired = *entry->desired;
+    if (now->info != desired.info || *now->collection != *desired.collection ||
+        *now->index_filter != *desired.index_filter) {
       environment_.table->Put(std::make_shared<const HostedShard>(HostedShard{
-          wanted.info, now->replica, wanted.collection, now->shard, wanted.index_filter}));
+          desired.info, now->replica, desired.collection, now->shard, desired.index_filter}));
     }
     return;
   }
   // Do not create a replica that is already being removed.
-  const bool is_needed = entry->exists || entry->wanted->state != rpc::ReplicaState::kLeaving;
+  const bool is_needed = entry->exists || entry->desired->state != rpc::ReplicaState::kLeaving;
   if (entry->state == State::kIdle && is_needed && !HasOther(key)) {
     entry->state = State::kOpening;
     entry->exists = true;
-    Submit([this, key, wanted = *entry->wanted] { Open(key, wanted); });
+    Submit([this, key, desired = *entry->desired] { Open(key, desired); });
   }
 }
 
-void ShardLifecycle::LeaveTable(const ReplicaKey& key) {
+void ShardLifecycle::RemoveFromTable(const ReplicaKey& key) {
   const HostedShardPtr hosted = environment_.table->Find(key.shard);
   VECTRON_CHECK(hosted != nullptr && hosted->replica == key.replica);
   leaving_[key] = hosted->shard;
@@ -214,14 +214,14 @@ void ShardLifecycle::Submit(std::function<void()> task) {
   if (!pool_.TrySubmit(std::move(task))) VECTRON_LOG_DEBUG("worker: a task came after the end");
 }
 
-void ShardLifecycle::Later(Duration delay, std::function<void(ShardLifecycle*)> task) {
+void ShardLifecycle::ScheduleAfter(Duration delay, std::function<void(ShardLifecycle*)> task) {
   environment_.timers->RunAfter(delay, [weak = weak_from_this(), task = std::move(task)] {
     if (const std::shared_ptr<ShardLifecycle> self = weak.lock()) task(self.get());
   });
 }
 
-void ShardLifecycle::Open(const ReplicaKey& key, const Wanted& wanted) {
-  StatusOr<HostedShardPtr> hosted = OpenAndStart(key, wanted);
+void ShardLifecycle::Open(const ReplicaKey& key, const DesiredState& desired) {
+  StatusOr<HostedShardPtr> hosted = OpenAndStart(key, desired);
   MutexLock lock(mutex_);
   Entry& entry = entries_.at(key);
   if (hosted.ok()) {
@@ -233,46 +233,48 @@ void ShardLifecycle::Open(const ReplicaKey& key, const Wanted& wanted) {
     entry.failure = hosted.status();
     ++entry.failure_count;
     entry.state = State::kFailed;
-    entry.exists = folders_.Exists(key) || environment_.host->HasLog(GroupOf(key.shard));
+    entry.exists = directories_.Exists(key) || environment_.host->HasLog(GroupOf(key.shard));
     VECTRON_LOG_ERROR("worker: {} of collection '{}' cannot serve: {}", NameOf(key),
-                      wanted.collection->name, hosted.status().ToString());
+                      desired.collection->name, hosted.status().ToString());
     if (!IsPermanent(entry.failure)) RetryLater(key);
   }
   AdvanceShard(key.shard);  // the map may have changed in the meantime
 }
 
-Status ShardLifecycle::CheckTraces(const ReplicaKey& key, const Wanted& wanted,
-                                   bool has_log) const {
+Status ShardLifecycle::CheckLocalState(const ReplicaKey& key, const DesiredState& desired,
+                                       bool has_log) const {
   const std::string here = cluster_id();
-  VECTRON_ASSIGN_OR_RETURN(const std::string cluster, folders_.ClusterOf(key));
+  VECTRON_ASSIGN_OR_RETURN(const std::string cluster, directories_.ClusterOf(key));
   if (!cluster.empty() && cluster != here) {
     return Corruption(fmt::format("{} belongs to cluster {}, this is cluster {}",
-                                  folders_.PathOf(key), cluster, here));
+                                  directories_.PathOf(key), cluster, here));
   }
   if (has_log) return OkStatus();  // Shard::Open checks the rest
   if (!cluster.empty()) {
     return Corruption(fmt::format("{} was a part of its group, but the raft log has nothing of it",
-                                  folders_.PathOf(key)));
+                                  directories_.PathOf(key)));
   }
-  const bool is_first = wanted.info.epoch.conf_version == 1;
-  if (is_first || wanted.state == rpc::ReplicaState::kJoining) return OkStatus();
+  const bool is_first = desired.info.epoch.conf_version == 1;
+  if (is_first || desired.state == rpc::ReplicaState::kJoining) return OkStatus();
   return Corruption(
       fmt::format("{} is a part of its group, but there is nothing of it here", NameOf(key)));
 }
 
-StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key, const Wanted& wanted) {
-  VECTRON_RETURN_IF_ERROR(folders_.TakeOver(key));
-  const bool is_first = wanted.info.epoch.conf_version == 1;
+StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
+                                                      const DesiredState& desired) {
+  VECTRON_RETURN_IF_ERROR(directories_.TakeOver(key));
+  const bool is_first = desired.info.epoch.conf_version == 1;
   shard::ShardOptions options;
   options.shard = key.shard;
-  options.dir = folders_.PathOf(key);
-  options.description = {wanted.collection->vectors, wanted.info.range, wanted.info.epoch.version};
+  options.dir = directories_.PathOf(key);
+  options.description = {desired.collection->vectors, desired.info.range,
+                         desired.info.epoch.version};
   options.joins = !is_first;
-  options.tail_scan_max = options_.tail_scan_max;
+  options.unindexed_scan_max = options_.unindexed_scan_max;
   // The log is created last and destroyed first (see the class comment), so if it exists, the
   // shard's files must exist too.
   options.must_exist = environment_.host->HasLog(GroupOf(key.shard));
-  VECTRON_RETURN_IF_ERROR(CheckTraces(key, wanted, options.must_exist));
+  VECTRON_RETURN_IF_ERROR(CheckLocalState(key, desired, options.must_exist));
   // Creating a shard requires free disk space.
   if (!options.must_exist) {
     VECTRON_RETURN_IF_ERROR(Annotate(environment_.check_growth(), "a new shard"));
@@ -282,31 +284,31 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key, con
   consensus::GroupOptions group;
   group.group = GroupOf(key.shard);
   group.self = key.replica;
-  group.tenant = TenantOf(wanted.collection->name);
-  group.successor_of = wanted.successor_of;
+  group.tenant = TenantOf(desired.collection->name);
+  group.successor_of = desired.successor_of;
   // A replica that was added later learns the members from its leader.
-  if (is_first) group.initial_members = WantedMembers(wanted.info);
+  if (is_first) group.initial_members = DesiredMembers(desired.info);
   VECTRON_RETURN_IF_ERROR(environment_.host->StartGroup(group, shard));
   // retried at the next startup on failure
-  const Status noted = folders_.NoteCluster(key, cluster_id());
-  if (!noted.ok()) VECTRON_LOG_WARN("worker: {}", noted.ToString());
+  const Status recorded = directories_.RecordCluster(key, cluster_id());
+  if (!recorded.ok()) VECTRON_LOG_WARN("worker: {}", recorded.ToString());
   return std::make_shared<const HostedShard>(HostedShard{
-      wanted.info, key.replica, wanted.collection, std::move(shard), wanted.index_filter});
+      desired.info, key.replica, desired.collection, std::move(shard), desired.index_filter});
 }
 
-void ShardLifecycle::Fail(ShardId shard, const Status& why) {
+void ShardLifecycle::Fail(ShardId shard, const Status& error) {
   MutexLock lock(mutex_);
   const HostedShardPtr hosted = environment_.table->Find(shard);
   if (stopping_ || hosted == nullptr) return;
   const ReplicaKey key{shard, hosted->replica};
   VECTRON_LOG_ERROR("worker: {} of collection '{}' serves no more: {}", NameOf(key),
-                    hosted->collection->name, why.ToString());
+                    hosted->collection->name, error.ToString());
   Entry& entry = entries_.at(key);
   entry.state = State::kFailed;
-  entry.failure = why;
+  entry.failure = error;
   ++entry.failure_count;
-  LeaveTable(key);
-  Submit([this, key, is_permanent = IsPermanent(why)] {
+  RemoveFromTable(key);
+  Submit([this, key, is_permanent = IsPermanent(error)] {
     const Status stopped = environment_.host->StopGroup(GroupOf(key.shard));
     if (!stopped.ok()) VECTRON_LOG_WARN("worker: stopping a group: {}", stopped.ToString());
     if (!is_permanent) RetryLater(key);
@@ -314,7 +316,7 @@ void ShardLifecycle::Fail(ShardId shard, const Status& why) {
 }
 
 void ShardLifecycle::RetryLater(const ReplicaKey& key) {
-  Later(options_.retry_delay, [key](ShardLifecycle* self) {
+  ScheduleAfter(options_.retry_delay, [key](ShardLifecycle* self) {
     MutexLock lock(self->mutex_);
     const auto entry = self->entries_.find(key);
     if (entry == self->entries_.end() || entry->second.state != State::kFailed) return;
@@ -328,7 +330,7 @@ void ShardLifecycle::Destroy(const ReplicaKey& key) {
   // SHARD_NOT_FOUND means that the group was already destroyed before a restart.
   if (!status.ok() && ReasonOf(status) != Reason::kShardNotFound) {
     VECTRON_LOG_WARN("worker: destroying {}: {}", NameOf(key), status.ToString());
-    return Later(options_.retry_delay, [key](ShardLifecycle* self) {
+    return ScheduleAfter(options_.retry_delay, [key](ShardLifecycle* self) {
       self->Submit([self, key] { self->Destroy(key); });
     });
   }
@@ -344,18 +346,19 @@ void ShardLifecycle::DeleteFiles(const ReplicaKey& key) {
   // No lock is needed: nothing else touches the files of a shard that is being destroyed.
   Status status;
   if (!in_use) {
-    const StatusOr<std::string> cluster = folders_.ClusterOf(key);
+    const StatusOr<std::string> cluster = directories_.ClusterOf(key);
     if (cluster.ok() && !cluster->empty() && *cluster != cluster_id()) {
-      VECTRON_LOG_WARN("worker: {} is another cluster's and left as it is", folders_.PathOf(key));
+      VECTRON_LOG_WARN("worker: {} is another cluster's and left as it is",
+                       directories_.PathOf(key));
     } else {
-      status = folders_.TakeOver(key);
-      if (status.ok()) status = folders_.Remove(key);
+      status = directories_.TakeOver(key);
+      if (status.ok()) status = directories_.Remove(key);
     }
   }
   if (!status.ok()) VECTRON_LOG_WARN("worker: deleting {}: {}", NameOf(key), status.ToString());
   if (in_use || !status.ok()) {
     const Duration delay = in_use ? kInUseDelay : options_.retry_delay;
-    return Later(delay, [key](ShardLifecycle* self) {
+    return ScheduleAfter(delay, [key](ShardLifecycle* self) {
       self->Submit([self, key] { self->DeleteFiles(key); });
     });
   }
@@ -371,7 +374,7 @@ bool ShardLifecycle::IsInUse(const ReplicaKey& key) {
   return false;
 }
 
-void ShardLifecycle::HandOver(const ReplicaKey& key, ReplicaId heir) {
+void ShardLifecycle::HandOver(const ReplicaKey& key, ReplicaId successor) {
   Status status = environment_.host->StopGroup(GroupOf(key.shard));
   // SHARD_NOT_FOUND means that the group was not running, or that this is a retry.
   if (ReasonOf(status) == Reason::kShardNotFound) status = OkStatus();
@@ -380,23 +383,24 @@ void ShardLifecycle::HandOver(const ReplicaKey& key, ReplicaId heir) {
     MutexLock lock(mutex_);
     in_use = IsInUse(key);
   }
-  if (status.ok() && !in_use) status = folders_.TakeOver({key.shard, heir}, key.replica);
+  if (status.ok() && !in_use) status = directories_.TakeOver({key.shard, successor}, key.replica);
   if (!status.ok()) {
-    VECTRON_LOG_WARN("worker: {} becomes replica {}: {}", NameOf(key), heir.value(),
+    VECTRON_LOG_WARN("worker: {} becomes replica {}: {}", NameOf(key), successor.value(),
                      status.ToString());
   }
   if (in_use || !status.ok()) {
-    return Later(in_use ? kInUseDelay : options_.retry_delay, [key, heir](ShardLifecycle* self) {
-      self->Submit([self, key, heir] { self->HandOver(key, heir); });
-    });
+    return ScheduleAfter(in_use ? kInUseDelay : options_.retry_delay,
+                         [key, successor](ShardLifecycle* self) {
+                           self->Submit([self, key, successor] { self->HandOver(key, successor); });
+                         });
   }
   VECTRON_LOG_WARN("worker: {} goes on as replica {}, which is all that is left of the shard",
-                   NameOf(key), heir.value());
+                   NameOf(key), successor.value());
   MutexLock lock(mutex_);
-  Entry& entry = entries_[{key.shard, heir}];
+  Entry& entry = entries_[{key.shard, successor}];
   entry.exists = true;
   // The collection may have been dropped in the meantime.
-  entry.is_doomed |= entries_.at(key).is_doomed;
+  entry.is_tombstoned |= entries_.at(key).is_tombstoned;
   entries_.erase(key);
   AdvanceShard(key.shard);
 }
@@ -413,13 +417,13 @@ uint64_t ShardLifecycle::map_version() const {
   return map_version_;
 }
 
-Status ShardLifecycle::WhyNotServing(ShardId shard) const {
+Status ShardLifecycle::NotServingError(ShardId shard) const {
   MutexLock lock(mutex_);
   if (stopping_) return MakeError(Reason::kShuttingDown, "the worker is shutting down");
   const Entry* entry = nullptr;
   for (auto it = entries_.lower_bound({shard, ReplicaId()});
        it != entries_.end() && it->first.shard == shard; ++it) {
-    if (it->second.wanted.has_value()) entry = &it->second;
+    if (it->second.desired.has_value()) entry = &it->second;
   }
   if (entry == nullptr) {
     // Before the first map, the shard's location is unknown, so return a retryable error.
@@ -438,23 +442,23 @@ Status ShardLifecycle::WhyNotServing(ShardId shard) const {
                    fmt::format("{}: {}", context, std::string(entry->failure.message())));
 }
 
-Status ShardLifecycle::Ready() const { return Missing(/*is_settled_enough=*/false); }
+Status ShardLifecycle::Ready() const { return CheckAllServing(/*ignore_stuck=*/false); }
 
-Status ShardLifecycle::Settled() const { return Missing(/*is_settled_enough=*/true); }
+Status ShardLifecycle::Settled() const { return CheckAllServing(/*ignore_stuck=*/true); }
 
-Status ShardLifecycle::Missing(bool is_settled_enough) const {
+Status ShardLifecycle::CheckAllServing(bool ignore_stuck) const {
   MutexLock lock(mutex_);
   if (map_version_ == 0 && !has_resumed_) {
     return MakeError(Reason::kUnavailable, "the worker has not seen the cluster map yet");
   }
   for (const auto& [key, entry] : entries_) {
-    if (!entry.wanted.has_value() || entry.state == State::kServing) continue;
+    if (!entry.desired.has_value() || entry.state == State::kServing) continue;
     if (!entry.failure.ok()) {
-      const bool may_be_left = !is_alone_ || ReasonOf(entry.failure) == Reason::kDiskFull;
-      if (is_settled_enough && may_be_left) continue;
+      const bool may_ignore = !is_alone_ || ReasonOf(entry.failure) == Reason::kDiskFull;
+      if (ignore_stuck && may_ignore) continue;
       return Annotate(entry.failure, fmt::format("shard {} cannot serve", key.shard.value()));
     }
-    if (!entry.exists && entry.wanted->state == rpc::ReplicaState::kLeaving) continue;
+    if (!entry.exists && entry.desired->state == rpc::ReplicaState::kLeaving) continue;
     return MakeError(Reason::kUnavailable,
                      fmt::format("shard {} is being opened", key.shard.value()));
   }
@@ -465,8 +469,8 @@ std::vector<ShardLifecycle::Failure> ShardLifecycle::Failures() const {
   MutexLock lock(mutex_);
   std::vector<Failure> failures;
   for (const auto& [key, entry] : entries_) {
-    if (entry.failure.ok() || !entry.wanted.has_value()) continue;
-    if (!IsPermanent(entry.failure) && entry.failure_count < kFailuresToTell) continue;
+    if (entry.failure.ok() || !entry.desired.has_value()) continue;
+    if (!IsPermanent(entry.failure) && entry.failure_count < kFailuresBeforeReport) continue;
     failures.push_back({key, entry.failure});
   }
   return failures;

@@ -41,7 +41,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     NodeId node;
     std::string dir;
     int thread_count = 2;
-    std::chrono::microseconds tail_scan_max{5000};
+    std::chrono::microseconds unindexed_scan_max{5000};
     std::chrono::milliseconds retry_delay{2000};  // After a transient failure.
   };
   struct Environment {
@@ -73,10 +73,10 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
 
   // Removes a serving shard from the table because it is corrupt or its group stopped. A corrupt
   // shard stays failed until the next restart. After other errors, the shard is reopened.
-  void Fail(ShardId shard, const Status& why);
+  void Fail(ShardId shard, const Status& error);
 
   // Returns the error for a request to a shard that is not in the table.
-  Status WhyNotServing(ShardId shard) const;
+  Status NotServingError(ShardId shard) const;
   // Returns OK if all replicas that the map assigns to this node are in the table.
   Status Ready() const;
   // Like Ready, but ignores replicas that waiting will not fix: those that need disk space and,
@@ -86,7 +86,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   // A replica that cannot serve. Transient failures are reported only after several attempts.
   struct Failure {
     ReplicaKey key;
-    Status why;
+    Status error;
   };
   std::vector<Failure> Failures() const;
   // Returns the tombstones in the last map whose replicas have been completely removed.
@@ -99,7 +99,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   };
   Counts Count() const;
 
-  enum class StopMode { kMakeDurable, kAsInACrash };
+  enum class StopMode { kMakeDurable, kNoFlush };
   // Waits for running tasks, stops all groups and clears the table.
   void Stop(StopMode mode);
 
@@ -112,7 +112,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     kDestroying,
     kHandingOver,  // Being converted into its successor.
   };
-  struct Wanted {
+  struct DesiredState {
     rpc::ShardInfo info;
     rpc::ReplicaState state = rpc::ReplicaState::kMember;
     std::shared_ptr<const CollectionConfig> collection;
@@ -122,10 +122,10 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   struct Entry {
     State state = State::kIdle;
     bool exists = false;  // The replica may have data on disk or in the log.
-    bool is_doomed = false;
+    bool is_tombstoned = false;
     bool is_stray = false;  // Absent from the map, and a warning was logged.
-    std::optional<Wanted> wanted;
-    ReplicaId heir;  // The replica that takes over its data, or 0.
+    std::optional<DesiredState> desired;
+    ReplicaId successor;  // The replica that takes over its data, or 0.
     Status failure;
     int failure_count = 0;  // Failures since it last opened successfully.
   };
@@ -133,13 +133,13 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
 
   std::string cluster_id() const;
   // Updates entries_ with this node's replicas and tombstones in `map`.
-  void Take(const rpc::ClusterMap& map) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void LoadDesiredState(const rpc::ClusterMap& map) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the replica's entry. A legacy entry of the same shard, without a replica id, is
   // adopted.
   Entry& EntryOf(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasEntryOf(ShardId shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasOther(const ReplicaKey& key) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  Status Missing(bool is_settled_enough) const;
+  Status CheckAllServing(bool ignore_stuck) const;
 
   // Starts the next step toward the entry's desired state.
   void Advance(const ReplicaKey& key, Entry* entry) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -147,27 +147,27 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   void AdvanceShard(ShardId shard) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void AdvanceRange(Entries::iterator it, Entries::iterator end)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void LeaveTable(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void RemoveFromTable(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Submit(std::function<void()> task);
   // Runs `task` after `delay`, unless this object has been destroyed.
-  void Later(Duration delay, std::function<void(ShardLifecycle*)> task);
+  void ScheduleAfter(Duration delay, std::function<void(ShardLifecycle*)> task);
   void RetryLater(const ReplicaKey& key);
 
-  void Open(const ReplicaKey& key, const Wanted& wanted);
-  StatusOr<HostedShardPtr> OpenAndStart(const ReplicaKey& key, const Wanted& wanted);
+  void Open(const ReplicaKey& key, const DesiredState& desired);
+  StatusOr<HostedShardPtr> OpenAndStart(const ReplicaKey& key, const DesiredState& desired);
   // Returns an error if the replica can be neither reopened nor safely created from what is on
   // disk.
-  Status CheckTraces(const ReplicaKey& key, const Wanted& wanted, bool has_log) const;
+  Status CheckLocalState(const ReplicaKey& key, const DesiredState& desired, bool has_log) const;
   void Destroy(const ReplicaKey& key);
   // Deletes the directory once the shard is no longer in use.
   void DeleteFiles(const ReplicaKey& key);
   // Returns true if a request still holds a shard that was removed from the table.
   bool IsInUse(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void HandOver(const ReplicaKey& key, ReplicaId heir);
+  void HandOver(const ReplicaKey& key, ReplicaId successor);
 
   const Options options_;
   const Environment environment_;
-  const ReplicaFolders folders_;
+  const ReplicaDirectories directories_;
   mutable Mutex mutex_;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   uint64_t map_version_ ABSL_GUARDED_BY(mutex_) = 0;

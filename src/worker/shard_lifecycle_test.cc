@@ -18,7 +18,7 @@ using testing::MakePoint;
 class ShardLifecycleTest : public testing::WorkerFixture {};
 
 // The scrubber finds the corruption. Verifying all files at startup would take too long.
-TEST_F(ShardLifecycleTest, AShardWhoseFilesAreDamagedServesNoMoreAndOthersDo) {
+TEST_F(ShardLifecycleTest, CorruptShardStopsServingWithoutAffectingOthers) {
   const auto collections = {Collection("a", {16}), Collection("b", {17})};
   StartWith(collections);
   for (const uint64_t shard : {16, 17}) {
@@ -29,11 +29,11 @@ TEST_F(ShardLifecycleTest, AShardWhoseFilesAreDamagedServesNoMoreAndOthersDo) {
   }
   worker_->Stop(In(seconds(5)));
   Crash();
-  std::string damaged;
-  for (const auto& file : std::filesystem::recursive_directory_iterator(FolderOf(16))) {
-    if (file.path().extension() == ".blob") damaged = file.path().string();
+  std::string corrupted;
+  for (const auto& file : std::filesystem::recursive_directory_iterator(ReplicaDirOf(16))) {
+    if (file.path().extension() == ".blob") corrupted = file.path().string();
   }
-  std::fstream(damaged, std::ios::in | std::ios::out | std::ios::binary).seekp(60) << "damage";
+  std::fstream(corrupted, std::ios::in | std::ios::out | std::ios::binary).seekp(60) << "damage";
 
   options_.scrub_first_delay = milliseconds(0);
   StartWorker();
@@ -42,7 +42,7 @@ TEST_F(ShardLifecycleTest, AShardWhoseFilesAreDamagedServesNoMoreAndOthersDo) {
   for (const Status& status : {worker_->Ready(), Count(16).status(), Upsert(16, {}).status(),
                                Search(16, {0, 0, 0, 0}).status()}) {
     EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
-    EXPECT_NE(status.message().find(damaged), std::string::npos) << status;
+    EXPECT_NE(status.message().find(corrupted), std::string::npos) << status;
     EXPECT_NE(status.message().find("offset 30"), std::string::npos) << status;
   }
   EXPECT_EQ(*Count(17), 1u);
@@ -51,7 +51,7 @@ TEST_F(ShardLifecycleTest, AShardWhoseFilesAreDamagedServesNoMoreAndOthersDo) {
     const auto replicas = placement_.last_heartbeat().replicas;
     return std::any_of(replicas.begin(), replicas.end(), [&](const rpc::ReplicaReport& replica) {
       return replica.shard == ShardId(16) && !replica.is_leader &&
-             replica.failure.find(damaged) != std::string::npos;
+             replica.failure.find(corrupted) != std::string::npos;
     });
   }));
   EXPECT_EQ(placement_.last_heartbeat().replicas.size(), 2u);
@@ -65,12 +65,12 @@ TEST_F(ShardLifecycleTest, AShardWhoseFilesAreDamagedServesNoMoreAndOthersDo) {
 
   // The corrupt shard can still be dropped.
   placement_.SetCollections({Collection("b", {17})});
-  ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(FolderOf(16)); }));
+  ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(ReplicaDirOf(16)); }));
   EXPECT_TRUE(worker_->Ready().ok()) << worker_->Ready();
 }
 
 // Existing shards keep serving. A new shard waits for free space and uses none until then.
-TEST_F(ShardLifecycleTest, AShardWithoutRoomDoesNotKeepOthersFromServing) {
+TEST_F(ShardLifecycleTest, ShardWaitingForDiskSpaceDoesNotBlockOthers) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   Crash();
@@ -83,7 +83,7 @@ TEST_F(ShardLifecycleTest, AShardWithoutRoomDoesNotKeepOthersFromServing) {
   const Status waiting = Count(17).status();
   EXPECT_EQ(ReasonOf(waiting), Reason::kUnavailable);
   EXPECT_NE(waiting.message().find("a new shard"), std::string::npos) << waiting;
-  EXPECT_FALSE(std::filesystem::exists(FolderOf(17)));
+  EXPECT_FALSE(std::filesystem::exists(ReplicaDirOf(17)));
 
   // The waiting shard can be dropped, and a new one is created once there is free space.
   placement_.SetCollections({Collection("a", {16})});
@@ -100,9 +100,9 @@ TEST_F(ShardLifecycleTest, DroppedShardsAreDestroyed) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   ASSERT_TRUE(Upsert(17, {MakePoint(1)}).ok());
-  EXPECT_TRUE(std::filesystem::exists(FolderOf(16)));
+  EXPECT_TRUE(std::filesystem::exists(ReplicaDirOf(16)));
   placement_.SetCollections({Collection("b", {17})});
-  ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(FolderOf(16)); }));
+  ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(ReplicaDirOf(16)); }));
   EXPECT_FALSE(host_->IsRunning(GroupOf(ShardId(16))));
   EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
   EXPECT_EQ(ReasonOf(Upsert(16, {MakePoint(2)}).status()), Reason::kShardNotFound);
@@ -110,7 +110,7 @@ TEST_F(ShardLifecycleTest, DroppedShardsAreDestroyed) {
 }
 
 // Simulates unsafe recovery by replacing the replica of each shard with a successor.
-rpc::CollectionInfo WithHeirs(rpc::CollectionInfo collection) {
+rpc::CollectionInfo WithSuccessors(rpc::CollectionInfo collection) {
   for (rpc::ShardInfo& shard : collection.shards) {
     const rpc::ShardReplica old = shard.replicas[0];
     ++shard.epoch.conf_version;
@@ -120,12 +120,13 @@ rpc::CollectionInfo WithHeirs(rpc::CollectionInfo collection) {
   return collection;
 }
 
-TEST_F(ShardLifecycleTest, AnHeirGoesOnWithWhatTheReplicaHad) {
+TEST_F(ShardLifecycleTest, SuccessorKeepsReplicaData) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   for (const uint64_t shard : {16, 17}) ASSERT_TRUE(Upsert(shard, {MakePoint(1)}).ok());
-  placement_.SetCollections({WithHeirs(Collection("a", {16})), WithHeirs(Collection("b", {17}))});
+  placement_.SetCollections(
+      {WithSuccessors(Collection("a", {16})), WithSuccessors(Collection("b", {17}))});
   WaitReady();
-  EXPECT_FALSE(std::filesystem::exists(FolderOf(16)));
+  EXPECT_FALSE(std::filesystem::exists(ReplicaDirOf(16)));
   EXPECT_TRUE(std::filesystem::exists(options_.dir + "/shard-16-r216"));
   EXPECT_TRUE(WaitUntil([&] {
     const std::vector<rpc::ReplicaReport> reported = placement_.last_heartbeat().replicas;
@@ -142,13 +143,14 @@ TEST_F(ShardLifecycleTest, AnHeirGoesOnWithWhatTheReplicaHad) {
   EXPECT_EQ(*Count(16), 2u);
 }
 
-TEST_F(ShardLifecycleTest, AnHeirIsMadeAtTheNextStartToo) {
+TEST_F(ShardLifecycleTest, SuccessorIsCreatedAfterRestart) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   for (const uint64_t shard : {16, 17}) ASSERT_TRUE(Upsert(shard, {MakePoint(1)}).ok());
   Crash();
   // Simulate a crash after the directory was renamed.
-  std::filesystem::rename(FolderOf(17), options_.dir + "/shard-17-r217");
-  placement_.SetCollections({WithHeirs(Collection("a", {16})), WithHeirs(Collection("b", {17}))});
+  std::filesystem::rename(ReplicaDirOf(17), options_.dir + "/shard-17-r217");
+  placement_.SetCollections(
+      {WithSuccessors(Collection("a", {16})), WithSuccessors(Collection("b", {17}))});
   StartWorker();
   WaitReady();
   EXPECT_EQ(*Count(16), 1u);
@@ -160,19 +162,19 @@ TEST_F(ShardLifecycleTest, AnHeirIsMadeAtTheNextStartToo) {
 
 // --- crashes between lifecycle steps ---
 
-TEST_F(ShardLifecycleTest, AShardThatWasDroppedWhileTheWorkerWasAwayIsDestroyed) {
+TEST_F(ShardLifecycleTest, ShardDroppedWhileWorkerWasDownIsDestroyed) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   Crash();
   placement_.SetCollections({Collection("b", {17})});
   StartWorker();
   WaitReady();
-  ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(FolderOf(16)); }));
+  ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(ReplicaDirOf(16)); }));
   EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
   EXPECT_TRUE(host_->HasLog(GroupOf(ShardId(17))));
 }
 
-TEST_F(ShardLifecycleTest, ADropCutShortAfterTheLogIsCompleted) {
+TEST_F(ShardLifecycleTest, DropInterruptedAfterLogRemovalIsCompleted) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   Crash();
@@ -180,17 +182,17 @@ TEST_F(ShardLifecycleTest, ADropCutShortAfterTheLogIsCompleted) {
     consensus::FakeHost half(kNode, disk_);
     ASSERT_TRUE(half.DestroyGroup(GroupOf(ShardId(16))).ok());
   }
-  std::filesystem::remove_all(FolderOf(16) + "/CURRENT");  // some files were deleted too
+  std::filesystem::remove_all(ReplicaDirOf(16) + "/CURRENT");  // some files were deleted too
   placement_.SetCollections({});
   StartWorker();
-  ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(FolderOf(16)); }));
+  ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(ReplicaDirOf(16)); }));
 }
 
-TEST_F(ShardLifecycleTest, ACreationCutShortIsCompleted) {
+TEST_F(ShardLifecycleTest, InterruptedCreationIsCompleted) {
   StartWith({});
   Crash();
   // Only the directory was created.
-  std::filesystem::create_directories(FolderOf(16));
+  std::filesystem::create_directories(ReplicaDirOf(16));
   placement_.SetCollections({Collection("a", {16})});
   StartWorker();
   WaitReady();
@@ -199,7 +201,7 @@ TEST_F(ShardLifecycleTest, ACreationCutShortIsCompleted) {
 }
 
 // Only a tombstone causes a replica to be destroyed.
-TEST_F(ShardLifecycleTest, AShardThatAMapDoesNotHaveIsLeftAsItIs) {
+TEST_F(ShardLifecycleTest, ShardMissingFromMapIsLeftUntouched) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   Crash();
@@ -209,28 +211,28 @@ TEST_F(ShardLifecycleTest, AShardThatAMapDoesNotHaveIsLeftAsItIs) {
   worker_ = *Worker::Start(options_, {&SystemClock(), host_.get(), &forgetful, &metrics_});
   ASSERT_TRUE(WaitUntil([&] { return worker_->Ready().ok(); })) << worker_->Ready();
   EXPECT_EQ(ReasonOf(Count(16).status()), Reason::kShardNotFound);
-  EXPECT_TRUE(std::filesystem::exists(FolderOf(16)));
+  EXPECT_TRUE(std::filesystem::exists(ReplicaDirOf(16)));
   Crash();
   StartWorker();
   WaitReady();
   EXPECT_EQ(*Count(16), 1u);
 }
 
-TEST_F(ShardLifecycleTest, TheFolderOfAnEarlierBuildIsTakenOver) {
+TEST_F(ShardLifecycleTest, LegacyDirectoryIsAdopted) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   Crash();
   const std::string old = options_.dir + "/shard-16";
-  std::filesystem::rename(FolderOf(16), old);
+  std::filesystem::rename(ReplicaDirOf(16), old);
   std::filesystem::remove(old + "/CLUSTER");
   StartWorker();
   WaitReady();
   EXPECT_EQ(*Count(16), 1u);
   EXPECT_FALSE(std::filesystem::exists(old));
-  EXPECT_TRUE(std::filesystem::exists(FolderOf(16)));
+  EXPECT_TRUE(std::filesystem::exists(ReplicaDirOf(16)));
   // A legacy directory can also be destroyed without ever being opened.
   Crash();
-  std::filesystem::rename(FolderOf(16), old);
+  std::filesystem::rename(ReplicaDirOf(16), old);
   placement_.SetCollections({});
   StartWorker();
   ASSERT_TRUE(WaitUntil([&] { return placement_.IsSettled(); }));
@@ -250,12 +252,12 @@ TEST_F(ShardLifecycleTest, AnotherClustersShardIsNeitherServedNorDestroyed) {
   EXPECT_NE(worker_->Ready().message().find("belongs to cluster c1"), std::string::npos);
   other.SetCollections({});
   ASSERT_TRUE(WaitUntil([&] { return other.IsSettled(); }));
-  EXPECT_TRUE(std::filesystem::exists(FolderOf(16)));
+  EXPECT_TRUE(std::filesystem::exists(ReplicaDirOf(16)));
 }
 
 // --- replicas that have lost state ---
 
-TEST_F(ShardLifecycleTest, AReplicaWithoutItsLogIsReplacedAndNotMadeAnew) {
+TEST_F(ShardLifecycleTest, ReplicaWithoutLogIsReplacedNotRecreated) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   Crash();
@@ -271,7 +273,7 @@ TEST_F(ShardLifecycleTest, AReplicaWithoutItsLogIsReplacedAndNotMadeAnew) {
     const auto replicas = placement_.last_heartbeat().replicas;
     return std::any_of(replicas.begin(), replicas.end(), [&](const rpc::ReplicaReport& replica) {
       return replica.replica == ReplicaId(116) &&
-             replica.failure.find(FolderOf(16)) != std::string::npos;
+             replica.failure.find(ReplicaDirOf(16)) != std::string::npos;
     });
   }));
   EXPECT_TRUE(WaitUntil([&] { return Count(17).ok(); }));
@@ -282,25 +284,25 @@ TEST_F(ShardLifecycleTest, AReplicaWithoutItsLogIsReplacedAndNotMadeAnew) {
   replaced.shards[0].replicas = {{ReplicaId(200), kNode, rpc::ReplicaState::kJoining}};
   placement_.SetCollections({replaced, Collection("b", {17})});
   ASSERT_TRUE(WaitUntil([&] { return host_->IsRunning(GroupOf(ShardId(16))); }));
-  EXPECT_FALSE(std::filesystem::exists(FolderOf(16)));
+  EXPECT_FALSE(std::filesystem::exists(ReplicaDirOf(16)));
   EXPECT_TRUE(std::filesystem::exists(options_.dir + "/shard-16-r200"));
 }
 
-TEST_F(ShardLifecycleTest, AMemberOfWhichNothingIsHereIsNotMadeAnew) {
+TEST_F(ShardLifecycleTest, MemberWithoutLocalDataIsNotRecreated) {
   rpc::CollectionInfo known = Collection("a", {16});
   known.shards[0].epoch.conf_version = 2;
   placement_.SetCollections({known});
   StartWorker();
   ASSERT_TRUE(WaitUntil([&] { return ReasonOf(worker_->Ready()) == Reason::kCorruption; }));
   EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
-  EXPECT_FALSE(std::filesystem::exists(FolderOf(16)));
+  EXPECT_FALSE(std::filesystem::exists(ReplicaDirOf(16)));
   // A single node reports the failure. In a larger cluster, the node serves its other shards.
   EXPECT_EQ(ReasonOf(worker_->Settled()), Reason::kCorruption);
   placement_.SetNodes({kNode, NodeId(2)});
   ASSERT_TRUE(WaitUntil([&] { return worker_->Settled().ok(); })) << worker_->Settled();
 }
 
-TEST_F(ShardLifecycleTest, AForeignDirectoryStopsTheStart) {
+TEST_F(ShardLifecycleTest, UnexpectedDirectoryFailsStartup) {
   std::filesystem::create_directories(options_.dir + "/photos");
   const auto worker = TryStart();
   EXPECT_EQ(ReasonOf(worker.status()), Reason::kInvalidArgument);
@@ -308,7 +310,7 @@ TEST_F(ShardLifecycleTest, AForeignDirectoryStopsTheStart) {
 }
 
 // Shards are created and dropped while requests run. Every request must get a valid response.
-TEST_F(ShardLifecycleTest, RacesOfCreationDropAndRequests) {
+TEST_F(ShardLifecycleTest, RequestsRaceWithCreateAndDrop) {
   StartWith({Collection("kept", {16})});
   std::atomic<bool> stop{false};
   std::atomic<uint64_t> newest{17};

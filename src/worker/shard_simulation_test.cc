@@ -42,23 +42,27 @@ class ShardReplica final : public SimMachine {
 
   const Shard& shard() const { return *shard_; }
 
-  LogIndex AppliedIndex() const override { return IsOver() ? LogIndex() : shard_->AppliedIndex(); }
-  LogIndex DurableIndex() const override { return IsOver() ? LogIndex() : shard_->DurableIndex(); }
+  LogIndex AppliedIndex() const override {
+    return IsPoweredOff() ? LogIndex() : shard_->AppliedIndex();
+  }
+  LogIndex DurableIndex() const override {
+    return IsPoweredOff() ? LogIndex() : shard_->DurableIndex();
+  }
   StatusOr<std::vector<ApplyResult>> Apply(std::span<const CommittedEntry> entries) override {
-    if (IsOver()) return Over();
+    if (IsPoweredOff()) return PoweredOffError();
     return shard_->Apply(entries);
   }
   void RequestFlush() override {
-    if (IsOver()) return;
+    if (IsPoweredOff()) return;
     shard_->RequestFlush();
     Settle();
   }
   StatusOr<LogIndex> SaveSnapshot(const std::string& dir) override {
-    if (IsOver()) return Over();
+    if (IsPoweredOff()) return PoweredOffError();
     return shard_->SaveSnapshot(dir);
   }
   Status RestoreSnapshot(const std::string& dir) override {
-    if (IsOver()) return Over();
+    if (IsPoweredOff()) return PoweredOffError();
     return shard_->RestoreSnapshot(dir);
   }
 
@@ -71,8 +75,8 @@ class ShardReplica final : public SimMachine {
   }
 
  private:
-  static Status Over() { return MakeError(Reason::kUnavailable, "the power is off"); }
-  bool IsOver() const { return shard_ == nullptr; }
+  static Status PoweredOffError() { return MakeError(Reason::kUnavailable, "the power is off"); }
+  bool IsPoweredOff() const { return shard_ == nullptr; }
   // Waits for earlier tasks. The pool has one thread and runs tasks in order.
   void Settle() const {
     Mutex mutex;
@@ -131,13 +135,13 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::Subjec
   ApplyResult Apply(LogIndex index, std::string_view command) override {
     StatusOr<Command> decoded = DecodeCommand(command);
     VECTRON_CHECK_OK(decoded.status());
-    const CommandTerms& terms = decoded->terms;
-    if (terms.range_version != 0 && terms.range_version != options_.description.version) {
-      return MakeError(terms.range_version < options_.description.version ? Reason::kStaleEpoch
-                                                                          : Reason::kUnavailable,
+    const CommandHeader& header = decoded->header;
+    if (header.range_version != 0 && header.range_version != options_.description.version) {
+      return MakeError(header.range_version < options_.description.version ? Reason::kStaleEpoch
+                                                                           : Reason::kUnavailable,
                        "");
     }
-    if (terms.not_after != 0) LeaveOut(terms.not_after, &*decoded->op);
+    if (header.not_after != 0) LeaveOut(header.not_after, &*decoded->op);
     const StatusOr<uint64_t> changed_count = model_.Apply(index, *decoded->op);
     if (!changed_count.ok()) return changed_count.status();
     return EncodeOutcome(*changed_count);
@@ -162,14 +166,14 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::Subjec
  private:
   std::string SomeCommand(LogIndex seen, Random* random) const {
     const WriteOp op = SomeWrite(random);
-    CommandTerms terms;
-    if (random->Below(3) == 0) terms.range_version = 2 + random->Below(3);
-    if (random->Below(2) == 0) terms.description = description_;
+    CommandHeader header;
+    if (random->Below(3) == 0) header.range_version = 2 + random->Below(3);
+    if (random->Below(2) == 0) header.description = description_;
     const bool may_leave_out = !std::holds_alternative<UpsertPoints>(op) && seen.value() > 0;
     if (may_leave_out && random->Below(3) == 0) {
-      terms.not_after = seen.value() - std::min(seen.value() - 1, random->Below(30));
+      header.not_after = seen.value() - std::min(seen.value() - 1, random->Below(30));
     }
-    return EncodeCommand(op, terms);
+    return EncodeCommand(op, header);
   }
 
   // Removes the points that are missing or were written after `not_after`.
@@ -203,7 +207,7 @@ TEST_F(ShardSimulationTest, TheSameSeedGivesTheSameRun) {
     Forget();
     vectron::testing::RandomRun run(1, this);
     EXPECT_EQ(run.Run(), std::nullopt);
-    return run.GetTally();
+    return run.GetStats();
   };
   EXPECT_EQ(tally(), tally());
 }
@@ -211,7 +215,7 @@ TEST_F(ShardSimulationTest, TheSameSeedGivesTheSameRun) {
 class ShardSeedsTest : public ShardSimulationTest,
                        public ::testing::WithParamInterface<uint64_t> {};
 
-TEST_P(ShardSeedsTest, AllReplicasComeToWhatTheLogSays) {
+TEST_P(ShardSeedsTest, AllReplicasMatchModel) {
   vectron::testing::ForSeeds(GetParam(), kParts, kSeeds, [this](uint64_t seed) {
     Forget();
     return vectron::testing::RandomRun(seed, this).Run();

@@ -13,7 +13,7 @@ namespace vectron::worker {
 struct RequestHandler::VerifyCall {
   rpc::VerifyRequest request;
   HostedShardPtr hosted;
-  Answer<rpc::ContentHash> answer;
+  Responder<rpc::ContentHash> responder;
 };
 
 void RequestHandler::Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> done) {
@@ -28,16 +28,15 @@ void RequestHandler::Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> do
   if (description == nullptr) {
     return finish(MakeError(Reason::kUnavailable, "this replica has yet to learn what it holds"));
   }
-  auto answer = std::make_shared<Answer<rpc::MarkResult>>(std::move(finish));
-  environment_.host->Propose((*hosted)->group(),
-                             {{}, shard::EncodeDescriptionCommand(description), RoomUse::kRemoval},
-                             request.deadline,
-                             [self = shared_from_this(), answer,
-                              shard = request.route.shard](StatusOr<consensus::Applied> applied) {
-                               if (!applied.ok())
-                                 return (*answer)(self->WhyDropped(applied.status(), shard));
-                               (*answer)(rpc::MarkResult{applied->index});
-                             });
+  auto responder = std::make_shared<Responder<rpc::MarkResult>>(std::move(finish));
+  environment_.host->Propose(
+      (*hosted)->group(),
+      {{}, shard::EncodeDescriptionCommand(description), DiskSpaceUse::kRemoval}, request.deadline,
+      [self = shared_from_this(), responder,
+       shard = request.route.shard](StatusOr<consensus::Applied> applied) {
+        if (!applied.ok()) return (*responder)(self->TranslateGroupError(applied.status(), shard));
+        (*responder)(rpc::MarkResult{applied->index});
+      });
 }
 
 void RequestHandler::Compact(rpc::CompactRequest request, Callback<rpc::CompactResult> done) {
@@ -70,35 +69,36 @@ void RequestHandler::Verify(rpc::VerifyRequest request, Callback<rpc::ContentHas
   if (!hosted.ok()) return finish(hosted.status());
   const GroupId group = (*hosted)->group();
   auto call = std::make_shared<VerifyCall>(
-      VerifyCall{request, *std::move(hosted), Answer(std::move(finish))});
+      VerifyCall{request, *std::move(hosted), Responder(std::move(finish))});
   environment_.host->WaitApplied(
       group, request.mark, request.read.deadline,
       [self = shared_from_this(), call](const StatusOr<LogIndex>& applied) {
         if (!applied.ok()) {
-          return call->answer(self->WhyDropped(applied.status(), call->hosted->info.id));
+          return call->responder(
+              self->TranslateGroupError(applied.status(), call->hosted->info.id));
         }
-        if (self->verifies_.exchange(true)) {
-          return call->answer(MakeError(Reason::kOverloaded,
-                                        "this worker verifies another replica: ask again later"));
+        if (self->is_verifying_.exchange(true)) {
+          return call->responder(MakeError(
+              Reason::kOverloaded, "this worker verifies another replica: ask again later"));
         }
-        const bool begins = self->environment_.background->TrySubmit([self, call] {
+        const bool submitted = self->environment_.background->TrySubmit([self, call] {
           StatusOr<rpc::ContentHash> hash = self->VerifyNow(*call);
-          self->verifies_ = false;
-          call->answer(std::move(hash));
+          self->is_verifying_ = false;
+          call->responder(std::move(hash));
         });
-        if (begins) return;
-        self->verifies_ = false;
-        call->answer(ShuttingDown());
+        if (submitted) return;
+        self->is_verifying_ = false;
+        call->responder(ShuttingDown());
       });
 }
 
 StatusOr<rpc::ContentHash> RequestHandler::VerifyNow(const VerifyCall& call) const {
-  const auto go_on = [&]() -> Status {
+  const auto check_cancelled = [&]() -> Status {
     if (environment_.tracker->closed()) return ShuttingDown();
-    return WhyNotNow(call.request.read, environment_.clock->Now());
+    return CheckReadActive(call.request.read, environment_.clock->Now());
   };
   VECTRON_ASSIGN_OR_RETURN(const shard::StateHash hash,
-                           call.hosted->shard->Verify(call.request.mark, go_on));
+                           call.hosted->shard->Verify(call.request.mark, check_cancelled));
   return rpc::ContentHash{hash.point_count, hash.low, hash.high};
 }
 

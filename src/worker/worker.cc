@@ -26,16 +26,18 @@
 namespace vectron::worker {
 namespace {
 
-constexpr std::chrono::seconds kDutyPeriod{1};
+constexpr std::chrono::seconds kMaintenancePeriod{1};
 // Maintaining even an idle shard has a cost, so the interval grows with the number of shards.
-constexpr std::chrono::milliseconds kDutyPeriodPerShard{10};
+constexpr std::chrono::milliseconds kMaintenancePeriodPerShard{10};
 
 int OrCores(int count) { return count > 0 ? count : UsableCores(); }
 
 class WorkerImpl final : public Worker {
  public:
   WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& environment);
-  ~WorkerImpl() override { Shut(environment_.clock->Now(), ShardLifecycle::StopMode::kAsInACrash); }
+  ~WorkerImpl() override {
+    Shutdown(environment_.clock->Now(), ShardLifecycle::StopMode::kNoFlush);
+  }
 
   Status Begin();
 
@@ -44,7 +46,9 @@ class WorkerImpl final : public Worker {
   void Resume(const rpc::ClusterMapPtr& map) override { lifecycle_->Resume(map); }
   Status Ready() const override;
   Status Settled() const override;
-  void Stop(Deadline deadline) override { Shut(deadline, ShardLifecycle::StopMode::kMakeDurable); }
+  void Stop(Deadline deadline) override {
+    Shutdown(deadline, ShardLifecycle::StopMode::kMakeDurable);
+  }
 
   void Write(rpc::WriteRequest request, Callback<WriteResult> done) override {
     handler_->Write(std::move(request), std::move(done));
@@ -61,8 +65,9 @@ class WorkerImpl final : public Worker {
   void Count(rpc::CountRequest request, Callback<rpc::CountResponse> done) override {
     handler_->Count(std::move(request), std::move(done));
   }
-  void Tally(rpc::TallyRequest request, Callback<rpc::TallyResponse> done) override {
-    handler_->Tally(std::move(request), std::move(done));
+  void Aggregate(rpc::AggregationRequest request,
+                 Callback<rpc::AggregationResponse> done) override {
+    handler_->Aggregate(std::move(request), std::move(done));
   }
   void Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> done) override {
     handler_->Mark(request, std::move(done));
@@ -75,16 +80,16 @@ class WorkerImpl final : public Worker {
   }
 
  private:
-  void Shut(Deadline deadline, ShardLifecycle::StopMode mode);
+  void Shutdown(Deadline deadline, ShardLifecycle::StopMode mode);
   // Returns OK if the shard has finished replaying and its group has a leader.
   Status Check(const HostedShard& hosted) const;
   // Runs once a second. Checks the disk and calls MaintainShards when it is due.
-  void RunDuties();
+  void RunMaintenance();
   // Starts the shards' background work and updates the gauges.
-  void TendShards();
+  void MaintainShards();
   // Returns true if the disk or memory is too full to accept more data.
   bool IsFull() const;
-  void ScheduleDuties();
+  void ScheduleMaintenance();
 
   const WorkerOptions options_;
   const WorkerEnvironment environment_;
@@ -101,11 +106,11 @@ class WorkerImpl final : public Worker {
   const std::shared_ptr<RequestTracker> tracker_ = std::make_shared<RequestTracker>();
   FairExecutor executor_;
   IndexThreads index_threads_;
-  std::unique_ptr<WriteGate> gate_;
-  TimePoint next_tending_;  // Accessed only on the timer thread.
+  std::unique_ptr<AdmissionControl> admission_;
+  TimePoint next_shard_maintenance_;  // Accessed only on the timer thread.
   TimerQueue timers_;
   std::shared_ptr<ShardLifecycle> lifecycle_;
-  const std::shared_ptr<MembershipKeeper> keeper_;
+  const std::shared_ptr<MembershipReconciler> reconciler_;
   std::shared_ptr<ClusterLink> link_;
   std::shared_ptr<RequestHandler> handler_;
 };
@@ -142,25 +147,25 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
       executor_({"search", OrCores(options.search_concurrency), options.search_queue_max}),
       index_threads_(&table_, OrCores(options.index_thread_count)),
       timers_("worker", *environment.clock),
-      keeper_(std::make_shared<MembershipKeeper>(MembershipKeeper::Options{}, environment.clock,
-                                                 environment.host)) {
-  gate_ = std::make_unique<WriteGate>(
-      WriteGate::Options{options.dir, options.disk_reserve_bytes, options.write_delay_max,
-                         options.delayed_write_count_max, options.delayed_write_bytes_max},
+      reconciler_(std::make_shared<MembershipReconciler>(MembershipReconciler::Options{},
+                                                         environment.clock, environment.host)) {
+  admission_ = std::make_unique<AdmissionControl>(
+      AdmissionControl::Options{options.dir, options.disk_reserve_bytes, options.write_delay_max,
+                                options.delayed_write_count_max, options.delayed_write_bytes_max},
       &timers_, environment.clock);
   lifecycle_ = std::make_shared<ShardLifecycle>(
       ShardLifecycle::Options{options.node, options.dir, options.lifecycle_thread_count,
-                              options.tail_scan_max},
+                              options.unindexed_scan_max},
       ShardLifecycle::Environment{
           environment.host,
           &timers_,
           &table_,
           {environment.clock, resources_, &background_, &columns_, environment.memory},
-          [this] { return gate_->CheckRoom(RoomUse::kGrowth); }});
+          [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kGrowth); }});
   link_ = std::make_shared<ClusterLink>(
       ClusterLink::Options{IdentityOf(options), options.heartbeat, options.poll},
       ClusterLink::Environment{environment.clock, environment.host, environment.placement, &timers_,
-                               &table_, lifecycle_, keeper_, environment.on_map,
+                               &table_, lifecycle_, reconciler_, environment.on_map,
                                environment.destroyed, environment.generation,
                                environment.on_generation, [this] { return IsFull(); }});
   RequestHandler::Environment handler;
@@ -173,7 +178,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   handler.background = &background_;
   handler.memory = environment.memory;
   handler.compactor = &compactor_;
-  handler.gate = gate_.get();
+  handler.admission = admission_.get();
   handler.index_threads = &index_threads_;
   handler.metrics = &metrics_;
   handler.tracker = tracker_;
@@ -183,17 +188,17 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
 Status WorkerImpl::Begin() {
   VECTRON_RETURN_IF_ERROR(MakeDirectories(options_.dir));
   VECTRON_RETURN_IF_ERROR(lifecycle_->Scan());
-  gate_->CheckDisk();
+  admission_->RefreshDiskSpace();
   link_->Start();
-  ScheduleDuties();
+  ScheduleMaintenance();
   return OkStatus();
 }
 
 Status WorkerImpl::Membership() const {
   if (stopped_) return MakeError(Reason::kShuttingDown, "the worker is shutting down");
   Status registered = link_->Registered();
-  const bool is_refused = ReasonOf(registered) == Reason::kInvalidArgument;
-  if (!is_refused && lifecycle_->HasResumed()) return OkStatus();
+  const bool is_rejected = ReasonOf(registered) == Reason::kInvalidArgument;
+  if (!is_rejected && lifecycle_->HasResumed()) return OkStatus();
   return registered;
 }
 
@@ -228,46 +233,46 @@ Status WorkerImpl::Check(const HostedShard& hosted) const {
 }
 
 bool WorkerImpl::IsFull() const {
-  return !gate_->CheckRoom(RoomUse::kGrowth).ok() ||
+  return !admission_->CheckDiskSpace(DiskSpaceUse::kGrowth).ok() ||
          (environment_.memory != nullptr &&
           environment_.memory->Pressure() != MemoryPressure::kNormal);
 }
 
-void WorkerImpl::ScheduleDuties() {
+void WorkerImpl::ScheduleMaintenance() {
   // The timers are stopped before anything that maintenance uses.
-  timers_.RunAfter(kDutyPeriod, [this] {
-    RunDuties();
-    ScheduleDuties();
+  timers_.RunAfter(kMaintenancePeriod, [this] {
+    RunMaintenance();
+    ScheduleMaintenance();
   });
 }
 
-void WorkerImpl::RunDuties() {
-  gate_->CheckDisk();
-  if (environment_.clock->Now() >= next_tending_) TendShards();
+void WorkerImpl::RunMaintenance() {
+  admission_->RefreshDiskSpace();
+  if (environment_.clock->Now() >= next_shard_maintenance_) MaintainShards();
   scrubber_.Tick();
 }
 
-void WorkerImpl::TendShards() {
+void WorkerImpl::MaintainShards() {
   const std::vector<HostedShardPtr> shards = table_.All();
   // Subtract half a period to tolerate timer jitter.
-  next_tending_ = environment_.clock->Now() - kDutyPeriod / 2 +
-                  static_cast<int>(shards.size()) * kDutyPeriodPerShard;
+  next_shard_maintenance_ = environment_.clock->Now() - kMaintenancePeriod / 2 +
+                            static_cast<int>(shards.size()) * kMaintenancePeriodPerShard;
   for (const HostedShardPtr& hosted : shards) {
     hosted->shard->Tick();
-    hosted->shard->PrepareFilter(*hosted->index_filter);
-    Status why = hosted->shard->Damage();
-    if (why.ok()) {
+    hosted->shard->SyncPayloadIndexes(*hosted->index_filter);
+    Status error = hosted->shard->CorruptionStatus();
+    if (error.ok()) {
       const auto group = environment_.host->GetStatus(hosted->group());
-      if (group.ok()) why = group->health;
+      if (group.ok()) error = group->health;
     }
-    if (!why.ok()) lifecycle_->Fail(hosted->info.id, why);
+    if (!error.ok()) lifecycle_->Fail(hosted->info.id, error);
   }
   compactor_.Tick();
   metrics_.Update(
-      {table_, *lifecycle_, executor_, *gate_, scrubber_, *environment_.host, *resources_});
+      {table_, *lifecycle_, executor_, *admission_, scrubber_, *environment_.host, *resources_});
 }
 
-void WorkerImpl::Shut(Deadline deadline, ShardLifecycle::StopMode mode) {
+void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
   if (stopped_.exchange(true)) return;
   compactor_.Stop();
   const bool drained = tracker_->CloseAndWait(*environment_.clock, deadline);
@@ -280,7 +285,7 @@ void WorkerImpl::Shut(Deadline deadline, ShardLifecycle::StopMode mode) {
   lifecycle_->Stop(mode);  // stopping the groups completes pending proposals and reads
   executor_.Stop();        // runs the queued searches
   // All requests have been completed. Wait for their callbacks to release the tickets.
-  tracker_->CloseAndWait(*environment_.clock, environment_.clock->Now() + kDutyPeriod);
+  tracker_->CloseAndWait(*environment_.clock, environment_.clock->Now() + kMaintenancePeriod);
 }
 
 }  // namespace

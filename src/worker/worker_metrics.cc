@@ -79,9 +79,9 @@ void WorkerMetrics::Update(const Sources& sources) {
   Set("vectron_worker_searches_queued", "Searches that wait for their turn",
       static_cast<double>(sources.searches.queue_length()));
   Set("vectron_worker_writes_delayed", "Writes that wait while vectors are linked",
-      static_cast<double>(sources.gate.delayed_count()));
+      static_cast<double>(sources.admission.delayed_count()));
   Set("vectron_disk_free_bytes", "Room on the file system of the shards",
-      static_cast<double>(sources.gate.disk_free_bytes()));
+      static_cast<double>(sources.admission.disk_free_bytes()));
   const ShardLifecycle::Counts counts = sources.lifecycle.Count();
   Set("vectron_worker_shards_opening", "Shard replicas that are being opened",
       static_cast<double>(counts.opening));
@@ -100,7 +100,7 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
   double disk = 0, blob = 0, garbage = 0, memtable = 0, compaction = 0;
   for (const HostedShardPtr& hosted : sources.table.All()) {
     ++serving;
-    indexing_payloads += hosted->shard->IsPrepared(*hosted->index_filter) ? 0 : 1;
+    indexing_payloads += hosted->shard->HasPayloadIndexes(*hosted->index_filter) ? 0 : 1;
     if (const auto group = sources.host.GetStatus(hosted->group()); group.ok()) {
       leading += group->is_leader ? 1 : 0;
       apply_lag += static_cast<double>(group->committed.value() - group->applied.value());
@@ -126,8 +126,8 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
   Set("vectron_shard_apply_lag_entries", "Log entries committed and not yet applied", apply_lag);
   Set("vectron_shard_log_entries", "Log entries kept for the shards", log_entries);
   Set("vectron_points", "Points stored on this worker", points);
-  Set("vectron_index_linked_vectors", "Vectors in the graphs", linked);
-  Set("vectron_index_pending_vectors", "Vectors searched exactly until they are linked", pending);
+  Set("vectron_indexed_vectors", "Vectors in the graphs", linked);
+  Set("vectron_unindexed_vectors", "Vectors searched exactly until they are linked", pending);
   Set("vectron_index_bytes", "Memory of the indexes", index_bytes);
   Set("vectron_store_disk_bytes", "Files of the shards' stores", disk);
   Set("vectron_store_blob_bytes", "Of them, files of large values", blob);

@@ -42,7 +42,7 @@ class WorkerMetrics {
     const ShardTable& table;
     const ShardLifecycle& lifecycle;
     const FairExecutor& searches;
-    const WriteGate& gate;
+    const AdmissionControl& admission;
     const Scrubber& scrubber;
     const consensus::Host& host;
     const storage::SharedResources& resources;

@@ -17,7 +17,7 @@ using testing::MakePoint;
 
 class WorkerTest : public testing::WorkerFixture {};
 
-TEST_F(WorkerTest, ServesWhatWasWrittenAtOnce) {
+TEST_F(WorkerTest, WritesAreImmediatelyReadable) {
   StartWith({Collection("a", {16})});
   const auto written = Upsert(16, {MakePoint(1), MakePoint(2), MakePoint(3)});
   ASSERT_TRUE(written.ok()) << written.status();
@@ -50,7 +50,7 @@ TEST_F(WorkerTest, ServesWhatWasWrittenAtOnce) {
 }
 
 // Covers every consistency level, with and without an immediately available read index.
-TEST_F(WorkerTest, ReadsSeeWhatTheirConsistencyPromises) {
+TEST_F(WorkerTest, ReadsSatisfyTheirConsistencyLevel) {
   StartWith({Collection("a", {16})});
   for (const bool is_fast : {true, false}) {
     if (!is_fast) host_->DisableFastReads();
@@ -79,7 +79,7 @@ TEST_F(WorkerTest, ReadsSeeWhatTheirConsistencyPromises) {
   }
 }
 
-TEST_F(WorkerTest, ASessionAheadOfThisReplicaWaits) {
+TEST_F(WorkerTest, SessionReadAheadOfReplicaWaits) {
   StartWith({Collection("a", {16})});
   const rpc::ReadOptions ahead{Consistency::kSession, LogIndex(1000), In(milliseconds(50))};
   EXPECT_EQ(ReasonOf(Count(16, ahead).status()), Reason::kDeadlineExceeded);
@@ -131,23 +131,23 @@ TEST_F(WorkerTest, BadRequestsChangeNothing) {
   };
   const float nan = std::numeric_limits<float>::quiet_NaN();
   const float inf = std::numeric_limits<float>::infinity();
-  const auto refused = [&](WriteOp op) {
+  const auto rejected = [&](WriteOp op) {
     const auto result = Write({RouteTo(16), {}, std::move(op), kNoDeadline});
     EXPECT_FALSE(result.ok());
     EXPECT_EQ(result.status().code(), absl::StatusCode::kInvalidArgument) << result.status();
   };
-  refused(UpsertPoints{{MakePoint(1), point({1, 2, 3})}});
-  refused(UpsertPoints{{MakePoint(1), point({1, 2, 3, nan})}});
-  refused(UpsertPoints{{MakePoint(1), point({1, 2, inf, 3})}});
-  refused(UpsertPoints{{MakePoint(1), {PointId(uint64_t{2}), {{"other", {1, 2, 3, 4}}}, ""}}});
+  rejected(UpsertPoints{{MakePoint(1), point({1, 2, 3})}});
+  rejected(UpsertPoints{{MakePoint(1), point({1, 2, 3, nan})}});
+  rejected(UpsertPoints{{MakePoint(1), point({1, 2, inf, 3})}});
+  rejected(UpsertPoints{{MakePoint(1), {PointId(uint64_t{2}), {{"other", {1, 2, 3, 4}}}, ""}}});
   Point broken = MakePoint(1);
   broken.payload = "{\"a\":";
-  refused(UpsertPoints{{broken}});
-  refused(UpsertPoints{});
-  refused(UpsertPoints{std::vector<Point>(Limits().batch_points_max + 1, MakePoint(1))});
-  refused(DeletePoints{});
-  refused(OverwritePayload{std::vector<PointId>(100),
-                           "{\"a\":\"" + std::string(1'000'000, 'x') + "\"}"});
+  rejected(UpsertPoints{{broken}});
+  rejected(UpsertPoints{});
+  rejected(UpsertPoints{std::vector<Point>(Limits().batch_points_max + 1, MakePoint(1))});
+  rejected(DeletePoints{});
+  rejected(OverwritePayload{std::vector<PointId>(100),
+                            "{\"a\":\"" + std::string(1'000'000, 'x') + "\"}"});
   EXPECT_EQ(*Count(16), 0u);
 
   for (const std::vector<float>& vector :
@@ -176,7 +176,7 @@ TEST_F(WorkerTest, BadRequestsChangeNothing) {
   EXPECT_EQ(ReasonOf(missing.status()), Reason::kPointNotFound);
 }
 
-TEST_F(WorkerTest, ErrorsOfTheGroupReachTheCaller) {
+TEST_F(WorkerTest, RaftGroupErrorsReachCaller) {
   StartWith({Collection("a", {16})});
   host_->FailProposals(GroupOf(ShardId(16)), {MakeError(Reason::kOutcomeUnknown, "lost")});
   const WriteSession session{5, 1, 0};
@@ -224,7 +224,7 @@ TEST_F(WorkerTest, DataSurvivesACrashAndAStop) {
 }
 
 // A heartbeat reports a map version only after the shards that it drops have stopped serving.
-TEST_F(WorkerTest, ReportsAMapOnceItIsFollowed) {
+TEST_F(WorkerTest, ReportsMapVersionAfterApplyingIt) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(WaitUntil([&] {
     const auto heartbeat = placement_.last_heartbeat();
@@ -238,7 +238,7 @@ TEST_F(WorkerTest, ReportsAMapOnceItIsFollowed) {
   EXPECT_TRUE(placement_.last_heartbeat().replicas.empty());
 }
 
-TEST_F(WorkerTest, LeadershipChangesAreToldAtOnce) {
+TEST_F(WorkerTest, LeadershipChangeIsReportedImmediately) {
   options_.heartbeat = seconds(1000);
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(WaitUntil([&] {
@@ -249,13 +249,13 @@ TEST_F(WorkerTest, LeadershipChangesAreToldAtOnce) {
   ASSERT_TRUE(WaitUntil([&] { return !placement_.last_heartbeat().replicas[0].is_leader; }));
 }
 
-TEST_F(WorkerTest, HeartbeatsComeRegularly) {
+TEST_F(WorkerTest, HeartbeatsAreSentPeriodically) {
   options_.heartbeat = milliseconds(30);
   StartWith({});
   ASSERT_TRUE(WaitUntil([&] { return placement_.heartbeat_count() >= 5; }));
 }
 
-TEST_F(WorkerTest, AHeartbeatTellsOfAMapThatWatchersDoNotHearOf) {
+TEST_F(WorkerTest, HeartbeatDetectsMapMissedByWatch) {
   options_.heartbeat = milliseconds(30);
   StartWith({});
   placement_.Mute();
@@ -263,7 +263,7 @@ TEST_F(WorkerTest, AHeartbeatTellsOfAMapThatWatchersDoNotHearOf) {
   EXPECT_TRUE(WaitUntil([&] { return Count(16).ok(); })) << Count(16).status();
 }
 
-TEST_F(WorkerTest, APlacementThatIsAwayIsWaitedFor) {
+TEST_F(WorkerTest, ToleratesPlacementOutage) {
   placement_.SetCollections({Collection("a", {16})});
   placement_.SetDown(true);
   StartWorker();
@@ -280,26 +280,26 @@ TEST_F(WorkerTest, APlacementThatIsAwayIsWaitedFor) {
   placement_.ForgetWorkers();
   ASSERT_TRUE(WaitUntil([&] { return placement_.register_count() >= 3; }));
   placement_.SetCollections({});
-  ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(FolderOf(16)); }));
+  ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(ReplicaDirOf(16)); }));
 }
 
-TEST_F(WorkerTest, SaysWhoItIs) {
+TEST_F(WorkerTest, RegistersWithItsIdentity) {
   options_.store = StoreId(77);
   options_.cluster_id = "c1";
   options_.addresses = {.internal = "a:1", .http = "a:2", .grpc = ""};
   options_.roles.placement = false;
   options_.labels = {{"zone", "north"}};
   StartWith({});
-  const rpc::RegisterRequest said = placement_.last_register();
-  EXPECT_EQ(said.node, kNode);
-  EXPECT_EQ(said.store, StoreId(77));
-  EXPECT_EQ(said.cluster_id, "c1");
-  EXPECT_EQ(said.addresses, options_.addresses);
-  EXPECT_EQ(said.roles, options_.roles);
-  EXPECT_EQ(said.labels, options_.labels);
+  const rpc::RegisterRequest request = placement_.last_register();
+  EXPECT_EQ(request.node, kNode);
+  EXPECT_EQ(request.store, StoreId(77));
+  EXPECT_EQ(request.cluster_id, "c1");
+  EXPECT_EQ(request.addresses, options_.addresses);
+  EXPECT_EQ(request.roles, options_.roles);
+  EXPECT_EQ(request.labels, options_.labels);
 }
 
-TEST_F(WorkerTest, TellsPlacementOfEachGenerationOfItsDirectory) {
+TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacement) {
   std::atomic<uint64_t> number = 1;
   std::atomic<uint64_t> known = 0;
   placement_.SetCollections({});
@@ -322,7 +322,7 @@ TEST_F(WorkerTest, TellsPlacementOfEachGenerationOfItsDirectory) {
 }
 
 // The process may also run a placement replica, which the worker does not manage.
-TEST_F(WorkerTest, SpeaksForTheRestOfTheProcess) {
+TEST_F(WorkerTest, ForwardsMapsAndTombstonesForProcess) {
   const rpc::Tombstone placement{kPlacementGroup, ReplicaId(4), kNode};
   std::atomic<uint64_t> seen = 0;
   placement_.SetCollections({});
@@ -340,7 +340,7 @@ TEST_F(WorkerTest, SpeaksForTheRestOfTheProcess) {
 }
 
 // The worst case: a map with tombstones from another cluster.
-TEST_F(WorkerTest, AnotherClusterCannotMakeItDestroyItsShards) {
+TEST_F(WorkerTest, IgnoresTombstonesFromAnotherCluster) {
   options_.cluster_id = "c1";
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
@@ -352,7 +352,7 @@ TEST_F(WorkerTest, AnotherClusterCannotMakeItDestroyItsShards) {
   worker_ = *Worker::Start(options_, {&SystemClock(), host_.get(), &other, &metrics_});
   ASSERT_TRUE(WaitUntil([&] { return other.register_count() >= 2; }));
   EXPECT_EQ(ReasonOf(worker_->Ready()), Reason::kInvalidArgument);
-  EXPECT_TRUE(std::filesystem::exists(FolderOf(16)));
+  EXPECT_TRUE(std::filesystem::exists(ReplicaDirOf(16)));
   Crash();
   StartWorker();
   WaitReady();
@@ -376,22 +376,22 @@ TEST_F(WorkerTest, WritesStopWhileTheDiskIsNearlyFull) {
   EXPECT_TRUE(Upsert(16, {MakePoint(1)}).ok());
 }
 
-TEST_F(WorkerTest, InsertsAreRefusedWhileTooMuchIsUnlinked) {
-  options_.tail_scan_max = std::chrono::microseconds(1);
+TEST_F(WorkerTest, InsertsAreRejectedWhileIndexingBacklogIsFull) {
+  options_.unindexed_scan_max = std::chrono::microseconds(1);
   StartWith({Collection("a", {16})});
   std::vector<Point> points;
   for (uint64_t id = 0; id < 3'000; ++id) points.push_back(MakePoint(id));
   ASSERT_TRUE(Upsert(16, points).ok());
-  const Status refused = Upsert(16, {MakePoint(1)}).status();
-  EXPECT_EQ(ReasonOf(refused), Reason::kOverloaded) << refused;
-  EXPECT_EQ(DetailsOf(refused)[0].first, "retry_after_ms");
+  const Status rejected = Upsert(16, {MakePoint(1)}).status();
+  EXPECT_EQ(ReasonOf(rejected), Reason::kOverloaded) << rejected;
+  EXPECT_EQ(DetailsOf(rejected)[0].first, "retry_after_ms");
   // Deletes do not add to the backlog and are accepted. Reads still work.
   EXPECT_TRUE(Write({RouteTo(16), {}, DeletePoints{{PointId(uint64_t{3})}}, kNoDeadline}).ok());
   EXPECT_EQ(*Count(16), 2'999u);
   ASSERT_TRUE(WaitUntil([&] { return Upsert(16, {MakePoint(3)}).ok(); }));
 }
 
-TEST_F(WorkerTest, SearchesBeyondTheQueueAreRefused) {
+TEST_F(WorkerTest, SearchesAreRejectedWhenQueueIsFull) {
   options_.search_concurrency = 1;
   options_.search_queue_max = 2;
   StartWith({Collection("a", {16})});
@@ -410,29 +410,29 @@ TEST_F(WorkerTest, SearchesBeyondTheQueueAreRefused) {
   });
   Mutex mutex;
   CondVar ended;
-  int answered = 0;
-  int refused = 0;
+  int completed = 0;
+  int rejected = 0;
   int sent = 0;
   while (running.wait_for(milliseconds(0)) != std::future_status::ready) {
     ++sent;
     rpc::SearchRequest one{RouteTo(16), {}, std::vector<SearchQuery>{query}, {}};
     worker_->Search(one, [&](const StatusOr<rpc::SearchResponse>& response) {
       MutexLock lock(mutex);
-      ++answered;
-      refused += ReasonOf(response.status()) == Reason::kOverloaded ? 1 : 0;
+      ++completed;
+      rejected += ReasonOf(response.status()) == Reason::kOverloaded ? 1 : 0;
       EXPECT_TRUE(response.ok() || ReasonOf(response.status()) == Reason::kOverloaded);
       ended.NotifyAll();
     });
     MutexLock lock(mutex);
-    if (refused > 0) break;
+    if (rejected > 0) break;
   }
   EXPECT_TRUE(running.get().ok());
   MutexLock lock(mutex);
-  while (answered < sent) ended.Wait(mutex);
-  EXPECT_GT(refused, 0);
+  while (completed < sent) ended.Wait(mutex);
+  EXPECT_GT(rejected, 0);
 }
 
-TEST_F(WorkerTest, SearchesWhoseCallerHasGoneEnd) {
+TEST_F(WorkerTest, CancelledSearchesStop) {
   options_.search_concurrency = 1;
   StartWith({Collection("c", {16})});
   std::vector<Point> points;
@@ -446,19 +446,19 @@ TEST_F(WorkerTest, SearchesWhoseCallerHasGoneEnd) {
   query.exact = true;
   rpc::SearchRequest request{RouteTo(16), {}, std::vector<SearchQuery>(1000, query), {}};
   std::atomic<int> cancelled_count = 0;
-  std::atomic<int> answered_count = 0;
+  std::atomic<int> completed_count = 0;
   const auto count = [&](const StatusOr<rpc::SearchResponse>& response) {
     cancelled_count += ReasonOf(response.status()) == Reason::kCancelled ? 1 : 0;
-    ++answered_count;
+    ++completed_count;
   };
   request.read.cancelled = &first_gone;
   worker_->Search(request, count);
   request.read.cancelled = &second_gone;
   worker_->Search(request, count);
-  EXPECT_EQ(answered_count, 0);
+  EXPECT_EQ(completed_count, 0);
   second_gone = true;
   first_gone = true;
-  ASSERT_TRUE(WaitUntil([&] { return answered_count == 2; }));
+  ASSERT_TRUE(WaitUntil([&] { return completed_count == 2; }));
   EXPECT_EQ(cancelled_count, 2);
   // A search that is already cancelled does not start.
   EXPECT_EQ(ReasonOf(Search(request).status()), Reason::kCancelled);
@@ -468,7 +468,7 @@ TEST_F(WorkerTest, SearchesWhoseCallerHasGoneEnd) {
 }
 
 // All results of a search or scroll may come from one shard.
-TEST_F(WorkerTest, AFetchMayBeOfMoreIdsThanAClientMayName) {
+TEST_F(WorkerTest, FetchMayExceedClientBatchLimit) {
   options_.limits.batch_points_max = 2;
   StartWith({Collection("c", {16})});
   const auto get = [&](uint64_t count) {
@@ -482,7 +482,7 @@ TEST_F(WorkerTest, AFetchMayBeOfMoreIdsThanAClientMayName) {
   EXPECT_TRUE(get(4).ok()) << get(4);
 }
 
-TEST_F(WorkerTest, AnswersAreBoundedInBytes) {
+TEST_F(WorkerTest, ResponseSizeIsLimited) {
   options_.limits.response_bytes_max = 10'000;
   StartWith({Collection("c", {16})});
   std::vector<Point> points;
@@ -518,9 +518,9 @@ TEST_F(WorkerTest, AnswersAreBoundedInBytes) {
         .status();
   };
   EXPECT_TRUE(get({PointId(1), PointId(2), PointId(3)}).ok());
-  const Status refused = get({PointId(1), PointId(2), PointId(3), PointId(4)});
-  EXPECT_EQ(ReasonOf(refused), Reason::kResponseTooLarge);
-  EXPECT_NE(refused.message().find("10000 bytes"), absl::string_view::npos) << refused;
+  const Status rejected = get({PointId(1), PointId(2), PointId(3), PointId(4)});
+  EXPECT_EQ(ReasonOf(rejected), Reason::kResponseTooLarge);
+  EXPECT_NE(rejected.message().find("10000 bytes"), absl::string_view::npos) << rejected;
   EXPECT_TRUE(get({PointId(20)}).ok());  // a single point may exceed the limit
 
   SearchQuery query;
@@ -536,7 +536,7 @@ TEST_F(WorkerTest, AnswersAreBoundedInBytes) {
   EXPECT_EQ(ReasonOf(search({query}, true)), Reason::kResponseTooLarge);
 }
 
-TEST_F(WorkerTest, ChangesOfPayloadsAreBoundedInBytes) {
+TEST_F(WorkerTest, PayloadChangeSizeIsLimited) {
   options_.limits.request_bytes_max = 10'000;
   StartWith({Collection("c", {16})});
   std::vector<Point> points;
@@ -548,15 +548,15 @@ TEST_F(WorkerTest, ChangesOfPayloadsAreBoundedInBytes) {
   }
   ASSERT_TRUE(Upsert(16, points).ok());
   // The request is small, but the payloads that it rewrites are large.
-  const Status refused =
+  const Status rejected =
       Write({RouteTo(16), {}, SetPayload{ids, "{\"a\":1}"}, kNoDeadline}).status();
-  EXPECT_EQ(ReasonOf(refused), Reason::kLimitExceeded) << refused;
-  EXPECT_NE(refused.message().find("10000"), absl::string_view::npos) << refused;
+  EXPECT_EQ(ReasonOf(rejected), Reason::kLimitExceeded) << rejected;
+  EXPECT_NE(rejected.message().find("10000"), absl::string_view::npos) << rejected;
   ids.resize(3);
   EXPECT_TRUE(Write({RouteTo(16), {}, SetPayload{ids, "{\"a\":1}"}, kNoDeadline}).ok());
 }
 
-TEST_F(WorkerTest, AReplicaTellsWhatItHeldAtAMark) {
+TEST_F(WorkerTest, VerifyReturnsHashAtMark) {
   StartWith({Collection("a", {10})});
   ASSERT_TRUE(Upsert(10, {MakePoint(1), MakePoint(2)}).ok());
   const auto mark = SyncCall<rpc::MarkResult>([&](auto done) {
@@ -579,7 +579,7 @@ TEST_F(WorkerTest, AReplicaTellsWhatItHeldAtAMark) {
   EXPECT_EQ(ReasonOf(verify({RouteTo(11), {}, mark->index}).status()), Reason::kShardNotFound);
 }
 
-TEST_F(WorkerTest, StopRefusesAndLetsFinish) {
+TEST_F(WorkerTest, StopRejectsNewRequestsAndStopsGroups) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   worker_->Stop(In(seconds(5)));
@@ -607,7 +607,7 @@ TEST_F(WorkerTest, MetricsCountRequestsAndPoints) {
   }
 }
 
-TEST_F(WorkerTest, TheIndexCatchesUpBehindTheWrites) {
+TEST_F(WorkerTest, IndexingCatchesUpAfterWrites) {
   StartWith({Collection("a", {16})});
   for (uint64_t batch = 0; batch < 20; ++batch) {
     std::vector<Point> points;

@@ -17,7 +17,7 @@ namespace vectron::worker {
 // Admission control for writes. It runs before a write is proposed, because a log entry can no
 // longer be rejected. Rejects writes while the disk is nearly full. Delays, and eventually rejects,
 // inserts while a shard has more unindexed vectors than searches can afford to scan. Thread-safe.
-class WriteGate {
+class AdmissionControl {
  public:
   struct Options {
     std::string dir;  // Any directory on the monitored file system.
@@ -28,19 +28,19 @@ class WriteGate {
   };
 
   // `timers` and `clock` must outlive this object.
-  WriteGate(Options options, TimerQueue* timers, const Clock* clock);
+  AdmissionControl(Options options, TimerQueue* timers, const Clock* clock);
 
   // Measures the free disk space. Call about once a second.
-  void CheckDisk();
-  uint64_t disk_free_bytes() const { return room_.free_bytes(); }
+  void RefreshDiskSpace();
+  uint64_t disk_free_bytes() const { return disk_space_.free_bytes(); }
 
   // Returns DISK_FULL if there is not enough free space for this kind of write.
-  Status CheckRoom(RoomUse use) const { return room_.Check(use); }
+  Status CheckDiskSpace(DiskSpaceUse use) const { return disk_space_.Check(use); }
 
-  // Returns the delay for an insert, given the shard's Shard::TailFill. It is zero up to 0.5 and
-  // then grows linearly to delay_max. Returns OVERLOADED from 1 on, or if the delay would exceed
-  // `deadline`.
-  StatusOr<Duration> DelayOf(double tail_fill, Deadline deadline) const;
+  // Returns the delay for an insert, given the shard's Shard::IndexingBacklog. It is zero up to 0.5
+  // and then grows linearly to delay_max. Returns OVERLOADED from 1 on, or if the delay would
+  // exceed `deadline`.
+  StatusOr<Duration> DelayOf(double backlog, Deadline deadline) const;
 
   // Runs `write` after `delay`, or drops it at shutdown. Returns OVERLOADED, without running it, if
   // too many writes are already delayed.
@@ -55,7 +55,7 @@ class WriteGate {
   const Options options_;
   TimerQueue* const timers_;
   const Clock* const clock_;
-  DiskRoom room_;
+  DiskSpaceGuard disk_space_;
   std::atomic<size_t> delayed_count_{0};
   std::atomic<size_t> delayed_bytes_{0};
 };

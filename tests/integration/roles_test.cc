@@ -25,7 +25,7 @@ using std::chrono::seconds;
 
 constexpr uint32_t kDimension = 8;
 
-Deadline In(Duration delay) { return SystemClock().Now() + delay; }
+Deadline DeadlineAfter(Duration delay) { return SystemClock().Now() + delay; }
 
 CollectionConfig Config(const std::string& name, uint32_t shard_count) {
   CollectionConfig config;
@@ -85,10 +85,10 @@ class RolesTest : public ::testing::Test {
     worker.block_cache_bytes = 8 << 20;
     worker.write_buffer_bytes = 16 << 20;
     worker.poll = milliseconds(5);
-    auto working = worker::Worker::Start(
+    auto started_worker = worker::Worker::Start(
         worker, {&SystemClock(), host_.get(), placement_.get(), metrics_.get()});
-    ASSERT_TRUE(working.ok()) << working.status();
-    worker_ = *std::move(working);
+    ASSERT_TRUE(started_worker.ok()) << started_worker.status();
+    worker_ = *std::move(started_worker);
   }
   void Crash() {
     worker_.reset();
@@ -96,7 +96,7 @@ class RolesTest : public ::testing::Test {
     host_.reset();
   }
   void StopProcess() {
-    worker_->Stop(In(seconds(10)));
+    worker_->Stop(DeadlineAfter(seconds(10)));
     placement_->Stop();
     host_->Stop();
     Crash();
@@ -113,16 +113,17 @@ class RolesTest : public ::testing::Test {
 
   StatusOr<rpc::CollectionInfo> Create(const CollectionConfig& config) {
     return SyncCall<rpc::CollectionInfo>([&](auto done) {
-      placement_->CreateCollection({config}, In(seconds(20)), std::move(done));
+      placement_->CreateCollection({config}, DeadlineAfter(seconds(20)), std::move(done));
     });
   }
   StatusOr<bool> Drop(const std::string& name) {
-    return SyncCall<bool>(
-        [&](auto done) { placement_->DropCollection(name, In(seconds(20)), std::move(done)); });
+    return SyncCall<bool>([&](auto done) {
+      placement_->DropCollection(name, DeadlineAfter(seconds(20)), std::move(done));
+    });
   }
   rpc::CollectionInfo Lookup(const std::string& name) {
     auto map = SyncCall<rpc::ClusterMapPtr>(
-        [&](auto done) { placement_->GetMap(In(seconds(20)), std::move(done)); });
+        [&](auto done) { placement_->GetMap(DeadlineAfter(seconds(20)), std::move(done)); });
     EXPECT_TRUE(map.ok()) << map.status();
     return (*map)->collections.at(name);
   }
@@ -135,7 +136,7 @@ class RolesTest : public ::testing::Test {
   }
   StatusOr<WriteResult> Store(const rpc::CollectionInfo& info, uint64_t id) {
     rpc::WriteRequest request{
-        RouteOf(info, PointId(id)), {}, UpsertPoints{{PointOf(id)}}, In(seconds(20))};
+        RouteOf(info, PointId(id)), {}, UpsertPoints{{PointOf(id)}}, DeadlineAfter(seconds(20))};
     return SyncCall<WriteResult>(
         [&](auto done) { worker_->Write(std::move(request), std::move(done)); });
   }
@@ -148,7 +149,7 @@ class RolesTest : public ::testing::Test {
       query.k = 1;
       rpc::SearchRequest request{
           {shard.id, shard.epoch.version}, {}, std::vector<SearchQuery>{std::move(query)}, {}};
-      request.read.deadline = In(seconds(20));
+      request.read.deadline = DeadlineAfter(seconds(20));
       auto response = SyncCall<rpc::SearchResponse>(
           [&](auto done) { worker_->Search(std::move(request), std::move(done)); });
       if (!response.ok()) return response.status();
@@ -202,8 +203,8 @@ TEST_F(RolesTest, CreateWriteSearchRestartDrop) {
     ASSERT_TRUE(Store(*info, id).ok());
     ASSERT_EQ(*Nearest(*info, id), PointId(id));
   }
-  for (const bool is_orderly : {false, true}) {
-    is_orderly ? StopProcess() : Crash();
+  for (const bool is_graceful : {false, true}) {
+    is_graceful ? StopProcess() : Crash();
     StartProcess();
     WaitReady();
     ASSERT_EQ(Lookup("a"), *info);
@@ -265,7 +266,7 @@ TEST_F(RolesTest, AcknowledgedWritesSurviveCrashes) {
 
 // Crashes between the steps of creating and dropping collections. A dropped collection must leave
 // nothing behind, and the remaining ones must serve requests.
-TEST_F(RolesTest, CreationsAndDropsSurviveCrashes) {
+TEST_F(RolesTest, CreateAndDropSurviveCrashes) {
   Random random(7);
   std::map<std::string, uint64_t> expected;  // Collection name to the id of its only point.
   for (uint64_t round = 0; round < 8; ++round) {
@@ -275,8 +276,9 @@ TEST_F(RolesTest, CreationsAndDropsSurviveCrashes) {
       if (random.Below(2) == 0) {
         EXPECT_TRUE(*dropping.get());
       } else {
-        while (SyncCall<rpc::ClusterMapPtr>(
-                   [&](auto done) { placement_->GetMap(In(seconds(20)), std::move(done)); })
+        while (SyncCall<rpc::ClusterMapPtr>([&](auto done) {
+                 placement_->GetMap(DeadlineAfter(seconds(20)), std::move(done));
+               })
                    .value()
                    ->collections.contains(name)) {
         }

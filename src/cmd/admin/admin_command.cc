@@ -80,99 +80,100 @@ Status RunCompact(const Arguments& arguments) {
   return CompactCollection(arguments.options, arguments.collection);
 }
 
-Order Move(const Arguments& arguments) {
-  Order order;
-  v1::MoveReplica* change = order.request.mutable_move_replica();
+ClusterOperation Move(const Arguments& arguments) {
+  ClusterOperation operation;
+  v1::MoveReplica* change = operation.request.mutable_move_replica();
   change->set_shard_id(arguments.shard);
   change->set_from_node_id(arguments.from);
   change->set_to_node_id(arguments.to);
-  order.wish = fmt::format("move the replica of shard {} from node {} to node {}", arguments.shard,
-                           arguments.from, arguments.to);
-  order.result = fmt::format("Shard {} has its replica on node {}, and none on node {}.",
-                             arguments.shard, arguments.to, arguments.from);
-  return order;
+  operation.description = fmt::format("move the replica of shard {} from node {} to node {}",
+                                      arguments.shard, arguments.from, arguments.to);
+  operation.success_message =
+      fmt::format("Shard {} has its replica on node {}, and none on node {}.", arguments.shard,
+                  arguments.to, arguments.from);
+  return operation;
 }
 
-Order TransferLeader(const Arguments& arguments) {
-  Order order;
-  v1::TransferLeadership* change = order.request.mutable_transfer_leadership();
+ClusterOperation TransferLeader(const Arguments& arguments) {
+  ClusterOperation operation;
+  v1::TransferLeadership* change = operation.request.mutable_transfer_leadership();
   change->set_shard_id(arguments.shard);
   change->set_to_node_id(arguments.to);
-  order.wish = fmt::format("let node {} lead shard {}", arguments.to, arguments.shard);
-  order.result = fmt::format("Node {} leads shard {}.", arguments.to, arguments.shard);
-  return order;
+  operation.description = fmt::format("let node {} lead shard {}", arguments.to, arguments.shard);
+  operation.success_message = fmt::format("Node {} leads shard {}.", arguments.to, arguments.shard);
+  return operation;
 }
 
-Order Drain(const Arguments& arguments) {
-  Order order;
-  order.request.mutable_drain_node()->set_node_id(arguments.node);
-  order.wish = fmt::format("drain node {}", arguments.node);
-  order.result = fmt::format(
+ClusterOperation Drain(const Arguments& arguments) {
+  ClusterOperation operation;
+  operation.request.mutable_drain_node()->set_node_id(arguments.node);
+  operation.description = fmt::format("drain node {}", arguments.node);
+  operation.success_message = fmt::format(
       "Node {} is drained: it has nothing any more, and gets nothing. Its process may be ended; "
       "`remove-worker` takes it out for good, `undrain` back in.",
       arguments.node);
-  return order;
+  return operation;
 }
 
-Order Undrain(const Arguments& arguments) {
-  Order order;
-  order.request.mutable_undrain_node()->set_node_id(arguments.node);
-  order.wish = fmt::format("give node {} replicas again", arguments.node);
-  order.result = fmt::format("Node {} gets replicas again.", arguments.node);
-  return order;
+ClusterOperation Undrain(const Arguments& arguments) {
+  ClusterOperation operation;
+  operation.request.mutable_undrain_node()->set_node_id(arguments.node);
+  operation.description = fmt::format("give node {} replicas again", arguments.node);
+  operation.success_message = fmt::format("Node {} gets replicas again.", arguments.node);
+  return operation;
 }
 
-Order RemoveWorker(const Arguments& arguments) {
-  Order order;
-  order.request.mutable_remove_node()->set_node_id(arguments.node);
-  order.wish = fmt::format("remove node {}", arguments.node);
-  order.result = fmt::format(
+ClusterOperation RemoveWorker(const Arguments& arguments) {
+  ClusterOperation operation;
+  operation.request.mutable_remove_node()->set_node_id(arguments.node);
+  operation.description = fmt::format("remove node {}", arguments.node);
+  operation.success_message = fmt::format(
       "Node {} is removed for good: a process can come back only with an empty data directory, as "
       "another node.",
       arguments.node);
-  return order;
+  return operation;
 }
 
-Order RecoverShard(const Arguments& arguments) {
-  Order order;
-  v1::RecoverShard* change = order.request.mutable_recover_shard();
+ClusterOperation RecoverShard(const Arguments& arguments) {
+  ClusterOperation operation;
+  v1::RecoverShard* change = operation.request.mutable_recover_shard();
   change->set_shard_id(arguments.shard);
   change->set_accept_data_loss(arguments.accept_data_loss);
-  order.wish = fmt::format("bring shard {} back from its last replica", arguments.shard);
-  order.result = fmt::format(
+  operation.description = fmt::format("bring shard {} back from its last replica", arguments.shard);
+  operation.success_message = fmt::format(
       "Shard {} has a leader again. It gets its other replicas as far as there are workers for "
       "them.",
       arguments.shard);
-  return order;
+  return operation;
 }
 
-Order AddPlacement(const Arguments& arguments) {
-  Order order;
-  order.request.mutable_add_placement_member()->set_node_id(arguments.node);
-  order.wish = fmt::format("make node {} a member of placement", arguments.node);
-  order.result = fmt::format("Node {} is a member of placement.", arguments.node);
-  return order;
+ClusterOperation AddPlacement(const Arguments& arguments) {
+  ClusterOperation operation;
+  operation.request.mutable_add_placement_member()->set_node_id(arguments.node);
+  operation.description = fmt::format("make node {} a member of placement", arguments.node);
+  operation.success_message = fmt::format("Node {} is a member of placement.", arguments.node);
+  return operation;
 }
 
-Order RemovePlacement(const Arguments& arguments) {
-  Order order;
-  order.request.mutable_remove_placement_member()->set_node_id(arguments.node);
-  order.wish = fmt::format("take node {} out of placement", arguments.node);
-  order.result = fmt::format("Node {} is no member of placement.", arguments.node);
-  return order;
+ClusterOperation RemovePlacement(const Arguments& arguments) {
+  ClusterOperation operation;
+  operation.request.mutable_remove_placement_member()->set_node_id(arguments.node);
+  operation.description = fmt::format("take node {} out of placement", arguments.node);
+  operation.success_message = fmt::format("Node {} is no member of placement.", arguments.node);
+  return operation;
 }
 
-Order Replication(const Arguments& arguments) {
-  Order order;
-  v1::SetReplicationFactor* change = order.request.mutable_set_replication_factor();
+ClusterOperation Replication(const Arguments& arguments) {
+  ClusterOperation operation;
+  v1::SetReplicationFactor* change = operation.request.mutable_set_replication_factor();
   change->set_collection(arguments.collection);
   change->set_replication_factor(arguments.factor);
   const char* replicas = arguments.factor == 1 ? "replica" : "replicas";
-  order.wish = fmt::format("give each shard of '{}' {} {}", arguments.collection, arguments.factor,
-                           replicas);
-  order.result = fmt::format("Each shard of '{}' has {} {}.", arguments.collection,
-                             arguments.factor, replicas);
-  return order;
+  operation.description = fmt::format("give each shard of '{}' {} {}", arguments.collection,
+                                      arguments.factor, replicas);
+  operation.success_message = fmt::format("Each shard of '{}' has {} {}.", arguments.collection,
+                                          arguments.factor, replicas);
+  return operation;
 }
 
 class Commands {
@@ -204,17 +205,17 @@ class Commands {
   }
 
   // Adds a subcommand whose operation is complete when the server responds.
-  std::pair<CLI::App*, Arguments*> AddQuick(const std::string& name, const std::string& help,
-                                            Order (*make)(const Arguments&)) {
+  std::pair<CLI::App*, Arguments*> AddImmediate(const std::string& name, const std::string& help,
+                                                ClusterOperation (*make)(const Arguments&)) {
     return Add(name, help, [make](const Arguments& arguments) {
-      return GiveOrder(arguments.options, make(arguments), !arguments.no_wait);
+      return RunOperation(arguments.options, make(arguments), !arguments.no_wait);
     });
   }
 
   // Adds a subcommand whose operation continues in the background after the server responds.
-  std::pair<CLI::App*, Arguments*> AddLong(const std::string& name, const std::string& help,
-                                           Order (*make)(const Arguments&)) {
-    const auto added = AddQuick(name, help, make);
+  std::pair<CLI::App*, Arguments*> AddLongRunning(const std::string& name, const std::string& help,
+                                                  ClusterOperation (*make)(const Arguments&)) {
+    const auto added = AddImmediate(name, help, make);
     added.first->add_flag("--no-wait", added.second->no_wait,
                           "do not wait until the cluster is there");
     return added;
@@ -259,22 +260,22 @@ void AddDecommission(Commands* commands) {
   command->add_flag("--drain-only", options.drain_only, "do not remove the drained nodes");
 }
 
-void AddOrders(Commands* commands) {
+void AddOperationCommands(Commands* commands) {
   {
     const auto [command, arguments] =
-        commands->AddLong("move", "Move a replica of a shard to another worker", Move);
+        commands->AddLongRunning("move", "Move a replica of a shard to another worker", Move);
     Require(command, "--shard", &arguments->shard, "its id, as `shards` shows it");
     Require(command, "--from", &arguments->from, "the node that has it");
     Require(command, "--to", &arguments->to, "the node that shall have it");
   }
   {
-    const auto [command, arguments] = commands->AddQuick(
+    const auto [command, arguments] = commands->AddImmediate(
         "transfer-leader", "Let another replica of a shard lead it", TransferLeader);
     Require(command, "--shard", &arguments->shard, "its id, as `shards` shows it");
     Require(command, "--to", &arguments->to, "the node that shall lead it");
   }
   {
-    const auto [command, arguments] = commands->AddLong(
+    const auto [command, arguments] = commands->AddLongRunning(
         "recover-shard",
         "Bring a shard back that lost most of its replicas for good, from the one that is left",
         RecoverShard);
@@ -282,29 +283,31 @@ void AddOrders(Commands* commands) {
     command->add_flag("--accept-data-loss", arguments->accept_data_loss,
                       "do it; without this the command says what may be lost, and does nothing");
   }
-  using Add = std::pair<CLI::App*, Arguments*> (Commands::*)(const std::string&, const std::string&,
-                                                             Order (*)(const Arguments&));
-  struct OfNode {
+  using Add = std::pair<CLI::App*, Arguments*> (Commands::*)(
+      const std::string&, const std::string&, ClusterOperation (*)(const Arguments&));
+  struct NodeCommand {
     const char* name;
     const char* help;
     Add add;
-    Order (*make)(const Arguments&);
+    ClusterOperation (*make)(const Arguments&);
   };
-  for (const OfNode& entry : {
-           OfNode{"drain", "Move all that a node has to others", &Commands::AddLong, Drain},
-           OfNode{"undrain", "Let a node have replicas again", &Commands::AddQuick, Undrain},
-           OfNode{"remove-worker",
-                  "Take a node that is drained or dead out of the cluster for good",
-                  &Commands::AddQuick, RemoveWorker},
-           OfNode{"add-placement", "Let a node keep the cluster's metadata too", &Commands::AddLong,
-                  AddPlacement},
-           OfNode{"remove-placement", "Let a node keep the cluster's metadata no more",
-                  &Commands::AddLong, RemovePlacement},
+  for (const NodeCommand& entry : {
+           NodeCommand{"drain", "Move all that a node has to others", &Commands::AddLongRunning,
+                       Drain},
+           NodeCommand{"undrain", "Let a node have replicas again", &Commands::AddImmediate,
+                       Undrain},
+           NodeCommand{"remove-worker",
+                       "Take a node that is drained or dead out of the cluster for good",
+                       &Commands::AddImmediate, RemoveWorker},
+           NodeCommand{"add-placement", "Let a node keep the cluster's metadata too",
+                       &Commands::AddLongRunning, AddPlacement},
+           NodeCommand{"remove-placement", "Let a node keep the cluster's metadata no more",
+                       &Commands::AddLongRunning, RemovePlacement},
        }) {
     const auto [command, arguments] = (commands->*entry.add)(entry.name, entry.help, entry.make);
     Require(command, "--node", &arguments->node, "its id, as `status` shows it");
   }
-  const auto [command, arguments] = commands->AddLong(
+  const auto [command, arguments] = commands->AddLongRunning(
       "replication", "Change how many replicas the shards of a collection have", Replication);
   command->add_option("--collection", arguments->collection, "its name")->required();
   command->add_option("--factor", arguments->factor, "replicas of each shard")
@@ -338,7 +341,7 @@ void AddAdminCommand(CLI::App* app, int* exit_code) {
       commands.Add("compact", "Remove deleted data from the files of all replicas now", RunCompact,
                    kVerifyTimeoutSeconds);
   compact->add_option("--collection", target->collection, "its name")->required();
-  AddOrders(&commands);
+  AddOperationCommands(&commands);
   AddDecommission(&commands);
 }
 

@@ -17,7 +17,7 @@ namespace vectron::cmd {
 namespace {
 
 // The maximum number of unhealthy shards listed in the status overview.
-constexpr size_t kTroublesMax = 20;
+constexpr size_t kUnhealthyListedMax = 20;
 
 struct Entry {
   const v1::GroupStatus* group;
@@ -63,7 +63,7 @@ std::string StateName(v1::MemberState state) {
   }
 }
 
-bool Leads(const v1::GroupStatus::Replica& replica, const v1::GroupStatus& group) {
+bool IsLeader(const v1::GroupStatus::Replica& replica, const v1::GroupStatus& group) {
   return group.has_leader_node_id() && group.leader_node_id() == replica.node_id();
 }
 
@@ -105,21 +105,21 @@ std::map<uint64_t, uint64_t> CountLeaders(const v1::ClusterStatusResponse& statu
   return counts;
 }
 
-std::string TroublesText(const v1::ClusterStatusResponse& status) {
+std::string UnhealthyShardsText(const v1::ClusterStatusResponse& status) {
   const std::vector<Entry> shards = ShardsOf(status, "");
   const auto count =
       static_cast<size_t>(std::count_if(shards.begin(), shards.end(), [](const Entry& entry) {
-        return entry.health.condition != Condition::kWell;
+        return entry.health.condition != Condition::kHealthy;
       }));
   if (count == 0) return {};
   std::string text = fmt::format("{} of {} shards {} not as they should be:\n", count,
                                  shards.size(), count == 1 ? "is" : "are");
-  for (size_t i = 0; i < std::min(count, kTroublesMax); ++i) {
+  for (size_t i = 0; i < std::min(count, kUnhealthyListedMax); ++i) {
     text += fmt::format("  {}: {}\n", NameOf(*shards[i].group), shards[i].health.text);
   }
-  if (count > kTroublesMax) {
-    text +=
-        fmt::format("  and {} more: `vectron admin shards` has them all\n", count - kTroublesMax);
+  if (count > kUnhealthyListedMax) {
+    text += fmt::format("  and {} more: `vectron admin shards` has them all\n",
+                        count - kUnhealthyListedMax);
   }
   return text + "\n";
 }
@@ -127,7 +127,7 @@ std::string TroublesText(const v1::ClusterStatusResponse& status) {
 std::string NodesText(const v1::ClusterStatusResponse& status) {
   Table table({"NODE", "STATE", "ALIVE", "HEARTBEAT", "ROLES", "SHARDS", "LEADS", "POINTS",
                "MEMORY", "DISK", "HTTP", "GRPC", "INTERNAL"});
-  std::map<uint64_t, uint64_t> leads = CountLeaders(status);
+  std::map<uint64_t, uint64_t> leader_counts = CountLeaders(status);
   size_t removed = 0;
   for (const v1::WorkerStatus& node : status.workers()) {
     if (node.state() == v1::WORKER_STATE_REMOVED) {
@@ -145,7 +145,7 @@ std::string NodesText(const v1::ClusterStatusResponse& status) {
                    ? fmt::format("{} ms ago", node.last_heartbeat_ms_ago())
                    : "never",
                OrDash(RolesText(node)), std::to_string(node.replicas_size()),
-               std::to_string(leads[node.node_id()]), std::to_string(points),
+               std::to_string(leader_counts[node.node_id()]), std::to_string(points),
                HumanBytes(static_cast<double>(memory)), HumanBytes(static_cast<double>(disk)),
                OrDash(node.http_address()), OrDash(node.grpc_address()),
                OrDash(node.internal_address())});
@@ -163,7 +163,7 @@ std::string PlacementText(const v1::GroupStatus& group) {
   for (const v1::GroupStatus::Replica& replica : group.replicas()) {
     std::string notes;
     const auto note = [&](const std::string& text) { notes += (notes.empty() ? "" : ", ") + text; };
-    if (Leads(replica, group)) note(fmt::format("leads in term {}", group.term()));
+    if (IsLeader(replica, group)) note(fmt::format("leads in term {}", group.term()));
     if (replica.state() != v1::MEMBER_STATE_MEMBER) note(StateName(replica.state()));
     if (!replica.live()) note("silent");
     members += fmt::format("{}node {}{}", members.empty() ? "" : ", ", replica.node_id(),
@@ -199,7 +199,7 @@ void WriteGroup(const Entry& entry, JsonWriter* json) {
     json->Field("node_id", uint64_t{replica.node_id()});
     json->Field("replica_id", uint64_t{replica.replica_id()});
     json->Field("state", StateName(replica.state()));
-    json->Field("leader", Leads(replica, group));
+    json->Field("leader", IsLeader(replica, group));
     json->Field("live", replica.live());
     if (replica.applied_index() != 0) {
       json->Field("applied_index", uint64_t{replica.applied_index()});
@@ -225,7 +225,7 @@ void WriteShards(const std::vector<Entry>& shards, JsonWriter* json) {
   json->End();
 }
 
-void WriteNode(const v1::WorkerStatus& node, uint64_t leads, JsonWriter* json) {
+void WriteNode(const v1::WorkerStatus& node, uint64_t leader_count, JsonWriter* json) {
   json->Field("node_id", uint64_t{node.node_id()});
   json->Field("internal_address", node.internal_address());
   json->Field("http_address", node.http_address());
@@ -242,7 +242,7 @@ void WriteNode(const v1::WorkerStatus& node, uint64_t leads, JsonWriter* json) {
   if (node.has_last_heartbeat_ms_ago()) {
     json->Field("last_heartbeat_ms_ago", int64_t{node.last_heartbeat_ms_ago()});
   }
-  json->Field("leads", leads);
+  json->Field("leads", leader_counts);
   json->BeginObject("labels");
   for (const auto& [key, value] : node.labels()) json->Field(key, value);
   json->End();
@@ -273,7 +273,7 @@ std::string StatusText(const v1::ClusterStatusResponse& status) {
     text += fmt::format("{}.\nWhat follows is what the process that answers knows by itself.\n\n",
                         status.placement_trouble());
   }
-  text += TroublesText(status) + NodesText(status);
+  text += UnhealthyShardsText(status) + NodesText(status);
   if (status.groups_size() > 0) text += PlacementText(status.groups(0));
   return text;
 }
@@ -288,11 +288,11 @@ std::string StatusJson(const v1::ClusterStatusResponse& status) {
   if (!status.placement_trouble().empty()) {
     json.Field("placement_trouble", status.placement_trouble());
   }
-  std::map<uint64_t, uint64_t> leads = CountLeaders(status);
+  std::map<uint64_t, uint64_t> leader_counts = CountLeaders(status);
   json.BeginArray("workers");
   for (const v1::WorkerStatus& node : status.workers()) {
     json.BeginElement();
-    WriteNode(node, leads[node.node_id()], &json);
+    WriteNode(node, leader_counts[node.node_id()], &json);
     json.End();
   }
   json.End();
@@ -310,16 +310,16 @@ StatusOr<std::string> ShardsText(const v1::ClusterStatusResponse& status,
   VECTRON_ASSIGN_OR_RETURN(const std::vector<Entry> shards, FindShards(status, collection));
   Table table({"SHARD", "COLLECTION", "RANGE", "EPOCH", "TERM", "CONDITION", "NODE", "REPLICA",
                "APPLIED", "LAG", "POINTS", "DISK"});
-  std::string troubles;
+  std::string problems;
   for (const Entry& entry : shards) {
     const v1::GroupStatus& group = *entry.group;
     if (!entry.health.text.empty()) {
-      troubles += fmt::format("{}: {}\n", NameOf(group), entry.health.text);
+      problems += fmt::format("{}: {}\n", NameOf(group), entry.health.text);
     }
     for (const v1::GroupStatus::Replica& replica : group.replicas()) {
       const std::string state = !replica.failure().empty() ? "damaged"
                                 : !replica.live()          ? "silent"
-                                : Leads(replica, group)    ? "leader"
+                                : IsLeader(replica, group) ? "leader"
                                                            : StateName(replica.state());
       table.Add({std::to_string(group.shard_id()), group.collection(),
                  fmt::format("{:08x}-{:08x}", group.hash_first() >> 32, group.hash_last() >> 32),
@@ -331,7 +331,7 @@ StatusOr<std::string> ShardsText(const v1::ClusterStatusResponse& status,
                  HumanBytes(static_cast<double>(replica.store_bytes()))});
     }
   }
-  return troubles + (troubles.empty() ? "" : "\n") + table.Render();
+  return problems + (problems.empty() ? "" : "\n") + table.Render();
 }
 
 StatusOr<std::string> ShardsJson(const v1::ClusterStatusResponse& status,

@@ -14,12 +14,12 @@ using ::testing::HasSubstr;
 using ::testing::Not;
 
 // Shard 16 is healthy, shard 17 has a failed replica, and shard 18 has no leader.
-v1::ClusterStatusResponse Troubled() {
+v1::ClusterStatusResponse UnhealthyCluster() {
   v1::ClusterStatusResponse status = Cluster({{2, 'm'}, {1, 'm'}, {3, 'j'}});
   AddShard(16, "a", {{1, 'm'}, {2, 'm'}}, &status);
-  v1::GroupStatus* damaged = AddShard(17, "a", {{2, 'm'}, {3, 'm'}}, &status);
-  damaged->mutable_replicas(1)->set_live(false);
-  damaged->mutable_replicas(1)->set_failure("000012.sst is damaged");
+  v1::GroupStatus* degraded = AddShard(17, "a", {{2, 'm'}, {3, 'm'}}, &status);
+  degraded->mutable_replicas(1)->set_live(false);
+  degraded->mutable_replicas(1)->set_failure("000012.sst is damaged");
   v1::GroupStatus* stuck = AddShard(18, "b", {{4, 'm'}, {5, 'm'}}, &status);
   stuck->clear_leader_node_id();
   stuck->set_waits_for("only 1 of 2 members are alive: too few to go on");
@@ -27,8 +27,8 @@ v1::ClusterStatusResponse Troubled() {
   return status;
 }
 
-TEST(ClusterReportTest, StatusBeginsWithWhatIsInTrouble) {
-  const std::string text = StatusText(Troubled());
+TEST(ClusterReportTest, StatusListsUnhealthyShardsFirst) {
+  const std::string text = StatusText(UnhealthyCluster());
   EXPECT_THAT(text, HasSubstr("2 of 3 shards are not as they should be:\n"
                               "  shard 18 of 'b': has no leader; node 4 is silent; only 1 of 2 "
                               "members are alive: too few to go on\n"
@@ -38,16 +38,16 @@ TEST(ClusterReportTest, StatusBeginsWithWhatIsInTrouble) {
   EXPECT_THAT(text, HasSubstr("placement, which has the metadata, is on node 2 (leads in term 4), "
                               "node 1, node 3 (joining)\n"));
 
-  v1::ClusterStatusResponse well = Cluster({{1, 'm'}});
-  AddShard(16, "a", {{1, 'm'}}, &well);
-  well.mutable_workers(4)->set_state(v1::WORKER_STATE_REMOVED);
-  const std::string calm = StatusText(well);
-  EXPECT_THAT(calm, Not(HasSubstr("should be")));
-  EXPECT_THAT(calm, HasSubstr("and 1 that was removed for good"));
+  v1::ClusterStatusResponse healthy = Cluster({{1, 'm'}});
+  AddShard(16, "a", {{1, 'm'}}, &healthy);
+  healthy.mutable_workers(4)->set_state(v1::WORKER_STATE_REMOVED);
+  const std::string healthy_text = StatusText(healthy);
+  EXPECT_THAT(healthy_text, Not(HasSubstr("should be")));
+  EXPECT_THAT(healthy_text, HasSubstr("and 1 that was removed for good"));
 }
 
-TEST(ClusterReportTest, ShardsShowEveryReplicaTheWorstFirst) {
-  const v1::ClusterStatusResponse status = Troubled();
+TEST(ClusterReportTest, ShardsListsEveryReplicaWorstFirst) {
+  const v1::ClusterStatusResponse status = UnhealthyCluster();
   const auto all = ShardsText(status, "");
   ASSERT_TRUE(all.ok());
   EXPECT_LT(all->find("no leader   "), all->find("degraded   "));
@@ -63,12 +63,12 @@ TEST(ClusterReportTest, ShardsShowEveryReplicaTheWorstFirst) {
   EXPECT_THAT(*json, HasSubstr(R"("condition": "no leader")"));
 }
 
-TEST(GroupHealthTest, AChangeIsNoTroubleAndALackOfWorkersIs) {
+TEST(GroupHealthTest, DistinguishesChangingFromWaitingForWorkers) {
   v1::ClusterStatusResponse status;
   v1::GroupStatus* group = AddShard(16, "a", {{1, 'm'}, {2, 'j'}}, &status);
   EXPECT_EQ(HealthOf(*group).condition, Condition::kChanging);
   group->mutable_replicas(1)->set_state(v1::MEMBER_STATE_MEMBER);
-  EXPECT_EQ(HealthOf(*group).condition, Condition::kWell);
+  EXPECT_EQ(HealthOf(*group).condition, Condition::kHealthy);
   EXPECT_EQ(HealthOf(*group).text, "");
   group->set_replica_count(3);
   EXPECT_EQ(HealthOf(*group).text, "has 2 of 3 replicas");

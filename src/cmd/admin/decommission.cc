@@ -122,14 +122,15 @@ Status Decommission(const AdminOptions& admin, const DecommissionOptions& option
   VECTRON_ASSIGN_OR_RETURN(const std::set<uint64_t> nodes, PlanDecommission(options, status));
   v1::ChangeClusterResponse response;
   // Mark all nodes as draining first, so that no replica moves to a node that is about to leave.
-  std::vector<Order> drains;
+  std::vector<ClusterOperation> drains;
   for (const uint64_t node : nodes) {
-    Order& drain = drains.emplace_back();
+    ClusterOperation& drain = drains.emplace_back();
     drain.request.mutable_drain_node()->set_node_id(node);
-    drain.wish = fmt::format("drain node {}", node);
+    drain.description = fmt::format("drain node {}", node);
     VECTRON_RETURN_IF_ERROR(SendChange(admin, drain.request, &client, &response));
   }
-  for (const Order& drain : drains) VECTRON_RETURN_IF_ERROR(WaitUntilDone(admin, drain, &client));
+  for (const ClusterOperation& drain : drains)
+    VECTRON_RETURN_IF_ERROR(WaitUntilDone(admin, drain, &client));
   if (!options.drain_only) {
     for (const uint64_t node : nodes) {
       if (options.nodes.empty()) VECTRON_RETURN_IF_ERROR(WaitUntilStopped(admin, node, &client));

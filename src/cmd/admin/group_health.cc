@@ -53,7 +53,7 @@ std::string ConditionName(Condition condition) {
       return "waiting";
     case Condition::kChanging:
       return "changing";
-    case Condition::kWell:
+    case Condition::kHealthy:
       return "well";
   }
   return "unknown";

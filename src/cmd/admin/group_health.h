@@ -12,11 +12,11 @@ enum class Condition {
   kDegraded,  // a replica has failed or is unreachable
   kWaiting,   // cannot reach its desired state without intervention
   kChanging,  // replicas are being added or removed
-  kWell,
+  kHealthy,
 };
 
 struct Health {
-  Condition condition = Condition::kWell;
+  Condition condition = Condition::kHealthy;
   std::string text;  // description of every problem; empty if healthy
 };
 

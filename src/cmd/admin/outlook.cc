@@ -20,19 +20,19 @@ const Replica* ReplicaOn(const v1::GroupStatus& group, uint64_t node) {
   return found == group.replicas().end() ? nullptr : &*found;
 }
 
-bool IsSettled(const v1::GroupStatus& group) {
+bool HasOnlyFullMembers(const v1::GroupStatus& group) {
   return std::all_of(group.replicas().begin(), group.replicas().end(), [](const Replica& replica) {
     return replica.state() == v1::MEMBER_STATE_MEMBER;
   });
 }
 
-Status Overtaken(const std::string& why) { return MakeError(Reason::kUnavailable, why); }
+Status Superseded(const std::string& message) { return MakeError(Reason::kUnavailable, message); }
 
-void Add(const v1::GroupStatus& group, size_t replicas, Outlook* outlook) {
+void Add(const v1::GroupStatus& group, size_t replicas, OperationProgress* progress) {
   if (replicas == 0) return;
-  outlook->replicas_left += replicas;
-  if (!outlook->waits_for.empty() || group.waits_for().empty()) return;
-  outlook->waits_for = fmt::format("{}: {}", NameOf(group), group.waits_for());
+  progress->replicas_left += replicas;
+  if (!progress->waits_for.empty() || group.waits_for().empty()) return;
+  progress->waits_for = fmt::format("{}: {}", NameOf(group), group.waits_for());
 }
 
 StatusOr<const v1::GroupStatus*> FindShard(const v1::ClusterStatusResponse& status,
@@ -40,55 +40,59 @@ StatusOr<const v1::GroupStatus*> FindShard(const v1::ClusterStatusResponse& stat
   for (const v1::GroupStatus& group : status.groups()) {
     if (!group.collection().empty() && group.shard_id() == shard) return &group;
   }
-  return Overtaken(fmt::format("there is no shard {} any more: its collection was dropped", shard));
+  return Superseded(
+      fmt::format("there is no shard {} any more: its collection was dropped", shard));
 }
 
-StatusOr<Outlook> Look(const v1::MoveReplica& change, const v1::ClusterStatusResponse& status) {
+StatusOr<OperationProgress> ProgressOf(const v1::MoveReplica& change,
+                                       const v1::ClusterStatusResponse& status) {
   VECTRON_ASSIGN_OR_RETURN(const v1::GroupStatus* group, FindShard(status, change.shard_id()));
   const Replica* to = ReplicaOn(*group, change.to_node_id());
-  const bool is_there = to != nullptr && to->state() == v1::MEMBER_STATE_MEMBER;
-  Outlook outlook;
-  if (is_there && ReplicaOn(*group, change.from_node_id()) == nullptr) return outlook;
-  if (IsSettled(*group) || to == nullptr) {
-    return Overtaken(fmt::format(
+  const bool has_arrived = to != nullptr && to->state() == v1::MEMBER_STATE_MEMBER;
+  OperationProgress progress;
+  if (has_arrived && ReplicaOn(*group, change.from_node_id()) == nullptr) return progress;
+  if (HasOnlyFullMembers(*group) || to == nullptr) {
+    return Superseded(fmt::format(
         "{} was given other replicas meanwhile: node {} failed, or somebody asked for it",
         NameOf(*group), change.to_node_id()));
   }
-  Add(*group, 1, &outlook);
-  return outlook;
+  Add(*group, 1, &progress);
+  return progress;
 }
 
-StatusOr<Outlook> Look(const v1::RecoverShard& change, const v1::ClusterStatusResponse& status) {
+StatusOr<OperationProgress> ProgressOf(const v1::RecoverShard& change,
+                                       const v1::ClusterStatusResponse& status) {
   VECTRON_ASSIGN_OR_RETURN(const v1::GroupStatus* group, FindShard(status, change.shard_id()));
-  Outlook outlook;
-  Add(*group, group->has_leader_node_id() ? 0 : 1, &outlook);
-  return outlook;
+  OperationProgress progress;
+  Add(*group, group->has_leader_node_id() ? 0 : 1, &progress);
+  return progress;
 }
 
-StatusOr<Outlook> Look(const v1::DrainNode& change, const v1::ClusterStatusResponse& status) {
+StatusOr<OperationProgress> ProgressOf(const v1::DrainNode& change,
+                                       const v1::ClusterStatusResponse& status) {
   const auto node =
       std::find_if(status.workers().begin(), status.workers().end(),
                    [&](const auto& entry) { return entry.node_id() == change.node_id(); });
   if (node != status.workers().end() && node->state() == v1::WORKER_STATE_UP) {
-    return Overtaken(fmt::format("node {} is not drained any more: somebody asked for `undrain`",
-                                 change.node_id()));
+    return Superseded(fmt::format("node {} is not drained any more: somebody asked for `undrain`",
+                                  change.node_id()));
   }
-  Outlook outlook;
+  OperationProgress progress;
   for (const v1::GroupStatus& group : status.groups()) {
-    Add(group, ReplicaOn(group, change.node_id()) == nullptr ? 0 : 1, &outlook);
+    Add(group, ReplicaOn(group, change.node_id()) == nullptr ? 0 : 1, &progress);
   }
-  return outlook;
+  return progress;
 }
 
-StatusOr<Outlook> Look(const v1::SetReplicationFactor& change,
-                       const v1::ClusterStatusResponse& status) {
-  Outlook outlook;
+StatusOr<OperationProgress> ProgressOf(const v1::SetReplicationFactor& change,
+                                       const v1::ClusterStatusResponse& status) {
+  OperationProgress progress;
   bool exists = false;
   for (const v1::GroupStatus& group : status.groups()) {
     if (group.collection().empty() || group.collection() != change.collection()) continue;
     exists = true;
     if (group.replica_count() != change.replication_factor()) {
-      return Overtaken(
+      return Superseded(
           fmt::format("collection '{}' shall have {} replicas now: somebody asked for "
                       "it meanwhile",
                       change.collection(), group.replica_count()));
@@ -99,61 +103,63 @@ StatusOr<Outlook> Look(const v1::SetReplicationFactor& change,
       members += replica.state() == v1::MEMBER_STATE_MEMBER ? 1 : 0;
       leaving += replica.state() == v1::MEMBER_STATE_LEAVING ? 1 : 0;
     }
-    const size_t wanted = group.replica_count();
-    Add(group, std::max(wanted, members) - std::min(wanted, members) + leaving, &outlook);
+    const size_t desired = group.replica_count();
+    Add(group, std::max(desired, members) - std::min(desired, members) + leaving, &progress);
   }
   if (!exists) return CollectionNotFound(change.collection());
-  return outlook;
+  return progress;
 }
 
-StatusOr<Outlook> Look(const v1::AddPlacementMember& change, const v1::GroupStatus& placement) {
+StatusOr<OperationProgress> ProgressOf(const v1::AddPlacementMember& change,
+                                       const v1::GroupStatus& placement) {
   const Replica* replica = ReplicaOn(placement, change.node_id());
   if (replica == nullptr || replica->state() == v1::MEMBER_STATE_LEAVING) {
-    return Overtaken(
+    return Superseded(
         fmt::format("node {} was taken out of placement again: it failed, or somebody "
                     "asked for it",
                     change.node_id()));
   }
-  Outlook outlook;
-  Add(placement, replica->state() == v1::MEMBER_STATE_MEMBER ? 0 : 1, &outlook);
-  return outlook;
+  OperationProgress progress;
+  Add(placement, replica->state() == v1::MEMBER_STATE_MEMBER ? 0 : 1, &progress);
+  return progress;
 }
 
-StatusOr<Outlook> Look(const v1::RemovePlacementMember& change, const v1::GroupStatus& placement) {
-  Outlook outlook;
+StatusOr<OperationProgress> ProgressOf(const v1::RemovePlacementMember& change,
+                                       const v1::GroupStatus& placement) {
+  OperationProgress progress;
   const Replica* replica = ReplicaOn(placement, change.node_id());
   if (replica != nullptr && replica->state() != v1::MEMBER_STATE_LEAVING) {
-    return Overtaken(fmt::format("node {} was added to placement again", change.node_id()));
+    return Superseded(fmt::format("node {} was added to placement again", change.node_id()));
   }
-  Add(placement, replica == nullptr ? 0 : 1, &outlook);
-  return outlook;
+  Add(placement, replica == nullptr ? 0 : 1, &progress);
+  return progress;
 }
 
 }  // namespace
 
-bool TakesTime(const v1::ChangeClusterRequest& change) {
+bool IsLongRunning(const v1::ChangeClusterRequest& change) {
   return !change.has_transfer_leadership() && !change.has_undrain_node() &&
          !change.has_remove_node();
 }
 
-StatusOr<Outlook> LookAhead(const v1::ChangeClusterRequest& change,
-                            const v1::ClusterStatusResponse& status) {
+StatusOr<OperationProgress> GetOperationProgress(const v1::ChangeClusterRequest& change,
+                                                 const v1::ClusterStatusResponse& status) {
   if (status.groups_size() == 0) {
     return MakeError(Reason::kUnsupported, "the server does not tell how far it is: it is older");
   }
   switch (change.change_case()) {
     case v1::ChangeClusterRequest::kMoveReplica:
-      return Look(change.move_replica(), status);
+      return ProgressOf(change.move_replica(), status);
     case v1::ChangeClusterRequest::kRecoverShard:
-      return Look(change.recover_shard(), status);
+      return ProgressOf(change.recover_shard(), status);
     case v1::ChangeClusterRequest::kDrainNode:
-      return Look(change.drain_node(), status);
+      return ProgressOf(change.drain_node(), status);
     case v1::ChangeClusterRequest::kSetReplicationFactor:
-      return Look(change.set_replication_factor(), status);
+      return ProgressOf(change.set_replication_factor(), status);
     case v1::ChangeClusterRequest::kAddPlacementMember:
-      return Look(change.add_placement_member(), status.groups(0));
+      return ProgressOf(change.add_placement_member(), status.groups(0));
     case v1::ChangeClusterRequest::kRemovePlacementMember:
-      return Look(change.remove_placement_member(), status.groups(0));
+      return ProgressOf(change.remove_placement_member(), status.groups(0));
     default:
       return Internal("this change takes no time");
   }

@@ -13,54 +13,55 @@ namespace {
 
 using ::testing::HasSubstr;
 
-std::string MessageOf(const StatusOr<Outlook>& outlook) {
-  return std::string(outlook.status().message());
+std::string MessageOf(const StatusOr<OperationProgress>& progress) {
+  return std::string(progress.status().message());
 }
 
-TEST(OutlookTest, AMoveIsDoneWhenTheNewReplicaIsAMemberAndTheOldOneGone) {
+TEST(OperationProgressTest, MoveCompletesWhenTargetIsMemberAndSourceIsRemoved) {
   v1::ChangeClusterRequest change;
   change.mutable_move_replica()->set_shard_id(16);
   change.mutable_move_replica()->set_from_node_id(1);
   change.mutable_move_replica()->set_to_node_id(4);
-  EXPECT_TRUE(TakesTime(change));
+  EXPECT_TRUE(IsLongRunning(change));
 
   v1::ClusterStatusResponse status = Cluster({{1, 'm'}, {2, 'm'}, {3, 'm'}});
   AddShard(16, "c", {{1, 'l'}, {2, 'm'}, {3, 'm'}, {4, 'j'}}, &status)
       ->set_waits_for("waits for node 4");
-  const auto outlook = LookAhead(change, status);
-  ASSERT_TRUE(outlook.ok()) << outlook.status();
-  EXPECT_EQ(outlook->replicas_left, 1u);
-  EXPECT_EQ(outlook->waits_for, "shard 16 of 'c': waits for node 4");
+  const auto progress = GetOperationProgress(change, status);
+  ASSERT_TRUE(progress.ok()) << progress.status();
+  EXPECT_EQ(progress->replicas_left, 1u);
+  EXPECT_EQ(progress->waits_for, "shard 16 of 'c': waits for node 4");
 
   status = Cluster({{1, 'm'}});
   AddShard(16, "c", {{2, 'm'}, {3, 'm'}, {4, 'm'}}, &status);
-  EXPECT_EQ(LookAhead(change, status)->replicas_left, 0u);
+  EXPECT_EQ(GetOperationProgress(change, status)->replicas_left, 0u);
 
   // Node 4 died, so the replica went to node 5 instead.
   status = Cluster({{1, 'm'}});
   AddShard(16, "c", {{2, 'm'}, {3, 'm'}, {5, 'm'}}, &status);
-  EXPECT_THAT(MessageOf(LookAhead(change, status)), HasSubstr("node 4 failed"));
-  EXPECT_THAT(MessageOf(LookAhead(change, Cluster({{1, 'm'}}))), HasSubstr("was dropped"));
+  EXPECT_THAT(MessageOf(GetOperationProgress(change, status)), HasSubstr("node 4 failed"));
+  EXPECT_THAT(MessageOf(GetOperationProgress(change, Cluster({{1, 'm'}}))),
+              HasSubstr("was dropped"));
 }
 
-TEST(OutlookTest, ANodeIsDrainedWhenNothingIsLeftOnIt) {
+TEST(OperationProgressTest, DrainCompletesWhenNodeHasNoReplicas) {
   v1::ChangeClusterRequest change;
   change.mutable_drain_node()->set_node_id(2);
   v1::ClusterStatusResponse status = Cluster({{1, 'm'}, {2, 'l'}, {3, 'j'}});
   AddShard(16, "c", {{1, 'm'}, {2, 'm'}}, &status);
   AddShard(17, "c", {{1, 'm'}, {3, 'm'}}, &status);
   status.mutable_workers(1)->set_state(v1::WORKER_STATE_DRAINING);
-  EXPECT_EQ(LookAhead(change, status)->replicas_left, 2u);
+  EXPECT_EQ(GetOperationProgress(change, status)->replicas_left, 2u);
   status.mutable_workers(1)->set_state(v1::WORKER_STATE_UP);
-  EXPECT_THAT(MessageOf(LookAhead(change, status)), HasSubstr("undrain"));
+  EXPECT_THAT(MessageOf(GetOperationProgress(change, status)), HasSubstr("undrain"));
 
   status = Cluster({{1, 'm'}});
   AddShard(17, "c", {{1, 'm'}, {3, 'm'}}, &status);
   status.mutable_workers(1)->set_state(v1::WORKER_STATE_DRAINING);
-  EXPECT_EQ(LookAhead(change, status)->replicas_left, 0u);
+  EXPECT_EQ(GetOperationProgress(change, status)->replicas_left, 0u);
 }
 
-TEST(OutlookTest, ReplicationCountsWhatHasToComeAndToGo) {
+TEST(OperationProgressTest, ReplicationChangeCountsReplicasToAddAndRemove) {
   v1::ChangeClusterRequest change;
   change.mutable_set_replication_factor()->set_collection("c");
   change.mutable_set_replication_factor()->set_replication_factor(3);
@@ -69,29 +70,32 @@ TEST(OutlookTest, ReplicationCountsWhatHasToComeAndToGo) {
   AddShard(17, "c", {{1, 'm'}, {2, 'j'}, {3, 'j'}}, &status)->set_replica_count(3);
   AddShard(18, "c", {{1, 'm'}, {2, 'm'}, {3, 'm'}}, &status)->set_replica_count(3);
   AddShard(19, "other", {{1, 'm'}}, &status)->set_replica_count(3);
-  EXPECT_EQ(LookAhead(change, status)->replicas_left, 4u);
+  EXPECT_EQ(GetOperationProgress(change, status)->replicas_left, 4u);
 
   change.mutable_set_replication_factor()->set_replication_factor(1);
-  EXPECT_THAT(MessageOf(LookAhead(change, status)), HasSubstr("shall have 3 replicas now"));
+  EXPECT_THAT(MessageOf(GetOperationProgress(change, status)),
+              HasSubstr("shall have 3 replicas now"));
   status = Cluster({{1, 'm'}});
   AddShard(16, "c", {{1, 'm'}, {2, 'm'}, {3, 'm'}}, &status)->set_replica_count(1);
   AddShard(17, "c", {{1, 'm'}, {2, 'l'}, {3, 'l'}}, &status)->set_replica_count(1);
-  EXPECT_EQ(LookAhead(change, status)->replicas_left, 4u);
-  EXPECT_EQ(ReasonOf(LookAhead(change, Cluster({{1, 'm'}})).status()), Reason::kCollectionNotFound);
+  EXPECT_EQ(GetOperationProgress(change, status)->replicas_left, 4u);
+  EXPECT_EQ(ReasonOf(GetOperationProgress(change, Cluster({{1, 'm'}})).status()),
+            Reason::kCollectionNotFound);
 }
 
-TEST(OutlookTest, PlacementHasItsMembersWhenTheyVote) {
+TEST(OperationProgressTest, TracksPlacementMembershipChanges) {
   v1::ChangeClusterRequest change;
   change.mutable_add_placement_member()->set_node_id(2);
-  EXPECT_EQ(LookAhead(change, Cluster({{1, 'm'}, {2, 'j'}}))->replicas_left, 1u);
-  EXPECT_EQ(LookAhead(change, Cluster({{1, 'm'}, {2, 'm'}}))->replicas_left, 0u);
-  EXPECT_THAT(MessageOf(LookAhead(change, Cluster({{1, 'm'}}))), HasSubstr("taken out"));
+  EXPECT_EQ(GetOperationProgress(change, Cluster({{1, 'm'}, {2, 'j'}}))->replicas_left, 1u);
+  EXPECT_EQ(GetOperationProgress(change, Cluster({{1, 'm'}, {2, 'm'}}))->replicas_left, 0u);
+  EXPECT_THAT(MessageOf(GetOperationProgress(change, Cluster({{1, 'm'}}))), HasSubstr("taken out"));
   change.mutable_remove_placement_member()->set_node_id(2);
-  EXPECT_EQ(LookAhead(change, Cluster({{1, 'm'}, {2, 'l'}}))->replicas_left, 1u);
-  EXPECT_EQ(LookAhead(change, Cluster({{1, 'm'}}))->replicas_left, 0u);
-  EXPECT_THAT(MessageOf(LookAhead(change, Cluster({{1, 'm'}, {2, 'm'}}))), HasSubstr("again"));
+  EXPECT_EQ(GetOperationProgress(change, Cluster({{1, 'm'}, {2, 'l'}}))->replicas_left, 1u);
+  EXPECT_EQ(GetOperationProgress(change, Cluster({{1, 'm'}}))->replicas_left, 0u);
+  EXPECT_THAT(MessageOf(GetOperationProgress(change, Cluster({{1, 'm'}, {2, 'm'}}))),
+              HasSubstr("again"));
   // An old server does not report groups.
-  EXPECT_EQ(ReasonOf(LookAhead(change, {}).status()), Reason::kUnsupported);
+  EXPECT_EQ(ReasonOf(GetOperationProgress(change, {}).status()), Reason::kUnsupported);
 }
 
 }  // namespace

@@ -18,8 +18,8 @@ Status AckLog::Read(const std::string& path) {
     std::string outcome;
     uint64_t first = 0;
     uint64_t count = 0;
-    const bool whole = static_cast<bool>(fields >> outcome >> first >> count);
-    if (!whole || (outcome != "acked" && outcome != "unknown") ||
+    const bool parsed = static_cast<bool>(fields >> outcome >> first >> count);
+    if (!parsed || (outcome != "acked" && outcome != "unknown") ||
         first + count > std::numeric_limits<uint32_t>::max()) {
       return InvalidArgument(
           fmt::format("{}:{}: must be 'acked FIRST COUNT' or 'unknown ...'", path, number));

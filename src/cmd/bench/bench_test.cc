@@ -32,7 +32,7 @@ TEST(LatencyHistogramTest, QuantilesAreWithinOnePercent) {
   EXPECT_EQ(histogram.Mean(), std::chrono::nanoseconds(5'000'500));
 }
 
-TEST(LatencyHistogramTest, TakesEveryDurationAndMerges) {
+TEST(LatencyHistogramTest, RecordsExtremeDurationsAndMerges) {
   LatencyHistogram a;
   a.Record(Duration(0));
   a.Record(Duration(127));
@@ -49,7 +49,7 @@ TEST(LatencyHistogramTest, TakesEveryDurationAndMerges) {
   EXPECT_EQ(LatencyHistogram().Quantile(0.99), Duration(0));
 }
 
-TEST(ProcessStatsTest, CountsOwnCpuTimeAndRefusesADeadProcess) {
+TEST(ProcessStatsTest, MeasuresOwnCpuTimeAndFailsForDeadProcess) {
   const auto before = ProcessCpuTime(getpid());
   ASSERT_TRUE(before.ok()) << before.status();
   const TimePoint end = SystemClock().Now() + milliseconds(60);
@@ -108,7 +108,7 @@ std::vector<int32_t> Naive(const std::vector<std::vector<float>>& base,
   return rows;
 }
 
-TEST_F(GroundTruthTest, EqualsTheDefinitionForEveryMetricAndOddSizes) {
+TEST_F(GroundTruthTest, MatchesReferenceForEveryMetricAndOddSizes) {
   // Few distinct values produce many ties; many produce distances that single precision cannot
   // distinguish.
   for (int values : {3, 1'000'000}) {
@@ -134,7 +134,7 @@ TEST_F(GroundTruthTest, EqualsTheDefinitionForEveryMetricAndOddSizes) {
   }
 }
 
-TEST_F(GroundTruthTest, RefusesFilesThatDoNotFitTogether) {
+TEST_F(GroundTruthTest, RejectsMismatchedInputs) {
   GroundTruthOptions options{.base_path = WriteFloats("b.fvecs", RandomRows(5, 4, 1, 9)),
                              .query_path = WriteFloats("q.fvecs", RandomRows(2, 3, 1, 9)),
                              .out_path = temp_.Join("t.ivecs"),

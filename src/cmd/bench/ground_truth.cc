@@ -30,7 +30,7 @@ struct Candidate {
   }
 };
 
-double Square(std::span<const float> row) {
+double SquaredNorm(std::span<const float> row) {
   // Independent accumulators break the dependency chain between additions.
   double lanes[8] = {};
   size_t i = 0;
@@ -59,7 +59,7 @@ struct Block {
     for (size_t i = 0; i < count; ++i) {
       const std::span<float> row(rows.data() + i * dimension, dimension);
       file.CopyRow(first + i, row);
-      squares[i] = Square(row);
+      squares[i] = SquaredNorm(row);
     }
   }
 };
@@ -114,15 +114,15 @@ class BlockSearcher {
     for (size_t first = 0; first < base_.count(); first += kBaseBlock) {
       base_block_.Read(base_, first, kBaseBlock);
       for (double square : base_block_.squares) base_square_max = std::max(base_square_max, square);
-      Offer(first);
+      ScoreBlock(first);
     }
     for (size_t i = 0; i < query_block_.count; ++i) {
-      (*results)[first_query + i] = Settle(i, base_square_max);
+      (*results)[first_query + i] = Rescore(i, base_square_max);
     }
   }
 
  private:
-  void Offer(size_t first_base) {
+  void ScoreBlock(size_t first_base) {
     DotBlock(query_block_.rows.data(), query_block_.count, base_block_.rows.data(),
              base_block_.count, base_.dimension(), dots_.data());
     for (size_t i = 0; i < query_block_.count; ++i) {
@@ -147,7 +147,7 @@ class BlockSearcher {
     return {query_block_.rows.data() + i * base_.dimension(), base_.dimension()};
   }
 
-  std::vector<int32_t> Settle(size_t i, double base_square_max) {
+  std::vector<int32_t> Rescore(size_t i, double base_square_max) {
     auto& candidates = candidates_[i];
     const double worst_kept = candidates.front().distance;
     for (Candidate& candidate : candidates) {
@@ -210,9 +210,9 @@ class BlockSearcher {
 
 }  // namespace
 
-StatusOr<std::vector<std::vector<int32_t>>> ExactNeighbours(const VectorFile& base,
-                                                            const VectorFile& queries,
-                                                            const GroundTruthOptions& options) {
+StatusOr<std::vector<std::vector<int32_t>>> ExactNeighbors(const VectorFile& base,
+                                                           const VectorFile& queries,
+                                                           const GroundTruthOptions& options) {
   if (base.dimension() != queries.dimension()) {
     return InvalidArgument(fmt::format("{} has dimension {}, {} has {}", options.base_path,
                                        base.dimension(), options.query_path, queries.dimension()));
@@ -251,9 +251,9 @@ StatusOr<std::vector<std::vector<int32_t>>> ExactNeighbours(const VectorFile& ba
 Status ComputeGroundTruth(const GroundTruthOptions& options) {
   VECTRON_ASSIGN_OR_RETURN(const VectorFile base, VectorFile::Open(options.base_path));
   VECTRON_ASSIGN_OR_RETURN(const VectorFile queries, VectorFile::Open(options.query_path));
-  VECTRON_ASSIGN_OR_RETURN(const auto neighbours, ExactNeighbours(base, queries, options));
+  VECTRON_ASSIGN_OR_RETURN(const auto neighbors, ExactNeighbors(base, queries, options));
   VECTRON_ASSIGN_OR_RETURN(const auto writer, IdFileWriter::Create(options.out_path));
-  for (const auto& row : neighbours) VECTRON_RETURN_IF_ERROR(writer->Append(row));
+  for (const auto& row : neighbors) VECTRON_RETURN_IF_ERROR(writer->Append(row));
   return writer->Close();
 }
 

@@ -23,9 +23,9 @@ struct GroundTruthOptions {
 // Returns the exact k nearest rows of `base` for each row of `queries`, nearest first, with ties
 // broken by row number. Distances that single precision cannot distinguish are compared in double
 // precision.
-StatusOr<std::vector<std::vector<int32_t>>> ExactNeighbours(const VectorFile& base,
-                                                            const VectorFile& queries,
-                                                            const GroundTruthOptions& options);
+StatusOr<std::vector<std::vector<int32_t>>> ExactNeighbors(const VectorFile& base,
+                                                           const VectorFile& queries,
+                                                           const GroundTruthOptions& options);
 
 // Opens and validates the input files, computes the neighbors and writes them to
 // `options.out_path`.

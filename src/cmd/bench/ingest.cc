@@ -28,7 +28,7 @@ constexpr milliseconds kPollIndexed{100};
 constexpr uint64_t kBatchBytesMax = 60 << 20;
 
 // Whether a retry may succeed.
-bool MayPass(const Status& status) {
+bool IsTransientError(const Status& status) {
   switch (status.code()) {
     case absl::StatusCode::kUnavailable:
     case absl::StatusCode::kDeadlineExceeded:
@@ -135,15 +135,15 @@ class Ingester {
       const Status status = rpc::FromGrpcStatus(
           state->client.stub().StoreVector(&context, state->request, &response));
       if (status.ok()) {
-        Settle(sequence);
+        MarkFinished(sequence);
         return status;
       }
-      const milliseconds patience = ReasonOf(status) == Reason::kOverloaded ? kOverloadedRetry
-                                    : MayPass(status)                       ? options_.retry
-                                                                            : milliseconds(0);
+      const milliseconds retry_limit = ReasonOf(status) == Reason::kOverloaded ? kOverloadedRetry
+                                       : IsTransientError(status)              ? options_.retry
+                                                                               : milliseconds(0);
       const TimePoint next = SystemClock().Now() + RetryAfter(status, attempt);
-      if (next > start + patience) {
-        Settle(sequence);  // abandoned; it is never sent again
+      if (next > start + retry_limit) {
+        MarkFinished(sequence);  // abandoned; it is never sent again
         return status;
       }
       {
@@ -161,7 +161,7 @@ class Ingester {
     return std::min(sequence, ended_below_);
   }
 
-  void Settle(uint64_t sequence) {
+  void MarkFinished(uint64_t sequence) {
     MutexLock lock(mutex_);
     ended_.push_back(sequence);
     std::push_heap(ended_.begin(), ended_.end(), std::greater<>());
@@ -224,15 +224,15 @@ Status CreateCollection(const IngestOptions& options, uint32_t dimension, Client
   config->set_name(options.collection.name);
   config->set_shard_count(options.collection.shard_count);
   config->set_replication_factor(options.collection.replication_factor);
-  const VectorConfig& wanted = options.collection.vectors.front();
+  const VectorConfig& requested = options.collection.vectors.front();
   v1::VectorConfig* vector = config->add_vectors();
   vector->set_dimension(dimension);
-  vector->set_metric(ToProto(wanted.metric));
-  vector->set_quantization(wanted.quantization == Quantization::kNone ? v1::QUANTIZATION_NONE
-                                                                      : v1::QUANTIZATION_SQ8);
-  vector->mutable_hnsw()->set_m(wanted.hnsw.m);
-  vector->mutable_hnsw()->set_ef_construction(wanted.hnsw.ef_construction);
-  vector->mutable_hnsw()->set_ef_search(wanted.hnsw.ef_search);
+  vector->set_metric(ToProto(requested.metric));
+  vector->set_quantization(requested.quantization == Quantization::kNone ? v1::QUANTIZATION_NONE
+                                                                         : v1::QUANTIZATION_SQ8);
+  vector->mutable_hnsw()->set_m(requested.hnsw.m);
+  vector->mutable_hnsw()->set_ef_construction(requested.hnsw.ef_construction);
+  vector->mutable_hnsw()->set_ef_search(requested.hnsw.ef_search);
   grpc::ClientContext context;
   SetTimeout(&context, options.timeout);
   v1::CreateCollectionResponse response;

@@ -10,15 +10,15 @@ namespace vectron::cmd {
 // power of two and the next kSplitBits bits select the bucket within it.
 size_t LatencyHistogram::BucketOf(uint64_t ns) {
   const int power = std::max(0, 63 - std::countl_zero(ns | 1) - kSplitBits);
-  const uint64_t place = ns >> power;  // < 2^(kSplitBits + 1)
-  return (static_cast<size_t>(power) << kSplitBits) + place;
+  const uint64_t offset = ns >> power;  // < 2^(kSplitBits + 1)
+  return (static_cast<size_t>(power) << kSplitBits) + offset;
 }
 
 uint64_t LatencyHistogram::UpperBound(size_t bucket) {
   if (bucket < (size_t{2} << kSplitBits)) return bucket;
   const size_t power = (bucket >> kSplitBits) - 1;
-  const uint64_t place = bucket - (power << kSplitBits);
-  return ((place + 1) << power) - 1;
+  const uint64_t offset = bucket - (power << kSplitBits);
+  return ((offset + 1) << power) - 1;
 }
 
 void LatencyHistogram::Record(Duration latency) {
@@ -37,12 +37,12 @@ void LatencyHistogram::Merge(const LatencyHistogram& other) {
 }
 
 Duration LatencyHistogram::Quantile(double fraction) const {
-  const auto wanted = std::max<uint64_t>(
+  const auto rank = std::max<uint64_t>(
       1, static_cast<uint64_t>(std::ceil(fraction * static_cast<double>(count_))));
   uint64_t seen = 0;
   for (size_t i = 0; i < counts_.size(); ++i) {
     seen += counts_[i];
-    if (counts_[i] != 0 && seen >= wanted) {
+    if (counts_[i] != 0 && seen >= rank) {
       return std::min(max_, Duration(static_cast<int64_t>(UpperBound(i))));
     }
   }

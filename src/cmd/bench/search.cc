@@ -22,7 +22,7 @@ namespace {
 constexpr std::chrono::milliseconds kSearchConnectTimeout{10'000};
 
 // The result of the first search for one query.
-struct Answer {
+struct QueryResult {
   std::vector<uint64_t> ids;
   std::vector<float> scores;
 };
@@ -41,7 +41,7 @@ class Searcher {
       : options_(options),
         truth_(truth),
         query_count_(options.query_count == 0 ? queries.count() : options.query_count),
-        answers_(query_count_) {
+        query_results_(query_count_) {
     for (uint64_t i = 0; i < query_count_; ++i) {
       queries_.emplace_back(queries.dimension());
       queries.CopyRow(i, queries_.back());
@@ -59,14 +59,14 @@ class Searcher {
   }
 
   uint64_t query_count() const { return query_count_; }
-  const std::vector<Answer>& answers() const { return answers_; }
+  const std::vector<QueryResult>& query_results() const { return query_results_; }
 
   // Performs one run under `load`. Recall is computed from the first search for each query, and
   // only if the run covers all queries.
   StatusOr<Measurement> Measure(uint32_t ef, LoadOptions load, const std::string& label) {
     Measurement measurement{.ef = ef};
     if (load.op_count == 0 && load.duration <= Duration::zero()) load.op_count = query_count_;
-    for (Answer& answer : answers_) answer = Answer();
+    for (QueryResult& query_result : query_results_) query_result = QueryResult();
     std::optional<Progress> progress;
     progress.emplace(label, "searches", load.op_count, options_.quiet);
     std::atomic<uint64_t> done{0};
@@ -111,8 +111,8 @@ class Searcher {
     // Only the first search for a query stores its result, so no lock is needed.
     if (index < query_count_) {
       for (const v1::ScoredRecord& point : response.results(0).points()) {
-        answers_[row].ids.push_back(point.id().number());
-        answers_[row].scores.push_back(point.score());
+        query_results_[row].ids.push_back(point.id().number());
+        query_results_[row].scores.push_back(point.score());
       }
     }
     return OkStatus();
@@ -122,7 +122,7 @@ class Searcher {
     uint64_t found = 0;
     for (uint64_t i = 0; i < query_count_; ++i) {
       const auto truth = truth_->Row(i).first(options_.k);
-      for (uint64_t id : answers_[i].ids) {
+      for (uint64_t id : query_results_[i].ids) {
         found += std::find(truth.begin(), truth.end(), static_cast<int32_t>(id)) != truth.end();
       }
     }
@@ -135,7 +135,7 @@ class Searcher {
   std::vector<std::vector<float>> queries_;
   std::vector<std::unique_ptr<Client>> clients_;
   std::vector<std::unique_ptr<v1::SearchRequest>> requests_;
-  std::vector<Answer> answers_;
+  std::vector<QueryResult> query_results_;
 };
 
 Status CheckOptions(const SearchOptions& options, const VectorFile& queries, const IdFile* truth) {
@@ -193,14 +193,14 @@ StatusOr<uint32_t> FindEf(const SearchOptions& options, Searcher* searcher) {
   return high;
 }
 
-Status WriteDump(const std::string& path, const std::vector<Answer>& answers) {
+Status WriteDump(const std::string& path, const std::vector<QueryResult>& query_results) {
   std::string text;
-  for (size_t i = 0; i < answers.size(); ++i) {
+  for (size_t i = 0; i < query_results.size(); ++i) {
     text += fmt::format("{{\"query\": {}, \"ids\": [{}], \"scores\": [", i,
-                        fmt::join(answers[i].ids, ", "));
-    for (size_t j = 0; j < answers[i].scores.size(); ++j) {
+                        fmt::join(query_results[i].ids, ", "));
+    for (size_t j = 0; j < query_results[i].scores.size(); ++j) {
       if (j != 0) text += ", ";
-      AppendJsonNumber(answers[i].scores[j], &text);
+      AppendJsonNumber(query_results[i].scores[j], &text);
     }
     text += "]}\n";
   }
@@ -263,7 +263,7 @@ Status RunSearch(const SearchOptions& options) {
   json.End();
   fmt::print("{}", json.Finish());
   if (!options.dump_path.empty()) {
-    VECTRON_RETURN_IF_ERROR(WriteDump(options.dump_path, searcher.answers()));
+    VECTRON_RETURN_IF_ERROR(WriteDump(options.dump_path, searcher.query_results()));
   }
   return status;
 }

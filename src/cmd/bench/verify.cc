@@ -159,12 +159,12 @@ class Verifier {
         rpc::FromGrpcStatus(client_.stub().Search(&context, request, &response)));
     if (response.results_size() != 1) return Internal("one query got several results");
     const auto& points = response.results(0).points();
-    const bool there = std::any_of(points.begin(), points.end(), [row](const auto& point) {
+    const bool is_found = std::any_of(points.begin(), points.end(), [row](const auto& point) {
       return point.id().has_number() && point.id().number() == row;
     });
     const bool crowded_out =
         points.size() == 10 && points.rbegin()->score() == points.begin()->score();
-    return there || crowded_out;
+    return is_found || crowded_out;
   }
 
   const VerifyOptions& options_;
@@ -174,7 +174,7 @@ class Verifier {
   std::vector<float> row_;
 };
 
-Status Judge(const Findings& findings) {
+Status CheckFindings(const Findings& findings) {
   if (findings.missing + findings.never_sent + findings.wrong_vector + findings.wrong_payload !=
           0 ||
       findings.found_exact != findings.searched) {
@@ -207,7 +207,7 @@ Status RunVerify(const VerifyOptions& options) {
   }
   Findings findings;
   VECTRON_RETURN_IF_ERROR(Verifier(options, file, log).Run(&findings));
-  const Status verdict = Judge(findings);
+  const Status verdict = CheckFindings(findings);
   JsonWriter json;
   json.Field("ok", verdict.ok());
   json.Field("points", findings.read);

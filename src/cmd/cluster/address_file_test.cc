@@ -10,7 +10,7 @@
 namespace vectron::cmd {
 namespace {
 
-TEST(AddressFileTest, ACopyKeepsRetiredAddressesButNotTheOriginalsIps) {
+TEST(AddressFileTest, CopiedDirectoryKeepsRetiredAddressesButDropsIps) {
   const vectron::testing::TempDir original;
   const vectron::testing::TempDir copy;
   const SavedAddresses saved{{{"b", "192.0.2.2"}}, {{NodeId(3), "c:1"}}};
@@ -25,7 +25,7 @@ TEST(AddressFileTest, ACopyKeepsRetiredAddressesButNotTheOriginalsIps) {
 TEST(AddressFileTest, AddressesAreRetiredOnlyIfTheNodeAndAllSeedsAreNew) {
   Identity identity;
   identity.node = NodeId(1);
-  identity.neighbours = {{NodeId(1), StoreId(1), "a:1"}, {NodeId(2), StoreId(2), "b:1"}};
+  identity.last_seen_nodes = {{NodeId(1), StoreId(1), "a:1"}, {NodeId(2), StoreId(2), "b:1"}};
   EXPECT_EQ(AddressesToRetire(identity, "x:1", {"x:1", "y:1"}),
             (rpc::PeerDirectory::NodeAddressMap{{NodeId(2), "b:1"}}));
   EXPECT_TRUE(AddressesToRetire(identity, "x:1", {"x:1", "b:1"}).empty());

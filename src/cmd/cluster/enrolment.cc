@@ -17,22 +17,24 @@
 namespace vectron::cmd {
 namespace {
 
-constexpr std::chrono::milliseconds kAskPeriod{100};
+constexpr std::chrono::milliseconds kHelloPeriod{100};
 // Longer than the connect timeout, whose error is more informative.
-constexpr std::chrono::milliseconds kAskTimeout{1500};
+constexpr std::chrono::milliseconds kHelloTimeout{1500};
 constexpr std::chrono::seconds kRegisterTimeout{5};
 
 Candidate CandidateOf(const std::string& address, const rpc::ProcessHello& hello) {
   Candidate candidate;
   candidate.address = address;
   candidate.store = hello.store;
-  candidate.founding = hello.founders;
-  candidate.has_begun = hello.node != NodeId();
+  candidate.configured_peers = hello.founders;
+  candidate.has_cluster = hello.node != NodeId();
   candidate.roles = hello.roles;
-  if (hello.founder_stores.size() != hello.founders.size()) return candidate;
+  if (hello.initial_member_stores.size() != hello.founders.size()) return candidate;
   for (size_t i = 0; i < hello.founders.size(); ++i) {
-    candidate.pledged.push_back({NodeId(i + 1), hello.founder_stores[i], hello.founders[i]});
-    if (i < hello.founder_roles.size()) candidate.pledged.back().roles = hello.founder_roles[i];
+    candidate.voted_for.push_back(
+        {NodeId(i + 1), hello.initial_member_stores[i], hello.founders[i]});
+    if (i < hello.initial_member_roles.size())
+      candidate.voted_for.back().roles = hello.initial_member_roles[i];
   }
   return candidate;
 }
@@ -45,33 +47,33 @@ uint64_t ThisInstance() {
 
 }  // namespace
 
-struct Enrolment::Answers {
+struct ClusterJoiner::Responses {
   Mutex mutex;
   // The latest hello from each probed address; nullopt while the address does not respond.
   std::map<std::string, std::optional<rpc::ProcessHello>> hellos ABSL_GUARDED_BY(mutex);
   std::map<std::string, Status> errors ABSL_GUARDED_BY(mutex);        // by address
-  int pending_count ABSL_GUARDED_BY(mutex) = 0;                       // hellos in flight
+  int in_flight_count ABSL_GUARDED_BY(mutex) = 0;                     // hellos in flight
   rpc::PeerDirectory::NodeAddressMap retired ABSL_GUARDED_BY(mutex);  // union over all hellos
   bool is_registering ABSL_GUARDED_BY(mutex) = false;
   std::optional<StatusOr<rpc::RegisterResponse>> registered ABSL_GUARDED_BY(mutex);
 };
 
-Enrolment::Enrolment(Options options, const Environment& environment)
+ClusterJoiner::ClusterJoiner(Options options, const Environment& environment)
     : options_(std::move(options)),
       environment_(environment),
-      answers_(std::make_shared<Answers>()) {}
+      responses_(std::make_shared<Responses>()) {}
 
-Status Enrolment::Poll(Identity* identity) {
+Status ClusterJoiner::Poll(Identity* identity) {
   VECTRON_RETURN_IF_ERROR(CheckProtocols(*identity));
-  if (identity->store == StoreId()) return Attach(identity);
+  if (identity->store == StoreId()) return AttachGateway(identity);
   if (identity->node != NodeId()) return CheckCluster(*identity);
   if (!options_.join.empty()) return Join(options_.join, identity);
-  if (!options_.peers.empty()) return Found(identity);
+  if (!options_.peers.empty()) return Bootstrap(identity);
   identity->founders = {{NodeId(1), identity->store, options_.self.addresses.internal}};
-  return BeginPledged(identity);
+  return FinishBootstrap(identity);
 }
 
-Status Enrolment::Save(const Identity& identity) {
+Status ClusterJoiner::Save(const Identity& identity) {
   // Persist before advertising: a bootstrap vote must never be forgotten.
   VECTRON_RETURN_IF_ERROR(SaveIdentity(options_.dir, identity));
   if (environment_.hello != nullptr) {
@@ -80,56 +82,56 @@ Status Enrolment::Save(const Identity& identity) {
   return OkStatus();
 }
 
-void Enrolment::AskOthers(const std::vector<std::string>& addresses,
-                          const rpc::ExpectedPeer& expected) {
+void ClusterJoiner::SendHellos(const std::vector<std::string>& addresses,
+                               const rpc::ExpectedPeer& expected) {
   const TimePoint now = environment_.clock->Now();
-  if (now < next_question_) return;
-  next_question_ = now + kAskPeriod;
+  if (now < next_hello_) return;
+  next_hello_ = now + kHelloPeriod;
   for (const std::string& address : addresses) {
     if (address == options_.self.addresses.internal) continue;
     {
-      MutexLock lock(answers_->mutex);
-      answers_->hellos.try_emplace(address);
-      ++answers_->pending_count;
+      MutexLock lock(responses_->mutex);
+      responses_->hellos.try_emplace(address);
+      ++responses_->in_flight_count;
     }
-    rpc::AskHello(
-        environment_.channels, address, now + kAskTimeout,
-        [answers = answers_, address](StatusOr<rpc::ProcessHello> hello) {
-          MutexLock lock(answers->mutex);
-          --answers->pending_count;
-          answers->errors[address] = hello.status();
+    rpc::FetchHello(
+        environment_.channels, address, now + kHelloTimeout,
+        [responses = responses_, address](StatusOr<rpc::ProcessHello> hello) {
+          MutexLock lock(responses->mutex);
+          --responses->in_flight_count;
+          responses->errors[address] = hello.status();
           if (hello.ok()) {
-            answers->retired.insert(hello->retired_addresses.begin(),
-                                    hello->retired_addresses.end());
+            responses->retired.insert(hello->retired_addresses.begin(),
+                                      hello->retired_addresses.end());
           }
-          std::optional<rpc::ProcessHello>& answer = answers->hellos[address];
-          answer = hello.ok() ? std::optional(*std::move(hello)) : std::nullopt;
+          std::optional<rpc::ProcessHello>& response = responses->hellos[address];
+          response = hello.ok() ? std::optional(*std::move(hello)) : std::nullopt;
         },
         expected);
   }
 }
 
-Status Enrolment::CheckCluster(const Identity& identity) {
+Status ClusterJoiner::CheckCluster(const Identity& identity) {
   std::vector<std::string> addresses = options_.join.empty() ? options_.peers : options_.join;
   // Also probe this node's previous address. If the node still runs there, one of the two data
   // directories is a copy.
-  for (const Peer& peer : identity.neighbours) {
+  for (const Peer& peer : identity.last_seen_nodes) {
     if (peer.node == identity.node) addresses.push_back(peer.address);
   }
   if (environment_.channels == nullptr) return OkStatus();
-  if (next_question_ == TimePoint()) AskOthers(addresses, {});
-  MutexLock lock(answers_->mutex);
-  for (const auto& [address, hello] : answers_->hellos) {
-    if (hello.has_value()) VECTRON_RETURN_IF_ERROR(CheckOther(address, *hello, identity));
+  if (next_hello_ == TimePoint()) SendHellos(addresses, {});
+  MutexLock lock(responses_->mutex);
+  for (const auto& [address, hello] : responses_->hellos) {
+    if (hello.has_value()) VECTRON_RETURN_IF_ERROR(CheckPeer(address, *hello, identity));
   }
   // If no node responds, trust the data directory.
-  if (answers_->pending_count == 0) return OkStatus();
+  if (responses_->in_flight_count == 0) return OkStatus();
   return MakeError(Reason::kUnavailable, "looking whether the others are of the same cluster");
 }
 
-Status Enrolment::CheckProtocols(const Identity& identity) const {
-  MutexLock lock(answers_->mutex);
-  for (const auto& [address, hello] : answers_->hellos) {
+Status ClusterJoiner::CheckProtocols(const Identity& identity) const {
+  MutexLock lock(responses_->mutex);
+  for (const auto& [address, hello] : responses_->hellos) {
     if (!hello.has_value() || hello->protocol == rpc::kPeerProtocol) continue;
     if (identity.node != NodeId() && hello->cluster_id != identity.cluster_id) continue;
     return MakeError(
@@ -142,8 +144,8 @@ Status Enrolment::CheckProtocols(const Identity& identity) const {
   return OkStatus();
 }
 
-Status Enrolment::CheckOther(const std::string& address, const rpc::ProcessHello& hello,
-                             const Identity& identity) const {
+Status ClusterJoiner::CheckPeer(const std::string& address, const rpc::ProcessHello& hello,
+                                const Identity& identity) const {
   if (hello.store == identity.store && hello.instance != ThisInstance()) {
     return InvalidArgument(fmt::format(
         "{} is a copy of the data directory of the process at {}, or that one has a copy of this: "
@@ -166,20 +168,20 @@ Status Enrolment::CheckOther(const std::string& address, const rpc::ProcessHello
                   options_.dir, identity.cluster_id, address, hello.cluster_id));
 }
 
-std::vector<Peer> Enrolment::FindPeers(const Identity& identity,
-                                       const rpc::PeerDirectory& directory) {
+std::vector<Peer> ClusterJoiner::FindPeers(const Identity& identity,
+                                           const rpc::PeerDirectory& directory) {
   if (environment_.channels == nullptr) return {};
   std::set<std::string> addresses(options_.peers.begin(), options_.peers.end());
   addresses.insert(options_.join.begin(), options_.join.end());
   // A peer that moved may have taken over the previous address of another peer.
   if (directory.Retired().empty()) {
-    for (const Peer& peer : identity.neighbours) addresses.insert(peer.address);
+    for (const Peer& peer : identity.last_seen_nodes) addresses.insert(peer.address);
   }
-  AskOthers({addresses.begin(), addresses.end()}, {.is_member = true});
+  SendHellos({addresses.begin(), addresses.end()}, {.is_member = true});
   std::vector<Peer> peers;
-  MutexLock lock(answers_->mutex);
+  MutexLock lock(responses_->mutex);
   for (const std::string& address : addresses) {
-    const std::optional<rpc::ProcessHello>& hello = answers_->hellos[address];
+    const std::optional<rpc::ProcessHello>& hello = responses_->hellos[address];
     const bool is_other = hello.has_value() && hello->cluster_id == identity.cluster_id &&
                           hello->node != NodeId() && hello->node != identity.node;
     // The dialed name may be an alias, or another node's name in stale DNS.
@@ -189,12 +191,12 @@ std::vector<Peer> Enrolment::FindPeers(const Identity& identity,
   return peers;
 }
 
-Status Enrolment::Found(Identity* identity) {
-  AskOthers(options_.peers, {.advertises_address = true});
+Status ClusterJoiner::Bootstrap(Identity* identity) {
+  SendHellos(options_.peers, {.advertises_address = true});
   std::map<std::string, std::optional<Candidate>> others;
   {
-    MutexLock lock(answers_->mutex);
-    for (const auto& [address, hello] : answers_->hellos) {
+    MutexLock lock(responses_->mutex);
+    for (const auto& [address, hello] : responses_->hellos) {
       others[address] =
           hello.has_value() ? std::optional(CandidateOf(address, *hello)) : std::nullopt;
     }
@@ -205,49 +207,50 @@ Status Enrolment::Found(Identity* identity) {
                        identity->founders,
                        false,
                        options_.self.roles};
-  const NextStep step = NextFoundingStep(self, others);
-  if (const auto* pledge = std::get_if<Pledge>(&step)) {
-    identity->founders = pledge->founders;
+  const NextStep step = NextBootstrapStep(self, others);
+  if (const auto* vote = std::get_if<BootstrapVote>(&step)) {
+    identity->founders = vote->founders;
     VECTRON_RETURN_IF_ERROR(Save(*identity));
     return MakeError(Reason::kUnavailable, "the others have to agree on the new cluster");
   }
-  if (std::holds_alternative<Begin>(step)) return BeginPledged(identity);
+  if (std::holds_alternative<StartCluster>(step)) return FinishBootstrap(identity);
   if (const auto* join = std::get_if<vectron::cmd::Join>(&step)) {
     return Join({join->address}, identity);
   }
-  return Waiting(std::get<Wait>(step).reason);
+  return WaitingStatus(std::get<Wait>(step).reason);
 }
 
-Status Enrolment::BeginPledged(Identity* identity) {
-  for (const Peer& founder : identity->founders) {
-    if (founder.store == identity->store) identity->node = founder.node;
+Status ClusterJoiner::FinishBootstrap(Identity* identity) {
+  for (const Peer& initial_member : identity->founders) {
+    if (initial_member.store == identity->store) identity->node = initial_member.node;
   }
   identity->cluster_id = ClusterIdOf(identity->founders);
   return Save(*identity);
 }
 
-Status Enrolment::Join(const std::vector<std::string>& addresses, Identity* identity) {
-  AskOthers(addresses, {.advertises_address = options_.join.empty(), .is_member = true});
+Status ClusterJoiner::Join(const std::vector<std::string>& addresses, Identity* identity) {
+  SendHellos(addresses, {.advertises_address = options_.join.empty(), .is_member = true});
   std::vector<std::string> members;
   std::optional<StatusOr<rpc::RegisterResponse>> registered;
   {
-    MutexLock lock(answers_->mutex);
-    for (const auto& [address, hello] : answers_->hellos) {
+    MutexLock lock(responses_->mutex);
+    for (const auto& [address, hello] : responses_->hellos) {
       if (!hello.has_value() || hello->node == NodeId()) continue;
       members.push_back(address);
       members.insert(members.end(), hello->placement_addresses.begin(),
                      hello->placement_addresses.end());
     }
-    registered.swap(answers_->registered);
-    if (!registered.has_value() && answers_->is_registering) {
+    registered.swap(responses_->registered);
+    if (!registered.has_value() && responses_->is_registering) {
       return MakeError(Reason::kUnavailable, "the cluster is asked to take this process in");
     }
-    answers_->is_registering = false;
+    responses_->is_registering = false;
   }
   if (!registered.has_value()) {
     if (members.empty()) {
-      return Waiting(fmt::format("no cluster answers at {} for {} to join",
-                                 fmt::join(addresses, ", "), options_.self.addresses.internal));
+      return WaitingStatus(fmt::format("no cluster answers at {} for {} to join",
+                                       fmt::join(addresses, ", "),
+                                       options_.self.addresses.internal));
     }
     VECTRON_RETURN_IF_ERROR(AdoptRetiredAddresses());
     environment_.placement->AddAddresses(std::move(members));
@@ -266,16 +269,16 @@ Status Enrolment::Join(const std::vector<std::string>& addresses, Identity* iden
   return Save(*identity);
 }
 
-Status Enrolment::Attach(Identity* identity) {
-  AskOthers(options_.join, {.is_member = true});
+Status ClusterJoiner::AttachGateway(Identity* identity) {
+  SendHellos(options_.join, {.is_member = true});
   std::map<std::string, std::vector<rpc::ProcessHello>> clusters;
   size_t count = 0;  // members that responded, plus addresses with a response pending
   {
-    MutexLock lock(answers_->mutex);
-    for (const auto& [address, hello] : answers_->hellos) {
+    MutexLock lock(responses_->mutex);
+    for (const auto& [address, hello] : responses_->hellos) {
       const bool is_member = hello.has_value() && !hello->placement_addresses.empty();
       if (is_member) clusters[hello->cluster_id].push_back(*hello);
-      count += is_member || !answers_->errors.contains(address) ? 1 : 0;
+      count += is_member || !responses_->errors.contains(address) ? 1 : 0;
     }
   }
   // Require a majority, because a node of another cluster may have taken over one of the addresses.
@@ -287,32 +290,32 @@ Status Enrolment::Attach(Identity* identity) {
     environment_.placement->AddAddresses(members.front().placement_addresses);
     return OkStatus();
   }
-  return Waiting(fmt::format("{} at {}",
-                             clusters.size() > 1 ? "several clusters answer" : "no cluster answers",
-                             fmt::join(options_.join, ", ")));
+  return WaitingStatus(fmt::format(
+      "{} at {}", clusters.size() > 1 ? "several clusters answer" : "no cluster answers",
+      fmt::join(options_.join, ", ")));
 }
 
-Status Enrolment::Waiting(std::string reason) const {
-  MutexLock lock(answers_->mutex);
-  for (const auto& [address, error] : answers_->errors) {
+Status ClusterJoiner::WaitingStatus(std::string reason) const {
+  MutexLock lock(responses_->mutex);
+  for (const auto& [address, error] : responses_->errors) {
     if (!error.ok()) reason += fmt::format("; {}", std::string(error.message()));
   }
   return MakeError(Reason::kUnavailable, reason);
 }
 
-Status Enrolment::AdoptRetiredAddresses() {
+Status ClusterJoiner::AdoptRetiredAddresses() {
   rpc::PeerDirectory::NodeAddressMap retired;
   {
-    MutexLock lock(answers_->mutex);
-    retired = answers_->retired;
+    MutexLock lock(responses_->mutex);
+    retired = responses_->retired;
   }
   return retired.empty() ? OkStatus() : environment_.retire(retired);
 }
 
-void Enrolment::Register(StoreId store) {
+void ClusterJoiner::Register(StoreId store) {
   {
-    MutexLock lock(answers_->mutex);
-    answers_->is_registering = true;
+    MutexLock lock(responses_->mutex);
+    responses_->is_registering = true;
   }
   rpc::RegisterRequest request;
   request.store = store;
@@ -320,9 +323,9 @@ void Enrolment::Register(StoreId store) {
   request.roles = options_.self.roles;
   request.labels = options_.self.labels;
   environment_.placement->Register(std::move(request), environment_.clock->Now() + kRegisterTimeout,
-                                   [answers = answers_](auto response) {
-                                     MutexLock lock(answers->mutex);
-                                     answers->registered = std::move(response);
+                                   [responses = responses_](auto response) {
+                                     MutexLock lock(responses->mutex);
+                                     responses->registered = std::move(response);
                                    });
 }
 
@@ -338,10 +341,10 @@ rpc::ProcessHello HelloOf(const Identity& identity, const std::vector<std::strin
   hello.cluster_id = identity.cluster_id;
   hello.founders = peers;
   if (!identity.founders.empty()) hello.founders.clear();
-  for (const Peer& founder : identity.founders) {
-    hello.founders.push_back(founder.address);
-    hello.founder_stores.push_back(founder.store);
-    hello.founder_roles.push_back(founder.roles);
+  for (const Peer& initial_member : identity.founders) {
+    hello.founders.push_back(initial_member.address);
+    hello.initial_member_stores.push_back(initial_member.store);
+    hello.initial_member_roles.push_back(initial_member.roles);
   }
   return hello;
 }

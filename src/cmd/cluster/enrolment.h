@@ -18,7 +18,7 @@ namespace vectron::cmd {
 
 // Makes a new node a member of a cluster: it starts a single-node cluster, bootstraps one with the
 // other initial members (bootstrap.h), or joins a running one. Not thread-safe.
-class Enrolment {
+class ClusterJoiner {
  public:
   struct Options {
     std::string dir;                 // directory of the identity file
@@ -37,7 +37,7 @@ class Enrolment {
     std::function<Status(const rpc::PeerDirectory::NodeAddressMap&)> retire;  // PeerNetwork::Retire
   };
 
-  Enrolment(Options options, const Environment& environment);
+  ClusterJoiner(Options options, const Environment& environment);
 
   // Advances the join without waiting for other nodes. Returns OK once `identity` has a node id and
   // a cluster id and has been saved. UNAVAILABLE describes what is missing; other errors are fatal.
@@ -49,36 +49,36 @@ class Enrolment {
 
  private:
   // State shared with the callbacks of asynchronous calls.
-  struct Answers;
+  struct Responses;
 
   // For a node that already has an identity, checks that the configured addresses do not belong to
   // another cluster and that no other node runs on a copy of this data directory. Probes only once.
   Status CheckCluster(const Identity& identity);
   // Checks that every node that has responded so far uses this node's protocol version.
   Status CheckProtocols(const Identity& identity) const;
-  Status CheckOther(const std::string& address, const rpc::ProcessHello& hello,
-                    const Identity& identity) const;
-  Status Found(Identity* identity);
-  Status BeginPledged(Identity* identity);
+  Status CheckPeer(const std::string& address, const rpc::ProcessHello& hello,
+                   const Identity& identity) const;
+  Status Bootstrap(Identity* identity);
+  Status FinishBootstrap(Identity* identity);
   Status Join(const std::vector<std::string>& addresses, Identity* identity);
   // A stateless gateway only learns the cluster id and the addresses of placement.
-  Status Attach(Identity* identity);
+  Status AttachGateway(Identity* identity);
   // UNAVAILABLE with `reason` and the last error of each unreachable peer.
-  Status Waiting(std::string reason) const;
+  Status WaitingStatus(std::string reason) const;
   // The catalog of a restored cluster may still contain addresses of the original cluster.
   Status AdoptRetiredAddresses();
   void Register(StoreId store);
-  void AskOthers(const std::vector<std::string>& addresses, const rpc::ExpectedPeer& expected);
+  void SendHellos(const std::vector<std::string>& addresses, const rpc::ExpectedPeer& expected);
   // Persists `identity`, then advertises it in hello responses.
   Status Save(const Identity& identity);
 
   const Options options_;
   const Environment environment_;
-  const std::shared_ptr<Answers> answers_;
-  TimePoint next_question_;
+  const std::shared_ptr<Responses> responses_;
+  TimePoint next_hello_;
 };
 
-// Builds the hello message of a node with this identity. `peers` is Enrolment::Options::peers.
+// Builds the hello message of a node with this identity. `peers` is ClusterJoiner::Options::peers.
 rpc::ProcessHello HelloOf(const Identity& identity, const std::vector<std::string>& peers,
                           const rpc::Roles& roles);
 

@@ -11,22 +11,22 @@
 namespace vectron::cmd {
 namespace {
 
-using Answers = std::map<std::string, std::optional<Candidate>>;
+using Responses = std::map<std::string, std::optional<Candidate>>;
 
 bool IsAmong(StoreId store, const std::vector<Peer>& founders) {
   return std::any_of(founders.begin(), founders.end(),
-                     [store](const Peer& founder) { return founder.store == store; });
+                     [store](const Peer& initial_member) { return initial_member.store == store; });
 }
 
 // After voting, a node only waits for the others to cast the same vote.
-NextStep StepOfPledged(const Candidate& self, const Answers& answers) {
+NextStep StepAfterVoting(const Candidate& self, const Responses& responses) {
   std::vector<std::string> missing;
-  for (const auto& [address, answer] : answers) {
-    if (!answer.has_value()) {
+  for (const auto& [address, response] : responses) {
+    if (!response.has_value()) {
       missing.push_back(address);
-    } else if (answer->pledged == self.pledged) {
-      if (answer->has_begun) return Begin{};  // it saw a unanimous vote
-    } else if (answer->has_begun || !IsAmong(answer->store, self.pledged)) {
+    } else if (response->voted_for == self.voted_for) {
+      if (response->has_cluster) return StartCluster{};  // it saw a unanimous vote
+    } else if (response->has_cluster || !IsAmong(response->store, self.voted_for)) {
       return Wait{fmt::format(
           "{} is not the process that it was when this cluster began to be founded: if it never "
           "served, empty the data directories of all and start them again",
@@ -35,14 +35,14 @@ NextStep StepOfPledged(const Candidate& self, const Answers& answers) {
       missing.push_back(address);
     }
   }
-  if (missing.empty()) return Begin{};
+  if (missing.empty()) return StartCluster{};
   return Wait{fmt::format("waiting for {} to found the cluster", fmt::join(missing, ", "))};
 }
 
-std::vector<Peer> FoundersOf(const Candidate& self, const Answers& answers) {
+std::vector<Peer> InitialMembersOf(const Candidate& self, const Responses& responses) {
   std::vector<Peer> founders = {{NodeId(), self.store, self.address, self.roles}};
-  for (const auto& [address, answer] : answers) {
-    founders.push_back({NodeId(), answer->store, address, answer->roles});
+  for (const auto& [address, response] : responses) {
+    founders.push_back({NodeId(), response->store, address, response->roles});
   }
   std::sort(founders.begin(), founders.end(), [](const Peer& a, const Peer& b) {
     return std::tuple(!a.roles.placement, a.address) < std::tuple(!b.roles.placement, b.address);
@@ -53,46 +53,48 @@ std::vector<Peer> FoundersOf(const Candidate& self, const Answers& answers) {
 
 }  // namespace
 
-NextStep NextFoundingStep(const Candidate& self, const Answers& answers) {
-  if (!self.pledged.empty()) return StepOfPledged(self, answers);
+NextStep NextBootstrapStep(const Candidate& self, const Responses& responses) {
+  if (!self.voted_for.empty()) return StepAfterVoting(self, responses);
   std::vector<std::string> missing;
-  for (const auto& [address, answer] : answers) {
-    if (!answer.has_value()) {
+  for (const auto& [address, response] : responses) {
+    if (!response.has_value()) {
       missing.push_back(address);
       continue;
     }
-    if (answer->has_begun) return Join{address};
-    if (answer->store == self.store) {
+    if (response->has_cluster) return Join{address};
+    if (response->store == self.store) {
       return Wait{fmt::format("{} has the data directory of this process, or a copy", address)};
     }
-    if (!answer->pledged.empty()) {
-      if (IsAmong(self.store, answer->pledged)) return Pledge{answer->pledged};
+    if (!response->voted_for.empty()) {
+      if (IsAmong(self.store, response->voted_for)) return BootstrapVote{response->voted_for};
       return Wait{fmt::format(
           "{} began to found a cluster with a process that was here before: empty the data "
           "directories of all and start them again",
           address)};
     }
-    if (answer->founding != self.founding) {
+    if (response->configured_peers != self.configured_peers) {
       return Wait{fmt::format("{} was started with other --peers: {} there, {} here", address,
-                              fmt::join(answer->founding, ","), fmt::join(self.founding, ","))};
+                              fmt::join(response->configured_peers, ","),
+                              fmt::join(self.configured_peers, ","))};
     }
   }
   if (!missing.empty()) {
     return Wait{fmt::format("waiting for {}: a cluster is founded once all --peers are there",
                             fmt::join(missing, ", "))};
   }
-  std::vector<Peer> founders = FoundersOf(self, answers);
+  std::vector<Peer> founders = InitialMembersOf(self, responses);
   if (!founders.front().roles.placement) {
     return Wait{
         "none of --peers may keep the cluster's metadata: start one at least with placement among "
         "its --roles"};
   }
-  return Pledge{std::move(founders)};
+  return BootstrapVote{std::move(founders)};
 }
 
 std::string ClusterIdOf(const std::vector<Peer>& founders) {
   std::string stores;
-  for (const Peer& founder : founders) stores += fmt::format("{:016x}", founder.store.value());
+  for (const Peer& initial_member : founders)
+    stores += fmt::format("{:016x}", initial_member.store.value());
   const XXH128_hash_t hash = XXH3_128bits(stores.data(), stores.size());
   return fmt::format("{:016x}{:016x}", hash.high64, hash.low64);
 }

@@ -25,13 +25,13 @@ struct Peer {
 struct Candidate {
   std::string address;  // as listed in --peers
   StoreId store;
-  std::vector<std::string> founding;  // its --peers list
+  std::vector<std::string> configured_peers;  // its --peers list
   // The initial members that the node voted for; empty if it has not voted. A store votes only
   // once.
-  std::vector<Peer> pledged;
+  std::vector<Peer> voted_for;
   // Whether the node is in a cluster: the one it voted for or, if it has not voted, one that it
   // joined.
-  bool has_begun = false;
+  bool has_cluster = false;
   rpc::Roles roles = {};
 
   bool operator==(const Candidate&) const = default;
@@ -41,18 +41,18 @@ struct Candidate {
 struct Wait {
   std::string reason;  // human-readable
 };
-struct Pledge {
+struct BootstrapVote {
   std::vector<Peer> founders;  // must be durable before it is advertised
 };
-struct Begin {};  // start the cluster that this node voted for
+struct StartCluster {};  // start the cluster that this node voted for
 struct Join {
   std::string address;  // a node of the existing cluster
 };
-using NextStep = std::variant<Wait, Pledge, Begin, Join>;
+using NextStep = std::variant<Wait, BootstrapVote, StartCluster, Join>;
 
 // Returns the next step of the bootstrap protocol, by which nodes started with the same --peers
 // list form exactly one cluster despite lost or delayed messages and wiped data directories.
-// `answers` holds the latest state received from each other node, if any. Pure.
+// `responses` holds the latest state received from each other node, if any. Pure.
 //
 // Once a node has heard from all peers, it votes for the set of stores that it saw. It starts the
 // cluster when all of them have cast the same vote. Each store votes once and the vote must be
@@ -61,8 +61,8 @@ using NextStep = std::variant<Wait, Pledge, Begin, Join>;
 //
 // Nodes with the placement role are ordered first, because the first initial members form the
 // placement group.
-NextStep NextFoundingStep(const Candidate& self,
-                          const std::map<std::string, std::optional<Candidate>>& answers);
+NextStep NextBootstrapStep(const Candidate& self,
+                           const std::map<std::string, std::optional<Candidate>>& responses);
 
 // Derives the cluster id from the initial members' store ids, so that all compute the same one.
 std::string ClusterIdOf(const std::vector<Peer>& founders);

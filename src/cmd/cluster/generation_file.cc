@@ -30,7 +30,7 @@ StatusOr<GenerationFile::State> GenerationFile::Load(const std::string& path) {
   State state;
   std::istringstream words{std::string(text)};
   words >> state.generation.number >> state.generation.mark >> state.generation.previous_mark >>
-      state.is_known;
+      state.is_acknowledged;
   if (!words || state.generation.number == 0) return Corruption(path + " is malformed");
   return state;
 }
@@ -40,7 +40,7 @@ StatusOr<std::unique_ptr<GenerationFile>> GenerationFile::Open(const std::string
   const std::string path = dir + "/generation";
   VECTRON_ASSIGN_OR_RETURN(const State state, Load(path));
   std::unique_ptr<GenerationFile> file(new GenerationFile(path, clock, state));
-  file->Tend();
+  file->RunMaintenance();
   return file;
 }
 
@@ -49,9 +49,9 @@ rpc::StoreGeneration GenerationFile::Current() const {
   return state_.generation;
 }
 
-void GenerationFile::OnKnown(const rpc::StoreGeneration& generation) {
+void GenerationFile::OnAcknowledged(const rpc::StoreGeneration& generation) {
   MutexLock lock(mutex_);
-  if (state_.generation == generation) state_.is_known = true;
+  if (state_.generation == generation) state_.is_acknowledged = true;
 }
 
 bool GenerationFile::Save(const State& state) {
@@ -59,20 +59,20 @@ bool GenerationFile::Save(const State& state) {
   const Status saved = WriteFileAtomically(
       path_, WrapWithChecksum(kGenerationMagic, kGenerationFormat,
                               fmt::format("{} {} {} {:d}\n", generation.number, generation.mark,
-                                          generation.previous_mark, state.is_known)));
+                                          generation.previous_mark, state.is_acknowledged)));
   if (!saved.ok()) VECTRON_LOG_WARN("counting the generation: {}", saved.ToString());
   if (saved.ok()) saved_ = state;
   return saved.ok();
 }
 
-void GenerationFile::Tend() {
+void GenerationFile::RunMaintenance() {
   State state;
   {
     MutexLock lock(mutex_);
     state = state_;
   }
   const TimePoint now = clock_.Now();
-  if (state.is_known && now >= next_) {
+  if (state.is_acknowledged && now >= next_) {
     const rpc::StoreGeneration& last = state.generation;
     state = {{last.number + 1, RandomSeed(), last.mark}, false};
     if (!Save(state)) return;

@@ -18,7 +18,7 @@ namespace vectron::cmd {
 //   generations behind.
 // - It is durable before it is reported, so a crash never leaves an older one than placement has.
 //
-// Thread-safe, except for `Tend`.
+// Thread-safe, except for `RunMaintenance`.
 class GenerationFile {
  public:
   // Loads the file and advances the generation if allowed. Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
@@ -27,16 +27,16 @@ class GenerationFile {
   // The durable generation to report to placement.
   rpc::StoreGeneration Current() const;
   // Records that placement has acknowledged `generation`. Does not block.
-  void OnKnown(const rpc::StoreGeneration& generation);
+  void OnAcknowledged(const rpc::StoreGeneration& generation);
 
   // Saves pending state and advances the generation when it is due. Call periodically from one
   // thread. A failed write, for example on a full disk, is retried by the next call.
-  void Tend();
+  void RunMaintenance();
 
  private:
   struct State {
     rpc::StoreGeneration generation;
-    bool is_known = false;  // by placement
+    bool is_acknowledged = false;  // by placement
 
     bool operator==(const State&) const = default;
   };
@@ -49,7 +49,7 @@ class GenerationFile {
 
   const std::string path_;
   const Clock& clock_;
-  // Accessed only by `Tend`.
+  // Accessed only by `RunMaintenance`.
   State saved_;
   TimePoint next_;  // when the next generation is due
   mutable Mutex mutex_;

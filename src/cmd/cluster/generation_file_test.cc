@@ -19,31 +19,31 @@ class GenerationFileTest : public ::testing::Test {
   const vectron::testing::TempDir dir_;
 };
 
-TEST_F(GenerationFileTest, EachStartIsOneMoreOnceTheLastIsKnown) {
+TEST_F(GenerationFileTest, RestartAdvancesGenerationOnlyAfterAcknowledgment) {
   auto file = Open();
   const rpc::StoreGeneration first = file->Current();
   EXPECT_EQ(first.number, 1u);
   file = Open();
   EXPECT_EQ(file->Current(), first) << "placement may never have heard of it";
-  file->OnKnown(first);
-  file->Tend();
+  file->OnAcknowledged(first);
+  file->RunMaintenance();
   const rpc::StoreGeneration second = file->Current();
   EXPECT_EQ(second.number, 2u) << "this start has yet to be counted";
   EXPECT_EQ(second.previous_mark, first.mark);
   EXPECT_NE(second.mark, first.mark);
-  file->OnKnown(first);
-  file->Tend();
+  file->OnAcknowledged(first);
+  file->RunMaintenance();
   EXPECT_EQ(Open()->Current(), second) << "an answer that came late says nothing of this one";
-  file->OnKnown(second);
-  file->Tend();
+  file->OnAcknowledged(second);
+  file->RunMaintenance();
   EXPECT_EQ(file->Current(), second) << "it is not time yet";
   EXPECT_EQ(Open()->Current().number, 3u);
 }
 
-TEST_F(GenerationFileTest, WhoCountsOnFromACopyIsToldFromTheOriginal) {
+TEST_F(GenerationFileTest, CopyAndOriginalAdvanceToDifferentMarks) {
   auto file = Open();
-  file->OnKnown(file->Current());
-  file->Tend();
+  file->OnAcknowledged(file->Current());
+  file->RunMaintenance();
   const std::string path = dir_.Join("generation");
   const std::string copy = **ReadWholeFile(path);
   const rpc::StoreGeneration original = Open()->Current();
@@ -53,7 +53,7 @@ TEST_F(GenerationFileTest, WhoCountsOnFromACopyIsToldFromTheOriginal) {
   EXPECT_NE(other.mark, original.mark);
 }
 
-TEST_F(GenerationFileTest, DamageIsToldFromNothing) {
+TEST_F(GenerationFileTest, DetectsCorruption) {
   Open();
   const std::string path = dir_.Join("generation");
   std::string bytes = **ReadWholeFile(path);

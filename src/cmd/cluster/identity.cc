@@ -22,61 +22,63 @@ std::string Encode(const Identity& identity) {
   std::string text = fmt::format("store {:x}\n", identity.store.value());
   if (identity.node != NodeId()) text += fmt::format("node {}\n", identity.node.value());
   if (!identity.cluster_id.empty()) text += fmt::format("cluster {}\n", identity.cluster_id);
-  const auto add = [&](std::string_view what, const std::vector<Peer>& peers) {
+  const auto add = [&](std::string_view keyword, const std::vector<Peer>& peers) {
     for (const Peer& peer : peers) {
-      text +=
-          fmt::format("{} {} {:x} {}\n", what, peer.node.value(), peer.store.value(), peer.address);
+      text += fmt::format("{} {} {:x} {}\n", keyword, peer.node.value(), peer.store.value(),
+                          peer.address);
     }
   };
   add("founder", identity.founders);
-  for (const Peer& founder : identity.founders) {
-    if (founder.roles == rpc::Roles()) continue;
-    text += fmt::format("roles {} {} {} {}\n", founder.node.value(), int{founder.roles.placement},
-                        int{founder.roles.worker}, int{founder.roles.gateway});
+  for (const Peer& initial_member : identity.founders) {
+    if (initial_member.roles == rpc::Roles()) continue;
+    text += fmt::format("roles {} {} {} {}\n", initial_member.node.value(),
+                        int{initial_member.roles.placement}, int{initial_member.roles.worker},
+                        int{initial_member.roles.gateway});
   }
-  if (identity.has_founded) text += "founded\n";
+  if (identity.is_bootstrapped) text += "founded\n";
   if (identity.placement_replica != ReplicaId()) {
     text += fmt::format("placement {}\n", identity.placement_replica.value());
   }
-  add("neighbour", identity.neighbours);
+  add("neighbour", identity.last_seen_nodes);
   return text;
 }
 
 StatusOr<Identity> Decode(std::string_view text, const std::string& path) {
   Identity identity;
   std::istringstream lines{std::string(text)};
-  std::string what;
-  while (lines >> what) {
+  std::string keyword;
+  while (lines >> keyword) {
     uint64_t node = 0;
     uint64_t store = 0;
-    if (what == "store") {
+    if (keyword == "store") {
       lines >> std::hex >> store >> std::dec;
       identity.store = StoreId(store);
-    } else if (what == "node") {
+    } else if (keyword == "node") {
       lines >> node;
       identity.node = NodeId(node);
-    } else if (what == "cluster") {
+    } else if (keyword == "cluster") {
       lines >> identity.cluster_id;
-    } else if (what == "founder" || what == "neighbour") {
-      Peer& peer = (what == "founder" ? identity.founders : identity.neighbours).emplace_back();
+    } else if (keyword == "founder" || keyword == "neighbour") {
+      Peer& peer =
+          (keyword == "founder" ? identity.founders : identity.last_seen_nodes).emplace_back();
       lines >> node >> std::hex >> store >> std::dec >> peer.address;
       peer.node = NodeId(node);
       peer.store = StoreId(store);
-    } else if (what == "roles") {
+    } else if (keyword == "roles") {
       rpc::Roles roles;
       lines >> node >> roles.placement >> roles.worker >> roles.gateway;
-      for (Peer& founder : identity.founders) {
-        if (founder.node == NodeId(node)) founder.roles = roles;
+      for (Peer& initial_member : identity.founders) {
+        if (initial_member.node == NodeId(node)) initial_member.roles = roles;
       }
-    } else if (what == "founded") {
-      identity.has_founded = true;
-    } else if (what == "placement") {
+    } else if (keyword == "founded") {
+      identity.is_bootstrapped = true;
+    } else if (keyword == "placement") {
       lines >> node;
       identity.placement_replica = ReplicaId(node);
     } else {
       lines.setstate(std::ios::failbit);
     }
-    if (!lines) return Corruption(fmt::format("{}: '{}' is malformed", path, what));
+    if (!lines) return Corruption(fmt::format("{}: '{}' is malformed", path, keyword));
   }
   if (identity.store == StoreId()) return Corruption(fmt::format("{} names no store", path));
   return identity;

@@ -21,14 +21,14 @@ struct Identity {
 
   // Whether the one-time bootstrap of the placement group is done. It is never repeated, even if
   // data is lost later.
-  bool has_founded = false;
+  bool is_bootstrapped = false;
   // This node's replica in the placement group, or 0 if it has none.
   ReplicaId placement_replica;
   // The cluster's nodes as of the last map, used to find them again after a restart.
-  std::vector<Peer> neighbours;
+  std::vector<Peer> last_seen_nodes;
 
   const std::vector<Peer>& known_nodes() const {
-    return neighbours.empty() ? founders : neighbours;
+    return last_seen_nodes.empty() ? founders : last_seen_nodes;
   }
 
   bool operator==(const Identity&) const = default;

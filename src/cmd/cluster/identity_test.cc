@@ -8,7 +8,7 @@
 namespace vectron::cmd {
 namespace {
 
-TEST(IdentityTest, ADirectoryKeepsTheStoreThatItBeganAs) {
+TEST(IdentityTest, StoreIdIsStableAndUniquePerDirectory) {
   const vectron::testing::TempDir dir;
   const auto first = LoadIdentity(dir.path());
   ASSERT_TRUE(first.ok()) << first.status();
@@ -19,21 +19,21 @@ TEST(IdentityTest, ADirectoryKeepsTheStoreThatItBeganAs) {
   EXPECT_NE(LoadIdentity(other.path())->store, first->store);
 }
 
-TEST(IdentityTest, AllOfItIsReadBack) {
+TEST(IdentityTest, AllFieldsRoundTrip) {
   const vectron::testing::TempDir dir;
   Identity identity = *LoadIdentity(dir.path());
   identity.node = NodeId(3);
   identity.cluster_id = "c1";
   identity.founders = {{NodeId(1), StoreId(~uint64_t{0}), "[::1]:6335"},
                        {NodeId(3), StoreId(5), "b:1", {false, true, false}}};
-  identity.has_founded = true;
+  identity.is_bootstrapped = true;
   identity.placement_replica = ReplicaId(2);
-  identity.neighbours = {{NodeId(9), StoreId(7), "c:1"}};
+  identity.last_seen_nodes = {{NodeId(9), StoreId(7), "c:1"}};
   ASSERT_TRUE(SaveIdentity(dir.path(), identity).ok());
   EXPECT_EQ(*LoadIdentity(dir.path()), identity);
 }
 
-TEST(IdentityTest, DamageIsToldFromNothing) {
+TEST(IdentityTest, DetectsCorruption) {
   const vectron::testing::TempDir dir;
   ASSERT_TRUE(LoadIdentity(dir.path()).ok());
   const std::string path = dir.path() + "/identity";

@@ -23,14 +23,14 @@ StatusOr<rpc::ClusterMapPtr> Load(const std::string& path) {
 
 }  // namespace
 
-rpc::ClusterMapPtr LoadLastMap(const std::string& dir) {
+rpc::ClusterMapPtr LoadCachedMap(const std::string& dir) {
   StatusOr<rpc::ClusterMapPtr> map = Load(PathIn(dir));
   if (map.ok()) return *std::move(map);
   VECTRON_LOG_WARN("the cluster's last map is of no use: {}", map.status().ToString());
   return nullptr;
 }
 
-Status SaveLastMap(const std::string& dir, const rpc::ClusterMapPtr& map) {
+Status SaveCachedMap(const std::string& dir, const rpc::ClusterMapPtr& map) {
   return WriteFileAtomically(PathIn(dir),
                              WrapWithChecksum(kMagic, rpc::kPeerProtocol, rpc::Encode(map)));
 }

@@ -11,7 +11,7 @@ namespace vectron::cmd {
 // placement is unreachable. It is only a cache, so losing it is not an error.
 
 // Returns null if the file is missing or unreadable.
-rpc::ClusterMapPtr LoadLastMap(const std::string& dir);
-Status SaveLastMap(const std::string& dir, const rpc::ClusterMapPtr& map);
+rpc::ClusterMapPtr LoadCachedMap(const std::string& dir);
+Status SaveCachedMap(const std::string& dir, const rpc::ClusterMapPtr& map);
 
 }  // namespace vectron::cmd

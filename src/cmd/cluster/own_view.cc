@@ -22,37 +22,38 @@ std::string AddressOf(NodeId node, const rpc::ClusterMap* map) {
 
 }  // namespace
 
-void OwnView::OnMap(rpc::ClusterMapPtr map) {
+void LocalStatus::OnMap(rpc::ClusterMapPtr map) {
   MutexLock lock(mutex_);
   map_ = std::move(map);
 }
 
-rpc::ClusterMapPtr OwnView::Map() const {
+rpc::ClusterMapPtr LocalStatus::Map() const {
   MutexLock lock(mutex_);
   return map_;
 }
 
-StatusOr<consensus::GroupStatus> OwnView::LocalGroup(GroupId id) const {
+StatusOr<consensus::GroupStatus> LocalStatus::LocalGroup(GroupId id) const {
   if (host_ == nullptr) return absl::NotFoundError("this process hosts no replicas");
   return host_->GetStatus(id);
 }
 
-OwnView::Silence OwnView::Silent() const {
-  Silence silent;
-  if (host_ == nullptr) return silent;
+LocalStatus::UnreachableMap LocalStatus::UnreachableNodes() const {
+  UnreachableMap unreachable;
+  if (host_ == nullptr) return unreachable;
   const TimePoint now = clock_.Now();
-  for (const consensus::SilentPeer& peer : host_->SilentPeers()) {
-    silent.emplace(peer.node, now - peer.since);
+  for (const consensus::UnreachablePeer& peer : host_->UnreachablePeers()) {
+    unreachable.emplace(peer.node, now - peer.since);
   }
-  return silent;
+  return unreachable;
 }
 
-std::string OwnView::PlacementTrouble() const {
+std::string LocalStatus::PlacementError() const {
   const rpc::ClusterMapPtr map = Map();
-  return PlacementTrouble(map.get(), Silent());
+  return PlacementError(map.get(), UnreachableNodes());
 }
 
-std::string OwnView::PlacementTrouble(const rpc::ClusterMap* map, const Silence& silent) const {
+std::string LocalStatus::PlacementError(const rpc::ClusterMap* map,
+                                        const UnreachableMap& unreachable) const {
   // A placement member gets the membership from its Raft log, even before it has a map.
   std::vector<NodeId> members;
   const auto group = LocalGroup(kPlacementGroup);
@@ -65,28 +66,29 @@ std::string OwnView::PlacementTrouble(const rpc::ClusterMap* map, const Silence&
       if (replica.state != rpc::ReplicaState::kJoining) members.push_back(replica.node);
     }
   }
-  std::string who;
-  size_t silent_count = 0;
+  std::string unreachable_list;
+  size_t unreachable_count = 0;
   for (const NodeId member : members) {
-    const auto found = silent.find(member);
-    if (found == silent.end()) continue;
-    ++silent_count;
+    const auto found = unreachable.find(member);
+    if (found == unreachable.end()) continue;
+    ++unreachable_count;
     const std::string address = AddressOf(member, map);
-    who += fmt::format("{}node {}{} for {} s", who.empty() ? "" : ", ", member.value(),
-                       address.empty() ? "" : fmt::format(" ({})", address),
-                       duration_cast<std::chrono::seconds>(found->second).count());
+    unreachable_list +=
+        fmt::format("{}node {}{} for {} s", unreachable_list.empty() ? "" : ", ", member.value(),
+                    address.empty() ? "" : fmt::format(" ({})", address),
+                    duration_cast<std::chrono::seconds>(found->second).count());
   }
-  if (members.empty() || 2 * (members.size() - silent_count) > members.size()) return {};
+  if (members.empty() || 2 * (members.size() - unreachable_count) > members.size()) return {};
   return fmt::format(
       "placement, which has the cluster's metadata, has no majority: {} of its {} members are "
       "silent, {}. Start them again, with their disks; if most processes of the cluster have new "
       "addresses, start each with all of them as --peers",
-      silent_count, members.size(), who);
+      unreachable_count, members.size(), unreachable_list);
 }
 
-rpc::ClusterStatus::Group OwnView::DescribeGroup(
+rpc::ClusterStatus::Group LocalStatus::DescribeGroup(
     GroupId id, const std::vector<rpc::ShardReplica>& replicas,
-    const std::vector<rpc::ReplicaReport>& own_replicas, const Silence& silent) const {
+    const std::vector<rpc::ReplicaReport>& own_replicas, const UnreachableMap& unreachable) const {
   rpc::ClusterStatus::Group out;
   out.group = id;
   const auto own = LocalGroup(id);
@@ -94,7 +96,7 @@ rpc::ClusterStatus::Group OwnView::DescribeGroup(
       std::find_if(own_replicas.begin(), own_replicas.end(),
                    [id](const rpc::ReplicaReport& known) { return GroupOf(known.shard) == id; });
   if (own.ok()) out.term = own->term;
-  if (own.ok() && own->leader.has_value() && !silent.contains(own->leader->node)) {
+  if (own.ok() && own->leader.has_value() && !unreachable.contains(own->leader->node)) {
     out.leader = own->leader->node;
   }
   size_t voters = 0;
@@ -102,7 +104,7 @@ rpc::ClusterStatus::Group OwnView::DescribeGroup(
   for (const rpc::ShardReplica& info : replicas) {
     rpc::ClusterStatus::Replica& replica = out.replicas.emplace_back();
     replica.info = info;
-    replica.live = !silent.contains(info.node);
+    replica.live = !unreachable.contains(info.node);
     if (info.node == self_ && own.ok()) replica.applied = own->applied;
     if (info.node == self_ && report != own_replicas.end()) {
       replica.point_count = report->stats.point_count;
@@ -118,26 +120,26 @@ rpc::ClusterStatus::Group OwnView::DescribeGroup(
   return out;
 }
 
-rpc::ClusterStatus OwnView::Describe(std::vector<rpc::ReplicaReport> own) const {
+rpc::ClusterStatus LocalStatus::Describe(std::vector<rpc::ReplicaReport> own) const {
   rpc::ClusterStatus status;
   const rpc::ClusterMapPtr map = Map();
-  const Silence silent = Silent();
-  status.placement_trouble = PlacementTrouble(map.get(), silent);
+  const UnreachableMap unreachable = UnreachableNodes();
+  status.placement_trouble = PlacementError(map.get(), unreachable);
   if (map == nullptr) return status;
   status.cluster_id = map->cluster_id;
   status.map_version = map->version;
   for (const rpc::NodeInfo& info : map->nodes) {
     rpc::ClusterStatus::Node& node = status.nodes.emplace_back();
     node.info = info;
-    const auto found = silent.find(info.node);
-    node.alive = info.state != rpc::NodeState::kRemoved && found == silent.end();
-    if (found != silent.end()) {
+    const auto found = unreachable.find(info.node);
+    node.alive = info.state != rpc::NodeState::kRemoved && found == unreachable.end();
+    if (found != unreachable.end()) {
       node.last_heartbeat_ms_ago = duration_cast<std::chrono::milliseconds>(found->second).count();
     }
     if (info.node == self_) node.replicas = own;
   }
   rpc::ClusterStatus::Group& placement = status.groups.emplace_back(
-      DescribeGroup(kPlacementGroup, map->placement.replicas, own, silent));
+      DescribeGroup(kPlacementGroup, map->placement.replicas, own, unreachable));
   placement.epoch.conf_version = map->placement.conf_version;
   placement.replica_count = static_cast<uint32_t>(map->placement.replicas.size());
   status.placement_leader = placement.leader;
@@ -147,8 +149,8 @@ rpc::ClusterStatus OwnView::Describe(std::vector<rpc::ReplicaReport> own) const 
             [](const auto* a, const auto* b) { return a->config.name < b->config.name; });
   for (const rpc::CollectionInfo* collection : collections) {
     for (const rpc::ShardInfo& shard : collection->shards) {
-      rpc::ClusterStatus::Group& group =
-          status.groups.emplace_back(DescribeGroup(GroupOf(shard.id), shard.replicas, own, silent));
+      rpc::ClusterStatus::Group& group = status.groups.emplace_back(
+          DescribeGroup(GroupOf(shard.id), shard.replicas, own, unreachable));
       group.collection = collection->config.name;
       group.epoch = shard.epoch;
       group.range = shard.range;

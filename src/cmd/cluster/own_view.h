@@ -14,11 +14,11 @@ namespace vectron::cmd {
 
 // The cluster status as seen by this node alone, derived from its latest map, its local Raft groups
 // and its failure detector. Used when placement is unreachable. Thread-safe.
-class OwnView {
+class LocalStatus {
  public:
   // `clock` and `host` must outlive this object. `host` is null for a stateless gateway, which has
   // only the map.
-  OwnView(NodeId self, const Clock* clock, const consensus::Host* host)
+  LocalStatus(NodeId self, const Clock* clock, const consensus::Host* host)
       : self_(self), clock_(*clock), host_(host) {}
 
   void OnMap(rpc::ClusterMapPtr map);
@@ -26,22 +26,22 @@ class OwnView {
 
   // If placement has no quorum, returns a message that lists its unreachable members and how long
   // each has been unreachable. Otherwise returns an empty string.
-  std::string PlacementTrouble() const;
+  std::string PlacementError() const;
 
   // Returns the status in the same form as placement does. `own` describes the local replicas;
   // remote replicas have liveness but no statistics.
   rpc::ClusterStatus Describe(std::vector<rpc::ReplicaReport> own) const;
 
  private:
-  using Silence = std::map<NodeId, Duration>;  // time unreachable, by node
+  using UnreachableMap = std::map<NodeId, Duration>;  // time unreachable, by node
 
-  Silence Silent() const;
+  UnreachableMap UnreachableNodes() const;
   StatusOr<consensus::GroupStatus> LocalGroup(GroupId id) const;
-  std::string PlacementTrouble(const rpc::ClusterMap* map, const Silence& silent) const;
+  std::string PlacementError(const rpc::ClusterMap* map, const UnreachableMap& unreachable) const;
   rpc::ClusterStatus::Group DescribeGroup(GroupId id,
                                           const std::vector<rpc::ShardReplica>& replicas,
                                           const std::vector<rpc::ReplicaReport>& own,
-                                          const Silence& silent) const;
+                                          const UnreachableMap& unreachable) const;
 
   const NodeId self_;
   const Clock& clock_;

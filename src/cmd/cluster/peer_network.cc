@@ -10,8 +10,8 @@ namespace {
 
 // A peer with calls in flight is pinged after this interval without traffic. If the ping times out,
 // the calls fail over to other replicas. The total is about as long as an election takes.
-constexpr std::chrono::milliseconds kSilence{150};
-constexpr std::chrono::milliseconds kPatience{350};
+constexpr std::chrono::milliseconds kPeerKeepaliveInterval{150};
+constexpr std::chrono::milliseconds kPeerKeepaliveTimeout{350};
 
 }  // namespace
 
@@ -30,8 +30,8 @@ StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& con
   }
   rpc::PeerChannels::Options channels;
   channels.identity = network->identity_;
-  channels.channel.connection.keepalive_interval = kSilence;
-  channels.channel.connection.keepalive_timeout = kPatience;
+  channels.channel.connection.keepalive_interval = kPeerKeepaliveInterval;
+  channels.channel.connection.keepalive_timeout = kPeerKeepaliveTimeout;
   VECTRON_ASSIGN_OR_RETURN(network->channels_, rpc::PeerChannels::Start(channels));
   rpc::PlacementClientOptions placement;
   placement.addresses = config.join;
@@ -55,7 +55,7 @@ Status PeerNetwork::Listen(const Identity& identity) {
   options.relay = relay_.get();
   options.identity = identity_.get();
   auto server = rpc::PeerServer::Start(options, HelloOf(identity, config_.peers, config_.roles));
-  if (!server.ok() && config_.internal_is_wanted) return server.status();
+  if (!server.ok() && config_.internal_listen_required) return server.status();
   if (!server.ok()) {
     VECTRON_LOG_INFO(
         "{}: other processes cannot join this one, unless --internal-listen gives it another "

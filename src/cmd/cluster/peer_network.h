@@ -23,7 +23,7 @@ namespace vectron::cmd {
 class PeerNetwork {
  public:
   // Listens on the internal address and starts responding to hellos. If the address is in use,
-  // returns UNAVAILABLE when ServeConfig::internal_is_wanted is set; otherwise runs without a
+  // returns UNAVAILABLE when ServeConfig::internal_listen_required is set; otherwise runs without a
   // listener, and no node can join this one.
   static StatusOr<std::unique_ptr<PeerNetwork>> Start(const ServeConfig& config,
                                                       const Identity& identity);

@@ -8,33 +8,33 @@
 
 namespace vectron::cmd {
 
-PlacementSeat::PlacementSeat(Options options, const Environment& environment, Identity identity)
+PlacementMember::PlacementMember(Options options, const Environment& environment, Identity identity)
     : options_(std::move(options)), environment_(environment), identity_(std::move(identity)) {}
 
-PlacementSeat::~PlacementSeat() { Stop(); }
+PlacementMember::~PlacementMember() { Stop(); }
 
-Status PlacementSeat::Start() {
+Status PlacementMember::Start() {
   const std::vector<Peer>& founders = identity_.founders;
-  if (!identity_.has_founded) {
-    const size_t member_count = placement::FoundingMemberCount(NodesOf(founders));
+  if (!identity_.is_bootstrapped) {
+    const size_t member_count = placement::InitialPlacementSize(NodesOf(founders));
     for (size_t i = 0; i < member_count; ++i) {
       if (founders[i].node == identity_.node) identity_.placement_replica = ReplicaId(i + 1);
     }
   }
   if (identity_.placement_replica != ReplicaId()) {
-    VECTRON_RETURN_IF_ERROR(Begin(identity_.placement_replica, NodesOf(founders)));
+    VECTRON_RETURN_IF_ERROR(StartMember(identity_.placement_replica, NodesOf(founders)));
   }
-  if (!identity_.has_founded) {
+  if (!identity_.is_bootstrapped) {
     // Set only after the member has started. An earlier crash leaves either the group's log or
     // nothing, so bootstrap can be repeated.
-    identity_.has_founded = true;
+    identity_.is_bootstrapped = true;
     VECTRON_RETURN_IF_ERROR(SaveIdentity(options_.data_dir, identity_));
   }
   thread_ = std::make_unique<Thread>("placement-seat", ThreadPriority::kNormal, [this] { Run(); });
   return OkStatus();
 }
 
-void PlacementSeat::Stop() {
+void PlacementMember::Stop() {
   {
     MutexLock lock(mutex_);
     is_stopped_ = true;
@@ -42,21 +42,21 @@ void PlacementSeat::Stop() {
   }
   if (thread_ != nullptr) thread_->Join();
   thread_.reset();
-  Detach();
+  StopMember();
 }
 
-void PlacementSeat::OnMap(rpc::ClusterMapPtr map) {
+void PlacementMember::OnMap(rpc::ClusterMapPtr map) {
   MutexLock lock(mutex_);
   newest_ = std::move(map);
   changed_.NotifyAll();
 }
 
-std::vector<rpc::Tombstone> PlacementSeat::Destroyed() const {
+std::vector<rpc::Tombstone> PlacementMember::Destroyed() const {
   MutexLock lock(mutex_);
   return destroyed_;
 }
 
-Status PlacementSeat::Begin(ReplicaId replica, std::vector<rpc::NodeInfo> founders) {
+Status PlacementMember::StartMember(ReplicaId replica, std::vector<rpc::NodeInfo> founders) {
   placement::PlacementOptions options = options_.placement;
   options.node = identity_.node;
   options.self = replica;
@@ -68,7 +68,7 @@ Status PlacementSeat::Begin(ReplicaId replica, std::vector<rpc::NodeInfo> founde
   return OkStatus();
 }
 
-void PlacementSeat::Detach() {
+void PlacementMember::StopMember() {
   if (member_ == nullptr) return;
   environment_.client->SetLocal(identity_.node, nullptr);
   if (environment_.server != nullptr) environment_.server->placement().Attach(nullptr);
@@ -76,7 +76,7 @@ void PlacementSeat::Detach() {
   member_.reset();
 }
 
-void PlacementSeat::Run() {
+void PlacementMember::Run() {
   for (;;) {
     rpc::ClusterMapPtr map;
     {
@@ -85,53 +85,54 @@ void PlacementSeat::Run() {
       if (is_stopped_) return;
       map.swap(newest_);
     }
-    Follow(*map);
-    Remember(*map);
+    ApplyMap(*map);
+    RecordNodes(*map);
   }
 }
 
-void PlacementSeat::Follow(const rpc::ClusterMap& map) {
-  std::vector<rpc::Tombstone> mine;
+void PlacementMember::ApplyMap(const rpc::ClusterMap& map) {
+  std::vector<rpc::Tombstone> destroyed_here;
   for (const rpc::Tombstone& tombstone : map.tombstones) {
     if (tombstone.group != kPlacementGroup || tombstone.node != identity_.node) continue;
     if (tombstone.replica == identity_.placement_replica) Leave(tombstone);
-    if (identity_.placement_replica != tombstone.replica) mine.push_back(tombstone);
+    if (identity_.placement_replica != tombstone.replica) destroyed_here.push_back(tombstone);
   }
   {
     MutexLock lock(mutex_);
-    destroyed_ = std::move(mine);
+    destroyed_ = std::move(destroyed_here);
   }
   if (identity_.placement_replica != ReplicaId()) return;
   for (const rpc::ShardReplica& replica : map.placement.replicas) {
     if (replica.node != identity_.node || replica.state != rpc::ReplicaState::kJoining) continue;
     VECTRON_LOG_INFO("this process becomes a member of placement");
     identity_.placement_replica = replica.replica;
-    Status begun = SaveIdentity(options_.data_dir, identity_);
-    if (begun.ok()) begun = Begin(replica.replica, {});
-    if (!begun.ok()) VECTRON_LOG_ERROR("joining placement: {}", begun.ToString());
+    Status started = SaveIdentity(options_.data_dir, identity_);
+    if (started.ok()) started = StartMember(replica.replica, {});
+    if (!started.ok()) VECTRON_LOG_ERROR("joining placement: {}", started.ToString());
   }
 }
 
 // Deletes all state of a member that was removed from the group.
-void PlacementSeat::Leave(const rpc::Tombstone& tombstone) {
+void PlacementMember::Leave(const rpc::Tombstone& tombstone) {
   VECTRON_LOG_INFO("this process is no member of placement any more");
-  Detach();
-  Status left = placement::Placement::Destroy(options_.placement.dir, environment_.placement.host);
-  if (left.ok()) {
+  StopMember();
+  Status status =
+      placement::Placement::Destroy(options_.placement.dir, environment_.placement.host);
+  if (status.ok()) {
     identity_.placement_replica = ReplicaId();
-    left = SaveIdentity(options_.data_dir, identity_);
+    status = SaveIdentity(options_.data_dir, identity_);
   }
-  if (left.ok()) return;
-  VECTRON_LOG_WARN("leaving placement: {}", left.ToString());
+  if (status.ok()) return;
+  VECTRON_LOG_WARN("leaving placement: {}", status.ToString());
   identity_.placement_replica = tombstone.replica;  // retry with the next map
 }
 
-void PlacementSeat::Remember(const rpc::ClusterMap& map) {
-  std::vector<Peer> neighbours;
+void PlacementMember::RecordNodes(const rpc::ClusterMap& map) {
+  std::vector<Peer> last_seen_nodes;
   rpc::ProcessHello hello = HelloOf(identity_, {}, {});
   for (const rpc::NodeInfo& info : map.nodes) {
     if (info.state == rpc::NodeState::kRemoved || info.addresses.internal.empty()) continue;
-    neighbours.push_back({info.node, info.store, info.addresses.internal});
+    last_seen_nodes.push_back({info.node, info.store, info.addresses.internal});
     const auto& members = map.placement.replicas;
     if (std::any_of(members.begin(), members.end(),
                     [&](const rpc::ShardReplica& member) { return member.node == info.node; })) {
@@ -139,8 +140,8 @@ void PlacementSeat::Remember(const rpc::ClusterMap& map) {
     }
   }
   if (environment_.server != nullptr) environment_.server->hello().Set(std::move(hello));
-  if (neighbours == identity_.neighbours) return;
-  identity_.neighbours = std::move(neighbours);
+  if (last_seen_nodes == identity_.last_seen_nodes) return;
+  identity_.last_seen_nodes = std::move(last_seen_nodes);
   const Status saved = SaveIdentity(options_.data_dir, identity_);
   if (!saved.ok()) VECTRON_LOG_WARN("remembering the cluster's processes: {}", saved.ToString());
 }

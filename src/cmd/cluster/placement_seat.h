@@ -21,7 +21,7 @@ namespace vectron::cmd {
 //
 // Start and Stop must be called from one thread. The other methods are thread-safe and do not
 // block.
-class PlacementSeat {
+class PlacementMember {
  public:
   struct Options {
     std::string data_dir;                   // directory of the identity file
@@ -35,8 +35,8 @@ class PlacementSeat {
   };
 
   // `identity` must have a node id.
-  PlacementSeat(Options options, const Environment& environment, Identity identity);
-  ~PlacementSeat();
+  PlacementMember(Options options, const Environment& environment, Identity identity);
+  ~PlacementMember();
 
   // Resumes the existing member, or creates one if this node bootstraps the placement group.
   // Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
@@ -50,12 +50,12 @@ class PlacementSeat {
   std::vector<rpc::Tombstone> Destroyed() const;
 
  private:
-  Status Begin(ReplicaId replica, std::vector<rpc::NodeInfo> founders);
-  void Detach();
+  Status StartMember(ReplicaId replica, std::vector<rpc::NodeInfo> founders);
+  void StopMember();
   void Run();
-  void Follow(const rpc::ClusterMap& map);
+  void ApplyMap(const rpc::ClusterMap& map);
   void Leave(const rpc::Tombstone& tombstone);
-  void Remember(const rpc::ClusterMap& map);
+  void RecordNodes(const rpc::ClusterMap& map);
 
   const Options options_;
   const Environment environment_;

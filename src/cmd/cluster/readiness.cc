@@ -70,7 +70,7 @@ bool NeedsRepair(const Group& group, const rpc::ClusterStatus& status, NodeId se
     is_eligible |= node.info.node == self;
     eligible_count += node.alive ? 1 : 0;
   }
-  const size_t target = placement::ReachableSize(group.replica_count, eligible_count);
+  const size_t target = placement::AchievableSize(group.replica_count, eligible_count);
   return is_eligible && (VotersOf(group, self).count < target || HasReplacedVoter(group, status));
 }
 

@@ -7,7 +7,7 @@ namespace {
 
 constexpr int64_t kMarchFirstUs = 1'709'251'200'000'000;
 
-TEST(DatetimeTest, SpellingsOfOneInstantAreEqual) {
+TEST(DatetimeTest, EquivalentFormatsParseToSameInstant) {
   for (const char* text :
        {"2024-03-01", "2024-3-1", " 2024-03-01 ", "+2024-03-01", "2024-03-01T00:00",
         "2024-03-01T00:00Z", "2024-03-01t00:00:00z", "2024-03-01 00:00:00 UTC",

@@ -24,7 +24,7 @@ using Step = PayloadPath::Step;
 constexpr size_t kDepthMax = 1'000;
 
 // The byte range of a payload's text to replace.
-struct Place {
+struct EditRange {
   size_t begin = 0;
   size_t end = 0;
   size_t steps_taken = 0;
@@ -35,34 +35,34 @@ struct Place {
 
 // Finds the range that a path refers to in one pass over the text. The last duplicate key wins.
 // Single use.
-class PlaceFinder {
+class EditRangeFinder {
  public:
-  PlaceFinder(std::string_view text, std::span<const Step> steps)
+  EditRangeFinder(std::string_view text, std::span<const Step> steps)
       : scanner_(text, kDepthMax), steps_(steps) {}
 
   // Returns nullopt if the path indexes past the end of an array.
-  StatusOr<std::optional<Place>> Find() {
-    VECTRON_RETURN_IF_ERROR(Walk(0));
-    return place_;
+  StatusOr<std::optional<EditRange>> Find() {
+    VECTRON_RETURN_IF_ERROR(ScanValue(0));
+    return range_;
   }
 
  private:
   // Scans the next value, which is reached by the first `taken` steps.
-  Status Walk(size_t taken) {
+  Status ScanValue(size_t taken) {
     scanner_.SkipSpace();
     if (taken < steps_.size()) {
       const bool is_key = steps_[taken].kind == Step::Kind::kKey;
       if (scanner_.Peek() == (is_key ? '{' : '[')) {
-        return is_key ? WalkObject(taken) : WalkArray(taken);
+        return is_key ? ScanObject(taken) : ScanArray(taken);
       }
     }
     const size_t begin = scanner_.offset();
     VECTRON_RETURN_IF_ERROR(scanner_.SkipValue(taken));
-    place_ = Place{.begin = begin, .end = scanner_.offset(), .steps_taken = taken};
+    range_ = EditRange{.begin = begin, .end = scanner_.offset(), .steps_taken = taken};
     return OkStatus();
   }
 
-  Status WalkObject(size_t taken) {
+  Status ScanObject(size_t taken) {
     VECTRON_RETURN_IF_ERROR(scanner_.Take('{', "an object"));
     scanner_.SkipSpace();
     const bool is_empty = scanner_.Peek() == '}';
@@ -74,28 +74,28 @@ class PlaceFinder {
       VECTRON_RETURN_IF_ERROR(scanner_.Take(':', "':'"));
       const bool matches = UnescapeJsonString(raw) == steps_[taken].key;
       is_found = is_found || matches;
-      VECTRON_RETURN_IF_ERROR(matches ? Walk(taken + 1) : scanner_.SkipValue(taken + 1));
+      VECTRON_RETURN_IF_ERROR(matches ? ScanValue(taken + 1) : scanner_.SkipValue(taken + 1));
       scanner_.SkipSpace();
       if (!scanner_.TryTake(',')) break;
       scanner_.SkipSpace();
     }
     if (!is_found) {
-      place_ = Place{.begin = scanner_.offset(),
-                     .end = scanner_.offset(),
-                     .steps_taken = taken,
-                     .is_missing_key = true,
-                     .follows_member = !is_empty};
+      range_ = EditRange{.begin = scanner_.offset(),
+                         .end = scanner_.offset(),
+                         .steps_taken = taken,
+                         .is_missing_key = true,
+                         .follows_member = !is_empty};
     }
     return scanner_.Take('}', "'}'");
   }
 
-  Status WalkArray(size_t taken) {
+  Status ScanArray(size_t taken) {
     VECTRON_RETURN_IF_ERROR(scanner_.Take('[', "an array"));
     scanner_.SkipSpace();
-    place_.reset();  // Discard the match from an earlier duplicate key.
+    range_.reset();  // Discard the match from an earlier duplicate key.
     for (uint64_t i = 0; scanner_.Peek() != ']'; ++i) {
       const bool matches = i == steps_[taken].element;
-      VECTRON_RETURN_IF_ERROR(matches ? Walk(taken + 1) : scanner_.SkipValue(taken + 1));
+      VECTRON_RETURN_IF_ERROR(matches ? ScanValue(taken + 1) : scanner_.SkipValue(taken + 1));
       scanner_.SkipSpace();
       if (!scanner_.TryTake(',')) break;
       scanner_.SkipSpace();
@@ -105,7 +105,7 @@ class PlaceFinder {
 
   JsonScanner scanner_;
   const std::span<const Step> steps_;
-  std::optional<Place> place_;
+  std::optional<EditRange> range_;
 };
 
 // Builds the value for a path that does not exist yet: `innermost` nested in one object per key
@@ -137,31 +137,31 @@ class Merger {
     });
     const auto array_steps = static_cast<size_t>(every - steps.begin());
     const bool is_to_array = every != steps.end();
-    VECTRON_ASSIGN_OR_RETURN(const std::optional<Place> place,
-                             PlaceFinder(value, steps.first(array_steps)).Find());
-    if (!place.has_value()) {
+    VECTRON_ASSIGN_OR_RETURN(const std::optional<EditRange> range,
+                             EditRangeFinder(value, steps.first(array_steps)).Find());
+    if (!range.has_value()) {
       out->append(value);
       return CheckSize(*out);
     }
-    const std::string_view present = value.substr(place->begin, place->end - place->begin);
-    const bool is_there =
-        place->steps_taken == array_steps && present.starts_with(is_to_array ? '[' : '{');
-    out->append(value.substr(0, place->begin));
-    if (is_there && is_to_array) {
+    const std::string_view present = value.substr(range->begin, range->end - range->begin);
+    const bool exists =
+        range->steps_taken == array_steps && present.starts_with(is_to_array ? '[' : '{');
+    out->append(value.substr(0, range->begin));
+    if (exists && is_to_array) {
       VECTRON_RETURN_IF_ERROR(AppendArray(present, steps.subspan(array_steps + 1), out));
     } else {
       patched_bytes_ += patch_.size();
       VECTRON_ASSIGN_OR_RETURN(const std::string merged,
-                               MergeJsonObjects(is_there ? present : "", patch_, null_member_));
-      std::string made = MakeValue(steps.subspan(place->steps_taken), merged);
-      if (place->is_missing_key) {
+                               MergeJsonObjects(exists ? present : "", patch_, null_member_));
+      std::string created = MakeValue(steps.subspan(range->steps_taken), merged);
+      if (range->is_missing_key) {
         // Strip the braces to add a member to the existing object.
-        made = made.substr(1, made.size() - 2);
-        if (place->follows_member) made.insert(0, 1, ',');
+        created = created.substr(1, created.size() - 2);
+        if (range->follows_member) created.insert(0, 1, ',');
       }
-      out->append(made);
+      out->append(created);
     }
-    out->append(value.substr(place->end));
+    out->append(value.substr(range->end));
     return CheckSize(*out);
   }
 
@@ -202,19 +202,18 @@ class Merger {
 // Copies a payload, keeping or dropping the values at a set of paths. Single use.
 class Pruner {
  public:
-  enum class Takes { kNamed, kOthers };
+  enum class Keep { kListed, kOthers };
 
-  Pruner(std::string_view text, Takes takes)
-      : text_(text), scanner_(text, kDepthMax), takes_(takes) {}
+  Pruner(std::string_view text, Keep keep) : text_(text), scanner_(text, kDepthMax), keep_(keep) {}
 
   StatusOr<std::string> Prune(std::span<const PayloadPath> paths) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(text_.size() * work::kParsedByte));
-    constexpr uint64_t kForkWork = 4 * work::kLookup;  // allocates a node and its table
-    Fork root;
+    constexpr uint64_t kTrieNodeWork = 4 * work::kLookup;  // allocates a node and its table
+    TrieNode root;
     for (const PayloadPath& path : paths) {
-      Fork* at = &root;
+      TrieNode* at = &root;
       for (const Step& step : path.steps) {
-        VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(kForkWork + step.key.size()));
+        VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(kTrieNodeWork + step.key.size()));
         at = at->Add(step);
       }
       at->is_end = true;
@@ -227,28 +226,30 @@ class Pruner {
  private:
   // A node in a trie of all paths. Each member of a large payload may have to be looked up among
   // thousands of paths.
-  struct Fork {
-    StringMap<std::unique_ptr<Fork>> keys;
-    absl::flat_hash_map<uint64_t, std::unique_ptr<Fork>> elements;
-    std::unique_ptr<Fork> every_element;
+  struct TrieNode {
+    StringMap<std::unique_ptr<TrieNode>> keys;
+    absl::flat_hash_map<uint64_t, std::unique_ptr<TrieNode>> elements;
+    std::unique_ptr<TrieNode> every_element;
     bool is_end = false;
 
-    Fork* Add(const Step& step) {
-      std::unique_ptr<Fork>& next = step.kind == Step::Kind::kKey       ? keys[step.key]
-                                    : step.kind == Step::Kind::kElement ? elements[step.element]
-                                                                        : every_element;
-      if (next == nullptr) next = std::make_unique<Fork>();
+    TrieNode* Add(const Step& step) {
+      std::unique_ptr<TrieNode>& next = step.kind == Step::Kind::kKey       ? keys[step.key]
+                                        : step.kind == Step::Kind::kElement ? elements[step.element]
+                                                                            : every_element;
+      if (next == nullptr) next = std::make_unique<TrieNode>();
       return next.get();
     }
-    bool leads_on() const { return !keys.empty() || !elements.empty() || every_element != nullptr; }
+    bool has_children() const {
+      return !keys.empty() || !elements.empty() || every_element != nullptr;
+    }
   };
   // The trie nodes that match the current value. There can be several, because an element matches
   // both "[2]" and "[]".
-  using Ways = std::vector<const Fork*>;
+  using TrieNodes = std::vector<const TrieNode*>;
 
-  Status Copy(const Ways& ways) {
-    if (scanner_.Peek() == '{') return CopyObject(ways);
-    return scanner_.Peek() == '[' ? CopyArray(ways) : CopyWhole();
+  Status Copy(const TrieNodes& nodes) {
+    if (scanner_.Peek() == '{') return CopyObject(nodes);
+    return scanner_.Peek() == '[' ? CopyArray(nodes) : CopyWhole();
   }
 
   Status CopyWhole() {
@@ -258,7 +259,7 @@ class Pruner {
     return OkStatus();
   }
 
-  Status CopyObject(const Ways& ways) {
+  Status CopyObject(const TrieNodes& nodes) {
     VECTRON_RETURN_IF_ERROR(scanner_.Take('{', "an object"));
     out_.push_back('{');
     scanner_.SkipSpace();
@@ -269,14 +270,14 @@ class Pruner {
       VECTRON_RETURN_IF_ERROR(scanner_.Take(':', "':'"));
       scanner_.SkipSpace();
       const std::string key = UnescapeJsonString(raw);
-      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(ways.size() * (work::kLookup + key.size())));
-      Ways onward;
-      bool is_named = false;
-      for (const Fork* way : ways) {
-        const auto next = way->keys.find(key);
-        if (next != way->keys.end()) is_named |= Follow(*next->second, &onward);
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(nodes.size() * (work::kLookup + key.size())));
+      TrieNodes children;
+      bool is_listed = false;
+      for (const TrieNode* node : nodes) {
+        const auto next = node->keys.find(key);
+        if (next != node->keys.end()) is_listed |= Follow(*next->second, &children);
       }
-      VECTRON_RETURN_IF_ERROR(CopyPart(onward, is_named, raw.data()));
+      VECTRON_RETURN_IF_ERROR(CopyPart(children, is_listed, raw.data()));
       scanner_.SkipSpace();
       if (!scanner_.TryTake(',')) break;
       scanner_.SkipSpace();
@@ -285,23 +286,23 @@ class Pruner {
     return scanner_.Take('}', "'}'");
   }
 
-  Status CopyArray(const Ways& ways) {
+  Status CopyArray(const TrieNodes& nodes) {
     VECTRON_RETURN_IF_ERROR(scanner_.Take('[', "an array"));
     out_.push_back('[');
     scanner_.SkipSpace();
     for (uint64_t i = 0; scanner_.Peek() != ']'; ++i) {
-      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(ways.size() * work::kLookup));
-      Ways onward;
-      bool is_named = false;
-      for (const Fork* way : ways) {
-        if (way->every_element != nullptr) is_named |= Follow(*way->every_element, &onward);
-        const auto next = way->elements.find(i);
-        if (next == way->elements.end()) continue;
-        const bool is_end = Follow(*next->second, &onward);
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(nodes.size() * work::kLookup));
+      TrieNodes children;
+      bool is_listed = false;
+      for (const TrieNode* node : nodes) {
+        if (node->every_element != nullptr) is_listed |= Follow(*node->every_element, &children);
+        const auto next = node->elements.find(i);
+        if (next == node->elements.end()) continue;
+        const bool is_end = Follow(*next->second, &children);
         // A path that ends in an array index never removes the element.
-        is_named |= is_end && takes_ == Takes::kNamed;
+        is_listed |= is_end && keep_ == Keep::kListed;
       }
-      VECTRON_RETURN_IF_ERROR(CopyPart(onward, is_named, nullptr));
+      VECTRON_RETURN_IF_ERROR(CopyPart(children, is_listed, nullptr));
       scanner_.SkipSpace();
       if (!scanner_.TryTake(',')) break;
       scanner_.SkipSpace();
@@ -310,30 +311,30 @@ class Pruner {
     return scanner_.Take(']', "']'");
   }
 
-  // Adds `next` to `onward` if it has children. Returns whether a path ends at `next`.
-  static bool Follow(const Fork& next, Ways* onward) {
-    if (next.leads_on()) onward->push_back(&next);
+  // Adds `next` to `children` if it has children. Returns whether a path ends at `next`.
+  static bool Follow(const TrieNode& next, TrieNodes* children) {
+    if (next.has_children()) children->push_back(&next);
     return next.is_end;
   }
 
-  // Copies, partially copies or skips the next value. `is_named` is true if a path ends at the
-  // value, and `onward` holds the paths that continue into it. `key` points to the text of the
+  // Copies, partially copies or skips the next value. `is_listed` is true if a path ends at the
+  // value, and `children` holds the paths that continue into it. `key` points to the text of the
   // value's key, or is null for an array element.
-  Status CopyPart(const Ways& onward, bool is_named, const char* key) {
-    const bool is_taken = takes_ == Takes::kNamed ? is_named || !onward.empty() : !is_named;
-    if (!is_taken) return scanner_.SkipValue(0);
+  Status CopyPart(const TrieNodes& children, bool is_listed, const char* key) {
+    const bool is_kept = keep_ == Keep::kListed ? is_listed || !children.empty() : !is_listed;
+    if (!is_kept) return scanner_.SkipValue(0);
     if (out_.back() != '{' && out_.back() != '[') out_.push_back(',');
     if (key != nullptr) {
       // Copy the key with its quotes and the colon.
       const auto begin = static_cast<size_t>(key - text_.data()) - 1;
       out_.append(text_.substr(begin, scanner_.offset() - begin));
     }
-    return is_named || onward.empty() ? CopyWhole() : Copy(onward);
+    return is_listed || children.empty() ? CopyWhole() : Copy(children);
   }
 
   const std::string_view text_;
   JsonScanner scanner_;
-  const Takes takes_;
+  const Keep keep_;
   std::string out_;
 };
 
@@ -351,12 +352,12 @@ StatusOr<std::string> MergeIntoPayload(std::string_view payload, const PayloadPa
 
 StatusOr<std::string> RemoveFromPayload(std::string_view payload,
                                         std::span<const PayloadPath> paths) {
-  return Pruner(payload.empty() ? "{}" : payload, Pruner::Takes::kOthers).Prune(paths);
+  return Pruner(payload.empty() ? "{}" : payload, Pruner::Keep::kOthers).Prune(paths);
 }
 
 StatusOr<std::string> SelectFromPayload(std::string_view payload,
                                         std::span<const PayloadPath> paths) {
-  return Pruner(payload.empty() ? "{}" : payload, Pruner::Takes::kNamed).Prune(paths);
+  return Pruner(payload.empty() ? "{}" : payload, Pruner::Keep::kListed).Prune(paths);
 }
 
 }  // namespace vectron

@@ -17,14 +17,14 @@ std::string Merge(std::string_view payload, std::string_view path,
   return merged.value_or("");
 }
 
-TEST(PayloadEditTest, SetsMembersOfTheObjectThatAPathLeadsTo) {
+TEST(PayloadEditTest, MergesIntoObjectAtPath) {
   EXPECT_EQ(Merge(R"({"a": {"b" : {"y":2, "z":3}}, "c":4})", "a.b"),
             R"({"a": {"b" : {"z":3,"x":1}}, "c":4})");
   EXPECT_EQ(Merge(R"({"a":[0,{"y":2}]})", "a[1]"), R"({"a":[0,{"x":1}]})");
   EXPECT_EQ(Merge(R"({"\u0061":{}})", "a"), R"({"\u0061":{"x":1}})");
 }
 
-TEST(PayloadEditTest, MakesWhatIsMissingAndReplacesWhatIsOfAnotherKind) {
+TEST(PayloadEditTest, CreatesMissingObjectsAndReplacesOtherTypes) {
   EXPECT_EQ(Merge("", "a"), R"({"a":{"x":1}})");
   EXPECT_EQ(Merge("{ }", "a.b"), R"({ "a":{"b":{"x":1}}})");
   EXPECT_EQ(Merge(R"({"c":1})", R"(a."b c")"), R"({"c":1,"a":{"b c":{"x":1}}})");
@@ -35,19 +35,19 @@ TEST(PayloadEditTest, MakesWhatIsMissingAndReplacesWhatIsOfAnotherKind) {
   EXPECT_EQ(Merge("{}", "a.b[0]"), R"({"a":{"b":[]}})");
 }
 
-TEST(PayloadEditTest, NoArrayGrows) {
+TEST(PayloadEditTest, NeverExtendsArrays) {
   EXPECT_EQ(Merge(R"({"a":[{}]})", "a[1]"), R"({"a":[{}]})");
   EXPECT_EQ(Merge(R"({"a":[]})", "a[0].b"), R"({"a":[]})");
 }
 
-TEST(PayloadEditTest, OfEqualKeysTheLastIsChanged) {
+TEST(PayloadEditTest, MergesIntoLastDuplicateKey) {
   EXPECT_EQ(Merge(R"({"a":{"b":1},"a":{"b":{}},"c":0})", "a.b"),
             R"({"a":{"b":1},"a":{"b":{"x":1}},"c":0})");
   EXPECT_EQ(Merge(R"({"a":{"b":1},"a":{}})", "a.b"), R"({"a":{"b":1},"a":{"b":{"x":1}}})");
   EXPECT_EQ(Merge(R"({"a":[{}],"a":[]})", "a[0]"), R"({"a":[{}],"a":[]})");
 }
 
-TEST(PayloadEditTest, SetsMembersInEveryElementOfAnArray) {
+TEST(PayloadEditTest, MergesIntoEveryArrayElement) {
   EXPECT_EQ(Merge(R"({"a":[{"b":{"y":0}}, {"c":1}, 2],"d":3})", "a[].b"),
             R"({"a":[{"b":{"x":1}},{"c":1,"b":{"x":1}},{"b":{"x":1}}],"d":3})");
   EXPECT_EQ(Merge(R"({"a":[[{}],[{"z":0},1]]})", "a[][]"),
@@ -58,7 +58,7 @@ TEST(PayloadEditTest, SetsMembersInEveryElementOfAnArray) {
   EXPECT_EQ(Merge("{}", "a.b[].c"), R"({"a":{"b":[]}})");
 }
 
-TEST(PayloadEditTest, BoundsWhatEveryElementGets) {
+TEST(PayloadEditTest, LimitsSizeOfMergeIntoEveryElement) {
   for (const std::string& patch : {R"({"x":")" + std::string(600, 'x') + "\"}",
                                    R"({"x":null,"y)" + std::string(600, 'x') + "\":null}"}) {
     const auto merge = [&](size_t bytes_max) {
@@ -81,7 +81,7 @@ constexpr std::string_view kCountry =
     R"({"name": "Germany", "cities": [{"name":"Berlin","size":3.70,"sights":["gate","dome"]}, )"
     R"({"name":"Munich"}, 7], "a.b": {"c": 1}, "d" : null})";
 
-TEST(PayloadEditTest, RemovesWhatPathsLeadTo) {
+TEST(PayloadEditTest, RemovesValuesAtPaths) {
   const auto remove = [](const std::vector<std::string>& paths,
                          std::string_view payload = kCountry) {
     return *RemoveFromPayload(payload, Paths(paths));
@@ -98,7 +98,7 @@ TEST(PayloadEditTest, RemovesWhatPathsLeadTo) {
   EXPECT_EQ(remove({"a"}, ""), "{}");
 }
 
-TEST(PayloadEditTest, SelectsWhatPathsLeadTo) {
+TEST(PayloadEditTest, SelectsValuesAtPaths) {
   const auto select = [](const std::vector<std::string>& paths,
                          std::string_view payload = kCountry) {
     return *SelectFromPayload(payload, Paths(paths));
@@ -114,7 +114,7 @@ TEST(PayloadEditTest, SelectsWhatPathsLeadTo) {
 }
 
 // A shard can do nothing else while it matches paths against a payload.
-TEST(PayloadEditTest, ManyPathsMeetLargePayloadsQuickly) {
+TEST(PayloadEditTest, HandlesManyPathsInLargePayloadQuickly) {
   std::vector<std::string> paths;
   for (int i = 0; i < 10'000; ++i) paths.push_back(fmt::format("x{}.y", i));
   std::string payload = "{";

@@ -50,11 +50,11 @@ class FilterParser {
   }
 
  private:
-  static Status Wrong(std::string_view where, std::string_view what) {
+  static Status InvalidAt(std::string_view where, std::string_view what) {
     return InvalidArgument(fmt::format("{}: {}", where, what));
   }
-  static Status Unknown(std::string_view where, std::string_view key) {
-    return Wrong(where, fmt::format("'{}' is not supported, or misspelt", key));
+  static Status UnknownKey(std::string_view where, std::string_view key) {
+    return InvalidAt(where, fmt::format("'{}' is not supported, or misspelt", key));
   }
 
   // Calls read(key, value, where) for each non-null member. `read` must reject unknown keys, and
@@ -62,14 +62,14 @@ class FilterParser {
   template <typename Read>
   static Status ReadMembers(Value value, const std::string& where, Read&& read) {
     simdjson::dom::object object;
-    if (value.get(object) != simdjson::SUCCESS) return Wrong(where, "expected an object");
+    if (value.get(object) != simdjson::SUCCESS) return InvalidAt(where, "expected an object");
     std::vector<std::string_view> seen;  // Small enough for a linear search.
     for (const auto member : object) {
       if (member.value.is_null()) continue;
       if (std::find(seen.begin(), seen.end(), member.key) != seen.end()) {
-        return Wrong(where, fmt::format("'{}' appears twice", member.key));
+        return InvalidAt(where, fmt::format("'{}' appears twice", member.key));
       }
-      if (seen.size() == kMembersMax) return Wrong(where, "too many members");
+      if (seen.size() == kMembersMax) return InvalidAt(where, "too many members");
       seen.push_back(member.key);
       VECTRON_RETURN_IF_ERROR(read(std::string_view(member.key), member.value,
                                    fmt::format("{}.{}", where, member.key)));
@@ -80,7 +80,7 @@ class FilterParser {
   template <typename Read>
   static Status ReadElements(Value value, const std::string& where, Read&& read) {
     simdjson::dom::array array;
-    if (value.get(array) != simdjson::SUCCESS) return Wrong(where, "expected an array");
+    if (value.get(array) != simdjson::SUCCESS) return InvalidAt(where, "expected an array");
     size_t i = 0;
     for (const Value element : array) {
       VECTRON_RETURN_IF_ERROR(read(element, fmt::format("{}[{}]", where, i++)));
@@ -93,7 +93,7 @@ class FilterParser {
   template <typename Read>
   Status ReadValues(Value value, const std::string& where, Read&& read) {
     simdjson::dom::array array;
-    if (value.get(array) != simdjson::SUCCESS) return Wrong(where, "expected an array");
+    if (value.get(array) != simdjson::SUCCESS) return InvalidAt(where, "expected an array");
     size_t i = 0;
     for (const Value element : array) {
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
@@ -112,17 +112,17 @@ class FilterParser {
 
   static Status ReadText(Value value, const std::string& where, std::string* out) {
     std::string_view text;
-    if (value.get(text) != simdjson::SUCCESS) return Wrong(where, "expected a string");
+    if (value.get(text) != simdjson::SUCCESS) return InvalidAt(where, "expected a string");
     out->assign(text);
     return OkStatus();
   }
   static Status ReadNumber(Value value, const std::string& where, double* out) {
     if (value.get(*out) == simdjson::SUCCESS) return OkStatus();
-    return Wrong(where, "expected a number");
+    return InvalidAt(where, "expected a number");
   }
   static Status ReadBool(Value value, const std::string& where, std::optional<bool>* out) {
     bool is_true = false;
-    if (value.get(is_true) != simdjson::SUCCESS) return Wrong(where, "expected true or false");
+    if (value.get(is_true) != simdjson::SUCCESS) return InvalidAt(where, "expected true or false");
     *out = is_true;
     return OkStatus();
   }
@@ -170,7 +170,7 @@ class FilterParser {
       if (key == "min_should") return ReadMinShould(member, at, depth, filter);
       const bool is_option = key == kFilterAnalysisKey || key == kFilterUuidFieldsKey;
       if (is_option && depth == 0) return OkStatus();  // Already read by Parse.
-      return Unknown(where, key);
+      return UnknownKey(where, key);
     });
   }
 
@@ -179,11 +179,11 @@ class FilterParser {
     VECTRON_RETURN_IF_ERROR(
         ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
           if (key == "conditions") return ReadConditions(member, at, depth, &filter->min_should);
-          if (key != "min_count") return Unknown(where, key);
+          if (key != "min_count") return UnknownKey(where, key);
           has_count = member.get(filter->min_should_count) == simdjson::SUCCESS;
-          return has_count ? OkStatus() : Wrong(at, "expected a whole number from 0");
+          return has_count ? OkStatus() : InvalidAt(at, "expected a whole number from 0");
         }));
-    return has_count ? OkStatus() : Wrong(where, "the 'min_count' is missing");
+    return has_count ? OkStatus() : InvalidAt(where, "the 'min_count' is missing");
   }
 
   // Accepts an array of conditions or a single condition.
@@ -202,7 +202,7 @@ class FilterParser {
 
   Status ReadCondition(Value value, const std::string& where, size_t depth, Condition* condition) {
     simdjson::dom::object object;
-    if (value.get(object) != simdjson::SUCCESS) return Wrong(where, "expected an object");
+    if (value.get(object) != simdjson::SUCCESS) return InvalidAt(where, "expected an object");
     const auto has = [&](std::string_view key) {
       return object.at_key(key).error() == simdjson::SUCCESS;
     };
@@ -214,19 +214,21 @@ class FilterParser {
       condition->body.emplace<Filter>();
       return OkStatus();
     }
-    if (object.size() != 1) return Wrong(where, "expected one condition, or a 'key'");
-    const std::string_view only = (*object.begin()).key;
-    if ((*object.begin()).value.is_null()) return Wrong(where, fmt::format("'{}' is null", only));
+    if (object.size() != 1) return InvalidAt(where, "expected one condition, or a 'key'");
+    const std::string_view only_key = (*object.begin()).key;
+    if ((*object.begin()).value.is_null())
+      return InvalidAt(where, fmt::format("'{}' is null", only_key));
     // A nested object is not a point, so the negation of these conditions would match everything.
-    const bool is_of_points =
-        only == "has_id" || only == "has_id_set" || only == "has_vector" || only == "slice";
-    if (is_of_points && !outer_path_.empty()) {
-      return Wrong(where, fmt::format("'{}' is about points, and not about what is nested in them; "
-                                      "put it beside 'nested'",
-                                      only));
+    const bool is_point_condition = only_key == "has_id" || only_key == "has_id_set" ||
+                                    only_key == "has_vector" || only_key == "slice";
+    if (is_point_condition && !outer_path_.empty()) {
+      return InvalidAt(where,
+                       fmt::format("'{}' is about points, and not about what is nested in them; "
+                                   "put it beside 'nested'",
+                                   only_key));
     }
     return ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-      if (key == "is_empty" || key == "is_null") return ReadState(key, member, at, condition);
+      if (key == "is_empty" || key == "is_null") return ReadEmptyOrNull(key, member, at, condition);
       if (key == "has_id") return ReadIds(member, at, &condition->body.emplace<HasId>());
       if (key == "has_id_set") return ReadIdSet(member, at, &condition->body.emplace<HasIdSet>());
       if (key == "has_vector") {
@@ -234,20 +236,20 @@ class FilterParser {
       }
       if (key == "slice") return ReadSlice(member, at, &condition->body.emplace<Slice>());
       if (key == "nested") return ReadNested(member, at, depth, &condition->body.emplace<Nested>());
-      return Unknown(where, key);
+      return UnknownKey(where, key);
     });
   }
 
   // Reads a condition such as {"is_empty": {"key": "a"}}.
-  static Status ReadState(std::string_view name, Value value, const std::string& where,
-                          Condition* condition) {
+  static Status ReadEmptyOrNull(std::string_view name, Value value, const std::string& where,
+                                Condition* condition) {
     auto& field = condition->body.emplace<FieldCondition>();
     (name == "is_empty" ? field.is_empty : field.is_null) = true;
     VECTRON_RETURN_IF_ERROR(
         ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          return key == "key" ? ReadPath(member, at, &field.path) : Unknown(where, key);
+          return key == "key" ? ReadPath(member, at, &field.path) : UnknownKey(where, key);
         }));
-    return field.path.steps.empty() ? Wrong(where, "the 'key' is missing") : OkStatus();
+    return field.path.steps.empty() ? InvalidAt(where, "the 'key' is missing") : OkStatus();
   }
 
   Status ReadIds(Value value, const std::string& where, HasId* condition) {
@@ -272,21 +274,21 @@ class FilterParser {
 
   static Status ReadIdSet(Value value, const std::string& where, HasIdSet* set) {
     VECTRON_RETURN_IF_ERROR(ReadText(value, where, &set->name));
-    return set->name.empty() ? Wrong(where, "the set has no name") : OkStatus();
+    return set->name.empty() ? InvalidAt(where, "the set has no name") : OkStatus();
   }
 
   static Status ReadSlice(Value value, const std::string& where, Slice* slice) {
     int members = 0;
     VECTRON_RETURN_IF_ERROR(
         ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          if (key != "total" && key != "index") return Unknown(where, key);
+          if (key != "total" && key != "index") return UnknownKey(where, key);
           ++members;
           const bool is_number =
               member.get(key == "total" ? slice->total : slice->index) == simdjson::SUCCESS;
-          return is_number ? OkStatus() : Wrong(at, "expected a whole number from 0");
+          return is_number ? OkStatus() : InvalidAt(at, "expected a whole number from 0");
         }));
-    if (members != 2) return Wrong(where, "expected a 'total' and an 'index'");
-    if (slice->total == 0) return Wrong(where, "the 'total' is 0, it must be at least 1");
+    if (members != 2) return InvalidAt(where, "expected a 'total' and an 'index'");
+    if (slice->total == 0) return InvalidAt(where, "the 'total' is 0, it must be at least 1");
     if (slice->index < slice->total) return OkStatus();
     // The "field" detail makes REST return 422, as Qdrant does for field validation errors.
     return MakeError(Reason::kInvalidArgument,
@@ -310,14 +312,14 @@ class FilterParser {
     const Status status =
         ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
           if (key == "key") return OkStatus();
-          if (key != "filter") return Unknown(where, key);
+          if (key != "filter") return UnknownKey(where, key);
           has_filter = true;
           return ReadFilter(member, at, depth, &nested->filter);
         });
     outer_path_.resize(outer_size);
     VECTRON_RETURN_IF_ERROR(status);
-    if (nested->path.steps.empty()) return Wrong(where, "the 'key' is missing");
-    return has_filter ? OkStatus() : Wrong(where, "the 'filter' is missing");
+    if (nested->path.steps.empty()) return InvalidAt(where, "the 'key' is missing");
+    return has_filter ? OkStatus() : InvalidAt(where, "the 'filter' is missing");
   }
 
   Status ReadField(Value value, const std::string& where, FieldCondition* field) {
@@ -332,23 +334,24 @@ class FilterParser {
           if (key == "is_empty") return ReadBool(member, at, &field->is_empty);
           if (key == "is_null") return ReadBool(member, at, &field->is_null);
           if (key == "values_count") return ReadCount(member, at, &field->count.emplace());
-          return Unknown(where, key);
+          return UnknownKey(where, key);
         }));
-    if (field->path.steps.empty()) return Wrong(where, "the 'key' is null");
+    if (field->path.steps.empty()) return InvalidAt(where, "the 'key' is null");
     field->version = version_;
-    for (ValueTest& test : field->tests) {
-      if (auto* values = std::get_if<MatchValues>(&test)) PrepareValues(field->path, values);
-      auto* const match = std::get_if<MatchText>(&test);
+    for (ValuePredicate& predicate : field->predicates) {
+      if (auto* values = std::get_if<MatchValues>(&predicate)) PrepareValues(field->path, values);
+      auto* const match = std::get_if<MatchText>(&predicate);
       if (match != nullptr) VECTRON_RETURN_IF_ERROR(PrepareText(field->path, where, match));
     }
-    const int kind_count = (field->tests.empty() ? 0 : 1) + (field->count.has_value() ? 1 : 0) +
-                           (field->is_empty.has_value() ? 1 : 0) +
-                           (field->is_null.has_value() ? 1 : 0);
+    const int kind_count =
+        (field->predicates.empty() ? 0 : 1) + (field->count.has_value() ? 1 : 0) +
+        (field->is_empty.has_value() ? 1 : 0) + (field->is_null.has_value() ? 1 : 0);
     if (kind_count == 1) return OkStatus();
     if (kind_count > 1) {
-      return Wrong(where,
-                   "'values_count', 'is_empty' and 'is_null' are conditions of their own: put each "
-                   "in an object with the 'key'");
+      return InvalidAt(
+          where,
+          "'values_count', 'is_empty' and 'is_null' are conditions of their own: put each "
+          "in an object with the 'key'");
     }
     // The "condition" detail marks this as a semantic error rather than a syntax error.
     return MakeError(Reason::kInvalidArgument,
@@ -356,15 +359,15 @@ class FilterParser {
                      {{"condition", where}});
   }
 
-  template <typename Test>
-  static Test& Add(FieldCondition* field) {
-    return std::get<Test>(field->tests.emplace_back(Test()));
+  template <typename Predicate>
+  static Predicate& Add(FieldCondition* field) {
+    return std::get<Predicate>(field->predicates.emplace_back(Predicate()));
   }
 
   Status ReadMatch(Value value, const std::string& where, FieldCondition* field) {
     simdjson::dom::object object;
     if (value.get(object) != simdjson::SUCCESS || object.size() != 1) {
-      return Wrong(where, "expected an object with one member");
+      return InvalidAt(where, "expected an object with one member");
     }
     return ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
       if (key == "value") {
@@ -388,7 +391,7 @@ class FilterParser {
       } else if (key == "phrase") {
         match.kind = MatchText::Kind::kPhrase;
       } else if (key != "text") {
-        return Unknown(where, key);
+        return UnknownKey(where, key);
       }
       return ReadText(member, at, &match.text);
     });
@@ -422,7 +425,7 @@ class FilterParser {
     if (is_phrase) match->phrase = tokens_as(Role::kPhrase);
     // A multilingual phrase consists of characters, which are not among the stored tokens.
     const bool is_multilingual = analyzer.analysis().tokenizer == Tokenizer::kMultilingual;
-    match->tokens = is_phrase && !is_multilingual ? match->phrase : tokens_as(Role::kWanted);
+    match->tokens = is_phrase && !is_multilingual ? match->phrase : tokens_as(Role::kQuery);
   }
 
   Status PrepareText(const PayloadPath& path, const std::string& where, MatchText* match) {
@@ -434,7 +437,7 @@ class FilterParser {
       match->has_index = true;
       match->analyzer = found->second;
       if (is_phrase && !match->analyzer->analysis().phrase_matching.value_or(false)) {
-        return Wrong(where, "a phrase needs a text index with phrase_matching");
+        return InvalidAt(where, "a phrase needs a text index with phrase_matching");
       }
     }
     version_ == FilterVersion::kV1 ? filter_v1::Tokenize(match) : Tokenize(match);
@@ -489,30 +492,30 @@ class FilterParser {
     bool has_numbers = false;
     VECTRON_RETURN_IF_ERROR(
         ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          if (BoundOf(key, &numbers) == nullptr) return Unknown(where, key);
+          if (BoundOf(key, &numbers) == nullptr) return UnknownKey(where, key);
           std::string_view text;
           if (member.get(text) != simdjson::SUCCESS) {
             has_numbers = true;
             *BoundOf(key, &numbers) = NumberOf(member);
-            return member.is_number() ? OkStatus() : Wrong(at, "expected a number");
+            return member.is_number() ? OkStatus() : InvalidAt(at, "expected a number");
           }
           has_times = true;
           *BoundOf(key, &times.bounds) =
               version_ == FilterVersion::kV1 ? filter_v1::ParseTimeUs(text) : ParseTimeUs(text);
           if (BoundOf(key, &times.bounds)->has_value()) return OkStatus();
-          return Wrong(at, "expected a number, or a date such as 2023-02-08T10:49:00Z");
+          return InvalidAt(at, "expected a number, or a date such as 2023-02-08T10:49:00Z");
         }));
-    if (has_times && has_numbers) return Wrong(where, "expected numbers or dates, not both");
-    field->tests.push_back(has_times ? ValueTest(times) : ValueTest(numbers));
+    if (has_times && has_numbers) return InvalidAt(where, "expected numbers or dates, not both");
+    field->predicates.push_back(has_times ? ValuePredicate(times) : ValuePredicate(numbers));
     return OkStatus();
   }
 
   static Status ReadCount(Value value, const std::string& where, Bounds<uint64_t>* bounds) {
     return ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
       auto* const bound = BoundOf(key, bounds);
-      if (bound == nullptr) return Unknown(where, key);
+      if (bound == nullptr) return UnknownKey(where, key);
       if (member.get(bound->emplace()) == simdjson::SUCCESS) return OkStatus();
-      return Wrong(at, "expected a whole number from 0");
+      return InvalidAt(at, "expected a whole number from 0");
     });
   }
 
@@ -522,10 +525,10 @@ class FilterParser {
         ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
           if (key == "lat") return ReadNumber(member, at, &point->lat);
           if (key == "lon") return ReadNumber(member, at, &point->lon);
-          return Unknown(where, key);
+          return UnknownKey(where, key);
         }));
     if (std::abs(point->lat) <= 90 && std::abs(point->lon) <= 180) return OkStatus();
-    return Wrong(where, "expected a 'lat' from -90 to 90 and a 'lon' from -180 to 180");
+    return InvalidAt(where, "expected a 'lat' from -90 to 90 and a 'lon' from -180 to 180");
   }
 
   static Status ReadBox(Value value, const std::string& where, GeoBox* box) {
@@ -535,9 +538,9 @@ class FilterParser {
           ++corners;
           if (key == "top_left") return ReadPoint(member, at, &box->top_left);
           if (key == "bottom_right") return ReadPoint(member, at, &box->bottom_right);
-          return Unknown(where, key);
+          return UnknownKey(where, key);
         }));
-    return corners == 2 ? OkStatus() : Wrong(where, "expected 'top_left' and 'bottom_right'");
+    return corners == 2 ? OkStatus() : InvalidAt(where, "expected 'top_left' and 'bottom_right'");
   }
 
   static Status ReadCircle(Value value, const std::string& where, GeoCircle* circle) {
@@ -547,15 +550,15 @@ class FilterParser {
           ++members;
           if (key == "center") return ReadPoint(member, at, &circle->center);
           if (key == "radius") return ReadNumber(member, at, &circle->radius_m);
-          return Unknown(where, key);
+          return UnknownKey(where, key);
         }));
-    return members == 2 ? OkStatus() : Wrong(where, "expected a 'center' and a 'radius'");
+    return members == 2 ? OkStatus() : InvalidAt(where, "expected a 'center' and a 'radius'");
   }
 
   static Status ReadRing(Value value, const std::string& where, std::vector<GeoPoint>* ring) {
     VECTRON_RETURN_IF_ERROR(
         ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          if (key != "points") return Unknown(where, key);
+          if (key != "points") return UnknownKey(where, key);
           return ReadElements(member, at, [&](Value each, const std::string& place) {
             return ReadPoint(each, place, &ring->emplace_back());
           });
@@ -563,19 +566,19 @@ class FilterParser {
     const bool is_closed = ring->size() >= 4 && ring->front().lat == ring->back().lat &&
                            ring->front().lon == ring->back().lon;
     if (is_closed) return OkStatus();
-    return Wrong(where, "expected at least 4 'points', the last of which is the first again");
+    return InvalidAt(where, "expected at least 4 'points', the last of which is the first again");
   }
 
   static Status ReadPolygon(Value value, const std::string& where, GeoPolygon* polygon) {
     VECTRON_RETURN_IF_ERROR(
         ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
           if (key == "exterior") return ReadRing(member, at, &polygon->exterior);
-          if (key != "interiors") return Unknown(where, key);
+          if (key != "interiors") return UnknownKey(where, key);
           return ReadElements(member, at, [&](Value each, const std::string& place) {
             return ReadRing(each, place, &polygon->interiors.emplace_back());
           });
         }));
-    return polygon->exterior.empty() ? Wrong(where, "the 'exterior' is missing") : OkStatus();
+    return polygon->exterior.empty() ? InvalidAt(where, "the 'exterior' is missing") : OkStatus();
   }
 
   const FilterVersion version_;

@@ -36,7 +36,7 @@ struct Bounds {
   std::optional<T> lt;
   std::optional<T> lte;
 
-  bool Contain(T value) const {
+  bool Contains(T value) const {
     return (!gt.has_value() || value > *gt) && (!gte.has_value() || value >= *gte) &&
            (!lt.has_value() || value < *lt) && (!lte.has_value() || value <= *lte);
   }
@@ -106,7 +106,7 @@ struct GeoPolygon {  // rings are closed
 };
 
 // A predicate on a single payload value.
-using ValueTest =
+using ValuePredicate =
     std::variant<MatchValues, MatchText, NumberRange, TimeRange, GeoBox, GeoCircle, GeoPolygon>;
 
 // Matches if any value at `path` satisfies any of the predicates. Arrays are replaced by their
@@ -114,7 +114,7 @@ using ValueTest =
 // which examine an array as a whole. A missing field has no values, is empty, and is not null.
 struct FieldCondition {
   PayloadPath path;
-  std::vector<ValueTest> tests;
+  std::vector<ValuePredicate> predicates;
   std::optional<Bounds<uint64_t>> count;
   std::optional<bool> is_empty;
   std::optional<bool> is_null;

@@ -35,13 +35,13 @@ IndexOptions MissingOptions(const PayloadSchema& schema, const Filter& filter) {
     const auto* const field = std::get_if<FieldCondition>(&condition.body);
     if (field == nullptr) return;
     const std::string path = outer + field->path.ToString();
-    for (const ValueTest& test : field->tests) {
-      const auto* const text = std::get_if<MatchText>(&test);
+    for (const ValuePredicate& predicate : field->predicates) {
+      const auto* const text = std::get_if<MatchText>(&predicate);
       if (text != nullptr && text->uses_tokens() && !text->has_index) {
         const PayloadIndex* const index = FindIndex(schema, path, PayloadType::kText);
         if (index != nullptr) options.text_fields[path] = &index->text;
       }
-      const auto* const values = std::get_if<MatchValues>(&test);
+      const auto* const values = std::get_if<MatchValues>(&predicate);
       if (values != nullptr && !values->compares_uuids &&
           FindIndex(schema, path, PayloadType::kUuid) != nullptr) {
         options.uuid_fields.insert(path);

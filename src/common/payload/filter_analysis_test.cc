@@ -30,7 +30,7 @@ bool Title(const TextAnalysis& analysis, std::string_view match, std::string_vie
                 fmt::format(R"({{"title":"{}"}})", title));
 }
 
-TEST(FilterAnalysisTest, AnIndexSaysHowItsFieldIsRead) {
+TEST(FilterAnalysisTest, TextIndexOptionsDetermineTokenization) {
   const TextAnalysis english{.stopword_languages = {"english"}, .stemmer = "english"};
   EXPECT_TRUE(Title(english, R"("text":"ROBOTS, dream")", "Robot Dreams"));
   EXPECT_FALSE(Title(english, R"("text":"robots sleep")", "Robot Dreams"));
@@ -65,7 +65,7 @@ TEST(FilterAnalysisTest, MultilingualFindsWordsMissingFromTheDictionary) {
                     R"("text":"数据库")", "向量数据库"));
 }
 
-TEST(FilterAnalysisTest, PhrasesNeedAnIndexThatHasThem) {
+TEST(FilterAnalysisTest, PhraseRequiresPhraseMatchingIndex) {
   const TextAnalysis phrases{.phrase_matching = true};
   EXPECT_TRUE(Title(phrases, R"("phrase":"Quick, brown")", "a quick brown cat"));
   EXPECT_FALSE(Title(phrases, R"("phrase":"brown quick")", "a quick brown cat"));
@@ -80,7 +80,7 @@ TEST(FilterAnalysisTest, PhrasesNeedAnIndexThatHasThem) {
               HasSubstr("filter.must[0]: a phrase needs a text index with phrase_matching"));
 }
 
-TEST(FilterAnalysisTest, FieldsOfNestedObjectsHaveTheirs) {
+TEST(FilterAnalysisTest, NestedFieldsUseTheirOwnIndex) {
   const PayloadSchema schema = {{"parts[].name", TextIndex()},
                                 {"name", TextIndex({.lowercase = false})}};
   const std::string filter =
@@ -90,7 +90,7 @@ TEST(FilterAnalysisTest, FieldsOfNestedObjectsHaveTheirs) {
                       R"({"parts":[{"name":"Berlin Mitte"}]})"));
 }
 
-TEST(FilterAnalysisTest, OnlyWhatNeedsItIsChanged) {
+TEST(FilterAnalysisTest, AddsOptionsOnlyWhenNeeded) {
   const PayloadSchema schema = {{"title", TextIndex()}, {"city", {.type = PayloadType::kKeyword}}};
   for (const std::string filter :
        {"", "null", "{}", "{", R"({"must":[{"key":"city","match":{"text":"a"}}]})",
@@ -109,7 +109,7 @@ TEST(FilterAnalysisTest, OnlyWhatNeedsItIsChanged) {
   EXPECT_EQ(again, filter);
 }
 
-TEST(FilterAnalysisTest, WhatIsNoAnalysisIsRefused) {
+TEST(FilterAnalysisTest, RejectsInvalidTextAnalysis) {
   const std::pair<const char*, const char*> wrong[] = {
       {R"({"text_analysis":[]})", "filter.text_analysis: expected an object"},
       {R"({"text_analysis":{"a":{"tokenizer":"x"}}})",

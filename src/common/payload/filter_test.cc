@@ -28,11 +28,11 @@ bool Passes(const std::string& filter, std::string_view payload = kPayload) {
 bool Holds(const std::string& condition) {
   return Passes(fmt::format(R"({{"must":[{}]}})", condition));
 }
-bool Field(const std::string& key, const std::string& test) {
-  return Holds(fmt::format(R"({{"key":"{}",{}}})", key, test));
+bool Field(const std::string& key, const std::string& predicate) {
+  return Holds(fmt::format(R"({{"key":"{}",{}}})", key, predicate));
 }
 
-TEST(FilterTest, ValuesMatchWhatEqualsThem) {
+TEST(FilterTest, MatchesEqualValues) {
   EXPECT_TRUE(Field("name", R"("match":{"value":"Berlin"})"));
   EXPECT_FALSE(Field("name", R"("match":{"value":"berlin"})"));
   EXPECT_TRUE(Field("people", R"("match":{"value":3645000})"));
@@ -62,9 +62,9 @@ TEST(FilterTest, HugeIntegersAreNumbers) {
   EXPECT_FALSE(Passes(R"({"must":[{"key":"n","range":{"gte":100000000000000000000}}]})", kHuge));
 }
 
-TEST(FilterTest, VersionOneKeepsItsResults) {
+TEST(FilterTest, VersionOneSemanticsAreUnchanged) {
   const struct {
-    const char* test;
+    const char* predicate;
     const char* value;
     bool v1;
     bool current;
@@ -86,7 +86,7 @@ TEST(FilterTest, VersionOneKeepsItsResults) {
   };
   for (const auto& each : cases) {
     const std::string filter = fmt::format(R"({{"text_analysis":{{{}}},"must":{{"key":"a",{}}}}})",
-                                           each.analysis, each.test);
+                                           each.analysis, each.predicate);
     const std::string payload = fmt::format(R"({{"a":{}}})", each.value);
     EXPECT_EQ(*Matches(*ParseFilter(filter, FilterVersion::kV1), {.payload = payload}), each.v1)
         << filter;
@@ -108,7 +108,7 @@ TEST(FilterTest, UnindexedTextMatchesByTokens) {
   EXPECT_FALSE(Field("people", R"("match":{"text":""})"));
 }
 
-TEST(FilterTest, RangesHoldNumbersAndTimes) {
+TEST(FilterTest, RangesMatchNumbersAndDatetimes) {
   EXPECT_TRUE(Field("area", R"("range":{"gt":891,"lte":891.7})"));
   EXPECT_FALSE(Field("area", R"("range":{"lt":891.7})"));
   EXPECT_TRUE(Field("counts", R"("range":{"gte":5})"));
@@ -117,7 +117,7 @@ TEST(FilterTest, RangesHoldNumbersAndTimes) {
   EXPECT_FALSE(Field("founded", R"("range":{"gte":"1237-10-28 02:00:00+01:00"})"));
 }
 
-TEST(FilterTest, PlacesAreOnASphere) {
+TEST(FilterTest, MatchesGeoConditions) {
   EXPECT_TRUE(Field("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2300})"));
   EXPECT_FALSE(Field("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2200})"));
   EXPECT_TRUE(Field("at", R"("geo_bounding_box":{"top_left":{"lat":60,"lon":170},
@@ -135,7 +135,7 @@ TEST(FilterTest, PlacesAreOnASphere) {
                                       {"lat":53,"lon":13.4},{"lat":52,"lon":13}]})")));
 }
 
-TEST(FilterTest, WhatIsMissingIsEmptyAndNotNull) {
+TEST(FilterTest, MissingFieldIsEmptyAndNotNull) {
   for (const char* key : {"none", "empty", "missing"}) {
     EXPECT_TRUE(Holds(fmt::format(R"({{"is_empty":{{"key":"{}"}}}})", key))) << key;
     EXPECT_FALSE(Field(key, R"("is_empty":false)")) << key;
@@ -149,7 +149,7 @@ TEST(FilterTest, WhatIsMissingIsEmptyAndNotNull) {
   EXPECT_TRUE(Field("name", R"("values_count":{"gte":1,"lte":1})"));
 }
 
-TEST(FilterTest, NestedConditionsHoldForOneObject) {
+TEST(FilterTest, NestedConditionsMustMatchSameObject) {
   const auto nested = [](int people) {
     return fmt::format(R"({{"nested":{{"key":"parts","filter":{{"must":[
                            {{"key":"name","match":{{"value":"Mitte"}}}},
@@ -165,7 +165,7 @@ TEST(FilterTest, NestedConditionsHoldForOneObject) {
 
 // A nested object has no id and no vectors, so in "must_not" these conditions would match
 // everything.
-TEST(FilterTest, NestedConditionsAreNotAboutPoints) {
+TEST(FilterTest, RejectsPointConditionsInsideNested) {
   for (const std::string condition :
        {R"({"has_id":[7]})", R"({"has_vector":"image"})", R"({"slice":{"total":1,"index":0}})",
         R"({"has_id_set":"s"})", R"({"must":{"has_id":[7]}})"}) {
@@ -196,7 +196,7 @@ TEST(FilterTest, ClausesCombine) {
   EXPECT_TRUE(Holds(fmt::format(R"({{"must_not":[{{"must":[{}]}}]}})", no)));
 }
 
-TEST(FilterTest, SlicesShareNoPoint) {
+TEST(FilterTest, SlicesAreDisjoint) {
   int count = 0;
   for (int index = 0; index < 5; ++index) {
     count += Holds(fmt::format(R"({{"slice":{{"total":5,"index":{}}}}})", index)) ? 1 : 0;
@@ -211,7 +211,7 @@ TEST(FilterTest, SlicesShareNoPoint) {
   EXPECT_THAT(error(R"({"total":2})"), HasSubstr("expected a 'total' and an 'index'"));
 }
 
-TEST(FilterTest, ErrorsSayWhere) {
+TEST(FilterTest, ErrorsIncludeLocation) {
   const auto message = [](const std::string& filter) {
     return std::string(ParseFilter(filter).status().message());
   };

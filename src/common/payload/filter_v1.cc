@@ -59,33 +59,34 @@ std::optional<int64_t> ParseTimeUs(std::string_view text) {
 
 void Tokenize(MatchText* match) {
   if (match->analyzer != nullptr) {
-    const Role role = match->kind == Kind::kPhrase ? Role::kStored : Role::kWanted;
+    const Role role = match->kind == Kind::kPhrase ? Role::kStored : Role::kQuery;
     match->tokens = match->analyzer->Tokens(match->text, role, kSegmentation);
   } else if (match->kind == Kind::kAny) {
     match->tokens = TextAnalyzer({.tokenizer = Tokenizer::kWhitespace, .lowercase = false})
-                        .Tokens(match->text, Role::kWanted);
+                        .Tokens(match->text, Role::kQuery);
   }
 }
 
-bool Passes(const ValueTest& test, PayloadValue value) {
+bool Passes(const ValuePredicate& predicate, PayloadValue value) {
   std::string_view text;
   const bool is_text = value.get(text) == simdjson::SUCCESS;
-  if (const auto* match = std::get_if<MatchText>(&test); match != nullptr && match->uses_tokens()) {
+  if (const auto* match = std::get_if<MatchText>(&predicate);
+      match != nullptr && match->uses_tokens()) {
     return is_text && HasText(*match, text);
   }
-  if (const auto* range = std::get_if<TimeRange>(&test)) {
+  if (const auto* range = std::get_if<TimeRange>(&predicate)) {
     const std::optional<int64_t> time = is_text ? ParseTimeUs(text) : std::nullopt;
-    return time.has_value() && range->bounds.Contain(*time);
+    return time.has_value() && range->bounds.Contains(*time);
   }
-  if (const auto* range = std::get_if<NumberRange>(&test)) {
+  if (const auto* range = std::get_if<NumberRange>(&predicate)) {
     double number = 0;
-    return value.get(number) == simdjson::SUCCESS && Rounded(*range).Contain(number);
+    return value.get(number) == simdjson::SUCCESS && Rounded(*range).Contains(number);
   }
-  const auto* match = std::get_if<MatchValues>(&test);
+  const auto* match = std::get_if<MatchValues>(&predicate);
   if (match != nullptr && value.type() == simdjson::dom::element_type::DOUBLE) {
     return match->kind == MatchValues::Kind::kExcept;
   }
-  return AnyPasses(test, {&value, 1});
+  return AnyPasses(predicate, {&value, 1});
 }
 
 }  // namespace vectron::filter_v1

@@ -6,7 +6,7 @@
 namespace vectron {
 namespace {
 
-TEST(PayloadIndexTest, EqualWishesBecomeEqual) {
+TEST(PayloadIndexTest, EquivalentDefinitionsNormalizeEqually) {
   PayloadIndex one{.type = PayloadType::kText};
   one.text.stopword_languages = {"en", "german", "english"};
   one.text.stopwords = {"b", "a", "b"};
@@ -20,7 +20,7 @@ TEST(PayloadIndexTest, EqualWishesBecomeEqual) {
   EXPECT_EQ(one, other);
 }
 
-TEST(PayloadIndexTest, NumbersWithoutAMeaningAreRefused) {
+TEST(PayloadIndexTest, RejectsUnknownEnumValues) {
   PayloadIndex index{.type = static_cast<PayloadType>(0)};
   EXPECT_FALSE(NormalizePayloadIndex(&index).ok());
   index.type = static_cast<PayloadType>(9);
@@ -32,7 +32,7 @@ TEST(PayloadIndexTest, NumbersWithoutAMeaningAreRefused) {
   EXPECT_FALSE(NormalizePayloadIndex(&index).ok());
 }
 
-TEST(PayloadIndexTest, ASchemaIsBoundedInNumberAndBytes) {
+TEST(PayloadIndexTest, LimitsIndexCountAndSchemaBytes) {
   PayloadSchema schema;
   const PayloadIndex index{.type = PayloadType::kGeo};
   for (size_t i = 0; i < kPayloadIndexesMax; ++i) {

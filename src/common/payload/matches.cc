@@ -18,28 +18,29 @@ class Matcher {
   Matcher(const FilterSubject& subject, PayloadValue payload, Status* failure)
       : subject_(subject), payload_(payload), failure_(*failure) {}
 
-  bool Holds(const Filter& filter) {
-    const auto holds = [this](const Condition& condition) { return Holds(condition); };
-    if (!std::all_of(filter.must.begin(), filter.must.end(), holds)) return false;
-    if (std::any_of(filter.must_not.begin(), filter.must_not.end(), holds)) return false;
-    if (!filter.should.empty() && std::none_of(filter.should.begin(), filter.should.end(), holds)) {
+  bool Evaluate(const Filter& filter) {
+    const auto matches = [this](const Condition& condition) { return Evaluate(condition); };
+    if (!std::all_of(filter.must.begin(), filter.must.end(), matches)) return false;
+    if (std::any_of(filter.must_not.begin(), filter.must_not.end(), matches)) return false;
+    if (!filter.should.empty() &&
+        std::none_of(filter.should.begin(), filter.should.end(), matches)) {
       return false;
     }
-    const auto count = std::count_if(filter.min_should.begin(), filter.min_should.end(), holds);
+    const auto count = std::count_if(filter.min_should.begin(), filter.min_should.end(), matches);
     return static_cast<uint64_t>(count) >= filter.min_should_count;
   }
 
  private:
-  bool Holds(const Condition& condition) {
+  bool Evaluate(const Condition& condition) {
     if (!ChargeWork(work::kLookup)) return false;
-    return std::visit([this](const auto& body) { return HoldsOne(body); }, condition.body);
+    return std::visit([this](const auto& body) { return EvaluateOne(body); }, condition.body);
   }
-  bool HoldsOne(const Filter& filter) { return Holds(filter); }
-  bool HoldsOne(const HasId& condition) {
+  bool EvaluateOne(const Filter& filter) { return Evaluate(filter); }
+  bool EvaluateOne(const HasId& condition) {
     return subject_.id != nullptr &&
            std::binary_search(condition.ids.begin(), condition.ids.end(), *subject_.id);
   }
-  bool HoldsOne(const HasIdSet& condition) {
+  bool EvaluateOne(const HasIdSet& condition) {
     ChargeWork(work::kRecord);
     StatusOr<bool> has =
         MakeError(Reason::kUnsupported,
@@ -48,24 +49,24 @@ class Matcher {
     if (!has.ok()) failure_ = has.status();
     return has.value_or(false);
   }
-  bool HoldsOne(const HasVector& condition) {
+  bool EvaluateOne(const HasVector& condition) {
     return std::find(subject_.vector_names.begin(), subject_.vector_names.end(), condition.name) !=
            subject_.vector_names.end();
   }
-  bool HoldsOne(const Slice& slice) { return subject_.id != nullptr && slice.Has(*subject_.id); }
-  bool HoldsOne(const Nested& nested) {
+  bool EvaluateOne(const Slice& slice) { return subject_.id != nullptr && slice.Has(*subject_.id); }
+  bool EvaluateOne(const Nested& nested) {
     std::vector<PayloadValue> objects;
     CollectValues(payload_, nested.path, &objects);
     return std::any_of(objects.begin(), objects.end(), [&](PayloadValue object) {
       return ChargeWork(work::kStep) && object.is_object() &&
-             Matcher({}, object, &failure_).Holds(nested.filter);
+             Matcher({}, object, &failure_).Evaluate(nested.filter);
     });
   }
-  bool HoldsOne(const FieldCondition& condition) {
+  bool EvaluateOne(const FieldCondition& condition) {
     std::vector<PayloadValue> values;
     CollectValues(payload_, condition.path, &values);
     if (condition.count.has_value()) {
-      const auto in_bounds = [&](uint64_t count) { return condition.count->Contain(count); };
+      const auto in_bounds = [&](uint64_t count) { return condition.count->Contains(count); };
       if (values.empty()) return in_bounds(0);
       return std::any_of(values.begin(), values.end(),
                          [&](PayloadValue value) { return in_bounds(CountOf(value)); });
@@ -77,11 +78,14 @@ class Matcher {
       return *condition.is_null == std::any_of(values.begin(), values.end(), HasNull);
     }
     FlattenArrays(&values);
-    return std::any_of(condition.tests.begin(), condition.tests.end(), [&](const ValueTest& test) {
-      if (condition.version != FilterVersion::kV1) return AnyPasses(test, values);
-      return std::any_of(values.begin(), values.end(),
-                         [&](PayloadValue value) { return filter_v1::Passes(test, value); });
-    });
+    return std::any_of(condition.predicates.begin(), condition.predicates.end(),
+                       [&](const ValuePredicate& predicate) {
+                         if (condition.version != FilterVersion::kV1)
+                           return AnyPasses(predicate, values);
+                         return std::any_of(values.begin(), values.end(), [&](PayloadValue value) {
+                           return filter_v1::Passes(predicate, value);
+                         });
+                       });
   }
 
   const FilterSubject& subject_;
@@ -100,10 +104,10 @@ StatusOr<bool> Matches(const Filter& filter, const FilterSubject& subject) {
 StatusOr<bool> MatchesParsed(const Filter& filter, const FilterSubject& subject,
                              PayloadValue payload) {
   Status failure;
-  const bool holds = Matcher(subject, payload, &failure).Holds(filter);
+  const bool matches = Matcher(subject, payload, &failure).Evaluate(filter);
   VECTRON_RETURN_IF_ERROR(failure);
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kStep));
-  return holds;
+  return matches;
 }
 
 }  // namespace vectron

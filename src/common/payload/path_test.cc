@@ -7,7 +7,7 @@ namespace {
 
 using Kind = PayloadPath::Step::Kind;
 
-TEST(PayloadPathTest, TakesKeysAndElementsApart) {
+TEST(PayloadPathTest, ParsesKeysAndArraySteps) {
   const auto path = PayloadPath::Parse(R"(a[1][50].b-c[]."d[.]e")");
   ASSERT_TRUE(path.ok()) << path.status();
   const std::vector<PayloadPath::Step> expected = {
@@ -17,14 +17,14 @@ TEST(PayloadPathTest, TakesKeysAndElementsApart) {
   EXPECT_EQ(path->steps, expected);
 }
 
-TEST(PayloadPathTest, PathsThatMeanTheSameHaveOneForm) {
+TEST(PayloadPathTest, EquivalentPathsHaveSameCanonicalForm) {
   EXPECT_EQ(PayloadPath::Parse(R"("a"."b_2"[007])")->ToString(), "a.b_2[7]");
   for (const char* text : {"a", "k\xc3\xa4se.x", R"("my field".x)", R"("")", R"(a."b.c"[][0])"}) {
     EXPECT_EQ(PayloadPath::Parse(text)->ToString(), text);
   }
 }
 
-TEST(PayloadPathTest, SaysWhereAPathGoesWrong) {
+TEST(PayloadPathTest, ErrorsIncludeByteOffset) {
   const auto error = [](std::string_view text) {
     return std::string(PayloadPath::Parse(text).status().message());
   };

@@ -7,7 +7,7 @@
 namespace vectron {
 namespace {
 
-TEST(UuidTest, EveryUsualFormHasOneCanonicalForm) {
+TEST(UuidTest, CanonicalizesAllCommonForms) {
   const std::string canonical = "0aaaaaaa-0bc0-4000-8000-00000000000f";
   for (const std::string text :
        {"0aaaaaaa-0bc0-4000-8000-00000000000f", "0AAAAAAA-0BC0-4000-8000-00000000000F",
@@ -17,7 +17,7 @@ TEST(UuidTest, EveryUsualFormHasOneCanonicalForm) {
   }
 }
 
-TEST(UuidTest, OtherTextsAreNone) {
+TEST(UuidTest, RejectsOtherStrings) {
   for (const std::string text :
        {"", "doc-3", "0aaaaaaa-0bc0-4000-8000-00000000000", "0aaaaaaa-0bc0-4000-8000-00000000000g",
         "0aaaaaaa-0bc0-4000-80000-0000000000f", "{0aaaaaaa0bc04000800000000000000f}",

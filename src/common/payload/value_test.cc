@@ -44,8 +44,8 @@ void Collect(PayloadValue value, const std::vector<Step>& steps, size_t taken,
   uint64_t i = 0;
   for (const PayloadValue element : array) {
     ChargeWork(work::kStep);
-    const bool is_meant = step.kind == Step::Kind::kEveryElement || i == step.element;
-    if (is_meant) Collect(element, steps, taken + 1, values);
+    const bool is_selected = step.kind == Step::Kind::kEveryElement || i == step.element;
+    if (is_selected) Collect(element, steps, taken + 1, values);
     ++i;
   }
 }
@@ -67,23 +67,24 @@ bool IsInside(const std::vector<GeoPoint>& ring, const GeoPoint& point) {
 }
 
 // Whether the strings among `values` together contain the tokens: all of them, or one for kAny.
-bool HasTokens(const MatchText& test, std::span<const PayloadValue> values) {
-  const std::vector<std::string>& wanted = test.tokens;
+bool HasTokens(const MatchText& predicate, std::span<const PayloadValue> values) {
+  const std::vector<std::string>& wanted = predicate.tokens;
   if (wanted.empty()) return false;  // for example, only stop words
-  const size_t required_count = test.kind == MatchText::Kind::kAny ? 1 : wanted.size();
+  const size_t required_count = predicate.kind == MatchText::Kind::kAny ? 1 : wanted.size();
   std::vector<bool> found(wanted.size());
   size_t found_count = 0;
   for (const PayloadValue value : values) {
     std::string_view text;
     if (value.get(text) != simdjson::SUCCESS) continue;
     if (!ChargeWork(text.size() * work::kTokenizedByte)) return false;
-    test.analyzer->ForEachToken(text, TextAnalyzer::Role::kStored, [&](std::string_view token) {
-      ChargeWork(work::kLookup);
-      const auto at = std::lower_bound(wanted.begin(), wanted.end(), token);
-      if (at == wanted.end() || *at != token || found[at - wanted.begin()]) return;
-      found[at - wanted.begin()] = true;
-      ++found_count;
-    });
+    predicate.analyzer->ForEachToken(
+        text, TextAnalyzer::Role::kStored, [&](std::string_view token) {
+          ChargeWork(work::kLookup);
+          const auto at = std::lower_bound(wanted.begin(), wanted.end(), token);
+          if (at == wanted.end() || *at != token || found[at - wanted.begin()]) return;
+          found[at - wanted.begin()] = true;
+          ++found_count;
+        });
     if (found_count >= required_count) return true;
   }
   return false;
@@ -105,14 +106,14 @@ bool PassesOne(const MatchText& match, PayloadValue value) {
 }
 bool PassesOne(const NumberRange& range, PayloadValue value) {
   const std::optional<ExactNumber> number = NumberOf(value);
-  return number.has_value() && range.Contain(*number);
+  return number.has_value() && range.Contains(*number);
 }
 bool PassesOne(const TimeRange& range, PayloadValue value) {
   std::string_view text;
   if (value.get(text) != simdjson::SUCCESS) return false;
   ChargeWork(text.size() * work::kParsedByte);
   const std::optional<int64_t> time = ParseTimeUs(text);
-  return time.has_value() && range.bounds.Contain(*time);
+  return time.has_value() && range.bounds.Contains(*time);
 }
 template <typename Area>
 bool PassesOne(const Area& area, PayloadValue value) {
@@ -142,8 +143,8 @@ std::string WithoutHugeIntegers(std::string_view json) {
       const auto [at, error] = std::from_chars(number.data(), end, integer);
       return error == std::errc() && at == end;
     };
-    const bool is_whole = number.find_first_of(".eE") == std::string_view::npos;
-    if (is_whole && !fits(int64_t{0}) && !fits(uint64_t{0})) out.append(".0");
+    const bool is_integer = number.find_first_of(".eE") == std::string_view::npos;
+    if (is_integer && !fits(int64_t{0}) && !fits(uint64_t{0})) out.append(".0");
     i += number.size();
   }
   return out;
@@ -194,32 +195,33 @@ bool MatchValues::HasString(std::string_view text) const {
   return std::binary_search(strings.begin(), strings.end(), text);
 }
 
-bool AnyPasses(const ValueTest& test, std::span<const PayloadValue> values) {
+bool AnyPasses(const ValuePredicate& predicate, std::span<const PayloadValue> values) {
   if (!ChargeWork(values.size() * work::kLookup)) return false;
-  const auto* const match = std::get_if<MatchText>(&test);
+  const auto* const match = std::get_if<MatchText>(&predicate);
   if (match != nullptr && match->uses_tokens() && match->kind != MatchText::Kind::kPhrase) {
     return HasTokens(*match, values);
   }
   return std::any_of(values.begin(), values.end(), [&](PayloadValue value) {
-    return std::visit([&](const auto& one) { return PassesOne(one, value); }, test);
+    return std::visit([&](const auto& one) { return PassesOne(one, value); }, predicate);
   });
 }
 
-bool HasSequence(const MatchText& test, std::string_view text) {
-  if (test.kind == MatchText::Kind::kPrefix) return text.starts_with(test.text);
-  if (test.kind == MatchText::Kind::kSubstring) {
+bool HasSequence(const MatchText& predicate, std::string_view text) {
+  if (predicate.kind == MatchText::Kind::kPrefix) return text.starts_with(predicate.text);
+  if (predicate.kind == MatchText::Kind::kSubstring) {
     if (!ChargeWork(text.size() * work::kParsedByte)) return false;
     // Unlike string_view::find, memmem takes linear time on repetitive input.
-    return memmem(text.data(), text.size(), test.text.data(), test.text.size()) != nullptr;
+    return memmem(text.data(), text.size(), predicate.text.data(), predicate.text.size()) !=
+           nullptr;
   }
-  VECTRON_CHECK(test.kind == MatchText::Kind::kPhrase);
+  VECTRON_CHECK(predicate.kind == MatchText::Kind::kPhrase);
   if (!ChargeWork(text.size() * work::kTokenizedByte)) return false;
-  const auto tokens = test.analyzer->Tokens(text, TextAnalyzer::Role::kPhrase);
+  const auto tokens = predicate.analyzer->Tokens(text, TextAnalyzer::Role::kPhrase);
   for (auto start = tokens.begin(); start != tokens.end(); ++start) {
     const auto [wanted, stored] =
-        std::mismatch(test.phrase.begin(), test.phrase.end(), start, tokens.end());
+        std::mismatch(predicate.phrase.begin(), predicate.phrase.end(), start, tokens.end());
     if (!ChargeWork(work::kLookup + static_cast<uint64_t>(stored - start) * work::kStep)) break;
-    if (wanted == test.phrase.end()) return true;
+    if (wanted == predicate.phrase.end()) return true;
   }
   return false;
 }

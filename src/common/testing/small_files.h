@@ -8,19 +8,19 @@ namespace vectron::testing {
 
 // Simulates a full disk. While this object exists, no file written by this process can grow beyond
 // `bytes`.
-class SmallFiles {
+class ScopedFileSizeLimit {
  public:
-  explicit SmallFiles(rlim_t bytes) : handler_(std::signal(SIGXFSZ, SIG_IGN)) {
+  explicit ScopedFileSizeLimit(rlim_t bytes) : handler_(std::signal(SIGXFSZ, SIG_IGN)) {
     getrlimit(RLIMIT_FSIZE, &before_);
     const rlimit small{bytes, before_.rlim_max};
     setrlimit(RLIMIT_FSIZE, &small);
   }
-  ~SmallFiles() {
+  ~ScopedFileSizeLimit() {
     setrlimit(RLIMIT_FSIZE, &before_);
     std::signal(SIGXFSZ, handler_);
   }
-  SmallFiles(const SmallFiles&) = delete;
-  SmallFiles& operator=(const SmallFiles&) = delete;
+  ScopedFileSizeLimit(const ScopedFileSizeLimit&) = delete;
+  ScopedFileSizeLimit& operator=(const ScopedFileSizeLimit&) = delete;
 
  private:
   void (*const handler_)(int);

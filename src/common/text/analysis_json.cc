@@ -16,13 +16,13 @@ namespace {
 
 using Value = simdjson::dom::element;
 
-Status Wrong(std::string_view key, std::string_view expected) {
+Status InvalidOption(std::string_view key, std::string_view expected) {
   return InvalidArgument(fmt::format("'{}': expected {}", key, expected));
 }
 
 Status ReadText(std::string_view key, Value value, std::string* text) {
   std::string_view found;
-  if (value.get(found) != simdjson::SUCCESS) return Wrong(key, "a string");
+  if (value.get(found) != simdjson::SUCCESS) return InvalidOption(key, "a string");
   text->assign(found);
   return OkStatus();
 }
@@ -30,7 +30,7 @@ Status ReadText(std::string_view key, Value value, std::string* text) {
 Status ReadLength(std::string_view key, Value value, std::optional<uint32_t>* length) {
   uint64_t number = 0;
   if (value.get(number) != simdjson::SUCCESS || number > UINT32_MAX) {
-    return Wrong(key, "a whole number from 0");
+    return InvalidOption(key, "a whole number from 0");
   }
   *length = static_cast<uint32_t>(number);
   return OkStatus();
@@ -38,7 +38,7 @@ Status ReadLength(std::string_view key, Value value, std::optional<uint32_t>* le
 
 Status ReadBool(std::string_view key, Value value, std::optional<bool>* option) {
   bool is_true = false;
-  if (value.get(is_true) != simdjson::SUCCESS) return Wrong(key, "true or false");
+  if (value.get(is_true) != simdjson::SUCCESS) return InvalidOption(key, "true or false");
   *option = is_true;
   return OkStatus();
 }
@@ -47,7 +47,7 @@ Status ReadTexts(std::string_view key, Value value, std::vector<std::string>* te
   texts->clear();
   if (value.is_null()) return OkStatus();
   simdjson::dom::array array;
-  if (value.get(array) != simdjson::SUCCESS) return Wrong(key, "an array of strings");
+  if (value.get(array) != simdjson::SUCCESS) return InvalidOption(key, "an array of strings");
   for (const Value element : array) {
     VECTRON_RETURN_IF_ERROR(ReadText(key, element, &texts->emplace_back()));
   }
@@ -62,7 +62,7 @@ Status ReadStopwords(Value value, TextAnalysis* text) {
     return ReadText("stopwords", value, &text->stopword_languages.emplace_back());
   simdjson::dom::object object;
   if (value.get(object) != simdjson::SUCCESS) {
-    return Wrong("stopwords", "a language, or an object with 'languages' and 'custom'");
+    return InvalidOption("stopwords", "a language, or an object with 'languages' and 'custom'");
   }
   for (const auto member : object) {
     if (member.key != "languages" && member.key != "custom") {
@@ -77,7 +77,8 @@ Status ReadStopwords(Value value, TextAnalysis* text) {
 // Accepts {"type":"snowball","language":"english"} or {"type":"none"}.
 Status ReadStemmer(Value value, TextAnalysis* text) {
   simdjson::dom::object object;
-  if (value.get(object) != simdjson::SUCCESS) return Wrong("stemmer", "an object with a 'type'");
+  if (value.get(object) != simdjson::SUCCESS)
+    return InvalidOption("stemmer", "an object with a 'type'");
   std::string type;
   std::string language;
   for (const auto member : object) {
@@ -139,7 +140,7 @@ Status SetTextOption(std::string_view key, std::string_view value, TextAnalysis*
   simdjson::dom::parser parser;
   Value parsed;
   if (const auto error = parser.parse(simdjson::padded_string(value)).get(parsed)) {
-    return Wrong(key, simdjson::error_message(error));
+    return InvalidOption(key, simdjson::error_message(error));
   }
   return SetTextOption(key, parsed, text);
 }

@@ -136,7 +136,7 @@ StatusOr<Bm25Embedding> EmbedBm25(std::string_view text, const Bm25Options& opti
   absl::btree_map<uint32_t, uint32_t> counts;
   size_t len = 0;
   const auto analyzer = TextAnalyzer::For(options.text);
-  const auto text_role = is_query ? TextAnalyzer::Role::kWanted : TextAnalyzer::Role::kStored;
+  const auto text_role = is_query ? TextAnalyzer::Role::kQuery : TextAnalyzer::Role::kStored;
   const auto count_token = [&](std::string_view token) { ++counts[IndexOf(token)]; };
   analyzer->ForEachToken(text, text_role, count_token, TextAnalyzer::Segmentation::kDictionary);
   for (const auto& [index, count] : counts) len += count;

@@ -25,7 +25,7 @@ uint32_t IndexOf(std::string_view word) {
 }
 
 // Uses published MurmurHash3 values. Clients negate hashes of 2^31 and above.
-TEST(Bm25Test, IndicesAreThoseOfClients) {
+TEST(Bm25Test, IndicesMatchFastembed) {
   EXPECT_EQ(IndexOf("hello"), 0x248bfa47u);
   EXPECT_EQ(IndexOf("test"), 0u - 0xba6bd213u);
   Bm25Options whole = Plain();
@@ -34,7 +34,7 @@ TEST(Bm25Test, IndicesAreThoseOfClients) {
   EXPECT_EQ(Embed(text, whole, Bm25Role::kQuery).indices.size(), 1u);
 }
 
-TEST(Bm25Test, TermsOfATextCountLessTheMoreThereAre) {
+TEST(Bm25Test, DocumentWeightsSaturateAndDependOnLength) {
   // "the" occurs twice in a text of average length, so its weight is 2 * 2.2 / (1.2 + 2).
   const Bm25Embedding found = Embed("the cat sat on the", Plain(), Bm25Role::kDocument);
   ASSERT_EQ(found.indices.size(), 4u);
@@ -50,14 +50,14 @@ TEST(Bm25Test, TermsOfATextCountLessTheMoreThereAre) {
   EXPECT_LT(longer.values[cat - longer.indices.begin()], 1.0f);
 }
 
-TEST(Bm25Test, QueriesHaveEachTermOnce) {
+TEST(Bm25Test, QueryTermsHaveUnitWeight) {
   const Bm25Embedding found = Embed("foo bar foo baz bar", Plain(), Bm25Role::kQuery);
   EXPECT_EQ(found.indices.size(), 3u);
   EXPECT_THAT(found.values, ElementsAre(1.0f, 1.0f, 1.0f));
   EXPECT_THAT(Embed("", Plain(), Bm25Role::kQuery).indices, IsEmpty());
 }
 
-TEST(Bm25Test, EnglishIsWhatIsMeantWhereNothingIsSaid) {
+TEST(Bm25Test, DefaultsToEnglish) {
   const auto options = ParseBm25Options("");
   ASSERT_TRUE(options.ok()) << options.status();
   EXPECT_EQ(Embed("I should not fear it", *options, Bm25Role::kQuery),
@@ -66,7 +66,7 @@ TEST(Bm25Test, EnglishIsWhatIsMeantWhereNothingIsSaid) {
   EXPECT_EQ(options->text, ParseBm25Options(R"({"language":"en"})")->text);
 }
 
-TEST(Bm25Test, OptionsAreReadAndRefused) {
+TEST(Bm25Test, ParsesAndValidatesOptions) {
   const auto options = ParseBm25Options(
       R"({"k":2,"b":0.5,"avg_len":20,"language":"german","tokenizer":"whitespace","stemmer":{"type":"none"}})");
   ASSERT_TRUE(options.ok()) << options.status();

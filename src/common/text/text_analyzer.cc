@@ -46,7 +46,7 @@ bool HasSpacelessScript(std::string_view word) {
 // own.
 class WordBreaker {
  public:
-  static WordBreaker& OfThisThread() {
+  static WordBreaker& ForCurrentThread() {
     thread_local WordBreaker breaker;
     return breaker;
   }
@@ -116,7 +116,7 @@ class TextAnalyzer::Run {
         return Split(text, IsWordCharacter, [&](std::string_view word) {
           if (!HasSpacelessScript(word)) return take(word);
           if (segmentation_ == Segmentation::kWithNgrams) return TakeUnspaced(word);
-          WordBreaker::OfThisThread().ForEachWord(word, take);
+          WordBreaker::ForCurrentThread().ForEachWord(word, take);
         });
       default:
         return Split(text, IsWordCharacter, take);
@@ -127,7 +127,7 @@ class TextAnalyzer::Run {
   // `text` has no spaces but may mix scripts.
   void TakeUnspaced(std::string_view text) {
     std::vector<std::string_view> segments;
-    WordBreaker::OfThisThread().ForEachWord(text, [&](std::string_view word) {
+    WordBreaker::ForCurrentThread().ForEachWord(text, [&](std::string_view word) {
       if (HasSpacelessScript(word)) return segments.push_back(word);
       TakeSegments(segments);
       segments.clear();
@@ -163,10 +163,10 @@ class TextAnalyzer::Run {
 
   void TakeWord(std::string_view word) {
     token_.assign(word);
-    analyzer_.Simplify(&token_);
+    analyzer_.NormalizeWord(&token_);
     const bool is_prefix = analyzer_.analysis_.tokenizer == Tokenizer::kPrefix;
     // Prefix queries keep stop words, because "the" may be the start of "theory".
-    if (!(is_prefix && role_ == Role::kWanted) && analyzer_.stopwords_.contains(token_)) return;
+    if (!(is_prefix && role_ == Role::kQuery) && analyzer_.stopwords_.contains(token_)) return;
     std::string_view token = token_;
     if (stemmer_ != nullptr) {
       const sb_symbol* const stem =
@@ -178,12 +178,12 @@ class TextAnalyzer::Run {
     }
     const size_t length = CountCharacters(token);
     if (length < analyzer_.len_min_ || analyzer_.len_min_ > analyzer_.len_max_) return;
-    if (is_prefix) return TakeBeginnings(token, std::min(length, analyzer_.len_max_));
+    if (is_prefix) return TakePrefixes(token, std::min(length, analyzer_.len_max_));
     if (length <= analyzer_.len_max_) visit_(token);
   }
 
-  void TakeBeginnings(std::string_view token, size_t len_max) {
-    if (role_ == Role::kWanted) return visit_(FirstCharacters(token, len_max));
+  void TakePrefixes(std::string_view token, size_t len_max) {
+    if (role_ == Role::kQuery) return visit_(FirstCharacters(token, len_max));
     for (size_t length = analyzer_.len_min_; length <= len_max; ++length) {
       visit_(FirstCharacters(token, length));
     }
@@ -209,7 +209,7 @@ TextAnalyzer::TextAnalyzer(const TextAnalysis& analysis)
   const auto add = [this](std::string_view word) {
     std::string composed;
     std::string simple(ComposeAccents(word, &composed));
-    Simplify(&simple);
+    NormalizeWord(&simple);
     stopwords_.insert(std::move(simple));
   };
   for (const std::string& language : analysis.stopword_languages) {
@@ -228,7 +228,7 @@ std::shared_ptr<const TextAnalyzer> TextAnalyzer::For(const TextAnalysis& analys
   return last;
 }
 
-void TextAnalyzer::Simplify(std::string* word) const {
+void TextAnalyzer::NormalizeWord(std::string* word) const {
   if (ascii_folding_) FoldToAscii(word);
   if (lowercase_) ToLower(word);
 }

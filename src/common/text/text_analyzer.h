@@ -28,7 +28,7 @@ class TextAnalyzer {
   // What the tokens are for. Matters only to the kPrefix and kMultilingual tokenizers.
   enum class Role : uint8_t {
     kStored,  // every token by which the text can be found, including prefixes and n-grams
-    kWanted,  // the tokens that a query requires
+    kQuery,   // the tokens that a query requires
     // The sequence that phrase matching compares. Scripts without spaces yield single characters,
     // because their word boundaries depend on context.
     kPhrase,
@@ -61,7 +61,7 @@ class TextAnalyzer {
   class Run;  // The state for tokenizing one text.
 
   // Applies ASCII folding and lowercasing, as needed for the stop word lookup.
-  void Simplify(std::string* word) const;
+  void NormalizeWord(std::string* word) const;
 
   const TextAnalysis analysis_;
   const bool lowercase_;

@@ -40,13 +40,13 @@ void Ballast::ReleaseIfFull() {
   if (space.ok() && space->free_bytes < bytes_) Release();
 }
 
-void Ballast::Take() {
+void Ballast::Allocate() {
   MutexLock lock(mutex_);
   if (held_ || is_unsupported_ || bytes_ == 0) return;
-  const Status taken = file_system_->Allocate(path_, bytes_);
-  held_ = taken.ok();
-  is_unsupported_ = ReasonOf(taken) == Reason::kUnsupported;
-  if (!taken.ok()) VECTRON_LOG_WARN("{}", std::string(taken.message()));
+  const Status allocated = file_system_->Allocate(path_, bytes_);
+  held_ = allocated.ok();
+  is_unsupported_ = ReasonOf(allocated) == Reason::kUnsupported;
+  if (!allocated.ok()) VECTRON_LOG_WARN("{}", std::string(allocated.message()));
 }
 
 }  // namespace vectron::consensus

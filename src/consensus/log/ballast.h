@@ -25,7 +25,7 @@ class Ballast {
   // Deletes the file if the free space is less than the ballast size.
   void ReleaseIfFull();
   // Allocates the file if it does not exist. Call when there is plenty of free space.
-  void Take();
+  void Allocate();
 
   uint64_t size_bytes() const { return bytes_; }
   bool held() const {

@@ -13,13 +13,13 @@ using vectron::testing::LogDisk;
 
 constexpr uint64_t kMiB = 1 << 20;
 
-TEST(BallastTest, IsTakenOnceFoundAgainAndGivenUp) {
+TEST(BallastTest, IsAllocatedOnceAndReleasedAfterReopen) {
   LogDisk disk;
-  disk.SetRoom(100 * kMiB);
+  disk.SetFreeBytes(100 * kMiB);
   Ballast ballast("log/ballast", 128 * kMiB, &disk);
   EXPECT_FALSE(ballast.held());
-  ballast.Take();
-  ballast.Take();
+  ballast.Allocate();
+  ballast.Allocate();
   EXPECT_TRUE(ballast.held());
   EXPECT_EQ(disk.GetSpace("log")->free_bytes, 96 * kMiB);
 
@@ -27,33 +27,33 @@ TEST(BallastTest, IsTakenOnceFoundAgainAndGivenUp) {
   EXPECT_TRUE(reopened.held());
   reopened.ReleaseIfFull();
   EXPECT_TRUE(reopened.held());
-  disk.SetRoom(1);
+  disk.SetFreeBytes(1);
   reopened.ReleaseIfFull();
   EXPECT_FALSE(reopened.held());
   EXPECT_EQ(disk.GetSpace("log")->free_bytes, 4 * kMiB + 1);
 }
 
-TEST(BallastTest, IsBoundedAndNoneWithoutAReserve) {
+TEST(BallastTest, SizeIsCappedAndZeroWithoutReserve) {
   LogDisk disk;
   EXPECT_EQ(Ballast("log/ballast", uint64_t{1} << 40, &disk).size_bytes(), 8 * kMiB);
   Ballast none("log/ballast", 0, &disk);
-  none.Take();
+  none.Allocate();
   EXPECT_FALSE(none.held());
   EXPECT_TRUE(disk.Files().empty());
 }
 
-TEST(BallastTest, TheMachinesFileSystemGivesTheRoomOrSaysWhyNot) {
+TEST(BallastTest, SystemFileSystemAllocatesOrReturnsError) {
   const std::string dir = ::testing::TempDir() + "ballast_test";
   std::filesystem::remove_all(dir);
   ASSERT_TRUE(SystemLogFileSystem().CreateDir(dir).ok());
-  const Status taken = SystemLogFileSystem().Allocate(dir + "/some", kMiB);
-  if (taken.ok()) {
+  const Status allocated = SystemLogFileSystem().Allocate(dir + "/some", kMiB);
+  if (allocated.ok()) {
     EXPECT_EQ(std::filesystem::file_size(dir + "/some"), kMiB);
   } else {
-    EXPECT_EQ(ReasonOf(taken), Reason::kUnsupported) << taken;
+    EXPECT_EQ(ReasonOf(allocated), Reason::kUnsupported) << allocated;
   }
-  const Status refused = SystemLogFileSystem().Allocate(dir + "/much", uint64_t{1} << 62);
-  EXPECT_FALSE(refused.ok());
+  const Status rejected = SystemLogFileSystem().Allocate(dir + "/much", uint64_t{1} << 62);
+  EXPECT_FALSE(rejected.ok());
   EXPECT_FALSE(std::filesystem::exists(dir + "/much"));
   std::filesystem::remove_all(dir);
 }

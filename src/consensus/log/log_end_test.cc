@@ -70,11 +70,11 @@ class LogEndTest : public ::testing::Test {
   }
 
   // Like FillTwoSegments, but in the legacy format without a durable watermark.
-  LogDisk::Image EarlierBuild() {
+  LogDisk::Image CreateLegacyLog() {
     FillTwoSegments();
-    EXPECT_TRUE(disk_.Remove(LogNotePath(options_.dir)).ok());
+    EXPECT_TRUE(disk_.Remove(DurableWatermarkPath(options_.dir)).ok());
     for (uint64_t i = 0; i < 2; ++i) {
-      disk_.Overwrite(Segments()[i], 0, EncodeSegmentHeader(i + 1, SegmentKind::kNotNoted));
+      disk_.Overwrite(Segments()[i], 0, EncodeSegmentHeader(i + 1, SegmentKind::kLegacy));
     }
     return disk_.Copy();
   }
@@ -91,12 +91,12 @@ class LogEndTest : public ::testing::Test {
   }
 
   // Expects two open attempts to fail with CORRUPTION and leave the files unchanged.
-  void ExpectRefused(const std::string& named) {
+  void ExpectCorruption(const std::string& expected_path) {
     const LogDisk::Image image = disk_.Copy();
     for (int i = 0; i < 2; ++i) {
       const Status status = TryOpen();
       EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
-      EXPECT_THAT(std::string(status.message()), HasSubstr(named));
+      EXPECT_THAT(std::string(status.message()), HasSubstr(expected_path));
       EXPECT_EQ(disk_.Copy(), image);
     }
   }
@@ -107,39 +107,39 @@ class LogEndTest : public ::testing::Test {
   uint64_t appended_ = 0;
 };
 
-TEST_F(LogEndTest, ADamagedLastSegmentIsRefusedAndKept) {
+TEST_F(LogEndTest, CorruptLastSegmentIsRejectedAndPreserved) {
   FillTwoSegments();
   const LogDisk::Image image = disk_.Copy();
   const std::string last = Segments().back();
   const uint64_t size = disk_.SizeOf(last);
-  const std::vector<std::function<void()>> damages = {
+  const std::vector<std::function<void()>> corruptions = {
       [&] { disk_.Overwrite(last, 0, std::string(4096, '\0')); },
       [&] { disk_.Overwrite(last, 0, std::string(kSegmentHeaderBytes, '\0')); },
       [&] { disk_.Overwrite(last, 0, std::string(512, '\0')); },
       [&] { disk_.Overwrite(last, 0, std::string(size, '\0')); },
-      [&] { disk_.Cut(last, 0); },
-      [&] { disk_.Cut(last, 1); },
-      [&] { disk_.Cut(last, kSegmentHeaderBytes); },
-      [&] { disk_.Cut(last, 60); },
-      [&] { disk_.Cut(last, 100); },
+      [&] { disk_.TruncateFile(last, 0); },
+      [&] { disk_.TruncateFile(last, 1); },
+      [&] { disk_.TruncateFile(last, kSegmentHeaderBytes); },
+      [&] { disk_.TruncateFile(last, 60); },
+      [&] { disk_.TruncateFile(last, 100); },
       [&] { disk_.Overwrite(last, 512, std::string(512, '\0')); },
   };
-  for (const auto& damage : damages) {
+  for (const auto& corrupt : corruptions) {
     disk_.Restore(image);
-    damage();
-    ExpectRefused(last);
+    corrupt();
+    ExpectCorruption(last);
   }
   disk_.Restore(image);
   ASSERT_TRUE(disk_.Remove(last).ok());
-  ExpectRefused(last);
+  ExpectCorruption(last);
   ASSERT_TRUE(disk_.Remove(Segments().front()).ok());
-  ExpectRefused(last);
+  ExpectCorruption(last);
   disk_.Restore(image);
   ASSERT_TRUE(TryOpen().ok());
   EXPECT_EQ(LastIndex(), appended_);
 }
 
-TEST_F(LogEndTest, ARecordThatWasSyncedBeforeTheNextIsNotDropped) {
+TEST_F(LogEndTest, RecordSyncedBeforeLaterRecordIsNotDropped) {
   options_.segment_bytes = 1 << 20;
   ASSERT_TRUE(TryOpen().ok());
   uint64_t start = 0;
@@ -160,43 +160,43 @@ TEST_F(LogEndTest, ARecordThatWasSyncedBeforeTheNextIsNotDropped) {
   disk_.Restore(image);
   store_.reset();
   ASSERT_TRUE(TryOpen().ok());
-  ASSERT_TRUE(disk_.Remove(LogNotePath(options_.dir)).ok());
-  disk_.Overwrite(last, 0, EncodeSegmentHeader(1, SegmentKind::kNotNoted));
+  ASSERT_TRUE(disk_.Remove(DurableWatermarkPath(options_.dir)).ok());
+  disk_.Overwrite(last, 0, EncodeSegmentHeader(1, SegmentKind::kLegacy));
   disk_.Overwrite(last, sector, std::string(512, '\0'));
-  ExpectRefused(last);
+  ExpectCorruption(last);
 }
 
-TEST_F(LogEndTest, AfterAStopNoTruncationGoesUnnoticed) {
+TEST_F(LogEndTest, AnyTruncationAfterCleanShutdownIsDetected) {
   FillTwoSegments();
   store_->Close();
   const LogDisk::Image image = disk_.Copy();
   const std::string last = Segments().back();
   for (uint64_t size = 0; size < disk_.SizeOf(last); size += 97) {
     disk_.Restore(image);
-    disk_.Cut(last, size);
-    ExpectRefused(last);
+    disk_.TruncateFile(last, size);
+    ExpectCorruption(last);
     disk_.Restore(image);
     disk_.Overwrite(last, size, std::string(disk_.SizeOf(last) - size, '\0'));
-    ExpectRefused(last);
+    ExpectCorruption(last);
   }
   disk_.Restore(image);
   ASSERT_TRUE(TryOpen().ok());
   EXPECT_EQ(LastIndex(), appended_);
 }
 
-TEST_F(LogEndTest, WhatAStartHasReadIsNoticedWhenItIsGone) {
+TEST_F(LogEndTest, LossOfRecoveredDataIsDetected) {
   FillTwoSegments();
   ASSERT_TRUE(TryOpen().ok());
   const std::string last = Segments().back();
-  disk_.Cut(last, disk_.SizeOf(last) / 2);
-  ExpectRefused(last);
+  disk_.TruncateFile(last, disk_.SizeOf(last) / 2);
+  ExpectCorruption(last);
 }
 
-TEST_F(LogEndTest, ATailBehindTheNoteIsDroppedAndACopyIsKept) {
+TEST_F(LogEndTest, TornTailAfterWatermarkIsDroppedAndSaved) {
   FillTwoSegments();
   const std::string last = Segments().back();
   const uint64_t size = disk_.SizeOf(last) - 100;
-  disk_.Cut(last, size);
+  disk_.TruncateFile(last, size);
   const std::string before = disk_.Copy().at(last);
   ASSERT_TRUE(TryOpen().ok());
   EXPECT_EQ(LastIndex(), appended_ - 1);
@@ -212,43 +212,43 @@ TEST_F(LogEndTest, ATailBehindTheNoteIsDroppedAndACopyIsKept) {
   EXPECT_THAT(disk_.Files(), ::testing::Not(Contains(last + ".dropped")));
 }
 
-TEST_F(LogEndTest, AStartWithoutRoomForACopyGoesOn) {
+TEST_F(LogEndTest, OpenSucceedsWithoutSpaceToSaveTornTail) {
   FillTwoSegments();
-  disk_.Cut(Segments().back(), disk_.SizeOf(Segments().back()) - 100);
-  disk_.SetRoom(0);
+  disk_.TruncateFile(Segments().back(), disk_.SizeOf(Segments().back()) - 100);
+  disk_.SetFreeBytes(0);
   ASSERT_TRUE(TryOpen().ok());
   EXPECT_EQ(LastIndex(), appended_ - 1);
 }
 
-TEST_F(LogEndTest, AMissingOrDamagedNoteIsRefused) {
+TEST_F(LogEndTest, MissingOrCorruptWatermarkIsRejected) {
   FillTwoSegments();
   const LogDisk::Image image = disk_.Copy();
-  const std::string note = LogNotePath(options_.dir);
-  ASSERT_TRUE(disk_.Remove(note).ok());
-  ExpectRefused(note);
-  for (uint64_t at = 0; at < image.at(note).size(); ++at) {
+  const std::string watermark = DurableWatermarkPath(options_.dir);
+  ASSERT_TRUE(disk_.Remove(watermark).ok());
+  ExpectCorruption(watermark);
+  for (uint64_t at = 0; at < image.at(watermark).size(); ++at) {
     disk_.Restore(image);
-    disk_.Flip(note, at);
+    disk_.FlipBit(watermark, at);
     const Status status = TryOpen();
     EXPECT_THAT(ReasonOf(status), AnyOf(Reason::kCorruption, Reason::kIncompatibleFormat)) << at;
-    EXPECT_THAT(std::string(status.message()), HasSubstr(note));
+    EXPECT_THAT(std::string(status.message()), HasSubstr(watermark));
     disk_.Restore(image);
-    disk_.Cut(note, at);
-    ExpectRefused(note);
+    disk_.TruncateFile(watermark, at);
+    ExpectCorruption(watermark);
   }
 }
 
-TEST_F(LogEndTest, ALogOfAnEarlierBuildHasNoNoteAndGetsOne) {
-  const LogDisk::Image image = EarlierBuild();
+TEST_F(LogEndTest, LegacyLogGetsWatermarkOnOpen) {
+  const LogDisk::Image image = CreateLegacyLog();
   // Corruption that is detectable without a watermark is still rejected.
   disk_.Overwrite(Segments().back(), 0, std::string(4096, '\0'));
-  ExpectRefused(Segments().back());
+  ExpectCorruption(Segments().back());
   disk_.Restore(image);
   ASSERT_TRUE(TryOpen().ok());
   EXPECT_EQ(LastIndex(), appended_);
   const std::string last = Segments().back();
-  disk_.Cut(last, disk_.SizeOf(last) / 2);
-  ExpectRefused(last);
+  disk_.TruncateFile(last, disk_.SizeOf(last) / 2);
+  ExpectCorruption(last);
 }
 
 std::vector<LogDisk::PowerLoss> PowerLosses() {
@@ -264,8 +264,8 @@ std::vector<LogDisk::PowerLoss> PowerLosses() {
 }
 
 // The legacy log's last segment is full, so the first open starts a new segment.
-TEST_F(LogEndTest, PowerMayGoAtEveryStepOfTheFirstStartAfterAnEarlierBuild) {
-  const LogDisk::Image image = EarlierBuild();
+TEST_F(LogEndTest, SurvivesPowerLossAtEveryStepOfLegacyUpgrade) {
+  const LogDisk::Image image = CreateLegacyLog();
   ASSERT_GE(disk_.SizeOf(Segments().back()), options_.segment_bytes);
   bool all_done = false;
   for (uint64_t steps = 0; !all_done; ++steps) {
@@ -288,7 +288,7 @@ TEST_F(LogEndTest, PowerMayGoAtEveryStepOfTheFirstStartAfterAnEarlierBuild) {
 
 // Cuts the power after each mutating disk call, with various subsets of the unsynced data
 // surviving.
-TEST_F(LogEndTest, PowerMayGoAtEveryStepOfMakingASegment) {
+TEST_F(LogEndTest, SurvivesPowerLossAtEveryStepOfSegmentCreation) {
   const std::vector<LogDisk::PowerLoss> losses = PowerLosses();
   bool all_done = false;
   for (uint64_t steps = 0; !all_done; ++steps) {

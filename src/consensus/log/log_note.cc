@@ -21,16 +21,18 @@ constexpr size_t kBytesMax = 4096;
 
 }  // namespace
 
-std::string LogNotePath(const std::string& dir) { return fmt::format("{}/{}", dir, kName); }
+std::string DurableWatermarkPath(const std::string& dir) {
+  return fmt::format("{}/{}", dir, kName);
+}
 
-StatusOr<std::optional<LogPosition>> ReadLogNote(const std::string& dir,
-                                                 LogFileSystem* file_system) {
+StatusOr<std::optional<LogPosition>> ReadDurableWatermark(const std::string& dir,
+                                                          LogFileSystem* file_system) {
   // Check for existence first, because Open would create the file.
   VECTRON_ASSIGN_OR_RETURN(const std::vector<std::string> names, file_system->List(dir));
   if (std::find(names.begin(), names.end(), kName) == names.end()) {
     return std::optional<LogPosition>();
   }
-  const std::string path = LogNotePath(dir);
+  const std::string path = DurableWatermarkPath(dir);
   VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<LogFile> file, file_system->Open(path));
   VECTRON_ASSIGN_OR_RETURN(const std::string content, file->Read(0, kBytesMax));
   VECTRON_ASSIGN_OR_RETURN(const std::string_view payload,
@@ -45,11 +47,13 @@ StatusOr<std::optional<LogPosition>> ReadLogNote(const std::string& dir,
   return std::optional(synced);
 }
 
-Status WriteLogNote(const std::string& dir, LogPosition synced, LogFileSystem* file_system) {
+Status WriteDurableWatermark(const std::string& dir, LogPosition synced,
+                             LogFileSystem* file_system) {
   std::string payload;
   PutFixed64(synced.segment, &payload);
   PutFixed64(synced.offset, &payload);
-  return file_system->Replace(LogNotePath(dir), WrapWithChecksum(kMagic, kFormat, payload));
+  return file_system->Replace(DurableWatermarkPath(dir),
+                              WrapWithChecksum(kMagic, kFormat, payload));
 }
 
 }  // namespace vectron::consensus

@@ -22,14 +22,15 @@ struct LogPosition {
 // log is known to be synced. It lets recovery detect a missing end of the log, which no later
 // record would reveal. It is only a lower bound: it is updated when a segment starts and when the
 // log is opened or closed, not for each record.
-std::string LogNotePath(const std::string& dir);
+std::string DurableWatermarkPath(const std::string& dir);
 
 // Returns nullopt if the file does not exist. CORRUPTION and INCOMPATIBLE_FORMAT errors name the
 // file.
-StatusOr<std::optional<LogPosition>> ReadLogNote(const std::string& dir,
-                                                 LogFileSystem* file_system);
+StatusOr<std::optional<LogPosition>> ReadDurableWatermark(const std::string& dir,
+                                                          LogFileSystem* file_system);
 
 // Atomically and durably replaces the watermark.
-Status WriteLogNote(const std::string& dir, LogPosition synced, LogFileSystem* file_system);
+Status WriteDurableWatermark(const std::string& dir, LogPosition synced,
+                             LogFileSystem* file_system);
 
 }  // namespace vectron::consensus

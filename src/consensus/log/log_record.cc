@@ -230,7 +230,7 @@ StatusOr<SegmentKind> CheckSegmentHeader(std::string_view bytes, uint64_t segmen
   if (stored_segment != segment) {
     return Corruption(fmt::format("the file holds segment {}", stored_segment));
   }
-  if (kind > static_cast<uint32_t>(SegmentKind::kNoted)) {
+  if (kind > static_cast<uint32_t>(SegmentKind::kWatermarked)) {
     return MakeError(Reason::kIncompatibleFormat,
                      fmt::format("segments of kind {} are not known to this program", kind));
   }

@@ -128,9 +128,9 @@ inline uint64_t PaddedBytes(uint64_t payload_bytes) {
 
 // Whether the durable watermark is advanced to the segment before its second record is written (see
 // durable_watermark.h). Older versions wrote segments without this guarantee.
-enum class SegmentKind : uint32_t { kNotNoted = 0, kNoted = 1 };
+enum class SegmentKind : uint32_t { kLegacy = 0, kWatermarked = 1 };
 
-std::string EncodeSegmentHeader(uint64_t segment, SegmentKind kind = SegmentKind::kNoted);
+std::string EncodeSegmentHeader(uint64_t segment, SegmentKind kind = SegmentKind::kWatermarked);
 // Errors: INCOMPATIBLE_FORMAT or CORRUPTION. The message does not include the file name.
 StatusOr<SegmentKind> CheckSegmentHeader(std::string_view bytes, uint64_t segment);
 

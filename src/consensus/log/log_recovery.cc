@@ -39,13 +39,13 @@ bool HasUnwrittenSector(std::string_view bytes, uint64_t offset) {
 }
 
 // Returns true if the whole record fits in `bytes` bytes, counted from the start of its header.
-bool HasRoom(const RecordHeader& header, uint64_t bytes) {
-  const uint64_t behind = bytes - kRecordHeaderBytes;
-  return header.payload_bytes <= behind && PaddedBytes(header.payload_bytes) <= behind;
+bool RecordFits(const RecordHeader& header, uint64_t bytes) {
+  const uint64_t available = bytes - kRecordHeaderBytes;
+  return header.payload_bytes <= available && PaddedBytes(header.payload_bytes) <= available;
 }
 
 // Describes the first block in a corrupt payload that fails its own checksum, or returns "".
-std::string DamagedGroup(std::string_view payload) {
+std::string DescribeCorruptBlock(std::string_view payload) {
   LogOpReader reader(payload);
   while (const auto op = reader.Next()) {
     if (!op->block.empty() && ChecksumOf(op->block) != op->block_checksum) {
@@ -67,7 +67,7 @@ StatusOr<std::unique_ptr<LogStore>> LogStore::Open(const Options& options,
 
 Status LogStore::Recover() {
   VECTRON_RETURN_IF_ERROR(file_system_->CreateDir(options_.dir));
-  VECTRON_ASSIGN_OR_RETURN(noted_, ReadLogNote(options_.dir, file_system_));
+  VECTRON_ASSIGN_OR_RETURN(watermark_, ReadDurableWatermark(options_.dir, file_system_));
   VECTRON_ASSIGN_OR_RETURN(const std::vector<uint64_t> ids, ListSegments());
   for (size_t i = 0; i < ids.size(); ++i) {
     VECTRON_RETURN_IF_ERROR(RecoverSegment(ids[i], i + 1 == ids.size()));
@@ -88,7 +88,7 @@ Status LogStore::MarkOpened() {
   opened.RequireSync();
   incarnation_ = next_sequence_;
   Status status = Write(opened);
-  if (status.ok()) status = NoteEnd();
+  if (status.ok()) status = AdvanceWatermark();
   if (status.ok() || ReasonOf(status) != Reason::kDiskFull) return status;
   VECTRON_LOG_WARN("{}", std::string(status.message()));
   return OkStatus();
@@ -106,15 +106,15 @@ StatusOr<std::vector<uint64_t>> LogStore::ListSegments() const {
       return Corruption(fmt::format("raft log: {} is missing", PathOf(ids[i - 1] + 1)));
     }
   }
-  if (noted_.has_value() && (ids.empty() || ids.back() < noted_->segment)) {
+  if (watermark_.has_value() && (ids.empty() || ids.back() < watermark_->segment)) {
     return Corruption(fmt::format("raft log: {} is missing, of which {} bytes were synced",
-                                  PathOf(noted_->segment), noted_->offset));
+                                  PathOf(watermark_->segment), watermark_->offset));
   }
   return ids;
 }
 
 uint64_t LogStore::SyncedBytes(uint64_t id) const {
-  return noted_.has_value() && noted_->segment == id ? noted_->offset : 0;
+  return watermark_.has_value() && watermark_->segment == id ? watermark_->offset : 0;
 }
 
 StatusOr<std::optional<SegmentKind>> LogStore::RecoverHeader(uint64_t id, bool is_last,
@@ -134,8 +134,8 @@ StatusOr<std::optional<SegmentKind>> LogStore::RecoverHeader(uint64_t id, bool i
       return Corruption(fmt::format("{}; {} bytes of it were synced", problem, SyncedBytes(id)));
     }
     if (!is_last) return Corruption(problem);
-    VECTRON_ASSIGN_OR_RETURN(const bool may_be_leftover, MayBeLeftover(id, file));
-    if (!may_be_leftover) return Corruption(problem);
+    VECTRON_ASSIGN_OR_RETURN(const bool may_be_incomplete, MayBeIncompleteSegment(id, file));
+    if (!may_be_incomplete) return Corruption(problem);
     VECTRON_RETURN_IF_ERROR(DropSegment(id, end, problem));
     return std::optional<SegmentKind>();
   }
@@ -146,13 +146,13 @@ StatusOr<std::optional<SegmentKind>> LogStore::RecoverHeader(uint64_t id, bool i
 
 // Returns true if a crash during segment creation could explain the file, in which case any of its
 // sectors may be missing. Nothing in it was acknowledged, because the watermark has not reached it.
-StatusOr<bool> LogStore::MayBeLeftover(uint64_t id, const LogFile& file) const {
+StatusOr<bool> LogStore::MayBeIncompleteSegment(uint64_t id, const LogFile& file) const {
   if (file.size() < kSegmentHeaderBytes + kRecordHeaderBytes) return true;
   VECTRON_ASSIGN_OR_RETURN(std::string bytes, file.Read(0, file.size()));
   if (IsZeros(bytes)) return true;
   // Without any watermark, this is either a legacy log, which proves nothing, or a new log, whose
   // first record shares a sector with the header.
-  if (!noted_.has_value()) return false;
+  if (!watermark_.has_value()) return false;
   bytes.erase(0, kSegmentHeaderBytes);
   Whiten(id, kSegmentHeaderBytes, bytes.data(), bytes.size());
   return !HasRecordAfter(id, bytes);
@@ -168,7 +168,7 @@ StatusOr<LogStore::FoundRecord> LogStore::ReadRecord(uint64_t id, const LogFile&
     record.problem = "has a damaged header";
     return record;
   }
-  if (!HasRoom(*record.header, end - offset)) {
+  if (!RecordFits(*record.header, end - offset)) {
     record.problem = "is cut off";
     return record;
   }
@@ -182,7 +182,7 @@ StatusOr<LogStore::FoundRecord> LogStore::ReadRecord(uint64_t id, const LogFile&
   }
   payload.resize(payload_bytes);
   if (ChecksumOf(payload) != record.header->payload_checksum) {
-    record.problem = "fails its checksum" + DamagedGroup(payload);
+    record.problem = "fails its checksum" + DescribeCorruptBlock(payload);
   }
   return record;
 }
@@ -223,11 +223,12 @@ Status LogStore::RecoverSegment(uint64_t id, bool is_last) {
     }
     next_sequence_ = sequence + 1;
     offset += kRecordHeaderBytes + PaddedBytes(record.header->payload_bytes);
-    if (kind == SegmentKind::kNoted && !noted_.has_value() && (!is_last || offset < end)) {
+    if (kind == SegmentKind::kWatermarked && !watermark_.has_value() &&
+        (!is_last || offset < end)) {
       return Corruption(
           fmt::format("raft log: {} is missing, which was there before the record "
                       "at offset {} of {}",
-                      LogNotePath(options_.dir), offset, path));
+                      DurableWatermarkPath(options_.dir), offset, path));
     }
   }
   if (offset >= SyncedBytes(id)) return OkStatus();
@@ -252,7 +253,7 @@ Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, 
   Whiten(id, offset, rest.data(), rest.size());
   const auto header = DecodeRecordHeader(rest, id);
   const bool is_cut_off =
-      rest.size() < kRecordHeaderBytes || (header.has_value() && !HasRoom(*header, rest.size()));
+      rest.size() < kRecordHeaderBytes || (header.has_value() && !RecordFits(*header, rest.size()));
   if (HasRecordAfter(id, std::string_view(rest).substr(1)) ||
       (!is_cut_off && !has_unwritten_sector)) {
     return Corruption(what);
@@ -266,7 +267,7 @@ Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, 
     return DropSegment(id, end, what);
   }
   Whiten(id, offset, rest.data(), rest.size());
-  const std::string copy = KeepCopy(id, rest);
+  const std::string copy = SaveDroppedBytes(id, rest);
   VECTRON_LOG_WARN(
       "{}: it was not completely written; unless the file was altered since, it was never "
       "acknowledged. {} bytes are dropped; {}",
@@ -278,7 +279,7 @@ Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, 
   return OkStatus();
 }
 
-std::string LogStore::KeepCopy(uint64_t id, std::string_view bytes) const {
+std::string LogStore::SaveDroppedBytes(uint64_t id, std::string_view bytes) const {
   const std::string path = DroppedPathOf(id);
   file_system_->Remove(path).IgnoreError();  // Remove any copy left by an earlier crash.
   Status status;

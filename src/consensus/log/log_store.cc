@@ -97,7 +97,7 @@ Status LogStore::ApplyOp(const LogOpView& op, Location location) {
   if (op.kind == LogOpKind::kDestroy) {
     const auto it = groups_.find(op.group);
     if (it == groups_.end()) return OkStatus();
-    CutFrom(LogIndex(), &it->second);
+    TruncateSuffix(LogIndex(), &it->second);
     groups_.erase(it);
     group_count_.store(groups_.size(), std::memory_order_relaxed);
     return OkStatus();
@@ -106,7 +106,7 @@ Status LogStore::ApplyOp(const LogOpView& op, Location location) {
   group_count_.store(groups_.size(), std::memory_order_relaxed);
   switch (op.kind) {
     case LogOpKind::kAppend:
-      CutFrom(op.index, &log);
+      TruncateSuffix(op.index, &log);
       return ApplyBlock(op, location, &log);
     case LogOpKind::kRewrite:
       return ApplyBlock(op, location, &log);
@@ -114,7 +114,7 @@ Status LogStore::ApplyOp(const LogOpView& op, Location location) {
       log.hard_state = op.hard_state;
       break;
     case LogOpKind::kTruncate:
-      CutUpTo(op.index, op.term, &log);
+      TruncatePrefix(op.index, op.term, &log);
       break;
     case LogOpKind::kMembership:
       log.membership = op.membership;
@@ -124,7 +124,7 @@ Status LogStore::ApplyOp(const LogOpView& op, Location location) {
       log.pending_snapshot = PendingSnapshot{op.index, op.term, std::string(op.membership)};
       break;
     case LogOpKind::kInstall:
-      CutFrom(LogIndex(), &log);
+      TruncateSuffix(LogIndex(), &log);
       log.conf_changes.clear();
       log.truncated_index = op.index;
       log.truncated_term = op.term;
@@ -137,7 +137,7 @@ Status LogStore::ApplyOp(const LogOpView& op, Location location) {
       log.membership = op.membership;
       log.membership_index = op.membership_index;
       log.pending_snapshot = op.pending;
-      CutUpTo(op.index, op.term, &log);
+      TruncatePrefix(op.index, op.term, &log);
       break;
     case LogOpKind::kDestroy:
       break;
@@ -169,31 +169,31 @@ Status LogStore::ApplyBlock(const LogOpView& op, Location location, GroupLog* lo
   Retain(chunk, log);
   // Appended blocks go at the end. A rewritten block replaces its original, which may be absent
   // during recovery if its segment was already deleted.
-  const auto place =
+  const auto pos =
       std::partition_point(log->chunks.begin(), log->chunks.end(),
                            [&](const Chunk& other) { return other.first < chunk.first; });
-  if (place != log->chunks.end() && place->first == chunk.first) {
-    Release(*place, log);
-    *place = chunk;
+  if (pos != log->chunks.end() && pos->first == chunk.first) {
+    Release(*pos, log);
+    *pos = chunk;
   } else {
-    log->chunks.insert(place, chunk);
+    log->chunks.insert(pos, chunk);
   }
   return OkStatus();
 }
 
-void LogStore::CutFrom(LogIndex index, GroupLog* log) {
+void LogStore::TruncateSuffix(LogIndex index, GroupLog* log) {
   while (!log->chunks.empty() && log->chunks.back().first >= index) {
     Release(log->chunks.back(), log);
     log->chunks.pop_back();
   }
   if (!log->chunks.empty() && log->chunks.back().last >= index) {
     log->chunks.back().last = LogIndex(index.value() - 1);
-    log->chunks.back().bytes_are_live = false;
+    log->chunks.back().is_live_to_block_end = false;
   }
   log->conf_changes.erase(log->conf_changes.lower_bound(index), log->conf_changes.end());
 }
 
-void LogStore::CutUpTo(LogIndex index, Term term, GroupLog* log) {
+void LogStore::TruncatePrefix(LogIndex index, Term term, GroupLog* log) {
   while (!log->chunks.empty() && log->chunks.front().last <= index) {
     Release(log->chunks.front(), log);
     log->chunks.pop_front();
@@ -224,7 +224,7 @@ Status LogStore::Write(const LogBatch& batch) {
   if (!failed_.ok()) return failed_;
   Status status;
   if (current_ == nullptr || current_->size() >= options_.segment_bytes) status = StartSegment();
-  if (status.ok()) status = NoteSegment();
+  if (status.ok()) status = AdvanceWatermarkToSegment();
   if (status.ok()) status = WriteRecord(batch);
   if (status.ok() && batch.must_sync()) status = SyncCurrent();
   if (!status.ok()) {
@@ -244,7 +244,7 @@ Status LogStore::Write(const LogBatch& batch) {
       }
       if (i > 0 && copied > options_.segment_bytes / 4) break;
       status = StartSegment();
-      if (status.ok()) status = NoteSegment();
+      if (status.ok()) status = AdvanceWatermarkToSegment();
       if (!status.ok() && ReasonOf(status) != Reason::kDiskFull) return failed_ = status;
       if (!status.ok()) break;
       DeleteDeadSegments();
@@ -370,7 +370,7 @@ Status LogStore::StartSegment() {
   if (current_ != nullptr) {
     // Recovery needs the watermark to distinguish an incomplete new segment from corruption. A
     // legacy log does not have one yet.
-    VECTRON_RETURN_IF_ERROR(noted_.has_value() ? SyncCurrent() : NoteEnd());
+    VECTRON_RETURN_IF_ERROR(watermark_.has_value() ? SyncCurrent() : AdvanceWatermark());
     MutexLock lock(mutex_);
     id = segments_.rbegin()->first + 1;
   }
@@ -414,31 +414,32 @@ Status LogStore::StartSegment() {
 // The segment's first record and directory entry are already synced. More records may be written,
 // and older segments deleted, only after this. Dropping a segment that the watermark has not
 // reached therefore loses nothing.
-Status LogStore::NoteSegment() {
+Status LogStore::AdvanceWatermarkToSegment() {
   uint64_t id = 0;
   {
     MutexLock lock(mutex_);
     id = segments_.rbegin()->first;
   }
-  return noted_.has_value() && noted_->segment == id ? OkStatus() : NoteEnd();
+  return watermark_.has_value() && watermark_->segment == id ? OkStatus() : AdvanceWatermark();
 }
 
-Status LogStore::NoteEnd() {
+Status LogStore::AdvanceWatermark() {
   VECTRON_RETURN_IF_ERROR(SyncCurrent());
   LogPosition end;
   {
     MutexLock lock(mutex_);
     end = {segments_.rbegin()->first, current_->size()};
   }
-  if (noted_ == end) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(Annotate(WriteLogNote(options_.dir, end, file_system_), "raft log"));
-  noted_ = end;
+  if (watermark_ == end) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(
+      Annotate(WriteDurableWatermark(options_.dir, end, file_system_), "raft log"));
+  watermark_ = end;
   return OkStatus();
 }
 
 void LogStore::Close() {
   if (!failed_.ok() || current_ == nullptr) return;
-  const Status noted = NoteEnd();
+  const Status status = AdvanceWatermark();
   if (!noted.ok()) VECTRON_LOG_WARN("{}", std::string(noted.message()));
 }
 
@@ -518,7 +519,7 @@ StatusOr<std::string> LogStore::ReadChunk(GroupId group, const Chunk& chunk,
                     PathOf(chunk.segment), group.value(), chunk.offset));
   }
   // Only part of the block may be live.
-  if (chunk.first == chunk.block_first && chunk.bytes_are_live) return block;
+  if (chunk.first == chunk.block_first && chunk.is_live_to_block_end) return block;
   size_t begin = 0;
   size_t end = 0;
   EntryReader reader(chunk.block_first, block);
@@ -558,7 +559,7 @@ StatusOr<EntryBlock> LogStore::Read(GroupId group, LogIndex first, LogIndex last
   chunks.front().first = first;
   if (chunks.back().last > last) {
     chunks.back().last = last;
-    chunks.back().bytes_are_live = false;
+    chunks.back().is_live_to_block_end = false;
   }
   EntryBlock result;
   result.first = first;

@@ -122,7 +122,7 @@ class LogStore {
     LogIndex block_first;  // First index of the whole block.
     LogIndex first;        // First live index.
     LogIndex last;
-    bool bytes_are_live = true;  // True if the live range extends to the end of the block.
+    bool is_live_to_block_end = true;  // True if the live range extends to the end of the block.
     Term term;
     uint64_t segment = 0;
     uint64_t offset = 0;  // File offset of the block.
@@ -160,7 +160,7 @@ class LogStore {
   // Returns nullopt if the segment's creation was interrupted and it was dropped.
   StatusOr<std::optional<SegmentKind>> RecoverHeader(uint64_t id, bool is_last,
                                                      const LogFile& file);
-  StatusOr<bool> MayBeLeftover(uint64_t id, const LogFile& file) const;
+  StatusOr<bool> MayBeIncompleteSegment(uint64_t id, const LogFile& file) const;
   struct FoundRecord {
     std::optional<RecordHeader> header;
     std::string payload;
@@ -172,7 +172,7 @@ class LogStore {
                      std::string_view what);
   Status DropSegment(uint64_t id, uint64_t bytes, std::string_view what);
   // Saves dropped bytes. Returns a message that gives the copy's path or the reason for failure.
-  std::string KeepCopy(uint64_t id, std::string_view bytes) const;
+  std::string SaveDroppedBytes(uint64_t id, std::string_view bytes) const;
   // Returns how many bytes of the segment the watermark guarantees to be synced.
   uint64_t SyncedBytes(uint64_t id) const;
   // Returns true if `bytes` contains a record that was written after record `next_sequence_` was
@@ -187,8 +187,9 @@ class LogStore {
   Status ApplyOp(const LogOpView& op, Location location) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Status ApplyBlock(const LogOpView& op, Location location, GroupLog* log)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void CutFrom(LogIndex index, GroupLog* log) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void CutUpTo(LogIndex index, Term term, GroupLog* log) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void TruncateSuffix(LogIndex index, GroupLog* log) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void TruncatePrefix(LogIndex index, Term term, GroupLog* log)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Retain(const Chunk& chunk, GroupLog* log) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Release(const Chunk& chunk, GroupLog* log) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -198,8 +199,8 @@ class LogStore {
   Status SyncCurrent();  // Any error is permanent.
   Status StartSegment();
   // Advances the watermark to the newest segment. Must precede that segment's second record.
-  Status NoteSegment();
-  Status NoteEnd();
+  Status AdvanceWatermarkToSegment();
+  Status AdvanceWatermark();
   LogBatch CheckpointBatch() const;
   bool IsOldestWorthCopying() const;
   // Copies the oldest segment's live entries into `batch`, stopping once it holds `bytes_max`.
@@ -215,7 +216,7 @@ class LogStore {
   uint64_t next_sequence_ = 1;
   uint32_t unsynced_count_ = 0;  // Records written since the last sync.
   std::shared_ptr<LogFile> current_;
-  std::optional<LogPosition> noted_;
+  std::optional<LogPosition> watermark_;
   Status failed_;
   std::string whitened_;  // Scratch buffer for AppendWhitened.
 

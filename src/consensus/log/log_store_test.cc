@@ -59,7 +59,7 @@ class LogStoreTest : public ::testing::Test {
   }
 
   // Expects writes to fail while syncs fail with `reason`, and to keep failing after syncs recover.
-  void ExpectAFailedSyncEndsTheLog(Reason reason) {
+  void ExpectSyncFailureIsPermanent(Reason reason) {
     LogBatch batch;
     batch.Append(kA, LogIndex(2), Block(Term(1), {"b"}));
     batch.RequireSync();
@@ -134,7 +134,7 @@ TEST_F(LogStoreTest, PurgeRemovesDeadEntriesAndKeepsLiveOnesThroughAnyCrash) {
   EXPECT_FALSE(store_->HasAbandonedEntries());
 }
 
-TEST_F(LogStoreTest, WritesAndRestartsMayComeBetweenTheStepsOfAPurge) {
+TEST_F(LogStoreTest, PurgeToleratesWritesAndRestartsBetweenSteps) {
   const std::string large(3 << 20, 'x');
   Open();
   for (uint64_t index = 1; index <= 5; ++index) Append(kA, index, 1, {large});
@@ -240,7 +240,7 @@ TEST_F(LogStoreTest, DeadSegmentsAreDeletedAndBytesAreWrittenOnce) {
   EXPECT_LT(store_->bytes_written(), 500 * 10'000 * 1.02);
 }
 
-TEST_F(LogStoreTest, ALogThatFallsSilentAfterATruncationIsSmallAtOnce) {
+TEST_F(LogStoreTest, IdleLogShrinksImmediatelyAfterTruncation) {
   options_.segment_bytes = 100'000;
   Open();
   Append(kB, 1, 1, {"old", "older"});
@@ -258,7 +258,7 @@ TEST_F(LogStoreTest, ALogThatFallsSilentAfterATruncationIsSmallAtOnce) {
   EXPECT_EQ(store_->GetState(kA)->truncated_index, LogIndex(95));
 }
 
-TEST_F(LogStoreTest, ALogThatFallsSilentIsSmallAlsoWhereSeveralOfItsSegmentsHaveOldEntries) {
+TEST_F(LogStoreTest, IdleLogShrinksWithLiveEntriesInSeveralSegments) {
   options_.segment_bytes = 100'000;
   Open();
   const std::string data(10'000, 'x');
@@ -309,7 +309,7 @@ TEST_F(LogStoreTest, DestroyedGroupIsForgotten) {
   EXPECT_EQ(Read(kA, 1, 1), "again");
 }
 
-TEST_F(LogStoreTest, UnsyncedRecordsMayBeLostAndSyncedOnesNever) {
+TEST_F(LogStoreTest, OnlyUnsyncedRecordsCanBeLost) {
   // Try the file lengths that a power loss could leave.
   Open();
   Append(kA, 1, 1, {"first"});
@@ -319,7 +319,7 @@ TEST_F(LogStoreTest, UnsyncedRecordsMayBeLostAndSyncedOnesNever) {
   const auto image = disk_.Copy();
   for (uint64_t size = synced; size <= written; size += 7) {
     disk_.Restore(image);
-    disk_.Cut(LastFile(), size);
+    disk_.TruncateFile(LastFile(), size);
     Open();
     EXPECT_EQ(Read(kA, 1, 1), "first");
     const LogIndex last = store_->GetState(kA)->last_index;
@@ -341,7 +341,7 @@ TEST_F(LogStoreTest, PartlyWrittenLastRecordIsDropped) {
   EXPECT_EQ(store_->GetState(kA)->last_index, LogIndex(1));
 }
 
-TEST_F(LogStoreTest, EveryFlippedByteOfASyncedRecordIsFound) {
+TEST_F(LogStoreTest, EveryFlippedByteOfSyncedRecordIsDetected) {
   Open();
   Append(kA, 1, 1, {"first entry", "second entry"});
   Append(kB, 1, 1, {"other"});
@@ -349,7 +349,7 @@ TEST_F(LogStoreTest, EveryFlippedByteOfASyncedRecordIsFound) {
   const std::string file = LastFile();
   for (uint64_t at = 0; at < disk_.SizeOf(file); ++at) {
     disk_.Restore(image);
-    disk_.Flip(file, at);
+    disk_.FlipBit(file, at);
     const Status status = TryOpen();
     ASSERT_FALSE(status.ok()) << "byte " << at;
     const Reason reason = ReasonOf(status);
@@ -358,7 +358,7 @@ TEST_F(LogStoreTest, EveryFlippedByteOfASyncedRecordIsFound) {
   }
 }
 
-TEST_F(LogStoreTest, AFlipInTheLastRecordIsFoundAlsoWhereTheDataIsZeros) {
+TEST_F(LogStoreTest, BitFlipInZeroFilledLastRecordIsDetected) {
   // For several record lengths, flip a bit in every sector, including the final partial one.
   for (const size_t bytes : {5000, 5001, 5120, 5330, 5336, 5341, 5400}) {
     disk_.Restore({});
@@ -371,7 +371,7 @@ TEST_F(LogStoreTest, AFlipInTheLastRecordIsFoundAlsoWhereTheDataIsZeros) {
     const auto image = disk_.Copy();
     const auto expect_found = [&](uint64_t at) {
       disk_.Restore(image);
-      disk_.Flip(file, at);
+      disk_.FlipBit(file, at);
       const Status status = TryOpen();
       ASSERT_EQ(ReasonOf(status), Reason::kCorruption) << "byte " << at << " of " << end;
       EXPECT_THAT(std::string(status.message()),
@@ -383,7 +383,7 @@ TEST_F(LogStoreTest, AFlipInTheLastRecordIsFoundAlsoWhereTheDataIsZeros) {
   }
 }
 
-TEST_F(LogStoreTest, ARecordOfZerosThatWasTornIsDropped) {
+TEST_F(LogStoreTest, TornZeroFilledRecordIsDropped) {
   Open();
   Append(kA, 1, 1, {"first"});
   const uint64_t synced = disk_.SizeOf(LastFile());
@@ -399,13 +399,13 @@ TEST_F(LogStoreTest, ARecordOfZerosThatWasTornIsDropped) {
   }
 }
 
-TEST_F(LogStoreTest, CorruptionNamesFilePlaceAndGroup) {
+TEST_F(LogStoreTest, CorruptionErrorNamesFileOffsetAndGroup) {
   Open();
   Append(kA, 1, 1, {"first entry"});
   const uint64_t start = disk_.SizeOf(LastFile());
   Append(kA, 2, 1, {"second entry"});
   Append(kB, 1, 1, {"other"});
-  disk_.Flip(LastFile(), start + kRecordHeaderBytes + 70);
+  disk_.FlipBit(LastFile(), start + kRecordHeaderBytes + 70);
   const Status status = TryOpen();
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption);
   EXPECT_THAT(std::string(status.message()),
@@ -414,10 +414,10 @@ TEST_F(LogStoreTest, CorruptionNamesFilePlaceAndGroup) {
                                ::testing::HasSubstr("entries 2 to 2 of group 3")));
 }
 
-TEST_F(LogStoreTest, DamageWhileOpenIsFoundByReading) {
+TEST_F(LogStoreTest, ReadDetectsCorruptionAfterOpen) {
   Open();
   Append(kA, 1, 1, {"first entry"});
-  disk_.Flip(LastFile(), disk_.SizeOf(LastFile()) - 12);
+  disk_.FlipBit(LastFile(), disk_.SizeOf(LastFile()) - 12);
   const auto block = store_->Read(kA, LogIndex(1), LogIndex(1), 100);
   EXPECT_EQ(ReasonOf(block.status()), Reason::kCorruption);
   EXPECT_THAT(std::string(block.status().message()), ::testing::HasSubstr("group 3"));
@@ -433,7 +433,7 @@ TEST_F(LogStoreTest, MissingSegmentIsCorruption) {
   EXPECT_EQ(ReasonOf(TryOpen()), Reason::kCorruption);
 }
 
-TEST_F(LogStoreTest, LostFirstSegmentIsAHole) {
+TEST_F(LogStoreTest, MissingFirstSegmentIsCorruption) {
   options_.segment_bytes = 1000;
   Open();
   for (uint64_t i = 1; i <= 10; ++i) Append(kA, i, 1, {std::string(600, 'x')});
@@ -443,7 +443,7 @@ TEST_F(LogStoreTest, LostFirstSegmentIsAHole) {
   EXPECT_THAT(std::string(status.message()), ::testing::HasSubstr("group 3"));
 }
 
-TEST_F(LogStoreTest, CommittedEntriesThatAreMissingAreCorruption) {
+TEST_F(LogStoreTest, MissingCommittedEntriesAreCorruption) {
   Open();
   LogBatch batch;
   batch.SetHardState(kA, {Term(1), ReplicaId(1), LogIndex(5)});
@@ -453,7 +453,7 @@ TEST_F(LogStoreTest, CommittedEntriesThatAreMissingAreCorruption) {
   EXPECT_THAT(std::string(status.message()), ::testing::HasSubstr("were committed"));
 }
 
-TEST_F(LogStoreTest, OtherFormatIsRefused) {
+TEST_F(LogStoreTest, UnknownFormatVersionIsRejected) {
   Open();
   const std::string header = EncodeSegmentHeader(1);
   std::string other = header.substr(0, 8);
@@ -464,24 +464,24 @@ TEST_F(LogStoreTest, OtherFormatIsRefused) {
   EXPECT_EQ(ReasonOf(TryOpen()), Reason::kIncompatibleFormat);
 }
 
-TEST_F(LogStoreTest, FullDiskIsSaidAndNothingIsLost) {
+TEST_F(LogStoreTest, FullDiskReturnsErrorAndLosesNothing) {
   Open();
   Append(kA, 1, 1, {"a"});
   LogBatch batch;
   batch.Append(kA, LogIndex(2), Block(Term(1), {std::string(10'000, 'x')}));
   batch.RequireSync();
-  disk_.SetRoom(5000);
+  disk_.SetFreeBytes(5000);
   EXPECT_EQ(ReasonOf(store_->Write(batch)), Reason::kDiskFull);
   EXPECT_EQ(ReasonOf(store_->Write(batch)), Reason::kDiskFull);
   EXPECT_EQ(Read(kA, 1, 1), "a");
   EXPECT_EQ(store_->GetState(kA)->last_index, LogIndex(1));
-  disk_.SetRoom(1 << 20);
+  disk_.SetFreeBytes(1 << 20);
   EXPECT_TRUE(store_->Write(batch).ok());
   Open();
   EXPECT_EQ(store_->GetState(kA)->last_index, LogIndex(2));
 }
 
-TEST_F(LogStoreTest, FullDiskAtASegmentsEndIsSaid) {
+TEST_F(LogStoreTest, FullDiskDuringSegmentRolloverReturnsError) {
   options_.segment_bytes = 1000;
   Open();
   Append(kA, 1, 1, {std::string(2000, 'x')});
@@ -489,51 +489,51 @@ TEST_F(LogStoreTest, FullDiskAtASegmentsEndIsSaid) {
   batch.Append(kA, LogIndex(2), Block(Term(1), {"b"}));
   batch.RequireSync();
   // The last values leave space for the new segment but not for the watermark.
-  for (const uint64_t room : {0, 10, 40, 100, 180, 0, 10}) {
-    disk_.SetRoom(room);
-    EXPECT_EQ(ReasonOf(store_->Write(batch)), Reason::kDiskFull) << room;
+  for (const uint64_t free_bytes : {0, 10, 40, 100, 180, 0, 10}) {
+    disk_.SetFreeBytes(free_bytes);
+    EXPECT_EQ(ReasonOf(store_->Write(batch)), Reason::kDiskFull) << free_bytes;
   }
   EXPECT_EQ(Segments().size(), 2u);
-  disk_.SetRoom(1 << 20);
+  disk_.SetFreeBytes(1 << 20);
   EXPECT_TRUE(store_->Write(batch).ok());
   Open();
   EXPECT_EQ(Read(kA, 2, 2), "b");
 }
 
-TEST_F(LogStoreTest, FailedSyncEndsTheLog) {
+TEST_F(LogStoreTest, SyncFailureIsPermanent) {
   Open();
   Append(kA, 1, 1, {"a"});
-  ExpectAFailedSyncEndsTheLog(Reason::kInternal);
+  ExpectSyncFailureIsPermanent(Reason::kInternal);
   EXPECT_EQ(Read(kA, 1, 1), "a");
 }
 
 // A file system that reports a full disk only at sync time may have dropped the dirty pages, and a
 // later sync would not report that.
-TEST_F(LogStoreTest, ASyncThatFindsNoRoomEndsTheLogToo) {
+TEST_F(LogStoreTest, DiskFullDuringSyncIsPermanent) {
   Open();
   Append(kA, 1, 1, {"a"});
-  ExpectAFailedSyncEndsTheLog(Reason::kDiskFull);
+  ExpectSyncFailureIsPermanent(Reason::kDiskFull);
   EXPECT_EQ(Read(kA, 1, 1), "a");
 }
 
-TEST_F(LogStoreTest, ASyncOfAFullSegmentThatFindsNoRoomEndsTheLogToo) {
+TEST_F(LogStoreTest, DiskFullDuringRolloverSyncIsPermanent) {
   options_.segment_bytes = 1000;
   Open();
   Append(kA, 1, 1, {std::string(2000, 'x')}, /*sync=*/false);
-  ExpectAFailedSyncEndsTheLog(Reason::kDiskFull);
+  ExpectSyncFailureIsPermanent(Reason::kDiskFull);
   EXPECT_EQ(Segments().size(), 1u);
 }
 
-TEST_F(LogStoreTest, APartOfARecordThatCannotBeRemovedEndsTheLog) {
+TEST_F(LogStoreTest, FailureToRemovePartialRecordIsPermanent) {
   Open();
   Append(kA, 1, 1, {"a"});
   LogBatch batch;
   batch.Append(kA, LogIndex(2), Block(Term(1), {std::string(10'000, 'x')}));
   batch.RequireSync();
-  disk_.SetRoom(5000);
+  disk_.SetFreeBytes(5000);
   disk_.FailTruncations(true);
   EXPECT_EQ(ReasonOf(store_->Write(batch)), Reason::kInternal);
-  disk_.SetRoom(1 << 20);
+  disk_.SetFreeBytes(1 << 20);
   disk_.FailTruncations(false);
   EXPECT_EQ(ReasonOf(store_->Write(batch)), Reason::kInternal);
   // Recovery drops the partial record.
@@ -542,7 +542,7 @@ TEST_F(LogStoreTest, APartOfARecordThatCannotBeRemovedEndsTheLog) {
   EXPECT_EQ(store_->GetState(kA)->last_index, LogIndex(1));
 }
 
-TEST_F(LogStoreTest, EveryOpeningHasAnIncarnationOfItsOwn) {
+TEST_F(LogStoreTest, IncarnationIncreasesOnEveryOpen) {
   Open();
   const uint64_t first = store_->incarnation();
   Open();

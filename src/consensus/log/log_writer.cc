@@ -46,7 +46,7 @@ void LogWriter::Submit(LogBatch batch, Done done) {
   wake_.NotifyOne();
 }
 
-std::deque<LogWriter::Write> LogWriter::TakeSome() {
+std::deque<LogWriter::Write> LogWriter::TakeWritesForRecord() {
   std::deque<Write> taken;
   size_t bytes = 0;
   while (!queue_.empty() &&
@@ -88,7 +88,7 @@ bool LogWriter::Poll() {
   {
     MutexLock lock(mutex_);
     if (queue_.empty()) return false;
-    writes = TakeSome();
+    writes = TakeWritesForRecord();
   }
   const Status status = WriteAll(&writes);
   if (ReasonOf(status) == Reason::kDiskFull) {
@@ -110,7 +110,7 @@ void LogWriter::Run() {
       MutexLock lock(mutex_);
       while (queue_.empty() && !stopping_) wake_.Wait(mutex_);
       if (queue_.empty()) return;
-      writes = TakeSome();
+      writes = TakeWritesForRecord();
     }
     Status status = WriteAll(&writes);
     while (ReasonOf(status) == Reason::kDiskFull) {

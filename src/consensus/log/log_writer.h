@@ -49,7 +49,7 @@ class LogWriter {
 
   void Run();
   // Dequeues the writes for one record.
-  std::deque<Write> TakeSome() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  std::deque<Write> TakeWritesForRecord() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Status WriteAll(std::deque<Write>* writes);
 
   LogStore* const store_;

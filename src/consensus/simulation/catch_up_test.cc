@@ -23,7 +23,7 @@ class CatchUpTest : public testing::SimTest {
  protected:
   // Makes node 3 miss `count` writes per group, each too large to share a message. Then restarts
   // the other nodes to empty their entry caches.
-  static void LeaveBehind(SimCluster* cluster, int group_count, int count, Duration read) {
+  static void MakeFollowerLag(SimCluster* cluster, int group_count, int count, Duration read) {
     const std::string large(1'300'000, 'x');
     for (int group = 0; group < group_count; ++group) {
       ASSERT_TRUE(cluster->Write(SimCluster::Group(group), "a").has_value());
@@ -43,20 +43,20 @@ class CatchUpTest : public testing::SimTest {
   }
 };
 
-TEST_F(CatchUpTest, EachPartOfTheLogIsReadOnce) {
+TEST_F(CatchUpTest, EachLogBlockIsReadOnce) {
   SimCluster cluster(Nodes(3));
-  ASSERT_NO_FATAL_FAILURE(LeaveBehind(&cluster, 1, 30, kRead));
+  ASSERT_NO_FATAL_FAILURE(MakeFollowerLag(&cluster, 1, 30, kRead));
   cluster.Restart(3);
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 31); }, 35 * kRead));
   EXPECT_EQ(cluster.machine(3, kGroup).restore_count(), 0);
 }
 
-TEST_F(CatchUpTest, ManyGroupsCatchUpAtOnce) {
+TEST_F(CatchUpTest, ManyGroupsCatchUpConcurrently) {
   constexpr int kGroups = 6;
   SimCluster::Options options = Nodes(3);
   options.group_count = kGroups;
   SimCluster cluster(options);
-  ASSERT_NO_FATAL_FAILURE(LeaveBehind(&cluster, kGroups, 8, kRead));
+  ASSERT_NO_FATAL_FAILURE(MakeFollowerLag(&cluster, kGroups, 8, kRead));
   cluster.Restart(3);
   const auto all_converged = [&] {
     for (int group = 0; group < kGroups; ++group) {
@@ -70,7 +70,7 @@ TEST_F(CatchUpTest, ManyGroupsCatchUpAtOnce) {
 // A node that lost its disk rejoins as a new replica and receives the log from the start.
 TEST_F(CatchUpTest, NewReplicaIsSentTheWholeLog) {
   SimCluster cluster(Nodes(3));
-  ASSERT_NO_FATAL_FAILURE(LeaveBehind(&cluster, 1, 20, kRead));
+  ASSERT_NO_FATAL_FAILURE(MakeFollowerLag(&cluster, 1, 20, kRead));
   cluster.StartJoining(4, kGroup);
   const std::vector<Member> members = {{ReplicaId(1), NodeId(1), false},
                                        {ReplicaId(2), NodeId(2), false},
@@ -81,9 +81,9 @@ TEST_F(CatchUpTest, NewReplicaIsSentTheWholeLog) {
   EXPECT_EQ(cluster.machine(4, kGroup).restore_count(), 0);
 }
 
-TEST_F(CatchUpTest, WhatIsLostIsSentAgain) {
+TEST_F(CatchUpTest, LostEntriesAreResent) {
   SimCluster cluster(Nodes(3));
-  ASSERT_NO_FATAL_FAILURE(LeaveBehind(&cluster, 1, 30, milliseconds(20)));
+  ASSERT_NO_FATAL_FAILURE(MakeFollowerLag(&cluster, 1, 30, milliseconds(20)));
   cluster.network().SetLoss(20);
   cluster.Restart(3);
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 31); }));

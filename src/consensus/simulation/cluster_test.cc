@@ -26,7 +26,7 @@ TEST_F(ClusterTest, WritesReachAllReplicas) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 20); }));
 }
 
-TEST_F(ClusterTest, LeaderWhoseDiskHangsHandsOverAndKeepsNobodyWaiting) {
+TEST_F(ClusterTest, LeaderWithStalledDiskTransfersLeadershipAndFailsRequests) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int stalled = cluster.LeaderOf(kGroup);
@@ -49,7 +49,7 @@ TEST_F(ClusterTest, LeaderWhoseDiskHangsHandsOverAndKeepsNobodyWaiting) {
   EXPECT_FALSE(cluster.host(stalled).GetStatus(kGroup)->is_stalled);
 }
 
-TEST_F(ClusterTest, FollowerThatIsBehindLeavesReadsAndTheLeadToOthers) {
+TEST_F(ClusterTest, LaggingFollowerRejectsReadsAndIsNotElected) {
   for (const int nth : {0, 1}) {  // One of the two followers would campaign first.
     SimCluster cluster(Nodes(3));
     ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
@@ -75,7 +75,7 @@ TEST_F(ClusterTest, FollowerThatIsBehindLeavesReadsAndTheLeadToOthers) {
   }
 }
 
-TEST_F(ClusterTest, FollowerThatFindsNoLeaderDoesNotUseUpTheDeadline) {
+TEST_F(ClusterTest, LeaderlessFollowerFailsRequestsBeforeDeadline) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int alone = cluster.LeaderOf(kGroup) % 3 + 1;
@@ -93,7 +93,7 @@ TEST_F(ClusterTest, FollowerThatFindsNoLeaderDoesNotUseUpTheDeadline) {
   EXPECT_EQ(ReasonOf(read), Reason::kUnavailable);
 }
 
-TEST_F(ClusterTest, OrderToHandOverToTheDeadHoldsNoWriteUp) {
+TEST_F(ClusterTest, TransferToDeadReplicaDoesNotBlockWrites) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
@@ -106,7 +106,7 @@ TEST_F(ClusterTest, OrderToHandOverToTheDeadHoldsNoWriteUp) {
   EXPECT_LT(cluster.clock().Now() - begin, milliseconds(50));
 }
 
-TEST_F(ClusterTest, FollowersNameTheLeader) {
+TEST_F(ClusterTest, FollowerReturnsLeaderHint) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
@@ -134,7 +134,7 @@ TEST_F(ClusterTest, EveryReplicaServesLinearizableReads) {
   }
 }
 
-TEST_F(ClusterTest, BrokenConnectionMovesLeadershipAtOnce) {
+TEST_F(ClusterTest, BrokenConnectionTriggersFastFailover) {
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     SimCluster::Options options = Nodes(3);
     options.seed = seed;
@@ -150,7 +150,7 @@ TEST_F(ClusterTest, BrokenConnectionMovesLeadershipAtOnce) {
   }
 }
 
-TEST_F(ClusterTest, SlowDisksAreGivenTimeToVote) {
+TEST_F(ClusterTest, ElectionWaitsForSlowDisksToPersistVotes) {
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     SimCluster::Options options = Nodes(3);
     options.seed = seed;
@@ -164,25 +164,25 @@ TEST_F(ClusterTest, SlowDisksAreGivenTimeToVote) {
   }
 }
 
-TEST_F(ClusterTest, ReadThatTheLostLeaderWasAskedForIsAnsweredByTheNext) {
+TEST_F(ClusterTest, PendingReadIsRetriedOnNewLeader) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
   const TimePoint start = cluster.clock().Now();
-  int answers = 0;
+  int response_count = 0;
   for (int node = 1; node <= 3; ++node) {
     if (node == leader) continue;
     cluster.host(node).ReadIndex(kGroup, kNoDeadline, [&](StatusOr<LogIndex> index) {
-      if (index.ok()) ++answers;
+      if (index.ok()) ++response_count;
     });
   }
   cluster.host(leader % 3 + 1).Poll();
   cluster.Crash(leader);
-  ASSERT_TRUE(cluster.RunUntil([&] { return answers == 2; }));
+  ASSERT_TRUE(cluster.RunUntil([&] { return response_count == 2; }));
   EXPECT_LT(cluster.clock().Now() - start, milliseconds(80));
 }
 
-TEST_F(ClusterTest, SilentLeaderIsReplacedByTheElectionTimeout) {
+TEST_F(ClusterTest, PartitionedLeaderIsReplacedAfterElectionTimeout) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
@@ -201,7 +201,7 @@ TEST_F(ClusterTest, SilentLeaderIsReplacedByTheElectionTimeout) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 2); }));
 }
 
-TEST_F(ClusterTest, WriteWithoutAMajorityHasAnUnknownOutcome) {
+TEST_F(ClusterTest, WriteWithoutQuorumHasUnknownOutcome) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
@@ -213,7 +213,7 @@ TEST_F(ClusterTest, WriteWithoutAMajorityHasAnUnknownOutcome) {
   EXPECT_EQ(ReasonOf(status), Reason::kOutcomeUnknown) << status;
 }
 
-TEST_F(ClusterTest, ReplacedProposalIsKnownNotToBeDone) {
+TEST_F(ClusterTest, OverwrittenProposalIsReportedAsNotApplied) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
@@ -231,7 +231,7 @@ TEST_F(ClusterTest, ReplacedProposalIsKnownNotToBeDone) {
   EXPECT_EQ(cluster.machine(leader, kGroup).CountOf("lost"), 0);
 }
 
-TEST_F(ClusterTest, LeaderThatLeadsAgainAnswersWritesAtOnce) {
+TEST_F(ClusterTest, ReelectedLeaderAcknowledgesWritesPromptly) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
@@ -253,11 +253,11 @@ TEST_F(ClusterTest, LeaderThatLeadsAgainAnswersWritesAtOnce) {
   }));
   cluster.host(other).TransferLeadership(kGroup, ReplicaId(static_cast<uint64_t>(leader)));
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.LeaderOf(kGroup) == leader; }));
-  std::optional<StatusOr<Applied>> answer;
+  std::optional<StatusOr<Applied>> response;
   cluster.host(leader).Propose(kGroup, {{}, "b"}, cluster.clock().Now() + seconds(5),
-                               [&](StatusOr<Applied> result) { answer = std::move(result); });
-  ASSERT_TRUE(cluster.RunUntil([&] { return answer.has_value(); }));
-  EXPECT_TRUE(answer->ok()) << answer->status();
+                               [&](StatusOr<Applied> result) { response = std::move(result); });
+  ASSERT_TRUE(cluster.RunUntil([&] { return response.has_value(); }));
+  EXPECT_TRUE(response->ok()) << response->status();
   EXPECT_EQ(cluster.machine(leader, kGroup).CountOf("b"), 1);
   EXPECT_EQ(cluster.machine(leader, kGroup).CountOf("lost"), 0);
 }
@@ -290,7 +290,7 @@ TEST_F(ClusterTest, LaggingFollowerCatchesUpFromTheLog) {
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 0);
 }
 
-TEST_F(ClusterTest, FollowerBehindTheLogGetsASnapshot) {
+TEST_F(ClusterTest, FollowerBehindTruncatedLogGetsSnapshot) {
   SimCluster::Options options = Nodes(3);
   options.host.log_bytes_flush = 1 << 20;
   options.host.log_segment_bytes = 1 << 20;
@@ -314,7 +314,7 @@ TEST_F(ClusterTest, FollowerBehindTheLogGetsASnapshot) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 62); }));
 }
 
-TEST_F(ClusterTest, FollowersLetGoOfALargeLogToo) {
+TEST_F(ClusterTest, FollowersTruncateLargeLog) {
   SimCluster::Options options = Nodes(3);
   options.host.log_bytes_flush = 1 << 20;
   options.host.log_segment_bytes = 1 << 20;
@@ -329,7 +329,7 @@ TEST_F(ClusterTest, FollowersLetGoOfALargeLogToo) {
   }
 }
 
-TEST_F(ClusterTest, IdleGroupsSendNothingUntilTheyAreNeeded) {
+TEST_F(ClusterTest, IdleGroupsHibernateUntilNeeded) {
   SimCluster::Options options = Nodes(3);
   options.group_count = 4;
   SimCluster cluster(options);
@@ -352,7 +352,7 @@ TEST_F(ClusterTest, IdleGroupsSendNothingUntilTheyAreNeeded) {
   }
 }
 
-TEST_F(ClusterTest, SleepingGroupNoticesASilentLeaderWhenItIsAsked) {
+TEST_F(ClusterTest, HibernatedGroupServesReadAfterLeaderPartition) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.Run(seconds(5));
@@ -362,7 +362,7 @@ TEST_F(ClusterTest, SleepingGroupNoticesASilentLeaderWhenItIsAsked) {
   EXPECT_TRUE(cluster.Read(leader % 3 + 1, kGroup).has_value());
 }
 
-TEST_F(ClusterTest, FollowerThatRestartsInASleepingGroupFindsItsLeader) {
+TEST_F(ClusterTest, RestartedFollowerFindsHibernatedLeader) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.Run(seconds(5));
@@ -374,7 +374,7 @@ TEST_F(ClusterTest, FollowerThatRestartsInASleepingGroupFindsItsLeader) {
   EXPECT_TRUE(cluster.Read(follower, kGroup).has_value());
 }
 
-TEST_F(ClusterTest, FollowerThatIsNotToldToSleepFindsItsLeader) {
+TEST_F(ClusterTest, FollowerThatMissesHibernateMessageFindsLeader) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.Run(milliseconds(500));
@@ -387,7 +387,7 @@ TEST_F(ClusterTest, FollowerThatIsNotToldToSleepFindsItsLeader) {
   EXPECT_TRUE(cluster.Read(follower, kGroup).has_value());
 }
 
-TEST_F(ClusterTest, SleepingGroupReplacesASilentLeaderUnasked) {
+TEST_F(ClusterTest, HibernatedGroupReplacesUnreachableLeaderWithoutRequests) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.Run(seconds(5));
@@ -399,7 +399,7 @@ TEST_F(ClusterTest, SleepingGroupReplacesASilentLeaderUnasked) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 2); }, seconds(1)));
 }
 
-TEST_F(ClusterTest, GroupSleepsWithoutADeadReplicaUntilThatReturns) {
+TEST_F(ClusterTest, GroupHibernatesUntilDeadReplicaReturns) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int dead = cluster.LeaderOf(kGroup) % 3 + 1;
@@ -413,7 +413,7 @@ TEST_F(ClusterTest, GroupSleepsWithoutADeadReplicaUntilThatReturns) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 2); }, seconds(1)));
 }
 
-TEST_F(ClusterTest, ReplicaThatStopsLetsOthersLeadAtOnce) {
+TEST_F(ClusterTest, StoppingLeaderTriggersFastFailover) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.Run(seconds(5));
@@ -422,11 +422,11 @@ TEST_F(ClusterTest, ReplicaThatStopsLetsOthersLeadAtOnce) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.LeaderOf(kGroup) != 0; }, milliseconds(100)));
 }
 
-TEST_F(ClusterTest, FullDiskRefusesWritesAndServesReads) {
+TEST_F(ClusterTest, FullDiskRejectsWritesAndServesReads) {
   SimCluster cluster(Nodes(1));
   const auto before = cluster.Write(kGroup, "a");
   ASSERT_TRUE(before.has_value());
-  cluster.disk(1).SetRoom(64 << 20);  // Less than the reserve.
+  cluster.disk(1).SetFreeBytes(64 << 20);  // Less than the reserve.
   cluster.Run(milliseconds(200));
   Status status;
   cluster.host(1).Propose(kGroup, {{}, "b"}, kNoDeadline,
@@ -434,74 +434,74 @@ TEST_F(ClusterTest, FullDiskRefusesWritesAndServesReads) {
   EXPECT_EQ(ReasonOf(status), Reason::kDiskFull);
   EXPECT_TRUE(cluster.Read(1, kGroup).has_value());
   EXPECT_GE(*cluster.host(1).TryReadIndex(kGroup), before->index);
-  cluster.disk(1).SetRoom(1ull << 40);
+  cluster.disk(1).SetFreeBytes(1ull << 40);
   cluster.Run(milliseconds(200));
   EXPECT_TRUE(cluster.Write(kGroup, "c").has_value());
 }
 
-TEST_F(ClusterTest, WriteCaughtByAFullDiskIsDoneWhenThereIsRoom) {
+TEST_F(ClusterTest, WriteBlockedByFullDiskCompletesWhenSpaceIsFreed) {
   SimCluster::Options options = Nodes(1);
   options.host.disk_reserve_bytes = 0;
   SimCluster cluster(options);
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  cluster.disk(1).SetRoom(10);
-  std::optional<StatusOr<Applied>> answer;
+  cluster.disk(1).SetFreeBytes(10);
+  std::optional<StatusOr<Applied>> response;
   cluster.host(1).Propose(kGroup, {{}, "b"}, kNoDeadline,
-                          [&](StatusOr<Applied> result) { answer = std::move(result); });
+                          [&](StatusOr<Applied> result) { response = std::move(result); });
   cluster.Run(seconds(1));
-  EXPECT_FALSE(answer.has_value());
+  EXPECT_FALSE(response.has_value());
   EXPECT_TRUE(cluster.Read(1, kGroup).has_value());
-  cluster.disk(1).SetRoom(1 << 20);
-  ASSERT_TRUE(cluster.RunUntil([&] { return answer.has_value(); }));
-  EXPECT_TRUE(answer->ok()) << answer->status();
+  cluster.disk(1).SetFreeBytes(1 << 20);
+  ASSERT_TRUE(cluster.RunUntil([&] { return response.has_value(); }));
+  EXPECT_TRUE(response->ok()) << response->status();
   EXPECT_EQ(cluster.machine(1, kGroup).CountOf("b"), 1);
 }
 
-TEST_F(ClusterTest, WhatCannotBeAppliedOnAFullDiskIsAppliedWhenThereIsRoom) {
+TEST_F(ClusterTest, ApplyBlockedByFullDiskResumesWhenSpaceIsFreed) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.machine(1, kGroup).FailApply(MakeError(Reason::kDiskFull, "no room"));
-  std::optional<StatusOr<Applied>> answer;
+  std::optional<StatusOr<Applied>> response;
   for (const char* command : {"b", "c"}) {
     cluster.host(1).Propose(kGroup, {{}, command}, kNoDeadline,
-                            [&](StatusOr<Applied> result) { answer = std::move(result); });
+                            [&](StatusOr<Applied> result) { response = std::move(result); });
     cluster.Run(seconds(2));
   }
-  EXPECT_FALSE(answer.has_value());
+  EXPECT_FALSE(response.has_value());
   EXPECT_TRUE(cluster.host(1).GetStatus(kGroup)->health.ok());
   cluster.machine(1, kGroup).FailApply(OkStatus());
-  ASSERT_TRUE(cluster.RunUntil([&] { return answer.has_value(); }));
-  EXPECT_TRUE(answer->ok()) << answer->status();
+  ASSERT_TRUE(cluster.RunUntil([&] { return response.has_value(); }));
+  EXPECT_TRUE(response->ok()) << response->status();
   EXPECT_EQ(cluster.machine(1, kGroup).CountOf("b"), 1);
   EXPECT_EQ(cluster.machine(1, kGroup).CountOf("c"), 1);
 }
 
-TEST_F(ClusterTest, WhatMakesRoomIsTakenWhereWhatGrowsIsNot) {
+TEST_F(ClusterTest, LowDiskAcceptsDeletesAndRejectsGrowth) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  const auto propose = [&](const char* command, RoomUse use) {
-    std::optional<StatusOr<Applied>> answer;
+  const auto propose = [&](const char* command, DiskSpaceUse use) {
+    std::optional<StatusOr<Applied>> response;
     cluster.host(1).Propose(kGroup, {{}, command, use}, kNoDeadline,
-                            [&](StatusOr<Applied> result) { answer = std::move(result); });
-    cluster.RunUntil([&] { return answer.has_value(); });
-    return ReasonOf(answer.value().status());
+                            [&](StatusOr<Applied> result) { response = std::move(result); });
+    cluster.RunUntil([&] { return response.has_value(); });
+    return ReasonOf(response.value().status());
   };
-  cluster.disk(1).SetRoom(100 << 20);  // The reserve is 256 MiB.
+  cluster.disk(1).SetFreeBytes(100 << 20);  // The reserve is 256 MiB.
   cluster.Run(milliseconds(200));
-  EXPECT_EQ(propose("b", RoomUse::kGrowth), Reason::kDiskFull);
-  EXPECT_EQ(propose("c", RoomUse::kRemoval), Reason::kNone);
-  cluster.disk(1).SetRoom(60 << 20);
+  EXPECT_EQ(propose("b", DiskSpaceUse::kGrowth), Reason::kDiskFull);
+  EXPECT_EQ(propose("c", DiskSpaceUse::kRemoval), Reason::kNone);
+  cluster.disk(1).SetFreeBytes(60 << 20);
   cluster.Run(milliseconds(200));
-  EXPECT_EQ(propose("d", RoomUse::kRemoval), Reason::kDiskFull);
-  EXPECT_EQ(propose("e", RoomUse::kEssential), Reason::kNone);
+  EXPECT_EQ(propose("d", DiskSpaceUse::kRemoval), Reason::kDiskFull);
+  EXPECT_EQ(propose("e", DiskSpaceUse::kEssential), Reason::kNone);
   // With no free space at all, the log releases its ballast.
-  cluster.disk(1).SetRoom(0);
-  EXPECT_EQ(propose("f", RoomUse::kEssential), Reason::kNone);
+  cluster.disk(1).SetFreeBytes(0);
+  EXPECT_EQ(propose("f", DiskSpaceUse::kEssential), Reason::kNone);
   // Startup also releases a ballast.
-  cluster.disk(1).SetRoom(1 << 30);
+  cluster.disk(1).SetFreeBytes(1 << 30);
   cluster.Run(milliseconds(200));
   cluster.Crash(1);
-  cluster.disk(1).SetRoom(0);
+  cluster.disk(1).SetFreeBytes(0);
   cluster.Restart(1);
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Read(1, kGroup).has_value(); }));
 }
@@ -521,14 +521,14 @@ uint64_t TraceOf(uint64_t seed) {
   return cluster.network().trace_hash();
 }
 
-TEST_F(ClusterTest, RunRepeatsFromItsSeed) {
+TEST_F(ClusterTest, RunIsReproducibleFromSeed) {
   for (uint64_t seed = 1; seed <= 5; ++seed) EXPECT_EQ(TraceOf(seed), TraceOf(seed)) << seed;
   EXPECT_NE(TraceOf(1), TraceOf(2));
 }
 
 // Injects random crashes, partitions and message loss while a client writes. Every acknowledged
 // write must be applied exactly once, and all replicas must agree.
-TEST_F(ClusterTest, AcknowledgedWritesSurviveAnything) {
+TEST_F(ClusterTest, AcknowledgedWritesSurviveRandomFaults) {
   for (uint64_t seed = 1; seed <= 40; ++seed) {
     SCOPED_TRACE(fmt::format("seed {}", seed));
     SimCluster::Options options = Nodes(3);
@@ -577,7 +577,7 @@ TEST_F(ClusterTest, AcknowledgedWritesSurviveAnything) {
 }
 
 // Writes 100,000 entries to 16 groups. A leader crashes, restarts and catches up by snapshot.
-TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasStayEqual) {
+TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasConverge) {
   constexpr int kGroups = 16;
   constexpr int kEntries = 100'000 / kGroups;
   SimCluster::Options options = Nodes(3);
@@ -593,12 +593,12 @@ TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasStayEqual) {
 
   std::vector<int> next(kGroups, 0);  // Next entry to propose in each group.
   std::vector<int> done(kGroups, 0);
-  std::vector<std::vector<int>> again(kGroups);
+  std::vector<std::vector<int>> retries(kGroups);
   const auto propose = [&](int g, int i) {
     const GroupId group = SimCluster::Group(g);
     const int leader = cluster.LeaderOf(group);
     if (leader == 0) {
-      again[g].push_back(i);
+      retries[g].push_back(i);
       return;
     }
     const WriteSession session{static_cast<uint64_t>(g) + 1, static_cast<uint64_t>(i) + 1,
@@ -609,7 +609,7 @@ TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasStayEqual) {
                                    if (result.ok()) {
                                      ++done[g];
                                    } else {
-                                     again[g].push_back(i);
+                                     retries[g].push_back(i);
                                    }
                                  });
   };
@@ -624,7 +624,7 @@ TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasStayEqual) {
   const TimePoint limit = cluster.clock().Now() + seconds(600);
   while (total_done() < kGroups * kEntries && cluster.clock().Now() < limit) {
     for (int g = 0; g < kGroups; ++g) {
-      for (const int i : std::exchange(again[g], {})) propose(g, i);
+      for (const int i : std::exchange(retries[g], {})) propose(g, i);
       // Limit the writes in flight to what the session table can hold.
       for (int k = 0; k < 50 && next[g] < kEntries && next[g] - done[g] < 400; ++k) {
         propose(g, next[g]++);

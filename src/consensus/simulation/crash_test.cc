@@ -58,10 +58,10 @@ std::string CommandOf(uint32_t number) {
   Process process = Open(dir);
   if (process.host == nullptr) _exit(3);
   for (uint32_t number = first;; number += kWriters) {
-    std::vector<std::future<bool>> answers;
+    std::vector<std::future<bool>> responses;
     for (uint32_t i = number; i < number + kWriters; ++i) {
       auto done = std::make_shared<std::promise<bool>>();
-      answers.push_back(done->get_future());
+      responses.push_back(done->get_future());
       process.host->Propose(kCrashGroup, {{9, i + 1, 0}, CommandOf(i)}, kNoDeadline,
                             [done, i, ack_fd](const StatusOr<Applied>& result) {
                               if (result.ok() && write(ack_fd, &i, sizeof(i)) != sizeof(i)) {
@@ -70,8 +70,8 @@ std::string CommandOf(uint32_t number) {
                               done->set_value(result.ok());
                             });
     }
-    for (auto& answer : answers) {
-      if (!answer.get()) _exit(5);
+    for (auto& response : responses) {
+      if (!response.get()) _exit(5);
     }
   }
 }
@@ -91,13 +91,13 @@ TEST(CrashTest, AcknowledgedWritesSurviveKill) {
       WriteUntilKilled(dir.path(), next, fds[1]);
     }
     close(fds[1]);
-    const uint64_t wanted = 1 + random.Below(60);
+    const uint64_t kill_after = 1 + random.Below(60);
     uint32_t number = 0;
     bool killed = false;
     for (uint64_t i = 0; read(fds[0], &number, sizeof(number)) == sizeof(number); ++i) {
       acknowledged.push_back(number);
       next = std::max(next, number + 1);
-      if (i >= wanted && !killed) {
+      if (i >= kill_after && !killed) {
         kill(child, SIGKILL);
         killed = true;
       }

@@ -70,15 +70,15 @@ std::vector<Member> Members(const std::vector<uint64_t>& voters,
 
 // `members` must include the current leader.
 Status SetMembers(SimCluster* cluster, std::vector<Member> members) {
-  std::optional<StatusOr<LogIndex>> answer;
+  std::optional<StatusOr<LogIndex>> response;
   cluster->host(cluster->LeaderOf(kGroup))
       .ChangeMembers(kGroup, {std::move(members)}, cluster->clock().Now() + seconds(5),
-                     [&](StatusOr<LogIndex> result) { answer = std::move(result); });
-  cluster->RunUntil([&] { return answer.has_value(); });
-  return answer->status();
+                     [&](StatusOr<LogIndex> result) { response = std::move(result); });
+  cluster->RunUntil([&] { return response.has_value(); });
+  return response->status();
 }
 
-TEST_F(InterruptionTest, RestoredSnapshotReplacesALongerTailThatWasNeverCommitted) {
+TEST_F(InterruptionTest, RestoredSnapshotReplacesLongerUncommittedSuffix) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int old = cluster.LeaderOf(kGroup);
@@ -107,7 +107,7 @@ TEST_F(InterruptionTest, RestoredSnapshotReplacesALongerTailThatWasNeverCommitte
   EXPECT_TRUE(AllCatchUp(&cluster));
 }
 
-TEST_F(InterruptionTest, PowerLossTakesWhatWasNotSynced) {
+TEST_F(InterruptionTest, PowerLossDiscardsUnsyncedWrites) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.SetDurations(1, {.log = milliseconds(10)});
@@ -123,7 +123,7 @@ TEST_F(InterruptionTest, PowerLossTakesWhatWasNotSynced) {
   EXPECT_EQ(cluster.machine(1, kGroup).CountOf("c"), 0);
 }
 
-TEST_F(InterruptionTest, LearnerHearsNothingOfATermThatPowerLossTakesBack) {
+TEST_F(InterruptionTest, LearnerReceivesNoEntriesFromUnpersistedTerm) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.StartJoining(2, kGroup);
@@ -145,7 +145,7 @@ TEST_F(InterruptionTest, LearnerHearsNothingOfATermThatPowerLossTakesBack) {
   EXPECT_EQ(cluster.machine(2, kGroup).CountOf("c"), 1);
 }
 
-TEST_F(InterruptionTest, WriteIsAcknowledgedWhenItIsApplied) {
+TEST_F(InterruptionTest, WriteIsAcknowledgedAfterApply) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
@@ -156,7 +156,7 @@ TEST_F(InterruptionTest, WriteIsAcknowledgedWhenItIsApplied) {
   EXPECT_EQ(cluster.LeaderOf(kGroup), leader);
 }
 
-TEST_F(InterruptionTest, VoterThatRestoresASnapshotOutlivesItsLeader) {
+TEST_F(InterruptionTest, VoterRestoringSnapshotSurvivesLeaderCrash) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int slow = cluster.LeaderOf(kGroup) % 3 + 1;
@@ -198,7 +198,7 @@ TEST_F(InterruptionTest, SnapshotIsRestoredAgainAfterACrash) {
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
 }
 
-TEST_F(InterruptionTest, SnapshotThatIsSentAgainLeavesTheOneThatIsRestoredAlone) {
+TEST_F(InterruptionTest, ResentSnapshotDoesNotDisturbRestore) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int slow = cluster.LeaderOf(kGroup) % 3 + 1;
@@ -206,18 +206,18 @@ TEST_F(InterruptionTest, SnapshotThatIsSentAgainLeavesTheOneThatIsRestoredAlone)
   cluster.Crash(slow);
   ASSERT_TRUE(WriteUntilLogPasses(&cluster, last));
   cluster.SetDurations(slow, {.apply = SimCluster::kForever});
-  cluster.network().LoseSnapshotAnswers(true);
+  cluster.network().DropSnapshotResponses(true);
   cluster.Restart(slow);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.network().snapshot_count() >= 3; }));
   cluster.Run(milliseconds(100));
-  cluster.network().LoseSnapshotAnswers(false);
+  cluster.network().DropSnapshotResponses(false);
   cluster.SetDurations(slow, {});
   EXPECT_TRUE(AllCatchUp(&cluster));
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
 }
 
 // The log exceeds its limit while the state machine has nothing to flush.
-TEST_F(InterruptionTest, LogIsCutAsSoonAsASlowMachineHasCaughtUp) {
+TEST_F(InterruptionTest, LogIsTruncatedOnceSlowStateMachineCatchesUp) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.SetDurations(1, {.apply = SimCluster::kForever});
@@ -231,7 +231,7 @@ TEST_F(InterruptionTest, LogIsCutAsSoonAsASlowMachineHasCaughtUp) {
 
 // The log may record a membership change before its commit index. If the change were not treated as
 // committed, a follower that the quorum now needs would never get its snapshot.
-TEST_F(InterruptionTest, ChangeOfMembersIsCommittedAfterACrashToo) {
+TEST_F(InterruptionTest, MembershipChangeStaysCommittedAfterCrash) {
   SimCluster::Options options = Nodes(3);
   options.group_count = 2;
   SimCluster cluster(options);
@@ -258,7 +258,7 @@ TEST_F(InterruptionTest, ChangeOfMembersIsCommittedAfterACrashToo) {
   EXPECT_TRUE(cluster.Write(kGroup, "c").has_value());
 }
 
-TEST_F(InterruptionTest, OlderChangesLeaveTheMembershipOfASnapshotAlone) {
+TEST_F(InterruptionTest, OlderChangesDoNotOverwriteSnapshotMembership) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int slow = cluster.LeaderOf(kGroup) % 3 + 1;
@@ -281,7 +281,7 @@ TEST_F(InterruptionTest, OlderChangesLeaveTheMembershipOfASnapshotAlone) {
   EXPECT_EQ(cluster.host(slow).GetStatus(kGroup)->members, Members({1, 2, 3, 4}, {}));
 }
 
-TEST_F(InterruptionTest, LearnerGetsASnapshotThatTakesLongToSave) {
+TEST_F(InterruptionTest, LearnerReceivesSlowlySavedSnapshot) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   ASSERT_TRUE(WriteUntilLogPasses(&cluster, LogIndex(1)));
@@ -294,7 +294,7 @@ TEST_F(InterruptionTest, LearnerGetsASnapshotThatTakesLongToSave) {
   EXPECT_EQ(cluster.network().snapshot_count(), 1u);
 }
 
-TEST_F(InterruptionTest, LogKeepsWhatIsNotDurableWhileASnapshotIsSaved) {
+TEST_F(InterruptionTest, LogKeepsUnflushedEntriesWhileSnapshotIsSaved) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   ASSERT_TRUE(WriteUntilLogPasses(&cluster, LogIndex(1)));

@@ -23,19 +23,19 @@ class MembershipTest : public testing::SimTest {};
 Member MemberOf(uint64_t id, bool learner = false) { return {ReplicaId(id), NodeId(id), learner}; }
 
 StatusOr<LogIndex> ChangeMembers(SimCluster* cluster, std::vector<Member> members) {
-  std::optional<StatusOr<LogIndex>> answer;
+  std::optional<StatusOr<LogIndex>> response;
   for (int attempt = 0; attempt < 5; ++attempt) {
-    answer.reset();
+    response.reset();
     cluster->RunUntil([&] { return cluster->LeaderOf(kGroup) != 0; });
     cluster->host(cluster->LeaderOf(kGroup))
         .ChangeMembers(kGroup, {members}, cluster->clock().Now() + seconds(5),
-                       [&](StatusOr<LogIndex> result) { answer = std::move(result); });
-    cluster->RunUntil([&] { return answer.has_value(); });
+                       [&](StatusOr<LogIndex> result) { response = std::move(result); });
+    cluster->RunUntil([&] { return response.has_value(); });
     // A leader that is being removed transfers leadership first.
-    if (ReasonOf(answer->status()) != Reason::kNotLeader) return *answer;
+    if (ReasonOf(response->status()) != Reason::kNotLeader) return *response;
     cluster->Run(milliseconds(200));
   }
-  return *answer;
+  return *response;
 }
 
 TEST_F(MembershipTest, GroupGrowsFromOneVoterToThree) {
@@ -61,7 +61,7 @@ TEST_F(MembershipTest, GroupGrowsFromOneVoterToThree) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 12); }));
 }
 
-TEST_F(MembershipTest, ChangeThatWouldRelyOnTheDeadIsRefused) {
+TEST_F(MembershipTest, ChangeThatNeedsDeadReplicaIsRejected) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
@@ -75,7 +75,7 @@ TEST_F(MembershipTest, ChangeThatWouldRelyOnTheDeadIsRefused) {
   }
 }
 
-TEST_F(MembershipTest, MemberThatTheSnapshotOnOfferDoesNotKnowGetsANewerOne) {
+TEST_F(MembershipTest, MemberAddedAfterSnapshotGetsNewerSnapshot) {
   SimCluster::Options options = Nodes(3);
   options.host.log_bytes_flush = 1 << 20;
   options.host.log_segment_bytes = 1 << 20;
@@ -99,7 +99,7 @@ TEST_F(MembershipTest, MemberThatTheSnapshotOnOfferDoesNotKnowGetsANewerOne) {
   EXPECT_EQ(cluster.network().snapshot_count(), 2u);
 }
 
-TEST_F(MembershipTest, AllMembersAreReplacedTheLeaderIncluded) {
+TEST_F(MembershipTest, AllMembersIncludingLeaderAreReplaced) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   for (uint64_t id = 4; id <= 6; ++id) cluster.StartJoining(static_cast<int>(id), kGroup);
@@ -121,7 +121,7 @@ TEST_F(MembershipTest, AllMembersAreReplacedTheLeaderIncluded) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 5); }));
 }
 
-TEST_F(MembershipTest, LeaderThatIsToGoHandsOverToAReplicaThatLives) {
+TEST_F(MembershipTest, RemovedLeaderTransfersToLiveReplica) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.StartJoining(4, kGroup);
@@ -137,7 +137,7 @@ TEST_F(MembershipTest, LeaderThatIsToGoHandsOverToAReplicaThatLives) {
   EXPECT_TRUE(cluster.Write(kGroup, "b").has_value());
 }
 
-TEST_F(MembershipTest, RemovedReplicaThatReturnsIsToldAndFallsSilent) {
+TEST_F(MembershipTest, RemovedReplicaLearnsOfRemovalAndHibernates) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int removed = cluster.LeaderOf(kGroup) % 3 + 1;
@@ -161,27 +161,27 @@ TEST_F(MembershipTest, RemovedReplicaThatReturnsIsToldAndFallsSilent) {
   }
 }
 
-TEST_F(MembershipTest, OrderForOtherMembersIsRefused) {
+TEST_F(MembershipTest, ChangeBasedOnStaleMembershipIsRejected) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
   const LogIndex before = cluster.host(leader).GetStatus(kGroup)->members_index;
   const std::vector<Member> members = {MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true)};
   ASSERT_TRUE(ChangeMembers(&cluster, members).ok());
-  std::optional<StatusOr<LogIndex>> answer;
+  std::optional<StatusOr<LogIndex>> response;
   const auto ask = [&](LogIndex based_on) {
-    answer.reset();
+    response.reset();
     cluster.host(leader).ChangeMembers(
         kGroup, {{MemberOf(1), MemberOf(2), MemberOf(3)}, based_on}, kNoDeadline,
-        [&](StatusOr<LogIndex> result) { answer = std::move(result); });
-    cluster.RunUntil([&] { return answer.has_value(); });
-    return ReasonOf(answer->status());
+        [&](StatusOr<LogIndex> result) { response = std::move(result); });
+    cluster.RunUntil([&] { return response.has_value(); });
+    return ReasonOf(response->status());
   };
   EXPECT_EQ(ask(before), Reason::kStaleEpoch);
   EXPECT_EQ(ask(cluster.host(leader).GetStatus(kGroup)->members_index), Reason::kNone);
 }
 
-TEST_F(MembershipTest, WhoeverIsToVoteLearnsFirst) {
+TEST_F(MembershipTest, NewVoterMustBeCaughtUpLearner) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   EXPECT_EQ(ReasonOf(ChangeMembers(&cluster, {MemberOf(1), MemberOf(2)}).status()),
@@ -227,7 +227,7 @@ TEST_F(MembershipTest, MembershipSurvivesCrashes) {
   }
 }
 
-TEST_F(MembershipTest, MembershipChangeInWhosePlaceAnotherCameIsNotDone) {
+TEST_F(MembershipTest, OverwrittenMembershipChangeIsReportedAsNotApplied) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int leader = cluster.LeaderOf(kGroup);
@@ -235,24 +235,24 @@ TEST_F(MembershipTest, MembershipChangeInWhosePlaceAnotherCameIsNotDone) {
   cluster.network().Isolate(node, true);
   cluster.host(leader).Propose(kGroup, {{}, "lost"}, kNoDeadline, [](StatusOr<Applied>) {});
   cluster.Run(milliseconds(1));
-  std::optional<StatusOr<LogIndex>> answer;
+  std::optional<StatusOr<LogIndex>> response;
   cluster.host(leader).ChangeMembers(
       kGroup, {{MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true)}}, kNoDeadline,
-      [&](StatusOr<LogIndex> result) { answer = std::move(result); });
+      [&](StatusOr<LogIndex> result) { response = std::move(result); });
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.LeaderOf(kGroup) != leader; }));
   // The new leader's first entry overwrites the write, and this change overwrites the first change.
   const auto changed =
       ChangeMembers(&cluster, {MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(5, true)});
   ASSERT_TRUE(changed.ok()) << changed.status();
-  ASSERT_FALSE(answer.has_value());
+  ASSERT_FALSE(response.has_value());
   cluster.network().Isolate(node, false);
-  ASSERT_TRUE(cluster.RunUntil([&] { return answer.has_value(); }));
-  EXPECT_EQ(ReasonOf(answer->status()), Reason::kUnavailable) << answer->status();
+  ASSERT_TRUE(cluster.RunUntil([&] { return response.has_value(); }));
+  EXPECT_EQ(ReasonOf(response->status()), Reason::kUnavailable) << response->status();
   EXPECT_THAT(cluster.host(leader).GetStatus(kGroup)->members,
               ::testing::Contains(MemberOf(5, true)));
 }
 
-TEST_F(MembershipTest, MembershipChangeThatCameBackBySnapshotIsNotSaidToHaveFailed) {
+TEST_F(MembershipTest, MembershipChangeCoveredBySnapshotHasUnknownOutcome) {
   SimCluster::Options options = Nodes(3);
   options.host.log_bytes_flush = 1 << 20;
   options.host.log_segment_bytes = 1 << 20;
@@ -261,11 +261,11 @@ TEST_F(MembershipTest, MembershipChangeThatCameBackBySnapshotIsNotSaidToHaveFail
   cluster.Run(milliseconds(100));
   const int leader = cluster.LeaderOf(kGroup);
   const NodeId node(static_cast<uint64_t>(leader));
-  std::optional<StatusOr<LogIndex>> answer;
+  std::optional<StatusOr<LogIndex>> response;
   cluster.host(leader).ChangeMembers(
       kGroup, {{MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true)}},
       cluster.clock().Now() + seconds(60),
-      [&](StatusOr<LogIndex> result) { answer = std::move(result); });
+      [&](StatusOr<LogIndex> result) { response = std::move(result); });
   // The followers receive the entry, but their acknowledgments do not reach the leader.
   cluster.Run(milliseconds(2));
   cluster.network().Isolate(node, true);
@@ -279,9 +279,9 @@ TEST_F(MembershipTest, MembershipChangeThatCameBackBySnapshotIsNotSaidToHaveFail
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 61); }));
   ASSERT_EQ(cluster.machine(leader, kGroup).restore_count(), 1);
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
-  ASSERT_TRUE(cluster.RunUntil([&] { return answer.has_value(); }));
+  ASSERT_TRUE(cluster.RunUntil([&] { return response.has_value(); }));
   EXPECT_EQ(cluster.host(leader).GetStatus(kGroup)->members.size(), 4u);
-  EXPECT_EQ(ReasonOf(answer->status()), Reason::kOutcomeUnknown) << answer->status();
+  EXPECT_EQ(ReasonOf(response->status()), Reason::kOutcomeUnknown) << response->status();
 }
 
 }  // namespace

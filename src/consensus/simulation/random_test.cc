@@ -14,16 +14,16 @@ constexpr uint64_t kSeeds = 300;
 
 class RandomTest : public testing::SimTest, public ::testing::WithParamInterface<uint64_t> {};
 
-TEST_P(RandomTest, GroupSurvivesWhateverHappens) {
-  testing::RandomRun::Tally total;
+TEST_P(RandomTest, GroupSurvivesRandomFaults) {
+  testing::RandomRun::Stats total;
   testing::ForSeeds(GetParam(), kParts, kSeeds, [&](uint64_t seed) {
     testing::RandomRun run(seed);
     const auto failure = run.Run();
-    const testing::RandomRun::Tally tally = run.GetTally();
-    total.writes += tally.writes;
-    total.terms += tally.terms;
-    total.memberships += tally.memberships;
-    total.snapshots += tally.snapshots;
+    const testing::RandomRun::Stats stats = run.GetStats();
+    total.writes += stats.writes;
+    total.terms += stats.terms;
+    total.memberships += stats.memberships;
+    total.snapshots += stats.snapshots;
     return failure;
   });
   // Record how much the runs exercised.

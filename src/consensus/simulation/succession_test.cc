@@ -18,32 +18,32 @@ using std::chrono::seconds;
 using testing::kGroup;
 using testing::SimCluster;
 
-constexpr ReplicaId kHeir{10};
+constexpr ReplicaId kRecoveredReplica{10};
 
-class SuccessionTest : public testing::SimTest {
+class UnsafeRecoveryTest : public testing::SimTest {
  protected:
   // Writes at `node`, even if the old group has another leader.
   static bool WriteAt(SimCluster* cluster, int node, const std::string& command) {
-    std::optional<StatusOr<Applied>> answer;
+    std::optional<StatusOr<Applied>> response;
     const auto leads = [&] { return cluster->host(node).GetStatus(kGroup)->is_leader; };
     if (!cluster->RunUntil(leads)) return false;
     cluster->host(node).Propose(kGroup, {{}, command}, cluster->clock().Now() + seconds(2),
-                                [&](StatusOr<Applied> result) { answer = std::move(result); });
-    cluster->RunUntil([&] { return answer.has_value(); });
-    return answer.has_value() && answer->ok();
+                                [&](StatusOr<Applied> result) { response = std::move(result); });
+    cluster->RunUntil([&] { return response.has_value(); });
+    return response.has_value() && response->ok();
   }
 
   static Status ChangeAt(SimCluster* cluster, int node, std::vector<Member> members) {
-    std::optional<StatusOr<LogIndex>> answer;
+    std::optional<StatusOr<LogIndex>> response;
     cluster->host(node).ChangeMembers(
         kGroup, {std::move(members)}, cluster->clock().Now() + seconds(5),
-        [&](StatusOr<LogIndex> result) { answer = std::move(result); });
-    cluster->RunUntil([&] { return answer.has_value(); });
-    return answer->status();
+        [&](StatusOr<LogIndex> result) { response = std::move(result); });
+    cluster->RunUntil([&] { return response.has_value(); });
+    return response->status();
   }
 };
 
-TEST_F(SuccessionTest, OneOfThreeGoesOnAloneAndGetsNewMembers) {
+TEST_F(UnsafeRecoveryTest, SurvivorRecoversAloneAndAddsMembers) {
   SimCluster cluster(Nodes(3));
   for (int i = 0; i < 20; ++i) {
     ASSERT_TRUE(cluster.Write(kGroup, fmt::format("{}", i)).has_value());
@@ -54,11 +54,11 @@ TEST_F(SuccessionTest, OneOfThreeGoesOnAloneAndGetsNewMembers) {
   cluster.Run(seconds(2));
   EXPECT_FALSE(cluster.host(1).GetStatus(kGroup)->is_leader);
 
-  cluster.Succeed(1, kGroup, kHeir);
+  cluster.UnsafeRecover(1, kGroup, kRecoveredReplica);
   ASSERT_TRUE(WriteAt(&cluster, 1, "alone"));
   EXPECT_EQ(cluster.machine(1, kGroup).command_count(), 21u);
   EXPECT_THAT(cluster.host(1).GetStatus(kGroup)->members,
-              ::testing::ElementsAre(Member{kHeir, NodeId(1), false}));
+              ::testing::ElementsAre(Member{kRecoveredReplica, NodeId(1), false}));
   // Recovery is durable and is not repeated after a restart.
   cluster.Crash(1);
   cluster.Restart(1);
@@ -67,12 +67,13 @@ TEST_F(SuccessionTest, OneOfThreeGoesOnAloneAndGetsNewMembers) {
   // Replicas that join by replaying the log reach the same membership as the recovered replica.
   cluster.StartJoining(4, kGroup);
   cluster.StartJoining(5, kGroup);
-  const Member heir{kHeir, NodeId(1), false};
+  const Member recovered{kRecoveredReplica, NodeId(1), false};
   ASSERT_EQ(ChangeAt(&cluster, 1,
-                     {heir, {ReplicaId(4), NodeId(4), true}, {ReplicaId(5), NodeId(5), true}}),
+                     {recovered, {ReplicaId(4), NodeId(4), true}, {ReplicaId(5), NodeId(5), true}}),
             OkStatus());
-  ASSERT_EQ(ChangeAt(&cluster, 1, {heir, {ReplicaId(4), NodeId(4)}, {ReplicaId(5), NodeId(5)}}),
-            OkStatus());
+  ASSERT_EQ(
+      ChangeAt(&cluster, 1, {recovered, {ReplicaId(4), NodeId(4)}, {ReplicaId(5), NodeId(5)}}),
+      OkStatus());
   ASSERT_TRUE(WriteAt(&cluster, 1, "three again"));
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 23); }));
   for (const int node : {4, 5}) {
@@ -84,13 +85,13 @@ TEST_F(SuccessionTest, OneOfThreeGoesOnAloneAndGetsNewMembers) {
 }
 
 // The returning replicas form a quorum of the old group and elect their own leader.
-TEST_F(SuccessionTest, OldMembersThatComeBackChangeNothing) {
+TEST_F(UnsafeRecoveryTest, ReturningOldMembersDoNotAffectRecoveredGroup) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 1); }));
   cluster.Crash(2);
   cluster.Crash(3);
-  cluster.Succeed(1, kGroup, kHeir);
+  cluster.UnsafeRecover(1, kGroup, kRecoveredReplica);
   ASSERT_TRUE(WriteAt(&cluster, 1, "b"));
   cluster.network().Isolate(NodeId(1), true);
   cluster.Restart(2);
@@ -111,14 +112,14 @@ TEST_F(SuccessionTest, OldMembersThatComeBackChangeNothing) {
   // Once an old replica is destroyed, its node can host a new one.
   cluster.Destroy(2, kGroup);
   cluster.StartJoining(2, kGroup, ReplicaId(12));
-  const Member heir{kHeir, NodeId(1), false};
-  ASSERT_EQ(ChangeAt(&cluster, 1, {heir, {ReplicaId(12), NodeId(2), true}}), OkStatus());
+  const Member recovered{kRecoveredReplica, NodeId(1), false};
+  ASSERT_EQ(ChangeAt(&cluster, 1, {recovered, {ReplicaId(12), NodeId(2), true}}), OkStatus());
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.machine(2, kGroup).command_count() == 3; }));
   EXPECT_EQ(cluster.machine(2, kGroup).hash(), cluster.machine(1, kGroup).hash());
 }
 
 // Entries not known to be committed are kept, because they may have been acknowledged.
-TEST_F(SuccessionTest, ChangeOfMembersThatWasUnderWayIsOver) {
+TEST_F(UnsafeRecoveryTest, RecoverySupersedesPendingMembershipChange) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.StartJoining(4, kGroup);
@@ -142,13 +143,15 @@ TEST_F(SuccessionTest, ChangeOfMembersThatWasUnderWayIsOver) {
                                      {{member(self, false), member(4, false), member(5, false)}},
                                      cluster.clock().Now() + seconds(1), ignore);
   cluster.Run(seconds(3));
-  cluster.Succeed(leader, kGroup, kHeir);
+  cluster.UnsafeRecover(leader, kGroup, kRecoveredReplica);
   ASSERT_TRUE(WriteAt(&cluster, leader, "b"));
   EXPECT_THAT(cluster.host(leader).GetStatus(kGroup)->members,
-              ::testing::ElementsAre(Member{kHeir, NodeId(self), false}));
+              ::testing::ElementsAre(Member{kRecoveredReplica, NodeId(self), false}));
   cluster.StartJoining(6, kGroup);
-  ASSERT_EQ(ChangeAt(&cluster, leader, {{kHeir, NodeId(self)}, member(6, true)}), OkStatus());
-  ASSERT_EQ(ChangeAt(&cluster, leader, {{kHeir, NodeId(self)}, member(6, false)}), OkStatus());
+  ASSERT_EQ(ChangeAt(&cluster, leader, {{kRecoveredReplica, NodeId(self)}, member(6, true)}),
+            OkStatus());
+  ASSERT_EQ(ChangeAt(&cluster, leader, {{kRecoveredReplica, NodeId(self)}, member(6, false)}),
+            OkStatus());
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.machine(6, kGroup).command_count() == 2; }));
 }
 

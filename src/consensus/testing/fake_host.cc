@@ -38,7 +38,7 @@ Status FakeHost::StopGroup(GroupId id) {
   {
     MutexLock lock(mutex_);
     const auto found = groups_.find(id);
-    if (found == groups_.end()) return NotHere(id);
+    if (found == groups_.end()) return NotRunningError(id);
     group = found->second;
     groups_.erase(found);
   }
@@ -70,7 +70,7 @@ StatusOr<Applied> FakeHost::Append(Group* group, LogEntry entry) {
 
 void FakeHost::Propose(GroupId id, Proposal proposal, Deadline, Callback<Applied> done) {
   const GroupPtr group = Find(id);
-  if (group == nullptr) return done(NotHere(id));
+  if (group == nullptr) return done(NotRunningError(id));
   StatusOr<Applied> result = Applied{};
   {
     MutexLock lock(group->mutex);
@@ -81,7 +81,7 @@ void FakeHost::Propose(GroupId id, Proposal proposal, Deadline, Callback<Applied
     }
     const bool is_applied = failure.ok() || ReasonOf(failure) == Reason::kOutcomeUnknown;
     if (group->machine == nullptr) {
-      result = NotHere(id);
+      result = NotRunningError(id);
     } else if (!group->leading) {
       result = NotLeader(id, std::nullopt);
     } else if (is_applied) {
@@ -102,7 +102,7 @@ std::optional<LogIndex> FakeHost::TryReadIndex(GroupId id) const {
 
 void FakeHost::ReadIndex(GroupId id, Deadline, Callback<LogIndex> done) {
   const GroupPtr group = Find(id);
-  if (group == nullptr) return done(NotHere(id));
+  if (group == nullptr) return done(NotRunningError(id));
   StatusOr<LogIndex> index = LogIndex();
   {
     MutexLock lock(group->mutex);
@@ -117,12 +117,12 @@ void FakeHost::ReadIndex(GroupId id, Deadline, Callback<LogIndex> done) {
 
 void FakeHost::WaitApplied(GroupId id, LogIndex index, Deadline, Callback<LogIndex> done) {
   const GroupPtr group = Find(id);
-  if (group == nullptr) return done(NotHere(id));
+  if (group == nullptr) return done(NotRunningError(id));
   StatusOr<LogIndex> applied = LogIndex();
   {
     MutexLock lock(group->mutex);
     if (group->machine == nullptr) {
-      applied = NotHere(id);
+      applied = NotRunningError(id);
     } else if (applied = group->machine->AppliedIndex(); *applied < index) {
       // Everything is already applied, so a real host would wait until the deadline.
       applied = MakeError(Reason::kDeadlineExceeded, "the index is not applied");
@@ -133,9 +133,9 @@ void FakeHost::WaitApplied(GroupId id, LogIndex index, Deadline, Callback<LogInd
 
 StatusOr<GroupStatus> FakeHost::GetStatus(GroupId id) const {
   const GroupPtr group = Find(id);
-  if (group == nullptr) return NotHere(id);
+  if (group == nullptr) return NotRunningError(id);
   MutexLock lock(group->mutex);
-  if (group->machine == nullptr) return NotHere(id);
+  if (group->machine == nullptr) return NotRunningError(id);
   GroupStatus status;
   status.self = group->options.self;
   status.is_leader = group->leading;
@@ -199,7 +199,7 @@ FakeHost::GroupPtr FakeHost::Find(GroupId group) const {
   return found == groups_.end() ? nullptr : found->second;
 }
 
-Status FakeHost::NotHere(GroupId group) const {
+Status FakeHost::NotRunningError(GroupId group) const {
   return MakeError(Reason::kShardNotFound,
                    fmt::format("group {} does not run here", group.value()));
 }

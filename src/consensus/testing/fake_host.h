@@ -46,7 +46,7 @@ class FakeHost : public Host {
   Status PurgeLog(const std::atomic<bool>&) override { return OkStatus(); }
   bool HasAbandonedEntries() const override { return false; }
   StatusOr<GroupStatus> GetStatus(GroupId group) const override;
-  std::vector<SilentPeer> SilentPeers() const override { return {}; }
+  std::vector<UnreachablePeer> UnreachablePeers() const override { return {}; }
   void TransferLeadership(GroupId group, ReplicaId to) override;
   void ChangeMembers(GroupId group, MembershipChange change, Deadline deadline,
                      Callback<LogIndex> done) override;
@@ -75,7 +75,7 @@ class FakeHost : public Host {
 
   // Returns null if the group is not running.
   GroupPtr Find(GroupId group) const;
-  Status NotHere(GroupId group) const;
+  Status NotRunningError(GroupId group) const;
   // Appends `entry` to the log and applies it.
   StatusOr<Applied> Append(Group* group, LogEntry entry)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(group->mutex);

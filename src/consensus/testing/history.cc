@@ -23,14 +23,14 @@ std::string Describe(const Operation& operation) {
 
 // Each write with an unknown outcome stays pending forever and doubles the search space. Drops such
 // a write if no read saw its value. Otherwise, ends it with the first read that did.
-std::vector<Operation> Tidied(const std::vector<Operation>& operations) {
+std::vector<Operation> ResolveUnknownWrites(const std::vector<Operation>& operations) {
   std::map<uint64_t, int64_t> seen_by;  // Value -> earliest end of a read that returned it.
   for (const Operation& operation : operations) {
     if (operation.kind != Kind::kRead || operation.value == kAbsent) continue;
-    const auto [place, is_new] = seen_by.emplace(operation.value, operation.end);
-    if (!is_new) place->second = std::min(place->second, operation.end);
+    const auto [pos, is_new] = seen_by.emplace(operation.value, operation.end);
+    if (!is_new) pos->second = std::min(pos->second, operation.end);
   }
-  std::vector<Operation> tidied;
+  std::vector<Operation> resolved;
   for (Operation operation : operations) {
     // An unfinished read constrains nothing.
     if (operation.kind == Kind::kRead && operation.end == kNever) continue;
@@ -39,9 +39,9 @@ std::vector<Operation> Tidied(const std::vector<Operation>& operations) {
       if (seen == seen_by.end()) continue;
       operation.end = seen->second;
     }
-    tidied.push_back(operation);
+    resolved.push_back(operation);
   }
-  return tidied;
+  return resolved;
 }
 
 // Searches for a linearization of one point's operations.
@@ -54,7 +54,7 @@ class OrderSearch {
     for (const Operation& operation : operations_) needed_ += operation.end != kNever;
   }
 
-  bool Succeeds() { return GoOn(kAbsent, 0); }
+  bool Succeeds() { return Search(kAbsent, 0); }
 
   // Describes the operations that could not be placed at the deepest point of the search.
   std::string Stuck() const {
@@ -66,7 +66,7 @@ class OrderSearch {
  private:
   // `value` is the point's value after the operations placed so far. `needed_done` counts the
   // placed operations that have a known outcome.
-  bool GoOn(uint64_t value, size_t needed_done) {
+  bool Search(uint64_t value, size_t needed_done) {
     if (needed_done == needed_) return true;
     if (!tried_.insert(Position(value)).second) return false;
     // An operation that begins after another has ended must be ordered after it.
@@ -97,7 +97,7 @@ class OrderSearch {
       last_ = std::max(last_, i);
       while (first_ < done_.size() && done_[first_]) ++first_;
       const uint64_t after = operation.kind == Kind::kWrite ? operation.value : value;
-      if (GoOn(after, needed_done + (operation.end != kNever))) return true;
+      if (Search(after, needed_done + (operation.end != kNever))) return true;
       done_[i] = false;
       first_ = first_before;
       // A read has no effect, so if it can be placed now, placing it later cannot help.
@@ -130,7 +130,7 @@ class OrderSearch {
 
 std::optional<Violation> FindViolation(const History& history) {
   for (const auto& [point, operations] : history) {
-    OrderSearch search(Tidied(operations));
+    OrderSearch search(ResolveUnknownWrites(operations));
     if (search.Succeeds()) continue;
     return Violation{point, fmt::format("no order explains what was seen of point {}; after all "
                                         "that can be explained there are left:{}",

@@ -13,49 +13,50 @@ namespace {
 constexpr Operation::Kind kWrite = Operation::Kind::kWrite;
 constexpr Operation::Kind kRead = Operation::Kind::kRead;
 
-bool IsGood(std::vector<Operation> operations) {
+bool IsLinearizable(std::vector<Operation> operations) {
   return !FindViolation({{1, std::move(operations)}}).has_value();
 }
 
-TEST(HistoryTest, WhatIsKnownToBeGoodIsGood) {
-  EXPECT_TRUE(IsGood({}));
-  EXPECT_TRUE(IsGood({{kRead, kAbsent, 0, 1}, {kWrite, 5, 2, 3}, {kRead, 5, 4, 5}}));
+TEST(HistoryTest, AcceptsLinearizableHistories) {
+  EXPECT_TRUE(IsLinearizable({}));
+  EXPECT_TRUE(IsLinearizable({{kRead, kAbsent, 0, 1}, {kWrite, 5, 2, 3}, {kRead, 5, 4, 5}}));
   // Reads concurrent with a write may see the old value and then the new one.
-  EXPECT_TRUE(IsGood({{kWrite, 5, 0, 10}, {kRead, kAbsent, 1, 2}, {kRead, 5, 3, 4}}));
+  EXPECT_TRUE(IsLinearizable({{kWrite, 5, 0, 10}, {kRead, kAbsent, 1, 2}, {kRead, 5, 3, 4}}));
   // Concurrent writes, with readers that agree on which came last.
-  EXPECT_TRUE(
-      IsGood({{kWrite, 5, 0, 10}, {kWrite, 6, 0, 10}, {kRead, 5, 11, 12}, {kRead, 5, 13, 14}}));
+  EXPECT_TRUE(IsLinearizable(
+      {{kWrite, 5, 0, 10}, {kWrite, 6, 0, 10}, {kRead, 5, 11, 12}, {kRead, 5, 13, 14}}));
   // A write with an unknown outcome may become visible late or never.
-  EXPECT_TRUE(IsGood({{kWrite, 5, 0, kNever}, {kRead, kAbsent, 50, 51}, {kRead, 5, 90, 91}}));
-  EXPECT_TRUE(IsGood({{kWrite, 5, 0, kNever}, {kWrite, 6, 10, 11}, {kRead, 6, 50, 51}}));
-  EXPECT_TRUE(IsGood(
+  EXPECT_TRUE(
+      IsLinearizable({{kWrite, 5, 0, kNever}, {kRead, kAbsent, 50, 51}, {kRead, 5, 90, 91}}));
+  EXPECT_TRUE(IsLinearizable({{kWrite, 5, 0, kNever}, {kWrite, 6, 10, 11}, {kRead, 6, 50, 51}}));
+  EXPECT_TRUE(IsLinearizable(
       {{kWrite, 5, 0, 1}, {kWrite, kAbsent, 2, kNever}, {kRead, 5, 3, 4}, {kRead, kAbsent, 5, 6}}));
 }
 
-TEST(HistoryTest, WhatIsKnownToBeBadIsBad) {
+TEST(HistoryTest, RejectsNonLinearizableHistories) {
   // Lost write.
-  EXPECT_FALSE(IsGood({{kWrite, 5, 0, 1}, {kRead, kAbsent, 2, 3}}));
+  EXPECT_FALSE(IsLinearizable({{kWrite, 5, 0, 1}, {kRead, kAbsent, 2, 3}}));
   // Stale read.
-  EXPECT_FALSE(IsGood({{kWrite, 5, 0, 1}, {kWrite, 6, 2, 3}, {kRead, 5, 4, 5}}));
+  EXPECT_FALSE(IsLinearizable({{kWrite, 5, 0, 1}, {kWrite, 6, 2, 3}, {kRead, 5, 4, 5}}));
   // A deleted value reappears.
-  EXPECT_FALSE(IsGood({{kWrite, 5, 0, 1}, {kWrite, kAbsent, 2, 3}, {kRead, 5, 4, 5}}));
+  EXPECT_FALSE(IsLinearizable({{kWrite, 5, 0, 1}, {kWrite, kAbsent, 2, 3}, {kRead, 5, 4, 5}}));
   // A value that was never written.
-  EXPECT_FALSE(IsGood({{kRead, 7, 0, 1}}));
+  EXPECT_FALSE(IsLinearizable({{kRead, 7, 0, 1}}));
   // A value is visible and then disappears.
-  EXPECT_FALSE(IsGood({{kWrite, 5, 0, 10}, {kRead, 5, 1, 2}, {kRead, kAbsent, 3, 4}}));
+  EXPECT_FALSE(IsLinearizable({{kWrite, 5, 0, 10}, {kRead, 5, 1, 2}, {kRead, kAbsent, 3, 4}}));
   // A retried write is applied a second time, after another client's write.
-  EXPECT_FALSE(IsGood({{kWrite, 5, 0, kNever},
-                       {kRead, 5, 1, 2},
-                       {kWrite, 6, 3, 4},
-                       {kRead, 6, 5, 6},
-                       {kRead, 5, 7, 8}}));
+  EXPECT_FALSE(IsLinearizable({{kWrite, 5, 0, kNever},
+                               {kRead, 5, 1, 2},
+                               {kWrite, 6, 3, 4},
+                               {kRead, 6, 5, 6},
+                               {kRead, 5, 7, 8}}));
   // Two readers that disagree on the order.
-  EXPECT_FALSE(
-      IsGood({{kWrite, 5, 0, 10}, {kWrite, 6, 0, 10}, {kRead, 5, 11, 12}, {kRead, 6, 13, 14}}));
+  EXPECT_FALSE(IsLinearizable(
+      {{kWrite, 5, 0, 10}, {kWrite, 6, 0, 10}, {kRead, 5, 11, 12}, {kRead, 6, 13, 14}}));
 }
 
 // Generates linearizable histories of one point, then falsifies one read in each.
-TEST(HistoryTest, RandomHistoriesAreToldApart) {
+TEST(HistoryTest, DetectsFalsifiedReadsInRandomHistories) {
   int found_count = 0;
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     Random random(seed);
@@ -78,30 +79,30 @@ TEST(HistoryTest, RandomHistoriesAreToldApart) {
       // Some writes with an unknown outcome never take effect.
       if (random.Below(20) == 0) operations.push_back({kWrite, next_value++, moment, kNever});
     }
-    ASSERT_TRUE(IsGood(operations)) << seed;
+    ASSERT_TRUE(IsLinearizable(operations)) << seed;
     // Make one read return a very old value.
     for (Operation& operation : operations) {
       if (operation.kind != kRead || operation.begin < 150'000) continue;
       operation.value = 1;
       break;
     }
-    found_count += IsGood(operations) ? 0 : 1;
+    found_count += IsLinearizable(operations) ? 0 : 1;
   }
   // Some histories stay valid because the falsified value comes from a write with an unknown
   // outcome.
   EXPECT_GT(found_count, 230);
 }
 
-TEST(HistoryTest, LongHistoriesTakeNoTime) {
+TEST(HistoryTest, ChecksLongHistoriesQuickly) {
   std::vector<Operation> operations;
   for (int64_t i = 0; i < 20'000; ++i) {
     operations.push_back(
         {i % 2 == 0 ? kWrite : kRead, static_cast<uint64_t>(i / 2 + 1), i * 10, i * 10 + 15});
   }
-  EXPECT_TRUE(IsGood(operations));
+  EXPECT_TRUE(IsLinearizable(operations));
 }
 
-TEST(HistoryTest, LinesAreReadAsTheyWereWritten) {
+TEST(HistoryTest, ParsesJsonLines) {
   std::istringstream lines(
       "{\"point\": 7, \"write\": 12, \"begin\": 100, \"end\": null}\n"
       "{\"point\": 7, \"delete\": true, \"begin\": 1, \"end\": 2}\n"

@@ -13,9 +13,9 @@ class LogDisk::File : public consensus::LogFile {
     MutexLock lock(state_->mutex);
     VECTRON_RETURN_IF_ERROR(state_->CountChange());
     for (const std::string_view part : parts) {
-      const size_t size = std::min<uint64_t>(part.size(), state_->room);
+      const size_t size = std::min<uint64_t>(part.size(), state_->free_bytes);
       content_->bytes += part.substr(0, size);
-      if (state_->room != UINT64_MAX) state_->room -= size;
+      if (state_->free_bytes != UINT64_MAX) state_->free_bytes -= size;
       if (size < part.size()) return MakeError(Reason::kDiskFull, "the disk is full");
     }
     return OkStatus();
@@ -33,7 +33,7 @@ class LogDisk::File : public consensus::LogFile {
     MutexLock lock(state_->mutex);
     VECTRON_RETURN_IF_ERROR(state_->CountChange());
     if (state_->fail_truncations) return Internal("the disk failed");
-    if (state_->room != UINT64_MAX) state_->room += content_->bytes.size() - size;
+    if (state_->free_bytes != UINT64_MAX) state_->free_bytes += content_->bytes.size() - size;
     content_->bytes.resize(size);
     content_->synced = std::min<size_t>(content_->synced, size);
     return OkStatus();
@@ -82,8 +82,8 @@ Status LogDisk::Remove(const std::string& path) {
   VECTRON_RETURN_IF_ERROR(state_->CountChange());
   const auto it = state_->files.find(path);
   if (it == state_->files.end()) return Internal("no such file");
-  if (state_->room != UINT64_MAX) {
-    state_->room += it->second->bytes.size() + it->second->allocated_bytes;
+  if (state_->free_bytes != UINT64_MAX) {
+    state_->free_bytes += it->second->bytes.size() + it->second->allocated_bytes;
   }
   state_->files.erase(it);
   return OkStatus();
@@ -104,11 +104,11 @@ Status LogDisk::Replace(const std::string& path, const std::string& content) {
   VECTRON_RETURN_IF_ERROR(state_->CountChange());
   VECTRON_RETURN_IF_ERROR(state_->sync_error);
   // The new content needs space before the old content is freed.
-  if (content.size() > state_->room) return MakeError(Reason::kDiskFull, "the disk is full");
+  if (content.size() > state_->free_bytes) return MakeError(Reason::kDiskFull, "the disk is full");
   const auto it = state_->files.find(path);
-  if (state_->room != UINT64_MAX) {
-    state_->room -= content.size();
-    if (it != state_->files.end()) state_->room += it->second->bytes.size();
+  if (state_->free_bytes != UINT64_MAX) {
+    state_->free_bytes -= content.size();
+    if (it != state_->files.end()) state_->free_bytes += it->second->bytes.size();
   }
   state_->files[path] = std::make_shared<Content>(Content{content, content.size(), true});
   return OkStatus();
@@ -116,8 +116,8 @@ Status LogDisk::Replace(const std::string& path, const std::string& content) {
 
 Status LogDisk::Allocate(const std::string& path, uint64_t bytes) {
   MutexLock lock(state_->mutex);
-  if (bytes > state_->room) return MakeError(Reason::kDiskFull, "the disk is full");
-  if (state_->room != UINT64_MAX) state_->room -= bytes;
+  if (bytes > state_->free_bytes) return MakeError(Reason::kDiskFull, "the disk is full");
+  if (state_->free_bytes != UINT64_MAX) state_->free_bytes -= bytes;
   auto content = std::make_shared<Content>();
   content->allocated_bytes = bytes;
   state_->files[path] = std::move(content);
@@ -137,12 +137,12 @@ Status LogDisk::SyncDir(const std::string& dir) {
 StatusOr<consensus::LogFileSystem::Space> LogDisk::GetSpace(const std::string&) {
   MutexLock lock(state_->mutex);
   constexpr uint64_t kTotal = 1ull << 40;
-  return Space{std::min(state_->room, kTotal), kTotal};
+  return Space{std::min(state_->free_bytes, kTotal), kTotal};
 }
 
-void LogDisk::SetRoom(uint64_t bytes) {
+void LogDisk::SetFreeBytes(uint64_t bytes) {
   MutexLock lock(state_->mutex);
-  state_->room = bytes;
+  state_->free_bytes = bytes;
 }
 
 void LogDisk::FailSyncs(bool fail, Reason reason) {
@@ -219,12 +219,12 @@ uint64_t LogDisk::SizeOf(const std::string& path) const {
   return state_->files.at(path)->bytes.size();
 }
 
-void LogDisk::Cut(const std::string& path, uint64_t size) {
+void LogDisk::TruncateFile(const std::string& path, uint64_t size) {
   MutexLock lock(state_->mutex);
   state_->files.at(path)->bytes.resize(size);
 }
 
-void LogDisk::Flip(const std::string& path, uint64_t offset) {
+void LogDisk::FlipBit(const std::string& path, uint64_t offset) {
   MutexLock lock(state_->mutex);
   state_->files.at(path)->bytes.at(offset) ^= 0x20;
 }

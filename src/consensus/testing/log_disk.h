@@ -29,7 +29,7 @@ class LogDisk : public consensus::LogFileSystem {
   StatusOr<Space> GetSpace(const std::string& dir) override;
 
   // Sets the number of bytes that can still be written.
-  void SetRoom(uint64_t bytes);
+  void SetFreeBytes(uint64_t bytes);
   void FailSyncs(bool fail, Reason reason = Reason::kInternal);
   void FailTruncations(bool fail);
   // Makes every mutating call fail after `changes` more have succeeded.
@@ -52,8 +52,8 @@ class LogDisk : public consensus::LogFileSystem {
   // Returns all paths, sorted.
   std::vector<std::string> Files() const;
   uint64_t SizeOf(const std::string& path) const;
-  void Cut(const std::string& path, uint64_t size);
-  void Flip(const std::string& path, uint64_t offset);
+  void TruncateFile(const std::string& path, uint64_t size);
+  void FlipBit(const std::string& path, uint64_t offset);
   void Overwrite(const std::string& path, uint64_t offset, const std::string& bytes);
 
   using Image = std::map<std::string, std::string>;
@@ -70,7 +70,7 @@ class LogDisk : public consensus::LogFileSystem {
   struct State {
     mutable Mutex mutex;
     std::map<std::string, std::shared_ptr<Content>> files ABSL_GUARDED_BY(mutex);
-    uint64_t room ABSL_GUARDED_BY(mutex) = UINT64_MAX;
+    uint64_t free_bytes ABSL_GUARDED_BY(mutex) = UINT64_MAX;
     Status sync_error ABSL_GUARDED_BY(mutex);
     bool fail_truncations ABSL_GUARDED_BY(mutex) = false;
     uint64_t changes_left ABSL_GUARDED_BY(mutex) = UINT64_MAX;

@@ -113,15 +113,15 @@ bool MemoryNetwork::IsCut(NodeId from, NodeId to) const {
 void MemoryNetwork::Deliver(Packet packet) {
   MutexLock delivery(delivery_);
   bool cut = receivers_[packet.to] == nullptr;
-  bool is_answer_lost = false;  // Applies to snapshots only.
+  bool is_response_lost = false;  // Applies to snapshots only.
   {
     MutexLock lock(mutex_);
     cut = cut || IsCut(packet.from, packet.to);
     // A snapshot transfer needs both directions.
     if (!packet.dir.empty()) {
       cut = cut || IsCut(packet.to, packet.from);
-      is_answer_lost =
-          loses_snapshot_answers_ || random_.Below(100) < static_cast<uint64_t>(loss_percent_);
+      is_response_lost =
+          drop_snapshot_responses_ || random_.Below(100) < static_cast<uint64_t>(loss_percent_);
     }
     if (!cut) {
       for (const GroupMessage& message : packet.messages) {
@@ -135,7 +135,7 @@ void MemoryNetwork::Deliver(Packet packet) {
     const auto done = std::move(packet.done);
     const Status cut_off = MakeError(Reason::kUnavailable, "the network is cut");
     const Status arrived = cut ? cut_off : DeliverSnapshot(&packet);
-    done(is_answer_lost ? cut_off : arrived);
+    done(is_response_lost ? cut_off : arrived);
   } else if (!cut) {
     receivers_[packet.to]->OnMessages(packet.from, std::move(packet.messages));
   }
@@ -183,7 +183,7 @@ void MemoryNetwork::Heal() {
   isolated_.clear();
   cuts_.clear();
   loss_percent_ = 0;
-  loses_snapshot_answers_ = false;
+  drop_snapshot_responses_ = false;
 }
 
 void MemoryNetwork::Isolate(NodeId node, bool isolated) {
@@ -200,9 +200,9 @@ void MemoryNetwork::SetLoss(int percent) {
   loss_percent_ = percent;
 }
 
-void MemoryNetwork::LoseSnapshotAnswers(bool lost) {
+void MemoryNetwork::DropSnapshotResponses(bool lost) {
   MutexLock lock(mutex_);
-  loses_snapshot_answers_ = lost;
+  drop_snapshot_responses_ = lost;
 }
 
 void MemoryNetwork::Crash(NodeId node) {

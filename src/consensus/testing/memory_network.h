@@ -46,7 +46,7 @@ class MemoryNetwork {
   void Heal();
   void SetLoss(int percent);
   // Delivers snapshots but reports failure to their senders.
-  void LoseSnapshotAnswers(bool lost);
+  void DropSnapshotResponses(bool lost);
   // Simulates a crash of `node`. Drops its packets in both directions and breaks its peers'
   // connections to it.
   void Crash(NodeId node);
@@ -97,7 +97,7 @@ class MemoryNetwork {
   std::set<NodeId> crashed_ ABSL_GUARDED_BY(mutex_);
   Random random_ ABSL_GUARDED_BY(mutex_);
   int loss_percent_ ABSL_GUARDED_BY(mutex_);
-  bool loses_snapshot_answers_ ABSL_GUARDED_BY(mutex_) = false;
+  bool drop_snapshot_responses_ ABSL_GUARDED_BY(mutex_) = false;
   uint64_t next_packet_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t message_count_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t snapshot_count_ ABSL_GUARDED_BY(mutex_) = 0;

@@ -19,7 +19,7 @@ using std::chrono::seconds;
 
 constexpr uint64_t kMembersMax = 5;
 constexpr milliseconds kStep{5};
-constexpr seconds kDisturbedTime{7};
+constexpr seconds kFaultPhaseDuration{7};
 
 template <typename T>
 const T& Pick(const std::vector<T>& from, Random* random) {
@@ -67,25 +67,25 @@ RandomRun::RandomRun(uint64_t seed, Subject* subject) : random_(seed), subject_(
   };
   cluster_ = std::make_unique<SimCluster>(options);
   for (uint64_t i = 1; i <= 4; ++i) clients_.push_back({.session = i});
-  ChooseKinds();
+  ChooseFaultKinds();
 }
 
 // Ignore the responses produced while the cluster is destroyed.
 RandomRun::~RandomRun() { is_crashing_ = true; }
 
 std::optional<std::string> RandomRun::Run() {
-  const TimePoint end = cluster_->clock().Now() + kDisturbedTime;
-  next_fault_ = cluster_->clock().Now() + SomeTime(500);
+  const TimePoint end = cluster_->clock().Now() + kFaultPhaseDuration;
+  next_fault_ = cluster_->clock().Now() + RandomDuration(500);
   while (!failure_.has_value() && cluster_->clock().Now() < end) {
     if (cluster_->clock().Now() >= next_fault_) {
-      next_fault_ = cluster_->clock().Now() + SomeTime(pause_ms_max_);
-      Disturb();
+      next_fault_ = cluster_->clock().Now() + RandomDuration(pause_ms_max_);
+      InjectFault();
     }
     Step();
   }
   if (!failure_.has_value()) Recover();
-  if (!failure_.has_value()) CheckAnswers();
-  if (!failure_.has_value()) CheckSilence();
+  if (!failure_.has_value()) CheckResponsiveness();
+  if (!failure_.has_value()) CheckHibernation();
   if (!failure_.has_value()) CheckWrites();
   // With a real state machine, the points belong to the shadow TestMachine, which crashes do not
   // roll back.
@@ -94,7 +94,7 @@ std::optional<std::string> RandomRun::Run() {
   return failure_;
 }
 
-RandomRun::Tally RandomRun::GetTally() const {
+RandomRun::Stats RandomRun::GetStats() const {
   return {acknowledged_.size(), leaders_.size(), memberships_.size(),
           cluster_->network().snapshot_count(), cluster_->network().message_count()};
 }
@@ -103,11 +103,11 @@ void RandomRun::Fail(const std::string& what) {
   if (!failure_.has_value()) failure_ = what;
 }
 
-Duration RandomRun::SomeTime(uint64_t ms_max) {
+Duration RandomRun::RandomDuration(uint64_t ms_max) {
   return milliseconds(1 + static_cast<int64_t>(random_.Below(ms_max)));
 }
 
-int RandomRun::SomeNode() {
+int RandomRun::RandomNode() {
   std::vector<int> up;
   for (const int node : cluster_->Nodes()) {
     if (cluster_->IsUp(node) && cluster_->ReplicaOn(node, kGroup) != ReplicaId()) {
@@ -119,13 +119,13 @@ int RandomRun::SomeNode() {
 
 void RandomRun::Step() {
   const TimePoint now = cluster_->clock().Now();
-  std::vector<Fault> over;
+  std::vector<Fault> expired;
   std::erase_if(faults_, [&](Fault& fault) {
     if (fault.end > now) return false;
-    over.push_back(std::move(fault));
+    expired.push_back(std::move(fault));
     return true;
   });
-  for (const Fault& fault : over) fault.undo();
+  for (const Fault& fault : expired) fault.undo();
   for (Client& client : clients_) {
     if (client.is_waiting || client.next > now) continue;
     if (!is_recovering_ && random_.Below(3) == 0) Read();
@@ -148,15 +148,15 @@ void RandomRun::Check() {
       if (first->second != node) {
         Fail(fmt::format("{} and {} lead in term {}", first->second, node, status->term.value()));
       }
-      if (is_new) OnRareMoment(node);
-      if (first == std::prev(leaders_.end())) present_members_ = status->members;
+      if (is_new) OnRareEvent(node);
+      if (first == std::prev(leaders_.end())) current_members_ = status->members;
     }
     if (seen_members_[node] == status->members) continue;
     seen_members_[node] = status->members;
-    for (const Member& member : status->members) members_ever_.insert(member.replica);
+    for (const Member& member : status->members) seen_replicas_.insert(member.replica);
     const std::string membership = Name(status->members);
-    if (memberships_.insert(membership).second) OnRareMoment(node);
-    if (refused_memberships_.contains(membership)) {
+    if (memberships_.insert(membership).second) OnRareEvent(node);
+    if (rejected_memberships_.contains(membership)) {
       Fail("a membership that was refused came about:" + membership);
     }
   }
@@ -165,19 +165,19 @@ void RandomRun::Check() {
     Fail("a membership that was said to hold never did:" + membership);
   }
   const uint64_t snapshots = cluster_->network().snapshot_count();
-  if (std::exchange(seen_snapshots_, snapshots) != snapshots) OnRareMoment(Victim());
+  if (std::exchange(seen_snapshots_, snapshots) != snapshots) OnRareEvent(Victim());
 }
 
 void RandomRun::OnApply(const CommittedEntry& entry) {
-  const auto [place, is_new] =
+  const auto [pos, is_new] =
       entries_.emplace(entry.index, Entry{entry.term, entry.session, std::string(entry.command)});
-  const Entry& first = place->second;
+  const Entry& first = pos->second;
   if (first.term != entry.term || first.command != entry.command) {
     Fail(fmt::format("entry {} differs: '{:.40}' of term {} and '{:.40}' of term {}",
                      entry.index.value(), first.command, first.term.value(), entry.command,
                      entry.term.value()));
   }
-  if (refused_.contains(std::string(entry.command))) {
+  if (rejected_.contains(std::string(entry.command))) {
     Fail(fmt::format("'{:.20}' was refused, and applied", entry.command));
   }
 }
@@ -190,7 +190,7 @@ std::string RandomRun::MakeCommand(const std::string& name) {
 
 void RandomRun::Write(Client* client) {
   const int leader = cluster_->LeaderOf(kGroup);
-  const int node = leader != 0 && random_.Below(5) > 0 ? leader : SomeNode();
+  const int node = leader != 0 && random_.Below(5) > 0 ? leader : RandomNode();
   if (node == 0) return;
   if (client->attempts.empty()) {
     ++client->sequence;
@@ -204,7 +204,7 @@ void RandomRun::Write(Client* client) {
   const int restores = cluster_->machine(node, kGroup).restore_count();
   cluster_->host(node).Propose(
       kGroup, {{client->session, client->sequence, client->sequence}, command},
-      cluster_->clock().Now() + milliseconds(200) + SomeTime(1500),
+      cluster_->clock().Now() + milliseconds(200) + RandomDuration(1500),
       [this, client, node, restores, command](const StatusOr<Applied>& result) {
         OnWritten(client, command, result);
         // The outcome may be unknown only if the node received the write through a snapshot.
@@ -219,21 +219,21 @@ void RandomRun::Write(Client* client) {
 void RandomRun::OnWritten(Client* client, const std::string& command,
                           const StatusOr<Applied>& result) {
   client->is_waiting = false;
-  client->next = cluster_->clock().Now() + SomeTime(30);
+  client->next = cluster_->clock().Now() + RandomDuration(30);
   if (result.ok()) {
     acknowledged_index_ = std::max(acknowledged_index_, result->index);
     const auto [point, value] = TestMachine::PointWriteOf({client->session, client->sequence});
     history_[point].push_back(
         {history::Operation::Kind::kWrite, value, client->begin, ++event_count_});
-    answers_[result->index] = result->result;
+    responses_[result->index] = result->result;
     acknowledged_.push_back(std::exchange(client->attempts, {}));
   } else if (!is_crashing_ && ReasonOf(result.status()) != Reason::kOutcomeUnknown) {
-    refused_.insert(command);
+    rejected_.insert(command);
   }
 }
 
 void RandomRun::Read() {
-  const int node = SomeNode();
+  const int node = RandomNode();
   if (node == 0) return;
   const LogIndex acknowledged = acknowledged_index_;
   const LogIndex read = read_index_;
@@ -253,7 +253,7 @@ void RandomRun::Read() {
     read_index_ = std::max(read_index_, seen);
   };
   if (const auto index = cluster_->host(node).TryReadIndex(kGroup)) check(*index);
-  cluster_->host(node).ReadIndex(kGroup, cluster_->clock().Now() + SomeTime(2000),
+  cluster_->host(node).ReadIndex(kGroup, cluster_->clock().Now() + RandomDuration(2000),
                                  [this, check](const StatusOr<LogIndex>& index) {
                                    if (index.ok() && !is_crashing_) check(*index);
                                  });
@@ -266,7 +266,8 @@ void RandomRun::Recover() {
   const uint64_t snapshots = cluster_->network().snapshot_count();
   const TimePoint end = cluster_->clock().Now() + seconds(30);
   // A leadership transfer may be in progress, so the group must stay healthy for a while.
-  for (int well = 0; !failure_.has_value() && well < 100; well = IsWell() ? well + 1 : 0) {
+  for (int healthy_steps = 0; !failure_.has_value() && healthy_steps < 100;
+       healthy_steps = IsHealthy() ? healthy_steps + 1 : 0) {
     Step();
     if (cluster_->clock().Now() > end) Fail("it does not recover:" + Describe());
   }
@@ -275,7 +276,7 @@ void RandomRun::Recover() {
 }
 
 // Returns true if no client has a pending write and all members match their leader.
-bool RandomRun::IsWell() const {
+bool RandomRun::IsHealthy() const {
   for (const Client& client : clients_) {
     if (client.is_waiting || !client.attempts.empty()) return false;
   }
@@ -336,7 +337,7 @@ std::string RandomRun::Describe() const {
   return out;
 }
 
-void RandomRun::CheckAnswers() {
+void RandomRun::CheckResponsiveness() {
   const int leader = cluster_->LeaderOf(kGroup);
   const GroupStatus status = *cluster_->host(leader).GetStatus(kGroup);
   for (const Member& member : status.members) {
@@ -344,15 +345,15 @@ void RandomRun::CheckAnswers() {
       Fail(fmt::format("node {} does not read", NodeOf(member)));
     }
   }
-  std::optional<StatusOr<Applied>> answer;
+  std::optional<StatusOr<Applied>> response;
   cluster_->host(leader).Propose(kGroup, {{}, MakeCommand("last")},
                                  cluster_->clock().Now() + seconds(1),
-                                 [&](StatusOr<Applied> result) { answer = std::move(result); });
-  cluster_->RunUntil([&] { return answer.has_value(); });
-  if (!answer->ok()) Fail("the last write: " + std::string(answer->status().message()));
+                                 [&](StatusOr<Applied> result) { response = std::move(result); });
+  cluster_->RunUntil([&] { return response.has_value(); });
+  if (!response->ok()) Fail("the last write: " + std::string(response->status().message()));
 }
 
-void RandomRun::CheckSilence() {
+void RandomRun::CheckHibernation() {
   cluster_->Run(seconds(4));
   for (const int node : cluster_->Nodes()) {
     const consensus::LogStore& log = cluster_->host(node).log();
@@ -394,11 +395,11 @@ void RandomRun::CheckSubject() {
       std::vector<consensus::SessionChange> changes;
       if (subject_->Remembers(*result)) sessions.Record(entry.session, index, *result, &changes);
     }
-    const std::string expected = TestMachine::AnswerText(*result);
-    const auto answer = answers_.find(index);
-    if (answer == answers_.end() || answer->second == expected) continue;
+    const std::string expected = TestMachine::FormatResult(*result);
+    const auto response = responses_.find(index);
+    if (response == responses_.end() || response->second == expected) continue;
     Fail(fmt::format("entry {} was answered '{}', its model says '{}'", index.value(),
-                     answer->second, expected));
+                     response->second, expected));
   }
   const GroupStatus status = *cluster_->host(cluster_->LeaderOf(kGroup)).GetStatus(kGroup);
   for (const Member& member : status.members) {

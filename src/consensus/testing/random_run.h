@@ -37,15 +37,15 @@ class RandomRun {
   std::optional<std::string> Run();
 
   // Event counts, which show how much a run exercised. Different runs rarely have equal counts.
-  struct Tally {
+  struct Stats {
     uint64_t writes = 0;
     uint64_t terms = 0;
     uint64_t memberships = 0;
     uint64_t snapshots = 0;
     uint64_t messages = 0;
-    bool operator==(const Tally&) const = default;
+    bool operator==(const Stats&) const = default;
   };
-  Tally GetTally() const;
+  Stats GetStats() const;
 
  private:
   struct Client {
@@ -79,8 +79,8 @@ class RandomRun {
   void Step();
   void Check();
   void OnApply(const consensus::CommittedEntry& entry);
-  Duration SomeTime(uint64_t ms_max);
-  int SomeNode();  // Returns a running node, or 0 if there is none.
+  Duration RandomDuration(uint64_t ms_max);
+  int RandomNode();  // Returns a running node, or 0 if there is none.
 
   std::string MakeCommand(const std::string& name);
   void Write(Client* client);
@@ -105,9 +105,9 @@ class RandomRun {
   };
   // Picks a random subset of fault kinds and intensities for this run. Enabling all kinds at once
   // would mask states that only a few of them can reach.
-  void ChooseKinds();
-  void Disturb();
-  void OnRareMoment(int node);
+  void ChooseFaultKinds();
+  void InjectFault();
+  void OnRareEvent(int node);
   int Victim();
   void Isolate(int node);
   void Cut(int node);
@@ -115,17 +115,17 @@ class RandomRun {
   void Slow(int node);
   void Burst(int node);
   void CrashFor(int node, Duration time);
-  void EndLater(int node, std::function<void()> undo);
+  void ScheduleUndo(int node, std::function<void()> undo);
   // Returns true if a fault on `node` could cost the group its quorum.
-  bool IsEnough(int node) const;
+  bool WouldLoseQuorum(int node) const;
   void ChangeMembers();
   int FreeNode(const std::vector<consensus::Member>& members);
 
   void Recover();
-  bool IsWell() const;
+  bool IsHealthy() const;
   std::string Describe() const;
-  void CheckAnswers();
-  void CheckSilence();
+  void CheckResponsiveness();
+  void CheckHibernation();
   void CheckWrites();
   void CheckHistory();
   void CheckSubject();
@@ -149,8 +149,8 @@ class RandomRun {
   bool is_recovering_ = false;
 
   std::map<LogIndex, Entry> entries_;                   // As applied by the first replica.
-  std::map<LogIndex, std::string> answers_;             // Results returned to clients.
-  std::set<std::string> refused_;                       // Commands that must never be applied.
+  std::map<LogIndex, std::string> responses_;           // Results returned to clients.
+  std::set<std::string> rejected_;                      // Commands that must never be applied.
   std::vector<std::vector<std::string>> acknowledged_;  // All attempts of each acknowledged write.
   LogIndex acknowledged_index_;
   LogIndex read_index_;  // Highest index seen by a completed read.
@@ -160,14 +160,14 @@ class RandomRun {
   int64_t event_count_ = 0;
 
   uint64_t next_replica_ = 100;
-  std::set<ReplicaId> members_ever_;
+  std::set<ReplicaId> seen_replicas_;
   int changes_ = 0;                                             // Membership changes in flight.
-  std::vector<consensus::Member> present_members_;              // As reported by the latest leader.
+  std::vector<consensus::Member> current_members_;              // As reported by the latest leader.
   std::map<int, std::vector<consensus::Member>> seen_members_;  // By node.
   std::set<std::string> memberships_;                           // Every membership observed.
   std::vector<std::string> expected_memberships_;
-  std::map<std::string, int> asked_memberships_;  // Request count per membership.
-  std::set<std::string> refused_memberships_;
+  std::map<std::string, int> requested_memberships_;  // Request count per membership.
+  std::set<std::string> rejected_memberships_;
 
   // Must be last, because its destructor runs callbacks that use the other members.
   std::unique_ptr<SimCluster> cluster_;

@@ -20,7 +20,7 @@ constexpr uint64_t kNodesMax = 5;
 
 }  // namespace
 
-void RandomRun::ChooseKinds() {
+void RandomRun::ChooseFaultKinds() {
   for (int kind = 0; kind <= static_cast<int>(Kind::kQuiet); ++kind) {
     const uint64_t weight = random_.Below(2) * random_.Below(6);
     kinds_.insert(kinds_.end(), weight, static_cast<Kind>(kind));
@@ -32,42 +32,42 @@ void RandomRun::ChooseKinds() {
   constexpr uint64_t kFaults[] = {300, 1500, 5000};
   fault_ms_max_ = kFaults[random_.Below(3)];
   if (random_.Below(2) == 0) return;
-  durations_ = {.log = SomeTime(20),
-                .apply = SomeTime(50),
-                .reads = SomeTime(20),
-                .snapshots = SomeTime(500)};
+  durations_ = {.log = RandomDuration(20),
+                .apply = RandomDuration(50),
+                .reads = RandomDuration(20),
+                .snapshots = RandomDuration(500)};
   for (const int node : cluster_->Nodes()) cluster_->SetDurations(node, durations_);
 }
 
 // Often picks the previous victim again, because combined faults find the most bugs.
 int RandomRun::Victim() {
-  const bool is_fit = victim_ != 0 && cluster_->IsUp(victim_) &&
-                      cluster_->ReplicaOn(victim_, kGroup) != ReplicaId();
-  if (!is_fit || random_.Below(5) < 2) {
+  const bool is_usable = victim_ != 0 && cluster_->IsUp(victim_) &&
+                         cluster_->ReplicaOn(victim_, kGroup) != ReplicaId();
+  if (!is_usable || random_.Below(5) < 2) {
     const int leader = cluster_->LeaderOf(kGroup);
-    victim_ = leader != 0 && random_.Below(3) == 0 ? leader : SomeNode();
+    victim_ = leader != 0 && random_.Below(3) == 0 ? leader : RandomNode();
   }
   return victim_;
 }
 
 // Sometimes aims the next fault at `node` and injects it soon.
-void RandomRun::OnRareMoment(int node) {
+void RandomRun::OnRareEvent(int node) {
   if (is_recovering_ || random_.Below(2) == 0) return;
   victim_ = node;
-  next_fault_ = std::min(next_fault_, cluster_->clock().Now() + SomeTime(50));
+  next_fault_ = std::min(next_fault_, cluster_->clock().Now() + RandomDuration(50));
 }
 
-void RandomRun::Disturb() {
+void RandomRun::InjectFault() {
   const int node = Victim();
   if (node == 0) return;
   const int leader = cluster_->LeaderOf(kGroup);
   const Kind kind = kinds_[random_.Below(kinds_.size())];
-  if (kind <= Kind::kSlow && IsEnough(node) && random_.Below(5) > 0) return ChangeMembers();
+  if (kind <= Kind::kSlow && WouldLoseQuorum(node) && random_.Below(5) > 0) return ChangeMembers();
   switch (kind) {
     case Kind::kCrash:
-      return CrashFor(node, SomeTime(fault_ms_max_));
+      return CrashFor(node, RandomDuration(fault_ms_max_));
     case Kind::kCrashAll:
-      for (const int each : cluster_->Nodes()) CrashFor(each, SomeTime(500));
+      for (const int each : cluster_->Nodes()) CrashFor(each, RandomDuration(500));
       return;
     case Kind::kIsolate:
       return Isolate(node);
@@ -93,37 +93,38 @@ void RandomRun::Disturb() {
       return ChangeMembers();
     case Kind::kFlush:
       cluster_->machine(node, kGroup).RequestFlush();
-      return random_.Below(2) == 0 ? CrashFor(node, SomeTime(fault_ms_max_)) : void();
+      return random_.Below(2) == 0 ? CrashFor(node, RandomDuration(fault_ms_max_)) : void();
     case Kind::kBurst:
       return Burst(node);
     case Kind::kQuiet:
       // Let the group hibernate before the next event.
-      next_fault_ = cluster_->clock().Now() + seconds(1) + SomeTime(1000);
-      for (Client& client : clients_) client.next = next_fault_ + SomeTime(1000);
+      next_fault_ = cluster_->clock().Now() + seconds(1) + RandomDuration(1000);
+      for (Client& client : clients_) client.next = next_fault_ + RandomDuration(1000);
   }
 }
 
-bool RandomRun::IsEnough(int node) const {
-  std::set<int> troubled = {node};
-  for (const Fault& fault : faults_) troubled.insert(fault.node);
+bool RandomRun::WouldLoseQuorum(int node) const {
+  std::set<int> faulty = {node};
+  for (const Fault& fault : faults_) faulty.insert(fault.node);
   int voters = 0;
   int left = 0;
-  for (const Member& member : present_members_) {
+  for (const Member& member : current_members_) {
     if (member.learner) continue;
     ++voters;
-    if (!troubled.contains(NodeOf(member))) ++left;
+    if (!faulty.contains(NodeOf(member))) ++left;
   }
   return 2 * left <= voters;
 }
 
-void RandomRun::EndLater(int node, std::function<void()> undo) {
-  faults_.push_back({node, cluster_->clock().Now() + SomeTime(fault_ms_max_), std::move(undo)});
+void RandomRun::ScheduleUndo(int node, std::function<void()> undo) {
+  faults_.push_back(
+      {node, cluster_->clock().Now() + RandomDuration(fault_ms_max_), std::move(undo)});
 }
 
 void RandomRun::Isolate(int node) {
   const NodeId id(static_cast<uint64_t>(node));
   cluster_->network().Isolate(id, true);
-  EndLater(node, [this, id] { cluster_->network().Isolate(id, false); });
+  ScheduleUndo(node, [this, id] { cluster_->network().Isolate(id, false); });
 }
 
 void RandomRun::Cut(int node) {
@@ -131,24 +132,24 @@ void RandomRun::Cut(int node) {
   const NodeId from(static_cast<uint64_t>(node));
   const NodeId to(static_cast<uint64_t>(nodes[random_.Below(nodes.size())]));
   cluster_->network().Cut(from, to, true);
-  EndLater(node, [this, from, to] { cluster_->network().Cut(from, to, false); });
+  ScheduleUndo(node, [this, from, to] { cluster_->network().Cut(from, to, false); });
 }
 
 void RandomRun::Pause(int node) {
   cluster_->SetPaused(node, true);
-  EndLater(node, [this, node] { cluster_->SetPaused(node, false); });
+  ScheduleUndo(node, [this, node] { cluster_->SetPaused(node, false); });
 }
 
 void RandomRun::Slow(int node) {
   const auto duration = [&](uint64_t ms_max) -> Duration {
     if (random_.Below(2) == 0) return Duration(0);
-    return random_.Below(3) == 0 ? SimCluster::kForever : SomeTime(ms_max);
+    return random_.Below(3) == 0 ? SimCluster::kForever : RandomDuration(ms_max);
   };
   cluster_->SetDurations(node, {.log = duration(30),
                                 .apply = duration(300),
                                 .reads = duration(100),
                                 .snapshots = duration(3000)});
-  EndLater(node, [this, node] { cluster_->SetDurations(node, durations_); });
+  ScheduleUndo(node, [this, node] { cluster_->SetDurations(node, durations_); });
 }
 
 // Sends writes without waiting for them. A stale leader accumulates a long uncommitted suffix.
@@ -156,13 +157,13 @@ void RandomRun::Burst(int node) {
   for (uint64_t i = 0; i < 50; ++i) {
     const std::string command = MakeCommand(fmt::format("burst {}", burst_count_++));
     cluster_->host(node).Propose(
-        kGroup, {{}, command}, cluster_->clock().Now() + SomeTime(1000),
+        kGroup, {{}, command}, cluster_->clock().Now() + RandomDuration(1000),
         [this, command](const StatusOr<Applied>& result) {
           if (result.ok()) {
             acknowledged_.push_back({command});
-            answers_[result->index] = result->result;
+            responses_[result->index] = result->result;
           } else if (!is_crashing_ && ReasonOf(result.status()) != Reason::kOutcomeUnknown) {
-            refused_.insert(command);
+            rejected_.insert(command);
           }
         });
   }
@@ -175,7 +176,7 @@ void RandomRun::CrashFor(int node, Duration time) {
   is_crashing_ = false;
   const auto restart = [this, node] {
     const Status started = cluster_->TryRestart(node);
-    if (started.ok()) return OnRareMoment(node);
+    if (started.ok()) return OnRareEvent(node);
     Fail(fmt::format("node {} does not start: {}", node, std::string(started.message())));
   };
   faults_.push_back({node, cluster_->clock().Now() + time, restart});
@@ -192,7 +193,7 @@ int RandomRun::FreeNode(const std::vector<Member>& members) {
     if (!cluster_->IsUp(node)) return 0;
     const ReplicaId replica = cluster_->ReplicaOn(node, kGroup);
     if (replica != ReplicaId()) {
-      if (!members_ever_.contains(replica)) return node;
+      if (!seen_replicas_.contains(replica)) return node;
       if (!cluster_->host(node).GetStatus(kGroup)->is_removed) return 0;
       cluster_->Destroy(node, kGroup);
     }
@@ -219,24 +220,24 @@ void RandomRun::ChangeMembers() {
   }
   const std::string target = Name(members);
   // The outcome of the change is observable only if this membership has never occurred before.
-  const bool is_new = ++asked_memberships_[target] == 1 && !memberships_.contains(target);
-  refused_memberships_.erase(target);
+  const bool is_new = ++requested_memberships_[target] == 1 && !memberships_.contains(target);
+  rejected_memberships_.erase(target);
   ++changes_;
   cluster_->host(leader).ChangeMembers(
       kGroup, {members, status.members_index},
-      cluster_->clock().Now() + milliseconds(200) + SomeTime(3000),
+      cluster_->clock().Now() + milliseconds(200) + RandomDuration(3000),
       [this, target, is_new](const StatusOr<LogIndex>& result) {
         --changes_;
         if (is_crashing_) return;
         if (result.ok()) {
           expected_memberships_.push_back(target);
-        } else if (is_new && asked_memberships_[target] == 1 &&
+        } else if (is_new && requested_memberships_[target] == 1 &&
                    ReasonOf(result.status()) != Reason::kOutcomeUnknown) {
           if (memberships_.contains(target)) {
             Fail(fmt::format("a membership that came about was refused:{} ({})", target,
                              std::string(result.status().message())));
           }
-          refused_memberships_.insert(target);
+          rejected_memberships_.insert(target);
         }
       });
 }

@@ -32,9 +32,9 @@ inline void ForSeeds(uint64_t part, uint64_t part_count, uint64_t seed_count,
                      const std::function<std::optional<std::string>(uint64_t seed)>& run) {
   uint64_t first = 1;
   uint64_t last = seed_count;
-  if (const char* const wanted = std::getenv("VECTRON_SEEDS")) {
+  if (const char* const seed_range = std::getenv("VECTRON_SEEDS")) {
     char* end = nullptr;
-    first = std::strtoull(wanted, &end, 10);
+    first = std::strtoull(seed_range, &end, 10);
     last = *end == '-' ? std::strtoull(end + 1, nullptr, 10) : first;
   }
   for (uint64_t seed = first + part; seed <= last; seed += part_count) {

@@ -88,7 +88,7 @@ TestMachine::PointWrite TestMachine::PointWriteOf(const WriteSession& session) {
   return {random.Below(Points().size()), random.Below(5) == 0 ? 0 : value};
 }
 
-std::string TestMachine::AnswerText(const ApplyResult& result) {
+std::string TestMachine::FormatResult(const ApplyResult& result) {
   return result.ok() ? "ok " + *result
                      : fmt::format("error {}", ReasonName(ReasonOf(result.status())));
 }
@@ -143,7 +143,7 @@ StatusOr<std::vector<ApplyResult>> TestMachine::Apply(std::span<const CommittedE
   if (real_ == nullptr) return results;
   VECTRON_ASSIGN_OR_RETURN(results, real_->Apply(entries));
   VECTRON_CHECK(real_->AppliedIndex() == entries.back().index);
-  for (ApplyResult& result : results) result = AnswerText(result);
+  for (ApplyResult& result : results) result = FormatResult(result);
   return results;
 }
 

@@ -27,7 +27,7 @@ class SimMachine : public consensus::StateMachine {
 //
 // It can wrap a real state machine and forward all calls to it. The wrapper then acts as a shadow
 // that loses nothing in a crash. It returns the real machine's results, including application
-// errors, formatted by AnswerText.
+// errors, formatted by FormatResult.
 //
 // A flush writes the durable state to a file, which outlives the object. Without a file, use
 // CloneDurable.
@@ -46,7 +46,7 @@ class TestMachine : public SimMachine {
   // Creates an in-memory shadow of `real`.
   explicit TestMachine(std::shared_ptr<SimMachine> real);
 
-  static std::string AnswerText(const consensus::ApplyResult& result);
+  static std::string FormatResult(const consensus::ApplyResult& result);
 
   LogIndex AppliedIndex() const override;
   LogIndex DurableIndex() const override;

@@ -8,7 +8,7 @@ namespace {
 
 namespace v1 = ::vectron::v1;
 
-TEST(GrpcClusterTest, ShowsEachReplicaAndWhatItsGroupWaitsFor) {
+TEST(GrpcClusterTest, ConvertsReplicasAndBlockedReason) {
   rpc::ClusterStatus status;
   rpc::ClusterStatus::Node& node = status.nodes.emplace_back();
   node.info.node = NodeId(3);
@@ -47,7 +47,7 @@ TEST(GrpcClusterTest, ShowsEachReplicaAndWhatItsGroupWaitsFor) {
             "replica_count: 3 waits_for: \"more workers\"");
 }
 
-TEST(GrpcClusterTest, EveryKindOfChangeArrives) {
+TEST(GrpcClusterTest, ConvertsEveryKindOfChange) {
   const auto convert = [](auto fill) {
     v1::ChangeClusterRequest request;
     fill(&request);
@@ -99,11 +99,11 @@ TEST(GrpcClusterTest, EveryKindOfChangeArrives) {
     request->mutable_recover_shard()->set_accept_data_loss(true);
   }));
   EXPECT_EQ(recovery.shard, ShardId(16));
-  EXPECT_TRUE(recovery.accepts_loss);
+  EXPECT_TRUE(recovery.accept_data_loss);
   EXPECT_EQ(ReasonOf(ToClusterChange({}).status()), Reason::kInvalidArgument);
 }
 
-TEST(GrpcClusterTest, AReplicaThatCannotBeComparedIsNotEqual) {
+TEST(GrpcClusterTest, FailedReplicaIsNotEqual) {
   VerifyReport report{LogIndex(7), {}};
   const rpc::ContentHash content{3, 1, 2};
   report.replicas.push_back({{ReplicaId(11), NodeId(1)}, content});

@@ -190,7 +190,7 @@ StatusOr<PointId> ToPointId(const v1::PointId& id) {
   return InvalidArgument("the id is missing: it must be a number or a text");
 }
 
-StatusOr<PointId> ToPlace(const v1::PointId& id) {
+StatusOr<PointId> ToCursorId(const v1::PointId& id) {
   if (id.id_case() == v1::PointId::kText) return PointId(id.text());
   return ToPointId(id);
 }
@@ -282,7 +282,7 @@ StatusOr<std::vector<PayloadPath>> ToPaths(const RepeatedPtrField<std::string>& 
 
 Select ToSelect(const v1::Select& select) {
   Select selected;
-  // PayloadCut reports invalid paths.
+  // PayloadProjection reports invalid paths.
   if (auto paths = ToPaths(select.payload_include(), "payload_include"); paths.ok())
     selected = SelectPaths(*std::move(paths));
   if (auto paths = ToPaths(select.payload_exclude(), "payload_exclude"); paths.ok())
@@ -301,7 +301,7 @@ WriteSession ToWriteSession(const v1::WriteSession& session) {
           .acked_below = session.acked_below()};
 }
 
-Status ReadReadOptions(const v1::ReadOptions& read, RequestOptions* options) {
+Status ParseReadOptions(const v1::ReadOptions& read, RequestOptions* options) {
   switch (read.consistency()) {
     case v1::CONSISTENCY_UNSPECIFIED:
     case v1::CONSISTENCY_LINEARIZABLE:
@@ -340,7 +340,7 @@ StatusOr<std::vector<SearchQuery>> ToQueries(const RepeatedPtrField<v1::Query>& 
     query.filter = *std::move(filter);
     if (message.has_score_threshold()) query.score_threshold = message.score_threshold();
     if (!message.has_after()) continue;
-    StatusOr<PointId> id = ToPlace(message.after().id());
+    StatusOr<PointId> id = ToCursorId(message.after().id());
     if (!id.ok()) return Annotate(id.status(), fmt::format("query {}: after", i));
     query.after = {.score = message.after().score(), .id = *std::move(id)};
   }
@@ -389,9 +389,9 @@ StatusOr<ChangeIdSet> ToIdSetChange(const v1::ChangeIdSetRequest& request) {
       change.kind = ChangeIdSet::Kind::kRemove;
       ids = &request.remove();
       break;
-    case Request::kTake:
+    case Request::kRenameFrom:
       change.kind = ChangeIdSet::Kind::kTake;
-      change.source = request.take();
+      change.source = request.rename_from();
       return change;
     case Request::kDrop:
       if (!request.drop()) break;
@@ -467,7 +467,7 @@ void FillStats(const ShardStats& stats, v1::Stats* out) {
   out->set_point_count(stats.point_count);
   out->set_linked_count(stats.linked_count);
   out->set_pending_count(stats.pending_count);
-  out->set_unindexed_payload_count(stats.unindexed_count);
+  out->set_unindexed_payload_count(stats.unindexed_payload_count);
   out->set_index_bytes(stats.index_bytes);
   out->set_store_bytes(stats.store_bytes);
 }

@@ -21,7 +21,7 @@ namespace v1 = ::vectron::v1;
 StatusOr<PointId> ToPointId(const v1::PointId& id);
 // Converts a pagination cursor. UUIDs are not normalized, so a page resumes exactly where the
 // previous one ended.
-StatusOr<PointId> ToPlace(const v1::PointId& id);
+StatusOr<PointId> ToCursorId(const v1::PointId& id);
 StatusOr<std::vector<PointId>> ToPointIds(
     const google::protobuf::RepeatedPtrField<v1::PointId>& ids);
 StatusOr<Bm25Embedding> Embed(const v1::Bm25Text& message, Bm25Role role);
@@ -36,7 +36,7 @@ StatusOr<std::vector<PayloadPath>> ToPaths(
 Select ToSelect(const v1::Select& select);
 WriteSession ToWriteSession(const v1::WriteSession& session);
 // Sets the consistency and the session token of `options`.
-Status ReadReadOptions(const v1::ReadOptions& read, RequestOptions* options);
+Status ParseReadOptions(const v1::ReadOptions& read, RequestOptions* options);
 StatusOr<std::vector<SearchQuery>> ToQueries(
     const google::protobuf::RepeatedPtrField<v1::Query>& queries);
 StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& config);

@@ -88,14 +88,14 @@ class FilterWriter {
 
   Status WriteField(const v1::FieldCondition& field) {
     json_.Begin('{').Key("key").Value(field.path());
-    VECTRON_RETURN_IF_ERROR(WriteTest(field));
+    VECTRON_RETURN_IF_ERROR(WritePredicate(field));
     json_.End('}');
     return OkStatus();
   }
 
-  Status WriteTest(const v1::FieldCondition& field) {
+  Status WritePredicate(const v1::FieldCondition& field) {
     using Field = v1::FieldCondition;
-    switch (field.test_case()) {
+    switch (field.predicate_case()) {
       case Field::kAnyOf:
         return WriteValues("any", field.any_of());
       case Field::kNoneOf:
@@ -115,14 +115,14 @@ class FilterWriter {
         return WriteTimes(field.time_range(), field.path());
       case Field::kGeoBox:
         json_.Key("geo_bounding_box").Begin('{').Key("top_left");
-        WritePlace(field.geo_box().top_left());
+        WriteGeoPoint(field.geo_box().top_left());
         json_.Key("bottom_right");
-        WritePlace(field.geo_box().bottom_right());
+        WriteGeoPoint(field.geo_box().bottom_right());
         json_.End('}');
         return OkStatus();
       case Field::kGeoCircle:
         json_.Key("geo_radius").Begin('{').Key("center");
-        WritePlace(field.geo_circle().center());
+        WriteGeoPoint(field.geo_circle().center());
         json_.Key("radius").Value(field.geo_circle().radius_m()).End('}');
         return OkStatus();
       case Field::kGeoPolygon:
@@ -137,7 +137,7 @@ class FilterWriter {
       case Field::kIsNull:
         json_.Key("is_null").Value(field.is_null());
         return OkStatus();
-      case Field::TEST_NOT_SET:
+      case Field::PREDICATE_NOT_SET:
         break;
     }
     return InvalidArgument(fmt::format(
@@ -224,13 +224,13 @@ class FilterWriter {
     return OkStatus();
   }
 
-  void WritePlace(const v1::GeoPoint& place) {
-    json_.Begin('{').Key("lat").Value(place.lat()).Key("lon").Value(place.lon()).End('}');
+  void WriteGeoPoint(const v1::GeoPoint& point) {
+    json_.Begin('{').Key("lat").Value(point.lat()).Key("lon").Value(point.lon()).End('}');
   }
 
   void WriteRing(const v1::GeoPolygon::Ring& ring) {
     json_.Begin('{').Key("points").Begin('[');
-    for (const v1::GeoPoint& place : ring.points()) WritePlace(place);
+    for (const v1::GeoPoint& point : ring.points()) WriteGeoPoint(point);
     json_.End(']').End('}');
   }
 

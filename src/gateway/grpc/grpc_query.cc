@@ -277,7 +277,7 @@ Status ReadQuery(const v1::QueryTree& message, QueryTree* tree) {
   return OkStatus();
 }
 
-void FillFieldValue(const TallyValue& value, v1::FieldValue* out) {
+void FillFieldValue(const AggregationValue& value, v1::FieldValue* out) {
   if (const auto* text = std::get_if<std::string>(&value)) {
     out->set_text(*text);
   } else if (const auto* integer = std::get_if<int64_t>(&value)) {
@@ -382,15 +382,15 @@ StatusOr<OrderBy> ToOrderBy(const v1::OrderBy& message) {
   return order;
 }
 
-StatusOr<TallyQuery> ToTallyQuery(const v1::FacetRequest& request) {
-  FieldTally tally;
+StatusOr<AggregationQuery> ToFacetQuery(const v1::FacetRequest& request) {
+  FieldAggregation tally;
   VECTRON_ASSIGN_OR_RETURN(tally.path, ToPath(request.path()));
   if (request.limit() != 0) tally.limit = request.limit();
   VECTRON_ASSIGN_OR_RETURN(std::string filter, ToFilter(request.filter()));
-  return TallyQuery{std::move(tally), std::move(filter)};
+  return AggregationQuery{std::move(tally), std::move(filter)};
 }
 
-void FillFacets(const TallyReport& report, v1::FacetResponse* out) {
+void FillFacets(const AggregationReport& report, v1::FacetResponse* out) {
   for (const auto& [value, count] : report.result.counts) {
     v1::FacetResponse::Count* message = out->add_counts();
     FillFieldValue(value, message->mutable_value());
@@ -430,7 +430,7 @@ void FillGroups(GroupsReport report, const RecordsReport& looked_up, v1::QueryGr
     if (found != records.end()) FillRecord(*found->second, message->mutable_lookup());
   }
   for (const auto& one : report.explanations) FillExplanation(one, out->add_explanations());
-  AddSeen(looked_up.token, &report.token);
+  MergeSessionToken(looked_up.token, &report.token);
   FillToken(report.token, out->mutable_token());
 }
 

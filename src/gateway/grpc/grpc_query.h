@@ -17,9 +17,9 @@ StatusOr<MatrixQuery> ToMatrixQuery(const ::vectron::v1::DistanceMatrixRequest& 
 StatusOr<GroupQuery> ToGroupQuery(const ::vectron::v1::QueryGroupsRequest& request);
 StatusOr<OrderBy> ToOrderBy(const ::vectron::v1::OrderBy& order);
 
-StatusOr<TallyQuery> ToTallyQuery(const ::vectron::v1::FacetRequest& request);
+StatusOr<AggregationQuery> ToFacetQuery(const ::vectron::v1::FacetRequest& request);
 
-void FillFacets(const TallyReport& report, ::vectron::v1::FacetResponse* out);
+void FillFacets(const AggregationReport& report, ::vectron::v1::FacetResponse* out);
 // Unlike EncodeSearchResponse, this supports every field of the report.
 void FillSearchResponse(SearchReport report, ::vectron::v1::SearchResponse* out);
 void FillMatrix(Matrix matrix, ::vectron::v1::DistanceMatrixResponse* out);

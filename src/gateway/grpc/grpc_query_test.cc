@@ -25,7 +25,7 @@ std::string FilterOf(const char* text) {
   return *filter;
 }
 
-TEST(GrpcFilterTest, SaysWhatTheMessageSays) {
+TEST(GrpcFilterTest, ConvertsFiltersToJson) {
   EXPECT_EQ(FilterOf(""), "");
   EXPECT_EQ(FilterOf("must { field { path: 'a.b' any_of { strings: 'x\"' integers: 3 } } }"),
             R"({"must":[{"key":"a.b","match":{"any":["x\"",3]}}]})");
@@ -47,7 +47,7 @@ TEST(GrpcFilterTest, SaysWhatTheMessageSays) {
             R"({"must":[{"key":"a","geo_radius":{"center":{"lat":1,"lon":2},"radius":3}}]})");
 }
 
-TEST(GrpcFilterTest, RefusesConditionsThatSayNothing) {
+TEST(GrpcFilterTest, RejectsMalformedConditions) {
   EXPECT_EQ(FilterOf("must {}"), "a condition of the filter is empty");
   EXPECT_EQ(FilterOf("must { field { path: 'a' } }"),
             "the condition on 'a' does not say what its values are held to");
@@ -62,7 +62,7 @@ TEST(GrpcFilterTest, RefusesConditionsThatSayNothing) {
             "the time range of the condition on 'a' is empty");
 }
 
-TEST(GrpcQueryTest, AHybridQueryKeepsItsParts) {
+TEST(GrpcQueryTest, ConvertsHybridQuery) {
   const auto tree = ToQueryTree(Parse<v1::QueryTree>(R"(
       prefetch { nearest { vector { vector { values: 1 values: 2 } } } limit: 50 }
       prefetch { vector_name: "words" limit: 40
@@ -83,7 +83,7 @@ TEST(GrpcQueryTest, AHybridQueryKeepsItsParts) {
   EXPECT_EQ(std::get<QueryVector>(sparse.vector), (QueryVector{{1}, {9}}));
 }
 
-TEST(GrpcQueryTest, AFormulaKeepsItsShape) {
+TEST(GrpcQueryTest, ConvertsFormula) {
   const auto tree = ToQueryTree(Parse<v1::QueryTree>(R"(formula { formula { sum {
       terms { score: 0 }
       terms { quotient { dividend { constant: 2 } divisor { field: "a.b" } by_zero: 5 } }
@@ -101,14 +101,14 @@ TEST(GrpcQueryTest, AFormulaKeepsItsShape) {
   EXPECT_EQ(sum.operands[3].condition, R"({"must":[{"has_vector":"v"}]})");
 }
 
-TEST(GrpcQueryTest, RefusesWhatSaysNothing) {
-  const auto refusal = [](const char* text) {
+TEST(GrpcQueryTest, RejectsEmptyQueries) {
+  const auto error_of = [](const char* text) {
     return std::string(ToQueryTree(Parse<v1::QueryTree>(text)).status().message());
   };
-  EXPECT_EQ(refusal("nearest {}"),
+  EXPECT_EQ(error_of("nearest {}"),
             "a vector to compare with is missing: give one, or a point's id");
-  EXPECT_EQ(refusal("fusion {}"), "the kind of a fusion is missing: KIND_RRF or KIND_DBSF");
-  EXPECT_EQ(refusal("formula { formula { negation {} } }"),
+  EXPECT_EQ(error_of("fusion {}"), "the kind of a fusion is missing: KIND_RRF or KIND_DBSF");
+  EXPECT_EQ(error_of("formula { formula { negation {} } }"),
             "an expression of the formula is empty");
 }
 

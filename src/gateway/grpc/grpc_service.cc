@@ -103,19 +103,19 @@ class GrpcService final : public rpc::Service {
   template <typename Request>
   void Write(Call<Request, v1::WriteResponse>* call) {
     StatusOr<WriteRequest> write = ToWrite(call->request());
-    if (!write.ok()) return Refuse(call, write.status());
+    if (!write.ok()) return FinishWithError(call, write.status());
     RequestOptions options{.deadline = call->DeadlineBy(*options_.clock)};
     options.write_session = ToWriteSession(call->request().session());
     RunWrite(&gateway_, call->request().collection(), *std::move(write), std::move(options),
-             AnswerWrite(call));
+             MakeWriteCallback(call));
   }
 
   void WriteBatch(WriteBatchCall* call) {
     StatusOr<std::vector<WriteRequest>> writes = ToWrites(call->request(), options_.limits);
-    if (!writes.ok()) return Refuse(call, writes.status());
+    if (!writes.ok()) return FinishWithError(call, writes.status());
     RunWrites(&gateway_, call->request().collection(), *std::move(writes),
               {.deadline = call->DeadlineBy(*options_.clock)},
-              Answer<BatchReport>(call, [out = call->response()](const BatchReport& report) {
+              MakeCallback<BatchReport>(call, [out = call->response()](const BatchReport& report) {
                 for (const WriteReport& done : report.done)
                   out->add_changed_counts(done.changed_count);
                 if (!report.status.ok()) FillError(report.status, out->mutable_error());
@@ -125,34 +125,35 @@ class GrpcService final : public rpc::Service {
 
   void ListIdSets(ListIdSetsCall* call) {
     RequestOptions options = ReadOptionsOf(*call);
-    Status status = ReadReadOptions(call->request().read(), &options);
-    if (!status.ok()) return Refuse(call, status);
-    gateway_.Tally(call->request().collection(), {IdSetTally{}}, std::move(options),
-                   Answer<TallyReport>(call, [call](const TallyReport& report) {
-                     for (const auto& [name, count] : report.result.counts) {
-                       auto* set = call->response()->add_id_sets();
-                       set->set_name(std::get<std::string>(name));
-                       set->set_count(count);
-                     }
-                     FillToken(report.token, call->response()->mutable_token());
-                   }));
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
+    gateway_.Aggregate(
+        call->request().collection(), {IdSetAggregation{}}, std::move(options),
+        MakeCallback<AggregationReport>(call, [call](const AggregationReport& report) {
+          for (const auto& [name, count] : report.result.counts) {
+            auto* set = call->response()->add_id_sets();
+            set->set_name(std::get<std::string>(name));
+            set->set_count(count);
+          }
+          FillToken(report.token, call->response()->mutable_token());
+        }));
   }
 
   void ScrollIdSet(ScrollIdSetCall* call) {
     const v1::ScrollIdSetRequest& request = call->request();
     RequestOptions options = ReadOptionsOf(*call);
-    Status status = ReadReadOptions(request.read(), &options);
+    Status status = ParseReadOptions(request.read(), &options);
     // An empty name would turn this into a scroll over points.
     if (status.ok()) status = ValidateIdSetName(request.name());
-    if (!status.ok()) return Refuse(call, status);
+    if (!status.ok()) return FinishWithError(call, status);
     ScrollQuery query{.limit = request.limit(), .id_set = request.name()};
     if (request.has_from()) {
-      StatusOr<PointId> from = ToPlace(request.from());
-      if (!from.ok()) return Refuse(call, Annotate(from.status(), "from"));
+      StatusOr<PointId> from = ToCursorId(request.from());
+      if (!from.ok()) return FinishWithError(call, Annotate(from.status(), "from"));
       query.from = *std::move(from);
     }
     gateway_.Scroll(request.collection(), std::move(query), {}, std::move(options),
-                    Answer<RecordsReport>(call, [call](const RecordsReport& report) {
+                    MakeCallback<RecordsReport>(call, [call](const RecordsReport& report) {
                       v1::ScrollIdSetResponse* response = call->response();
                       for (const Record& record : report.records)
                         FillPointId(record.id, response->add_ids());
@@ -165,10 +166,10 @@ class GrpcService final : public rpc::Service {
   void Search(SearchCall* call) {
     RequestOptions options = ReadOptionsOf(*call);
     options.allow_partial = call->request().allow_partial();
-    Status status = ReadReadOptions(call->request().read(), &options);
-    if (!status.ok()) return Refuse(call, status);
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
     StatusOr<std::vector<SearchQuery>> queries = ToQueries(call->request().queries());
-    if (!queries.ok()) return Refuse(call, queries.status());
+    if (!queries.ok()) return FinishWithError(call, queries.status());
     // Sparse queries may need IDF weighting. They and explained queries go through Gateway::Query.
     const auto is_plain = [](const SearchQuery& query) {
       return query.indices.empty() && !query.explain;
@@ -181,7 +182,7 @@ class GrpcService final : public rpc::Service {
     const v1::Select& select = call->request().select();
     gateway_.Search(call->request().collection(), *std::move(queries), ToSelect(select),
                     std::move(options),
-                    Selected<SearchReport>(call, select, [call](const SearchReport& report) {
+                    WithProjection<SearchReport>(call, select, [call](const SearchReport& report) {
                       call->FinishWith(EncodeSearchResponse(report));
                     }));
   }
@@ -189,12 +190,12 @@ class GrpcService final : public rpc::Service {
   void QueryPoints(QueryCall* call) {
     RequestOptions options = ReadOptionsOf(*call);
     options.allow_partial = call->request().allow_partial();
-    Status status = ReadReadOptions(call->request().read(), &options);
-    if (!status.ok()) return Refuse(call, status);
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
     std::vector<QueryTree> queries;
     for (const v1::QueryTree& message : call->request().queries()) {
       StatusOr<QueryTree> query = ToQueryTree(message);
-      if (!query.ok()) return Refuse(call, query.status());
+      if (!query.ok()) return FinishWithError(call, query.status());
       queries.push_back(*std::move(query));
     }
     Query(call, std::move(queries), std::move(options));
@@ -205,7 +206,7 @@ class GrpcService final : public rpc::Service {
     const v1::Select& select = call->request().select();
     gateway_.Query(call->request().collection(), std::move(queries), ToSelect(select),
                    std::move(options),
-                   Selected<SearchReport>(call, select, [call](SearchReport report) {
+                   WithProjection<SearchReport>(call, select, [call](SearchReport report) {
                      FillSearchResponse(std::move(report), call->response());
                      call->Finish(grpc::Status::OK);
                    }));
@@ -213,16 +214,16 @@ class GrpcService final : public rpc::Service {
 
   void QueryGroups(GroupsCall* call) {
     RequestOptions options = ReadOptionsOf(*call);
-    Status status = ReadReadOptions(call->request().read(), &options);
-    if (!status.ok()) return Refuse(call, status);
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
     StatusOr<GroupQuery> query = ToGroupQuery(call->request());
-    if (!query.ok()) return Refuse(call, query.status());
+    if (!query.ok()) return FinishWithError(call, query.status());
     query->lookup_collection = call->request().lookup().collection();
     EnsureSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
     const v1::Select& select = call->request().select();
     gateway_.QueryGroups(
         call->request().collection(), *std::move(query), ToSelect(select), options,
-        Selected<GroupsReport>(call, select, [this, call, options](GroupsReport report) {
+        WithProjection<GroupsReport>(call, select, [this, call, options](GroupsReport report) {
           LookUpGroups(call, options, std::move(report));
         }));
   }
@@ -230,24 +231,24 @@ class GrpcService final : public rpc::Service {
   void LookUpGroups(GroupsCall* call, const RequestOptions& options, GroupsReport report) {
     std::vector<PointId> ids;
     if (call->request().has_lookup()) ids = PointIdsOf(report);
-    auto answer = [call, report = std::move(report)](const RecordsReport& looked_up) mutable {
+    auto respond = [call, report = std::move(report)](const RecordsReport& looked_up) mutable {
       FillGroups(std::move(report), looked_up, call->response());
       call->Finish(grpc::Status::OK);
     };
-    if (ids.empty()) return answer({});
+    if (ids.empty()) return respond({});
     const v1::QueryGroupsRequest::Lookup& lookup = call->request().lookup();
     gateway_.Get(lookup.collection(), std::move(ids), ToSelect(lookup.select()), options,
-                 Selected<RecordsReport>(call, lookup.select(), std::move(answer)));
+                 WithProjection<RecordsReport>(call, lookup.select(), std::move(respond)));
   }
 
   void DistanceMatrix(MatrixCall* call) {
     RequestOptions options = ReadOptionsOf(*call);
-    Status status = ReadReadOptions(call->request().read(), &options);
-    if (!status.ok()) return Refuse(call, status);
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
     const StatusOr<MatrixQuery> query = ToMatrixQuery(call->request(), options_.limits);
-    if (!query.ok()) return Refuse(call, query.status());
+    if (!query.ok()) return FinishWithError(call, query.status());
     gateway_.QueryMatrix(call->request().collection(), *query, std::move(options),
-                         Answer<Matrix>(call, [call](Matrix& matrix) {
+                         MakeCallback<Matrix>(call, [call](Matrix& matrix) {
                            FillMatrix(std::move(matrix), call->response());
                          }));
   }
@@ -255,26 +256,27 @@ class GrpcService final : public rpc::Service {
   void Facet(FacetCall* call) {
     const v1::FacetRequest& request = call->request();
     RequestOptions options = ReadOptionsOf(*call);
-    Status status = ReadReadOptions(request.read(), &options);
-    if (!status.ok()) return Refuse(call, status);
-    StatusOr<TallyQuery> query = ToTallyQuery(request);
-    if (!query.ok()) return Refuse(call, query.status());
-    gateway_.Tally(request.collection(), *std::move(query), std::move(options),
-                   Answer<TallyReport>(call, [call](const TallyReport& report) {
-                     FillFacets(report, call->response());
-                   }));
+    Status status = ParseReadOptions(request.read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
+    StatusOr<AggregationQuery> query = ToFacetQuery(request);
+    if (!query.ok()) return FinishWithError(call, query.status());
+    gateway_.Aggregate(
+        request.collection(), *std::move(query), std::move(options),
+        MakeCallback<AggregationReport>(call, [call](const AggregationReport& report) {
+          FillFacets(report, call->response());
+        }));
   }
 
   void GetVectors(GetCall* call) {
     RequestOptions options = ReadOptionsOf(*call);
-    Status status = ReadReadOptions(call->request().read(), &options);
-    if (!status.ok()) return Refuse(call, status);
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
     StatusOr<std::vector<PointId>> ids = ToPointIds(call->request().ids());
-    if (!ids.ok()) return Refuse(call, ids.status());
+    if (!ids.ok()) return FinishWithError(call, ids.status());
     gateway_.Get(
         call->request().collection(), *std::move(ids), ToSelect(call->request().select()),
         std::move(options),
-        Selected<RecordsReport>(call, call->request().select(), [call](RecordsReport report) {
+        WithProjection<RecordsReport>(call, call->request().select(), [call](RecordsReport report) {
           FillRecords(std::move(report.records), call->response()->mutable_points());
           FillToken(report.token, call->response()->mutable_token());
           call->Finish(grpc::Status::OK);
@@ -284,25 +286,25 @@ class GrpcService final : public rpc::Service {
   void Scroll(ScrollCall* call) {
     const v1::ScrollRequest& request = call->request();
     RequestOptions options = ReadOptionsOf(*call);
-    Status status = ReadReadOptions(request.read(), &options);
-    if (!status.ok()) return Refuse(call, status);
+    Status status = ParseReadOptions(request.read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
     ScrollQuery query{.limit = request.limit()};
     if (request.has_from()) {
-      StatusOr<PointId> from = ToPlace(request.from());
-      if (!from.ok()) return Refuse(call, Annotate(from.status(), "from"));
+      StatusOr<PointId> from = ToCursorId(request.from());
+      if (!from.ok()) return FinishWithError(call, Annotate(from.status(), "from"));
       query.from = *std::move(from);
     }
     StatusOr<std::string> filter = ToFilter(request.filter());
-    if (!filter.ok()) return Refuse(call, filter.status());
+    if (!filter.ok()) return FinishWithError(call, filter.status());
     query.filter = *std::move(filter);
     if (request.has_order_by()) {
       StatusOr<OrderBy> order = ToOrderBy(request.order_by());
-      if (!order.ok()) return Refuse(call, Annotate(order.status(), "order_by"));
+      if (!order.ok()) return FinishWithError(call, Annotate(order.status(), "order_by"));
       query.order_by = *std::move(order);
     }
     gateway_.Scroll(
         request.collection(), std::move(query), ToSelect(request.select()), std::move(options),
-        Selected<RecordsReport>(call, call->request().select(), [call](RecordsReport report) {
+        WithProjection<RecordsReport>(call, call->request().select(), [call](RecordsReport report) {
           v1::ScrollResponse* response = call->response();
           FillRecords(std::move(report.records), response->mutable_points());
           if (report.next.has_value()) {
@@ -315,38 +317,39 @@ class GrpcService final : public rpc::Service {
 
   void Count(CountCall* call) {
     RequestOptions options = ReadOptionsOf(*call);
-    Status status = ReadReadOptions(call->request().read(), &options);
-    if (!status.ok()) return Refuse(call, status);
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
     StatusOr<std::string> filter = ToFilter(call->request().filter());
-    if (!filter.ok()) return Refuse(call, filter.status());
-    gateway_.Count(
-        call->request().collection(), *std::move(filter), std::move(options),
-        Answer<uint64_t>(call, [call](uint64_t count) { call->response()->set_count(count); }));
+    if (!filter.ok()) return FinishWithError(call, filter.status());
+    gateway_.Count(call->request().collection(), *std::move(filter), std::move(options),
+                   MakeCallback<uint64_t>(
+                       call, [call](uint64_t count) { call->response()->set_count(count); }));
   }
 
   void CreateCollection(CreateCollectionCall* call) {
     StatusOr<CollectionConfig> config = ToCollectionConfig(call->request().config());
-    if (!config.ok()) return Refuse(call, config.status());
+    if (!config.ok()) return FinishWithError(call, config.status());
     gateway_.CreateCollection(
         {*std::move(config)}, call->DeadlineBy(*options_.clock),
-        Answer<rpc::CollectionInfo>(call, [call](const rpc::CollectionInfo& info) {
+        MakeCallback<rpc::CollectionInfo>(call, [call](const rpc::CollectionInfo& info) {
           FillCollection(info, call->response()->mutable_collection());
         }));
   }
 
   void GetCollection(GetCollectionCall* call) {
-    gateway_.GetCollection(call->request().name(), call->DeadlineBy(*options_.clock),
-                           Answer<CollectionReport>(call, [call](const CollectionReport& report) {
-                             FillCollection(report.info, call->response()->mutable_collection());
-                             FillStats(report.stats, call->response()->mutable_stats());
-                             FillFailedShards(report, call->response());
-                           }));
+    gateway_.GetCollection(
+        call->request().name(), call->DeadlineBy(*options_.clock),
+        MakeCallback<CollectionReport>(call, [call](const CollectionReport& report) {
+          FillCollection(report.info, call->response()->mutable_collection());
+          FillStats(report.stats, call->response()->mutable_stats());
+          FillFailedShards(report, call->response());
+        }));
   }
 
   void ListCollections(ListCollectionsCall* call) {
     using Infos = std::vector<rpc::CollectionInfo>;
     gateway_.ListCollections(call->DeadlineBy(*options_.clock),
-                             Answer<Infos>(call, [call](const Infos& infos) {
+                             MakeCallback<Infos>(call, [call](const Infos& infos) {
                                for (const rpc::CollectionInfo& info : infos) {
                                  FillCollection(info, call->response()->add_collections());
                                }
@@ -360,9 +363,9 @@ class GrpcService final : public rpc::Service {
       return AlterSettings(call->request(), settings);
     };
     const auto find = [this, call, deadline, name](StatusOr<uint64_t> version) {
-      if (!version.ok()) return Refuse(call, version.status());
+      if (!version.ok()) return FinishWithError(call, version.status());
       gateway_.FindCollection(name, {.deadline = deadline},
-                              Answer<rpc::CollectionInfo>(call, [call](const auto& info) {
+                              MakeCallback<rpc::CollectionInfo>(call, [call](const auto& info) {
                                 FillCollection(info, call->response()->mutable_collection());
                               }));
     };
@@ -373,7 +376,7 @@ class GrpcService final : public rpc::Service {
     const std::string& name = call->request().name();
     const Deadline deadline = call->DeadlineBy(*options_.clock);
     auto done =
-        Answer<bool>(call, [call](bool existed) { call->response()->set_existed(existed); });
+        MakeCallback<bool>(call, [call](bool existed) { call->response()->set_existed(existed); });
     if (!call->request().force()) return gateway_.DropCollection(name, deadline, std::move(done));
     ForceDropCollection(&gateway_, name, deadline, std::move(done));
   }
@@ -389,28 +392,28 @@ class GrpcService final : public rpc::Service {
     gateway_.ChangeCluster(rpc::SetPayloadIndex{call->request().collection(),
                                                 call->request().field(), std::move(index)},
                            call->DeadlineBy(*options_.clock),
-                           Answer<uint64_t>(call, [call](uint64_t version) {
+                           MakeCallback<uint64_t>(call, [call](uint64_t version) {
                              call->response()->set_map_version(version);
                            }));
   }
 
   void ClusterStatus(ClusterStatusCall* call) {
-    gateway_.ClusterStatus(call->DeadlineBy(*options_.clock),
-                           Answer<rpc::ClusterStatus>(call, [call](const rpc::ClusterStatus& s) {
-                             FillClusterStatus(s, call->response());
-                           }));
+    gateway_.ClusterStatus(
+        call->DeadlineBy(*options_.clock),
+        MakeCallback<rpc::ClusterStatus>(
+            call, [call](const rpc::ClusterStatus& s) { FillClusterStatus(s, call->response()); }));
   }
 
   void ChangeCluster(ChangeClusterCall* call) {
     StatusOr<rpc::ClusterChange> change = ToClusterChange(call->request());
-    if (!change.ok()) return Refuse(call, change.status());
+    if (!change.ok()) return FinishWithError(call, change.status());
     // Time out shortly before the client does, so that it receives the server's more informative
     // error.
     const TimePoint now = options_.clock->Now();
     Deadline deadline = call->DeadlineBy(*options_.clock);
     if (deadline != kNoDeadline && deadline > now) deadline -= (deadline - now) / 16;
     gateway_.ChangeCluster(*std::move(change), deadline,
-                           Answer<uint64_t>(call, [call](uint64_t version) {
+                           MakeCallback<uint64_t>(call, [call](uint64_t version) {
                              call->response()->set_map_version(version);
                            }));
   }
@@ -418,7 +421,7 @@ class GrpcService final : public rpc::Service {
   void CompactShard(CompactShardCall* call) {
     const v1::CompactShardRequest& request = call->request();
     gateway_.CompactShard(request.collection(), ShardId(request.shard_id()), ReadOptionsOf(*call),
-                          Answer<CompactReport>(call, [call](const CompactReport& report) {
+                          MakeCallback<CompactReport>(call, [call](const CompactReport& report) {
                             FillCompactReport(report, call->response());
                           }));
   }
@@ -426,7 +429,7 @@ class GrpcService final : public rpc::Service {
   void VerifyShard(VerifyShardCall* call) {
     const v1::VerifyShardRequest& request = call->request();
     gateway_.VerifyShard(request.collection(), ShardId(request.shard_id()), ReadOptionsOf(*call),
-                         Answer<VerifyReport>(call, [call](const VerifyReport& report) {
+                         MakeCallback<VerifyReport>(call, [call](const VerifyReport& report) {
                            FillVerifyReport(report, call->response());
                          }));
   }
@@ -435,20 +438,20 @@ class GrpcService final : public rpc::Service {
   RequestOptions ReadOptionsOf(const CallType& call) const {
     return {.deadline = call.DeadlineBy(*options_.clock),
             .cancelled = &call.cancelled(),
-            .caller_is_wanted = !call.alone()};
+            .must_offload = !call.may_run_inline()};
   }
 
   template <typename CallType>
-  static void Refuse(CallType* call, const Status& status) {
+  static void FinishWithError(CallType* call, const Status& status) {
     call->Finish(rpc::ToGrpcStatus(status));
   }
 
   // Returns a callback that fills the response with `fill` and finishes the call, or finishes it
   // with the error.
   template <typename T, typename CallType, typename Fill>
-  static Callback<T> Answer(CallType* call, Fill fill) {
+  static Callback<T> MakeCallback(CallType* call, Fill fill) {
     return [call, fill = std::move(fill)](StatusOr<T> value) {
-      if (!value.ok()) return Refuse(call, value.status());
+      if (!value.ok()) return FinishWithError(call, value.status());
       fill(*value);
       call->Finish(grpc::Status::OK);
     };
@@ -457,15 +460,15 @@ class GrpcService final : public rpc::Service {
   // Returns a callback that applies the payload projection of `select` and passes the report to
   // `then`, or finishes the call with the error.
   template <typename Report, typename CallType, typename Then>
-  static Callback<Report> Selected(CallType* call, const v1::Select& select, Then then) {
+  static Callback<Report> WithProjection(CallType* call, const v1::Select& select, Then then) {
     return [call, &select, then = std::move(then)](StatusOr<Report> report) mutable {
-      if (!report.ok()) return Refuse(call, report.status());
-      const StatusOr<PayloadCut> cut = PayloadCut::Of(select);
-      if (!cut.ok()) return Refuse(call, cut.status());
+      if (!report.ok()) return FinishWithError(call, report.status());
+      const StatusOr<PayloadProjection> projection = PayloadProjection::Of(select);
+      if (!projection.ok()) return FinishWithError(call, projection.status());
       const Status status =
           RunWithBudget(report->memory == nullptr ? nullptr : report->memory->budget(),
-                        [&] { return cut->Apply(&*report); });
-      if (!status.ok()) return Refuse(call, status);
+                        [&] { return projection->Apply(&*report); });
+      if (!status.ok()) return FinishWithError(call, status);
       then(*std::move(report));
     };
   }
@@ -478,15 +481,15 @@ class GrpcService final : public rpc::Service {
     return {};
   }
   template <typename CallType>
-  static Callback<WriteReport> AnswerWrite(CallType* call) {
+  static Callback<WriteReport> MakeWriteCallback(CallType* call) {
     return [call](StatusOr<WriteReport> report) {
-      if (!report.ok()) return Refuse(call, report.status());
+      if (!report.ok()) return FinishWithError(call, report.status());
       FillToken(report->token, call->response()->mutable_token());
       call->response()->set_changed_count(report->changed_count);
       if (report->status.ok()) return call->Finish(grpc::Status::OK);
       const std::vector<PointId> ids =
           IsMixed(*report) ? WrittenIds(call->request()) : std::vector<PointId>();
-      if (ids.empty()) return Refuse(call, report->status);
+      if (ids.empty()) return FinishWithError(call, report->status);
       const v1::WriteOutcome outcome = ToWriteOutcome(*report, ids);
       call->Finish(rpc::ToGrpcStatus(report->status, &outcome));
     };

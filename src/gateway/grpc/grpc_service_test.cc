@@ -56,7 +56,7 @@ class GrpcServiceTest : public ::testing::Test {
     return ((*stub_).*method)(&context, request, response);
   }
   template <typename Response, typename Method, typename Request>
-  Status Refusal(Method method, const Request& request) {
+  Status CallStatus(Method method, const Request& request) {
     Response response;
     return rpc::FromGrpcStatus(Call(method, request, &response));
   }
@@ -91,8 +91,8 @@ class GrpcServiceTest : public ::testing::Test {
     return request;
   }
 
-  Status StoreRefusal(const v1::StoreVectorRequest& request) {
-    return Refusal<v1::WriteResponse>(&v1::Vectron::Stub::StoreVector, request);
+  Status StoreStatus(const v1::StoreVectorRequest& request) {
+    return CallStatus<v1::WriteResponse>(&v1::Vectron::Stub::StoreVector, request);
   }
 
   static v1::SearchRequest Query(std::initializer_list<float> values, uint32_t k) {
@@ -104,8 +104,8 @@ class GrpcServiceTest : public ::testing::Test {
     return request;
   }
 
-  Status SearchRefusal(const v1::SearchRequest& request) {
-    return Refusal<v1::SearchResponse>(&v1::Vectron::Stub::Search, request);
+  Status SearchStatus(const v1::SearchRequest& request) {
+    return CallStatus<v1::SearchResponse>(&v1::Vectron::Stub::Search, request);
   }
 
   FakeCluster cluster_{3};
@@ -116,7 +116,7 @@ class GrpcServiceTest : public ::testing::Test {
   std::unique_ptr<v1::Vectron::Stub> stub_;
 };
 
-TEST_F(GrpcServiceTest, StoresFindsReadsAndDeletes) {
+TEST_F(GrpcServiceTest, StoresSearchesGetsAndDeletes) {
   Create(2);
   v1::StoreVectorRequest store = Store(0, 20);
   store.mutable_points(5)->set_payload(R"({ "a" : 1.50, "b":["x"] })");
@@ -169,7 +169,7 @@ TEST_F(GrpcServiceTest, StoresFindsReadsAndDeletes) {
   EXPECT_EQ(counted.count(), 19u);
 }
 
-TEST_F(GrpcServiceTest, SparseVectorsComeBackAsTheyWent) {
+TEST_F(GrpcServiceTest, SparseVectorsRoundTrip) {
   v1::CreateCollectionRequest create;
   create.mutable_config()->set_name("c");
   v1::VectorConfig* words = create.mutable_config()->add_vectors();
@@ -224,7 +224,7 @@ TEST_F(GrpcServiceTest, ScrollsPageByPage) {
   EXPECT_EQ(expected, 25u);
 }
 
-TEST_F(GrpcServiceTest, AUuidIsOnePointInAllItsForms) {
+TEST_F(GrpcServiceTest, UuidNotationsIdentifySamePoint) {
   const std::string canonical = "aaaaaaaa-0000-4000-8000-00000000000f";
   const std::vector<std::string> forms = {"AAAAAAAA-0000-4000-8000-00000000000F",
                                           "aaaaaaaa000040008000-00000000000f",  // Not a UUID.
@@ -261,7 +261,7 @@ TEST_F(GrpcServiceTest, AUuidIsOnePointInAllItsForms) {
   EXPECT_EQ(stored.changed_count(), 1u);
 }
 
-TEST_F(GrpcServiceTest, TellsOfCollectionsAndCluster) {
+TEST_F(GrpcServiceTest, ReportsCollectionsAndClusterStatus) {
   Create(2, v1::METRIC_COSINE);
   v1::GetCollectionRequest get;
   get.set_name("c");
@@ -291,8 +291,9 @@ TEST_F(GrpcServiceTest, TellsOfCollectionsAndCluster) {
   EXPECT_EQ(changed.map_version(), cluster.map_version());
   EXPECT_EQ(cluster_.Changes().size(), 1u);
   change.clear_change();
-  EXPECT_EQ(ReasonOf(Refusal<v1::ChangeClusterResponse>(&v1::Vectron::Stub::ChangeCluster, change)),
-            Reason::kInvalidArgument);
+  EXPECT_EQ(
+      ReasonOf(CallStatus<v1::ChangeClusterResponse>(&v1::Vectron::Stub::ChangeCluster, change)),
+      Reason::kInvalidArgument);
   v1::DropCollectionRequest drop;
   drop.set_name("c");
   v1::DropCollectionResponse dropped;
@@ -300,22 +301,23 @@ TEST_F(GrpcServiceTest, TellsOfCollectionsAndCluster) {
   EXPECT_TRUE(dropped.existed());
   ASSERT_TRUE(Call(&v1::Vectron::Stub::DropCollection, drop, &dropped).ok());
   EXPECT_FALSE(dropped.existed());
-  EXPECT_EQ(ReasonOf(Refusal<v1::GetCollectionResponse>(&v1::Vectron::Stub::GetCollection, get)),
+  EXPECT_EQ(ReasonOf(CallStatus<v1::GetCollectionResponse>(&v1::Vectron::Stub::GetCollection, get)),
             Reason::kCollectionNotFound);
 }
 
-TEST_F(GrpcServiceTest, IndexesOverPayloadsComeBackWithTheirOptions) {
+TEST_F(GrpcServiceTest, PayloadIndexOptionsRoundTrip) {
   Create(1);
   v1::CreatePayloadIndexRequest create;
   create.set_collection("c");
   create.set_field("a.b");
-  const auto refusal = [&] {
-    return Refusal<v1::CreatePayloadIndexResponse>(&v1::Vectron::Stub::CreatePayloadIndex, create);
+  const auto error_of = [&] {
+    return CallStatus<v1::CreatePayloadIndexResponse>(&v1::Vectron::Stub::CreatePayloadIndex,
+                                                      create);
   };
-  EXPECT_THAT(std::string(refusal().message()), StartsWith("the type of the payload index is"));
+  EXPECT_THAT(std::string(error_of().message()), StartsWith("the type of the payload index is"));
   // Would be 1 if truncated to a byte.
   create.mutable_index()->set_type(static_cast<v1::PayloadType>(257));
-  EXPECT_EQ(ReasonOf(refusal()), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(error_of()), Reason::kInvalidArgument);
   create.mutable_index()->set_type(v1::PAYLOAD_TYPE_TEXT);
   create.mutable_index()->set_memory(v1::MEMORY_PLACEMENT_CACHED);
   create.mutable_index()->mutable_text()->set_tokenizer(v1::TOKENIZER_MULTILINGUAL);
@@ -340,56 +342,56 @@ TEST_F(GrpcServiceTest, IndexesOverPayloadsComeBackWithTheirOptions) {
   EXPECT_EQ(got.collection().payload_schema_size(), 0);
 }
 
-TEST_F(GrpcServiceTest, RefusesBadPoints) {
+TEST_F(GrpcServiceTest, RejectsInvalidPoints) {
   Create(1);
   v1::StoreVectorRequest request = Store(0, 3);
   request.mutable_points(2)->add_vector(1);
-  EXPECT_EQ(StoreRefusal(request).message(), "point 2 (id 2): vector: dimension 3, expected 2");
+  EXPECT_EQ(StoreStatus(request).message(), "point 2 (id 2): vector: dimension 3, expected 2");
   request = Store(0, 3);
   request.mutable_points(1)->set_vector(0, kNaN);
-  EXPECT_EQ(StoreRefusal(request).message(), "point 1 (id 1): vector: component 0 is NaN");
+  EXPECT_EQ(StoreStatus(request).message(), "point 1 (id 1): vector: component 0 is NaN");
   request.mutable_points(1)->set_vector(0, std::numeric_limits<float>::infinity());
-  EXPECT_EQ(StoreRefusal(request).message(), "point 1 (id 1): vector: component 0 is infinite");
-  EXPECT_EQ(StoreRefusal(Store(0, 0)).message(), "the request has no points");
-  EXPECT_EQ(ReasonOf(StoreRefusal(Store(0, 10'001))), Reason::kLimitExceeded);
+  EXPECT_EQ(StoreStatus(request).message(), "point 1 (id 1): vector: component 0 is infinite");
+  EXPECT_EQ(StoreStatus(Store(0, 0)).message(), "the request has no points");
+  EXPECT_EQ(ReasonOf(StoreStatus(Store(0, 10'001))), Reason::kLimitExceeded);
   request = Store(0, 3);
   request.mutable_points(1)->clear_id();
-  EXPECT_EQ(StoreRefusal(request).message(),
+  EXPECT_EQ(StoreStatus(request).message(),
             "point 1: the id is missing: it must be a number or a text");
   request.mutable_points(1)->mutable_id()->set_text(std::string(513, 'x'));
-  EXPECT_EQ(ReasonOf(StoreRefusal(request)), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(StoreStatus(request)), Reason::kLimitExceeded);
   request.mutable_points(1)->mutable_id()->set_text("");
-  EXPECT_EQ(StoreRefusal(request).message(), "point 1: a point id must not be empty");
+  EXPECT_EQ(StoreStatus(request).message(), "point 1: a point id must not be empty");
   request = Store(0, 3);
   request.mutable_points(0)->set_payload("[1]");
-  EXPECT_THAT(std::string(StoreRefusal(request).message()), StartsWith("point 0 (id 0): payload"));
+  EXPECT_THAT(std::string(StoreStatus(request).message()), StartsWith("point 0 (id 0): payload"));
   request.mutable_points(0)->set_payload(R"({"a":)" + std::string(100, '[') +
                                          std::string(100, ']') + "}");
-  EXPECT_EQ(ReasonOf(StoreRefusal(request)), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(StoreStatus(request)), Reason::kLimitExceeded);
   request.mutable_points(0)->set_payload(R"({"a":")" + std::string(1 << 20, 'x') + R"("})");
-  EXPECT_EQ(ReasonOf(StoreRefusal(request)), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(StoreStatus(request)), Reason::kLimitExceeded);
   request = Store(0, 3);
   request.mutable_points(0)->add_vectors()->set_name("other");
-  EXPECT_THAT(std::string(StoreRefusal(request).message()), HasSubstr("has no vector 'other'"));
+  EXPECT_THAT(std::string(StoreStatus(request).message()), HasSubstr("has no vector 'other'"));
   request = Store(0, 3);
   request.set_collection("nowhere");
-  EXPECT_EQ(ReasonOf(StoreRefusal(request)), Reason::kCollectionNotFound);
+  EXPECT_EQ(ReasonOf(StoreStatus(request)), Reason::kCollectionNotFound);
   for (const std::string& name : {std::string("../x"), std::string(), std::string(256, 'x')}) {
     request.set_collection(name);
-    EXPECT_EQ(StoreRefusal(request).code(), absl::StatusCode::kInvalidArgument) << name;
+    EXPECT_EQ(StoreStatus(request).code(), absl::StatusCode::kInvalidArgument) << name;
   }
   EXPECT_TRUE(cluster_.Writes().empty());
 }
 
-TEST_F(GrpcServiceTest, RefusesAZeroVectorUnderCosine) {
+TEST_F(GrpcServiceTest, RejectsZeroVectorForCosine) {
   Create(1, v1::METRIC_COSINE);
   v1::StoreVectorRequest request = Store(0, 1);
   request.mutable_points(0)->set_vector(1, 0);
-  EXPECT_THAT(std::string(StoreRefusal(request).message()), HasSubstr("zero"));
-  EXPECT_THAT(std::string(SearchRefusal(Query({0, 0}, 3)).message()), HasSubstr("zero"));
+  EXPECT_THAT(std::string(StoreStatus(request).message()), HasSubstr("zero"));
+  EXPECT_THAT(std::string(SearchStatus(Query({0, 0}, 3)).message()), HasSubstr("zero"));
 }
 
-TEST_F(GrpcServiceTest, LastOfEqualIdsWins) {
+TEST_F(GrpcServiceTest, LastDuplicateIdWins) {
   Create(2);
   v1::StoreVectorRequest request = Store(0, 3);
   AddPoint(1, {77, 7}, request.mutable_points());
@@ -401,59 +403,59 @@ TEST_F(GrpcServiceTest, LastOfEqualIdsWins) {
   EXPECT_EQ(found.results(0).points(0).score(), 0);
 }
 
-TEST_F(GrpcServiceTest, RefusesBadSearches) {
+TEST_F(GrpcServiceTest, RejectsInvalidSearches) {
   Create(1);
-  EXPECT_EQ(SearchRefusal(Query({1}, 3)).message(), "vector: dimension 1, expected 2");
-  EXPECT_EQ(SearchRefusal(Query({1, kNaN}, 3)).message(), "vector: component 1 is NaN");
-  EXPECT_EQ(SearchRefusal(Query({1, 1}, 0)).message(), "k is 0, it must be at least 1");
-  EXPECT_EQ(SearchRefusal(Query({1, 1}, 16'385)).message(), "k is 16385, the limit is 16384");
+  EXPECT_EQ(SearchStatus(Query({1}, 3)).message(), "vector: dimension 1, expected 2");
+  EXPECT_EQ(SearchStatus(Query({1, kNaN}, 3)).message(), "vector: component 1 is NaN");
+  EXPECT_EQ(SearchStatus(Query({1, 1}, 0)).message(), "k is 0, it must be at least 1");
+  EXPECT_EQ(SearchStatus(Query({1, 1}, 16'385)).message(), "k is 16385, the limit is 16384");
   v1::SearchRequest request = Query({1, 1}, 3);
   request.mutable_queries(0)->set_ef(65'537);
-  EXPECT_EQ(SearchRefusal(request).message(), "ef is 65537, the limit is 65536");
+  EXPECT_EQ(SearchStatus(request).message(), "ef is 65537, the limit is 65536");
   request = Query({1, 1}, 3);
   request.mutable_queries(0)->set_vector_name("other");
-  EXPECT_THAT(std::string(SearchRefusal(request).message()), HasSubstr("no vector 'other'"));
+  EXPECT_THAT(std::string(SearchStatus(request).message()), HasSubstr("no vector 'other'"));
   request.clear_queries();
-  EXPECT_EQ(SearchRefusal(request).message(), "the request has no queries");
+  EXPECT_EQ(SearchStatus(request).message(), "the request has no queries");
   request = Query({1, 1}, 3);
   request.mutable_read()->set_consistency(static_cast<v1::Consistency>(9));
-  EXPECT_EQ(SearchRefusal(request).message(), "consistency 9 is not known");
+  EXPECT_EQ(SearchStatus(request).message(), "consistency 9 is not known");
   request = Query({1, 1}, 3);
   request.set_collection("nowhere");
-  EXPECT_EQ(ReasonOf(SearchRefusal(request)), Reason::kCollectionNotFound);
+  EXPECT_EQ(ReasonOf(SearchStatus(request)), Reason::kCollectionNotFound);
   v1::ScrollRequest scroll;
   scroll.set_collection("c");
-  EXPECT_EQ(Refusal<v1::ScrollResponse>(&v1::Vectron::Stub::Scroll, scroll).message(),
+  EXPECT_EQ(CallStatus<v1::ScrollResponse>(&v1::Vectron::Stub::Scroll, scroll).message(),
             "limit is 0, it must be at least 1");
 }
 
-TEST_F(GrpcServiceTest, RefusesBadCollections) {
-  const auto refusal = [&](const v1::CreateCollectionRequest& request) {
-    return Refusal<v1::CreateCollectionResponse>(&v1::Vectron::Stub::CreateCollection, request);
+TEST_F(GrpcServiceTest, RejectsInvalidCollections) {
+  const auto error_of = [&](const v1::CreateCollectionRequest& request) {
+    return CallStatus<v1::CreateCollectionResponse>(&v1::Vectron::Stub::CreateCollection, request);
   };
   v1::CreateCollectionRequest request;
   v1::CollectionConfig* config = request.mutable_config();
   config->set_name("c");
-  EXPECT_EQ(refusal(request).message(), "a collection needs at least one vector");
+  EXPECT_EQ(error_of(request).message(), "a collection needs at least one vector");
   config->add_vectors()->set_dimension(2);
-  EXPECT_THAT(std::string(refusal(request).message()), StartsWith("vector '': metric is missing"));
+  EXPECT_THAT(std::string(error_of(request).message()), StartsWith("vector '': metric is missing"));
   config->mutable_vectors(0)->set_metric(static_cast<v1::Metric>(77));
-  EXPECT_EQ(refusal(request).message(), "vector '': metric 77 is not known");
+  EXPECT_EQ(error_of(request).message(), "vector '': metric 77 is not known");
   config->mutable_vectors(0)->set_metric(v1::METRIC_DOT);
   config->mutable_vectors(0)->set_dimension(65'536);
-  EXPECT_EQ(ReasonOf(refusal(request)), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(error_of(request)), Reason::kLimitExceeded);
   config->mutable_vectors(0)->set_dimension(2);
   for (const std::string& name : {std::string("../x"), std::string(), std::string(256, 'x')}) {
     config->set_name(name);
-    EXPECT_EQ(refusal(request).code(), absl::StatusCode::kInvalidArgument) << name;
+    EXPECT_EQ(error_of(request).code(), absl::StatusCode::kInvalidArgument) << name;
   }
   config->set_name("c");
-  EXPECT_TRUE(refusal(request).ok());
+  EXPECT_TRUE(error_of(request).ok());
   config->mutable_vectors(0)->set_dimension(3);
-  EXPECT_EQ(ReasonOf(refusal(request)), Reason::kCollectionExists);
+  EXPECT_EQ(ReasonOf(error_of(request)), Reason::kCollectionExists);
 }
 
-TEST_F(GrpcServiceTest, ErrorsCarryAnErrorInfo) {
+TEST_F(GrpcServiceTest, ErrorsCarryErrorInfo) {
   v1::SearchResponse response;
   const grpc::Status status = Call(&v1::Vectron::Stub::Search, Query({1, 1}, 3), &response);
   EXPECT_EQ(status.error_code(), grpc::StatusCode::NOT_FOUND);
@@ -463,15 +465,15 @@ TEST_F(GrpcServiceTest, ErrorsCarryAnErrorInfo) {
   EXPECT_EQ(info.reason(), "COLLECTION_NOT_FOUND");
 }
 
-TEST_F(GrpcServiceTest, RefusesAMessageThatIsTooLargeAndGoesOn) {
+TEST_F(GrpcServiceTest, ConnectionSurvivesOversizedMessage) {
   Create(1);
   v1::StoreVectorRequest request = Store(0, 1);
   request.mutable_points(0)->set_payload(std::string(5 << 20, 'x'));
-  EXPECT_EQ(StoreRefusal(request).code(), absl::StatusCode::kResourceExhausted);
-  EXPECT_TRUE(StoreRefusal(Store(0, 1)).ok());
+  EXPECT_EQ(StoreStatus(request).code(), absl::StatusCode::kResourceExhausted);
+  EXPECT_TRUE(StoreStatus(Store(0, 1)).ok());
 }
 
-TEST_F(GrpcServiceTest, RefusesWhatIsNoMessage) {
+TEST_F(GrpcServiceTest, RejectsUnparsableMessage) {
   grpc::GenericStub generic(channel_);
   grpc::ClientContext context;
   rpc::SetDeadline(SystemClock().Now() + milliseconds(10'000), SystemClock(), &context);
@@ -491,10 +493,10 @@ TEST_F(GrpcServiceTest, RefusesWhatIsNoMessage) {
   while (queue.Next(&tag, &ok)) {
   }
   Create(1);
-  EXPECT_TRUE(SearchRefusal(Query({1, 1}, 1)).ok());
+  EXPECT_TRUE(SearchStatus(Query({1, 1}, 1)).ok());
 }
 
-TEST_F(GrpcServiceTest, MixedOutcomesAreToldPointByPoint) {
+TEST_F(GrpcServiceTest, ReportsMixedOutcomesPerPoint) {
   Create(2);
   const rpc::CollectionInfo info = cluster_.Info("c");
   cluster_.Inject(info.shards[1].id, {MakeError(Reason::kDiskFull, "no room")});
@@ -515,7 +517,7 @@ TEST_F(GrpcServiceTest, MixedOutcomesAreToldPointByPoint) {
   }
 }
 
-TEST_F(GrpcServiceTest, TheLargestMixedOutcomeFitsIntoTheTrailers) {
+TEST_F(GrpcServiceTest, LargestMixedOutcomeFitsInTrailers) {
   Create(2);
   cluster_.Inject(cluster_.Info("c").shards[1].id, {MakeError(Reason::kDiskFull, "no room")});
   v1::WriteResponse response;
@@ -526,7 +528,7 @@ TEST_F(GrpcServiceTest, TheLargestMixedOutcomeFitsIntoTheTrailers) {
   EXPECT_EQ(outcome.outcomes().size(), 2'500u);
 }
 
-TEST_F(GrpcServiceTest, DeadlinesReachTheWorkers) {
+TEST_F(GrpcServiceTest, PropagatesDeadlinesToWorkers) {
   Create(1);
   v1::SearchResponse response;
   ASSERT_TRUE(Call(&v1::Vectron::Stub::Search, Query({1, 1}, 1), &response).ok());
@@ -546,18 +548,18 @@ TEST_F(GrpcServiceTest, DeadlinesReachTheWorkers) {
   EXPECT_FALSE(late.ok());
 }
 
-TEST_F(GrpcServiceTest, ACancelledSearchIsNotTriedAgain) {
+TEST_F(GrpcServiceTest, CancelledSearchIsNotRetried) {
   Create(1);
   cluster_.Inject(cluster_.Info("c").shards[0].id, {MakeError(Reason::kUnavailable, "electing")},
                   1'000'000);
   grpc::ClientContext context;
   v1::SearchResponse response;
   grpc::Status status;
-  std::atomic<bool> answered = false;
+  std::atomic<bool> completed = false;
   const v1::SearchRequest request = Query({1, 2}, 1);
   stub_->async()->Search(&context, &request, &response, [&](grpc::Status s) {
     status = s;
-    answered = true;
+    completed = true;
   });
   const auto wait = [](auto holds) {
     const TimePoint until = SystemClock().Now() + std::chrono::seconds(10);
@@ -569,7 +571,7 @@ TEST_F(GrpcServiceTest, ACancelledSearchIsNotTriedAgain) {
   ASSERT_TRUE(wait([&] { return cluster_.Reads().size() > 2; }));
   EXPECT_NE(cluster_.Reads()[0].second.cancelled, nullptr);
   context.TryCancel();
-  ASSERT_TRUE(wait([&] { return answered.load(); }));
+  ASSERT_TRUE(wait([&] { return completed.load(); }));
   EXPECT_EQ(status.error_code(), grpc::StatusCode::CANCELLED);
   // The server stops retrying too.
   EXPECT_TRUE(wait([&] {
@@ -595,16 +597,16 @@ TEST_F(GrpcServiceTest, StreamsBatchesAndAcknowledgesEach) {
   }
   ASSERT_TRUE(stream->WritesDone());
   std::set<uint64_t> seen;
-  v1::StoreVectorsResponse answer;
-  while (stream->Read(&answer)) {
-    EXPECT_TRUE(seen.insert(answer.message_index()).second);
-    EXPECT_EQ(answer.has_error(), answer.message_index() == 7);
-    if (answer.has_error()) {
-      EXPECT_EQ(answer.error().reason(), "INVALID_ARGUMENT");
-      EXPECT_EQ(answer.error().message(), "point 3 (id 703): vector: dimension 3, expected 2");
+  v1::StoreVectorsResponse ack;
+  while (stream->Read(&ack)) {
+    EXPECT_TRUE(seen.insert(ack.message_index()).second);
+    EXPECT_EQ(ack.has_error(), ack.message_index() == 7);
+    if (ack.has_error()) {
+      EXPECT_EQ(ack.error().reason(), "INVALID_ARGUMENT");
+      EXPECT_EQ(ack.error().message(), "point 3 (id 703): vector: dimension 3, expected 2");
     } else {
-      EXPECT_EQ(answer.changed_count(), 100u);
-      EXPECT_EQ(answer.token().shards_size(), 2);
+      EXPECT_EQ(ack.changed_count(), 100u);
+      EXPECT_EQ(ack.token().shards_size(), 2);
     }
   }
   EXPECT_TRUE(stream->Finish().ok());
@@ -616,7 +618,7 @@ TEST_F(GrpcServiceTest, StreamsBatchesAndAcknowledgesEach) {
   EXPECT_EQ(counted.count(), (kCount - 1) * 100);
 }
 
-TEST_F(GrpcServiceTest, AStreamReadsOnOnlyWhileFewWritesWait) {
+TEST_F(GrpcServiceTest, StreamAppliesBackpressure) {
   Create(1);
   cluster_.HoldWrites();
   grpc::ClientContext context;
@@ -643,15 +645,15 @@ TEST_F(GrpcServiceTest, AStreamReadsOnOnlyWhileFewWritesWait) {
   }
   EXPECT_EQ(cluster_.held_write_count(), 8u);
   cluster_.ReleaseWrites();
-  uint64_t answers = 0;
-  v1::StoreVectorsResponse answer;
-  while (stream->Read(&answer)) ++answers;
+  uint64_t ack_count = 0;
+  v1::StoreVectorsResponse ack;
+  while (stream->Read(&ack)) ++ack_count;
   writer.Join();
   EXPECT_TRUE(stream->Finish().ok());
-  EXPECT_EQ(answers, kCount);
+  EXPECT_EQ(ack_count, kCount);
 }
 
-TEST_F(GrpcServiceTest, AStreamThatIsCancelledEndsOnceItsWritesHave) {
+TEST_F(GrpcServiceTest, CancelledStreamCompletesInFlightWrites) {
   Create(1);
   cluster_.HoldWrites();
   grpc::ClientContext context;
@@ -672,16 +674,16 @@ TEST_F(GrpcServiceTest, AStreamThatIsCancelledEndsOnceItsWritesHave) {
   EXPECT_EQ(cluster_.IdsOn(cluster_.Info("c").shards[0].id).size(), 10u);
 }
 
-TEST_F(GrpcServiceTest, AnUnnamedCollectionOnAStreamIsRefused) {
+TEST_F(GrpcServiceTest, StreamRejectsMissingCollectionName) {
   grpc::ClientContext context;
   auto stream = stub_->StoreVectors(&context);
   v1::StoreVectorsRequest message;
   *message.mutable_points() = Store(0, 1).points();
   ASSERT_TRUE(stream->Write(message));
   ASSERT_TRUE(stream->WritesDone());
-  v1::StoreVectorsResponse answer;
-  ASSERT_TRUE(stream->Read(&answer));
-  EXPECT_EQ(answer.error().message(), "a collection's name must not be empty");
+  v1::StoreVectorsResponse ack;
+  ASSERT_TRUE(stream->Read(&ack));
+  EXPECT_EQ(ack.error().message(), "a collection's name must not be empty");
   EXPECT_TRUE(stream->Finish().ok());
 }
 

@@ -73,8 +73,8 @@ class StoreStream final : public rpc::StreamCall<v1::StoreVectorsRequest, v1::St
     {
       MutexLock lock(mutex_);
       if (!ok) broken_ = true;
-      Recycle(std::move(answers_.front()));
-      answers_.pop_front();
+      Recycle(std::move(acks_.front()));
+      acks_.pop_front();
       sending_ = false;
       MaybeSend();
       MaybeRead();
@@ -86,7 +86,7 @@ class StoreStream final : public rpc::StreamCall<v1::StoreVectorsRequest, v1::St
     {
       MutexLock lock(mutex_);
       broken_ = true;
-      if (!sending_) DropAnswers();
+      if (!sending_) DropAcks();
     }
     MaybeFinish();
   }
@@ -107,20 +107,20 @@ class StoreStream final : public rpc::StreamCall<v1::StoreVectorsRequest, v1::St
   }
 
   void OnStored(std::unique_ptr<Batch> batch, StatusOr<WriteReport> report) {
-    FillAnswer(report, batch.get());
+    FillAck(report, batch.get());
     {
       MutexLock lock(mutex_);
       if (broken_) {
         Recycle(std::move(batch));
       } else {
-        answers_.push_back(std::move(batch));
+        acks_.push_back(std::move(batch));
         MaybeSend();
       }
     }
     MaybeFinish();
   }
 
-  static void FillAnswer(const StatusOr<WriteReport>& report, Batch* batch) {
+  static void FillAck(const StatusOr<WriteReport>& report, Batch* batch) {
     v1::StoreVectorsResponse& response = batch->response;
     if (!report.ok()) return FillError(report.status(), response.mutable_error());
     if (!report->status.ok()) {
@@ -149,16 +149,16 @@ class StoreStream final : public rpc::StreamCall<v1::StoreVectorsRequest, v1::St
 
   void MaybeSend() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (sending_) return;
-    if (broken_) return DropAnswers();
-    if (answers_.empty()) return;
+    if (broken_) return DropAcks();
+    if (acks_.empty()) return;
     sending_ = true;
-    StartWrite(answers_.front()->response);
+    StartWrite(acks_.front()->response);
   }
 
-  void DropAnswers() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    while (!answers_.empty()) {
-      Recycle(std::move(answers_.front()));
-      answers_.pop_front();
+  void DropAcks() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    while (!acks_.empty()) {
+      Recycle(std::move(acks_.front()));
+      acks_.pop_front();
     }
   }
 
@@ -172,7 +172,7 @@ class StoreStream final : public rpc::StreamCall<v1::StoreVectorsRequest, v1::St
 
   // Must be the last action of a callback, because the stream may be destroyed afterwards.
   void MaybeFinish() {
-    bool ended_badly = false;
+    bool has_parse_error = false;
     {
       MutexLock lock(mutex_);
       const bool ended = input_ended_ || broken_;
@@ -180,12 +180,13 @@ class StoreStream final : public rpc::StreamCall<v1::StoreVectorsRequest, v1::St
       // Wait for a pending read, unless the call is broken.
       if (reading_ != nullptr && !broken_) return;
       finished_ = true;
-      ended_badly = input_ended_ && garbled();
+      has_parse_error = input_ended_ && malformed();
     }
-    Finish(ended_badly ? rpc::ToGrpcStatus(InvalidArgument(
-                             "a message is not of the type that this method takes; those before "
-                             "it were answered"))
-                       : grpc::Status::OK);
+    Finish(has_parse_error
+               ? rpc::ToGrpcStatus(InvalidArgument(
+                     "a message is not of the type that this method takes; those before "
+                     "it were answered"))
+               : grpc::Status::OK);
   }
 
   const GrpcServiceOptions options_;
@@ -195,7 +196,7 @@ class StoreStream final : public rpc::StreamCall<v1::StoreVectorsRequest, v1::St
   std::string collection_ ABSL_GUARDED_BY(mutex_);  // The most recently named collection.
   std::unique_ptr<Batch> reading_ ABSL_GUARDED_BY(mutex_);
   // Acknowledgements to send. The first is in flight while sending_ is true.
-  std::deque<std::unique_ptr<Batch>> answers_ ABSL_GUARDED_BY(mutex_);
+  std::deque<std::unique_ptr<Batch>> acks_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::unique_ptr<Batch>> spare_ ABSL_GUARDED_BY(mutex_);
   uint64_t next_index_ ABSL_GUARDED_BY(mutex_) = 0;
   size_t waiting_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Read but not yet acknowledged.

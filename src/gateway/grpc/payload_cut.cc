@@ -7,7 +7,7 @@
 
 namespace vectron::gateway {
 
-StatusOr<PayloadCut> PayloadCut::Of(const v1::Select& select) {
+StatusOr<PayloadProjection> PayloadProjection::Of(const v1::Select& select) {
   constexpr int kPathsMax = 256;
   const int count = select.payload_include_size() + select.payload_exclude_size();
   if (count > kPathsMax) {
@@ -15,13 +15,15 @@ StatusOr<PayloadCut> PayloadCut::Of(const v1::Select& select) {
                      fmt::format("select has {} paths, at most {}", count, kPathsMax));
   }
   if (count > 0 && !select.payload()) return InvalidArgument("select has paths, and no `payload`");
-  PayloadCut cut;
-  VECTRON_ASSIGN_OR_RETURN(cut.include_, ToPaths(select.payload_include(), "payload_include"));
-  VECTRON_ASSIGN_OR_RETURN(cut.exclude_, ToPaths(select.payload_exclude(), "payload_exclude"));
-  return cut;
+  PayloadProjection projection;
+  VECTRON_ASSIGN_OR_RETURN(projection.include_,
+                           ToPaths(select.payload_include(), "payload_include"));
+  VECTRON_ASSIGN_OR_RETURN(projection.exclude_,
+                           ToPaths(select.payload_exclude(), "payload_exclude"));
+  return projection;
 }
 
-Status PayloadCut::Apply(Record* record) const {
+Status PayloadProjection::Apply(Record* record) const {
   if (record->payload.empty()) return OkStatus();
   if (!include_.empty()) {
     VECTRON_ASSIGN_OR_RETURN(record->payload, SelectFromPayload(record->payload, include_));
@@ -32,21 +34,21 @@ Status PayloadCut::Apply(Record* record) const {
   return OkStatus();
 }
 
-Status PayloadCut::Apply(SearchReport* report) const {
+Status PayloadProjection::Apply(SearchReport* report) const {
   for (std::vector<ScoredRecord>& hits : report->results) {
     for (ScoredRecord& hit : hits) VECTRON_RETURN_IF_ERROR(Apply(&hit.record));
   }
   return OkStatus();
 }
 
-Status PayloadCut::Apply(GroupsReport* report) const {
+Status PayloadProjection::Apply(GroupsReport* report) const {
   for (GroupsReport::Group& group : report->groups) {
     for (ScoredRecord& hit : group.hits) VECTRON_RETURN_IF_ERROR(Apply(&hit.record));
   }
   return OkStatus();
 }
 
-Status PayloadCut::Apply(RecordsReport* report) const {
+Status PayloadProjection::Apply(RecordsReport* report) const {
   for (Record& record : report->records) VECTRON_RETURN_IF_ERROR(Apply(&record));
   return OkStatus();
 }

@@ -8,10 +8,10 @@
 namespace vectron::gateway {
 
 // Reduces the payloads in a report to the paths that a Select requests. A value type.
-class PayloadCut {
+class PayloadProjection {
  public:
   // Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED.
-  static StatusOr<PayloadCut> Of(const ::vectron::v1::Select& select);
+  static StatusOr<PayloadProjection> Of(const ::vectron::v1::Select& select);
 
   Status Apply(SearchReport* report) const;
   Status Apply(GroupsReport* report) const;

@@ -128,12 +128,12 @@ class BackwardWriter {
   void Message(Put&& put) {
     const uint8_t* const end = at_;
     put();
-    Head<kField>(static_cast<size_t>(end - at_));
+    Prefix<kField>(static_cast<size_t>(end - at_));
   }
 
   // Writes the tag and length prefix for the last `bytes` bytes written.
   template <int kField>
-  void Head(size_t bytes) {
+  void Prefix(size_t bytes) {
     Varint(bytes);
     Byte(Tag<kField, kLengthDelimited>());
   }
@@ -148,7 +148,7 @@ class BackwardWriter {
   void Bytes(const void* data, size_t bytes) {
     at_ -= bytes;
     std::memcpy(at_, data, bytes);
-    Head<kField>(bytes);
+    Prefix<kField>(bytes);
   }
   template <int kField>
   void OptionalVarint(uint64_t value) {
@@ -172,13 +172,13 @@ class BackwardWriter {
 }  // namespace
 
 std::string EncodeSearchResponse(const SearchReport& report) {
-  std::string room(BytesMax(report), '\0');
-  auto* const begin = reinterpret_cast<uint8_t*>(room.data());
-  BackwardWriter writer(begin + room.size());
+  std::string buffer(BytesMax(report), '\0');
+  auto* const begin = reinterpret_cast<uint8_t*>(buffer.data());
+  BackwardWriter writer(begin + buffer.size());
   writer.Put(report);
   VECTRON_CHECK(writer.at() >= begin);
-  room.erase(0, static_cast<size_t>(writer.at() - begin));
-  return room;
+  buffer.erase(0, static_cast<size_t>(writer.at() - begin));
+  return buffer;
 }
 
 }  // namespace vectron::gateway

@@ -51,13 +51,13 @@ void ExpectSame(const ScoredRecord& hit, const v1::ScoredRecord& message) {
   EXPECT_EQ(vectors, record.vectors);
 }
 
-TEST(EncodeSearchResponse, AnEmptyReportHasAToken) {
+TEST(EncodeSearchResponse, EmptyReportHasToken) {
   const v1::SearchResponse message = Decoded({});
   EXPECT_TRUE(message.has_token());
   EXPECT_EQ(message.results_size(), 0);
 }
 
-TEST(EncodeSearchResponse, AQueryThatFoundNothingHasAResult) {
+TEST(EncodeSearchResponse, QueryWithoutHitsHasEmptyResult) {
   SearchReport report;
   report.results = {{}, {Hit(PointId(7), 1)}, {}};
   const v1::SearchResponse message = Decoded(report);
@@ -66,7 +66,7 @@ TEST(EncodeSearchResponse, AQueryThatFoundNothingHasAResult) {
   EXPECT_EQ(message.results(1).points_size(), 1);
 }
 
-TEST(EncodeSearchResponse, AnIdOfZeroIsAnId) {
+TEST(EncodeSearchResponse, EncodesIdZero) {
   SearchReport report;
   report.results = {{Hit(PointId(0), 0)}};
   const v1::SearchResponse message = Decoded(report);
@@ -74,7 +74,7 @@ TEST(EncodeSearchResponse, AnIdOfZeroIsAnId) {
   EXPECT_EQ(message.results(0).points(0).id().id_case(), v1::PointId::kNumber);
 }
 
-TEST(EncodeSearchResponse, KeepsShardsAndToken) {
+TEST(EncodeSearchResponse, EncodesMissingShardsAndToken) {
   SearchReport report;
   report.missing_shards = {ShardId(3), ShardId(0), ShardId(std::numeric_limits<uint64_t>::max())};
   report.token.seen = {{ShardId(1), LogIndex(0)}, {ShardId(300), LogIndex(1ull << 40)}};
@@ -87,7 +87,7 @@ TEST(EncodeSearchResponse, KeepsShardsAndToken) {
   EXPECT_EQ(message.token().shards(1).log_index(), 1ull << 40);
 }
 
-TEST(EncodeSearchResponse, KeepsRecords) {
+TEST(EncodeSearchResponse, RandomRecordsRoundTrip) {
   std::mt19937_64 random(7);
   // Generates numbers of every magnitude, including 0.
   const auto number = [&] { return random() >> (random() % 65 % 64) & (random() % 8 ? ~0ull : 0); };

@@ -107,17 +107,17 @@ StatusOr<QueryVector> Sum(const WeightedVectors& terms) {
   return sum;
 }
 
-void WeighByIdf(const TallyResult& counts, const std::vector<uint32_t>& indices,
-                std::vector<float>* values) {
+void ApplyIdfWeights(const AggregationResult& counts, const std::vector<uint32_t>& indices,
+                     std::vector<float>* values) {
   const auto total = static_cast<double>(counts.point_count);
   for (size_t i = 0; i < indices.size(); ++i) {
-    const TallyValue index = int64_t{indices[i]};
+    const AggregationValue index = int64_t{indices[i]};
     const auto it = std::lower_bound(
         counts.counts.begin(), counts.counts.end(), index,
-        [](const auto& entry, const TallyValue& value) { return entry.first < value; });
+        [](const auto& entry, const AggregationValue& value) { return entry.first < value; });
     const bool is_known = it != counts.counts.end() && it->first == index;
-    const double having = is_known ? static_cast<double>(it->second) : 0;
-    const double idf = std::log(1 + (total - having + 0.5) / (having + 0.5));
+    const double document_count = is_known ? static_cast<double>(it->second) : 0;
+    const double idf = std::log(1 + (total - document_count + 0.5) / (document_count + 0.5));
     (*values)[i] = static_cast<float>((*values)[i] * idf);
   }
 }

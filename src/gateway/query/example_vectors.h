@@ -24,8 +24,9 @@ using WeightedVectors = std::vector<std::pair<QueryVector, float>>;
 StatusOr<QueryVector> Sum(const WeightedVectors& terms);
 
 // Multiplies each query value by the inverse document frequency of its index, ln(1 + (N - n + 0.5)
-// / (n + 0.5)), where n of N points have that index. `counts` is the result of an IndexTally.
-void WeighByIdf(const TallyResult& counts, const std::vector<uint32_t>& indices,
-                std::vector<float>* values);
+// / (n + 0.5)), where n of N points have that index. `counts` is the result of an
+// SparseIndexAggregation.
+void ApplyIdfWeights(const AggregationResult& counts, const std::vector<uint32_t>& indices,
+                     std::vector<float>* values);
 
 }  // namespace vectron::gateway

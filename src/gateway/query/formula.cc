@@ -138,16 +138,16 @@ Status FormulaScorer::Check(const Expression& term, size_t depth, size_t prefetc
       break;
     case Op::kCondition: {
       VECTRON_ASSIGN_OR_RETURN(Filter filter, ParseFilter(term.condition));
-      bool names_id_set = false;
-      bool asks_for_vectors = false;  // Hits do not list the vectors of their point.
+      bool uses_id_set = false;
+      bool uses_has_vector = false;  // Hits do not list the vectors of their point.
       ForEachCondition(filter, "", [&](const Condition& condition, const std::string&) {
-        names_id_set |= std::holds_alternative<HasIdSet>(condition.body);
-        asks_for_vectors |= std::holds_alternative<HasVector>(condition.body);
+        uses_id_set |= std::holds_alternative<HasIdSet>(condition.body);
+        uses_has_vector |= std::holds_alternative<HasVector>(condition.body);
       });
-      if (names_id_set) {
+      if (uses_id_set) {
         return MakeError(Reason::kUnsupported, "has_id_set is not supported in a formula");
       }
-      if (asks_for_vectors) {
+      if (uses_has_vector) {
         return MakeError(Reason::kUnsupported, "has_vector is not supported in a formula");
       }
       conditions_.emplace(&term, std::move(filter));
@@ -201,9 +201,9 @@ StatusOr<double> FormulaScorer::Evaluate(const Expression& term, const Subject& 
       return term.constant.value_or(0);
     case Op::kScore: {
       if (const float* score = subject.scores[term.prefetch]; score != nullptr) return *score;
-      double by_default = 0;
-      const auto error = defaults_.at_key(ScoreName(term.prefetch)).get(by_default);
-      return error == simdjson::SUCCESS ? by_default : 0;
+      double default_value = 0;
+      const auto error = defaults_.at_key(ScoreName(term.prefetch)).get(default_value);
+      return error == simdjson::SUCCESS ? default_value : 0;
     }
     case Op::kCondition: {
       const FilterSubject seen{&subject.record.id, subject.record.payload, {}};
@@ -246,8 +246,8 @@ StatusOr<PayloadValue> FormulaScorer::ValueAt(const PayloadPath& path,
   if (values.size() > 1) {
     return InvalidArgument(fmt::format("field '{}' has {} values", name, values.size()));
   }
-  PayloadValue by_default;
-  if (defaults_.at_key(name).get(by_default) == simdjson::SUCCESS) return by_default;
+  PayloadValue default_value;
+  if (defaults_.at_key(name).get(default_value) == simdjson::SUCCESS) return default_value;
   return InvalidArgument(fmt::format("field '{}' is missing, and has no default", name));
 }
 
@@ -267,8 +267,8 @@ StatusOr<double> FormulaScorer::EvaluateField(const Expression& term,
     if (time.has_value()) return static_cast<double>(*time) / kMicrosPerSecond;
     expected = "date";
   } else {
-    const std::optional<GeoPoint> place = GeoPointOf(value);
-    if (place.has_value()) return DistanceM(term.origin, *place);
+    const std::optional<GeoPoint> location = GeoPointOf(value);
+    if (location.has_value()) return DistanceM(term.origin, *location);
     expected = "place";
   }
   return InvalidArgument(fmt::format("field '{}' is no {}", term.path.ToString(), expected));
@@ -317,11 +317,11 @@ StatusOr<std::vector<ScoredRecord>> ScoreByFormula(
   VECTRON_ASSIGN_OR_RETURN(FormulaScorer scorer, FormulaScorer::Make(query, prefetches.size()));
   std::vector<ScoredRecord> scored;
   std::vector<std::vector<const float*>> scores;  // Parallel to `scored`.
-  absl::flat_hash_map<PointId, size_t> places;
+  absl::flat_hash_map<PointId, size_t> positions;
   MemoryCharge memory;
   for (size_t i = 0; i < prefetches.size(); ++i) {
     for (const ScoredRecord& hit : prefetches[i]) {
-      const auto [it, is_new] = places.emplace(hit.record.id, scored.size());
+      const auto [it, is_new] = positions.emplace(hit.record.id, scored.size());
       if (is_new) {
         VECTRON_RETURN_IF_ERROR(memory.Add(MemoryBytes(hit) + prefetches.size() * sizeof(float*)));
         scored.push_back(hit);

@@ -27,8 +27,8 @@ void NormalizeScores(RankedHits* list) {
   const double deviation =
       hits.size() < 2 ? 0 : std::sqrt(squares / static_cast<double>(hits.size() - 1));
   for (ScoredRecord& hit : hits) {
-    const double place = deviation == 0 ? 0 : (hit.score - mean) / (6 * deviation);
-    hit.score = static_cast<float>(0.5 + (list->is_distance ? -place : place));
+    const double offset = deviation == 0 ? 0 : (hit.score - mean) / (6 * deviation);
+    hit.score = static_cast<float>(0.5 + (list->is_distance ? -offset : offset));
   }
 }
 
@@ -42,7 +42,7 @@ void SortByScore(std::vector<ScoredRecord>* hits) {
 
 std::vector<ScoredRecord> Fuse(const FusionQuery& query, std::vector<RankedHits> lists) {
   std::vector<ScoredRecord> fused;
-  absl::flat_hash_map<PointId, size_t> places;
+  absl::flat_hash_map<PointId, size_t> positions;
   for (size_t i = 0; i < lists.size(); ++i) {
     const bool by_rank = query.kind == FusionQuery::Kind::kRrf;
     if (!by_rank) NormalizeScores(&lists[i]);
@@ -50,7 +50,7 @@ std::vector<ScoredRecord> Fuse(const FusionQuery& query, std::vector<RankedHits>
     for (size_t rank = 0; rank < lists[i].hits.size(); ++rank) {
       ScoredRecord& hit = lists[i].hits[rank];
       const float score = by_rank ? ScoreOfRank(rank, query.rrf_k, weight) : hit.score;
-      const auto [it, is_new] = places.emplace(hit.record.id, fused.size());
+      const auto [it, is_new] = positions.emplace(hit.record.id, fused.size());
       if (is_new) {
         fused.push_back(std::move(hit));
         fused.back().score = score;

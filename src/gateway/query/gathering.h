@@ -15,17 +15,17 @@ namespace vectron::gateway {
 // Tracks a set of concurrent asynchronous calls. Once all have completed, `then` is called with the
 // first error, or OK:
 //
-//   auto calls = Gathering::Begin(then);
+//   auto calls = WaitGroup::Begin(then);
 //   gateway->Get(..., calls->Into(&report));
 //   calls->Wait();
 //
 // One thread must start all calls. Their callbacks may run on any thread.
-class Gathering : public std::enable_shared_from_this<Gathering> {
+class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
  public:
   using Then = absl::AnyInvocable<void(Status)>;
 
-  static std::shared_ptr<Gathering> Begin(Then then) {
-    return std::shared_ptr<Gathering>(new Gathering(std::move(then)));
+  static std::shared_ptr<WaitGroup> Begin(Then then) {
+    return std::shared_ptr<WaitGroup>(new WaitGroup(std::move(then)));
   }
 
   // Adds a call and returns its callback, which stores the result in `slot`. `slot` must remain
@@ -39,11 +39,11 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
   Callback<T> Into(T* slot, Describe describe) {
     pending_.fetch_add(1, std::memory_order_relaxed);
     return [self = shared_from_this(), slot,
-            describe = std::move(describe)](StatusOr<T> answer) mutable {
-      if (answer.ok()) {
-        *slot = *std::move(answer);
+            describe = std::move(describe)](StatusOr<T> result) mutable {
+      if (result.ok()) {
+        *slot = *std::move(result);
       } else {
-        self->Fail(describe(answer.status()));
+        self->Fail(describe(result.status()));
       }
       self->Finished();
     };
@@ -53,7 +53,7 @@ class Gathering : public std::enable_shared_from_this<Gathering> {
   void Wait() { Finished(); }
 
  private:
-  explicit Gathering(Then then) : then_(std::move(then)) {}
+  explicit WaitGroup(Then then) : then_(std::move(then)) {}
 
   void Fail(Status status) {
     MutexLock lock(mutex_);

@@ -13,24 +13,24 @@
 
 namespace vectron::gateway {
 
-bool GroupCollector::Place(PayloadValue value) {
+bool GroupCollector::AddToGroup(PayloadValue value) {
   std::string_view text;
-  TallyValue key;
+  AggregationValue key;
   if (value.get(text) == simdjson::SUCCESS) {
     const auto uuid = options_.merges_uuids ? CanonicalUuidValue(text) : std::nullopt;
     key = uuid.value_or(std::string(text));
   } else if (const std::optional<ExactNumber> integer = IntegerOf(value)) {
-    key = *integer > INT64_MAX ? TallyValue(static_cast<uint64_t>(*integer))
-                               : TallyValue(static_cast<int64_t>(*integer));
+    key = *integer > INT64_MAX ? AggregationValue(static_cast<uint64_t>(*integer))
+                               : AggregationValue(static_cast<int64_t>(*integer));
   } else {
     return false;
   }
-  const auto [it, is_new] = places_.try_emplace(std::move(key), groups_.size());
+  const auto [it, is_new] = group_positions_.try_emplace(std::move(key), groups_.size());
   if (is_new) groups_.push_back({it->first, {}});
   std::vector<size_t>& hits = groups_[it->second].hits;
   const size_t hit = hits_.size() - 1;
-  const bool is_there = !hits.empty() && hits.back() == hit;  // The point has this value twice.
-  if (is_there || hits.size() == options_.group_size) return is_there;
+  const bool is_duplicate = !hits.empty() && hits.back() == hit;  // The point has this value twice.
+  if (is_duplicate || hits.size() == options_.group_size) return is_duplicate;
   hits.push_back(hit);
   return true;
 }
@@ -49,7 +49,7 @@ Status GroupCollector::Add(const std::vector<ScoredRecord>& hits) {
     for (const PayloadValue value : found) {
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
       const size_t group_count = groups_.size();
-      if (!Place(value)) continue;
+      if (!AddToGroup(value)) continue;
       is_placed = true;
       // A new group needs an entry in two containers and a list of hits.
       bytes += groups_.size() > group_count ? 3 * sizeof(Group) : sizeof(size_t);
@@ -70,11 +70,11 @@ bool GroupCollector::is_complete() const {
              [this](const Group& group) { return group.hits.size() == options_.group_size; });
 }
 
-std::string GroupCollector::MatchOf(const char* how,
+std::string GroupCollector::MatchOf(const char* match_kind,
                                     const std::vector<const Group*>& groups) const {
   std::string filter = R"({"must":[{"key":)";
   AppendJsonString(options_.path.ToString(), &filter);
-  filter.append(R"(,"match":{")").append(how).append(R"(":[)");
+  filter.append(R"(,"match":{")").append(match_kind).append(R"(":[)");
   JsonWriter json(&filter);
   for (const Group* group : groups) {
     std::visit([&](const auto& value) { json.Value(value); }, group->value);
@@ -116,8 +116,8 @@ StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool has_payload
   size_t bytes = 0;
   std::vector<GroupsReport::Group> taken;
   for (Group& group : groups_) {
-    GroupsReport::Group& shown = taken.emplace_back();
-    shown.value = std::move(group.value);
+    GroupsReport::Group& output = taken.emplace_back();
+    output.value = std::move(group.value);
     for (const size_t hit : group.hits) {
       bytes += ContentBytes(hits_[hit].record);
       if (bytes > bytes_max) {
@@ -127,13 +127,13 @@ StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool has_payload
                                      bytes_max));
       }
       VECTRON_RETURN_IF_ERROR(memory_.Add(MemoryBytes(hits_[hit])));
-      shown.hits.push_back(hits_[hit]);
+      output.hits.push_back(hits_[hit]);
     }
   }
   return taken;
 }
 
-std::optional<PointId> PointIdOf(const TallyValue& value) {
+std::optional<PointId> PointIdOf(const AggregationValue& value) {
   if (const auto* number = std::get_if<int64_t>(&value); number != nullptr && *number >= 0) {
     return PointId(static_cast<uint64_t>(*number));
   }

@@ -51,27 +51,27 @@ class GroupCollector {
 
  private:
   struct Group {
-    TallyValue value;
+    AggregationValue value;
     std::vector<size_t> hits;  // Indices into hits_.
   };
 
   // Adds the last element of hits_ to the group for `value`. Returns false if the group is full or
   // the value cannot be grouped.
-  bool Place(PayloadValue value);
-  std::string MatchOf(const char* how, const std::vector<const Group*>& groups) const;
+  bool AddToGroup(PayloadValue value);
+  std::string MatchOf(const char* match_kind, const std::vector<const Group*>& groups) const;
   size_t best_count() const { return std::min(options_.group_count, groups_.size()); }
 
   const Options options_;
   std::vector<ScoredRecord> hits_;  // Each point once, even if it is in several groups.
   std::vector<Group> groups_;       // In discovery order, which is by best hit.
-  std::map<TallyValue, size_t> places_;
+  std::map<AggregationValue, size_t> group_positions_;
   std::set<PointId> seen_;
   PayloadParser parser_;
   MemoryCharge memory_{options_.budget};
 };
 
 // Converts a group's value to a point id, if possible, for a lookup in another collection.
-std::optional<PointId> PointIdOf(const TallyValue& value);
+std::optional<PointId> PointIdOf(const AggregationValue& value);
 std::vector<PointId> PointIdsOf(const GroupsReport& report);
 
 }  // namespace vectron::gateway

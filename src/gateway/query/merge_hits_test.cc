@@ -28,7 +28,7 @@ std::vector<uint64_t> IdsOf(const std::vector<ScoredRecord>& hits) {
 using Ids = std::vector<uint64_t>;
 using Op = Expression::Op;
 
-TEST(FusionTest, ReciprocalRanksAddUpAndTiesGoById) {
+TEST(FusionTest, RrfSumsReciprocalRanksAndBreaksTiesById) {
   const RankedHits first{{Hit(1, 9), Hit(2, 8), Hit(3, 7)}};
   const RankedHits second{{Hit(3, 0.5), Hit(4, 0.4)}};
   const auto fused = Fuse({}, {first, second});
@@ -36,12 +36,12 @@ TEST(FusionTest, ReciprocalRanksAddUpAndTiesGoById) {
   EXPECT_FLOAT_EQ(fused[0].score, 1.0F / 4 + 1.0F / 2);
   EXPECT_FLOAT_EQ(fused[3].score, 1.0F / 3);
   // With weight 3, the third hit of the second list scores like an unweighted first hit.
-  const auto weighed = Fuse({.weights = {1, 3}}, {first, second});
-  EXPECT_EQ(IdsOf(weighed), (Ids{3, 4, 1, 2}));
-  EXPECT_FLOAT_EQ(weighed[1].score, 1 / (2.0F / 3 + 1));
+  const auto weighted = Fuse({.weights = {1, 3}}, {first, second});
+  EXPECT_EQ(IdsOf(weighted), (Ids{3, 4, 1, 2}));
+  EXPECT_FLOAT_EQ(weighted[1].score, 1 / (2.0F / 3 + 1));
 }
 
-TEST(FusionTest, ScoresAreComparedByTheirDistribution) {
+TEST(FusionTest, DbsfNormalizesScoresByDistribution) {
   const FusionQuery query{.kind = FusionQuery::Kind::kDbsf};
   // These scores are distances, so smaller is better.
   const RankedHits far{{Hit(1, 10), Hit(2, 20), Hit(3, 30)}, true};
@@ -72,7 +72,7 @@ StatusOr<float> Score(Expression formula, std::string payload,
   return scored->at(0).score;
 }
 
-TEST(FormulaTest, ComputesWithScoresAndPayloads) {
+TEST(FormulaTest, EvaluatesScoresAndPayloadFields) {
   const Expression score{.op = Op::kScore};
   const Expression other{.op = Op::kScore, .prefetch = 1};
   EXPECT_EQ(*Score(Term(Op::kSum, {score, other, Field("a.b")}), R"({"a":{"b":[3]}})"), 5);
@@ -90,7 +90,7 @@ TEST(FormulaTest, ComputesWithScoresAndPayloads) {
   EXPECT_NEAR(*Score(distance, R"({"p":{"lat":0,"lon":1}})"), 111'195, 10);
 }
 
-TEST(FormulaTest, DecaysToTheMidpointAtItsScale) {
+TEST(FormulaTest, DecayReachesMidpointAtScale) {
   for (const Op op : {Op::kLinearDecay, Op::kExponentialDecay, Op::kGaussDecay}) {
     Expression decay = Term(op, {Field("n"), Number(10)});
     decay.scale = 4;
@@ -101,7 +101,7 @@ TEST(FormulaTest, DecaysToTheMidpointAtItsScale) {
   }
 }
 
-TEST(FormulaTest, SaysWhyAPointHasNoScore) {
+TEST(FormulaTest, ReportsEvaluationErrors) {
   const auto message = [](Expression formula, std::string payload) {
     return std::string(Score(std::move(formula), std::move(payload)).status().message());
   };
@@ -120,7 +120,7 @@ TEST(FormulaTest, SaysWhyAPointHasNoScore) {
             "has_vector is not supported in a formula");
 }
 
-TEST(MmrTest, PrefersWhatDiffersFromTheChosenOnes) {
+TEST(MmrTest, PrefersHitsUnlikeThoseSelected) {
   const VectorConfig config{.dimension = 2, .metric = Metric::kCosine};
   const auto hit = [](uint64_t id, float score, std::vector<float> values) {
     ScoredRecord record = Hit(id, score);
@@ -135,7 +135,7 @@ TEST(MmrTest, PrefersWhatDiffersFromTheChosenOnes) {
   EXPECT_EQ(ChooseDiverse(hits, config, 0.5F, 2)[1].score, 0.5F);
 }
 
-TEST(ExampleVectorsTest, SumsVectorsOfOneKind) {
+TEST(ExampleVectorsTest, SumsOnlyCompatibleVectors) {
   const QueryVector a{{1, 2}, {3, 5}};
   const QueryVector b{{10, 20}, {5, 9}};
   EXPECT_EQ(*Sum({{a, 1}, {b, 0.5F}}), (QueryVector{{1, 7, 10}, {3, 5, 9}}));
@@ -147,16 +147,16 @@ TEST(ExampleVectorsTest, SumsVectorsOfOneKind) {
             "an example has 3 indices and 1 values");
 }
 
-TEST(ExampleVectorsTest, RareIndicesCountMore) {
-  const TallyResult counts{.point_count = 4, .counts = {{int64_t{3}, 3}, {int64_t{5}, 1}}};
+TEST(ExampleVectorsTest, IdfFavorsRareIndices) {
+  const AggregationResult counts{.point_count = 4, .counts = {{int64_t{3}, 3}, {int64_t{5}, 1}}};
   std::vector<float> values = {1, 2, 1};
-  WeighByIdf(counts, {3, 5, 9}, &values);
+  ApplyIdfWeights(counts, {3, 5, 9}, &values);
   EXPECT_FLOAT_EQ(values[0], std::log(1.5F / 3.5F + 1));
   EXPECT_FLOAT_EQ(values[1], 2 * std::log(3.5F / 1.5F + 1));
   EXPECT_FLOAT_EQ(values[2], std::log(4.5F / 0.5F + 1));
 }
 
-TEST(QueryFilterTest, PutsFiltersTogether) {
+TEST(QueryFilterTest, CombinesFilters) {
   EXPECT_EQ(AllOf({"", ""}), "");
   EXPECT_EQ(AllOf({"", "{\"must\":[]}"}), "{\"must\":[]}");
   EXPECT_EQ(AnyOf({"{}", ""}), "");

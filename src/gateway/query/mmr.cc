@@ -13,7 +13,7 @@ namespace {
 
 // A hit that has not been selected yet.
 struct Candidate {
-  size_t place = 0;  // The index in the list of hits.
+  size_t position = 0;  // The index in the list of hits.
   QueryVector vector;
   float relevance = 0;
   float similarity_max = -std::numeric_limits<float>::infinity();  // To any selected hit.
@@ -29,7 +29,7 @@ std::vector<Candidate> CandidatesOf(const std::vector<ScoredRecord>& hits,
     // The vector was deleted from the point concurrently.
     if (it == vectors.end()) continue;
     Candidate& candidate = candidates.emplace_back();
-    candidate.place = i;
+    candidate.position = i;
     candidate.vector = {it->values, it->indices};
     if (config.metric == Metric::kCosine) Normalize(&candidate.vector);
     const bool is_distance = IsBetterScore(config.metric, 0, 1);
@@ -51,7 +51,7 @@ std::vector<ScoredRecord> ChooseDiverse(std::vector<ScoredRecord> hits, const Ve
   while (chosen.size() < count && !candidates.empty()) {
     const Candidate taken = std::move(candidates[best]);
     candidates.erase(candidates.begin() + static_cast<ptrdiff_t>(best));
-    chosen.push_back(std::move(hits[taken.place]));
+    chosen.push_back(std::move(hits[taken.position]));
     if (chosen.size() == count) break;
     float score_max = -std::numeric_limits<float>::infinity();
     best = 0;

@@ -9,7 +9,7 @@
 namespace vectron::gateway {
 namespace {
 
-std::string Combine(const char* how, const std::vector<std::string>& filters) {
+std::string Combine(const char* clause, const std::vector<std::string>& filters) {
   // Deduplicate, because clients often repeat the same filter on a query and all of its prefetches.
   std::vector<std::string_view> distinct;
   for (const std::string& filter : filters) {
@@ -17,7 +17,7 @@ std::string Combine(const char* how, const std::vector<std::string>& filters) {
       distinct.push_back(filter);
   }
   if (distinct.size() == 1) return filters.front();
-  std::string combined = fmt::format(R"({{"{}":[)", how);
+  std::string combined = fmt::format(R"({{"{}":[)", clause);
   for (const std::string_view filter : distinct) {
     if (combined.back() != '[') combined.push_back(',');
     combined += filter;
@@ -25,10 +25,10 @@ std::string Combine(const char* how, const std::vector<std::string>& filters) {
   return combined + "]}";
 }
 
-std::string OfIds(const char* how, const std::vector<PointId>& ids) {
+std::string OfIds(const char* clause, const std::vector<PointId>& ids) {
   std::string filter;
   JsonWriter json(&filter);
-  json.Begin('{').Key(how).Begin('[').Begin('{').Key("has_id").Begin('[');
+  json.Begin('{').Key(clause).Begin('[').Begin('{').Key("has_id").Begin('[');
   for (const PointId& id : ids) json.Value(id);
   json.End(']').End('}').End(']').End('}');
   return filter;

@@ -94,10 +94,10 @@ class Planner {
  public:
   Planner(size_t query_count, const Limits& limits) : query_count_(query_count), limits_(limits) {}
 
-  StatusOr<QueryNode*> Plan(QueryTree* tree, QueryNode* parent, size_t place, size_t depth) {
+  StatusOr<QueryNode*> Plan(QueryTree* tree, QueryNode* parent, size_t position, size_t depth) {
     auto owned = std::make_unique<QueryNode>();
     QueryNode* const node = owned.get();
-    *node = {.tree = tree, .parent = parent, .place = place};
+    *node = {.tree = tree, .parent = parent, .position = position};
     Status status = CheckOne(*tree, parent != nullptr, limits_);
     if (depth > kQueryDepthMax || ++node_count_ > kQueryNodesMax) {
       status = MakeError(Reason::kLimitExceeded,
@@ -105,7 +105,7 @@ class Planner {
                                      "than {} deep",
                                      kQueryNodesMax - 1, kQueryDepthMax - 1));
     }
-    if (!status.ok()) return AtPlace(status, *node, query_count_);
+    if (!status.ok()) return AnnotateWithQueryPath(status, *node, query_count_);
     for (size_t i = 0; i < tree->prefetches.size(); ++i) {
       VECTRON_ASSIGN_OR_RETURN(QueryNode* const prefetch,
                                Plan(&tree->prefetches[i], node, i, depth + 1));
@@ -252,19 +252,19 @@ StatusOr<std::vector<std::unique_ptr<QueryNode>>> PlanQueries(std::vector<QueryT
   return planner.Take();
 }
 
-std::string PlaceOf(const QueryNode& node, size_t query_count) {
+std::string QueryPathOf(const QueryNode& node, size_t query_count) {
   std::string path;
   const QueryNode* at = &node;
   for (; at->parent != nullptr; at = at->parent) {
-    path = fmt::format("prefetch[{}]{}{}", at->place, path.empty() ? "" : ".", path);
+    path = fmt::format("prefetch[{}]{}{}", at->position, path.empty() ? "" : ".", path);
   }
   if (query_count == 1) return path;
-  return fmt::format("query {}{}{}", at->place, path.empty() ? "" : ": ", path);
+  return fmt::format("query {}{}{}", at->position, path.empty() ? "" : ": ", path);
 }
 
-Status AtPlace(const Status& status, const QueryNode& node, size_t query_count) {
-  const std::string place = PlaceOf(node, query_count);
-  return place.empty() ? status : Annotate(status, place);
+Status AnnotateWithQueryPath(const Status& status, const QueryNode& node, size_t query_count) {
+  const std::string position = QueryPathOf(node, query_count);
+  return position.empty() ? status : Annotate(status, position);
 }
 
 bool IsMerge(const QueryTree& tree) { return Is<FusionQuery>(tree) || Is<FormulaQuery>(tree); }

@@ -18,7 +18,7 @@ namespace vectron::gateway {
 struct QueryNode {
   QueryTree* tree = nullptr;
   QueryNode* parent = nullptr;
-  size_t place = 0;  // The index among the request's queries or the parent's prefetches.
+  size_t position = 0;  // The index among the request's queries or the parent's prefetches.
   std::vector<QueryNode*> prefetches;
 
   // The search to send to the shards. Set only for queries that compare vectors.
@@ -43,9 +43,9 @@ StatusOr<std::vector<std::unique_ptr<QueryNode>>> PlanQueries(std::vector<QueryT
 
 // Returns the node's location for error messages, such as "query 2: prefetch[0]". `query_count` is
 // the number of queries in the request.
-std::string PlaceOf(const QueryNode& node, size_t query_count);
+std::string QueryPathOf(const QueryNode& node, size_t query_count);
 // Prefixes the message with the node's location, unless it is the request's only top-level query.
-Status AtPlace(const Status& status, const QueryNode& node, size_t query_count);
+Status AnnotateWithQueryPath(const Status& status, const QueryNode& node, size_t query_count);
 
 // Returns true if the query only fuses or rescores the hits of its prefetches.
 bool IsMerge(const QueryTree& tree);

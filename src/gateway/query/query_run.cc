@@ -27,7 +27,7 @@ namespace {
 
 // Up to this many referenced points are excluded by requesting extra hits. More are excluded with a
 // filter.
-constexpr size_t kSparesMax = 64;
+constexpr size_t kOverfetchMax = 64;
 // The maximum number of reads in flight for one request. More would fill the workers' queues and
 // keep running after the budget is spent.
 constexpr size_t kStageCallsMax = 16;
@@ -49,7 +49,7 @@ std::vector<PointId> IdsOf(const std::vector<QueryNode*>& nodes) {
   for (const QueryNode* node : nodes) {
     for (const ScoredRecord& hit : node->hits) ids.push_back(hit.record.id);
   }
-  return WithoutRepetitions(std::move(ids));
+  return DeduplicateIds(std::move(ids));
 }
 
 // Returns the disjunction of the prefetches' filters. Every hit of `node` came from one of them.
@@ -99,9 +99,9 @@ void VisitSparse(SearchQuery* search, const Visit& visit) {
 
 }  // namespace
 
-QueryRun::QueryRun(Gateway* gateway, const Limits& limits, std::string collection,
-                   std::vector<QueryTree> trees, Select select, RequestOptions options,
-                   Callback<SearchReport> reply)
+QueryExecutor::QueryExecutor(Gateway* gateway, const Limits& limits, std::string collection,
+                             std::vector<QueryTree> trees, Select select, RequestOptions options,
+                             Callback<SearchReport> reply)
     : gateway_(gateway),
       limits_(limits),
       collection_(std::move(collection)),
@@ -112,29 +112,29 @@ QueryRun::QueryRun(Gateway* gateway, const Limits& limits, std::string collectio
   std::sort(select_.vector_names.begin(), select_.vector_names.end());
 }
 
-void QueryRun::Start(std::vector<std::unique_ptr<QueryNode>> nodes) {
+void QueryExecutor::Start(std::vector<std::unique_ptr<QueryNode>> nodes) {
   nodes_ = std::move(nodes);
   LookUpVectors(gateway_, collection_, &nodes_, trees_.size(), options_,
-                [self = shared_from_this()](StatusOr<LookedUp> found) {
+                [self = shared_from_this()](StatusOr<VectorLookupResult> found) {
                   if (!found.ok()) return self->Fail(found.status());
                   self->config_ = std::move(found->info.config);
                   self->payload_schema_ = std::move(found->info.payload_schema);
-                  self->named_ = std::move(found->named);
+                  self->referenced_ids_ = std::move(found->referenced_ids);
                   self->report_.token = std::move(found->token);
                   self->lookup_memory_ = std::move(found->memory);
                   self->PlanSearches();
                 });
 }
 
-void QueryRun::PlanSearches() {
+void QueryExecutor::PlanSearches() {
   for (const auto& node : nodes_) {
     const Status status = RunWithBudget(budget(), [&] { return PlanOne(node.get()); });
-    if (!status.ok()) return Fail(AtPlace(status, *node, trees_.size()));
+    if (!status.ok()) return Fail(AnnotateWithQueryPath(status, *node, trees_.size()));
   }
-  idf_calls_.empty() ? RunStage() : WeighByFrequency();
+  idf_calls_.empty() ? RunStage() : ComputeIdfWeights();
 }
 
-Status QueryRun::PlanOne(QueryNode* node) {
+Status QueryExecutor::PlanOne(QueryNode* node) {
   const QueryTree& tree = *node->tree;
   if (std::holds_alternative<FusionQuery>(tree.query) && !tree.vector_name.empty()) {
     return InvalidArgument(
@@ -161,7 +161,7 @@ Status QueryRun::PlanOne(QueryNode* node) {
   return OkStatus();
 }
 
-QueryRun::IdfCall& QueryRun::IdfCallFor(const QueryNode& node) {
+QueryExecutor::IdfCall& QueryExecutor::IdfCallFor(const QueryNode& node) {
   const QueryTree& tree = *node.tree;
   ChargeWork(idf_calls_.size() * work::kStep);
   for (IdfCall& call : idf_calls_) {
@@ -173,15 +173,15 @@ QueryRun::IdfCall& QueryRun::IdfCallFor(const QueryNode& node) {
   return call;
 }
 
-void QueryRun::WeighByFrequency() {
-  auto calls = Gathering::Begin([self = shared_from_this()](const Status& status) {
+void QueryExecutor::ComputeIdfWeights() {
+  auto calls = WaitGroup::Begin([self = shared_from_this()](const Status& status) {
     if (!status.ok()) return self->Fail(Annotate(status, "counting the points by their indices"));
     for (const IdfCall& call : self->idf_calls_) {
       for (QueryNode* node : call.nodes) {
         VisitSparse(&*node->search, [&](const auto& indices, std::vector<float>* values) {
           // The search reports a length mismatch later.
           if (indices.size() == values->size()) {
-            WeighByIdf(call.report.result, indices, values);
+            ApplyIdfWeights(call.report.result, indices, values);
           }
         });
       }
@@ -191,19 +191,20 @@ void QueryRun::WeighByFrequency() {
   for (IdfCall& call : idf_calls_) {
     std::sort(call.indices.begin(), call.indices.end());
     call.indices.erase(std::unique(call.indices.begin(), call.indices.end()), call.indices.end());
-    gateway_->Tally(collection_, {IndexTally{call.vector_name, call.indices}, call.corpus},
-                    options_, calls->Into(&call.report));
+    gateway_->Aggregate(collection_,
+                        {SparseIndexAggregation{call.vector_name, call.indices}, call.corpus},
+                        options_, calls->Into(&call.report));
   }
   calls->Wait();
 }
 
-void QueryRun::RunStage() {
+void QueryExecutor::RunStage() {
   const Status status = RunWithBudget(budget(), [this] { return PlanStage(); });
   if (!status.ok()) return Fail(status);
   searches_.empty() && scrolls_.empty() ? FetchRecords(0) : SendStage();
 }
 
-Status QueryRun::PlanStage() {
+Status QueryExecutor::PlanStage() {
   searches_.clear();
   scrolls_.clear();
   stage_memory_.Release();
@@ -214,12 +215,12 @@ Status QueryRun::PlanStage() {
         !node->is_done && std::all_of(node->prefetches.begin(), node->prefetches.end(),
                                       [](const QueryNode* prefetch) { return prefetch->is_done; });
     const Status status = is_ready ? Advance(node.get()) : OkStatus();
-    if (!status.ok()) return AtPlace(status, *node, trees_.size());
+    if (!status.ok()) return AnnotateWithQueryPath(status, *node, trees_.size());
   }
   return OkStatus();
 }
 
-Status QueryRun::Advance(QueryNode* node) {
+Status QueryExecutor::Advance(QueryNode* node) {
   if (IsMerge(*node->tree)) return Merge(node);
   const bool is_empty =
       !node->prefetches.empty() &&
@@ -237,15 +238,15 @@ Status QueryRun::Advance(QueryNode* node) {
   return node->search.has_value() ? AddSearch(node) : AddScroll(node);
 }
 
-Status QueryRun::Merge(QueryNode* node) {
+Status QueryExecutor::Merge(QueryNode* node) {
   std::vector<ScoredRecord> hits;
   if (const auto* fusion = std::get_if<FusionQuery>(&node->tree->query)) {
     std::vector<RankedHits> lists;
     for (QueryNode* prefetch : node->prefetches) {
       RankedHits& list = lists.emplace_back();
       list.hits = std::move(prefetch->hits);
-      const bool is_nearness = prefetch->search.has_value() && !prefetch->search->examples;
-      if (is_nearness) {
+      const bool uses_metric_score = prefetch->search.has_value() && !prefetch->search->examples;
+      if (uses_metric_score) {
         const auto config = FindVectorConfig(config_, prefetch->tree->vector_name);
         list.is_distance = config.ok() && IsDistance((*config)->metric);
       }
@@ -260,14 +261,14 @@ Status QueryRun::Merge(QueryNode* node) {
   if (const std::optional<float> threshold = node->tree->score_threshold; threshold.has_value()) {
     std::erase_if(hits, [&](const ScoredRecord& hit) { return hit.score < *threshold; });
   }
-  return TakeHits(node, std::move(hits));
+  return CompleteNode(node, std::move(hits));
 }
 
-const std::vector<PointId>& QueryRun::NamedBy(const QueryNode& node) const {
-  return named_[RootOf(node).place];
+const std::vector<PointId>& QueryExecutor::ReferencedIds(const QueryNode& node) const {
+  return referenced_ids_[RootOf(node).position];
 }
 
-std::string QueryRun::FilterOf(const QueryNode& node) const {
+std::string QueryExecutor::FilterOf(const QueryNode& node) const {
   std::vector<std::string> filters = {PrefetchFilter(node)};
   for (const QueryNode* at = &node; at != nullptr; at = at->parent) {
     filters.push_back(at->tree->filter);
@@ -275,20 +276,21 @@ std::string QueryRun::FilterOf(const QueryNode& node) const {
   return AllOf(filters);
 }
 
-Select QueryRun::SelectFor(const QueryNode& node) const {
+Select QueryExecutor::SelectFor(const QueryNode& node) const {
   Select select;
   // Fusions and formulas pass records through unchanged, so include the fields that they need.
   const QueryNode* at = &node;
   for (; at->parent != nullptr && IsMerge(*at->parent->tree); at = at->parent) {
     select = UnionOf(std::move(select), at->parent->formula_inputs);
   }
-  if (at->parent == nullptr && (at == &node || reads_with_hits_)) select = UnionOf(select, select_);
+  if (at->parent == nullptr && (at == &node || reads_records_inline_))
+    select = UnionOf(select, select_);
   const auto* nearest = std::get_if<NearestQuery>(&node.tree->query);
   if (nearest == nullptr || !nearest->mmr.has_value()) return select;
   return UnionOf(select, {.vectors = true, .vector_names = {node.tree->vector_name}});
 }
 
-Status QueryRun::AddSearch(QueryNode* node) {
+Status QueryExecutor::AddSearch(QueryNode* node) {
   const QueryTree& tree = *node->tree;
   SearchQuery query = *node->search;
   query.k = std::min(CandidateCount(tree), limits_.k_max);
@@ -300,33 +302,33 @@ Status QueryRun::AddSearch(QueryNode* node) {
     filter = AllOf({WithIds(IdsOf(node->prefetches)), filter});
     query.exact = true;  // The prefetches yield few candidates.
   }
-  const std::vector<PointId>& named = NamedBy(*node);
-  if (named.size() <= kSparesMax && query.k + named.size() <= limits_.k_max) {
-    query.k += static_cast<uint32_t>(named.size());
+  const std::vector<PointId>& referenced_ids = ReferencedIds(*node);
+  if (referenced_ids.size() <= kOverfetchMax && query.k + referenced_ids.size() <= limits_.k_max) {
+    query.k += static_cast<uint32_t>(referenced_ids.size());
   } else {
-    filter = AllOf({WithoutIds(named), filter});
+    filter = AllOf({WithoutIds(referenced_ids), filter});
   }
   query.filter = std::move(filter);
   VECTRON_RETURN_IF_ERROR(stage_memory_.Add(MemoryBytes(query)));
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + MemoryBytes(query)));
   Select select = SelectFor(*node);
   // Send an invalid search separately, so that its error can identify the query.
-  const bool is_alone = !ValidateSearch(config_, query, limits_).ok();
+  const bool is_isolated = !ValidateSearch(config_, query, limits_).ok();
   auto call = std::find_if(searches_.begin(), searches_.end(), [&](const SearchCall& other) {
-    return !is_alone && !other.is_alone && other.select == select &&
+    return !is_isolated && !other.is_isolated && other.select == select &&
            other.queries.size() < limits_.batch_queries_max;
   });
   if (call == searches_.end()) {
     call = searches_.emplace(call);
     call->select = std::move(select);
-    call->is_alone = is_alone;
+    call->is_isolated = is_isolated;
   }
   call->queries.push_back(std::move(query));
   call->nodes.push_back(node);
   return OkStatus();
 }
 
-Status QueryRun::AddScroll(QueryNode* node) {
+Status QueryExecutor::AddScroll(QueryNode* node) {
   const QueryTree& tree = *node->tree;
   ScrollCall& call = scrolls_.emplace_back();
   call.node = node;
@@ -335,7 +337,7 @@ Status QueryRun::AddScroll(QueryNode* node) {
   call.query.explain = RootOf(*node).tree->explain;
   std::vector<std::string> filters = {FilterOf(*node)};
   if (!node->prefetches.empty()) filters.push_back(WithIds(IdsOf(node->prefetches)));
-  if (!NamedBy(*node).empty()) filters.push_back(WithoutIds(NamedBy(*node)));
+  if (!ReferencedIds(*node).empty()) filters.push_back(WithoutIds(ReferencedIds(*node)));
   call.query.filter = AllOf(filters);
   if (const auto* order = std::get_if<OrderBy>(&tree.query)) {
     call.query.order_by = *order;
@@ -345,34 +347,35 @@ Status QueryRun::AddScroll(QueryNode* node) {
   return stage_memory_.Add(call.query.filter.size());
 }
 
-void QueryRun::SendStage() {
-  auto calls = Gathering::Begin([self = shared_from_this()](Status status) {
-    if (status.ok()) status = RunWithBudget(self->budget(), [&] { return self->TakeStage(); });
+void QueryExecutor::SendStage() {
+  auto calls = WaitGroup::Begin([self = shared_from_this()](Status status) {
+    if (status.ok()) status = RunWithBudget(self->budget(), [&] { return self->ProcessStage(); });
     status.ok() ? self->RunStage() : self->Fail(status);
   });
   for (SearchCall& call : searches_) {
     const QueryNode* only = call.nodes.size() == 1 ? call.nodes.front() : nullptr;
     gateway_->Search(collection_, std::move(call.queries), call.select, options_,
                      calls->Into(&call.report, [only, count = trees_.size()](const Status& status) {
-                       return only == nullptr ? status : AtPlace(status, *only, count);
+                       return only == nullptr ? status
+                                              : AnnotateWithQueryPath(status, *only, count);
                      }));
   }
   for (ScrollCall& call : scrolls_) {
     gateway_->Scroll(
         collection_, call.query, call.select, options_,
         calls->Into(&call.report, [node = call.node, count = trees_.size()](const Status& status) {
-          return AtPlace(status, *node, count);
+          return AnnotateWithQueryPath(status, *node, count);
         }));
   }
   calls->Wait();
 }
 
-Status QueryRun::TakeStage() {
-  // TakeHits charges what is kept of the reports.
+Status QueryExecutor::ProcessStage() {
+  // CompleteNode charges what is kept of the reports.
   for (SearchCall& call : searches_) call.report.memory.reset();
   for (ScrollCall& call : scrolls_) call.report.memory.reset();
   for (SearchCall& call : searches_) {
-    AddSeen(call.report.token, &report_.token);
+    MergeSessionToken(call.report.token, &report_.token);
     for (const ShardId shard : call.report.missing_shards) {
       auto& missing = report_.missing_shards;
       if (std::find(missing.begin(), missing.end(), shard) == missing.end()) {
@@ -380,33 +383,33 @@ Status QueryRun::TakeStage() {
       }
     }
     for (SearchReport::Explanation& explanation : call.report.explanations) {
-      explanation.query = RootOf(*call.nodes[explanation.query]).place;
+      explanation.query = RootOf(*call.nodes[explanation.query]).position;
       report_.explanations.push_back(std::move(explanation));
     }
     for (size_t i = 0; i < call.nodes.size(); ++i) {
-      VECTRON_RETURN_IF_ERROR(TakeHits(call.nodes[i], std::move(call.report.results[i])));
+      VECTRON_RETURN_IF_ERROR(CompleteNode(call.nodes[i], std::move(call.report.results[i])));
     }
   }
   for (ScrollCall& call : scrolls_) {
-    AddSeen(call.report.token, &report_.token);
+    MergeSessionToken(call.report.token, &report_.token);
     std::vector<ScoredRecord> hits;
     for (SearchReport::Explanation& explanation : call.report.explanations) {
-      explanation.query = RootOf(*call.node).place;
+      explanation.query = RootOf(*call.node).position;
       report_.explanations.push_back(std::move(explanation));
     }
     // Ordering by a field returns a point once per value. A prefetch keeps only the first
     // occurrence.
     absl::flat_hash_set<PointId> seen;
     for (Record& record : call.report.records) {
-      const bool is_shown = call.node->parent == nullptr || seen.insert(record.id).second;
-      if (is_shown) hits.push_back({std::move(record), 1});
+      const bool should_keep = call.node->parent == nullptr || seen.insert(record.id).second;
+      if (should_keep) hits.push_back({std::move(record), 1});
     }
     if (call.report.records.size() < call.query.limit && call.report.next.has_value()) {
       return MakeError(Reason::kResponseTooLarge,
                        "the points asked for have too many bytes of payload and vectors; ask for "
                        "fewer at once, or leave out what is not needed");
     }
-    VECTRON_RETURN_IF_ERROR(TakeHits(call.node, std::move(hits)));
+    VECTRON_RETURN_IF_ERROR(CompleteNode(call.node, std::move(hits)));
   }
   // Later stages must see at least the state that this stage saw.
   options_.consistency = Consistency::kSession;
@@ -414,7 +417,7 @@ Status QueryRun::TakeStage() {
   return OkStatus();
 }
 
-Status QueryRun::TakeHits(QueryNode* node, std::vector<ScoredRecord> hits) {
+Status QueryExecutor::CompleteNode(QueryNode* node, std::vector<ScoredRecord> hits) {
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
   const QueryTree& tree = *node->tree;
   if (node->search.has_value() && CandidateCount(tree) > limits_.k_max &&
@@ -422,9 +425,9 @@ Status QueryRun::TakeHits(QueryNode* node, std::vector<ScoredRecord> hits) {
     return MakeError(Reason::kLimitExceeded,
                      fmt::format("a prefetch reached the limit of {} hits", limits_.k_max));
   }
-  const std::vector<PointId>& named = NamedBy(*node);
+  const std::vector<PointId>& referenced_ids = ReferencedIds(*node);
   std::erase_if(hits, [&](const ScoredRecord& hit) {
-    return std::binary_search(named.begin(), named.end(), hit.record.id);
+    return std::binary_search(referenced_ids.begin(), referenced_ids.end(), hit.record.id);
   });
   for (ScoredRecord& hit : hits) hit.score *= node->score_factor;
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
@@ -445,24 +448,25 @@ Status QueryRun::TakeHits(QueryNode* node, std::vector<ScoredRecord> hits) {
   return hits_memory_.Add(MemoryBytes(node->hits));
 }
 
-void QueryRun::FetchRecords(size_t first) {
+void QueryExecutor::FetchRecords(size_t first) {
   fetches_.clear();
   size_t next = first;
   while (next < nodes_.size() && fetches_.size() < kStageCallsMax) {
     const auto& node = nodes_[next++];
-    const bool is_bare = node->parent == nullptr && IsMerge(*node->tree) && !node->hits.empty();
-    if (is_bare && !reads_with_hits_ && select_.anything()) fetches_.push_back({node.get(), {}});
+    const bool needs_fetch = node->parent == nullptr && IsMerge(*node->tree) && !node->hits.empty();
+    if (needs_fetch && !reads_records_inline_ && select_.anything())
+      fetches_.push_back({node.get(), {}});
   }
-  if (fetches_.empty()) return Answer();
+  if (fetches_.empty()) return SendResults();
   const bool fits = std::all_of(fetches_.begin(), fetches_.end(), [&](const FetchCall& call) {
     return call.root->hits.size() <= limits_.batch_points_max;
   });
-  if (!fits) return ReadWithHits();
-  auto calls = Gathering::Begin([self = shared_from_this(), next](const Status& status) {
+  if (!fits) return RerunWithInlineRecords();
+  auto calls = WaitGroup::Begin([self = shared_from_this(), next](const Status& status) {
     if (!status.ok()) return self->Fail(Annotate(status, "fetching the points found"));
-    const StatusOr<bool> is_complete = self->TakeRecords();
+    const StatusOr<bool> is_complete = self->AttachRecords();
     if (!is_complete.ok()) return self->Fail(is_complete.status());
-    *is_complete ? self->FetchRecords(next) : self->ReadWithHits();
+    *is_complete ? self->FetchRecords(next) : self->RerunWithInlineRecords();
   });
   for (FetchCall& call : fetches_) {
     std::vector<PointId> ids = IdsOf({call.root});
@@ -479,7 +483,7 @@ void QueryRun::FetchRecords(size_t first) {
 }
 
 // Returns false if a point was deleted or no longer matches the filter.
-StatusOr<bool> QueryRun::TakeRecords() {
+StatusOr<bool> QueryExecutor::AttachRecords() {
   for (FetchCall& call : fetches_) {
     call.report.memory.reset();
     VECTRON_RETURN_IF_ERROR(hits_memory_.Add(MemoryBytes(call.report)));
@@ -490,13 +494,13 @@ StatusOr<bool> QueryRun::TakeRecords() {
       if (it == records.end()) return false;
       hit.record = *it->second;
     }
-    AddSeen(call.report.token, &report_.token);
+    MergeSessionToken(call.report.token, &report_.token);
   }
   return true;
 }
 
-void QueryRun::ReadWithHits() {
-  reads_with_hits_ = true;
+void QueryExecutor::RerunWithInlineRecords() {
+  reads_records_inline_ = true;
   fetches_.clear();
   hits_memory_.Release();
   for (const auto& node : nodes_) {
@@ -506,12 +510,12 @@ void QueryRun::ReadWithHits() {
   RunStage();
 }
 
-void QueryRun::Answer() {
+void QueryExecutor::SendResults() {
   report_.results.resize(trees_.size());
   for (const auto& node : nodes_) {
     if (node->parent != nullptr) continue;
     for (ScoredRecord& hit : node->hits) Trim(select_, &hit.record);
-    report_.results[node->place] = std::move(node->hits);
+    report_.results[node->position] = std::move(node->hits);
   }
   if (Status fits = CheckResponseSize(report_.results, limits_); !fits.ok()) return Fail(fits);
   hits_memory_.Release();  // The report is charged instead.

@@ -20,12 +20,12 @@ namespace vectron::gateway {
 // records together with the hits.
 //
 // Its callbacks keep the executor alive until it has replied.
-class QueryRun : public std::enable_shared_from_this<QueryRun> {
+class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
  public:
   // `gateway` must outlive the executor.
-  QueryRun(Gateway* gateway, const Limits& limits, std::string collection,
-           std::vector<QueryTree> trees, Select select, RequestOptions options,
-           Callback<SearchReport> reply);
+  QueryExecutor(Gateway* gateway, const Limits& limits, std::string collection,
+                std::vector<QueryTree> trees, Select select, RequestOptions options,
+                Callback<SearchReport> reply);
 
   void Start(std::vector<std::unique_ptr<QueryNode>> nodes);
 
@@ -35,7 +35,7 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
     Select select;
     std::vector<SearchQuery> queries;
     std::vector<QueryNode*> nodes;
-    bool is_alone = false;  // No other queries may join this batch.
+    bool is_isolated = false;  // No other queries may join this batch.
     SearchReport report;
   };
   struct ScrollCall {
@@ -50,7 +50,7 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
     std::string corpus;
     std::vector<uint32_t> indices;
     std::vector<QueryNode*> nodes;
-    TallyReport report;
+    AggregationReport report;
   };
   struct FetchCall {
     QueryNode* root = nullptr;
@@ -62,7 +62,7 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
 
   void PlanSearches();
   Status PlanOne(QueryNode* node);
-  void WeighByFrequency();
+  void ComputeIdfWeights();
   IdfCall& IdfCallFor(const QueryNode& node);
 
   void RunStage();
@@ -73,17 +73,17 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
   Status AddSearch(QueryNode* node);
   Status AddScroll(QueryNode* node);
   void SendStage();
-  Status TakeStage();
-  Status TakeHits(QueryNode* node, std::vector<ScoredRecord> hits);
+  Status ProcessStage();
+  Status CompleteNode(QueryNode* node, std::vector<ScoredRecord> hits);
 
   // Fetches the records for the next batch of top-level queries, starting at nodes_[first].
   void FetchRecords(size_t first);
-  StatusOr<bool> TakeRecords();
+  StatusOr<bool> AttachRecords();
   // Reruns all stages, reading the records together with the hits.
-  void ReadWithHits();
-  void Answer();
+  void RerunWithInlineRecords();
+  void SendResults();
 
-  const std::vector<PointId>& NamedBy(const QueryNode& node) const;
+  const std::vector<PointId>& ReferencedIds(const QueryNode& node) const;
   // Returns the filter that the node's hits must match, including the filters of its ancestors and
   // prefetches.
   std::string FilterOf(const QueryNode& node) const;
@@ -100,8 +100,8 @@ class QueryRun : public std::enable_shared_from_this<QueryRun> {
   std::vector<std::unique_ptr<QueryNode>> nodes_;  // In post-order.
   CollectionConfig config_;
   PayloadSchema payload_schema_;
-  std::vector<std::vector<PointId>> named_;  // See LookedUp.
-  bool reads_with_hits_ = false;             // True during the rerun.
+  std::vector<std::vector<PointId>> referenced_ids_;  // See VectorLookupResult.
+  bool reads_records_inline_ = false;                 // True during the rerun.
 
   std::vector<IdfCall> idf_calls_;
   std::vector<SearchCall> searches_;

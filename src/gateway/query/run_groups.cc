@@ -37,22 +37,22 @@ Ranking RankingOf(const QueryTree& tree, const CollectionConfig& config) {
   const bool is_ranked = ComparesVectors(tree) && (nearest == nullptr || !nearest->mmr.has_value());
   if (!is_ranked) return Ranking::kAsFound;
   const auto* recommend = std::get_if<RecommendQuery>(&tree.query);
-  const bool is_nearness =
+  const bool uses_metric_score =
       nearest != nullptr ||
       (recommend != nullptr && recommend->strategy == RecommendQuery::Strategy::kAverageVector);
   const auto vector = FindVectorConfig(config, tree.vector_name);
   const bool is_distance = vector.ok() && IsBetterScore((*vector)->metric, 0, 1);
-  return is_nearness && is_distance ? Ranking::kSmallerFirst : Ranking::kLargerFirst;
+  return uses_metric_score && is_distance ? Ranking::kSmallerFirst : Ranking::kLargerFirst;
 }
 
-uint32_t Times(uint32_t a, uint32_t b, uint32_t max) {
+uint32_t SaturatingProduct(uint32_t a, uint32_t b, uint32_t max) {
   return static_cast<uint32_t>(std::min<uint64_t>(uint64_t{a} * b, max));
 }
 
-class GroupRun : public std::enable_shared_from_this<GroupRun> {
+class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
  public:
-  GroupRun(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
-           Select select, RequestOptions options, Callback<GroupsReport> reply)
+  GroupExecutor(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
+                Select select, RequestOptions options, Callback<GroupsReport> reply)
       : gateway_(gateway),
         limits_(limits),
         collection_(std::move(collection)),
@@ -80,7 +80,7 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
                  .group_size = query_.group_size,
                  .budget = options_.budget};
     groups_.emplace(grouping_);
-    hit_count_ = Times(tree.limit, query_.group_size, limits_.k_max);
+    hit_count_ = SaturatingProduct(tree.limit, query_.group_size, limits_.k_max);
     if (HasFixedCandidates(tree)) {
       hit_count_ = std::max(hit_count_, std::min(kFirstCandidateCount, limits_.k_max));
     }
@@ -97,13 +97,13 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
     gateway_->Query(collection_, std::move(trees), std::move(select), options_,
                     [self = shared_from_this()](StatusOr<SearchReport> report) {
                       if (!report.ok()) return self->reply_(report.status());
-                      self->TakeHits(*std::move(report));
+                      self->OnHits(*std::move(report));
                     });
   }
 
-  void TakeHits(SearchReport found) {
+  void OnHits(SearchReport found) {
     const std::vector<ScoredRecord>& hits = found.results.front();
-    AddSeen(found.token, &report_.token);
+    MergeSessionToken(found.token, &report_.token);
     const bool is_fixed = HasFixedCandidates(query_.query);
     if (is_fixed) groups_.emplace(grouping_);  // These hits supersede those of the last round.
     const size_t grouped_count = groups_->point_count();
@@ -116,7 +116,7 @@ class GroupRun : public std::enable_shared_from_this<GroupRun> {
     if (groups_->point_count() == grouped_count && ++empty_rounds_ == kEmptyRoundsMax) {
       return Finish();
     }
-    hit_count_ = Times(hit_count_, 2, limits_.k_max);
+    hit_count_ = SaturatingProduct(hit_count_, 2, limits_.k_max);
     Search();
   }
 
@@ -150,8 +150,8 @@ void RunGroups(Gateway* gateway, const Limits& limits, std::string collection, G
     return reply(InvalidArgument("limit and group_size must be at least 1"));
   }
   if (query.query.offset != 0) return reply(InvalidArgument("groups have no offset"));
-  std::make_shared<GroupRun>(gateway, limits, std::move(collection), std::move(query),
-                             std::move(select), std::move(options), std::move(reply))
+  std::make_shared<GroupExecutor>(gateway, limits, std::move(collection), std::move(query),
+                                  std::move(select), std::move(options), std::move(reply))
       ->Start();
 }
 

@@ -29,8 +29,9 @@ std::vector<QueryTree> NearestQueries(const MatrixQuery& request, std::vector<Sc
   return trees;
 }
 
-void Measure(Gateway* gateway, const std::string& collection, const MatrixQuery& request,
-             RequestOptions options, SearchReport sampled, Callback<Matrix> done) {
+void ComputeSampleDistances(Gateway* gateway, const std::string& collection,
+                            const MatrixQuery& request, RequestOptions options,
+                            SearchReport sampled, Callback<Matrix> done) {
   std::vector<ScoredRecord> sample = std::move(sampled.results.front());
   // A point's vector may have been deleted since it was sampled.
   std::erase_if(sample, [](const ScoredRecord& hit) { return hit.record.vectors.empty(); });
@@ -49,7 +50,7 @@ void Measure(Gateway* gateway, const std::string& collection, const MatrixQuery&
                  [limit = request.limit, memory, matrix = std::move(matrix),
                   done = std::move(done)](StatusOr<SearchReport> report) mutable {
                    if (!report.ok()) return done(report.status());
-                   AddSeen(report->token, &matrix.token);
+                   MergeSessionToken(report->token, &matrix.token);
                    matrix.nearest = std::move(report->results);
                    matrix.memory = std::move(report->memory);
                    for (size_t i = 0; i < matrix.ids.size(); ++i) {
@@ -80,8 +81,8 @@ void RunMatrix(Gateway* gateway, const std::string& collection, const MatrixQuer
                  [gateway, collection, request, options,
                   done = std::move(done)](StatusOr<SearchReport> report) mutable {
                    if (!report.ok()) return done(report.status());
-                   Measure(gateway, collection, request, std::move(options), *std::move(report),
-                           std::move(done));
+                   ComputeSampleDistances(gateway, collection, request, std::move(options),
+                                          *std::move(report), std::move(done));
                  });
 }
 

@@ -34,8 +34,8 @@ void SearchDirectly(Gateway* gateway, std::string collection, std::vector<QueryT
                     if (!report.ok()) return reply(report.status());
                     for (size_t i = 0; i < offsets.size(); ++i) {
                       std::vector<ScoredRecord>& hits = report->results[i];
-                      const auto shown = std::min<ptrdiff_t>(offsets[i], std::ssize(hits));
-                      hits.erase(hits.begin(), hits.begin() + shown);
+                      const auto skipped = std::min<ptrdiff_t>(offsets[i], std::ssize(hits));
+                      hits.erase(hits.begin(), hits.begin() + skipped);
                     }
                     reply(std::move(report));
                   });
@@ -54,10 +54,10 @@ void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
                           std::move(options), std::move(reply));
   }
   // Moving the vector keeps its elements in place, so the nodes' pointers stay valid.
-  const auto run =
-      std::make_shared<QueryRun>(gateway, limits, std::move(collection), std::move(queries),
-                                 std::move(select), std::move(options), std::move(reply));
-  run->Start(*std::move(nodes));
+  const auto executor =
+      std::make_shared<QueryExecutor>(gateway, limits, std::move(collection), std::move(queries),
+                                      std::move(select), std::move(options), std::move(reply));
+  executor->Start(*std::move(nodes));
 }
 
 }  // namespace vectron::gateway

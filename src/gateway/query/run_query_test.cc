@@ -70,7 +70,7 @@ std::string TagFilter(std::string_view tag) {
   return fmt::format(R"({{"must":[{{"key":"tag","match":{{"value":"{}"}}}}]}})", tag);
 }
 
-class RunQueryTest : public GatewayFixture {
+class QueryExecutionTest : public GatewayFixture {
  protected:
   void Fill(uint32_t shard_count) {
     CollectionConfig config = Config(shard_count, Metric::kDot);
@@ -138,32 +138,32 @@ std::vector<QueryTree> AllKinds() {
   return trees;
 }
 
-TEST_F(RunQueryTest, AnswersTheSameWhateverTheNumberOfShards) {
-  std::vector<std::string> answers;
+TEST_F(QueryExecutionTest, ResultsDoNotDependOnShardCount) {
+  std::vector<std::string> summaries;
   for (const uint32_t shard_count : {1, 4, 16}) {
     Fill(shard_count);
     const auto report = Query(AllKinds(), {.payload = true});
     ASSERT_TRUE(report.ok()) << report.status();
-    std::string answer;
+    std::string summary;
     for (size_t i = 0; i < report->results.size(); ++i) {
       EXPECT_FALSE(report->results[i].empty()) << i;
-      answer += fmt::format("\n{}:", i);
+      summary += fmt::format("\n{}:", i);
       for (const ScoredRecord& hit : report->results[i]) {
         EXPECT_EQ(hit.record.payload, MakeRichPoint(hit.record.id.number()).payload);
         EXPECT_TRUE(hit.record.vectors.empty());
-        answer += fmt::format(" {}={}", hit.record.id.number(), hit.score);
+        summary += fmt::format(" {}={}", hit.record.id.number(), hit.score);
       }
     }
-    answers.push_back(answer);
+    summaries.push_back(summary);
     ASSERT_TRUE(Await<bool>([&](auto done) {
                   gateway_->DropCollection(kName, kNoDeadline, std::move(done));
                 }).ok());
   }
-  EXPECT_EQ(answers[1], answers[0]);
-  EXPECT_EQ(answers[2], answers[0]);
+  EXPECT_EQ(summaries[1], summaries[0]);
+  EXPECT_EQ(summaries[2], summaries[0]);
 }
 
-TEST_F(RunQueryTest, PlainSearchesTakeOneCallToTheShards) {
+TEST_F(QueryExecutionTest, PlainSearchTakesOneShardCall) {
   Fill(1);
   const size_t before = cluster_.Reads().size();
   QueryTree tree = Nearest({1, 0}, 2);
@@ -175,7 +175,7 @@ TEST_F(RunQueryTest, PlainSearchesTakeOneCallToTheShards) {
   EXPECT_EQ(cluster_.Reads().size(), before + 3);
 }
 
-TEST_F(RunQueryTest, PointsThatAreNamedAreNoHits) {
+TEST_F(QueryExecutionTest, ExcludesReferencedPoints) {
   Fill(4);
   QueryTree tree = Over({}, NearestQuery{PointId(7)});
   tree.limit = kPointCount;
@@ -199,7 +199,7 @@ TEST_F(RunQueryTest, PointsThatAreNamedAreNoHits) {
   EXPECT_EQ(ids, IdsOf(Nearest({0, 1}, kPointCount)));
 }
 
-TEST_F(RunQueryTest, WhatNoLongerPassesTheFilterIsNotShown) {
+TEST_F(QueryExecutionTest, OmitsPointsThatStopMatchingFilter) {
   Fill(1);
   const std::string tenant = R"({"must":[{"key":"tenant","match":{"value":"a"}}]})";
   QueryTree prefetch = Nearest({1, 0}, 5);
@@ -215,7 +215,7 @@ TEST_F(RunQueryTest, WhatNoLongerPassesTheFilterIsNotShown) {
   for (const ScoredRecord& hit : hits) EXPECT_THAT(hit.record.payload, HasSubstr(R"("a")"));
 }
 
-TEST_F(RunQueryTest, ThresholdsAndOffsetsAreOfTheOuterQuery) {
+TEST_F(QueryExecutionTest, AppliesThresholdAndOffsetToOuterQuery) {
   Fill(4);
   QueryTree fused = Over({Nearest({1, 0}, 10), Nearest({0.9F, 0.1F}, 10)}, FusionQuery{});
   const auto all = HitsOf(fused);
@@ -232,7 +232,7 @@ TEST_F(RunQueryTest, ThresholdsAndOffsetsAreOfTheOuterQuery) {
   EXPECT_EQ(std::ssize(HitsOf(fused)), passing);
 }
 
-TEST_F(RunQueryTest, ErrorsNameThePlace) {
+TEST_F(QueryExecutionTest, ErrorsIdentifyTheSubquery) {
   Fill(1);
   EXPECT_EQ(ErrorOf(Over({Nearest({1, 0}), Nearest({1, 2, 3})}, FusionQuery{})),
             "prefetch[1]: vector: dimension 3, expected 2");
@@ -245,13 +245,13 @@ TEST_F(RunQueryTest, ErrorsNameThePlace) {
   QueryTree deep = Nearest({1, 0});
   for (size_t i = 0; i < kQueryDepthMax; ++i) deep = Over({deep}, FusionQuery{});
   EXPECT_THAT(ErrorOf(deep), HasSubstr("nested more than 15 deep"));
-  QueryTree weighed = Nearest({1, 0});
-  weighed.idf_corpus = TagFilter("a");
-  EXPECT_THAT(ErrorOf(weighed), HasSubstr("idf: vector ''"));
+  QueryTree weighted = Nearest({1, 0});
+  weighted.idf_corpus = TagFilter("a");
+  EXPECT_THAT(ErrorOf(weighted), HasSubstr("idf: vector ''"));
 }
 
 // Each value forms a group, so a point with many values is in many groups.
-TEST_F(RunQueryTest, APointInManyGroupsIsHeldOnce) {
+TEST_F(QueryExecutionTest, PointInManyGroupsIsStoredOnce) {
   Fill(1);
   constexpr int kValues = 100'000;
   std::string payload = "{\"many\":[0,0";
@@ -268,7 +268,7 @@ TEST_F(RunQueryTest, APointInManyGroupsIsHeldOnce) {
   const auto report = group(3, {.payload = true});
   ASSERT_TRUE(report.ok()) << report.status();
   ASSERT_EQ(report->groups.size(), 3u);
-  EXPECT_EQ(report->groups[2].value, TallyValue(int64_t{2}));
+  EXPECT_EQ(report->groups[2].value, AggregationValue(int64_t{2}));
   // The point has the value 0 twice but appears in that group once.
   ASSERT_EQ(report->groups[0].hits.size(), 1u);
   EXPECT_EQ(report->groups[0].hits[0].record.payload, payload);
@@ -279,7 +279,7 @@ TEST_F(RunQueryTest, APointInManyGroupsIsHeldOnce) {
 
 // Multivectors differ in their number of vectors, so the examples are concatenated instead of
 // summed.
-TEST(QueryPlanTest, RecommendsByAllVectorsOfTheExamples) {
+TEST(QueryPlanTest, MultivectorRecommendationConcatenatesExamples) {
   const VectorConfig config{
       .name = "", .dimension = 2, .metric = Metric::kDot, .kind = VectorKind::kMulti};
   QueryTree tree;
@@ -290,14 +290,14 @@ TEST(QueryPlanTest, RecommendsByAllVectorsOfTheExamples) {
 }
 
 // Two concatenated vectors of dimension 1 must not be mistaken for one of dimension 2.
-TEST_F(RunQueryTest, SeveralVectorsAreNotTakenForOne) {
+TEST_F(QueryExecutionTest, RejectsMultivectorQueryForDenseVector) {
   Fill(1);
   QueryTree tree = Nearest({});
   tree.query = NearestQuery{VectorList{{1, 0}, 2}};
   EXPECT_THAT(ErrorOf(tree), HasSubstr("the query has 2 vectors, and '' is one"));
 }
 
-TEST_F(RunQueryTest, GroupsAreCompleteThoughOneIsNearerThanAll) {
+TEST_F(QueryExecutionTest, FillsAllGroupsWhenOneGroupDominates) {
   for (const uint32_t shard_count : {1, 4}) {
     Fill(shard_count);
     // 50 points of one group rank ahead of all other points.
@@ -312,8 +312,8 @@ TEST_F(RunQueryTest, GroupsAreCompleteThoughOneIsNearerThanAll) {
         [&](auto done) { gateway_->QueryGroups(kName, query, {}, {}, std::move(done)); });
     ASSERT_TRUE(report.ok()) << report.status();
     ASSERT_EQ(report->groups.size(), 4u);
-    EXPECT_EQ(report->groups[0].value, TallyValue("near"));
-    EXPECT_EQ(report->groups[1].value, TallyValue("a"));
+    EXPECT_EQ(report->groups[0].value, AggregationValue("near"));
+    EXPECT_EQ(report->groups[1].value, AggregationValue("a"));
     for (const GroupsReport::Group& group : report->groups) {
       ASSERT_EQ(group.hits.size(), 3u);
       EXPECT_GE(group.hits[0].score, group.hits[2].score);

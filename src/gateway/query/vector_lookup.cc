@@ -19,27 +19,27 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
  public:
   VectorLookup(Gateway* gateway, std::string collection,
                const std::vector<std::unique_ptr<QueryNode>>* nodes, size_t query_count,
-               RequestOptions options, Callback<LookedUp> done)
+               RequestOptions options, Callback<VectorLookupResult> done)
       : gateway_(gateway),
         collection_(std::move(collection)),
         nodes_(*nodes),
         options_(std::move(options)),
         done_(std::move(done)) {
-    result_.named.resize(query_count);
+    result_.referenced_ids.resize(query_count);
     result_.memory = std::make_shared<MemoryCharge>(options_.budget);
   }
 
   void Start() {
-    places_.try_emplace(collection_);
-    for (const auto& node : nodes_) places_.try_emplace(LocationOf(*node->tree).collection);
-    auto calls = Gathering::Begin([self = shared_from_this()](const Status& status) {
+    sources_.try_emplace(collection_);
+    for (const auto& node : nodes_) sources_.try_emplace(LocationOf(*node->tree).collection);
+    auto calls = WaitGroup::Begin([self = shared_from_this()](const Status& status) {
       status.ok() ? self->GetPoints() : self->done_(status);
     });
-    for (auto& [name, place] : places_) {
+    for (auto& [name, source] : sources_) {
       const bool is_searched = name == collection_;
       gateway_->FindCollection(
           name, options_,
-          calls->Into(&place.info, [name = name, is_searched](const Status& status) {
+          calls->Into(&source.info, [name = name, is_searched](const Status& status) {
             if (is_searched || ReasonOf(status) != Reason::kCollectionNotFound) return status;
             return MakeError(Reason::kCollectionNotFound,
                              fmt::format("Not found: Collection {} not found", name));
@@ -50,7 +50,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
 
  private:
   // A collection from which referenced points are read.
-  struct Place {
+  struct Source {
     rpc::CollectionInfo info;
     std::vector<PointId> ids;
     std::vector<std::string> vector_names;
@@ -65,40 +65,41 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
   void GetPoints() {
     for (const auto& node : nodes_) {
       const LookupLocation from = LocationOf(*node->tree);
-      Place& place = places_.at(from.collection);
+      Source& source = sources_.at(from.collection);
       VisitVectors(node->tree, [&](const VectorInput& input) {
         const auto* id = std::get_if<PointId>(&input);
         if (id == nullptr) return;
-        place.ids.push_back(*id);
+        source.ids.push_back(*id);
         // Skip an unknown vector name here. It is reported only after the point has been found.
-        if (FindVectorConfig(place.info.config, from.vector_name).ok()) {
-          place.vector_names.push_back(from.vector_name);
+        if (FindVectorConfig(source.info.config, from.vector_name).ok()) {
+          source.vector_names.push_back(from.vector_name);
         }
         if (from.collection != collection_) return;
-        result_.named[RootOf(*node).place].push_back(*id);
+        result_.referenced_ids[RootOf(*node).position].push_back(*id);
       });
     }
-    auto calls = Gathering::Begin([self = shared_from_this()](Status status) {
+    auto calls = WaitGroup::Begin([self = shared_from_this()](Status status) {
       if (status.ok())
-        status = RunWithBudget(self->options_.budget.get(), [&] { return self->TakeVectors(); });
+        status =
+            RunWithBudget(self->options_.budget.get(), [&] { return self->SubstituteVectors(); });
       status.ok() ? self->done_(std::move(self->result_)) : self->done_(status);
     });
-    for (auto& [name, place] : places_) {
-      if (place.ids.empty()) continue;
-      std::vector<std::string>& names = place.vector_names;
+    for (auto& [name, source] : sources_) {
+      if (source.ids.empty()) continue;
+      std::vector<std::string>& names = source.vector_names;
       std::sort(names.begin(), names.end());
       names.erase(std::unique(names.begin(), names.end()), names.end());
       const Select select{.vectors = !names.empty(), .vector_names = names};
-      gateway_->Get(name, WithoutRepetitions(std::move(place.ids)), select, options_,
-                    calls->Into(&place.found));
+      gateway_->Get(name, DeduplicateIds(std::move(source.ids)), select, options_,
+                    calls->Into(&source.found));
     }
     calls->Wait();
   }
 
-  Status TakeVectors() {
-    for (auto& [name, place] : places_) {
-      for (const Record& record : place.found.records) place.records.emplace(record.id, &record);
-      AddSeen(place.found.token, &result_.token);
+  Status SubstituteVectors() {
+    for (auto& [name, source] : sources_) {
+      for (const Record& record : source.found.records) source.records.emplace(record.id, &record);
+      MergeSessionToken(source.found.token, &result_.token);
     }
     for (const auto& node : nodes_) {
       const LookupLocation from = LocationOf(*node->tree);
@@ -107,25 +108,25 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
         if (std::holds_alternative<QueryVector>(input) || !status.ok()) return;
         const auto* id = std::get_if<PointId>(&input);
         StatusOr<QueryVector> vector =
-            id != nullptr ? Find(places_.at(from.collection), *id, from.vector_name)
-                          : Join(std::get<VectorList>(input), node->tree->vector_name);
+            id != nullptr ? Find(sources_.at(from.collection), *id, from.vector_name)
+                          : Flatten(std::get<VectorList>(input), node->tree->vector_name);
         status = vector.status();
         if (vector.ok()) input = *std::move(vector);
       });
       VECTRON_RETURN_IF_ERROR(status);
     }
-    for (std::vector<PointId>& ids : result_.named) {
+    for (std::vector<PointId>& ids : result_.referenced_ids) {
       std::sort(ids.begin(), ids.end());
       ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
     }
-    result_.info = std::move(places_.at(collection_).info);
+    result_.info = std::move(sources_.at(collection_).info);
     return OkStatus();
   }
 
   // Validates a multivector and flattens it. The vector count cannot be checked afterwards.
-  StatusOr<QueryVector> Join(VectorList& list, const std::string& name) const {
+  StatusOr<QueryVector> Flatten(VectorList& list, const std::string& name) const {
     VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config,
-                             FindVectorConfig(places_.at(collection_).info.config, name));
+                             FindVectorConfig(sources_.at(collection_).info.config, name));
     if (!config->is_multi()) {
       return InvalidArgument(
           fmt::format("the query has {} vectors, and '{}' is one", list.count, name));
@@ -137,12 +138,12 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
                                        list.values.size() / list.count, config->dimension));
   }
 
-  StatusOr<QueryVector> Find(const Place& place, const PointId& id, const std::string& name) {
-    const auto it = place.records.find(id);
-    if (it == place.records.end()) {
+  StatusOr<QueryVector> Find(const Source& source, const PointId& id, const std::string& name) {
+    const auto it = source.records.find(id);
+    if (it == source.records.end()) {
       return PointNotFound(id);
     }
-    VECTRON_RETURN_IF_ERROR(FindVectorConfig(place.info.config, name).status());
+    VECTRON_RETURN_IF_ERROR(FindVectorConfig(source.info.config, name).status());
     for (const NamedVector& vector : it->second->vectors) {
       if (vector.name != name) continue;
       constexpr size_t kCopies = 2;  // One in the query and one in the planned search.
@@ -157,16 +158,16 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
   const std::string collection_;
   const std::vector<std::unique_ptr<QueryNode>>& nodes_;
   const RequestOptions options_;
-  Callback<LookedUp> done_;
-  std::map<std::string, Place> places_;
-  LookedUp result_;
+  Callback<VectorLookupResult> done_;
+  std::map<std::string, Source> sources_;
+  VectorLookupResult result_;
 };
 
 }  // namespace
 
 void LookUpVectors(Gateway* gateway, std::string collection,
                    const std::vector<std::unique_ptr<QueryNode>>* nodes, size_t query_count,
-                   RequestOptions options, Callback<LookedUp> done) {
+                   RequestOptions options, Callback<VectorLookupResult> done) {
   std::make_shared<VectorLookup>(gateway, std::move(collection), nodes, query_count,
                                  std::move(options), std::move(done))
       ->Start();

@@ -10,11 +10,11 @@
 namespace vectron::gateway {
 
 // The result of LookUpVectors.
-struct LookedUp {
+struct VectorLookupResult {
   rpc::CollectionInfo info;  // The collection being searched.
   // For each query, the sorted ids that it references in the searched collection. They are excluded
   // from its results.
-  std::vector<std::vector<PointId>> named;
+  std::vector<std::vector<PointId>> referenced_ids;
   SessionToken token;
   ReportMemory memory;  // Covers the vectors that replaced ids.
 };
@@ -24,6 +24,6 @@ struct LookedUp {
 // if a point lacks the vector. `gateway` and `nodes` must outlive the call.
 void LookUpVectors(Gateway* gateway, std::string collection,
                    const std::vector<std::unique_ptr<QueryNode>>* nodes, size_t query_count,
-                   RequestOptions options, Callback<LookedUp> done);
+                   RequestOptions options, Callback<VectorLookupResult> done);
 
 }  // namespace vectron::gateway

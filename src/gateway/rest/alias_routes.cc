@@ -20,7 +20,7 @@ namespace {
 using Member = std::pair<std::string_view, std::string*>;
 
 // Reads an object with exactly the given members, which must be non-empty strings.
-Status ReadTexts(JsonReader* json, std::initializer_list<Member> members) {
+Status ReadStringMembers(JsonReader* json, std::initializer_list<Member> members) {
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     for (const auto& [name, text] : members) {
       if (key == name) return json->ReadString(text);
@@ -38,13 +38,13 @@ Status ReadAction(JsonReader* json, rpc::AliasChange* change) {
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     ++count;
     if (key == "create_alias") {
-      return ReadTexts(json,
-                       {{"alias_name", &change->alias}, {"collection_name", &change->collection}});
+      return ReadStringMembers(
+          json, {{"alias_name", &change->alias}, {"collection_name", &change->collection}});
     }
-    if (key == "delete_alias") return ReadTexts(json, {{"alias_name", &change->alias}});
+    if (key == "delete_alias") return ReadStringMembers(json, {{"alias_name", &change->alias}});
     if (key != "rename_alias") return json->UnknownField(key);
-    return ReadTexts(json,
-                     {{"old_alias_name", &change->instead_of}, {"new_alias_name", &change->alias}});
+    return ReadStringMembers(
+        json, {{"old_alias_name", &change->instead_of}, {"new_alias_name", &change->alias}});
   }));
   return count == 1 ? OkStatus() : json->Error("expected one action in each object");
 }
@@ -73,7 +73,7 @@ void ChangeAliases(const RestContext& context, const CallPtr& call) {
 void List(const RestContext& context, const CallPtr& call, const std::string& collection) {
   VECTRON_ASSIGN_OR_SEND(call, const RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
-  const auto answer = [call, collection](const std::vector<rpc::CollectionInfo>& infos) {
+  const auto respond = [call, collection](const std::vector<rpc::CollectionInfo>& infos) {
     std::string out;
     JsonWriter json(&out);
     bool is_known = collection.empty();
@@ -90,7 +90,7 @@ void List(const RestContext& context, const CallPtr& call, const std::string& co
     is_known ? call->SendOk(std::move(out)) : call->SendError(CollectionNotFound(collection));
   };
   context.gateway->ListCollections(options.deadline,
-                                   Then<std::vector<rpc::CollectionInfo>>(call, answer));
+                                   Then<std::vector<rpc::CollectionInfo>>(call, respond));
 }
 
 }  // namespace

@@ -69,7 +69,7 @@ using RouteHandler = std::function<void(const CallPtr&)>;
 
 // Runs `body` and turns an exception (most likely out of memory) into an error response.
 template <typename Body>
-void Guarded(const CallPtr& call, Body body) {
+void RunCatchingExceptions(const CallPtr& call, Body body) {
   try {
     body();
   } catch (const std::exception& error) {
@@ -92,7 +92,7 @@ Callback<T> ThenAlways(CallPtr call, Next next) {
                  [running, memory, next = std::move(next), result = std::move(result)]() mutable {
                    // Lets the encoders fail when the request's budget is exceeded.
                    const BudgetScope scope(memory == nullptr ? nullptr : memory->budget());
-                   Guarded(running, [&] { next(std::move(result)); });
+                   RunCatchingExceptions(running, [&] { next(std::move(result)); });
                  });
   };
 }

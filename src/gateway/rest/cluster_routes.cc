@@ -13,9 +13,9 @@ void SendCluster(const RestContext& context, const CallPtr& call, Write write) {
   context.gateway->ClusterStatus(
       options.deadline, Then<rpc::ClusterStatus>(call, [&context, call, write = std::move(write)](
                                                            const rpc::ClusterStatus& status) {
-        StatusOr<std::string> answer = write(status, context.gateway->node());
-        if (!answer.ok()) return call->SendError(answer.status());
-        call->SendOk(*std::move(answer));
+        StatusOr<std::string> body = write(status, context.gateway->node());
+        if (!body.ok()) return call->SendError(body.status());
+        call->SendOk(*std::move(body));
       }));
 }
 

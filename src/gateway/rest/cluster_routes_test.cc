@@ -11,7 +11,7 @@ class ClusterRoutesTest : public RestFixture {
  protected:
   using Status = rpc::ClusterStatus;
 
-  static Status::Replica On(uint64_t node, ReplicaState state = ReplicaState::kMember) {
+  static Status::Replica ReplicaOnNode(uint64_t node, ReplicaState state = ReplicaState::kMember) {
     Status::Replica replica;
     replica.info = {ReplicaId(node), NodeId(node), state};
     replica.live = true;
@@ -31,7 +31,7 @@ class ClusterRoutesTest : public RestFixture {
     placement.group = kPlacementGroup;
     placement.leader = NodeId(2);
     placement.term = Term(7);
-    placement.replicas = {On(1), On(2), On(3)};
+    placement.replicas = {ReplicaOnNode(1), ReplicaOnNode(2), ReplicaOnNode(3)};
     placement.replicas[1].applied = LogIndex(41);
     return status;
   }
@@ -46,15 +46,15 @@ class ClusterRoutesTest : public RestFixture {
   }
 };
 
-TEST_F(ClusterRoutesTest, OneProcessThatNobodyReachesIsNoCluster) {
+TEST_F(ClusterRoutesTest, StandaloneNodeReportsClusterDisabled) {
   EXPECT_EQ(Result("GET", "/cluster"), R"({"status":"disabled"})");
 }
 
-TEST_F(ClusterRoutesTest, ShowsThePeersAndTheirConsensus) {
+TEST_F(ClusterRoutesTest, ReportsPeersAndRaftState) {
   Status status = Cluster();
   status.nodes[2].info.state = rpc::NodeState::kRemoved;
   status.nodes.emplace_back().info.node = NodeId(4);  // Another node has taken over its address.
-  gateway_.ShowCluster(status);
+  gateway_.SetClusterStatus(status);
   const std::string result = Result("GET", "/cluster");
   EXPECT_THAT(result,
               HasSubstr(R"({"status":"enabled","peer_id":1,"peers":{"1":{"uri":"http://10.0.0.1:)"
@@ -68,22 +68,22 @@ TEST_F(ClusterRoutesTest, ShowsThePeersAndTheirConsensus) {
 
   status.groups[0].replicas.erase(status.groups[0].replicas.begin());
   status.groups[0].leader.reset();
-  gateway_.ShowCluster(status);
+  gateway_.SetClusterStatus(status);
   EXPECT_THAT(Result("GET", "/cluster"),
               HasSubstr(R"("leader":null,"role":null,"is_voter":false})"));
   EXPECT_EQ(Error("GET", "/cluster?x=1").substr(0, 3), "400");
 }
 
-TEST_F(ClusterRoutesTest, ShowsWhereShardsAreAndGo) {
+TEST_F(ClusterRoutesTest, ReportsShardLocationsAndTransfers) {
   Status status = Cluster();
-  status.groups.push_back(
-      Shard(16, {On(1, ReplicaState::kLeaving), On(2), On(3, ReplicaState::kJoining)}));
+  status.groups.push_back(Shard(16, {ReplicaOnNode(1, ReplicaState::kLeaving), ReplicaOnNode(2),
+                                     ReplicaOnNode(3, ReplicaState::kJoining)}));
   status.groups.back().replicas[0].point_count = 12;
-  status.groups.push_back(Shard(17, {On(2), On(3, ReplicaState::kJoining)}));
+  status.groups.push_back(Shard(17, {ReplicaOnNode(2), ReplicaOnNode(3, ReplicaState::kJoining)}));
   status.groups.back().replicas[1].live = false;
-  status.groups.push_back(Shard(18, {On(1)}));
+  status.groups.push_back(Shard(18, {ReplicaOnNode(1)}));
   status.groups.back().collection = "other";
-  gateway_.ShowCluster(status);
+  gateway_.SetClusterStatus(status);
   EXPECT_EQ(Result("GET", "/collections/c/cluster"),
             R"({"peer_id":1,"shard_count":2,)"
             R"("local_shards":[{"shard_id":16,"points_count":12,"state":"Active"}],)"

@@ -48,7 +48,7 @@ void ListCollections(const RestContext& context, const CallPtr& call) {
 }
 
 // A collection's report and the number of points with a value in each indexed field.
-struct ShownCollection {
+struct CollectionDetails {
   CollectionReport report;
   IndexedCounts counts;
 };
@@ -64,25 +64,25 @@ std::string FilterByPresence(const std::string& field) {
 
 // Counts the points that have `field` and each later indexed field, then sends the response.
 void CountIndexed(const RestContext& context, const CallPtr& call, Deadline deadline,
-                  const std::shared_ptr<ShownCollection>& shown,
+                  const std::shared_ptr<CollectionDetails>& details,
                   PayloadSchema::const_iterator field) {
-  // Bounded because each counted field is kept in memory; see FieldColumns.
-  constexpr size_t kCountedMax = 32;
+  // Bounded because each counted field is kept in memory; see PayloadIndexes.
+  constexpr size_t kCountedFieldsMax = 32;
   // A count blocks until the payload index is built. Skip counting if more payloads than this are
   // unindexed, so that clients that poll for progress are not blocked.
-  constexpr uint64_t kAwaitedMax = 10'000;
-  const CollectionReport& report = shown->report;
-  if (field == report.info.payload_schema.end() || shown->counts.size() == kCountedMax ||
-      report.stats.unindexed_count > kAwaitedMax) {
-    return call->SendOk(WriteCollectionInfo(report, shown->counts));
+  constexpr uint64_t kUnindexedCountMax = 10'000;
+  const CollectionReport& report = details->report;
+  if (field == report.info.payload_schema.end() || details->counts.size() == kCountedFieldsMax ||
+      report.stats.unindexed_payload_count > kUnindexedCountMax) {
+    return call->SendOk(WriteCollectionInfo(report, details->counts));
   }
   context.gateway->Count(
       report.info.config.name, FilterByPresence(field->first), {.deadline = deadline},
       ThenAlways<uint64_t>(
-          call, [&context, call, deadline, shown, field](const StatusOr<uint64_t>& count) {
+          call, [&context, call, deadline, details, field](const StatusOr<uint64_t>& count) {
             // The collection is reported even if some shards are failing.
-            shown->counts[field->first] = count.value_or(0);
-            CountIndexed(context, call, deadline, shown, std::next(field));
+            details->counts[field->first] = count.value_or(0);
+            CountIndexed(context, call, deadline, details, std::next(field));
           }));
 }
 
@@ -91,9 +91,9 @@ void GetCollection(const RestContext& context, const CallPtr& call) {
   context.gateway->GetCollection(
       call->param(0), deadline,
       Then<CollectionReport>(call, [&context, call, deadline](CollectionReport report) {
-        const auto shown =
-            std::make_shared<ShownCollection>(ShownCollection{std::move(report), {}});
-        CountIndexed(context, call, deadline, shown, shown->report.info.payload_schema.begin());
+        const auto details =
+            std::make_shared<CollectionDetails>(CollectionDetails{std::move(report), {}});
+        CountIndexed(context, call, deadline, details, details->report.info.payload_schema.begin());
       }));
 }
 
@@ -128,7 +128,7 @@ void DropCollection(const RestContext& context, const CallPtr& call) {
 }
 
 // Creating and deleting a payload index use the same response format as writes.
-Callback<uint64_t> AnswerWithUpdate(const CallPtr& call) {
+Callback<uint64_t> SendCompletedCallback(const CallPtr& call) {
   return Then<uint64_t>(call, [call](uint64_t map_version) { SendCompleted(call, map_version); });
 }
 
@@ -137,11 +137,11 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, FieldIndexRequest request,
                          ParseCreateFieldIndex(call->request().body));
-  Callback<uint64_t> answer = AnswerWithUpdate(call);
+  Callback<uint64_t> respond = SendCompletedCallback(call);
   if (HasFlag(*call, "wait")) {
     // A count that filters on the field waits until the index is built.
     std::string filter = FilterOverIndexes({{request.field, request.index}});
-    answer = Then<uint64_t>(
+    respond = Then<uint64_t>(
         call, [&context, call, options, filter = std::move(filter)](uint64_t map_version) {
           context.gateway->Count(
               call->param(0), filter,
@@ -155,14 +155,14 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
   }
   context.gateway->ChangeCluster(
       rpc::SetPayloadIndex{call->param(0), std::move(request.field), std::move(request.index)},
-      options.deadline, std::move(answer));
+      options.deadline, std::move(respond));
 }
 
 void DeleteFieldIndex(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const RequestOptions options,
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   context.gateway->ChangeCluster(rpc::SetPayloadIndex{call->param(0), call->param(1), std::nullopt},
-                                 options.deadline, AnswerWithUpdate(call));
+                                 options.deadline, SendCompletedCallback(call));
 }
 
 void CollectionExists(const RestContext& context, const CallPtr& call) {
@@ -180,7 +180,7 @@ void CollectionExists(const RestContext& context, const CallPtr& call) {
 
 }  // namespace
 
-void SendNothing(const RestContext& context, const CallPtr& call, Deadline deadline) {
+void SendEmptyList(const RestContext& context, const CallPtr& call, Deadline deadline) {
   context.gateway->FindCollection(
       call->param(0), {.deadline = deadline},
       Then<rpc::CollectionInfo>(call, [call](const rpc::CollectionInfo&) { call->SendOk("[]"); }));

@@ -23,23 +23,23 @@
 namespace vectron::gateway::rest {
 namespace {
 
-struct GroupsAnswer {
+struct GroupsResponse {
   ParsedGroups request;
   GroupsReport report;
   RecordsReport looked_up;
 };
 
-void SendGroups(const CallPtr& call, const GroupsAnswer& answer) {
+void SendGroups(const CallPtr& call, const GroupsResponse& response) {
   absl::flat_hash_map<PointId, const Record*> records;
-  for (const Record& record : answer.looked_up.records) records.emplace(record.id, &record);
-  const ParsedGroups& request = answer.request;
-  SessionToken shown = answer.report.token;
-  AddSeen(answer.looked_up.token, &shown);
-  AddSessionHeader(call, shown);
+  for (const Record& record : response.looked_up.records) records.emplace(record.id, &record);
+  const ParsedGroups& request = response.request;
+  SessionToken session = response.report.token;
+  MergeSessionToken(response.looked_up.token, &session);
+  AddSessionHeader(call, session);
   std::string out;
   JsonWriter json(&out);
   json.Begin('{').Key("groups").Begin('[');
-  for (const GroupsReport::Group& group : answer.report.groups) {
+  for (const GroupsReport::Group& group : response.report.groups) {
     json.Begin('{').Key("id");
     std::visit([&](const auto& value) { json.Value(value); }, group.value);
     json.Key("hits").Begin('[');
@@ -60,21 +60,21 @@ void SendGroups(const CallPtr& call, const GroupsAnswer& answer) {
   }
   json.End(']').End('}');
   std::string extra;
-  JsonWriter beside(&extra);
-  WriteExplanations(answer.report.explanations, &beside);
+  JsonWriter extra_json(&extra);
+  WriteExplanations(response.report.explanations, &extra_json);
   call->SendOk(std::move(out), extra);
 }
 
 void LookUpGroups(const RestContext& context, const CallPtr& call, const RequestOptions& options,
-                  GroupsAnswer answer) {
-  const ParsedGroups::Lookup& lookup = *answer.request.lookup;
-  std::vector<PointId> ids = PointIdsOf(answer.report);
-  if (ids.empty()) return SendGroups(call, answer);
+                  GroupsResponse response) {
+  const ParsedGroups::Lookup& lookup = *response.request.lookup;
+  std::vector<PointId> ids = PointIdsOf(response.report);
+  if (ids.empty()) return SendGroups(call, response);
   const std::string collection = lookup.collection;
   const Select select = MakeSelect(lookup.payload, lookup.vectors);
   context.gateway->Get(
       collection, std::move(ids), select, options,
-      ThenAlways<RecordsReport>(call, [call, collection, answer = std::move(answer)](
+      ThenAlways<RecordsReport>(call, [call, collection, response = std::move(response)](
                                           StatusOr<RecordsReport> report) mutable {
         if (ReasonOf(report.status()) == Reason::kCollectionNotFound) {
           return call->SendError(
@@ -82,8 +82,8 @@ void LookUpGroups(const RestContext& context, const CallPtr& call, const Request
                         fmt::format("Not found: Collection {} not found", collection)));
         }
         if (!report.ok()) return call->SendError(report.status());
-        answer.looked_up = *std::move(report);
-        SendGroups(call, answer);
+        response.looked_up = *std::move(report);
+        SendGroups(call, response);
       }));
 }
 
@@ -100,9 +100,9 @@ void Run(const RestContext& context, const CallPtr& call, StatusOr<ParsedGroups>
       Then<GroupsReport>(call, [&context, call, options,
                                 request = std::move(request)](GroupsReport report) mutable {
         const bool has_lookup = request.lookup.has_value();
-        GroupsAnswer answer{std::move(request), std::move(report), {}};
-        has_lookup ? LookUpGroups(context, call, options, std::move(answer))
-                   : SendGroups(call, answer);
+        GroupsResponse response{std::move(request), std::move(report), {}};
+        has_lookup ? LookUpGroups(context, call, options, std::move(response))
+                   : SendGroups(call, response);
       }));
 }
 

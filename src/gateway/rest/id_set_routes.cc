@@ -51,7 +51,7 @@ void Delete(const RestContext& context, const CallPtr& call) {
   Change(context, call, ChangeIdSet{.name = call->param(1), .kind = ChangeIdSet::Kind::kDelete});
 }
 
-void WriteIdSet(const std::pair<TallyValue, uint64_t>& set, JsonWriter* json) {
+void WriteIdSet(const std::pair<AggregationValue, uint64_t>& set, JsonWriter* json) {
   json->Begin('{').Key("name").Value(std::get<std::string>(set.first));
   json->Key("count").Value(set.second).End('}');
 }
@@ -62,29 +62,29 @@ void Get(const RestContext& context, const CallPtr& call) {
   // An empty name would select all sets.
   const Status valid = ValidateIdSetName(call->param(1));
   if (!valid.ok()) return call->SendError(valid);
-  context.gateway->Tally(call->param(0), {IdSetTally{call->param(1)}}, std::move(options),
-                         Then<TallyReport>(call, [call](const TallyReport& report) {
-                           AddSessionHeader(call, report.token);
-                           std::string out;
-                           JsonWriter json(&out);
-                           WriteIdSet(report.result.counts.at(0), &json);
-                           call->SendOk(std::move(out));
-                         }));
+  context.gateway->Aggregate(call->param(0), {IdSetAggregation{call->param(1)}}, std::move(options),
+                             Then<AggregationReport>(call, [call](const AggregationReport& report) {
+                               AddSessionHeader(call, report.token);
+                               std::string out;
+                               JsonWriter json(&out);
+                               WriteIdSet(report.result.counts.at(0), &json);
+                               call->SendOk(std::move(out));
+                             }));
 }
 
 void ListSets(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
-  context.gateway->Tally(call->param(0), {IdSetTally{}}, std::move(options),
-                         Then<TallyReport>(call, [call](const TallyReport& report) {
-                           AddSessionHeader(call, report.token);
-                           std::string out;
-                           JsonWriter json(&out);
-                           json.Begin('{').Key("id_sets").Begin('[');
-                           for (const auto& set : report.result.counts) WriteIdSet(set, &json);
-                           json.End(']').End('}');
-                           call->SendOk(std::move(out));
-                         }));
+  context.gateway->Aggregate(call->param(0), {IdSetAggregation{}}, std::move(options),
+                             Then<AggregationReport>(call, [call](const AggregationReport& report) {
+                               AddSessionHeader(call, report.token);
+                               std::string out;
+                               JsonWriter json(&out);
+                               json.Begin('{').Key("id_sets").Begin('[');
+                               for (const auto& set : report.result.counts) WriteIdSet(set, &json);
+                               json.End(']').End('}');
+                               call->SendOk(std::move(out));
+                             }));
 }
 
 void ScrollIdSet(const RestContext& context, const CallPtr& call) {

@@ -21,7 +21,7 @@ class IdSetRoutesTest : public RestFixture {
   }
 };
 
-TEST_F(IdSetRoutesTest, ASetIsMadeChangedReadAndNamedInFilters) {
+TEST_F(IdSetRoutesTest, CreatesUpdatesReadsAndFiltersByIdSet) {
   const std::string set = "/collections/c/id-sets/team%20a";
   EXPECT_EQ(Result("PUT", set, fmt::format(R"({{"ids":[1,7,"{}"]}})", kUuid)),
             R"({"changed_count":3})");
@@ -42,7 +42,7 @@ TEST_F(IdSetRoutesTest, ASetIsMadeChangedReadAndNamedInFilters) {
   EXPECT_EQ(Result("DELETE", set), "false");
 }
 
-TEST_F(IdSetRoutesTest, PointsAreDeletedByTheSetThatTheyAreIn) {
+TEST_F(IdSetRoutesTest, DeletesPointsByIdSetFilter) {
   Result("PUT", "/collections/c/id-sets/old", R"({"ids":[1,3,4]})");
   EXPECT_THAT(Result("POST", "/collections/c/points/delete",
                      R"({"filter":{"must_not":[{"has_id_set":"old"}]}})"),
@@ -50,7 +50,7 @@ TEST_F(IdSetRoutesTest, PointsAreDeletedByTheSetThatTheyAreIn) {
   EXPECT_EQ(Result("POST", "/collections/c/points/count", "{}"), R"({"count":2})");
 }
 
-TEST_F(IdSetRoutesTest, SaysWhatIsWrong) {
+TEST_F(IdSetRoutesTest, RejectsInvalidRequests) {
   const std::string set = "/collections/c/id-sets/a";
   EXPECT_EQ(Error("GET", set), R"(404 the collection has no set of ids "a")");
   EXPECT_EQ(Error("POST", set + "/scroll", "{}"), R"(404 the collection has no set of ids "a")");

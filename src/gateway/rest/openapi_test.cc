@@ -37,7 +37,7 @@ class OpenApiTest : public testing::Test {
   dom::element root_;
 };
 
-TEST_F(OpenApiTest, DescribesTheRoutesThatAreOffered) {
+TEST_F(OpenApiTest, ListsExactlyTheSupportedRoutes) {
   MetricsRegistry registry;
   FakeGateway gateway;
   const RestServer server({}, &gateway, &registry, &SystemClock());
@@ -49,10 +49,10 @@ TEST_F(OpenApiTest, DescribesTheRoutesThatAreOffered) {
       described.push_back(fmt::format("{} {}", upper, path));
     }
   }
-  EXPECT_THAT(described, testing::UnorderedElementsAreArray(server.router().Offered()));
+  EXPECT_THAT(described, testing::UnorderedElementsAreArray(server.router().SupportedRoutes()));
 }
 
-TEST_F(OpenApiTest, EveryReferenceLeadsSomewhere) {
+TEST_F(OpenApiTest, AllReferencesResolve) {
   const std::string_view text = OpenApiJson();
   size_t count = 0;
   constexpr std::string_view kRef = "\"$ref\": \"#";
@@ -65,12 +65,12 @@ TEST_F(OpenApiTest, EveryReferenceLeadsSomewhere) {
   EXPECT_GT(count, 100u);
 }
 
-TEST_F(OpenApiTest, DescribesMembersThatAreRead) {
+TEST_F(OpenApiTest, ParsersAcceptAllDocumentedFields) {
   const Limits limits;
   const auto message = [&](std::string_view schema, const std::string& body) -> std::string {
     const auto text = [](const auto& result) { return std::string(result.status().message()); };
     if (schema == "CreateCollection") return text(ParseCreateCollection("c", body));
-    constexpr std::pair<std::string_view, ReadWrite> kWrites[] = {
+    constexpr std::pair<std::string_view, WriteParser> kWrites[] = {
         {"PointsList", ReadUpsert},           {"PointsBatch", ReadUpsert},
         {"UpdateVectors", ReadUpdateVectors}, {"DeleteVectors", ReadDeleteVectors},
         {"PointIdsList", ReadDelete},         {"SetPayload", ReadSetPayload},

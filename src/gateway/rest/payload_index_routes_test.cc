@@ -35,7 +35,7 @@ class PayloadIndexRoutesTest : public RestFixture {
   }
 };
 
-TEST_F(PayloadIndexRoutesTest, AWishIsShownAsItWasGivenUntilItIsTakenBack) {
+TEST_F(PayloadIndexRoutesTest, IndexIsListedUntilDeleted) {
   EXPECT_EQ(Schema(), "{}}");
   Create(R"("city")", R"("keyword")");
   Create(R"("city")", R"("keyword")");
@@ -49,7 +49,7 @@ TEST_F(PayloadIndexRoutesTest, AWishIsShownAsItWasGivenUntilItIsTakenBack) {
   EXPECT_EQ(Schema(), R"({"city":{"data_type":"uuid","points":0}}})");
 }
 
-TEST_F(PayloadIndexRoutesTest, EveryOptionComesBack) {
+TEST_F(PayloadIndexRoutesTest, AllOptionsRoundTrip) {
   const std::vector<std::string> schemas = {
       R"({"type":"keyword","prefix":true,"is_tenant":true,"enable_hnsw":true,"on_disk":true})",
       R"({"type":"integer","lookup":true,"range":true,"is_principal":true,"on_disk":false})",
@@ -75,7 +75,7 @@ TEST_F(PayloadIndexRoutesTest, EveryOptionComesBack) {
   EXPECT_THAT(Schema(), HasSubstr(R"({"languages":["english","french"],"custom":["a","b"]})"));
 }
 
-TEST_F(PayloadIndexRoutesTest, SaysWhatIsWrongWithAWish) {
+TEST_F(PayloadIndexRoutesTest, RejectsInvalidIndexDefinitions) {
   EXPECT_THAT(CreateError(R"("string")"),
               StartsWith("400 field_schema: 'string' is no type of a payload index: it must be one "
                          "of keyword, integer, float, bool, geo, datetime, text, uuid"));

@@ -34,7 +34,7 @@ void Retrieve(const RestContext& context, const CallPtr& call) {
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, RetrieveRequest request,
                          ParseRetrieve(call->request().body, context.limits));
-  if (request.ids.empty()) return SendNothing(context, call, options.deadline);
+  if (request.ids.empty()) return SendEmptyList(context, call, options.deadline);
   const Select select = MakeSelect(request.payload, request.vectors);
   context.gateway->Get(
       call->param(0), std::move(request.ids), select, std::move(options),
@@ -104,21 +104,21 @@ void Count(const RestContext& context, const CallPtr& call) {
 void Facet(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
-  VECTRON_ASSIGN_OR_SEND(call, TallyQuery query, ParseFacet(call->request().body));
-  context.gateway->Tally(call->param(0), std::move(query), std::move(options),
-                         Then<TallyReport>(call, [call](const TallyReport& report) {
-                           AddSessionHeader(call, report.token);
-                           std::string out;
-                           JsonWriter json(&out);
-                           json.Begin('{').Key("hits").Begin('[');
-                           for (const auto& [value, count] : report.result.counts) {
-                             json.Begin('{').Key("value");
-                             std::visit([&json](const auto& one) { json.Value(one); }, value);
-                             json.Key("count").Value(count).End('}');
-                           }
-                           json.End(']').End('}');
-                           call->SendOk(std::move(out));
-                         }));
+  VECTRON_ASSIGN_OR_SEND(call, AggregationQuery query, ParseFacet(call->request().body));
+  context.gateway->Aggregate(call->param(0), std::move(query), std::move(options),
+                             Then<AggregationReport>(call, [call](const AggregationReport& report) {
+                               AddSessionHeader(call, report.token);
+                               std::string out;
+                               JsonWriter json(&out);
+                               json.Begin('{').Key("hits").Begin('[');
+                               for (const auto& [value, count] : report.result.counts) {
+                                 json.Begin('{').Key("value");
+                                 std::visit([&json](const auto& one) { json.Value(one); }, value);
+                                 json.Key("count").Value(count).End('}');
+                               }
+                               json.End(']').End('}');
+                               call->SendOk(std::move(out));
+                             }));
 }
 
 }  // namespace

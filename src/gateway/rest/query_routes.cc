@@ -22,11 +22,11 @@ namespace vectron::gateway::rest {
 namespace {
 
 // The response format of a route.
-enum class Shape {
-  kPoints,      // query: {"points":[...]}
-  kPointsEach,  // query/batch: [{"points":[...]}, ...]
-  kList,        // search: [...]
-  kListEach,    // search/batch: [[...], ...]
+enum class ResponseShape {
+  kPoints,       // query: {"points":[...]}
+  kPointsBatch,  // query/batch: [{"points":[...]}, ...]
+  kList,         // search: [...]
+  kListBatch,    // search/batch: [[...], ...]
 };
 
 // Returns a selection that covers the payloads and vectors requested by all queries.
@@ -38,14 +38,14 @@ Select UnionOfSelects(const std::vector<ParsedQuery>& queries) {
   return all;
 }
 
-Status WriteHits(const ParsedQuery& query, const std::vector<ScoredRecord>& hits, Shape shape,
-                 const Limits& limits, JsonWriter* json) {
-  if (query.is_limit_cut && hits.size() >= query.tree.limit) {
+Status WriteHits(const ParsedQuery& query, const std::vector<ScoredRecord>& hits,
+                 ResponseShape shape, const Limits& limits, JsonWriter* json) {
+  if (query.is_limit_clamped && hits.size() >= query.tree.limit) {
     return MakeError(
         Reason::kLimitExceeded,
         fmt::format("there are more hits than limit + offset may be, which is {}", limits.k_max));
   }
-  const bool is_wrapped = shape == Shape::kPoints || shape == Shape::kPointsEach;
+  const bool is_wrapped = shape == ResponseShape::kPoints || shape == ResponseShape::kPointsBatch;
   if (is_wrapped) json->Begin('{').Key("points");
   json->Begin('[');
   for (const ScoredRecord& hit : hits) {
@@ -70,11 +70,11 @@ std::string WriteExtra(const SearchReport& report, bool allow_partial) {
 }
 
 void Run(const RestContext& context, const CallPtr& call, StatusOr<std::vector<ParsedQuery>> parsed,
-         Shape shape) {
+         ResponseShape shape) {
   VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
                          ParseCallOptions(*call, kSearchParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, std::vector<ParsedQuery> queries, std::move(parsed));
-  if (queries.empty()) return SendNothing(context, call, options.deadline);
+  if (queries.empty()) return SendEmptyList(context, call, options.deadline);
   std::vector<QueryTree> trees;
   trees.reserve(queries.size());
   for (ParsedQuery& query : queries) {
@@ -91,14 +91,15 @@ void Run(const RestContext& context, const CallPtr& call, StatusOr<std::vector<P
         AddSessionHeader(call, report.token);
         std::string out;
         JsonWriter json(&out);
-        const bool many = shape == Shape::kPointsEach || shape == Shape::kListEach;
-        if (many) json.Begin('[');
+        const bool is_batch =
+            shape == ResponseShape::kPointsBatch || shape == ResponseShape::kListBatch;
+        if (is_batch) json.Begin('[');
         for (size_t i = 0; i < queries.size() && i < report.results.size(); ++i) {
           const Status status =
               WriteHits(queries[i], report.results[i], shape, context.limits, &json);
           if (!status.ok()) return call->SendError(status);
         }
-        if (many) json.End(']');
+        if (is_batch) json.End(']');
         call->SendOk(std::move(out), WriteExtra(report, allow_partial));
       }));
 }
@@ -109,7 +110,7 @@ using ParseMany = StatusOr<std::vector<ParsedQuery>> (*)(std::string_view, const
 }  // namespace
 
 void AddQueryRoutes(const RestContext& context, Router* router) {
-  const auto add_one = [&](const char* pattern, ParseOne parse, Shape shape) {
+  const auto add_one = [&](const char* pattern, ParseOne parse, ResponseShape shape) {
     router->Add("POST", pattern, RouteBody::kJson, [=, &context](const CallPtr& call) {
       auto query = parse(call->request().body, context.limits);
       if (!query.ok()) return call->SendError(query.status());
@@ -118,23 +119,23 @@ void AddQueryRoutes(const RestContext& context, Router* router) {
       Run(context, call, std::move(queries), shape);
     });
   };
-  const auto add_many = [&](const char* pattern, ParseMany parse, Shape shape) {
+  const auto add_many = [&](const char* pattern, ParseMany parse, ResponseShape shape) {
     router->Add("POST", pattern, RouteBody::kJson, [=, &context](const CallPtr& call) {
       Run(context, call, parse(call->request().body, context.limits), shape);
     });
   };
-  add_one("/collections/{collection_name}/points/query", ParseQuery, Shape::kPoints);
+  add_one("/collections/{collection_name}/points/query", ParseQuery, ResponseShape::kPoints);
   add_many("/collections/{collection_name}/points/query/batch", ParseQueryBatch,
-           Shape::kPointsEach);
-  add_one("/collections/{collection_name}/points/search", ParseSearch, Shape::kList);
+           ResponseShape::kPointsBatch);
+  add_one("/collections/{collection_name}/points/search", ParseSearch, ResponseShape::kList);
   add_many("/collections/{collection_name}/points/search/batch", ParseSearchBatch,
-           Shape::kListEach);
-  add_one("/collections/{collection_name}/points/recommend", ParseRecommend, Shape::kList);
+           ResponseShape::kListBatch);
+  add_one("/collections/{collection_name}/points/recommend", ParseRecommend, ResponseShape::kList);
   add_many("/collections/{collection_name}/points/recommend/batch", ParseRecommendBatch,
-           Shape::kListEach);
-  add_one("/collections/{collection_name}/points/discover", ParseDiscover, Shape::kList);
+           ResponseShape::kListBatch);
+  add_one("/collections/{collection_name}/points/discover", ParseDiscover, ResponseShape::kList);
   add_many("/collections/{collection_name}/points/discover/batch", ParseDiscoverBatch,
-           Shape::kListEach);
+           ResponseShape::kListBatch);
 }
 
 }  // namespace vectron::gateway::rest

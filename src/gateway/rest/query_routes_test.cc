@@ -59,7 +59,7 @@ TEST_F(QueryRoutesTest, RecommendsByExamples) {
               HasSubstr("'target' or 'context' is missing"));
 }
 
-TEST_F(QueryRoutesTest, GroupsHitsAndLooksUpWhatTheyBelongTo) {
+TEST_F(QueryRoutesTest, GroupsHitsWithLookup) {
   Result("PUT", "/collections/c/points",
          R"({"points":[{"id":5,"vector":[0,1],"payload":{"doc":2}},
                        {"id":6,"vector":[0,2],"payload":{"doc":2}},
@@ -80,7 +80,7 @@ TEST_F(QueryRoutesTest, GroupsHitsAndLooksUpWhatTheyBelongTo) {
             "400 'group_by' is missing");
 }
 
-TEST_F(QueryRoutesTest, MeasuresASampleAmongItself) {
+TEST_F(QueryRoutesTest, ComputesDistanceMatrix) {
   const std::string body = R"({"sample":3,"limit":1})";
   EXPECT_EQ(Result("POST", "/collections/c/points/search/matrix/pairs", body),
             R"({"pairs":[{"a":1,"b":2,"score":1},{"a":2,"b":1,"score":1},)"
@@ -89,7 +89,7 @@ TEST_F(QueryRoutesTest, MeasuresASampleAmongItself) {
             R"({"offsets_row":[0,1,2],"offsets_col":[1,0,1],"scores":[1,1,1],"ids":[1,2,3]})");
 }
 
-TEST_F(QueryRoutesTest, RefusesWhatIsWrongWithAQuery) {
+TEST_F(QueryRoutesTest, RejectsInvalidQueries) {
   EXPECT_THAT(QueryError(R"({"query":{"fusion":"rrf"}})"), HasSubstr("needs prefetches"));
   EXPECT_THAT(QueryError(R"({"prefetch":{"query":[0,0]}})"),
               StartsWith("400 Bad request: A query is needed to merge the prefetches."));

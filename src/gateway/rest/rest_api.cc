@@ -9,7 +9,7 @@ HttpServerOptions MakeHttpOptions(const RestOptions& options, Router* router) {
   HttpServerOptions http = options.http;
   http.body_bytes_max = options.limits.request_bytes_max;
   http.connections_max = options.limits.connections_max;
-  http.on_refused = [router](int status) { router->CountRefused(status); };
+  http.on_rejected = [router](int status) { router->CountRejected(status); };
   return http;
 }
 

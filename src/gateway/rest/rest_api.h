@@ -86,7 +86,7 @@ void AddUnsupportedRoutes(Router* router);
 
 // Responds with an empty list if the collection in the path exists. Used for reads with an empty
 // list of ids or queries, which clients do send.
-void SendNothing(const RestContext& context, const CallPtr& call, Deadline deadline);
+void SendEmptyList(const RestContext& context, const CallPtr& call, Deadline deadline);
 
 // Returns the document served at /openapi.json.
 std::string_view OpenApiJson();

@@ -21,7 +21,7 @@ using testing::StartsWith;
 
 class RestApiTest : public RestFixture {};
 
-TEST_F(RestApiTest, SaysWhoItIs) {
+TEST_F(RestApiTest, ServesVersionAndHealthEndpoints) {
   EXPECT_EQ(Do("GET", "/").body,
             R"({"title":"vectron","version":"1.19.0","vectron_version":")" VECTRON_VERSION "\"}");
   EXPECT_EQ(Do("GET", "/healthz").body, "healthz check passed");
@@ -29,7 +29,7 @@ TEST_F(RestApiTest, SaysWhoItIs) {
   EXPECT_EQ(Do("GET", "/readyz").status, 200);
 }
 
-TEST_F(RestApiTest, ReportsReadinessApartFromLiveness) {
+TEST_F(RestApiTest, ReportsReadinessSeparatelyFromLiveness) {
   RestOptions options;
   options.readiness = [] { return std::string("shard 16 cannot serve\n"); };
   Start(options);
@@ -41,7 +41,7 @@ TEST_F(RestApiTest, ReportsReadinessApartFromLiveness) {
   EXPECT_EQ(Do("GET", "/livez").status, 200);
 }
 
-TEST_F(RestApiTest, AnswersForPathsAndMethodsThereAreNot) {
+TEST_F(RestApiTest, RejectsUnknownPathsAndMethods) {
   EXPECT_EQ(Error("GET", "/nowhere?x=1"), "404 there is no route GET /nowhere");
   EXPECT_EQ(Error("GET", "/collections/a/b/c/d"), "404 there is no route GET /collections/a/b/c/d");
   EXPECT_EQ(Error("GET", "/%zz"), "400 the URL has a '%' without two hexadecimal digits");
@@ -59,7 +59,7 @@ TEST_F(RestApiTest, AnswersForPathsAndMethodsThereAreNot) {
   EXPECT_EQ(Error("POST", "/collections/c/facet", "{}"), "400 'key' is missing");
 }
 
-TEST_F(RestApiTest, TakesAbsoluteTargets) {
+TEST_F(RestApiTest, AcceptsAbsoluteFormTargets) {
   CreateC();
   UpsertFour();
   for (const std::string target :
@@ -74,7 +74,7 @@ TEST_F(RestApiTest, TakesAbsoluteTargets) {
   EXPECT_EQ(client_->Do("GET", "ftp://localhost/collections").status, 400);
 }
 
-TEST_F(RestApiTest, TakesJsonOnly) {
+TEST_F(RestApiTest, AcceptsOnlyJsonBodies) {
   const std::string body = R"({"vectors":{"size":2,"distance":"Dot"}})";
   TestClient client(server_->port());
   for (const std::string type : {"text/plain", "application/x-www-form-urlencoded",
@@ -95,7 +95,7 @@ TEST_F(RestApiTest, TakesJsonOnly) {
   EXPECT_EQ(client.Read().status, 200);
 }
 
-TEST_F(RestApiTest, CollectionsComeAndGo) {
+TEST_F(RestApiTest, CreatesListsAndDropsCollections) {
   EXPECT_EQ(Result("GET", "/collections"), R"({"collections":[]})");
   CreateC();
   EXPECT_EQ(Error("PUT", "/collections/c", R"({"vectors":{"size":2,"distance":"Euclid"}})"),
@@ -112,7 +112,7 @@ TEST_F(RestApiTest, CollectionsComeAndGo) {
             "404 there is no collection 'c'");
 }
 
-TEST_F(RestApiTest, RefusesBadCollectionNames) {
+TEST_F(RestApiTest, RejectsInvalidCollectionNames) {
   const std::string body = R"({"vectors":{"size":2,"distance":"Dot"}})";
   for (const std::string& name : {std::string("..%2Fx"), std::string(256, 'x'), std::string("%00"),
                                   std::string("%2E%2e"), std::string("a%0Ab")}) {
@@ -122,7 +122,7 @@ TEST_F(RestApiTest, RefusesBadCollectionNames) {
   EXPECT_THAT(Error("PUT", "/collections/k%E4se", body), StartsWith("400 the URL is not UTF-8"));
 }
 
-TEST_F(RestApiTest, NamesComeBackFromUrlsAndJsonAsTheyWereGiven) {
+TEST_F(RestApiTest, NamesRoundTripThroughUrlsAndJson) {
   const std::vector<std::pair<std::string, std::string>> names = {
       {"my%20docs", "my docs"},
       {"a+b", "a+b"},
@@ -173,7 +173,7 @@ TEST_F(RestApiTest, DescribesACollection) {
       R"("wal_config":null,"quantization_config":null},"payload_schema":{}})");
 }
 
-TEST_F(RestApiTest, RefusesSettingsThatItCannotKeep) {
+TEST_F(RestApiTest, RejectsInvalidAndUnsupportedSettings) {
   const auto create = [&](std::string_view vectors, std::string_view more = "") {
     return Error("PUT", "/collections/c", fmt::format(R"({{"vectors":{}{}}})", vectors, more));
   };
@@ -209,7 +209,7 @@ TEST_F(RestApiTest, RefusesSettingsThatItCannotKeep) {
               HasSubstr("read_rate_limit is not supported"));
 }
 
-TEST_F(RestApiTest, PointsComeBackAsTheyWent) {
+TEST_F(RestApiTest, PointsRoundTrip) {
   CreateC();
   UpsertFour();
   EXPECT_EQ(Result("GET", "/collections/c/points/2"),
@@ -238,7 +238,7 @@ TEST_F(RestApiTest, PointsComeBackAsTheyWent) {
   EXPECT_EQ(Result("POST", "/collections/c/points/count", "{}"), R"({"count":3})");
 }
 
-TEST_F(RestApiTest, TakesTheBatchForm) {
+TEST_F(RestApiTest, UpsertAcceptsBatchFormat) {
   CreateC();
   Result("PUT", "/collections/c/points",
          R"({"batch":{"ids":[1,2],"vectors":[[1,0],[2,0]],"payloads":[{"a":1},null]}})");
@@ -251,14 +251,14 @@ TEST_F(RestApiTest, TakesTheBatchForm) {
               HasSubstr("batch: 2 payloads for 1 ids"));
 }
 
-TEST_F(RestApiTest, OfEqualIdsTheLastWins) {
+TEST_F(RestApiTest, LastDuplicateIdWins) {
   CreateC();
   Result("PUT", "/collections/c/points",
          R"({"points":[{"id":1,"vector":[1,0]},{"id":1,"vector":[5,0]}]})");
   EXPECT_EQ(Result("GET", "/collections/c/points/1"), R"({"id":1,"payload":{},"vector":[5,0]})");
 }
 
-TEST_F(RestApiTest, VectorsKeepEveryBit) {
+TEST_F(RestApiTest, VectorsRoundTripExactly) {
   CreateC();
   Result("PUT", "/collections/c/points",
          R"({"points":[{"id":1,"vector":[0.1,-0.0]},{"id":2,"vector":[1e-45,16777217]},
@@ -269,7 +269,7 @@ TEST_F(RestApiTest, VectorsKeepEveryBit) {
             R"({"id":3,"vector":[1.0000001,0]}])");
 }
 
-TEST_F(RestApiTest, NamedVectorsGoByName) {
+TEST_F(RestApiTest, SelectsNamedVectorsByName) {
   Result("PUT", "/collections/c",
          R"({"vectors":{"a":{"size":2,"distance":"Euclid"},"b":{"size":1,"distance":"Dot"}}})");
   Result("PUT", "/collections/c/points", R"({"points":[
@@ -318,7 +318,7 @@ TEST_F(RestApiTest, ScoresBySimilarity) {
             R"({"id":1,"version":1,"score":0.8,"vector":[3,4]}]})");
 }
 
-TEST_F(RestApiTest, SearchesByTheVectorOfAPoint) {
+TEST_F(RestApiTest, SearchesByPointId) {
   CreateC();
   UpsertFour();
   EXPECT_EQ(Result("POST", "/collections/c/points/query", R"({"query":1,"limit":2})"),
@@ -333,7 +333,7 @@ TEST_F(RestApiTest, SearchesByTheVectorOfAPoint) {
             "404 Not found: No point with id 7 found");
 }
 
-TEST_F(RestApiTest, HandsOnWhatASearchAsksFor) {
+TEST_F(RestApiTest, ForwardsSearchParameters) {
   CreateC();
   Result("POST", "/collections/c/points/query?consistency=eventual&timeout=3",
          R"({"query":[0,0],"limit":7,"offset":5,"params":{"hnsw_ef":99,"exact":true,
@@ -348,7 +348,7 @@ TEST_F(RestApiTest, HandsOnWhatASearchAsksFor) {
   EXPECT_LT(gateway_.last_options().deadline, SystemClock().Now() + std::chrono::seconds(4));
 }
 
-TEST_F(RestApiTest, HandsOnWhereAPageBegins) {
+TEST_F(RestApiTest, ForwardsSearchAfterCursor) {
   CreateC();
   Result("POST", "/collections/c/points/search",
          R"({"vector":[0,0],"limit":7,"after":{"score":0.1,"id":"doc-1"}})");
@@ -359,7 +359,7 @@ TEST_F(RestApiTest, HandsOnWhereAPageBegins) {
   EXPECT_EQ(query.after->id, PointId("doc-1"));
 }
 
-TEST_F(RestApiTest, RefusesQueriesItCannotAnswer) {
+TEST_F(RestApiTest, RejectsInvalidQueries) {
   CreateC();
   const auto query = [&](std::string_view body) {
     return Error("POST", "/collections/c/points/query", body);
@@ -406,7 +406,7 @@ TEST_F(RestApiTest, ScrollsThroughAllPoints) {
   EXPECT_THAT(Error("POST", "/collections/c/points/scroll", R"({"limit":0})"), StartsWith("422 "));
 }
 
-TEST_F(RestApiTest, ScrollsThroughIdsThatRestItselfDoesNotTake) {
+TEST_F(RestApiTest, ScrollsThroughGrpcOnlyStringIds) {
   CreateC();
   UpsertPoints op;
   const std::vector<std::string> ids = {"7", "AAAAAAAA-0000-4000-8000-000000000000", "doc-\"1\"",
@@ -417,9 +417,9 @@ TEST_F(RestApiTest, ScrollsThroughIdsThatRestItselfDoesNotTake) {
   ASSERT_TRUE(written.ok()) << written.status();
   std::string offset = "null";
   for (size_t i = 0; i < ids.size(); ++i) {
-    const auto quoted = [&](size_t place) {
+    const auto quoted = [&](size_t position) {
       std::string json;
-      JsonWriter(&json).Value(PointId(ids[place]));
+      JsonWriter(&json).Value(PointId(ids[position]));
       return json;
     };
     const std::string next = i + 1 < ids.size() ? quoted(i + 1) : "null";
@@ -463,7 +463,7 @@ TEST_F(RestApiTest, ChangesPayloads) {
               HasSubstr("'key' is not supported where payloads are overwritten"));
 }
 
-TEST_F(RestApiTest, RefusesBadPoints) {
+TEST_F(RestApiTest, RejectsInvalidPoints) {
   CreateC();
   const auto upsert = [&](std::string_view point) {
     return Error("PUT", "/collections/c/points", fmt::format(R"({{"points":[{}]}})", point));
@@ -492,7 +492,7 @@ TEST_F(RestApiTest, RefusesBadPoints) {
   EXPECT_EQ(Result("POST", "/collections/c/points/count", "{}"), R"({"count":0})");
 }
 
-TEST_F(RestApiTest, RefusesBadJson) {
+TEST_F(RestApiTest, RejectsMalformedJson) {
   CreateC();
   const auto put = [&](std::string_view body) {
     return Error("PUT", "/collections/c/points", body);
@@ -512,7 +512,7 @@ TEST_F(RestApiTest, RefusesBadJson) {
               HasSubstr("nested deeper than 64"));
 }
 
-TEST_F(RestApiTest, RefusesTooManyPointsAndQueries) {
+TEST_F(RestApiTest, RejectsTooManyPointsAndQueries) {
   CreateC();
   std::string ids;
   for (int i = 0; i <= 10'000; ++i) ids += fmt::format("{}{}", ids.empty() ? "" : ",", i);
@@ -526,7 +526,7 @@ TEST_F(RestApiTest, RefusesTooManyPointsAndQueries) {
             "400 more than 1024 queries in one request");
 }
 
-TEST_F(RestApiTest, ReadsTheParametersOfTheUrl) {
+TEST_F(RestApiTest, ParsesQueryParameters) {
   CreateC();
   UpsertFour();
   const auto count = [&](std::string_view query) {
@@ -549,7 +549,7 @@ TEST_F(RestApiTest, ReadsTheParametersOfTheUrl) {
       StartsWith("200 "));
 }
 
-TEST_F(RestApiTest, CarriesSessions) {
+TEST_F(RestApiTest, PropagatesSessionTokens) {
   CreateC();
   UpsertFour();
   const Response read = Do("POST", "/collections/c/points", R"({"ids":[1]})");
@@ -560,7 +560,7 @@ TEST_F(RestApiTest, CarriesSessions) {
             200);
   const auto session = gateway_.last_options().session.seen;
   ASSERT_EQ(session.size(), 2u);
-  gateway_.ShowInGets({{{ShardId(17), LogIndex(9)}}});
+  gateway_.SetExtraGetToken({{{ShardId(17), LogIndex(9)}}});
   EXPECT_EQ(Do("POST", "/collections/c/points/query", R"({"query":1})").Header("Vectron-Session"),
             "16:1,17:9");
   EXPECT_EQ(session[1], std::make_pair(ShardId(17), LogIndex(5)));
@@ -571,7 +571,7 @@ TEST_F(RestApiTest, CarriesSessions) {
               StartsWith("400 the header Vectron-Session is malformed"));
 }
 
-TEST_F(RestApiTest, NamesTheShardsThatAPartialAnswerLacks) {
+TEST_F(RestApiTest, PartialResponseListsMissingShards) {
   CreateC();
   const Response response =
       Do("POST", "/collections/c/points/query?allow_partial=true", R"({"query":[0,0]})");
@@ -580,13 +580,13 @@ TEST_F(RestApiTest, NamesTheShardsThatAPartialAnswerLacks) {
               Not(HasSubstr("missing_shards")));
 }
 
-TEST_F(RestApiTest, SaysHowAWriteEnded) {
+TEST_F(RestApiTest, FailedWriteReportsOutcomePerId) {
   CreateC();
   WriteReport report;
   report.status = MakeError(Reason::kOutcomeUnknown, "shard 17 did not answer");
   report.done = {PointId(uint64_t{1})};
   report.unknown = {PointId(uint64_t{2}), PointId(std::string(kUuid))};
-  gateway_.ReportWrites(report);
+  gateway_.SetWriteReport(report);
   const Response response = Do("PUT", "/collections/c/points",
                                R"({"points":[{"id":1,"vector":[1,0]},{"id":2,"vector":[1,0]}]})");
   EXPECT_EQ(response.status, 504);
@@ -597,7 +597,7 @@ TEST_F(RestApiTest, SaysHowAWriteEnded) {
                         kUuid));
 }
 
-TEST_F(RestApiTest, AskingForNothingAnswersNothing) {
+TEST_F(RestApiTest, EmptyReadsReturnEmptyResults) {
   CreateC();
   EXPECT_EQ(Result("POST", "/collections/c/points", R"({"ids":[]})"), "[]");
   for (const std::string route : {"query/batch", "search/batch"}) {
@@ -641,7 +641,7 @@ TEST_F(RestApiTest, CountsRequestsByRouteAndCode) {
   EXPECT_THAT(metrics, Not(HasSubstr("another")));
 }
 
-TEST_F(RestApiTest, SurvivesAServerThatStopsBeforeTheAnswer) {
+TEST_F(RestApiTest, StopsSafelyWithRequestInFlight) {
   CreateC();
   gateway_.Hold();
   ASSERT_TRUE(client_->Send(MakeRequest("GET", "/collections/c", "")));

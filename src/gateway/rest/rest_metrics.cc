@@ -16,12 +16,12 @@ RouteMetrics::RouteMetrics(MetricsRegistry* registry, std::string route)
 
 void RouteMetrics::Count(int code) {
   if (code < kFirstCode || code >= kFirstCode + kCodes) code = 500;
-  auto& place = by_code_[static_cast<size_t>(code - kFirstCode)];
-  prometheus::Counter* counter = place.load(std::memory_order_acquire);
+  auto& cached = by_code_[static_cast<size_t>(code - kFirstCode)];
+  prometheus::Counter* counter = cached.load(std::memory_order_acquire);
   if (counter == nullptr) {
     // A race is harmless because adding the same labels twice returns the same counter.
     counter = &counters_->Add({{"route", route_}, {"code", std::to_string(code)}});
-    place.store(counter, std::memory_order_release);
+    cached.store(counter, std::memory_order_release);
   }
   counter->Increment();
 }

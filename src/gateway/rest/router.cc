@@ -35,7 +35,7 @@ struct Router::Entry {
   std::string pattern;
   std::vector<std::string> segments;
   RouteBody body = RouteBody::kNone;
-  bool offered = true;
+  bool supported = true;
   RouteHandler handler;
   std::unique_ptr<RouteMetrics> metrics;
 
@@ -56,7 +56,7 @@ Router::Router(MetricsRegistry* registry, const Clock* clock, Budget::Options de
     : registry_(registry),
       clock_(clock),
       decode_budget_(std::move(decode_budget)),
-      other_(std::make_unique<RouteMetrics>(registry, "other")),
+      unmatched_metrics_(std::make_unique<RouteMetrics>(registry, "other")),
       codec_(std::make_shared<FairExecutor>(
           FairExecutor::Options{.name = "rest-codec", .concurrency = UsableCores()})) {}
 
@@ -81,7 +81,7 @@ void Router::AddUnsupported(std::string_view method, std::string_view pattern) {
       [name = fmt::format("{} {}", method, pattern)](const CallPtr& call) {
         call->SendError(MakeError(Reason::kUnsupported, fmt::format("{} is not supported", name)));
       });
-  entries_.back()->offered = false;
+  entries_.back()->supported = false;
 }
 
 const Router::Entry* Router::Find(std::string_view method, const std::vector<std::string>& segments,
@@ -103,7 +103,7 @@ const Router::Entry* Router::Find(std::string_view method, const std::vector<std
 }
 
 void Router::Reject(const HttpExchangePtr& exchange, HttpResponse response) {
-  CountRefused(response.status);
+  CountRejected(response.status);
   exchange->Respond(std::move(response));
 }
 
@@ -144,18 +144,19 @@ void Router::Route(const HttpExchangePtr& exchange) {
   }
   const auto call = std::make_shared<Call>(exchange, std::move(params), std::move(target->query),
                                            entry->metrics.get(), clock_, codec_);
-  const Status typed = entry->body == RouteBody::kJson ? CheckContentType(request) : OkStatus();
-  if (!typed.ok()) return call->SendError(typed);
+  const Status content_type_status =
+      entry->body == RouteBody::kJson ? CheckContentType(request) : OkStatus();
+  if (!content_type_status.ok()) return call->SendError(content_type_status);
   call->Run(nullptr, [this, call, entry] {
     const DecodeScope scope(&decode_budget_);
-    Guarded(call, [&] { entry->handler(call); });
+    RunCatchingExceptions(call, [&] { entry->handler(call); });
   });
 }
 
-std::vector<std::string> Router::Offered() const {
+std::vector<std::string> Router::SupportedRoutes() const {
   std::vector<std::string> routes;
   for (const auto& entry : entries_) {
-    if (entry->offered) routes.push_back(fmt::format("{} {}", entry->method, entry->pattern));
+    if (entry->supported) routes.push_back(fmt::format("{} {}", entry->method, entry->pattern));
   }
   return routes;
 }

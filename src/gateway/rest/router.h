@@ -37,10 +37,10 @@ class Router {
   void Stop() { codec_->Stop(); }
 
   // Counts a response that the server sent without routing the request.
-  void CountRefused(int status) { other_->Count(status); }
+  void CountRejected(int status) { unmatched_metrics_->Count(status); }
 
   // Returns all supported routes, such as "GET /collections/{name}", in registration order.
-  std::vector<std::string> Offered() const;
+  std::vector<std::string> SupportedRoutes() const;
 
  private:
   struct Entry;
@@ -55,7 +55,7 @@ class Router {
   const Clock* const clock_;
   const Budget::Options decode_budget_;
   std::vector<std::unique_ptr<Entry>> entries_;
-  std::unique_ptr<RouteMetrics> other_;  // Metrics of requests that match no route.
+  std::unique_ptr<RouteMetrics> unmatched_metrics_;  // Metrics of requests that match no route.
   // Parses large requests and encodes large responses. Connections bound its queues.
   const std::shared_ptr<FairExecutor> codec_;
 };

@@ -10,7 +10,7 @@ namespace {
 
 // The Qdrant API version that is implemented. Clients compare it with their own and warn if the
 // minor versions differ by more than one.
-constexpr std::string_view kDialectVersion = "1.19.0";
+constexpr std::string_view kQdrantApiVersion = "1.19.0";
 
 void SendText(const CallPtr& call, int status, std::string body, std::string content_type) {
   call->Send({.status = status, .content_type = std::move(content_type), .body = std::move(body)});
@@ -20,7 +20,7 @@ void SendVersion(const CallPtr& call) {
   HttpResponse response;
   JsonWriter json(&response.body);
   json.Begin('{').Key("title").Value("vectron");
-  json.Key("version").Value(kDialectVersion);
+  json.Key("version").Value(kQdrantApiVersion);
   json.Key("vectron_version").Value(VECTRON_VERSION).End('}');
   call->Send(std::move(response));
 }

@@ -21,11 +21,11 @@ class SettingsRoutesTest : public RestFixture {
   void Change(const std::string& body) {
     EXPECT_EQ(Result("PATCH", "/collections/c", body), "true");
   }
-  std::string Refusal(const std::string& body) { return Error("PATCH", "/collections/c", body); }
+  std::string PatchError(const std::string& body) { return Error("PATCH", "/collections/c", body); }
   std::string Info() { return Result("GET", "/collections/c"); }
 };
 
-TEST_F(SettingsRoutesTest, WhatCanChangeDoesAndTheRestStays) {
+TEST_F(SettingsRoutesTest, PatchChangesOnlyTheGivenSettings) {
   EXPECT_THAT(Info(), HasSubstr(R"("words":{"modifier":"idf"})"));
   Change(R"({"sparse_vectors":{"words":{"index":{"on_disk":true}}}})");
   EXPECT_THAT(Info(), HasSubstr(R"("words":{"modifier":"idf"})"));
@@ -38,7 +38,7 @@ TEST_F(SettingsRoutesTest, WhatCanChangeDoesAndTheRestStays) {
 }
 
 // Multivectors are always kept in memory, but clients set on_disk for them anyway.
-TEST_F(SettingsRoutesTest, OnDiskIsAHintForSeveralVectorsAPoint) {
+TEST_F(SettingsRoutesTest, OnDiskIsIgnoredForMultivectors) {
   EXPECT_EQ(Result("PUT", "/collections/d",
                    R"({"vectors":{"size":2,"distance":"Dot","on_disk":true,)"
                    R"("multivector_config":{"comparator":"max_sim"}}})"),
@@ -72,27 +72,29 @@ TEST_F(SettingsRoutesTest, MetadataIsMergedKeyByKey) {
   EXPECT_THAT(Info(), Not(HasSubstr("metadata")));
 }
 
-TEST_F(SettingsRoutesTest, LimitsOfStrictModeAreKeptUntilTheyAreSetAgain) {
+TEST_F(SettingsRoutesTest, StrictModeLimitsPersistUntilOverwritten) {
   Change(R"({"strict_mode_config":{"enabled":true,"max_query_limit":4}})");
   Change(R"({"strict_mode_config":{"max_query_limit":null,"search_allow_exact":false}})");
   EXPECT_THAT(Info(), HasSubstr(R"("strict_mode_config":{"enabled":true,"max_query_limit":4,)"
                                 R"("search_allow_exact":false})"));
 }
 
-TEST_F(SettingsRoutesTest, WhatTheIndexWasMadeWithIsRefusedByName) {
-  EXPECT_THAT(Refusal(R"({"vectors":{"a":{"hnsw_config":{"m":32}}}})"),
+TEST_F(SettingsRoutesTest, RejectsChangesToImmutableSettings) {
+  EXPECT_THAT(PatchError(R"({"vectors":{"a":{"hnsw_config":{"m":32}}}})"),
               HasSubstr("400 changing hnsw_config.m is not supported (vector 'a')"));
-  EXPECT_THAT(Refusal(R"({"hnsw_config":{"ef_construct":100}})"),
+  EXPECT_THAT(PatchError(R"({"hnsw_config":{"ef_construct":100}})"),
               HasSubstr("changing hnsw_config.ef_construct"));
-  EXPECT_THAT(Refusal(R"({"quantization_config":"Disabled"})"),
+  EXPECT_THAT(PatchError(R"({"quantization_config":"Disabled"})"),
               HasSubstr("changing quantization_config"));
-  EXPECT_THAT(Refusal(R"({"vectors":{"a":{"on_disk":true}}})"), HasSubstr("changing on_disk"));
-  EXPECT_THAT(Refusal(R"({"vectors":{"b":{}}})"), HasSubstr("Not existing vector name error: b"));
-  EXPECT_THAT(Refusal(R"({"sparse_vectors":{"a":{"modifier":"idf"}}})"), HasSubstr("not sparse"));
-  EXPECT_THAT(Refusal(R"({"params":{"write_consistency_factor":7}})"), HasSubstr("majority"));
-  EXPECT_THAT(Refusal(R"({"strict_mode_config":{"max_points_count":1}})"),
+  EXPECT_THAT(PatchError(R"({"vectors":{"a":{"on_disk":true}}})"), HasSubstr("changing on_disk"));
+  EXPECT_THAT(PatchError(R"({"vectors":{"b":{}}})"),
+              HasSubstr("Not existing vector name error: b"));
+  EXPECT_THAT(PatchError(R"({"sparse_vectors":{"a":{"modifier":"idf"}}})"),
+              HasSubstr("not sparse"));
+  EXPECT_THAT(PatchError(R"({"params":{"write_consistency_factor":7}})"), HasSubstr("majority"));
+  EXPECT_THAT(PatchError(R"({"strict_mode_config":{"max_points_count":1}})"),
               HasSubstr("max_points_count is not supported"));
-  EXPECT_THAT(Refusal(R"({"shard_number":2})"), HasSubstr("unknown field"));
+  EXPECT_THAT(PatchError(R"({"shard_number":2})"), HasSubstr("unknown field"));
   EXPECT_EQ(Error("PATCH", "/collections/d", "{}"), "404 there is no collection 'd'");
 }
 

@@ -20,7 +20,7 @@ void WriteOperationResult(uint64_t operation, JsonWriter* json) {
   json->Key("status").Value("completed").End('}');
 }
 
-uint64_t OperationOf(const WriteReport& report) {
+uint64_t OperationIdOf(const WriteReport& report) {
   uint64_t operation = 0;
   for (const auto& [shard, index] : report.token.seen) {
     operation = std::max(operation, index.value());
@@ -42,7 +42,7 @@ void SendCompleted(const CallPtr& call, uint64_t operation) {
 }
 
 void WriteCompleted(const WriteReport& report, JsonWriter* json) {
-  WriteOperationResult(OperationOf(report), json);
+  WriteOperationResult(OperationIdOf(report), json);
 }
 
 void SendWriteReport(const CallPtr& call, const WriteReport& report) {
@@ -59,7 +59,7 @@ void SendWriteReport(const CallPtr& call, const WriteReport& report) {
     json.End('}');
     return call->SendError(report.status, out);
   }
-  SendCompleted(call, OperationOf(report));
+  SendCompleted(call, OperationIdOf(report));
 }
 
 void WriteExplanations(const std::vector<SearchReport::Explanation>& explanations,

@@ -10,7 +10,7 @@
 namespace vectron::gateway::rest {
 namespace {
 
-void Write(const RestContext& context, ReadWrite read, const CallPtr& call) {
+void Write(const RestContext& context, WriteParser read, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, WriteRequest request,
@@ -38,15 +38,15 @@ void WriteAll(const RestContext& context, const CallPtr& call) {
                                 json.End(']');
                                 call->SendOk(std::move(out));
                               }),
-            [call](Callback<WriteReport> take) {
-              return ThenAlways<WriteReport>(call, std::move(take));
+            [call](Callback<WriteReport> on_write) {
+              return ThenAlways<WriteReport>(call, std::move(on_write));
             });
 }
 
 }  // namespace
 
 void AddWriteRoutes(const RestContext& context, Router* router) {
-  const auto add = [&](const char* method, const char* pattern, ReadWrite read) {
+  const auto add = [&](const char* method, const char* pattern, WriteParser read) {
     router->Add(method, pattern, RouteBody::kJson,
                 [&context, read](const CallPtr& call) { Write(context, read, call); });
   };

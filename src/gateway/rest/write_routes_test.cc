@@ -23,7 +23,7 @@ class WriteRoutesTest : public RestFixture {
   void Upsert(std::string_view points, std::string_view more = "") {
     Result("PUT", "/collections/c/points", fmt::format(R"({{"points":[{}]{}}})", points, more));
   }
-  std::string Refused(std::string_view points) {
+  std::string UpsertError(std::string_view points) {
     return Error("PUT", "/collections/c/points", fmt::format(R"({{"points":[{}]}})", points));
   }
   std::string Point(uint64_t id) {
@@ -31,7 +31,7 @@ class WriteRoutesTest : public RestFixture {
   }
 };
 
-TEST_F(WriteRoutesTest, PointsHaveSparseVectorsOrNone) {
+TEST_F(WriteRoutesTest, UpsertsSparseAndMissingVectors) {
   Upsert(R"({"id":1,"vector":{"":[1,0],"words":{"indices":[9,4294967295,2],"values":[0.5,1,2]}}},
             {"id":2,"vectors":{"words":{"values":[],"indices":[]}}},{"id":3,"vector":{}},
             {"id":4,"vector":[0,1]})");
@@ -45,24 +45,27 @@ TEST_F(WriteRoutesTest, PointsHaveSparseVectorsOrNone) {
   EXPECT_THAT(Point(6), HasSubstr(R"({"words":{"indices":[2,3],"values":[2,1]}})"));
 }
 
-TEST_F(WriteRoutesTest, SaysWhatIsWrongWithASparseVector) {
-  const auto refused = [&](std::string_view vector) {
-    return Refused(fmt::format(R"({{"id":1,"vector":{{"words":{}}}}})", vector));
+TEST_F(WriteRoutesTest, RejectsInvalidSparseVectors) {
+  const auto sparse_error = [&](std::string_view vector) {
+    return UpsertError(fmt::format(R"({{"id":1,"vector":{{"words":{}}}}})", vector));
   };
-  EXPECT_EQ(refused(R"({"indices":[1,2],"values":[1]})"),
+  EXPECT_EQ(sparse_error(R"({"indices":[1,2],"values":[1]})"),
             "422 Validation error in JSON body: [points[0].vector.words.values: must be the same "
             "length as indices]");
-  EXPECT_EQ(refused(R"({"indices":[2,1,2],"values":[1,1,1]})"),
+  EXPECT_EQ(sparse_error(R"({"indices":[2,1,2],"values":[1,1,1]})"),
             "422 Validation error in JSON body: [points[0].vector.words.indices: must be unique]");
-  EXPECT_THAT(refused(R"({"indices":[4294967296],"values":[1]})"), HasSubstr("at most 32 bits"));
-  EXPECT_THAT(refused(R"({"indices":[1]})"), StartsWith("400 points[0].vector.words: expected"));
-  EXPECT_THAT(refused(R"({"text":"a","model":"b"})"), HasSubstr("the only model is qdrant/bm25"));
-  EXPECT_THAT(refused("[1,2]"), StartsWith("400 "));
-  EXPECT_EQ(Refused(R"({"id":1,"vector":{"colour":[1,2]}})"),
+  EXPECT_THAT(sparse_error(R"({"indices":[4294967296],"values":[1]})"),
+              HasSubstr("at most 32 bits"));
+  EXPECT_THAT(sparse_error(R"({"indices":[1]})"),
+              StartsWith("400 points[0].vector.words: expected"));
+  EXPECT_THAT(sparse_error(R"({"text":"a","model":"b"})"),
+              HasSubstr("the only model is qdrant/bm25"));
+  EXPECT_THAT(sparse_error("[1,2]"), StartsWith("400 "));
+  EXPECT_EQ(UpsertError(R"({"id":1,"vector":{"colour":[1,2]}})"),
             "400 Wrong input: Not existing vector name error: colour");
 }
 
-TEST_F(WriteRoutesTest, WritesOnConditions) {
+TEST_F(WriteRoutesTest, SupportsConditionalUpserts) {
   Upsert(R"({"id":1,"vector":[1,0],"payload":{"version":5}})");
   const std::string newer = R"({"id":1,"vector":[2,0],"payload":{"version":6}},
                                {"id":2,"vector":[2,0],"payload":{"version":6}})";
@@ -83,7 +86,7 @@ TEST_F(WriteRoutesTest, WritesOnConditions) {
               HasSubstr("expected 'upsert', 'insert_only' or 'update_only'"));
 }
 
-TEST_F(WriteRoutesTest, ChangesVectorsApartFromTheirPoints) {
+TEST_F(WriteRoutesTest, UpdatesAndDeletesVectorsOfExistingPoints) {
   Upsert(R"({"id":1,"vector":[1,0],"payload":{"n":1}},{"id":2,"vector":[1,0],"payload":{"n":2}})");
   const auto update = [&](std::string_view body) {
     return Error("PUT", "/collections/c/points/vectors", body);
@@ -112,7 +115,7 @@ TEST_F(WriteRoutesTest, ChangesVectorsApartFromTheirPoints) {
   EXPECT_THAT(Error("POST", remove, R"({"points":[1],"vector":[]})"), StartsWith("422 "));
 }
 
-TEST_F(WriteRoutesTest, PathsLeadIntoPayloads) {
+TEST_F(WriteRoutesTest, SupportsNestedPayloadPaths) {
   Upsert(R"({"id":1,"vector":{},"payload":{"a":[{"b":1,"c":2},{"b":3}],"d.e":4,"f g":5}})");
   const auto selected = [&](std::string_view selector) {
     return Result("POST", "/collections/c/points",
@@ -132,7 +135,7 @@ TEST_F(WriteRoutesTest, PathsLeadIntoPayloads) {
       StartsWith("400 keys[0]: "));
 }
 
-TEST_F(WriteRoutesTest, CarriesOutOperationsInTheirOrder) {
+TEST_F(WriteRoutesTest, BatchAppliesOperationsInOrder) {
   const auto batch = [&](std::string_view operations) {
     return Error("POST", "/collections/c/points/batch?wait=true",
                  fmt::format(R"({{"operations":[{}]}})", operations));
@@ -165,7 +168,7 @@ TEST_F(WriteRoutesTest, CarriesOutOperationsInTheirOrder) {
 }
 
 // Operations that complete synchronously must not grow the stack.
-TEST_F(WriteRoutesTest, ManyOperationsOnNothing) {
+TEST_F(WriteRoutesTest, BatchHandlesManyNoOpOperations) {
   std::string operations;
   for (int i = 0; i < 1024; ++i) {
     operations += R"({"delete":{"filter":{"must":{"has_id":[9]}}}},)";

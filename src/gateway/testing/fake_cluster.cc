@@ -10,7 +10,7 @@
 namespace vectron::gateway {
 namespace {
 
-Record Choose(const Point& point, uint64_t version, const Select& select) {
+Record MakeSelectedRecord(const Point& point, uint64_t version, const Select& select) {
   Record record{.id = point.id, .version = version};
   record.payload = *ProjectPayload(point.payload, select);
   for (const NamedVector& vector : point.vectors) {
@@ -53,15 +53,15 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
   }
 
   void Get(rpc::GetRequest request, Callback<rpc::GetResponse> done) override {
-    Read<rpc::GetResponse>(request, std::move(done),
-                           [&](const auto&, const State& state, auto* response) {
-                             for (const PointId& id : request.ids) {
-                               const auto it = state.points.find(id);
-                               if (it == state.points.end()) continue;
-                               response->records.push_back(
-                                   Choose(it->second.first, it->second.second, request.select));
-                             }
-                           });
+    Read<rpc::GetResponse>(
+        request, std::move(done), [&](const auto&, const State& state, auto* response) {
+          for (const PointId& id : request.ids) {
+            const auto it = state.points.find(id);
+            if (it == state.points.end()) continue;
+            response->records.push_back(
+                MakeSelectedRecord(it->second.first, it->second.second, request.select));
+          }
+        });
   }
 
   void Scroll(rpc::ScrollRequest request, Callback<rpc::ScrollResponse> done) override {
@@ -77,7 +77,7 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
               break;
             }
             response->page.records.push_back(
-                Choose(it->second.first, it->second.second, request.select));
+                MakeSelectedRecord(it->second.first, it->second.second, request.select));
           }
         });
   }
@@ -89,11 +89,12 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
                              });
   }
 
-  void Tally(rpc::TallyRequest request, Callback<rpc::TallyResponse> done) override {
-    Read<rpc::TallyResponse>(request, std::move(done),
-                             [&](const auto&, const State& state, auto* response) {
-                               response->tally = Count(state, request.query);
-                             });
+  void Aggregate(rpc::AggregationRequest request,
+                 Callback<rpc::AggregationResponse> done) override {
+    Read<rpc::AggregationResponse>(request, std::move(done),
+                                   [&](const auto&, const State& state, auto* response) {
+                                     response->aggregation = Count(state, request.query);
+                                   });
   }
 
   void Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> done) override {
@@ -125,7 +126,8 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
       if (shard == nullptr) {
         result = status;
       } else {
-        const State& state = cluster_.Reach(node_, {.consistency = Consistency::kEventual}, shard);
+        const State& state =
+            cluster_.ReplicaStateFor(node_, {.consistency = Consistency::kEventual}, shard);
         result = rpc::ContentHash{state.points.size(), state.index, request.mark.value()};
       }
     }
@@ -170,7 +172,7 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
         status = shard->faults.front().status;
         shard->faults.pop_front();
       } else if (shard != nullptr) {
-        response.read_index = LogIndex(cluster_.Reach(node_, request.read, shard).index);
+        response.read_index = LogIndex(cluster_.ReplicaStateFor(node_, request.read, shard).index);
         before = std::exchange(shard->before_read, nullptr);
       }
     }
@@ -180,7 +182,7 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
     {
       MutexLock lock(cluster_.mutex_);
       if (Shard* shard = cluster_.Find(node_, request.route, false, &status); shard != nullptr) {
-        const State& state = cluster_.Reach(node_, request.read, shard);
+        const State& state = cluster_.ReplicaStateFor(node_, request.read, shard);
         response.seen_index = LogIndex(state.index);
         fill(shard->config, state, &response);
         after = std::exchange(shard->after_read, nullptr);
@@ -209,7 +211,7 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
         score = vector->indices.empty() ? Score(metric, query.vector, vector->values)
                                         : SparseScore(target, *vector);
       }
-      hits.push_back({Choose(stored.first, stored.second, select), score});
+      hits.push_back({MakeSelectedRecord(stored.first, stored.second, select), score});
     }
     const Metric order = query.examples.has_value() ? Metric::kDot : metric;
     if (query.score_threshold.has_value()) {
@@ -225,18 +227,18 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
   }
 
   // Counts sparse vector indices. Payload field aggregations are not implemented.
-  static TallyResult Count(const State& state, const TallyQuery& query) {
-    TallyResult result;
-    const auto* of = std::get_if<IndexTally>(&query.of);
-    if (of == nullptr) return result;
-    for (const uint32_t index : of->indices) result.counts.emplace_back(int64_t{index}, 0);
+  static AggregationResult Count(const State& state, const AggregationQuery& query) {
+    AggregationResult result;
+    const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec);
+    if (spec == nullptr) return result;
+    for (const uint32_t index : spec->indices) result.counts.emplace_back(int64_t{index}, 0);
     for (const auto& [id, stored] : state.points) {
-      const NamedVector* vector = FindVector(stored.first, of->vector_name);
+      const NamedVector* vector = FindVector(stored.first, spec->vector_name);
       if (vector == nullptr || !Passes(query.filter, stored.first)) continue;
       ++result.point_count;
       const auto& indices = vector->indices;
-      for (size_t i = 0; i < of->indices.size(); ++i) {
-        const bool has = std::binary_search(indices.begin(), indices.end(), of->indices[i]);
+      for (size_t i = 0; i < spec->indices.size(); ++i) {
+        const bool has = std::binary_search(indices.begin(), indices.end(), spec->indices[i]);
         result.counts[i].second += has ? 1 : 0;
       }
     }
@@ -298,7 +300,7 @@ void FakeCluster::BeforeRead(ShardId shard, std::function<void(NodeId)> then) {
   shards_.at(shard).before_read = std::move(then);
 }
 
-void FakeCluster::HoldReplicasBut(ShardId id, NodeId node) {
+void FakeCluster::FreezeOtherReplicas(ShardId id, NodeId node) {
   MutexLock lock(mutex_);
   Shard& shard = shards_.at(id);
   for (const rpc::ShardReplica& replica : shard.info.replicas) {
@@ -603,8 +605,8 @@ FakeCluster::Shard* FakeCluster::Find(NodeId node, const rpc::ShardRoute& route,
   return &it->second;
 }
 
-const FakeCluster::State& FakeCluster::Reach(NodeId node, const rpc::ReadOptions& read,
-                                             Shard* shard) {
+const FakeCluster::State& FakeCluster::ReplicaStateFor(NodeId node, const rpc::ReadOptions& read,
+                                                       Shard* shard) {
   const auto held = shard->held.find(node);
   if (held == shard->held.end()) return shard->state;
   const bool is_enough = read.consistency == Consistency::kSession
@@ -641,9 +643,9 @@ StatusOr<WriteResult> FakeCluster::Apply(const rpc::WriteRequest& request, Shard
   } else {
     status = MakeError(Reason::kUnsupported, "not an operation of this cluster");
   }
-  const StatusOr<WriteResult> answer = status.ok() ? StatusOr<WriteResult>(result) : status;
-  shard->applied.emplace(key, answer);
-  return answer;
+  const StatusOr<WriteResult> outcome = status.ok() ? StatusOr<WriteResult>(result) : status;
+  shard->applied.emplace(key, outcome);
+  return outcome;
 }
 
 }  // namespace vectron::gateway

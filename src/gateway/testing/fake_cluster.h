@@ -41,7 +41,7 @@ class FakeCluster final : public rpc::PlacementApi {
   void BeforeRead(ShardId shard, std::function<void(NodeId)> then);
   // Freezes the shard's replicas on all nodes except `node`. Each one catches up when a read
   // requires newer data.
-  void HoldReplicasBut(ShardId shard, NodeId node);
+  void FreezeOtherReplicas(ShardId shard, NodeId node);
   // Makes `leader` the shard's leader. Writes to other nodes fail with NOT_LEADER and a hint.
   void SetLeader(ShardId shard, NodeId leader);
   // Withholds map changes from watchers until released.
@@ -108,7 +108,7 @@ class FakeCluster final : public rpc::PlacementApi {
   Shard* Find(NodeId node, const rpc::ShardRoute& route, bool is_write, Status* status)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the state of the replica on `node`, after catching it up if the read requires that.
-  const State& Reach(NodeId node, const rpc::ReadOptions& read, Shard* shard)
+  const State& ReplicaStateFor(NodeId node, const rpc::ReadOptions& read, Shard* shard)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   StatusOr<WriteResult> Apply(const rpc::WriteRequest& request, Shard* shard)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -138,18 +138,18 @@ template <typename T, typename Call>
 StatusOr<T> Await(Call call) {
   struct State {
     Mutex mutex;
-    CondVar answered;
-    std::optional<StatusOr<T>> answer ABSL_GUARDED_BY(mutex);
+    CondVar completed;
+    std::optional<StatusOr<T>> outcome ABSL_GUARDED_BY(mutex);
   };
   auto state = std::make_shared<State>();
-  call(Callback<T>([state](StatusOr<T> answer) {
+  call(Callback<T>([state](StatusOr<T> outcome) {
     MutexLock lock(state->mutex);
-    state->answer = std::move(answer);
-    state->answered.NotifyAll();
+    state->outcome = std::move(outcome);
+    state->completed.NotifyAll();
   }));
   MutexLock lock(state->mutex);
-  while (!state->answer.has_value()) state->answered.Wait(state->mutex);
-  return *std::move(state->answer);
+  while (!state->outcome.has_value()) state->completed.Wait(state->mutex);
+  return *std::move(state->outcome);
 }
 
 }  // namespace vectron::gateway

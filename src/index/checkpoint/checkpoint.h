@@ -13,7 +13,7 @@
 namespace vectron::index {
 
 // The set of slots that were live when a snapshot was taken.
-struct CheckpointCut {
+struct LiveSlots {
   uint64_t slot_count = 0;
   uint64_t live_count = 0;
   std::vector<uint64_t> live;  // One bit per slot.
@@ -29,7 +29,8 @@ struct CheckpointCut {
 // from being freed.
 class CheckpointWriter {
  public:
-  CheckpointWriter(const IndexCore& core, const CheckpointCut& cut) : core_(core), cut_(cut) {}
+  CheckpointWriter(const IndexCore& core, const LiveSlots& live_slots)
+      : core_(core), live_slots_(live_slots) {}
 
   // Returns DISK_FULL, or INTERNAL for other file system errors. A partial file is not removed.
   Status Write(const std::string& path, uint64_t bytes_per_second_max);
@@ -50,7 +51,7 @@ class CheckpointWriter {
   void CollectLinks(uint64_t first);
 
   const IndexCore& core_;
-  const CheckpointCut& cut_;
+  const LiveSlots& live_slots_;
   Counts counts_;
   std::vector<uint64_t> linked_;  // One bit per slot that was linked when writing started.
   // Buffers for the block being assembled.
@@ -90,11 +91,11 @@ class CheckpointReader {
   Status ForEachRun(const CheckpointFile& file, std::vector<Worker>* workers, ReadRun read);
   Status ReadVectors(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
   // Returns false if the vector is invalid.
-  bool PlaceRow(Slot slot, const std::byte* row, bool bytes, Worker* worker);
+  bool RestoreRow(Slot slot, const std::byte* row, bool bytes, Worker* worker);
   Status ReadLinks(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
   void ReadList(Slot slot, int level, const std::byte* stored, std::vector<Slot>* list);
-  uint64_t CheckTwins();
-  uint64_t SettleSlots();
+  uint64_t CheckDuplicates();
+  uint64_t RestoreSlotStates();
   void ChooseEntry();
 
   IndexCore& core_;

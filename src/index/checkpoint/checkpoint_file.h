@@ -45,8 +45,8 @@ class CheckpointFile {
   const std::vector<Run>& runs() const { return runs_; }
   const EndPayload& end() const { return end_; }
   // Returns a CORRUPTION error that identifies `block`.
-  Status Damaged(const Block& block, std::string_view what) const {
-    return DamagedAt(block.offset, what);
+  Status CorruptionError(const Block& block, std::string_view what) const {
+    return CorruptionErrorAt(block.offset, what);
   }
 
   Status ReadPayload(const Block& block, std::vector<std::byte>* payload) const;
@@ -54,7 +54,7 @@ class CheckpointFile {
   void WillNeed(const Block& block) const;
 
  private:
-  Status DamagedAt(uint64_t offset, std::string_view what) const;
+  Status CorruptionErrorAt(uint64_t offset, std::string_view what) const;
   Status ReadAt(uint64_t offset, void* data, uint64_t bytes, const char* what) const;
   Status ReadHeader();
   Status ReadLayout();

@@ -69,10 +69,10 @@ struct EndPayload {
 };
 
 enum SlotFlags : uint8_t {
-  kSlotPresent = 1,  // The slot holds a vector.
-  kSlotLive = 2,     // The vector was live in the snapshot.
-  kSlotLinked = 4,   // The vector is in the graph.
-  kSlotTwin = 8,     // The vector equals its parent's and is chained to it.
+  kSlotPresent = 1,    // The slot holds a vector.
+  kSlotLive = 2,       // The vector was live in the snapshot.
+  kSlotLinked = 4,     // The vector is in the graph.
+  kSlotDuplicate = 8,  // The vector equals its parent's and is chained to it.
 };
 
 }  // namespace vectron::index

@@ -30,7 +30,7 @@ struct alignas(64) CheckpointReader::Worker {
   std::vector<Slot> list;
   std::vector<float> vector;
   uint64_t present_count = 0;
-  uint64_t misfit_count = 0;  // Components outside the quantizer's ranges.
+  uint64_t out_of_range_count = 0;  // Components outside the quantizer's ranges.
   uint64_t linked_count = 0;
 };
 
@@ -56,12 +56,12 @@ Status CheckpointReader::Read(const std::string& path) {
   Worker total;
   for (const Worker& worker : workers) {
     total.present_count += worker.present_count;
-    total.misfit_count += worker.misfit_count;
+    total.out_of_range_count += worker.out_of_range_count;
     total.linked_count += worker.linked_count;
   }
-  core_.codes.FinishRestore(total.present_count, total.misfit_count);
-  const uint64_t lost_count = CheckTwins();
-  const uint64_t live_count = SettleSlots();
+  core_.codes.FinishRestore(total.present_count, total.out_of_range_count);
+  const uint64_t lost_count = CheckDuplicates();
+  const uint64_t live_count = RestoreSlotStates();
   core_.live_count.store(live_count);
   core_.linked_count.store(total.linked_count - lost_count);
   const EndPayload& end = file.end();
@@ -70,7 +70,7 @@ Status CheckpointReader::Read(const std::string& path) {
     return Corruption(fmt::format("checkpoint {}: the blocks do not add up", path));
   }
   ChooseEntry();
-  TreeRestorer(core_.graph, slot_count_).Run();
+  SpanningTreeRestorer(core_.graph, slot_count_).Run();
   return OkStatus();
 }
 
@@ -117,7 +117,7 @@ Status CheckpointReader::ReadRanges(const CheckpointFile& file) {
   RangesPrefix prefix;
   if (payload.size() != sizeof(prefix) + 2 * dimension * sizeof(float) ||
       core_.options.quantization != Quantization::kSq8) {
-    return file.Damaged(block, "ranges that do not belong to such an index");
+    return file.CorruptionError(block, "ranges that do not belong to such an index");
   }
   std::memcpy(&prefix, payload.data(), sizeof(prefix));
   std::vector<float> low(dimension);
@@ -129,10 +129,10 @@ Status CheckpointReader::ReadRanges(const CheckpointFile& file) {
   for (size_t d = 0; d < dimension; ++d) {
     const bool fits = integral ? low[d] == 0 && range[d] == 255
                                : std::isfinite(low[d]) && std::isfinite(range[d]) && range[d] >= 0;
-    if (!fits) return file.Damaged(block, "ranges that no data has");
+    if (!fits) return file.CorruptionError(block, "ranges that no data has");
   }
   if (prefix.sample_count == 0 || (integral && core_.options.metric == Metric::kCosine)) {
-    return file.Damaged(block, "ranges that no data has");
+    return file.CorruptionError(block, "ranges that no data has");
   }
   Sq8Quantizer quantizer(core_.options.metric, std::move(low), std::move(range), integral,
                          core_.space.kernels());
@@ -175,18 +175,18 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
   uint64_t present = 0;
   for (uint64_t i = 0; i < count; ++i) {
     // An absent slot is neither live nor linked. A present slot is at least one of the two.
-    const int twin = flags[i] & kSlotLinked ? flags[i] & kSlotTwin : 0;
-    const int rest = flags[i] - twin;
+    const int duplicate = flags[i] & kSlotLinked ? flags[i] & kSlotDuplicate : 0;
+    const int rest = flags[i] - duplicate;
     const bool valid = rest == 0 || rest == (kSlotPresent | kSlotLive) ||
                        rest == (kSlotPresent | kSlotLinked) ||
                        rest == (kSlotPresent | kSlotLive | kSlotLinked);
-    if (!valid) return file.Damaged(block, "slots in a state that does not exist");
+    if (!valid) return file.CorruptionError(block, "slots in a state that does not exist");
     present += flags[i] != 0;
   }
   const bool bytes = block.header.type == BlockType::kBytes;
   const uint64_t row_bytes = core_.options.dimension * (bytes ? 1 : sizeof(float));
   if (payload.size() - count != present * (sizeof(uint64_t) + row_bytes)) {
-    return file.Damaged(block, "more or fewer vectors than slots in use");
+    return file.CorruptionError(block, "more or fewer vectors than slots in use");
   }
   worker->present_count += present;
   const std::byte* label_at = payload.data() + count;
@@ -197,15 +197,15 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
     flags_[slot].store(flags[i], std::memory_order_relaxed);
     std::memcpy(&core_.labels[slot], label_at, sizeof(uint64_t));
     label_at += sizeof(uint64_t);
-    if (!PlaceRow(slot, row, bytes, worker)) {
-      return file.Damaged(block, "a vector that nobody can have put");
+    if (!RestoreRow(slot, row, bytes, worker)) {
+      return file.CorruptionError(block, "a vector that nobody can have put");
     }
     row += row_bytes;
   }
   return OkStatus();
 }
 
-bool CheckpointReader::PlaceRow(Slot slot, const std::byte* row, bool bytes, Worker* worker) {
+bool CheckpointReader::RestoreRow(Slot slot, const std::byte* row, bool bytes, Worker* worker) {
   worker->vector.resize(core_.options.dimension);
   if (bytes) {
     const auto* values = reinterpret_cast<const uint8_t*>(row);
@@ -217,7 +217,7 @@ bool CheckpointReader::PlaceRow(Slot slot, const std::byte* row, bool bytes, Wor
     core_.vectors.Restore(slot, worker->vector.data());
   }
   if (!core_.space.Validate(worker->vector, "vector").ok()) return false;
-  worker->misfit_count += core_.codes.RestoreCode(slot, worker->vector.data());
+  worker->out_of_range_count += core_.codes.RestoreCode(slot, worker->vector.data());
   return true;
 }
 
@@ -234,7 +234,8 @@ Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointF
     const bool linked = flags & kSlotLinked;
     worker->linked_count += linked;
     if (linked) {
-      if (payload.size() - at < sizeof(Slot)) return file.Damaged(block, "fewer links than nodes");
+      if (payload.size() - at < sizeof(Slot))
+        return file.CorruptionError(block, "fewer links than nodes");
       Slot parent = kNoSlot;
       std::memcpy(&parent, payload.data() + at, sizeof(parent));
       at += sizeof(parent);
@@ -242,10 +243,10 @@ Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointF
     }
     for (int level = 0; level <= core_.graph.LevelOf(slot); ++level) {
       worker->list.clear();
-      if (linked && !(flags & kSlotTwin)) {
+      if (linked && !(flags & kSlotDuplicate)) {
         const size_t degree_max = core_.graph.degree_max(level);
         if (payload.size() - at < degree_max * sizeof(Slot)) {
-          return file.Damaged(block, "fewer links than nodes");
+          return file.CorruptionError(block, "fewer links than nodes");
         }
         ReadList(slot, level, payload.data() + at, &worker->list);
         at += degree_max * sizeof(Slot);
@@ -253,7 +254,7 @@ Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointF
       core_.graph.SetLinks(slot, level, worker->list);
     }
   }
-  return at == payload.size() ? OkStatus() : file.Damaged(block, "more links than nodes");
+  return at == payload.size() ? OkStatus() : file.CorruptionError(block, "more links than nodes");
 }
 
 // Drops dangling links, such as those to vectors added after the snapshot. A list that changed
@@ -270,7 +271,7 @@ void CheckpointReader::ReadList(Slot slot, int level, const std::byte* stored,
     ++before;
     if (to >= slot_count_ || to == slot) continue;
     const uint8_t flags = flags_[to].load(std::memory_order_relaxed);
-    if ((flags & (kSlotLinked | kSlotTwin)) != kSlotLinked) continue;
+    if ((flags & (kSlotLinked | kSlotDuplicate)) != kSlotLinked) continue;
     if (level > 0 && core_.graph.LevelOf(to) < level) continue;
     list->push_back(to);
   }
@@ -282,21 +283,21 @@ void CheckpointReader::ReadList(Slot slot, int level, const std::byte* stored,
 
 // Marks a duplicate as unlinked if its parent is missing or was reused for another vector while the
 // file was written. Returns the number of such nodes.
-uint64_t CheckpointReader::CheckTwins() {
+uint64_t CheckpointReader::CheckDuplicates() {
   uint64_t lost_count = 0;
   for (uint64_t i = 0; i < slot_count_; ++i) {
     const auto slot = static_cast<Slot>(i);
     const uint8_t flags = flags_[slot].load(std::memory_order_relaxed);
-    if (!(flags & kSlotTwin)) continue;
+    if (!(flags & kSlotDuplicate)) continue;
     const Slot parent = core_.graph.Parent(slot);
     const int parent_flags =
         parent < slot_count_ ? flags_[parent].load(std::memory_order_relaxed) : 0;
-    if ((parent_flags & (kSlotLinked | kSlotTwin)) == kSlotLinked &&
+    if ((parent_flags & (kSlotLinked | kSlotDuplicate)) == kSlotLinked &&
         core_.vectors.Equal(slot, parent)) {
       continue;
     }
     core_.graph.SetParent(slot, kNoSlot);
-    flags_[slot].store(flags & ~(kSlotLinked | kSlotTwin), std::memory_order_relaxed);
+    flags_[slot].store(flags & ~(kSlotLinked | kSlotDuplicate), std::memory_order_relaxed);
     ++lost_count;
   }
   return lost_count;
@@ -304,7 +305,7 @@ uint64_t CheckpointReader::CheckTwins() {
 
 // Called after the last block. Sets the state of every slot, adds unlinked and weakly linked
 // vectors to the unindexed queue, and returns the number of live vectors.
-uint64_t CheckpointReader::SettleSlots() {
+uint64_t CheckpointReader::RestoreSlotStates() {
   uint64_t live_count = 0;
   uint64_t pending = 0;
   for (uint64_t i = 0; i < slot_count_; ++i) {
@@ -321,8 +322,8 @@ uint64_t CheckpointReader::SettleSlots() {
     core_.graph.RestoreState(
         slot, static_cast<uint8_t>(Graph::kUsed | (linked ? Graph::kLinked : 0) |
                                    (live ? 0 : Graph::kDead) | (weak ? Graph::kWeak : 0) |
-                                   (flags & kSlotTwin ? Graph::kTwin : 0) |
-                                   (settled ? Graph::kSettled : 0)));
+                                   (flags & kSlotDuplicate ? Graph::kDuplicate : 0) |
+                                   (settled ? Graph::kDequeued : 0)));
     if (live) {
       core_.live.Set(slot);
       ++live_count;
@@ -330,7 +331,7 @@ uint64_t CheckpointReader::SettleSlots() {
     } else {
       dead_.push_back(slot);
     }
-    if (!settled) core_.tail.Append(slot);
+    if (!settled) core_.unindexed.Append(slot);
   }
   core_.pending_count.store(pending);
   return live_count;
@@ -338,16 +339,16 @@ uint64_t CheckpointReader::SettleSlots() {
 
 void CheckpointReader::ChooseEntry() {
   Graph::Entry best;
-  bool best_lives = false;
+  bool best_is_live = false;
   for (uint64_t i = 0; i < slot_count_; ++i) {
     const auto slot = static_cast<Slot>(i);
     const uint8_t flags = flags_[slot].load(std::memory_order_relaxed);
-    if ((flags & (kSlotLinked | kSlotTwin)) != kSlotLinked) continue;
-    const bool lives = flags & kSlotLive;
+    if ((flags & (kSlotLinked | kSlotDuplicate)) != kSlotLinked) continue;
+    const bool is_live = flags & kSlotLive;
     const int level = core_.graph.LevelOf(slot);
-    if (best.slot == kNoSlot || std::pair(lives, level) > std::pair(best_lives, best.level)) {
+    if (best.slot == kNoSlot || std::pair(is_live, level) > std::pair(best_is_live, best.level)) {
       best = {slot, level};
-      best_lives = lives;
+      best_is_live = is_live;
     }
   }
   core_.graph.set_entry(best);

@@ -78,7 +78,7 @@ class CheckpointRuns : public ::testing::Test {
     index_->LinkPending(1500);
     for (size_t i = 0; i < slots.size(); i += 7) index_->Delete(slots[i]);
     const TempFile file;
-    ASSERT_TRUE(index_->WriteCheckpoint(*index_->Cut(), file.path(), 0).ok());
+    ASSERT_TRUE(index_->WriteCheckpoint(*index_->TakeSnapshot(), file.path(), 0).ok());
     content_ = new std::string(ReadFile(file.path()));
   }
   static void TearDownTestSuite() {
@@ -119,7 +119,7 @@ Vectors* CheckpointRuns::vectors_ = nullptr;
 VectorIndex* CheckpointRuns::index_ = nullptr;
 std::string* CheckpointRuns::content_ = nullptr;
 
-TEST_F(CheckpointRuns, AreAsTheTestsSuppose) {
+TEST_F(CheckpointRuns, FixtureHasExpectedLayout) {
   const Parts parts = PartsOf(*content_);
   ASSERT_EQ(parts.blocks.size(), 1 + 2 * kRuns + 1);
   EXPECT_EQ(parts.blocks[0].header.type, BlockType::kRanges);
@@ -130,7 +130,7 @@ TEST_F(CheckpointRuns, AreAsTheTestsSuppose) {
   EXPECT_TRUE(FileOf(parts) == *content_);
 }
 
-TEST_F(CheckpointRuns, AreAllLoaded) {
+TEST_F(CheckpointRuns, LoadsAllRuns) {
   const auto index = Load(*content_);
   ASSERT_TRUE(index.ok()) << index.status();
   for (size_t i = 0; i < vectors_->size(); ++i) {
@@ -148,7 +148,7 @@ TEST_F(CheckpointRuns, AreAllLoaded) {
   EXPECT_GE(RecallAt10(**index, queries, 64), RecallAt10(*index_, queries, 64) - 0.03);
 }
 
-TEST_F(CheckpointRuns, InAnotherOrderAreRefused) {
+TEST_F(CheckpointRuns, RejectsReorderedRuns) {
   for (size_t run = 0; run + 1 < kRuns; ++run) {
     ExpectCorrupt([&](Parts* parts) {
       std::swap(parts->blocks[VectorsOf(run)], parts->blocks[VectorsOf(run + 1)]);
@@ -163,7 +163,7 @@ TEST_F(CheckpointRuns, InAnotherOrderAreRefused) {
   }
 }
 
-TEST_F(CheckpointRuns, ThatLieAboutTheirSlotsAreRefused) {
+TEST_F(CheckpointRuns, RejectsWrongSlotRanges) {
   for (const size_t run : {size_t{0}, kRuns / 2, kRuns - 1}) {
     for (const int64_t by : {-1, 1}) {
       for (const bool vectors : {false, true}) {
@@ -194,7 +194,7 @@ TEST_F(CheckpointRuns, ThatLieAboutTheirSlotsAreRefused) {
   }
 }
 
-TEST_F(CheckpointRuns, TooFewOrTooManyAreRefused) {
+TEST_F(CheckpointRuns, RejectsMissingOrExtraRuns) {
   for (const size_t run : {size_t{0}, kRuns / 2, kRuns - 1}) {
     const auto at = static_cast<std::ptrdiff_t>(VectorsOf(run));
     ExpectCorrupt([&](Parts* parts) {
@@ -222,7 +222,7 @@ TEST_F(CheckpointRuns, TooFewOrTooManyAreRefused) {
 }
 
 // The thread that finds the corruption stops the others, and its error is returned.
-TEST_F(CheckpointRuns, DamageInAnyOfThemIsDetected) {
+TEST_F(CheckpointRuns, DetectsCorruptionInAnyRun) {
   Random random(1);
   size_t at = sizeof(CheckpointHeader);
   for (const Block& block : PartsOf(*content_).blocks) {
@@ -240,7 +240,7 @@ TEST_F(CheckpointRuns, DamageInAnyOfThemIsDetected) {
 }
 
 // Links point to both earlier and later runs.
-TEST_F(CheckpointRuns, LinksAreLookedAtWhenAllVectorsAreThere) {
+TEST_F(CheckpointRuns, PreservesLinksAcrossRuns) {
   uint64_t forward_count = 0;
   uint64_t backward_count = 0;
   const Block block = PartsOf(*content_).blocks[LinksOf(1)];
@@ -256,7 +256,7 @@ TEST_F(CheckpointRuns, LinksAreLookedAtWhenAllVectorsAreThere) {
   // Rewriting the loaded index preserves all of these links.
   const auto index = Load(*content_);
   ASSERT_TRUE(index.ok()) << index.status();
-  ASSERT_TRUE((*index)->WriteCheckpoint(*(*index)->Cut(), file_.path(), 0).ok());
+  ASSERT_TRUE((*index)->WriteCheckpoint(*(*index)->TakeSnapshot(), file_.path(), 0).ok());
   EXPECT_TRUE(PartsOf(ReadFile(file_.path())).blocks[LinksOf(1)].payload == block.payload);
 }
 

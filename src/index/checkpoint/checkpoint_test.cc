@@ -38,8 +38,8 @@ IndexOptions OptionsOf(uint32_t dimension, Metric metric = Metric::kL2,
 }
 
 void Write(VectorIndex& index, const std::string& path) {
-  const auto watermark = index.Cut();
-  ASSERT_TRUE(index.WriteCheckpoint(*watermark, path, 0).ok());
+  const auto snapshot = index.TakeSnapshot();
+  ASSERT_TRUE(index.WriteCheckpoint(*snapshot, path, 0).ok());
 }
 
 std::map<Slot, std::pair<uint64_t, std::vector<float>>> ContentOf(const VectorIndex& index) {
@@ -68,7 +68,7 @@ std::unique_ptr<VectorIndex> MixedIndex(const IndexOptions& options, bool bytes)
   return index;
 }
 
-TEST(Checkpoint, GivesBackWhatWasThere) {
+TEST(Checkpoint, RoundTripPreservesContents) {
   for (const Metric metric : kMetrics) {
     for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
       for (const bool bytes : {false, true}) {
@@ -104,7 +104,7 @@ TEST(Checkpoint, GivesBackWhatWasThere) {
 
 // Flags, labels, vectors, ranges and links all survive a round trip. The first file may differ
 // because it can contain links that the reader drops.
-TEST(Checkpoint, WrittenAgainItIsTheSame) {
+TEST(Checkpoint, RewritingLoadedIndexGivesIdenticalFile) {
   for (const Metric metric : kMetrics) {
     for (const bool bytes : {false, true}) {
       const IndexOptions options = OptionsOf(20, metric);
@@ -121,10 +121,10 @@ TEST(Checkpoint, WrittenAgainItIsTheSame) {
   }
 }
 
-TEST(Checkpoint, HoldsTheMomentOfTheCut) {
+TEST(Checkpoint, ContainsStateAsOfSnapshot) {
   const IndexOptions options = OptionsOf(16);
   const auto index = MixedIndex(options, false);
-  const auto watermark = index->Cut();
+  const auto snapshot = index->TakeSnapshot();
   const auto expected = ContentOf(*index);
   // Replace all vectors several times after the snapshot.
   std::vector<Slot> slots;
@@ -136,7 +136,7 @@ TEST(Checkpoint, HoldsTheMomentOfTheCut) {
     ConsolidateAll(*index);
   }
   const TempFile file;
-  ASSERT_TRUE(index->WriteCheckpoint(*watermark, file.path(), 0).ok());
+  ASSERT_TRUE(index->WriteCheckpoint(*snapshot, file.path(), 0).ok());
   const auto loaded = VectorIndex::Load(options, file.path());
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   EXPECT_EQ(ContentOf(**loaded), expected);
@@ -144,28 +144,28 @@ TEST(Checkpoint, HoldsTheMomentOfTheCut) {
   EXPECT_GE(RecallAt10(**loaded, ClusteredVectors(50, 16, 3), 200), 0.97);
 }
 
-TEST(Checkpoint, SlotsAreFreedAfterTheWatermark) {
+TEST(Checkpoint, FreesSlotsAfterSnapshotIsReleased) {
   const auto index = MakeIndex(OptionsOf(8));
   const auto slots = PutAll(*index, ClusteredVectors(100, 8, 1));
   LinkAll(*index);
-  auto watermark = index->Cut();
+  auto snapshot = index->TakeSnapshot();
   for (const Slot slot : slots) index->Delete(slot);
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, 100u);
-  watermark.reset();
+  snapshot.reset();
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, 0u);
 }
 
 // A long-running checkpoint does not pin vectors that were put and deleted after its snapshot.
-TEST(Checkpoint, AWatermarkKeepsNothingButItsCut) {
+TEST(Checkpoint, SnapshotPinsOnlyItsOwnSlots) {
   constexpr size_t kCount = 500;
   const IndexOptions options = OptionsOf(8);
   const auto index = MakeIndex(options);
   std::vector<Slot> slots = PutAll(*index, ClusteredVectors(kCount, 8, 1));
   LinkAll(*index);
   const auto expected = ContentOf(*index);
-  auto watermark = index->Cut();
+  auto snapshot = index->TakeSnapshot();
   for (uint64_t round = 0; round < 8; ++round) {
     const Vectors others = ClusteredVectors(kCount, 8, 2 + round);
     for (size_t i = 0; i < kCount; ++i) {
@@ -177,14 +177,14 @@ TEST(Checkpoint, AWatermarkKeepsNothingButItsCut) {
   // Allow for the snapshot, the live vectors, and as many again that are deleted or unindexed.
   EXPECT_LE(index->Stats().slot_count, 4 * kCount);
   const TempFile file;
-  ASSERT_TRUE(index->WriteCheckpoint(*watermark, file.path(), 0).ok());
+  ASSERT_TRUE(index->WriteCheckpoint(*snapshot, file.path(), 0).ok());
   const auto loaded = VectorIndex::Load(options, file.path());
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   EXPECT_EQ(ContentOf(**loaded), expected);
   // A second snapshot still pins its slots after the first is released.
   const auto then = ContentOf(*index);
-  auto second = index->Cut();
-  watermark.reset();
+  auto second = index->TakeSnapshot();
+  snapshot.reset();
   for (const Slot slot : slots) index->Delete(slot);
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, kCount);
@@ -197,7 +197,7 @@ TEST(Checkpoint, AWatermarkKeepsNothingButItsCut) {
   EXPECT_EQ(index->Stats().deleted_count, 0u);
 }
 
-TEST(Checkpoint, OfAnEmptyIndex) {
+TEST(Checkpoint, HandlesEmptyIndex) {
   const IndexOptions options = OptionsOf(8);
   const TempFile file;
   Write(*MakeIndex(options), file.path());
@@ -209,7 +209,7 @@ TEST(Checkpoint, OfAnEmptyIndex) {
   EXPECT_GE(RecallAt10(**loaded, ClusteredVectors(20, 8, 2), 100), 0.99);
 }
 
-TEST(Checkpoint, OfAnIndexThatWasNeverLinked) {
+TEST(Checkpoint, HandlesIndexWithoutGraph) {
   const IndexOptions options = OptionsOf(8);
   const auto index = MakeIndex(options);
   PutAll(*index, ClusteredVectors(100, 8, 1));
@@ -221,28 +221,28 @@ TEST(Checkpoint, OfAnIndexThatWasNeverLinked) {
   EXPECT_EQ((*loaded)->Stats().pending_count, 100u);
 }
 
-TEST(Checkpoint, KeepsToTheRate) {
+TEST(Checkpoint, RespectsRateLimit) {
   const auto index = MakeIndex(OptionsOf(64));
   PutAll(*index, ClusteredVectors(2000, 64, 1));
   const TempFile file;
-  const auto watermark = index->Cut();
+  const auto snapshot = index->TakeSnapshot();
   const TimePoint start = SystemClock().Now();
-  ASSERT_TRUE(index->WriteCheckpoint(*watermark, file.path(), 4'000'000).ok());
+  ASSERT_TRUE(index->WriteCheckpoint(*snapshot, file.path(), 4'000'000).ok());
   EXPECT_GE(SystemClock().Now() - start, std::chrono::milliseconds(100));
 }
 
-TEST(Checkpoint, AFileThatCannotBeWrittenOrReadIsNamed) {
+TEST(Checkpoint, IoErrorNamesFile) {
   const auto index = MakeIndex(OptionsOf(8));
-  const auto watermark = index->Cut();
+  const auto snapshot = index->TakeSnapshot();
   const TempFile file;
   const std::string path = file.path() + "/no/such/folder";
-  EXPECT_THAT(std::string(index->WriteCheckpoint(*watermark, path, 0).message()), HasSubstr(path));
+  EXPECT_THAT(std::string(index->WriteCheckpoint(*snapshot, path, 0).message()), HasSubstr(path));
   EXPECT_THAT(std::string(VectorIndex::Load(OptionsOf(8), path).status().message()),
               HasSubstr(path));
-  EXPECT_EQ(ReasonOf(index->WriteCheckpoint(*watermark, "/dev/full", 0)), Reason::kDiskFull);
+  EXPECT_EQ(ReasonOf(index->WriteCheckpoint(*snapshot, "/dev/full", 0)), Reason::kDiskFull);
 }
 
-TEST(Checkpoint, OtherOptionsAreRefusedByName) {
+TEST(Checkpoint, RejectsMismatchedOptionsByName) {
   IndexOptions options = OptionsOf(8);
   const TempFile file;
   Write(*MixedIndex(options, false), file.path());
@@ -262,9 +262,9 @@ TEST(Checkpoint, OtherOptionsAreRefusedByName) {
   EXPECT_THAT(error_of(other), HasSubstr("seed"));
 }
 
-class Damage : public ::testing::Test {
+class CheckpointCorruption : public ::testing::Test {
  protected:
-  Damage() : options_(OptionsOf(6)) {
+  CheckpointCorruption() : options_(OptionsOf(6)) {
     Write(*MixedIndex(options_, false), file_.path());
     content_ = ReadFile(file_.path());
     // Find the offset of each block.
@@ -302,9 +302,9 @@ class Damage : public ::testing::Test {
   std::vector<size_t> blocks_;
 };
 
-TEST_F(Damage, NoneIsLoadable) { EXPECT_EQ(LoadOf(content_), Reason::kNone); }
+TEST_F(CheckpointCorruption, IntactFileLoads) { EXPECT_EQ(LoadOf(content_), Reason::kNone); }
 
-TEST_F(Damage, AnyTruncationIsDetected) {
+TEST_F(CheckpointCorruption, AnyTruncationIsDetected) {
   std::vector<size_t> lengths = {0, 1, 8, sizeof(CheckpointHeader) - 1, content_.size() - 1};
   for (const size_t block : blocks_) {
     for (const size_t offset :
@@ -320,7 +320,7 @@ TEST_F(Damage, AnyTruncationIsDetected) {
   EXPECT_EQ(LoadOf(content_ + "x"), Reason::kCorruption);
 }
 
-TEST_F(Damage, AnyFlippedBitIsDetected) {
+TEST_F(CheckpointCorruption, AnyFlippedBitIsDetected) {
   Random random(1);
   std::vector<size_t> places;
   for (size_t i = 0; i < sizeof(CheckpointHeader); ++i) places.push_back(i);
@@ -337,7 +337,7 @@ TEST_F(Damage, AnyFlippedBitIsDetected) {
   }
 }
 
-TEST_F(Damage, AMissingOrRepeatedBlockIsDetected) {
+TEST_F(CheckpointCorruption, AMissingOrRepeatedBlockIsDetected) {
   for (size_t i = 0; i < blocks_.size(); ++i) {
     const size_t begin = blocks_[i];
     const size_t end = i + 1 < blocks_.size() ? blocks_[i + 1] : content_.size();
@@ -346,7 +346,7 @@ TEST_F(Damage, AMissingOrRepeatedBlockIsDetected) {
   }
 }
 
-TEST_F(Damage, AnotherVersionIsRefusedAsSuch) {
+TEST_F(CheckpointCorruption, OtherVersionIsIncompatibleFormat) {
   std::string other = content_;
   CheckpointHeader header;
   std::memcpy(&header, other.data(), sizeof(header));
@@ -357,38 +357,41 @@ TEST_F(Damage, AnotherVersionIsRefusedAsSuch) {
 }
 
 // With valid checksums, only the reader's own validation can detect the corruption.
-TEST_F(Damage, ForgedContentIsRefused) {
-  const auto refused = [&](size_t block, const std::function<void(BlockHeader*, char*)>& change) {
+TEST_F(CheckpointCorruption, RejectsInvalidContentWithValidChecksums) {
+  const auto expect_rejected = [&](size_t block,
+                                   const std::function<void(BlockHeader*, char*)>& change) {
     EXPECT_EQ(LoadOf(Forged(block, change)), Reason::kCorruption) << block;
   };
   constexpr size_t kRanges = 0;
   constexpr size_t kVectors = 1;
   constexpr size_t kLinks = 2;
   for (size_t block = 0; block < blocks_.size(); ++block) {
-    refused(block, [](BlockHeader* header, char*) { header->type = BlockType{77}; });
-    refused(block, [](BlockHeader* header, char*) { header->payload_bytes = ~uint64_t{0}; });
+    expect_rejected(block, [](BlockHeader* header, char*) { header->type = BlockType{77}; });
+    expect_rejected(block,
+                    [](BlockHeader* header, char*) { header->payload_bytes = ~uint64_t{0}; });
   }
-  refused(kRanges, [](BlockHeader*, char* payload) {
+  expect_rejected(kRanges, [](BlockHeader*, char* payload) {
     const float nan = std::numeric_limits<float>::quiet_NaN();
     std::memcpy(payload + sizeof(RangesPrefix), &nan, sizeof(nan));
   });
   for (const uint64_t count : {uint64_t{0}, uint64_t{1} << 40, ~uint64_t{0}}) {
     for (const size_t block : {kVectors, kLinks}) {
-      refused(block, [&](BlockHeader* header, char*) { header->slot_count = count; });
+      expect_rejected(block, [&](BlockHeader* header, char*) { header->slot_count = count; });
     }
   }
-  refused(kVectors, [](BlockHeader* header, char*) { header->first_slot = 1; });
+  expect_rejected(kVectors, [](BlockHeader* header, char*) { header->first_slot = 1; });
   for (const int flags : {2, 3 + 4 + 8, 1, 4, 0}) {
-    refused(kVectors, [&](BlockHeader*, char* payload) { payload[1] = static_cast<char>(flags); });
+    expect_rejected(kVectors,
+                    [&](BlockHeader*, char* payload) { payload[1] = static_cast<char>(flags); });
   }
-  refused(kVectors, [](BlockHeader* header, char* payload) {
+  expect_rejected(kVectors, [](BlockHeader* header, char* payload) {
     const float infinity = std::numeric_limits<float>::infinity();
     std::memcpy(payload + header->payload_bytes - sizeof(infinity), &infinity, sizeof(infinity));
   });
 }
 
 // If a list shrinks while it is being written, stale entries can follow its terminator.
-TEST_F(Damage, LinksAfterTheEndOfAListAreDropped) {
+TEST_F(CheckpointCorruption, LinksAfterTheEndOfAListAreDropped) {
   const std::string forged = Forged(2, [](BlockHeader* header, char* payload) {
     for (size_t at = 0; at + sizeof(Slot) <= header->payload_bytes; at += sizeof(Slot)) {
       Slot link = kNoSlot;
@@ -406,7 +409,7 @@ TEST_F(Damage, LinksAfterTheEndOfAListAreDropped) {
   EXPECT_GE(RecallAt10(**loaded, ClusteredVectors(50, 6, 3), 200), 0.95);
 }
 
-TEST_F(Damage, LinksToNowhereAreDropped) {
+TEST_F(CheckpointCorruption, DanglingLinksAreDropped) {
   const std::string forged = Forged(2, [](BlockHeader* header, char* payload) {
     Random random(1);
     for (size_t at = 0; at + sizeof(Slot) <= header->payload_bytes; at += sizeof(Slot)) {

@@ -42,14 +42,14 @@ class CheckpointWriter::File {
     header.header_hash = XXH3_64bits(&header, offsetof(BlockHeader, header_hash));
     VECTRON_RETURN_IF_ERROR(file_.Write(
         {BytesOf(header), std::span(static_cast<const std::byte*>(payload), payload_bytes)}));
-    file_.KeepToRate();
+    file_.Throttle();
     return OkStatus();
   }
 
   Status Sync() { return file_.Sync(); }
 
  private:
-  PacedFile file_;
+  RateLimitedFile file_;
 };
 
 Status CheckpointWriter::Write(const std::string& path, uint64_t bytes_per_second_max) {
@@ -65,27 +65,28 @@ Status CheckpointWriter::Write(const std::string& path, uint64_t bytes_per_secon
   header.metric = static_cast<uint8_t>(options.metric);
   header.quantization = static_cast<uint8_t>(options.quantization);
   header.seed = options.seed;
-  header.slot_count = cut_.slot_count;
-  header.live_count = cut_.live_count;
+  header.slot_count = live_slots_.slot_count;
+  header.live_count = live_slots_.live_count;
   VECTRON_RETURN_IF_ERROR(file.WriteHeader(header));
   VECTRON_RETURN_IF_ERROR(WriteRanges(&file));
 
   const uint64_t row_bytes = options.dimension * sizeof(float);
   const uint64_t slots_per_block = std::clamp<uint64_t>(kBlockBytes / row_bytes, 1, kBlockSlotsMax);
-  for (uint64_t first = 0; first < cut_.slot_count; first += slots_per_block) {
+  for (uint64_t first = 0; first < live_slots_.slot_count; first += slots_per_block) {
     VECTRON_RETURN_IF_ERROR(
-        WriteSlots(first, std::min(slots_per_block, cut_.slot_count - first), &file));
+        WriteSlots(first, std::min(slots_per_block, live_slots_.slot_count - first), &file));
   }
   const EndPayload end{counts_.blocks, counts_.live, counts_.present, counts_.linked};
-  VECTRON_RETURN_IF_ERROR(file.WriteBlock(BlockType::kEnd, cut_.slot_count, 0, &end, sizeof(end)));
+  VECTRON_RETURN_IF_ERROR(
+      file.WriteBlock(BlockType::kEnd, live_slots_.slot_count, 0, &end, sizeof(end)));
   return file.Sync();
 }
 
 // Only nodes linked before the first list is written count as linked. The incoming links of later
 // nodes might belong in lists that were already written.
 void CheckpointWriter::FindLinked() {
-  linked_.assign((cut_.slot_count + 63) / 64, 0);
-  for (uint64_t slot = 0; slot < cut_.slot_count; ++slot) {
+  linked_.assign((live_slots_.slot_count + 63) / 64, 0);
+  for (uint64_t slot = 0; slot < live_slots_.slot_count; ++slot) {
     const uint64_t linked = (core_.graph.State(static_cast<Slot>(slot)) & Graph::kLinked) != 0;
     linked_[slot >> 6] |= linked << (slot & 63);
   }
@@ -118,7 +119,7 @@ Status CheckpointWriter::WriteSlots(uint64_t first, uint64_t count, File* file) 
   payload_.clear();
   Append(&payload_, flags_.data(), flags_.size());
   Append(&payload_, labels_.data(), labels_.size() * sizeof(uint64_t));
-  const bool bytes = HoldsBytes(rows_.data(), rows_.size());
+  const bool bytes = FitsInBytes(rows_.data(), rows_.size());
   if (bytes) {
     const size_t start = payload_.size();
     payload_.resize(start + rows_.size());
@@ -142,11 +143,11 @@ void CheckpointWriter::CollectVectors(uint64_t first, uint64_t count) {
     const auto slot = static_cast<Slot>(first + i);
     const uint8_t state = core_.graph.State(slot);
     const bool linked = (linked_[slot >> 6] >> (slot & 63)) & 1 && (state & Graph::kLinked);
-    const bool live = cut_.Live(slot);
+    const bool live = live_slots_.Live(slot);
     if (!live && !(linked && (state & Graph::kDead))) continue;
-    const bool twin = linked && (state & Graph::kTwin);
+    const bool duplicate = linked && (state & Graph::kDuplicate);
     flags_[i] = static_cast<uint8_t>(kSlotPresent | (live ? kSlotLive : 0) |
-                                     (linked ? kSlotLinked : 0) | (twin ? kSlotTwin : 0));
+                                     (linked ? kSlotLinked : 0) | (duplicate ? kSlotDuplicate : 0));
     labels_.push_back(core_.labels[slot]);
     const float* vector = core_.vectors.Vector(slot, &vector_);
     rows_.insert(rows_.end(), vector, vector + vector_.size());
@@ -162,7 +163,7 @@ void CheckpointWriter::CollectLinks(uint64_t first) {
     if (!(flags_[i] & kSlotLinked)) continue;
     const auto slot = static_cast<Slot>(first + i);
     links_.push_back(core_.graph.Parent(slot));
-    if (flags_[i] & kSlotTwin) continue;
+    if (flags_[i] & kSlotDuplicate) continue;
     for (int level = 0; level <= core_.graph.LevelOf(slot); ++level) {
       const std::atomic<Slot>* links = core_.graph.Links(slot, level);
       for (uint32_t l = 0; l < core_.graph.degree_max(level); ++l) {

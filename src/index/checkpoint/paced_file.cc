@@ -9,16 +9,16 @@
 
 namespace vectron::index {
 
-PacedFile::~PacedFile() {
+RateLimitedFile::~RateLimitedFile() {
   if (fd_ >= 0) close(fd_);
 }
 
-Status PacedFile::Open() {
+Status RateLimitedFile::Open() {
   fd_ = open(path_.c_str(), O_CREAT | O_TRUNC | O_WRONLY | O_CLOEXEC, 0644);
   return fd_ >= 0 ? OkStatus() : Error("create");
 }
 
-Status PacedFile::Write(std::initializer_list<std::span<const std::byte>> parts) {
+Status RateLimitedFile::Write(std::initializer_list<std::span<const std::byte>> parts) {
   for (std::span<const std::byte> part : parts) {
     while (!part.empty()) {
       const ssize_t written = write(fd_, part.data(), part.size());
@@ -33,7 +33,7 @@ Status PacedFile::Write(std::initializer_list<std::span<const std::byte>> parts)
   return OkStatus();
 }
 
-void PacedFile::KeepToRate() {
+void RateLimitedFile::Throttle() {
   if (bytes_per_second_max_ == 0) return;
   const double seconds = static_cast<double>(bytes_) / static_cast<double>(bytes_per_second_max_);
   const TimePoint due =
@@ -44,9 +44,9 @@ void PacedFile::KeepToRate() {
   pause_.WaitFor(mutex_, ahead);
 }
 
-Status PacedFile::Sync() { return fdatasync(fd_) == 0 ? OkStatus() : Error("sync"); }
+Status RateLimitedFile::Sync() { return fdatasync(fd_) == 0 ? OkStatus() : Error("sync"); }
 
-Status PacedFile::Error(const char* what) const {
+Status RateLimitedFile::Error(const char* what) const {
   const Reason reason = errno == ENOSPC || errno == EDQUOT ? Reason::kDiskFull : Reason::kInternal;
   return MakeError(reason,
                    fmt::format("cannot {} checkpoint {}: {}", what, path_, std::strerror(errno)));

@@ -14,23 +14,23 @@ namespace vectron::index {
 
 // Writes a new checkpoint file at a limited rate. Errors are DISK_FULL or INTERNAL and include the
 // path. A partial file is not removed. Not thread-safe.
-class PacedFile {
+class RateLimitedFile {
  public:
   // A `bytes_per_second_max` of 0 means no limit. `clock` must outlive this object.
-  PacedFile(std::string path, const Clock& clock, uint64_t bytes_per_second_max)
+  RateLimitedFile(std::string path, const Clock& clock, uint64_t bytes_per_second_max)
       : path_(std::move(path)),
         clock_(clock),
         bytes_per_second_max_(bytes_per_second_max),
         start_(clock.Now()) {}
-  ~PacedFile();
-  PacedFile(const PacedFile&) = delete;
-  PacedFile& operator=(const PacedFile&) = delete;
+  ~RateLimitedFile();
+  RateLimitedFile(const RateLimitedFile&) = delete;
+  RateLimitedFile& operator=(const RateLimitedFile&) = delete;
 
   // Creates or truncates the file.
   Status Open();
   Status Write(std::initializer_list<std::span<const std::byte>> parts);
   // Sleeps until the average write rate is within the limit.
-  void KeepToRate();
+  void Throttle();
   Status Sync();
 
  private:

@@ -13,29 +13,30 @@ namespace vectron::index {
 //
 // The graph must not be in use yet, and its states, links and parents must be loaded. Parent values
 // may be arbitrary, except for those of duplicates.
-class TreeRestorer {
+class SpanningTreeRestorer {
  public:
-  TreeRestorer(Graph& graph, uint64_t slot_count) : graph_(graph), slot_count_(slot_count) {}
+  SpanningTreeRestorer(Graph& graph, uint64_t slot_count)
+      : graph_(graph), slot_count_(slot_count) {}
 
   void Run();
 
  private:
   bool IsLinked(uint64_t slot) const {
     return slot < slot_count_ && (graph_.State(static_cast<Slot>(slot)) &
-                                  (Graph::kLinked | Graph::kTwin)) == Graph::kLinked;
+                                  (Graph::kLinked | Graph::kDuplicate)) == Graph::kLinked;
   }
-  void StandBehind(Slot first, Slot twin);
+  void ChainDuplicate(Slot first, Slot duplicate);
   bool Links(Slot from, Slot to) const;
   // Union-find: returns the representative of the subtree that contains `slot`.
-  Slot TopOf(Slot slot);
-  void HangSomewhere(Slot slot);
-  bool Hang(Slot slot, Slot parent);
+  Slot FindSet(Slot slot);
+  void AttachSubtree(Slot slot);
+  bool TryAttach(Slot slot, Slot parent);
   // Returns false if the list of `from` is full and contains only tree edges.
   bool MakeLink(Slot from, Slot to);
 
   Graph& graph_;
   const uint64_t slot_count_;
-  std::vector<Slot> above_;  // Parent pointers for FindSet.
+  std::vector<Slot> union_find_;  // Parent pointers for FindSet.
   std::vector<uint16_t> children_;
 };
 

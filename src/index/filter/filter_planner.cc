@@ -9,11 +9,11 @@ namespace {
 // Cost of reading one match from the bitmap during a scan, in nanoseconds.
 constexpr double kScanMatch = 5;
 // For each unvisited matching neighbor, a search also encounters one that it has visited.
-constexpr double kMetPart = 2;
+constexpr double kRevisitFactor = 2;
 // Cost of expanding a node, relative to an unfiltered search. Inline filtering also tests the
 // neighbors and inserts them into the results. A two-hop search evaluates more new neighbors,
 // because it gathers them until it has a full list.
-constexpr double kCollectExpansions = 1.3;
+constexpr double kInlineExpansions = 1.3;
 constexpr double kTwoHopExpansions = 2.5;
 // With fewer matches within two hops, the subgraph of matches becomes too disconnected.
 constexpr double kTwoHopMatchesMin = 28;
@@ -24,44 +24,45 @@ double Selectivity(const FilterTask& task) {
 }
 
 // Below this selectivity, even clustered matches are so fragmented that a graph search misses some.
-constexpr double kTogetherMin = 0.005;
+constexpr double kClusteredSelectivityMin = 0.005;
 // With fewer matches, too few seeds are sampled to cover a small separate cluster, which may
 // contain the nearest ones.
-constexpr uint64_t kTogetherCountMin = 1600;
+constexpr uint64_t kClusteredCountMin = 1600;
 
 // Returns the selectivity that a traversal of the matches encounters.
-double SelectivityAround(const FilterTask& task) {
+double EffectiveSelectivity(const FilterTask& task) {
   const double selectivity = Selectivity(task);
-  return IsWalkableTogether(task) ? std::max(selectivity, task.around) : selectivity;
+  return CanSearchClustered(task) ? std::max(selectivity, task.local_selectivity) : selectivity;
 }
 
 }  // namespace
 
-double PartAround(const Graph& graph, SlotFilter& filter, uint64_t slot_count,
-                  const WalkLimit& limit) {
+double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t slot_count,
+                              const SearchLimit& limit) {
   constexpr size_t kMatches = 16;
   constexpr size_t kMatchesMin = 3;
-  constexpr uint64_t kPart = 64;      // Test at most 1/64 of the slots.
+  constexpr uint64_t kDivisor = 64;   // Test at most 1/64 of the slots.
   constexpr double kPassedMin = 0.2;  // Below this, a graph search misses some distant matches.
   std::vector<Slot> matches;
-  filter.Sample(slot_count, kMatches, slot_count / kPart, limit, &matches);
+  filter.Sample(slot_count, kMatches, slot_count / kDivisor, limit, &matches);
   if (matches.size() < kMatchesMin) return 0;
-  std::vector<Slot> neighbours;
-  size_t asked = 0;
+  std::vector<Slot> neighbors;
+  size_t checked = 0;
   size_t passed = 0;
   for (const Slot match : matches) {
     if (!(graph.State(match) & Graph::kLinked)) continue;
-    graph.CopyLinks(match, 0, &neighbours);
+    graph.CopyLinks(match, 0, &neighbors);
     const size_t passed_before = passed;
-    for (const Slot neighbour : neighbours) {
-      if (neighbour >= slot_count) continue;
-      ++asked;
-      passed += filter.Passes(neighbour);
+    for (const Slot neighbor : neighbors) {
+      if (neighbor >= slot_count) continue;
+      ++checked;
+      passed += filter.Passes(neighbor);
     }
     if (passed == passed_before) return 0;  // This match is isolated.
   }
-  const double part = asked > 0 ? static_cast<double>(passed) / static_cast<double>(asked) : 0;
-  return part >= kPassedMin ? part : 0;
+  const double fraction =
+      checked > 0 ? static_cast<double>(passed) / static_cast<double>(checked) : 0;
+  return fraction >= kPassedMin ? fraction : 0;
 }
 
 double CostOf(FilterPlan plan, const FilterTask& task, const PlanCosts& costs) {
@@ -72,45 +73,47 @@ double CostOf(FilterPlan plan, const FilterTask& task, const PlanCosts& costs) {
   switch (plan) {
     case FilterPlan::kScan: {
       const double row = costs.ScanRow(matches * static_cast<double>(task.row_bytes));
-      return (task.listed ? 0 : linked * costs.ask) + matches * (kScanMatch + row);
+      return (task.has_bitmap_filter ? 0 : linked * costs.filter_check) +
+             matches * (kScanMatch + row);
     }
     case FilterPlan::kTwoHop: {
-      const double asked = std::min(kMetPart * degree / SelectivityAround(task), degree * degree);
-      return ef * (kTwoHopExpansions * costs.expand + asked * costs.ask);
+      const double checked =
+          std::min(kRevisitFactor * degree / EffectiveSelectivity(task), degree * degree);
+      return ef * (kTwoHopExpansions * costs.expand + checked * costs.filter_check);
     }
-    case FilterPlan::kCollect:
+    case FilterPlan::kInline:
     case FilterPlan::kAuto:
       break;
   }
-  return std::min(ef / Selectivity(task), linked) * kCollectExpansions * costs.expand;
+  return std::min(ef / Selectivity(task), linked) * kInlineExpansions * costs.expand;
 }
 
-bool IsWalkableTogether(const FilterTask& task) {
-  return task.matches >= kTogetherCountMin && Selectivity(task) >= kTogetherMin;
+bool CanSearchClustered(const FilterTask& task) {
+  return task.matches >= kClusteredCountMin && Selectivity(task) >= kClusteredSelectivityMin;
 }
 
-size_t NodesToLookAt(FilterPlan plan, const FilterTask& task, const PlanCosts& costs) {
-  constexpr double kPart = 32;  // Spend 1/32 of the plan's cost on probing.
+size_t NodesToProbe(FilterPlan plan, const FilterTask& task, const PlanCosts& costs) {
+  constexpr double kDivisor = 32;  // Spend 1/32 of the plan's cost on probing.
   // Descending to the start node costs about a dozen expansions.
   constexpr double kPlanNodesMin = 160;
-  if (plan == FilterPlan::kCollect) return kNodesToTell;
+  if (plan == FilterPlan::kInline) return kProbeNodesMin;
   const double ef = static_cast<double>(task.ef);
-  const double nodes = CostOf(plan, task, costs) / (kCollectExpansions * costs.expand);
+  const double nodes = CostOf(plan, task, costs) / (kInlineExpansions * costs.expand);
   if (nodes < std::max(ef, kPlanNodesMin)) return 0;
-  if (task.listed) return kNodesToTell;
-  return std::max(static_cast<size_t>(std::min(nodes / kPart, ef)), kNodesToTell);
+  if (task.has_bitmap_filter) return kProbeNodesMin;
+  return std::max(static_cast<size_t>(std::min(nodes / kDivisor, ef)), kProbeNodesMin);
 }
 
 bool IsSmall(const FilterTask& task) {
   // Distance computations per expanded node in a graph search.
   constexpr uint64_t kRowsPerNode = 8;
-  return task.listed && task.matches <= kRowsPerNode * task.ef;
+  return task.has_bitmap_filter && task.matches <= kRowsPerNode * task.ef;
 }
 
 FilterPlan ChoosePlan(const FilterTask& task, const PlanCosts& costs) {
-  const double within_two_hops = SelectivityAround(task) * task.degree * task.degree;
+  const double within_two_hops = EffectiveSelectivity(task) * task.degree * task.degree;
   FilterPlan best = FilterPlan::kScan;
-  for (const FilterPlan plan : {FilterPlan::kTwoHop, FilterPlan::kCollect}) {
+  for (const FilterPlan plan : {FilterPlan::kTwoHop, FilterPlan::kInline}) {
     if (plan == FilterPlan::kTwoHop && within_two_hops < kTwoHopMatchesMin) continue;
     if (CostOf(plan, task, costs) < CostOf(best, task, costs)) best = plan;
   }

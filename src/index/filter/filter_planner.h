@@ -11,15 +11,15 @@ namespace vectron::index {
 
 // The planner's description of a filtered search.
 struct FilterTask {
-  uint64_t matches = 0;    // Estimated number of matches.
-  uint64_t linked = 1;     // Number of nodes in the graph.
-  size_t ef = 1;           // Approximate number of matches to collect.
-  uint32_t degree = 32;    // Links per node.
-  size_t row_bytes = 128;  // Size of the code or vector used for distances.
-  bool listed = false;     // Whether matches can be enumerated without testing every slot.
+  uint64_t matches = 0;            // Estimated number of matches.
+  uint64_t linked = 1;             // Number of nodes in the graph.
+  size_t ef = 1;                   // Approximate number of matches to collect.
+  uint32_t degree = 32;            // Links per node.
+  size_t row_bytes = 128;          // Size of the code or vector used for distances.
+  bool has_bitmap_filter = false;  // Whether matches can be enumerated without testing every slot.
   // Fraction of the matches' neighbors that also match, or 0 if not sampled. It exceeds the global
   // selectivity if the matches are clustered.
-  double around = 0;
+  double local_selectivity = 0;
 };
 
 // Returns true if there are so few matches that a scan is cheapest on any hardware. A graph search
@@ -28,24 +28,24 @@ bool IsSmall(const FilterTask& task);
 
 // Returns true if there are enough matches for a graph search to find them, provided that they are
 // clustered.
-bool IsWalkableTogether(const FilterTask& task);
+bool CanSearchClustered(const FilterTask& task);
 
 // Returns the cheapest plan that is expected to find the matches. Only the ratios of the costs
 // matter; see docs/adr/0012-the-planner-measures.md.
 FilterPlan ChoosePlan(const FilterTask& task, const PlanCosts& costs);
 
 // Minimum number of nodes to expand to tell whether most nodes near the query match.
-inline constexpr size_t kNodesToTell = 4;
+inline constexpr size_t kProbeNodesMin = 4;
 // Returns how many nodes near the query to probe before running `plan`, or 0 if probing cannot pay
 // off. If most of them match, inline filtering is much cheaper than `plan`, regardless of the
 // global selectivity. Costlier plans get a larger probe.
-size_t NodesToLookAt(FilterPlan plan, const FilterTask& task, const PlanCosts& costs);
+size_t NodesToProbe(FilterPlan plan, const FilterTask& task, const PlanCosts& costs);
 
 // Estimates FilterTask::local_selectivity from a sample of matches, at a small fraction of the cost
 // of testing every slot. Returns 0 if the sample is too small or contains a match without matching
 // neighbors.
-double PartAround(const Graph& graph, SlotFilter& filter, uint64_t slot_count,
-                  const WalkLimit& limit);
+double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t slot_count,
+                              const SearchLimit& limit);
 
 // Returns the estimated cost of `plan`, in nanoseconds.
 double CostOf(FilterPlan plan, const FilterTask& task, const PlanCosts& costs);

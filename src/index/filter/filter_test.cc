@@ -49,18 +49,19 @@ class SlotFilterTest : public ::testing::Test {
     SlotFilter filter(options, live_);
     std::vector<Slot> expected;
     for (Slot slot = 0; slot < kSlots; ++slot) {
-      const bool listed =
+      const bool has_bitmap_filter =
           options.filter_slots == nullptr || roaring_bitmap_contains(options.filter_slots, slot);
-      const bool passes = listed && slot % 7 != 0 && (!options.filter || options.filter(slot));
+      const bool passes =
+          has_bitmap_filter && slot % 7 != 0 && (!options.filter || options.filter(slot));
       ASSERT_EQ(filter.Passes(slot), passes) << slot;
       if (passes) expected.push_back(slot);
     }
     std::vector<Slot> visited;
-    SlotFilter::Listing listing(filter, kSlots);
+    SlotFilter::Iterator slot_iterator(filter, kSlots);
     std::array<Slot, 100> some;
-    while (const size_t count = listing.Next(some.size(), some.data())) {
+    while (const size_t count = slot_iterator.Next(some.size(), some.data())) {
       for (size_t i = 0; i < count; ++i) {
-        if (filter.PassesCaller(some[i])) visited.push_back(some[i]);
+        if (filter.PassesPredicate(some[i])) visited.push_back(some[i]);
       }
     }
     EXPECT_EQ(visited, expected);
@@ -69,7 +70,7 @@ class SlotFilterTest : public ::testing::Test {
   SlotBitmap live_;
 };
 
-TEST_F(SlotFilterTest, AgreesWithTheBitmapWhateverItIsMadeOf) {
+TEST_F(SlotFilterTest, MatchesBitmapForAllContainerTypes) {
   // Covers array, run and bitset containers, a missing container, and nonexistent slots.
   Bitmap bitmap(roaring_bitmap_create());
   for (uint32_t slot = 0; slot < 65'536; slot += 31) roaring_bitmap_add(bitmap.get(), slot);
@@ -90,18 +91,18 @@ TEST_F(SlotFilterTest, AgreesWithTheBitmapWhateverItIsMadeOf) {
   ExpectPasses(options);
 }
 
-TEST_F(SlotFilterTest, WithoutABitmapThePredicateDecides) {
+TEST_F(SlotFilterTest, UsesPredicateWithoutBitmap) {
   SearchOptions options;
   ExpectPasses(options);
   options.filter = [](Slot slot) { return slot % 1000 < 3; };
   ExpectPasses(options);
 }
 
-TEST_F(SlotFilterTest, EstimatesAreNearTheTruth) {
+TEST_F(SlotFilterTest, EstimatesMatchCount) {
   const auto estimate = [&](const SearchOptions& options) {
     SlotFilter filter(options, live_);
     std::vector<Slot> some;
-    filter.Sample(kSlots, 100, WalkLimit{}, &some);
+    filter.Sample(kSlots, 100, SearchLimit{}, &some);
     EXPECT_LE(some.size(), 100u);
     for (const Slot slot : some) EXPECT_TRUE(filter.Passes(slot));
     // The samples span the whole slot range.
@@ -130,9 +131,10 @@ TEST_F(SlotFilterTest, EstimatesAreNearTheTruth) {
   EXPECT_EQ(estimate(options), 0u);
 }
 
-TEST(FilterPlanner, ScansFewWalksThroughManyAndCollectsMost) {
-  FilterTask task{.linked = 1'000'000, .ef = 128, .degree = 32, .row_bytes = 128, .listed = true};
-  const PlanCosts costs = AssumedCosts(task.row_bytes, task.degree);
+TEST(FilterPlanner, ChoosesPlanBySelectivity) {
+  FilterTask task{
+      .linked = 1'000'000, .ef = 128, .degree = 32, .row_bytes = 128, .has_bitmap_filter = true};
+  const PlanCosts costs = DefaultCosts(task.row_bytes, task.degree);
   task.matches = 0;
   EXPECT_TRUE(IsSmall(task));
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
@@ -143,9 +145,9 @@ TEST(FilterPlanner, ScansFewWalksThroughManyAndCollectsMost) {
   EXPECT_FALSE(IsSmall(task));
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kTwoHop);
   task.matches = 950'000;
-  EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kCollect);
+  EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kInline);
   // Evaluating the predicate for every slot costs more than a graph search.
-  task.listed = false;
+  task.has_bitmap_filter = false;
   task.linked = 100'000'000;
   task.matches = 2'000'000;
   EXPECT_NE(ChoosePlan(task, costs), FilterPlan::kScan);
@@ -154,56 +156,56 @@ TEST(FilterPlanner, ScansFewWalksThroughManyAndCollectsMost) {
 }
 
 // Plans the same search with the costs of different hardware.
-TEST(FilterPlanner, FollowsWhatThingsCost) {
+TEST(FilterPlanner, PlanDependsOnCosts) {
   const FilterTask task{.matches = 40'000,
                         .linked = 1'000'000,
                         .ef = 128,
                         .degree = 32,
                         .row_bytes = 128,
-                        .listed = true};
-  PlanCosts costs{.scan_row = {5, 10}, .far_scan_row = 40, .expand = 1000, .ask = 4};
+                        .has_bitmap_filter = true};
+  PlanCosts costs{.scan_row = {5, 10}, .far_scan_row = 40, .expand = 1000, .filter_check = 4};
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kTwoHop);
   costs.far_scan_row = 10;  // All rows fit in the cache.
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
   costs.far_scan_row = 40;
   costs.expand = 10'000;
-  costs.ask = 20;
+  costs.filter_check = 20;
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
 }
 
 // A few matches do not require a scan if they are clustered.
-TEST(FilterPlanner, WalksToFewMatchesThatLieTogether) {
+TEST(FilterPlanner, UsesTwoHopForClusteredMatches) {
   FilterTask task{
       .matches = 10'000, .linked = 1'000'000, .ef = 128, .degree = 32, .row_bytes = 128};
-  const PlanCosts costs = AssumedCosts(task.row_bytes, task.degree);
+  const PlanCosts costs = DefaultCosts(task.row_bytes, task.degree);
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
-  task.around = 0.3;
+  task.local_selectivity = 0.3;
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kTwoHop);
   task.matches = 1'000;  // A graph search would miss some of these.
   EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
 }
 
-TEST(FilterPlanner, LooksAroundTheQueryWhereThatCostsLittleBesideThePlan) {
+TEST(FilterPlanner, ProbesNearQueryOnlyWhenRelativelyCheap) {
   FilterTask task{.matches = 10'000, .linked = 1'000'000, .ef = 128, .degree = 32};
-  const PlanCosts costs{.scan_row = {5, 10}, .far_scan_row = 40, .expand = 1000, .ask = 4};
-  const size_t nodes = NodesToLookAt(FilterPlan::kScan, task, costs);
-  EXPECT_GT(nodes, kNodesToTell);
+  const PlanCosts costs{.scan_row = {5, 10}, .far_scan_row = 40, .expand = 1000, .filter_check = 4};
+  const size_t nodes = NodesToProbe(FilterPlan::kScan, task, costs);
+  EXPECT_GT(nodes, kProbeNodesMin);
   EXPECT_LE(static_cast<double>(nodes) * costs.expand, CostOf(FilterPlan::kScan, task, costs) / 16);
   task.linked = 100'000'000;
-  EXPECT_EQ(NodesToLookAt(FilterPlan::kScan, task, costs), task.ef);
+  EXPECT_EQ(NodesToProbe(FilterPlan::kScan, task, costs), task.ef);
   task.linked = 20'000;
   task.matches = 200;
-  EXPECT_EQ(NodesToLookAt(FilterPlan::kScan, task, costs), 0u);
+  EXPECT_EQ(NodesToProbe(FilterPlan::kScan, task, costs), 0u);
   // Scanning this bitmap takes no longer than a graph search.
   task.linked = 1'000'000;
-  task.listed = true;
-  EXPECT_EQ(NodesToLookAt(FilterPlan::kScan, task, costs), 0u);
+  task.has_bitmap_filter = true;
+  EXPECT_EQ(NodesToProbe(FilterPlan::kScan, task, costs), 0u);
   task.matches = 30'000;
-  EXPECT_EQ(NodesToLookAt(FilterPlan::kScan, task, costs), kNodesToTell);
-  EXPECT_EQ(NodesToLookAt(FilterPlan::kCollect, task, costs), kNodesToTell);
+  EXPECT_EQ(NodesToProbe(FilterPlan::kScan, task, costs), kProbeNodesMin);
+  EXPECT_EQ(NodesToProbe(FilterPlan::kInline, task, costs), kProbeNodesMin);
 }
 
-TEST(FilterPlanner, ARowsCostGoesFromNearToFar) {
+TEST(FilterPlanner, InterpolatesRowCostByFootprint) {
   const PlanCosts costs{.scan_row = {4, 8}, .far_scan_row = 20};
   EXPECT_EQ(costs.ScanRow(1), 4);
   EXPECT_EQ(costs.ScanRow(512 << 10), 4);
@@ -219,16 +221,16 @@ class SteppingClock final : public Clock {
  public:
   explicit SteppingClock(Duration step) : step_(step) {}
 
-  TimePoint Now() const override { return TimePoint(step_ * ++looks_); }
+  TimePoint Now() const override { return TimePoint(step_ * ++calls_); }
   int64_t WallTimeMs() const override { return 0; }
-  int64_t looks() const { return looks_; }
+  int64_t calls() const { return calls_; }
 
  private:
   const Duration step_;
-  mutable std::atomic<int64_t> looks_{0};
+  mutable std::atomic<int64_t> calls_{0};
 };
 
-TEST(FilterPlanner, CostsAreMeasuredOnceAndAgainWhenTheIndexHasDoubled) {
+TEST(FilterPlanner, RemeasuresCostsWhenIndexDoubles) {
   const SteppingClock clock(std::chrono::microseconds(1));
   IndexOptions options;
   options.dimension = 8;
@@ -238,28 +240,28 @@ TEST(FilterPlanner, CostsAreMeasuredOnceAndAgainWhenTheIndexHasDoubled) {
   SearchOptions search;
   search.ef = 16;
   search.filter_slots = bitmap.get();
-  const auto looks_of_a_search = [&] {
-    const int64_t before = clock.looks();
+  const auto clock_reads_per_search = [&] {
+    const int64_t before = clock.calls();
     EXPECT_EQ(SearchOrDie(*index, std::vector<float>(8, 0.1f), search).size(), 10u);
-    return clock.looks() - before;
+    return clock.calls() - before;
   };
   const auto put = [&](size_t count, uint64_t seed) {
     PutAll(*index, ClusteredVectors(count, 8, seed));
     LinkAll(*index);
   };
   put(1500, 1);
-  EXPECT_EQ(looks_of_a_search(), 0);  // The index is too small to measure costs.
+  EXPECT_EQ(clock_reads_per_search(), 0);  // The index is too small to measure costs.
   put(3500, 2);
-  EXPECT_GT(looks_of_a_search(), 0);
-  EXPECT_EQ(looks_of_a_search(), 0);
+  EXPECT_GT(clock_reads_per_search(), 0);
+  EXPECT_EQ(clock_reads_per_search(), 0);
   put(2000, 3);
-  EXPECT_EQ(looks_of_a_search(), 0);
+  EXPECT_EQ(clock_reads_per_search(), 0);
   put(4000, 4);
-  EXPECT_GT(looks_of_a_search(), 0);
-  EXPECT_EQ(looks_of_a_search(), 0);
+  EXPECT_GT(clock_reads_per_search(), 0);
+  EXPECT_EQ(clock_reads_per_search(), 0);
 }
 
-TEST(FilterPlanner, AClockThatStandsStillLeavesWhatIsAssumed) {
+TEST(FilterPlanner, UsesDefaultCostsIfClockDoesNotAdvance) {
   const SteppingClock clock(Duration{0});
   IndexOptions options;
   options.dimension = 8;
@@ -338,7 +340,7 @@ std::string NameOf(const ::testing::TestParamInfo<FilterPlan>& info) {
 
 INSTANTIATE_TEST_SUITE_P(Filter, EveryPlan,
                          ::testing::Values(FilterPlan::kAuto, FilterPlan::kScan,
-                                           FilterPlan::kTwoHop, FilterPlan::kCollect),
+                                           FilterPlan::kTwoHop, FilterPlan::kInline),
                          NameOf);
 
 TEST_P(EveryPlan, FindsScatteredMatches) {
@@ -365,14 +367,14 @@ TEST_P(EveryPlan, FindsMatchesFarFromTheQuery) {
 }
 
 // In high-dimensional noise, hundreds of vectors are almost as near as the nearest.
-TEST(FilteredBeam, StretchesWhereNeighboursDoNotStandOut) {
+TEST(FilteredBeam, AdaptiveEfImprovesRecallOnLowContrastData) {
   constexpr size_t kCount = 4000;
   const Vectors vectors = ClusteredVectors(kCount + 100, 96, 1, /*cluster_count=*/1);
   const auto index = MakeIndex({.dimension = 96});
   PutAll(*index, {vectors.begin(), vectors.begin() + kCount});
   LinkAll(*index);
   const Bitmap bitmap(roaring_bitmap_from_range(0, kCount, 2));
-  for (const FilterPlan plan : {FilterPlan::kTwoHop, FilterPlan::kCollect}) {
+  for (const FilterPlan plan : {FilterPlan::kTwoHop, FilterPlan::kInline}) {
     size_t found = 0;
     for (size_t i = kCount; i < vectors.size(); ++i) {
       SearchOptions options{.k = 10, .ef = 32};
@@ -388,7 +390,7 @@ TEST(FilteredBeam, StretchesWhereNeighboursDoNotStandOut) {
   }
 }
 
-TEST_P(EveryPlan, NeverReturnsTheDead) {
+TEST_P(EveryPlan, NeverReturnsDeletedVectors) {
   for (Slot slot = 0; slot < kCount; slot += 2) index_->Delete(slot);
   const Bitmap bitmap(roaring_bitmap_from_range(0, 2 * kCount, 1));
   SearchOptions options;
@@ -402,7 +404,7 @@ TEST_P(EveryPlan, NeverReturnsTheDead) {
   EXPECT_GE(Recall(options, ClusteredVectors(50, 24, 2)), 0.95);
 }
 
-TEST_P(EveryPlan, ABitmapAndAPredicateMustBothHold) {
+TEST_P(EveryPlan, AppliesBothBitmapAndPredicate) {
   const Bitmap bitmap(roaring_bitmap_from_range(0, kCount, 2));
   SearchOptions options;
   options.filter_slots = bitmap.get();
@@ -415,7 +417,7 @@ TEST_P(EveryPlan, ABitmapAndAPredicateMustBothHold) {
   }
 }
 
-TEST_P(EveryPlan, MatchesNobodyHasAreNoHits) {
+TEST_P(EveryPlan, EmptyOrOutOfRangeBitmapReturnsNoHits) {
   const Bitmap empty(roaring_bitmap_create());
   const Bitmap beyond(roaring_bitmap_from_range(kCount, kCount + 1000, 1));
   for (const Bitmap* bitmap : {&empty, &beyond}) {
@@ -429,7 +431,7 @@ TEST_P(EveryPlan, MatchesNobodyHasAreNoHits) {
 }
 
 // The caller's estimate affects the plan but not the results.
-TEST_P(EveryPlan, AWrongCountIsNoWrongAnswer) {
+TEST_P(EveryPlan, WrongFilterCountDoesNotChangeResults) {
   const Bitmap bitmap(roaring_bitmap_from_range(0, kCount, 1000));
   SearchOptions options;
   options.filter_slots = bitmap.get();
@@ -440,7 +442,7 @@ TEST_P(EveryPlan, AWrongCountIsNoWrongAnswer) {
   }
 }
 
-TEST_P(EveryPlan, FindsWhatIsNotLinkedYet) {
+TEST_P(EveryPlan, FindsUnindexedVectors) {
   const auto slots = PutAll(*index_, ClusteredVectors(200, 24, 3));
   const Bitmap bitmap = BitmapOf({slots.begin(), slots.end()});
   SearchOptions options;
@@ -471,18 +473,18 @@ class CountedPredicate : public ::testing::Test {
 
   struct Outcome {
     double recall = 0;
-    double asked_part = 0;  // Predicate calls per query, as a fraction of all vectors.
+    double checked_fraction = 0;  // Predicate calls per query, as a fraction of all vectors.
   };
   Outcome Search(uint64_t count, bool is_exact = true) const {
     const Vectors queries = ClusteredVectors(20, 24, 2);
-    size_t asked = 0;
+    size_t checked = 0;
     size_t found = 0;
     for (const auto& query : queries) {
       SearchOptions options;
       options.filter_count = count;
       options.filter_count_is_exact = is_exact;
       options.filter = [&](Slot slot) {
-        ++asked;
+        ++checked;
         return matches_.contains(slot);
       };
       const auto hits = SearchOrDie(*index_, query, options);
@@ -494,7 +496,7 @@ class CountedPredicate : public ::testing::Test {
       }
     }
     return {static_cast<double>(found) / static_cast<double>(10 * queries.size()),
-            static_cast<double>(asked) / static_cast<double>(kCount * queries.size())};
+            static_cast<double>(checked) / static_cast<double>(kCount * queries.size())};
   }
 
   // Built once, because the tests only search.
@@ -504,24 +506,24 @@ class CountedPredicate : public ::testing::Test {
   std::set<Slot> matches_;
 };
 
-TEST_F(CountedPredicate, MatchesThatLieTogetherAreFoundWithoutAskingAboutAll) {
+TEST_F(CountedPredicate, FindsClusteredMatchesWithoutFullScan) {
   AddAround(77, kMatches);
   const Outcome outcome = Search(kMatches);
   EXPECT_GE(outcome.recall, 0.98);
-  EXPECT_LT(outcome.asked_part, 0.8);
+  EXPECT_LT(outcome.checked_fraction, 0.8);
 }
 
-TEST_F(CountedPredicate, OneThatNoMatchLinksToIsSoughtBeyondTheBorder) {
+TEST_F(CountedPredicate, BorderSearchFindsMatchNotLinkedFromOtherMatches) {
   constexpr size_t kTogether = 39;
   AddAround(77, kTogether);
   matches_.insert(ByDistance(vectors_, vectors_[77])[600]);
   const Outcome outcome = Search(kTogether + 1);
   EXPECT_GE(outcome.recall, 0.98);
-  EXPECT_LT(outcome.asked_part, 0.8);
+  EXPECT_LT(outcome.checked_fraction, 0.8);
 }
 
 // The few matches outside the cluster may be the nearest ones.
-TEST_F(CountedPredicate, AFewThatLieElsewhereAreNotForgotten) {
+TEST_F(CountedPredicate, FindsMatchesOutsideCluster) {
   const Vectors queries = ClusteredVectors(20, 24, 2);
   AddAround(77, kMatches - 2);
   matches_.insert(ByDistance(vectors_, queries[0])[500]);
@@ -533,11 +535,11 @@ TEST_F(CountedPredicate, ScatteredMatchesAreAllFound) {
   for (size_t i = 0; i < kMatches; ++i) matches_.insert(static_cast<Slot>(i * 211));
   const Outcome outcome = Search(kMatches);
   EXPECT_EQ(outcome.recall, 1);
-  EXPECT_LT(outcome.asked_part, 1.2);
+  EXPECT_LT(outcome.checked_fraction, 1.2);
 }
 
 // Nearly all matches are in the cluster, but the remaining ones are the nearest.
-TEST_F(CountedPredicate, AnEstimateHidesNothing) {
+TEST_F(CountedPredicate, InexactCountDoesNotReduceRecall) {
   constexpr size_t kElsewhere = 10;
   const Vectors queries = ClusteredVectors(20, 24, 2);
   AddAround(77, 290);
@@ -550,7 +552,7 @@ TEST_F(CountedPredicate, AnEstimateHidesNothing) {
   }
 }
 
-TEST_F(CountedPredicate, ATooSmallCountHidesNothing) {
+TEST_F(CountedPredicate, TooSmallCountDoesNotReduceRecall) {
   AddAround(77, kMatches / 2);
   AddAround(78, kMatches / 2);
   EXPECT_GE(Search(kMatches / 2).recall, 0.98);
@@ -558,7 +560,7 @@ TEST_F(CountedPredicate, ATooSmallCountHidesNothing) {
 }
 
 // There are so few matches that sampling rarely finds one.
-TEST_F(CountedPredicate, ACountOfNoneHidesNothing) {
+TEST_F(CountedPredicate, ZeroCountDoesNotReduceRecall) {
   for (Slot shift = 0; shift < 5; ++shift) {
     matches_.clear();
     for (Slot i = 0; i < 12; ++i) matches_.insert(i * 1'500 + shift);
@@ -568,7 +570,7 @@ TEST_F(CountedPredicate, ACountOfNoneHidesNothing) {
 }
 
 // Inline filtering finds matches near the query, whereas a scan would test every slot.
-TEST(Predicate, MatchesAroundTheQueryAreFoundByAskingAboutAFew) {
+TEST(Predicate, FindsNearbyMatchesWithFewPredicateCalls) {
   constexpr size_t kCount = 80'000;
   constexpr uint32_t kDimension = 8;
   const auto index = MakeIndex({.dimension = kDimension, .m = 8, .ef_construction = 32});
@@ -581,10 +583,10 @@ TEST(Predicate, MatchesAroundTheQueryAreFoundByAskingAboutAFew) {
     // Use more or fewer matches than ef. With fewer, the search needs extra nodes to decide that it
     // can stop.
     const std::set<Slot> matches(order.begin(), order.begin() + (pivot % 2 == 0 ? 300 : 30));
-    size_t asked = 0;
+    size_t checked = 0;
     SearchOptions options;
     options.filter = [&](Slot slot) {
-      ++asked;
+      ++checked;
       return matches.contains(slot);
     };
     options.filter_count = matches.size();
@@ -596,7 +598,7 @@ TEST(Predicate, MatchesAroundTheQueryAreFoundByAskingAboutAFew) {
       found += std::find(order.begin(), order.begin() + 10, hit.slot) != order.begin() + 10;
     }
     EXPECT_GE(found, 9u);
-    EXPECT_LT(asked, kCount / 50);
+    EXPECT_LT(checked, kCount / 50);
   }
 }
 

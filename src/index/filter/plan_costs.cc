@@ -15,16 +15,16 @@ constexpr uint64_t kLinkedMin = 4096;
 
 constexpr size_t kRowsPerBatch = 32;
 constexpr size_t kRowsPerChunk = 256;  // Rows per timing sample.
-constexpr size_t kWalks = 7;
-constexpr size_t kWalkBeam = 128;
-constexpr size_t kAskers = 32;
+constexpr size_t kSampleSearches = 7;
+constexpr size_t kSampleEf = 128;
+constexpr size_t kFilterCheckNodes = 32;
 
 // Calls `piece`, which returns its number of operations, `repeats` times. Returns the median
 // nanoseconds per operation, which is robust against preemption, or 0 if there are no measurements.
 template <typename Piece>
-double MedianCost(const WalkLimit& limit, size_t repeats, Piece&& piece) {
+double MedianCost(const SearchLimit& limit, size_t repeats, Piece&& piece) {
   std::vector<double> costs;
-  for (size_t i = 0; i < repeats && !limit.Passed(); ++i) {
+  for (size_t i = 0; i < repeats && !limit.Exceeded(); ++i) {
     const TimePoint start = limit.clock->Now();
     const size_t done = piece(i);
     const Duration time = limit.clock->Now() - start;
@@ -104,22 +104,22 @@ void MeasureScans(const CostSample& sample, const Prepared& query, CandidatePool
   costs->far_scan_row = std::max(ScanOnce(sample, query, others, best), costs->scan_row.back());
 }
 
-double MeasureWalks(const CostSample& sample, const std::vector<Slot>& nodes,
-                    WalkScratch* scratch) {
-  const Walker walker(sample.graph, sample.scorer, sample.slot_count);
+double MeasureExpansion(const CostSample& sample, const std::vector<Slot>& nodes,
+                        GraphSearchScratch* scratch) {
+  const GraphSearcher graph_searcher(sample.graph, sample.scorer, sample.slot_count);
   Prepared query;
   return MedianCost(sample.limit, nodes.size(), [&](size_t i) {
     sample.scorer.PrepareSlot(nodes[i], &query);
-    walker.Descend(query, sample.entry, 0, kWalkBeam, scratch);
-    walker.Walk(query, 0, {.width = kWalkBeam}, sample.limit, scratch);
+    graph_searcher.Descend(query, sample.entry, 0, kSampleEf, scratch);
+    graph_searcher.SearchLayer(query, 0, {.width = kSampleEf}, sample.limit, scratch);
     return scratch->pool.size();
   });
 }
 
 // Tests the neighbors of each node's neighbors, like a two-hop search. `nodes` should be as close
 // together as the nodes that a search visits.
-double MeasureAsking(const CostSample& sample, const std::vector<Slot>& nodes,
-                     WalkScratch* scratch) {
+double MeasureFilterCheck(const CostSample& sample, const std::vector<Slot>& nodes,
+                          GraphSearchScratch* scratch) {
   scratch->visited.Reset(sample.slot_count);
   const uint32_t degree = sample.graph.degree_max(0);
   std::vector<Slot> between;
@@ -127,19 +127,19 @@ double MeasureAsking(const CostSample& sample, const std::vector<Slot>& nodes,
   const double cost = MedianCost(sample.limit, nodes.size(), [&](size_t i) {
     sample.graph.CopyLinks(nodes[i], 0, &between);
     for (const Slot node : between) PrefetchLinks(sample.graph, node);
-    size_t asked = 0;
+    size_t checked = 0;
     for (const Slot node : between) {
       if (node >= sample.slot_count) continue;
       const std::atomic<Slot>* links = sample.graph.BaseLinks(node);
       for (uint32_t l = 0; l < degree; ++l) {
-        const Slot neighbour = links[l].load(std::memory_order_acquire);
-        if (neighbour == kNoSlot) break;
-        ++asked;
-        if (neighbour >= sample.slot_count || scratch->visited.Contains(neighbour)) continue;
-        passed += sample.live.Test(neighbour);
+        const Slot neighbor = links[l].load(std::memory_order_acquire);
+        if (neighbor == kNoSlot) break;
+        ++checked;
+        if (neighbor >= sample.slot_count || scratch->visited.Contains(neighbor)) continue;
+        passed += sample.live.Test(neighbor);
       }
     }
-    return asked;
+    return checked;
   });
   // Keeps the compiler from optimizing the count away.
   scratch->slots[0] = static_cast<Slot>(passed);
@@ -166,45 +166,46 @@ double PlanCosts::ScanRow(double footprint_bytes) const {
   return far_scan_row;
 }
 
-PlanCosts AssumedCosts(size_t row_bytes, uint32_t degree) {
+PlanCosts DefaultCosts(size_t row_bytes, uint32_t degree) {
   const double lines = static_cast<double>(row_bytes) / 64;
   PlanCosts costs;
   costs.scan_row = {4 + 5 * lines, 4 + 7 * lines};
   costs.far_scan_row = 4 + 14 * lines;
   costs.expand = 150 + 0.35 * degree * (56 + 10 * lines);
-  costs.ask = 4;
+  costs.filter_check = 4;
   return costs;
 }
 
-std::optional<PlanCosts> MeasureCosts(const CostSample& sample, WalkScratch* scratch) {
-  PlanCosts costs = AssumedCosts(sample.scorer.row_bytes(), sample.graph.degree_max(0));
-  const std::vector<Slot> nodes = RandomNodes(sample, kWalks);
+std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScratch* scratch) {
+  PlanCosts costs = DefaultCosts(sample.scorer.row_bytes(), sample.graph.degree_max(0));
+  const std::vector<Slot> nodes = RandomNodes(sample, kSampleSearches);
   if (nodes.empty()) return costs;
   PlanCosts measured;
   Prepared query;
   sample.scorer.PrepareSlot(nodes[0], &query);
   MeasureScans(sample, query, &scratch->pool, &measured);
-  measured.expand = MeasureWalks(sample, nodes, scratch);
+  measured.expand = MeasureExpansion(sample, nodes, scratch);
   std::vector<Slot> near;
-  for (size_t i = 0; i < std::min(scratch->pool.size(), kAskers); ++i) {
+  for (size_t i = 0; i < std::min(scratch->pool.size(), kFilterCheckNodes); ++i) {
     near.push_back(scratch->pool[i].slot);
   }
-  measured.ask = MeasureAsking(sample, near, scratch);
-  if (sample.limit.Passed()) return std::nullopt;
+  measured.filter_check = MeasureFilterCheck(sample, near, scratch);
+  if (sample.limit.Exceeded()) return std::nullopt;
   const bool all = measured.far_scan_row > 0 && measured.scan_row[0] > 0 &&
-                   measured.scan_row[1] > 0 && measured.expand > 0 && measured.ask > 0;
+                   measured.scan_row[1] > 0 && measured.expand > 0 && measured.filter_check > 0;
   return all ? measured : costs;
 }
 
-bool KnownCosts::IsKnown(uint64_t linked, uint64_t row_bytes) const {
+bool PlanCostCache::IsKnown(uint64_t linked, uint64_t row_bytes) const {
   const uint64_t known = linked_.load(std::memory_order_relaxed);
   return linked < 2 * known && known < 2 * linked &&
          row_bytes == row_bytes_.load(std::memory_order_relaxed);
 }
 
-PlanCosts KnownCosts::For(const CostSample& sample, uint64_t linked, WalkScratch* scratch) const {
+PlanCosts PlanCostCache::For(const CostSample& sample, uint64_t linked,
+                             GraphSearchScratch* scratch) const {
   const uint64_t row_bytes = sample.scorer.row_bytes();
-  if (linked < kLinkedMin) return AssumedCosts(row_bytes, sample.graph.degree_max(0));
+  if (linked < kLinkedMin) return DefaultCosts(row_bytes, sample.graph.degree_max(0));
   if (!IsKnown(linked, row_bytes) && measuring_.TryLock()) {
     const std::optional<PlanCosts> costs =
         IsKnown(linked, row_bytes) ? std::nullopt : MeasureCosts(sample, scratch);
@@ -214,14 +215,14 @@ PlanCosts KnownCosts::For(const CostSample& sample, uint64_t linked, WalkScratch
       }
       far_scan_row_.store(costs->far_scan_row, std::memory_order_relaxed);
       expand_.store(costs->expand, std::memory_order_relaxed);
-      ask_.store(costs->ask, std::memory_order_relaxed);
+      filter_check_.store(costs->filter_check, std::memory_order_relaxed);
       row_bytes_.store(row_bytes, std::memory_order_relaxed);
       linked_.store(linked, std::memory_order_relaxed);
     }
     measuring_.Unlock();
   }
   if (row_bytes_.load(std::memory_order_relaxed) != row_bytes) {
-    return AssumedCosts(row_bytes, sample.graph.degree_max(0));
+    return DefaultCosts(row_bytes, sample.graph.degree_max(0));
   }
   PlanCosts costs;
   for (size_t i = 0; i < scan_row_.size(); ++i) {
@@ -229,7 +230,7 @@ PlanCosts KnownCosts::For(const CostSample& sample, uint64_t linked, WalkScratch
   }
   costs.far_scan_row = far_scan_row_.load(std::memory_order_relaxed);
   costs.expand = expand_.load(std::memory_order_relaxed);
-  costs.ask = ask_.load(std::memory_order_relaxed);
+  costs.filter_check = filter_check_.load(std::memory_order_relaxed);
   return costs;
 }
 

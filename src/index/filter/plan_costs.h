@@ -25,14 +25,14 @@ struct PlanCosts {
   // Cost of expanding one node in an unfiltered search, including distances to its new neighbors.
   double expand = 0;
   // Cost of testing one two-hop neighbor against the filter.
-  double ask = 0;
+  double filter_check = 0;
 
   // Returns the cost of one row for a working set of `footprint_bytes`, by interpolation.
   double ScanRow(double footprint_bytes) const;
 };
 
 // Returns costs for the given row size and degree, based on measurements from a reference machine.
-PlanCosts AssumedCosts(size_t row_bytes, uint32_t degree);
+PlanCosts DefaultCosts(size_t row_bytes, uint32_t degree);
 
 // The index state on which costs are measured.
 struct CostSample {
@@ -41,22 +41,22 @@ struct CostSample {
   const SlotBitmap& live;
   uint64_t slot_count;
   Graph::Entry entry;
-  const WalkLimit& limit;  // Limit of the search that triggered the measurement.
+  const SearchLimit& limit;  // Limit of the search that triggered the measurement.
 };
 
 // Measures all costs, which takes a few milliseconds. Requires an epoch guard. Returns the default
 // costs if measuring is impossible (the clock does not advance), and nullopt if the limit was
 // exceeded.
-std::optional<PlanCosts> MeasureCosts(const CostSample& sample, WalkScratch* scratch);
+std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScratch* scratch);
 
 // Caches the plan costs of an index. The first search that needs them measures them, once the index
 // is large enough for the plan to matter. They are remeasured when the node count doubles or
 // halves, or when rows change from floats to codes. Other searches use the previous or default
 // costs in the meantime. Thread-safe.
-class KnownCosts {
+class PlanCostCache {
  public:
   // `linked` is the number of nodes in the graph.
-  PlanCosts For(const CostSample& sample, uint64_t linked, WalkScratch* scratch) const;
+  PlanCosts For(const CostSample& sample, uint64_t linked, GraphSearchScratch* scratch) const;
 
  private:
   bool IsKnown(uint64_t linked, uint64_t row_bytes) const;
@@ -68,7 +68,7 @@ class KnownCosts {
   mutable std::array<std::atomic<double>, PlanCosts::kFootprints.size()> scan_row_ = {};
   mutable std::atomic<double> far_scan_row_{0};
   mutable std::atomic<double> expand_{0};
-  mutable std::atomic<double> ask_{0};
+  mutable std::atomic<double> filter_check_{0};
 };
 
 }  // namespace vectron::index

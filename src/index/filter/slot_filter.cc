@@ -9,7 +9,7 @@ namespace {
 // Number of matches sampled to estimate the selectivity.
 constexpr size_t kEstimateSample = 32;
 // A predicate call may take microseconds.
-constexpr uint64_t kTriesPerLook = 64;
+constexpr uint64_t kTriesPerLimitCheck = 64;
 
 }  // namespace
 
@@ -28,22 +28,22 @@ SlotFilter::SlotFilter(const SearchOptions& options, const SlotBitmap& live)
   }
 }
 
-void SlotFilter::SpreadOut(Block* block) {
-  spread_out_.emplace_back(
+void SlotFilter::ConvertToBitset(Block* block) {
+  bitsets_.emplace_back(
       block->type == ARRAY_CONTAINER_TYPE_CODE
           ? bitset_container_from_array(static_cast<const array_container_t*>(block->container))
           : bitset_container_from_run(static_cast<const run_container_t*>(block->container)));
-  if (spread_out_.back() == nullptr) return;  // Out of memory; keep the original container.
-  block->container = spread_out_.back().get();
+  if (bitsets_.back() == nullptr) return;  // Out of memory; keep the original container.
+  block->container = bitsets_.back().get();
   block->type = BITSET_CONTAINER_TYPE_CODE;
 }
 
-SlotFilter::Listing::Listing(const SlotFilter& filter, uint64_t slot_count)
+SlotFilter::Iterator::Iterator(const SlotFilter& filter, uint64_t slot_count)
     : filter_(filter), slot_count_(slot_count) {
   if (filter_.slots_ != nullptr) roaring_init_iterator(filter_.slots_, &iterator_);
 }
 
-size_t SlotFilter::Listing::Next(size_t count_max, Slot* slots) {
+size_t SlotFilter::Iterator::Next(size_t count_max, Slot* slots) {
   if (filter_.slots_ != nullptr) return NextOfBitmap(count_max, slots);
   size_t count = 0;
   while (count < count_max) {
@@ -62,7 +62,7 @@ size_t SlotFilter::Listing::Next(size_t count_max, Slot* slots) {
   return count;
 }
 
-size_t SlotFilter::Listing::NextOfBitmap(size_t count_max, Slot* slots) {
+size_t SlotFilter::Iterator::NextOfBitmap(size_t count_max, Slot* slots) {
   size_t count = 0;
   while (count == 0) {
     const uint32_t read =
@@ -84,20 +84,20 @@ uint64_t SlotFilter::EstimateCount(uint64_t slot_count, uint64_t live_count) {
     } else {
       std::vector<Slot> passed;
       constexpr uint64_t kTries = kEstimateSample * kTriesFactor;
-      const size_t asked = slots_ != nullptr
-                               ? SampleListed(slot_count, kEstimateSample, kTries, {}, &passed)
-                               : SampleLive(slot_count, kEstimateSample, kTries, {}, &passed);
-      count_ = asked > 0 ? all * passed.size() / asked : 0;
+      const size_t checked = slots_ != nullptr
+                                 ? SampleBitmap(slot_count, kEstimateSample, kTries, {}, &passed)
+                                 : SampleLive(slot_count, kEstimateSample, kTries, {}, &passed);
+      count_ = checked > 0 ? all * passed.size() / checked : 0;
     }
   }
   return std::min(*count_, live_count);
 }
 
-void SlotFilter::Sample(uint64_t slot_count, size_t count, uint64_t tries, const WalkLimit& limit,
+void SlotFilter::Sample(uint64_t slot_count, size_t count, uint64_t tries, const SearchLimit& limit,
                         std::vector<Slot>* slots) {
   slots->clear();
   if (slots_ != nullptr) {
-    SampleListed(slot_count, count, tries, limit, slots);
+    SampleBitmap(slot_count, count, tries, limit, slots);
   } else {
     SampleLive(slot_count, count, tries, limit, slots);
   }
@@ -105,46 +105,47 @@ void SlotFilter::Sample(uint64_t slot_count, size_t count, uint64_t tries, const
 
 // Picks the first slot at or after a random position in a random container. The seed is
 // deterministic, so repeating a search gives the same results.
-size_t SlotFilter::SampleListed(uint64_t slot_count, size_t count, uint64_t tries,
-                                const WalkLimit& limit, std::vector<Slot>* slots) {
+size_t SlotFilter::SampleBitmap(uint64_t slot_count, size_t count, uint64_t tries,
+                                const SearchLimit& limit, std::vector<Slot>* slots) {
   const roaring_array_t& containers = slots_->high_low_container;
   if (containers.size == 0) return 0;
   Random random(slot_count);
   roaring_uint32_iterator_t iterator;
   roaring_init_iterator(slots_, &iterator);
-  size_t asked = 0;
+  size_t checked = 0;
   for (uint64_t i = 0; i < tries && slots->size() < count; ++i) {
-    if (i % kTriesPerLook == kTriesPerLook - 1 && limit.Passed()) break;
+    if (i % kTriesPerLimitCheck == kTriesPerLimitCheck - 1 && limit.Exceeded()) break;
     const uint64_t container = random.Below(static_cast<uint64_t>(containers.size));
     const auto from = static_cast<uint32_t>(uint32_t{containers.keys[container]} << 16 |
                                             (random.Next() & 0xffff));
     if (!roaring_move_uint32_iterator_equalorlarger(&iterator, from)) continue;
     const Slot slot = iterator.current_value;
-    ++asked;
+    ++checked;
     if (slot < slot_count && Passes(slot)) slots->push_back(slot);
   }
-  return asked;
+  return checked;
 }
 
 // The first samples are independent. Later ones are taken in runs of consecutive slots, which are
 // cheaper for a predicate to evaluate.
 size_t SlotFilter::SampleLive(uint64_t slot_count, size_t count, uint64_t tries,
-                              const WalkLimit& limit, std::vector<Slot>* slots) {
-  constexpr uint64_t kAlone = 1024;
+                              const SearchLimit& limit, std::vector<Slot>* slots) {
+  constexpr uint64_t kRandomSamples = 1024;
   constexpr uint64_t kRun = 64;
   if (slot_count == 0) return 0;
   Random random(slot_count);
-  size_t asked = 0;
+  size_t checked = 0;
   uint64_t place = 0;
   for (uint64_t i = 0; i < tries && slots->size() < count; ++i) {
-    if (i % kTriesPerLook == kTriesPerLook - 1 && limit.Passed()) break;
-    place = i < kAlone || i % kRun == 0 ? random.Below(slot_count) : (place + 1) % slot_count;
+    if (i % kTriesPerLimitCheck == kTriesPerLimitCheck - 1 && limit.Exceeded()) break;
+    place =
+        i < kRandomSamples || i % kRun == 0 ? random.Below(slot_count) : (place + 1) % slot_count;
     const auto slot = static_cast<Slot>(place);
     if (!live_.Test(slot)) continue;
-    ++asked;
+    ++checked;
     if (Passes(slot)) slots->push_back(slot);
   }
-  return asked;
+  return checked;
 }
 
 }  // namespace vectron::index

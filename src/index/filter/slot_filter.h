@@ -31,21 +31,21 @@ class SlotFilter {
   // Whether every live slot passes.
   bool passes_all() const { return slots_ == nullptr && predicate_ == nullptr; }
   // If true, iteration takes time proportional to the size of the bitmap rather than of the index.
-  bool is_listed() const { return slots_ != nullptr; }
+  bool has_bitmap() const { return slots_ != nullptr; }
   // If true, Passes may be arbitrarily slow.
-  bool asks_caller() const { return predicate_ != nullptr; }
+  bool has_predicate() const { return predicate_ != nullptr; }
 
-  bool Passes(Slot slot) { return IsListed(slot) && PassesCaller(slot); }
+  bool Passes(Slot slot) { return IsLiveInBitmap(slot) && PassesPredicate(slot); }
   // Whether the slot is live and in the bitmap, if there is one.
-  bool IsListed(Slot slot) { return (slots_ == nullptr || Holds(slot)) && live_.Test(slot); }
+  bool IsLiveInBitmap(Slot slot) { return (slots_ == nullptr || Holds(slot)) && live_.Test(slot); }
   // Whether the slot satisfies the predicate, if there is one.
-  bool PassesCaller(Slot slot) const { return predicate_ == nullptr || (*predicate_)(slot); }
+  bool PassesPredicate(Slot slot) const { return predicate_ == nullptr || (*predicate_)(slot); }
 
   // Iterates in ascending order, in batches, over the slots that satisfy IsLiveInBitmap.
-  class Listing {
+  class Iterator {
    public:
     // Covers the slots below `slot_count`.
-    Listing(const SlotFilter& filter, uint64_t slot_count);
+    Iterator(const SlotFilter& filter, uint64_t slot_count);
     // Writes up to `count_max` slots to `slots` and returns their number, or 0 at the end.
     size_t Next(size_t count_max, Slot* slots);
 
@@ -64,14 +64,15 @@ class SlotFilter {
   uint64_t EstimateCount(uint64_t slot_count, uint64_t live_count);
   // Samples up to `count` matching slots below `slot_count`, possibly with repeats. Returns fewer
   // if `tries` attempts (by default 16 per slot) or the search limit are exhausted.
-  void Sample(uint64_t slot_count, size_t count, const WalkLimit& limit, std::vector<Slot>* slots) {
+  void Sample(uint64_t slot_count, size_t count, const SearchLimit& limit,
+              std::vector<Slot>* slots) {
     Sample(slot_count, count, count * kTriesFactor, limit, slots);
   }
-  void Sample(uint64_t slot_count, size_t count, uint64_t tries, const WalkLimit& limit,
+  void Sample(uint64_t slot_count, size_t count, uint64_t tries, const SearchLimit& limit,
               std::vector<Slot>* slots);
 
  private:
-  static constexpr uint8_t kAskedMax = 100;
+  static constexpr uint8_t kLookupsBeforeConversion = 100;
   static constexpr size_t kTriesFactor = 16;
 
   struct BitsetDeleter {
@@ -83,7 +84,7 @@ class SlotFilter {
   struct Block {
     const void* container = nullptr;
     uint8_t type = 0;
-    uint8_t asked = 0;
+    uint8_t checked = 0;
   };
 
   bool Holds(Slot slot) {
@@ -94,14 +95,14 @@ class SlotFilter {
     if (block.type == BITSET_CONTAINER_TYPE_CODE) {
       return bitset_container_get(static_cast<const bitset_container_t*>(block.container), low);
     }
-    if (++block.asked == kAskedMax) SpreadOut(&block);
+    if (++block.checked == kLookupsBeforeConversion) ConvertToBitset(&block);
     return container_contains(block.container, low, block.type);
   }
-  void SpreadOut(Block* block);
+  void ConvertToBitset(Block* block);
   // These append up to `count` matching slots and return the number of slots tested.
-  size_t SampleListed(uint64_t slot_count, size_t count, uint64_t tries, const WalkLimit& limit,
+  size_t SampleBitmap(uint64_t slot_count, size_t count, uint64_t tries, const SearchLimit& limit,
                       std::vector<Slot>* slots);
-  size_t SampleLive(uint64_t slot_count, size_t count, uint64_t tries, const WalkLimit& limit,
+  size_t SampleLive(uint64_t slot_count, size_t count, uint64_t tries, const SearchLimit& limit,
                     std::vector<Slot>* slots);
 
   const SlotBitmap& live_;
@@ -109,7 +110,7 @@ class SlotFilter {
   const std::function<bool(Slot)>* const predicate_;
   std::optional<uint64_t> count_;
   std::vector<Block> blocks_;  // Indexed by container key. Empty without a bitmap.
-  std::vector<BitsetPtr> spread_out_;
+  std::vector<BitsetPtr> bitsets_;
 };
 
 }  // namespace vectron::index

@@ -15,16 +15,16 @@ namespace {
 // Draws from few distinct values to produce many ties.
 float RandomDistance(Random& random) { return static_cast<float>(random.Below(40)); }
 
-TEST(CandidatePool, KeepsBeyondACountWhatIsNearEnough) {
+TEST(CandidatePool, PruneBeyondKeepsNearCandidates) {
   CandidatePool pool;
   pool.Reset(10);
   for (uint32_t i = 0; i < 6; ++i) pool.Insert(static_cast<float>(i), i);
-  pool.DropBehind(2, 4.0f);
+  pool.PruneBeyond(2, 4.0f);
   EXPECT_EQ(pool.size(), 4u);
   pool.Shrink(2);
   EXPECT_TRUE(pool.full());
   EXPECT_EQ(pool.bound(), 3.0f);
-  pool.DropBehind(2, 0.0f);
+  pool.PruneBeyond(2, 0.0f);
   EXPECT_EQ(pool.size(), 2u);
 }
 
@@ -38,11 +38,11 @@ TEST(CandidatePool, KeepsTheNearestInOrder) {
     for (uint32_t slot = 0; slot < 500; ++slot) {
       const Candidate candidate{RandomDistance(random), slot};
       // An earlier candidate stays ahead of later ties and is not evicted by them.
-      const auto place = std::upper_bound(
+      const auto position = std::upper_bound(
           expected.begin(), expected.end(), candidate,
           [](const Candidate& a, const Candidate& b) { return a.distance < b.distance; });
-      const auto index = static_cast<size_t>(place - expected.begin());
-      expected.insert(place, candidate);
+      const auto index = static_cast<size_t>(position - expected.begin());
+      expected.insert(position, candidate);
       if (expected.size() > capacity) expected.pop_back();
       EXPECT_EQ(pool.Insert(candidate.distance, slot), index < capacity);
       ASSERT_EQ(pool.size(), expected.size());
@@ -56,7 +56,7 @@ TEST(CandidatePool, KeepsTheNearestInOrder) {
   }
 }
 
-TEST(CandidatePool, RefusesWhatItHas) {
+TEST(CandidatePool, InsertUniqueRejectsExistingSlot) {
   CandidatePool pool;
   pool.Reset(100);
   for (uint32_t i = 0; i < 60; ++i) {
@@ -70,16 +70,16 @@ TEST(CandidatePool, RefusesWhatItHas) {
   EXPECT_EQ(pool.size(), 60u);
 }
 
-TEST(CandidatePool, CopiesTheNearestOfAnotherThatAreKept) {
-  CandidatePool walked;
-  walked.Reset(100);
-  for (uint32_t i = 0; i < 80; ++i) walked.Insert(static_cast<float>(80 - i), i);
+TEST(CandidatePool, CopyFromKeepsNearestMatching) {
+  CandidatePool searched;
+  searched.Reset(100);
+  for (uint32_t i = 0; i < 80; ++i) searched.Insert(static_cast<float>(80 - i), i);
   uint32_t slot = 0;
-  ASSERT_TRUE(walked.ExpandNext(&slot));  // The expanded flag must not matter.
+  ASSERT_TRUE(searched.ExpandNext(&slot));  // The expanded flag must not matter.
   CandidatePool pool;
   pool.Reset(30);
   pool.Insert(0, 1'000);  // Discarded by CopyFrom.
-  pool.CopyFrom(walked, [](uint32_t s) { return s % 2 == 1; });
+  pool.CopyFrom(searched, [](uint32_t s) { return s % 2 == 1; });
   ASSERT_EQ(pool.size(), 30u);
   EXPECT_TRUE(pool.full());
   for (uint32_t i = 0; i < 30; ++i) EXPECT_EQ(pool[i].slot, 79 - 2 * i);
@@ -87,13 +87,13 @@ TEST(CandidatePool, CopiesTheNearestOfAnotherThatAreKept) {
   EXPECT_TRUE(pool.Insert(1.5, 2'000));
   EXPECT_EQ(pool[1].slot, 2'000u);
   // Copy fewer candidates than the pool held before.
-  pool.CopyFrom(walked, [](uint32_t s) { return s >= 75; });
+  pool.CopyFrom(searched, [](uint32_t s) { return s >= 75; });
   ASSERT_EQ(pool.size(), 5u);
   EXPECT_TRUE(pool.Insert(100, 2'000));
   EXPECT_EQ(pool[5].slot, 2'000u);
 }
 
-TEST(CandidatePool, TakesWhatIsInfinitelyFar) {
+TEST(CandidatePool, AcceptsInfiniteDistances) {
   constexpr float kFar = std::numeric_limits<float>::infinity();
   CandidatePool pool;
   pool.Reset(20);
@@ -107,7 +107,7 @@ TEST(CandidatePool, TakesWhatIsInfinitelyFar) {
   EXPECT_EQ(pool[2].slot, 3u);
 }
 
-TEST(CandidatePool, ExpandsEachOnceAndShowsWhatIsNext) {
+TEST(CandidatePool, ExpandsEachCandidateOnceInPeekOrder) {
   Random random(3);
   CandidatePool pool;
   pool.Reset(50);

@@ -7,10 +7,10 @@ namespace vectron::index {
 namespace {
 
 // A pass starts when 1/kDeadDivisor of the nodes are deleted.
-constexpr uint64_t kDeadPart = 10;
+constexpr uint64_t kDeadDivisor = 10;
 // A pass also starts when its cost (about 100 ns per list) roughly equals the time lost by
 // obstructed searches (about 300 us each).
-constexpr uint64_t kListsPerHindered = 4096;
+constexpr uint64_t kListsPerObstructedSearch = 4096;
 // Maximum number of slots examined and repaired per step of a sweep.
 constexpr uint64_t kSlotsPerStep = 8192;
 constexpr uint64_t kRepairsPerStep = 256;
@@ -26,23 +26,23 @@ void Consolidator::AddDead(Slot slot, uint64_t sequence) {
 
 bool Consolidator::Step(std::vector<Slot>* freed) {
   if (!mutex_.TryLock()) return false;
-  LetGo();
+  ReleaseHeld();
   const bool freed_unlinked = FreeUnlinked(freed);
   bool worked = true;
   switch (phase_) {
     case Phase::kIdle:
       worked = Begin();
       break;
-    case Phase::kWaitForLinkers:
+    case Phase::kWaitForBuilders:
       worked = context_.epochs.Passed(epoch_);
       if (!worked) break;
-      context_.graph.landmarks().Remove(context_.doomed);
-      context_.graph.longest().Remove(context_.doomed);
+      context_.graph.entry_points().Remove(context_.removing);
+      context_.graph.max_norm_nodes().Remove(context_.removing);
       next_slot_ = 0;
       end_slot_ = context_.slot_count.load(std::memory_order_acquire);
-      phase_ = Phase::kInherit;
+      phase_ = Phase::kReparent;
       break;
-    case Phase::kInherit:
+    case Phase::kReparent:
       Sweep();
       if (next_slot_ < end_slot_) break;
       next_slot_ = 0;
@@ -69,7 +69,7 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
 
 bool Consolidator::Expedite(uint64_t sequence) {
   MutexLock lock(mutex_);
-  if (oldest_doomed_ < sequence || !unlinked_.empty()) return false;
+  if (oldest_removing_ < sequence || !unlinked_.empty()) return false;
   const auto is_older = [sequence](const Dead& dead) { return dead.sequence < sequence; };
   if (std::any_of(held_.begin(), held_.end(), is_older)) return false;
   MutexLock dead_lock(dead_mutex_);
@@ -81,48 +81,49 @@ bool Consolidator::Begin() {
   const uint64_t linked_count = context_.linked_count.load(std::memory_order_relaxed);
   const uint64_t dead =
       context_.dead_count.load(std::memory_order_relaxed) - held_.size() - unlinked_.size();
-  const uint64_t hindered = context_.hindered_count.load(std::memory_order_relaxed);
-  const bool in_the_way = hindered > 0 && hindered * kListsPerHindered >= linked_count;
-  const bool is_urgent = std::exchange(is_expedited_, false) || in_the_way;
-  if (dead == 0 || (!is_urgent && dead * kDeadPart < linked_count)) return false;
-  context_.hindered_count.store(0, std::memory_order_relaxed);
+  const uint64_t obstructed = context_.obstructed_count.load(std::memory_order_relaxed);
+  const bool is_obstructed =
+      obstructed > 0 && obstructed * kListsPerObstructedSearch >= linked_count;
+  const bool is_urgent = std::exchange(is_expedited_, false) || is_obstructed;
+  if (dead == 0 || (!is_urgent && dead * kDeadDivisor < linked_count)) return false;
+  context_.obstructed_count.store(0, std::memory_order_relaxed);
   TakeDead();
-  if (doomed_.empty()) return false;
-  for (const Slot slot : doomed_) context_.doomed.Set(slot);
+  if (removing_.empty()) return false;
+  for (const Slot slot : removing_) context_.removing.Set(slot);
   MoveEntry();
   epoch_ = context_.epochs.Advance();
   scratch_ = std::make_unique<LinkScratch>();
-  phase_ = Phase::kWaitForLinkers;
+  phase_ = Phase::kWaitForBuilders;
   return true;
 }
 
-std::vector<Consolidator::Dead> Consolidator::LookAtDead(InCuts* in_cuts) {
+std::vector<Consolidator::Dead> Consolidator::DrainDead(InSnapshots* in_snapshots) {
   std::vector<Dead> dead;
   MutexLock lock(dead_mutex_);
   dead.swap(dead_);
   // Query the snapshots under the lock. A snapshot is registered before any later deletion reaches
   // dead_, so each entry here either predates a snapshot or is correctly seen as pinned by it.
-  const uint64_t oldest_cut = context_.oldest_cut();
-  *in_cuts = context_.in_cuts();
-  if (held_.empty()) held_since_ = oldest_cut;
+  const uint64_t oldest_snapshot = context_.oldest_snapshot();
+  *in_snapshots = context_.in_snapshots();
+  if (held_.empty()) held_since_ = oldest_snapshot;
   return dead;
 }
 
 void Consolidator::PutBack(const std::vector<Dead>& left) {
-  unlinked_looked_at_ = kUnlinkedMin + 2 * left.size();
+  unlinked_scan_threshold_ = kUnlinkedMin + 2 * left.size();
   MutexLock lock(dead_mutex_);
   dead_.insert(dead_.end(), left.begin(), left.end());
 }
 
 void Consolidator::TakeDead() {
-  InCuts in_cuts;
+  InSnapshots in_snapshots;
   std::vector<Dead> left;
-  for (const Dead& dead : LookAtDead(&in_cuts)) {
-    if (in_cuts(dead.slot, dead.sequence)) {
+  for (const Dead& dead : DrainDead(&in_snapshots)) {
+    if (in_snapshots(dead.slot, dead.sequence)) {
       held_.push_back(dead);
-    } else if (context_.graph.State(dead.slot) & Graph::kSettled) {
-      doomed_.push_back(dead.slot);
-      oldest_doomed_ = std::min(oldest_doomed_, dead.sequence);
+    } else if (context_.graph.State(dead.slot) & Graph::kDequeued) {
+      removing_.push_back(dead.slot);
+      oldest_removing_ = std::min(oldest_removing_, dead.sequence);
     } else {
       left.push_back(dead);
     }
@@ -141,15 +142,15 @@ bool Consolidator::FreeUnlinked(std::vector<Slot>* freed) {
   }
   {
     MutexLock lock(dead_mutex_);
-    if (dead_.size() < unlinked_looked_at_) return false;
+    if (dead_.size() < unlinked_scan_threshold_) return false;
   }
-  InCuts in_cuts;
+  InSnapshots in_snapshots;
   std::vector<Dead> left;
-  for (const Dead& dead : LookAtDead(&in_cuts)) {
+  for (const Dead& dead : DrainDead(&in_snapshots)) {
     const uint8_t state = context_.graph.State(dead.slot);
-    if ((state & Graph::kLinked) || !(state & Graph::kSettled)) {
+    if ((state & Graph::kLinked) || !(state & Graph::kDequeued)) {
       left.push_back(dead);
-    } else if (in_cuts(dead.slot, dead.sequence)) {
+    } else if (in_snapshots(dead.slot, dead.sequence)) {
       held_.push_back(dead);
     } else {
       context_.graph.ClearState(dead.slot);
@@ -162,8 +163,8 @@ bool Consolidator::FreeUnlinked(std::vector<Slot>* freed) {
 }
 
 // Other snapshots may still pin some of the slots, which is checked again later.
-void Consolidator::LetGo() {
-  if (held_.empty() || context_.oldest_cut() == held_since_) return;
+void Consolidator::ReleaseHeld() {
+  if (held_.empty() || context_.oldest_snapshot() == held_since_) return;
   MutexLock lock(dead_mutex_);
   dead_.insert(dead_.end(), held_.begin(), held_.end());
   held_.clear();
@@ -175,21 +176,22 @@ void Consolidator::MoveEntry() {
   Graph& graph = context_.graph;
   for (;;) {
     const Graph::Entry entry = graph.entry();
-    if (entry.slot == kNoSlot || !context_.doomed.Test(entry.slot)) return;
+    if (entry.slot == kNoSlot || !context_.removing.Test(entry.slot)) return;
     Graph::Entry best;
-    bool best_lives = false;
+    bool best_is_live = false;
     const uint64_t slot_count = context_.slot_count.load(std::memory_order_acquire);
     for (uint64_t i = 0; i < slot_count; ++i) {
       const auto slot = static_cast<Slot>(i);
-      if ((graph.State(slot) & (Graph::kLinked | Graph::kTwin)) != Graph::kLinked) continue;
-      if (context_.doomed.Test(slot)) continue;
-      const bool lives = context_.live.Test(slot);
+      if ((graph.State(slot) & (Graph::kLinked | Graph::kDuplicate)) != Graph::kLinked) continue;
+      if (context_.removing.Test(slot)) continue;
+      const bool is_live = context_.live.Test(slot);
       const int level = graph.LevelOf(slot);
-      if (best.slot != kNoSlot && std::pair(lives, level) <= std::pair(best_lives, best.level)) {
+      if (best.slot != kNoSlot &&
+          std::pair(is_live, level) <= std::pair(best_is_live, best.level)) {
         continue;
       }
       best = {slot, level};
-      best_lives = lives;
+      best_is_live = is_live;
     }
     if (graph.ReplaceEntry(entry, best)) return;
   }
@@ -199,7 +201,7 @@ void Consolidator::MoveEntry() {
 // iterates over slots.
 void Consolidator::Unmark() {
   uint64_t linked = 0;
-  for (const Slot slot : doomed_) {
+  for (const Slot slot : removing_) {
     linked += (context_.graph.State(slot) & Graph::kLinked) != 0;
     context_.graph.ClearState(slot);
   }
@@ -207,13 +209,13 @@ void Consolidator::Unmark() {
 }
 
 void Consolidator::Free(std::vector<Slot>* freed) {
-  for (const Slot slot : doomed_) context_.doomed.Clear(slot);
-  context_.dead_count.fetch_sub(doomed_.size(), std::memory_order_relaxed);
+  for (const Slot slot : removing_) context_.removing.Clear(slot);
+  context_.dead_count.fetch_sub(removing_.size(), std::memory_order_relaxed);
   // Most were obstructed by the nodes just removed.
-  context_.hindered_count.store(0, std::memory_order_relaxed);
-  freed->insert(freed->end(), doomed_.begin(), doomed_.end());
-  doomed_.clear();
-  oldest_doomed_ = kNoCut;
+  context_.obstructed_count.store(0, std::memory_order_relaxed);
+  freed->insert(freed->end(), removing_.begin(), removing_.end());
+  removing_.clear();
+  oldest_removing_ = kNoSnapshot;
 }
 
 void Consolidator::Sweep() {
@@ -223,9 +225,9 @@ void Consolidator::Sweep() {
   const uint64_t end = std::min(end_slot_, next_slot_ + kSlotsPerStep);
   while (next_slot_ < end && repairs < kRepairsPerStep) {
     const auto slot = static_cast<Slot>(next_slot_++);
-    if (!(context_.graph.State(slot) & Graph::kLinked) || context_.doomed.Test(slot)) continue;
-    repairs += phase_ == Phase::kInherit ? context_.linker.Inherit(scorer, slot, scratch_.get())
-                                         : context_.linker.Repair(scorer, slot, scratch_.get());
+    if (!(context_.graph.State(slot) & Graph::kLinked) || context_.removing.Test(slot)) continue;
+    repairs += phase_ == Phase::kReparent ? context_.builder.Reparent(scorer, slot, scratch_.get())
+                                          : context_.builder.Repair(scorer, slot, scratch_.get());
   }
 }
 

@@ -30,30 +30,30 @@ namespace vectron::index {
 // Thread-safe. Only one Step runs at a time; concurrent calls return immediately.
 class Consolidator {
  public:
-  using InCuts = std::function<bool(Slot slot, uint64_t sequence)>;
+  using InSnapshots = std::function<bool(Slot slot, uint64_t sequence)>;
 
   struct Context {
     EpochManager& epochs;
     Graph& graph;
-    Linker& linker;
+    GraphBuilder& builder;
     const SlotBitmap& live;
-    SlotBitmap& doomed;  // Written only by the consolidator.
+    SlotBitmap& removing;  // Written only by the consolidator.
     // Returns the current scorer. Requires an epoch guard.
     std::function<Scorer()> scorer;
     // Returns the sequence number of the oldest open snapshot, or kNoSnapshot.
-    std::function<uint64_t()> oldest_cut;
+    std::function<uint64_t()> oldest_snapshot;
     // Returns a function that tests whether a slot deleted at `sequence` is live in any currently
     // open snapshot.
-    std::function<InCuts()> in_cuts;
+    std::function<InSnapshots()> in_snapshots;
     const std::atomic<uint64_t>& slot_count;
     std::atomic<uint64_t>& linked_count;  // Number of nodes in the graph.
     // Deleted slots that are not free yet. The caller increments it before calling AddDead.
     std::atomic<uint64_t>& dead_count;
     // Number of searches obstructed by deleted nodes. The consolidator resets it.
-    std::atomic<uint64_t>& hindered_count;
+    std::atomic<uint64_t>& obstructed_count;
   };
 
-  static constexpr uint64_t kNoCut = ~uint64_t{0};
+  static constexpr uint64_t kNoSnapshot = ~uint64_t{0};
 
   explicit Consolidator(Context context);
 
@@ -70,7 +70,7 @@ class Consolidator {
  private:
   static constexpr uint64_t kUnlinkedMin = 4096;
 
-  enum class Phase { kIdle, kWaitForLinkers, kInherit, kRepair, kWaitForReaders };
+  enum class Phase { kIdle, kWaitForBuilders, kReparent, kRepair, kWaitForReaders };
   struct Dead {
     Slot slot;
     uint64_t sequence;
@@ -78,15 +78,15 @@ class Consolidator {
 
   bool Begin() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Takes all entries from dead_ and sets `in_snapshots`. The caller passes the entries that it
-  // does not consume to PutBack.
-  std::vector<Dead> LookAtDead(InCuts* in_cuts) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // does not consume to RestoreInput.
+  std::vector<Dead> DrainDead(InSnapshots* in_snapshots) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void PutBack(const std::vector<Dead>& left) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Moves the slots that can be freed from dead_ to removing_.
   void TakeDead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Frees deleted slots that were never linked. Returns true if it did any work.
   bool FreeUnlinked(std::vector<Slot>* freed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Moves the slots in held_ back to dead_ once the oldest snapshot has been released.
-  void LetGo() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void ReleaseHeld() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void MoveEntry() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Unmark() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Free(std::vector<Slot>* freed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -100,18 +100,19 @@ class Consolidator {
 
   Mutex mutex_;
   Phase phase_ ABSL_GUARDED_BY(mutex_) = Phase::kIdle;
-  std::vector<Slot> doomed_ ABSL_GUARDED_BY(mutex_);
-  uint64_t oldest_doomed_ ABSL_GUARDED_BY(mutex_) = kNoCut;  // Lowest sequence number in removing_.
+  std::vector<Slot> removing_ ABSL_GUARDED_BY(mutex_);
+  // Lowest sequence number in removing_.
+  uint64_t oldest_removing_ ABSL_GUARDED_BY(mutex_) = kNoSnapshot;
   bool is_expedited_ ABSL_GUARDED_BY(mutex_) = false;
   // Slots pinned by snapshots, the oldest of which is held_since_.
   std::vector<Dead> held_ ABSL_GUARDED_BY(mutex_);
-  uint64_t held_since_ ABSL_GUARDED_BY(mutex_) = kNoCut;
+  uint64_t held_since_ ABSL_GUARDED_BY(mutex_) = kNoSnapshot;
   uint64_t epoch_ ABSL_GUARDED_BY(mutex_) = 0;      // The epoch being waited for.
   uint64_t next_slot_ ABSL_GUARDED_BY(mutex_) = 0;  // Position of the sweep.
   uint64_t end_slot_ ABSL_GUARDED_BY(mutex_) = 0;
   std::unique_ptr<LinkScratch> scratch_ ABSL_GUARDED_BY(mutex_);  // Allocated only during a pass.
   // FreeUnlinked scans dead_ when it reaches this size.
-  uint64_t unlinked_looked_at_ ABSL_GUARDED_BY(mutex_) = kUnlinkedMin;
+  uint64_t unlinked_scan_threshold_ ABSL_GUARDED_BY(mutex_) = kUnlinkedMin;
   std::vector<Slot> unlinked_ ABSL_GUARDED_BY(mutex_);
   uint64_t unlinked_epoch_ ABSL_GUARDED_BY(mutex_) = 0;
 };

@@ -26,7 +26,7 @@ std::map<Place, std::atomic<Slot>*> AllLinks(const Graph& graph, Slot slots) {
 }
 
 // With m = 2, half of the slots are above layer 0 and a quarter are above layer 1.
-TEST(Graph, EveryLayerOfEverySlotHasLinksOfItsOwn) {
+TEST(Graph, NeighborListsDoNotOverlap) {
   constexpr Slot kSlots = 4096;
   Graph graph(2, kSeed);
   ASSERT_TRUE(graph.Reserve(kSlots));
@@ -48,7 +48,7 @@ TEST(Graph, EveryLayerOfEverySlotHasLinksOfItsOwn) {
   }
 }
 
-TEST(Graph, GrowthLeavesLinksWhereTheyAre) {
+TEST(Graph, GrowthDoesNotMoveLinks) {
   Graph graph(4, kSeed);
   ASSERT_TRUE(graph.Reserve(100));
   const auto before = AllLinks(graph, 100);
@@ -57,17 +57,17 @@ TEST(Graph, GrowthLeavesLinksWhereTheyAre) {
     ASSERT_TRUE(graph.Reserve(slots));
     EXPECT_EQ(AllLinks(graph, 100), before);
   }
-  Graph at_once(4, kSeed);
-  ASSERT_TRUE(at_once.Reserve(200'000));
+  Graph bulk(4, kSeed);
+  ASSERT_TRUE(bulk.Reserve(200'000));
   for (Slot slot = 0; slot < 200'000; slot += 997) {
     graph.SetLinks(slot, graph.LevelOf(slot), {slot + 1});
-    at_once.SetLinks(slot, at_once.LevelOf(slot), {slot + 1});
+    bulk.SetLinks(slot, bulk.LevelOf(slot), {slot + 1});
     EXPECT_EQ(graph.Links(slot, graph.LevelOf(slot))->load(), slot + 1);
-    EXPECT_EQ(at_once.Links(slot, at_once.LevelOf(slot))->load(), slot + 1);
+    EXPECT_EQ(bulk.Links(slot, bulk.LevelOf(slot))->load(), slot + 1);
   }
 }
 
-TEST(Graph, LinksAboveTheLowestLayerTakeLittle) {
+TEST(Graph, UpperLayersUseLittleMemory) {
   constexpr uint64_t kSlots = 100'000;
   Graph graph(16, kSeed);
   ASSERT_TRUE(graph.Reserve(kSlots));

@@ -4,7 +4,7 @@
 
 namespace vectron::index {
 
-void Landmarks::Offer(Candidate node) {
+void EntryPointSet::Offer(Candidate node) {
   if (!Takes(node.distance)) return;  // Lock-free fast path for nearly all calls.
   MutexLock lock(mutex_);
   if (!Takes(node.distance)) return;
@@ -21,12 +21,12 @@ void Landmarks::Offer(Candidate node) {
   size_.store(new_count, std::memory_order_release);
 }
 
-void Landmarks::Remove(const SlotBitmap& doomed) {
+void EntryPointSet::Remove(const SlotBitmap& removing) {
   MutexLock lock(mutex_);
   size_t kept = 0;
   for (size_t rank = 0; rank < size(); ++rank) {
     const Candidate node = (*this)[rank];
-    if (!doomed.Test(node.slot)) nodes_[kept++].store(node, std::memory_order_release);
+    if (!removing.Test(node.slot)) nodes_[kept++].store(node, std::memory_order_release);
   }
   size_.store(kept, std::memory_order_release);
 }

@@ -17,14 +17,14 @@ namespace vectron::index {
 //
 // Thread-safe. Readers take no lock, and may see a node twice or miss it during a concurrent
 // update.
-class Landmarks {
+class EntryPointSet {
  public:
   static constexpr size_t kCountMax = 4096;
 
   // Adds `node` if its measure, `node.distance`, is among the highest and memory is available. If
   // the node is already present, keeps the higher value.
   void Offer(Candidate node);
-  void Remove(const SlotBitmap& doomed);
+  void Remove(const SlotBitmap& removing);
 
   size_t size() const { return size_.load(std::memory_order_acquire); }
   // `rank` must be less than a size() observed under the same epoch guard.

@@ -18,33 +18,33 @@ std::vector<uint32_t> RandomSlots(size_t count, uint32_t below, uint64_t seed) {
   return slots;
 }
 
-TEST(VisitedSet, KnowsWhatItMet) {
+TEST(VisitedSet, TracksVisitedSlots) {
   constexpr uint32_t kSlots = 5000;
   VisitedSet visited;
   for (uint64_t round = 0; round < 5; ++round) {
     visited.Reset(kSlots);
-    std::set<uint32_t> met;
+    std::set<uint32_t> seen;
     // Alternate between few and many slots to cover both paths of Reset.
     for (const uint32_t slot : RandomSlots(round % 2 ? 10 : 4000, kSlots, round)) {
-      EXPECT_EQ(visited.Contains(slot), met.contains(slot));
-      EXPECT_EQ(visited.Insert(slot), met.insert(slot).second);
+      EXPECT_EQ(visited.Contains(slot), seen.contains(slot));
+      EXPECT_EQ(visited.Insert(slot), seen.insert(slot).second);
     }
   }
 }
 
-TEST(VisitedFilter, NeverSaysMetOfWhatIsNew) {
+TEST(VisitedFilter, HasNoFalsePositives) {
   VisitedFilter visited;
   for (uint64_t round = 0; round < 5; ++round) {
     visited.Reset(16);
-    std::set<uint32_t> met;
+    std::set<uint32_t> seen;
     size_t forgotten = 0;
     for (const uint32_t slot : RandomSlots(3000, 2000, round)) {
-      const bool is_new = met.insert(slot).second;
-      const bool said_new = visited.Insert(slot);
+      const bool is_new = seen.insert(slot).second;
+      const bool reported_new = visited.Insert(slot);
       if (is_new) {
-        EXPECT_TRUE(said_new);
+        EXPECT_TRUE(reported_new);
       } else {
-        forgotten += said_new;
+        forgotten += reported_new;
       }
     }
     // There are more slots than table entries.
@@ -52,7 +52,7 @@ TEST(VisitedFilter, NeverSaysMetOfWhatIsNew) {
   }
 }
 
-TEST(VisitedFilter, RemembersMostOfWhatAWalkMeets) {
+TEST(VisitedFilter, RemembersMostVisitedSlots) {
   VisitedFilter visited;
   for (const size_t beam : {16u, 50u, 200u, 1000u}) {
     visited.Reset(beam);
@@ -65,7 +65,7 @@ TEST(VisitedFilter, RemembersMostOfWhatAWalkMeets) {
   }
 }
 
-TEST(VisitedFilter, HasTheSizeThatItTells) {
+TEST(VisitedFilter, SizeScalesWithBeamWidth) {
   EXPECT_EQ(VisitedFilter::BytesOf(0), VisitedFilter::BytesOf(16));
   EXPECT_EQ(VisitedFilter::BytesOf(64), 64u * 64 * sizeof(uint32_t));
   EXPECT_EQ(VisitedFilter::BytesOf(65), 2 * VisitedFilter::BytesOf(64));
@@ -75,7 +75,7 @@ TEST(VisitedFilter, HasTheSizeThatItTells) {
 }
 
 // The index is large enough for searches to use VisitedFilter.
-TEST(VisitedFilter, ASearchFindsEverythingOnceThoughItForgets) {
+TEST(VisitedFilter, SearchReturnsNoDuplicatesDespiteEvictions) {
   constexpr size_t kCount = 40'000;
   constexpr uint32_t kEf = 16;
   ASSERT_LT(VisitedFilter::BytesOf(kEf), kCount / 8);

@@ -110,18 +110,18 @@ const Kernels& KernelsFor(Isa) { return kScalarKernels; }
 
 #endif
 
-const Kernels& ChooseKernels(const char* wanted, const char** complaint) {
-  *complaint = wanted == nullptr ? nullptr : "is no instruction set";
+const Kernels& ChooseKernels(const char* wanted, const char** warning) {
+  *warning = wanted == nullptr ? nullptr : "is no instruction set";
   Isa best = Isa::kScalar;
   for (const Isa isa : kIsas) {
     const bool is_wanted = wanted != nullptr && IsNameOf(isa, wanted);
     if (!IsaSupported(isa)) {
-      if (is_wanted) *complaint = "is not supported by this processor";
+      if (is_wanted) *warning = "is not supported by this processor";
       continue;
     }
     best = isa;
     if (!is_wanted) continue;
-    *complaint = nullptr;
+    *warning = nullptr;
     break;
   }
   return KernelsFor(best);
@@ -130,10 +130,10 @@ const Kernels& ChooseKernels(const char* wanted, const char** complaint) {
 const Kernels& BestKernels() {
   static const Kernels& best = []() -> const Kernels& {
     const char* wanted = std::getenv("VECTRON_ISA");
-    const char* complaint = nullptr;
-    const Kernels& chosen = ChooseKernels(wanted, &complaint);
-    if (complaint != nullptr) {
-      VECTRON_LOG_WARN("VECTRON_ISA: '{}' {}; {} is used", wanted, complaint, chosen.name);
+    const char* warning = nullptr;
+    const Kernels& chosen = ChooseKernels(wanted, &warning);
+    if (warning != nullptr) {
+      VECTRON_LOG_WARN("VECTRON_ISA: '{}' {}; {} is used", wanted, warning, chosen.name);
     }
     return chosen;
   }();

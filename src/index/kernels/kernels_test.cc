@@ -309,7 +309,7 @@ TEST_P(EveryIsa, FloatKernelsAgreeWithDoubles) {
 }
 
 // A single accumulator would lose much of each term near the end of the sum.
-TEST_P(EveryIsa, ManyEqualComponentsLoseNothing) {
+TEST_P(EveryIsa, LongSumsStayAccurate) {
   constexpr size_t kDimension = 65'535;
   constexpr double kErrorMax = 1e-4;
   const FloatRows floats(kDimension, [] { return 0.123f; });
@@ -334,7 +334,7 @@ TEST_P(EveryIsa, FloatKernelsOverflowWhereTheSumDoes) {
 }
 
 // Includes out-of-range inputs such as extreme floats and empty ranges.
-TEST_P(EveryIsa, EncodesAsTheScalarOneDoes) {
+TEST_P(EveryIsa, EncodeMatchesScalarKernel) {
   constexpr float kMost = 3.4e38f;
   Random random(5);
   for (const size_t dimension : kDimensions) {
@@ -420,40 +420,40 @@ TEST_P(EveryIsa, FactorsThatOverflowAreNotFinite) {
   }
 }
 
-TEST(Kernels, TheBestOnesAreSupported) {
+TEST(Kernels, BestKernelsAreSupported) {
   bool found = false;
   for (const Isa isa : kIsas)
     found = found || (IsaSupported(isa) && &KernelsFor(isa) == &BestKernels());
   EXPECT_TRUE(found);
 }
 
-TEST(ChooseKernels, AsAskedFor) {
-  const char* complaint = "";
+TEST(ChooseKernels, SelectsRequestedIsa) {
+  const char* warning = "";
   for (const Isa isa : kIsas) {
-    const Kernels& chosen = ChooseKernels(IsaName(isa), &complaint);
+    const Kernels& chosen = ChooseKernels(IsaName(isa), &warning);
     if (IsaSupported(isa)) {
       EXPECT_EQ(&chosen, &KernelsFor(isa));
-      EXPECT_EQ(complaint, nullptr);
+      EXPECT_EQ(warning, nullptr);
     } else {
-      EXPECT_STREQ(complaint, "is not supported by this processor") << IsaName(isa);
+      EXPECT_STREQ(warning, "is not supported by this processor") << IsaName(isa);
     }
   }
-  EXPECT_EQ(&ChooseKernels("Scalar", &complaint), &kScalarKernels);
-  EXPECT_EQ(complaint, nullptr);
+  EXPECT_EQ(&ChooseKernels("Scalar", &warning), &kScalarKernels);
+  EXPECT_EQ(warning, nullptr);
 }
 
-TEST(ChooseKernels, ElseTheBest) {
-  const char* complaint = "";
-  const Kernels& best = ChooseKernels(nullptr, &complaint);
-  EXPECT_EQ(complaint, nullptr);
-  EXPECT_EQ(&ChooseKernels("sse9", &complaint), &best);
-  EXPECT_STREQ(complaint, "is no instruction set");
-  EXPECT_EQ(&ChooseKernels("", &complaint), &best);
-  EXPECT_STREQ(complaint, "is no instruction set");
+TEST(ChooseKernels, FallsBackToBestIsa) {
+  const char* warning = "";
+  const Kernels& best = ChooseKernels(nullptr, &warning);
+  EXPECT_EQ(warning, nullptr);
+  EXPECT_EQ(&ChooseKernels("sse9", &warning), &best);
+  EXPECT_STREQ(warning, "is no instruction set");
+  EXPECT_EQ(&ChooseKernels("", &warning), &best);
+  EXPECT_STREQ(warning, "is no instruction set");
   // The alternative spelling is recognized whether or not the CPU supports it.
-  ChooseKernels("avx512-vnni", &complaint);
-  if (complaint != nullptr) {
-    EXPECT_STRNE(complaint, "is no instruction set");
+  ChooseKernels("avx512-vnni", &warning);
+  if (warning != nullptr) {
+    EXPECT_STRNE(warning, "is no instruction set");
   }
 }
 

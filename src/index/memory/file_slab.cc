@@ -88,11 +88,11 @@ bool FillHole(std::byte* start, size_t bytes) {
 }
 
 void ReadAhead(const std::byte* start, size_t bytes) {
-  constexpr size_t kAtOnce = size_t{128} << 10;  // The kernel may truncate larger requests.
+  constexpr size_t kChunkSize = size_t{128} << 10;  // The kernel may truncate larger requests.
   const auto address = reinterpret_cast<uintptr_t>(start);
   const uintptr_t end = address + bytes;
-  for (uintptr_t page = address / kPageBytes * kPageBytes; page < end; page += kAtOnce) {
-    madvise(reinterpret_cast<void*>(page), std::min<size_t>(kAtOnce, end - page), MADV_WILLNEED);
+  for (uintptr_t page = address / kPageBytes * kPageBytes; page < end; page += kChunkSize) {
+    madvise(reinterpret_cast<void*>(page), std::min<size_t>(kChunkSize, end - page), MADV_WILLNEED);
   }
 }
 

@@ -11,7 +11,7 @@ uint32_t SlabShift(size_t stride_bytes) {
   return static_cast<uint32_t>(std::bit_width(std::max<size_t>(kSlabBytes / stride_bytes, 1)) - 1);
 }
 
-uint64_t InWholePages(uint64_t bytes) {
+uint64_t FootprintBytes(uint64_t bytes) {
   return RoundUp(bytes, bytes > kSmallBytesMax ? kHugePageBytes : kPageBytes) + kPageBytes;
 }
 
@@ -44,6 +44,6 @@ Slab::~Slab() {
   if (mapped_ != nullptr) munmap(mapped_, mapped_bytes_);
 }
 
-void Slab::AskForHugePages() const { madvise(start_, bytes_, MADV_HUGEPAGE); }
+void Slab::EnableHugePages() const { madvise(start_, bytes_, MADV_HUGEPAGE); }
 
 }  // namespace vectron::index

@@ -19,7 +19,7 @@ constexpr size_t RoundUp(size_t value, size_t unit) { return (value + unit - 1) 
 // Returns log2 of the number of elements per slab.
 uint32_t SlabShift(size_t stride_bytes);
 // Returns the memory used by an array of `bytes`, rounded up to pages and including its directory.
-uint64_t InWholePages(uint64_t bytes);
+uint64_t FootprintBytes(uint64_t bytes);
 
 // Returns the whole pages within [start, start + bytes) to the OS. They read as zeros and use no
 // memory until written again. Returns the number of bytes released.
@@ -38,7 +38,7 @@ class Slab {
   std::byte* start() const { return start_; }
   // Enables transparent huge pages, if available. Pages that were already touched are converted
   // eventually.
-  void AskForHugePages() const;
+  void EnableHugePages() const;
 
  private:
   const size_t bytes_;         // A multiple of the page size.

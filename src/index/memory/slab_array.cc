@@ -30,7 +30,7 @@ bool SlabArray::Reserve(uint64_t count) {
   if (!huge_ && count * stride_ > kSmallBytesMax) {
     huge_ = true;
     // The first slab was mapped without huge pages, in case the array stayed small.
-    slabs_.front()->AskForHugePages();
+    slabs_.front()->EnableHugePages();
   }
   reserved_.store(count, std::memory_order_relaxed);
   return true;
@@ -40,7 +40,7 @@ bool SlabArray::AddSlab() {
   if (directory_ == nullptr || slabs_.size() == slabs_max_) return false;
   auto slab = std::make_unique<Slab>(slab_bytes_);
   if (slab->start() == nullptr) return false;
-  if (!slabs_.empty()) slab->AskForHugePages();
+  if (!slabs_.empty()) slab->EnableHugePages();
   directory_[slabs_.size()].store(slab->start(), std::memory_order_relaxed);
   slabs_.push_back(std::move(slab));
   return true;
@@ -49,16 +49,16 @@ bool SlabArray::AddSlab() {
 uint64_t SlabArray::Discard(uint64_t first, uint64_t count) {
   uint64_t bytes = 0;
   for (uint64_t i = first; i < first + count;) {
-    const uint64_t beside = std::min(first + count - i, slab_count() - (i & mask_));
-    bytes += index::Discard(At(i), beside * stride_);
-    i += beside;
+    const uint64_t contiguous = std::min(first + count - i, slab_count() - (i & mask_));
+    bytes += index::Discard(At(i), contiguous * stride_);
+    i += contiguous;
   }
   return bytes;
 }
 
 uint64_t SlabArray::memory_bytes() const {
   const uint64_t count = reserved_.load(std::memory_order_relaxed);
-  return InWholePages((count >> shift_) * slab_bytes_ + (count & mask_) * stride_);
+  return FootprintBytes((count >> shift_) * slab_bytes_ + (count & mask_) * stride_);
 }
 
 }  // namespace vectron::index

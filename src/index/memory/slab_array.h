@@ -21,7 +21,7 @@ class SlabArray {
  public:
   // A copy of the addressing parameters that a loop can keep in registers. Otherwise gcc reloads
   // the members after every atomic load.
-  struct Places {
+  struct Layout {
     const std::atomic<std::byte*>* directory;
     uint64_t mask;
     size_t stride;
@@ -40,8 +40,8 @@ class SlabArray {
   // directory is full.
   [[nodiscard]] bool Reserve(uint64_t count);
 
-  Places places() const { return {directory_, mask_, stride_, shift_}; }
-  std::byte* At(uint64_t i) const { return places().At(i); }
+  Layout layout() const { return {directory_, mask_, stride_, shift_}; }
+  std::byte* At(uint64_t i) const { return layout().At(i); }
 
   template <typename T>
   T* At(uint64_t i) const {

@@ -53,12 +53,12 @@ class Reader {
     if (error) file_.setstate(std::ios::failbit);
   }
 
-  Status Damaged(std::string_view what) const {
+  Status CorruptionError(std::string_view what) const {
     return Corruption(fmt::format("checkpoint {}: {}", path_, what));
   }
   Status Read(void* data, uint64_t bytes) {
     if (!file_) return Internal(fmt::format("cannot read checkpoint {}", path_));
-    if (bytes > left_bytes_) return Damaged("the file ends too early");
+    if (bytes > left_bytes_) return CorruptionError("the file ends too early");
     left_bytes_ -= bytes;
     if (file_.read(static_cast<char*>(data), static_cast<std::streamsize>(bytes))) {
       return OkStatus();
@@ -77,10 +77,10 @@ Status ReadHeader(uint32_t dimension, Reader* file) {
   Header header{};
   VECTRON_RETURN_IF_ERROR(file->Read(&header, sizeof(header)));
   if (std::memcmp(header.magic, kMagic, sizeof(kMagic)) != 0) {
-    return file->Damaged("this is not a checkpoint of documents of several vectors");
+    return file->CorruptionError("this is not a checkpoint of documents of several vectors");
   }
   if (header.hash != XXH3_64bits(&header, offsetof(Header, hash))) {
-    return file->Damaged("the header does not match its hash");
+    return file->CorruptionError("the header does not match its hash");
   }
   if (header.version == kVersion && header.dimension == dimension) return OkStatus();
   return MakeError(Reason::kIncompatibleFormat,
@@ -104,7 +104,7 @@ Status MultiCheckpointWriter::Add(Slot slot, uint64_t label, std::span<const flo
   ++document_count_;
   const Entry entry = MakeEntry(slot, label, values);
   VECTRON_RETURN_IF_ERROR(file_.Write({BytesOf(entry), std::as_bytes(values)}));
-  file_.KeepToRate();
+  file_.Throttle();
   return OkStatus();
 }
 
@@ -122,16 +122,16 @@ Status ReadMultiCheckpoint(const std::string& path, uint32_t dimension, const Ad
     Entry entry{};
     VECTRON_RETURN_IF_ERROR(file.Read(&entry, sizeof(entry)));
     if (entry.hash != XXH3_64bits(&entry, offsetof(Entry, hash))) {
-      return file.Damaged("an entry does not match its hash");
+      return file.CorruptionError("an entry does not match its hash");
     }
     if (entry.slot == kNoSlot) {
       const bool is_end = entry.label == count && file.left_bytes() == 0;
-      return is_end ? OkStatus() : file.Damaged("documents are missing before the end");
+      return is_end ? OkStatus() : file.CorruptionError("documents are missing before the end");
     }
     const uint64_t bytes = uint64_t{entry.value_count} * sizeof(float);
     if (entry.slot < next_slot || entry.value_count == 0 || entry.value_count % dimension != 0 ||
         bytes > file.left_bytes()) {
-      return file.Damaged("an entry that no index has");
+      return file.CorruptionError("an entry that no index has");
     }
     next_slot = entry.slot + uint64_t{1};
     std::vector<float> values(entry.value_count);
@@ -139,7 +139,7 @@ Status ReadMultiCheckpoint(const std::string& path, uint32_t dimension, const Ad
     if (entry.values_hash != XXH3_64bits(values.data(), bytes) ||
         !std::all_of(values.begin(), values.end(),
                      [](float value) { return std::isfinite(value); })) {
-      return file.Damaged("vectors do not match their hash");
+      return file.CorruptionError("vectors do not match their hash");
     }
     VECTRON_RETURN_IF_ERROR(add(entry.slot, entry.label, std::move(values)));
   }

@@ -25,7 +25,7 @@ class MultiCheckpointWriter {
   Status End();
 
  private:
-  PacedFile file_;
+  RateLimitedFile file_;
   uint64_t document_count_ = 0;
 };
 

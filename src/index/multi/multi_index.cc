@@ -52,13 +52,13 @@ float DistanceOfPair(Metric metric, const float* a, const float* b, size_t size)
 
 }  // namespace
 
-class MultiIndex::Cutting final : public VectorIndex::Watermark {
+class MultiIndex::SnapshotImpl final : public VectorIndex::Snapshot {
  public:
-  explicit Cutting(Chunks its_chunks) : chunks(std::move(its_chunks)) {}
+  explicit SnapshotImpl(Chunks source_chunks) : chunks(std::move(source_chunks)) {}
   const Chunks chunks;
 };
 
-MultiIndex::Chunks MultiIndex::Now() const {
+MultiIndex::Chunks MultiIndex::CopyChunks() const {
   MutexLock lock(mutex_);
   return chunks_;
 }
@@ -70,11 +70,11 @@ MultiIndex::DocumentPtr MultiIndex::At(Slot slot) const {
   return (*chunks_[chunk])[slot % kChunkSlots];
 }
 
-void MultiIndex::Place(Slot slot, DocumentPtr document) {
+void MultiIndex::SetDocument(Slot slot, DocumentPtr document) {
   const size_t place = slot / kChunkSlots;
-  const Chunks now = Now();
-  const bool is_there = place < now.size() && now[place] != nullptr;
-  auto changed = is_there ? std::make_shared<Chunk>(*now[place]) : std::make_shared<Chunk>();
+  const Chunks now = CopyChunks();
+  const bool exists = place < now.size() && now[place] != nullptr;
+  auto changed = exists ? std::make_shared<Chunk>(*now[place]) : std::make_shared<Chunk>();
   const DocumentPtr before = std::exchange((*changed)[slot % kChunkSlots], document);
   const auto bytes_of = [](const DocumentPtr& of) {
     return of == nullptr ? 0 : sizeof(Document) + of->values.capacity() * sizeof(float);
@@ -83,7 +83,7 @@ void MultiIndex::Place(Slot slot, DocumentPtr document) {
   std::shared_ptr<const Chunk> other = std::move(changed);
   MutexLock lock(mutex_);
   if (place >= chunks_.size()) chunks_.resize(place + 1);
-  if (!is_there) stats_.memory_bytes += sizeof(Chunk);
+  if (!exists) stats_.memory_bytes += sizeof(Chunk);
   std::swap(chunks_[place], other);
   stats_.memory_bytes += bytes_of(document);
   stats_.memory_bytes -= bytes_of(before);
@@ -111,7 +111,7 @@ StatusOr<Slot> MultiIndex::Put(std::span<const float> vectors, uint64_t label) {
         fmt::format("{} values are no vectors of {}", vectors.size(), options_.dimension));
   }
   VECTRON_ASSIGN_OR_RETURN(const Slot slot, TakeSlot());
-  Place(slot, std::make_shared<Document>(Document{label, {vectors.begin(), vectors.end()}}));
+  SetDocument(slot, std::make_shared<Document>(Document{label, {vectors.begin(), vectors.end()}}));
   return slot;
 }
 
@@ -125,7 +125,7 @@ void MultiIndex::Delete(Slot slot) {
   const DocumentPtr document = At(slot);
   VECTRON_CHECK(document != nullptr);
   dead_.emplace_back(slot, document);
-  Place(slot, nullptr);
+  SetDocument(slot, nullptr);
 }
 
 template <typename Visit>
@@ -173,19 +173,19 @@ StatusOr<std::vector<Hit>> MultiIndex::Search(std::span<const float> query,
     return InvalidArgument(
         fmt::format("{} values are no vectors of {}", query.size(), options_.dimension));
   }
-  const WalkLimit limit{options_.clock, options.deadline, options.cancelled};
-  const HitOrder order(options_.metric, options, ProductUnit());
+  const SearchLimit limit{options_.clock, options.deadline, options.cancelled};
+  const HitOrder order(options_.metric, options, DotProductScale());
   const auto passes = [&](Slot slot) {
     return (options.filter_slots == nullptr ||
             roaring_bitmap_contains(options.filter_slots, slot)) &&
            (!options.filter || options.filter(slot));
   };
   std::vector<Hit> hits;
-  VECTRON_RETURN_IF_ERROR(ForEach(Now(), [&](Slot slot, const Document& document) -> Status {
+  VECTRON_RETURN_IF_ERROR(ForEach(CopyChunks(), [&](Slot slot, const Document& document) -> Status {
     if (!passes(slot)) return OkStatus();
     VECTRON_RETURN_IF_ERROR(CheckLimit(limit));
     const Hit hit{slot, Distance(query, document.values), document.label};
-    if (order.IsWanted(hit)) hits.push_back(hit);
+    if (order.IsAfterCursor(hit)) hits.push_back(hit);
     return OkStatus();
   }));
   const size_t count = std::min<size_t>(options.k, hits.size());
@@ -200,15 +200,15 @@ StatusOr<std::vector<float>> MultiIndex::GetVectors(Slot slot) const {
   return MakeError(Reason::kPointNotFound, fmt::format("slot {} is not live", slot));
 }
 
-std::unique_ptr<VectorIndex::Watermark> MultiIndex::Cut() const {
-  return std::make_unique<Cutting>(Now());
+std::unique_ptr<VectorIndex::Snapshot> MultiIndex::TakeSnapshot() const {
+  return std::make_unique<SnapshotImpl>(CopyChunks());
 }
 
-Status MultiIndex::WriteCheckpoint(const VectorIndex::Watermark& watermark, const std::string& path,
+Status MultiIndex::WriteCheckpoint(const VectorIndex::Snapshot& snapshot, const std::string& path,
                                    uint64_t bytes_per_second_max) const {
   MultiCheckpointWriter file(path, *options_.clock, bytes_per_second_max);
   VECTRON_RETURN_IF_ERROR(file.Begin(options_.dimension));
-  VECTRON_RETURN_IF_ERROR(ForEach(static_cast<const Cutting&>(watermark).chunks,
+  VECTRON_RETURN_IF_ERROR(ForEach(static_cast<const SnapshotImpl&>(snapshot).chunks,
                                   [&](Slot slot, const Document& document) {
                                     return file.Add(slot, document.label, document.values);
                                   }));
@@ -225,7 +225,7 @@ StatusOr<std::unique_ptr<MultiIndex>> MultiIndex::Load(const MultiIndexOptions& 
           index->dead_.emplace_back(static_cast<Slot>(index->slot_count_), DocumentPtr());
         }
         ++index->slot_count_;
-        index->Place(slot, std::make_shared<Document>(Document{label, std::move(values)}));
+        index->SetDocument(slot, std::make_shared<Document>(Document{label, std::move(values)}));
         return OkStatus();
       }));
   return index;
@@ -237,7 +237,7 @@ IndexStats MultiIndex::Stats() const {
 }
 
 void MultiIndex::ForEachLive(const std::function<void(Slot slot, uint64_t label)>& visit) const {
-  const Status status = ForEach(Now(), [&](Slot slot, const Document& document) {
+  const Status status = ForEach(CopyChunks(), [&](Slot slot, const Document& document) {
     visit(slot, document.label);
     return OkStatus();
   });

@@ -61,10 +61,10 @@ class MultiIndex {
   StatusOr<std::vector<float>> GetVectors(Slot slot) const;
 
   // Returns a point-in-time view of the index. Apply thread only.
-  std::unique_ptr<VectorIndex::Watermark> Cut() const;
+  std::unique_ptr<VectorIndex::Snapshot> TakeSnapshot() const;
   // Creates and fsyncs a checkpoint of `snapshot` at `path`, without renaming it. Returns DISK_FULL
   // or INTERNAL on failure.
-  Status WriteCheckpoint(const VectorIndex::Watermark& watermark, const std::string& path,
+  Status WriteCheckpoint(const VectorIndex::Snapshot& snapshot, const std::string& path,
                          uint64_t bytes_per_second_max) const;
 
   IndexStats Stats() const;
@@ -81,11 +81,11 @@ class MultiIndex {
   static constexpr size_t kChunkSlots = 1'024;
   using Chunk = std::array<DocumentPtr, kChunkSlots>;
   using Chunks = std::vector<std::shared_ptr<const Chunk>>;
-  class Cutting;
+  class SnapshotImpl;
 
-  Chunks Now() const;
+  Chunks CopyChunks() const;
   DocumentPtr At(Slot slot) const;
-  void Place(Slot slot, DocumentPtr document);
+  void SetDocument(Slot slot, DocumentPtr document);
   StatusOr<Slot> TakeSlot();
   // Calls visit(slot, document) for each document, in slot order.
   template <typename Visit>

@@ -22,7 +22,7 @@ std::vector<uint64_t> LabelsOf(const StatusOr<std::vector<Hit>>& hits) {
 
 MultiIndexOptions Options(Metric metric) { return {.dimension = 2, .metric = metric}; }
 
-TEST(MultiIndexTest, SumsUpTheNearestOfEachVectorOfTheQuery) {
+TEST(MultiIndexTest, ScoresByMaxSim) {
   MultiIndex index(Options(Metric::kDot));
   const std::vector<float> both = {1, 0, 0, 1};
   const std::vector<float> one = {3, 0};
@@ -37,7 +37,7 @@ TEST(MultiIndexTest, SumsUpTheNearestOfEachVectorOfTheQuery) {
   EXPECT_EQ(ScoreOf(Metric::kDot, (*hits)[1].distance), 3);
 }
 
-TEST(MultiIndexTest, OneVectorEachIsMeasuredAsAnywhere) {
+TEST(MultiIndexTest, SingleVectorDistanceMatchesMetric) {
   const std::vector<float> a = {3, 4};
   const std::vector<float> b = {6, 8};
   EXPECT_FLOAT_EQ(MultiIndex(Options(Metric::kL2)).Distance(a, b), 5);
@@ -45,7 +45,7 @@ TEST(MultiIndexTest, OneVectorEachIsMeasuredAsAnywhere) {
   EXPECT_NEAR(MultiIndex(Options(Metric::kCosine)).Distance(a, b), 0, 1e-6);
 }
 
-TEST(MultiIndexTest, FollowsFiltersAndDeletions) {
+TEST(MultiIndexTest, RespectsFiltersAndDeletions) {
   MultiIndex index(Options(Metric::kL2));
   std::vector<Slot> slots;
   for (uint64_t i = 0; i < 3'000; ++i) {
@@ -66,7 +66,7 @@ TEST(MultiIndexTest, FollowsFiltersAndDeletions) {
   EXPECT_EQ(*index.Put(query, 9'000), slots[0]);
 }
 
-TEST(MultiIndexTest, ACheckpointIsOfItsMomentAndTellsDamage) {
+TEST(MultiIndexTest, CheckpointMatchesSnapshotAndDetectsCorruption) {
   const std::string path = std::filesystem::path(::testing::TempDir()) / "multi_checkpoint";
   MultiIndex index(Options(Metric::kDot));
   const std::vector<float> first = {1, 2, 3, 4};
@@ -74,9 +74,9 @@ TEST(MultiIndexTest, ACheckpointIsOfItsMomentAndTellsDamage) {
   const Slot gone = *index.Put(second, 1);
   ASSERT_TRUE(index.Put(first, 2).ok());
   index.Delete(gone);
-  const auto cut = index.Cut();
+  const auto snapshot = index.TakeSnapshot();
   ASSERT_TRUE(index.Put(second, 3).ok());
-  ASSERT_TRUE(index.WriteCheckpoint(*cut, path, 0).ok());
+  ASSERT_TRUE(index.WriteCheckpoint(*snapshot, path, 0).ok());
   const auto loaded = MultiIndex::Load(Options(Metric::kDot), path);
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   std::set<uint64_t> labels;
@@ -106,7 +106,7 @@ TEST(MultiIndexTest, ACheckpointIsOfItsMomentAndTellsDamage) {
 
 // A replacement puts the new document before deleting the old one, so at least one is always
 // visible.
-TEST(MultiIndexTest, ASearchSeesOneOfTheVersionsOfADocument) {
+TEST(MultiIndexTest, SearchNeverMissesReplacedDocument) {
   MultiIndex index(Options(Metric::kL2));
   const std::vector<float> vectors = {1, 1};
   Slot slot = *index.Put(vectors, 7);

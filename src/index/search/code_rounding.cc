@@ -6,7 +6,8 @@
 
 namespace vectron::index {
 
-CodeRounding::CodeRounding(Metric metric, const Sq8Quantizer& quantizer, const float* query)
+RoundingErrorModel::RoundingErrorModel(Metric metric, const Sq8Quantizer& quantizer,
+                                       const float* query)
     : metric_(metric), query_(query), squares_(quantizer.dimension()) {
   for (size_t d = 0; d < squares_.size(); ++d) {
     const double step = quantizer.step()[d];
@@ -20,11 +21,11 @@ CodeRounding::CodeRounding(Metric metric, const Sq8Quantizer& quantizer, const f
   }
   const bool squares_distances = metric == Metric::kL2 || metric == Metric::kCosine;
   constexpr double kAlike = 0.9;
-  asks_for_vectors_ = squares_distances &&
-                      square_sum_ < kAlike * widest_square_ * static_cast<double>(squares_.size());
+  needs_samples_ = squares_distances &&
+                   square_sum_ < kAlike * widest_square_ * static_cast<double>(squares_.size());
 }
 
-void CodeRounding::LookAt(const float* vector) {
+void RoundingErrorModel::AddSample(const float* vector) {
   for (size_t d = 0; d < squares_.size(); ++d) {
     const double difference = static_cast<double>(vector[d]) - query_[d];
     differences_ += difference * difference;
@@ -35,8 +36,8 @@ void CodeRounding::LookAt(const float* vector) {
 // The rounding error of one component has variance step^2 / 12, and the errors of the two vectors
 // add. For vectors much closer together than one step, most components share a code and a few
 // differ by one, which behaves like a coin flip.
-double CodeRounding::DeviationsBeyond(double distance, double seeming) const {
-  if (std::isinf(seeming)) return HUGE_VAL;
+double RoundingErrorModel::DeviationsBeyond(double distance, double code_distance) const {
+  if (std::isinf(code_distance)) return HUGE_VAL;
   double mean = distance;
   double variance = square_sum_ / 12;
   if (metric_ == Metric::kManhattan) {
@@ -51,12 +52,12 @@ double CodeRounding::DeviationsBeyond(double distance, double seeming) const {
     // Rounding errors add to the squared distance. 1 - cos(a, b) = |a - b|^2 / 2.
     const bool is_half_square = metric_ == Metric::kCosine;
     const double square = is_half_square ? 2 * distance : distance * distance;
-    seeming = is_half_square ? 2 * seeming : seeming * seeming;
+    code_distance = is_half_square ? 2 * code_distance : code_distance * code_distance;
     mean = square + square_sum_ / 6;
     const double along = differences_ > 0 ? weighted_differences_ / differences_ : widest_square_;
     variance = 4 * square * along / 6 + fourth_power_sum_ / 4;
   }
-  return (seeming - mean) / std::max(std::sqrt(variance), DBL_MIN);
+  return (code_distance - mean) / std::max(std::sqrt(variance), DBL_MIN);
 }
 
 }  // namespace vectron::index

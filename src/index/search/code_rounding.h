@@ -10,27 +10,27 @@ namespace vectron::index {
 // quantizer's steps, assuming that rounding moves each component uniformly by up to half a step in
 // either direction. Measuring the error on search results would underestimate it, because they were
 // selected by their codes.
-class CodeRounding {
+class RoundingErrorModel {
  public:
   // `query` comes from VectorSpace::Prepare and must outlive this object.
-  CodeRounding(Metric metric, const Sq8Quantizer& quantizer, const float* query);
+  RoundingErrorModel(Metric metric, const Sq8Quantizer& quantizer, const float* query);
 
   // Returns whether the model benefits from AddSample. If steps differ in width, the error depends
   // on the dimensions in which nearby vectors differ from the query. Without samples, the model
   // assumes the widest step.
-  bool asks_for_vectors() const { return asks_for_vectors_; }
+  bool needs_samples() const { return needs_samples_; }
   // Adds a vector near the query. It must be normalized for cosine.
-  void LookAt(const float* vector);
+  void AddSample(const float* vector);
 
   // Returns the number of standard deviations by which `code_distance` exceeds the mean code
   // distance of vectors at the exact `distance`. Pruning at `code_distance` loses the corresponding
   // normal tail of those vectors. Both arguments are in the units of Hit::distance.
-  double DeviationsBeyond(double distance, double seeming) const;
+  double DeviationsBeyond(double distance, double code_distance) const;
 
  private:
   const Metric metric_;
   const float* const query_;
-  bool asks_for_vectors_ = false;
+  bool needs_samples_ = false;
   std::vector<double> squares_;  // Squared steps.
   double square_sum_ = 0;        // Sum of squares_, weighted by the squared query for dot.
   double step_sum_ = 0;

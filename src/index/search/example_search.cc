@@ -18,7 +18,7 @@ namespace vectron::index {
 namespace {
 
 // Maps any real number monotonically into (0, 1).
-float Squash(float x) { return 0.5f * (x / (1 + std::abs(x)) + 1); }
+float FastSigmoid(float x) { return 0.5f * (x / (1 + std::abs(x)) + 1); }
 
 bool GrowsWithDistance(Metric metric) { return IsBetterScore(metric, 0, 1); }
 
@@ -29,17 +29,17 @@ float SimilarityOf(Metric metric, float distance) {
 }
 
 // Number of seeds searched per round, and the minimum k of each search.
-constexpr size_t kSpringsARound = 8;
-constexpr uint32_t kAroundMin = 48;
+constexpr size_t kSeedsPerRound = 8;
+constexpr uint32_t kNearbyMin = 48;
 constexpr int kRoundsMax = 64;
 // Bounds on the number of top candidates that are used as seeds, regardless of k.
 constexpr size_t kBestMin = 24;
 constexpr size_t kBestMax = 256;
 // Random seeds are used because the best results may be far from all examples.
-constexpr int kStraySprings = 8;
+constexpr int kRandomSeeds = 8;
 // Maximum k and its growth factor when searching near the target for points on the positive side of
 // all pairs.
-constexpr uint32_t kByTargetMax = 4'096;
+constexpr uint32_t kTargetDepthMax = 4'096;
 constexpr uint32_t kExampleDepthFactor = 4;
 
 struct Scored {
@@ -58,14 +58,14 @@ class ScoredOrder {
     if (options_.label_less && a.label != b.label) return options_.label_less(a.label, b.label);
     return a.slot < b.slot;
   }
-  bool IsWanted(const Scored& hit) const {
+  bool IsAfterCursor(const Scored& hit) const {
     if (!options_.after.has_value()) return true;
     if (hit.score != options_.after->score) return hit.score < options_.after->score;
     return options_.after->is_before && options_.after->is_before(hit.label);
   }
   // Returns the best k hits, with unique labels.
   std::vector<ScoredHit> Best(std::vector<Scored> scored) const {
-    std::erase_if(scored, [this](const Scored& hit) { return !IsWanted(hit); });
+    std::erase_if(scored, [this](const Scored& hit) { return !IsAfterCursor(hit); });
     std::sort(scored.begin(), scored.end(), *this);
     std::vector<ScoredHit> best;
     absl::flat_hash_set<uint64_t> labels;
@@ -90,10 +90,10 @@ class ExampleSearch {
     const uint64_t matches = std::min(options_.filter_count.value_or(stats.live_count),  //
                                       stats.live_count);
     if (matches == 0) return std::vector<ScoredHit>();
-    const IndexOptions& made = index_.options();
-    constexpr uint64_t kComponentsOfARow = 128;
-    const bool is_small =
-        matches * (made.dimension + kComponentsOfARow) <= made.scanned_components_max;
+    const IndexOptions& index_options = index_.options();
+    constexpr uint64_t kRowOverheadComponents = 128;
+    const bool is_small = matches * (index_options.dimension + kRowOverheadComponents) <=
+                          index_options.scanned_components_max;
     if (is_small || options_.exact) {
       // Allow for vectors that were added after the count was read.
       constexpr uint64_t kMore = 1'024;
@@ -101,9 +101,9 @@ class ExampleSearch {
       VECTRON_RETURN_IF_ERROR(Score(options_, all));
       SearchTrace::SetPlan("scan");
     } else {
-      VECTRON_RETURN_IF_ERROR(LookAroundExamples(stats.slot_count));
-      if (query_.IsByTarget()) VECTRON_RETURN_IF_ERROR(LookByTarget());
-      VECTRON_RETURN_IF_ERROR(LookAroundTheBest());
+      VECTRON_RETURN_IF_ERROR(SearchNearExamples(stats.slot_count));
+      if (query_.HasTargetAndPairs()) VECTRON_RETURN_IF_ERROR(SearchNearTarget());
+      VECTRON_RETURN_IF_ERROR(SearchNearBest());
       SearchTrace::SetPlan("walks from the examples and the best");
     }
     return order_.Best(std::move(scored_));
@@ -154,81 +154,83 @@ class ExampleSearch {
 
   // Adds the unseen neighbors of `vector` to `candidates`. Returns the distance of the last hit, or
   // infinity if there were fewer than `count`.
-  StatusOr<float> LookAround(std::span<const float> vector, uint32_t count, Roaring* met) {
-    SearchOptions around = options_;
-    around.k = count;
-    around.ef = std::max(options_.ef, around.k);
-    around.after.reset();
-    around.label_less = nullptr;
-    VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits, index_.Search(vector, around));
+  StatusOr<float> SearchNear(std::span<const float> vector, uint32_t count, Roaring* candidates) {
+    SearchOptions nearby = options_;
+    nearby.k = count;
+    nearby.ef = std::max(options_.ef, nearby.k);
+    nearby.after.reset();
+    nearby.label_less = nullptr;
+    VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits, index_.Search(vector, nearby));
     for (const Hit& hit : hits) {
-      if (seen_.insert(hit.slot).second) met->add(hit.slot);
+      if (seen_.insert(hit.slot).second) candidates->add(hit.slot);
     }
     return hits.size() < count ? std::numeric_limits<float>::infinity() : hits.back().distance;
   }
 
-  uint32_t Around() const { return std::max(options_.k, kAroundMin); }
+  uint32_t NeighborCount() const { return std::max(options_.k, kNearbyMin); }
 
-  Status ScoreMet(const Roaring& met) {
-    if (met.isEmpty()) return OkStatus();
+  Status ScoreCandidates(const Roaring& candidates) {
+    if (candidates.isEmpty()) return OkStatus();
     SearchOptions passing = options_;
     passing.filter = nullptr;
-    passing.filter_slots = &met.roaring;
-    passing.filter_count = met.cardinality();
-    return Score(std::move(passing), static_cast<uint32_t>(met.cardinality()));
+    passing.filter_slots = &candidates.roaring;
+    passing.filter_count = candidates.cardinality();
+    return Score(std::move(passing), static_cast<uint32_t>(candidates.cardinality()));
   }
 
-  Status LookAroundExamples(uint64_t slot_count) {
-    Roaring met;
+  Status SearchNearExamples(uint64_t slot_count) {
+    Roaring candidates;
     for (const std::span<const float> vector : query_.vectors()) {
-      VECTRON_RETURN_IF_ERROR(LookAround(vector, Around(), &met).status());
+      VECTRON_RETURN_IF_ERROR(SearchNear(vector, NeighborCount(), &candidates).status());
     }
-    for (const std::vector<float>& vector : query_.MakeGuides(index_.options().metric)) {
-      VECTRON_RETURN_IF_ERROR(LookAround(vector, Around(), &met).status());
+    for (const std::vector<float>& vector : query_.MakeProbeVectors(index_.options().metric)) {
+      VECTRON_RETURN_IF_ERROR(SearchNear(vector, NeighborCount(), &candidates).status());
     }
     Random random(slot_count);
-    for (int i = 0; i < kStraySprings; ++i) {
+    for (int i = 0; i < kRandomSeeds; ++i) {
       const auto vector = index_.GetVector(static_cast<Slot>(random.Below(slot_count)));
-      if (vector.ok()) VECTRON_RETURN_IF_ERROR(LookAround(*vector, Around(), &met).status());
+      if (vector.ok())
+        VECTRON_RETURN_IF_ERROR(SearchNear(*vector, NeighborCount(), &candidates).status());
     }
-    return ScoreMet(met);
+    return ScoreCandidates(candidates);
   }
 
   // Searches ever farther from the target until more distant points cannot be among the best.
-  Status LookByTarget() {
+  Status SearchNearTarget() {
     const Metric metric = index_.options().metric;
-    for (uint32_t depth = Around() * kExampleDepthFactor; depth <= kByTargetMax;
+    for (uint32_t depth = NeighborCount() * kExampleDepthFactor; depth <= kTargetDepthMax;
          depth *= kExampleDepthFactor) {
-      Roaring met;
-      VECTRON_ASSIGN_OR_RETURN(const float farthest, LookAround(query_.vectors()[0], depth, &met));
-      VECTRON_RETURN_IF_ERROR(ScoreMet(met));
-      const float best_there = query_.BestFrom(metric, farthest);
+      Roaring candidates;
+      VECTRON_ASSIGN_OR_RETURN(const float farthest,
+                               SearchNear(query_.vectors()[0], depth, &candidates));
+      VECTRON_RETURN_IF_ERROR(ScoreCandidates(candidates));
+      const float best_there = query_.ScoreUpperBound(metric, farthest);
       const auto count = std::count_if(scored_.begin(), scored_.end(), [&](const Scored& hit) {
-        return order_.IsWanted(hit) && hit.score >= best_there;
+        return order_.IsAfterCursor(hit) && hit.score >= best_there;
       });
       if (static_cast<uint64_t>(count) >= options_.k) break;
     }
     return OkStatus();
   }
 
-  Status LookAroundTheBest() {
-    absl::flat_hash_set<Slot> springs;  // Slots that were already used as seeds.
+  Status SearchNearBest() {
+    absl::flat_hash_set<Slot> expanded;  // Slots that were already used as seeds.
     for (int round = 0; round < kRoundsMax; ++round) {
       const size_t best_count =
           std::min(scored_.size(), std::clamp<size_t>(options_.k, kBestMin, kBestMax));
       std::partial_sort(scored_.begin(), scored_.begin() + static_cast<ptrdiff_t>(best_count),
                         scored_.end(), order_);
-      Roaring met;
+      Roaring candidates;
       size_t count = 0;
-      for (size_t i = 0; i < best_count && count < kSpringsARound; ++i) {
-        if (!springs.insert(scored_[i].slot).second) continue;
+      for (size_t i = 0; i < best_count && count < kSeedsPerRound; ++i) {
+        if (!expanded.insert(scored_[i].slot).second) continue;
         const auto vector = index_.GetVector(scored_[i].slot);
         if (!vector.ok()) continue;  // Deleted concurrently.
-        VECTRON_RETURN_IF_ERROR(LookAround(*vector, Around(), &met).status());
+        VECTRON_RETURN_IF_ERROR(SearchNear(*vector, NeighborCount(), &candidates).status());
         ++count;
       }
       if (count == 0) return OkStatus();
-      VECTRON_RETURN_IF_ERROR(ScoreMet(met));
+      VECTRON_RETURN_IF_ERROR(ScoreCandidates(candidates));
     }
     return OkStatus();
   }
@@ -250,11 +252,12 @@ ExampleQuery::ExampleQuery(std::span<const float> target, const ExampleScoring& 
   for (const QueryVector& vector : scoring.negatives) vectors_.emplace_back(vector.values);
 }
 
-std::vector<std::vector<float>> ExampleQuery::MakeGuides(Metric metric) const {
+std::vector<std::vector<float>> ExampleQuery::MakeProbeVectors(Metric metric) const {
   const size_t dimension = vectors_[0].size();
   // Adds `scale` times the sum of the vectors, which are normalized for cosine.
-  const auto add = [&](const std::vector<QueryVector>& some, float scale, std::vector<float>* sum) {
-    for (const QueryVector& vector : some) {
+  const auto add = [&](const std::vector<QueryVector>& group, float scale,
+                       std::vector<float>* sum) {
+    for (const QueryVector& vector : group) {
       double square = 0;
       for (const float value : vector.values) square += double{value} * value;
       const float factor =
@@ -262,38 +265,38 @@ std::vector<std::vector<float>> ExampleQuery::MakeGuides(Metric metric) const {
       for (size_t i = 0; i < dimension; ++i) (*sum)[i] += factor * vector.values[i];
     }
   };
-  const auto mean_scale = [](const std::vector<QueryVector>& some) {
-    return 1.0f / static_cast<float>(std::max<size_t>(some.size(), 1));
+  const auto mean_scale = [](const std::vector<QueryVector>& group) {
+    return 1.0f / static_cast<float>(std::max<size_t>(group.size(), 1));
   };
-  std::vector<std::vector<float>> guides;
+  std::vector<std::vector<float>> probes;
   // A sum of inner products equals the inner product with the sum of the vectors.
   if (!GrowsWithDistance(metric)) {
-    guides.emplace_back(dimension);
-    add(scoring_.positives, 1, &guides.back());
-    add(scoring_.negatives, -1, &guides.back());
+    probes.emplace_back(dimension);
+    add(scoring_.positives, 1, &probes.back());
+    add(scoring_.negatives, -1, &probes.back());
   }
   // Extrapolate increasingly far from the negative examples.
   for (const float step : {0.5f, 2.0f, 8.0f}) {
-    std::vector<float>& guide = guides.emplace_back(dimension);
-    if (has_target_) std::copy(vectors_[0].begin(), vectors_[0].end(), guide.begin());
+    std::vector<float>& probe = probes.emplace_back(dimension);
+    if (has_target_) std::copy(vectors_[0].begin(), vectors_[0].end(), probe.begin());
     const float from_start = has_target_ ? step : 1 + step;
-    add(scoring_.positives, from_start * mean_scale(scoring_.positives), &guide);
-    add(scoring_.negatives, -step * mean_scale(scoring_.negatives), &guide);
+    add(scoring_.positives, from_start * mean_scale(scoring_.positives), &probe);
+    add(scoring_.negatives, -step * mean_scale(scoring_.negatives), &probe);
   }
   // Drop zero and non-finite vectors.
-  std::erase_if(guides, [](const std::vector<float>& guide) {
-    return std::all_of(guide.begin(), guide.end(), [](float value) { return value == 0; }) ||
-           !std::all_of(guide.begin(), guide.end(),
+  std::erase_if(probes, [](const std::vector<float>& probe) {
+    return std::all_of(probe.begin(), probe.end(), [](float value) { return value == 0; }) ||
+           !std::all_of(probe.begin(), probe.end(),
                         [](float value) { return std::isfinite(value); });
   });
-  return guides;
+  return probes;
 }
 
-float ExampleQuery::BestFrom(Metric metric, float distance) const {
+float ExampleQuery::ScoreUpperBound(Metric metric, float distance) const {
   const float similarity = SimilarityOf(metric, distance);
   // The distance is infinite.
   if (!std::isfinite(similarity)) return static_cast<float>(scoring_.positives.size());
-  return static_cast<float>(scoring_.positives.size()) + Squash(similarity);
+  return static_cast<float>(scoring_.positives.size()) + FastSigmoid(similarity);
 }
 
 float ExampleQuery::Score(Metric metric, std::span<const float> distances) const {
@@ -313,7 +316,7 @@ float ExampleQuery::Score(Metric metric, std::span<const float> distances) const
       for (size_t i = first_positive; i < first_negative; ++i) best = std::max(best, similarity(i));
       float worst = -std::numeric_limits<float>::infinity();
       for (size_t i = first_negative; i < end; ++i) worst = std::max(worst, similarity(i));
-      return best > worst ? Squash(best) : -Squash(worst);
+      return best > worst ? FastSigmoid(best) : -FastSigmoid(worst);
     }
     case ExampleScoring::Kind::kSumScores:
       for (size_t i = first_positive; i < first_negative; ++i) score += similarity(i);
@@ -323,7 +326,7 @@ float ExampleQuery::Score(Metric metric, std::span<const float> distances) const
       for (size_t i = 0; i < pair_count; ++i) {
         score += difference(i) > 0 ? 1.0f : difference(i) < 0 ? -1.0f : 0.0f;
       }
-      return has_target_ ? score + Squash(similarity(0)) : score;
+      return has_target_ ? score + FastSigmoid(similarity(0)) : score;
     case ExampleScoring::Kind::kContext:
       for (size_t i = 0; i < pair_count; ++i) {
         const float loss = std::min(0.0f, difference(i));
@@ -345,9 +348,9 @@ namespace {
 // Scores the union of the results of one exact search per example. find(example, options) must
 // return the hits.
 template <typename Find>
-StatusOr<std::vector<Scored>> ScoreWhatIsFound(uint64_t live_count, Metric metric,
-                                               const ExampleQuery& query,
-                                               const SearchOptions& options, Find find) {
+StatusOr<std::vector<Scored>> ScoreAllHits(uint64_t live_count, Metric metric,
+                                           const ExampleQuery& query, const SearchOptions& options,
+                                           Find find) {
   SearchOptions all = options;
   all.k = static_cast<uint32_t>(std::clamp<uint64_t>(live_count, 1, kSlotsMax));
   all.after.reset();
@@ -359,17 +362,17 @@ StatusOr<std::vector<Scored>> ScoreWhatIsFound(uint64_t live_count, Metric metri
   for (size_t i = 0; i < example_count; ++i) {
     VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits, find(i, all));
     for (const Hit& hit : hits) {
-      auto& of_hit = distances[{hit.slot, hit.label}];
+      auto& hit_distances = distances[{hit.slot, hit.label}];
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
-      if (of_hit.empty()) VECTRON_RETURN_IF_ERROR(memory.Add(example_count * sizeof(float)));
-      of_hit.resize(example_count);
-      of_hit[i] = hit.distance;
+      if (hit_distances.empty()) VECTRON_RETURN_IF_ERROR(memory.Add(example_count * sizeof(float)));
+      hit_distances.resize(example_count);
+      hit_distances[i] = hit.distance;
     }
   }
   std::vector<Scored> scored;
   scored.reserve(distances.size());
-  for (const auto& [place, of_hit] : distances) {
-    scored.push_back({place.first, place.second, query.Score(metric, of_hit)});
+  for (const auto& [place, hit_distances] : distances) {
+    scored.push_back({place.first, place.second, query.Score(metric, hit_distances)});
   }
   return scored;
 }
@@ -381,7 +384,7 @@ void AddUnrelated(const SparseIndex& index, const ExampleQuery& query, const Sea
   const ScoredOrder order(options);
   const float score = query.Score(Metric::kDot, std::vector<float>(query.vectors().size()));
   const auto is_better = [&](const Scored& hit) {
-    return hit.score > score && order.IsWanted(hit);
+    return hit.score > score && order.IsAfterCursor(hit);
   };
   if (std::count_if(scored->begin(), scored->end(), is_better) >= options.k) return;
   Roaring related;
@@ -390,7 +393,7 @@ void AddUnrelated(const SparseIndex& index, const ExampleQuery& query, const Sea
   std::priority_queue<Scored, std::vector<Scored>, ScoredOrder> best(order);
   index.ForEachLive([&](Slot slot, uint64_t label) {
     const Scored hit{slot, label, score};
-    if (related.contains(slot) || !order.IsWanted(hit)) return;
+    if (related.contains(slot) || !order.IsAfterCursor(hit)) return;
     if (options.filter_slots != nullptr && !roaring_bitmap_contains(options.filter_slots, slot))
       return;
     if (best.size() == options.k && !order(hit, best.top())) return;
@@ -413,7 +416,7 @@ StatusOr<std::vector<ScoredHit>> SearchByExamples(const SparseIndex& index,
   };
   VECTRON_ASSIGN_OR_RETURN(
       std::vector<Scored> scored,
-      ScoreWhatIsFound(index.Stats().live_count, Metric::kDot, query, options, find));
+      ScoreAllHits(index.Stats().live_count, Metric::kDot, query, options, find));
   AddUnrelated(index, query, options, &scored);
   return ScoredOrder(options).Best(std::move(scored));
 }
@@ -426,7 +429,7 @@ StatusOr<std::vector<ScoredHit>> SearchByExamples(const MultiIndex& index,
   };
   VECTRON_ASSIGN_OR_RETURN(
       std::vector<Scored> scored,
-      ScoreWhatIsFound(index.Stats().live_count, index.options().metric, query, options, find));
+      ScoreAllHits(index.Stats().live_count, index.options().metric, query, options, find));
   return ScoredOrder(options).Best(std::move(scored));
 }
 

@@ -20,12 +20,12 @@ class ExampleQuery {
   // Returns the target (if any), then the positive examples, then the negative examples.
   const std::vector<std::span<const float>>& vectors() const { return vectors_; }
   // Returns additional vectors near which high-scoring points are likely.
-  std::vector<std::vector<float>> MakeGuides(Metric metric) const;
+  std::vector<std::vector<float>> MakeProbeVectors(Metric metric) const;
   // Whether the query has both a target and context pairs. Points on the positive side of every
   // pair then score higher the closer they are to the target.
-  bool IsByTarget() const { return has_target_ && !scoring_.positives.empty(); }
+  bool HasTargetAndPairs() const { return has_target_ && !scoring_.positives.empty(); }
   // Returns the best possible score of a vector that is at least `distance` from the target.
-  float BestFrom(Metric metric, float distance) const;
+  float ScoreUpperBound(Metric metric, float distance) const;
   // Returns the score of a point, given its distance (as defined for Hit) to each of vectors().
   float Score(Metric metric, std::span<const float> distances) const;
 

@@ -25,7 +25,7 @@ double SimilarityOf(Metric metric, const std::vector<float>& a, const std::vecto
   if (metric == Metric::kL2) return -distance * distance;
   return metric == Metric::kCosine ? 1 - distance : -distance;
 }
-double Squash(double x) { return 0.5 * (x / (1 + std::abs(x)) + 1); }
+double FastSigmoid(double x) { return 0.5 * (x / (1 + std::abs(x)) + 1); }
 
 struct Examples {
   std::vector<float> target;
@@ -47,8 +47,8 @@ double TrueScore(Metric metric, const Examples& examples, const std::vector<floa
     case Kind::kBestScore: {
       const auto best = std::max_element(positives.begin(), positives.end());
       const auto worst = std::max_element(negatives.begin(), negatives.end());
-      if (worst == negatives.end()) return Squash(*best);
-      return best != positives.end() && *best > *worst ? Squash(*best) : -Squash(*worst);
+      if (worst == negatives.end()) return FastSigmoid(*best);
+      return best != positives.end() && *best > *worst ? FastSigmoid(*best) : -FastSigmoid(*worst);
     }
     case Kind::kSumScores:
       for (const double one : positives) score += one;
@@ -56,10 +56,10 @@ double TrueScore(Metric metric, const Examples& examples, const std::vector<floa
       return score;
     case Kind::kDiscover:
       for (size_t i = 0; i < positives.size(); ++i) score += positives[i] > negatives[i] ? 1 : -1;
-      return score + Squash(SimilarityOf(metric, examples.target, vector));
+      return score + FastSigmoid(SimilarityOf(metric, examples.target, vector));
     case Kind::kContext:
       for (size_t i = 0; i < positives.size(); ++i) {
-        score += 2 * Squash(std::min(0.0, positives[i] - negatives[i])) - 1;
+        score += 2 * FastSigmoid(std::min(0.0, positives[i] - negatives[i])) - 1;
       }
       return score;
   }
@@ -82,10 +82,10 @@ class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kin
   Examples SomeExamples(Random* random) const {
     Examples examples;
     examples.scoring.kind = std::get<1>(GetParam());
-    const auto some = [&] { return vectors_[random->Below(kPointCount)]; };
-    for (int i = 0; i < 3; ++i) examples.scoring.positives.push_back({some()});
-    for (int i = 0; i < 3; ++i) examples.scoring.negatives.push_back({some()});
-    if (examples.scoring.kind == Kind::kDiscover) examples.target = some();
+    const auto group = [&] { return vectors_[random->Below(kPointCount)]; };
+    for (int i = 0; i < 3; ++i) examples.scoring.positives.push_back({group()});
+    for (int i = 0; i < 3; ++i) examples.scoring.negatives.push_back({group()});
+    if (examples.scoring.kind == Kind::kDiscover) examples.target = group();
     return examples;
   }
   // Returns recall@k, compared by score because ties are common. Also checks the score of each hit.
@@ -126,7 +126,7 @@ TEST_P(ExampleSearchTest, SmallIndexesAreScoredCompletely) {
   }
 }
 
-TEST_P(ExampleSearchTest, WalksFindTheBest) {
+TEST_P(ExampleSearchTest, GraphSearchHasHighRecall) {
   Fill(0);
   Random random(3);
   constexpr int kQueries = 40;

@@ -13,109 +13,115 @@ namespace {
 
 // Number of candidates buffered before rescoring, so that the nearest can be rescored first.
 constexpr size_t kGathered = 256;
-constexpr size_t kMeasuredAtOnce = 16;
+constexpr size_t kRescoreBatch = 16;
 
 }  // namespace
 
 bool FullScan::Run(std::span<const float> query, size_t count, std::vector<Hit>* hits) {
   count_ = count;
-  Scorer scorer = core_.MakeScorerIf([](const CodeTrust&) { return true; });
-  const bool lossless = scorer.LosslessFor(true) && HoldsBytes(query.data(), query.size());
-  trust_ = lossless ? Trust::kAll : Trust::kBounds;
+  Scorer scorer = core_.MakeScorerIf([](const FallbackTracker&) { return true; });
+  const bool lossless = scorer.LosslessFor(true) && FitsInBytes(query.data(), query.size());
+  accuracy_ = lossless ? CodeAccuracy::kLossless : CodeAccuracy::kBounded;
   for (;;) {
-    if (scorer.exact()) trust_ = Trust::kNone;
+    if (scorer.exact()) accuracy_ = CodeAccuracy::kUnused;
     if (!Scan(query, scorer)) return false;
-    if (Holds(scorer)) break;
+    if (AccuracyStillHolds(scorer)) break;
     // A concurrently added vector has a lossy or clipped code. Scan again with weaker assumptions.
-    if (trust_ == Trust::kBounds) scorer = scorer.OnFloats();
-    trust_ = Trust::kBounds;
+    if (accuracy_ == CodeAccuracy::kBounded) scorer = scorer.OnFloats();
+    accuracy_ = CodeAccuracy::kBounded;
   }
   std::sort(best_.begin(), best_.end(), order_);
   *hits = std::move(best_);
   return true;
 }
 
-bool FullScan::Holds(const Scorer& scorer) const {
-  return trust_ == Trust::kNone ||
-         (trust_ == Trust::kAll ? scorer.LosslessRows() : !scorer.hides());
+bool FullScan::AccuracyStillHolds(const Scorer& scorer) const {
+  return accuracy_ == CodeAccuracy::kUnused ||
+         (accuracy_ == CodeAccuracy::kLossless ? scorer.LosslessRows()
+                                               : !scorer.has_clipped_codes());
 }
 
 bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
   scorer.Prepare(query.data(), &scratch_.query);
-  error_ = trust_ == Trust::kBounds ? scorer.ErrorOf(scratch_.exact_query, scratch_.query) : 0;
-  seems_most_ = std::numeric_limits<float>::infinity();
+  error_ = accuracy_ == CodeAccuracy::kBounded
+               ? scorer.ErrorBound(scratch_.exact_query, scratch_.query)
+               : 0;
+  code_distance_max_ = std::numeric_limits<float>::infinity();
   best_.clear();
   std::vector<Candidate>& candidates = scratch_.candidates;
   candidates.clear();
   const size_t gathered_max = std::max(kGathered, std::min<size_t>(count_, core_.SlotCount()));
   bool finished = true;
   const auto take = [&](float distance, Slot slot) {
-    if (distance > seems_most_) return;
+    if (distance > code_distance_max_) return;
     candidates.push_back({distance, slot});
-    if (candidates.size() == gathered_max) finished = finished && Settle(scorer);
+    if (candidates.size() == gathered_max) finished = finished && RescoreCandidates(scorer);
   };
   // Vectors added during the scan appear in the unindexed queue after this position.
-  Tail::Cursor cursor = core_.tail.End();
-  SlotFilter::Listing listing(filter_, core_.SlotCount());
+  UnindexedQueue::Cursor cursor = core_.unindexed.End();
+  SlotFilter::Iterator slot_iterator(filter_, core_.SlotCount());
   const auto next = [&](size_t count_max, Slot* slots) {
-    return finished ? listing.Next(count_max, slots) : 0;
+    return finished ? slot_iterator.Next(count_max, slots) : 0;
   };
-  if (!ScanSlots(scorer, scratch_.query, limit_, next, take) || !finished || !Settle(scorer)) {
+  if (!ScanSlots(scorer, scratch_.query, limit_, next, take) || !finished ||
+      !RescoreCandidates(scorer)) {
     return false;
   }
-  if (core_.tail.End().position == cursor.position) return true;
+  if (core_.unindexed.End().position == cursor.position) return true;
   // The first pass may already have found some of them.
   absl::flat_hash_set<Slot> found;
   for (const Hit& hit : best_) found.insert(hit.slot);
   const auto next_put = [&](size_t count_max, Slot* slots) {
     if (!finished) return size_t{0};
-    return core_.tail.ReadIf(&cursor, count_max, slots, [&](Slot slot) {
-      return !found.contains(slot) && filter_.IsListed(slot);
+    return core_.unindexed.ReadIf(&cursor, count_max, slots, [&](Slot slot) {
+      return !found.contains(slot) && filter_.IsLiveInBitmap(slot);
     });
   };
-  return ScanSlots(scorer, scratch_.query, limit_, next_put, take) && finished && Settle(scorer);
+  return ScanSlots(scorer, scratch_.query, limit_, next_put, take) && finished &&
+         RescoreCandidates(scorer);
 }
 
 // Rescores the buffered candidates that could be in the top k, nearest first, and clears the
 // buffer.
-bool FullScan::Settle(const Scorer& scorer) {
+bool FullScan::RescoreCandidates(const Scorer& scorer) {
   std::vector<Candidate>& candidates = scratch_.candidates;
   std::sort(candidates.begin(), candidates.end(), Nearer);
   for (size_t first = 0; first < candidates.size();) {
     size_t count = 0;
-    while (count < kMeasuredAtOnce && first + count < candidates.size() &&
-           candidates[first + count].distance <= seems_most_) {
+    while (count < kRescoreBatch && first + count < candidates.size() &&
+           candidates[first + count].distance <= code_distance_max_) {
       ++count;
     }
     if (count == 0) break;
-    if (!MeasureSome(scorer, first, count)) return false;
+    if (!RescoreBatch(scorer, first, count)) return false;
     first += count;
     if (best_.size() == count_) {
-      seems_most_ = scorer.SeemsMost(best_.front().distance, error_);
+      code_distance_max_ = scorer.MaxCodeDistance(best_.front().distance, error_);
     }
   }
   candidates.clear();
   return true;
 }
 
-bool FullScan::MeasureSome(const Scorer& scorer, size_t first, size_t count) {
-  const Candidate* const some = scratch_.candidates.data() + first;
-  std::array<Slot, kMeasuredAtOnce> slots;
-  std::array<const std::byte*, kMeasuredAtOnce> rows;
-  std::array<float, kMeasuredAtOnce> distances;
+bool FullScan::RescoreBatch(const Scorer& scorer, size_t first, size_t count) {
+  const Candidate* const batch = scratch_.candidates.data() + first;
+  std::array<Slot, kRescoreBatch> slots;
+  std::array<const std::byte*, kRescoreBatch> rows;
+  std::array<float, kRescoreBatch> distances;
   // The predicate is evaluated only here, and it may be arbitrarily slow.
-  if (filter_.asks_caller() && limit_.Passed()) return false;
+  if (filter_.has_predicate() && limit_.Exceeded()) return false;
   size_t passed = 0;
   for (size_t i = 0; i < count; ++i) {
-    if (!filter_.PassesCaller(some[i].slot)) continue;
-    slots[passed] = some[i].slot;
-    const bool is_exact = trust_ == Trust::kNone ||
-                          (trust_ == Trust::kAll && some[i].distance < Scorer::kLosslessMax);
+    if (!filter_.PassesPredicate(batch[i].slot)) continue;
+    slots[passed] = batch[i].slot;
+    const bool is_exact =
+        accuracy_ == CodeAccuracy::kUnused ||
+        (accuracy_ == CodeAccuracy::kLossless && batch[i].distance < Scorer::kLosslessMax);
     if (is_exact) {
-      Offer(static_cast<float>(scorer.InMetric(some[i].distance)), some[i].slot);
+      Offer(static_cast<float>(scorer.ToMetric(batch[i].distance)), batch[i].slot);
       continue;
     }
-    rows[passed++] = core_.vectors.Row(some[i].slot);
+    rows[passed++] = core_.vectors.Row(batch[i].slot);
   }
   core_.vectors.Fetch(rows.data(), passed);
   core_.space.Distances(scratch_.exact_query, rows.data(), passed, distances.data());
@@ -125,7 +131,7 @@ bool FullScan::MeasureSome(const Scorer& scorer, size_t first, size_t count) {
 
 void FullScan::Offer(float distance, Slot slot) {
   const Hit hit{slot, distance, core_.labels[slot]};
-  if (!order_.IsWanted(hit)) return;
+  if (!order_.IsAfterCursor(hit)) return;
   if (best_.size() == count_) {
     if (!order_(hit, best_.front())) return;
     std::pop_heap(best_.begin(), best_.end(), order_);

@@ -11,7 +11,7 @@ namespace vectron::index {
 
 // Per-thread buffers, reused from one search to the next.
 struct SearchScratch {
-  WalkScratch walk;
+  GraphSearchScratch graph_search;
   CandidatePool found;
   Prepared query;        // Prepared for the graph's scorer.
   Prepared exact_query;  // Prepared for exact distances.
@@ -32,8 +32,8 @@ struct SearchScratch {
 class FullScan {
  public:
   // scratch->exact_query must be prepared.
-  FullScan(const IndexCore& core, const WalkLimit& limit, const HitOrder& order, SlotFilter& filter,
-           SearchScratch* scratch)
+  FullScan(const IndexCore& core, const SearchLimit& limit, const HitOrder& order,
+           SlotFilter& filter, SearchScratch* scratch)
       : core_(core), limit_(limit), order_(order), filter_(filter), scratch_(*scratch) {}
 
   // Stores up to `count` best hits in `hits`. Returns false if the limit was exceeded.
@@ -41,27 +41,27 @@ class FullScan {
 
  private:
   // How code distances are interpreted: as exact, as bounds, or not used at all.
-  enum class Trust { kAll, kBounds, kNone };
+  enum class CodeAccuracy { kLossless, kBounded, kUnused };
 
   bool Scan(std::span<const float> query, const Scorer& scorer);
   // Returns whether accuracy_ is still valid, given any vectors added during the scan.
-  bool Holds(const Scorer& scorer) const;
+  bool AccuracyStillHolds(const Scorer& scorer) const;
   // These return false if the limit was exceeded.
-  bool Settle(const Scorer& scorer);
-  bool MeasureSome(const Scorer& scorer, size_t first, size_t count);
+  bool RescoreCandidates(const Scorer& scorer);
+  bool RescoreBatch(const Scorer& scorer, size_t first, size_t count);
   void Offer(float distance, Slot slot);
 
   const IndexCore& core_;
-  const WalkLimit& limit_;
+  const SearchLimit& limit_;
   const HitOrder& order_;
   SlotFilter& filter_;
   SearchScratch& scratch_;
 
-  Trust trust_ = Trust::kAll;
+  CodeAccuracy accuracy_ = CodeAccuracy::kLossless;
   size_t count_ = 0;
-  double error_ = 0;       // Bound on the quantization error.
-  float seems_most_ = 0;   // Candidates with a larger code distance cannot be in the top k.
-  std::vector<Hit> best_;  // A heap with the worst hit on top.
+  double error_ = 0;             // Bound on the quantization error.
+  float code_distance_max_ = 0;  // Candidates with a larger code distance cannot be in the top k.
+  std::vector<Hit> best_;        // A heap with the worst hit on top.
 };
 
 }  // namespace vectron::index

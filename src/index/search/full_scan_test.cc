@@ -15,9 +15,9 @@ namespace vectron::index {
 namespace {
 
 using testing::CreateOrDie;
-using testing::KindData;
 using testing::LinkAll;
 using testing::SearchOrDie;
+using testing::SyntheticDataset;
 using testing::Vectors;
 
 // Returns the expected top k, computed by calling Distance for each matching slot.
@@ -52,8 +52,8 @@ class SmallIndex : public ::testing::TestWithParam<Case> {};
 
 std::vector<Case> Cases() {
   std::vector<Case> cases;
-  for (const testing::Kind& kind : testing::Kinds()) {
-    for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
+  for (const testing::DatasetGenerator& kind : testing::DatasetGenerators()) {
+    for (const Quantization quantization : {Quantization::kSq8, Quantization::kUnused}) {
       cases.push_back({kind.name, quantization});
     }
   }
@@ -66,8 +66,8 @@ INSTANTIATE_TEST_SUITE_P(FullScan, SmallIndex, ::testing::ValuesIn(Cases()), [](
   return name + "_" + std::string(QuantizationName(info.param.quantization));
 });
 
-TEST_P(SmallIndex, AnswersExactly) {
-  const KindData data = *testing::MakeKind(GetParam().kind, 2000, 10, 11);
+TEST_P(SmallIndex, ReturnsExactResults) {
+  const SyntheticDataset data = *testing::GenerateDataset(GetParam().kind, 2000, 10, 11);
   const auto index = CreateOrDie({.dimension = static_cast<uint32_t>(data.dimension),
                                   .metric = data.metric,
                                   .quantization = GetParam().quantization,
@@ -99,13 +99,13 @@ TEST_P(SmallIndex, AnswersExactly) {
   };
   for (size_t i = 0; i < 10; ++i) compare(data.Query(i));
   for (size_t i = 0; i < 10; ++i) compare(data.Row(i * 199));
-  for (const uint32_t row : data.odd) compare(data.Row(row));
+  for (const uint32_t row : data.outliers) compare(data.Row(row));
   roaring_bitmap_free(slots);
 }
 
 // Paging with separate searches returns every vector exactly once, in order.
-TEST_P(SmallIndex, GoesOnBehindTheLastHit) {
-  const KindData data = *testing::MakeKind(GetParam().kind, 500, 1, 12);
+TEST_P(SmallIndex, PaginatesAfterLastHit) {
+  const SyntheticDataset data = *testing::GenerateDataset(GetParam().kind, 500, 1, 12);
   const auto index = CreateOrDie({.dimension = static_cast<uint32_t>(data.dimension),
                                   .metric = data.metric,
                                   .quantization = GetParam().quantization});
@@ -128,7 +128,7 @@ TEST_P(SmallIndex, GoesOnBehindTheLastHit) {
 }
 
 // Some vectors are far outside the trained ranges, so their codes are clipped.
-TEST(FullScan, FindsWhatCodesClip) {
+TEST(FullScan, FindsVectorsWithClippedCodes) {
   for (const Metric metric : kMetrics) {
     Vectors vectors = testing::ClusteredVectors(1500, 24, 1);
     const auto index = CreateOrDie({.dimension = 24, .metric = metric});
@@ -146,37 +146,37 @@ TEST(FullScan, FindsWhatCodesClip) {
   }
 }
 
-TEST(FullScan, AsksAPredicateAboutTheNearestOnly) {
+TEST(FullScan, EvaluatesPredicateOnlyForNearestCandidates) {
   const auto index = CreateOrDie({.dimension = 16});
   testing::PutAll(*index, testing::ClusteredVectors(5000, 16, 1));
   LinkAll(*index);
-  size_t asked = 0;
+  size_t checked = 0;
   SearchOptions options = ByLabel(10);
   options.filter = [&](Slot slot) {
-    ++asked;
+    ++checked;
     return slot % 2 == 0;
   };
   EXPECT_EQ(SearchOrDie(*index, testing::ClusteredVectors(1, 16, 2)[0], options).size(), 10u);
-  EXPECT_LT(asked, 500u);
+  EXPECT_LT(checked, 500u);
 }
 
 // The scan threshold is well above a few thousand vectors.
-TEST(FullScan, TensOfThousandsAreStillFew) {
-  const KindData data = *testing::MakeKind("rare-topic", 20'000, 1, 5);
+TEST(FullScan, ScansIndexOfTwentyThousandVectors) {
+  const SyntheticDataset data = *testing::GenerateDataset("rare-topic", 20'000, 1, 5);
   const auto index = CreateOrDie({.dimension = static_cast<uint32_t>(data.dimension),
                                   .metric = data.metric,
                                   .m = 4,
                                   .ef_construction = 8});
   for (size_t i = 0; i < data.count(); ++i) ASSERT_TRUE(index->Put(data.Row(i), i).ok());
   LinkAll(*index);
-  for (const uint32_t row : data.odd) {
+  for (const uint32_t row : data.outliers) {
     const std::vector<float> vector(data.Row(row).begin(), data.Row(row).end());
     EXPECT_EQ(SearchOrDie(*index, vector, {.k = 1})[0].label, row);
   }
 }
 
-TEST(Numbers, SmallAndLargeOnesAreOrderedRightly) {
-  for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
+TEST(Numbers, RanksCorrectlyAtExtremeMagnitudes) {
+  for (const Quantization quantization : {Quantization::kSq8, Quantization::kUnused}) {
     for (const float size : {1e-36f, 1e-30f, 1e-25f, 1e-10f, 1.0f, 1e15f, 1e25f, 1e35f}) {
       const auto index = testing::MakeIndex({.dimension = 3, .quantization = quantization});
       constexpr size_t kCount = 1200;
@@ -196,7 +196,7 @@ TEST(Numbers, SmallAndLargeOnesAreOrderedRightly) {
   }
 }
 
-TEST(Numbers, NoCosineIsBeyondOne) {
+TEST(Numbers, CosineStaysWithinUnitRange) {
   const auto index = CreateOrDie({.dimension = 50, .metric = Metric::kCosine});
   Vectors vectors = testing::ClusteredVectors(1000, 50, 1);
   for (size_t i = 0; i < 500; ++i) {

@@ -10,10 +10,10 @@ namespace vectron::index {
 class HitOrder {
  public:
   // `options` must outlive this object. The hits' distances are scaled by `unit`.
-  HitOrder(Metric metric, const SearchOptions& options, const ProductUnit& unit)
+  HitOrder(Metric metric, const SearchOptions& options, const DotProductScale& unit)
       : metric_(metric), options_(options), unit_(unit) {}
 
-  float Score(const Hit& hit) const { return ScoreOf(metric_, unit_.InMetric(hit.distance)); }
+  float Score(const Hit& hit) const { return ScoreOf(metric_, unit_.ToMetric(hit.distance)); }
 
   // Whether `a` comes before `b`.
   bool operator()(const Hit& a, const Hit& b) const {
@@ -25,7 +25,7 @@ class HitOrder {
   }
 
   // Whether `hit` comes after the pagination cursor options.after, if there is one.
-  bool IsWanted(const Hit& hit) const {
+  bool IsAfterCursor(const Hit& hit) const {
     if (!options_.after.has_value()) return true;
     const float score = Score(hit);
     if (score != options_.after->score) {
@@ -37,7 +37,7 @@ class HitOrder {
  private:
   const Metric metric_;
   const SearchOptions& options_;
-  const ProductUnit unit_;
+  const DotProductScale unit_;
 };
 
 }  // namespace vectron::index

@@ -20,16 +20,16 @@ struct FirstPage {
 // Returns the first options.k hits, starting with those of the first page. `find` takes
 // SearchOptions and returns a StatusOr of hits of any type, sorted by `comes_before`.
 template <typename Find, typename Order>
-auto SearchBehind(const FirstPage& page, const SearchOptions& options, Find&& find,
-                  Order&& comes_before) -> decltype(find(options)) {
-  SearchOptions with = options;
-  with.k = page.k;
-  with.ef = page.ef;
-  VECTRON_ASSIGN_OR_RETURN(auto hits, find(with));
+auto SearchAfterFirstPage(const FirstPage& page, const SearchOptions& options, Find&& find,
+                          Order&& comes_before) -> decltype(find(options)) {
+  SearchOptions adjusted = options;
+  adjusted.k = page.k;
+  adjusted.ef = page.ef;
+  VECTRON_ASSIGN_OR_RETURN(auto hits, find(adjusted));
   if (hits.size() < page.k) return hits;  // There are no more hits.
-  with.k = options.k + page.k;            // Allow for hits that are skipped below.
-  with.ef = options.ef;
-  VECTRON_ASSIGN_OR_RETURN(auto more, find(with));
+  adjusted.k = options.k + page.k;        // Allow for hits that are skipped below.
+  adjusted.ef = options.ef;
+  VECTRON_ASSIGN_OR_RETURN(auto more, find(adjusted));
   const auto last = hits.back();
   for (auto& hit : more) {
     if (hits.size() >= options.k) break;

@@ -52,7 +52,7 @@ class Search : public ::testing::Test {
   const Vectors queries_ = ClusteredVectors(20, kDimension, 2);
 };
 
-TEST_F(Search, WithinARadiusFindsNearlyAllThatIsThere) {
+TEST_F(Search, RangeSearchHasHighRecall) {
   size_t wanted = 0;
   size_t found = 0;
   for (const auto& query : queries_) {
@@ -75,7 +75,7 @@ TEST_F(Search, WithinARadiusFindsNearlyAllThatIsThere) {
   EXPECT_GE(static_cast<double>(found), 0.98 * static_cast<double>(wanted));
 }
 
-TEST_F(Search, WithinARadiusKeepsToItsLimitAndItsFilter) {
+TEST_F(Search, RangeSearchRespectsLimitAndFilter) {
   const auto truth = AllExactly(queries_[0]);
   const auto count = [&](float radius, const SearchOptions& options) {
     const auto hits = index_->SearchWithin(queries_[0], radius, options);
@@ -96,7 +96,7 @@ TEST_F(Search, WithinARadiusKeepsToItsLimitAndItsFilter) {
 }
 
 // Uses a graph search with a beam narrow enough to miss some neighbors.
-TEST(Pages, ByOffsetRepeatNothingThatTheFirstOneShowed) {
+TEST(Pages, OffsetPagesDoNotRepeatFirstPage) {
   constexpr uint32_t kPage = 10;
   constexpr uint32_t kPages = 6;
   const auto index = MakeIndex({.dimension = 64, .m = 8, .ef_construction = 40});
@@ -117,7 +117,8 @@ TEST(Pages, ByOffsetRepeatNothingThatTheFirstOneShowed) {
     std::set<Slot> shown;
     for (uint32_t page = 0; page < kPages; ++page) {
       SearchOptions options{.k = kPage * (page + 1), .ef = 256};
-      const auto hits = page == 0 ? first : *SearchBehind({kPage, 12}, options, find, comes_before);
+      const auto hits =
+          page == 0 ? first : *SearchAfterFirstPage({kPage, 12}, options, find, comes_before);
       ASSERT_EQ(hits.size(), options.k);
       EXPECT_TRUE(std::is_sorted(hits.begin(), hits.end(), comes_before));
       for (size_t i = kPage * page; i < hits.size(); ++i) {
@@ -134,7 +135,7 @@ TEST(Pages, ByOffsetRepeatNothingThatTheFirstOneShowed) {
 
 // There are few distinct scores, most shared by thousands of vectors. A tied hit that one page
 // skips would never be returned.
-TEST(Pages, BehindAHitShowEverythingOnceAndInOrder) {
+TEST(Pages, CursorPagesReturnEveryHitOnceInOrder) {
   constexpr uint32_t kCount = 20'000;
   Vectors vectors = ClusteredVectors(kCount, 3, 1);
   for (uint32_t i = 0; i < kCount; ++i) vectors[i][0] = i % 2 == 0 ? 1.0f : 2.0f;
@@ -166,7 +167,7 @@ TEST(Pages, BehindAHitShowEverythingOnceAndInOrder) {
 }
 
 // The codes cannot distinguish the identical vectors from their many close neighbors.
-TEST(Pages, BehindEqualVectorsShowAllOfThem) {
+TEST(Pages, CursorPagesReturnAllIdenticalVectors) {
   constexpr uint32_t kCount = 12'000;
   constexpr uint32_t kPage = 50;
   Vectors vectors = ClusteredVectors(kCount, 2, 1);
@@ -193,7 +194,7 @@ TEST(Pages, BehindEqualVectorsShowAllOfThem) {
 }
 
 // Collecting these results in a sorted array would move gigabytes of memory.
-TEST(WideSearch, GivesTheWholeIndexInOrder) {
+TEST(WideSearch, ReturnsWholeIndexInOrder) {
   constexpr size_t kPoints = 60'000;
   IndexOptions index_options;
   index_options.dimension = 4;
@@ -222,7 +223,7 @@ TEST(WideSearch, GivesTheWholeIndexInOrder) {
 }
 
 // An exact search uses the codes if they are lossless. This must never change the results.
-TEST(ExactSearch, OfWholeNumbersIsAsExactAsOnFloats) {
+TEST(ExactSearch, LosslessCodesMatchFloats) {
   constexpr size_t kPoints = 1500;
   constexpr uint32_t kDimension = 600;
   IndexOptions options;
@@ -258,7 +259,7 @@ TEST(ExactSearch, OfWholeNumbersIsAsExactAsOnFloats) {
   compare(points[1]);
 }
 
-TEST_F(Search, WithinARadiusNamesWhatIsWrong) {
+TEST_F(Search, RangeSearchReportsErrors) {
   const float nan = std::numeric_limits<float>::quiet_NaN();
   EXPECT_EQ(ReasonOf(index_->SearchWithin(queries_[0], nan, {}).status()),
             Reason::kInvalidArgument);
@@ -277,15 +278,15 @@ TEST_F(Search, WithinARadiusNamesWhatIsWrong) {
 // A clock that advances by one millisecond on every read.
 class SlowClock final : public Clock {
  public:
-  TimePoint Now() const override { return TimePoint(std::chrono::milliseconds(++looks_)); }
+  TimePoint Now() const override { return TimePoint(std::chrono::milliseconds(++calls_)); }
   int64_t WallTimeMs() const override { return 0; }
-  int64_t looks() const { return looks_; }
+  int64_t calls() const { return calls_; }
 
  private:
-  mutable int64_t looks_ = 0;
+  mutable int64_t calls_ = 0;
 };
 
-TEST(SearchLimits, AWalkLooksAtTheClockEvery64NodesAndBeforeAskingAPredicate) {
+TEST(SearchLimits, ChecksDeadlineEvery64NodesAndBeforePredicate) {
   const SlowClock clock;
   IndexOptions options;
   options.dimension = kDimension;
@@ -303,20 +304,20 @@ TEST(SearchLimits, AWalkLooksAtTheClockEvery64NodesAndBeforeAskingAPredicate) {
     return index->Search(query, search).status();
   };
   // kAuto runs without a filter.
-  for (const auto plan : {FilterPlan::kAuto, FilterPlan::kTwoHop, FilterPlan::kCollect}) {
-    int64_t before = clock.looks();
+  for (const auto plan : {FilterPlan::kAuto, FilterPlan::kTwoHop, FilterPlan::kInline}) {
+    int64_t before = clock.calls();
     EXPECT_TRUE(search_until(1'000'000, plan).ok());
-    const int64_t looks = clock.looks() - before;
-    EXPECT_GE(looks, 1280 / 64);
-    EXPECT_LE(looks, plan == FilterPlan::kAuto ? kCount / 64 + 2 : kCount);
+    const int64_t calls = clock.calls() - before;
+    EXPECT_GE(calls, 1280 / 64);
+    EXPECT_LE(calls, plan == FilterPlan::kAuto ? kCount / 64 + 2 : kCount);
     // Let the deadline expire in mid-search.
-    before = clock.looks();
+    before = clock.calls();
     EXPECT_EQ(ReasonOf(search_until(before + 10, plan)), Reason::kDeadlineExceeded);
-    EXPECT_EQ(clock.looks() - before, 10);
+    EXPECT_EQ(clock.calls() - before, 10);
   }
 }
 
-TEST(SearchLimits, ABatchIsCancelledAsAWhole) {
+TEST(SearchLimits, CancellationAbortsWholeBatch) {
   IndexOptions options;
   options.dimension = kDimension;
   const auto index = MakeIndex(options);
@@ -324,19 +325,19 @@ TEST(SearchLimits, ABatchIsCancelledAsAWhole) {
   LinkAll(*index);
   std::vector<float> queries(20 * kDimension, 0.5f);
   std::atomic<bool> cancelled = false;
-  uint64_t asked = 0;
+  uint64_t checked = 0;
   SearchOptions search;
   search.cancelled = &cancelled;
   search.filter = [&](Slot) {
-    cancelled = ++asked > 200;
+    cancelled = ++checked > 200;
     return true;
   };
   search.filter_plan = FilterPlan::kScan;
   EXPECT_EQ(ReasonOf(index->SearchBatch(queries, search).status()), Reason::kCancelled);
-  EXPECT_LT(asked, 1000u);
+  EXPECT_LT(checked, 1000u);
 }
 
-TEST_F(Search, ABatchGivesWhatItsSearchesWould) {
+TEST_F(Search, BatchMatchesIndividualSearches) {
   std::vector<float> all;
   for (const auto& query : queries_) all.insert(all.end(), query.begin(), query.end());
   const auto expect_same = [&](const SearchOptions& options) {
@@ -350,21 +351,21 @@ TEST_F(Search, ABatchGivesWhatItsSearchesWould) {
   SearchOptions options;
   expect_same(options);
   options.filter = [](Slot slot) { return slot % 10 < 3; };
-  for (const auto plan : {FilterPlan::kScan, FilterPlan::kTwoHop, FilterPlan::kCollect}) {
+  for (const auto plan : {FilterPlan::kScan, FilterPlan::kTwoHop, FilterPlan::kInline}) {
     options.filter_plan = plan;
     expect_same(options);
   }
   roaring_bitmap_t* slots = roaring_bitmap_from_range(0, kCount, 3);
   options.filter = nullptr;
   options.filter_slots = slots;
-  for (const auto plan : {FilterPlan::kScan, FilterPlan::kTwoHop, FilterPlan::kCollect}) {
+  for (const auto plan : {FilterPlan::kScan, FilterPlan::kTwoHop, FilterPlan::kInline}) {
     options.filter_plan = plan;
     expect_same(options);
   }
   roaring_bitmap_free(slots);
 }
 
-TEST_F(Search, ABatchNamesTheQueryThatIsWrong) {
+TEST_F(Search, BatchErrorNamesInvalidQuery) {
   std::vector<float> all(3 * kDimension, 1.0f);
   all[2 * kDimension + 5] = kInfinity;
   const Status status = index_->SearchBatch(all, {}).status();
@@ -375,7 +376,7 @@ TEST_F(Search, ABatchNamesTheQueryThatIsWrong) {
   EXPECT_EQ(ReasonOf(index_->SearchBatch({}, {}).status()), Reason::kInvalidArgument);
 }
 
-TEST_F(Search, ACursorGoesThroughEverythingOnce) {
+TEST_F(Search, CursorReturnsEveryVectorOnce) {
   SearchCursor cursor(*index_, queries_[0], {});
   const auto truth = AllExactly(queries_[0]);
   std::set<Slot> given;
@@ -395,7 +396,7 @@ TEST_F(Search, ACursorGoesThroughEverythingOnce) {
   EXPECT_TRUE(cursor.Next(10)->empty());
 }
 
-TEST_F(Search, ACursorSeesWhatIsDeletedAndHoldsNothing) {
+TEST_F(Search, CursorSeesDeletionsAndPinsNothing) {
   SearchOptions options;
   options.filter = [](Slot slot) { return slot % 2 == 0; };
   SearchCursor cursor(*index_, queries_[0], options);
@@ -413,7 +414,7 @@ TEST_F(Search, ACursorSeesWhatIsDeletedAndHoldsNothing) {
   EXPECT_TRUE(cursor.Next(10)->empty());
 }
 
-TEST_F(Search, ACursorGivesNothingAgainThatWasReplacedMeanwhile) {
+TEST_F(Search, CursorDoesNotRepeatReplacedVectors) {
   SearchCursor cursor(*index_, queries_[0], {});
   std::set<uint64_t> given;
   for (int page = 0; page < 4; ++page) {
@@ -427,7 +428,7 @@ TEST_F(Search, ACursorGivesNothingAgainThatWasReplacedMeanwhile) {
   }
 }
 
-TEST_F(Search, ACursorGivesOneOfThoseThatHaveALabelTogether) {
+TEST_F(Search, CursorReturnsEachLabelOnce) {
   constexpr uint64_t kDocuments = 50;
   const auto index = MakeIndex(Options());
   uint64_t next = 0;
@@ -442,7 +443,7 @@ TEST_F(Search, ACursorGivesOneOfThoseThatHaveALabelTogether) {
   EXPECT_EQ(cursor.Next(kDocuments)->size(), kDocuments - 10);
 }
 
-TEST_F(Search, ACursorPassesErrorsOn) {
+TEST_F(Search, CursorPropagatesErrors) {
   std::atomic<bool> cancelled = true;
   SearchOptions options;
   options.cancelled = &cancelled;

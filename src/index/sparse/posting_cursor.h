@@ -20,7 +20,7 @@ class PostingCursor {
       : list_(list), block_count_(list->block_count()) {}
 
   // Weight bounds for a range of postings, taken from block metadata without reading the postings.
-  struct Outlook {
+  struct BlockBounds {
     float weight_min = 0;
     float weight_max = 0;
     uint32_t block_count = 0;  // Number of blocks that may overlap the range.
@@ -28,7 +28,7 @@ class PostingCursor {
   };
 
   // Advances to the first posting at or after `slot`. Cannot move backward.
-  void GoTo(Slot slot) {
+  void Seek(Slot slot) {
     from_ = slot;
     if (block_count_ == 0) return;
     const uint32_t before = number_;
@@ -36,21 +36,21 @@ class PostingCursor {
     if (number_ != before) Leave();
   }
 
-  Outlook LookUpTo(uint64_t end) const {
-    Outlook outlook;
+  BlockBounds BoundsUpTo(uint64_t end) const {
+    BlockBounds bounds;
     for (uint32_t i = number_; i < block_count_; ++i) {
-      const BlockPlace& place = list_->place(i);
+      const BlockInfo& place = list_->place(i);
       if (i > number_ && place.first >= end) {
-        outlook.until = place.first;
+        bounds.until = place.first;
         break;
       }
       const float least = place.weight_min.load(std::memory_order_relaxed);
       const float greatest = place.weight_max.load(std::memory_order_relaxed);
-      outlook.weight_min = i == number_ ? least : std::min(outlook.weight_min, least);
-      outlook.weight_max = i == number_ ? greatest : std::max(outlook.weight_max, greatest);
-      ++outlook.block_count;
+      bounds.weight_min = i == number_ ? least : std::min(bounds.weight_min, least);
+      bounds.weight_max = i == number_ ? greatest : std::max(bounds.weight_max, greatest);
+      ++bounds.block_count;
     }
-    return outlook;
+    return bounds;
   }
 
   // Calls visit(posting) for each posting before `end`. Returns a lower bound on the slot of the
@@ -76,10 +76,10 @@ class PostingCursor {
   // Returns the posting of `slot`, or null. Slots must be ascending across calls.
   const Posting* Find(Slot slot) {
     if (block_count_ == 0) return nullptr;
-    GoTo(slot);
+    Seek(slot);
     Enter();
-    const bool is_there = position_ < postings_.size() && postings_[position_].slot == slot;
-    return is_there ? &postings_[position_] : nullptr;
+    const bool exists = position_ < postings_.size() && postings_[position_].slot == slot;
+    return exists ? &postings_[position_] : nullptr;
   }
 
  private:

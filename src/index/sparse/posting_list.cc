@@ -16,12 +16,12 @@ constexpr uint64_t kPostingsMeanMin = PostingBlock::kPostingsMax / 4;
 bool IsBefore(const Posting& posting, Slot slot) { return posting.slot < slot; }
 
 // Returns a capacity that leaves 50% for growth.
-size_t WithRoom(size_t count) { return count + count / 2; }
+size_t GrownCapacity(size_t count) { return count + count / 2; }
 
 }  // namespace
 
-PostingBlock* PostingBlock::Make(std::span<const Posting> postings, size_t capacity,
-                                 RetiringMemory* memory) {
+PostingBlock* PostingBlock::Create(std::span<const Posting> postings, size_t capacity,
+                                   EpochAllocator* memory) {
   auto* const block =
       new (memory->Allocate(BytesFor(capacity))) PostingBlock(static_cast<uint32_t>(capacity));
   std::copy(postings.begin(), postings.end(), const_cast<Posting*>(block->start()));
@@ -29,7 +29,7 @@ PostingBlock* PostingBlock::Make(std::span<const Posting> postings, size_t capac
   return block;
 }
 
-void PostingBlock::Retire(PostingBlock* block, RetiringMemory* memory) {
+void PostingBlock::Retire(PostingBlock* block, EpochAllocator* memory) {
   memory->Retire(block, BytesFor(block->capacity_));
 }
 
@@ -41,7 +41,7 @@ bool PostingBlock::Append(const Posting& posting) {
   return true;
 }
 
-void BlockPlace::Hold(PostingBlock* with) {
+void BlockInfo::Hold(PostingBlock* with) {
   float least = 0;
   float greatest = 0;
   const std::span<const Posting> postings = with->postings();
@@ -55,7 +55,7 @@ void BlockPlace::Hold(PostingBlock* with) {
   block.store(with, std::memory_order_release);
 }
 
-void BlockPlace::Widen(float weight) {
+void BlockInfo::Widen(float weight) {
   if (weight < weight_min.load(std::memory_order_relaxed)) {
     weight_min.store(weight, std::memory_order_relaxed);
   }
@@ -64,11 +64,11 @@ void BlockPlace::Widen(float weight) {
   }
 }
 
-PostingList* PostingList::Make(size_t capacity, RetiringMemory* memory) {
+PostingList* PostingList::Create(size_t capacity, EpochAllocator* memory) {
   return new (memory->Allocate(BytesFor(capacity))) PostingList(static_cast<uint32_t>(capacity));
 }
 
-void PostingList::Retire(PostingList* list, RetiringMemory* memory) {
+void PostingList::Retire(PostingList* list, EpochAllocator* memory) {
   memory->Retire(list, BytesFor(list->capacity_));
 }
 
@@ -78,7 +78,7 @@ PostingList* PostingList::None() {
 }
 
 uint32_t PostingList::Find(Slot slot, uint32_t from, uint32_t end) const {
-  const BlockPlace* const places = start();
+  const BlockInfo* const places = start();
   // Use galloping search, because the target is usually close.
   uint32_t step = 1;
   while (from + step < end && places[from + step].first <= slot) {
@@ -105,7 +105,7 @@ const Posting* PostingList::FindPosting(Slot slot) const {
 void PostingList::Append(Slot first, PostingBlock* block) {
   const uint32_t count = block_count_.load(std::memory_order_relaxed);
   VECTRON_CHECK(count < capacity_);
-  (new (start() + count) BlockPlace(count == 0 ? 0 : first))->Hold(block);
+  (new (start() + count) BlockInfo(count == 0 ? 0 : first))->Hold(block);
   block_count_.store(count + 1, std::memory_order_release);
 }
 
@@ -114,28 +114,28 @@ void PostingWriter::Add(Place* place, const Posting& posting) {
   const uint32_t block_count = list->block_count();
   if (block_count == 0) return AppendBlock(place, posting);
   const uint32_t number = list->Find(posting.slot, 0, block_count);
-  BlockPlace& home = list->start()[number];
-  PostingBlock* const block = home.block.load(std::memory_order_relaxed);
+  BlockInfo& info = list->start()[number];
+  PostingBlock* const block = info.block.load(std::memory_order_relaxed);
   const std::span<const Posting> postings = block->postings();
-  const bool is_behind = postings.empty() || postings.back().slot < posting.slot;
+  const bool is_append = postings.empty() || postings.back().slot < posting.slot;
   if (postings.size() == PostingBlock::kPostingsMax) {
-    return is_behind && number + 1 == block_count ? AppendBlock(place, posting)
+    return is_append && number + 1 == block_count ? AppendBlock(place, posting)
                                                   : Split(place, number, posting);
   }
   ++list->posting_count_;
-  home.Widen(posting.weight);
-  if (is_behind && block->Append(posting)) return;
+  info.Widen(posting.weight);
+  if (is_append && block->Append(posting)) return;
   // Reserve extra capacity only at the end of the list, where appends are likely.
-  const bool grows = is_behind && number + 1 == block_count;
+  const bool grows = is_append && number + 1 == block_count;
   const size_t count = postings.size() + 1;
   const size_t capacity =
-      grows ? std::min<size_t>(WithRoom(count), PostingBlock::kPostingsMax) : count;
-  PostingBlock* const larger = PostingBlock::Make({}, capacity, memory_);
+      grows ? std::min<size_t>(GrownCapacity(count), PostingBlock::kPostingsMax) : count;
+  PostingBlock* const larger = PostingBlock::Create({}, capacity, memory_);
   const auto at = std::lower_bound(postings.begin(), postings.end(), posting.slot, IsBefore);
   for (auto i = postings.begin(); i != at; ++i) larger->Append(*i);
   larger->Append(posting);
   for (auto i = at; i != postings.end(); ++i) larger->Append(*i);
-  home.block.store(larger, std::memory_order_release);
+  info.block.store(larger, std::memory_order_release);
   PostingBlock::Retire(block, memory_);
 }
 
@@ -143,8 +143,8 @@ void PostingWriter::AppendBlock(Place* place, const Posting& posting) {
   PostingList* list = place->load(std::memory_order_relaxed);
   const uint32_t count = list->block_count();
   if (count == list->capacity_) {
-    PostingList* const larger = PostingList::Make(WithRoom(count + size_t{1}), memory_);
-    CopyPlaces(*list, 0, count, larger);
+    PostingList* const larger = PostingList::Create(GrownCapacity(count + size_t{1}), memory_);
+    CopyBlockInfos(*list, 0, count, larger);
     larger->posting_count_ = list->posting_count_;
     place->store(larger, std::memory_order_release);
     if (count > 0) PostingList::Retire(list, memory_);
@@ -152,9 +152,9 @@ void PostingWriter::AppendBlock(Place* place, const Posting& posting) {
   }
   ++list->posting_count_;
   // Most terms are rare, but a term that has filled a block is likely to keep growing.
-  constexpr size_t kRoomOfMany = PostingBlock::kPostingsMax / 8;
-  const size_t capacity = count == 0 ? 1 : kRoomOfMany;
-  list->Append(posting.slot, PostingBlock::Make({&posting, 1}, capacity, memory_));
+  constexpr size_t kNewBlockCapacity = PostingBlock::kPostingsMax / 8;
+  const size_t capacity = count == 0 ? 1 : kNewBlockCapacity;
+  list->Append(posting.slot, PostingBlock::Create({&posting, 1}, capacity, memory_));
 }
 
 void PostingWriter::Split(Place* place, uint32_t number, const Posting& posting) {
@@ -171,23 +171,23 @@ void PostingWriter::Split(Place* place, uint32_t number, const Posting& posting)
   const std::span<const Posting> high = both.subspan(low.size());
 
   const uint32_t count = list->block_count();
-  PostingList* const larger = PostingList::Make(WithRoom(count + size_t{1}), memory_);
-  CopyPlaces(*list, 0, number, larger);
-  larger->Append(list->place(number).first, PostingBlock::Make(low, low.size(), memory_));
-  larger->Append(high.front().slot, PostingBlock::Make(high, high.size(), memory_));
-  CopyPlaces(*list, number + 1, count, larger);
+  PostingList* const larger = PostingList::Create(GrownCapacity(count + size_t{1}), memory_);
+  CopyBlockInfos(*list, 0, number, larger);
+  larger->Append(list->place(number).first, PostingBlock::Create(low, low.size(), memory_));
+  larger->Append(high.front().slot, PostingBlock::Create(high, high.size(), memory_));
+  CopyBlockInfos(*list, number + 1, count, larger);
   larger->posting_count_ = list->posting_count_ + 1;
   place->store(larger, std::memory_order_release);
   PostingBlock::Retire(block, memory_);
   PostingList::Retire(list, memory_);
 }
 
-void PostingWriter::CopyPlaces(const PostingList& from, uint32_t first, uint32_t end,
-                               PostingList* to) {
+void PostingWriter::CopyBlockInfos(const PostingList& from, uint32_t first, uint32_t end,
+                                   PostingList* to) {
   uint32_t count = to->block_count_.load(std::memory_order_relaxed);
   for (uint32_t i = first; i < end; ++i) {
-    const BlockPlace& old = from.place(i);
-    auto* const copy = new (to->start() + count++) BlockPlace(old.first);
+    const BlockInfo& old = from.place(i);
+    auto* const copy = new (to->start() + count++) BlockInfo(old.first);
     copy->weight_min.store(old.weight_min.load(std::memory_order_relaxed),
                            std::memory_order_relaxed);
     copy->weight_max.store(old.weight_max.load(std::memory_order_relaxed),
@@ -206,8 +206,8 @@ void PostingWriter::Remove(Place* place, std::span<const Slot> slots) {
   std::vector<Posting> kept;
   for (uint32_t number = 0; !slots.empty();) {
     number = list->Find(slots.front(), number, block_count);
-    BlockPlace& home = list->start()[number];
-    PostingBlock* const block = home.block.load(std::memory_order_relaxed);
+    BlockInfo& info = list->start()[number];
+    PostingBlock* const block = info.block.load(std::memory_order_relaxed);
     kept.clear();
     const size_t left = slots.size();
     for (const Posting& posting : block->postings()) {
@@ -218,7 +218,7 @@ void PostingWriter::Remove(Place* place, std::span<const Slot> slots) {
       }
     }
     VECTRON_CHECK(slots.size() < left);
-    home.Hold(PostingBlock::Make(kept, kept.size(), memory_));
+    info.Hold(PostingBlock::Create(kept, kept.size(), memory_));
     PostingBlock::Retire(block, memory_);
   }
   if (block_count > 1 && list->posting_count_ < block_count * kPostingsMeanMin) Compact(place);
@@ -237,22 +237,23 @@ void PostingWriter::RemoveAll(Place* place) {
 void PostingWriter::Compact(Place* place) {
   constexpr size_t kFull = PostingBlock::kPostingsMax;
   PostingList* const list = place->load(std::memory_order_relaxed);
-  PostingList* const fewer = PostingList::Make((list->posting_count_ + kFull - 1) / kFull, memory_);
+  PostingList* const fewer =
+      PostingList::Create((list->posting_count_ + kFull - 1) / kFull, memory_);
   fewer->posting_count_ = list->posting_count_;
   std::vector<Posting> gathered;
-  const auto move_on = [&](size_t count) {
+  const auto flush_block = [&](size_t count) {
     const std::span<const Posting> some(gathered.data(), count);
-    fewer->Append(some.front().slot, PostingBlock::Make(some, count, memory_));
+    fewer->Append(some.front().slot, PostingBlock::Create(some, count, memory_));
     gathered.erase(gathered.begin(), gathered.begin() + static_cast<ptrdiff_t>(count));
   };
   for (uint32_t i = 0; i < list->block_count(); ++i) {
     PostingBlock* const block = list->place(i).block.load(std::memory_order_relaxed);
     const std::span<const Posting> postings = block->postings();
     gathered.insert(gathered.end(), postings.begin(), postings.end());
-    if (gathered.size() >= kFull) move_on(kFull);
+    if (gathered.size() >= kFull) flush_block(kFull);
     PostingBlock::Retire(block, memory_);
   }
-  if (!gathered.empty()) move_on(gathered.size());
+  if (!gathered.empty()) flush_block(gathered.size());
   place->store(fewer, std::memory_order_release);
   PostingList::Retire(list, memory_);
 }

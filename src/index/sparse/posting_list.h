@@ -30,9 +30,9 @@ class PostingBlock {
  public:
   static constexpr uint32_t kPostingsMax = 128;
 
-  static PostingBlock* Make(std::span<const Posting> postings, size_t capacity,
-                            RetiringMemory* memory);
-  static void Retire(PostingBlock* block, RetiringMemory* memory);
+  static PostingBlock* Create(std::span<const Posting> postings, size_t capacity,
+                              EpochAllocator* memory);
+  static void Retire(PostingBlock* block, EpochAllocator* memory);
 
   std::span<const Posting> postings() const {
     return {start(), count_.load(std::memory_order_acquire)};
@@ -54,8 +54,8 @@ class PostingBlock {
 
 // A pointer to a block and its metadata. The weight bounds cover every posting that a reader can
 // see in the block, regardless of the order in which it loads the fields.
-struct BlockPlace {
-  explicit BlockPlace(Slot first_slot) : first(first_slot) {}
+struct BlockInfo {
+  explicit BlockInfo(Slot first_slot) : first(first_slot) {}
 
   // Writer only.
   void Hold(PostingBlock* with);
@@ -71,13 +71,13 @@ struct BlockPlace {
 // new list.
 class PostingList {
  public:
-  static PostingList* Make(size_t capacity, RetiringMemory* memory);
-  static void Retire(PostingList* list, RetiringMemory* memory);
+  static PostingList* Create(size_t capacity, EpochAllocator* memory);
+  static void Retire(PostingList* list, EpochAllocator* memory);
   // Returns the shared empty list, which must not be modified or retired.
   static PostingList* None();
 
   uint32_t block_count() const { return block_count_.load(std::memory_order_acquire); }
-  const BlockPlace& place(uint32_t i) const { return start()[i]; }
+  const BlockInfo& place(uint32_t i) const { return start()[i]; }
   // Returns the index of the last block in [from, end) that may contain `slot`.
   uint32_t Find(Slot slot, uint32_t from, uint32_t end) const;
   // Returns the posting of `slot`, or null if there is none.
@@ -88,11 +88,11 @@ class PostingList {
 
   explicit PostingList(uint32_t capacity) : capacity_(capacity) {}
 
-  BlockPlace* start() const {
-    return reinterpret_cast<BlockPlace*>(const_cast<PostingList*>(this) + 1);
+  BlockInfo* start() const {
+    return reinterpret_cast<BlockInfo*>(const_cast<PostingList*>(this) + 1);
   }
   static size_t BytesFor(size_t capacity) {
-    return sizeof(PostingList) + capacity * sizeof(BlockPlace);
+    return sizeof(PostingList) + capacity * sizeof(BlockInfo);
   }
   // Appends a block. The list must have spare capacity. Writer only.
   void Append(Slot first, PostingBlock* block);
@@ -108,7 +108,7 @@ class PostingWriter {
  public:
   using Place = std::atomic<PostingList*>;
 
-  explicit PostingWriter(RetiringMemory* memory) : memory_(memory) {}
+  explicit PostingWriter(EpochAllocator* memory) : memory_(memory) {}
 
   // The list must not already have a posting for the slot.
   void Add(Place* place, const Posting& posting);
@@ -122,11 +122,11 @@ class PostingWriter {
   void AppendBlock(Place* place, const Posting& posting);
   void Split(Place* place, uint32_t number, const Posting& posting);
   // Appends the block entries [first, end) of `from` to `to`.
-  void CopyPlaces(const PostingList& from, uint32_t first, uint32_t end, PostingList* to);
+  void CopyBlockInfos(const PostingList& from, uint32_t first, uint32_t end, PostingList* to);
   // Repacks the postings into full blocks.
   void Compact(Place* place);
 
-  RetiringMemory* const memory_;
+  EpochAllocator* const memory_;
 };
 
 }  // namespace vectron::index

@@ -41,7 +41,7 @@ class PostingListTest : public ::testing::Test {
               PostingCursor::kEnd);
     EXPECT_EQ(found, expected_);
     for (uint32_t i = 0; i < list().block_count(); ++i) {
-      const BlockPlace& place = list().place(i);
+      const BlockInfo& place = list().place(i);
       for (const Posting& posting : place.block.load()->postings()) {
         EXPECT_LE(place.first, posting.slot);
         EXPECT_LE(place.weight_min.load(), posting.weight);
@@ -51,13 +51,13 @@ class PostingListTest : public ::testing::Test {
   }
 
   EpochManager epochs_;
-  RetiringMemory memory_{&epochs_};
+  EpochAllocator memory_{&epochs_};
   PostingWriter writer_{&memory_};
   PostingWriter::Place place_{PostingList::None()};
   std::map<Slot, float> expected_;
 };
 
-TEST_F(PostingListTest, HoldsWhatIsAddedAndRemovedAnywhere) {
+TEST_F(PostingListTest, MatchesModelUnderRandomAddsAndRemoves) {
   Random random(1);
   for (int round = 0; round < 6; ++round) {
     // Alternate between growing the list and shrinking it to almost nothing.
@@ -77,7 +77,7 @@ TEST_F(PostingListTest, HoldsWhatIsAddedAndRemovedAnywhere) {
   }
 }
 
-TEST_F(PostingListTest, TakesEightBytesAPostingAndLittleMore) {
+TEST_F(PostingListTest, UsesAboutEightBytesPerPosting) {
   constexpr Slot kCount = 100'000;
   for (Slot slot = 0; slot < kCount; ++slot) Add(slot * 3, 1);
   EXPECT_LT(memory_.bytes(), kCount * 8.5);
@@ -87,7 +87,7 @@ TEST_F(PostingListTest, TakesEightBytesAPostingAndLittleMore) {
   Check();
 }
 
-TEST_F(PostingListTest, GivesBackMemoryOfWhatIsRemoved) {
+TEST_F(PostingListTest, ReleasesMemoryOfRemovedPostings) {
   constexpr Slot kCount = 100'000;
   for (Slot slot = 0; slot < kCount; ++slot) Add(slot, 1);
   // Every block keeps a few postings.
@@ -98,7 +98,7 @@ TEST_F(PostingListTest, GivesBackMemoryOfWhatIsRemoved) {
   Check();
 }
 
-TEST_F(PostingListTest, AReaderKeepsWhatItBeganWith) {
+TEST_F(PostingListTest, ReaderSeesOriginalPostingsDuringUpdates) {
   for (Slot slot = 0; slot < 1000; ++slot) Add(slot * 2, 1);
   const EpochManager::Guard guard = epochs_.Enter();
   PostingCursor cursor(&list());
@@ -116,10 +116,10 @@ TEST_F(PostingListTest, AReaderKeepsWhatItBeganWith) {
   for (size_t i = 0; i < seen.size(); ++i) EXPECT_EQ(seen[i], 1000 + i * 2);
 }
 
-TEST(PostingCursorTest, AnEmptyListHasNothing) {
+TEST(PostingCursorTest, EmptyListHasNoPostings) {
   PostingCursor cursor(PostingList::None());
   EXPECT_EQ(cursor.Find(7), nullptr);
-  EXPECT_EQ(cursor.LookUpTo(4096).block_count, 0);
+  EXPECT_EQ(cursor.BoundsUpTo(4096).block_count, 0);
   EXPECT_EQ(cursor.VisitUpTo(PostingCursor::kEnd, [](const Posting&) { FAIL(); }),
             PostingCursor::kEnd);
 }

@@ -5,30 +5,30 @@
 
 namespace vectron::index {
 
-RetiringMemory::Pieces::~Pieces() {
+EpochAllocator::Pieces::~Pieces() {
   for (void* const piece : pieces) ::operator delete(piece);
 }
 
-void* RetiringMemory::Allocate(size_t bytes) {
+void* EpochAllocator::Allocate(size_t bytes) {
   void* const memory = ::operator new(bytes);
   bytes_.fetch_add(bytes, std::memory_order_relaxed);
   return memory;
 }
 
-void RetiringMemory::Retire(void* memory, size_t bytes) {
+void EpochAllocator::Retire(void* memory, size_t bytes) {
   bytes_.fetch_sub(bytes, std::memory_order_relaxed);
   retired_->pieces.push_back(memory);
-  if (retired_->pieces.size() >= kPiecesAtOnce) {
+  if (retired_->pieces.size() >= kRetireBatch) {
     epochs_->Retire(std::exchange(retired_, std::make_shared<Pieces>()));
   }
 }
 
-void RetiringMemory::Free(void* memory, size_t bytes) {
+void EpochAllocator::Free(void* memory, size_t bytes) {
   bytes_.fetch_sub(bytes, std::memory_order_relaxed);
   ::operator delete(memory);
 }
 
-void RetiringMemory::Collect() {
+void EpochAllocator::Collect() {
   if (!retired_->pieces.empty()) {
     epochs_->Retire(std::exchange(retired_, std::make_shared<Pieces>()));
   }

@@ -14,11 +14,11 @@ namespace vectron::index {
 // access it. Destructors are not run.
 //
 // Thread safety: one thread at a time, except that any thread may call bytes().
-class RetiringMemory {
+class EpochAllocator {
  public:
-  explicit RetiringMemory(EpochManager* epochs) : epochs_(epochs) {}
-  RetiringMemory(const RetiringMemory&) = delete;
-  RetiringMemory& operator=(const RetiringMemory&) = delete;
+  explicit EpochAllocator(EpochManager* epochs) : epochs_(epochs) {}
+  EpochAllocator(const EpochAllocator&) = delete;
+  EpochAllocator& operator=(const EpochAllocator&) = delete;
 
   // Returns memory aligned for any scalar type.
   void* Allocate(size_t bytes);
@@ -35,7 +35,7 @@ class RetiringMemory {
 
  private:
   // Allocations are retired in batches, because tracking each one would cost more than freeing it.
-  static constexpr size_t kPiecesAtOnce = 64;
+  static constexpr size_t kRetireBatch = 64;
   struct Pieces {
     ~Pieces();
     std::vector<void*> pieces;

@@ -73,7 +73,7 @@ struct EndEntry {
 // Buffers entries and writes them as blocks.
 class Writer {
  public:
-  explicit Writer(PacedFile* file) : file_(*file) {}
+  explicit Writer(RateLimitedFile* file) : file_(*file) {}
 
   Status Begin(uint64_t slot_count) {
     VECTRON_RETURN_IF_ERROR(file_.Open());
@@ -100,15 +100,15 @@ class Writer {
     VECTRON_RETURN_IF_ERROR(file_.Write({BytesOf(header), payload_}));
     payload_.clear();
     ++end_.block_count;
-    file_.KeepToRate();
+    file_.Throttle();
     return OkStatus();
   }
 
-  Status WriteVectors(const SparseCore& core, uint64_t moment, uint64_t slot_count) {
+  Status WriteVectors(const SparseCore& core, uint64_t version, uint64_t slot_count) {
     std::vector<uint32_t> terms;
     for (uint64_t i = 0; i < slot_count; ++i) {
       const auto slot = static_cast<Slot>(i);
-      if (!core.IsThere(slot, moment)) continue;
+      if (!core.IsVisible(slot, version)) continue;
       const SparseCore::SlotState& state = core.State(slot);
       DecodeTerms(state.terms, &terms);
       const VectorEntry entry{state.label, slot, static_cast<uint32_t>(terms.size())};
@@ -119,20 +119,20 @@ class Writer {
     return Flush(BlockType::kVectors);
   }
 
-  Status WritePostings(const SparseCore& core, uint64_t moment) {
+  Status WritePostings(const SparseCore& core, uint64_t version) {
     std::vector<uint32_t> terms;
     core.terms.ForEach([&](const TermTable::Entry& entry) { terms.push_back(entry.term); });
     std::sort(terms.begin(), terms.end());
-    constexpr size_t kPostingsAtOnce = kBlockBytes / sizeof(Posting);
+    constexpr size_t kPostingsPerBatch = kBlockBytes / sizeof(Posting);
     std::vector<Posting> postings;
     for (const uint32_t term : terms) {
       postings.clear();
       PostingCursor(core.terms.PostingsOf(term))
           .VisitUpTo(PostingCursor::kEnd, [&](const Posting& posting) {
-            if (core.IsThere(posting.slot, moment)) postings.push_back(posting);
+            if (core.IsVisible(posting.slot, version)) postings.push_back(posting);
           });
-      for (size_t first = 0; first < postings.size(); first += kPostingsAtOnce) {
-        const size_t count = std::min(kPostingsAtOnce, postings.size() - first);
+      for (size_t first = 0; first < postings.size(); first += kPostingsPerBatch) {
+        const size_t count = std::min(kPostingsPerBatch, postings.size() - first);
         const PostingsPrefix prefix{term, static_cast<uint32_t>(count)};
         Append(&prefix, 1);
         Append(postings.data() + first, count);
@@ -151,7 +151,7 @@ class Writer {
   }
 
  private:
-  PacedFile& file_;
+  RateLimitedFile& file_;
   std::vector<std::byte> payload_;
   EndEntry end_{};
 };
@@ -175,10 +175,10 @@ class BlockReader {
     left_bytes_ = size_bytes_ = static_cast<uint64_t>(stat.st_size);
     VECTRON_RETURN_IF_ERROR(Read(header, sizeof(*header)));
     if (std::memcmp(header->magic, kMagic, sizeof(kMagic)) != 0) {
-      return Damaged("this is not a checkpoint of a sparse index");
+      return CorruptionError("this is not a checkpoint of a sparse index");
     }
     if (header->hash != XXH3_64bits(header, offsetof(Header, hash))) {
-      return Damaged("the header does not match its hash");
+      return CorruptionError("the header does not match its hash");
     }
     if (header->version == kVersion) return OkStatus();
     return MakeError(Reason::kIncompatibleFormat,
@@ -190,14 +190,14 @@ class BlockReader {
     BlockHeader header{};
     VECTRON_RETURN_IF_ERROR(Read(&header, sizeof(header)));
     if (header.header_hash != XXH3_64bits(&header, offsetof(BlockHeader, header_hash))) {
-      return Damaged("a block's header does not match its hash");
+      return CorruptionError("a block's header does not match its hash");
     }
     // Validate the size before allocating memory for the payload.
-    if (header.payload_bytes > left_bytes_) return Damaged("the file ends within a block");
+    if (header.payload_bytes > left_bytes_) return CorruptionError("the file ends within a block");
     payload->resize(header.payload_bytes);
     VECTRON_RETURN_IF_ERROR(Read(payload->data(), payload->size()));
     if (header.payload_hash != XXH3_64bits(payload->data(), payload->size())) {
-      return Damaged("a block does not match its hash");
+      return CorruptionError("a block does not match its hash");
     }
     *type = header.type;
     return OkStatus();
@@ -206,14 +206,14 @@ class BlockReader {
   uint64_t size_bytes() const { return size_bytes_; }
   uint64_t left_bytes() const { return left_bytes_; }
 
-  Status Damaged(std::string_view what) const {
+  Status CorruptionError(std::string_view what) const {
     return Corruption(
         fmt::format("checkpoint {}, before byte {}: {}", path_, size_bytes_ - left_bytes_, what));
   }
 
  private:
   Status Read(void* data, size_t bytes) {
-    if (bytes > left_bytes_) return Damaged("the file ends too early");
+    if (bytes > left_bytes_) return CorruptionError("the file ends too early");
     auto* at = static_cast<std::byte*>(data);
     while (bytes > 0) {
       const ssize_t count = read(fd_, at, bytes);
@@ -221,7 +221,7 @@ class BlockReader {
       if (count < 0) {
         return Internal(fmt::format("cannot read checkpoint {}: {}", path_, std::strerror(errno)));
       }
-      if (count == 0) return Damaged("the file ends too early");
+      if (count == 0) return CorruptionError("the file ends too early");
       at += count;
       bytes -= static_cast<size_t>(count);
       left_bytes_ -= static_cast<uint64_t>(count);
@@ -242,18 +242,18 @@ class Restorer {
       : file_(*file), writer_(*writer), core_(*core) {}
 
   Status Run(uint64_t slot_count, std::vector<Slot>* free) {
-    if (slot_count > kSlotsMax) return file_.Damaged("more slots than an index has");
+    if (slot_count > kSlotsMax) return file_.CorruptionError("more slots than an index has");
     if (!core_.slots.Reserve(RoundUp(slot_count, 64))) {
       return MakeError(Reason::kOverloaded, fmt::format("no memory for {} slots", slot_count));
     }
     core_.slot_count.store(slot_count, std::memory_order_relaxed);
-    core_.moment.store(kMoment, std::memory_order_relaxed);
+    core_.version.store(kInitialVersion, std::memory_order_relaxed);
     BlockType last = BlockType::kVectors;
     std::vector<std::byte> payload;
     for (;; ++seen_.block_count) {
       BlockType type{};
       VECTRON_RETURN_IF_ERROR(file_.Next(&type, &payload));
-      if (type < last) return file_.Damaged("a block out of order");
+      if (type < last) return file_.CorruptionError("a block out of order");
       last = type;
       if (type == BlockType::kVectors) {
         VECTRON_RETURN_IF_ERROR(AddVectors(payload));
@@ -261,42 +261,42 @@ class Restorer {
         VECTRON_RETURN_IF_ERROR(AddPostings(payload));
       } else if (type == BlockType::kEnd) {
         VECTRON_RETURN_IF_ERROR(CheckEnd(payload));
-        return Settle(free);
+        return Finish(free);
       } else {
-        return file_.Damaged("a block of an unknown type");
+        return file_.CorruptionError("a block of an unknown type");
       }
     }
   }
 
  private:
-  static constexpr uint64_t kMoment = 1;
+  static constexpr uint64_t kInitialVersion = 1;
 
   // A vector's entry in the file, and the number of its postings read so far.
   struct Restored {
     VectorEntry entry;
-    uint32_t came_count;
+    uint32_t restored_count;
     uint64_t first_term;  // Offset in terms_.
   };
 
   Status AddVectors(std::span<const std::byte> payload) {
-    if (payload.size() % sizeof(VectorEntry) != 0) return file_.Damaged("half a vector");
+    if (payload.size() % sizeof(VectorEntry) != 0) return file_.CorruptionError("half a vector");
     for (size_t at = 0; at < payload.size(); at += sizeof(VectorEntry)) {
       VectorEntry entry{};
       std::memcpy(&entry, payload.data() + at, sizeof(entry));
       const bool ascends = vectors_.empty() || vectors_.back().entry.slot < entry.slot;
       if (!ascends || entry.slot >= core_.slot_count.load(std::memory_order_relaxed)) {
-        return file_.Damaged("vectors of unexpected slots");
+        return file_.CorruptionError("vectors of unexpected slots");
       }
       vectors_.push_back({entry, 0, term_count_});
       term_count_ += entry.term_count;
       // Validate the count before allocating memory for the terms.
       if (term_count_ > file_.size_bytes() / sizeof(Posting)) {
-        return file_.Damaged("vectors have more terms than the file has bytes");
+        return file_.CorruptionError("vectors have more terms than the file has bytes");
       }
       SparseCore::SlotState& state = core_.State(entry.slot);
       state.label = entry.label;
-      state.born.store(kMoment, std::memory_order_relaxed);
-      state.died.store(SparseCore::kNever, std::memory_order_relaxed);
+      state.created_at.store(kInitialVersion, std::memory_order_relaxed);
+      state.deleted_at.store(SparseCore::kNever, std::memory_order_relaxed);
     }
     return OkStatus();
   }
@@ -305,12 +305,13 @@ class Restorer {
     terms_.resize(term_count_);
     while (!payload.empty()) {
       PostingsPrefix prefix{};
-      if (payload.size() < sizeof(prefix)) return file_.Damaged("half a list");
+      if (payload.size() < sizeof(prefix)) return file_.CorruptionError("half a list");
       std::memcpy(&prefix, payload.data(), sizeof(prefix));
       payload = payload.subspan(sizeof(prefix));
       const uint64_t bytes = uint64_t{prefix.posting_count} * sizeof(Posting);
-      if (bytes > payload.size()) return file_.Damaged("half a list");
-      if (!is_first_term_ && prefix.term < term_) return file_.Damaged("a term out of order");
+      if (bytes > payload.size()) return file_.CorruptionError("half a list");
+      if (!is_first_term_ && prefix.term < term_)
+        return file_.CorruptionError("a term out of order");
       if (is_first_term_ || prefix.term != term_) {
         next_vector_ = 0;
         next_slot_ = 0;
@@ -330,14 +331,14 @@ class Restorer {
 
   Status AddPosting(const Posting& posting, TermTable::Entry* entry) {
     if (posting.slot < next_slot_ || !std::isfinite(posting.weight)) {
-      return file_.Damaged("a posting out of order, or without a weight");
+      return file_.CorruptionError("a posting out of order, or without a weight");
     }
     next_slot_ = posting.slot + uint64_t{1};
     Restored* const vector = FindVector(posting.slot);
-    if (vector == nullptr || vector->came_count == vector->entry.term_count) {
-      return file_.Damaged("a posting of no vector");
+    if (vector == nullptr || vector->restored_count == vector->entry.term_count) {
+      return file_.CorruptionError("a posting of no vector");
     }
-    terms_[vector->first_term + vector->came_count++] = term_;
+    terms_[vector->first_term + vector->restored_count++] = term_;
     entry->live_count.fetch_add(1, std::memory_order_relaxed);
     writer_.Add(&entry->postings, posting);
     ++seen_.posting_count;
@@ -364,17 +365,17 @@ class Restorer {
   Status CheckEnd(std::span<const std::byte> payload) {
     EndEntry end{};
     if (payload.size() != sizeof(end) || file_.left_bytes() > 0) {
-      return file_.Damaged("something after the end");
+      return file_.CorruptionError("something after the end");
     }
     std::memcpy(&end, payload.data(), sizeof(end));
     if (end.block_count != seen_.block_count || end.vector_count != vectors_.size() ||
         end.posting_count != seen_.posting_count || seen_.posting_count != term_count_) {
-      return file_.Damaged("blocks are missing before the end");
+      return file_.CorruptionError("blocks are missing before the end");
     }
     return OkStatus();
   }
 
-  Status Settle(std::vector<Slot>* free) {
+  Status Finish(std::vector<Slot>* free) {
     uint64_t next = 0;
     for (const Restored& vector : vectors_) {
       const std::span<const uint32_t> terms(terms_.data() + vector.first_term,
@@ -412,12 +413,12 @@ class Restorer {
 
 }  // namespace
 
-Status WriteSparseCheckpoint(const SparseCore& core, uint64_t moment, uint64_t slot_count,
-                             PacedFile* file) {
+Status WriteSparseCheckpoint(const SparseCore& core, uint64_t version, uint64_t slot_count,
+                             RateLimitedFile* file) {
   Writer writer(file);
   VECTRON_RETURN_IF_ERROR(writer.Begin(slot_count));
-  VECTRON_RETURN_IF_ERROR(writer.WriteVectors(core, moment, slot_count));
-  VECTRON_RETURN_IF_ERROR(writer.WritePostings(core, moment));
+  VECTRON_RETURN_IF_ERROR(writer.WriteVectors(core, version, slot_count));
+  VECTRON_RETURN_IF_ERROR(writer.WritePostings(core, version));
   return writer.End();
 }
 

@@ -12,8 +12,8 @@
 namespace vectron::index {
 
 // Writes and fsyncs the state of the index as of `version`, for which the caller must hold a view.
-Status WriteSparseCheckpoint(const SparseCore& core, uint64_t moment, uint64_t slot_count,
-                             PacedFile* file);
+Status WriteSparseCheckpoint(const SparseCore& core, uint64_t version, uint64_t slot_count,
+                             RateLimitedFile* file);
 
 // Loads a checkpoint into an empty index that is not in use yet, using its `writer`. Vectors keep
 // their original slots, and the empty slots are stored in `free`. The input is untrusted. Returns

@@ -10,7 +10,7 @@
 namespace vectron::index {
 namespace {
 
-using testing::ExpectHolds;
+using testing::ExpectMatchesModel;
 using testing::RandomSparse;
 using testing::ReadFile;
 using testing::SparseModel;
@@ -34,7 +34,7 @@ void DeleteSome(size_t one_of, SparseIndex* index, SparseModel* model) {
   }
 }
 
-TEST(SparseCheckpointTest, HoldsTheIndexAsItWasAtTheCut) {
+TEST(SparseCheckpointTest, ContainsStateAsOfSnapshot) {
   Random random(1);
   SparseIndex index(kOptions);
   SparseModel model;
@@ -43,46 +43,46 @@ TEST(SparseCheckpointTest, HoldsTheIndexAsItWasAtTheCut) {
   while (index.Consolidate()) {
   }
   Fill(500, &random, &index, &model);
-  const SparseModel at_cut = model;
-  std::unique_ptr<VectorIndex::Watermark> cut = index.Cut();
+  const SparseModel at_snapshot = model;
+  std::unique_ptr<VectorIndex::Snapshot> snapshot = index.TakeSnapshot();
   DeleteSome(2, &index, &model);
   Fill(2000, &random, &index, &model);
   const TempFile file;
-  ASSERT_TRUE(index.WriteCheckpoint(*cut, file.path(), 0).ok());
-  cut.reset();
-  ExpectHolds(index, model);
+  ASSERT_TRUE(index.WriteCheckpoint(*snapshot, file.path(), 0).ok());
+  snapshot.reset();
+  ExpectMatchesModel(index, model);
 
   const auto loaded = SparseIndex::Load(kOptions, file.path());
   ASSERT_TRUE(loaded.ok()) << loaded.status();
-  ExpectHolds(**loaded, at_cut);
+  ExpectMatchesModel(**loaded, at_snapshot);
   for (int i = 0; i < 20; ++i) {
     const auto query = RandomSparse({.negative = true}, &random);
-    EXPECT_EQ(*(*loaded)->Search(query, {}), at_cut.Search(query, {}));
+    EXPECT_EQ(*(*loaded)->Search(query, {}), at_snapshot.Search(query, {}));
   }
   // The loaded index accepts updates and reuses its free slots.
-  SparseModel later = at_cut;
+  SparseModel later = at_snapshot;
   Fill(1500, &random, loaded->get(), &later);
   EXPECT_EQ((*loaded)->Stats().slot_count, later.entries().size());
   DeleteSome(2, loaded->get(), &later);
-  ExpectHolds(**loaded, later);
+  ExpectMatchesModel(**loaded, later);
 }
 
-TEST(SparseCheckpointTest, AnEmptyIndexComesBackEmpty) {
+TEST(SparseCheckpointTest, HandlesEmptyIndex) {
   SparseIndex index(kOptions);
   const TempFile file;
-  ASSERT_TRUE(index.WriteCheckpoint(*index.Cut(), file.path(), 0).ok());
+  ASSERT_TRUE(index.WriteCheckpoint(*index.TakeSnapshot(), file.path(), 0).ok());
   const auto loaded = SparseIndex::Load(kOptions, file.path());
   ASSERT_TRUE(loaded.ok()) << loaded.status();
-  ExpectHolds(**loaded, {});
+  ExpectMatchesModel(**loaded, {});
 }
 
-TEST(SparseCheckpointTest, DamageIsFoundWhereverItIs) {
+TEST(SparseCheckpointTest, DetectsCorruptionAtAnyOffset) {
   Random random(2);
   SparseIndex index(kOptions);
   SparseModel model;
   Fill(12, &random, &index, &model);
   const TempFile file;
-  ASSERT_TRUE(index.WriteCheckpoint(*index.Cut(), file.path(), 0).ok());
+  ASSERT_TRUE(index.WriteCheckpoint(*index.TakeSnapshot(), file.path(), 0).ok());
   const std::string intact = ReadFile(file.path());
   const auto reason_of = [&](const std::string& content) {
     WriteFile(file.path(), content);

@@ -23,9 +23,9 @@ struct SparseCore {
   static constexpr uint64_t kNever = ~uint64_t{0};
 
   struct SlotState {
-    std::atomic<uint64_t> born;  // Version of the Put.
+    std::atomic<uint64_t> created_at;  // Version of the Put.
     // Version of the Delete, kNever if live, or 0 if the slot was never used.
-    std::atomic<uint64_t> died;
+    std::atomic<uint64_t> deleted_at;
     uint64_t label;
     uint8_t* terms;  // The vector's terms, in the format of EncodeTerms.
   };
@@ -34,30 +34,30 @@ struct SparseCore {
   // A read view. Everything visible at `version` stays valid while the view exists.
   struct View {
     EpochManager::Guard guard;
-    uint64_t moment = 0;
+    uint64_t version = 0;
   };
-  View Look() const {
+  View AcquireView() const {
     // Enter the guard first, so that a writer that deletes a vector visible at this version sees
     // the guard.
     EpochManager::Guard guard = epochs.Enter();
-    return {std::move(guard), moment.load(std::memory_order_acquire)};
+    return {std::move(guard), version.load(std::memory_order_acquire)};
   }
 
   SlotState& State(Slot slot) const { return *slots.At<SlotState>(slot); }
-  bool IsThere(Slot slot, uint64_t at) const {
+  bool IsVisible(Slot slot, uint64_t at) const {
     const SlotState& state = State(slot);
     // Load deleted_at first, because reusing a slot writes created_at before deleted_at.
-    return state.died.load(std::memory_order_acquire) > at &&
-           state.born.load(std::memory_order_relaxed) <= at;
+    return state.deleted_at.load(std::memory_order_acquire) > at &&
+           state.created_at.load(std::memory_order_relaxed) <= at;
   }
 
   EpochManager epochs;
-  RetiringMemory memory{&epochs};
+  EpochAllocator memory{&epochs};
   TermTable terms{&memory};
   SlabArray slots{sizeof(SlotState)};
   std::atomic<uint64_t> slot_count{0};  // Number of slots ever used.
   std::atomic<uint64_t> live_count{0};
-  std::atomic<uint64_t> moment{0};
+  std::atomic<uint64_t> version{0};
 };
 
 }  // namespace vectron::index

@@ -13,19 +13,19 @@
 namespace vectron::index {
 namespace {
 
-constexpr uint64_t kSlotsAtOnce = 64;
+constexpr uint64_t kSlotBatch = 64;
 // Approximate number of postings removed per batch. Batching rewrites each affected block only
 // once.
-constexpr size_t kRemovedAtOnce = 2048;
+constexpr size_t kRemovalBatch = 2048;
 
 }  // namespace
 
-class SparseIndex::Cutting final : public VectorIndex::Watermark {
+class SparseIndex::SnapshotImpl final : public VectorIndex::Snapshot {
  public:
-  Cutting(SparseCore::View view, uint64_t slot_count)
+  SnapshotImpl(SparseCore::View view, uint64_t slot_count)
       : view_(std::move(view)), slot_count_(slot_count) {}
 
-  uint64_t moment() const { return view_.moment; }
+  uint64_t version() const { return view_.version; }
   uint64_t slot_count() const { return slot_count_; }
 
  private:
@@ -64,7 +64,7 @@ StatusOr<Slot> SparseIndex::TakeSlot() {
     return MakeError(Reason::kOverloaded,
                      fmt::format("the index has used all of its {} slots", options_.slots_max));
   }
-  if (slot % kSlotsAtOnce == 0 && !core_.slots.Reserve(slot + kSlotsAtOnce)) {
+  if (slot % kSlotBatch == 0 && !core_.slots.Reserve(slot + kSlotBatch)) {
     return MakeError(
         Reason::kOverloaded,
         fmt::format("no memory for another sparse vector beside {}", core_.live_count.load()));
@@ -77,7 +77,7 @@ StatusOr<Slot> SparseIndex::Put(SparseView vector, uint64_t label) {
   MutexLock lock(mutex_);
   RemoveDead();
   VECTRON_ASSIGN_OR_RETURN(const Slot slot, TakeSlot());
-  const uint64_t moment = core_.moment.load(std::memory_order_relaxed) + 1;
+  const uint64_t version = core_.version.load(std::memory_order_relaxed) + 1;
   SparseCore::SlotState& state = core_.State(slot);
   state.label = label;
   std::vector<uint32_t> terms;
@@ -85,8 +85,8 @@ StatusOr<Slot> SparseIndex::Put(SparseView vector, uint64_t label) {
   for (const TermWeight& entry : vector) terms.push_back(entry.term);
   state.terms = static_cast<uint8_t*>(core_.memory.Allocate(EncodedTermsBytes(terms)));
   EncodeTerms(terms, state.terms);
-  state.born.store(moment, std::memory_order_relaxed);
-  state.died.store(SparseCore::kNever, std::memory_order_release);
+  state.created_at.store(version, std::memory_order_relaxed);
+  state.deleted_at.store(SparseCore::kNever, std::memory_order_release);
   for (const TermWeight& entry : vector) {
     TermTable::Entry* const term = core_.terms.FindOrAdd(entry.term);
     term->live_count.fetch_add(1, std::memory_order_relaxed);
@@ -97,25 +97,25 @@ StatusOr<Slot> SparseIndex::Put(SparseView vector, uint64_t label) {
     core_.slot_count.store(slot + uint64_t{1}, std::memory_order_release);
   }
   // This store atomically publishes the vector with all of its terms.
-  core_.moment.store(moment, std::memory_order_release);
+  core_.version.store(version, std::memory_order_release);
   return slot;
 }
 
 uint64_t SparseIndex::Label(Slot slot) const {
   VECTRON_CHECK(slot < core_.slot_count.load(std::memory_order_relaxed));
   const SparseCore::SlotState& state = core_.State(slot);
-  VECTRON_CHECK(state.died.load(std::memory_order_relaxed) == SparseCore::kNever);
+  VECTRON_CHECK(state.deleted_at.load(std::memory_order_relaxed) == SparseCore::kNever);
   return state.label;
 }
 
 void SparseIndex::Delete(Slot slot) {
   VECTRON_CHECK(slot < core_.slot_count.load(std::memory_order_relaxed));
   SparseCore::SlotState& state = core_.State(slot);
-  VECTRON_CHECK(state.died.load(std::memory_order_relaxed) == SparseCore::kNever);
+  VECTRON_CHECK(state.deleted_at.load(std::memory_order_relaxed) == SparseCore::kNever);
   MutexLock lock(mutex_);
-  const uint64_t moment = core_.moment.load(std::memory_order_relaxed) + 1;
-  state.died.store(moment, std::memory_order_release);
-  core_.moment.store(moment, std::memory_order_release);
+  const uint64_t version = core_.version.load(std::memory_order_relaxed) + 1;
+  state.deleted_at.store(version, std::memory_order_release);
+  core_.version.store(version, std::memory_order_release);
   core_.live_count.fetch_sub(1, std::memory_order_relaxed);
   dead_count_.fetch_add(1, std::memory_order_relaxed);
   std::vector<uint32_t> terms;
@@ -138,7 +138,7 @@ bool SparseIndex::RemoveDead() {
   std::vector<std::pair<uint32_t, Slot>> postings;  // Sorted by term below.
   std::vector<Slot> freed;
   std::vector<uint32_t> terms;
-  while (!dead_.empty() && postings.size() < kRemovedAtOnce &&
+  while (!dead_.empty() && postings.size() < kRemovalBatch &&
          core_.epochs.Passed(dead_.front().epoch)) {
     const Slot slot = dead_.front().slot;
     dead_.pop_front();
@@ -170,14 +170,14 @@ StatusOr<std::vector<Hit>> SparseIndex::Search(SparseView query,
                                                const SearchOptions& options) const {
   VECTRON_RETURN_IF_ERROR(ValidateSparse(query, "query"));
   if (options.k == 0) return InvalidArgument("k is 0, not at least 1");
-  const SparseCore::View view = core_.Look();
-  return SparseSearcher(core_, view.moment, *options_.clock, options).Run(query);
+  const SparseCore::View view = core_.AcquireView();
+  return SparseSearcher(core_, view.version, *options_.clock, options).Run(query);
 }
 
 StatusOr<std::vector<TermWeight>> SparseIndex::GetVector(Slot slot) const {
-  const SparseCore::View view = core_.Look();
+  const SparseCore::View view = core_.AcquireView();
   if (slot >= core_.slot_count.load(std::memory_order_acquire) ||
-      !core_.IsThere(slot, view.moment)) {
+      !core_.IsVisible(slot, view.version)) {
     return MakeError(Reason::kPointNotFound, fmt::format("slot {} holds no vector", slot));
   }
   std::vector<uint32_t> terms;
@@ -194,9 +194,9 @@ StatusOr<std::vector<TermWeight>> SparseIndex::GetVector(Slot slot) const {
 
 StatusOr<SparseIndex::TermCounts> SparseIndex::CountTerms(std::span<const uint32_t> terms,
                                                           const SearchOptions& options) const {
-  const SparseCore::View view = core_.Look();
+  const SparseCore::View view = core_.AcquireView();
   if (options.filter_slots != nullptr || options.filter) {
-    return CountFiltered(core_, view.moment, terms, *options_.clock, options);
+    return CountFiltered(core_, view.version, terms, *options_.clock, options);
   }
   TermCounts counts;
   counts.counts.reserve(terms.size());
@@ -209,15 +209,16 @@ StatusOr<SparseIndex::TermCounts> SparseIndex::CountTerms(std::span<const uint32
   return counts;
 }
 
-std::unique_ptr<VectorIndex::Watermark> SparseIndex::Cut() const {
-  return std::make_unique<Cutting>(core_.Look(), core_.slot_count.load(std::memory_order_relaxed));
+std::unique_ptr<VectorIndex::Snapshot> SparseIndex::TakeSnapshot() const {
+  return std::make_unique<SnapshotImpl>(core_.AcquireView(),
+                                        core_.slot_count.load(std::memory_order_relaxed));
 }
 
-Status SparseIndex::WriteCheckpoint(const VectorIndex::Watermark& watermark,
-                                    const std::string& path, uint64_t bytes_per_second_max) const {
-  const auto& cutting = static_cast<const Cutting&>(watermark);
-  PacedFile file(path, *options_.clock, bytes_per_second_max);
-  return WriteSparseCheckpoint(core_, cutting.moment(), cutting.slot_count(), &file);
+Status SparseIndex::WriteCheckpoint(const VectorIndex::Snapshot& snapshot, const std::string& path,
+                                    uint64_t bytes_per_second_max) const {
+  const auto& impl = static_cast<const SnapshotImpl&>(snapshot);
+  RateLimitedFile file(path, *options_.clock, bytes_per_second_max);
+  return WriteSparseCheckpoint(core_, impl.version(), impl.slot_count(), &file);
 }
 
 IndexStats SparseIndex::Stats() const {
@@ -230,11 +231,11 @@ IndexStats SparseIndex::Stats() const {
 }
 
 void SparseIndex::ForEachLive(const std::function<void(Slot slot, uint64_t label)>& visit) const {
-  const SparseCore::View view = core_.Look();
+  const SparseCore::View view = core_.AcquireView();
   const uint64_t slot_count = core_.slot_count.load(std::memory_order_acquire);
   for (uint64_t i = 0; i < slot_count; ++i) {
     const auto slot = static_cast<Slot>(i);
-    if (core_.IsThere(slot, view.moment)) visit(slot, core_.State(slot).label);
+    if (core_.IsVisible(slot, view.version)) visit(slot, core_.State(slot).label);
   }
 }
 

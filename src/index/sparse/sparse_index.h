@@ -76,10 +76,10 @@ class SparseIndex {
 
   // Returns a point-in-time view that can be checkpointed while updates continue. Vectors deleted
   // while it exists are not reclaimed. It must not outlive the index. Apply thread only.
-  std::unique_ptr<VectorIndex::Watermark> Cut() const;
+  std::unique_ptr<VectorIndex::Snapshot> TakeSnapshot() const;
   // Creates and fsyncs a checkpoint of `snapshot` at `path`, without renaming it. The write rate is
   // limited to `bytes_per_second_max` unless it is 0. Returns DISK_FULL or INTERNAL on failure.
-  Status WriteCheckpoint(const VectorIndex::Watermark& watermark, const std::string& path,
+  Status WriteCheckpoint(const VectorIndex::Snapshot& snapshot, const std::string& path,
                          uint64_t bytes_per_second_max) const;
 
   IndexStats Stats() const;
@@ -87,7 +87,7 @@ class SparseIndex {
   void ForEachLive(const std::function<void(Slot slot, uint64_t label)>& visit) const;
 
  private:
-  class Cutting;
+  class SnapshotImpl;
   struct Dead {
     Slot slot;
     uint64_t epoch;  // No reader can see the slot once this epoch has passed.

@@ -14,7 +14,7 @@
 namespace vectron::index {
 namespace {
 
-using testing::ExpectHolds;
+using testing::ExpectMatchesModel;
 using testing::RandomSparse;
 using testing::SparseModel;
 using testing::SparseShape;
@@ -63,12 +63,13 @@ class SparseSearch : public ::testing::TestWithParam<Case> {};
 INSTANTIATE_TEST_SUITE_P(
     Shapes, SparseSearch,
     ::testing::Values(Case{"positive", {}}, Case{"negative", {.negative = true}},
-                      Case{"equal_scores", {.vocabulary = 100, .negative = true, .whole = true}},
+                      Case{"equal_scores",
+                           {.vocabulary = 100, .negative = true, .integer_weights = true}},
                       Case{"rare_terms", {.vocabulary = 1'000'000}},
                       Case{"long", {.vocabulary = 300, .terms_max = 200}}),
     [](const auto& info) { return info.param.name; });
 
-TEST_P(SparseSearch, FindsWhatLookingAtEverythingFinds) {
+TEST_P(SparseSearch, MatchesBruteForce) {
   Random random(1);
   Pair pair;
   pair.Fill(10'000, GetParam().shape, &random);
@@ -80,7 +81,7 @@ TEST_P(SparseSearch, FindsWhatLookingAtEverythingFinds) {
   }
 }
 
-TEST_P(SparseSearch, FollowsFiltersOfAnySize) {
+TEST_P(SparseSearch, RespectsFiltersAtEverySelectivity) {
   Random random(2);
   Pair pair;
   pair.Fill(10'000, GetParam().shape, &random);
@@ -99,7 +100,7 @@ TEST_P(SparseSearch, FollowsFiltersOfAnySize) {
   }
 }
 
-TEST_P(SparseSearch, PagesHoldEachHitOnce) {
+TEST_P(SparseSearch, PagesContainEachHitOnce) {
   Random random(3);
   Pair pair;
   pair.Fill(3000, GetParam().shape, &random);
@@ -122,14 +123,14 @@ TEST_P(SparseSearch, PagesHoldEachHitOnce) {
   EXPECT_EQ(paged, all);
 }
 
-TEST_P(SparseSearch, HoldsUnderChange) {
+TEST_P(SparseSearch, MatchesModelAfterUpdates) {
   Random random(4);
   Pair pair;
   for (int round = 0; round < 8; ++round) {
     pair.Fill(round % 2 == 0 ? 1500 : 300, GetParam().shape, &random);
     const size_t left = round == 5 ? 0 : pair.slots.size() / 3;
     while (pair.slots.size() > left) pair.DeleteAny(&random);
-    ExpectHolds(pair.index, pair.model);
+    ExpectMatchesModel(pair.index, pair.model);
     for (int i = 0; i < 10; ++i) {
       pair.ExpectSame(RandomSparse(GetParam().shape, &random), SearchOptions{});
     }
@@ -139,7 +140,7 @@ TEST_P(SparseSearch, HoldsUnderChange) {
 }
 
 // The float score must not depend on the order in which a search sums the terms.
-TEST(SparseIndexTest, ScoresAreTheSameWhereverTheyAreComputed) {
+TEST(SparseIndexTest, ScoresAreIndependentOfSummationOrder) {
   Random random(5);
   Pair pair;
   // These sums lie on or very close to the rounding boundary between two floats.
@@ -164,7 +165,7 @@ TEST(SparseIndexTest, ScoresAreTheSameWhereverTheyAreComputed) {
   }
 }
 
-TEST(SparseIndexTest, CountsTermsOfWhatPassesAFilter) {
+TEST(SparseIndexTest, CountTermsRespectsFilter) {
   Random random(8);
   Pair pair;
   pair.Fill(3000, {}, &random);
@@ -204,10 +205,10 @@ TEST(SparseIndexTest, OnlyVectorsThatShareATermAreHits) {
   EXPECT_EQ((*hits)[0].label, 2);
   EXPECT_EQ((*hits)[1].label, 4);
   EXPECT_TRUE(pair.index.Search(SparseVector{}, SearchOptions{})->empty());
-  ExpectHolds(pair.index, pair.model);
+  ExpectMatchesModel(pair.index, pair.model);
 }
 
-TEST(SparseIndexTest, ScoresBeyondFloatsAreTheGreatest) {
+TEST(SparseIndexTest, ClampsOverflowingScores) {
   const float huge = std::numeric_limits<float>::max();
   Pair pair;
   pair.Put({{1, huge}}, 1);
@@ -218,7 +219,7 @@ TEST(SparseIndexTest, ScoresBeyondFloatsAreTheGreatest) {
   EXPECT_EQ((*hits)[1].distance, huge);
 }
 
-TEST(SparseIndexTest, RefusesWhatDoesNotFit) {
+TEST(SparseIndexTest, RejectsInvalidInputAndPutWhenFull) {
   SparseIndex index({.slots_max = 1});
   const SparseVector wrong[] = {
       {{2, 1}, {1, 1}}, {{1, 1}, {1, 2}}, {{1, std::numeric_limits<float>::quiet_NaN()}}};
@@ -235,7 +236,7 @@ TEST(SparseIndexTest, RefusesWhatDoesNotFit) {
   EXPECT_EQ(index.Put(SparseVector{{3, 1}}, 1).value(), slot);
 }
 
-TEST(SparseIndexTest, SearchesEndWhenNobodyWantsThem) {
+TEST(SparseIndexTest, SearchRespectsCancellationAndDeadline) {
   Random random(6);
   Pair pair;
   pair.Fill(100, {}, &random);

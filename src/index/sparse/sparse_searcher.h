@@ -24,7 +24,7 @@ namespace vectron::index {
 class SparseSearcher {
  public:
   // Searches the index as of `version`, for which the caller must hold a view.
-  SparseSearcher(const SparseCore& core, uint64_t moment, const Clock& clock,
+  SparseSearcher(const SparseCore& core, uint64_t version, const Clock& clock,
                  const SearchOptions& options);
 
   StatusOr<std::vector<Hit>> Run(SparseView query);
@@ -38,7 +38,7 @@ class SparseSearcher {
     double weight = 0;  // Weight in the query.
     // The remaining fields describe the current window.
     // Upper bound on the term's contribution. At least 0, because a vector may lack the term.
-    double most = 0;
+    double max_score = 0;
     uint32_t block_count = 0;
   };
   struct Candidate {
@@ -51,13 +51,13 @@ class SparseSearcher {
   uint64_t SearchWindow(uint64_t first);
   // Computes each term's score bound for the window. Returns the slot up to which the bounds are
   // valid.
-  uint64_t LookAhead(uint64_t first);
+  uint64_t UpdateBounds(uint64_t first);
   // Fills allowed_ with the window's slots that are in the filter bitmap, starting at
   // next_allowed_. Returns their number.
   uint64_t ListAllowed(uint64_t first);
   // Returns the length of the longest prefix of terms_, which is sorted by max_score, that cannot
   // produce a hit on its own.
-  size_t CountOptional() const;
+  size_t CountNonEssential() const;
   // Accumulates the scores of terms [from, ...) and collects the vectors that can still become hits
   // as candidates.
   uint64_t Accumulate(uint64_t first, size_t from);
@@ -66,16 +66,16 @@ class SparseSearcher {
   void Complete(size_t count);
 
   // Returns true if a vector whose score is at most `max_score` cannot be a hit.
-  bool IsHopeless(double most) const { return most < hopeless_below_; }
-  void SetHopeless();
+  bool CanPrune(double max_score) const { return max_score < threshold_; }
+  void UpdateThreshold();
   void Offer(const Candidate& candidate);
   // Returns the score summed in term order, independent of the order in which the search processed
   // the terms.
   double SumInOrder(Slot slot) const;
 
   const SparseCore& core_;
-  const uint64_t moment_;
-  const WalkLimit limit_;
+  const uint64_t version_;
+  const SearchLimit limit_;
   const SearchOptions& options_;
   const HitOrder order_;
 
@@ -83,9 +83,9 @@ class SparseSearcher {
   std::vector<Term> terms_;
   // Bound on the difference between two summation orders in the current window.
   double error_ = 0;
-  double hopeless_below_ = 0;
+  double threshold_ = 0;
   std::array<double, kWindow> sums_{};
-  Bits met_{};      // Slots that have an entry in sums_.
+  Bits touched_{};  // Slots that have an entry in sums_.
   Bits allowed_{};  // Slots in the filter bitmap, if there is one.
   roaring_uint32_iterator_t next_allowed_{};
   std::vector<Candidate> candidates_;

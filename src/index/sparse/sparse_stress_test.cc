@@ -17,7 +17,7 @@
 namespace vectron::index {
 namespace {
 
-using testing::ExpectHolds;
+using testing::ExpectMatchesModel;
 using testing::RandomSparse;
 using testing::SparseModel;
 using testing::SparseVector;
@@ -83,17 +83,17 @@ TEST(SparseStress, AReplacedVectorIsNeverMissed) {
   });
   const TempFile file;
   Mutex mutex;
-  std::unique_ptr<VectorIndex::Watermark> cut;
-  SparseModel at_cut;
+  std::unique_ptr<VectorIndex::Snapshot> snapshot;
+  SparseModel at_snapshot;
   std::atomic<int> checkpoints{0};
   run("checkpoint", [&] {
     MutexLock lock(mutex);
-    if (cut == nullptr) return;
-    ASSERT_TRUE(index.WriteCheckpoint(*cut, file.path(), 0).ok());
+    if (snapshot == nullptr) return;
+    ASSERT_TRUE(index.WriteCheckpoint(*snapshot, file.path(), 0).ok());
     const auto loaded = SparseIndex::Load(SparseIndexOptions{}, file.path());
     ASSERT_TRUE(loaded.ok()) << loaded.status();
-    ExpectHolds(**loaded, at_cut);
-    cut.reset();
+    ExpectMatchesModel(**loaded, at_snapshot);
+    snapshot.reset();
     checkpoints.fetch_add(1);
   });
   for (uint64_t version = 1; version < 20'000 || searches < 20 || checkpoints < 3; ++version) {
@@ -106,17 +106,17 @@ TEST(SparseStress, AReplacedVectorIsNeverMissed) {
     slots[point] = *slot;
     if (version % 1000 == 0) {
       MutexLock lock(mutex);
-      if (cut != nullptr) continue;
-      at_cut = {};
-      for (uint64_t i = 0; i < kPoints; ++i) at_cut.Put(slots[i], vectors[i], labels[i]);
-      cut = index.Cut();
+      if (snapshot != nullptr) continue;
+      at_snapshot = {};
+      for (uint64_t i = 0; i < kPoints; ++i) at_snapshot.Put(slots[i], vectors[i], labels[i]);
+      snapshot = index.TakeSnapshot();
     }
   }
   stop.store(true);
   for (const auto& thread : threads) thread->Join();
   SparseModel model;
   for (uint64_t i = 0; i < kPoints; ++i) model.Put(slots[i], vectors[i], labels[i]);
-  ExpectHolds(index, model);
+  ExpectMatchesModel(index, model);
 }
 
 }  // namespace

@@ -10,22 +10,22 @@ namespace vectron::index {
 namespace {
 
 // A predicate call may take microseconds.
-constexpr uint64_t kSlotsPerLook = 1024;
+constexpr uint64_t kSlotsPerLimitCheck = 1024;
 
 }  // namespace
 
-StatusOr<SparseIndex::TermCounts> CountFiltered(const SparseCore& core, uint64_t moment,
+StatusOr<SparseIndex::TermCounts> CountFiltered(const SparseCore& core, uint64_t version,
                                                 std::span<const uint32_t> terms, const Clock& clock,
                                                 const SearchOptions& options) {
-  const WalkLimit limit{&clock, options.deadline, options.cancelled};
+  const SearchLimit limit{&clock, options.deadline, options.cancelled};
   const uint64_t slot_count = core.slot_count.load(std::memory_order_acquire);
   // Evaluate the filter once per vector rather than once per posting.
   std::vector<bool> passing(slot_count);
   SparseIndex::TermCounts counts;
   for (uint64_t i = 0; i < slot_count; ++i) {
-    if (i % kSlotsPerLook == 0) VECTRON_RETURN_IF_ERROR(CheckLimit(limit));
+    if (i % kSlotsPerLimitCheck == 0) VECTRON_RETURN_IF_ERROR(CheckLimit(limit));
     const auto slot = static_cast<Slot>(i);
-    if (!core.IsThere(slot, moment)) continue;
+    if (!core.IsVisible(slot, version)) continue;
     const roaring_bitmap_t* const listed = options.filter_slots;
     if (listed != nullptr && !roaring_bitmap_contains(listed, slot)) continue;
     if (options.filter && !options.filter(slot)) continue;

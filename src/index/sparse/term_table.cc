@@ -11,7 +11,7 @@ constexpr uint64_t kEntriesMin = 64;
 
 }  // namespace
 
-TermTable::TermTable(RetiringMemory* memory) : memory_(memory), table_(Make(kEntriesMin)) {}
+TermTable::TermTable(EpochAllocator* memory) : memory_(memory), table_(Create(kEntriesMin)) {}
 
 TermTable::~TermTable() {
   Table* const table = table_.load();
@@ -23,7 +23,7 @@ TermTable::~TermTable() {
   memory_->Free(table, Table::BytesFor(table->mask + 1));
 }
 
-TermTable::Table* TermTable::Make(uint64_t entry_count) {
+TermTable::Table* TermTable::Create(uint64_t entry_count) {
   auto* const table = new (memory_->Allocate(Table::BytesFor(entry_count))) Table;
   table->mask = entry_count - 1;
   for (uint64_t i = 0; i < entry_count; ++i) new (table->entries() + i) Entry;
@@ -59,7 +59,7 @@ TermTable::Entry* TermTable::FindOrAdd(uint32_t term) {
   // Keep the load factor at most 3/4, so that probe sequences stay short.
   const uint64_t entry_count = table_.load(std::memory_order_relaxed)->mask + 1;
   if (used_count_ >= entry_count / 4 * 3) {
-    Renew();
+    Rehash();
     entry = Probe(*table_.load(std::memory_order_relaxed), term);
   }
   ++used_count_;
@@ -68,11 +68,11 @@ TermTable::Entry* TermTable::FindOrAdd(uint32_t term) {
   return entry;
 }
 
-void TermTable::Renew() {
+void TermTable::Rehash() {
   Table* const old = table_.load(std::memory_order_relaxed);
   used_count_ = 0;
   ForEach([this](const Entry&) { ++used_count_; });
-  Table* const table = Make(std::max(kEntriesMin, std::bit_ceil(used_count_ * 2)));
+  Table* const table = Create(std::max(kEntriesMin, std::bit_ceil(used_count_ * 2)));
   ForEach([table](const Entry& from) {
     Entry* const to = Probe(*table, from.term);
     to->term = from.term;

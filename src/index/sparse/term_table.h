@@ -24,7 +24,7 @@ class TermTable {
     std::atomic<PostingList*> postings{nullptr};  // Null if the entry is unused.
   };
 
-  explicit TermTable(RetiringMemory* memory);
+  explicit TermTable(EpochAllocator* memory);
   // Also frees the posting lists. There must be no readers.
   ~TermTable();
   TermTable(const TermTable&) = delete;
@@ -62,14 +62,14 @@ class TermTable {
     uint64_t mask = 0;  // Entry count (a power of two) minus 1.
   };
 
-  Table* Make(uint64_t entry_count);
+  Table* Create(uint64_t entry_count);
   // Returns the entry of `term`, or the unused entry where it would be inserted.
   static Entry* Probe(const Table& table, uint32_t term);
   static const Entry* FindIn(const Table& table, uint32_t term);
   // Rebuilds the table with space for more terms, dropping those that have no postings.
-  void Renew();
+  void Rehash();
 
-  RetiringMemory* const memory_;
+  EpochAllocator* const memory_;
   uint64_t used_count_ = 0;  // Number of entries in use.
   std::atomic<Table*> table_;
 };

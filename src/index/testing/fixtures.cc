@@ -25,17 +25,17 @@ float NormalFloat(Random& random) {
 Vectors ClusteredVectors(size_t count, size_t dimension, uint64_t seed, size_t cluster_count,
                          const std::vector<float>& scales) {
   // The centers do not depend on the seed, so queries and data have the same distribution.
-  Random centre_random(7);
-  Vectors centres(cluster_count, std::vector<float>(dimension));
-  for (auto& centre : centres) {
-    for (float& x : centre) x = NormalFloat(centre_random);
+  Random center_random(7);
+  Vectors centers(cluster_count, std::vector<float>(dimension));
+  for (auto& center : centers) {
+    for (float& x : center) x = NormalFloat(center_random);
   }
   Random random(seed);
   Vectors vectors(count, std::vector<float>(dimension));
   for (auto& vector : vectors) {
-    const auto& centre = centres[random.Below(cluster_count)];
+    const auto& center = centers[random.Below(cluster_count)];
     for (size_t d = 0; d < dimension; ++d) {
-      vector[d] = (centre[d] + 0.5f * NormalFloat(random)) * scales[d % scales.size()];
+      vector[d] = (center[d] + 0.5f * NormalFloat(random)) * scales[d % scales.size()];
     }
   }
   return vectors;
@@ -51,9 +51,9 @@ Vectors ByteVectors(size_t count, size_t dimension, uint64_t seed) {
 }
 
 std::string DataPath(const std::string& name) {
-  const char* folder = std::getenv("VECTRON_DATA");
-  return (folder != nullptr ? std::string(folder) : VECTRON_SOURCE_DIR "/../shared/data") + "/" +
-         name;
+  const char* data_dir = std::getenv("VECTRON_DATA");
+  return (data_dir != nullptr ? std::string(data_dir) : VECTRON_SOURCE_DIR "/../shared/data") +
+         "/" + name;
 }
 
 StatusOr<Vectors> ReadVectors(const std::string& name, size_t count_max) {
@@ -101,21 +101,21 @@ void ConsolidateAll(VectorIndex& index, int steps_max) {
   }
 }
 
-size_t CountOutOfReach(const VectorIndex& index) {
+size_t CountUnreachable(const VectorIndex& index) {
   const IndexCore& core = dynamic_cast<const HnswIndex&>(index).core();
   const auto slots = static_cast<Slot>(core.SlotCount());
-  std::vector<std::vector<Slot>> ahead(slots);
-  std::vector<std::vector<Slot>> back(slots);
+  std::vector<std::vector<Slot>> out_edges(slots);
+  std::vector<std::vector<Slot>> in_edges(slots);
   size_t linked = 0;
   for (Slot slot = 0; slot < slots; ++slot) {
     if (!(core.graph.State(slot) & Graph::kLinked)) continue;
     ++linked;
-    core.graph.CopyLinks(slot, 0, &ahead[slot]);
-    for (const Slot to : ahead[slot]) back[to].push_back(slot);
+    core.graph.CopyLinks(slot, 0, &out_edges[slot]);
+    for (const Slot to : out_edges[slot]) in_edges[to].push_back(slot);
   }
   if (linked == 0) return 0;
   size_t reached_least = linked;
-  for (const auto* links : {&ahead, &back}) {
+  for (const auto* links : {&out_edges, &in_edges}) {
     std::vector<bool> seen(slots);
     std::vector<Slot> reached = {core.graph.entry().slot};
     seen[reached[0]] = true;

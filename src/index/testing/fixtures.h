@@ -41,7 +41,7 @@ void ConsolidateAll(VectorIndex& index, int steps_max = 100'000);
 
 // Returns the number of layer 0 nodes that cannot be reached from the entry point or cannot reach
 // it. This is 0 if the graph is strongly connected. The index must not be modified concurrently.
-size_t CountOutOfReach(const VectorIndex& index);
+size_t CountUnreachable(const VectorIndex& index);
 
 std::vector<Hit> SearchOrDie(const VectorIndex& index, const std::vector<float>& query,
                              const SearchOptions& options);

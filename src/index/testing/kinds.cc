@@ -17,14 +17,14 @@ void AddNormal(size_t dimension, double deviation, Random& random, Rows* rows) {
 }
 
 // Returns `count` rows, each normally distributed around a random row of `centers`.
-Rows Around(const Rows& centres, size_t dimension, double deviation, size_t count, Random& random) {
+Rows Around(const Rows& centers, size_t dimension, double deviation, size_t count, Random& random) {
   Rows rows;
   rows.reserve(count * dimension);
   for (size_t i = 0; i < count; ++i) {
-    const size_t centre = random.Below(centres.size() / dimension) * dimension;
+    const size_t center = random.Below(centers.size() / dimension) * dimension;
     AddNormal(dimension, deviation, random, &rows);
     float* const row = rows.data() + i * dimension;
-    for (size_t d = 0; d < dimension; ++d) row[d] += centres[centre + d];
+    for (size_t d = 0; d < dimension; ++d) row[d] += centers[center + d];
   }
   return rows;
 }
@@ -38,15 +38,15 @@ Rows NormalRows(size_t count, size_t dimension, double deviation, Random& random
 
 // Replaces one in every `rare` rows with an outlier from make().
 template <typename Make>
-void ReplaceSome(size_t rare, const Make& make, KindData* data) {
+void ReplaceSome(size_t rare, const Make& make, SyntheticDataset* data) {
   for (size_t i = rare / 2; i < data->count(); i += rare) {
     const Rows row = make();
     std::copy(row.begin(), row.end(), &data->base[i * data->dimension]);
-    data->odd.push_back(static_cast<uint32_t>(i));
+    data->outliers.push_back(static_cast<uint32_t>(i));
   }
 }
 
-KindData OneHot(size_t count, size_t query_count, Random& random) {
+SyntheticDataset OneHot(size_t count, size_t query_count, Random& random) {
   constexpr size_t kWords = 256;
   const auto documents = [&](size_t wanted) {
     Rows rows(wanted * kWords, 0.0f);
@@ -57,14 +57,14 @@ KindData OneHot(size_t count, size_t query_count, Random& random) {
     }
     return rows;
   };
-  KindData data{.dimension = kWords, .base = documents(count)};
+  SyntheticDataset data{.dimension = kWords, .base = documents(count)};
   data.queries = documents(query_count);
   return data;
 }
 
-KindData Recommender(size_t count, size_t query_count, Random& random) {
+SyntheticDataset Recommender(size_t count, size_t query_count, Random& random) {
   constexpr size_t kFactors = 30;
-  KindData data{.metric = Metric::kDot, .dimension = kFactors + 1};
+  SyntheticDataset data{.metric = Metric::kDot, .dimension = kFactors + 1};
   for (size_t i = 0; i < count; ++i) {
     AddNormal(kFactors, 0.3, random, &data.base);
     data.base.push_back(static_cast<float>(-2 * std::log(1 - random.Uniform())));
@@ -76,12 +76,12 @@ KindData Recommender(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-KindData Groups(size_t count, size_t query_count, Random& random) {
+SyntheticDataset Groups(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 64;
   constexpr uint32_t kGroup = 70;
   const size_t groups = (count + kGroup - 1) / kGroup;
   const Rows members = NormalRows(groups, kDimension, 1, random);
-  KindData data{.metric = Metric::kDot, .dimension = kDimension, .k = kGroup};
+  SyntheticDataset data{.metric = Metric::kDot, .dimension = kDimension, .k = kGroup};
   const auto add = [&](size_t group, Rows* rows) {
     const auto first = members.begin() + static_cast<ptrdiff_t>(group * kDimension);
     rows->insert(rows->end(), first, first + kDimension);
@@ -91,13 +91,13 @@ KindData Groups(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-KindData RareTopic(size_t count, size_t query_count, Random& random) {
+SyntheticDataset RareTopic(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 128;
   constexpr size_t kRare = 200;  // One row in this many is on the rare topic.
   const Rows topics = NormalRows(2, kDimension, 2, random);
   const Rows common(topics.begin(), topics.begin() + kDimension);
   const Rows rare(topics.begin() + kDimension, topics.end());
-  KindData data{.metric = Metric::kCosine, .dimension = kDimension};
+  SyntheticDataset data{.metric = Metric::kCosine, .dimension = kDimension};
   data.base = Around(common, kDimension, 1, count, random);
   ReplaceSome(
       kRare, [&] { return Around(rare, kDimension, 1, 1, random); }, &data);
@@ -105,37 +105,37 @@ KindData RareTopic(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-KindData Outliers(size_t count, size_t query_count, Random& random) {
+SyntheticDataset Outliers(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 128;
   constexpr size_t kRare = 1000;
-  const Rows centres = NormalRows(100, kDimension, 1, random);
-  KindData data{.dimension = kDimension};
-  data.base = Around(centres, kDimension, 0.5, count, random);
+  const Rows centers = NormalRows(100, kDimension, 1, random);
+  SyntheticDataset data{.dimension = kDimension};
+  data.base = Around(centers, kDimension, 0.5, count, random);
   ReplaceSome(
       kRare, [&] { return NormalRows(1, kDimension, 5, random); }, &data);
-  data.queries = Around(centres, kDimension, 0.5, query_count, random);
+  data.queries = Around(centers, kDimension, 0.5, query_count, random);
   return data;
 }
 
 // The queries are new points drawn from the small clusters.
-KindData Islands(size_t count, size_t query_count, Random& random) {
+SyntheticDataset Islands(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 64;
   constexpr size_t kRare = 20;
   constexpr size_t kGroup = 40;
-  const Rows centres = NormalRows(count / kRare / kGroup + 1, kDimension, 3, random);
-  KindData data{.dimension = kDimension};
+  const Rows centers = NormalRows(count / kRare / kGroup + 1, kDimension, 3, random);
+  SyntheticDataset data{.dimension = kDimension};
   data.base = NormalRows(count, kDimension, 1, random);
   ReplaceSome(
-      kRare, [&] { return Around(centres, kDimension, 0.2, 1, random); }, &data);
-  data.queries = Around(centres, kDimension, 0.2, query_count, random);
+      kRare, [&] { return Around(centers, kDimension, 0.2, 1, random); }, &data);
+  data.queries = Around(centers, kDimension, 0.2, query_count, random);
   return data;
 }
 
-KindData OffTopic(size_t count, size_t query_count, Random& random) {
+SyntheticDataset OffTopic(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 128;
   constexpr size_t kRare = 200;
   const Rows topics = NormalRows(200, kDimension, 1, random);
-  KindData data{.metric = Metric::kCosine, .dimension = kDimension};
+  SyntheticDataset data{.metric = Metric::kCosine, .dimension = kDimension};
   data.base = Around(topics, kDimension, 0.5, count, random);
   ReplaceSome(
       kRare, [&] { return NormalRows(1, kDimension, 1, random); }, &data);
@@ -144,9 +144,9 @@ KindData OffTopic(size_t count, size_t query_count, Random& random) {
 }
 
 // Nearly all inner products are negative, so short vectors score best.
-KindData Averse(size_t count, size_t query_count, Random& random) {
+SyntheticDataset NegativeProducts(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 48;
-  KindData data{.metric = Metric::kDot, .dimension = kDimension};
+  SyntheticDataset data{.metric = Metric::kDot, .dimension = kDimension};
   for (size_t i = 0; i < count; ++i) {
     const double length = std::exp(Normal(random) / 2);
     for (size_t d = 0; d < kDimension; ++d) {
@@ -157,10 +157,10 @@ KindData Averse(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-KindData FewLong(size_t count, size_t query_count, Random& random) {
+SyntheticDataset FewLong(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 32;
   constexpr size_t kRare = 200;
-  KindData data{.metric = Metric::kDot, .dimension = kDimension};
+  SyntheticDataset data{.metric = Metric::kDot, .dimension = kDimension};
   data.base = NormalRows(count, kDimension, 1, random);
   ReplaceSome(
       kRare, [&] { return NormalRows(1, kDimension, 10, random); }, &data);
@@ -168,9 +168,9 @@ KindData FewLong(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-KindData LogNormal(size_t count, size_t query_count, Random& random) {
+SyntheticDataset LogNormal(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 64;
-  KindData data{.metric = Metric::kDot, .dimension = kDimension};
+  SyntheticDataset data{.metric = Metric::kDot, .dimension = kDimension};
   for (size_t i = 0; i < count; ++i) {
     AddNormal(kDimension, std::exp(Normal(random)), random, &data.base);
   }
@@ -178,47 +178,47 @@ KindData LogNormal(size_t count, size_t query_count, Random& random) {
   return data;
 }
 
-KindData Clusters(size_t count, size_t query_count, Random& random) {
+SyntheticDataset Clusters(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 96;
-  const Rows centres = NormalRows(300, kDimension, 1, random);
-  KindData data{.dimension = kDimension};
-  data.base = Around(centres, kDimension, 0.4, count, random);
-  data.queries = Around(centres, kDimension, 0.4, query_count, random);
+  const Rows centers = NormalRows(300, kDimension, 1, random);
+  SyntheticDataset data{.dimension = kDimension};
+  data.base = Around(centers, kDimension, 0.4, count, random);
+  data.queries = Around(centers, kDimension, 0.4, query_count, random);
   return data;
 }
 
-KindData Tiny(size_t count, size_t query_count, Random& random) {
-  KindData data = Clusters(count, query_count, random);
+SyntheticDataset Tiny(size_t count, size_t query_count, Random& random) {
+  SyntheticDataset data = Clusters(count, query_count, random);
   for (float& x : data.base) x *= 1e-25f;
   for (float& x : data.queries) x *= 1e-25f;
   return data;
 }
 
 // Most points in a town share the same 8-bit code.
-KindData Places(size_t count, size_t query_count, Random& random) {
+SyntheticDataset Places(size_t count, size_t query_count, Random& random) {
   constexpr size_t kTowns = 12;
   Rows towns;
   for (size_t i = 0; i < kTowns; ++i) {
     towns.push_back(static_cast<float>(120 * random.Uniform() - 60));
     towns.push_back(static_cast<float>(360 * random.Uniform() - 180));
   }
-  KindData data{.dimension = 2};
+  SyntheticDataset data{.dimension = 2};
   data.base = Around(towns, 2, 0.05, count, random);
   data.queries = Around(towns, 2, 0.05, query_count, random);
   return data;
 }
 
-KindData Versions(size_t count, size_t query_count, Random& random) {
+SyntheticDataset Versions(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 16;
   constexpr size_t kGroup = 750;
   const Rows first = NormalRows((count + kGroup - 1) / kGroup, kDimension, 1, random);
-  KindData data{.dimension = kDimension};
+  SyntheticDataset data{.dimension = kDimension};
   data.base = Around(first, kDimension, 0.001, count, random);
   data.queries = Around(first, kDimension, 0.001, query_count, random);
   return data;
 }
 
-constexpr Kind kKinds[] = {
+constexpr DatasetGenerator kGenerators[] = {
     {"one-hot", "bags of one to three words of 256", OneHot},
     {"recommender", "30 factors and a popularity, by inner product", Recommender},
     {"groups", "70 of each vector, by inner product", Groups},
@@ -226,7 +226,7 @@ constexpr Kind kKinds[] = {
     {"outliers", "one in 1,000 far from all others", Outliers},
     {"off-topic", "one in 200 on a topic of its own, by cosine", OffTopic},
     {"islands", "groups of 40 beside a cloud, and queries for those", Islands},
-    {"averse", "queries that point away from nearly all, by inner product", Averse},
+    {"averse", "queries that point away from nearly all, by inner product", NegativeProducts},
     {"few-long", "one in 200 ten times as long as the others, by inner product", FewLong},
     {"lognormal", "lengths that differ by orders of magnitude, by inner product", LogNormal},
     {"clusters", "around 300 centres", Clusters},
@@ -242,12 +242,12 @@ double Normal(Random& random) {
          std::cos(6.283185307179586 * random.Uniform());
 }
 
-std::span<const Kind> Kinds() { return kKinds; }
+std::span<const DatasetGenerator> DatasetGenerators() { return kGenerators; }
 
-StatusOr<KindData> MakeKind(std::string_view name, size_t count, size_t query_count,
-                            uint64_t seed) {
+StatusOr<SyntheticDataset> GenerateDataset(std::string_view name, size_t count, size_t query_count,
+                                           uint64_t seed) {
   std::string names;
-  for (const Kind& kind : kKinds) {
+  for (const DatasetGenerator& kind : kGenerators) {
     Random random(seed);
     if (kind.name == name) return kind.make(count, query_count, random);
     names += fmt::format("{}{}", names.empty() ? "" : ", ", kind.name);

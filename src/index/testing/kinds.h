@@ -14,31 +14,32 @@
 
 namespace vectron::index::testing {
 
-struct KindData {
+struct SyntheticDataset {
   Metric metric = Metric::kL2;
   size_t dimension = 0;
   uint32_t k = 10;  // Number of neighbors per query.
   std::vector<float> base;
   std::vector<float> queries;
   // Indexes of the base rows that are outliers. May be empty.
-  std::vector<uint32_t> odd;
+  std::vector<uint32_t> outliers;
 
   size_t count() const { return base.size() / dimension; }
   std::span<const float> Row(size_t i) const { return {&base[i * dimension], dimension}; }
   std::span<const float> Query(size_t i) const { return {&queries[i * dimension], dimension}; }
 };
 
-struct Kind {
+struct DatasetGenerator {
   std::string_view name;
-  std::string_view what;
-  KindData (*make)(size_t count, size_t query_count, Random& random);
+  std::string_view description;
+  SyntheticDataset (*make)(size_t count, size_t query_count, Random& random);
 };
 
-std::span<const Kind> Kinds();
+std::span<const DatasetGenerator> DatasetGenerators();
 
 // Generates the named dataset. Both counts must be at least 1. For an unknown name, returns
 // INVALID_ARGUMENT with a list of the valid names.
-StatusOr<KindData> MakeKind(std::string_view name, size_t count, size_t query_count, uint64_t seed);
+StatusOr<SyntheticDataset> GenerateDataset(std::string_view name, size_t count, size_t query_count,
+                                           uint64_t seed);
 
 double Normal(Random& random);
 

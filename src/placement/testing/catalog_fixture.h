@@ -23,7 +23,7 @@ inline CollectionConfig Config(const std::string& name, uint32_t shard_count = 0
 }
 
 // Nodes 1 to `count`; each node's store id equals its node id.
-inline std::vector<rpc::NodeInfo> Founders(uint64_t count) {
+inline std::vector<rpc::NodeInfo> InitialMembers(uint64_t count) {
   std::vector<rpc::NodeInfo> founders(count);
   for (uint64_t i = 0; i < count; ++i) {
     founders[i].node = NodeId(i + 1);
@@ -51,7 +51,7 @@ inline CommandResult Must(const Command& command, Catalog* catalog) {
 // Cluster "c1", bootstrapped by node 1 and joined by the other nodes.
 inline Catalog ClusterOf(uint64_t node_count) {
   Catalog catalog;
-  Must({1, InitCluster{"c1", Founders(1)}}, &catalog);
+  Must({1, InitCluster{"c1", InitialMembers(1)}}, &catalog);
   for (uint64_t store = 2; store <= node_count; ++store) Must({2, Registration(store)}, &catalog);
   return catalog;
 }

@@ -48,7 +48,7 @@ class PlacementFixture : public ::testing::Test {
     std::filesystem::remove_all(dir_);
     options_.dir = dir_;
     options_.node = NodeId(1);
-    options_.founders = Founders(1);
+    options_.founders = InitialMembers(1);
     StartProcess();
   }
   void TearDown() override {
@@ -64,7 +64,7 @@ class PlacementFixture : public ::testing::Test {
     metrics_ = std::make_unique<MetricsRegistry>();
     host_ = MakeHost();
     auto placement =
-        Placement::Start(options_, {&SystemClock(), host_.get(), metrics_.get(), ask_store_});
+        Placement::Start(options_, {&SystemClock(), host_.get(), metrics_.get(), fetch_store_id_});
     ASSERT_TRUE(placement.ok()) << placement.status();
     placement_ = *std::move(placement);
   }
@@ -150,7 +150,7 @@ class PlacementFixture : public ::testing::Test {
   std::string dir_;
   std::shared_ptr<consensus::FakeHost::Disk> disk_ = std::make_shared<consensus::FakeHost::Disk>();
   PlacementOptions options_;
-  decltype(PlacementEnvironment::ask_store) ask_store_;
+  decltype(PlacementEnvironment::fetch_store_id) fetch_store_id_;
   std::unique_ptr<MetricsRegistry> metrics_;
   std::unique_ptr<consensus::FakeHost> host_;
   std::unique_ptr<Placement> placement_;

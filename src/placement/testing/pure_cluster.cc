@@ -26,7 +26,7 @@ PureCluster::PureCluster(const Options& options)
       now_(std::chrono::hours(1)),
       liveness_(kAliveTimeout) {
   liveness_.Reset(now_);
-  Apply(InitCluster{"c1", Founders(1)});
+  Apply(InitCluster{"c1", InitialMembers(1)});
   nodes_[kPlacementLeader];
   next_store_ = 2;
 }
@@ -43,10 +43,10 @@ std::optional<NodeId> PureCluster::Wipe(NodeId id) {
   old.up = false;
   old.replicas.clear();
   if (liveness_.IsAlive(id, now_)) return std::nullopt;
-  RegisterNode heir = Registration(next_store_++, old.address);
-  heir.silent = id;
-  heir.remove_silent = CheckExpendable(View(), id).ok();
-  const NodeId node(Apply(heir).id);
+  RegisterNode replacement = Registration(next_store_++, old.address);
+  replacement.silent = id;
+  replacement.remove_silent = CheckSafeToRemove(View(), id).ok();
+  const NodeId node(Apply(replacement).id);
   nodes_[node].address = old.address;
   liveness_.OnRegister(node, now_);
   return node;
@@ -62,10 +62,11 @@ StatusOr<CommandResult> PureCluster::TryApply(decltype(Command::body) body) {
   return ApplyCommand({1, std::move(body)}, &catalog_);
 }
 
-Status PureCluster::Order(const rpc::ClusterChange& change) {
-  VECTRON_ASSIGN_OR_RETURN(const auto order, PlanOrder(change, View()));
-  if (order.command.has_value()) VECTRON_RETURN_IF_ERROR(TryApply(*order.command).status());
-  if (order.pin.has_value()) pins_.push_back(*order.pin);
+Status PureCluster::RunAdminCommand(const rpc::ClusterChange& change) {
+  VECTRON_ASSIGN_OR_RETURN(const auto admin_plan, PlanAdminCommand(change, View()));
+  if (admin_plan.command.has_value())
+    VECTRON_RETURN_IF_ERROR(TryApply(*admin_plan.command).status());
+  if (admin_plan.pin.has_value()) pins_.push_back(*admin_plan.pin);
   return OkStatus();
 }
 
@@ -130,7 +131,7 @@ void PureCluster::Step() {
 void PureCluster::FollowMap(NodeId id, Node* node) {
   node->destroyed.clear();
   for (const auto& [name, collection] : node->map->collections) {
-    for (const rpc::ShardInfo& shard : collection.shards) Succeed(shard);
+    for (const rpc::ShardInfo& shard : collection.shards) ApplyUnsafeRecovery(shard);
   }
   for (const rpc::Tombstone& tombstone : node->map->tombstones) {
     if (tombstone.node != id) continue;
@@ -151,22 +152,22 @@ void PureCluster::FollowMap(NodeId id, Node* node) {
         if (begins) group.voters.emplace(replica.replica, replica.node);
         if (replica.node != id || replica.state == rpc::ReplicaState::kLeaving) continue;
         const bool is_new = node->replicas.insert({GroupOf(shard.id), replica.replica}).second;
-        if (is_new) node->damaged.erase(GroupOf(shard.id));
+        if (is_new) node->corrupt.erase(GroupOf(shard.id));
       }
     }
   }
 }
 
 // Models unsafe recovery: the survivor becomes a new replica and the only voter.
-void PureCluster::Succeed(const rpc::ShardInfo& shard) {
+void PureCluster::ApplyUnsafeRecovery(const rpc::ShardInfo& shard) {
   const GroupId id = GroupOf(shard.id);
   GroupState& group = groups_[id];
-  for (const rpc::ShardReplica& heir : shard.replicas) {
-    if (!group.voters.contains(heir.successor_of)) continue;
-    auto& replicas = nodes_.at(heir.node).replicas;
-    if (replicas.erase({id, heir.successor_of}) == 0) continue;
-    replicas.insert({id, heir.replica});
-    group = {.voters = {{heir.replica, heir.node}},
+  for (const rpc::ShardReplica& replacement : shard.replicas) {
+    if (!group.voters.contains(replacement.successor_of)) continue;
+    auto& replicas = nodes_.at(replacement.node).replicas;
+    if (replicas.erase({id, replacement.successor_of}) == 0) continue;
+    replicas.insert({id, replacement.replica});
+    group = {.voters = {{replacement.replica, replacement.node}},
              .copied = {},
              .leader = {},
              .term = group.term,
@@ -174,15 +175,15 @@ void PureCluster::Succeed(const rpc::ShardInfo& shard) {
   }
 }
 
-bool PureCluster::Serves(GroupId group, ReplicaId replica, NodeId id) const {
+bool PureCluster::IsServing(GroupId group, ReplicaId replica, NodeId id) const {
   const Node& node = nodes_.at(id);
-  return node.up && !node.damaged.contains(group) && node.replicas.contains({group, replica});
+  return node.up && !node.corrupt.contains(group) && node.replicas.contains({group, replica});
 }
 
 size_t PureCluster::LiveVoters(GroupId id, const GroupState& group) const {
   return static_cast<size_t>(
       std::count_if(group.voters.begin(), group.voters.end(),
-                    [&](const auto& voter) { return Serves(id, voter.first, voter.second); }));
+                    [&](const auto& voter) { return IsServing(id, voter.first, voter.second); }));
 }
 
 void PureCluster::StepGroup(GroupId id, GroupState* group) {
@@ -190,14 +191,14 @@ void PureCluster::StepGroup(GroupId id, GroupState* group) {
   const auto leader =
       group->leader.has_value() ? group->voters.find(*group->leader) : group->voters.end();
   const bool leads =
-      has_majority && leader != group->voters.end() && Serves(id, leader->first, leader->second);
+      has_majority && leader != group->voters.end() && IsServing(id, leader->first, leader->second);
   if (leads) return ChangeMembers(id, group);
   group->leader.reset();
   group->copied.clear();
   if (!has_majority || ++group->leaderless < kElectionSteps) return;
   std::vector<ReplicaId> candidates;
   for (const auto& [replica, node] : group->voters) {
-    if (Serves(id, replica, node)) candidates.push_back(replica);
+    if (IsServing(id, replica, node)) candidates.push_back(replica);
   }
   group->leader = candidates[random_.Below(candidates.size())];
   group->term = Term(group->term.value() + 1);
@@ -209,38 +210,38 @@ void PureCluster::StepGroup(GroupId id, GroupState* group) {
 void PureCluster::ChangeMembers(GroupId id, GroupState* group) {
   const rpc::ClusterMap& map = *nodes_.at(group->voters.at(*group->leader)).map;
   const rpc::ShardInfo* shard = nullptr;
-  size_t shall_be = 0;
+  size_t desired_size = 0;
   for (const auto& [name, collection] : map.collections) {
     for (const rpc::ShardInfo& info : collection.shards) {
       if (GroupOf(info.id) != id) continue;
       shard = &info;
-      shall_be = collection.config.replication_factor;
+      desired_size = collection.config.replication_factor;
     }
   }
   if (shard == nullptr || shard->epoch.conf_version <= group->conf_version) return;
-  std::map<ReplicaId, NodeId> wanted;
+  std::map<ReplicaId, NodeId> desired;
   bool all_ready = true;
   for (const rpc::ShardReplica& replica : shard->replicas) {
     if (replica.state == rpc::ReplicaState::kLeaving) continue;
-    wanted.emplace(replica.replica, replica.node);
+    desired.emplace(replica.replica, replica.node);
     if (group->voters.contains(replica.replica)) continue;
     int& copied = group->copied[replica.replica];
     if (copied == 0) ++copy_count_;
-    copied += Serves(id, replica.replica, replica.node) || copied == 0 ? 1 : 0;
+    copied += IsServing(id, replica.replica, replica.node) || copied == 0 ? 1 : 0;
     all_ready &= copied >= kCopySteps;
   }
   GroupState next = *group;
-  next.voters = wanted;
-  if (!all_ready || 2 * LiveVoters(id, next) <= wanted.size()) return;
-  if (!wanted.contains(*group->leader)) {
+  next.voters = desired;
+  if (!all_ready || 2 * LiveVoters(id, next) <= desired.size()) return;
+  if (!desired.contains(*group->leader)) {
     // Transfer leadership first; the next leader continues the change.
     group->leader.reset();
     for (const auto& [replica, node] : group->voters) {
-      if (wanted.contains(replica) && Serves(id, replica, node)) group->leader = replica;
+      if (desired.contains(replica) && IsServing(id, replica, node)) group->leader = replica;
     }
     // No old member remains, so a new one leads from this change on.
     if (!group->leader.has_value()) {
-      next.leader = wanted.begin()->first;
+      next.leader = desired.begin()->first;
       next.term = Term(group->term.value() + 1);
     } else {
       group->term = Term(group->term.value() + 1);
@@ -249,7 +250,7 @@ void PureCluster::ChangeMembers(GroupId id, GroupState* group) {
   }
   const size_t before = LiveVoters(id, *group);
   const size_t after = LiveVoters(id, next);
-  if (after < std::min(before, shall_be)) {
+  if (after < std::min(before, desired_size)) {
     Violate(fmt::format("group {} goes from {} to {} live members", id.value(), before, after));
   }
   next.copied.clear();
@@ -264,7 +265,7 @@ void PureCluster::SendHeartbeat(NodeId id, const Node& node) {
     rpc::ReplicaReport& report = request.replicas.emplace_back();
     report.shard = ShardId(group.value());
     report.replica = replica;
-    if (node.damaged.contains(group)) {
+    if (node.corrupt.contains(group)) {
       report.failure = "damaged";
       continue;
     }
@@ -282,7 +283,7 @@ void PureCluster::Schedule() {
     GroupState& group = groups_[GroupOf(transfer.shard)];
     const auto to = group.voters.find(transfer.to);
     const bool fits = group.term == transfer.term && to != group.voters.end() &&
-                      Serves(GroupOf(transfer.shard), to->first, to->second);
+                      IsServing(GroupOf(transfer.shard), to->first, to->second);
     if (!fits) continue;
     group.leader = transfer.to;
     group.term = Term(group.term.value() + 1);

@@ -43,12 +43,12 @@ class PureCluster {
   // not timed out yet.
   std::optional<NodeId> Wipe(NodeId node);
   void FillDisk(NodeId node) { nodes_.at(node).is_full = true; }
-  void Damage(NodeId node, ShardId shard) { nodes_.at(node).damaged.insert(GroupOf(shard)); }
+  void Corrupt(NodeId node, ShardId shard) { nodes_.at(node).corrupt.insert(GroupOf(shard)); }
 
   CommandResult Apply(decltype(Command::body) body);
   StatusOr<CommandResult> TryApply(decltype(Command::body) body);
   // Executes an admin command as the driver would.
-  Status Order(const rpc::ClusterChange& change);
+  Status RunAdminCommand(const rpc::ClusterChange& change);
   void Create(const CollectionConfig& config);
 
   // Advances time in steps of 250 ms.
@@ -72,7 +72,7 @@ class PureCluster {
     bool is_full = false;
     std::string address;
     std::set<std::pair<GroupId, ReplicaId>> replicas;  // on disk
-    std::set<GroupId> damaged;
+    std::set<GroupId> corrupt;
     std::vector<rpc::Tombstone> destroyed;
     rpc::ClusterMapPtr map;
   };
@@ -87,10 +87,10 @@ class PureCluster {
 
   void Step();
   void FollowMap(NodeId id, Node* node);
-  void Succeed(const rpc::ShardInfo& shard);
+  void ApplyUnsafeRecovery(const rpc::ShardInfo& shard);
   void StepGroup(GroupId id, GroupState* group);
   void ChangeMembers(GroupId id, GroupState* group);
-  bool Serves(GroupId group, ReplicaId replica, NodeId node) const;
+  bool IsServing(GroupId group, ReplicaId replica, NodeId node) const;
   size_t LiveVoters(GroupId id, const GroupState& group) const;
   void SendHeartbeat(NodeId id, const Node& node);
   void Schedule();

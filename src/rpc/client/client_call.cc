@@ -8,7 +8,7 @@ void ClientCall::Resume() {
   if (is_bound_.load(std::memory_order_acquire)) connection_->Resume(this);
 }
 
-std::optional<grpc::Status> ClientCall::WhyOver(TimePoint now) const {
+std::optional<grpc::Status> ClientCall::CheckExpired(TimePoint now) const {
   if (options_.cancelled != nullptr && options_.cancelled->load(std::memory_order_relaxed)) {
     return grpc::Status(grpc::StatusCode::CANCELLED, "the caller has gone");
   }

@@ -73,11 +73,11 @@ class ClientCall {
   friend class ClientSession;
 
   // Returns true if the call can time out or be cancelled, so that the loop must poll it.
-  bool IsWatched() const {
+  bool NeedsPolling() const {
     return options_.deadline != kNoDeadline || options_.cancelled != nullptr;
   }
   // Returns the error if the call was cancelled or is past its deadline.
-  std::optional<grpc::Status> WhyOver(TimePoint now) const;
+  std::optional<grpc::Status> CheckExpired(TimePoint now) const;
 
   const Options options_;
 

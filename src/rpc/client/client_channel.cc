@@ -20,8 +20,8 @@ constexpr std::chrono::milliseconds kSweepPeriod{10};
 constexpr std::chrono::milliseconds kDialStagger{50};
 
 // Returns the outcome of a call that was never sent.
-CallEnd NotSent(const Status& why) {
-  return {{grpc::StatusCode::UNAVAILABLE, std::string(why.message())}, /*maybe_served=*/false};
+CallEnd NotSent(const Status& cause) {
+  return {{grpc::StatusCode::UNAVAILABLE, std::string(cause.message())}, /*maybe_served=*/false};
 }
 
 Status ShuttingDown() { return MakeError(Reason::kUnavailable, "the process is shutting down"); }
@@ -62,7 +62,7 @@ Status ClientChannel::Enqueue(const std::shared_ptr<ClientCall>& call, const Con
   if (connection_ == known) connection_ = nullptr;
   *is_ready = connection_ != nullptr;
   if (*is_ready) return OkStatus();
-  const bool has_failed = !failure_.ok() && now - failed_at_ < options_.failure_memory;
+  const bool has_failed = !failure_.ok() && now - failed_at_ < options_.fail_fast_duration;
   *connects = !is_connecting_ && (!has_failed || now - failed_at_ >= options_.retry_delay);
   if (*connects) is_connecting_ = true;
   if (has_failed) return failure_;
@@ -115,7 +115,7 @@ void ClientChannel::Advance() {
   const Resolver::Candidates candidates = options_.resolver->Find(where_.host);
   for (const std::string& ip : candidates.ips) {
     if (!attempt_->pending.empty() && now < attempt_->next_dial) return;
-    if (attempt_->dialled_ips.insert(ip).second) Dial(ip);
+    if (attempt_->dialed_ips.insert(ip).second) Dial(ip);
   }
   if (!attempt_->pending.empty()) return;
   std::vector<std::string>& errors = attempt_->errors;
@@ -200,9 +200,9 @@ void ClientChannel::OnVerified(const Connection& connection, const Status& verdi
   for (auto& call : calls) Start(std::move(call));
 }
 
-void ClientChannel::OnOver(const Connection& connection, const Status& why) {
+void ClientChannel::OnClosed(const Connection& connection, const Status& cause) {
   if (IsPending(connection)) {
-    RecordDialError(attempt_->pending.extract(connection).mapped(), connection->why_over());
+    RecordDialError(attempt_->pending.extract(connection).mapped(), connection->close_reason());
     return Advance();
   }
   MutexLock lock(mutex_);
@@ -210,41 +210,41 @@ void ClientChannel::OnOver(const Connection& connection, const Status& why) {
   connection_ = nullptr;
   // The kernel of a hung server still accepts connections. Fail calls immediately, so that they can
   // be retried elsewhere, until the server responds on a new connection.
-  if (!connection->is_given_up()) return;
-  failure_ = why;
+  if (!connection->keepalive_failed()) return;
+  failure_ = cause;
   failed_at_ = SystemClock().Now();
 }
 
-void ClientChannel::OnFailed(const Status& why) {
+void ClientChannel::OnFailed(const Status& cause) {
   std::vector<std::shared_ptr<ClientCall>> calls;
   {
     MutexLock lock(mutex_);
     is_connecting_ = false;
-    failure_ = why;
+    failure_ = cause;
     failed_at_ = SystemClock().Now();
     std::swap(calls, waiting_);
   }
-  for (const auto& call : calls) call->OnEnd(NotSent(why));
+  for (const auto& call : calls) call->OnEnd(NotSent(cause));
 }
 
 void ClientChannel::SweepWaiting() {
   Advance();
   const TimePoint now = SystemClock().Now();
-  std::vector<std::pair<std::shared_ptr<ClientCall>, grpc::Status>> over;
+  std::vector<std::pair<std::shared_ptr<ClientCall>, grpc::Status>> expired;
   {
     MutexLock lock(mutex_);
     sweeps_ = is_connecting_;
     if (!sweeps_) return;
     std::erase_if(waiting_, [&](const std::shared_ptr<ClientCall>& call) {
-      std::optional<grpc::Status> why = call->WhyOver(now);
-      if (!why.has_value()) return false;
-      over.emplace_back(call, *std::move(why));
+      std::optional<grpc::Status> cause = call->CheckExpired(now);
+      if (!cause.has_value()) return false;
+      expired.emplace_back(call, *std::move(cause));
       return true;
     });
   }
-  for (auto& [call, why] : over) call->OnEnd({std::move(why), /*maybe_served=*/false});
+  for (auto& [call, cause] : expired) call->OnEnd({std::move(cause), /*maybe_served=*/false});
   // A loop that stops drops its timers, and the waiting calls must still end.
-  auto next = std::make_shared<Answer<bool>>([self = shared_from_this()](StatusOr<bool> fired) {
+  auto next = std::make_shared<Responder<bool>>([self = shared_from_this()](StatusOr<bool> fired) {
     fired.ok() ? self->SweepWaiting() : self->OnFailed(ShuttingDown());
   });
   loop_.PostAfter(kSweepPeriod, [next] { (*next)(true); });

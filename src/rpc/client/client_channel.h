@@ -33,9 +33,9 @@ class ClientHandshake {
 
 struct ClientChannelOptions {
   ClientConnectionOptions connection;  // Includes the server address.
-  // Calls normally wait for a connection attempt. For `failure_memory` after a failed attempt they
-  // fail immediately instead, while the channel reconnects at intervals of `retry_delay`.
-  std::chrono::milliseconds failure_memory{1'000};
+  // Calls normally wait for a connection attempt. For `fail_fast_duration` after a failed attempt
+  // they fail immediately instead, while the channel reconnects at intervals of `retry_delay`.
+  std::chrono::milliseconds fail_fast_duration{1'000};
   std::chrono::milliseconds retry_delay{50};
   size_t waiting_calls_max = 4'096;
   std::shared_ptr<Resolver> resolver = std::make_shared<Resolver>();
@@ -67,7 +67,7 @@ class ClientChannel final : public ClientConnection::Owner,
   struct Attempt {
     TimePoint lookup_deadline;
     TimePoint next_dial;
-    std::set<std::string> dialled_ips;
+    std::set<std::string> dialed_ips;
     std::map<Connection, std::string> pending;  // Maps each pending connection to its IP address.
     std::vector<std::string> errors;
   };
@@ -76,7 +76,7 @@ class ClientChannel final : public ClientConnection::Owner,
 
   // ClientConnection::Owner
   void OnReady(const Connection& connection) override;
-  void OnOver(const Connection& connection, const Status& why) override;
+  void OnClosed(const Connection& connection, const Status& cause) override;
 
   // Handles a call that `known` (the last connection seen, or null) did not accept. Returns OK if
   // the call was queued, or if `*is_ready` is set and it can be started again now.
@@ -95,7 +95,7 @@ class ClientChannel final : public ClientConnection::Owner,
   void RecordDialError(const std::string& ip, std::string_view error);
   void EndAttempt();
   void CloseLater(const Connection& connection);
-  void OnFailed(const Status& why);
+  void OnFailed(const Status& cause);
   // Runs periodically while connecting. Fails expired waiting calls and advances the attempt.
   void SweepWaiting();
 

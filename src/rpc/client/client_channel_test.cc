@@ -34,7 +34,7 @@ class Echo final : public CallHandler {
     call_ = call;
     call_->Read(&message_);
   }
-  void OnRead(bool ok, bool /*alone*/) override {
+  void OnRead(bool ok, bool /*may_run_inline*/) override {
     if (!ok) return Finish(grpc::Status::OK);
     if (message_ == "hold") {
       ++held_count_;
@@ -76,7 +76,7 @@ class EchoService final : public Service {
   std::atomic<int> cancelled_count_{0};
 };
 
-struct Answer {
+struct CallResult {
   CallEnd end;
   std::string response;
 };
@@ -98,32 +98,32 @@ class ClientChannelTest : public ::testing::Test {
   }
 
   // Uses long timeouts, because a server on a loaded machine can be slow to respond.
-  static ClientChannelOptions Patient() {
+  static ClientChannelOptions LongTimeouts() {
     ClientChannelOptions options;
     options.connection.keepalive_timeout = std::chrono::minutes(10);
     options.connection.connect_timeout = std::chrono::minutes(10);
     return options;
   }
   std::shared_ptr<ClientChannel> MakeChannel(const std::string& address,
-                                             ClientChannelOptions options = Patient()) {
+                                             ClientChannelOptions options = LongTimeouts()) {
     options.connection.address = address;
     auto channel = ClientChannel::Make(options, loop_.get());
     EXPECT_TRUE(channel.ok()) << channel.status();
     return *channel;
   }
 
-  static Answer Call(const std::shared_ptr<ClientChannel>& channel, std::string request,
-                     ClientCall::Options options = {}) {
+  static CallResult Call(const std::shared_ptr<ClientChannel>& channel, std::string request,
+                         ClientCall::Options options = {}) {
     if (options.method.empty()) options.method = "/test.Echo/Echo";
-    StatusOr<Answer> answer = SyncCall<Answer>([&](Callback<Answer> done) {
+    StatusOr<CallResult> result = SyncCall<CallResult>([&](Callback<CallResult> done) {
       channel->Start(std::make_shared<UnaryClientCall>(
           options, std::move(request),
           [done = std::move(done)](CallEnd end, std::string response) mutable {
-            done(Answer{std::move(end), std::move(response)});
+            done(CallResult{std::move(end), std::move(response)});
           }));
     });
-    EXPECT_TRUE(answer.ok()) << answer.status();
-    return answer.ok() ? *std::move(answer) : Answer();
+    EXPECT_TRUE(result.ok()) << result.status();
+    return result.ok() ? *std::move(result) : CallResult();
   }
 
   std::unique_ptr<ClientLoop> loop_;
@@ -132,24 +132,24 @@ class ClientChannelTest : public ::testing::Test {
   std::string address_;
 };
 
-TEST_F(ClientChannelTest, AnswersSmallAndLargeCallsOfManyThreads) {
+TEST_F(ClientChannelTest, CompletesSmallAndLargeCallsFromManyThreads) {
   const auto channel = MakeChannel(address_);
   RunInParallel("caller", 4, [&](int caller) {
     for (int i = 0; i < 100; ++i) {
       const size_t bytes = i % 10 == 0 ? 3'000'000 : static_cast<size_t>(i);
       const std::string text(bytes, static_cast<char>('a' + caller));
-      const Answer answer = Call(channel, text);
-      ASSERT_TRUE(answer.end.status.ok()) << answer.end.status.error_message();
-      ASSERT_TRUE(answer.response == text);
+      const CallResult result = Call(channel, text);
+      ASSERT_TRUE(result.end.status.ok()) << result.end.status.error_message();
+      ASSERT_TRUE(result.response == text);
     }
   });
 }
 
-TEST_F(ClientChannelTest, CallsBegunTogetherAreAnswered) {
+TEST_F(ClientChannelTest, CompletesConcurrentCalls) {
   const auto channel = MakeChannel(address_);
   Call(channel, "connects");
   Mutex mutex;
-  CondVar answered;
+  CondVar responded;
   int count = 0;
   for (int i = 0; i < 20; ++i) {
     channel->Start(std::make_shared<UnaryClientCall>(
@@ -159,55 +159,55 @@ TEST_F(ClientChannelTest, CallsBegunTogetherAreAnswered) {
           EXPECT_EQ(response, std::to_string(i));
           MutexLock lock(mutex);
           ++count;
-          answered.NotifyAll();
+          responded.NotifyAll();
         }));
   }
   MutexLock lock(mutex);
-  while (count < 20) answered.Wait(mutex);
+  while (count < 20) responded.Wait(mutex);
 }
 
-TEST_F(ClientChannelTest, HandsOnWhatTheServerSaysOfAnError) {
+TEST_F(ClientChannelTest, PropagatesErrorDetails) {
   const auto channel = MakeChannel(address_);
-  const Answer answer = Call(channel, "fail");
-  EXPECT_EQ(LeaderHint(FromGrpcStatus(answer.end.status)), NodeId(3));
-  const Answer unknown = Call(channel, "x", {.message_bytes_max = 0});
+  const CallResult result = Call(channel, "fail");
+  EXPECT_EQ(LeaderHint(FromGrpcStatus(result.end.status)), NodeId(3));
+  const CallResult unknown = Call(channel, "x", {.message_bytes_max = 0});
   EXPECT_THAT(unknown.end.status.error_message(), HasSubstr("1 bytes, the limit is 0"));
 }
 
-TEST_F(ClientChannelTest, FindsServersByName) {
+TEST_F(ClientChannelTest, ResolvesHostNames) {
   const auto channel = MakeChannel("localhost:" + std::to_string(PortOf(address_)));
   EXPECT_EQ(Call(channel, "by name").response, "by name");
-  const Answer lost = Call(MakeChannel("no-such-host.invalid:1"), "x");
+  const CallResult lost = Call(MakeChannel("no-such-host.invalid:1"), "x");
   EXPECT_THAT(lost.end.status.error_message(), HasSubstr("no-such-host.invalid"));
   EXPECT_FALSE(lost.end.maybe_served);
 }
 
-TEST_F(ClientChannelTest, EndsWhatNobodyWaitsForAndTellsTheServer) {
+TEST_F(ClientChannelTest, PropagatesDeadlineAndCancellationToServer) {
   const auto channel = MakeChannel(address_);
   const TimePoint begin = SystemClock().Now();
-  Answer answer = Call(channel, "hold", {.deadline = begin + milliseconds(30)});
-  EXPECT_EQ(answer.end.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
-  EXPECT_TRUE(answer.end.maybe_served);
+  CallResult result = Call(channel, "hold", {.deadline = begin + milliseconds(30)});
+  EXPECT_EQ(result.end.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
+  EXPECT_TRUE(result.end.maybe_served);
   EXPECT_GE(SystemClock().Now() - begin, milliseconds(30));
 
   const std::atomic<bool> cancelled{true};
-  answer = Call(channel, "hold", {.cancelled = &cancelled});
-  EXPECT_EQ(answer.end.status.error_code(), grpc::StatusCode::CANCELLED);
+  result = Call(channel, "hold", {.cancelled = &cancelled});
+  EXPECT_EQ(result.end.status.error_code(), grpc::StatusCode::CANCELLED);
   while (echo_.cancelled_count_ < echo_.held_count_) Call(channel, "another");
 }
 
-TEST_F(ClientChannelTest, SaysWhetherACallMayHaveBeenServed) {
+TEST_F(ClientChannelTest, ReportsWhetherCallMayHaveBeenServed) {
   TcpProxy proxy(PortOf(address_));
   const auto channel = MakeChannel(proxy.address());
   Call(channel, "connects");
-  const Answer broken = [&] {
+  const CallResult broken = [&] {
     Thread breaker("breaker", ThreadPriority::kNormal, [&] {
       while (echo_.held_count_ == 0) SleepUntil(SystemClock().Now() + milliseconds(1));
       proxy.Break();
     });
-    Answer answer = Call(channel, "hold");
+    CallResult result = Call(channel, "hold");
     breaker.Join();
-    return answer;
+    return result;
   }();
   EXPECT_EQ(broken.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
   EXPECT_TRUE(broken.end.maybe_served);
@@ -215,19 +215,19 @@ TEST_F(ClientChannelTest, SaysWhetherACallMayHaveBeenServed) {
   // The connection breaks before the whole request is sent.
   Call(channel, "connects");
   proxy.BreakAfter(1 << 20);
-  const Answer cut = Call(channel, std::string(32 << 20, 'x'));
+  const CallResult cut = Call(channel, std::string(32 << 20, 'x'));
   EXPECT_EQ(cut.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
   EXPECT_FALSE(cut.end.maybe_served);
 
   server_.reset();
-  const Answer refused = Call(MakeChannel(address_), "x");
+  const CallResult refused = Call(MakeChannel(address_), "x");
   EXPECT_EQ(refused.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
   EXPECT_THAT(refused.end.status.error_message(), HasSubstr(address_));
   EXPECT_FALSE(refused.end.maybe_served);
 }
 
-TEST_F(ClientChannelTest, ConnectsAgainToAServerThatComesBack) {
-  ClientChannelOptions options = Patient();
+TEST_F(ClientChannelTest, ReconnectsAfterServerRestart) {
+  ClientChannelOptions options = LongTimeouts();
   options.retry_delay = milliseconds(1);
   const auto channel = MakeChannel(address_, options);
   EXPECT_TRUE(Call(channel, "one").end.status.ok());
@@ -242,7 +242,7 @@ TEST_F(ClientChannelTest, ConnectsAgainToAServerThatComesBack) {
   }
 }
 
-TEST_F(ClientChannelTest, GivesAServerUpThatFallsSilent) {
+TEST_F(ClientChannelTest, DetectsUnresponsiveServer) {
   TcpProxy proxy(PortOf(address_));
   ClientChannelOptions options;
   options.connection.connect_timeout = milliseconds(100);
@@ -250,31 +250,31 @@ TEST_F(ClientChannelTest, GivesAServerUpThatFallsSilent) {
   options.connection.keepalive_timeout = milliseconds(50);
   const auto channel = MakeChannel(proxy.address(), options);
   EXPECT_TRUE(Call(channel, "one").end.status.ok());
-  proxy.FallSilent();
-  const Answer silent = Call(channel, "two");
-  EXPECT_THAT(silent.end.status.error_message(), HasSubstr("no sign of life"));
-  EXPECT_TRUE(silent.end.maybe_served);
+  proxy.Stall();
+  const CallResult timed_out = Call(channel, "two");
+  EXPECT_THAT(timed_out.end.status.error_message(), HasSubstr("no sign of life"));
+  EXPECT_TRUE(timed_out.end.maybe_served);
   // The next call fails without waiting for a new connection.
-  const Answer next = Call(channel, "three");
+  const CallResult next = Call(channel, "three");
   EXPECT_THAT(next.end.status.error_message(), HasSubstr("no sign of life"));
   EXPECT_FALSE(next.end.maybe_served);
   // The server accepts connections but never responds.
-  const Answer mute = Call(MakeChannel(proxy.address(), options), "four");
-  EXPECT_THAT(mute.end.status.error_message(), HasSubstr("no answer to a new connection"));
-  EXPECT_FALSE(mute.end.maybe_served);
+  const CallResult stalled = Call(MakeChannel(proxy.address(), options), "four");
+  EXPECT_THAT(stalled.end.status.error_message(), HasSubstr("no answer to a new connection"));
+  EXPECT_FALSE(stalled.end.maybe_served);
   // A call that waits for a connection still observes its own deadline.
-  const Answer late =
+  const CallResult late =
       Call(MakeChannel(proxy.address()), "x", {.deadline = SystemClock().Now() + milliseconds(5)});
   EXPECT_EQ(late.end.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
 
-  proxy.Speak();
+  proxy.Unstall();
   const TimePoint back = SystemClock().Now();
   while (!Call(channel, "five").end.status.ok()) {
     ASSERT_LT(SystemClock().Now() - back, seconds(20));
   }
 }
 
-TEST_F(ClientChannelTest, UrgentClientsDoNotWaitForWhatOthersAsk) {
+TEST_F(ClientChannelTest, UrgentClientsDoNotQueueBehindOtherCalls) {
   Mutex mutex;
   CondVar changed;
   bool is_busy = false;
@@ -309,7 +309,7 @@ TEST_F(ClientChannelTest, UrgentClientsDoNotWaitForWhatOthersAsk) {
     MutexLock lock(mutex);
     while (!is_busy) changed.Wait(mutex);
   }
-  ClientChannelOptions options = Patient();
+  ClientChannelOptions options = LongTimeouts();
   options.connection.is_urgent = true;
   const auto urgent = MakeChannel(server->address(), options);
   EXPECT_EQ(Call(urgent, "now").response, "now");
@@ -381,7 +381,7 @@ class Stream final : public ClientCall {
   std::optional<CallEnd> end_ ABSL_GUARDED_BY(mutex_);
 };
 
-TEST_F(ClientChannelTest, AStreamGoesOnUntilItsClientEndsIt) {
+TEST_F(ClientChannelTest, StreamStaysOpenUntilClientEndsIt) {
   const auto channel = MakeChannel(address_);
   const auto stream = std::make_shared<Stream>();
   stream->Send("before it begins");
@@ -397,7 +397,7 @@ TEST_F(ClientChannelTest, AStreamGoesOnUntilItsClientEndsIt) {
   EXPECT_TRUE(stream->WaitForEnd().ok());
 }
 
-TEST_F(ClientChannelTest, AClosedChannelEndsItsCalls) {
+TEST_F(ClientChannelTest, CloseEndsInFlightCalls) {
   const auto channel = MakeChannel(address_);
   const auto stream = std::make_shared<Stream>();
   stream->Send("x");
@@ -408,7 +408,7 @@ TEST_F(ClientChannelTest, AClosedChannelEndsItsCalls) {
   EXPECT_THAT(Call(channel, "x").end.status.error_message(), HasSubstr("closed"));
 }
 
-TEST_F(ClientChannelTest, MayBeClosedWhileItConnects) {
+TEST_F(ClientChannelTest, CanBeClosedWhileConnecting) {
   for (int i = 0; i < 100; ++i) {
     const auto channel = MakeChannel(address_);
     const auto stream = std::make_shared<Stream>();
@@ -418,7 +418,7 @@ TEST_F(ClientChannelTest, MayBeClosedWhileItConnects) {
   }
 }
 
-TEST_F(ClientChannelTest, ALoopThatStopsEndsAllCalls) {
+TEST_F(ClientChannelTest, StoppingLoopEndsAllCalls) {
   const auto channel = MakeChannel(address_);
   const auto stream = std::make_shared<Stream>();
   stream->Send("x");
@@ -430,7 +430,7 @@ TEST_F(ClientChannelTest, ALoopThatStopsEndsAllCalls) {
   EXPECT_FALSE(Call(MakeChannel(address_), "x").end.status.ok());
 }
 
-TEST_F(ClientChannelTest, AConnectionThatNobodyNeedsIsClosed) {
+TEST_F(ClientChannelTest, DestroyingChannelClosesConnection) {
   auto channel = MakeChannel(address_);
   Call(channel, "x");
   std::weak_ptr<ClientChannel> gone = channel;

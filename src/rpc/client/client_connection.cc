@@ -30,70 +30,70 @@ ClientConnection::ClientConnection(const ClientConnectionOptions& options, Clien
       session_(options.address, options.is_urgent),
       sender_(socket_.get()),
       opened_at_(SystemClock().Now()),
-      heard_at_(opened_at_),
+      last_received_at_(opened_at_),
       pinged_at_(opened_at_) {}
 
 ClientConnection::~ClientConnection() = default;
 
 template <typename Act>
-void ClientConnection::With(Act&& act) {
+void ClientConnection::WithSession(Act&& act) {
   ClientEvents events;
-  const bool is_here = loop_.IsThisThread();
+  const bool on_loop_thread = loop_.IsThisThread();
   {
     MutexLock lock(mutex_);
     act(session_);
-    if (!is_here) Flush();
+    if (!on_loop_thread) Flush();
     events = session_.TakeEvents();
   }
-  if (is_here) loop_.SettleLater(this);
-  loop_.Tell(std::move(events));
+  if (on_loop_thread) loop_.ScheduleFlush(this);
+  loop_.Dispatch(std::move(events));
 }
 
 bool ClientConnection::Start(const std::shared_ptr<ClientCall>& call) {
-  bool is_taken = false;
-  With([&](ClientSession& session) {
-    is_taken = session.TakesCalls();
-    if (!is_taken) return;
+  bool is_accepted = false;
+  WithSession([&](ClientSession& session) {
+    is_accepted = session.AcceptsCalls();
+    if (!is_accepted) return;
     call->connection_ = shared_from_this();
     // Bind before the first TakeNext, so that Resume cannot miss a later message.
     call->is_bound_.store(true, std::memory_order_release);
-    is_taken = session.Start(call);
+    is_accepted = session.Start(call);
   });
-  if (is_taken && call->IsWatched()) loop_.OnWatchedCall();
-  return is_taken;
+  if (is_accepted && call->NeedsPolling()) loop_.OnPolledCall();
+  return is_accepted;
 }
 
 void ClientConnection::Resume(ClientCall* call) {
-  With([&](ClientSession& session) { session.Resume(call); });
+  WithSession([&](ClientSession& session) { session.Resume(call); });
 }
 
-bool ClientConnection::Settle() {
+bool ClientConnection::FlushDeferred() {
   ClientEvents events;
-  bool is_over = false;
+  bool is_finished = false;
   {
     MutexLock lock(mutex_);
     Flush();
-    is_over = sender_.is_broken() || session_.IsOver();
+    is_finished = sender_.is_broken() || session_.IsFinished();
     events = session_.TakeEvents();
   }
-  loop_.Tell(std::move(events));
-  return !is_over;
+  loop_.Dispatch(std::move(events));
+  return !is_finished;
 }
 
 void ClientConnection::Flush() {
   if (is_full_ || sender_.is_broken()) return;
   is_full_ = !sender_.SendAll(&session_);
-  Await(is_full_);
+  UpdateInterest(is_full_);
 }
 
-void ClientConnection::Await(bool room) {
-  if (room == awaits_room_) return;
-  awaits_room_ = room;
-  loop_.Watch(this, room);
+void ClientConnection::UpdateInterest(bool writable) {
+  if (writable == wants_write_) return;
+  wants_write_ = writable;
+  loop_.Watch(this, writable);
 }
 
-bool ClientConnection::Fail(std::string_view why) {
-  if (why_over_.empty()) why_over_ = why;
+bool ClientConnection::Fail(std::string_view cause) {
+  if (close_reason_.empty()) close_reason_ = cause;
   return false;
 }
 
@@ -111,7 +111,7 @@ bool ClientConnection::OnReady(uint32_t events, std::span<char> buffer) {
       MutexLock lock(mutex_);
       is_full_ = false;
     }
-    loop_.SettleLater(this);
+    loop_.ScheduleFlush(this);
   }
   // Read the data that arrived before an error or hangup.
   if (events & (EPOLLIN | EPOLLERR | EPOLLHUP)) return Receive(buffer);
@@ -126,15 +126,15 @@ bool ClientConnection::Receive(std::span<char> buffer) {
       if (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR) return true;
       return Fail(std::strerror(errno));
     }
-    is_heard_ = true;
+    received_data_ = true;
     bool is_http2 = true;
-    bool is_greeted = false;
-    With([&](ClientSession& session) {
+    bool settings_received = false;
+    WithSession([&](ClientSession& session) {
       is_http2 = session.Receive({buffer.data(), static_cast<size_t>(got)});
-      is_greeted = session.is_greeted();
+      settings_received = session.settings_received();
     });
     if (!is_http2) return Fail("it does not speak gRPC");
-    if (is_greeted && !std::exchange(is_ready_, true)) {
+    if (settings_received && !std::exchange(is_ready_, true)) {
       if (const auto owner = owner_.lock()) owner->OnReady(shared_from_this());
     }
     if (static_cast<size_t>(got) < buffer.size()) return true;
@@ -142,39 +142,39 @@ bool ClientConnection::Receive(std::span<char> buffer) {
   return true;
 }
 
-bool ClientConnection::OnTick(TimePoint now, bool has_slept) {
+bool ClientConnection::OnTick(TimePoint now, bool loop_stalled) {
   if (!is_ready_) {
     return now - opened_at_ < options_.connect_timeout || Fail("no answer to a new connection");
   }
-  if (std::exchange(is_heard_, false)) {
-    heard_at_ = now;
-    is_pinged_ = false;
+  if (std::exchange(received_data_, false)) {
+    last_received_at_ = now;
+    ping_outstanding_ = false;
   }
-  if (has_slept) pinged_at_ = now;
-  bool is_silent = false;
+  if (loop_stalled) pinged_at_ = now;
+  bool keepalive_expired = false;
   bool is_drained = false;
   bool has_calls = false;
-  With([&](ClientSession& session) {
+  WithSession([&](ClientSession& session) {
     session.EndOverdue(now);
     has_calls = session.has_calls();
-    is_drained = !has_calls && !session.TakesCalls();
-    if (!has_calls && !options_.is_always_watched) return;
-    if (is_pinged_) {
-      is_silent = IsPingOverdue(now);
+    is_drained = !has_calls && !session.AcceptsCalls();
+    if (!has_calls && !options_.keepalive_without_calls) return;
+    if (ping_outstanding_) {
+      keepalive_expired = IsPingOverdue(now);
     } else if (now - pinged_at_ >= options_.keepalive_interval) {
       // Ping even while data is arriving, because the server's own ping may be stuck behind a large
       // response.
       session.Ping();
-      is_pinged_ = true;
+      ping_outstanding_ = true;
       pinged_at_ = now;
     }
   });
   if (owner_.expired() && !has_calls) return Fail("nobody needs it any more");
-  if (is_silent) {
-    is_given_up_ = true;
+  if (keepalive_expired) {
+    keepalive_failed_ = true;
     return Fail(fmt::format(
         "no sign of life for {} ms",
-        std::chrono::duration_cast<std::chrono::milliseconds>(now - heard_at_).count()));
+        std::chrono::duration_cast<std::chrono::milliseconds>(now - last_received_at_).count()));
   }
   return !is_drained || Fail("the server takes no more calls");
 }
@@ -187,21 +187,21 @@ bool ClientConnection::IsPingOverdue(TimePoint now) {
   return now - pinged_at_ >= options_.keepalive_timeout + kPingRoundTrips * progress.round_trip;
 }
 
-Status ClientConnection::WhyOver() const {
-  return MakeError(Reason::kUnavailable, fmt::format("{}: {}", options_.address, why_over()));
+Status ClientConnection::CloseStatus() const {
+  return MakeError(Reason::kUnavailable, fmt::format("{}: {}", options_.address, close_reason()));
 }
 
 void ClientConnection::Close() {
-  const Status why = WhyOver();
+  const Status cause = CloseStatus();
   ClientEvents events;
   {
     MutexLock lock(mutex_);
     sender_.Break();
-    session_.Close({grpc::StatusCode::UNAVAILABLE, std::string(why.message())});
+    session_.Close({grpc::StatusCode::UNAVAILABLE, std::string(cause.message())});
     events = session_.TakeEvents();
   }
-  loop_.Tell(std::move(events));
-  if (const auto owner = owner_.lock()) owner->OnOver(shared_from_this(), why);
+  loop_.Dispatch(std::move(events));
+  if (const auto owner = owner_.lock()) owner->OnClosed(shared_from_this(), cause);
 }
 
 }  // namespace vectron::rpc

@@ -28,7 +28,7 @@ struct ClientConnectionOptions {
   std::chrono::milliseconds keepalive_interval{1'000};
   std::chrono::milliseconds keepalive_timeout{2'000};
   // Send keepalive pings even when no calls are in flight.
-  bool is_always_watched = false;
+  bool keepalive_without_calls = false;
   // Requests must not queue behind those of other clients. See GrpcServerOptions::urgent_services.
   bool is_urgent = false;
 };
@@ -46,7 +46,8 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
     // Called when the server has responded and calls can start.
     virtual void OnReady(const std::shared_ptr<ClientConnection>& connection) = 0;
     // Called exactly once and last, after all calls have ended.
-    virtual void OnOver(const std::shared_ptr<ClientConnection>& connection, const Status& why) = 0;
+    virtual void OnClosed(const std::shared_ptr<ClientConnection>& connection,
+                          const Status& cause) = 0;
   };
 
   // `socket` has a connect in progress. `loop` must outlive the connection.
@@ -65,26 +66,28 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   const ClientConnectionOptions& options() const { return options_; }
   // `events` are epoll events. `buffer` is scratch space for received data.
   bool OnReady(uint32_t events, std::span<char> buffer);
-  // `has_slept` means that the loop itself was stalled, so the keepalive timeout restarts.
-  bool OnTick(TimePoint now, bool has_slept);
-  bool Settle();
+  // `loop_stalled` means that the loop itself was stalled, so the keepalive timeout restarts.
+  bool OnTick(TimePoint now, bool loop_stalled);
+  bool FlushDeferred();
   void Close();
   // True while the connection is in the loop's flush queue. Accessed only by the loop.
-  bool is_unsettled = false;
+  bool needs_flush = false;
   // True if the connection ended with a keepalive timeout. A new one is unlikely to work either.
-  bool is_given_up() const { return is_given_up_; }
-  std::string why_over() const { return why_over_.empty() ? "the connection broke" : why_over_; }
+  bool keepalive_failed() const { return keepalive_failed_; }
+  std::string close_reason() const {
+    return close_reason_.empty() ? "the connection broke" : close_reason_;
+  }
 
  private:
   // Runs `act` on the session under the lock, flushes the output (deferred if on the loop thread),
   // and then dispatches the resulting events.
   template <typename Act>
-  void With(Act&& act);
+  void WithSession(Act&& act);
   void Flush() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Await(bool room) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void UpdateInterest(bool writable) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool Receive(std::span<char> buffer);
-  bool Fail(std::string_view why);
-  Status WhyOver() const;
+  bool Fail(std::string_view cause);
+  Status CloseStatus() const;
   bool IsPingOverdue(TimePoint now);
 
   const ClientConnectionOptions options_;
@@ -97,19 +100,19 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   FrameSender sender_ ABSL_GUARDED_BY(mutex_);
   // True until the loop reports the socket as writable, including while it is connecting.
   bool is_full_ ABSL_GUARDED_BY(mutex_) = true;
-  bool awaits_room_ ABSL_GUARDED_BY(mutex_) = true;  // The loop is waiting for EPOLLOUT.
+  bool wants_write_ ABSL_GUARDED_BY(mutex_) = true;  // The loop is waiting for EPOLLOUT.
 
   // Accessed only by the loop thread.
   const TimePoint opened_at_;
-  std::string why_over_;
-  bool is_given_up_ = false;
+  std::string close_reason_;
+  bool keepalive_failed_ = false;
   bool is_connected_ = false;
   bool is_ready_ = false;
-  bool is_heard_ = false;  // Data has arrived since the last tick.
-  TimePoint heard_at_;     // Time of the last tick that saw new data.
+  bool received_data_ = false;  // Data has arrived since the last tick.
+  TimePoint last_received_at_;  // Time of the last tick that saw new data.
   TimePoint pinged_at_;
   uint64_t acknowledged_bytes_ = 0;  // Bytes acknowledged by TCP as of the last keepalive check.
-  bool is_pinged_ = false;           // A ping was sent after data last arrived.
+  bool ping_outstanding_ = false;    // A ping was sent after data last arrived.
 };
 
 }  // namespace vectron::rpc

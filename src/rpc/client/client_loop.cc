@@ -24,9 +24,9 @@ constexpr int kEventsPerTurn = 64;
 constexpr milliseconds kTick{10};
 constexpr milliseconds kIdleTickMax{250};
 // The loop keeps the fast tick for this long after the last polled call, expecting another one.
-constexpr milliseconds kDozeAfter{200};
+constexpr milliseconds kIdleAfter{200};
 // A tick this late means that the loop was stalled, so it must not count against the servers.
-constexpr milliseconds kSleptAfter{200};
+constexpr milliseconds kStallThreshold{200};
 
 thread_local const ClientLoop* this_loop = nullptr;
 
@@ -47,7 +47,7 @@ ClientLoop::ClientLoop(const Options& options, OwnedFd poll, OwnedFd wake)
       wake_(std::move(wake)),
       idle_tick_(kIdleTickMax),
       next_tick_(SystemClock().Now()),
-      watched_until_(next_tick_),
+      fast_tick_until_(next_tick_),
       thread_(options.name, options.priority, [this] { Run(); }) {}
 
 ClientLoop::~ClientLoop() { Stop(); }
@@ -99,25 +99,25 @@ Status ClientLoop::Add(std::shared_ptr<ClientConnection> connection) {
   return OkStatus();
 }
 
-void ClientLoop::Watch(ClientConnection* connection, bool room) {
+void ClientLoop::Watch(ClientConnection* connection, bool writable) {
   epoll_event event{.events = EPOLLIN, .data = {.ptr = connection}};
-  if (room) event.events |= EPOLLOUT;
+  if (writable) event.events |= EPOLLOUT;
   // This fails only if the connection was already removed.
   epoll_ctl(poll_.get(), EPOLL_CTL_MOD, connection->fd(), &event);
 }
 
-void ClientLoop::SettleLater(ClientConnection* connection) {
-  if (connection->is_unsettled || !connections_.contains(connection)) return;
-  connection->is_unsettled = true;
-  unsettled_.push_back(connection);
+void ClientLoop::ScheduleFlush(ClientConnection* connection) {
+  if (connection->needs_flush || !connections_.contains(connection)) return;
+  connection->needs_flush = true;
+  flush_queue_.push_back(connection);
 }
 
-void ClientLoop::SettleAll() {
-  while (!unsettled_.empty()) {
-    ClientConnection* const connection = unsettled_.back();
-    unsettled_.pop_back();
-    connection->is_unsettled = false;
-    if (!connection->Settle()) Close(connection);
+void ClientLoop::FlushAll() {
+  while (!flush_queue_.empty()) {
+    ClientConnection* const connection = flush_queue_.back();
+    flush_queue_.pop_back();
+    connection->needs_flush = false;
+    if (!connection->FlushDeferred()) Close(connection);
   }
 }
 
@@ -125,7 +125,7 @@ void ClientLoop::Close(ClientConnection* connection) {
   const auto found = connections_.find(connection);
   if (found == connections_.end()) return;
   epoll_ctl(poll_.get(), EPOLL_CTL_DEL, connection->fd(), nullptr);
-  if (connection->is_unsettled) std::erase(unsettled_, connection);
+  if (connection->needs_flush) std::erase(flush_queue_, connection);
   const std::shared_ptr<ClientConnection> closed = std::move(found->second);
   connections_.erase(found);
   closed->Close();
@@ -137,12 +137,12 @@ void ClientLoop::CloseAll() {
 
 // Calls --------------------------------------------------------------------------
 
-void ClientLoop::OnWatchedCall() {
-  watched_calls_.fetch_add(1);
-  if (dozes_.load() && dozes_.exchange(false)) Wake();
+void ClientLoop::OnPolledCall() {
+  polled_calls_.fetch_add(1);
+  if (is_idle_.load() && is_idle_.exchange(false)) Wake();
 }
 
-void ClientLoop::Tell(ClientEvents events) {
+void ClientLoop::Dispatch(ClientEvents events) {
   if (events.empty()) return;
   const auto add = [this](ClientEvents added) {
     for (ClientEvent& event : added) events_.push_back(std::move(event));
@@ -152,7 +152,7 @@ void ClientLoop::Tell(ClientEvents events) {
   Post([add, shared] { add(std::move(*shared)); });
 }
 
-void ClientLoop::TellCalls() {
+void ClientLoop::DeliverEvents() {
   while (!events_.empty()) {
     ClientEvent event = std::move(events_.front());
     events_.pop_front();
@@ -160,7 +160,7 @@ void ClientLoop::TellCalls() {
       event.call->OnMessage(std::move(event.message));
       continue;
     }
-    if (event.call->IsWatched()) watched_calls_.fetch_sub(1);
+    if (event.call->NeedsPolling()) polled_calls_.fetch_sub(1);
     event.call->OnEnd(*std::move(event.end));
   }
 }
@@ -176,7 +176,7 @@ void ClientLoop::Run() {
     const auto timeout = std::chrono::ceil<milliseconds>(sleep).count();
     const int count =
         epoll_wait(poll_.get(), ready.data(), kEventsPerTurn, static_cast<int>(timeout));
-    dozes_.store(false);
+    is_idle_.store(false);
     for (int i = 0; i < count; ++i) {
       const epoll_event& event = ready[static_cast<size_t>(i)];
       if (event.data.ptr == nullptr) {
@@ -193,8 +193,8 @@ void ClientLoop::Run() {
     // Check timeouts only after reading the sockets, so that unread data is not mistaken for a
     // timeout.
     if (now >= next_tick_) OnTick(now);
-    TellCalls();
-    SettleAll();
+    DeliverEvents();
+    FlushAll();
     bool is_last = false;
     {
       MutexLock lock(mutex_);
@@ -206,7 +206,7 @@ void ClientLoop::Run() {
   for (;;) {
     const auto dropped = std::exchange(timers_, {});
     CloseAll();
-    TellCalls();
+    DeliverEvents();
     {
       MutexLock lock(mutex_);
       is_stopped_ = tasks_.empty() && events_.empty() && connections_.empty() && timers_.empty();
@@ -221,10 +221,10 @@ Duration ClientLoop::TimeToSleep(TimePoint now) {
     MutexLock lock(mutex_);
     if (!tasks_.empty()) return Duration::zero();
   }
-  if (!events_.empty() || !unsettled_.empty()) return Duration::zero();
+  if (!events_.empty() || !flush_queue_.empty()) return Duration::zero();
   // A thread that starts a polled call while the loop is idle wakes it.
-  dozes_.store(now >= watched_until_ && watched_calls_.load() == 0);
-  if (watched_calls_.load() != 0) next_tick_ = std::min<TimePoint>(next_tick_, now + kTick);
+  is_idle_.store(now >= fast_tick_until_ && polled_calls_.load() == 0);
+  if (polled_calls_.load() != 0) next_tick_ = std::min<TimePoint>(next_tick_, now + kTick);
   TimePoint until = next_tick_;
   if (!timers_.empty()) until = std::min(until, timers_.begin()->first);
   return std::max(until - now, Duration::zero());
@@ -248,14 +248,14 @@ void ClientLoop::RunTimers(TimePoint now) {
 }
 
 void ClientLoop::OnTick(TimePoint now) {
-  const bool has_slept = now - next_tick_ > kSleptAfter;
-  if (watched_calls_.load() != 0) watched_until_ = now + kDozeAfter;
-  next_tick_ = now + (now < watched_until_ ? std::min<Duration>(kTick, idle_tick_) : idle_tick_);
-  std::vector<ClientConnection*> over;
+  const bool loop_stalled = now - next_tick_ > kStallThreshold;
+  if (polled_calls_.load() != 0) fast_tick_until_ = now + kIdleAfter;
+  next_tick_ = now + (now < fast_tick_until_ ? std::min<Duration>(kTick, idle_tick_) : idle_tick_);
+  std::vector<ClientConnection*> expired;
   for (const auto& [connection, owner] : connections_) {
-    if (!connection->OnTick(now, has_slept)) over.push_back(connection);
+    if (!connection->OnTick(now, loop_stalled)) expired.push_back(connection);
   }
-  for (ClientConnection* connection : over) Close(connection);
+  for (ClientConnection* connection : expired) Close(connection);
 }
 
 }  // namespace vectron::rpc

@@ -50,14 +50,14 @@ class ClientLoop {
   // Loop thread only.
   Status Add(std::shared_ptr<ClientConnection> connection);
   void Close(ClientConnection* connection);
-  void SettleLater(ClientConnection* connection);
+  void ScheduleFlush(ClientConnection* connection);
   // Sets whether epoll reports writability for the connection. Thread-safe.
-  void Watch(ClientConnection* connection, bool room);
+  void Watch(ClientConnection* connection, bool writable);
   // Queues events for delivery on the loop thread. Never runs callbacks inline, so the caller may
   // hold locks that they take. Thread-safe.
-  void Tell(ClientEvents events);
+  void Dispatch(ClientEvents events);
   // Called when a call with a deadline or a cancellation flag starts.
-  void OnWatchedCall();
+  void OnPolledCall();
 
  private:
   ClientLoop(const Options& options, OwnedFd poll, OwnedFd wake);
@@ -69,8 +69,8 @@ class ClientLoop {
   void RunTimers(TimePoint now);
   void OnTick(TimePoint now);
   void CloseAll();
-  void SettleAll();
-  void TellCalls();
+  void FlushAll();
+  void DeliverEvents();
 
   const OwnedFd poll_;
   const OwnedFd wake_;  // An eventfd.
@@ -82,17 +82,17 @@ class ClientLoop {
 
   // Number of calls with a deadline or a cancellation flag. The loop ticks faster while it is
   // nonzero.
-  std::atomic<int64_t> watched_calls_{0};
-  std::atomic<bool> dozes_{false};
+  std::atomic<int64_t> polled_calls_{0};
+  std::atomic<bool> is_idle_{false};
 
   // Accessed only by the loop thread.
   absl::flat_hash_map<ClientConnection*, std::shared_ptr<ClientConnection>> connections_;
-  std::vector<ClientConnection*> unsettled_;
+  std::vector<ClientConnection*> flush_queue_;
   std::deque<ClientEvent> events_;
   std::multimap<TimePoint, std::function<void()>> timers_;
   Duration idle_tick_;
   TimePoint next_tick_;
-  TimePoint watched_until_;
+  TimePoint fast_tick_until_;
   Thread thread_;  // Declared last because it uses the other members.
 };
 

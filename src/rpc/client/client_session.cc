@@ -39,9 +39,9 @@ struct ClientSession::Callbacks {
   }
   static int OnFrame(nghttp2_session*, const nghttp2_frame* frame, void* self) {
     const nghttp2_frame_hd& head = frame->hd;
-    if (head.type == NGHTTP2_SETTINGS) Of(self).is_greeted_ = true;
+    if (head.type == NGHTTP2_SETTINGS) Of(self).settings_received_ = true;
     const bool may_end = head.type == NGHTTP2_HEADERS || head.type == NGHTTP2_DATA;
-    if (may_end && (head.flags & NGHTTP2_FLAG_END_STREAM)) Of(self).OnAnswered(head.stream_id);
+    if (may_end && (head.flags & NGHTTP2_FLAG_END_STREAM)) Of(self).OnResponseEnd(head.stream_id);
     return 0;
   }
   static int OnStreamClosed(nghttp2_session*, int32_t id, uint32_t error, void* self) {
@@ -55,13 +55,13 @@ struct ClientSession::Callbacks {
 
   static const nghttp2_session_callbacks* All() {
     static const nghttp2_session_callbacks* const all = [] {
-      nghttp2_session_callbacks* made = nullptr;
-      VECTRON_CHECK(nghttp2_session_callbacks_new(&made) == 0);
-      nghttp2_session_callbacks_set_on_header_callback(made, OnHeader);
-      nghttp2_session_callbacks_set_on_data_chunk_recv_callback(made, OnData);
-      nghttp2_session_callbacks_set_on_frame_recv_callback(made, OnFrame);
-      nghttp2_session_callbacks_set_on_stream_close_callback(made, OnStreamClosed);
-      return made;
+      nghttp2_session_callbacks* created = nullptr;
+      VECTRON_CHECK(nghttp2_session_callbacks_new(&created) == 0);
+      nghttp2_session_callbacks_set_on_header_callback(created, OnHeader);
+      nghttp2_session_callbacks_set_on_data_chunk_recv_callback(created, OnData);
+      nghttp2_session_callbacks_set_on_frame_recv_callback(created, OnFrame);
+      nghttp2_session_callbacks_set_on_stream_close_callback(created, OnStreamClosed);
+      return created;
     }();
     return all;
   }
@@ -69,20 +69,20 @@ struct ClientSession::Callbacks {
 
 ClientSession::ClientSession(std::string authority, bool is_urgent)
     : authority_(std::move(authority)) {
-  nghttp2_session* made = nullptr;
-  VECTRON_CHECK(nghttp2_session_client_new(&made, Callbacks::All(), this) == 0);
-  http_.reset(made);
+  nghttp2_session* created = nullptr;
+  VECTRON_CHECK(nghttp2_session_client_new(&created, Callbacks::All(), this) == 0);
+  http_.reset(created);
   const std::array<nghttp2_settings_entry, 6> settings = {{
       {NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
       {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, kStreamWindowBytes},
       {NGHTTP2_SETTINGS_MAX_FRAME_SIZE, kFrameBytesMax},
-      {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, kHeadBytesMax},
+      {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, kHeaderListBytesMax},
       {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
       {kUrgentSetting, 1},
   }};
   const size_t count = settings.size() - (is_urgent ? 0 : 1);
-  VECTRON_CHECK(nghttp2_submit_settings(made, NGHTTP2_FLAG_NONE, settings.data(), count) == 0);
-  VECTRON_CHECK(nghttp2_session_set_local_window_size(made, NGHTTP2_FLAG_NONE, 0,
+  VECTRON_CHECK(nghttp2_submit_settings(created, NGHTTP2_FLAG_NONE, settings.data(), count) == 0);
+  VECTRON_CHECK(nghttp2_session_set_local_window_size(created, NGHTTP2_FLAG_NONE, 0,
                                                       kConnectionWindowBytes) == 0);
 }
 
@@ -98,12 +98,12 @@ void ClientSession::Send(size_t bytes_max, std::string* out) {
   if (http_ != nullptr && !TakeFrames(http_.get(), bytes_max, out)) is_failed_ = true;
 }
 
-bool ClientSession::TakesCalls() const {
+bool ClientSession::AcceptsCalls() const {
   return http_ != nullptr && nghttp2_session_check_request_allowed(http_.get()) != 0 &&
          nghttp2_session_get_next_stream_id(http_.get()) < kLastStreamId;
 }
 
-bool ClientSession::IsOver() const {
+bool ClientSession::IsFinished() const {
   return http_ == nullptr || is_failed_ || HasEnded(http_.get());
 }
 
@@ -114,7 +114,7 @@ void ClientSession::Ping() {
 // Requests -------------------------------------------------------------------
 
 bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
-  if (!TakesCalls()) return false;
+  if (!AcceptsCalls()) return false;
   constexpr uint8_t kName = NGHTTP2_NV_FLAG_NO_COPY_NAME;
   // These values are long-lived too.
   constexpr uint8_t kKept = kName | NGHTTP2_NV_FLAG_NO_COPY_VALUE;
@@ -219,18 +219,18 @@ void ClientSession::OnData(int32_t id, std::string_view bytes) {
         events_.push_back({found->second, assembler.Take()});
         break;
       case State::kTooLarge:
-        return Break(
+        return Abort(
             id, {grpc::StatusCode::RESOURCE_EXHAUSTED,
                  fmt::format("the answer has {} bytes, the limit is {}", assembler.message_bytes(),
                              found->second->options_.message_bytes_max)});
       case State::kCompressed:
-        return Break(id, {grpc::StatusCode::INTERNAL, "the answer is compressed"});
+        return Abort(id, {grpc::StatusCode::INTERNAL, "the answer is compressed"});
     }
   }
 }
 
 // Handles END_STREAM from the server. Any unsent part of the request is abandoned.
-void ClientSession::OnAnswered(int32_t id) {
+void ClientSession::OnResponseEnd(int32_t id) {
   const ClientCall* const call = Find(id);
   if (call == nullptr) return;
   CallEnd end;
@@ -260,10 +260,10 @@ void ClientSession::OnStreamClosed(int32_t id, uint32_t error) {
 
 // Call termination -----------------------------------------------------------
 
-void ClientSession::Break(int32_t id, grpc::Status why) {
+void ClientSession::Abort(int32_t id, grpc::Status cause) {
   const bool maybe_served = Find(id)->is_sent_;
   nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
-  End(id, {std::move(why), maybe_served});
+  End(id, {std::move(cause), maybe_served});
 }
 
 void ClientSession::End(int32_t id, CallEnd end) {
@@ -273,18 +273,18 @@ void ClientSession::End(int32_t id, CallEnd end) {
 }
 
 void ClientSession::EndOverdue(TimePoint now) {
-  std::vector<std::pair<int32_t, grpc::Status>> over;
+  std::vector<std::pair<int32_t, grpc::Status>> expired;
   for (const auto& [id, call] : calls_) {
-    std::optional<grpc::Status> why = call->WhyOver(now);
-    if (why.has_value()) over.emplace_back(id, *std::move(why));
+    std::optional<grpc::Status> cause = call->CheckExpired(now);
+    if (cause.has_value()) expired.emplace_back(id, *std::move(cause));
   }
-  for (auto& [id, why] : over) Break(id, std::move(why));
+  for (auto& [id, cause] : expired) Abort(id, std::move(cause));
 }
 
-void ClientSession::Close(const grpc::Status& why) {
+void ClientSession::Close(const grpc::Status& cause) {
   while (!calls_.empty()) {
     const auto& [id, call] = *calls_.begin();
-    End(id, {why, call->is_sent_});
+    End(id, {cause, call->is_sent_});
   }
   http_.reset();
 }

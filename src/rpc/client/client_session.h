@@ -54,13 +54,13 @@ class ClientSession {
   void EndOverdue(TimePoint now);
   void Ping();
   // Called when the connection is gone. Fails all calls.
-  void Close(const grpc::Status& why);
+  void Close(const grpc::Status& cause);
 
   // Returns true once the server's SETTINGS frame has arrived.
-  bool is_greeted() const { return is_greeted_; }
-  bool TakesCalls() const;
+  bool settings_received() const { return settings_received_; }
+  bool AcceptsCalls() const;
   // Returns true if the session has nothing left to receive or send.
-  bool IsOver() const;
+  bool IsFinished() const;
   bool has_calls() const { return !calls_.empty(); }
 
  private:
@@ -69,19 +69,19 @@ class ClientSession {
   ClientCall* Find(int32_t id) const;
   void OnHeader(int32_t id, std::string_view name, std::string_view value);
   void OnData(int32_t id, std::string_view bytes);
-  void OnAnswered(int32_t id);
+  void OnResponseEnd(int32_t id);
   void OnStreamClosed(int32_t id, uint32_t error);
   ssize_t ReadRequest(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
   // Loads the call's next message into `outgoing_`. Returns false if there is none.
   static bool TakeNext(ClientCall* call);
 
   // Aborts the call from the client side with RST_STREAM.
-  void Break(int32_t id, grpc::Status why);
+  void Abort(int32_t id, grpc::Status cause);
   void End(int32_t id, CallEnd end);
 
   const std::string authority_;
   Nghttp2Session http_;
-  bool is_greeted_ = false;
+  bool settings_received_ = false;
   bool is_failed_ = false;
   absl::flat_hash_map<int32_t, std::shared_ptr<ClientCall>> calls_;
   ClientEvents events_;

@@ -8,7 +8,7 @@
 namespace vectron::rpc {
 
 // The request type of a method without arguments.
-struct Nothing {};
+struct EmptyRequest {};
 
 // Serializes a request or response of worker_api.h or placement_api.h for another node. The
 // templates are instantiated for the types listed at the end of convert_worker.cc,

@@ -116,9 +116,9 @@ struct Schema<ShardInfo> {
 };
 
 template <>
-struct Schema<CollectionNotes> {
-  static constexpr auto kFields =
-      FieldsOf<CollectionNotes>(&CollectionNotes::metadata, &CollectionNotes::strict_mode);
+struct Schema<CollectionAttributes> {
+  static constexpr auto kFields = FieldsOf<CollectionAttributes>(
+      &CollectionAttributes::metadata, &CollectionAttributes::strict_mode);
 };
 
 template <>
@@ -175,7 +175,7 @@ template <>
 struct Schema<HeartbeatRequest> {
   using R = HeartbeatRequest;
   static constexpr auto kFields =
-      FieldsOf<R>(&R::node, &R::map_version, &R::replicas, &R::destroyed, &R::has_disk_trouble);
+      FieldsOf<R>(&R::node, &R::map_version, &R::replicas, &R::destroyed, &R::has_resource_alarm);
 };
 
 template <>
@@ -267,7 +267,7 @@ struct Schema<SetPayloadIndex> {
 template <>
 struct Schema<RecoverShard> {
   using C = RecoverShard;
-  static constexpr auto kFields = FieldsOf<C>(&C::shard, &C::accepts_loss);
+  static constexpr auto kFields = FieldsOf<C>(&C::shard, &C::accept_data_loss);
 };
 
 template <>
@@ -310,18 +310,18 @@ struct Schema<Change> {
 
 }  // namespace wire
 
-VECTRON_TRAVELS(Nothing);
-VECTRON_TRAVELS(CollectionSettings);
-VECTRON_TRAVELS(CollectionInfo);
-VECTRON_TRAVELS(ClusterMapPtr);
-VECTRON_TRAVELS(ClusterChange);
-VECTRON_TRAVELS(RegisterRequest);
-VECTRON_TRAVELS(RegisterResponse);
-VECTRON_TRAVELS(HeartbeatRequest);
-VECTRON_TRAVELS(HeartbeatResponse);
-VECTRON_TRAVELS(ClusterStatus);
-VECTRON_TRAVELS(std::string);
-VECTRON_TRAVELS(uint64_t);
-VECTRON_TRAVELS(bool);
+VECTRON_DEFINE_CODEC(EmptyRequest);
+VECTRON_DEFINE_CODEC(CollectionSettings);
+VECTRON_DEFINE_CODEC(CollectionInfo);
+VECTRON_DEFINE_CODEC(ClusterMapPtr);
+VECTRON_DEFINE_CODEC(ClusterChange);
+VECTRON_DEFINE_CODEC(RegisterRequest);
+VECTRON_DEFINE_CODEC(RegisterResponse);
+VECTRON_DEFINE_CODEC(HeartbeatRequest);
+VECTRON_DEFINE_CODEC(HeartbeatResponse);
+VECTRON_DEFINE_CODEC(ClusterStatus);
+VECTRON_DEFINE_CODEC(std::string);
+VECTRON_DEFINE_CODEC(uint64_t);
+VECTRON_DEFINE_CODEC(bool);
 
 }  // namespace vectron::rpc

@@ -26,7 +26,7 @@ using Types = ::testing::Types<WriteRequest, WriteResult, SearchRequest, SearchR
                                HeartbeatResponse, ClusterStatus, std::string, uint64_t, bool>;
 TYPED_TEST_SUITE(RoundTripTest, Types);
 
-TYPED_TEST(RoundTripTest, EveryFieldComesBack) {
+TYPED_TEST(RoundTripTest, PreservesEveryField) {
   for (uint64_t seed = 0; seed < 300; ++seed) {
     const TypeParam value = AnyValue<TypeParam>(seed);
     const std::string bytes = Encode(value);
@@ -36,7 +36,7 @@ TYPED_TEST(RoundTripTest, EveryFieldComesBack) {
   }
 }
 
-TYPED_TEST(RoundTripTest, WhatIsCutOffIsRefused) {
+TYPED_TEST(RoundTripTest, RejectsTruncatedInput) {
   const std::string bytes = Encode(AnyValue<TypeParam>(1));
   for (size_t size = 1; size < bytes.size(); ++size) {
     const StatusOr<TypeParam> read = Decode<TypeParam>(std::string_view(bytes).substr(0, size));

@@ -151,7 +151,7 @@ struct Schema<ReadOptions> {
   // The deadline is sent as the gRPC timeout, and cancellation as a stream reset.
   static constexpr auto kFields =
       FieldsOf<R>(&R::consistency, &R::min_index, Local(&R::deadline), Local(&R::cancelled),
-                  Local(&R::caller_is_wanted), &R::work_max, &R::memory_bytes_max);
+                  Local(&R::must_offload), &R::work_max, &R::memory_bytes_max);
 };
 
 template <>
@@ -288,44 +288,45 @@ struct Schema<CountResponse> {
 };
 
 template <>
-struct Schema<FieldTally> {
+struct Schema<FieldAggregation> {
+  static constexpr auto kFields = FieldsOf<FieldAggregation>(
+      &FieldAggregation::path, &FieldAggregation::limit, &FieldAggregation::merges_uuids);
+};
+
+template <>
+struct Schema<SparseIndexAggregation> {
+  static constexpr auto kFields = FieldsOf<SparseIndexAggregation>(
+      &SparseIndexAggregation::vector_name, &SparseIndexAggregation::indices);
+};
+
+template <>
+struct Schema<IdSetAggregation> {
+  static constexpr auto kFields = FieldsOf<IdSetAggregation>(&IdSetAggregation::name);
+};
+
+template <>
+struct Schema<AggregationQuery> {
   static constexpr auto kFields =
-      FieldsOf<FieldTally>(&FieldTally::path, &FieldTally::limit, &FieldTally::merges_uuids);
+      FieldsOf<AggregationQuery>(&AggregationQuery::spec, &AggregationQuery::filter);
 };
 
 template <>
-struct Schema<IndexTally> {
+struct Schema<AggregationResult> {
   static constexpr auto kFields =
-      FieldsOf<IndexTally>(&IndexTally::vector_name, &IndexTally::indices);
+      FieldsOf<AggregationResult>(&AggregationResult::point_count, &AggregationResult::counts);
 };
 
 template <>
-struct Schema<IdSetTally> {
-  static constexpr auto kFields = FieldsOf<IdSetTally>(&IdSetTally::name);
-};
-
-template <>
-struct Schema<TallyQuery> {
-  static constexpr auto kFields = FieldsOf<TallyQuery>(&TallyQuery::of, &TallyQuery::filter);
-};
-
-template <>
-struct Schema<TallyResult> {
-  static constexpr auto kFields =
-      FieldsOf<TallyResult>(&TallyResult::point_count, &TallyResult::counts);
-};
-
-template <>
-struct Schema<TallyRequest> {
-  using R = TallyRequest;
+struct Schema<AggregationRequest> {
+  using R = AggregationRequest;
   static constexpr auto kFields = FieldsOf<R>(&R::route, &R::read, &R::query);
 };
 
 template <>
-struct Schema<TallyResponse> {
-  using R = TallyResponse;
+struct Schema<AggregationResponse> {
+  using R = AggregationResponse;
   static constexpr auto kFields =
-      FieldsOf<R>(&R::read_index, &R::seen_index, &R::tally, &R::work_used);
+      FieldsOf<R>(&R::read_index, &R::seen_index, &R::aggregation, &R::work_used);
 };
 
 template <>
@@ -364,23 +365,23 @@ struct Schema<ContentHash> {
 
 }  // namespace wire
 
-VECTRON_TRAVELS(WriteRequest);
-VECTRON_TRAVELS(WriteResult);
-VECTRON_TRAVELS(SearchRequest);
-VECTRON_TRAVELS(SearchResponse);
-VECTRON_TRAVELS(GetRequest);
-VECTRON_TRAVELS(GetResponse);
-VECTRON_TRAVELS(ScrollRequest);
-VECTRON_TRAVELS(ScrollResponse);
-VECTRON_TRAVELS(CountRequest);
-VECTRON_TRAVELS(CountResponse);
-VECTRON_TRAVELS(TallyRequest);
-VECTRON_TRAVELS(TallyResponse);
-VECTRON_TRAVELS(CompactRequest);
-VECTRON_TRAVELS(CompactResult);
-VECTRON_TRAVELS(MarkRequest);
-VECTRON_TRAVELS(MarkResult);
-VECTRON_TRAVELS(VerifyRequest);
-VECTRON_TRAVELS(ContentHash);
+VECTRON_DEFINE_CODEC(WriteRequest);
+VECTRON_DEFINE_CODEC(WriteResult);
+VECTRON_DEFINE_CODEC(SearchRequest);
+VECTRON_DEFINE_CODEC(SearchResponse);
+VECTRON_DEFINE_CODEC(GetRequest);
+VECTRON_DEFINE_CODEC(GetResponse);
+VECTRON_DEFINE_CODEC(ScrollRequest);
+VECTRON_DEFINE_CODEC(ScrollResponse);
+VECTRON_DEFINE_CODEC(CountRequest);
+VECTRON_DEFINE_CODEC(CountResponse);
+VECTRON_DEFINE_CODEC(AggregationRequest);
+VECTRON_DEFINE_CODEC(AggregationResponse);
+VECTRON_DEFINE_CODEC(CompactRequest);
+VECTRON_DEFINE_CODEC(CompactResult);
+VECTRON_DEFINE_CODEC(MarkRequest);
+VECTRON_DEFINE_CODEC(MarkResult);
+VECTRON_DEFINE_CODEC(VerifyRequest);
+VECTRON_DEFINE_CODEC(ContentHash);
 
 }  // namespace vectron::rpc

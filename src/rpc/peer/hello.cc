@@ -15,21 +15,22 @@ namespace wire {
 template <>
 struct Schema<ProcessHello> {
   using H = ProcessHello;
-  static constexpr auto kFields =
-      FieldsOf<H>(&H::store, &H::version, &H::node, &H::cluster_id, &H::founders,
-                  &H::founder_stores, &H::placement_addresses, &H::roles, &H::founder_roles,
-                  &H::instance, &H::protocol, &H::address, &H::retired_addresses);
+  static constexpr auto kFields = FieldsOf<H>(
+      &H::store, &H::version, &H::node, &H::cluster_id, &H::founders, &H::initial_member_stores,
+      &H::placement_addresses, &H::roles, &H::initial_member_roles, &H::instance, &H::protocol,
+      &H::address, &H::retired_addresses);
 };
 
 }  // namespace wire
 
-VECTRON_TRAVELS(ProcessHello);
+VECTRON_DEFINE_CODEC(ProcessHello);
 
 HelloService::HelloService(ProcessHello hello, const IdentityService* identity,
                            const PeerDirectory* directory)
     : ValueService("vectron.internal.Hello"), hello_(std::move(hello)) {
-  AddCall<Nothing, ProcessHello>(
-      "Hello", [this, identity, directory](ValueCall<Nothing, ProcessHello>* call, Nothing) {
+  AddCall<EmptyRequest, ProcessHello>(
+      "Hello",
+      [this, identity, directory](ValueCall<EmptyRequest, ProcessHello>* call, EmptyRequest) {
         ProcessHello now;
         {
           MutexLock lock(mutex_);
@@ -59,12 +60,12 @@ Status HelloService::CheckCaller(const std::string& cluster_id) const {
                                hello_.cluster_id, absl::CHexEscape(cluster_id)));
 }
 
-void AskHello(PeerChannels* channels, const std::string& address, Deadline deadline,
-              Callback<ProcessHello> done, const ExpectedPeer& expected) {
+void FetchHello(PeerChannels* channels, const std::string& address, Deadline deadline,
+                Callback<ProcessHello> done, const ExpectedPeer& expected) {
   const auto channel = channels->To(address, expected);
   if (!channel.ok()) return done(channel.status());
   channels->Call(channel->get(), {.method = "/vectron.internal.Hello/Hello", .deadline = deadline},
-                 Nothing(), std::move(done));
+                 EmptyRequest(), std::move(done));
 }
 
 }  // namespace vectron::rpc

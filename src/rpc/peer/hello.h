@@ -25,12 +25,12 @@ struct ProcessHello {
   // The initial members of the cluster: their internal addresses as configured on this node and,
   // after bootstrap, their store ids in the same order.
   std::vector<std::string> founders;
-  std::vector<StoreId> founder_stores;
+  std::vector<StoreId> initial_member_stores;
   // Addresses of the placement group's members, if known.
   std::vector<std::string> placement_addresses;
   // The roles of this node, and those of the initial members in the order above.
   Roles roles;
-  std::vector<Roles> founder_roles;
+  std::vector<Roles> initial_member_roles;
   // Random for each process start. Distinguishes two processes with the same store id.
   uint64_t instance = 0;
   // The node's kPeerProtocol, or 1 if it did not send the field.
@@ -65,7 +65,7 @@ class HelloService final : public ValueService {
 
 // Fetches the ProcessHello of the node at `address`. Errors: INVALID_ARGUMENT (malformed address),
 // UNAVAILABLE, DEADLINE_EXCEEDED.
-void AskHello(PeerChannels* channels, const std::string& address, Deadline deadline,
-              Callback<ProcessHello> done, const ExpectedPeer& expected = {});
+void FetchHello(PeerChannels* channels, const std::string& address, Deadline deadline,
+                Callback<ProcessHello> done, const ExpectedPeer& expected = {});
 
 }  // namespace vectron::rpc

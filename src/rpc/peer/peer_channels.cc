@@ -15,31 +15,32 @@ namespace {
 constexpr size_t kLargeBytes = 64 << 10;
 // The server's timeout is shortened by up to this margin, so that its more specific error arrives
 // before the local deadline.
-constexpr std::chrono::milliseconds kAnswerTimeMax{50};
+constexpr std::chrono::milliseconds kResponseMarginMax{50};
 
 int ThreadCount(int asked) { return asked > 0 ? asked : std::max(1, UsableCores() / 4); }
 
-Status UnknownOutcome(std::string_view why) {
-  return MakeError(Reason::kOutcomeUnknown, fmt::format("the answer to a change is lost: {}", why));
+Status UnknownOutcome(std::string_view cause) {
+  return MakeError(Reason::kOutcomeUnknown,
+                   fmt::format("the answer to a change is lost: {}", cause));
 }
 
 // Converts a call's outcome to a Status. Preserves the reason and details of a server error.
 Status ToStatus(const CallEnd& end, const PeerCallOptions& options) {
   Status status = FromGrpcStatus(end.status);
   if (status.ok() || ReasonOf(status) != Reason::kNone) return status;
-  const std::string& why = end.status.error_message();
+  const std::string& cause = end.status.error_message();
   if (options.is_change) {
-    return end.maybe_served ? UnknownOutcome(why) : MakeError(Reason::kUnavailable, why);
+    return end.maybe_served ? UnknownOutcome(cause) : MakeError(Reason::kUnavailable, cause);
   }
   switch (end.status.error_code()) {
     case grpc::StatusCode::DEADLINE_EXCEEDED:
-      return MakeError(Reason::kDeadlineExceeded, why);
+      return MakeError(Reason::kDeadlineExceeded, cause);
     case grpc::StatusCode::CANCELLED:
-      return MakeError(Reason::kCancelled, why);
+      return MakeError(Reason::kCancelled, cause);
     case grpc::StatusCode::RESOURCE_EXHAUSTED:
-      return MakeError(Reason::kResponseTooLarge, why);
+      return MakeError(Reason::kResponseTooLarge, cause);
     default:
-      return MakeError(Reason::kUnavailable, why);
+      return MakeError(Reason::kUnavailable, cause);
   }
 }
 
@@ -56,13 +57,13 @@ StatusOr<std::unique_ptr<PeerChannels>> PeerChannels::Start(const Options& optio
 
 PeerChannels::PeerChannels(const Options& options)
     : options_(options),
-      large_({.name = "peers-large", .thread_count = ThreadCount(options.thread_count)}) {}
+      decode_pool_({.name = "peers-large", .thread_count = ThreadCount(options.thread_count)}) {}
 
 PeerChannels::~PeerChannels() { Stop(); }
 
 void PeerChannels::Stop() {
   for (const auto& loop : loops_) loop->Stop();
-  large_.Stop();
+  decode_pool_.Stop();
 }
 
 void PeerChannels::SetCluster(std::string cluster_id) {
@@ -110,7 +111,7 @@ void PeerChannels::CallBytes(ClientChannel* channel, const PeerCallOptions& opti
                             /*maybe_served=*/false},
                            options));
     }
-    call.timeout = left - std::min<Duration>(left / 10, kAnswerTimeMax);
+    call.timeout = left - std::min<Duration>(left / 10, kResponseMarginMax);
   }
   channel->Start(std::make_shared<UnaryClientCall>(
       call, std::move(request),
@@ -120,13 +121,13 @@ void PeerChannels::CallBytes(ClientChannel* channel, const PeerCallOptions& opti
         // If the pool's queue is full, run the callback inline instead of failing.
         auto shared = std::make_shared<std::pair<Callback<std::string>, std::string>>(
             std::move(done), std::move(response));
-        const auto tell = [shared] { shared->first(std::move(shared->second)); };
-        if (!large_.TrySubmit(tell)) tell();
+        const auto deliver = [shared] { shared->first(std::move(shared->second)); };
+        if (!decode_pool_.TrySubmit(deliver)) deliver();
       }));
 }
 
-Status PeerChannels::Garbled(const Status& why, const PeerCallOptions& options) {
-  const std::string_view message(why.message().data(), why.message().size());
+Status PeerChannels::DecodeFailure(const Status& cause, const PeerCallOptions& options) {
+  const std::string_view message(cause.message().data(), cause.message().size());
   if (options.is_change) return UnknownOutcome(message);
   return Internal(fmt::format("another process answered what is not understood: {}", message));
 }

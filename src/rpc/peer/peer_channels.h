@@ -85,20 +85,20 @@ class PeerChannels {
     return [done = std::move(done), options](StatusOr<std::string> bytes) mutable {
       if (!bytes.ok()) return done(bytes.status());
       StatusOr<Response> response = Decode<Response>(*bytes);
-      done(response.ok() ? std::move(response) : Garbled(response.status(), options));
+      done(response.ok() ? std::move(response) : DecodeFailure(response.status(), options));
     };
   }
 
  private:
   explicit PeerChannels(const Options& options);
 
-  static Status Garbled(const Status& why, const PeerCallOptions& options);
+  static Status DecodeFailure(const Status& cause, const PeerCallOptions& options);
 
   const Options options_;
   std::string cluster_id_;  // Written before `has_cluster_` is set.
   std::atomic<bool> has_cluster_{false};
   // Decodes large responses so that they do not delay small ones.
-  ThreadPool large_;
+  ThreadPool decode_pool_;
   std::vector<std::unique_ptr<ClientLoop>> loops_;
   std::atomic<size_t> next_loop_{0};
 

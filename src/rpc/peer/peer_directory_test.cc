@@ -27,7 +27,7 @@ class PeerDirectoryTest : public ::testing::Test {
   PeerDirectory directory_;
 };
 
-TEST_F(PeerDirectoryTest, WhereAProcessWasFoundCountsUntilTheMapHasNews) {
+TEST_F(PeerDirectoryTest, RelocationLastsUntilMapAddressChanges) {
   const uint64_t version = directory_.version();
   EXPECT_TRUE(directory_.Relocate(kNode, kStore, "found"));
   EXPECT_FALSE(directory_.Relocate(kNode, kStore, "found"));
@@ -42,7 +42,7 @@ TEST_F(PeerDirectoryTest, WhereAProcessWasFoundCountsUntilTheMapHasNews) {
   EXPECT_EQ(Address(), "old") << "it moved back";
 }
 
-TEST_F(PeerDirectoryTest, ARetiredAddressStaysHiddenUntilTheNodeConfirmsIt) {
+TEST_F(PeerDirectoryTest, RetiredAddressStaysHiddenUntilNodeConfirmsIt) {
   directory_.Retire({{kNode, "old"}});
   directory_.Update({At("old")});
   EXPECT_EQ(Address(), "");
@@ -50,7 +50,7 @@ TEST_F(PeerDirectoryTest, ARetiredAddressStaysHiddenUntilTheNodeConfirmsIt) {
   EXPECT_EQ(Address(), "old");
 }
 
-TEST_F(PeerDirectoryTest, ARetiredAddressIsForgottenOnceTheMapReplacesIt) {
+TEST_F(PeerDirectoryTest, RetiredAddressIsDroppedWhenMapReplacesIt) {
   directory_.Retire({{kNode, "old"}});
   directory_.Relocate(kNode, kStore, "new");
   EXPECT_EQ(Address(), "new");
@@ -59,7 +59,7 @@ TEST_F(PeerDirectoryTest, ARetiredAddressIsForgottenOnceTheMapReplacesIt) {
   EXPECT_TRUE(directory_.Retired().empty());
 }
 
-TEST_F(PeerDirectoryTest, AnotherStoreIsNotThatNode) {
+TEST_F(PeerDirectoryTest, RelocateIgnoresUnknownNodeOrStore) {
   EXPECT_FALSE(directory_.Relocate(kNode, StoreId(8), "found"));
   EXPECT_FALSE(directory_.Relocate(NodeId(3), kStore, "found"));
   EXPECT_EQ(Address(), "old");

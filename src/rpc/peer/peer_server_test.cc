@@ -12,15 +12,15 @@ namespace {
 using std::chrono::seconds;
 using vectron::testing::AnyValue;
 
-TEST(PeerServerTest, AProcessSaysWhoItIsFromItsFirstMoment) {
+TEST(PeerServerTest, ServesHelloBeforeRolesAreAttached) {
   auto hello = AnyValue<ProcessHello>(1);
   const auto server = PeerServer::Start({.listen = "127.0.0.1:0"}, hello);
   ASSERT_TRUE(server.ok()) << server.status();
-  const auto channels = PeerChannels::Start(vectron::testing::PatientChannels());
+  const auto channels = PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
   ASSERT_TRUE(channels.ok()) << channels.status();
   const auto ask = [&](const std::string& address) {
     return SyncCall<ProcessHello>([&](auto done) {
-      AskHello(channels->get(), address, SystemClock().Now() + seconds(20), std::move(done));
+      FetchHello(channels->get(), address, SystemClock().Now() + seconds(20), std::move(done));
     });
   };
   EXPECT_EQ(*ask((*server)->address()), hello);
@@ -31,7 +31,7 @@ TEST(PeerServerTest, AProcessSaysWhoItIsFromItsFirstMoment) {
   EXPECT_EQ(ReasonOf(ask("nowhere").status()), Reason::kInvalidArgument);
 }
 
-TEST(PeerServerTest, AnAddressThatIsTakenIsNamed) {
+TEST(PeerServerTest, ListenErrorNamesAddress) {
   const auto first = PeerServer::Start({.listen = "127.0.0.1:0"}, {});
   ASSERT_TRUE(first.ok());
   const auto second = PeerServer::Start({.listen = (*first)->address()}, {});

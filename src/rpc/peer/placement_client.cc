@@ -48,46 +48,47 @@ struct PlacementClient::Member {
 template <typename Response>
 class PlacementClient::Request : public std::enable_shared_from_this<Request<Response>> {
  public:
-  using Ask = std::function<void(PlacementApi&, Callback<Response>)>;
+  using Invoke = std::function<void(PlacementApi&, Callback<Response>)>;
 
-  Request(PlacementClient* client, Kind kind, Deadline deadline, Ask ask, Callback<Response> done)
+  Request(PlacementClient* client, Kind kind, Deadline deadline, Invoke invoke_api,
+          Callback<Response> done)
       : client_(*client),
         kind_(kind),
         deadline_(deadline),
-        ask_(std::move(ask)),
-        answer_(std::move(done)) {}
+        invoke_api_(std::move(invoke_api)),
+        responder_(std::move(done)) {}
 
   // Sends the request to the next member that has not been tried in this round.
-  void AskNext() {
+  void TryNextMember() {
     std::shared_ptr<const Members> members;
     const Member* member = nullptr;
     int attempt = 0;
     {
       MutexLock lock(mutex_);
-      if (!answer_.pending()) return;
+      if (!responder_.pending()) return;
       if (members_ == nullptr) {
         members_ = client_.CurrentMembers();
-        asked_.clear();
+        tried_.clear();
       }
       members = members_;
       member = Choose();
       if (member != nullptr) {
-        asked_.push_back(member);
-        ++under_way_;
+        tried_.push_back(member);
+        ++in_flight_;
         attempt = ++attempt_count_;
-      } else if (under_way_ > 0) {
+      } else if (in_flight_ > 0) {
         return;
       }
     }
-    if (member == nullptr) return BeginAgain();
+    if (member == nullptr) return ScheduleNextRound();
     if (kind_ == Kind::kRead) HedgeLater(attempt);
     Callback<Response> done = [self = this->shared_from_this(), members,
                                member](StatusOr<Response> response) {
-      self->OnAnswer(*member, std::move(response));
+      self->OnResponse(*member, std::move(response));
     };
-    if (member->stub != nullptr) return ask_(*member->stub, std::move(done));
+    if (member->stub != nullptr) return invoke_api_(*member->stub, std::move(done));
     const auto local = client_.local_.Enter();
-    if (local) return ask_(*local, std::move(done));
+    if (local) return invoke_api_(*local, std::move(done));
     done(MakeError(Reason::kUnavailable, "placement has left this process"));
   }
 
@@ -96,7 +97,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
   const Member* Choose() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     const Member* next = nullptr;
     for (const Member& member : *members_) {
-      if (std::find(asked_.begin(), asked_.end(), &member) != asked_.end()) continue;
+      if (std::find(tried_.begin(), tried_.end(), &member) != tried_.end()) continue;
       if (leader_.has_value() && member.node == leader_) return &member;
       if (next == nullptr) next = &member;
     }
@@ -112,20 +113,20 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
                                    MutexLock lock(self->mutex_);
                                    if (self->attempt_count_ != attempt) return;
                                  }
-                                 self->AskNext();
+                                 self->TryNextMember();
                                });
   }
 
-  void OnAnswer(const Member& member, StatusOr<Response> response) {
-    const bool goes_on = !response.ok() && IsTransient(response.status());
+  void OnResponse(const Member& member, StatusOr<Response> response) {
+    const bool should_retry = !response.ok() && IsTransient(response.status());
     // An error after the deadline is less informative than the previous one.
     const bool is_late = SystemClock().Now() >= deadline_;
     {
       MutexLock lock(mutex_);
-      --under_way_;
-      if (goes_on && kind_ != Kind::kWatch)
+      --in_flight_;
+      if (should_retry && kind_ != Kind::kWatch)
         window_.RecordFailure(response.status(), SystemClock().Now());
-      if (goes_on && (!is_late || failure_.ok())) {
+      if (should_retry && (!is_late || failure_.ok())) {
         // A seed may not be a member, so its error is less informative.
         if (failure_.ok() || member.node.has_value()) {
           failure_ = response.status();
@@ -133,24 +134,24 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
         leader_ = LeaderHint(response.status());
       }
     }
-    if (goes_on) return AskNext();
+    if (should_retry) return TryNextMember();
     // A successful watch does not prove that the member is up to date.
     if (response.ok() && kind_ != Kind::kWatch) client_.Prefer(member);
     Finish(std::move(response));
   }
 
   void Finish(StatusOr<Response> response) {
-    std::optional<Answer<Response>> answer;
+    std::optional<Responder<Response>> responder;
     {
       MutexLock lock(mutex_);
-      if (!answer_.pending()) return;
-      answer.emplace(std::move(answer_));
+      if (!responder_.pending()) return;
+      responder.emplace(std::move(responder_));
     }
-    (*answer)(std::move(response));
+    (*responder)(std::move(response));
   }
 
   // Starts another round after a delay, once every member has failed.
-  void BeginAgain() {
+  void ScheduleNextRound() {
     Status failure;
     bool is_exhausted = false;
     {
@@ -171,20 +172,20 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
         failure = MakeError(Reason::kUnavailable, "no member of placement is known");
       return Finish(std::move(failure));
     }
-    client_.channels_.RunAfter(delay, [self = this->shared_from_this()] { self->AskNext(); });
+    client_.channels_.RunAfter(delay, [self = this->shared_from_this()] { self->TryNextMember(); });
   }
 
   PlacementClient& client_;
   const Kind kind_;
   const Deadline deadline_;
-  const Ask ask_;
+  const Invoke invoke_api_;
 
   Mutex mutex_;
-  Answer<Response> answer_ ABSL_GUARDED_BY(mutex_);
+  Responder<Response> responder_ ABSL_GUARDED_BY(mutex_);
   // The members for the current round.
   std::shared_ptr<const Members> members_ ABSL_GUARDED_BY(mutex_);
-  std::vector<const Member*> asked_ ABSL_GUARDED_BY(mutex_);
-  int under_way_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::vector<const Member*> tried_ ABSL_GUARDED_BY(mutex_);
+  int in_flight_ ABSL_GUARDED_BY(mutex_) = 0;
   int attempt_count_ ABSL_GUARDED_BY(mutex_) = 0;
   Status failure_ ABSL_GUARDED_BY(mutex_);  // The most recent error.
   RetryWindow window_ ABSL_GUARDED_BY(mutex_);
@@ -220,10 +221,10 @@ void PlacementClient::SetLocal(NodeId self, PlacementApi* placement) {
   local_.Set(placement);
 }
 
-void PlacementClient::SetLastMap(ClusterMapPtr map) {
+void PlacementClient::SetCachedMap(ClusterMapPtr map) {
   OnMap(map);
   MutexLock lock(mutex_);
-  last_map_ = std::move(map);
+  cached_map_ = std::move(map);
 }
 
 ClusterMapPtr PlacementClient::Map() {
@@ -231,7 +232,7 @@ ClusterMapPtr PlacementClient::Map() {
   return map_;
 }
 
-Callback<ClusterMapPtr> PlacementClient::Reading(Callback<ClusterMapPtr> done) {
+Callback<ClusterMapPtr> PlacementClient::ObserveMap(Callback<ClusterMapPtr> done) {
   return [this, done = std::move(done)](StatusOr<ClusterMapPtr> map) mutable {
     if (map.ok() && *map != nullptr) OnMap(*map);
     done(std::move(map));
@@ -240,7 +241,7 @@ Callback<ClusterMapPtr> PlacementClient::Reading(Callback<ClusterMapPtr> done) {
 
 void PlacementClient::OnMap(const ClusterMapPtr& map) {
   MutexLock lock(mutex_);
-  last_map_ = nullptr;
+  cached_map_ = nullptr;
   if (map->version <= (map_ == nullptr ? 0 : map_->version)) return;
   map_ = map;
   nodes_.clear();
@@ -314,18 +315,18 @@ void PlacementClient::Prefer(const Member& member) {
 
 template <typename Response>
 void PlacementClient::Start(Kind kind, Deadline deadline,
-                            std::function<void(PlacementApi&, Callback<Response>)> ask,
+                            std::function<void(PlacementApi&, Callback<Response>)> invoke_api,
                             Callback<Response> done) {
-  std::make_shared<Request<Response>>(this, kind, deadline, std::move(ask), std::move(done))
-      ->AskNext();
+  std::make_shared<Request<Response>>(this, kind, deadline, std::move(invoke_api), std::move(done))
+      ->TryNextMember();
 }
 
 void PlacementClient::CreateCollection(CollectionSettings settings, Deadline deadline,
                                        Callback<CollectionInfo> done) {
   Start<CollectionInfo>(
       Kind::kChange, deadline,
-      [settings = std::move(settings), deadline](PlacementApi& api, auto answer) {
-        api.CreateCollection(settings, deadline, std::move(answer));
+      [settings = std::move(settings), deadline](PlacementApi& api, auto responder) {
+        api.CreateCollection(settings, deadline, std::move(responder));
       },
       std::move(done));
 }
@@ -333,8 +334,8 @@ void PlacementClient::CreateCollection(CollectionSettings settings, Deadline dea
 void PlacementClient::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
   Start<bool>(
       Kind::kChange, deadline,
-      [name = std::move(name), deadline](PlacementApi& api, auto answer) {
-        api.DropCollection(name, deadline, std::move(answer));
+      [name = std::move(name), deadline](PlacementApi& api, auto responder) {
+        api.DropCollection(name, deadline, std::move(responder));
       },
       std::move(done));
 }
@@ -342,8 +343,8 @@ void PlacementClient::DropCollection(std::string name, Deadline deadline, Callba
 void PlacementClient::GetMap(Deadline deadline, Callback<ClusterMapPtr> done) {
   Start<ClusterMapPtr>(
       Kind::kRead, deadline,
-      [deadline](PlacementApi& api, auto answer) { api.GetMap(deadline, std::move(answer)); },
-      Reading(std::move(done)));
+      [deadline](PlacementApi& api, auto responder) { api.GetMap(deadline, std::move(responder)); },
+      ObserveMap(std::move(done)));
 }
 
 void PlacementClient::WatchMap(uint64_t known_version, Deadline deadline,
@@ -351,23 +352,23 @@ void PlacementClient::WatchMap(uint64_t known_version, Deadline deadline,
   ClusterMapPtr last;
   {
     MutexLock lock(mutex_);
-    last = last_map_;
+    last = cached_map_;
   }
   if (last != nullptr && last->version > known_version) return done(std::move(last));
   Start<ClusterMapPtr>(
       Kind::kWatch, deadline,
-      [known_version, deadline](PlacementApi& api, auto answer) {
-        api.WatchMap(known_version, deadline, std::move(answer));
+      [known_version, deadline](PlacementApi& api, auto responder) {
+        api.WatchMap(known_version, deadline, std::move(responder));
       },
-      Reading(std::move(done)));
+      ObserveMap(std::move(done)));
 }
 
 void PlacementClient::ChangeCluster(ClusterChange change, Deadline deadline,
                                     Callback<uint64_t> done) {
   Start<uint64_t>(
       Kind::kChange, deadline,
-      [change = std::move(change), deadline](PlacementApi& api, auto answer) {
-        api.ChangeCluster(change, deadline, std::move(answer));
+      [change = std::move(change), deadline](PlacementApi& api, auto responder) {
+        api.ChangeCluster(change, deadline, std::move(responder));
       },
       std::move(done));
 }
@@ -376,8 +377,8 @@ void PlacementClient::Register(RegisterRequest request, Deadline deadline,
                                Callback<RegisterResponse> done) {
   Start<RegisterResponse>(
       Kind::kRead, deadline,
-      [request = std::move(request), deadline](PlacementApi& api, auto answer) {
-        api.Register(request, deadline, std::move(answer));
+      [request = std::move(request), deadline](PlacementApi& api, auto responder) {
+        api.Register(request, deadline, std::move(responder));
       },
       std::move(done));
 }
@@ -385,8 +386,8 @@ void PlacementClient::Register(RegisterRequest request, Deadline deadline,
 void PlacementClient::Heartbeat(HeartbeatRequest request, Callback<HeartbeatResponse> done) {
   Start<HeartbeatResponse>(
       Kind::kRead, SystemClock().Now() + kHeartbeatTime,
-      [request = std::move(request)](PlacementApi& api, auto answer) {
-        api.Heartbeat(request, std::move(answer));
+      [request = std::move(request)](PlacementApi& api, auto responder) {
+        api.Heartbeat(request, std::move(responder));
       },
       std::move(done));
 }
@@ -394,7 +395,9 @@ void PlacementClient::Heartbeat(HeartbeatRequest request, Callback<HeartbeatResp
 void PlacementClient::GetStatus(Deadline deadline, Callback<ClusterStatus> done) {
   Start<ClusterStatus>(
       Kind::kRead, deadline,
-      [deadline](PlacementApi& api, auto answer) { api.GetStatus(deadline, std::move(answer)); },
+      [deadline](PlacementApi& api, auto responder) {
+        api.GetStatus(deadline, std::move(responder));
+      },
       std::move(done));
 }
 

@@ -45,7 +45,7 @@ class PlacementClient final : public PlacementApi {
   void SetLocal(NodeId self, PlacementApi* placement);
 
   // Sets a cached map, which WatchMap returns to callers without a map until a member responds.
-  void SetLastMap(ClusterMapPtr map);
+  void SetCachedMap(ClusterMapPtr map);
   // Returns the newest map seen so far, or null if there is none.
   ClusterMapPtr Map();
 
@@ -73,8 +73,9 @@ class PlacementClient final : public PlacementApi {
 
   template <typename Response>
   void Start(Kind kind, Deadline deadline,
-             std::function<void(PlacementApi&, Callback<Response>)> ask, Callback<Response> done);
-  Callback<ClusterMapPtr> Reading(Callback<ClusterMapPtr> done);
+             std::function<void(PlacementApi&, Callback<Response>)> invoke_api,
+             Callback<Response> done);
+  Callback<ClusterMapPtr> ObserveMap(Callback<ClusterMapPtr> done);
   void OnMap(const ClusterMapPtr& map);
   void Prefer(const Member& member);
 
@@ -91,7 +92,7 @@ class PlacementClient final : public PlacementApi {
   Mutex mutex_;
   std::vector<std::string> addresses_ ABSL_GUARDED_BY(mutex_);
   std::optional<NodeId> self_ ABSL_GUARDED_BY(mutex_);  // Set if this node is a member.
-  ClusterMapPtr last_map_ ABSL_GUARDED_BY(mutex_);      // Null if there is no cached map.
+  ClusterMapPtr cached_map_ ABSL_GUARDED_BY(mutex_);    // Null if there is no cached map.
   ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
   std::vector<NodeId> nodes_ ABSL_GUARDED_BY(mutex_);  // The members according to the map.
   std::shared_ptr<const Members> members_ ABSL_GUARDED_BY(mutex_);

@@ -29,53 +29,53 @@ class FakePlacement final : public PlacementApi {
  public:
   void CreateCollection(CollectionSettings settings, Deadline,
                         Callback<CollectionInfo> done) override {
-    Answer(settings, info, std::move(done));
+    Respond(settings, info, std::move(done));
   }
   void DropCollection(std::string name, Deadline, Callback<bool> done) override {
-    Answer(name, true, std::move(done));
+    Respond(name, true, std::move(done));
   }
-  void GetMap(Deadline, Callback<ClusterMapPtr> done) override { Answer(0, map, std::move(done)); }
+  void GetMap(Deadline, Callback<ClusterMapPtr> done) override { Respond(0, map, std::move(done)); }
   void WatchMap(uint64_t known_version, Deadline, Callback<ClusterMapPtr> done) override {
-    Answer(known_version, map, std::move(done));
+    Respond(known_version, map, std::move(done));
   }
   void ChangeCluster(ClusterChange change, Deadline, Callback<uint64_t> done) override {
-    Answer(change, uint64_t{7}, std::move(done));
+    Respond(change, uint64_t{7}, std::move(done));
   }
   void Register(RegisterRequest request, Deadline, Callback<RegisterResponse> done) override {
-    Answer(request, registered, std::move(done));
+    Respond(request, registered, std::move(done));
   }
   void Heartbeat(HeartbeatRequest request, Callback<HeartbeatResponse> done) override {
-    Answer(request, heartbeat, std::move(done));
+    Respond(request, heartbeat, std::move(done));
   }
   void GetStatus(Deadline, Callback<ClusterStatus> done) override {
-    Answer(0, status, std::move(done));
+    Respond(0, status, std::move(done));
   }
 
   void Fail(const Status& error) {
     MutexLock lock(mutex_);
     error_ = error;
   }
-  void FallSilent() {
+  void Stall() {
     MutexLock lock(mutex_);
-    is_silent_ = true;
+    is_stalled_ = true;
   }
-  void Speak() {
+  void Unstall() {
     std::vector<std::function<void()>> waiting;
     {
       MutexLock lock(mutex_);
-      is_silent_ = false;
+      is_stalled_ = false;
       std::swap(waiting, waiting_);
     }
-    for (const auto& answer : waiting) answer();
+    for (const auto& respond : waiting) respond();
   }
   int call_count() {
     MutexLock lock(mutex_);
     return call_count_;
   }
   template <typename Request>
-  bool WasAsked(const Request& request) {
+  bool LastRequestIs(const Request& request) {
     MutexLock lock(mutex_);
-    return asked_ == Encode(request);
+    return last_request_ == Encode(request);
   }
 
   const CollectionInfo info = AnyValue<CollectionInfo>(1);
@@ -86,13 +86,13 @@ class FakePlacement final : public PlacementApi {
 
  private:
   template <typename Request, typename Response>
-  void Answer(const Request& request, const Response& response, Callback<Response> done) {
+  void Respond(const Request& request, const Response& response, Callback<Response> done) {
     Status error;
     {
       MutexLock lock(mutex_);
       ++call_count_;
-      if constexpr (!std::is_same_v<Request, int>) asked_ = Encode(request);
-      if (is_silent_) {
+      if constexpr (!std::is_same_v<Request, int>) last_request_ = Encode(request);
+      if (is_stalled_) {
         auto shared = std::make_shared<Callback<Response>>(std::move(done));
         waiting_.push_back([shared, response] { (*shared)(response); });
         return;
@@ -104,9 +104,9 @@ class FakePlacement final : public PlacementApi {
 
   Mutex mutex_;
   Status error_ ABSL_GUARDED_BY(mutex_);
-  bool is_silent_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_stalled_ ABSL_GUARDED_BY(mutex_) = false;
   int call_count_ ABSL_GUARDED_BY(mutex_) = 0;
-  std::string asked_ ABSL_GUARDED_BY(mutex_);
+  std::string last_request_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::function<void()>> waiting_ ABSL_GUARDED_BY(mutex_);
 };
 
@@ -132,13 +132,13 @@ class PlacementClientTest : public ::testing::Test {
       map->placement.replicas.push_back({ReplicaId(i), NodeId(i)});
     }
     for (Process& process : processes_) process.placement.map = map;
-    channels_ = *PeerChannels::Start(vectron::testing::PatientChannels());
+    channels_ = *PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
     MakeClient({At(1).server->address()});
   }
   void TearDown() override {
     channels_->Stop();
     // Release withheld responses, because server shutdown waits for in-flight calls.
-    for (Process& process : processes_) process.placement.Speak();
+    for (Process& process : processes_) process.placement.Unstall();
   }
 
   void MakeClient(std::vector<std::string> addresses) {
@@ -164,14 +164,14 @@ class PlacementClientTest : public ::testing::Test {
   std::unique_ptr<PlacementClient> client_;
 };
 
-TEST_F(PlacementClientTest, EveryCallArrivesWhole) {
+TEST_F(PlacementClientTest, EveryMethodRoundTrips) {
   FakePlacement& there = At(1).placement;
   const auto check = [&](const auto& request, const auto& expected, auto call) {
     using Response = std::decay_t<decltype(expected)>;
     const StatusOr<Response> response = SyncCall<Response>(call);
     ASSERT_TRUE(response.ok()) << response.status();
     EXPECT_TRUE(Same(*response, expected));
-    EXPECT_TRUE(there.WasAsked(request));
+    EXPECT_TRUE(there.LastRequestIs(request));
   };
   const auto config = AnyValue<CollectionSettings>(11);
   check(config, there.info,
@@ -193,7 +193,7 @@ TEST_F(PlacementClientTest, EveryCallArrivesWhole) {
         [&](auto done) { client_->GetStatus(kNoDeadline, std::move(done)); });
 }
 
-TEST_F(PlacementClientTest, GoesWhereALeaderIsSaidToBe) {
+TEST_F(PlacementClientTest, FollowsLeaderHint) {
   ASSERT_TRUE(GetMap().ok());  // Learn the members.
   for (const uint64_t node : {1, 2}) {
     At(node).placement.Fail(NotLeader(kPlacementGroup, NodeId(3)));
@@ -207,7 +207,7 @@ TEST_F(PlacementClientTest, GoesWhereALeaderIsSaidToBe) {
 }
 
 // A member that returns a map is not necessarily receiving newer ones.
-TEST_F(PlacementClientTest, AnsweringAWatchMakesNobodyTheFirstToAsk) {
+TEST_F(PlacementClientTest, WatchDoesNotChangePreferredMember) {
   ASSERT_TRUE(GetMap().ok());
   At(1).placement.Fail(NotLeader(kPlacementGroup, NodeId(2)));
   ASSERT_TRUE(Drop().ok());
@@ -222,7 +222,7 @@ TEST_F(PlacementClientTest, AnsweringAWatchMakesNobodyTheFirstToAsk) {
   EXPECT_EQ(At(3).placement.call_count(), calls);
 }
 
-TEST_F(PlacementClientTest, AsksAnotherWhenOneIsGoneOrHasNothingToSay) {
+TEST_F(PlacementClientTest, FailsOverWhenMemberIsDownOrDetached) {
   ASSERT_TRUE(GetMap().ok());
   At(1).server.reset();
   At(2).service.Attach(nullptr);
@@ -230,22 +230,22 @@ TEST_F(PlacementClientTest, AsksAnotherWhenOneIsGoneOrHasNothingToSay) {
   EXPECT_EQ(At(3).placement.call_count(), 1);
 }
 
-TEST_F(PlacementClientTest, AReadIsAskedOfAnotherWhenOneIsSilent) {
+TEST_F(PlacementClientTest, HedgesReadWhenMemberIsUnresponsive) {
   ASSERT_TRUE(GetMap().ok());
-  At(1).placement.FallSilent();
-  At(2).placement.FallSilent();
+  At(1).placement.Stall();
+  At(2).placement.Stall();
   EXPECT_TRUE(GetMap().ok());
   EXPECT_EQ(At(3).placement.call_count(), 1);
 }
 
-TEST_F(PlacementClientTest, AChangeWhoseOutcomeIsUnknownIsNotMadeAgain) {
+TEST_F(PlacementClientTest, DoesNotRetryChangeWithUnknownOutcome) {
   ASSERT_TRUE(GetMap().ok());
-  At(1).placement.FallSilent();
+  At(1).placement.Stall();
   EXPECT_EQ(ReasonOf(Drop(milliseconds(50)).status()), Reason::kOutcomeUnknown);
   EXPECT_EQ(At(2).placement.call_count() + At(3).placement.call_count(), 0);
 }
 
-TEST_F(PlacementClientTest, WaitsForALeaderUntilTheDeadline) {
+TEST_F(PlacementClientTest, WaitsForLeaderUntilDeadline) {
   ASSERT_TRUE(GetMap().ok());
   for (Process& process : processes_) {
     process.placement.Fail(NotLeader(kPlacementGroup, std::nullopt));
@@ -261,12 +261,12 @@ TEST_F(PlacementClientTest, WaitsForALeaderUntilTheDeadline) {
   election.Join();
 }
 
-TEST_F(PlacementClientTest, ErrorsOfTheRequestAreAnswers) {
+TEST_F(PlacementClientTest, ReturnsNonRetryableErrors) {
   At(1).placement.Fail(MakeError(Reason::kCollectionExists, "it exists"));
   EXPECT_EQ(ReasonOf(Drop().status()), Reason::kCollectionExists);
 }
 
-TEST_F(PlacementClientTest, AsksTheMemberOfItsOwnProcessFirst) {
+TEST_F(PlacementClientTest, TriesLocalMemberFirst) {
   FakePlacement local;
   MakeClient({});
   EXPECT_EQ(ReasonOf(GetMap(milliseconds(5)).status()), Reason::kUnavailable);
@@ -279,7 +279,7 @@ TEST_F(PlacementClientTest, AsksTheMemberOfItsOwnProcessFirst) {
 }
 
 // Simulates a restart at a new address, before the node has a map.
-TEST_F(PlacementClientTest, AsksWhoeverIsWhereItsOwnProcessWas) {
+TEST_F(PlacementClientTest, TriesSeedAtOwnFormerAddress) {
   FakePlacement local;
   local.Fail(NotLeader(kPlacementGroup, NodeId(2)));
   MakeClient({At(2).server->address()});
@@ -291,7 +291,7 @@ TEST_F(PlacementClientTest, AsksWhoeverIsWhereItsOwnProcessWas) {
   EXPECT_TRUE(GetMap().ok());
 }
 
-TEST_F(PlacementClientTest, WhatWaitsIsAnsweredWhenTheProcessStops) {
+TEST_F(PlacementClientTest, PendingCallFailsOnShutdown) {
   At(1).placement.Fail(NotLeader(kPlacementGroup, std::nullopt));
   Thread stopper("stopper", ThreadPriority::kNormal, [&] {
     while (At(1).placement.call_count() == 0) SleepUntil(In(milliseconds(1)));

@@ -4,10 +4,10 @@
 
 namespace vectron::rpc {
 
-template <typename Request, typename Response, typename Ask>
-void PlacementService::Add(std::string_view name, Ask ask) {
+template <typename Request, typename Response, typename Invoke>
+void PlacementService::Add(std::string_view name, Invoke invoke_api) {
   using Call = ValueCall<Request, Response>;
-  AddCall<Request, Response>(name, [this, ask](Call* call, Request request) {
+  AddCall<Request, Response>(name, [this, invoke_api](Call* call, Request request) {
     const Status admitted = hello_.CheckCaller(call->cluster_id());
     if (!admitted.ok()) return call->Finish(admitted);
     const auto placement = placement_.Enter();
@@ -15,8 +15,8 @@ void PlacementService::Add(std::string_view name, Ask ask) {
       return call->Finish(
           MakeError(Reason::kUnavailable, "the contacted node is not a placement member"));
     }
-    ask(*placement, std::move(request), call->deadline(),
-        [call](const StatusOr<Response>& response) { call->Finish(response); });
+    invoke_api(*placement, std::move(request), call->deadline(),
+               [call](const StatusOr<Response>& response) { call->Finish(response); });
   });
 }
 
@@ -31,9 +31,10 @@ PlacementService::PlacementService(const HelloService* hello)
                          [](Api& api, std::string name, Deadline deadline, auto done) {
                            api.DropCollection(std::move(name), deadline, std::move(done));
                          });
-  Add<Nothing, ClusterMapPtr>("GetMap", [](Api& api, Nothing, Deadline deadline, auto done) {
-    api.GetMap(deadline, std::move(done));
-  });
+  Add<EmptyRequest, ClusterMapPtr>("GetMap",
+                                   [](Api& api, EmptyRequest, Deadline deadline, auto done) {
+                                     api.GetMap(deadline, std::move(done));
+                                   });
   Add<uint64_t, ClusterMapPtr>("WatchMap",
                                [](Api& api, uint64_t known_version, Deadline deadline, auto done) {
                                  api.WatchMap(known_version, deadline, std::move(done));
@@ -50,9 +51,10 @@ PlacementService::PlacementService(const HelloService* hello)
       "Heartbeat", [](Api& api, HeartbeatRequest request, Deadline /*deadline*/, auto done) {
         api.Heartbeat(std::move(request), std::move(done));
       });
-  Add<Nothing, ClusterStatus>("GetStatus", [](Api& api, Nothing, Deadline deadline, auto done) {
-    api.GetStatus(deadline, std::move(done));
-  });
+  Add<EmptyRequest, ClusterStatus>("GetStatus",
+                                   [](Api& api, EmptyRequest, Deadline deadline, auto done) {
+                                     api.GetStatus(deadline, std::move(done));
+                                   });
 }
 
 }  // namespace vectron::rpc

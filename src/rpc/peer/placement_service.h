@@ -18,10 +18,10 @@ class PlacementService final : public ValueService {
   void Attach(PlacementApi* placement) { placement_.Set(placement); }
 
  private:
-  // Registers a method. `ask` is invoked with the PlacementApi, the request, the deadline and the
-  // callback.
-  template <typename Request, typename Response, typename Ask>
-  void Add(std::string_view name, Ask ask);
+  // Registers a method. `invoke_api` is invoked with the PlacementApi, the request, the deadline
+  // and the callback.
+  template <typename Request, typename Response, typename Invoke>
+  void Add(std::string_view name, Invoke invoke_api);
 
   const HelloService& hello_;
   Attached<PlacementApi> placement_;

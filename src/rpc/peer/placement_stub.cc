@@ -29,7 +29,8 @@ void PlacementStub::DropCollection(std::string name, Deadline deadline, Callback
 }
 
 void PlacementStub::GetMap(Deadline deadline, Callback<ClusterMapPtr> done) {
-  Call("/vectron.internal.Placement/GetMap", Kind::kRead, deadline, Nothing(), std::move(done));
+  Call("/vectron.internal.Placement/GetMap", Kind::kRead, deadline, EmptyRequest(),
+       std::move(done));
 }
 
 void PlacementStub::WatchMap(uint64_t known_version, Deadline deadline,
@@ -56,7 +57,8 @@ void PlacementStub::Heartbeat(HeartbeatRequest request, Callback<HeartbeatRespon
 }
 
 void PlacementStub::GetStatus(Deadline deadline, Callback<ClusterStatus> done) {
-  Call("/vectron.internal.Placement/GetStatus", Kind::kRead, deadline, Nothing(), std::move(done));
+  Call("/vectron.internal.Placement/GetStatus", Kind::kRead, deadline, EmptyRequest(),
+       std::move(done));
 }
 
 }  // namespace vectron::rpc

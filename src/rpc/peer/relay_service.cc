@@ -17,7 +17,7 @@ struct Schema<ForwardRequest> {
 
 }  // namespace wire
 
-VECTRON_TRAVELS(ForwardRequest);
+VECTRON_DEFINE_CODEC(ForwardRequest);
 
 RelayService::RelayService(PeerChannels* channels, const PeerDirectory* directory)
     : ValueService("vectron.internal.Relay"), channels_(*channels), directory_(*directory) {

@@ -11,8 +11,8 @@
 namespace vectron::rpc::wire {
 
 template <>
-struct Schema<Nothing> {
-  static constexpr auto kFields = FieldsOf<Nothing>();
+struct Schema<EmptyRequest> {
+  static constexpr auto kFields = FieldsOf<EmptyRequest>();
 };
 
 template <>
@@ -25,7 +25,7 @@ struct Schema<ShardStats> {
   using S = ShardStats;
   static constexpr auto kFields =
       FieldsOf<S>(&S::point_count, &S::linked_count, &S::pending_count, &S::index_bytes,
-                  &S::store_bytes, &S::applied, &S::unindexed_count);
+                  &S::store_bytes, &S::applied, &S::unindexed_payload_count);
 };
 
 template <>

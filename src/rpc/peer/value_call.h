@@ -26,7 +26,7 @@ class ValueCall final : public CallHandler {
   explicit ValueCall(const Serve* serve) : serve_(*serve) {}
 
   // True if no other call is waiting for this thread. See CallHandler::OnRead.
-  bool alone() const { return alone_; }
+  bool may_run_inline() const { return may_run_inline_; }
   Deadline deadline() const { return deadline_; }
   const std::string& cluster_id() const { return call_->cluster_id(); }
   // Set when the call is cancelled.
@@ -42,8 +42,8 @@ class ValueCall final : public CallHandler {
     deadline_ = call->DeadlineBy(SystemClock());
     call->Read(&bytes_);
   }
-  void OnRead(bool ok, bool alone) override {
-    alone_ = alone;
+  void OnRead(bool ok, bool may_run_inline) override {
+    may_run_inline_ = may_run_inline;
     if (!ok) return Finish(InvalidArgument("the call came without a request"));
     StatusOr<Request> request = Decode<Request>(bytes_);
     bytes_ = std::string();
@@ -55,7 +55,7 @@ class ValueCall final : public CallHandler {
  private:
   const Serve& serve_;
   ServerCall* call_ = nullptr;
-  bool alone_ = false;
+  bool may_run_inline_ = false;
   Deadline deadline_ = kNoDeadline;
   std::atomic<bool> cancelled_{false};
   std::string bytes_;

@@ -43,13 +43,13 @@ struct Local {
 };
 
 // A placeholder that reserves the number of a removed field.
-struct Gone {};
+struct RemovedField {};
 
 // Builds a field list. Fails to compile if a field of T is missing.
 template <typename T, typename... Members>
 constexpr auto FieldsOf(Members... members) {
-  constexpr size_t kGone = (size_t{std::is_same_v<Members, Gone>} + ... + 0);
-  static_assert(sizeof...(Members) - kGone == boost::pfr::tuple_size_v<T>,
+  constexpr size_t kRemovedCount = (size_t{std::is_same_v<Members, RemovedField>} + ... + 0);
+  static_assert(sizeof...(Members) - kRemovedCount == boost::pfr::tuple_size_v<T>,
                 "a field is missing in the list, or should be marked as Local");
   return std::make_tuple(members...);
 }
@@ -69,7 +69,7 @@ concept HasProxy = requires {
 
 // Matches ordered and unordered maps with string keys.
 template <typename T>
-concept IsNamed = std::same_as<typename T::key_type, std::string> && requires {
+concept StringKeyedMap = std::same_as<typename T::key_type, std::string> && requires {
   typename T::mapped_type;
 };
 
@@ -142,7 +142,7 @@ class Writer {
   void Put(uint32_t number, const std::shared_ptr<const T>& value) {
     if (value != nullptr) Put(number, *value);
   }
-  template <IsNamed Map>
+  template <StringKeyedMap Map>
   void Put(uint32_t number, const Map& values) {
     for (const auto& value : values) Put(number, value);
   }
@@ -187,7 +187,7 @@ class Writer {
   }
   void Tag(uint32_t number, WireType type) { Varint(number << 3 | static_cast<uint32_t>(type)); }
   void Varint(uint64_t value) {
-    MakeRoom(kVarintBytesMax);
+    EnsureCapacity(kVarintBytesMax);
     char* at = buffer_.data() + size_;
     while (value >= 0x80) {
       *at++ = static_cast<char>(value | 0x80);
@@ -198,11 +198,11 @@ class Writer {
   }
   void Raw(const void* data, size_t bytes) {
     if (bytes == 0) return;
-    MakeRoom(bytes);
+    EnsureCapacity(bytes);
     std::memcpy(buffer_.data() + size_, data, bytes);
     size_ += bytes;
   }
-  void MakeRoom(size_t bytes) {
+  void EnsureCapacity(size_t bytes) {
     if (buffer_.size() - size_ >= bytes) return;
     buffer_.resize(std::max({size_ + bytes, 2 * buffer_.size(), size_t{1'000}}));
   }
@@ -232,7 +232,7 @@ class Reader {
   static constexpr int kDepthMax = 100;
   // Bounds the memory for decoded elements, which can be much larger than their encoding.
   static constexpr size_t kElementBytesMax = 1 << 30;
-  static constexpr size_t kPromisedCountMax = 1 << 16;
+  static constexpr size_t kCountHintMax = 1 << 16;
 
   struct Field {
     uint32_t number = 0;
@@ -366,12 +366,12 @@ class Reader {
   }
   template <typename T>
   bool Get(const Field& field, std::shared_ptr<const T>* value) {
-    auto made = std::make_shared<T>();
-    if (!Get(field, made.get())) return false;
-    *value = std::move(made);
+    auto created = std::make_shared<T>();
+    if (!Get(field, created.get())) return false;
+    *value = std::move(created);
     return true;
   }
-  template <IsNamed Map>
+  template <StringKeyedMap Map>
   bool Get(const Field& field, Map* values) {
     std::pair<std::string, typename Map::mapped_type> value;
     if (!GrowBy(sizeof(value)) || !Get(field, &value)) return false;
@@ -381,7 +381,7 @@ class Reader {
   bool GetCount(std::vector<T>* values) {
     uint32_t count = 0;
     if (!Raw(&count, sizeof(count))) return false;
-    values->reserve(values->size() + std::min<size_t>(count, kPromisedCountMax));
+    values->reserve(values->size() + std::min<size_t>(count, kCountHintMax));
     return true;
   }
 

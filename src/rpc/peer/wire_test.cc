@@ -40,8 +40,9 @@ struct Schema<Old> {
 };
 template <>
 struct Schema<New> {
-  static constexpr auto kFields = FieldsOf<New>(&New::first, Gone(), &New::inner, &New::added,
-                                                &New::more, &New::floats, &New::single);
+  static constexpr auto kFields =
+      FieldsOf<New>(&New::first, RemovedField(), &New::inner, &New::added, &New::more, &New::floats,
+                    &New::single);
 };
 template <>
 struct Schema<Nested> {
@@ -62,7 +63,7 @@ bool Read(std::string_view bytes, T* value) {
   return Reader(bytes).GetAll(1, value);
 }
 
-TEST(WireTest, VersionsThatDifferUnderstandEachOther) {
+TEST(WireTest, OldAndNewSchemasAreCompatible) {
   Old old;
   ASSERT_TRUE(Read(Write(New{5, {{"a", ""}}, 6, {{}, {{"b"}}}, {1.5f}, 2.5f}), &old));
   EXPECT_EQ(old.first, 5u);
@@ -76,7 +77,7 @@ TEST(WireTest, VersionsThatDifferUnderstandEachOther) {
   EXPECT_EQ(now.added, -4);
 }
 
-TEST(WireTest, ANumberThatIsTooLargeIsRefused) {
+TEST(WireTest, RejectsOutOfRangeInteger) {
   uint32_t small = 0;
   EXPECT_TRUE(Read(Write(uint64_t{0xffffffff}), &small));
   EXPECT_EQ(small, 0xffffffff);
@@ -87,7 +88,7 @@ TEST(WireTest, ANumberThatIsTooLargeIsRefused) {
   EXPECT_FALSE(Read("\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x02", &small));
 }
 
-TEST(WireTest, WhatNestsTooDeeplyIsRefused) {
+TEST(WireTest, RejectsExcessiveNesting) {
   Nested nested;
   for (int i = 0; i < 50; ++i) {
     Nested outer;
@@ -103,13 +104,13 @@ TEST(WireTest, WhatNestsTooDeeplyIsRefused) {
 }
 
 // The size hint claims a billion elements.
-TEST(WireTest, MemoryIsTakenForWhatHasComeOnly) {
+TEST(WireTest, SizeHintDoesNotCauseLargeAllocation) {
   std::vector<Inner> values;
   EXPECT_TRUE(Read(std::string_view("\x0d\xff\xff\xff\x3f", 5), &values));
   EXPECT_LE(values.capacity(), 1u << 16);
 }
 
-TEST(WireTest, TheIdOfAPointIsCheckedAsAnyOther) {
+TEST(WireTest, ValidatesPointIds) {
   PointId id;
   EXPECT_TRUE(Read(Write(PointId(std::string("text"))), &id));
   EXPECT_FALSE(Read(Write(std::string()), &id));

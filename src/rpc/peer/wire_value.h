@@ -32,6 +32,6 @@ StatusOr<T> Decode(std::string_view bytes) {
 }  // namespace vectron::rpc
 
 // Explicitly instantiates Encode and Decode for a type.
-#define VECTRON_TRAVELS(...)                       \
+#define VECTRON_DEFINE_CODEC(...)                  \
   template std::string Encode(const __VA_ARGS__&); \
   template StatusOr<__VA_ARGS__> Decode(std::string_view)

@@ -11,7 +11,7 @@ WorkerService::WorkerService(const HelloService* hello)
   Add("Get", &WorkerApi::Get);
   Add("Scroll", &WorkerApi::Scroll);
   Add("Count", &WorkerApi::Count);
-  Add("Tally", &WorkerApi::Tally);
+  Add("Tally", &WorkerApi::Aggregate);
   Add("Compact", &WorkerApi::Compact);
   Add("Mark", &WorkerApi::Mark);
   Add("Verify", &WorkerApi::Verify);
@@ -29,7 +29,7 @@ void WorkerService::Add(std::string_view name,
     if constexpr (requires { request.read; }) {
       request.read.deadline = call->deadline();
       request.read.cancelled = &call->cancelled();
-      request.read.caller_is_wanted = !call->alone();
+      request.read.must_offload = !call->may_run_inline();
     } else {
       request.deadline = call->deadline();
     }

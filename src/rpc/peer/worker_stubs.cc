@@ -29,7 +29,7 @@ class WorkerStubs::Stub final : public WorkerApi {
   void Count(CountRequest request, Callback<CountResponse> done) override {
     Read("/vectron.internal.Worker/Count", request, std::move(done));
   }
-  void Tally(TallyRequest request, Callback<TallyResponse> done) override {
+  void Aggregate(AggregationRequest request, Callback<AggregationResponse> done) override {
     Read("/vectron.internal.Worker/Tally", request, std::move(done));
   }
   void Mark(MarkRequest request, Callback<MarkResult> done) override {

@@ -38,27 +38,27 @@ class FakeWorker final : public WorkerApi {
     ++write_count_;
     changed_.NotifyAll();
     if (!error.ok()) return done(error);
-    waits ? void(waiting_ = std::move(done)) : done(write_result);
+    blocks ? void(waiting_ = std::move(done)) : done(write_result);
   }
   void Search(SearchRequest request, Callback<SearchResponse> done) override {
     search = request;
-    Answer(request.read, search_response, std::move(done));
+    Respond(request.read, search_response, std::move(done));
   }
   void Get(GetRequest request, Callback<GetResponse> done) override {
     get = request;
-    Answer(request.read, get_response, std::move(done));
+    Respond(request.read, get_response, std::move(done));
   }
   void Scroll(ScrollRequest request, Callback<ScrollResponse> done) override {
     scroll = request;
-    Answer(request.read, scroll_response, std::move(done));
+    Respond(request.read, scroll_response, std::move(done));
   }
   void Count(CountRequest request, Callback<CountResponse> done) override {
     count = request;
-    Answer(request.read, count_response, std::move(done));
+    Respond(request.read, count_response, std::move(done));
   }
-  void Tally(TallyRequest request, Callback<TallyResponse> done) override {
-    tally = request;
-    Answer(request.read, tally_response, std::move(done));
+  void Aggregate(AggregationRequest request, Callback<AggregationResponse> done) override {
+    aggregation = request;
+    Respond(request.read, aggregation_response, std::move(done));
   }
   void Mark(MarkRequest request, Callback<MarkResult> done) override {
     mark = request;
@@ -66,24 +66,24 @@ class FakeWorker final : public WorkerApi {
   }
   void Compact(CompactRequest request, Callback<CompactResult> done) override {
     compact = request;
-    Answer(request.read, compact_result, std::move(done));
+    Respond(request.read, compact_result, std::move(done));
   }
   void Verify(VerifyRequest request, Callback<ContentHash> done) override {
     verify = request;
-    Answer(request.read, content_hash, std::move(done));
+    Respond(request.read, content_hash, std::move(done));
   }
 
   void WaitForWrite() {
     MutexLock lock(mutex_);
     while (write_count_ == 0) changed_.Wait(mutex_);
   }
-  void AnswerWrite() {
+  void CompleteWrite() {
     MutexLock lock(mutex_);
     if (waiting_) std::exchange(waiting_, nullptr)(write_result);
   }
 
   Status error;
-  std::atomic<bool> waits = false;
+  std::atomic<bool> blocks = false;
   std::atomic<int> waiting_count = 0;
   std::atomic<int> cancelled_count = 0;
   WriteRequest write;
@@ -91,7 +91,7 @@ class FakeWorker final : public WorkerApi {
   GetRequest get;
   ScrollRequest scroll;
   CountRequest count;
-  TallyRequest tally;
+  AggregationRequest aggregation;
   MarkRequest mark;
   CompactRequest compact;
   VerifyRequest verify;
@@ -100,16 +100,16 @@ class FakeWorker final : public WorkerApi {
   GetResponse get_response = AnyValue<GetResponse>(3);
   ScrollResponse scroll_response = AnyValue<ScrollResponse>(4);
   CountResponse count_response = AnyValue<CountResponse>(5);
-  TallyResponse tally_response = AnyValue<TallyResponse>(6);
+  AggregationResponse aggregation_response = AnyValue<AggregationResponse>(6);
   MarkResult mark_result = AnyValue<MarkResult>(6);
   CompactResult compact_result = AnyValue<CompactResult>(8);
   ContentHash content_hash = AnyValue<ContentHash>(7);
 
  private:
   template <typename Response>
-  void Answer(const ReadOptions& read, const Response& response, Callback<Response> done) {
+  void Respond(const ReadOptions& read, const Response& response, Callback<Response> done) {
     if (!error.ok()) return done(error);
-    if (!waits) return done(response);
+    if (!blocks) return done(response);
     ++waiting_count;
     // Wait on another thread. A blocked server thread could not receive the cancellation.
     auto shared = std::make_shared<Callback<Response>>(std::move(done));
@@ -135,7 +135,7 @@ class WorkerStubsTest : public ::testing::Test {
     server_ = *GrpcServer::Start({.listen = "127.0.0.1:0", .thread_count = 2},
                                  {&service_, identity_.get()});
     network_ = std::make_unique<TcpProxy>(PortOf(server_->address()));
-    channels_ = *PeerChannels::Start(vectron::testing::PatientChannels());
+    channels_ = *PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
     SetAddress(network_->address());
     stubs_ = std::make_unique<WorkerStubs>(channels_.get(), &directory_);
     stub_ = stubs_->Find(kNode);
@@ -143,8 +143,8 @@ class WorkerStubsTest : public ::testing::Test {
   void TearDown() override {
     channels_->Stop();
     // Release the pending write, because server shutdown waits for in-flight calls.
-    worker_.waits = false;
-    worker_.AnswerWrite();
+    worker_.blocks = false;
+    worker_.CompleteWrite();
   }
   void SetAddress(const std::string& address) {
     directory_.Set({.node = kNode, .addresses = {.internal = address}});
@@ -169,21 +169,21 @@ class WorkerStubsTest : public ::testing::Test {
   WorkerApi* stub_ = nullptr;
 };
 
-TEST_F(WorkerStubsTest, EveryCallArrivesWhole) {
+TEST_F(WorkerStubsTest, EveryMethodRoundTrips) {
   const auto without_local = [](auto request) {
     if constexpr (requires { request.read; }) {
       request.read.deadline = kNoDeadline;
       request.read.cancelled = nullptr;
-      request.read.caller_is_wanted = false;
+      request.read.must_offload = false;
     } else {
       request.deadline = kNoDeadline;
     }
     return request;
   };
   const auto check = [&](auto method, auto request, const auto& arrived, const auto& response) {
-    const auto answer = Call(method, request);
-    ASSERT_TRUE(answer.ok()) << answer.status();
-    EXPECT_TRUE(Same(*answer, response));
+    const auto result = Call(method, request);
+    ASSERT_TRUE(result.ok()) << result.status();
+    EXPECT_TRUE(Same(*result, response));
     EXPECT_TRUE(Same(without_local(arrived), request));
   };
   check(&WorkerApi::Write, AnyValue<WriteRequest>(11), worker_.write, worker_.write_result);
@@ -191,13 +191,14 @@ TEST_F(WorkerStubsTest, EveryCallArrivesWhole) {
   check(&WorkerApi::Get, AnyValue<GetRequest>(13), worker_.get, worker_.get_response);
   check(&WorkerApi::Scroll, AnyValue<ScrollRequest>(14), worker_.scroll, worker_.scroll_response);
   check(&WorkerApi::Count, AnyValue<CountRequest>(15), worker_.count, worker_.count_response);
-  check(&WorkerApi::Tally, AnyValue<TallyRequest>(17), worker_.tally, worker_.tally_response);
+  check(&WorkerApi::Aggregate, AnyValue<AggregationRequest>(17), worker_.aggregation,
+        worker_.aggregation_response);
   check(&WorkerApi::Mark, AnyValue<MarkRequest>(16), worker_.mark, worker_.mark_result);
   check(&WorkerApi::Compact, AnyValue<CompactRequest>(18), worker_.compact, worker_.compact_result);
   check(&WorkerApi::Verify, AnyValue<VerifyRequest>(17), worker_.verify, worker_.content_hash);
 }
 
-TEST_F(WorkerStubsTest, LargeRequestsAndAnswersArriveToo) {
+TEST_F(WorkerStubsTest, LargeRequestsAndResponsesRoundTrip) {
   WriteRequest write;
   UpsertPoints points;
   for (uint64_t i = 0; i < 10'000; ++i) {
@@ -222,7 +223,7 @@ TEST_F(WorkerStubsTest, ErrorsKeepTheirReasonsAndDetails) {
   EXPECT_EQ(status, worker_.error);
 }
 
-TEST_F(WorkerStubsTest, TheDeadlineTravelsAsTimeLeft) {
+TEST_F(WorkerStubsTest, DeadlineIsSentAsRemainingTime) {
   SearchRequest request;
   request.read.deadline = SystemClock().Now() + seconds(20);
   EXPECT_TRUE(Call(&WorkerApi::Search, request).ok());
@@ -233,8 +234,8 @@ TEST_F(WorkerStubsTest, TheDeadlineTravelsAsTimeLeft) {
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Search, request).status()), Reason::kDeadlineExceeded);
 }
 
-TEST_F(WorkerStubsTest, AReadThatNobodyWantsIsCancelledThere) {
-  worker_.waits = true;
+TEST_F(WorkerStubsTest, CancellationReachesWorker) {
+  worker_.blocks = true;
   std::atomic<bool> cancelled = false;
   SearchRequest request;
   request.read.cancelled = &cancelled;
@@ -251,22 +252,22 @@ TEST_F(WorkerStubsTest, AReadThatNobodyWantsIsCancelledThere) {
     SleepUntil(SystemClock().Now() + milliseconds(1));
 }
 
-TEST_F(WorkerStubsTest, AWriteWhoseAnswerIsLostIsOfUnknownOutcome) {
-  worker_.waits = true;
+TEST_F(WorkerStubsTest, WriteWithLostResponseHasUnknownOutcome) {
+  worker_.blocks = true;
   Thread breaker("breaker", ThreadPriority::kNormal, [&] {
     worker_.WaitForWrite();
     network_->Break();
   });
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, WriteRequest()).status()), Reason::kOutcomeUnknown);
   breaker.Join();
-  worker_.AnswerWrite();
+  worker_.CompleteWrite();
 
   WriteRequest request;
   request.deadline = SystemClock().Now() + milliseconds(30);
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, request).status()), Reason::kOutcomeUnknown);
 }
 
-TEST_F(WorkerStubsTest, AWriteThatWasNotSentIsNotDone) {
+TEST_F(WorkerStubsTest, UnsentWriteFailsWithUnavailable) {
   SetAddress("127.0.0.1:1");
   const Status status = Call(&WorkerApi::Write, WriteRequest()).status();
   EXPECT_EQ(ReasonOf(status), Reason::kUnavailable);
@@ -279,7 +280,7 @@ TEST_F(WorkerStubsTest, AWriteThatWasNotSentIsNotDone) {
   EXPECT_TRUE(Call(&WorkerApi::Write, WriteRequest()).ok());
 }
 
-TEST_F(WorkerStubsTest, AnotherNodeAtTheAddressReceivesNoRequest) {
+TEST_F(WorkerStubsTest, WrongNodeAtAddressReceivesNoRequest) {
   identity_->SetSelf({.store = StoreId(1)});
   directory_.Set(
       {.node = kNode, .store = StoreId(2), .addresses = {.internal = server_->address()}});
@@ -289,10 +290,10 @@ TEST_F(WorkerStubsTest, AnotherNodeAtTheAddressReceivesNoRequest) {
   EXPECT_EQ(worker_.write.not_after, 0u);
 }
 
-TEST_F(WorkerStubsTest, AForwardedCallKeepsItsResultAndItsUnknownOutcome) {
+TEST_F(WorkerStubsTest, RelayPreservesResponseAndUnknownOutcome) {
   PeerDirectory relay_directory;
   relay_directory.Set(*directory_.Find(kNode));
-  const auto relay_channels = *PeerChannels::Start(vectron::testing::PatientChannels());
+  const auto relay_channels = *PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
   RelayService relay(relay_channels.get(), &relay_directory);
   const auto relay_server = *GrpcServer::Start({.listen = "127.0.0.1:0"}, {&relay});
   directory_.Set(
@@ -307,7 +308,7 @@ TEST_F(WorkerStubsTest, AForwardedCallKeepsItsResultAndItsUnknownOutcome) {
   }
   EXPECT_TRUE(Same(*response, worker_.get_response));
 
-  worker_.waits = true;
+  worker_.blocks = true;
   Thread breaker("breaker", ThreadPriority::kNormal, [&] {
     worker_.WaitForWrite();
     network_->Break();
@@ -316,7 +317,7 @@ TEST_F(WorkerStubsTest, AForwardedCallKeepsItsResultAndItsUnknownOutcome) {
   breaker.Join();
 }
 
-TEST_F(WorkerStubsTest, AServiceWithoutAWorkerSaysSo) {
+TEST_F(WorkerStubsTest, ServiceWithoutWorkerReturnsStarting) {
   service_.Attach(nullptr);
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, WriteRequest()).status()), Reason::kStarting);
 }

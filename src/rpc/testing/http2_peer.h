@@ -28,7 +28,7 @@ class Http2Peer {
  public:
   using Headers = std::vector<std::pair<std::string, std::string>>;
 
-  struct Answer {
+  struct Response {
     std::map<std::string, std::string> headers;  // Includes the trailers.
     std::string body;
     bool ended = false;
@@ -62,9 +62,9 @@ class Http2Peer {
             {":authority", "test"}, {"te", "trailers"},  {"content-type", "application/grpc"}};
   }
 
-  // Submits a request and returns its stream id. Sends END_STREAM after `body` unless `goes_on` is
-  // set.
-  int32_t Request(const Headers& headers, std::string body, bool goes_on = false) {
+  // Submits a request and returns its stream id. Sends END_STREAM after `body` unless `keep_open`
+  // is set.
+  int32_t Request(const Headers& headers, std::string body, bool keep_open = false) {
     std::vector<nghttp2_nv> fields;
     for (const auto& [name, value] : headers) {
       fields.push_back({Bytes(name), Bytes(value), name.size(), value.size(), 0});
@@ -73,13 +73,13 @@ class Http2Peer {
     const int32_t id =
         nghttp2_submit_request(session_, nullptr, fields.data(), fields.size(), &provider, nullptr);
     VECTRON_CHECK(id > 0);
-    bodies_[id] = {std::move(body), goes_on};
+    bodies_[id] = {std::move(body), keep_open};
     return id;
   }
   // Appends to the body of a request that is still open.
-  void Send(int32_t id, std::string_view more, bool goes_on = false) {
+  void Send(int32_t id, std::string_view more, bool keep_open = false) {
     bodies_[id].bytes.append(more);
-    bodies_[id].goes_on = goes_on;
+    bodies_[id].keep_open = keep_open;
     nghttp2_session_resume_data(session_, id);
   }
   void Reset(int32_t id) {
@@ -106,15 +106,15 @@ class Http2Peer {
                                            bytes.size()) == static_cast<ssize_t>(bytes.size()));
   }
 
-  const Answer& answer(int32_t id) { return answers_[id]; }
-  bool told_to_go() const { return told_to_go_; }
+  const Response& response(int32_t id) { return responses_[id]; }
+  bool goaway_received() const { return goaway_received_; }
   // Returns the size of the request body that the server's flow-control window is holding back.
   size_t unsent_bytes(int32_t id) { return bodies_[id].bytes.size(); }
 
  private:
   struct Body {
     std::string bytes;
-    bool goes_on = false;
+    bool keep_open = false;
   };
 
   static Http2Peer& Of(void* self) { return *static_cast<Http2Peer*>(self); }
@@ -125,27 +125,27 @@ class Http2Peer {
                       size_t name_size, const uint8_t* value, size_t value_size, uint8_t,
                       void* self) {
     Of(self)
-        .answers_[frame->hd.stream_id]
+        .responses_[frame->hd.stream_id]
         .headers[{reinterpret_cast<const char*>(name), name_size}] = {
         reinterpret_cast<const char*>(value), value_size};
     return 0;
   }
   static int OnData(nghttp2_session*, uint8_t, int32_t id, const uint8_t* bytes, size_t size,
                     void* self) {
-    Of(self).answers_[id].body.append(reinterpret_cast<const char*>(bytes), size);
+    Of(self).responses_[id].body.append(reinterpret_cast<const char*>(bytes), size);
     return 0;
   }
   static int OnFrame(nghttp2_session*, const nghttp2_frame* frame, void* self) {
-    if (frame->hd.type == NGHTTP2_GOAWAY) Of(self).told_to_go_ = true;
+    if (frame->hd.type == NGHTTP2_GOAWAY) Of(self).goaway_received_ = true;
     const bool may_end = frame->hd.type == NGHTTP2_DATA || frame->hd.type == NGHTTP2_HEADERS;
     if (may_end && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM)) {
-      Of(self).answers_[frame->hd.stream_id].ended = true;
+      Of(self).responses_[frame->hd.stream_id].ended = true;
     }
     return 0;
   }
   static int OnClose(nghttp2_session*, int32_t id, uint32_t error, void* self) {
-    Of(self).answers_[id].closed = true;
-    Of(self).answers_[id].error = error;
+    Of(self).responses_[id].closed = true;
+    Of(self).responses_[id].error = error;
     return 0;
   }
   static ssize_t ReadBody(nghttp2_session*, int32_t id, uint8_t* out, size_t bytes_max,
@@ -153,15 +153,15 @@ class Http2Peer {
     Body& body = Of(self).bodies_[id];
     const size_t bytes = body.bytes.copy(reinterpret_cast<char*>(out), bytes_max);
     body.bytes.erase(0, bytes);
-    if (body.bytes.empty() && !body.goes_on) *flags |= NGHTTP2_DATA_FLAG_EOF;
-    if (bytes == 0 && body.goes_on) return NGHTTP2_ERR_DEFERRED;
+    if (body.bytes.empty() && !body.keep_open) *flags |= NGHTTP2_DATA_FLAG_EOF;
+    if (bytes == 0 && body.keep_open) return NGHTTP2_ERR_DEFERRED;
     return static_cast<ssize_t>(bytes);
   }
 
   nghttp2_session* session_ = nullptr;
   std::map<int32_t, Body> bodies_;
-  std::map<int32_t, Answer> answers_;
-  bool told_to_go_ = false;
+  std::map<int32_t, Response> responses_;
+  bool goaway_received_ = false;
 };
 
 }  // namespace vectron::testing

@@ -45,11 +45,11 @@ class TcpProxy {
   const std::string& address() const { return address_; }
 
   // Stops forwarding in both directions, on existing and new connections.
-  void FallSilent() {
-    Do([this] { is_silent_ = true; });
+  void Stall() {
+    Do([this] { is_stalled_ = true; });
   }
-  void Speak() {
-    Do([this] { is_silent_ = false; });
+  void Unstall() {
+    Do([this] { is_stalled_ = false; });
   }
   // Closes all connections.
   void Break() {
@@ -84,7 +84,7 @@ class TcpProxy {
   void Run() {
     while (!stops_) {
       std::vector<pollfd> polled = {{wake_.get(), POLLIN, 0}, {listener_.get(), POLLIN, 0}};
-      if (!is_silent_) {
+      if (!is_stalled_) {
         for (const Pair& pair : pairs_) {
           polled.push_back({pair.client.get(), POLLIN, 0});
           polled.push_back({pair.server.get(), POLLIN, 0});
@@ -93,10 +93,10 @@ class TcpProxy {
       poll(polled.data(), polled.size(), -1);
       size_t i = 2;
       for (auto pair = pairs_.begin(); i < polled.size(); i += 2) {
-        const bool goes_on =
+        const bool keep_open =
             (polled[i].revents == 0 || Forward(pair->client, pair->server, true)) &&
             (polled[i + 1].revents == 0 || Forward(pair->server, pair->client, false));
-        pair = goes_on ? std::next(pair) : pairs_.erase(pair);
+        pair = keep_open ? std::next(pair) : pairs_.erase(pair);
       }
       if (breaks_) pairs_.clear();
       breaks_ = false;
@@ -151,7 +151,7 @@ class TcpProxy {
 
   // Accessed only by the proxy thread.
   std::list<Pair> pairs_;
-  bool is_silent_ = false;
+  bool is_stalled_ = false;
   bool stops_ = false;
   bool breaks_ = false;
   size_t break_after_bytes_ = 0;

@@ -14,7 +14,7 @@ namespace {
 
 // Maximum number of analyzers per column. Several occur only if an index is recreated with
 // different options.
-constexpr size_t kTextsMax = 4;
+constexpr size_t kAnalyzersMax = 4;
 
 // Adds the versions whose values are in `range` to `found`.
 template <typename Value>
@@ -24,7 +24,7 @@ void AddRange(const OrderedValues<Value>& values, const NumberRange& range, ::Ro
   if (low > high) return;
   values.AddRange(
       SaturatingCast<Value>(low), SaturatingCast<Value>(high),
-      [&](Value value) { return range.Contain(static_cast<ExactNumber>(value)); },
+      [&](Value value) { return range.Contains(static_cast<ExactNumber>(value)); },
       [] { return ChargeWork(work::kRecord); }, found);
 }
 
@@ -67,11 +67,12 @@ bool Column::AddValue(PayloadValue value, uint32_t number, GrowthGuard* guard) {
                            : integers_.Insert(static_cast<int64_t>(*integer), number);
     }
     if (value.type() == simdjson::dom::element_type::DOUBLE) {
-      fractions_.Insert(value.get_double().value_unsafe(), number);
+      doubles_.Insert(value.get_double().value_unsafe(), number);
     }
   } else if (!value.is_null()) {
     others_.add(number);
-    if (const std::optional<GeoPoint> place = GeoPointOf(value)) places_.Add(*place, number);
+    if (const std::optional<GeoPoint> location = GeoPointOf(value))
+      locations_.Add(*location, number);
   }
   return true;
 }
@@ -97,7 +98,7 @@ bool Column::AddString(std::string_view text, uint32_t number, GrowthGuard* guar
 
 void Column::AddPostings(std::shared_ptr<const TextAnalyzer> analyzer) {
   VECTRON_CHECK(strings_.empty());
-  if (texts_.size() == kTextsMax) texts_.erase(texts_.begin());
+  if (texts_.size() == kAnalyzersMax) texts_.erase(texts_.begin());
   texts_.emplace_back(std::move(analyzer));
 }
 
@@ -108,39 +109,40 @@ const TextPostings* Column::PostingsFor(const MatchText& match) const {
 }
 
 bool Column::CanFind(const FieldCondition& condition) const {
-  return std::all_of(condition.tests.begin(), condition.tests.end(), [&](const ValueTest& test) {
-    const auto* const match = std::get_if<MatchText>(&test);
-    return match == nullptr || !match->uses_tokens() || PostingsFor(*match) != nullptr;
-  });
+  return std::all_of(
+      condition.predicates.begin(), condition.predicates.end(), [&](const ValuePredicate& test) {
+        const auto* const match = std::get_if<MatchText>(&test);
+        return match == nullptr || !match->uses_tokens() || PostingsFor(*match) != nullptr;
+      });
 }
 
-template <typename IsMeant>
-Column::Numbers Column::WithCount(const IsMeant& is_meant) const {
-  Numbers found;
+template <typename Predicate>
+Column::VersionSet Column::WithCount(const Predicate& predicate) const {
+  VersionSet found;
   for (const auto& [count, having] : counts_) {
-    if (is_meant(count)) found |= having;
+    if (predicate(count)) found |= having;
   }
   return found;
 }
 
-Column::Numbers Column::Find(const FieldCondition& condition, const Numbers& all) const {
+Column::VersionSet Column::Find(const FieldCondition& condition, const VersionSet& all) const {
   if (condition.count.has_value()) {
-    Numbers found = WithCount([&](uint64_t count) { return condition.count->Contain(count); });
+    VersionSet found = WithCount([&](uint64_t count) { return condition.count->Contains(count); });
     // A missing field has a count of 0.
-    if (condition.count->Contain(0)) found |= all - WithCount([](uint64_t) { return true; });
+    if (condition.count->Contains(0)) found |= all - WithCount([](uint64_t) { return true; });
     return found;
   }
   if (condition.is_empty.has_value()) {
-    Numbers filled = WithCount([](uint64_t count) { return count > 0; });
+    VersionSet filled = WithCount([](uint64_t count) { return count > 0; });
     return *condition.is_empty ? all - filled : filled;
   }
   if (condition.is_null.has_value()) return *condition.is_null ? nulls_ : all - nulls_;
   Found found;
-  for (const ValueTest& test : condition.tests) {
+  for (const ValuePredicate& test : condition.predicates) {
     std::visit([&](const auto& one) { FindBy(one, &found); }, test);
   }
   if (!found.listed.empty() && ChargeWork(found.listed.size() * work::kStep))
-    found.numbers |= SetOf(std::move(found.listed));
+    found.numbers |= MakeVersionSet(std::move(found.listed));
   return std::move(found.numbers);
 }
 
@@ -176,21 +178,21 @@ void Column::FindExcept(const MatchValues& match, Found* found) const {
   };
   integers_.Ascend(INT64_MIN, take_unlisted);
   large_integers_.Ascend(0, take_unlisted);
-  fractions_.Ascend(-HUGE_VAL, [&](double value, uint32_t number) {
+  doubles_.Ascend(-HUGE_VAL, [&](double value, uint32_t number) {
     if (!IsIntegral(value)) found->listed.push_back(number);
     return ChargeWork(work::kLookup);
   });
   found->numbers |= booleans_[0] | booleans_[1] | others_;
 }
 
-Column::Numbers Column::WithStrings(const ::Roaring& strings) const {
+Column::VersionSet Column::WithStrings(const ::Roaring& strings) const {
   std::vector<uint32_t> listed;
   for (const uint32_t index : strings) {
-    const Numbers& having = strings_in_order_[index]->second;
+    const VersionSet& having = strings_in_order_[index]->second;
     if (!ChargeWork(work::kLookup + having.cardinality() * work::kStep)) break;
     listed.insert(listed.end(), having.begin(), having.end());
   }
-  return SetOf(std::move(listed));
+  return MakeVersionSet(std::move(listed));
 }
 
 void Column::FindBy(const MatchText& match, Found* found) const {
@@ -216,7 +218,7 @@ void Column::FindBy(const MatchText& match, Found* found) const {
     found->numbers |= WithStrings(postings->Find(match));
   } else if (!match.tokens.empty()) {
     // The tokens may be in different strings of a point, so intersect points rather than strings.
-    Numbers with_all = WithStrings(postings->FindToken(match.tokens[0]));
+    VersionSet with_all = WithStrings(postings->FindToken(match.tokens[0]));
     for (size_t i = 1; i < match.tokens.size() && !with_all.isEmpty(); ++i) {
       with_all &= WithStrings(postings->FindToken(match.tokens[i]));
     }
@@ -227,7 +229,7 @@ void Column::FindBy(const MatchText& match, Found* found) const {
 void Column::FindBy(const NumberRange& range, Found* found) const {
   AddRange(integers_, range, &found->numbers);
   AddRange(large_integers_, range, &found->numbers);
-  AddRange(fractions_, range, &found->numbers);
+  AddRange(doubles_, range, &found->numbers);
 }
 
 void Column::FindBy(const TimeRange& range, Found* found) const {
@@ -237,7 +239,7 @@ void Column::FindBy(const TimeRange& range, Found* found) const {
   times_.AddRange(
       std::max(bounds.gte.value_or(kMin), bounds.gt.value_or(kMin)),
       std::min(bounds.lte.value_or(kMax), bounds.lt.value_or(kMax)),
-      [&](int64_t time) { return bounds.Contain(time); }, [] { return ChargeWork(work::kRecord); },
+      [&](int64_t time) { return bounds.Contains(time); }, [] { return ChargeWork(work::kRecord); },
       &found->numbers);
 }
 

@@ -30,8 +30,8 @@ namespace vectron::shard {
 // Concurrent reads are safe; writes require external synchronization.
 class Column {
  public:
-  using Numbers = ::Roaring;
-  using Strings = absl::node_hash_map<std::string, Numbers, StringHash, std::equal_to<>>;
+  using VersionSet = ::Roaring;
+  using Strings = absl::node_hash_map<std::string, VersionSet, StringHash, std::equal_to<>>;
   using String = Strings::value_type;  // Has a stable address.
 
   // Indexes the values at `path` in the payload of version `number`. Returns false if `guard`
@@ -42,7 +42,7 @@ class Column {
   bool CanFind(const FieldCondition& condition) const;
   // Returns the versions in `all` that match the condition, and possibly versions outside `all`.
   // Returns a partial result if this thread's budget runs out.
-  Numbers Find(const FieldCondition& condition, const Numbers& all) const;
+  VersionSet Find(const FieldCondition& condition, const VersionSet& all) const;
 
   // Adds a full-text index that uses `analyzer`. The column must be empty. Only the most recent few
   // analyzers are kept.
@@ -52,16 +52,16 @@ class Column {
 
   const Strings& strings() const { return strings_; }
   // Maps a canonical UUID to the versions that spell it differently.
-  const StringMap<Numbers>& uuid_variants() const { return uuid_variants_; }
+  const StringMap<VersionSet>& uuid_variants() const { return uuid_variants_; }
   const OrderedValues<int64_t>& integers() const { return integers_; }
   const OrderedValues<uint64_t>& large_integers() const { return large_integers_; }
-  const OrderedValues<double>& fractions() const { return fractions_; }
+  const OrderedValues<double>& doubles() const { return doubles_; }
   const OrderedValues<int64_t>& times() const { return times_; }
-  const Numbers& having(bool value) const { return booleans_[value ? 1 : 0]; }
+  const VersionSet& having(bool value) const { return booleans_[value ? 1 : 0]; }
   // Returns the number of entries. A value shared by several points may be counted more than once.
   size_t value_count() const {
-    return strings_.size() + integers_.size() + large_integers_.size() + fractions_.size() +
-           times_.size() + places_.size();
+    return strings_.size() + integers_.size() + large_integers_.size() + doubles_.size() +
+           times_.size() + locations_.size();
   }
   // Returns the approximate memory used by the values.
   size_t value_bytes() const { return string_bytes_ + kBytesPerValue * value_count(); }
@@ -72,15 +72,15 @@ class Column {
   bool AddValue(PayloadValue value, uint32_t number, GrowthGuard* guard);
   bool AddString(std::string_view text, uint32_t number, GrowthGuard* guard);
   // Returns the versions with a value for which `predicate(CountOf(value))` is true.
-  template <typename IsMeant>
-  Numbers WithCount(const IsMeant& is_meant) const;
+  template <typename Predicate>
+  VersionSet WithCount(const Predicate& predicate) const;
 
   // Returns the versions that have any of `strings`, which are indexes into strings_in_order_.
-  Numbers WithStrings(const ::Roaring& strings) const;
+  VersionSet WithStrings(const ::Roaring& strings) const;
 
   // Accumulates matches, in whichever form is cheaper for the predicate.
   struct Found {
-    Numbers numbers;
+    VersionSet numbers;
     std::vector<uint32_t> listed;  // Unordered.
   };
   void FindBy(const MatchValues& match, Found* found) const;
@@ -90,7 +90,7 @@ class Column {
   void FindBy(const TimeRange& range, Found* found) const;
   template <typename Area>
   void FindBy(const Area& area, Found* found) const {
-    places_.Find(area, &found->listed);
+    locations_.Find(area, &found->listed);
   }
 
   Strings strings_;
@@ -98,17 +98,17 @@ class Column {
   std::vector<const String*> strings_in_order_;
   std::vector<TextPostings> texts_;    // One per analyzer, each covering all strings.
   bool has_multiple_strings_ = false;  // True if any version has more than one string.
-  StringMap<Numbers> uuid_variants_;
+  StringMap<VersionSet> uuid_variants_;
   // A number such as 2.0 is stored twice: it matches as an integer and is returned as a double.
   OrderedValues<int64_t> integers_;
   OrderedValues<uint64_t> large_integers_;  // Values above INT64_MAX.
-  OrderedValues<double> fractions_;
+  OrderedValues<double> doubles_;
   OrderedValues<int64_t> times_;  // Datetime strings, in microseconds.
-  GeoColumn places_;
-  Numbers booleans_[2];
-  Numbers others_;                             // Versions with objects or nested arrays.
-  Numbers nulls_;                              // Versions for which HasNull is true.
-  absl::btree_map<uint64_t, Numbers> counts_;  // Keyed by CountOf.
+  GeoColumn locations_;
+  VersionSet booleans_[2];
+  VersionSet others_;                             // Versions with objects or nested arrays.
+  VersionSet nulls_;                              // Versions for which HasNull is true.
+  absl::btree_map<uint64_t, VersionSet> counts_;  // Keyed by CountOf.
 };
 
 }  // namespace vectron::shard

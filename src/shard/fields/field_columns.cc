@@ -10,8 +10,8 @@ namespace vectron::shard {
 namespace {
 
 // Below these thresholds, keeping obsolete versions is cheaper than rebuilding the columns.
-constexpr size_t kGoneMin = 1 << 20;
-constexpr size_t kGoneBytesMin = 64 << 20;
+constexpr size_t kObsoleteVersionsMin = 1 << 20;
+constexpr size_t kObsoleteBytesMin = 64 << 20;
 // Maximum number of columns for paths without a declared index. Every write must update all
 // columns. Filters on further paths scan the payloads.
 constexpr size_t kColumnsMax = 64;
@@ -19,7 +19,9 @@ constexpr size_t kColumnsMax = 64;
 constexpr std::chrono::minutes kOversizedRetryDelay{5};
 
 // Returns the work units for one operation on the set.
-uint64_t SetWork(const FieldColumns::Numbers& set) { return work::kRecord + set.getSizeInBytes(); }
+uint64_t SetWork(const PayloadIndexes::VersionSet& set) {
+  return work::kRecord + set.getSizeInBytes();
+}
 
 // Returns flat conditions that are necessary for `nested` to match: if one array element satisfies
 // all `must` conditions, then each of them is satisfied by some element.
@@ -58,7 +60,7 @@ StringSet PathsOf(const Filter& filter) {
 // Calls visit(match) for each text match that uses an analyzer.
 template <typename Visit>
 void ForEachTextMatch(const FieldCondition& condition, const Visit& visit) {
-  for (const ValueTest& test : condition.tests) {
+  for (const ValuePredicate& test : condition.predicates) {
     const auto* const match = std::get_if<MatchText>(&test);
     if (match != nullptr && match->analyzer != nullptr) visit(*match);
   }
@@ -67,7 +69,7 @@ void ForEachTextMatch(const FieldCondition& condition, const Visit& visit) {
 }  // namespace
 
 template <typename Visit>
-Status FieldColumns::ForEachPayload(const storage::Snapshot* snapshot, Visit&& visit) const {
+Status PayloadIndexes::ForEachPayload(const storage::Snapshot* snapshot, Visit&& visit) const {
   const auto it = store_.database().NewIterator(
       Store::kPoints, {.read = {.snapshot = snapshot, .fill_cache = false}});
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
@@ -78,13 +80,13 @@ Status FieldColumns::ForEachPayload(const storage::Snapshot* snapshot, Visit&& v
   return it->status();
 }
 
-uint32_t FieldColumns::LatestOf(const PointId& id) const {
+uint32_t PayloadIndexes::LatestOf(const PointId& id) const {
   const uint32_t number =
       latest_.Find(IdTable::HashOf(id), [&](uint32_t other) { return ids_[other] == id; });
   return number == index::kNoSlot ? 0 : number;
 }
 
-uint32_t FieldColumns::NewVersion(const PointId& id) {
+uint32_t PayloadIndexes::NewVersion(const PointId& id) {
   const auto number = static_cast<uint32_t>(ids_.size());
   ids_.push_back(id);
   const uint32_t before = before_.emplace_back(LatestOf(id));
@@ -98,13 +100,13 @@ uint32_t FieldColumns::NewVersion(const PointId& id) {
   return number;
 }
 
-uint32_t FieldColumns::VersionAt(const PointId& id, const Moment& moment) const {
+uint32_t PayloadIndexes::VersionAt(const PointId& id, const ReadView& view) const {
   uint32_t number = LatestOf(id);
-  while (number >= moment.end) number = before_[number];
+  while (number >= view.end) number = before_[number];
   return number;
 }
 
-Status FieldColumns::NumberAll(const PointIndex& index) {
+Status PayloadIndexes::AssignInitialVersions(const PointIndex& index) {
   VECTRON_ASSIGN_OR_RETURN(const StoreState stored, store_.ReadState());
   latest_.Reserve(stored.hash.point_count);
   VECTRON_RETURN_IF_ERROR(ForEachPayload(nullptr, [this](const PointId& id, std::string_view) {
@@ -129,7 +131,7 @@ Status FieldColumns::NumberAll(const PointIndex& index) {
   return OkStatus();
 }
 
-void FieldColumns::Declare(const Filter& filter) {
+void PayloadIndexes::Declare(const Filter& filter) {
   std::vector<Columns::node_type> dropped;  // destroyed after the lock is released
   const std::unique_lock lock(mutex_);
   if (declared_ != PathsOf(filter)) oversized_.clear();
@@ -139,44 +141,48 @@ void FieldColumns::Declare(const Filter& filter) {
   for (auto& [path, column] : columns_) column.guard = {memory_, declared_.contains(path)};
 }
 
-bool FieldColumns::IsDeclared(const Filter& filter) const {
+bool PayloadIndexes::IsDeclared(const Filter& filter) const {
   const std::shared_lock lock(mutex_);
   return declared_ == PathsOf(filter);
 }
 
-bool FieldColumns::HasRoom(const std::string& path, const Columns& drafted) const {
+bool PayloadIndexes::CanHaveColumn(const std::string& path, const Columns& building) const {
   const auto oversized = oversized_.find(path);
   if (oversized != oversized_.end() && clock_.Now() < oversized->second) return false;
   if (columns_.contains(path)) return true;
   size_t count = 0;
-  for (const Columns* columns : {&columns_, &drafted}) {
+  for (const Columns* columns : {&columns_, &building}) {
     for (const auto& [other, column] : *columns) count += declared_.contains(other) ? 0 : 1;
   }
   return count < kColumnsMax || declared_.contains(path);
 }
 
-bool FieldColumns::Covers(const Filter& filter, const PayloadPath* path,
-                          const Moment& moment) const {
+bool PayloadIndexes::Covers(const Filter& filter, const PayloadPath* path,
+                            const ReadView& view) const {
   const std::shared_lock lock(mutex_);
-  const auto gets_none = [&](const PayloadPath& at) { return !HasRoom(at.ToString(), {}); };
-  const auto column_at = [&](const PayloadPath& at) { return ColumnAt(at.ToString(), moment); };
-  bool has_all = path == nullptr || column_at(*path) != nullptr || gets_none(*path);
+  const auto is_ineligible = [&](const PayloadPath& at) {
+    return !CanHaveColumn(at.ToString(), {});
+  };
+  const auto column_at = [&](const PayloadPath& at) { return ColumnAt(at.ToString(), view); };
+  bool has_all = path == nullptr || column_at(*path) != nullptr || is_ineligible(*path);
   ForEachField(filter, [&](const FieldCondition& field) {
     const Column* const column = column_at(field.path);
-    has_all = has_all && ((column != nullptr && column->CanFind(field)) || gets_none(field.path));
+    has_all =
+        has_all && ((column != nullptr && column->CanFind(field)) || is_ineligible(field.path));
   });
   return has_all;
 }
 
-FieldColumns::Draft FieldColumns::Begin(const Filter& filter, const PayloadPath* path) const {
-  Draft draft;
+PayloadIndexes::PendingColumns PayloadIndexes::BeginBuild(const Filter& filter,
+                                                          const PayloadPath* path) const {
+  PendingColumns pending;
   const std::shared_lock lock(mutex_);
   const auto require = [&](const FieldCondition& field) {
     const std::string name = field.path.ToString();
     const auto present = columns_.find(name);
     if (present != columns_.end() && present->second.column.CanFind(field)) return;
-    if (!draft.columns_.contains(name) && !HasRoom(name, draft.columns_)) return;
-    const auto [it, is_new] = draft.columns_.try_emplace(
+    if (!pending.columns_.contains(name) && !CanHaveColumn(name, pending.columns_)) return;
+    const auto [it, is_new] = pending.columns_.try_emplace(
         name, PathColumn{field.path, {}, 0, {memory_, declared_.contains(name)}});
     Column& column = it->second.column;
     // A column that lacks postings is replaced by one that has them too.
@@ -190,12 +196,12 @@ FieldColumns::Draft FieldColumns::Begin(const Filter& filter, const PayloadPath*
   };
   if (path != nullptr) require({.path = *path});
   ForEachField(filter, require);
-  drafted_count_.store(0, std::memory_order_relaxed);
-  return draft;
+  scanned_count_.store(0, std::memory_order_relaxed);
+  return pending;
 }
 
-void FieldColumns::AddToAll(PayloadValue payload, uint32_t number, Columns* columns,
-                            std::vector<std::string>* dropped) {
+void PayloadIndexes::AddToAll(PayloadValue payload, uint32_t number, Columns* columns,
+                              std::vector<std::string>* dropped) {
   for (auto next = columns->begin(); next != columns->end();) {
     const auto it = next++;
     PathColumn& entry = it->second;
@@ -206,7 +212,7 @@ void FieldColumns::AddToAll(PayloadValue payload, uint32_t number, Columns* colu
   }
 }
 
-void FieldColumns::MarkOversized(const std::vector<std::string>& paths) {
+void PayloadIndexes::MarkOversized(const std::vector<std::string>& paths) {
   for (const std::string& path : paths) {
     VECTRON_LOG_WARN(
         "{}: the index of field '{}' does not fit the memory limit; filters on it scan the "
@@ -218,49 +224,49 @@ void FieldColumns::MarkOversized(const std::vector<std::string>& paths) {
   }
 }
 
-Status FieldColumns::Advance(const Moment& moment, Draft* draft) const {
+Status PayloadIndexes::AdvanceBuild(const ReadView& view, PendingColumns* pending) const {
   PayloadParser parser;
   const auto add = [&](uint32_t number, std::string_view text) -> Status {
     VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(text));
-    drafted_count_.fetch_add(1, std::memory_order_relaxed);
-    AddToAll(payload, number, &draft->columns_, &draft->oversized_);
+    scanned_count_.fetch_add(1, std::memory_order_relaxed);
+    AddToAll(payload, number, &pending->columns_, &pending->oversized_);
     return ChargeWorkOrFail(work::kRecord);
   };
-  if (draft->columns_.empty()) {
+  if (pending->columns_.empty()) {
     // No columns are missing, or none fit in memory.
-  } else if (draft->end_ == 0) {
+  } else if (pending->end_ == 0) {
     VECTRON_RETURN_IF_ERROR(
-        ForEachPayload(moment.store.get(), [&](const PointId& id, std::string_view text) {
+        ForEachPayload(view.store.get(), [&](const PointId& id, std::string_view text) {
           const uint32_t number = [&] {
             const std::shared_lock lock(mutex_);
-            return VersionAt(id, moment);
+            return VersionAt(id, view);
           }();
           return add(number, text);
         }));
   } else {
-    Numbers before;
-    before.addRange(0, draft->end_);
+    VersionSet before;
+    before.addRange(0, pending->end_);
     VECTRON_RETURN_IF_ERROR(
-        ForEachRecord(moment.visible - before, moment,
+        ForEachRecord(view.visible - before, view,
                       [&](uint32_t number, const PointId&, const RecordView& record) {
                         return add(number, record.payload);
                       }));
   }
-  draft->end_ = moment.end;
+  pending->end_ = view.end;
   return OkStatus();
 }
 
-void FieldColumns::Adopt(Draft draft) {
+void PayloadIndexes::FinishBuild(PendingColumns pending) {
   const std::unique_lock lock(mutex_);
-  for (auto& [name, drafted] : draft.columns_) drafted.since = draft.end_;
-  drafted_count_.store(0, std::memory_order_relaxed);
+  for (auto& [name, building] : pending.columns_) building.since = pending.end_;
+  scanned_count_.store(0, std::memory_order_relaxed);
   // Replaced columns stay in `pending`, which is destroyed after the lock is released.
-  columns_.swap(draft.columns_);
-  columns_.merge(draft.columns_);
-  MarkOversized(draft.oversized_);
+  columns_.swap(pending.columns_);
+  columns_.merge(pending.columns_);
+  MarkOversized(pending.oversized_);
 }
 
-void FieldColumns::Put(const PointId& id, std::string_view payload) {
+void PayloadIndexes::Put(const PointId& id, std::string_view payload) {
   thread_local PayloadParser parser;
   // Stored payloads have already been validated.
   const StatusOr<PayloadValue> value = parser.Parse(payload);
@@ -273,12 +279,12 @@ void FieldColumns::Put(const PointId& id, std::string_view payload) {
   MarkOversized(dropped);
 }
 
-void FieldColumns::Remove(const PointId& id) {
+void PayloadIndexes::Remove(const PointId& id) {
   const std::unique_lock lock(mutex_);
   NewVersion(id);
 }
 
-void FieldColumns::OnSlot(size_t vector, index::Slot slot) {
+void PayloadIndexes::OnSlot(size_t vector, index::Slot slot) {
   slots_[vector][slot].store(put_number_, std::memory_order_release);
   // The next vector may use the following slot. If this allocation fails, so will the vector's.
   (void)slots_[vector].Reserve(uint64_t{slot} + 2);
@@ -287,73 +293,74 @@ void FieldColumns::OnSlot(size_t vector, index::Slot slot) {
   having_[vector].add(put_number_);
 }
 
-bool FieldColumns::IsStale() const {
+bool PayloadIndexes::IsStale() const {
   const std::shared_lock lock(mutex_);
   const size_t twice = 2 * visible_.cardinality() + 1;
   if (ids_.size() <= twice) return false;
   size_t bytes = 0;
   for (const auto& [path, column] : columns_) bytes += column.column.value_bytes();
   const size_t beyond = ids_.size() - twice;
-  return beyond > kGoneMin || beyond * (bytes / ids_.size()) > kGoneBytesMin;
+  return beyond > kObsoleteVersionsMin || beyond * (bytes / ids_.size()) > kObsoleteBytesMin;
 }
 
-FieldColumns::MomentPtr FieldColumns::Now(LogIndex applied) {
-  MomentPtr moment = NowWith({}, applied);
-  MutexLock lock(moment_mutex_);
-  latest_moment_ = moment;
-  return moment;
+PayloadIndexes::ReadViewPtr PayloadIndexes::PublishView(LogIndex applied) {
+  ReadViewPtr view = NewViewWithIdSets({}, applied);
+  MutexLock lock(view_mutex_);
+  latest_view_ = view;
+  return view;
 }
 
-FieldColumns::MomentPtr FieldColumns::NowWith(StringMap<std::shared_ptr<const Numbers>> id_sets,
-                                              LogIndex applied) const {
-  auto moment = std::make_shared<Moment>();
-  moment->visible = visible_;
-  moment->end = static_cast<uint32_t>(ids_.size());
-  moment->store = store_.database().NewSnapshot();
-  moment->applied = applied;
-  moment->id_sets = std::move(id_sets);
-  return moment;
+PayloadIndexes::ReadViewPtr PayloadIndexes::NewViewWithIdSets(
+    StringMap<std::shared_ptr<const VersionSet>> id_sets, LogIndex applied) const {
+  auto view = std::make_shared<ReadView>();
+  view->visible = visible_;
+  view->end = static_cast<uint32_t>(ids_.size());
+  view->store = store_.database().NewSnapshot();
+  view->applied = applied;
+  view->id_sets = std::move(id_sets);
+  return view;
 }
 
-void FieldColumns::EndWrites(LogIndex applied) {
-  MomentPtr before;  // destroyed after the lock is released
+void PayloadIndexes::EndWrites(LogIndex applied) {
+  ReadViewPtr before;  // destroyed after the lock is released
   {
-    MutexLock lock(moment_mutex_);
-    before = std::move(latest_moment_);
-    latest_moment_ = nullptr;
-    if (!std::exchange(is_moment_wanted_, false)) return;
+    MutexLock lock(view_mutex_);
+    before = std::move(latest_view_);
+    latest_view_ = nullptr;
+    if (!std::exchange(is_view_requested_, false)) return;
   }
-  Now(applied);
+  PublishView(applied);
 }
 
-FieldColumns::MomentPtr FieldColumns::Latest() const {
-  MutexLock lock(moment_mutex_);
-  is_moment_wanted_ = true;
-  return latest_moment_;
+PayloadIndexes::ReadViewPtr PayloadIndexes::Latest() const {
+  MutexLock lock(view_mutex_);
+  is_view_requested_ = true;
+  return latest_view_;
 }
 
-const Column* FieldColumns::ColumnAt(const std::string& path, const Moment& moment) const {
+const Column* PayloadIndexes::ColumnAt(const std::string& path, const ReadView& view) const {
   const auto it = columns_.find(path);
-  return it == columns_.end() || moment.end < it->second.since ? nullptr : &it->second.column;
+  return it == columns_.end() || view.end < it->second.since ? nullptr : &it->second.column;
 }
 
-std::optional<FieldColumns::Numbers> FieldColumns::SlotsOf(const Numbers& selected,
-                                                           size_t vector) const {
+std::optional<PayloadIndexes::VersionSet> PayloadIndexes::SlotsOf(const VersionSet& selected,
+                                                                  size_t vector) const {
   // Listing slots has a cost per match. Testing slots has a cost per visited graph node, and a
   // graph search visits fewer nodes the more points match.
-  constexpr uint64_t kPart = 4;
+  constexpr uint64_t kListSlotsDivisor = 4;
   const uint64_t count = selected.cardinality();
   const std::shared_lock lock(mutex_);
-  if (count * kPart > visible_.cardinality()) return std::nullopt;
+  if (count * kListSlotsDivisor > visible_.cardinality()) return std::nullopt;
   std::vector<uint32_t> slots(count);
   selected.toUint32Array(slots.data());
   const std::vector<index::Slot>& slots_of = slots_of_[vector];
   for (uint32_t& number : slots) number = slots_of[number];
   std::erase(slots, index::kNoSlot);
-  return SetOf(std::move(slots));
+  return MakeVersionSet(std::move(slots));
 }
 
-std::vector<PointId> FieldColumns::RewrittenOf(const Numbers& selected, size_t count_max) const {
+std::vector<PointId> PayloadIndexes::RewrittenOf(const VersionSet& selected,
+                                                 size_t count_max) const {
   std::vector<PointId> rewritten;
   const std::shared_lock lock(mutex_);
   if (selected.isSubset(visible_)) return rewritten;
@@ -365,9 +372,9 @@ std::vector<PointId> FieldColumns::RewrittenOf(const Numbers& selected, size_t c
   return rewritten;
 }
 
-std::vector<PointId> FieldColumns::PointsOf(const Numbers& selected,
-                                            const std::optional<PointId>& from,
-                                            size_t count_max) const {
+std::vector<PointId> PayloadIndexes::PointsOf(const VersionSet& selected,
+                                              const std::optional<PointId>& from,
+                                              size_t count_max) const {
   std::vector<const PointId*> found;
   const std::shared_lock lock(mutex_);
   for (const uint32_t number : selected) {
@@ -381,36 +388,36 @@ std::vector<PointId> FieldColumns::PointsOf(const Numbers& selected,
   return ids;
 }
 
-StatusOr<FieldColumns::Numbers> FieldColumns::Select(const Filter& filter,
-                                                     const Moment& moment) const {
-  VECTRON_ASSIGN_OR_RETURN(Numbers selected, Find(filter, moment.visible, moment));
+StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Select(const Filter& filter,
+                                                            const ReadView& view) const {
+  VECTRON_ASSIGN_OR_RETURN(VersionSet selected, Find(filter, view.visible, view));
   VECTRON_RETURN_IF_ERROR(CheckBudget());
   return selected;
 }
 
-StatusOr<FieldColumns::Numbers> FieldColumns::Find(const Filter& filter, Numbers among,
-                                                   const Moment& moment) const {
+StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Find(const Filter& filter, VersionSet among,
+                                                          const ReadView& view) const {
   // Evaluate indexed conditions first, so that the others read fewer payloads.
   std::vector<const Condition*> rest;
   for (const Condition& condition : filter.must) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(among)));
-    if (const std::optional<Numbers> found = FindInColumns(condition, moment)) {
+    if (const std::optional<VersionSet> found = FindInColumns(condition, view)) {
       among &= *found;
     } else {
       rest.push_back(&condition);
     }
   }
   for (const Condition* condition : rest) {
-    VECTRON_ASSIGN_OR_RETURN(among, Find(*condition, among, moment));
+    VECTRON_ASSIGN_OR_RETURN(among, Find(*condition, among, view));
   }
   for (const Condition& condition : filter.must_not) {
-    VECTRON_ASSIGN_OR_RETURN(const Numbers found, Find(condition, among, moment));
+    VECTRON_ASSIGN_OR_RETURN(const VersionSet found, Find(condition, among, view));
     among -= found;
   }
   if (!filter.should.empty()) {
-    Numbers any;
+    VersionSet any;
     for (const Condition& condition : filter.should) {
-      VECTRON_ASSIGN_OR_RETURN(const Numbers found, Find(condition, among, moment));
+      VECTRON_ASSIGN_OR_RETURN(const VersionSet found, Find(condition, among, view));
       any |= found;
     }
     among &= any;
@@ -418,10 +425,10 @@ StatusOr<FieldColumns::Numbers> FieldColumns::Find(const Filter& filter, Numbers
   if (filter.min_should_count == 0) return among;
   MemoryCharge memory;
   // at_least[i] holds the versions that match more than i of the conditions.
-  std::vector<Numbers> at_least(
+  std::vector<VersionSet> at_least(
       std::min<uint64_t>(filter.min_should_count, filter.min_should.size() + 1));
   for (const Condition& condition : filter.min_should) {
-    VECTRON_ASSIGN_OR_RETURN(const Numbers found, Find(condition, among, moment));
+    VECTRON_ASSIGN_OR_RETURN(const VersionSet found, Find(condition, among, view));
     for (size_t i = at_least.size(); i-- > 1;) {
       if (at_least[i - 1].isEmpty()) continue;
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(found)));
@@ -434,58 +441,59 @@ StatusOr<FieldColumns::Numbers> FieldColumns::Find(const Filter& filter, Numbers
   return among & at_least.back();
 }
 
-StatusOr<FieldColumns::Numbers> FieldColumns::Find(const Condition& condition, const Numbers& among,
-                                                   const Moment& moment) const {
+StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Find(const Condition& condition,
+                                                          const VersionSet& among,
+                                                          const ReadView& view) const {
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(among)));
   if (const auto* filter = std::get_if<Filter>(&condition.body)) {
-    return Find(*filter, among, moment);
+    return Find(*filter, among, view);
   }
   if (const auto* slice = std::get_if<Slice>(&condition.body)) {
     return FindSlice(*slice, among);
   }
-  if (const std::optional<Numbers> found = FindInColumns(condition, moment)) return among & *found;
-  Numbers possible = among;
+  if (const std::optional<VersionSet> found = FindInColumns(condition, view)) return among & *found;
+  VersionSet possible = among;
   if (const auto* nested = std::get_if<Nested>(&condition.body)) {
     for (const Condition& implied : ImpliedBy(*nested)) {
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(among)));
-      if (const std::optional<Numbers> found = FindInColumns(implied, moment)) possible &= *found;
+      if (const std::optional<VersionSet> found = FindInColumns(implied, view)) possible &= *found;
     }
   }
-  return FindInPayloads(condition, possible, moment);
+  return FindInPayloads(condition, possible, view);
 }
 
-std::optional<FieldColumns::Numbers> FieldColumns::FindInColumns(const Condition& condition,
-                                                                 const Moment& moment) const {
+std::optional<PayloadIndexes::VersionSet> PayloadIndexes::FindInColumns(
+    const Condition& condition, const ReadView& view) const {
   const std::shared_lock lock(mutex_);
   if (const auto* field = std::get_if<FieldCondition>(&condition.body)) {
-    const Column* const column = ColumnAt(field->path.ToString(), moment);
+    const Column* const column = ColumnAt(field->path.ToString(), view);
     if (column == nullptr || !column->CanFind(*field)) return std::nullopt;
-    return column->Find(*field, moment.visible);
+    return column->Find(*field, view.visible);
   }
   if (const auto* has_id = std::get_if<HasId>(&condition.body)) {
     std::vector<uint32_t> numbers;
-    for (const PointId& id : has_id->ids) numbers.push_back(VersionAt(id, moment));
-    return SetOf(std::move(numbers));
+    for (const PointId& id : has_id->ids) numbers.push_back(VersionAt(id, view));
+    return MakeVersionSet(std::move(numbers));
   }
   if (const auto* vector = std::get_if<HasVector>(&condition.body)) {
     const StatusOr<size_t> number = store_.schema().Require(vector->name);
-    return number.ok() ? having_[*number] : Numbers();
+    return number.ok() ? having_[*number] : VersionSet();
   }
   if (const auto* set = std::get_if<HasIdSet>(&condition.body)) {
-    return *moment.id_sets.at(set->name);
+    return *view.id_sets.at(set->name);
   }
   return std::nullopt;
 }
 
-StatusOr<FieldColumns::Numbers> FieldColumns::FindInPayloads(const Condition& condition,
-                                                             const Numbers& among,
-                                                             const Moment& moment) const {
+StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::FindInPayloads(const Condition& condition,
+                                                                    const VersionSet& among,
+                                                                    const ReadView& view) const {
   Filter filter;
   filter.must.push_back(condition);
   const Schema& schema = store_.schema();
-  Numbers found;
+  VersionSet found;
   VECTRON_RETURN_IF_ERROR(ForEachRecord(
-      among, moment, [&](uint32_t number, const PointId& id, const RecordView& record) -> Status {
+      among, view, [&](uint32_t number, const PointId& id, const RecordView& record) -> Status {
         VECTRON_ASSIGN_OR_RETURN(const bool matches,
                                  Matches(filter, SubjectOf(id, record, schema)));
         if (matches) found.add(number);
@@ -494,15 +502,15 @@ StatusOr<FieldColumns::Numbers> FieldColumns::FindInPayloads(const Condition& co
   return found;
 }
 
-StatusOr<FieldColumns::Numbers> FieldColumns::FindSlice(const Slice& slice,
-                                                        const Numbers& among) const {
+StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::FindSlice(const Slice& slice,
+                                                               const VersionSet& among) const {
   std::vector<uint32_t> found;
   const std::shared_lock lock(mutex_);
   for (const uint32_t number : among) {
     if (!ChargeWork(work::kLookup)) break;
     if (slice.Has(ids_[number])) found.push_back(number);
   }
-  return SetOf(std::move(found));
+  return MakeVersionSet(std::move(found));
 }
 
 FilterSubject SubjectOf(const PointId& id, const RecordView& record, const Schema& schema) {

@@ -45,31 +45,31 @@ FilterSubject SubjectOf(const PointId& id, const RecordView& record, const Schem
 //
 // Thread safety: "writer" methods must be called by one thread at a time, with no other write to
 // the shard in progress. Other methods may run concurrently on any thread.
-class FieldColumns final : public PointIndex::SlotObserver {
+class PayloadIndexes final : public PointIndex::SlotObserver {
  public:
-  using Numbers = Column::Numbers;
+  using VersionSet = Column::VersionSet;
 
   // A consistent view of the shard between two writes.
-  struct Moment {
-    Numbers visible;
+  struct ReadView {
+    VersionSet visible;
     uint32_t end = 0;  // Versions from this number on were written after the view.
     std::unique_ptr<storage::Snapshot> store;
     LogIndex applied;
-    StringMap<std::shared_ptr<const Numbers>> id_sets = {};  // Set by NewViewWithIdSets.
+    StringMap<std::shared_ptr<const VersionSet>> id_sets = {};  // Set by NewViewWithIdSets.
   };
-  using MomentPtr = std::shared_ptr<const Moment>;
+  using ReadViewPtr = std::shared_ptr<const ReadView>;
   // Columns under construction. They catch up through successive read views.
-  class Draft;
+  class PendingColumns;
 
   // A column that outgrows `memory` (null means unlimited) is dropped, and filters on its path scan
   // the payloads instead. All arguments must outlive this object.
-  FieldColumns(const Store* store, const MemoryLimit* memory, const Clock* clock)
+  PayloadIndexes(const Store* store, const MemoryLimit* memory, const Clock* clock)
       : store_(*store), memory_(memory), clock_(*clock) {}
 
   // --- writer ---
 
   // Assigns a version number to every stored point. Call once, before any other method.
-  Status NumberAll(const PointIndex& index);
+  Status AssignInitialVersions(const PointIndex& index);
   // Adds a new version of the point. The caller must then report the slots of its vectors, by
   // passing this object to PointIndex as the observer.
   void Put(const PointId& id, std::string_view payload);
@@ -79,16 +79,17 @@ class FieldColumns final : public PointIndex::SlotObserver {
   // Returns true if obsolete versions dominate and the indexes should be rebuilt.
   bool IsStale() const;
   // Creates a view of the current state and publishes it as Latest().
-  MomentPtr Now(LogIndex applied);
+  ReadViewPtr PublishView(LogIndex applied);
   // Creates an unpublished view for a single read. `id_sets` maps set names to their members'
   // versions.
-  MomentPtr NowWith(StringMap<std::shared_ptr<const Numbers>> id_sets, LogIndex applied) const;
+  ReadViewPtr NewViewWithIdSets(StringMap<std::shared_ptr<const VersionSet>> id_sets,
+                                LogIndex applied) const;
   // Invalidates or refreshes Latest() after a batch of writes. Cheap if no read has requested a
   // view since the last batch.
   void EndWrites(LogIndex applied);
   // Installs columns that have caught up with the current state. They then serve filters and are
   // updated by every write.
-  void Adopt(Draft draft);
+  void FinishBuild(PendingColumns pending);
   // Version numbers are in [1, VersionsEnd()).
   uint32_t VersionsEnd() const { return static_cast<uint32_t>(ids_.size()); }
   const PointId& IdOf(uint32_t version) const { return ids_[version]; }
@@ -101,59 +102,60 @@ class FieldColumns final : public PointIndex::SlotObserver {
 
   // Returns the view as of the last completed write batch. Returns null if none has been created;
   // call PublishView in that case.
-  MomentPtr Latest() const;
+  ReadViewPtr Latest() const;
   // Returns true if no column needs to be built to evaluate `filter` at `view` and to read the
   // values at `path`, which may be null.
-  bool Covers(const Filter& filter, const PayloadPath* path, const Moment& moment) const;
+  bool Covers(const Filter& filter, const PayloadPath* path, const ReadView& view) const;
   // Sets the declared payload indexes to the filter's fields. These are exempt from the limit on
   // the number of columns. Drops the columns of fields that are no longer declared. Must not be
   // called while a PendingColumns exists.
   void Declare(const Filter& filter);
   bool IsDeclared(const Filter& filter) const;
   // Number of payloads read so far by the column build in progress.
-  uint64_t drafted_count() const { return drafted_count_.load(std::memory_order_relaxed); }
+  uint64_t scanned_count() const { return scanned_count_.load(std::memory_order_relaxed); }
   // Starts building the columns that `filter` and `path` need and that do not exist yet.
-  Draft Begin(const Filter& filter, const PayloadPath* path) const;
+  PendingColumns BeginBuild(const Filter& filter, const PayloadPath* path) const;
   // Adds the versions written up to `view` to `pending`. The first call scans all payloads.
-  Status Advance(const Moment& moment, Draft* draft) const;
+  Status AdvanceBuild(const ReadView& view, PendingColumns* pending) const;
 
   // Returns the versions that match the filter. Fails on a storage error or if this thread's budget
   // runs out.
-  StatusOr<Numbers> Select(const Filter& filter, const Moment& moment) const;
+  StatusOr<VersionSet> Select(const Filter& filter, const ReadView& view) const;
   // Returns true if the slot's version is in `selected` or is newer than the view.
-  bool Passes(const Numbers& selected, const Moment& moment, size_t vector,
+  bool Passes(const VersionSet& selected, const ReadView& view, size_t vector,
               index::Slot slot) const {
     const uint32_t number = slots_[vector][slot].load(std::memory_order_acquire);
-    return number == 0 || number >= moment.end || selected.contains(number);
+    return number == 0 || number >= view.end || selected.contains(number);
   }
   // Returns true if the slot's version is in `selected`.
-  bool Holds(const Numbers& selected, size_t vector, index::Slot slot) const {
+  bool Holds(const VersionSet& selected, size_t vector, index::Slot slot) const {
     return selected.contains(slots_[vector][slot].load(std::memory_order_acquire));
   }
   // Returns the slots of the selected versions, or nullopt if there are so many that calling Passes
   // per slot is faster.
-  std::optional<Numbers> SlotsOf(const Numbers& selected, size_t vector) const;
+  std::optional<VersionSet> SlotsOf(const VersionSet& selected, size_t vector) const;
   // Returns up to `count_max` points whose selected version has since been overwritten.
-  std::vector<PointId> RewrittenOf(const Numbers& selected, size_t count_max) const;
+  std::vector<PointId> RewrittenOf(const VersionSet& selected, size_t count_max) const;
   // Returns the first `count_max` selected points in id order, starting at `from`.
-  std::vector<PointId> PointsOf(const Numbers& selected, const std::optional<PointId>& from,
+  std::vector<PointId> PointsOf(const VersionSet& selected, const std::optional<PointId>& from,
                                 size_t count_max) const;
 
   // Counts the selected points per value at a path. A point counts once for each distinct value.
   // Returns RESPONSE_TOO_LARGE if the result exceeds `bytes_max`.
-  StatusOr<TallyResult> Tally(const FieldTally& tally, const Numbers& selected,
-                              const Moment& moment, size_t bytes_max) const;
-  struct Place {
+  StatusOr<AggregationResult> Aggregate(const FieldAggregation& aggregation,
+                                        const VersionSet& selected, const ReadView& view,
+                                        size_t bytes_max) const;
+  struct OrderedPoint {
     OrderValue value;
     PointId id;
   };
   // Returns the first `count_max` points ordered by the numbers and datetimes at a path, with ties
   // broken by id.
-  StatusOr<std::vector<Place>> InOrder(const OrderBy& order, const Numbers& selected,
-                                       const Moment& moment, size_t count_max) const;
+  StatusOr<std::vector<OrderedPoint>> InOrder(const OrderBy& order, const VersionSet& selected,
+                                              const ReadView& view, size_t count_max) const;
   // Like InOrder, but orders by a pseudorandom function of `seed` and the id.
-  StatusOr<std::vector<Place>> Sample(uint64_t seed, const Numbers& selected,
-                                      size_t count_max) const;
+  StatusOr<std::vector<OrderedPoint>> Sample(uint64_t seed, const VersionSet& selected,
+                                             size_t count_max) const;
 
  private:
   struct PathColumn {
@@ -177,32 +179,32 @@ class FieldColumns final : public PointIndex::SlotObserver {
   // Allocates the point's next version number and hides its previous version.
   uint32_t NewVersion(const PointId& id);
   // Returns the point's version as of `view`, or 0 if it had none.
-  uint32_t VersionAt(const PointId& id, const Moment& moment) const;
+  uint32_t VersionAt(const PointId& id, const ReadView& view) const;
 
   // Calls visit(number, id, record) with the stored record of each of these versions.
   template <typename Visit>
-  Status ForEachRecord(const Numbers& numbers, const Moment& moment, Visit&& visit) const;
+  Status ForEachRecord(const VersionSet& numbers, const ReadView& view, Visit&& visit) const;
   // Returns true if `path` may have a column in addition to the existing ones and those in
   // `building`. Requires `mutex_`.
-  bool HasRoom(const std::string& path, const Columns& drafted) const;
+  bool CanHaveColumn(const std::string& path, const Columns& building) const;
   // Returns the path's column if it is complete for `view`, otherwise null.
-  const Column* ColumnAt(const std::string& path, const Moment& moment) const;
+  const Column* ColumnAt(const std::string& path, const ReadView& view) const;
   // Calls use(column) with `mutex_` held. The column is either the shared one for `path` or a
   // temporary one built from `selected`.
   template <typename Use>
-  Status WithColumn(const PayloadPath& path, const Numbers& selected, const Moment& moment,
+  Status WithColumn(const PayloadPath& path, const VersionSet& selected, const ReadView& view,
                     Use&& use) const;
 
   // Returns the versions in `among` that match.
-  StatusOr<Numbers> Find(const Filter& filter, Numbers among, const Moment& moment) const;
-  StatusOr<Numbers> Find(const Condition& condition, const Numbers& among,
-                         const Moment& moment) const;
+  StatusOr<VersionSet> Find(const Filter& filter, VersionSet among, const ReadView& view) const;
+  StatusOr<VersionSet> Find(const Condition& condition, const VersionSet& among,
+                            const ReadView& view) const;
   // Evaluates the condition using only the indexes. Returns nullopt if they are insufficient.
-  std::optional<Numbers> FindInColumns(const Condition& condition, const Moment& moment) const;
-  StatusOr<Numbers> FindSlice(const Slice& slice, const Numbers& among) const;
+  std::optional<VersionSet> FindInColumns(const Condition& condition, const ReadView& view) const;
+  StatusOr<VersionSet> FindSlice(const Slice& slice, const VersionSet& among) const;
   // Evaluates the condition by reading each payload.
-  StatusOr<Numbers> FindInPayloads(const Condition& condition, const Numbers& among,
-                                   const Moment& moment) const;
+  StatusOr<VersionSet> FindInPayloads(const Condition& condition, const VersionSet& among,
+                                      const ReadView& view) const;
 
   const Store& store_;
   const MemoryLimit* const memory_;
@@ -213,13 +215,13 @@ class FieldColumns final : public PointIndex::SlotObserver {
   Columns columns_;
   StringSet declared_;
   StringMap<TimePoint> oversized_;  // Path -> earliest time to retry building its column.
-  mutable std::atomic<uint64_t> drafted_count_{0};
-  std::vector<Numbers> having_;  // Per vector number, the versions that have that vector.
+  mutable std::atomic<uint64_t> scanned_count_{0};
+  std::vector<VersionSet> having_;  // Per vector number, the versions that have that vector.
   IdTable latest_;  // Id -> latest version, stored as the slot. Deletes have versions too.
   // Indexed by version number, from 1: the point's id and its previous version (0 if none).
   std::deque<PointId> ids_{PointId()};
   std::vector<uint32_t> before_{0};
-  Numbers visible_;
+  VersionSet visible_;
 
   // [vector][slot] -> version, or 0 if not yet assigned. Modified by the writer and read without a
   // lock.
@@ -227,19 +229,19 @@ class FieldColumns final : public PointIndex::SlotObserver {
   std::vector<std::vector<index::Slot>> slots_of_;  // [vector][version] -> slot.
   uint32_t put_number_ = 0;
 
-  mutable Mutex moment_mutex_;
-  MomentPtr latest_moment_ ABSL_GUARDED_BY(moment_mutex_);
+  mutable Mutex view_mutex_;
+  ReadViewPtr latest_view_ ABSL_GUARDED_BY(view_mutex_);
   // True if Latest() was called since the last EndWrites.
-  mutable bool is_moment_wanted_ ABSL_GUARDED_BY(moment_mutex_) = false;
+  mutable bool is_view_requested_ ABSL_GUARDED_BY(view_mutex_) = false;
 };
 
-class FieldColumns::Draft {
+class PayloadIndexes::PendingColumns {
  public:
   // Versions from this number on have not been added yet.
   uint32_t end() const { return end_; }
 
  private:
-  friend class FieldColumns;
+  friend class PayloadIndexes;
 
   Columns columns_;
   std::vector<std::string> oversized_;  // Paths dropped for lack of memory.
@@ -247,8 +249,8 @@ class FieldColumns::Draft {
 };
 
 template <typename Visit>
-Status FieldColumns::ForEachRecord(const Numbers& numbers, const Moment& moment,
-                                   Visit&& visit) const {
+Status PayloadIndexes::ForEachRecord(const VersionSet& numbers, const ReadView& view,
+                                     Visit&& visit) const {
   std::vector<std::pair<uint32_t, PointId>> points;
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(numbers.cardinality() * work::kStep));
   {
@@ -260,7 +262,7 @@ Status FieldColumns::ForEachRecord(const Numbers& numbers, const Moment& moment,
     const size_t count = std::min(kRecordsPerRead, points.size() - first);
     keys.clear();
     for (size_t i = first; i < first + count; ++i) keys.push_back(points[i].second.Key());
-    VECTRON_ASSIGN_OR_RETURN(const auto records, store_.ReadRecords(keys, moment.store.get()));
+    VECTRON_ASSIGN_OR_RETURN(const auto records, store_.ReadRecords(keys, view.store.get()));
     for (size_t i = 0; i < count; ++i) {
       if (!records[i].has_value()) continue;
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + records[i]->size()));

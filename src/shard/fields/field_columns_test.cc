@@ -33,13 +33,13 @@ class FilteredShardTest : public ShardFixture {
       case 4:
         return random_.Below(2) == 0 ? R"([])" : R"("C, b b")";
       case 5:
-        return SomePlace();
+        return RandomLocation();
       default:
         return fmt::format(R"("{}")", std::string(1, static_cast<char>('a' + random_.Below(4))));
     }
   }
   // Includes points near the poles and the antimeridian, and some invalid coordinates.
-  std::string SomePlace() {
+  std::string RandomLocation() {
     constexpr double kLats[] = {-90, -89.5, 0, 1, 52.5, 89.9, 90, 1'000};
     constexpr double kLons[] = {-180, -179.9, -1, 0, 2, 179.95, 180, -1'000};
     return fmt::format(R"({{"lat":{},"lon":{}}})", kLats[random_.Below(std::size(kLats))],
@@ -77,27 +77,27 @@ class FilteredShardTest : public ShardFixture {
     }
     return out + "}";
   }
-  std::string SomeTest() {
-    constexpr const char* kTests[] = {R"("match":{"value":"a"})",
-                                      R"("match":{"value":2})",
-                                      R"("match":{"any":["a","b"]})",
-                                      R"("match":{"except":["a",1]})",
-                                      R"("match":{"text":"c"})",
-                                      R"("match":{"text":"C b"})",
-                                      R"("match":{"text_any":"a c"})",
-                                      R"("match":{"phrase":"b c"})",
-                                      R"("match":{"phrase":"c b"})",
-                                      R"("match":{"value":true})",
-                                      R"("range":{"gte":1,"lt":3.5})",
-                                      R"("range":{"gt":2})",
-                                      R"("is_empty":true)",
-                                      R"("is_null":true)",
-                                      R"("is_null":false)",
-                                      R"("values_count":{"gte":2})",
-                                      R"("values_count":{"lt":2})",
-                                      R"("values_count":{"gt":0,"lte":1})"};
+  std::string RandomPredicate() {
+    constexpr const char* kPredicates[] = {R"("match":{"value":"a"})",
+                                           R"("match":{"value":2})",
+                                           R"("match":{"any":["a","b"]})",
+                                           R"("match":{"except":["a",1]})",
+                                           R"("match":{"text":"c"})",
+                                           R"("match":{"text":"C b"})",
+                                           R"("match":{"text_any":"a c"})",
+                                           R"("match":{"phrase":"b c"})",
+                                           R"("match":{"phrase":"c b"})",
+                                           R"("match":{"value":true})",
+                                           R"("range":{"gte":1,"lt":3.5})",
+                                           R"("range":{"gt":2})",
+                                           R"("is_empty":true)",
+                                           R"("is_null":true)",
+                                           R"("is_null":false)",
+                                           R"("values_count":{"gte":2})",
+                                           R"("values_count":{"lt":2})",
+                                           R"("values_count":{"gt":0,"lte":1})"};
     if (random_.Below(8) == 0) return SomeArea();
-    return kTests[random_.Below(std::size(kTests))];
+    return kPredicates[random_.Below(std::size(kPredicates))];
   }
   std::string SomeCondition(int depth) {
     if (depth > 0 && random_.Below(3) == 0) return SomeFilter(depth - 1);
@@ -112,10 +112,10 @@ class FilteredShardTest : public ShardFixture {
     if (random_.Below(8) == 0) {
       return fmt::format(
           R"({{"nested":{{"key":"n","filter":{{"must":{{"key":"x",{}}},"must_not":{{"key":"y",{}}}}}}}}})",
-          SomeTest(), SomeTest());
+          RandomPredicate(), RandomPredicate());
     }
     const char* keys[] = {"x", "y", "z"};
-    return fmt::format(R"({{"key":"{}",{}}})", keys[random_.Below(3)], SomeTest());
+    return fmt::format(R"({{"key":"{}",{}}})", keys[random_.Below(3)], RandomPredicate());
   }
   std::string SomeFilter(int depth) {
     std::string out;
@@ -169,7 +169,7 @@ class FilteredShardTest : public ShardFixture {
   Random random_{1};
 };
 
-TEST_F(FilteredShardTest, AnswersAreThoseOfThePayloadsWhileTheseChange) {
+TEST_F(FilteredShardTest, IndexedFiltersMatchDirectEvaluationUnderWrites) {
   for (int round = 0; round < 150; ++round) {
     Point point = MakePoint(PointId(random_.Below(60)), &random_);
     point.payload = SomePayload();
@@ -206,20 +206,20 @@ TEST_F(FilteredShardTest, AnswersAreThoseOfThePayloadsWhileTheseChange) {
 }
 
 // A tenant never sees another tenant's points, even while points are being reassigned.
-TEST_F(FilteredShardTest, TenantsSeeTheirOwnWhileOthersWrite) {
-  const auto give = [&](uint64_t id, uint64_t tenant) {
+TEST_F(FilteredShardTest, TenantFilterIsolatesPointsUnderConcurrentWrites) {
+  const auto make_point = [&](uint64_t id, uint64_t tenant) {
     Point point = MakePoint(PointId(id), &random_);
     point.payload = fmt::format(R"({{"tenant":{}}})", tenant);
     return point;
   };
   constexpr uint64_t kPoints = 200;
-  for (uint64_t id = 0; id < kPoints; ++id) ASSERT_TRUE(Upsert({give(id, id % 2)}).ok());
-  std::atomic<bool> stops{false};
+  for (uint64_t id = 0; id < kPoints; ++id) ASSERT_TRUE(Upsert({make_point(id, id % 2)}).ok());
+  std::atomic<bool> stop{false};
   std::atomic<int> searches{0};
   Thread reader("reader", ThreadPriority::kNormal, [&] {
     SearchQuery query{.k = 20, .filter = R"({"must":[{"key":"tenant","match":{"value":1}}]})"};
     query.vector.assign(options_.description.vectors[0].dimension, 0.25f);
-    while (!stops) {
+    while (!stop) {
       const auto hits = shard_->Search(query, {.payload = true});
       ASSERT_TRUE(hits.ok()) << hits.status();
       // Points with ids from 100 on never change tenants.
@@ -230,14 +230,14 @@ TEST_F(FilteredShardTest, TenantsSeeTheirOwnWhileOthersWrite) {
   });
   while (searches < 300) {
     const uint64_t id = random_.Below(kPoints);
-    ASSERT_TRUE(Upsert({give(id, id < 100 ? random_.Below(2) : id % 2)}).ok());
+    ASSERT_TRUE(Upsert({make_point(id, id < 100 ? random_.Below(2) : id % 2)}).ok());
   }
-  stops = true;
+  stop = true;
   reader.Join();
 }
 
-TEST_F(FilteredShardTest, ColumnsAreMadeWhilePointsAreWritten) {
-  const auto give = [&](uint64_t id) {
+TEST_F(FilteredShardTest, ColumnsAreBuiltDuringConcurrentWrites) {
+  const auto make_point = [&](uint64_t id) {
     Point point = MakePoint(PointId(id), &random_);
     const uint64_t value = random_.Below(3);
     point.payload = R"({"all":0)";
@@ -249,9 +249,9 @@ TEST_F(FilteredShardTest, ColumnsAreMadeWhilePointsAreWritten) {
   };
   constexpr uint64_t kPoints = 500;
   std::vector<Point> first;
-  for (uint64_t id = 0; id < kPoints; ++id) first.push_back(give(id));
+  for (uint64_t id = 0; id < kPoints; ++id) first.push_back(make_point(id));
   ASSERT_TRUE(Upsert(first).ok());
-  std::atomic<bool> stops{false};
+  std::atomic<bool> stop{false};
   Thread reader("reader", ThreadPriority::kNormal, [&] {
     for (int field = 0; field < 20; ++field) {
       // Every version of every point has one of the three values.
@@ -260,9 +260,9 @@ TEST_F(FilteredShardTest, ColumnsAreMadeWhilePointsAreWritten) {
       ASSERT_TRUE(all.ok()) << all.status();
       ASSERT_EQ(*all, kPoints) << field;
     }
-    stops = true;
+    stop = true;
   });
-  while (!stops) ASSERT_TRUE(Upsert({give(random_.Below(kPoints))}).ok());
+  while (!stop) ASSERT_TRUE(Upsert({make_point(random_.Below(kPoints))}).ok());
   reader.Join();
   for (int field = 0; field < 20; ++field) {
     const std::string filter =
@@ -271,25 +271,25 @@ TEST_F(FilteredShardTest, ColumnsAreMadeWhilePointsAreWritten) {
   }
 }
 
-TEST_F(FilteredShardTest, AnIndexGetsItsColumnWhateverWasAskedAndLosesItWhenDropped) {
+TEST_F(FilteredShardTest, DeclaredIndexIgnoresColumnLimitAndIsFreedOnDrop) {
   for (uint64_t id = 0; id < 10; ++id) ASSERT_TRUE(Upsert({MakePoint(PointId(id), &random_)}).ok());
   const auto over = [](const std::string& field) {
     return FilterOverIndexes({{field, PayloadIndex{.type = PayloadType::kKeyword}}});
   };
   const auto prepare = [&](const std::string& filter) {
-    while (!shard_->IsPrepared(filter)) shard_->PrepareFilter(filter);
+    while (!shard_->HasPayloadIndexes(filter)) shard_->SyncPayloadIndexes(filter);
   };
-  EXPECT_EQ(shard_->CountUnprepared(over("x")), 10u);
+  EXPECT_EQ(shard_->CountUnindexedPayloads(over("x")), 10u);
   prepare(over("x"));
-  EXPECT_EQ(shard_->CountUnprepared(over("x")), 0u);
+  EXPECT_EQ(shard_->CountUnindexedPayloads(over("x")), 0u);
   prepare("");
-  EXPECT_EQ(shard_->CountUnprepared(over("x")), 10u);
+  EXPECT_EQ(shard_->CountUnindexedPayloads(over("x")), 10u);
   for (int i = 0; i < 70; ++i) ASSERT_TRUE(shard_->Count(over(fmt::format("f{}", i))).ok());
   prepare(over("x"));
   // Missing text postings are reported only if the field can have a column.
-  EXPECT_EQ(
-      shard_->CountUnprepared(FilterOverIndexes({{"x", PayloadIndex{.type = PayloadType::kText}}})),
-      10u);
+  EXPECT_EQ(shard_->CountUnindexedPayloads(
+                FilterOverIndexes({{"x", PayloadIndex{.type = PayloadType::kText}}})),
+            10u);
 }
 
 TEST_F(FilteredShardTest, ACancelledReadLeavesNoPartialColumn) {
@@ -304,7 +304,7 @@ TEST_F(FilteredShardTest, ACancelledReadLeavesNoPartialColumn) {
   EXPECT_EQ(*shard_->Count(filter), 500u);
 }
 
-TEST_F(FilteredShardTest, BadFiltersAreRefused) {
+TEST_F(FilteredShardTest, InvalidOrExpiredFilteredReadIsRejected) {
   EXPECT_EQ(ReasonOf(shard_->Count("{").status()), Reason::kInvalidArgument);
   Budget passed({.clock = &SystemClock(), .deadline = SystemClock().Now()});
   const BudgetScope scope(&passed);

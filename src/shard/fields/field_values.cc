@@ -23,7 +23,7 @@ constexpr size_t kValuesPerPayload = 64;
 // Collects the most frequent values.
 class FrequentValues {
  public:
-  using Counted = std::pair<TallyValue, uint64_t>;
+  using Counted = std::pair<AggregationValue, uint64_t>;
 
   // A `limit` of 0 keeps all values.
   FrequentValues(uint32_t limit, size_t bytes_max) : limit_(limit), bytes_max_(bytes_max) {}
@@ -34,7 +34,7 @@ class FrequentValues {
     const bool is_full = limit_ != 0 && kept_.size() == limit_;
     // Most values are less frequent than those kept, so avoid copying them.
     if (is_full && count < kept_.front().second) return OkStatus();
-    Counted counted(TallyValue(value), count);
+    Counted counted(AggregationValue(value), count);
     if (is_full) {
       if (!IsBefore(counted, kept_.front())) return OkStatus();
       std::pop_heap(kept_.begin(), kept_.end(), IsBefore);
@@ -75,15 +75,15 @@ class FrequentValues {
   std::vector<Counted> kept_;  // With a limit, a heap with the least frequent value on top.
 };
 
-Status CountStrings(const Column& column, const FieldTally& tally, const Column::Numbers& selected,
-                    FrequentValues* frequent) {
+Status CountStrings(const Column& column, const FieldAggregation& aggregation,
+                    const Column::VersionSet& selected, FrequentValues* frequent) {
   for (const auto& [text, having] : column.strings()) {
     if (!ChargeWork(work::kLookup)) return CheckBudget();
-    const auto uuid = tally.merges_uuids ? CanonicalUuidValue(text) : std::nullopt;
+    const auto uuid = aggregation.merges_uuids ? CanonicalUuidValue(text) : std::nullopt;
     if (uuid.has_value() && column.uuid_variants().contains(*uuid)) continue;  // counted below
     VECTRON_RETURN_IF_ERROR(frequent->Add(text, having.and_cardinality(selected)));
   }
-  if (!tally.merges_uuids) return OkStatus();
+  if (!aggregation.merges_uuids) return OkStatus();
   for (auto [uuid, having] : column.uuid_variants()) {
     if (!ChargeWork(work::kLookup)) return CheckBudget();
     const auto canonical = column.strings().find(uuid);
@@ -94,7 +94,7 @@ Status CountStrings(const Column& column, const FieldTally& tally, const Column:
 }
 
 template <typename Integer>
-Status CountIntegers(const OrderedValues<Integer>& values, const Column::Numbers& selected,
+Status CountIntegers(const OrderedValues<Integer>& values, const Column::VersionSet& selected,
                      FrequentValues* frequent) {
   Integer value = 0;
   uint64_t count = 0;
@@ -118,7 +118,7 @@ struct Entry {
 // Appends the first `count_max` selected entries, plus any that tie with the last one.
 template <typename Value>
 Status TakeFirst(const OrderedValues<Value>& values, const OrderBy& order,
-                 const FieldColumns::Numbers& selected, size_t count_max,
+                 const PayloadIndexes::VersionSet& selected, size_t count_max,
                  std::vector<Entry>* entries) {
   size_t count = 0;
   Value last{};
@@ -145,11 +145,11 @@ Status TakeFirst(const OrderedValues<Value>& values, const OrderBy& order,
 }  // namespace
 
 template <typename Use>
-Status FieldColumns::WithColumn(const PayloadPath& path, const Numbers& selected,
-                                const Moment& moment, Use&& use) const {
+Status PayloadIndexes::WithColumn(const PayloadPath& path, const VersionSet& selected,
+                                  const ReadView& view, Use&& use) const {
   {
     const std::shared_lock lock(mutex_);
-    const Column* const column = ColumnAt(path.ToString(), moment);
+    const Column* const column = ColumnAt(path.ToString(), view);
     if (column != nullptr && selected.cardinality() * kValuesPerPayload >= column->value_count()) {
       return use(*column);
     }
@@ -158,7 +158,7 @@ Status FieldColumns::WithColumn(const PayloadPath& path, const Numbers& selected
   PayloadParser parser;
   MemoryCharge memory;
   VECTRON_RETURN_IF_ERROR(ForEachRecord(
-      selected, moment, [&](uint32_t number, const PointId&, const RecordView& record) -> Status {
+      selected, view, [&](uint32_t number, const PointId&, const RecordView& record) -> Status {
         VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(record.payload));
         GrowthGuard unlimited;  // charged to the request's memory budget instead
         if (!column.Add(payload, path, number, &unlimited)) return CheckBudget();
@@ -168,31 +168,32 @@ Status FieldColumns::WithColumn(const PayloadPath& path, const Numbers& selected
   return use(column);
 }
 
-StatusOr<TallyResult> FieldColumns::Tally(const FieldTally& tally, const Numbers& selected,
-                                          const Moment& moment, size_t bytes_max) const {
-  FrequentValues frequent(tally.limit, bytes_max);
+StatusOr<AggregationResult> PayloadIndexes::Aggregate(const FieldAggregation& aggregation,
+                                                      const VersionSet& selected,
+                                                      const ReadView& view,
+                                                      size_t bytes_max) const {
+  FrequentValues frequent(aggregation.limit, bytes_max);
   const auto count_all = [&](const Column& column) -> Status {
-    VECTRON_RETURN_IF_ERROR(CountStrings(column, tally, selected, &frequent));
+    VECTRON_RETURN_IF_ERROR(CountStrings(column, aggregation, selected, &frequent));
     VECTRON_RETURN_IF_ERROR(CountIntegers(column.integers(), selected, &frequent));
     VECTRON_RETURN_IF_ERROR(CountIntegers(column.large_integers(), selected, &frequent));
     for (const bool truth : {false, true}) {
-      const Numbers& having = column.having(truth);
+      const VersionSet& having = column.having(truth);
       VECTRON_RETURN_IF_ERROR(frequent.Add(truth, having.and_cardinality(selected)));
     }
     return OkStatus();
   };
-  VECTRON_RETURN_IF_ERROR(WithColumn(tally.path, selected, moment, count_all));
-  TallyResult result;
+  VECTRON_RETURN_IF_ERROR(WithColumn(aggregation.path, selected, view, count_all));
+  AggregationResult result;
   result.point_count = selected.cardinality();
   result.counts = frequent.Take();
   return result;
 }
 
-StatusOr<std::vector<FieldColumns::Place>> FieldColumns::InOrder(const OrderBy& order,
-                                                                 const Numbers& selected,
-                                                                 const Moment& moment,
-                                                                 size_t count_max) const {
-  std::vector<Place> places;
+StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::InOrder(
+    const OrderBy& order, const VersionSet& selected, const ReadView& view,
+    size_t count_max) const {
+  std::vector<OrderedPoint> ordered;
   const auto put_in_order = [&](const Column& column) -> Status {
     std::vector<Entry> entries;
     MemoryCharge memory;
@@ -206,7 +207,7 @@ StatusOr<std::vector<FieldColumns::Place>> FieldColumns::InOrder(const OrderBy& 
       VECTRON_RETURN_IF_ERROR(TakeFirst(values, order, selected, count_max, &more));
       const auto end = more.begin() + static_cast<ptrdiff_t>(std::min(more.size(), count_max));
       VECTRON_RETURN_IF_ERROR(
-          memory.Add(std::min(more.size(), count_max) * (sizeof(Entry) + sizeof(Place))));
+          memory.Add(std::min(more.size(), count_max) * (sizeof(Entry) + sizeof(OrderedPoint))));
       std::partial_sort(more.begin(), end, more.end(), is_before);
       const std::vector<Entry> earlier = std::exchange(entries, {});
       std::set_union(earlier.begin(), earlier.end(), more.begin(), end, std::back_inserter(entries),
@@ -214,21 +215,20 @@ StatusOr<std::vector<FieldColumns::Place>> FieldColumns::InOrder(const OrderBy& 
       return OkStatus();
     };
     // Doubles first: 2.0 is also among the integers, and the union keeps the earlier entry.
-    VECTRON_RETURN_IF_ERROR(merge(column.fractions()));
+    VECTRON_RETURN_IF_ERROR(merge(column.doubles()));
     VECTRON_RETURN_IF_ERROR(merge(column.integers()));
     VECTRON_RETURN_IF_ERROR(merge(column.large_integers()));
     VECTRON_RETURN_IF_ERROR(merge(column.times()));
     if (entries.size() > count_max) entries.resize(count_max);
-    for (const Entry& entry : entries) places.push_back({entry.value, ids_[entry.number]});
+    for (const Entry& entry : entries) ordered.push_back({entry.value, ids_[entry.number]});
     return OkStatus();
   };
-  VECTRON_RETURN_IF_ERROR(WithColumn(order.path, selected, moment, put_in_order));
-  return places;
+  VECTRON_RETURN_IF_ERROR(WithColumn(order.path, selected, view, put_in_order));
+  return ordered;
 }
 
-StatusOr<std::vector<FieldColumns::Place>> FieldColumns::Sample(uint64_t seed,
-                                                                const Numbers& selected,
-                                                                size_t count_max) const {
+StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::Sample(
+    uint64_t seed, const VersionSet& selected, size_t count_max) const {
   std::vector<std::pair<int64_t, uint32_t>> first;  // max-heap
   const std::shared_lock lock(mutex_);
   for (const uint32_t number : selected) {
@@ -244,10 +244,10 @@ StatusOr<std::vector<FieldColumns::Place>> FieldColumns::Sample(uint64_t seed,
     std::push_heap(first.begin(), first.end());
   }
   std::sort(first.begin(), first.end());
-  std::vector<Place> places;
-  places.reserve(first.size());
-  for (const auto& [random, number] : first) places.push_back({random, ids_[number]});
-  return places;
+  std::vector<OrderedPoint> ordered;
+  ordered.reserve(first.size());
+  for (const auto& [random, number] : first) ordered.push_back({random, ids_[number]});
+  return ordered;
 }
 
 }  // namespace vectron::shard

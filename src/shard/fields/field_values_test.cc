@@ -74,8 +74,9 @@ class FieldValuesTest : public ShardFixture {
     }
   }
 
-  std::vector<std::pair<TallyValue, uint64_t>> CountByPayloads(const std::string& filter) const {
-    std::map<TallyValue, std::set<PointId>> having;
+  std::vector<std::pair<AggregationValue, uint64_t>> CountByPayloads(
+      const std::string& filter) const {
+    std::map<AggregationValue, std::set<PointId>> having;
     ForEachValue(filter, [&](const PointId& id, PayloadValue value) {
       std::string_view text;
       int64_t integer = 0;
@@ -84,7 +85,7 @@ class FieldValuesTest : public ShardFixture {
       if (value.get(integer) == simdjson::SUCCESS) having[integer].insert(id);
       if (value.get(boolean) == simdjson::SUCCESS) having[boolean].insert(id);
     });
-    std::vector<std::pair<TallyValue, uint64_t>> counts;
+    std::vector<std::pair<AggregationValue, uint64_t>> counts;
     for (const auto& [value, ids] : having) counts.emplace_back(value, ids.size());
     std::stable_sort(counts.begin(), counts.end(),
                      [](const auto& a, const auto& b) { return a.second > b.second; });
@@ -119,21 +120,21 @@ class FieldValuesTest : public ShardFixture {
   Random random_{1};
 };
 
-TEST_F(FieldValuesTest, CountsAreThoseOfThePayloadsWhileTheseChange) {
+TEST_F(FieldValuesTest, FacetCountsMatchPayloadsUnderWrites) {
   for (int round = 0; round < 200; ++round) {
     WriteSome();
     // The last filter is selective enough that the payloads are read instead of the column.
     for (const std::string filter :
          {R"()", R"({"must":[{"key":"y","match":{"value":1}}]})", R"({"must":[{"has_id":[7]}]})"}) {
       auto expected = CountByPayloads(filter);
-      const auto all =
-          shard_->Tally({.of = FieldTally{*PayloadPath::Parse("x"), 0}, .filter = filter});
+      const auto all = shard_->Aggregate(
+          {.spec = FieldAggregation{*PayloadPath::Parse("x"), 0}, .filter = filter});
       ASSERT_TRUE(all.ok()) << all.status();
       ASSERT_EQ(all->counts, expected) << filter;
       ASSERT_EQ(all->point_count, *shard_->Count(filter));
       expected.resize(std::min<size_t>(expected.size(), 3));
-      const auto some =
-          shard_->Tally({.of = FieldTally{*PayloadPath::Parse("x"), 3}, .filter = filter});
+      const auto some = shard_->Aggregate(
+          {.spec = FieldAggregation{*PayloadPath::Parse("x"), 3}, .filter = filter});
       ASSERT_EQ(some->counts, expected) << filter;
     }
   }
@@ -143,15 +144,15 @@ TEST_F(FieldValuesTest, TooManyValuesAreAnError) {
   for (uint64_t id = 0; id < 100; ++id) {
     ASSERT_TRUE(Upsert({WithPayload(id, fmt::format(R"({{"x":"value {}"}})", id))}).ok());
   }
-  TallyQuery query{.of = FieldTally{*PayloadPath::Parse("x"), 0}};
+  AggregationQuery query{.spec = FieldAggregation{*PayloadPath::Parse("x"), 0}};
   ReadLimits limits{.bytes_max = 1'000};
-  EXPECT_EQ(ReasonOf(shard_->Tally(query, limits).status()), Reason::kResponseTooLarge);
-  std::get<FieldTally>(query.of).limit = 2;
-  EXPECT_THAT(shard_->Tally(query, limits)->counts,
+  EXPECT_EQ(ReasonOf(shard_->Aggregate(query, limits).status()), Reason::kResponseTooLarge);
+  std::get<FieldAggregation>(query.spec).limit = 2;
+  EXPECT_THAT(shard_->Aggregate(query, limits)->counts,
               ElementsAre(Pair("value 0", 1), Pair("value 1", 1)));
 }
 
-TEST_F(FieldValuesTest, PagesFollowTheValuesWhileTheseChange) {
+TEST_F(FieldValuesTest, OrderedScrollMatchesPayloadsUnderWrites) {
   for (int round = 0; round < 300; ++round) {
     WriteSome();
     OrderBy order{.path = *PayloadPath::Parse("x"), .is_descending = random_.Below(2) == 0};

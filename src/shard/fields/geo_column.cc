@@ -13,8 +13,8 @@ constexpr double kMargin = 1e-6;
 
 double Degrees(double radians) { return radians * (180 / M_PI); }
 
-bool IsOnMap(const GeoPoint& place) {
-  return std::abs(place.lat) <= 90 && std::abs(place.lon) <= 180;
+bool IsValidLocation(const GeoPoint& location) {
+  return std::abs(location.lat) <= 90 && std::abs(location.lon) <= 180;
 }
 
 }  // namespace
@@ -23,8 +23,9 @@ int32_t GeoColumn::StripOf(double lat) {
   return static_cast<int32_t>((std::clamp(lat, -90.0, 90.0) + 90) * kStripsPerDegree);
 }
 
-void GeoColumn::Add(const GeoPoint& place, uint32_t number) {
-  places_.insert({IsOnMap(place) ? StripOf(place.lat) : kNowhere, number, place});
+void GeoColumn::Add(const GeoPoint& location, uint32_t number) {
+  locations_.insert(
+      {IsValidLocation(location) ? StripOf(location.lat) : kInvalidStrip, number, location});
 }
 
 GeoColumn::Bounds GeoColumn::BoundsOf(const GeoBox& box) {

@@ -21,19 +21,19 @@ namespace vectron::shard {
 // Concurrent reads are safe; writes require external synchronization.
 class GeoColumn {
  public:
-  void Add(const GeoPoint& place, uint32_t number);
+  void Add(const GeoPoint& location, uint32_t number);
   // Appends the versions with a location in `area` to `numbers`, in no particular order.
   template <typename Area>
   void Find(const Area& area, std::vector<uint32_t>* numbers) const;
-  size_t size() const { return places_.size(); }
+  size_t size() const { return locations_.size(); }
 
  private:
-  struct Place {
+  struct Location {
     int32_t strip = 0;
     uint32_t number = 0;
     GeoPoint at;
 
-    bool operator<(const Place& other) const {
+    bool operator<(const Location& other) const {
       return std::tie(strip, at.lon, at.lat, number) <
              std::tie(other.strip, other.at.lon, other.at.lat, other.number);
     }
@@ -51,16 +51,16 @@ class GeoColumn {
   static Bounds BoundsOf(const GeoPolygon& polygon);
   static int32_t StripOf(double lat);
   // The strip for out-of-range coordinates.
-  static constexpr int32_t kNowhere = -1;
+  static constexpr int32_t kInvalidStrip = -1;
 
-  absl::btree_set<Place> places_;
+  absl::btree_set<Location> locations_;
 };
 
 template <typename Area>
 void GeoColumn::Find(const Area& area, std::vector<uint32_t>* numbers) const {
   const auto find_between = [&](int32_t strip, double west, double east) {
-    for (auto it = places_.lower_bound({strip, 0, {-90, west}});
-         it != places_.end() && it->strip == strip && it->at.lon <= east; ++it) {
+    for (auto it = locations_.lower_bound({strip, 0, {-90, west}});
+         it != locations_.end() && it->strip == strip && it->at.lon <= east; ++it) {
       if (!ChargeWork(work::kLookup)) return;
       if (Contains(area, it->at)) numbers->push_back(it->number);
     }
@@ -74,7 +74,7 @@ void GeoColumn::Find(const Area& area, std::vector<uint32_t>* numbers) const {
       find_between(strip, bounds.west, 180);
     }
   }
-  find_between(kNowhere, -HUGE_VAL, HUGE_VAL);
+  find_between(kInvalidStrip, -HUGE_VAL, HUGE_VAL);
 }
 
 }  // namespace vectron::shard

@@ -5,7 +5,7 @@
 
 namespace vectron::shard {
 
-::Roaring SetOf(std::vector<uint32_t> numbers) {
+::Roaring MakeVersionSet(std::vector<uint32_t> numbers) {
   // Larger inputs are sorted with a bitset.
   constexpr size_t kFewMax = 1'024;
   if (numbers.size() <= kFewMax) {

@@ -7,6 +7,6 @@
 namespace vectron::shard {
 
 // Builds a bitmap from `numbers`, which may be unsorted and contain duplicates.
-::Roaring SetOf(std::vector<uint32_t> numbers);
+::Roaring MakeVersionSet(std::vector<uint32_t> numbers);
 
 }  // namespace vectron::shard

@@ -21,7 +21,7 @@ namespace vectron::shard {
 template <typename Value>
 class OrderedValues {
  public:
-  using Numbers = ::Roaring;
+  using VersionSet = ::Roaring;
 
   void Insert(Value value, uint32_t number);
   size_t size() const { return size_; }
@@ -35,9 +35,9 @@ class OrderedValues {
   // Adds the versions whose values satisfy `passes` to `found`. The passing values must form one
   // interval within [low, high]. Calls `should_continue` once per block and stops if it returns
   // false.
-  template <typename Passes, typename GoesOn>
-  void AddRange(Value low, Value high, const Passes& passes, const GoesOn& goes_on,
-                Numbers* found) const;
+  template <typename Passes, typename ShouldContinue>
+  void AddRange(Value low, Value high, const Passes& passes, const ShouldContinue& should_continue,
+                VersionSet* found) const;
 
  private:
   static constexpr size_t kBlockMax = 1'024;
@@ -66,7 +66,7 @@ class OrderedValues {
     std::vector<Entry> entries;
     size_t sorted_count;  // Length of the sorted prefix of `entries`.
     Value least;
-    Numbers numbers;
+    VersionSet numbers;
   };
 
   static void SortFrom(size_t sorted_count, std::vector<Entry>* entries) {
@@ -95,7 +95,7 @@ OrderedValues<Value>::Block::Block(std::span<const Entry> sorted)
   std::vector<uint32_t> listed;
   listed.reserve(sorted.size());
   for (const Entry& entry : sorted) listed.push_back(entry.number);
-  numbers = SetOf(std::move(listed));
+  numbers = MakeVersionSet(std::move(listed));
 }
 
 template <typename Value>
@@ -178,12 +178,13 @@ void OrderedValues<Value>::Descend(Value from, Visit&& visit) const {
 }
 
 template <typename Value>
-template <typename Passes, typename GoesOn>
+template <typename Passes, typename ShouldContinue>
 void OrderedValues<Value>::AddRange(Value low, Value high, const Passes& passes,
-                                    const GoesOn& goes_on, Numbers* found) const {
+                                    const ShouldContinue& should_continue,
+                                    VersionSet* found) const {
   std::vector<uint32_t> listed;
-  std::vector<const Numbers*> whole{found};
-  for (size_t at = BlockOf({low, 0}); at < blocks_.size() && goes_on(); ++at) {
+  std::vector<const VersionSet*> whole{found};
+  for (size_t at = BlockOf({low, 0}); at < blocks_.size() && should_continue(); ++at) {
     const Block& block = *blocks_[at];
     if (block.least > high) break;
     if (passes(block.least) && passes(Value{lasts_[at].value})) {
@@ -194,7 +195,7 @@ void OrderedValues<Value>::AddRange(Value low, Value high, const Passes& passes,
       if (passes(Value{entry.value})) listed.push_back(entry.number);
     }
   }
-  if (whole.size() > 1) *found = Numbers::fastunion(whole.size(), whole.data());
+  if (whole.size() > 1) *found = VersionSet::fastunion(whole.size(), whole.data());
   found->addMany(listed.size(), listed.data());
 }
 

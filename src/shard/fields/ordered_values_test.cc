@@ -36,7 +36,7 @@ void ExpectSame(const OrderedValues<int64_t>& values, const std::set<ValueAndRow
   EXPECT_TRUE(found == expected);
 }
 
-TEST(OrderedValues, AnswerAsASetDoesInWhateverOrderTheyCome) {
+TEST(OrderedValues, MatchesStdSetForAnyInsertionOrder) {
   Random random(1);
   for (const int64_t drift : {0, 1, -1}) {
     for (const uint64_t spread : {1, 5, 100'000}) {

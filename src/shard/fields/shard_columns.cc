@@ -14,57 +14,57 @@ namespace {
 
 // A build catches up without blocking writes until a round adds at most this many versions. The
 // final round blocks writes.
-constexpr uint32_t kLastVersionsMax = 1'000;
+constexpr uint32_t kFinalCatchUpVersionsMax = 1'000;
 
 }  // namespace
 
-Status Shard::PrepareFiltering(Filtering* filtering) const {
+Status Shard::PrepareFilterContext(FilterContext* filter_context) const {
   const std::shared_ptr<State> state = SharedState();
   if (!state->serveable()) return OkStatus();  // the read will report the error
-  filtering->state = state;
+  filter_context->state = state;
   for (;;) {
-    VECTRON_RETURN_IF_ERROR(SetMoment(*state, filtering));
-    const FieldColumns& columns = *filtering->columns;
-    if ((!filtering->declares || columns.IsDeclared(filtering->filter)) &&
-        columns.Covers(filtering->filter, filtering->values, *filtering->moment)) {
+    VECTRON_RETURN_IF_ERROR(AcquireReadView(*state, filter_context));
+    const PayloadIndexes& columns = *filter_context->columns;
+    if ((!filter_context->declares || columns.IsDeclared(filter_context->filter)) &&
+        columns.Covers(filter_context->filter, filter_context->values, *filter_context->view)) {
       return OkStatus();
     }
     VECTRON_RETURN_IF_ERROR(CheckBudget());
-    VECTRON_RETURN_IF_ERROR(MakeColumns(*state, *filtering));
+    VECTRON_RETURN_IF_ERROR(BuildColumns(*state, *filter_context));
   }
 }
 
-bool Shard::IsPrepared(const std::string& filter) const {
+bool Shard::HasPayloadIndexes(const std::string& filter) const {
   const std::shared_ptr<State> state = SharedState();
   MutexLock lock(state->columns_mutex);
   return state->prepared_filter == filter;
 }
 
-uint64_t Shard::CountUnprepared(const std::string& filter) const {
-  if (filter.empty() || IsPrepared(filter)) return 0;
+uint64_t Shard::CountUnindexedPayloads(const std::string& filter) const {
+  if (filter.empty() || HasPayloadIndexes(filter)) return 0;
   const std::shared_ptr<State> state = SharedState();
   const uint64_t count = state->point_count.load(std::memory_order_relaxed);
-  const std::shared_ptr<FieldColumns> columns = state->Columns();
+  const std::shared_ptr<PayloadIndexes> columns = state->Columns();
   if (count == 0 || columns == nullptr) return count;
   // Earlier filtered reads may already have built the columns.
   const StatusOr<Filter> parsed = ParseFilter(filter);
   if (parsed.ok() && columns->Covers(*parsed, nullptr, {.end = UINT32_MAX})) return 0;
-  return count - std::min(count - 1, columns->drafted_count());
+  return count - std::min(count - 1, columns->scanned_count());
 }
 
-Status Shard::Declare(const std::string& filter, Filtering* filtering) const {
-  VECTRON_ASSIGN_OR_RETURN(filtering->filter, ParseFilter(filter));
-  filtering->declares = true;
-  return PrepareFiltering(filtering);
+Status Shard::Declare(const std::string& filter, FilterContext* filter_context) const {
+  VECTRON_ASSIGN_OR_RETURN(filter_context->filter, ParseFilter(filter));
+  filter_context->declares = true;
+  return PrepareFilterContext(filter_context);
 }
 
-void Shard::PrepareFilter(const std::string& filter) {
-  if (IsPrepared(filter)) return;
+void Shard::SyncPayloadIndexes(const std::string& filter) {
+  if (HasPayloadIndexes(filter)) return;
   const auto prepare = [this, filter] {
     const TimePoint begin = environment_.clock->Now();
-    Filtering filtering;
-    const Status status = Declare(filter, &filtering);
-    const std::shared_ptr<State> prepared = filtering.state;
+    FilterContext filter_context;
+    const Status status = Declare(filter, &filter_context);
+    const std::shared_ptr<State> prepared = filter_context.state;
     if (prepared == nullptr) return;  // not ready yet; the next call retries
     if (!status.ok()) {
       VECTRON_LOG_WARN("shard {}: the columns of its payload indexes cannot be made: {}",
@@ -76,86 +76,88 @@ void Shard::PrepareFilter(const std::string& filter) {
               .count());
     }
     MutexLock lock(prepared->columns_mutex);
-    if (prepared->columns == filtering.columns) prepared->prepared_filter = filter;
+    if (prepared->columns == filter_context.columns) prepared->prepared_filter = filter;
   };
   // Filtered reads wait for columns under construction, and writes wait while version numbers are
   // assigned, so avoid the background pool.
-  StartBackground(prepare,
-                  environment_.awaited != nullptr ? environment_.awaited : environment_.background);
+  StartBackground(prepare, environment_.foreground != nullptr ? environment_.foreground
+                                                              : environment_.background);
 }
 
-Status Shard::SetMoment(State& state, Filtering* filtering) const {
-  filtering->relocations_ended = state.relocations_ended;
+Status Shard::AcquireReadView(State& state, FilterContext* filter_context) const {
+  filter_context->relocations_ended = state.relocations_ended;
   std::vector<std::string> sets;
-  ForEachIdSet(filtering->filter, [&](const std::string& name) { sets.push_back(name); });
-  filtering->columns = state.Columns();
-  if (sets.empty() && filtering->columns != nullptr) {
-    filtering->moment = filtering->columns->Latest();
-    if (filtering->moment != nullptr) return OkStatus();
+  ForEachIdSet(filter_context->filter, [&](const std::string& name) { sets.push_back(name); });
+  filter_context->columns = state.Columns();
+  if (sets.empty() && filter_context->columns != nullptr) {
+    filter_context->view = filter_context->columns->Latest();
+    if (filter_context->view != nullptr) return OkStatus();
   }
   MutexLock lock(apply_mutex_);
   VECTRON_RETURN_IF_ERROR(state.failure);
-  filtering->columns = state.Columns();
-  if (filtering->columns == nullptr) {
-    filtering->columns =
-        std::make_shared<FieldColumns>(state.store.get(), environment_.memory, environment_.clock);
-    VECTRON_RETURN_IF_ERROR(filtering->columns->NumberAll(*state.index));
+  filter_context->columns = state.Columns();
+  if (filter_context->columns == nullptr) {
+    filter_context->columns = std::make_shared<PayloadIndexes>(
+        state.store.get(), environment_.memory, environment_.clock);
+    VECTRON_RETURN_IF_ERROR(filter_context->columns->AssignInitialVersions(*state.index));
     state.id_sets.Clear();
     MutexLock columns_lock(state.columns_mutex);
-    state.columns = filtering->columns;
+    state.columns = filter_context->columns;
   }
   if (sets.empty()) {
-    filtering->moment = filtering->columns->Now(state.applied());
+    filter_context->view = filter_context->columns->PublishView(state.applied());
     return OkStatus();
   }
-  StringMap<std::shared_ptr<const FieldColumns::Numbers>> versions;
+  StringMap<std::shared_ptr<const PayloadIndexes::VersionSet>> versions;
   for (const std::string& name : sets) {
-    auto found = state.id_sets.Find(name, state.store->database(), *filtering->columns);
-    if (!found.ok()) return Noted(state, found.status());
+    auto found = state.id_sets.Find(name, state.store->database(), *filter_context->columns);
+    if (!found.ok()) return RecordIfCorrupt(state, found.status());
     versions[name] = *std::move(found);
   }
-  filtering->moment = filtering->columns->NowWith(std::move(versions), state.applied());
+  filter_context->view =
+      filter_context->columns->NewViewWithIdSets(std::move(versions), state.applied());
   return OkStatus();
 }
 
-Status Shard::MakeColumns(State& state, const Filtering& filtering) const {
+Status Shard::BuildColumns(State& state, const FilterContext& filter_context) const {
   // Only one build runs at a time. A waiting caller may find that it produced the needed columns.
   {
     MutexLock lock(state.columns_mutex);
-    if (state.is_making_columns) {
-      while (state.is_making_columns) {
-        state.columns_made.WaitFor(state.columns_mutex, std::chrono::milliseconds(2));
+    if (state.is_building_columns) {
+      while (state.is_building_columns) {
+        state.columns_built.WaitFor(state.columns_mutex, std::chrono::milliseconds(2));
         VECTRON_RETURN_IF_ERROR(CheckBudget());
       }
       return OkStatus();
     }
-    state.is_making_columns = true;
+    state.is_building_columns = true;
   }
-  const Status status = MakeColumnsNow(state, filtering);
+  const Status status = RunColumnBuild(state, filter_context);
   MutexLock lock(state.columns_mutex);
-  state.is_making_columns = false;
-  state.columns_made.NotifyAll();
+  state.is_building_columns = false;
+  state.columns_built.NotifyAll();
   return status;
 }
 
-Status Shard::MakeColumnsNow(State& state, const Filtering& filtering) const {
-  FieldColumns& columns = *filtering.columns;
-  if (filtering.declares) columns.Declare(filtering.filter);
-  FieldColumns::Draft draft = columns.Begin(filtering.filter, filtering.values);
-  Filtering latest;
-  latest.moment = filtering.moment;
+Status Shard::RunColumnBuild(State& state, const FilterContext& filter_context) const {
+  PayloadIndexes& columns = *filter_context.columns;
+  if (filter_context.declares) columns.Declare(filter_context.filter);
+  PayloadIndexes::PendingColumns pending =
+      columns.BeginBuild(filter_context.filter, filter_context.values);
+  FilterContext latest;
+  latest.view = filter_context.view;
   for (;;) {
-    const uint32_t end = draft.end();
-    VECTRON_RETURN_IF_ERROR(columns.Advance(*latest.moment, &draft));
-    if (draft.end() - end <= kLastVersionsMax) break;
-    VECTRON_RETURN_IF_ERROR(SetMoment(state, &latest));
-    if (latest.columns != filtering.columns) return OkStatus();  // the indexes were replaced
+    const uint32_t end = pending.end();
+    VECTRON_RETURN_IF_ERROR(columns.AdvanceBuild(*latest.view, &pending));
+    if (pending.end() - end <= kFinalCatchUpVersionsMax) break;
+    VECTRON_RETURN_IF_ERROR(AcquireReadView(state, &latest));
+    if (latest.columns != filter_context.columns) return OkStatus();  // the indexes were replaced
   }
   MutexLock lock(apply_mutex_);
   VECTRON_RETURN_IF_ERROR(state.failure);
-  if (state.Columns() != filtering.columns) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(columns.Advance(*columns.Now(state.applied()), &draft));
-  columns.Adopt(std::move(draft));
+  if (state.Columns() != filter_context.columns) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(columns.AdvanceBuild(*columns.PublishView(state.applied()), &pending));
+  columns.FinishBuild(std::move(pending));
   return OkStatus();
 }
 

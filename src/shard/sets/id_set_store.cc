@@ -77,21 +77,21 @@ class Stage {
 
   // Returns the number of ids changed. On an application error, sets `rejection` and stages
   // nothing.
-  StatusOr<uint64_t> Run(ChangeIdSet* given, Status* refused) {
+  StatusOr<uint64_t> Run(ChangeIdSet* given, Status* rejection) {
     std::sort(given->ids.begin(), given->ids.end());
     given->ids.erase(std::unique(given->ids.begin(), given->ids.end()), given->ids.end());
     const ChangeIdSet& change = *given;
     VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> before, reader_.Find(change.name));
     switch (change.kind) {
       case ChangeIdSet::Kind::kReplace:
-        return Replace(change, before, refused);
+        return Replace(change, before, rejection);
       case ChangeIdSet::Kind::kAdd:
       case ChangeIdSet::Kind::kRemove:
-        if (before.has_value()) return Alter(change, *before, refused);
-        *refused = IdSetNotFound(change.name);
+        if (before.has_value()) return Alter(change, *before, rejection);
+        *rejection = IdSetNotFound(change.name);
         return 0;
       case ChangeIdSet::Kind::kTake:
-        return Take(change, before, refused);
+        return Take(change, before, rejection);
       case ChangeIdSet::Kind::kDelete:
         if (!before.has_value()) return 0;
         Drop(*before);
@@ -143,9 +143,9 @@ class Stage {
   }
 
   StatusOr<uint64_t> Replace(const ChangeIdSet& change, const std::optional<IdSetInfo>& before,
-                             Status* refused) {
-    *refused = CheckCount(change.ids.size());
-    if (!refused->ok()) return 0;
+                             Status* rejection) {
+    *rejection = CheckCount(change.ids.size());
+    if (!rejection->ok()) return 0;
     if (before.has_value()) Drop(*before);
     IdSetInfo after{.generation = index_.value(), .revision = index_.value()};
     for (const PointId& id : change.ids) PutId(IdKey(after.generation, id), &after);
@@ -153,7 +153,7 @@ class Stage {
     return after.count;
   }
 
-  StatusOr<uint64_t> Alter(const ChangeIdSet& change, const IdSetInfo& before, Status* refused) {
+  StatusOr<uint64_t> Alter(const ChangeIdSet& change, const IdSetInfo& before, Status* rejection) {
     const bool adds = change.kind == ChangeIdSet::Kind::kAdd;
     std::vector<std::string> keys;  // Keys of the ids that change.
     for (size_t first = 0; first < change.ids.size(); first += kIdsPerRead) {
@@ -168,8 +168,8 @@ class Stage {
         if (found[i] != adds) keys.push_back(std::move(some[i]));
       }
     }
-    if (adds) *refused = CheckCount(before.count + keys.size());
-    if (!refused->ok() || keys.empty()) return 0;
+    if (adds) *rejection = CheckCount(before.count + keys.size());
+    if (!rejection->ok() || keys.empty()) return 0;
     IdSetInfo after = before;
     after.revision = index_.value();
     after.taken_from.clear();
@@ -179,12 +179,12 @@ class Stage {
   }
 
   StatusOr<uint64_t> Take(const ChangeIdSet& change, const std::optional<IdSetInfo>& before,
-                          Status* refused) {
+                          Status* rejection) {
     VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> source, reader_.Find(change.source));
     if (!source.has_value()) {
       // The request may be a retry for another shard that this shard has already applied.
       const bool is_done = before.has_value() && before->taken_from == change.source;
-      if (!is_done) *refused = IdSetNotFound(change.source);
+      if (!is_done) *rejection = IdSetNotFound(change.source);
       return 0;
     }
     if (before.has_value()) Drop(*before);
@@ -238,8 +238,8 @@ Status IdSetReader::ForEachId(const IdSetInfo& set, const std::optional<PointId>
   const auto it = database_.NewIterator(kFamily, std::move(options));
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     VECTRON_ASSIGN_OR_RETURN(PointId id, PointId::FromKey(it->key().substr(prefix.size())));
-    VECTRON_ASSIGN_OR_RETURN(const bool goes_on, visit(std::move(id)));
-    if (!goes_on) return OkStatus();
+    VECTRON_ASSIGN_OR_RETURN(const bool should_continue, visit(std::move(id)));
+    if (!should_continue) return OkStatus();
   }
   return it->status();
 }
@@ -258,12 +258,12 @@ Status IdSetReader::ForEachSet(
   return it->status();
 }
 
-Status IdSetReader::AddHash(const std::function<Status()>& go_on, StateHash* hash) const {
+Status IdSetReader::AddHash(const std::function<Status()>& check_cancelled, StateHash* hash) const {
   const auto it = database_.NewIterator(
       kFamily, {.read = {.snapshot = snapshot_, .fill_cache = false}, .lower = {}, .upper = {}});
   size_t count = 0;
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
-    if (++count % kIdsPerRead == 0) VECTRON_RETURN_IF_ERROR(go_on());
+    if (++count % kIdsPerRead == 0) VECTRON_RETURN_IF_ERROR(check_cancelled());
     Add(HashPoint(it->key(), it->value()), hash);
   }
   return it->status();
@@ -272,10 +272,10 @@ Status IdSetReader::AddHash(const std::function<Status()>& go_on, StateHash* has
 Status StageIdSetChange(const storage::Database& database, LogIndex index, ChangeIdSet* change,
                         storage::WriteBatch* batch, StateHash* hash,
                         consensus::ApplyResult* result) {
-  Status refused;
+  Status rejection;
   VECTRON_ASSIGN_OR_RETURN(const uint64_t changed_count,
-                           Stage(database, index, batch, hash).Run(change, &refused));
-  *result = refused.ok() ? consensus::ApplyResult(EncodeOutcome(changed_count)) : refused;
+                           Stage(database, index, batch, hash).Run(change, &rejection));
+  *result = rejection.ok() ? consensus::ApplyResult(EncodeOutcome(changed_count)) : rejection;
   return OkStatus();
 }
 

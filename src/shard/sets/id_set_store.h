@@ -57,7 +57,7 @@ class IdSetReader final : public IdSets {
   Status ForEachSet(
       const std::function<Status(const std::string& name, const IdSetInfo& set)>& visit) const;
   // Adds the contribution of all sets to `hash`.
-  Status AddHash(const std::function<Status()>& go_on, StateHash* hash) const;
+  Status AddHash(const std::function<Status()>& check_cancelled, StateHash* hash) const;
 
  private:
   const storage::Database& database_;

@@ -53,7 +53,7 @@ class IdSetTest : public ShardFixture {
   Random random_{11};
 };
 
-TEST_F(IdSetTest, AFilterByASetFollowsItAndThePoints) {
+TEST_F(IdSetTest, FilterReflectsSetAndPointChanges) {
   PutPoints(1, 20);
   EXPECT_EQ(*Change("team", Kind::kReplace, Numbers(11, 40)), 30u);
   EXPECT_EQ(*shard_->Count(InSet("must", "team")), 10u);
@@ -79,7 +79,7 @@ TEST_F(IdSetTest, AFilterByASetFollowsItAndThePoints) {
   ExpectEqualToModel();
 }
 
-TEST_F(IdSetTest, ASetThatIsNotThereIsAnErrorAndLetsNobodyPass) {
+TEST_F(IdSetTest, MissingSetIsAnError) {
   PutPoints(1, 5);
   for (const char* how : {"must", "must_not", "should"}) {
     const std::string filter = InSet(how, "nobody");
@@ -87,8 +87,9 @@ TEST_F(IdSetTest, ASetThatIsNotThereIsAnErrorAndLetsNobodyPass) {
     EXPECT_TRUE(IsIdSetNotFound(shard_->Search(query, {}).status())) << how;
     EXPECT_TRUE(IsIdSetNotFound(shard_->Count(filter).status())) << how;
     EXPECT_TRUE(IsIdSetNotFound(shard_->Scroll({.filter = filter}, {}).status()));
-    const auto tally = shard_->Tally({FieldTally{*PayloadPath::Parse("n")}, filter});
-    EXPECT_TRUE(IsIdSetNotFound(tally.status())) << how;
+    const auto aggregation =
+        shard_->Aggregate({FieldAggregation{*PayloadPath::Parse("n")}, filter});
+    EXPECT_TRUE(IsIdSetNotFound(aggregation.status())) << how;
     const auto written = Write(
         UpsertPoints{{MakePoint(PointId(1), &random_)}, UpdateMode::kUpsert, InSet(how, "nobody")});
     EXPECT_TRUE(IsIdSetNotFound(written.status())) << how;
@@ -98,10 +99,10 @@ TEST_F(IdSetTest, ASetThatIsNotThereIsAnErrorAndLetsNobodyPass) {
   EXPECT_TRUE(IsIdSetNotFound(Change("a", Kind::kTake, {}, "nobody").status()));
   EXPECT_EQ(*Change("nobody", Kind::kDelete), 0u);
   EXPECT_TRUE(IsIdSetNotFound(shard_->Scroll({.id_set = "nobody"}, {}).status()));
-  EXPECT_TRUE(IsIdSetNotFound(shard_->Tally({IdSetTally{"nobody"}, ""}).status()));
+  EXPECT_TRUE(IsIdSetNotFound(shard_->Aggregate({IdSetAggregation{"nobody"}, ""}).status()));
 }
 
-TEST_F(IdSetTest, ASetTakesThePlaceOfAnotherAtOnceAndAgainIfAskedAgain) {
+TEST_F(IdSetTest, TakeReplacesSetAtomicallyAndIsIdempotent) {
   PutPoints(1, 9);
   ASSERT_TRUE(Change("team", Kind::kReplace, Numbers(1, 3)).ok());
   ASSERT_TRUE(Change("next", Kind::kReplace, Numbers(3, 4)).ok());
@@ -115,7 +116,7 @@ TEST_F(IdSetTest, ASetTakesThePlaceOfAnotherAtOnceAndAgainIfAskedAgain) {
   ExpectEqualToModel();
 }
 
-TEST_F(IdSetTest, WritesOnAConditionSeeTheSetAsTheLogHasIt) {
+TEST_F(IdSetTest, ConditionalWritesSeeSetChangesInLogOrder) {
   PutPoints(1, 2);
   const auto replace = [&](uint64_t id) {
     return UpsertPoints{
@@ -152,7 +153,7 @@ TEST_F(IdSetTest, SetsSurviveCrashesAndAreInSnapshots) {
   EXPECT_TRUE(IsIdSetNotFound(shard_->Count(InSet("must", "a")).status()));
 }
 
-TEST_F(IdSetTest, AnyWritesInAnyOrderLeaveWhatTheModelHas) {
+TEST_F(IdSetTest, RandomWritesMatchModel) {
   const auto some_ids = [&] {
     std::vector<PointId> ids(random_.Below(12));
     for (PointId& id : ids) id = PointId(random_.Below(60));

@@ -12,102 +12,105 @@ constexpr size_t kSetsMax = 256;
 
 }  // namespace
 
-StatusOr<std::shared_ptr<const IdSetVersions::Numbers>> IdSetVersions::Find(
-    const std::string& name, const storage::Database& database, const FieldColumns& columns) {
+StatusOr<std::shared_ptr<const IdSetVersions::VersionSet>> IdSetVersions::Find(
+    const std::string& name, const storage::Database& database, const PayloadIndexes& columns) {
   const IdSetReader reader(&database);
   VECTRON_ASSIGN_OR_RETURN(IdSetInfo set, reader.Require(name));
-  const auto found = kept_.find(name);
-  if (found != kept_.end() && found->second.set == set) {
-    Kept& kept = found->second;
-    kept.used = ++use_count_;
-    VECTRON_RETURN_IF_ERROR(CatchUp(reader, columns, &kept));
-    kept.is_read = true;
-    return std::shared_ptr<const Numbers>(kept.versions);
+  const auto found = cached_.find(name);
+  if (found != cached_.end() && found->second.set == set) {
+    CachedSet& cached = found->second;
+    cached.used = ++use_count_;
+    VECTRON_RETURN_IF_ERROR(CatchUp(reader, columns, &cached));
+    cached.is_shared = true;
+    return std::shared_ptr<const VersionSet>(cached.versions);
   }
-  Kept kept;
-  kept.set = std::move(set);
-  kept.is_read = true;
-  kept.used = ++use_count_;
-  VECTRON_RETURN_IF_ERROR(Fill(reader, columns, &kept));
-  std::shared_ptr<const Numbers> versions = kept.versions;
-  if (found == kept_.end() && kept_.size() == kSetsMax) DropOldest();
-  kept_[name] = std::move(kept);
+  CachedSet cached;
+  cached.set = std::move(set);
+  cached.is_shared = true;
+  cached.used = ++use_count_;
+  VECTRON_RETURN_IF_ERROR(Fill(reader, columns, &cached));
+  std::shared_ptr<const VersionSet> versions = cached.versions;
+  if (found == cached_.end() && cached_.size() == kSetsMax) DropOldest();
+  cached_[name] = std::move(cached);
   return versions;
 }
 
-Status IdSetVersions::Follow(const ChangeIdSet& change, LogIndex index,
-                             const storage::Database& database, const FieldColumns& columns) {
+Status IdSetVersions::ApplyChange(const ChangeIdSet& change, LogIndex index,
+                                  const storage::Database& database,
+                                  const PayloadIndexes& columns) {
   const bool adds = change.kind == ChangeIdSet::Kind::kAdd;
   if (!adds && change.kind != ChangeIdSet::Kind::kRemove) {
-    kept_.erase(change.name);
-    kept_.erase(change.source);
+    cached_.erase(change.name);
+    cached_.erase(change.source);
     return OkStatus();
   }
-  const auto found = kept_.find(change.name);
-  if (found == kept_.end()) return OkStatus();
+  const auto found = cached_.find(change.name);
+  if (found == cached_.end()) return OkStatus();
   const IdSetReader reader(&database);
   VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> now, reader.Find(change.name));
-  Kept& kept = found->second;
+  CachedSet& cached = found->second;
   // The change was rejected or had no effect.
   if (!now.has_value() || now->revision != index.value()) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(CatchUp(reader, columns, &kept));
-  Numbers& versions = Own(&kept);
+  VECTRON_RETURN_IF_ERROR(CatchUp(reader, columns, &cached));
+  VersionSet& versions = MutableVersions(&cached);
   for (const PointId& id : change.ids) {
     const uint32_t version = columns.LatestOf(id);
     if (version == 0) {
-      kept.may_grow |= adds;
+      cached.may_grow |= adds;
     } else if (adds) {
       versions.add(version);
     } else {
       versions.remove(version);
     }
   }
-  kept.set = *now;
+  cached.set = *now;
   return OkStatus();
 }
 
-Status IdSetVersions::Fill(const IdSetReader& reader, const FieldColumns& columns, Kept* kept) {
+Status IdSetVersions::Fill(const IdSetReader& reader, const PayloadIndexes& columns,
+                           CachedSet* cached) {
   std::vector<uint32_t> versions;
-  versions.reserve(kept->set.count);
+  versions.reserve(cached->set.count);
   VECTRON_RETURN_IF_ERROR(
-      reader.ForEachId(kept->set, std::nullopt, [&](const PointId& id) -> StatusOr<bool> {
+      reader.ForEachId(cached->set, std::nullopt, [&](const PointId& id) -> StatusOr<bool> {
         const uint32_t version = columns.LatestOf(id);
         if (version != 0) versions.push_back(version);
-        kept->may_grow |= version == 0;
+        cached->may_grow |= version == 0;
         return true;
       }));
-  kept->versions = std::make_shared<Numbers>(SetOf(std::move(versions)));
-  kept->versions->runOptimize();
-  kept->end = columns.VersionsEnd();
+  cached->versions = std::make_shared<VersionSet>(MakeVersionSet(std::move(versions)));
+  cached->versions->runOptimize();
+  cached->end = columns.VersionsEnd();
   return OkStatus();
 }
 
-Status IdSetVersions::CatchUp(const IdSetReader& reader, const FieldColumns& columns, Kept* kept) {
+Status IdSetVersions::CatchUp(const IdSetReader& reader, const PayloadIndexes& columns,
+                              CachedSet* cached) {
   const uint32_t end = columns.VersionsEnd();
-  for (uint32_t version = kept->end; version < end; ++version) {
+  for (uint32_t version = cached->end; version < end; ++version) {
     bool is_in = false;
     if (const uint32_t before = columns.VersionBefore(version); before != 0) {
-      is_in = kept->versions->contains(before);
-    } else if (kept->may_grow) {
-      VECTRON_ASSIGN_OR_RETURN(is_in, reader.Has(kept->set, columns.IdOf(version)));
+      is_in = cached->versions->contains(before);
+    } else if (cached->may_grow) {
+      VECTRON_ASSIGN_OR_RETURN(is_in, reader.Has(cached->set, columns.IdOf(version)));
     }
-    if (is_in) Own(kept).add(version);
+    if (is_in) MutableVersions(cached).add(version);
   }
-  kept->end = end;
+  cached->end = end;
   return OkStatus();
 }
 
-IdSetVersions::Numbers& IdSetVersions::Own(Kept* kept) {
-  if (kept->is_read) kept->versions = std::make_shared<Numbers>(*kept->versions);
-  kept->is_read = false;
-  return *kept->versions;
+IdSetVersions::VersionSet& IdSetVersions::MutableVersions(CachedSet* cached) {
+  if (cached->is_shared) cached->versions = std::make_shared<VersionSet>(*cached->versions);
+  cached->is_shared = false;
+  return *cached->versions;
 }
 
 void IdSetVersions::DropOldest() {
   const auto oldest =
-      std::min_element(kept_.begin(), kept_.end(),
+      std::min_element(cached_.begin(), cached_.end(),
                        [](const auto& a, const auto& b) { return a.second.used < b.second.used; });
-  kept_.erase(oldest);
+  cached_.erase(oldest);
 }
 
 }  // namespace vectron::shard

@@ -19,40 +19,41 @@ namespace vectron::shard {
 // Only the PayloadIndexes writer may call these methods.
 class IdSetVersions {
  public:
-  using Numbers = FieldColumns::Numbers;
+  using VersionSet = PayloadIndexes::VersionSet;
 
   // Call when the payload indexes are rebuilt, since that renumbers the versions.
-  void Clear() { kept_.clear(); }
+  void Clear() { cached_.clear(); }
   // Returns the versions of the set's members as of now. Later writes do not affect the result.
   // Returns IdSetNotFound if the set does not exist.
-  StatusOr<std::shared_ptr<const Numbers>> Find(const std::string& name,
-                                                const storage::Database& database,
-                                                const FieldColumns& columns);
+  StatusOr<std::shared_ptr<const VersionSet>> Find(const std::string& name,
+                                                   const storage::Database& database,
+                                                   const PayloadIndexes& columns);
   // Applies `change`, which log entry `index` has already made to the store. This avoids rereading
   // the whole set when only some ids changed.
-  Status Follow(const ChangeIdSet& change, LogIndex index, const storage::Database& database,
-                const FieldColumns& columns);
+  Status ApplyChange(const ChangeIdSet& change, LogIndex index, const storage::Database& database,
+                     const PayloadIndexes& columns);
 
  private:
-  struct Kept {
+  struct CachedSet {
     IdSetInfo set;     // The revision that is cached.
     uint32_t end = 0;  // Covers all versions below this number.
     // True if some member had no version and may be inserted later.
     bool may_grow = false;
-    std::shared_ptr<Numbers> versions;
-    bool is_read = false;  // A reader may hold `versions`.
+    std::shared_ptr<VersionSet> versions;
+    bool is_shared = false;  // A reader may hold `versions`.
     uint64_t used = 0;
   };
 
-  static Status Fill(const IdSetReader& reader, const FieldColumns& columns, Kept* kept);
+  static Status Fill(const IdSetReader& reader, const PayloadIndexes& columns, CachedSet* cached);
   // Adds the versions created since the last call. Each inherits the membership of its previous
   // version, which requires that the set has not changed.
-  static Status CatchUp(const IdSetReader& reader, const FieldColumns& columns, Kept* kept);
+  static Status CatchUp(const IdSetReader& reader, const PayloadIndexes& columns,
+                        CachedSet* cached);
   // Returns the bitmap for modification, copying it first if a reader may hold it.
-  static Numbers& Own(Kept* kept);
+  static VersionSet& MutableVersions(CachedSet* cached);
   void DropOldest();
 
-  StringMap<Kept> kept_;
+  StringMap<CachedSet> cached_;
   uint64_t use_count_ = 0;
 };
 

@@ -8,7 +8,7 @@
 namespace vectron::shard {
 
 StatusOr<ScrollPage> Shard::ScrollIdSet(const ScrollQuery& query, const ReadLimits& limits) const {
-  const auto read = [&](const State& state, const Filtering*) -> StatusOr<ScrollPage> {
+  const auto read = [&](const State& state, const FilterContext*) -> StatusOr<ScrollPage> {
     const auto snapshot = state.store->database().NewSnapshot();
     const IdSetReader reader(&state.store->database(), snapshot.get());
     VECTRON_ASSIGN_OR_RETURN(const IdSetInfo set, reader.Require(query.id_set));
@@ -28,14 +28,15 @@ StatusOr<ScrollPage> Shard::ScrollIdSet(const ScrollQuery& query, const ReadLimi
   return ReadFrom("", read);
 }
 
-StatusOr<TallyResult> Shard::TallyIdSets(const IdSetTally& of, const ReadLimits& limits) const {
-  const auto read = [&](const State& state, const Filtering*) -> StatusOr<TallyResult> {
+StatusOr<AggregationResult> Shard::AggregateIdSets(const IdSetAggregation& spec,
+                                                   const ReadLimits& limits) const {
+  const auto read = [&](const State& state, const FilterContext*) -> StatusOr<AggregationResult> {
     const auto snapshot = state.store->database().NewSnapshot();
     const IdSetReader reader(&state.store->database(), snapshot.get());
-    TallyResult result;
-    if (!of.name.empty()) {
-      VECTRON_ASSIGN_OR_RETURN(const IdSetInfo set, reader.Require(of.name));
-      result.counts.emplace_back(of.name, set.count);
+    AggregationResult result;
+    if (!spec.name.empty()) {
+      VECTRON_ASSIGN_OR_RETURN(const IdSetInfo set, reader.Require(spec.name));
+      result.counts.emplace_back(spec.name, set.count);
       return result;
     }
     size_t bytes = 0;

@@ -17,7 +17,7 @@ namespace vectron::shard {
 namespace {
 
 struct ModelIdSets final : IdSets {
-  explicit ModelIdSets(const Model::IdSets& of) : sets(of) {}
+  explicit ModelIdSets(const Model::IdSets& spec) : sets(spec) {}
   StatusOr<bool> Has(const std::string& set, const PointId& id) const override {
     const auto found = sets.find(set);
     if (found == sets.end()) return IdSetNotFound(set);
@@ -363,10 +363,10 @@ void ShardFixture::ExpectEqualToModel(const Shard& shard) const {
 }
 
 void ShardFixture::ExpectIdSetsEqualToModel(const Shard& shard) const {
-  const auto tally = shard.Tally({IdSetTally{}, ""});
-  ASSERT_TRUE(tally.ok()) << tally.status();
-  ASSERT_EQ(tally->counts.size(), model_.id_sets().size());
-  auto counted = tally->counts.begin();
+  const auto aggregation = shard.Aggregate({IdSetAggregation{}, ""});
+  ASSERT_TRUE(aggregation.ok()) << aggregation.status();
+  ASSERT_EQ(aggregation->counts.size(), model_.id_sets().size());
+  auto counted = aggregation->counts.begin();
   for (const auto& [name, ids] : model_.id_sets()) {
     EXPECT_EQ(std::get<std::string>(counted->first), name);
     EXPECT_EQ((counted++)->second, ids.size()) << name;
@@ -409,9 +409,9 @@ void ShardFixture::ExpectSparseEqualToModel(const Shard& shard) const {
     ASSERT_TRUE(scores.contains(id)) << id.ToString();
     EXPECT_NEAR(scores[id], product, 1e-5) << id.ToString();
   }
-  const auto tally = shard.Tally({IndexTally{"words", {}}, ""});
-  ASSERT_TRUE(tally.ok()) << tally.status();
-  EXPECT_EQ(tally->point_count, with_vector);
+  const auto aggregation = shard.Aggregate({SparseIndexAggregation{"words", {}}, ""});
+  ASSERT_TRUE(aggregation.ok()) << aggregation.status();
+  EXPECT_EQ(aggregation->point_count, with_vector);
 }
 
 Point ShardFixture::MakePoint(PointId id, Random* random) const {

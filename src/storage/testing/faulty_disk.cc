@@ -23,12 +23,12 @@ using rocksdb::Slice;
 // State shared by all files on one disk.
 struct DiskState {
   std::atomic<bool> full{false};
-  std::atomic<bool> powerless{false};
+  std::atomic<bool> power_off{false};
   Mutex mutex;
   std::map<std::string, uint64_t> synced_bytes ABSL_GUARDED_BY(mutex);
 
   IOStatus Check() const {
-    if (powerless.load()) return IOStatus::IOError("the power is off");
+    if (power_off.load()) return IOStatus::IOError("the power is off");
     if (full.load()) return IOStatus::NoSpace("the disk is full");
     return IOStatus::OK();
   }
@@ -54,7 +54,7 @@ class File : public rocksdb::FSWritableFileOwnerWrapper {
   // Skips the real sync, because the power loss is only simulated.
   IOStatus Sync(const IOOptions& /*options*/, IODebugContext* /*debug*/) override {
     const IOStatus status = disk_->Check();
-    if (status.ok()) NoteSynced();
+    if (status.ok()) RecordSynced();
     return status;
   }
 
@@ -70,7 +70,7 @@ class File : public rocksdb::FSWritableFileOwnerWrapper {
   }
 
  private:
-  void NoteSynced() {
+  void RecordSynced() {
     MutexLock lock(disk_->mutex);
     disk_->synced_bytes[name_] = written_bytes_;
   }
@@ -124,7 +124,7 @@ class FaultyDisk::FileSystem : public rocksdb::FileSystemWrapper {
 
   IOStatus RenameFile(const std::string& from, const std::string& to, const IOOptions& options,
                       IODebugContext* debug) override {
-    if (disk_.powerless.load()) return disk_.Check();
+    if (disk_.power_off.load()) return disk_.Check();
     const IOStatus status = FileSystemWrapper::RenameFile(from, to, options, debug);
     MutexLock lock(disk_.mutex);
     const auto it = disk_.synced_bytes.find(from);
@@ -137,7 +137,7 @@ class FaultyDisk::FileSystem : public rocksdb::FileSystemWrapper {
 
   IOStatus DeleteFile(const std::string& name, const IOOptions& options,
                       IODebugContext* debug) override {
-    if (disk_.powerless.load()) return disk_.Check();
+    if (disk_.power_off.load()) return disk_.Check();
     {
       MutexLock lock(disk_.mutex);
       disk_.synced_bytes.erase(name);
@@ -156,12 +156,12 @@ class FaultyDisk::FileSystem : public rocksdb::FileSystemWrapper {
 
   IOStatus GetFileSize(const std::string& path, const IOOptions& options, uint64_t* size_bytes,
                        IODebugContext* debug) override {
-    if (before_size_) before_size_(path);
+    if (get_file_size_hook_) get_file_size_hook_(path);
     return FileSystemWrapper::GetFileSize(path, options, size_bytes, debug);
   }
 
-  void SetBeforeSize(std::function<void(const std::string&)> before_size) {
-    before_size_ = std::move(before_size);
+  void SetGetFileSizeHook(std::function<void(const std::string&)> get_file_size_hook) {
+    get_file_size_hook_ = std::move(get_file_size_hook);
   }
 
   void LoseUnsynced() {
@@ -178,7 +178,7 @@ class FaultyDisk::FileSystem : public rocksdb::FileSystemWrapper {
 
  private:
   DiskState disk_;
-  std::function<void(const std::string&)> before_size_;
+  std::function<void(const std::string&)> get_file_size_hook_;
 };
 
 FaultyDisk::FaultyDisk()
@@ -187,14 +187,15 @@ FaultyDisk::~FaultyDisk() = default;
 
 rocksdb::Env* FaultyDisk::env() { return env_.get(); }
 void FaultyDisk::SetFull(bool full) { file_system_->disk().full.store(full); }
-void FaultyDisk::SetBeforeSize(std::function<void(const std::string& path)> before_size) {
-  file_system_->SetBeforeSize(std::move(before_size));
+void FaultyDisk::SetGetFileSizeHook(
+    std::function<void(const std::string& path)> get_file_size_hook) {
+  file_system_->SetGetFileSizeHook(std::move(get_file_size_hook));
 }
-void FaultyDisk::CutPower() { file_system_->disk().powerless.store(true); }
+void FaultyDisk::CutPower() { file_system_->disk().power_off.store(true); }
 
 void FaultyDisk::RestorePower() {
   file_system_->LoseUnsynced();
-  file_system_->disk().powerless.store(false);
+  file_system_->disk().power_off.store(false);
 }
 
 }  // namespace vectron::testing

@@ -23,7 +23,7 @@ class FaultyDisk {
 
   // Sets a hook that is called with the path before each GetFileSize. Set it only while no database
   // is open.
-  void SetBeforeSize(std::function<void(const std::string& path)> before_size);
+  void SetGetFileSizeHook(std::function<void(const std::string& path)> get_file_size_hook);
 
   // Simulates a power loss. All further modifications fail, and RestorePower discards unsynced
   // data.

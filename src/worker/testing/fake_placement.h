@@ -35,8 +35,8 @@ class FakePlacement : public rpc::PlacementApi {
       // A replica with a successor gets no tombstone.
       for (const auto& [name, info] : map->collections) {
         for (const rpc::ShardInfo& shard : info.shards) {
-          for (const rpc::ShardReplica& heir : shard.replicas) {
-            gone.erase({GroupOf(shard.id), heir.successor_of, heir.node});
+          for (const rpc::ShardReplica& successor : shard.replicas) {
+            gone.erase({GroupOf(shard.id), successor.successor_of, successor.node});
           }
         }
       }
@@ -81,7 +81,7 @@ class FakePlacement : public rpc::PlacementApi {
     registered_.clear();
   }
   // Returns the transfer in the next heartbeat response.
-  void OrderTransfer(const rpc::LeaderTransfer& transfer) {
+  void RequestTransfer(const rpc::LeaderTransfer& transfer) {
     MutexLock lock(mutex_);
     transfers_.push_back(transfer);
   }
@@ -170,7 +170,7 @@ class FakePlacement : public rpc::PlacementApi {
   }
   void Heartbeat(rpc::HeartbeatRequest request, Callback<rpc::HeartbeatResponse> done) override {
     StatusOr<rpc::HeartbeatResponse> response = Down();
-    bool has_news = false;
+    bool has_changes = false;
     {
       MutexLock lock(mutex_);
       if (!down_ && !registered_.contains(request.node)) {
@@ -178,11 +178,11 @@ class FakePlacement : public rpc::PlacementApi {
       } else if (!down_) {
         ++heartbeat_count_;
         last_heartbeat_ = request;
-        has_news = HasNews(request);
+        has_changes = HasChanges(request);
         response = rpc::HeartbeatResponse{map_.version, std::exchange(transfers_, {})};
       }
     }
-    if (has_news) Change([&](rpc::ClusterMap* map) { Settle(request, map); });
+    if (has_changes) Change([&](rpc::ClusterMap* map) { Settle(request, map); });
     done(std::move(response));
   }
   void GetStatus(Deadline, Callback<rpc::ClusterStatus> done) override { done(Unsupported()); }
@@ -242,7 +242,7 @@ class FakePlacement : public rpc::PlacementApi {
            });
   }
 
-  bool HasNews(const rpc::HeartbeatRequest& request) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+  bool HasChanges(const rpc::HeartbeatRequest& request) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     return !request.destroyed.empty() ||
            std::any_of(request.replicas.begin(), request.replicas.end(), [&](const auto& report) {
              return IsReached(report, Find(report.shard, &map_));

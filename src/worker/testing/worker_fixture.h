@@ -101,7 +101,7 @@ class WorkerFixture : public ::testing::Test {
 
   static Deadline In(Duration delay) { return SystemClock().Now() + delay; }
   // Returns the directory of the shard's only replica, for collections from Collection().
-  std::string FolderOf(uint64_t shard) const {
+  std::string ReplicaDirOf(uint64_t shard) const {
     return options_.dir + "/shard-" + std::to_string(shard) + "-r" + std::to_string(shard + 100);
   }
   static rpc::ShardRoute RouteTo(uint64_t shard) { return {ShardId(shard), 1}; }

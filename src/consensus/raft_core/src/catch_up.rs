@@ -23,7 +23,7 @@ struct Follower {
     /// sent, and how often it was requested since the last send.
     matched: u64,
     sent_count: u32,
-    wanted_count: u32,
+    request_count: u32,
 }
 
 impl Follower {
@@ -44,15 +44,15 @@ impl Follower {
         }
         // Resend immediately after the first loss. Repeated losses may mean that the follower has
         // no capacity, so back off exponentially, up to about 32 heartbeats.
-        self.wanted_count += 1;
-        self.wanted_count >= (1 << self.sent_count.min(6)) >> 1
+        self.request_count += 1;
+        self.request_count >= (1 << self.sent_count.min(6)) >> 1
     }
 
-    fn note_sent(&mut self, first: u64) {
+    fn record_sent(&mut self, first: u64) {
         self.sent_first = first;
         if first == self.matched + 1 {
             self.sent_count += 1;
-            self.wanted_count = 0;
+            self.request_count = 0;
         }
     }
 }
@@ -139,7 +139,7 @@ impl CatchUp {
                 break;
             }
             if next == range.start {
-                follower.note_sent(next);
+                follower.record_sent(next);
             }
         }
         raft.mut_store().take_back();
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn each_block_is_read_once_however_often_it_is_asked_for() {
+    fn each_block_is_read_once_despite_repeated_requests() {
         let mut node = leader();
         sent(&mut node);
         reject(&mut node, 10, 3);
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn what_finds_no_room_is_sent_ever_more_seldom() {
+    fn repeatedly_dropped_block_is_resent_with_backoff() {
         let mut node = leader();
         sent(&mut node);
         reject(&mut node, 10, 3);

@@ -11,7 +11,7 @@ const TERM_MAX: u64 = 1 << 48;
 const INDEX_MAX: u64 = 1 << 56;
 
 /// Returns true if `cs` is a valid configuration for raft-rs.
-pub fn is_sound(cs: &ConfState) -> bool {
+pub fn is_valid_conf_state(cs: &ConfState) -> bool {
     fn set(ids: &[u64]) -> Option<HashSet<u64>> {
         let set: HashSet<u64> = ids.iter().copied().collect();
         (set.len() == ids.len() && !set.contains(&0)).then_some(set)
@@ -50,7 +50,7 @@ fn is_allowed(raft: &Raft<impl Storage>, m: &Message) -> bool {
     }
 }
 
-fn is_sound_append(raft: &Raft<impl Storage>, m: &Message) -> bool {
+fn is_valid_append(raft: &Raft<impl Storage>, m: &Message) -> bool {
     if (m.index == 0) != (m.log_term == 0) || m.log_term > m.term {
         return false;
     }
@@ -84,7 +84,7 @@ pub fn is_acceptable(raft: &Raft<impl Storage>, m: &Message) -> bool {
         return false;
     }
     match m.get_msg_type() {
-        MessageType::MsgAppend => is_sound_append(raft, m),
+        MessageType::MsgAppend => is_valid_append(raft, m),
         MessageType::MsgHeartbeat => m.commit <= raft.raft_log.last_index(),
         MessageType::MsgAppendResponse if raft.state == StateRole::Leader => {
             let last = raft.raft_log.last_index();
@@ -96,7 +96,7 @@ pub fn is_acceptable(raft: &Raft<impl Storage>, m: &Message) -> bool {
                 && meta.index <= INDEX_MAX
                 && meta.term > 0
                 && meta.term <= m.term
-                && is_sound(meta.get_conf_state())
+                && is_valid_conf_state(meta.get_conf_state())
         }
         _ => true,
     }
@@ -186,20 +186,20 @@ pub mod tests {
     }
 
     #[track_caller]
-    fn refused(node: &mut Node, m: Message) {
-        assert_eq!(step(node, m), Outcome::Refused);
+    fn rejected(node: &mut Node, m: Message) {
+        assert_eq!(step(node, m), Outcome::Rejected);
         assert_eq!(node.error(), "");
     }
 
     #[test]
-    fn garbage_is_refused() {
+    fn garbage_is_rejected() {
         let mut node = follower();
-        assert_eq!(node.step(&[0xff, 0xff, 0xff]), Outcome::Refused);
-        assert_eq!(node.step(&[]), Outcome::Refused);
+        assert_eq!(node.step(&[0xff, 0xff, 0xff]), Outcome::Rejected);
+        assert_eq!(node.step(&[]), Outcome::Rejected);
     }
 
     #[test]
-    fn local_and_forwarded_kinds_are_refused() {
+    fn local_message_types_are_rejected() {
         use MessageType::*;
         for kind in [
             MsgHup,
@@ -210,78 +210,78 @@ pub mod tests {
             MsgCheckQuorum,
             MsgTransferLeader,
         ] {
-            refused(&mut follower(), message(kind, 0));
-            refused(&mut follower(), message(kind, 2));
-            refused(&mut leader(), message(kind, 2));
+            rejected(&mut follower(), message(kind, 0));
+            rejected(&mut follower(), message(kind, 2));
+            rejected(&mut leader(), message(kind, 2));
         }
     }
 
     #[test]
-    fn misdirected_messages_are_refused() {
+    fn misdirected_messages_are_rejected() {
         let mut m = message(MessageType::MsgHeartbeat, 2);
         m.to = 3;
-        refused(&mut follower(), m);
+        rejected(&mut follower(), m);
         let mut m = message(MessageType::MsgHeartbeat, 2);
         m.from = 1;
-        refused(&mut follower(), m);
-        refused(&mut follower(), message(MessageType::MsgHeartbeat, TERM_MAX + 1));
+        rejected(&mut follower(), m);
+        rejected(&mut follower(), message(MessageType::MsgHeartbeat, TERM_MAX + 1));
     }
 
     #[test]
-    fn heartbeat_beyond_the_log_is_refused() {
+    fn heartbeat_beyond_the_log_is_rejected() {
         let mut m = message(MessageType::MsgHeartbeat, 2);
         m.commit = 11;
-        refused(&mut follower(), m.clone());
+        rejected(&mut follower(), m.clone());
         m.commit = 10;
         assert_eq!(step(&mut follower(), m), Outcome::Ok);
     }
 
     #[test]
-    fn malformed_appends_are_refused() {
+    fn malformed_appends_are_rejected() {
         let mut node = follower();
-        refused(&mut node, append(10, 1, vec![entry(12, 2)]));
-        refused(&mut node, append(10, 1, vec![entry(11, 2), entry(13, 2)]));
-        refused(&mut node, append(10, 1, vec![entry(11, 3)]));
-        refused(&mut node, append(10, 2, vec![entry(11, 1)]));
-        refused(&mut node, append(5, 1, vec![entry(6, 2)]));
-        refused(&mut node, append(11, 0, vec![]));
-        refused(&mut node, append(0, 1, vec![]));
-        let mut stranger = append(10, 1, vec![entry(11, 1)]);
-        stranger.term = 0;
-        stranger.from = 9;
-        refused(&mut node, stranger);
+        rejected(&mut node, append(10, 1, vec![entry(12, 2)]));
+        rejected(&mut node, append(10, 1, vec![entry(11, 2), entry(13, 2)]));
+        rejected(&mut node, append(10, 1, vec![entry(11, 3)]));
+        rejected(&mut node, append(10, 2, vec![entry(11, 1)]));
+        rejected(&mut node, append(5, 1, vec![entry(6, 2)]));
+        rejected(&mut node, append(11, 0, vec![]));
+        rejected(&mut node, append(0, 1, vec![]));
+        let mut non_member = append(10, 1, vec![entry(11, 1)]);
+        non_member.term = 0;
+        non_member.from = 9;
+        rejected(&mut node, non_member);
         assert_eq!(step(&mut node, append(10, 1, vec![entry(11, 2)])), Outcome::Ok);
         assert_eq!(step(&mut node, append(6, 1, vec![entry(7, 2)])), Outcome::Ok);
     }
 
     #[test]
-    fn append_response_beyond_the_log_is_refused() {
+    fn append_response_beyond_the_log_is_rejected() {
         let mut node = leader();
         let mut m = message(MessageType::MsgAppendResponse, 2);
         m.index = 12;
-        refused(&mut node, m.clone());
+        rejected(&mut node, m.clone());
         m.index = 11;
         assert_eq!(step(&mut node, m.clone()), Outcome::Ok);
         m.reject = true;
         m.reject_hint = 12;
-        refused(&mut node, m);
+        rejected(&mut node, m);
     }
 
     #[test]
-    fn malformed_read_index_is_refused() {
-        refused(&mut leader(), message(MessageType::MsgReadIndex, 0));
-        refused(&mut follower(), message(MessageType::MsgReadIndex, 2));
+    fn malformed_read_index_is_rejected() {
+        rejected(&mut leader(), message(MessageType::MsgReadIndex, 0));
+        rejected(&mut follower(), message(MessageType::MsgReadIndex, 2));
         let mut m = message(MessageType::MsgReadIndex, 2);
         m.set_entries(vec![entry(0, 0)].into());
-        refused(&mut follower(), m.clone());
+        rejected(&mut follower(), m.clone());
         m.set_msg_type(MessageType::MsgReadIndexResp);
         m.term = 0;
-        refused(&mut follower(), m);
-        refused(&mut follower(), message(MessageType::MsgReadIndexResp, 2));
+        rejected(&mut follower(), m);
+        rejected(&mut follower(), message(MessageType::MsgReadIndexResp, 2));
     }
 
     #[test]
-    fn who_has_no_log_does_not_vote() {
+    fn replica_with_empty_log_does_not_vote() {
         let config = config(0);
         let state = LogState {
             hard_state: HardState::default(),
@@ -293,15 +293,15 @@ pub mod tests {
             conf_change_indexes: vec![],
         };
         let mut node = new_node(&config, &state).ok().unwrap();
-        refused(&mut node, message(MessageType::MsgRequestVote, 2));
-        refused(&mut node, message(MessageType::MsgRequestPreVote, 2));
+        rejected(&mut node, message(MessageType::MsgRequestVote, 2));
+        rejected(&mut node, message(MessageType::MsgRequestPreVote, 2));
     }
 
     #[test]
-    fn strangers_cannot_start_an_election() {
+    fn non_member_cannot_trigger_an_election() {
         let mut m = message(MessageType::MsgTimeoutNow, 1);
         m.from = 9;
-        refused(&mut follower(), m);
+        rejected(&mut follower(), m);
     }
 
     fn snapshot(voters: &[u64], learners: &[u64]) -> Message {
@@ -316,16 +316,16 @@ pub mod tests {
     }
 
     #[test]
-    fn unsound_snapshots_are_refused() {
-        refused(&mut follower(), snapshot(&[], &[1, 2]));
-        refused(&mut follower(), snapshot(&[1, 2], &[2]));
-        refused(&mut follower(), snapshot(&[1, 2, 2], &[]));
-        refused(&mut follower(), message(MessageType::MsgSnapshot, 2));
+    fn invalid_snapshots_are_rejected() {
+        rejected(&mut follower(), snapshot(&[], &[1, 2]));
+        rejected(&mut follower(), snapshot(&[1, 2], &[2]));
+        rejected(&mut follower(), snapshot(&[1, 2, 2], &[]));
+        rejected(&mut follower(), message(MessageType::MsgSnapshot, 2));
         assert_eq!(step(&mut follower(), snapshot(&[1, 2], &[3])), Outcome::Ok);
     }
 
     #[test]
-    fn nobody_campaigns_before_its_snapshot_is_restored() {
+    fn replica_does_not_campaign_during_snapshot_restore() {
         let mut node = follower();
         assert_eq!(step(&mut node, snapshot(&[1, 2, 3], &[])), Outcome::Ok);
         let mut ready = Ready::default();
@@ -351,7 +351,7 @@ pub mod tests {
     }
 
     #[test]
-    fn a_panic_poisons_the_node_and_only_it() {
+    fn panic_poisons_only_the_affected_node() {
         let mut node = follower();
         assert_eq!(node.advance_apply(10), Outcome::Poisoned);  // Entry 10 is not committed.
         assert!(node.error().contains("applied(10)"), "{}", node.error());

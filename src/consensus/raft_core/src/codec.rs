@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn decoding_gives_back_what_was_encoded() {
+    fn entries_round_trip() {
         let mut a = Entry::default();
         a.index = 7;
         a.term = 3;

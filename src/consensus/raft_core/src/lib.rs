@@ -26,7 +26,7 @@ mod ffi {
         /// transfer. The call had no effect.
         Dropped,
         /// The message is malformed or misaddressed. The call had no effect.
-        Refused,
+        Rejected,
         /// raft-rs panicked in this or an earlier call. The group must be discarded.
         Poisoned,
     }

@@ -36,14 +36,14 @@ void WriteOptional(std::optional<NodeId> node, JsonWriter* json) {
 void WriteRaftInfo(const Group& placement, NodeId self, JsonWriter* json) {
   const Replica* leader =
       placement.leader.has_value() ? ReplicaOn(placement, *placement.leader) : nullptr;
-  const Replica* own = ReplicaOn(placement, self);
+  const Replica* local = ReplicaOn(placement, self);
   json->Key("raft_info").Begin('{').Key("term").Value(placement.term.value());
   json->Key("commit").Value(leader == nullptr ? 0 : leader->applied.value());
   json->Key("pending_operations").Value(0).Key("leader");
   WriteOptional(placement.leader, json);
   json->Key("role");
-  own == nullptr ? json->Null() : json->Value(own == leader ? "Leader" : "Follower");
-  json->Key("is_voter").Value(own != nullptr && own->info.state != rpc::ReplicaState::kJoining);
+  local == nullptr ? json->Null() : json->Value(local == leader ? "Leader" : "Follower");
+  json->Key("is_voter").Value(local != nullptr && local->info.state != rpc::ReplicaState::kJoining);
   json->End('}');
 }
 
@@ -75,10 +75,10 @@ void WriteTransfers(const Group& group, JsonWriter* json) {
 std::string WriteClusterInfo(const rpc::ClusterStatus& status, NodeId self, int64_t wall_ms) {
   std::string out;
   JsonWriter json(&out);
-  const bool is_alone = std::all_of(status.nodes.begin(), status.nodes.end(), [](const auto& node) {
-    return node.info.addresses.internal.empty();
-  });
-  if (is_alone || status.groups.empty()) return R"({"status":"disabled"})";
+  const bool is_standalone =
+      std::all_of(status.nodes.begin(), status.nodes.end(),
+                  [](const auto& node) { return node.info.addresses.internal.empty(); });
+  if (is_standalone || status.groups.empty()) return R"({"status":"disabled"})";
   json.Begin('{').Key("status").Value("enabled").Key("peer_id").Value(self.value());
   json.Key("peers").Begin('{');
   for (const rpc::ClusterStatus::Node& node : status.nodes) {

@@ -70,11 +70,11 @@ class VectorFields {
 
   Status Read(JsonReader* json, std::string_view key) {
     if (key == "size") {
-      sized_ = true;
+      has_size_ = true;
       return ReadUint32(json, 1, kDimensionMax, &vector_->config.dimension);
     }
     if (key == "distance") {
-      measured_ = true;
+      has_distance_ = true;
       return ReadDistance(json, &vector_->config.metric);
     }
     if (key == "hnsw_config") return ReadHnswConfig(json, &vector_->index);
@@ -84,21 +84,21 @@ class VectorFields {
     if (key == "on_disk") {
       return json->TryNull() ? OkStatus() : json->ReadBool(&vector_->config.on_disk);
     }
-    if (key == "memory") return ReadHint(json);
+    if (key == "memory") return SkipIgnoredValue(json);
     return json->UnknownField(key);
   }
 
   Status Finish(JsonReader* json) {
     // Multivectors are always kept in memory, so on_disk is ignored.
     if (vector_->config.is_multi()) vector_->config.on_disk = false;
-    if (!sized_) return json->Error("'size' is missing");
-    return measured_ ? OkStatus() : json->Error("'distance' is missing");
+    if (!has_size_) return json->Error("'size' is missing");
+    return has_distance_ ? OkStatus() : json->Error("'distance' is missing");
   }
 
  private:
   VectorSettings* const vector_;
-  bool sized_ = false;
-  bool measured_ = false;
+  bool has_size_ = false;
+  bool has_distance_ = false;
 };
 
 // Returns true if `name`, the first member of "vectors", is a setting of the unnamed vector rather
@@ -160,7 +160,7 @@ struct CreateRequest {
   std::vector<VectorConfig> sparse_vectors;
   IndexSettings index;
   uint32_t write_consistency_factor = 1;
-  rpc::CollectionNotes notes;
+  rpc::CollectionAttributes notes;
 };
 
 Status ReadMember(JsonReader* json, std::string_view key, CreateRequest* request) {
@@ -180,10 +180,10 @@ Status ReadMember(JsonReader* json, std::string_view key, CreateRequest* request
   }
   if (key == "sharding_method") return ReadShardingMethod(json);
   if (IsOneOf(key, {"on_disk_payload", "payload", "wal_config", "optimizers_config"})) {
-    return ReadHint(json);
+    return SkipIgnoredValue(json);
   }
   if (key == "sparse_vectors") return ReadSparseVectors(json, &request->sparse_vectors);
-  if (key == "init_from") return ReadOnlyNull(json, "copying a collection is");
+  if (key == "init_from") return RejectUnlessNull(json, "copying a collection is");
   if (key == "strict_mode_config") return ReadStrictMode(json, &request->notes.strict_mode);
   if (key == "metadata") return ReadMetadata(json, &request->notes.metadata);
   return json->UnknownField(key);
@@ -243,15 +243,15 @@ void WriteSparseParams(const VectorConfig& vector, JsonWriter* json) {
 VectorConfig CommonSettings(const CollectionConfig& config) {
   VectorConfig common;
   const auto choose = [&](auto member_of) {
-    ptrdiff_t most = 0;
+    ptrdiff_t best_count = 0;
     for (const VectorConfig& vector : config.vectors) {
       if (vector.is_sparse()) continue;
       const auto count = std::count_if(
           config.vectors.begin(), config.vectors.end(), [&](const VectorConfig& other) {
             return !other.is_sparse() && member_of(other) == member_of(vector);
           });
-      if (count <= most) continue;
-      most = count;
+      if (count <= best_count) continue;
+      best_count = count;
       member_of(common) = member_of(vector);
     }
   };
@@ -310,7 +310,7 @@ void WriteConfig(const CollectionReport& report, JsonWriter* json) {
   json->Key("indexing_threshold").Value(0).Key("flush_interval_sec").Value(0).End('}');
   json->Key("wal_config").Null();
   WriteQuantization(common.quantization, json);
-  const rpc::CollectionNotes& notes = report.info.notes;
+  const rpc::CollectionAttributes& notes = report.info.notes;
   if (!notes.strict_mode.empty()) json->Key("strict_mode_config").Raw(notes.strict_mode);
   if (!notes.metadata.empty()) json->Key("metadata").Raw(notes.metadata);
   json->End('}');
@@ -339,14 +339,14 @@ StatusOr<rpc::CollectionSettings> ParseCreateCollection(std::string name, std::s
                                                 std::max(config.replication_factor, 1u)));
   config.name = std::move(name);
   for (VectorSettings& vector : request.vectors) {
-    const IndexSettings& own = vector.index;
-    const IndexSettings& all = request.index;
+    const IndexSettings& per_vector = vector.index;
+    const IndexSettings& collection_wide = request.index;
     HnswConfig& hnsw = vector.config.hnsw;
-    hnsw.m = own.m.value_or(all.m.value_or(hnsw.m));
-    hnsw.ef_construction =
-        own.ef_construct.value_or(all.ef_construct.value_or(hnsw.ef_construction));
-    vector.config.quantization =
-        own.quantization.value_or(all.quantization.value_or(vector.config.quantization));
+    hnsw.m = per_vector.m.value_or(collection_wide.m.value_or(hnsw.m));
+    hnsw.ef_construction = per_vector.ef_construct.value_or(
+        collection_wide.ef_construct.value_or(hnsw.ef_construction));
+    vector.config.quantization = per_vector.quantization.value_or(
+        collection_wide.quantization.value_or(vector.config.quantization));
     config.vectors.push_back(std::move(vector.config));
   }
   std::move(request.sparse_vectors.begin(), request.sparse_vectors.end(),
@@ -360,16 +360,17 @@ std::string WriteCollectionInfo(const CollectionReport& report, const IndexedCou
   const ShardStats& stats = report.stats;
   json.Begin('{').Key("status");
   if (report.failed_shards.empty()) {
-    json.Value(stats.pending_count == 0 && stats.unindexed_count == 0 ? "green" : "yellow");
+    json.Value(stats.pending_count == 0 && stats.unindexed_payload_count == 0 ? "green" : "yellow");
     json.Key("optimizer_status").Value("ok");
   } else {
     const auto& [shard, status] = report.failed_shards.front();
-    const std::string why =
+    const std::string error_message =
         fmt::format("shard {} cannot serve: {}", shard.value(), std::string(status.message()));
-    json.Value("red").Key("optimizer_status").Begin('{').Key("error").Value(why).End('}');
+    json.Value("red").Key("optimizer_status").Begin('{').Key("error").Value(error_message).End('}');
   }
   json.Key("indexed_vectors_count").Value(stats.linked_count);
-  if (stats.unindexed_count > 0) json.Key("unindexed_payloads_count").Value(stats.unindexed_count);
+  if (stats.unindexed_payload_count > 0)
+    json.Key("unindexed_payloads_count").Value(stats.unindexed_payload_count);
   json.Key("points_count").Value(stats.point_count);
   json.Key("segments_count").Value(report.info.shards.size());
   WriteConfig(report, &json);

@@ -121,7 +121,7 @@ Status ReadPointId(JsonReader* json, PointId* id) {
   }
 }
 
-Status ReadPlace(JsonReader* json, PointId* id) {
+Status ReadCursorId(JsonReader* json, PointId* id) {
   if (json->Peek() != JsonReader::Kind::kString) return ReadPointId(json, id);
   std::string text;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
@@ -233,12 +233,12 @@ Status ReadFilter(JsonReader* json, std::string* filter) {
   return OkStatus();
 }
 
-Status ReadOnlyNull(JsonReader* json, std::string_view message) {
+Status RejectUnlessNull(JsonReader* json, std::string_view message) {
   if (json->TryNull()) return OkStatus();
   return json->Unsupported(fmt::format("{} not supported", message));
 }
 
-Status ReadHint(JsonReader* json) {
+Status SkipIgnoredValue(JsonReader* json) {
   std::string_view ignored;
   return json->ReadRaw(&ignored);
 }

@@ -28,7 +28,7 @@ StatusOr<PointId> PointIdFromText(std::string_view text);
 Status ReadPointId(JsonReader* json, PointId* id);
 // Reads a pagination cursor: an integer or any valid string id, which is not normalized. Points
 // written over gRPC can have arbitrary string ids, and paging must be able to resume from them.
-Status ReadPlace(JsonReader* json, PointId* id);
+Status ReadCursorId(JsonReader* json, PointId* id);
 Status ReadPointIds(JsonReader* json, const Limits& limits, std::vector<PointId>* ids);
 
 // Selects the parts of the payload to include in a response.
@@ -64,10 +64,10 @@ Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths);
 Status ReadFilter(JsonReader* json, std::string* filter);
 // Reads a member that is unsupported unless it is null. The error is `message` followed by " not
 // supported".
-Status ReadOnlyNull(JsonReader* json, std::string_view message);
-inline Status ReadShardKey(JsonReader* json) { return ReadOnlyNull(json, "shard keys are"); }
+Status RejectUnlessNull(JsonReader* json, std::string_view message);
+inline Status ReadShardKey(JsonReader* json) { return RejectUnlessNull(json, "shard keys are"); }
 // Skips a member that is accepted but has no effect. Its JSON syntax is still validated.
-Status ReadHint(JsonReader* json);
+Status SkipIgnoredValue(JsonReader* json);
 // Reads an integer in [`low`, `high`]. Null leaves `value` unchanged.
 Status ReadUint32(JsonReader* json, uint32_t low, uint32_t high, uint32_t* value);
 

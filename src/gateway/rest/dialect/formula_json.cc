@@ -180,11 +180,11 @@ class FormulaParser {
       }
       VECTRON_RETURN_IF_ERROR(Read(operand, depth + 1, &term->operands.emplace_back()));
     }
-    Value by_default;
+    Value default_value;
     const bool has_default =
-        is_quotient && object.at_key("by_zero_default").get(by_default) == simdjson::SUCCESS &&
-        !by_default.is_null();
-    return has_default ? ReadNumber(by_default, &term->constant.emplace()) : OkStatus();
+        is_quotient && object.at_key("by_zero_default").get(default_value) == simdjson::SUCCESS &&
+        !default_value.is_null();
+    return has_default ? ReadNumber(default_value, &term->constant.emplace()) : OkStatus();
   }
 
   Status ReadDecay(Value value, size_t depth, Expression* term) {
@@ -192,9 +192,9 @@ class FormulaParser {
                              ReadObject(value, {"x", "target", "scale", "midpoint"}));
     for (const char* name : {"x", "target"}) {
       Value operand;
-      const bool is_there =
+      const bool is_present =
           object.at_key(name).get(operand) == simdjson::SUCCESS && !operand.is_null();
-      if (is_there) {
+      if (is_present) {
         VECTRON_RETURN_IF_ERROR(Read(operand, depth + 1, &term->operands.emplace_back()));
       } else if (term->operands.empty()) {
         return InvalidArgument("'x' is missing");
@@ -232,11 +232,12 @@ class FormulaParser {
         object.at_key("to").get(to) != simdjson::SUCCESS) {
       return InvalidArgument("expected the 'origin' and 'to', the field of the other place");
     }
-    const std::optional<GeoPoint> place = GeoPointOf(origin);
-    if (!place.has_value() || !(std::abs(place->lat) <= 90 && std::abs(place->lon) <= 180)) {
+    const std::optional<GeoPoint> geo_point = GeoPointOf(origin);
+    if (!geo_point.has_value() ||
+        !(std::abs(geo_point->lat) <= 90 && std::abs(geo_point->lon) <= 180)) {
       return InvalidArgument("expected an origin with a 'lat' and a 'lon'");
     }
-    term->origin = *place;
+    term->origin = *geo_point;
     return ReadPath(to, &term->path);
   }
 

@@ -51,7 +51,7 @@ StatusOr<ScrollQuery> ParseIdSetScroll(std::string name, std::string_view body) 
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key == "limit") return ReadUint32(json, 1, UINT32_MAX, &query.limit);
     if (key != "offset") return json->UnknownField(key);
-    return json->TryNull() ? OkStatus() : ReadPlace(json, &query.from.emplace());
+    return json->TryNull() ? OkStatus() : ReadCursorId(json, &query.from.emplace());
   }));
   return query;
 }

@@ -18,25 +18,26 @@ Status ReadOptionalUint(JsonReader* json, uint32_t low, std::optional<uint32_t>*
 }
 
 Status ReadScalarQuantization(JsonReader* json) {
-  bool typed = false;
+  bool has_type = false;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key == "type") {
-      typed = true;
+      has_type = true;
       std::string type;
       VECTRON_RETURN_IF_ERROR(json->ReadString(&type));
       return type == "int8" ? OkStatus() : json->Error("the only scalar type is int8");
     }
-    if (IsOneOf(key, {"quantile", "always_ram", "memory"})) return ReadHint(json);
+    if (IsOneOf(key, {"quantile", "always_ram", "memory"})) return SkipIgnoredValue(json);
     return json->UnknownField(key);
   }));
-  return typed ? OkStatus() : json->Error("'type' is missing");
+  return has_type ? OkStatus() : json->Error("'type' is missing");
 }
 
 // Ignores all members, except that it rejects the datatypes that Qdrant also rejects.
 Status ReadSparseIndex(JsonReader* json) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
-    if (key != "datatype" || json->Peek() != JsonReader::Kind::kString) return ReadHint(json);
+    if (key != "datatype" || json->Peek() != JsonReader::Kind::kString)
+      return SkipIgnoredValue(json);
     std::string datatype;
     VECTRON_RETURN_IF_ERROR(json->ReadString(&datatype));
     if (IsOneOf(datatype, {"float32", "float16", "uint8"})) return OkStatus();
@@ -53,7 +54,7 @@ Status ReadHnswConfig(JsonReader* json, IndexSettings* index) {
     if (key == "ef_construct") return ReadOptionalUint(json, 4, &index->ef_construct);
     if (IsOneOf(key, {"full_scan_threshold", "max_indexing_threads", "on_disk", "memory",
                       "payload_m", "inline_storage"})) {
-      return ReadHint(json);
+      return SkipIgnoredValue(json);
     }
     return json->UnknownField(key);
   });

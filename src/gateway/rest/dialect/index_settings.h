@@ -31,7 +31,7 @@ Status ReadHnswConfig(JsonReader* json, IndexSettings* index);
 // Reads {"scalar":{"type":"int8"}}, or "Disabled", which selects 32-bit floats and which Qdrant
 // accepts in updates. Null keeps the default.
 Status ReadQuantization(JsonReader* json, IndexSettings* index);
-// Reads {"modifier":"idf"}. Leaves `weighs_by_idf` unchanged if there is no modifier.
+// Reads {"modifier":"idf"}. Leaves `idf_weighting` unchanged if there is no modifier.
 Status ReadSparseVector(JsonReader* json, std::optional<bool>* weighs_by_idf);
 
 }  // namespace vectron::gateway::rest

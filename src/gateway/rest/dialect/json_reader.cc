@@ -34,10 +34,10 @@ bool IsJsonNumber(std::string_view text) {
 
 // Appends `key` to an error path, truncating long keys.
 void AppendKey(std::string_view key, std::string* path) {
-  constexpr size_t kShownMax = 64;
+  constexpr size_t kKeyLengthMax = 64;
   if (!path->empty()) path->push_back('.');
-  path->append(key.substr(0, kShownMax));
-  if (key.size() > kShownMax) path->append("...");
+  path->append(key.substr(0, kKeyLengthMax));
+  if (key.size() > kKeyLengthMax) path->append("...");
 }
 
 }  // namespace
@@ -51,7 +51,7 @@ Status JsonReader::CheckUtf8(std::string_view text) {
   return InvalidArgument("the body is not valid UTF-8");
 }
 
-std::string JsonReader::Where() const {
+std::string JsonReader::CurrentPath() const {
   std::string path;
   for (const Step& step : path_) {
     if (step.is_index) {
@@ -63,16 +63,18 @@ std::string JsonReader::Where() const {
   return path;
 }
 
-Status JsonReader::Wrap(const Status& status) const {
+Status JsonReader::AnnotateWithPath(const Status& status) const {
   if (status.ok() || path_.empty()) return status;
-  const std::string where = Where();
+  const std::string where = CurrentPath();
   return where.empty() ? status : Annotate(status, where);
 }
 
-Status JsonReader::Error(std::string_view message) const { return Wrap(scanner_.Error(message)); }
+Status JsonReader::Error(std::string_view message) const {
+  return AnnotateWithPath(scanner_.Error(message));
+}
 
 Status JsonReader::Invalid(std::string_view message, std::string_view member) const {
-  std::string where = Where();
+  std::string where = CurrentPath();
   if (!member.empty()) AppendKey(member, &where);
   return MakeError(Reason::kInvalidArgument,
                    fmt::format("Validation error in JSON body: [{}: {}]", where, message),
@@ -80,42 +82,43 @@ Status JsonReader::Invalid(std::string_view message, std::string_view member) co
 }
 
 Status JsonReader::UnknownField(std::string_view key) const {
-  std::string shown;
-  AppendKey(key, &shown);
-  return Wrap(InvalidArgument(fmt::format("unknown field '{}'", shown)));
+  std::string display_key;
+  AppendKey(key, &display_key);
+  return AnnotateWithPath(InvalidArgument(fmt::format("unknown field '{}'", display_key)));
 }
 
 Status JsonReader::Unsupported(std::string_view message) const {
-  return Wrap(MakeError(Reason::kUnsupported, message));
+  return AnnotateWithPath(MakeError(Reason::kUnsupported, message));
 }
 
 Status JsonReader::Enter() {
   if (path_.size() >= kDepthMax) {
-    return Wrap(MakeError(Reason::kLimitExceeded, fmt::format("nested deeper than {} at byte {}",
-                                                              kDepthMax, scanner_.offset())));
+    return AnnotateWithPath(
+        MakeError(Reason::kLimitExceeded,
+                  fmt::format("nested deeper than {} at byte {}", kDepthMax, scanner_.offset())));
   }
   path_.emplace_back();
   return OkStatus();
 }
 
 Status JsonReader::TakeKey(std::string_view* raw, std::vector<std::string_view>* seen) {
-  VECTRON_RETURN_IF_ERROR(Wrap(scanner_.TakeString(raw)));
+  VECTRON_RETURN_IF_ERROR(AnnotateWithPath(scanner_.TakeString(raw)));
   const bool is_escaped = raw->find('\\') != std::string_view::npos;
   const auto is_same = [&](std::string_view other) {
     if (!is_escaped && other.find('\\') == std::string_view::npos) return other == *raw;
     return UnescapeJsonString(other) == UnescapeJsonString(*raw);
   };
   if (std::any_of(seen->begin(), seen->end(), is_same)) {
-    std::string shown;
-    AppendKey(*raw, &shown);
-    return Error(fmt::format("'{}' appears twice", shown));
+    std::string display_key;
+    AppendKey(*raw, &display_key);
+    return Error(fmt::format("'{}' appears twice", display_key));
   }
   if (seen->size() >= kMembersMax) {
     return Error(fmt::format("an object with more than {} members", kMembersMax));
   }
   seen->push_back(*raw);
   scanner_.SkipSpace();
-  return Wrap(scanner_.Take(':', "':'"));
+  return AnnotateWithPath(scanner_.Take(':', "':'"));
 }
 
 JsonReader::Kind JsonReader::Peek() {
@@ -147,7 +150,7 @@ bool JsonReader::TryNull() {
 Status JsonReader::ReadBool(bool* value) {
   if (Peek() != Kind::kBool) return Error("expected true or false");
   *value = scanner_.Peek() == 't';
-  return Wrap(scanner_.SkipValue(path_.size()));
+  return AnnotateWithPath(scanner_.SkipValue(path_.size()));
 }
 
 Status JsonReader::ReadUint(uint64_t* value) {
@@ -155,11 +158,12 @@ Status JsonReader::ReadUint(uint64_t* value) {
   const char* const begin = text_.data() + scanner_.offset();
   const char* const limit = text_.data() + text_.size();
   const auto [end, error] = std::from_chars(begin, limit, *value);
-  const bool whole = end == limit || (*end != '.' && *end != 'e' && *end != 'E');
+  const bool is_integer = end == limit || (*end != '.' && *end != 'e' && *end != 'E');
   if (error == std::errc::result_out_of_range) {
     return Error("expected an integer of at most 64 bits");
   }
-  if (error != std::errc() || !whole || !IsJsonNumber({begin, static_cast<size_t>(end - begin)})) {
+  if (error != std::errc() || !is_integer ||
+      !IsJsonNumber({begin, static_cast<size_t>(end - begin)})) {
     return Error("expected an unsigned integer");
   }
   scanner_.Advance(static_cast<size_t>(end - begin));
@@ -220,7 +224,7 @@ Status JsonReader::ReadFloatArrays(std::vector<float>* values, uint32_t* count) 
 Status JsonReader::ReadString(std::string* value) {
   if (Peek() != Kind::kString) return Error("expected a string");
   std::string_view raw;
-  VECTRON_RETURN_IF_ERROR(Wrap(scanner_.TakeString(&raw)));
+  VECTRON_RETURN_IF_ERROR(AnnotateWithPath(scanner_.TakeString(&raw)));
   *value = UnescapeJsonString(raw);
   return OkStatus();
 }
@@ -230,7 +234,7 @@ Status JsonReader::ReadRaw(std::string_view* value) {
   const size_t begin = scanner_.offset();
   const Status status = scanner_.SkipValue(path_.size());
   if (!status.ok()) {
-    const std::string outer = Where();
+    const std::string outer = CurrentPath();
     const std::string inner = JsonPathTo(text_.substr(begin), scanner_.offset() - begin);
     const bool dot = !outer.empty() && !inner.empty() && inner[0] != '[';
     const std::string where = outer + (dot ? "." : "") + inner;

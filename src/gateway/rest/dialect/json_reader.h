@@ -74,8 +74,8 @@ class JsonReader {
     bool is_index = false;
   };
 
-  Status Wrap(const Status& status) const;
-  std::string Where() const;
+  Status AnnotateWithPath(const Status& status) const;
+  std::string CurrentPath() const;
   Status TakeKey(std::string_view* raw, std::vector<std::string_view>* seen);
   // Enters a nested value and enforces the depth limit. The scanner enforces it for raw values.
   Status Enter();

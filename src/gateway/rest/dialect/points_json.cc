@@ -28,7 +28,7 @@ StatusOr<ScrollBody> ParseScroll(std::string_view body) {
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key == "offset") {
       if (json->TryNull()) return OkStatus();
-      return ReadPlace(json, &request.query.from.emplace());
+      return ReadCursorId(json, &request.query.from.emplace());
     }
     if (key == "limit") return ReadUint32(json, 1, UINT32_MAX, &request.query.limit);
     if (key == "filter") return ReadFilter(json, &request.query.filter);
@@ -46,19 +46,19 @@ StatusOr<ScrollBody> ParseScroll(std::string_view body) {
   return request;
 }
 
-StatusOr<TallyQuery> ParseFacet(std::string_view body) {
-  TallyQuery query;
-  FieldTally tally;
+StatusOr<AggregationQuery> ParseFacet(std::string_view body) {
+  AggregationQuery query;
+  FieldAggregation tally;
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key == "key") return ReadPayloadPath(json, &tally.path);
     if (key == "limit") return ReadUint32(json, 1, UINT32_MAX, &tally.limit);
     if (key == "filter") return ReadFilter(json, &query.filter);
-    if (key == "exact") return ReadHint(json);
+    if (key == "exact") return SkipIgnoredValue(json);
     if (key == "shard_key") return ReadShardKey(json);
     return json->UnknownField(key);
   }));
   if (tally.path.steps.empty()) return InvalidArgument("'key' is missing");
-  query.of = std::move(tally);
+  query.spec = std::move(tally);
   return query;
 }
 

@@ -28,7 +28,7 @@ struct ScrollBody {
 StatusOr<ScrollBody> ParseScroll(std::string_view body);
 
 // Parses {"key","limit","filter"}. Counts are always exact.
-StatusOr<TallyQuery> ParseFacet(std::string_view body);
+StatusOr<AggregationQuery> ParseFacet(std::string_view body);
 
 // Returns the filter, or "" if there is none. "exact" is ignored because counts are always exact.
 StatusOr<std::string> ParseCount(std::string_view body);

@@ -20,7 +20,7 @@ Status ReadQuantizationParams(JsonReader* json) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
     // These are ignored: results are always rescored with the stored 32-bit vectors.
-    if (key == "ignore" || key == "rescore" || key == "oversampling") return ReadHint(json);
+    if (key == "ignore" || key == "rescore" || key == "oversampling") return SkipIgnoredValue(json);
     return json->UnknownField(key);
   });
 }
@@ -44,7 +44,7 @@ Status ReadParams(JsonReader* json, const Limits& limits, QueryTree* tree) {
     if (key == "hnsw_ef") return ReadUint32(json, 1, limits.ef_max, &tree->ef);
     if (key == "exact") return json->TryNull() ? OkStatus() : json->ReadBool(&tree->exact);
     if (key == "quantization") return ReadQuantizationParams(json);
-    if (key == "indexed_only" || key == "acorn") return ReadHint(json);
+    if (key == "indexed_only" || key == "acorn") return SkipIgnoredValue(json);
     if (key == "idf") return ReadIdf(json, &tree->idf_corpus);
     return json->UnknownField(key);
   });
@@ -67,7 +67,7 @@ Status ReadAfter(JsonReader* json, QueryTree* tree) {
     }
     if (key != "id") return json->UnknownField(key);
     has_id = true;
-    return ReadPlace(json, &after.id);
+    return ReadCursorId(json, &after.id);
   }));
   return has_score && has_id ? OkStatus()
                              : json->Error("expected the 'score' and the 'id' of a hit");
@@ -100,10 +100,10 @@ Status ReadSearchVector(JsonReader* json, QueryTree* tree) {
 class QueryReader {
  public:
   // Reads a member that is specific to one endpoint. Returns false if `key` is not such a member.
-  using TryReadMore = std::function<bool(std::string_view key, Status* status)>;
+  using TryReadExtra = std::function<bool(std::string_view key, Status* status)>;
 
-  QueryReader(JsonReader* json, const Limits& limits, TryReadMore try_read_more = nullptr)
-      : json_(json), limits_(limits), try_read_more_(std::move(try_read_more)) {}
+  QueryReader(JsonReader* json, const Limits& limits, TryReadExtra try_read_extra = nullptr)
+      : json_(json), limits_(limits), try_read_extra_(std::move(try_read_extra)) {}
 
   // Reads a query object. The reader must be positioned at its opening brace.
   Status ReadQuery(ParsedQuery* query) {
@@ -190,12 +190,12 @@ class QueryReader {
   Status ReadRequest(ParsedQuery* query, const TryRead& try_read) {
     VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
       Status status;
-      if (try_read_more_ && try_read_more_(key, &status)) return status;
+      if (try_read_extra_ && try_read_extra_(key, &status)) return status;
       if (try_read(key, &status) || TryReadCommon(key, query, &status)) return status;
       return json_->UnknownField(key);
     }));
     FinishTree(&query->tree);
-    return FinishLimit(query);
+    return ClampLimit(query);
   }
 
   // Reads a search setting. Prefetches accept these too.
@@ -287,7 +287,7 @@ class QueryReader {
     return OkStatus();
   }
 
-  Status FinishLimit(ParsedQuery* query) {
+  Status ClampLimit(ParsedQuery* query) {
     QueryTree& tree = query->tree;
     const uint64_t k = uint64_t{tree.limit} + tree.offset;
     if (k <= limits_.k_max) return OkStatus();
@@ -295,21 +295,21 @@ class QueryReader {
       return json_->Error(
           fmt::format("offset is {}, it must be below {}", tree.offset, limits_.k_max));
     }
-    query->is_limit_cut = true;
+    query->is_limit_clamped = true;
     tree.limit = limits_.k_max - tree.offset;
     return OkStatus();
   }
 
   JsonReader* const json_;
   const Limits& limits_;
-  const TryReadMore try_read_more_;
+  const TryReadExtra try_read_extra_;
   size_t node_count_ = 0;
 };
 
 using ReadOne = Status (QueryReader::*)(ParsedQuery*);
 
 // Prefixes the path in a validation error with "internal.", as Qdrant does.
-Status InRequest(const Status& status) {
+Status WithQdrantErrorPath(const Status& status) {
   constexpr std::string_view kBegin = "Validation error in JSON body: [";
   const std::string_view message(status.message().data(), status.message().size());
   if (message.substr(0, kBegin.size()) != kBegin) return status;
@@ -324,7 +324,7 @@ StatusOr<ParsedQuery> ParseOne(std::string_view body, const Limits& limits, Read
   QueryReader reader(&json, limits);
   ParsedQuery query;
   const Status status = (reader.*read)(&query);
-  if (!status.ok()) return InRequest(status);
+  if (!status.ok()) return WithQdrantErrorPath(status);
   VECTRON_RETURN_IF_ERROR(json.Finish());
   return query;
 }
@@ -383,7 +383,7 @@ StatusOr<ParsedGroups> ParseGroups(std::string_view body, const Limits& limits, 
   });
   ParsedQuery query;
   const Status status = (reader.*read)(&query);
-  if (!status.ok()) return InRequest(status);
+  if (!status.ok()) return WithQdrantErrorPath(status);
   VECTRON_RETURN_IF_ERROR(json.Finish());
   if (groups.query.group_by.steps.empty()) return InvalidArgument("'group_by' is missing");
   groups.query.query = std::move(query.tree);

@@ -20,7 +20,7 @@ struct ParsedQuery {
   VectorSelector vectors;
   // Whether the requested limit exceeded the maximum and was reduced. The request fails only if the
   // results reach the reduced limit.
-  bool is_limit_cut = false;
+  bool is_limit_clamped = false;
 };
 
 // …/points/query and …/points/query/batch.

@@ -20,7 +20,7 @@ Status ReadVector(JsonReader* json, SettingsPatch::Vector* vector) {
     if (key == "on_disk") {
       return json->TryNull() ? OkStatus() : json->ReadBool(&vector->on_disk.emplace());
     }
-    return key == "memory" ? ReadHint(json) : json->UnknownField(key);
+    return key == "memory" ? SkipIgnoredValue(json) : json->UnknownField(key);
   });
 }
 
@@ -36,7 +36,7 @@ Status ReadParams(JsonReader* json, SettingsPatch* patch) {
     }
     if (IsOneOf(key,
                 {"read_fan_out_factor", "read_fan_out_delay_ms", "on_disk_payload", "payload"})) {
-      return ReadHint(json);
+      return SkipIgnoredValue(json);
     }
     return json->UnknownField(key);
   });
@@ -58,28 +58,28 @@ Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) 
   if (key == "hnsw_config") return ReadHnswConfig(json, &patch->index);
   if (key == "quantization_config") return ReadQuantization(json, &patch->index);
   if (key == "params") return ReadParams(json, patch);
-  if (key == "optimizers_config") return ReadHint(json);
+  if (key == "optimizers_config") return SkipIgnoredValue(json);
   if (key == "metadata") return ReadMetadata(json, &patch->notes.metadata);
   if (key == "strict_mode_config") return ReadStrictMode(json, &patch->notes.strict_mode);
   return json->UnknownField(key);
 }
 
 template <typename T>
-Status CheckSame(std::string_view what, const VectorConfig& vector, const std::optional<T>& wanted,
-                 const T& present) {
-  if (!wanted.has_value() || *wanted == present) return OkStatus();
+Status CheckUnchanged(std::string_view setting, const VectorConfig& vector,
+                      const std::optional<T>& requested, const T& current) {
+  if (!requested.has_value() || *requested == current) return OkStatus();
   return MakeError(
       Reason::kUnsupported,
       fmt::format("changing {} is not supported{}: the collection's index was made "
                   "with another one",
-                  what, vector.name.empty() ? "" : fmt::format(" (vector '{}')", vector.name)));
+                  setting, vector.name.empty() ? "" : fmt::format(" (vector '{}')", vector.name)));
 }
 
 Status CheckIndex(const IndexSettings& index, const VectorConfig& vector) {
-  VECTRON_RETURN_IF_ERROR(CheckSame("hnsw_config.m", vector, index.m, vector.hnsw.m));
-  VECTRON_RETURN_IF_ERROR(CheckSame("hnsw_config.ef_construct", vector, index.ef_construct,
-                                    vector.hnsw.ef_construction));
-  return CheckSame("quantization_config", vector, index.quantization, vector.quantization);
+  VECTRON_RETURN_IF_ERROR(CheckUnchanged("hnsw_config.m", vector, index.m, vector.hnsw.m));
+  VECTRON_RETURN_IF_ERROR(CheckUnchanged("hnsw_config.ef_construct", vector, index.ef_construct,
+                                         vector.hnsw.ef_construction));
+  return CheckUnchanged("quantization_config", vector, index.quantization, vector.quantization);
 }
 
 StatusOr<VectorConfig*> Find(const std::string& name, bool is_sparse, CollectionConfig* config) {
@@ -124,7 +124,7 @@ Status ApplySettingsPatch(const SettingsPatch& patch, rpc::CollectionSettings* s
     VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, Find(name, false, config));
     VECTRON_RETURN_IF_ERROR(CheckIndex(change.index, *vector));
     if (vector->is_multi()) continue;  // on_disk is ignored for multivectors.
-    VECTRON_RETURN_IF_ERROR(CheckSame("on_disk", *vector, change.on_disk, vector->on_disk));
+    VECTRON_RETURN_IF_ERROR(CheckUnchanged("on_disk", *vector, change.on_disk, vector->on_disk));
   }
   for (const VectorConfig& vector : config->vectors) {
     // Collection-wide settings do not apply to a vector that has its own entry in the patch.
@@ -139,7 +139,7 @@ Status ApplySettingsPatch(const SettingsPatch& patch, rpc::CollectionSettings* s
   config->replication_factor = patch.replication_factor.value_or(config->replication_factor);
   VECTRON_RETURN_IF_ERROR(
       CheckWriteConsistency(patch.write_consistency_factor, config->replication_factor));
-  rpc::CollectionNotes& notes = settings->notes;
+  rpc::CollectionAttributes& notes = settings->notes;
   if (!patch.notes.metadata.empty()) {
     VECTRON_ASSIGN_OR_RETURN(notes.metadata,
                              MergeJsonObjects(notes.metadata, patch.notes.metadata));

@@ -24,7 +24,7 @@ struct SettingsPatch {
   std::map<std::string, std::optional<bool>> weighs_by_idf;  // By sparse vector name.
   std::optional<uint32_t> replication_factor;
   uint32_t write_consistency_factor = 1;
-  rpc::CollectionNotes notes;  // Merged key by key. A null value removes a metadata key.
+  rpc::CollectionAttributes notes;  // Merged key by key. A null value removes a metadata key.
 };
 StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body);
 

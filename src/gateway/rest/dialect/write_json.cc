@@ -70,7 +70,7 @@ Status ReadPoint(JsonReader* json, PointParts parts, size_t size_hint, Point* po
       return json->Invalid("must specify vectors to update for point");
     }
     // Clients send whole points even when only the vectors are updated.
-    if (parts == PointParts::kVectors) return ReadHint(json);
+    if (parts == PointParts::kVectors) return SkipIgnoredValue(json);
     return key == "payload" ? ReadPayload(json, &point->payload) : json->UnknownField(key);
   }));
   if (!has_id) return json->Error("'id' is missing");
@@ -195,7 +195,7 @@ class PointSelection {
 
 struct Operation {
   std::string_view name;
-  ReadWrite read;
+  WriteParser read;
 };
 constexpr Operation kOperations[] = {
     {"upsert", ReadUpsert},
@@ -334,7 +334,7 @@ StatusOr<WriteRequest> ReadDeletePayload(JsonReader* json, const Limits& limits)
   return WriteRequest{std::move(op), std::move(points.filter)};
 }
 
-StatusOr<WriteRequest> ParseWrite(std::string_view body, ReadWrite read, const Limits& limits) {
+StatusOr<WriteRequest> ParseWrite(std::string_view body, WriteParser read, const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(JsonReader::CheckUtf8(body));
   JsonReader json(body);
   VECTRON_ASSIGN_OR_RETURN(WriteRequest request, read(&json, limits));

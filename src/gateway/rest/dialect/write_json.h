@@ -16,7 +16,7 @@
 namespace vectron::gateway::rest {
 
 // Parses one write from the next JSON object.
-using ReadWrite = StatusOr<WriteRequest> (*)(JsonReader* json, const Limits& limits);
+using WriteParser = StatusOr<WriteRequest> (*)(JsonReader* json, const Limits& limits);
 
 // {"points":[{"id","vector","payload"} ...]} or {"batch":{"ids","vectors","payloads"}}, with
 // "update_mode" and "update_filter".
@@ -35,7 +35,7 @@ StatusOr<WriteRequest> ReadDeletePayload(JsonReader* json, const Limits& limits)
 StatusOr<WriteRequest> ReadClearPayload(JsonReader* json, const Limits& limits);
 
 // Parses a body that contains a single write.
-StatusOr<WriteRequest> ParseWrite(std::string_view body, ReadWrite read, const Limits& limits);
+StatusOr<WriteRequest> ParseWrite(std::string_view body, WriteParser read, const Limits& limits);
 // Parses {"operations":[{"upsert":{...}},{"delete":{...}} ...]}. Each operation has the same format
 // as the body of its own route.
 StatusOr<std::vector<WriteRequest>> ParseOperations(std::string_view body, const Limits& limits);

@@ -30,12 +30,12 @@ constexpr size_t kTimerStepBytes = 1 << 20;
 constexpr std::chrono::milliseconds kCancelInterval{10};
 // Responses up to this size are exempt from the limit on buffered responses. The connection limit
 // bounds their total, and health checks must not fail because the server is busy.
-constexpr size_t kSmallAnswerBytes = 64 << 10;
+constexpr size_t kSmallResponseBytes = 64 << 10;
 // Limits on discarding the rest of a rejected request so that the client gets to read the response:
 // total bytes, total time and idle time.
 constexpr size_t kLingerBytesMax = 256 << 20;
 constexpr std::chrono::seconds kLingerTimeMax{30};
-constexpr std::chrono::milliseconds kLingerSilenceMax{2'000};
+constexpr std::chrono::milliseconds kLingerIdleTimeout{2'000};
 
 std::string_view ToStd(beast::string_view s) { return {s.data(), s.size()}; }
 
@@ -50,14 +50,14 @@ class ConnectionExchange final : public HttpExchange {
         number_(number) {}
 
   ~ConnectionExchange() override {
-    if (answered_.exchange(true)) return;
+    if (responded_.exchange(true)) return;
     Send(MakeErrorResponse(Internal("the request was dropped without an answer"), 0));
   }
 
   void Run(absl::AnyInvocable<void()> task) override { loop_->Run(std::move(task)); }
 
   void Respond(HttpResponse response) override {
-    if (answered_.exchange(true)) return;
+    if (responded_.exchange(true)) return;
     Send(std::move(response));
   }
 
@@ -67,7 +67,7 @@ class ConnectionExchange final : public HttpExchange {
                 response = std::move(response)]() mutable {
       // The raw pointer is valid because the loop itself runs this task.
       if (HttpConnection* found = loop->Find(connection)) {
-        found->Answer(number, std::move(response));
+        found->SendResponse(number, std::move(response));
       }
     });
   }
@@ -75,25 +75,25 @@ class ConnectionExchange final : public HttpExchange {
   const std::shared_ptr<HttpLoop> loop_;
   const uint64_t connection_;
   const uint64_t number_;
-  std::atomic<bool> answered_{false};
+  std::atomic<bool> responded_{false};
 };
 
 }  // namespace
 
-void HttpConnectionContext::OnConnectionGone() {
+void HttpConnectionContext::OnConnectionDestroyed() {
   if (connection_count.fetch_sub(1) != 1) return;
   // Hold the lock so that a waiter cannot miss the notification between its check and its wait.
   MutexLock lock(mutex);
-  gone.NotifyAll();
+  all_closed.NotifyAll();
 }
 
 void HttpConnectionContext::WaitForConnections(Duration timeout) {
-  const TimePoint until = clock->Now() + timeout;
+  const TimePoint deadline = clock->Now() + timeout;
   MutexLock lock(mutex);
   while (connection_count.load() > 0) {
     const TimePoint now = clock->Now();
-    if (now >= until) return;
-    gone.WaitFor(mutex, until - now);
+    if (now >= deadline) return;
+    all_closed.WaitFor(mutex, deadline - now);
   }
 }
 
@@ -108,9 +108,9 @@ HttpConnection::HttpConnection(std::shared_ptr<HttpConnectionContext> context, H
 }
 
 HttpConnection::~HttpConnection() {
-  UncountBody();
-  UncountAnswer();
-  context_->OnConnectionGone();
+  ReleaseBodyBytes();
+  ReleaseResponseBytes();
+  context_->OnConnectionDestroyed();
 }
 
 void HttpConnection::Register(std::shared_ptr<HttpLoop> loop) {
@@ -123,24 +123,24 @@ void HttpConnection::Start(std::shared_ptr<HttpLoop> loop) {
   AwaitRequest();
 }
 
-void HttpConnection::Refuse(std::shared_ptr<HttpLoop> loop) {
+void HttpConnection::Reject(std::shared_ptr<HttpLoop> loop) {
   Register(std::move(loop));
-  RefuseRequest(MakeError(
+  RejectRequest(MakeError(
       Reason::kTooManyConnections,
       fmt::format("too many connections, the limit is {}", context_->options.connections_max)));
 }
 
 void HttpConnection::SetTimer(std::chrono::milliseconds timeout) {
-  ++timer_round_;
+  ++timer_generation_;
   timed_out_ = false;
-  if (context_->draining.load()) timeout = std::min(timeout, context_->options.drain_patience);
+  if (context_->draining.load()) timeout = std::min(timeout, context_->options.drain_io_timeout);
   AwaitTimer(timeout);
 }
 
 void HttpConnection::AwaitTimer(std::chrono::milliseconds timeout) {
   timer_.expires_after(timeout);
-  timer_.async_wait([self = shared_from_this(), round = timer_round_](ErrorCode error) {
-    if (error || round != self->timer_round_) return;
+  timer_.async_wait([self = shared_from_this(), generation = timer_generation_](ErrorCode error) {
+    if (error || generation != self->timer_generation_) return;
     self->timed_out_ = true;
     ErrorCode ignored;
     self->socket_.cancel(ignored);
@@ -149,31 +149,31 @@ void HttpConnection::AwaitTimer(std::chrono::milliseconds timeout) {
 }
 
 void HttpConnection::StopTimer() {
-  ++timer_round_;
+  ++timer_generation_;
   timed_out_ = false;
   timer_.cancel();
 }
 
-bool HttpConnection::CountBody(size_t bytes) {
-  const size_t added = bytes - body_counted_bytes_;
-  body_counted_bytes_ = bytes;
+bool HttpConnection::ReserveBodyBytes(size_t bytes) {
+  const size_t added = bytes - body_reserved_bytes_;
+  body_reserved_bytes_ = bytes;
   return context_->bodies_bytes.fetch_add(added) + added <= context_->options.bodies_bytes_max;
 }
 
-void HttpConnection::UncountBody() {
-  context_->bodies_bytes.fetch_sub(body_counted_bytes_);
-  body_counted_bytes_ = 0;
+void HttpConnection::ReleaseBodyBytes() {
+  context_->bodies_bytes.fetch_sub(body_reserved_bytes_);
+  body_reserved_bytes_ = 0;
 }
 
-bool HttpConnection::CountAnswer(size_t bytes) {
-  const size_t others = context_->answers_bytes.fetch_add(bytes);
-  answer_counted_bytes_ = bytes;
-  return others == 0 || others + bytes <= context_->options.answers_bytes_max;
+bool HttpConnection::ReserveResponseBytes(size_t bytes) {
+  const size_t others = context_->responses_bytes.fetch_add(bytes);
+  response_reserved_bytes_ = bytes;
+  return others == 0 || others + bytes <= context_->options.responses_bytes_max;
 }
 
-void HttpConnection::UncountAnswer() {
-  context_->answers_bytes.fetch_sub(answer_counted_bytes_);
-  answer_counted_bytes_ = 0;
+void HttpConnection::ReleaseResponseBytes() {
+  context_->responses_bytes.fetch_sub(response_reserved_bytes_);
+  response_reserved_bytes_ = 0;
 }
 
 void HttpConnection::AwaitRequest() {
@@ -224,8 +224,8 @@ void HttpConnection::OnHeader(ErrorCode error) {
   SetTimer(context_->options.body_timeout);
   // An HTTP/1.0 client would mistake 100 Continue for the final response (RFC 9110, section
   // 10.1.1).
-  const bool is_old = parser_->get().version() < 11;
-  if (is_old || parser_->get()[http::field::expect].empty()) return ReadBody();
+  const bool is_http_1_0 = parser_->get().version() < 11;
+  if (is_http_1_0 || parser_->get()[http::field::expect].empty()) return ReadBody();
   SendContinue();
 }
 
@@ -242,25 +242,25 @@ bool HttpConnection::AcceptHeader() {
   const auto& header = parser_->get();
   const size_t host_count = header.count(http::field::host);
   if (host_count > 1 || (host_count == 0 && header.version() >= 11)) {
-    RefuseRequest(InvalidArgument(host_count > 1 ? "the request has more than one Host header"
+    RejectRequest(InvalidArgument(host_count > 1 ? "the request has more than one Host header"
                                                  : "the request has no Host header"));
     return false;
   }
   const auto expect = header[http::field::expect];
   if (!expect.empty() && !beast::iequals(expect, "100-continue") && header.version() >= 11) {
-    RefuseRequest(
+    RejectRequest(
         MakeError(Reason::kExpectationFailed, "the only expectation that is met is 100-continue"));
     return false;
   }
   const size_t coding_count = header.count(http::field::transfer_encoding);
   if (coding_count > 1 ||
       (coding_count == 1 && !beast::iequals(header[http::field::transfer_encoding], "chunked"))) {
-    RefuseRequest(InvalidArgument("the only transfer encoding that is understood is chunked"));
+    RejectRequest(InvalidArgument("the only transfer encoding that is understood is chunked"));
     return false;
   }
   const auto encoding = header[http::field::content_encoding];
   if (!encoding.empty() && !beast::iequals(encoding, "identity")) {
-    RefuseRequest(MakeError(Reason::kUnsupportedMediaType, "compressed bodies are not understood"));
+    RejectRequest(MakeError(Reason::kUnsupportedMediaType, "compressed bodies are not understood"));
     return false;
   }
   return true;
@@ -289,8 +289,8 @@ void HttpConnection::OnBody(ErrorCode error) {
   if (state_ != State::kBody) return;
   if (error) return OnReadError(error);
   const size_t bytes = parser_->get().body().size();
-  if (!CountBody(bytes)) {
-    return RefuseRequest(MakeError(Reason::kOverloaded,
+  if (!ReserveBodyBytes(bytes)) {
+    return RejectRequest(MakeError(Reason::kOverloaded,
                                    fmt::format("the requests being read have more than {} bytes",
                                                context_->options.bodies_bytes_max)));
   }
@@ -311,7 +311,7 @@ void HttpConnection::OnReadTimeout() {
   // While draining, close without a response. The request is incomplete, and the client may never
   // read.
   if (context_->draining.load()) return Close();
-  RefuseRequest(MakeError(Reason::kRequestTimeout, "the request took too long to arrive"));
+  RejectRequest(MakeError(Reason::kRequestTimeout, "the request took too long to arrive"));
 }
 
 void HttpConnection::OnReadError(ErrorCode error) {
@@ -320,21 +320,21 @@ void HttpConnection::OnReadError(ErrorCode error) {
   StopTimer();
   if (error == http::error::end_of_stream) return Linger();
   if (error == http::error::body_limit) {
-    return RefuseRequest(MakeError(
+    return RejectRequest(MakeError(
         Reason::kRequestTooLarge,
         fmt::format("the body is larger than {} bytes", context_->options.body_bytes_max)));
   }
   if (error == http::error::header_limit || error == http::error::buffer_overflow) {
-    return RefuseRequest(MakeError(
+    return RejectRequest(MakeError(
         Reason::kHeaderTooLarge,
         fmt::format("the header is larger than {} bytes", context_->options.header_bytes_max)));
   }
   if (error == http::error::partial_message) {
-    return RefuseRequest(InvalidArgument("the request ended before it was complete"));
+    return RejectRequest(InvalidArgument("the request ended before it was complete"));
   }
   // Parser errors have their own category. All others are network errors.
   if (error.category() == http::make_error_code(http::error::bad_method).category()) {
-    return RefuseRequest(
+    return RejectRequest(
         InvalidArgument(fmt::format("not a valid HTTP request: {}", error.message())));
   }
   Close();
@@ -357,10 +357,10 @@ void HttpConnection::HandleRequest() {
       .body = std::move(message.body()),
       .received_at = received_at_,
   };
-  if (auto preflight = context_->options.cors.AnswerPreflight(
+  if (auto preflight = context_->options.cors.HandlePreflight(
           request, ToStd(message[http::field::access_control_request_method]),
           ToStd(message[http::field::access_control_request_headers]))) {
-    context_->options.on_refused(preflight->status);
+    context_->options.on_rejected(preflight->status);
     return Write(*std::move(preflight));
   }
   auto exchange =
@@ -376,20 +376,20 @@ void HttpConnection::HandleRequest() {
     exchange->Respond(MakeErrorResponse(Internal(error.what()), 0));
   }
   exchange.reset();
-  if (state_ == State::kHandling && request_number_ == number) WatchClient();
+  if (state_ == State::kHandling && request_number_ == number) WatchForDisconnect();
 }
 
-void HttpConnection::WatchClient() {
+void HttpConnection::WatchForDisconnect() {
   if (buffer_.size() > 0) return;  // The client has already sent its next request.
   socket_.async_wait(asio::ip::tcp::socket::wait_read,
                      [self = shared_from_this(), number = request_number_](ErrorCode error) {
                        if (self->state_ == State::kHandling && self->request_number_ == number) {
-                         self->OnClientHeard(error);
+                         self->OnClientReadable(error);
                        }
                      });
 }
 
-void HttpConnection::OnClientHeard(ErrorCode error) {
+void HttpConnection::OnClientReadable(ErrorCode error) {
   // Data is a pipelined request. End of stream or an error means that the client disconnected.
   char byte = 0;
   const ssize_t got = error ? -1 : recv(socket_.native_handle(), &byte, 1, MSG_PEEK | MSG_DONTWAIT);
@@ -397,32 +397,32 @@ void HttpConnection::OnClientHeard(ErrorCode error) {
   if (const auto exchange = exchange_.lock()) exchange->MarkClientGone();
 }
 
-void HttpConnection::Answer(uint64_t request, HttpResponse response) {
+void HttpConnection::SendResponse(uint64_t request, HttpResponse response) {
   if (state_ != State::kHandling || request != request_number_) return;
   Write(std::move(response));
 }
 
-void HttpConnection::RefuseRequest(const Status& why) {
+void HttpConnection::RejectRequest(const Status& cause) {
   keep_alive_ = false;
   request_complete_ = false;
-  HttpResponse response = MakeErrorResponse(why, 0);
-  context_->options.on_refused(response.status);
+  HttpResponse response = MakeErrorResponse(cause, 0);
+  context_->options.on_rejected(response.status);
   Write(std::move(response));
 }
 
 void HttpConnection::Write(HttpResponse response) {
   state_ = State::kWriting;
-  UncountBody();
+  ReleaseBodyBytes();
   parser_.reset();
-  const bool has_room = CountAnswer(is_head_ ? 0 : response.body.size());
-  if (!has_room && response.status == 200 && response.body.size() > kSmallAnswerBytes) {
-    UncountAnswer();
+  const bool within_limit = ReserveResponseBytes(is_head_ ? 0 : response.body.size());
+  if (!within_limit && response.status == 200 && response.body.size() > kSmallResponseBytes) {
+    ReleaseResponseBytes();
     response = MakeErrorResponse(
         MakeError(Reason::kOverloaded,
                   fmt::format("the answers that clients have not taken have more than {} bytes",
-                              context_->options.answers_bytes_max)),
+                              context_->options.responses_bytes_max)),
         0);
-    context_->options.on_refused(response.status);
+    context_->options.on_rejected(response.status);
   }
   if (!context_->allows_keep_alive.load()) keep_alive_ = false;
   out_head_ = fmt::format("HTTP/1.1 {} {}\r\n", response.status, HttpStatusText(response.status));
@@ -437,7 +437,7 @@ void HttpConnection::Write(HttpResponse response) {
   out_head_ += keep_alive_ ? "Connection: keep-alive\r\n\r\n" : "Connection: close\r\n\r\n";
   out_body_ = is_head_ ? std::string() : std::move(response.body);
   out_written_bytes_ = 0;
-  write_until_ =
+  write_deadline_ =
       context_->clock->Now() + context_->options.write_timeout *
                                    static_cast<int64_t>(1 + out_body_.size() / kTimerStepBytes);
   WriteMore();
@@ -445,7 +445,8 @@ void HttpConnection::Write(HttpResponse response) {
 
 void HttpConnection::WriteMore() {
   using std::chrono::milliseconds;
-  const auto left = std::chrono::duration_cast<milliseconds>(write_until_ - context_->clock->Now());
+  const auto left =
+      std::chrono::duration_cast<milliseconds>(write_deadline_ - context_->clock->Now());
   SetTimer(std::clamp(left, milliseconds(0), context_->options.write_timeout));
   const size_t head_written = std::min(out_written_bytes_, out_head_.size());
   const std::array<asio::const_buffer, 2> buffers = {
@@ -462,7 +463,7 @@ void HttpConnection::OnWritten(ErrorCode error, size_t bytes) {
   if (!error && out_written_bytes_ < out_head_.size() + out_body_.size()) return WriteMore();
   StopTimer();
   out_body_ = std::string();
-  UncountAnswer();
+  ReleaseResponseBytes();
   if (error) return Close();
   if (!keep_alive_) return Finish();
   AwaitRequest();
@@ -482,18 +483,18 @@ void HttpConnection::Linger() {
   socket_.shutdown(asio::ip::tcp::socket::shutdown_send, error);
   if (error) return Close();
   buffer_.clear();
-  linger_until_ = context_->clock->Now() + kLingerTimeMax;
+  linger_deadline_ = context_->clock->Now() + kLingerTimeMax;
   Discard();
 }
 
 void HttpConnection::Discard() {
-  SetTimer(kLingerSilenceMax);
+  SetTimer(kLingerIdleTimeout);
   socket_.async_read_some(buffer_.prepare(kReadBytes),
                           [self = shared_from_this()](ErrorCode error, size_t bytes) {
                             if (self->state_ != State::kLingering) return;
                             self->lingered_bytes_ += bytes;
                             if (error || self->lingered_bytes_ > kLingerBytesMax ||
-                                self->context_->clock->Now() > self->linger_until_) {
+                                self->context_->clock->Now() > self->linger_deadline_) {
                               return self->Close();
                             }
                             self->Discard();
@@ -505,7 +506,7 @@ void HttpConnection::Drain() {
   // No I/O is pending while a request is being handled. The connection notices the drain when it
   // writes the response.
   if (state_ == State::kHandling || state_ == State::kClosed) return;
-  SetTimer(context_->options.drain_patience);
+  SetTimer(context_->options.drain_io_timeout);
 }
 
 void HttpConnection::Close() {

@@ -25,7 +25,7 @@ struct HttpConnectionContext {
       : options(std::move(options)), handler(std::move(handler)), clock(clock) {}
 
   // Called by a connection's destructor.
-  void OnConnectionGone();
+  void OnConnectionDestroyed();
   // Waits until there are no connections, or `timeout` has passed.
   void WaitForConnections(Duration timeout);
 
@@ -34,11 +34,11 @@ struct HttpConnectionContext {
   const Clock* const clock;
   std::atomic<size_t> connection_count{0};
   std::atomic<size_t> bodies_bytes{0};
-  std::atomic<size_t> answers_bytes{0};
+  std::atomic<size_t> responses_bytes{0};
   std::atomic<bool> draining{false};
   std::atomic<bool> allows_keep_alive{true};
   Mutex mutex;
-  CondVar gone;
+  CondVar all_closed;
 };
 
 // One client connection. It is used only on its loop's thread, and is kept alive by the loop until
@@ -52,9 +52,9 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
 
   void Start(std::shared_ptr<HttpLoop> loop);
   // Called instead of Start when the connection limit is exceeded. Responds with 503 and closes.
-  void Refuse(std::shared_ptr<HttpLoop> loop);
+  void Reject(std::shared_ptr<HttpLoop> loop);
   // Sends the response to request number `request`. Ignored unless that request is being handled.
-  void Answer(uint64_t request, HttpResponse response);
+  void SendResponse(uint64_t request, HttpResponse response);
   // Finishes the current request, if one has been received, and then closes.
   void Drain();
   void Close();
@@ -78,13 +78,13 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   void OnBody(ErrorCode error);
   void HandleRequest();
   // Notifies the exchange if the client disconnects while its request is being handled.
-  void WatchClient();
-  void OnClientHeard(ErrorCode error);
+  void WatchForDisconnect();
+  void OnClientReadable(ErrorCode error);
   void OnReadError(ErrorCode error);
   // Called when the header or body did not arrive in time.
   void OnReadTimeout();
   // Sends an error response without invoking the handler, and then closes the connection.
-  void RefuseRequest(const Status& why);
+  void RejectRequest(const Status& cause);
   void Write(HttpResponse response);
   // Writes the rest of out_head_ and out_body_.
   void WriteMore();
@@ -96,32 +96,32 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   void Register(std::shared_ptr<HttpLoop> loop);
 
   // Cancels the pending socket operation if `timeout` expires before the next SetTimer or
-  // StopTimer. While the server is draining, the timeout is capped at drain_patience. The
+  // StopTimer. While the server is draining, the timeout is capped at drain_io_timeout. The
   // cancellation is repeated until one of those functions is called, because an operation whose
   // completion is already queued cannot be cancelled and its successor would otherwise have no
   // timeout.
   void SetTimer(std::chrono::milliseconds timeout);
   void StopTimer();
   void AwaitTimer(std::chrono::milliseconds timeout);
-  bool CountBody(size_t bytes);
-  void UncountBody();
+  bool ReserveBodyBytes(size_t bytes);
+  void ReleaseBodyBytes();
   // Adds a response body to the server-wide total. Returns false if that exceeds the limit.
-  bool CountAnswer(size_t bytes);
-  void UncountAnswer();
+  bool ReserveResponseBytes(size_t bytes);
+  void ReleaseResponseBytes();
 
   const std::shared_ptr<HttpConnectionContext> context_;
   std::shared_ptr<HttpLoop> loop_;
   uint64_t number_ = 0;
   boost::asio::ip::tcp::socket socket_;
   boost::asio::steady_timer timer_;
-  uint64_t timer_round_ = 0;
+  uint64_t timer_generation_ = 0;
   bool timed_out_ = false;  // Whether the current timer has expired.
 
   State state_ = State::kIdle;
   boost::beast::flat_buffer buffer_;
   std::optional<Parser> parser_;
-  size_t body_counted_bytes_ = 0;  // This connection's share of context_->bodies_bytes.
-  size_t body_timer_bytes_ = 0;    // Body size when the timer was last set.
+  size_t body_reserved_bytes_ = 0;  // This connection's share of context_->bodies_bytes.
+  size_t body_timer_bytes_ = 0;     // Body size when the timer was last set.
   uint64_t request_number_ = 0;
   std::weak_ptr<HttpExchange> exchange_;  // The request being handled.
   bool keep_alive_ = false;
@@ -133,11 +133,11 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
 
   std::string out_head_;
   std::string out_body_;
-  size_t out_written_bytes_ = 0;     // Head and body combined.
-  size_t answer_counted_bytes_ = 0;  // This connection's share of context_->answers_bytes.
-  TimePoint write_until_;
+  size_t out_written_bytes_ = 0;        // Head and body combined.
+  size_t response_reserved_bytes_ = 0;  // This connection's share of context_->responses_bytes.
+  TimePoint write_deadline_;
   size_t lingered_bytes_ = 0;
-  TimePoint linger_until_;
+  TimePoint linger_deadline_;
 };
 
 }  // namespace vectron::gateway::rest

@@ -37,10 +37,10 @@ std::string CorsPolicy::HeaderLines(std::string_view origin) const {
       kExposed, kVary);
 }
 
-std::optional<HttpResponse> CorsPolicy::AnswerPreflight(const HttpRequest& request,
-                                                        std::string_view asked_method,
-                                                        std::string_view asked_headers) const {
-  if (request.method != "OPTIONS" || asked_method.empty() || !Allows(request.origin)) {
+std::optional<HttpResponse> CorsPolicy::HandlePreflight(const HttpRequest& request,
+                                                        std::string_view requested_method,
+                                                        std::string_view requested_headers) const {
+  if (request.method != "OPTIONS" || requested_method.empty() || !Allows(request.origin)) {
     return std::nullopt;
   }
   HttpResponse response;
@@ -49,8 +49,8 @@ std::optional<HttpResponse> CorsPolicy::AnswerPreflight(const HttpRequest& reque
                       {"Access-Control-Max-Age", std::string(kMaxAge)},
                       {"Vary", "Access-Control-Request-Headers"}};
   // Allow any header, because unknown ones are ignored.
-  if (!asked_headers.empty()) {
-    response.headers.emplace_back("Access-Control-Allow-Headers", asked_headers);
+  if (!requested_headers.empty()) {
+    response.headers.emplace_back("Access-Control-Allow-Headers", requested_headers);
   }
   return response;
 }

@@ -26,9 +26,9 @@ class CorsPolicy {
   // Returns the response to a preflight request from an allowed origin, and nullopt for any other
   // request. The preflight succeeds for every path so that the page can see the actual request's
   // error.
-  std::optional<HttpResponse> AnswerPreflight(const HttpRequest& request,
-                                              std::string_view asked_method,
-                                              std::string_view asked_headers) const;
+  std::optional<HttpResponse> HandlePreflight(const HttpRequest& request,
+                                              std::string_view requested_method,
+                                              std::string_view requested_headers) const;
 
  private:
   bool Allows(std::string_view origin) const;

@@ -13,7 +13,7 @@ using testing::Not;
 
 constexpr char kApp[] = "Origin: https://app.example\r\n";
 constexpr char kOther[] = "Origin: https://other.example\r\n";
-constexpr char kAsk[] =
+constexpr char kPreflightHeaders[] =
     "Access-Control-Request-Method: PUT\r\n"
     "Access-Control-Request-Headers: api-key,content-type\r\n";
 
@@ -26,53 +26,53 @@ class CorsTest : public RestFixture {
     options.http.cors = CorsPolicy(std::move(origins));
     Start(std::move(options));
   }
-  Response Ask(const std::string& origin) {
-    return Do("OPTIONS", "/collections/c/points", {}, origin + kAsk);
+  Response Preflight(const std::string& origin) {
+    return Do("OPTIONS", "/collections/c/points", {}, origin + kPreflightHeaders);
   }
 };
 
-TEST_F(CorsTest, ByDefaultNoPageMayReadAnything) {
+TEST_F(CorsTest, AllowsNoOriginByDefault) {
   StartWith({});
   EXPECT_THAT(Do("GET", "/", {}, kApp).head, Not(HasSubstr("Access-Control")));
-  const Response asked = Ask(kApp);
-  EXPECT_EQ(asked.status, 204);
-  EXPECT_THAT(asked.head, Not(HasSubstr("Access-Control")));
+  const Response preflight = Preflight(kApp);
+  EXPECT_EQ(preflight.status, 204);
+  EXPECT_THAT(preflight.head, Not(HasSubstr("Access-Control")));
 }
 
-TEST_F(CorsTest, PagesOfTheOriginsThatAreNamedMayUseTheInterface) {
+TEST_F(CorsTest, AllowsOnlyListedOrigins) {
   StartWith({"http://localhost:3000", "https://app.example"});
-  const Response asked = Ask(kApp);
-  EXPECT_EQ(asked.status, 204);
-  EXPECT_EQ(asked.Header("Access-Control-Allow-Origin"), "https://app.example");
-  EXPECT_EQ(asked.Header("Access-Control-Allow-Credentials"), "true");
-  EXPECT_THAT(asked.Header("Access-Control-Allow-Methods"), HasSubstr("PUT, PATCH, DELETE"));
-  EXPECT_EQ(asked.Header("Access-Control-Allow-Headers"), "api-key,content-type");
-  EXPECT_EQ(asked.Header("Access-Control-Max-Age"), "7200");
+  const Response preflight = Preflight(kApp);
+  EXPECT_EQ(preflight.status, 204);
+  EXPECT_EQ(preflight.Header("Access-Control-Allow-Origin"), "https://app.example");
+  EXPECT_EQ(preflight.Header("Access-Control-Allow-Credentials"), "true");
+  EXPECT_THAT(preflight.Header("Access-Control-Allow-Methods"), HasSubstr("PUT, PATCH, DELETE"));
+  EXPECT_EQ(preflight.Header("Access-Control-Allow-Headers"), "api-key,content-type");
+  EXPECT_EQ(preflight.Header("Access-Control-Max-Age"), "7200");
   const Response got = Do("GET", "/", {}, kApp);
   EXPECT_EQ(got.Header("Access-Control-Allow-Origin"), "https://app.example");
   EXPECT_THAT(got.Header("Access-Control-Expose-Headers"), HasSubstr("Vectron-Session"));
   EXPECT_EQ(got.Header("Vary"), "Origin");
 
   for (const std::string origin : {kOther, "Origin: null\r\n", ""}) {
-    EXPECT_THAT(Ask(origin).head, Not(HasSubstr("Access-Control"))) << origin;
-    const Response refused = Do("GET", "/", {}, origin);
-    EXPECT_EQ(refused.status, 200);
-    EXPECT_THAT(refused.head, Not(HasSubstr("Access-Control"))) << origin;
-    EXPECT_EQ(refused.Header("Vary"), "Origin") << origin;
+    EXPECT_THAT(Preflight(origin).head, Not(HasSubstr("Access-Control"))) << origin;
+    const Response disallowed = Do("GET", "/", {}, origin);
+    EXPECT_EQ(disallowed.status, 200);
+    EXPECT_THAT(disallowed.head, Not(HasSubstr("Access-Control"))) << origin;
+    EXPECT_EQ(disallowed.Header("Vary"), "Origin") << origin;
   }
 }
 
-TEST_F(CorsTest, AllOriginsMeansWithoutCredentials) {
+TEST_F(CorsTest, WildcardDoesNotAllowCredentials) {
   StartWith({"*"});
-  for (const Response& response : {Ask(kOther), Do("GET", "/", {}, kOther), Do("GET", "/")}) {
+  for (const Response& response : {Preflight(kOther), Do("GET", "/", {}, kOther), Do("GET", "/")}) {
     EXPECT_EQ(response.Header("Access-Control-Allow-Origin"), "*");
     EXPECT_THAT(response.head, Not(HasSubstr("Credentials")));
   }
 }
 
-TEST_F(CorsTest, PagesSeeErrorsWhoeverMakesThem) {
+TEST_F(CorsTest, ErrorResponsesHaveCorsHeaders) {
   StartWith({"*"});
-  EXPECT_EQ(Do("OPTIONS", "/nowhere", {}, std::string(kApp) + kAsk).status, 204);
+  EXPECT_EQ(Do("OPTIONS", "/nowhere", {}, std::string(kApp) + kPreflightHeaders).status, 204);
   const std::string tea = std::string(kApp) + "Expect: tea\r\n";
   for (const Response& response : {Do("GET", "/nowhere", {}, kApp), Do("GET", "/", {}, tea)}) {
     EXPECT_GE(response.status, 400);
@@ -80,7 +80,7 @@ TEST_F(CorsTest, PagesSeeErrorsWhoeverMakesThem) {
   }
 }
 
-TEST_F(CorsTest, PagesSeeThatARequestWasTooLarge) {
+TEST_F(CorsTest, RequestTooLargeResponseHasCorsHeaders) {
   StartWith({"https://app.example"});
   client_->Send(std::string("PUT /collections/c HTTP/1.1\r\nHost: x\r\n") + kApp +
                 "Content-Length: 99999999999\r\n\r\n");
@@ -89,7 +89,7 @@ TEST_F(CorsTest, PagesSeeThatARequestWasTooLarge) {
   EXPECT_EQ(response.Header("Access-Control-Allow-Origin"), "https://app.example");
 }
 
-TEST_F(CorsTest, APageCannotWriteByLeavingTheContentTypeOut) {
+TEST_F(CorsTest, RejectsCrossOriginWriteWithoutContentType) {
   StartWith({});
   CreateC();
   const std::string body = R"({"points":[1]})";

@@ -5,7 +5,7 @@
 namespace vectron::gateway::rest {
 namespace {
 
-TEST(MediaTypeTest, JsonComesUnderManyNames) {
+TEST(MediaTypeTest, AcceptsJsonVariants) {
   for (const char* type :
        {"application/json", "Application/JSON", "application/json;",
         "application/json ; charset=utf8", "application/json;charset=\"UTF-8\"",
@@ -16,7 +16,7 @@ TEST(MediaTypeTest, JsonComesUnderManyNames) {
   }
 }
 
-TEST(MediaTypeTest, OthersAreNotTakenForJson) {
+TEST(MediaTypeTest, RejectsOtherTypesAndCharsets) {
   for (const char* type :
        {"", "json", "text/plain", "text/plain; x=application/json", "application/jsonp",
         "application/x-www-form-urlencoded", "multipart/form-data; boundary=json",

@@ -48,29 +48,29 @@ std::string ToUtf8(std::string_view text) {
 
 // Qdrant clients match on the exact text of these messages. An error that has `detail` uses
 // Qdrant's wording.
-struct Wording {
+struct QdrantMessage {
   std::string_view detail;
   std::string_view before;  // Precedes the detail's value.
   std::string_view after;
 };
-constexpr Wording kWordings[] = {
+constexpr QdrantMessage kQdrantMessages[] = {
     {"missing_point", "Not found: No point with id ", " found"},
     {"unknown_vector", "Wrong input: Not existing vector name error: ", ""},
 };
 
 // Returns the error message. If Qdrant's wording is used, the original is added to `details`.
 std::string MessageOf(const Status& status, ErrorDetails* details) {
-  std::string own(status.message());
-  for (const Wording& wording : kWordings) {
+  std::string original(status.message());
+  for (const QdrantMessage& wording : kQdrantMessages) {
     for (const auto& [detail, value] : *details) {
       if (detail != wording.detail) continue;
       std::string message(wording.before);
       message.append(value).append(wording.after);
-      details->emplace_back("message", std::move(own));
+      details->emplace_back("message", std::move(original));
       return message;
     }
   }
-  return own;
+  return original;
 }
 
 void AppendErrorStatus(const Status& status, ErrorDetails details, std::string* out) {

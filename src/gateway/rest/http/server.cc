@@ -23,10 +23,10 @@ using ErrorCode = boost::system::error_code;
 
 constexpr std::chrono::milliseconds kAcceptRetryDelay{100};
 // Number of connections over the limit that get a 503. Any further ones are closed immediately.
-constexpr size_t kRefusalsMax = 64;
+constexpr size_t kRejectedConnectionsMax = 64;
 
-int ThreadCount(int asked) {
-  if (asked > 0) return asked;
+int ThreadCount(int requested) {
+  if (requested > 0) return requested;
   // Use at least two threads, so that one can serve small requests while the other parses a large
   // one.
   return std::clamp(UsableCores(), 2, 8);
@@ -39,21 +39,21 @@ struct ListenAddress {
 
 StatusOr<ListenAddress> ParseListenAddress(std::string_view text) {
   const size_t colon = text.rfind(':');
-  const auto wrong = [&] {
+  const auto invalid_address = [&] {
     return InvalidArgument(fmt::format("'{}' is not an address of the form HOST:PORT", text));
   };
-  if (colon == std::string_view::npos || colon == 0) return wrong();
+  if (colon == std::string_view::npos || colon == 0) return invalid_address();
   std::string_view host = text.substr(0, colon);
   const std::string_view port = text.substr(colon + 1);
   if (host.front() == '[') {
-    if (host.back() != ']') return wrong();
+    if (host.back() != ']') return invalid_address();
     host = host.substr(1, host.size() - 2);
   } else if (host.find(':') != std::string_view::npos) {
-    return wrong();
+    return invalid_address();
   }
   uint16_t number = 0;
   const auto [end, error] = std::from_chars(port.data(), port.data() + port.size(), number);
-  if (error != std::errc() || end != port.data() + port.size()) return wrong();
+  if (error != std::errc() || end != port.data() + port.size()) return invalid_address();
   return ListenAddress{std::string(host), std::string(port)};
 }
 
@@ -118,13 +118,13 @@ class HttpAcceptor : public std::enable_shared_from_this<HttpAcceptor> {
       return;
     }
     const size_t others = context_->connection_count.fetch_add(1);
-    if (others >= context_->options.connections_max + kRefusalsMax) {
+    if (others >= context_->options.connections_max + kRejectedConnectionsMax) {
       context_->connection_count.fetch_sub(1);
     } else {
       auto connection = std::make_shared<HttpConnection>(context_, loop.get(), std::move(socket));
       const bool too_many = others >= context_->options.connections_max;
       loop->Post([loop, connection, too_many] {
-        too_many ? connection->Refuse(loop) : connection->Start(loop);
+        too_many ? connection->Reject(loop) : connection->Start(loop);
       });
     }
     Accept();

@@ -31,7 +31,7 @@ struct HttpServerOptions {
   // Limit on the total size of responses that clients have not read yet. A response over 64 KiB
   // that exceeds it is replaced by a 429, unless it is the only one. Errors are always sent,
   // because they may report the outcome of a write.
-  size_t answers_bytes_max = 512 << 20;
+  size_t responses_bytes_max = 512 << 20;
 
   // An idle connection is closed after this time.
   std::chrono::milliseconds idle_timeout{75'000};
@@ -47,13 +47,13 @@ struct HttpServerOptions {
   std::chrono::milliseconds drain_timeout{10'000};
   // Caps the read and write timeouts once Stop has been called, so that a partial request or an
   // unread response cannot delay shutdown.
-  std::chrono::milliseconds drain_patience{1'000};
+  std::chrono::milliseconds drain_io_timeout{1'000};
 
   CorsPolicy cors;
 
   // Called on a server thread for each response that the server generates itself, without the
   // handler or in place of the handler's response (204, 400, 408, 413, 417, 429, 431, 503).
-  std::function<void(int status)> on_refused = [](int) {};
+  std::function<void(int status)> on_rejected = [](int) {};
 };
 
 // An HTTP/1.1 server with one event loop per thread. A connection stays on one loop and handles one
@@ -80,7 +80,7 @@ class HttpServer {
 
   // Stops accepting connections, closes idle ones, waits up to drain_timeout for requests in
   // flight, closes the remaining connections and joins the threads. Only fully received requests
-  // get that long: a client that sends or reads too slowly for drain_patience is disconnected.
+  // get that long: a client that sends or reads too slowly for drain_io_timeout is disconnected.
   // Exchanges may outlive the server.
   void Stop();
 

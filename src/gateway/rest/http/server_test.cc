@@ -24,7 +24,7 @@ class HttpServerTest : public testing::Test {
  protected:
   void Start(HttpServerOptions options = {}) {
     options.listen = "127.0.0.1:0";
-    options.on_refused = [this](int status) { last_refusal_ = status; };
+    options.on_rejected = [this](int status) { last_rejection_ = status; };
     server_ = std::make_unique<HttpServer>(
         std::move(options), [this](const HttpExchangePtr& exchange) { Handle(exchange); },
         &SystemClock());
@@ -71,7 +71,7 @@ class HttpServerTest : public testing::Test {
 
   std::unique_ptr<TestClient> Connect() { return std::make_unique<TestClient>(server_->port()); }
 
-  std::atomic<int> last_refusal_{0};
+  std::atomic<int> last_rejection_{0};
   std::unique_ptr<HttpServer> server_;
   Mutex mutex_;
   CondVar kept_changed_;
@@ -89,7 +89,7 @@ TEST_F(HttpServerTest, KeepsConnectionsAlive) {
   EXPECT_EQ(server_->connection_count(), 1u);
 }
 
-TEST_F(HttpServerTest, AnswersPipelinedRequestsInOrder) {
+TEST_F(HttpServerTest, RespondsToPipelinedRequestsInOrder) {
   Start();
   auto client = Connect();
   std::string bytes;
@@ -102,7 +102,7 @@ TEST_F(HttpServerTest, AnswersPipelinedRequestsInOrder) {
   }
 }
 
-TEST_F(HttpServerTest, ReadsRequestsThatComeByteByByte) {
+TEST_F(HttpServerTest, ReadsRequestSentByteByByte) {
   Start();
   auto client = Connect();
   for (const char byte : MakeRequest("PUT", "/slow", "abc")) {
@@ -121,7 +121,7 @@ TEST_F(HttpServerTest, ReadsChunkedBodies) {
   EXPECT_EQ(client->Do("GET", "/next").body, "GET /next ");
 }
 
-TEST_F(HttpServerTest, SaysContinueToThoseWhoExpectIt) {
+TEST_F(HttpServerTest, SendsContinueWhenExpected) {
   Start();
   auto client = Connect();
   ASSERT_TRUE(client->Send(
@@ -129,12 +129,12 @@ TEST_F(HttpServerTest, SaysContinueToThoseWhoExpectIt) {
   EXPECT_EQ(client->Read().status, 100);
   ASSERT_TRUE(client->Send("abc"));
   EXPECT_EQ(client->Read().body, "PUT /c abc");
-  const auto refused = client->Do("GET", "/", "", "Expect: tea\r\n");
-  EXPECT_EQ(refused.status, 417);
-  EXPECT_THAT(refused.body, HasSubstr(R"("reason":"EXPECTATION_FAILED")"));
+  const auto rejected = client->Do("GET", "/", "", "Expect: tea\r\n");
+  EXPECT_EQ(rejected.status, 417);
+  EXPECT_THAT(rejected.body, HasSubstr(R"("reason":"EXPECTATION_FAILED")"));
 }
 
-TEST_F(HttpServerTest, SaysNoContinueToClientsThatDoNotKnowIt) {
+TEST_F(HttpServerTest, DoesNotSendContinueToHttp10Clients) {
   Start();
   auto client = Connect();
   ASSERT_TRUE(client->Send("PUT /c HTTP/1.0\r\nContent-Length: 3\r\nExpect: 100-continue\r\n\r\n"));
@@ -147,7 +147,7 @@ TEST_F(HttpServerTest, SaysNoContinueToClientsThatDoNotKnowIt) {
   EXPECT_EQ(other->Read().status, 200);
 }
 
-TEST_F(HttpServerTest, AnswersHeadWithoutABody) {
+TEST_F(HttpServerTest, HeadResponseHasNoBody) {
   Start();
   auto client = Connect();
   const auto response = client->Do("HEAD", "/x");
@@ -156,7 +156,7 @@ TEST_F(HttpServerTest, AnswersHeadWithoutABody) {
   EXPECT_EQ(client->Do("GET", "/y").body, "GET /y ");
 }
 
-TEST_F(HttpServerTest, ClosesWhenAskedTo) {
+TEST_F(HttpServerTest, ClosesNonKeepAliveConnections) {
   Start();
   auto client = Connect();
   const auto response = client->Do("GET", "/x", "", "Connection: close\r\n");
@@ -168,7 +168,7 @@ TEST_F(HttpServerTest, ClosesWhenAskedTo) {
   EXPECT_TRUE(old->IsClosed());
 }
 
-TEST_F(HttpServerTest, RefusesABodyThatIsTooLargeSoThatTheClientReadsWhy) {
+TEST_F(HttpServerTest, RejectsOversizedBodyWithReadableError) {
   Start({.body_bytes_max = 1 << 20});
   // Rejected by Content-Length alone, whether or not the client goes on to send the body.
   const std::string body(8 << 20, 'x');
@@ -181,7 +181,7 @@ TEST_F(HttpServerTest, RefusesABodyThatIsTooLargeSoThatTheClientReadsWhy) {
     EXPECT_EQ(response.status, 413) << send_body;
     EXPECT_THAT(response.body, HasSubstr("the body is larger than 1048576 bytes"));
     EXPECT_THAT(response.body, HasSubstr(R"("reason":"REQUEST_TOO_LARGE")"));
-    client->EndSending();
+    client->ShutdownWrite();
     EXPECT_TRUE(client->IsClosed());
   }
   auto chunked = Connect();
@@ -189,11 +189,11 @@ TEST_F(HttpServerTest, RefusesABodyThatIsTooLargeSoThatTheClientReadsWhy) {
       "PUT /big HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n800000\r\n"));
   chunked->Send(body);
   EXPECT_EQ(chunked->Read().status, 413);
-  EXPECT_EQ(last_refusal_, 413);
+  EXPECT_EQ(last_rejection_, 413);
   EXPECT_EQ(Connect()->Do("PUT", "/fits", std::string(1 << 20, 'y')).status, 200);
 }
 
-TEST_F(HttpServerTest, RefusesMoreBodiesThanFitTogether) {
+TEST_F(HttpServerTest, LimitsTotalSizeOfBufferedBodies) {
   Start({.body_bytes_max = 1 << 20, .bodies_bytes_max = 1 << 20});
   auto first = Connect();
   ASSERT_TRUE(first->Send(MakeRequest("PUT", "/keep", std::string(600 << 10, 'x'))));
@@ -204,7 +204,7 @@ TEST_F(HttpServerTest, RefusesMoreBodiesThanFitTogether) {
   EXPECT_EQ(Connect()->Do("PUT", "/third", std::string(600 << 10, 'x')).status, 200);
 }
 
-TEST_F(HttpServerTest, RefusesAHeaderThatIsTooLarge) {
+TEST_F(HttpServerTest, RejectsOversizedHeader) {
   Start({.header_bytes_max = 4 << 10});
   auto client = Connect();
   ASSERT_TRUE(
@@ -217,7 +217,7 @@ TEST_F(HttpServerTest, RefusesAHeaderThatIsTooLarge) {
   EXPECT_EQ(target->Read().status, 431);
 }
 
-TEST_F(HttpServerTest, RefusesWhatIsNotHttp) {
+TEST_F(HttpServerTest, RejectsMalformedHttp) {
   Start();
   for (const std::string bytes :
        {"hello\r\n\r\n", "GET / HTTP/9.9\r\n\r\n", "GET  HTTP/1.1\r\n\r\n",
@@ -230,13 +230,13 @@ TEST_F(HttpServerTest, RefusesWhatIsNotHttp) {
     auto client = Connect();
     ASSERT_TRUE(client->Send(bytes));
     EXPECT_EQ(client->Read().status, 400) << bytes;
-    EXPECT_EQ(last_refusal_.exchange(0), 400);
+    EXPECT_EQ(last_rejection_.exchange(0), 400);
   }
   auto compressed = Connect();
   EXPECT_EQ(compressed->Do("PUT", "/", "abc", "Content-Encoding: gzip\r\n").status, 415);
 }
 
-TEST_F(HttpServerTest, SaysWhichHeaderIsWrong) {
+TEST_F(HttpServerTest, ErrorNamesTheInvalidHeader) {
   Start();
   const auto error = [&](const std::string& headers) {
     auto client = Connect();
@@ -270,7 +270,7 @@ TEST_F(HttpServerTest, SkipsAnEmptyLineBeforeARequest) {
   EXPECT_EQ(client->Read().status, 400);
 }
 
-TEST_F(HttpServerTest, AnEmptyLineBehindABodyIsNoRequest) {
+TEST_F(HttpServerTest, EmptyLineAfterBodyDoesNotStartRequest) {
   Start({.header_timeout = milliseconds(100)});
   for (const bool together : {true, false}) {
     auto client = Connect();
@@ -280,17 +280,17 @@ TEST_F(HttpServerTest, AnEmptyLineBehindABodyIsNoRequest) {
     ASSERT_TRUE(client->Send(together ? "" : "\r\n"));
     SleepUntil(SystemClock().Now() + milliseconds(300));
     EXPECT_EQ(client->Do("GET", "/2").body, "GET /2 ") << together;
-    EXPECT_EQ(last_refusal_, 0);
+    EXPECT_EQ(last_rejection_, 0);
   }
 }
 
-TEST_F(HttpServerTest, AnswersHalfARequest) {
+TEST_F(HttpServerTest, RejectsTruncatedRequest) {
   Start();
   for (const std::string bytes : {"GET / HT", "GET / HTTP/1.1\r\nHost: x\r\n",
                                   "PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nabc"}) {
     auto client = Connect();
     ASSERT_TRUE(client->Send(bytes));
-    client->EndSending();
+    client->ShutdownWrite();
     const auto response = client->Read();
     EXPECT_EQ(response.status, 400) << bytes;
     EXPECT_THAT(response.body, HasSubstr("ended before it was complete"));
@@ -298,12 +298,12 @@ TEST_F(HttpServerTest, AnswersHalfARequest) {
   }
 }
 
-TEST_F(HttpServerTest, GivesUpOnSlowClients) {
+TEST_F(HttpServerTest, TimesOutSlowClients) {
   Start({.idle_timeout = milliseconds(100),
          .header_timeout = milliseconds(100),
          .body_timeout = milliseconds(100)});
-  auto silent = Connect();
-  EXPECT_TRUE(silent->IsClosed());
+  auto idle_client = Connect();
+  EXPECT_TRUE(idle_client->IsClosed());
   auto header = Connect();
   ASSERT_TRUE(header->Send("GET / HTTP/1.1\r\n"));
   EXPECT_EQ(header->Read().status, 408);
@@ -312,10 +312,10 @@ TEST_F(HttpServerTest, GivesUpOnSlowClients) {
   const auto late = body->Read();
   EXPECT_EQ(late.status, 408);
   EXPECT_THAT(late.body, HasSubstr(R"("reason":"REQUEST_TIMEOUT")"));
-  EXPECT_EQ(last_refusal_, 408);
+  EXPECT_EQ(last_rejection_, 408);
 }
 
-TEST_F(HttpServerTest, TimeThatRunsOutWhileBytesAreTakenIsNoticed) {
+TEST_F(HttpServerTest, DetectsTimeoutThatCoincidesWithIncomingData) {
   Start({.thread_count = 1,
          .body_bytes_max = 300 << 10,
          .header_timeout = milliseconds(300),
@@ -339,7 +339,7 @@ TEST_F(HttpServerTest, TimeThatRunsOutWhileBytesAreTakenIsNoticed) {
   EXPECT_EQ(status(put + "Transfer-Encoding: chunked\r\n\r\n1\r\n", "a\r\nfffff\r\n"), 413);
 }
 
-TEST_F(HttpServerTest, ClosesOnClientsThatDoNotRead) {
+TEST_F(HttpServerTest, DisconnectsClientsThatDoNotRead) {
   Start({.write_timeout = milliseconds(5)});
   auto client = Connect();
   ASSERT_EQ(client->Do("GET", "/").status, 200);
@@ -349,7 +349,7 @@ TEST_F(HttpServerTest, ClosesOnClientsThatDoNotRead) {
   EXPECT_EQ(server_->connection_count(), 0u);
 }
 
-TEST_F(HttpServerTest, ClosesAsSoonAsNothingIsTakenForTheTimeout) {
+TEST_F(HttpServerTest, WriteTimeoutFiresWhenClientMakesNoProgress) {
   // The deadline for the whole response would be 3.3 s.
   Start({.write_timeout = milliseconds(100)});
   auto client = Connect();
@@ -359,17 +359,17 @@ TEST_F(HttpServerTest, ClosesAsSoonAsNothingIsTakenForTheTimeout) {
   EXPECT_LT(SystemClock().Now() - begin, milliseconds(2'000));
 }
 
-TEST_F(HttpServerTest, AnswersThatNobodyTakesAreBoundedTogether) {
-  Start({.answers_bytes_max = 48 << 20});  // One and a half large responses.
+TEST_F(HttpServerTest, LimitsTotalSizeOfUnreadResponses) {
+  Start({.responses_bytes_max = 48 << 20});  // One and a half large responses.
   auto first = Connect();
   ASSERT_TRUE(first->Send(MakeRequest("GET", "/large", "")));
   ASSERT_TRUE(first->Peek());
   auto second = Connect();
-  const auto refused = second->Do("GET", "/large");
-  EXPECT_EQ(refused.status, 429);
-  EXPECT_THAT(refused.body, HasSubstr(R"("reason":"OVERLOADED")"));
-  EXPECT_EQ(refused.Header("Retry-After"), "1");
-  EXPECT_EQ(last_refusal_, 429);
+  const auto rejected = second->Do("GET", "/large");
+  EXPECT_EQ(rejected.status, 429);
+  EXPECT_THAT(rejected.body, HasSubstr(R"("reason":"OVERLOADED")"));
+  EXPECT_EQ(rejected.Header("Retry-After"), "1");
+  EXPECT_EQ(last_rejection_, 429);
   // The connection stays open, and small responses are not affected.
   EXPECT_EQ(second->Do("GET", "/small").body, "GET /small ");
   EXPECT_EQ(first->Read().body.size(), 32u << 20);
@@ -382,12 +382,12 @@ TEST_F(HttpServerTest, AnswersThatNobodyTakesAreBoundedTogether) {
   EXPECT_EQ(second->Do("GET", "/large").status, 200);
 }
 
-TEST_F(HttpServerTest, AnAnswerLargerThanAllMayBeIsSentAlone) {
-  Start({.answers_bytes_max = 1 << 20});
+TEST_F(HttpServerTest, SendsSingleResponseLargerThanLimit) {
+  Start({.responses_bytes_max = 1 << 20});
   EXPECT_EQ(Connect()->Do("GET", "/large").body.size(), 32u << 20);
 }
 
-TEST_F(HttpServerTest, RefusesConnectionsBeyondTheLimit) {
+TEST_F(HttpServerTest, RejectsConnectionsOverLimit) {
   Start({.connections_max = 2});
   auto first = Connect();
   auto second = Connect();
@@ -404,7 +404,7 @@ TEST_F(HttpServerTest, RefusesConnectionsBeyondTheLimit) {
   EXPECT_EQ(second->Do("GET", "/5").status, 200);
 }
 
-TEST_F(HttpServerTest, AnswersForHandlersThatThrowOrForget) {
+TEST_F(HttpServerTest, Returns500WhenHandlerThrowsOrDropsRequest) {
   Start();
   auto client = Connect();
   const auto thrown = client->Do("GET", "/throw");
@@ -414,7 +414,7 @@ TEST_F(HttpServerTest, AnswersForHandlersThatThrowOrForget) {
   EXPECT_EQ(client->Do("GET", "/ok").status, 200);
 }
 
-TEST_F(HttpServerTest, TakesAnswersFromOtherThreads) {
+TEST_F(HttpServerTest, AcceptsResponsesFromOtherThreads) {
   Start();
   auto client = Connect();
   ASSERT_TRUE(client->Send(MakeRequest("GET", "/keep", "")));
@@ -428,7 +428,7 @@ TEST_F(HttpServerTest, TakesAnswersFromOtherThreads) {
   EXPECT_EQ(client->Do("GET", "/next").body, "GET /next ");
 }
 
-TEST_F(HttpServerTest, SurvivesClientsThatLeaveBeforeTheAnswer) {
+TEST_F(HttpServerTest, SurvivesDisconnectBeforeResponse) {
   Start();
   auto client = Connect();
   ASSERT_TRUE(client->Send(MakeRequest("GET", "/keep", "")));
@@ -438,28 +438,28 @@ TEST_F(HttpServerTest, SurvivesClientsThatLeaveBeforeTheAnswer) {
   EXPECT_EQ(Connect()->Do("GET", "/ok").status, 200);
 }
 
-TEST_F(HttpServerTest, NoticesThatTheClientHasGone) {
+TEST_F(HttpServerTest, DetectsClientDisconnect) {
   Start();
-  auto leaves = Connect();
-  leaves->Send(MakeRequest("PUT", "/keep", "x") + "\r\n");
-  const HttpExchangePtr left = TakeKept();
-  auto stays = Connect();
-  stays->Send(MakeRequest("GET", "/keep", ""));
+  auto closing_client = Connect();
+  closing_client->Send(MakeRequest("PUT", "/keep", "x") + "\r\n");
+  const HttpExchangePtr abandoned = TakeKept();
+  auto open_client = Connect();
+  open_client->Send(MakeRequest("GET", "/keep", ""));
   const HttpExchangePtr waiting = TakeKept();
-  EXPECT_FALSE(*left->client_gone());
-  leaves.reset();
+  EXPECT_FALSE(*abandoned->client_gone());
+  closing_client.reset();
   const TimePoint until = SystemClock().Now() + std::chrono::seconds(10);
-  while (!*left->client_gone() && SystemClock().Now() < until) {
+  while (!*abandoned->client_gone() && SystemClock().Now() < until) {
     SleepUntil(SystemClock().Now() + milliseconds(1));
   }
-  EXPECT_TRUE(*left->client_gone());
+  EXPECT_TRUE(*abandoned->client_gone());
   // A pipelined request is not mistaken for a disconnect.
-  stays->Send(MakeRequest("GET", "/next", ""));
+  open_client->Send(MakeRequest("GET", "/next", ""));
   SleepUntil(SystemClock().Now() + milliseconds(50));
   EXPECT_FALSE(*waiting->client_gone());
   waiting->Respond({.body = "first"});
-  EXPECT_EQ(stays->Read().body, "first");
-  EXPECT_EQ(stays->Read().body, "GET /next ");
+  EXPECT_EQ(open_client->Read().body, "first");
+  EXPECT_EQ(open_client->Read().body, "GET /next ");
 }
 
 TEST_F(HttpServerTest, StopLetsRequestsFinish) {
@@ -479,9 +479,9 @@ TEST_F(HttpServerTest, StopLetsRequestsFinish) {
   stopper.Join();
 }
 
-TEST_F(HttpServerTest, StopGivesOnlyWholeRequestsTheirTime) {
-  Start({.drain_patience = milliseconds(100)});
-  const std::vector<std::string> halves = {
+TEST_F(HttpServerTest, StopWaitsOnlyForCompleteRequests) {
+  Start({.drain_io_timeout = milliseconds(100)});
+  const std::vector<std::string> partial_requests = {
       "GET / HT",
       "PUT / HTTP/1.1\r\nHost: x\r\n",
       "PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nabc",
@@ -490,7 +490,7 @@ TEST_F(HttpServerTest, StopGivesOnlyWholeRequestsTheirTime) {
       MakeRequest("GET", "/large", ""),
       MakeRequest("PUT", "/", "abc") + "GET /"};
   std::vector<std::unique_ptr<TestClient>> clients;
-  for (const std::string& bytes : halves) {
+  for (const std::string& bytes : partial_requests) {
     clients.push_back(Connect());
     ASSERT_TRUE(clients.back()->Send(bytes));
   }
@@ -510,7 +510,7 @@ TEST_F(HttpServerTest, StopGivesOnlyWholeRequestsTheirTime) {
   EXPECT_LT(SystemClock().Now() - begin, milliseconds(3'000));  // The drain timeout is 10 s.
 }
 
-TEST_F(HttpServerTest, StopDoesNotWaitForEver) {
+TEST_F(HttpServerTest, StopGivesUpAfterDrainTimeout) {
   Start({.drain_timeout = milliseconds(50)});
   auto busy = Connect();
   ASSERT_TRUE(busy->Send(MakeRequest("GET", "/keep", "")));
@@ -521,7 +521,7 @@ TEST_F(HttpServerTest, StopDoesNotWaitForEver) {
   kept->Run([] { FAIL() << "ran after the server stopped"; });
 }
 
-TEST(HttpServerStartTest, SaysWhyItCannotListen) {
+TEST(HttpServerStartTest, ReportsListenErrors) {
   for (const std::string listen :
        {"", "localhost", ":80", "127.0.0.1:x", "127.0.0.1:70000", "::1", "[::1:80", "::1:80"}) {
     HttpServer server(

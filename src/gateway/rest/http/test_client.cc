@@ -42,7 +42,7 @@ bool TestClient::Send(std::string_view bytes) {
   return true;
 }
 
-void TestClient::EndSending() { shutdown(socket_, SHUT_WR); }
+void TestClient::ShutdownWrite() { shutdown(socket_, SHUT_WR); }
 
 bool TestClient::Fill() {
   char bytes[64 << 10];

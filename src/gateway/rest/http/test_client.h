@@ -26,7 +26,7 @@ class TestClient {
   // Returns false if the server has closed the connection.
   bool Send(std::string_view bytes);
   // Shuts down the sending side of the connection.
-  void EndSending();
+  void ShutdownWrite();
   // Reads the next response. Pass false for `has_body` after a HEAD request.
   Response Read(bool has_body = true);
   // Waits for the first bytes of a response without consuming them. Returns false if the server

@@ -16,14 +16,14 @@ std::vector<std::string> Segments(std::string_view target) {
   return parsed.ok() ? parsed->segments : std::vector<std::string>();
 }
 
-TEST(UrlTest, EscapesAreResolvedAfterThePathWasDivided) {
+TEST(UrlTest, DecodesEscapesAfterSplitting) {
   EXPECT_THAT(Segments("/a%2Fb/c%3fd/+/%e6%9d%b1"), ElementsAre("a/b", "c?d", "+", "\xe6\x9d\xb1"));
   const auto target = ParseTarget("/?a+b=c%2Bd&e&&%26=%3D");
   ASSERT_TRUE(target.ok());
   EXPECT_THAT(target->query, ElementsAre(Pair("a b", "c+d"), Pair("e", ""), Pair("&", "=")));
 }
 
-TEST(UrlTest, SlashesAtBothEndsDoNotCountAndThoseWithinDo) {
+TEST(UrlTest, IgnoresOnlyLeadingAndTrailingSlashes) {
   EXPECT_THAT(Segments("/"), IsEmpty());
   EXPECT_THAT(Segments("//"), IsEmpty());
   EXPECT_THAT(Segments("/a/b/"), ElementsAre("a", "b"));
@@ -32,7 +32,7 @@ TEST(UrlTest, SlashesAtBothEndsDoNotCountAndThoseWithinDo) {
   EXPECT_THAT(Segments("/a//b"), ElementsAre("a", "", "b"));
 }
 
-TEST(UrlTest, RefusesWhatIsNotUtf8) {
+TEST(UrlTest, RejectsInvalidUtf8) {
   for (const char* target : {"/k%E4se", "/?a=%ff", "/%ff?x", "/\xe4"}) {
     EXPECT_EQ(ReasonOf(ParseTarget(target).status()), Reason::kInvalidArgument) << target;
   }

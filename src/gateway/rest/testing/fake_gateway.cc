@@ -43,7 +43,7 @@ float Score(Metric metric, const std::vector<float>& a, const std::vector<float>
 }  // namespace
 
 struct FakeGateway::NamedSets final : IdSets {
-  explicit NamedSets(const Collection& of) : collection(of) {}
+  explicit NamedSets(const Collection& spec) : collection(spec) {}
   StatusOr<bool> Has(const std::string& set, const PointId& id) const override {
     const auto found = collection.id_sets.find(set);
     if (found == collection.id_sets.end()) return IdSetNotFound(set);
@@ -57,7 +57,7 @@ FakeGateway::FakeGateway() : pool_({.name = "fake", .thread_count = 1}) {}
 FakeGateway::~FakeGateway() { Release(); }
 
 template <typename T, typename Make>
-void FakeGateway::Answer(Callback<T> done, Make make) {
+void FakeGateway::Respond(Callback<T> done, Make make) {
   StatusOr<T> result = Internal("no answer");
   {
     MutexLock lock(mutex_);
@@ -79,17 +79,17 @@ void FakeGateway::FailWith(Status status) {
   failure_ = std::move(status);
 }
 
-void FakeGateway::ShowInGets(SessionToken token) {
+void FakeGateway::SetExtraGetToken(SessionToken token) {
   MutexLock lock(mutex_);
-  shown_in_gets_ = std::move(token);
+  extra_get_token_ = std::move(token);
 }
 
-void FakeGateway::ShowCluster(rpc::ClusterStatus status) {
+void FakeGateway::SetClusterStatus(rpc::ClusterStatus status) {
   MutexLock lock(mutex_);
   cluster_ = std::move(status);
 }
 
-void FakeGateway::ReportWrites(WriteReport report) {
+void FakeGateway::SetWriteReport(WriteReport report) {
   MutexLock lock(mutex_);
   write_report_ = std::move(report);
 }
@@ -127,7 +127,7 @@ StatusOr<FakeGateway::Collection*> FakeGateway::Find(const std::string& name) {
 
 void FakeGateway::CreateCollection(rpc::CollectionSettings settings, Deadline,
                                    Callback<rpc::CollectionInfo> done) {
-  Answer<rpc::CollectionInfo>(std::move(done), [&]() -> StatusOr<rpc::CollectionInfo> {
+  Respond<rpc::CollectionInfo>(std::move(done), [&]() -> StatusOr<rpc::CollectionInfo> {
     CollectionConfig& config = settings.config;
     VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(config));
     if (collections_.contains(config.name)) {
@@ -144,12 +144,12 @@ void FakeGateway::CreateCollection(rpc::CollectionSettings settings, Deadline,
 }
 
 void FakeGateway::DropCollection(std::string name, Deadline, Callback<bool> done) {
-  Answer<bool>(std::move(done), [&]() -> StatusOr<bool> { return collections_.erase(name) > 0; });
+  Respond<bool>(std::move(done), [&]() -> StatusOr<bool> { return collections_.erase(name) > 0; });
 }
 
 void FakeGateway::ListCollections(Deadline, Callback<std::vector<rpc::CollectionInfo>> done) {
   using Infos = std::vector<rpc::CollectionInfo>;
-  Answer<Infos>(std::move(done), [&]() -> StatusOr<Infos> {
+  Respond<Infos>(std::move(done), [&]() -> StatusOr<Infos> {
     Infos infos;
     for (const auto& [name, collection] : collections_) infos.push_back(collection.info);
     return infos;
@@ -157,7 +157,7 @@ void FakeGateway::ListCollections(Deadline, Callback<std::vector<rpc::Collection
 }
 
 void FakeGateway::GetCollection(std::string name, Deadline, Callback<CollectionReport> done) {
-  Answer<CollectionReport>(std::move(done), [&]() -> StatusOr<CollectionReport> {
+  Respond<CollectionReport>(std::move(done), [&]() -> StatusOr<CollectionReport> {
     VECTRON_ASSIGN_OR_RETURN(const Collection* collection, Find(name));
     CollectionReport report;
     report.info = collection->info;
@@ -169,7 +169,7 @@ void FakeGateway::GetCollection(std::string name, Deadline, Callback<CollectionR
 
 void FakeGateway::FindCollection(std::string name, RequestOptions,
                                  Callback<rpc::CollectionInfo> done) {
-  Answer<rpc::CollectionInfo>(std::move(done), [&]() -> StatusOr<rpc::CollectionInfo> {
+  Respond<rpc::CollectionInfo>(std::move(done), [&]() -> StatusOr<rpc::CollectionInfo> {
     VECTRON_ASSIGN_OR_RETURN(const Collection* collection, Find(name));
     return collection->info;
   });
@@ -283,7 +283,7 @@ StatusOr<uint64_t> FakeGateway::ChangeSet(Collection* collection, const ChangeId
 
 void FakeGateway::Write(std::string collection, WriteOp op, RequestOptions options,
                         Callback<WriteReport> done) {
-  Answer<WriteReport>(std::move(done), [&]() -> StatusOr<WriteReport> {
+  Respond<WriteReport>(std::move(done), [&]() -> StatusOr<WriteReport> {
     last_options_ = options;
     VECTRON_ASSIGN_OR_RETURN(Collection * found, Find(collection));
     VECTRON_RETURN_IF_ERROR(ValidateWrite(found->info.config, op, Limits{}));
@@ -316,10 +316,10 @@ StatusOr<std::vector<ScoredRecord>> FakeGateway::SearchOne(const Collection& col
   VECTRON_RETURN_IF_ERROR(ValidateSearch(collection.info.config, query, Limits{}));
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config,
                            FindVectorConfig(collection.info.config, query.vector_name));
-  VECTRON_ASSIGN_OR_RETURN(const Filter wanted, ParseFilter(query.filter));
+  VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, ParseFilter(query.filter));
   std::vector<ScoredRecord> hits;
   for (const auto& [id, point] : collection.points) {
-    if (!Passes(wanted, point)) continue;
+    if (!Passes(parsed_filter, point)) continue;
     for (const NamedVector& vector : point.vectors) {
       if (vector.name != query.vector_name) continue;
       const float score = Score(config->metric, query.vector, vector.values);
@@ -339,7 +339,7 @@ StatusOr<std::vector<ScoredRecord>> FakeGateway::SearchOne(const Collection& col
 
 void FakeGateway::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
                          RequestOptions options, Callback<SearchReport> done) {
-  Answer<SearchReport>(std::move(done), [&]() -> StatusOr<SearchReport> {
+  Respond<SearchReport>(std::move(done), [&]() -> StatusOr<SearchReport> {
     last_options_ = options;
     last_queries_ = queries;
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
@@ -355,7 +355,7 @@ void FakeGateway::Search(std::string collection, std::vector<SearchQuery> querie
 
 void FakeGateway::Get(std::string collection, std::vector<PointId> ids, Select select,
                       RequestOptions options, Callback<RecordsReport> done) {
-  Answer<RecordsReport>(std::move(done), [&]() -> StatusOr<RecordsReport> {
+  Respond<RecordsReport>(std::move(done), [&]() -> StatusOr<RecordsReport> {
     last_options_ = options;
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
     RecordsReport report;
@@ -366,18 +366,18 @@ void FakeGateway::Get(std::string collection, std::vector<PointId> ids, Select s
       }
     }
     report.token = Token();
-    for (const auto& seen : shown_in_gets_.seen) report.token.seen.push_back(seen);
+    for (const auto& seen : extra_get_token_.seen) report.token.seen.push_back(seen);
     return report;
   });
 }
 
 void FakeGateway::Scroll(std::string collection, ScrollQuery query, Select select,
                          RequestOptions options, Callback<RecordsReport> done) {
-  Answer<RecordsReport>(std::move(done), [&]() -> StatusOr<RecordsReport> {
+  Respond<RecordsReport>(std::move(done), [&]() -> StatusOr<RecordsReport> {
     last_options_ = options;
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
     VECTRON_RETURN_IF_ERROR(ValidateScroll(query));
-    VECTRON_ASSIGN_OR_RETURN(const Filter wanted, ParseFilter(query.filter));
+    VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, ParseFilter(query.filter));
     RecordsReport report;
     if (!query.id_set.empty()) {
       const auto set = found->id_sets.find(query.id_set);
@@ -393,7 +393,7 @@ void FakeGateway::Scroll(std::string collection, ScrollQuery query, Select selec
         report.next = it->first;
         break;
       }
-      if (Passes(wanted, it->second, &sets)) {
+      if (Passes(parsed_filter, it->second, &sets)) {
         report.records.push_back(MakeRecord(*found, it->second, select));
       }
     }
@@ -403,28 +403,29 @@ void FakeGateway::Scroll(std::string collection, ScrollQuery query, Select selec
 
 void FakeGateway::Count(std::string collection, std::string filter, RequestOptions options,
                         Callback<uint64_t> done) {
-  Answer<uint64_t>(std::move(done), [&]() -> StatusOr<uint64_t> {
+  Respond<uint64_t>(std::move(done), [&]() -> StatusOr<uint64_t> {
     last_options_ = options;
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
-    VECTRON_ASSIGN_OR_RETURN(const Filter wanted, ParseFilter(filter));
+    VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, ParseFilter(filter));
     return std::count_if(found->points.begin(), found->points.end(),
                          [&, sets = NamedSets(*found)](const auto& entry) {
-                           return Passes(wanted, entry.second, &sets);
+                           return Passes(parsed_filter, entry.second, &sets);
                          });
   });
 }
 
-void FakeGateway::Tally(std::string collection, TallyQuery query, RequestOptions,
-                        Callback<TallyReport> done) {
-  Answer<TallyReport>(std::move(done), [&]() -> StatusOr<TallyReport> {
+void FakeGateway::Aggregate(std::string collection, AggregationQuery query, RequestOptions,
+                            Callback<AggregationReport> done) {
+  Respond<AggregationReport>(std::move(done), [&]() -> StatusOr<AggregationReport> {
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
-    const auto* of = std::get_if<IdSetTally>(&query.of);
-    if (of == nullptr) return MakeError(Reason::kUnsupported, "points are not counted here");
-    TallyReport report;
+    const auto* spec = std::get_if<IdSetAggregation>(&query.spec);
+    if (spec == nullptr) return MakeError(Reason::kUnsupported, "points are not counted here");
+    AggregationReport report;
     for (const auto& [name, ids] : found->id_sets) {
-      if (of->name.empty() || of->name == name) report.result.counts.emplace_back(name, ids.size());
+      if (spec->name.empty() || spec->name == name)
+        report.result.counts.emplace_back(name, ids.size());
     }
-    if (!of->name.empty() && report.result.counts.empty()) return IdSetNotFound(of->name);
+    if (!spec->name.empty() && report.result.counts.empty()) return IdSetNotFound(spec->name);
     return report;
   });
 }
@@ -447,12 +448,12 @@ void FakeGateway::QueryMatrix(std::string collection, MatrixQuery query, Request
 }
 
 void FakeGateway::ClusterStatus(Deadline, Callback<rpc::ClusterStatus> done) {
-  Answer<rpc::ClusterStatus>(std::move(done),
-                             [&]() -> StatusOr<rpc::ClusterStatus> { return cluster_; });
+  Respond<rpc::ClusterStatus>(std::move(done),
+                              [&]() -> StatusOr<rpc::ClusterStatus> { return cluster_; });
 }
 
 void FakeGateway::ChangeCluster(rpc::ClusterChange change, Deadline, Callback<uint64_t> done) {
-  Answer<uint64_t>(std::move(done), [&]() -> StatusOr<uint64_t> {
+  Respond<uint64_t>(std::move(done), [&]() -> StatusOr<uint64_t> {
     if (const auto* settings = std::get_if<rpc::ChangeSettings>(&change)) {
       VECTRON_ASSIGN_OR_RETURN(Collection * changed, Find(settings->from.config.name));
       VECTRON_RETURN_IF_ERROR(NormalizeClusterChange(&change));

@@ -38,8 +38,8 @@ class FakeGateway final : public Gateway {
   void Count(std::string collection, std::string filter, RequestOptions options,
              Callback<uint64_t> done) override;
   // Supports only id sets.
-  void Tally(std::string collection, TallyQuery query, RequestOptions options,
-             Callback<TallyReport> done) override;
+  void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
+                 Callback<AggregationReport> done) override;
   // Uses the real query execution on top of the reads above.
   void Query(std::string collection, std::vector<QueryTree> queries, Select select,
              RequestOptions options, Callback<SearchReport> done) override;
@@ -62,11 +62,11 @@ class FakeGateway final : public Gateway {
   // Fails all requests with `status` until it is called again with OK.
   void FailWith(Status status);
   // Sets extra session token entries to return from Get.
-  void ShowInGets(SessionToken token);
+  void SetExtraGetToken(SessionToken token);
   // Makes all writes return `report`.
-  void ReportWrites(WriteReport report);
+  void SetWriteReport(WriteReport report);
   // Sets the result of ClusterStatus.
-  void ShowCluster(rpc::ClusterStatus status);
+  void SetClusterStatus(rpc::ClusterStatus status);
   // Hold delays all callbacks until Release is called.
   void Hold();
   void Release();
@@ -85,7 +85,7 @@ class FakeGateway final : public Gateway {
 
   // Runs `make` under the lock and passes its StatusOr<T> to `done` on the pool's thread.
   template <typename T, typename Make>
-  void Answer(Callback<T> done, Make make);
+  void Respond(Callback<T> done, Make make);
   StatusOr<Collection*> Find(const std::string& name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   StatusOr<uint64_t> Apply(Collection* collection, const WriteOp& op)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -100,7 +100,7 @@ class FakeGateway final : public Gateway {
   CondVar released_;
   bool held_ ABSL_GUARDED_BY(mutex_) = false;
   Status failure_ ABSL_GUARDED_BY(mutex_);
-  SessionToken shown_in_gets_ ABSL_GUARDED_BY(mutex_);
+  SessionToken extra_get_token_ ABSL_GUARDED_BY(mutex_);
   std::optional<WriteReport> write_report_ ABSL_GUARDED_BY(mutex_);
   rpc::ClusterStatus cluster_ ABSL_GUARDED_BY(mutex_) = {.cluster_id = "fake"};
   uint64_t write_count_ ABSL_GUARDED_BY(mutex_) = 0;

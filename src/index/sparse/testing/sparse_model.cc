@@ -16,8 +16,9 @@ SparseVector RandomSparse(const SparseShape& shape, Random* random) {
   for (size_t i = 0; i < count; ++i) {
     const double place = random->Uniform() * random->Uniform() * random->Uniform();
     const auto term = static_cast<uint32_t>(place * shape.vocabulary);
-    float weight = shape.whole ? static_cast<float>(random->Below(3))
-                               : static_cast<float>(random->Uniform() * random->Uniform() * 5);
+    float weight = shape.integer_weights
+                       ? static_cast<float>(random->Below(3))
+                       : static_cast<float>(random->Uniform() * random->Uniform() * 5);
     if (shape.negative && random->Below(3) == 0) weight = -weight;
     // Mix small consecutive term ids with hash-like ones.
     weights[term % 2 == 0 ? term : term * 2'654'435'761u] = weight;
@@ -34,7 +35,7 @@ void SparseModel::Put(Slot slot, SparseVector vector, uint64_t label) {
 
 std::vector<Hit> SparseModel::Search(const SparseVector& query,
                                      const SearchOptions& options) const {
-  const HitOrder order(Metric::kDot, options, ProductUnit());
+  const HitOrder order(Metric::kDot, options, DotProductScale());
   std::vector<Hit> hits;
   for (const auto& [slot, entry] : entries_) {
     double sum = 0;
@@ -52,14 +53,14 @@ std::vector<Hit> SparseModel::Search(const SparseVector& query,
     }
     if (options.filter && !options.filter(slot)) continue;
     const Hit hit{slot, -static_cast<float>(sum), entry.label};
-    if (order.IsWanted(hit)) hits.push_back(hit);
+    if (order.IsAfterCursor(hit)) hits.push_back(hit);
   }
   std::sort(hits.begin(), hits.end(), order);
   if (hits.size() > options.k) hits.resize(options.k);
   return hits;
 }
 
-void ExpectHolds(const SparseIndex& index, const SparseModel& model) {
+void ExpectMatchesModel(const SparseIndex& index, const SparseModel& model) {
   std::map<Slot, SparseModel::Entry> held;
   std::map<uint32_t, uint64_t> term_counts;
   index.ForEachLive([&](Slot slot, uint64_t label) {

@@ -17,8 +17,8 @@ using SparseVector = std::vector<TermWeight>;
 struct SparseShape {
   uint32_t vocabulary = 2000;
   size_t terms_max = 30;
-  bool negative = false;  // Negate a third of the weights.
-  bool whole = false;     // Use small integers, which produce many ties.
+  bool negative = false;         // Negate a third of the weights.
+  bool integer_weights = false;  // Use small integers, which produce many ties.
 };
 SparseVector RandomSparse(const SparseShape& shape, Random* random);
 
@@ -43,6 +43,6 @@ class SparseModel {
 };
 
 // Checks the index's vectors, labels, term counts and live count against the model.
-void ExpectHolds(const SparseIndex& index, const SparseModel& model);
+void ExpectMatchesModel(const SparseIndex& index, const SparseModel& model);
 
 }  // namespace vectron::index::testing

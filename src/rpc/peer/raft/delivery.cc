@@ -11,17 +11,17 @@ void Delivery::SetReceiver(consensus::TransportReceiver* receiver) {
 
 void Delivery::OnStream(NodeId node) {
   MutexLock lock(mutex_);
-  living_.insert(node);
+  live_peers_.insert(node);
 }
 
 void Delivery::OnBroken(NodeId node) {
   MutexLock lock(mutex_);
-  if (living_.erase(node) > 0 && receiver_ != nullptr) receiver_->OnPeerLost(node);
+  if (live_peers_.erase(node) > 0 && receiver_ != nullptr) receiver_->OnPeerLost(node);
 }
 
 void Delivery::Deliver(NodeId from, std::vector<consensus::GroupMessage> messages) {
   MutexLock lock(mutex_);
-  living_.insert(from);
+  live_peers_.insert(from);
   // Call the receiver even if `messages` is empty, because a fragment of a large message shows that
   // the peer is alive.
   if (receiver_ != nullptr) receiver_->OnMessages(from, std::move(messages));

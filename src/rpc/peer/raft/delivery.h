@@ -35,7 +35,7 @@ class Delivery {
   // Held during calls to the receiver, which must not block.
   Mutex mutex_;
   consensus::TransportReceiver* receiver_ ABSL_GUARDED_BY(mutex_) = nullptr;
-  absl::flat_hash_set<NodeId> living_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_set<NodeId> live_peers_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::rpc

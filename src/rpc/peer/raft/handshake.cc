@@ -66,7 +66,7 @@ bool IsRefusal(const Status& status) {
   return reason == Reason::kInvalidArgument || reason == Reason::kIncompatibleFormat;
 }
 
-bool OccasionalLog::Admits(const Status& status, TimePoint now) {
+bool LogThrottle::ShouldLog(const Status& status, TimePoint now) {
   if (status == last_ && now - logged_at_ < kLogAgainAfter) return false;
   last_ = status;
   logged_at_ = now;

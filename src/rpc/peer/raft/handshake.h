@@ -27,9 +27,9 @@ bool IsRefusal(const Status& status);
 
 // Rate-limits a repeated log message. Allows a status if it differs from the previous one, and
 // otherwise once a minute. Not thread-safe.
-class OccasionalLog {
+class LogThrottle {
  public:
-  bool Admits(const Status& status, TimePoint now);
+  bool ShouldLog(const Status& status, TimePoint now);
 
  private:
   Status last_;

@@ -17,26 +17,26 @@ void IncomingCall::ReadNext() {
   if (!has_ended_) call_->Read(&message_);
 }
 
-void IncomingCall::OnRead(bool ok, bool /*alone*/) {
-  if (!ok) return TellOver();
+void IncomingCall::OnRead(bool ok, bool /*may_run_inline*/) {
+  if (!ok) return NotifyPeerClosed();
   OnMessage(std::exchange(message_, {}));
 }
 
-void IncomingCall::OnCancelled() { TellOver(); }
+void IncomingCall::OnCancelled() { NotifyPeerClosed(); }
 
-void IncomingCall::TellOver() {
+void IncomingCall::NotifyPeerClosed() {
   {
     MutexLock lock(mutex_);
-    if (has_ended_ || std::exchange(is_over_, true)) return;
+    if (has_ended_ || std::exchange(peer_closed_, true)) return;
   }
-  OnOver();
+  OnPeerClosed();
 }
 
-void IncomingCall::Answer(std::string message) {
+void IncomingCall::Respond(std::string message) {
   MutexLock lock(mutex_);
   if (has_ended_) return;
   if (is_writing_) {
-    answer_ = std::move(message);
+    queued_response_ = std::move(message);
     return;
   }
   is_writing_ = true;
@@ -46,9 +46,9 @@ void IncomingCall::Answer(std::string message) {
 void IncomingCall::OnWritten(bool ok) {
   MutexLock lock(mutex_);
   is_writing_ = false;
-  if (ok && !answer_.empty() && !has_ended_) {
+  if (ok && !queued_response_.empty() && !has_ended_) {
     is_writing_ = true;
-    call_->Write(std::exchange(answer_, {}));
+    call_->Write(std::exchange(queued_response_, {}));
   }
   FinishIfIdle();
 }

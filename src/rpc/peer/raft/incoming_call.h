@@ -22,28 +22,28 @@ class IncomingCall : public CallHandler, public std::enable_shared_from_this<Inc
   virtual void OnMessage(std::string message) = 0;
   // Called once when the peer finishes sending or disconnects, unless End was called first. The
   // subclass must still call End.
-  virtual void OnOver() = 0;
+  virtual void OnPeerClosed() = 0;
 
   void ReadNext();
   // Sends a response after the pending write completes. At most one response can be queued.
-  void Answer(std::string message);
+  void Respond(std::string message);
 
  private:
   void OnStart(ServerCall* call) final;
-  void OnRead(bool ok, bool alone) final;
+  void OnRead(bool ok, bool may_run_inline) final;
   void OnWritten(bool ok) final;
   void OnCancelled() final;
-  void TellOver();
+  void NotifyPeerClosed();
   void FinishIfIdle() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   Mutex mutex_;
   ServerCall* call_ ABSL_GUARDED_BY(mutex_) = nullptr;  // Null after the call has finished.
   bool is_writing_ ABSL_GUARDED_BY(mutex_) = false;
   bool has_ended_ ABSL_GUARDED_BY(mutex_) = false;
-  bool is_over_ ABSL_GUARDED_BY(mutex_) = false;
+  bool peer_closed_ ABSL_GUARDED_BY(mutex_) = false;
   grpc::Status status_ ABSL_GUARDED_BY(mutex_);
-  std::string answer_ ABSL_GUARDED_BY(mutex_);  // The queued response.
-  std::string message_;                         // Destination of the pending read.
+  std::string queued_response_ ABSL_GUARDED_BY(mutex_);  // The queued response.
+  std::string message_;                                  // Destination of the pending read.
 };
 
 }  // namespace vectron::rpc

@@ -11,7 +11,7 @@
 namespace vectron::rpc {
 namespace {
 
-Status NotThere() {
+Status TransportNotStarted() {
   return MakeError(Reason::kStarting, "the process takes no part in any Raft group yet");
 }
 
@@ -22,7 +22,7 @@ class IncomingMessages final : public IncomingCall {
  private:
   void OnMessage(std::string message) override {
     const auto transport = transport_.Enter();
-    Status status = NotThere();
+    Status status = TransportNotStarted();
     if (transport) {
       status = reader_.has_value() ? Take(&*transport, message) : Begin(&*transport, message);
     }
@@ -30,7 +30,7 @@ class IncomingMessages final : public IncomingCall {
     End(ToGrpcStatus(status));
     Leave();
   }
-  void OnOver() override {
+  void OnPeerClosed() override {
     End(grpc::Status::OK);
     Leave();
   }
@@ -40,7 +40,7 @@ class IncomingMessages final : public IncomingCall {
     VECTRON_RETURN_IF_ERROR(transport->Admit(shared_from_this(), hello));
     from_ = hello.from.node.value();
     reader_.emplace(transport->message_bytes_max());
-    Answer(Encode(StreamWelcome()));
+    Respond(Encode(StreamWelcome()));
     return OkStatus();
   }
   Status Take(RaftTransport* transport, std::string_view message) {
@@ -67,11 +67,11 @@ class IncomingSnapshot final : public IncomingCall {
   explicit IncomingSnapshot(Attached<RaftTransport>* transport) : transport_(*transport) {}
 
  private:
-  using Arriving = SnapshotReceiver::Arriving;
+  using IncomingTransfer = SnapshotReceiver::IncomingTransfer;
 
   void OnMessage(std::string message) override {
     const auto transport = transport_.Enter();
-    if (!transport) return End(ToGrpcStatus(NotThere()));
+    if (!transport) return End(ToGrpcStatus(TransportNotStarted()));
     SnapshotReceiver* const receiver = transport->snapshots();
     if (!is_admitted_) {
       const StatusOr<SnapshotOffer> offer = Decode<SnapshotOffer>(message);
@@ -83,7 +83,7 @@ class IncomingSnapshot final : public IncomingCall {
     Run(receiver,
         [this, receiver, message = std::move(message)] { return Write(receiver, message); });
   }
-  void OnOver() override {
+  void OnPeerClosed() override {
     End({grpc::StatusCode::ABORTED, "the stream ended before the snapshot did"});
   }
 
@@ -101,7 +101,7 @@ class IncomingSnapshot final : public IncomingCall {
   StatusOr<bool> Begin(SnapshotReceiver* receiver, const SnapshotOffer& offer) {
     VECTRON_ASSIGN_OR_RETURN(snapshot_, receiver->Begin(offer, this));
     if (snapshot_ == nullptr) return true;
-    Answer(Encode(SnapshotProgress{snapshot_->writer.received_bytes()}));
+    Respond(Encode(SnapshotProgress{snapshot_->writer.received_bytes()}));
     return false;
   }
   StatusOr<bool> Write(SnapshotReceiver* receiver, std::string_view message) {
@@ -111,7 +111,7 @@ class IncomingSnapshot final : public IncomingCall {
 
   Attached<RaftTransport>& transport_;
   bool is_admitted_ = false;
-  std::shared_ptr<Arriving> snapshot_;  // Accessed only by the receiver thread.
+  std::shared_ptr<IncomingTransfer> snapshot_;  // Accessed only by the receiver thread.
 };
 
 }  // namespace

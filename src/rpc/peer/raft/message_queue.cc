@@ -25,13 +25,13 @@ size_t BytesOf(const GroupMessage& message) { return message.bytes.size() + kMes
 // overtake appends, so on a slow link the copies would pile up faster than they are sent.
 bool MessageQueue::IsLargeDuplicate(const GroupMessage& message) const {
   return message.bytes.size() > kFrameBytes &&
-         std::any_of(others_.begin(), others_.end(), [&](const GroupMessage& queued) {
+         std::any_of(regular_.begin(), regular_.end(), [&](const GroupMessage& queued) {
            return queued.group == message.group && queued.bytes == message.bytes;
          });
 }
 
-bool MessageQueue::HasRoomFor(const GroupMessage& message) const {
-  const size_t count = urgent_.size() + others_.size();
+bool MessageQueue::HasCapacityFor(const GroupMessage& message) const {
+  const size_t count = urgent_.size() + regular_.size();
   if (message.bytes.size() > limits_.message_bytes_max) return false;
   if (count == 0) return true;
   const size_t factor = message.bytes.size() <= kSmallBytes ? 2 : 1;
@@ -43,7 +43,7 @@ MessageQueue::Pushed MessageQueue::Push(std::vector<GroupMessage> messages) {
   Pushed pushed;
   MutexLock lock(mutex_);
   for (GroupMessage& message : messages) {
-    if (!is_open_ || !HasRoomFor(message) || IsLargeDuplicate(message)) {
+    if (!is_open_ || !HasCapacityFor(message) || IsLargeDuplicate(message)) {
       ++pushed.dropped_count;
       continue;
     }
@@ -51,10 +51,11 @@ MessageQueue::Pushed MessageQueue::Push(std::vector<GroupMessage> messages) {
     if (message.is_urgent) {
       urgent_.push_back(std::move(message));
     } else {
-      others_.push_back(std::move(message));
+      regular_.push_back(std::move(message));
     }
   }
-  pushed.wakes = pushed.dropped_count < messages.size() && std::exchange(is_awaited_, false);
+  pushed.wake_consumer =
+      pushed.dropped_count < messages.size() && std::exchange(consumer_waiting_, false);
   return pushed;
 }
 
@@ -64,15 +65,15 @@ bool MessageQueue::TakeFrame(MessageFrame* frame) {
   size_t frame_bytes = 0;
   for (const GroupMessage& message : frame->messages) frame_bytes += BytesOf(message);
   bytes_ -= frame_bytes;
-  while (!others_.empty() && !frame->part.has_value() && frame_bytes < kFrameBytes) {
-    GroupMessage& next = others_.front();
-    const size_t room = kFrameBytes - frame_bytes;
+  while (!regular_.empty() && !frame->part.has_value() && frame_bytes < kFrameBytes) {
+    GroupMessage& next = regular_.front();
+    const size_t space_left = kFrameBytes - frame_bytes;
     const size_t left = next.bytes.size() - sent_bytes_;
-    const bool is_whole = sent_bytes_ == 0 && left <= room;
+    const bool is_whole = sent_bytes_ == 0 && left <= space_left;
     // The message fits into the next frame, so do not fragment it.
     if (!is_whole && sent_bytes_ == 0 && left <= kFrameBytes) break;
     if (!is_whole) {
-      const size_t part = std::min(left, room);
+      const size_t part = std::min(left, space_left);
       frame->part = {next.group, next.bytes.substr(sent_bytes_, part), left - part};
       sent_bytes_ += part;
       if (part < left) break;
@@ -81,10 +82,10 @@ bool MessageQueue::TakeFrame(MessageFrame* frame) {
     frame_bytes += BytesOf(next);
     bytes_ -= BytesOf(next);
     if (is_whole) frame->messages.push_back(std::move(next));
-    others_.pop_front();
+    regular_.pop_front();
   }
-  is_awaited_ = frame->messages.empty() && !frame->part.has_value();
-  return !is_awaited_;
+  consumer_waiting_ = frame->messages.empty() && !frame->part.has_value();
+  return !consumer_waiting_;
 }
 
 void MessageQueue::Open() {
@@ -95,9 +96,9 @@ void MessageQueue::Open() {
 void MessageQueue::Close() {
   MutexLock lock(mutex_);
   is_open_ = false;
-  is_awaited_ = false;
+  consumer_waiting_ = false;
   urgent_.clear();
-  others_.clear();
+  regular_.clear();
   sent_bytes_ = 0;
   bytes_ = 0;
 }

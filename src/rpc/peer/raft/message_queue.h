@@ -30,7 +30,7 @@ class MessageQueue {
   struct Pushed {
     size_t dropped_count = 0;
     // True if the last TakeFrame found the queue empty, so the consumer must be woken.
-    bool wakes = false;
+    bool wake_consumer = false;
   };
   Pushed Push(std::vector<consensus::GroupMessage> messages);
 
@@ -44,16 +44,16 @@ class MessageQueue {
  private:
   bool IsLargeDuplicate(const consensus::GroupMessage& message) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  bool HasRoomFor(const consensus::GroupMessage& message) const
+  bool HasCapacityFor(const consensus::GroupMessage& message) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const Limits limits_;
   Mutex mutex_;
   bool is_open_ ABSL_GUARDED_BY(mutex_) = true;
-  bool is_awaited_ ABSL_GUARDED_BY(mutex_) = false;
+  bool consumer_waiting_ ABSL_GUARDED_BY(mutex_) = false;
   std::vector<consensus::GroupMessage> urgent_ ABSL_GUARDED_BY(mutex_);
-  std::deque<consensus::GroupMessage> others_ ABSL_GUARDED_BY(mutex_);
-  // Bytes of `others_.front()` already sent as fragments.
+  std::deque<consensus::GroupMessage> regular_ ABSL_GUARDED_BY(mutex_);
+  // Bytes of `regular_.front()` already sent as fragments.
   size_t sent_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;
 };

@@ -45,7 +45,7 @@ TEST(MessageQueueTest, MessagesOfAnySizeArriveInOrder) {
   }
 }
 
-TEST(MessageQueueTest, ARetransmissionIsDroppedWhileTheOriginalWaits) {
+TEST(MessageQueueTest, DropsRetransmissionWhileOriginalIsQueued) {
   MessageQueue queue({});
   FrameReader reader(64 << 20);
   const GroupMessage append = Message(1, 1 << 20);
@@ -54,7 +54,7 @@ TEST(MessageQueueTest, ARetransmissionIsDroppedWhileTheOriginalWaits) {
   EXPECT_EQ(queue.Push({append}).dropped_count, 0u);
 }
 
-TEST(MessageQueueTest, AnUrgentMessageOvertakesTheRestOfALargeOne) {
+TEST(MessageQueueTest, UrgentMessageOvertakesRestOfLargeMessage) {
   MessageQueue queue({});
   FrameReader reader(64 << 20);
   queue.Push({Message(1, 10 << 20)});
@@ -71,7 +71,7 @@ TEST(MessageQueueTest, AnUrgentMessageOvertakesTheRestOfALargeOne) {
   EXPECT_EQ(rest[0].bytes.size(), size_t{10 << 20});
 }
 
-TEST(MessageQueueTest, WhenFullItDropsWhatComesAndSmallMessagesLast) {
+TEST(MessageQueueTest, FullQueueDropsNewMessagesButFavorsSmallOnes) {
   MessageQueue queue({.bytes_max = 10'000, .count_max = 100});
   EXPECT_EQ(queue.Push({Message(1, 1 << 20)}).dropped_count, 0u);  // The queue was empty.
   EXPECT_EQ(queue.Push({Message(2, 5'000)}).dropped_count, 1u);
@@ -89,19 +89,19 @@ TEST(MessageQueueTest, WhenFullItDropsWhatComesAndSmallMessagesLast) {
   EXPECT_EQ(narrow.Push({Message(1, 101), Message(1, 100)}).dropped_count, 1u);
 }
 
-TEST(MessageQueueTest, SaysWhenSomebodyWaitsForIt) {
+TEST(MessageQueueTest, PushReportsWhenConsumerMustWake) {
   MessageQueue queue({});
-  EXPECT_FALSE(queue.Push({Message(1, 1)}).wakes);
+  EXPECT_FALSE(queue.Push({Message(1, 1)}).wake_consumer);
   MessageFrame frame;
   EXPECT_TRUE(queue.TakeFrame(&frame));
   EXPECT_FALSE(queue.TakeFrame(&frame));
-  EXPECT_TRUE(queue.Push({Message(1, 1)}).wakes);
-  EXPECT_FALSE(queue.Push({Message(1, 1)}).wakes);
+  EXPECT_TRUE(queue.Push({Message(1, 1)}).wake_consumer);
+  EXPECT_FALSE(queue.Push({Message(1, 1)}).wake_consumer);
   queue.Close();
   EXPECT_EQ(queue.Push({Message(1, 1)}).dropped_count, 1u);
 }
 
-TEST(FrameReaderTest, RefusesWhatDoesNotFit) {
+TEST(FrameReaderTest, RejectsInvalidFrames) {
   const auto reads = [](std::vector<MessageFrame> frames) {
     FrameReader reader(100);
     for (MessageFrame& frame : frames) {

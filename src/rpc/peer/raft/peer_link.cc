@@ -11,7 +11,7 @@ namespace vectron::rpc {
 namespace {
 
 // The backoff is reset only if the stream lasted at least this long.
-constexpr std::chrono::seconds kSteadyAfter{1};
+constexpr std::chrono::seconds kStableStreamDuration{1};
 // How often the directory is polled for an unknown peer.
 constexpr std::chrono::milliseconds kUnknownDelay{100};
 // An unreachable peer is logged after the delay, and then at intervals.
@@ -64,7 +64,7 @@ void PeerLink::Start() {
 
 size_t PeerLink::Send(std::vector<consensus::GroupMessage> messages) {
   const MessageQueue::Pushed pushed = queue_.Push(std::move(messages));
-  if (!pushed.wakes) return pushed.dropped_count;
+  if (!pushed.wake_consumer) return pushed.dropped_count;
   std::shared_ptr<Stream> stream;
   {
     MutexLock lock(mutex_);
@@ -74,9 +74,9 @@ size_t PeerLink::Send(std::vector<consensus::GroupMessage> messages) {
   return pushed.dropped_count;
 }
 
-void PeerLink::Hurry() {
+void PeerLink::ReconnectNow() {
   environment_.loop->Post([self = shared_from_this()] {
-    if (!self->waits_) return;
+    if (!self->dial_scheduled_) return;
     self->delay_ = self->options_.reconnect_delay;
     self->Dial();
   });
@@ -94,21 +94,21 @@ void PeerLink::Close() {
 }
 
 void PeerLink::DialAfter(Duration delay) {
-  waits_ = true;
+  dial_scheduled_ = true;
   environment_.loop->PostAfter(delay, [self = shared_from_this(), dial = ++dial_] {
-    if (self->waits_ && self->dial_ == dial) self->Dial();
+    if (self->dial_scheduled_ && self->dial_ == dial) self->Dial();
   });
 }
 
 void PeerLink::Dial() {
-  waits_ = false;
+  dial_scheduled_ = false;
   const std::optional<NodeInfo> peer = environment_.directory->Find(node_);
   if (!peer.has_value() || peer->state == NodeState::kRemoved || peer->addresses.internal.empty()) {
     return DialAfter(kUnknownDelay);
   }
   StatusOr<std::shared_ptr<ClientChannel>> channel = ChannelTo(*peer);
   if (!channel.ok()) {
-    if (refusals_.Admits(channel.status(), SystemClock().Now())) {
+    if (refusals_.ShouldLog(channel.status(), SystemClock().Now())) {
       VECTRON_LOG_WARN("node {}: {}", node_.value(), std::string(channel.status().message()));
     }
     return DialAfter(options_.refused_delay);
@@ -130,10 +130,10 @@ StatusOr<std::shared_ptr<ClientChannel>> PeerLink::ChannelTo(const NodeInfo& pee
                         .connect_timeout = options_.connect_timeout,
                         .keepalive_interval = options_.keepalive_interval,
                         .keepalive_timeout = options_.keepalive_timeout,
-                        .is_always_watched = true,
+                        .keepalive_without_calls = true,
                         .is_urgent = true};
   // Disable fail-fast in the channel, because the link has its own backoff.
-  options.failure_memory = std::chrono::milliseconds(0);
+  options.fail_fast_duration = std::chrono::milliseconds(0);
   VECTRON_ASSIGN_OR_RETURN(channel_, environment_.identity->MakeChannel(
                                          options, {.store = peer.store}, environment_.loop));
   return channel_;
@@ -154,24 +154,24 @@ void PeerLink::OnEnd(const CallEnd& end) {
     if (is_closed_) return;
   }
   queue_.Close();
-  const Status why = FromGrpcStatus(end.status);
+  const Status cause = FromGrpcStatus(end.status);
   if (std::exchange(is_welcome_, false)) {
     environment_.delivery->OnBroken(node_);
     next_warning_ = now + kWarningDelay;
-    VECTRON_LOG_DEBUG("lost node {}: {}", node_.value(), std::string(why.message()));
-    if (now - welcome_at_ >= kSteadyAfter) delay_ = options_.reconnect_delay;
+    VECTRON_LOG_DEBUG("lost node {}: {}", node_.value(), std::string(cause.message()));
+    if (now - welcome_at_ >= kStableStreamDuration) delay_ = options_.reconnect_delay;
   }
-  if (IsRefusal(why)) {
-    if (refusals_.Admits(why, now)) {
+  if (IsRefusal(cause)) {
+    if (refusals_.ShouldLog(cause, now)) {
       VECTRON_LOG_WARN("node {} at {} refuses this process: {}", node_.value(), channel_->address(),
-                       std::string(why.message()));
+                       std::string(cause.message()));
     }
     channel_ = nullptr;  // The next attempt resolves the address again.
     return DialAfter(options_.refused_delay);
   }
   if (now >= next_warning_) {
     next_warning_ = now + kWarningInterval;
-    VECTRON_LOG_WARN("cannot reach node {}: {}", node_.value(), std::string(why.message()));
+    VECTRON_LOG_WARN("cannot reach node {}: {}", node_.value(), std::string(cause.message()));
   }
   DialAfter(delay_);
   delay_ = std::min<Duration>(2 * delay_, options_.reconnect_delay_max);

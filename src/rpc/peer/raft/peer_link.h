@@ -54,7 +54,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   // Queues the messages and returns the number that were dropped.
   size_t Send(std::vector<consensus::GroupMessage> messages);
   // Skips any pending backoff. Call this when the peer is likely to be reachable again.
-  void Hurry();
+  void ReconnectNow();
   // Ends the stream permanently, without reporting the peer as lost.
   void Close();
 
@@ -81,12 +81,12 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   // Accessed only by the loop thread.
   std::shared_ptr<ClientChannel> channel_;
   uint64_t dial_ = 0;  // Sequence number of the scheduled dial. Older timers are ignored.
-  bool waits_ = false;
+  bool dial_scheduled_ = false;
   Duration delay_;
   bool is_welcome_ = false;
   TimePoint welcome_at_;
   TimePoint next_warning_;
-  OccasionalLog refusals_;
+  LogThrottle refusals_;
 };
 
 }  // namespace vectron::rpc

@@ -12,7 +12,7 @@ namespace vectron::rpc {
 namespace {
 
 constexpr std::chrono::milliseconds kDirectoryPeriod{100};
-constexpr std::chrono::seconds kTidyPeriod{10};
+constexpr std::chrono::seconds kSnapshotCleanupPeriod{10};
 
 prometheus::Counter& CounterOf(MetricsRegistry* registry, const char* name, const char* help) {
   return prometheus::BuildCounter().Name(name).Help(help).Register(*registry).Add({});
@@ -49,7 +49,7 @@ StatusOr<std::unique_ptr<RaftTransport>> RaftTransport::Start(const RaftTranspor
                                   &transport->snapshot_files_, options.identity.get()});
   RaftTransport* const started = transport.get();
   started->message_loop_->Post([started] { started->FollowDirectory(); });
-  started->snapshot_loop_->Post([started] { started->TidySnapshots(); });
+  started->snapshot_loop_->Post([started] { started->CleanUpSnapshots(); });
   return transport;
 }
 
@@ -70,9 +70,9 @@ void RaftTransport::Stop() {
     std::swap(links, links_);
     std::swap(incoming, incoming_);
   }
-  const grpc::Status why =
+  const grpc::Status cause =
       ToGrpcStatus(MakeError(Reason::kShuttingDown, "the process is shutting down"));
-  for (const auto& [stream, from] : incoming) stream->End(why);
+  for (const auto& [stream, from] : incoming) stream->End(cause);
   for (const auto& [node, link] : links) link->Close();
   if (snapshots_out_ != nullptr) snapshots_out_->Stop();
   if (message_loop_ != nullptr) message_loop_->Stop();
@@ -124,16 +124,16 @@ void RaftTransport::FollowDirectory() {
       if (node.node == options_.self.id.node) continue;
       if (HasGroups(node)) {
         // The peer may have a new address, or may accept this node now.
-        if (const auto link = LinkTo(node.node)) link->Hurry();
+        if (const auto link = LinkTo(node.node)) link->ReconnectNow();
       } else {
-        Leave(node.node);
+        Disconnect(node.node);
       }
     }
   }
   message_loop_->PostAfter(kDirectoryPeriod, [this] { FollowDirectory(); });
 }
 
-void RaftTransport::Leave(NodeId node) {
+void RaftTransport::Disconnect(NodeId node) {
   std::shared_ptr<PeerLink> link;
   std::vector<std::shared_ptr<IncomingCall>> streams;
   {
@@ -155,13 +155,13 @@ void RaftTransport::Leave(NodeId node) {
   }
 }
 
-void RaftTransport::TidySnapshots() {
+void RaftTransport::CleanUpSnapshots() {
   SnapshotReceiver* const snapshots = snapshots_in_.get();
   // If the queue is full, skip this round. Nothing waits for the cleanup.
   if (!snapshots->Run([snapshots] { snapshots->DropIdle(SystemClock().Now()); })) {
     VECTRON_LOG_DEBUG("snapshots that arrive are tidied later");
   }
-  snapshot_loop_->PostAfter(kTidyPeriod, [this] { TidySnapshots(); });
+  snapshot_loop_->PostAfter(kSnapshotCleanupPeriod, [this] { CleanUpSnapshots(); });
 }
 
 // Receiving ----------------------------------------------------------------------------
@@ -170,7 +170,7 @@ Status RaftTransport::Check(const StreamHello& hello) {
   Status status = CheckHello(hello, options_.self, *environment_.directory);
   if (status.ok()) return status;
   MutexLock lock(mutex_);
-  if (refusals_.Admits(status, SystemClock().Now())) {
+  if (refusals_.ShouldLog(status, SystemClock().Now())) {
     VECTRON_LOG_WARN("another process was refused: {}", std::string(status.message()));
   }
   return status;
@@ -198,7 +198,7 @@ Status RaftTransport::Admit(const std::shared_ptr<IncomingCall>& stream, const S
     VECTRON_LOG_INFO("node {} is at {} now", hello.from.node.value(), hello.address);
   }
   // The peer is alive, so reconnect to it without waiting for the backoff.
-  if (const auto link = LinkTo(hello.from.node)) link->Hurry();
+  if (const auto link = LinkTo(hello.from.node)) link->ReconnectNow();
   return OkStatus();
 }
 

@@ -87,8 +87,8 @@ class RaftTransport final : public consensus::Transport {
   std::shared_ptr<PeerLink> LinkTo(NodeId node);
   // Periodically connects to nodes added to the directory and disconnects from removed ones.
   void FollowDirectory();
-  void Leave(NodeId node);
-  void TidySnapshots();
+  void Disconnect(NodeId node);
+  void CleanUpSnapshots();
 
   const RaftTransportOptions options_;
   const Environment environment_;
@@ -105,7 +105,7 @@ class RaftTransport final : public consensus::Transport {
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::map<NodeId, std::shared_ptr<PeerLink>> links_ ABSL_GUARDED_BY(mutex_);
   std::map<std::shared_ptr<IncomingCall>, NodeId> incoming_ ABSL_GUARDED_BY(mutex_);
-  OccasionalLog refusals_ ABSL_GUARDED_BY(mutex_);
+  LogThrottle refusals_ ABSL_GUARDED_BY(mutex_);
 
   // The last directory version processed. Accessed only by the message loop.
   uint64_t directory_version_ = 0;

@@ -63,21 +63,21 @@ TEST_F(RaftTransportTest, MessagesOfAllGroupsArriveInOrder) {
   }
 }
 
-TEST_F(RaftTransportTest, WhatComesWhileTheNetworkIsBusyGoesTogether) {
+TEST_F(RaftTransportTest, BatchesMessagesWhileNetworkIsBlocked) {
   StartBoth();
-  to_two_.FallSilent();
+  to_two_.Stall();
   const int calls = two_.receiver.call_count();
   const size_t before = two_.receiver.WaitForMessages(kOne, 0).size();
   // Larger than the socket buffers between the nodes.
   const std::string large(20 << 20, 'x');
   one_.Send(2, {large});
   for (int i = 0; i < 1'000; ++i) one_.Send(2, {"small"});
-  to_two_.Speak();
+  to_two_.Unstall();
   two_.receiver.WaitForMessages(kOne, before + 1'001);
   EXPECT_LT(two_.receiver.call_count() - calls, 900);
 }
 
-TEST_F(RaftTransportTest, AProcessThatDiesIsReportedOnceAndReachedWhenItComesBack) {
+TEST_F(RaftTransportTest, CrashedPeerIsReportedOnceAndReconnectedAfterRestart) {
   // With this backoff, only the restarted peer's own connection can trigger a reconnect.
   one_.options.link.reconnect_delay = hours(1);
   StartBoth();
@@ -94,7 +94,7 @@ TEST_F(RaftTransportTest, AProcessThatDiesIsReportedOnceAndReachedWhenItComesBac
   EXPECT_EQ(one_.receiver.loss_count(kTwo), 1);
 }
 
-TEST_F(RaftTransportTest, EitherDirectionTellsOfALoss) {
+TEST_F(RaftTransportTest, BrokenStreamInEitherDirectionReportsLoss) {
   StartBoth();
   to_two_.Break();
   one_.receiver.WaitForLoss(kTwo);
@@ -106,18 +106,18 @@ TEST_F(RaftTransportTest, EitherDirectionTellsOfALoss) {
   two_.Reach(&one_);
 }
 
-TEST_F(RaftTransportTest, AProcessThatFallsSilentIsLost) {
+TEST_F(RaftTransportTest, UnresponsivePeerIsReportedLost) {
   one_.options.link.keepalive_interval = milliseconds(50);
   one_.options.link.keepalive_timeout = milliseconds(50);
   StartBoth();
-  to_two_.FallSilent();
+  to_two_.Stall();
   one_.receiver.WaitForLoss(kTwo);
-  to_two_.Speak();
+  to_two_.Unstall();
   one_.Reach(&two_);
 }
 
 // There may be no other node left that could report the new address.
-TEST_F(RaftTransportTest, AProcessThatCallsIsFoundWhereItSaysItIs) {
+TEST_F(RaftTransportTest, LearnsPeerAddressFromIncomingStream) {
   two_.options.self.address = two_.address();
   one_.directory.Set(two_.Info("127.0.0.1:1"));
   two_.directory.Set(one_.Info());
@@ -127,7 +127,7 @@ TEST_F(RaftTransportTest, AProcessThatCallsIsFoundWhereItSaysItIs) {
   EXPECT_EQ(one_.directory.Find(kTwo)->addresses.internal, two_.address());
 }
 
-TEST_F(RaftTransportTest, ANodeThatWasRemovedIsLeftAndRefused) {
+TEST_F(RaftTransportTest, RemovedNodeIsDisconnectedAndRejected) {
   StartBoth();
   NodeInfo removed = two_.Info();
   removed.state = NodeState::kRemoved;
@@ -142,14 +142,14 @@ TEST_F(RaftTransportTest, ANodeThatWasRemovedIsLeftAndRefused) {
 // Tests the errors for streams from a node with the wrong identity or version.
 class RefusalTest : public RaftTransportTest {
  protected:
-  void ExpectRefused(const char* why) {
+  void ExpectRefused(const char* cause) {
     one_.options.link.refused_delay = hours(1);
     one_.options.link.reconnect_delay = milliseconds(0);
     one_.Start();
     two_.Start();
     // Check only the direction from node 1 to node 2. The reverse streams are validated separately.
     const Status status = two_.transport->Check(HelloTo(two_.Info(), one_.options.self));
-    EXPECT_THAT(std::string(status.message()), HasSubstr(why));
+    EXPECT_THAT(std::string(status.message()), HasSubstr(cause));
     EXPECT_TRUE(IsRefusal(status));
     while (to_two_.connection_count() == 0) one_.Send(2, {"x"});
     for (int i = 0; i < 20; ++i) {
@@ -161,7 +161,7 @@ class RefusalTest : public RaftTransportTest {
   }
 };
 
-TEST_F(RefusalTest, AnotherClusterIsRefused) {
+TEST_F(RefusalTest, RejectsDifferentCluster) {
   one_.options.self.cluster_id = "other";
   ExpectRefused(
       "node 1 (store 0000000000000065) of cluster 'other' called node 2 (store 0000000000000066) "
@@ -169,7 +169,7 @@ TEST_F(RefusalTest, AnotherClusterIsRefused) {
       "cluster 'cluster'");
 }
 
-TEST_F(RefusalTest, ACallerThatMeantAnotherStoreIsRefused) {
+TEST_F(RefusalTest, RejectsStreamAddressedToDifferentStore) {
   NodeInfo two = two_.Info(to_two_.address());
   two.store = StoreId(7);
   one_.directory.Set(two);
@@ -181,12 +181,12 @@ TEST_F(RefusalTest, ACallerThatMeantAnotherStoreIsRefused) {
           "called node 2 (store 0000000000000007), but found node 2 (store 0000000000000066)"));
 }
 
-TEST_F(RefusalTest, AnEmptiedDirectoryIsRefusedUnderItsOldNode) {
+TEST_F(RefusalTest, RejectsKnownNodeWithNewStoreId) {
   one_.options.self.id.store = StoreId(8);
   ExpectRefused("which knows the node as node 1 (store 0000000000000065)");
 }
 
-TEST_F(RefusalTest, AnotherVersionIsRefused) {
+TEST_F(RefusalTest, RejectsDifferentProtocolVersion) {
   two_.Start();
   StreamHello hello = HelloTo(two_.Info(), one_.options.self);
   for (const uint32_t other : {kPeerProtocol - 1, kPeerProtocol + 1}) {
@@ -200,7 +200,7 @@ TEST_F(RefusalTest, AnotherVersionIsRefused) {
   }
 }
 
-TEST_F(RefusalTest, AnAddressWithoutEndIsRefused) {
+TEST_F(RefusalTest, RejectsOversizedAddress) {
   two_.Start();
   StreamHello hello = HelloTo(two_.Info(), one_.options.self);
   hello.address.assign(301, 'x');
@@ -244,7 +244,7 @@ class HostileStreamTest : public RaftTransportTest {
   const std::unique_ptr<ClientLoop> loop_ = *ClientLoop::Start({.name = "hostile"});
 };
 
-TEST_F(HostileStreamTest, IsEndedWithAnError) {
+TEST_F(HostileStreamTest, EndsStreamWithError) {
   two_.Start();
   const std::string hello = Encode(HelloTo(two_.Info(), one_.options.self));
   const std::string_view kMessages = "/vectron.internal.Raft/Messages";

@@ -44,7 +44,7 @@ bool IsPath(std::string_view path) {
   }
 }
 
-Status SyncFolder(const std::string& path) {
+Status FsyncSnapshotDir(const std::string& path) {
   const OwnedFd fd(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!fd || fsync(fd.get()) != 0) return ErrnoStatus("sync", path, errno);
   return OkStatus();
@@ -196,15 +196,16 @@ Status SnapshotWriter::Write(const SnapshotChunk& chunk) {
   received_bytes_ += chunk.bytes.size();
   missing_of_file_ -= chunk.bytes.size();
   if (missing_of_file_ == 0) VECTRON_RETURN_IF_ERROR(NextFile());
-  return chunk.is_last ? SyncFolders() : OkStatus();
+  return chunk.is_last ? SyncDirectories() : OkStatus();
 }
 
-Status SnapshotWriter::SyncFolders() const {
-  VECTRON_RETURN_IF_ERROR(SyncFolder(dir_));
+Status SnapshotWriter::SyncDirectories() const {
+  VECTRON_RETURN_IF_ERROR(FsyncSnapshotDir(dir_));
   std::error_code error;
   for (fs::recursive_directory_iterator entry(dir_, error), end; !error && entry != end;
        entry.increment(error)) {
-    if (entry->is_directory(error)) VECTRON_RETURN_IF_ERROR(SyncFolder(entry->path().string()));
+    if (entry->is_directory(error))
+      VECTRON_RETURN_IF_ERROR(FsyncSnapshotDir(entry->path().string()));
   }
   return error ? ErrnoStatus("list", dir_, error.value()) : OkStatus();
 }

@@ -71,7 +71,7 @@ class SnapshotWriter {
   // one.
   Status NextFile();
   Status MakeFile(const SnapshotFile& file);
-  Status SyncFolders() const;
+  Status SyncDirectories() const;
 
   const std::string dir_;
   const std::vector<SnapshotFile> files_;

@@ -29,14 +29,14 @@ Status Copy(SnapshotReader* reader, SnapshotWriter* writer, int chunk_count = 1 
   return OkStatus();
 }
 
-TEST(SnapshotFilesTest, AFolderArrivesAsItWas) {
-  const TempDir folder;
-  const std::string from = MakeSnapshot(folder.path() + "/from", 50'000);
+TEST(SnapshotFilesTest, CopiesDirectoryTree) {
+  const TempDir temp_dir;
+  const std::string from = MakeSnapshot(temp_dir.path() + "/from", 50'000);
   const auto files = ListSnapshot(from);
   ASSERT_TRUE(files.ok()) << files.status();
   ASSERT_TRUE(CheckSnapshotFiles(*files).ok());
   SnapshotReader reader(from, *files);
-  SnapshotWriter writer(folder.path() + "/to", *files);
+  SnapshotWriter writer(temp_dir.path() + "/to", *files);
   ASSERT_TRUE(writer.Begin().ok());
   // Copy in several steps, as if the stream had broken in between.
   for (const int count : {1, 7, 0, 20}) ASSERT_TRUE(Copy(&reader, &writer, count).ok());
@@ -46,43 +46,43 @@ TEST(SnapshotFilesTest, AFolderArrivesAsItWas) {
   EXPECT_EQ(ContentOf(writer.dir()), ContentOf(from));
 }
 
-TEST(SnapshotFilesTest, AFolderWithoutBytesArrivesToo) {
-  const TempDir folder;
-  const std::string from = folder.path() + "/from";
+TEST(SnapshotFilesTest, CopiesEmptyFilesAndDirectories) {
+  const TempDir temp_dir;
+  const std::string from = temp_dir.path() + "/from";
   std::filesystem::create_directories(from + "/a/b");
   std::ofstream(from + "/empty").flush();
   const auto files = ListSnapshot(from);
   ASSERT_TRUE(files.ok());
   SnapshotReader reader(from, *files);
-  SnapshotWriter writer(folder.path() + "/to", *files);
+  SnapshotWriter writer(temp_dir.path() + "/to", *files);
   ASSERT_TRUE(writer.Begin().ok());
   ASSERT_TRUE(Copy(&reader, &writer).ok());
   EXPECT_EQ(ContentOf(writer.dir()), ContentOf(from));
 }
 
-TEST(SnapshotFilesTest, ChunksThatDoNotFitAreRefused) {
-  const TempDir folder;
+TEST(SnapshotFilesTest, RejectsInvalidChunks) {
+  const TempDir temp_dir;
   const std::vector<SnapshotFile> files = {{"a", 10}, {"b", 10}};
   const auto chunk = [](uint64_t begin, size_t bytes, bool is_last = false) {
-    SnapshotChunk made{.begin = begin, .bytes = std::string(bytes, 'x'), .is_last = is_last};
-    made.checksum = ChecksumOf(made);
-    return made;
+    SnapshotChunk created{.begin = begin, .bytes = std::string(bytes, 'x'), .is_last = is_last};
+    created.checksum = ChecksumOf(created);
+    return created;
   };
-  SnapshotWriter writer(folder.path() + "/to", files);
+  SnapshotWriter writer(temp_dir.path() + "/to", files);
   ASSERT_TRUE(writer.Begin().ok());
   EXPECT_FALSE(writer.Write(chunk(1, 5)).ok());
   EXPECT_FALSE(writer.Write(chunk(0, 11)).ok());
   EXPECT_FALSE(writer.Write(chunk(0, 0)).ok());
   EXPECT_FALSE(writer.Write(chunk(0, 5, true)).ok());
-  SnapshotChunk damaged = chunk(0, 10);
-  damaged.bytes[3] ^= 1;
-  EXPECT_THAT(std::string(writer.Write(damaged).message()), HasSubstr("damaged"));
+  SnapshotChunk corrupt = chunk(0, 10);
+  corrupt.bytes[3] ^= 1;
+  EXPECT_THAT(std::string(writer.Write(corrupt).message()), HasSubstr("damaged"));
   EXPECT_TRUE(writer.Write(chunk(0, 10)).ok());
   EXPECT_FALSE(writer.Write(chunk(10, 10)).ok());  // The last chunk must set is_last.
   EXPECT_TRUE(writer.Write(chunk(10, 10, true)).ok());
 }
 
-TEST(SnapshotFilesTest, NoPathLeadsOut) {
+TEST(SnapshotFilesTest, RejectsUnsafeFileLists) {
   const auto check = [](const std::string& path) { return CheckSnapshotFiles({{path, 1}}).ok(); };
   for (const char* path : {"a", "a/b-1.sst", "a/..b", ".hidden", "CURRENT"}) {
     EXPECT_TRUE(check(path)) << path;
@@ -101,17 +101,17 @@ TEST(SnapshotFilesTest, NoPathLeadsOut) {
   EXPECT_FALSE(CheckSnapshotFiles({{"a", uint64_t{1} << 50}, {"b", 1}}).ok());
 }
 
-TEST(SnapshotFilesTest, AFileThatIsAFolderToOthersIsAnError) {
-  const TempDir folder;
-  SnapshotWriter writer(folder.path() + "/to", {{"a", 0}, {"a/b", 1}});
+TEST(SnapshotFilesTest, FailsIfPathIsBothFileAndDirectory) {
+  const TempDir temp_dir;
+  SnapshotWriter writer(temp_dir.path() + "/to", {{"a", 0}, {"a/b", 1}});
   EXPECT_FALSE(writer.Begin().ok());
 }
 
-TEST(SnapshotFilesTest, LinksAreNotSent) {
-  const TempDir folder;
-  std::filesystem::create_symlink("/etc", folder.path() + "/link");
-  EXPECT_THAT(std::string(ListSnapshot(folder.path()).status().message()), HasSubstr("link"));
-  EXPECT_FALSE(ListSnapshot(folder.path() + "/none").ok());
+TEST(SnapshotFilesTest, RejectsSymlinks) {
+  const TempDir temp_dir;
+  std::filesystem::create_symlink("/etc", temp_dir.path() + "/link");
+  EXPECT_THAT(std::string(ListSnapshot(temp_dir.path()).status().message()), HasSubstr("link"));
+  EXPECT_FALSE(ListSnapshot(temp_dir.path() + "/none").ok());
 }
 
 }  // namespace

@@ -13,7 +13,7 @@ namespace {
 // Number of completed transfers to remember, in case a sender missed the final status and retries.
 constexpr size_t kCompleteMax = 256;
 
-void RemoveFolder(const std::string& dir) {
+void RemoveSnapshotDir(const std::string& dir) {
   std::error_code error;
   std::filesystem::remove_all(dir, error);
   if (error) VECTRON_LOG_WARN("cannot remove {}: {}", dir, error.message());
@@ -26,19 +26,19 @@ SnapshotReceiver::SnapshotReceiver(const SnapshotReceiverOptions& options, Deliv
       delivery_(*delivery),
       thread_({.name = "snapshot-write", .priority = ThreadPriority::kBackground}) {}
 
-StatusOr<std::shared_ptr<SnapshotReceiver::Arriving>> SnapshotReceiver::Begin(
+StatusOr<std::shared_ptr<SnapshotReceiver::IncomingTransfer>> SnapshotReceiver::Begin(
     const SnapshotOffer& offer, const void* stream) {
   const TimePoint now = SystemClock().Now();
   DropIdle(now);
   const Key key = KeyOf(offer);
   if (std::find(complete_.begin(), complete_.end(), key) != complete_.end()) return nullptr;
-  auto known = arriving_.find(key);
-  if (known == arriving_.end()) {
+  auto known = transfers_.find(key);
+  if (known == transfers_.end()) {
     VECTRON_ASSIGN_OR_RETURN(SnapshotWriter writer, Accept(offer));
-    auto made = std::make_shared<Arriving>(Arriving{offer, std::move(writer)});
-    known = arriving_.emplace(key, std::move(made)).first;
+    auto created = std::make_shared<IncomingTransfer>(IncomingTransfer{offer, std::move(writer)});
+    known = transfers_.emplace(key, std::move(created)).first;
   }
-  const std::shared_ptr<Arriving>& snapshot = known->second;
+  const std::shared_ptr<IncomingTransfer>& snapshot = known->second;
   snapshot->stream = stream;
   snapshot->used_at = now;
   return snapshot;
@@ -47,7 +47,7 @@ StatusOr<std::shared_ptr<SnapshotReceiver::Arriving>> SnapshotReceiver::Begin(
 StatusOr<SnapshotWriter> SnapshotReceiver::Accept(const SnapshotOffer& offer) {
   if (offer.message.group == GroupId()) return InvalidArgument("a snapshot of no group");
   VECTRON_RETURN_IF_ERROR(CheckSnapshotFiles(offer.files));
-  if (arriving_.size() >= options_.concurrent_max) {
+  if (transfers_.size() >= options_.concurrent_max) {
     return MakeError(Reason::kOverloaded,
                      fmt::format("{} snapshots are arriving already", options_.concurrent_max));
   }
@@ -55,21 +55,21 @@ StatusOr<SnapshotWriter> SnapshotReceiver::Accept(const SnapshotOffer& offer) {
                            delivery_.Offer(offer.hello.from.node, offer.message.group, offer.name,
                                            TotalBytes(offer.files)));
   // Discard any earlier transfer into the same directory. The sender has abandoned it.
-  std::erase_if(arriving_, [&](const auto& entry) {
-    const std::shared_ptr<Arriving>& other = entry.second;
+  std::erase_if(transfers_, [&](const auto& entry) {
+    const std::shared_ptr<IncomingTransfer>& other = entry.second;
     if (other->writer.dir() != dir) return false;
     other->stream = nullptr;
     return true;
   });
-  RemoveFolder(dir);
+  RemoveSnapshotDir(dir);
   SnapshotWriter writer(dir, offer.files);
   const Status status = writer.Begin();
   if (status.ok()) return writer;
-  RemoveFolder(dir);
+  RemoveSnapshotDir(dir);
   return status;
 }
 
-StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<Arriving>& snapshot,
+StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<IncomingTransfer>& snapshot,
                                        const void* stream, const SnapshotChunk& chunk) {
   if (snapshot->stream != stream) {
     return MakeError(Reason::kUnavailable, "another stream goes on with the snapshot");
@@ -81,8 +81,8 @@ StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<Arriving>& snapshot
   }
   const Key key = KeyOf(snapshot->offer);
   if (!status.ok()) {
-    RemoveFolder(snapshot->writer.dir());
-    arriving_.erase(key);
+    RemoveSnapshotDir(snapshot->writer.dir());
+    transfers_.erase(key);
     snapshot->stream = nullptr;
     return status;
   }
@@ -92,22 +92,22 @@ StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<Arriving>& snapshot
                          {snapshot->offer.name, snapshot->offer.message, snapshot->writer.dir()})) {
     return MakeError(Reason::kUnavailable, "nobody takes snapshots at the moment");
   }
-  arriving_.erase(key);
+  transfers_.erase(key);
   complete_.push_back(key);
   if (complete_.size() > kCompleteMax) complete_.pop_front();
   return true;
 }
 
 void SnapshotReceiver::DropIdle(TimePoint now) {
-  for (auto entry = arriving_.begin(); entry != arriving_.end();) {
-    const std::shared_ptr<Arriving> snapshot = entry->second;
-    if (now - snapshot->used_at < options_.patience) {
+  for (auto entry = transfers_.begin(); entry != transfers_.end();) {
+    const std::shared_ptr<IncomingTransfer> snapshot = entry->second;
+    if (now - snapshot->used_at < options_.resume_timeout) {
       ++entry;
       continue;
     }
     snapshot->stream = nullptr;
-    RemoveFolder(snapshot->writer.dir());
-    entry = arriving_.erase(entry);
+    RemoveSnapshotDir(snapshot->writer.dir());
+    entry = transfers_.erase(entry);
   }
 }
 

@@ -21,7 +21,7 @@ namespace vectron::rpc {
 struct SnapshotReceiverOptions {
   size_t concurrent_max = 4;
   // How long a partially received snapshot is kept for a new stream to resume it.
-  std::chrono::milliseconds patience{60'000};
+  std::chrono::milliseconds resume_timeout{60'000};
 };
 
 // Writes incoming snapshots to the directories that the host chooses, and hands each one to the
@@ -38,7 +38,7 @@ class SnapshotReceiver {
   void Stop() { thread_.Stop(); }
 
   // A snapshot that is being received.
-  struct Arriving {
+  struct IncomingTransfer {
     SnapshotOffer offer;
     SnapshotWriter writer;
     const void* stream = nullptr;  // The stream that currently owns the transfer.
@@ -48,10 +48,10 @@ class SnapshotReceiver {
   // Starts receiving a snapshot from `stream`, or resumes an interrupted transfer. Returns null if
   // the snapshot is already complete. Errors: INVALID_ARGUMENT (invalid offer), OVERLOADED (too
   // many concurrent snapshots), DISK_FULL, INTERNAL, or the host's own rejection.
-  StatusOr<std::shared_ptr<Arriving>> Begin(const SnapshotOffer& offer, const void* stream);
+  StatusOr<std::shared_ptr<IncomingTransfer>> Begin(const SnapshotOffer& offer, const void* stream);
   // Writes a chunk. Returns true if it was the last one and the host now has the snapshot. Errors:
   // UNAVAILABLE (the sender should resend the chunk on a new stream), DISK_FULL, INTERNAL.
-  StatusOr<bool> Write(const std::shared_ptr<Arriving>& snapshot, const void* stream,
+  StatusOr<bool> Write(const std::shared_ptr<IncomingTransfer>& snapshot, const void* stream,
                        const SnapshotChunk& chunk);
   // Deletes partial snapshots that have timed out.
   void DropIdle(TimePoint now);
@@ -65,7 +65,7 @@ class SnapshotReceiver {
 
   const SnapshotReceiverOptions options_;
   Delivery& delivery_;
-  std::map<Key, std::shared_ptr<Arriving>> arriving_;
+  std::map<Key, std::shared_ptr<IncomingTransfer>> transfers_;
   std::deque<Key> complete_;  // The most recently completed transfers.
   ThreadPool thread_;         // Declared last because it uses the other members.
 };

@@ -138,9 +138,9 @@ void SnapshotSender::Transfer::Dial() {
   {
     MutexLock lock(mutex_);
     if (has_ended_) return;
-    const auto made = ChannelTo(*peer);
-    if (made.ok()) {
-      channel = channel_ = *made;
+    const auto created = ChannelTo(*peer);
+    if (created.ok()) {
+      channel = channel_ = *created;
       const SnapshotOffer offer{.hello = HelloTo(*peer, sender_.self_),
                                 .transfer = id_,
                                 .name = snapshot_.name,
@@ -158,7 +158,7 @@ StatusOr<std::shared_ptr<ClientChannel>> SnapshotSender::Transfer::ChannelTo(con
   ClientChannelOptions options;
   options.connection.address = peer.addresses.internal;
   // Disable fail-fast in the channel, because the transfer has its own backoff.
-  options.failure_memory = std::chrono::milliseconds(0);
+  options.fail_fast_duration = std::chrono::milliseconds(0);
   return environment_.identity->MakeChannel(options, {.store = peer.store}, environment_.loop);
 }
 
@@ -173,14 +173,14 @@ void SnapshotSender::Transfer::Watch() {
   {
     MutexLock lock(mutex_);
     if (has_ended_) return;
-    is_stuck = SystemClock().Now() - progressed_at_ >= options_.patience;
+    is_stuck = SystemClock().Now() - progressed_at_ >= options_.progress_timeout;
   }
   if (is_stuck) {
     return End(MakeError(Reason::kUnavailable,
                          fmt::format("a snapshot got no further on its way to node {} for {} s",
-                                     to_.value(), options_.patience.count() / 1'000)));
+                                     to_.value(), options_.progress_timeout.count() / 1'000)));
   }
-  environment_.loop->PostAfter(options_.patience / 8,
+  environment_.loop->PostAfter(options_.progress_timeout / 8,
                                [self = shared_from_this()] { self->Watch(); });
 }
 

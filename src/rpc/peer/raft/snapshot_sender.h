@@ -25,7 +25,7 @@ struct SnapshotSenderOptions {
   uint64_t bytes_per_second = 256 << 20;  // Rate limit across all transfers. 0 means unlimited.
   size_t chunk_bytes = 256 << 10;
   // A transfer fails if it makes no progress for this long.
-  std::chrono::milliseconds patience{10'000};
+  std::chrono::milliseconds progress_timeout{10'000};
   std::chrono::milliseconds retry_delay{100};
   std::chrono::milliseconds retry_delay_max{1'000};
 };

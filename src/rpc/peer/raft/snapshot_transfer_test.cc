@@ -47,14 +47,14 @@ class SnapshotTransferTest : public ::testing::Test {
         .status();
   }
 
-  const TempDir folder_;
-  const std::string dir_ = MakeSnapshot(folder_.path() + "/snapshot", 1'000'000);
+  const TempDir temp_dir_;
+  const std::string dir_ = MakeSnapshot(temp_dir_.path() + "/snapshot", 1'000'000);
   TestProcess one_{1};
   TestProcess two_{2};
   TcpProxy network_{PortOf(two_.address())};
 };
 
-TEST_F(SnapshotTransferTest, ArrivesWhole) {
+TEST_F(SnapshotTransferTest, TransfersAllFiles) {
   Start();
   const Status status = Send(dir_);
   ASSERT_TRUE(status.ok()) << status;
@@ -65,7 +65,7 @@ TEST_F(SnapshotTransferTest, ArrivesWhole) {
   EXPECT_EQ(ContentOf(transfer.dir), ContentOf(dir_));
 }
 
-TEST_F(SnapshotTransferTest, GoesOnWhereABrokenStreamEnded) {
+TEST_F(SnapshotTransferTest, ResumesAfterBrokenStream) {
   Start();
   network_.BreakAfter(300'000, 3);
   const Status status = Send(dir_);
@@ -77,17 +77,17 @@ TEST_F(SnapshotTransferTest, GoesOnWhereABrokenStreamEnded) {
   EXPECT_LT(network_.sent_bytes(), 1'800'000u);
 }
 
-TEST_F(SnapshotTransferTest, SeveralWaitForEachOther) {
+TEST_F(SnapshotTransferTest, QueuesConcurrentTransfers) {
   two_.options.receive.concurrent_max = 1;
   Start();
   RunInParallel("sender", 5, [&](int i) {
-    const Status status = Send(MakeSnapshot(folder_.path() + "/" + std::to_string(i), 100'000));
+    const Status status = Send(MakeSnapshot(temp_dir_.path() + "/" + std::to_string(i), 100'000));
     EXPECT_TRUE(status.ok()) << status;
   });
   EXPECT_EQ(two_.receiver.snapshot_count(), 5u);
 }
 
-TEST_F(SnapshotTransferTest, KeepsToItsRate) {
+TEST_F(SnapshotTransferTest, RespectsRateLimit) {
   one_.options.send.bytes_per_second = 5'000'000;
   Start();
   const TimePoint begin = SystemClock().Now();
@@ -95,7 +95,7 @@ TEST_F(SnapshotTransferTest, KeepsToItsRate) {
   EXPECT_GE(SystemClock().Now() - begin, milliseconds(190));
 }
 
-TEST_F(SnapshotTransferTest, WhoAskedIsToldWhyTheHostRefused) {
+TEST_F(SnapshotTransferTest, ReportsHostRejectionToSender) {
   two_.receiver.refusal = MakeError(Reason::kDiskFull, "it has no room");
   Start();
   const Status status = Send(dir_);
@@ -103,27 +103,27 @@ TEST_F(SnapshotTransferTest, WhoAskedIsToldWhyTheHostRefused) {
   EXPECT_THAT(std::string(status.message()), HasSubstr("has no room"));
 }
 
-TEST_F(SnapshotTransferTest, OneThatGetsNowhereIsGivenUp) {
-  one_.options.send.patience = milliseconds(100);
+TEST_F(SnapshotTransferTest, StalledTransferTimesOut) {
+  one_.options.send.progress_timeout = milliseconds(100);
   Start();
   two_.Stop();
   EXPECT_EQ(ReasonOf(Send(dir_)), Reason::kUnavailable);
-  EXPECT_EQ(ReasonOf(Send(folder_.path() + "/none")), Reason::kInternal);
+  EXPECT_EQ(ReasonOf(Send(temp_dir_.path() + "/none")), Reason::kInternal);
 }
 
-TEST_F(SnapshotTransferTest, WhoAskedIsToldBeforeTheReceiverGoes) {
+TEST_F(SnapshotTransferTest, ClearingReceiverCompletesPendingTransfers) {
   one_.options.send.bytes_per_second = 1'000;
   Start();
-  std::atomic<int> told = 0;
+  std::atomic<int> completed = 0;
   for (int i = 0; i < 5; ++i) {
     one_.transport->SendSnapshot(NodeId(2), {"snapshot", {GroupId(17), ""}, dir_},
                                  [&](const Status& status) {
                                    EXPECT_FALSE(status.ok());
-                                   ++told;
+                                   ++completed;
                                  });
   }
   one_.transport->SetReceiver(nullptr);
-  EXPECT_EQ(told, 5);
+  EXPECT_EQ(completed, 5);
 }
 
 }  // namespace

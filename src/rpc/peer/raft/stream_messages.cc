@@ -70,12 +70,12 @@ struct Schema<SnapshotChunk> {
 
 }  // namespace wire
 
-VECTRON_TRAVELS(StreamHello);
-VECTRON_TRAVELS(StreamWelcome);
-VECTRON_TRAVELS(MessageFrame);
-VECTRON_TRAVELS(SnapshotOffer);
-VECTRON_TRAVELS(SnapshotProgress);
-VECTRON_TRAVELS(SnapshotChunk);
+VECTRON_DEFINE_CODEC(StreamHello);
+VECTRON_DEFINE_CODEC(StreamWelcome);
+VECTRON_DEFINE_CODEC(MessageFrame);
+VECTRON_DEFINE_CODEC(SnapshotOffer);
+VECTRON_DEFINE_CODEC(SnapshotProgress);
+VECTRON_DEFINE_CODEC(SnapshotChunk);
 
 uint64_t ChecksumOf(const SnapshotChunk& chunk) {
   return XXH3_64bits_withSeed(chunk.bytes.data(), chunk.bytes.size(), chunk.begin);

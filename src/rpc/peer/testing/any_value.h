@@ -79,25 +79,25 @@ class ValueFiller {
   }
   template <typename T>
   void Fill(std::shared_ptr<const T>* value) {
-    auto made = std::make_shared<T>();
-    Fill(made.get());
-    *value = std::move(made);
+    auto created = std::make_shared<T>();
+    Fill(created.get());
+    *value = std::move(created);
   }
-  template <rpc::wire::IsNamed Map>
+  template <rpc::wire::StringKeyedMap Map>
   void Fill(Map* values) {
     for (size_t i = random_.Below(4); i > 0; --i) Fill(&(*values)["key " + std::to_string(i)]);
   }
   void Fill(rpc::SharedQueries* queries) {
-    std::vector<SearchQuery> made;
-    Fill(&made);
-    *queries = std::move(made);
+    std::vector<SearchQuery> created;
+    Fill(&created);
+    *queries = std::move(created);
   }
   // These fields are not serialized.
   void Fill(Deadline*) {}
   void Fill(const std::atomic<bool>**) {}
   void Fill(rpc::ReadOptions* read) {
     FillFields(read);
-    read->caller_is_wanted = false;
+    read->must_offload = false;
   }
 
   template <typename T>

@@ -6,7 +6,7 @@ namespace vectron::testing {
 
 // Returns options with long timeouts, because a server on a loaded test machine can be slow to
 // respond.
-inline rpc::PeerChannels::Options PatientChannels() {
+inline rpc::PeerChannels::Options OptionsWithLongTimeouts() {
   rpc::PeerChannels::Options options;
   options.channel.connection.connect_timeout = std::chrono::minutes(10);
   options.channel.connection.keepalive_timeout = std::chrono::minutes(10);

@@ -94,7 +94,7 @@ class TestProcess {
  public:
   explicit TestProcess(uint64_t node, const std::string& listen = "127.0.0.1:0") {
     options.self = {"cluster", {NodeId(node), StoreId(100 + node)}};
-    receiver.dir = folder_.path();
+    receiver.dir = temp_dir_.path();
     // Effectively disable the keepalive timeout. Tests that need it override this.
     options.link.keepalive_timeout = std::chrono::minutes(10);
     auto started = rpc::GrpcServer::Start({.listen = listen}, {&service_});
@@ -152,7 +152,7 @@ class TestProcess {
   std::unique_ptr<rpc::RaftTransport> transport;
 
  private:
-  const TempDir folder_;
+  const TempDir temp_dir_;
   MetricsRegistry metrics_;
   rpc::RaftService service_;
   std::unique_ptr<rpc::GrpcServer> server_;
