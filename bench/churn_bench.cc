@@ -111,7 +111,7 @@ class Churn {
       // Recall depends on the data, so compare with a fresh index of the same vectors.
       if (round != 1 && round != arguments_.rounds) continue;
       const Loss now = ComputeRecallLoss(BuildFreshIndex(round), state);
-      fmt::print("lost       {:.4f}, give or take {:.4f}\n", now.mean, now.error);
+      fmt::print("loss       {:.4f} +- {:.4f}\n", now.mean, now.error);
       if (round == 1 || now.mean > worst_loss.mean) worst_loss = now;
     }
     ReplaceWhileSearching();
@@ -119,17 +119,16 @@ class Churn {
     const double theirs = MeasureHnswlibUpdate();
 
     fmt::print("\n");
-    bool passed = CheckLimit(fmt::format("recall lost, +-{:.4f}", worst_loss.error),
+    bool passed = CheckLimit(fmt::format("recall loss, +-{:.4f}", worst_loss.error),
                              worst_loss.mean, kRecallLossMax);
-    passed &= CheckLimit("recall lost while ingesting", built.recall - recall_while_ingesting,
+    passed &= CheckLimit("recall loss during ingestion", built.recall - recall_while_ingesting,
                          kRecallLossWhileIngestingMax);
     passed &=
-        CheckLimit("memory, times what was built",
+        CheckLimit("peak memory / initial memory",
                    static_cast<double>(memory_bytes) / static_cast<double>(built.memory_bytes),
                    kMemoryFactorMax);
-    passed &=
-        CheckLimit("us of processor a replacement", slowest * 1e6, arguments_.replacement_us_max);
-    return CheckLimit("a replacement, times hnswlib's", slowest / theirs, kReplacementFactorMax) &&
+    passed &= CheckLimit("CPU us per replacement", slowest * 1e6, arguments_.replacement_us_max);
+    return CheckLimit("replacement time / hnswlib", slowest / theirs, kReplacementFactorMax) &&
            passed;
   }
 
@@ -166,7 +165,7 @@ class Churn {
       }
     });
     const double seconds = Seconds(ClockType::kProcess) - start;
-    return Report("built anew", *index, seconds / static_cast<double>(arguments_.count));
+    return Report("rebuilt", *index, seconds / static_cast<double>(arguments_.count));
   }
 
   // Returns the CPU seconds that hnswlib takes to replace one vector, including the repair of its
@@ -185,13 +184,13 @@ class Churn {
     const size_t updates = std::min(arguments_.count, kHnswlibUpdates);
     for (size_t i = 0; i < updates; ++i) put(arguments_.count + i, i);
     const double update = (Seconds(ClockType::kProcess) - built) / static_cast<double>(updates);
-    fmt::print("hnswlib    {:.0f} us a vector to build, {:.0f} us an update\n",
+    fmt::print("hnswlib    {:.0f} us per vector to build, {:.0f} us per update\n",
                (built - start) / static_cast<double>(arguments_.count) * 1e6, update * 1e6);
     return update;
   }
 
   void ThrottleInserts() {
-    while (index_->Stats().pending_count > arguments_.pending_max) index_->LinkPending(64);
+    while (index_->Stats().unindexed_vector_count > arguments_.pending_max) index_->LinkPending(64);
   }
 
   bool Work() { return index_->LinkPending(64) > 0 || index_->Consolidate(); }
@@ -218,7 +217,7 @@ class Churn {
   void WaitUntilIdle() {
     for (int idle = 0; idle < kIdlePolls;) {
       const bool worked = Work();
-      idle = worked || index_->Stats().pending_count > 0 ? 0 : idle + 1;
+      idle = worked || index_->Stats().unindexed_vector_count > 0 ? 0 : idle + 1;
       if (!worked) SleepUntil(SystemClock().Now() + kIdleSleep);
     }
   }
@@ -282,8 +281,8 @@ class Churn {
     });
     state.recall = std::accumulate(state.recalls.begin(), state.recalls.end(), 0.0) /
                    static_cast<double>(queries_.size());
-    fmt::print("{:<10} recall@10 {:.4f}, {:.1f} MB, {} slots, {} dead, {:.0f} us a vector\n", name,
-               state.recall, static_cast<double>(stats.memory_bytes) * 1e-6, stats.slot_count,
+    fmt::print("{:<10} recall@10 {:.4f}, {:.1f} MB, {} slots, {} deleted, {:.0f} us per vector\n",
+               name, state.recall, static_cast<double>(stats.memory_bytes) * 1e-6, stats.slot_count,
                stats.deleted_count, seconds_per_vector * 1e6);
     std::fflush(stdout);
     return state;
@@ -318,22 +317,25 @@ StatusOr<bool> Run(const Arguments& arguments) {
 
 int main(int argc, char** argv) {
   vectron::bench::Arguments arguments;
-  CLI::App app{"The vector index while it changes: recall, memory and time under replacement"};
-  app.add_option("--base", arguments.base, "vectors: .fvecs or .bvecs; taken in turn")->required();
+  CLI::App app{
+      "Benchmark recall, memory and CPU time of the vector index while vectors are replaced"};
+  app.add_option("--base", arguments.base, "vectors (.fvecs or .bvecs), reused cyclically")
+      ->required();
   app.add_option("--queries", arguments.queries, "queries: .fvecs or .bvecs")->required();
-  app.add_option("--count", arguments.count, "vectors in the index")->check(CLI::PositiveNumber);
-  app.add_option("--query-limit", arguments.query_limit, "use the first so many queries")
+  app.add_option("--count", arguments.count, "number of vectors in the index")
       ->check(CLI::PositiveNumber);
-  app.add_option("--rounds", arguments.rounds, "how often everything is replaced")
+  app.add_option("--query-limit", arguments.query_limit, "use only the first N queries")
+      ->check(CLI::PositiveNumber);
+  app.add_option("--rounds", arguments.rounds, "number of times that every vector is replaced")
       ->check(CLI::PositiveNumber);
   app.add_option("--threads", arguments.threads,
-                 "that link and consolidate, beside the one that puts")
+                 "background threads for graph construction and consolidation")
       ->check(CLI::Range(0, 1024));
-  app.add_option("--ef", arguments.ef, "beam");
+  app.add_option("--ef", arguments.ef, "search beam width");
   app.add_option("--replacement-us-max", arguments.replacement_us_max,
-                 "processor time that a replacement may take, on average of a round");
+                 "limit on the CPU time per replacement, averaged over a round");
   app.add_option("--pending-max", arguments.pending_max,
-                 "putting waits for linking while more vectors than this are not linked");
+                 "throttle inserts while more than this many vectors are unindexed");
   CLI11_PARSE(app, argc, argv);
   const auto passed = vectron::bench::Run(arguments);
   if (passed.ok()) return *passed ? 0 : 2;

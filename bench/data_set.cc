@@ -21,7 +21,8 @@ Status CheckRow(std::span<const float> row, const std::string& name, size_t i, M
   }
   const bool zero = std::all_of(row.begin(), row.end(), [](float x) { return x == 0; });
   if (zero && metric == Metric::kCosine) {
-    return InvalidArgument(fmt::format("{}: row {} is all zeros, which has no cosine", name, i));
+    return InvalidArgument(
+        fmt::format("{}: row {} is all zeros, so its cosine similarity is undefined", name, i));
   }
   return OkStatus();
 }
@@ -77,15 +78,16 @@ StatusOr<DataSet> ReadDataSet(const DataSetFiles& files, Metric metric) {
   if (files.truth.empty() || data.count() < base.count()) return data;
   VECTRON_ASSIGN_OR_RETURN(const IdFile truth, IdFile::Open(files.truth));
   if (truth.count() < data.query_count() || truth.width() < kK) {
-    return InvalidArgument(
-        fmt::format("the truth has fewer rows than queries, or fewer than {} columns", kK));
+    return InvalidArgument(fmt::format(
+        "the ground truth has fewer rows than there are queries, or fewer than {} columns", kK));
   }
   for (size_t i = 0; i < data.query_count(); ++i) {
     const auto row = truth.Row(i).first(kK);
     for (const int32_t id : row) {
       if (id >= 0 && static_cast<size_t>(id) < data.count()) continue;
       return InvalidArgument(
-          fmt::format("row {} of the truth names vector {} of {}", i, id, data.count()));
+          fmt::format("ground truth row {} refers to vector {}, but there are only {} vectors", i,
+                      id, data.count()));
     }
     data.truth.emplace_back(row.begin(), row.end());
   }

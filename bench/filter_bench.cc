@@ -63,8 +63,8 @@ StatusOr<std::unique_ptr<index::VectorIndex>> LoadOrBuild(const Arguments& argum
   if (!arguments.checkpoint.empty() && ::stat(arguments.checkpoint.c_str(), &stat) == 0) {
     VECTRON_ASSIGN_OR_RETURN(auto index, index::VectorIndex::Load(options, arguments.checkpoint));
     if (ContainsDataSet(*index, data)) return index;
-    return InvalidArgument(
-        fmt::format("{} holds other vectors than {}", arguments.checkpoint, arguments.files.base));
+    return InvalidArgument(fmt::format("{} does not contain the same vectors as {}",
+                                       arguments.checkpoint, arguments.files.base));
   }
   VECTRON_ASSIGN_OR_RETURN(auto index, index::VectorIndex::Create(options));
   for (size_t i = 0; i < data.count(); ++i) {
@@ -202,15 +202,18 @@ StatusOr<bool> Run(const Arguments& arguments) {
   VECTRON_ASSIGN_OR_RETURN(const DataSet data, ReadDataSet(arguments.files, Metric::kL2));
   for (const double part : arguments.selectivities) {
     if (!(part > 0 && part <= 1)) {
-      return InvalidArgument(fmt::format("--selectivity {} is not within 0 to 1", part));
+      return InvalidArgument(
+          fmt::format("--selectivity {} must be greater than 0 and at most 1", part));
     }
   }
   VECTRON_ASSIGN_OR_RETURN(const auto index, LoadOrBuild(arguments, data));
-  fmt::print("{} vectors, {} queries, {} dimensions, ef {}; isa: {}; recall@{} and us\n",
-             data.count(), data.query_count(), data.dimension, arguments.ef,
-             index::BestKernels().name, kK);
-  fmt::print("{:<10} {:>7}  {:^14}  {:^14}  {:^14}  {:^14} {:>7}\n", "matches", "part", "scan",
-             "two hops", "collect", "chosen", "of best");
+  fmt::print(
+      "{} vectors, {} queries, {} dimensions, ef {}; isa: {}; cells show recall@{} and latency in "
+      "us\n",
+      data.count(), data.query_count(), data.dimension, arguments.ef, index::BestKernels().name,
+      kK);
+  fmt::print("{:<10} {:>7}  {:^14}  {:^14}  {:^14}  {:^14} {:>7}\n", "layout", "select.", "scan",
+             "two-hop", "inline", "chosen", "vs best");
   bool passed = true;
   for (const MatchLayout layout : kMatchLayouts) {
     for (const double selectivity : arguments.selectivities) {
@@ -233,19 +236,20 @@ int main(int argc, char** argv) {
   app.add_option("--base", arguments.files.base, "vectors: .fvecs or .bvecs")->required();
   app.add_option("--queries", arguments.files.queries, "queries: .fvecs or .bvecs")->required();
   app.add_option("--checkpoint", arguments.checkpoint,
-                 "the index: read, if the file exists, else built and written");
-  app.add_option("--limit", arguments.files.base_limit, "use the first so many vectors")
+                 "index checkpoint to load; built and written if it does not exist");
+  app.add_option("--limit", arguments.files.base_limit, "use only the first N vectors")
       ->check(CLI::PositiveNumber);
-  app.add_option("--query-limit", arguments.files.query_limit, "use the first so many queries")
+  app.add_option("--query-limit", arguments.files.query_limit, "use only the first N queries")
       ->check(CLI::PositiveNumber);
-  app.add_option("--threads", arguments.threads, "threads that build")->check(CLI::Range(1, 1024));
-  app.add_option("--passes", arguments.passes,
-                 "searches of each kind for each query; the least counts")
+  app.add_option("--threads", arguments.threads, "number of build threads")
+      ->check(CLI::Range(1, 1024));
+  app.add_option("--passes", arguments.passes, "runs per query and plan; the fastest is used")
       ->check(CLI::Range(1, 1000));
-  app.add_option("--ef", arguments.ef, "beam");
-  app.add_option("--selectivity", arguments.selectivities, "parts of the vectors that match");
+  app.add_option("--ef", arguments.ef, "search beam width");
+  app.add_option("--selectivity", arguments.selectivities,
+                 "fractions of the vectors that match the filter");
   app.add_flag("--predicate", arguments.predicate,
-               "give the filter as a predicate and a count, not as a bitmap");
+               "pass the filter as a predicate and a count instead of a bitmap");
   CLI11_PARSE(app, argc, argv);
   const auto passed = vectron::bench::Run(arguments);
   if (passed.ok()) return *passed ? 0 : 2;

@@ -83,7 +83,7 @@ const char* MatchLayoutName(MatchLayout layout) {
     case MatchLayout::kNear:
       return "near";
     case MatchLayout::kCentered:
-      return "amid";
+      return "centered";
   }
   return "";
 }

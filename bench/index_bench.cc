@@ -200,11 +200,11 @@ struct Source {
 StatusOr<std::vector<Source>> SourcesOf(const Arguments& arguments) {
   const std::vector<std::string>& bases = arguments.bases;
   if (bases.size() != arguments.queries.size() || arguments.truths.size() > bases.size()) {
-    return InvalidArgument("each --base wants its --queries, and at most one --groundtruth");
+    return InvalidArgument("each --base needs one --queries and at most one --groundtruth");
   }
-  if (bases.empty() && arguments.kinds.empty()) return InvalidArgument("no --base and no --kind");
+  if (bases.empty() && arguments.kinds.empty()) return InvalidArgument("specify --base or --kind");
   if (bases.empty() && !arguments.metrics.empty()) {
-    return InvalidArgument("--metric is for --base: each --kind has its own");
+    return InvalidArgument("--metric applies only to --base; each --kind defines its own metric");
   }
   std::vector<Source> sources;
   for (size_t i = 0; i < bases.size(); ++i) {
@@ -235,7 +235,7 @@ StatusOr<std::vector<Source>> SourcesOf(const Arguments& arguments) {
 StatusOr<IndexReport> Measure(const Arguments& arguments, const Source& source) {
   VECTRON_ASSIGN_OR_RETURN(DataSet data, source.read());
   if (data.metric == Metric::kManhattan && !arguments.skip_hnswlib) {
-    return InvalidArgument("hnswlib has no manhattan: --skip-hnswlib");
+    return InvalidArgument("hnswlib does not support the manhattan metric; use --skip-hnswlib");
   }
   IndexReport report{.name = source.name,
                      .vectors = data.count(),
@@ -313,47 +313,51 @@ Status Run(Arguments arguments) {
 int main(int argc, char** argv) {
   vectron::bench::Arguments arguments;
   arguments.build.scans_small = false;
-  CLI::App app{"The vector index beside hnswlib: build time, QPS at equal recall@10, memory"};
-  app.add_option("--base", arguments.bases, "vectors: .fvecs or .bvecs; of several sets in turn");
+  CLI::App app{"Compare the vector index with hnswlib: build time, QPS at equal recall@10, memory"};
+  app.add_option("--base", arguments.bases,
+                 "vectors (.fvecs or .bvecs); repeat for several data sets");
   app.add_option("--queries", arguments.queries, "queries: .fvecs or .bvecs");
   app.add_option("--groundtruth", arguments.truths,
-                 "true neighbours: .ivecs (- or none: found by scanning)");
+                 "true neighbors (.ivecs); computed by exact search if omitted or '-'");
   app.add_option("--metric", arguments.metrics, "l2 (default), cosine, dot or manhattan");
-  std::string kinds = "data made from a seed:";
+  std::string kinds = "synthetic data set:";
   for (const auto& kind : vectron::index::testing::DatasetGenerators()) {
     kinds += fmt::format("\n{}: {}", kind.name, kind.description);
   }
   app.add_option("--kind", arguments.kinds, kinds);
-  app.add_option("--count", arguments.count, "vectors of each kind")->check(CLI::PositiveNumber);
-  app.add_option("--seed", arguments.seed, "of the kinds");
-  app.add_option("--quantization", arguments.quantization, "of ours: sq8 or none");
-  app.add_option("--json", arguments.json, "file for the result");
+  app.add_option("--count", arguments.count, "number of vectors in each synthetic data set")
+      ->check(CLI::PositiveNumber);
+  app.add_option("--seed", arguments.seed, "random seed for synthetic data");
+  app.add_option("--quantization", arguments.quantization, "Vectron's quantization: sq8 or none");
+  app.add_option("--json", arguments.json, "write the results to this JSON file");
   app.add_option("--checkpoint", arguments.checkpoint,
-                 "write a checkpoint of ours to this file, and time that and loading it");
-  app.add_option("--on-disk", arguments.disk_dir,
-                 "compare ours with its vectors in memory and on the disk of this directory")
+                 "time writing a Vectron checkpoint to this file and loading it");
+  app.add_option(
+         "--on-disk", arguments.disk_dir,
+         "compare Vectron's in-memory vectors with on-disk vectors stored in this directory")
       ->check(CLI::ExistingDirectory);
-  app.add_option("--limit", arguments.base_limit, "use the first so many vectors of files")
+  app.add_option("--limit", arguments.base_limit, "use only the first N vectors of each file")
       ->check(CLI::PositiveNumber);
-  app.add_option("--query-limit", arguments.query_limit, "use the first so many queries")
+  app.add_option("--query-limit", arguments.query_limit, "use only the first N queries")
       ->check(CLI::PositiveNumber);
-  app.add_option("--rounds", arguments.rounds, "passes at each beam; the median counts")
+  app.add_option("--rounds", arguments.rounds, "passes per ef value; the median is reported")
       ->check(CLI::Range(1, 99));
-  app.add_option("--threads", arguments.build.threads, "threads that build")
+  app.add_option("--threads", arguments.build.threads, "number of build threads")
       ->check(CLI::Range(1, 1024));
   app.add_option("--search-threads", arguments.search_threads,
-                 "threads whose QPS is compared with that of one; 1: that is left out")
+                 "number of threads for the scaling measurement; 1 skips it")
       ->check(CLI::Range(1, 1024));
-  app.add_option("--m", arguments.build.m, "links a node")
+  app.add_option("--m", arguments.build.m, "HNSW M (edges per graph node)")
       ->check(CLI::Range(vectron::index::kMMin, vectron::index::kMMax));
-  app.add_option("--ef-construction", arguments.build.ef_construction, "beam while building")
+  app.add_option("--ef-construction", arguments.build.ef_construction,
+                 "beam width during graph construction")
       ->check(CLI::Range(1u, vectron::index::kEfConstructionMax));
-  app.add_flag("--scan-small", arguments.build.scans_small,
-               "let ours scan where the database does; else its graph is walked however few there "
-               "are");
-  app.add_flag("--skip-hnswlib", arguments.skip_hnswlib, "measure ours only");
+  app.add_flag(
+      "--scan-small", arguments.build.scans_small,
+      "let Vectron scan small indexes as the database does, instead of always searching the graph");
+  app.add_flag("--skip-hnswlib", arguments.skip_hnswlib, "measure Vectron only");
   app.add_flag("--cpu-time", arguments.cpu_time,
-               "count processor time: for a machine that is shared");
+               "measure CPU time instead of wall time (for shared machines)");
   CLI11_PARSE(app, argc, argv);
   const vectron::Status status = vectron::bench::Run(arguments);
   if (status.ok()) return 0;

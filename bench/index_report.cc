@@ -49,8 +49,7 @@ void PrintRecallSamples(const IndexReport& report) {
   for (const Contender& contender : report.contenders) {
     for (const RecallSample& found : contender.found) {
       fmt::print("{} at ef {}: recall {:.4f}", contender.name, found.ef, found.recall);
-      if (!std::isnan(found.outliers))
-        fmt::print(", far vectors by themselves {:.3f}", found.outliers);
+      if (!std::isnan(found.outliers)) fmt::print(", outlier recall {:.3f}", found.outliers);
       fmt::print("\n");
     }
   }
@@ -182,16 +181,17 @@ void PrintTables(const IndexReport& report) {
       false);
   if (report.search_threads > 1) {
     line(
-        fmt::format("QPS on {} threads to 1", report.search_threads),
+        fmt::format("QPS ratio, {} threads/1", report.search_threads),
         [](const Contender& of) { return of.threads.ratio; }, 2, false);
   }
   fmt::print("\n");
   if (contenders.size() == 2) {
-    fmt::print("{:<24}{:>+12.4f}\n", "recall, least more",
+    fmt::print("{:<24}{:>+12.4f}\n", "min recall difference",
                MinRecallDifference(EqualEfRecalls(report)));
   }
   PrintRecallSamples(report);
-  fmt::print("Of our build, putting took {:.2f} s.\n\n", contenders[0].put_seconds);
+  fmt::print("Vectron spent {:.2f} s of the build inserting vectors.\n\n",
+             contenders[0].put_seconds);
 }
 
 void PrintSummary(const std::vector<IndexReport>& reports) {

@@ -96,7 +96,7 @@ StatusOr<uint32_t> ParseCount(std::string_view text, std::string_view name) {
 Status Run(char** argv) {
   const std::string_view name = argv[1];
   if (name != "vectron" && name != "hnswlib") {
-    return InvalidArgument(fmt::format("neither vectron nor hnswlib: {}", name));
+    return InvalidArgument(fmt::format("expected vectron or hnswlib, got: {}", name));
   }
   BuildOptions options;
   VECTRON_ASSIGN_OR_RETURN(options.m, ParseCount(argv[5], "M"));
@@ -131,7 +131,7 @@ Status Run(char** argv) {
   uint64_t pause_us = 0;
   while (std::cin >> ef >> count >> pause_us) {
     if (ef < kK || ef > kEfMax || count == 0 || count > kSearchCountMax || pause_us > kPauseMaxUs) {
-      return InvalidArgument("a line is not EF COUNT PAUSE_US");
+      return InvalidArgument("invalid input line; expected EF COUNT PAUSE_US");
     }
     searches.Pass(ef, count, std::chrono::microseconds(pause_us));
   }

@@ -100,7 +100,7 @@ StatusOr<std::vector<DiskTimes>> MeasureOnDisk(const DataSet& data, index::Vecto
     VECTRON_CHECK(msync(mapping.start, mapping.bytes, MS_SYNC) == 0);
   }
   EvictPages(mappings);
-  fmt::print("{} bytes of vectors on disk, {:.3f} of them in memory after they were forgotten\n",
+  fmt::print("{} bytes of vectors on disk, fraction resident after eviction: {:.3f}\n",
              on_disk.Stats().mapped_bytes, ResidentFraction(mappings));
   std::vector<DiskTimes> times;
   for (const uint32_t ef : kEfs) {
@@ -116,8 +116,9 @@ StatusOr<std::vector<DiskTimes>> MeasureOnDisk(const DataSet& data, index::Vecto
 }
 
 void PrintDiskTimes(const std::vector<DiskTimes>& times) {
-  fmt::print("\nmedian search, us, with the vectors\n{:>7}{:>11}{:>11}{:>11}{:>9}{:>9}\n", "ef",
-             "in memory", "on disk", "and cold", "recall", "on disk");
+  fmt::print(
+      "\nmedian search latency in us, by vector storage\n{:>7}{:>11}{:>11}{:>11}{:>9}{:>9}\n", "ef",
+      "in memory", "disk, warm", "disk, cold", "recall", "on disk");
   for (const DiskTimes& t : times) {
     fmt::print("{:>7}{:>11.0f}{:>11.0f}{:>11.0f}{:>9.4f}{:>9.4f}\n", t.ef, t.memory_us, t.warm_us,
                t.cold_us, t.memory_recall, t.disk_recall);

@@ -142,7 +142,7 @@ void RunGrpcClient(const std::string& address, Calls* calls) {
   };
   grpc::GenericStub stub(rpc::MakeChannel(address, {.own_connection = true}));
   grpc::CompletionQueue queue;
-  Thread answers("answers", ThreadPriority::kNormal, [&] {
+  Thread poller("poller", ThreadPriority::kNormal, [&] {
     void* tag = nullptr;
     bool ok = false;
     while (queue.Next(&tag, &ok)) {
@@ -168,10 +168,10 @@ int Run(int argc, char** argv) {
   int count = 20'000;
   int rounds = 3;
   uint32_t dimension = 128;
-  CLI::App app("CPU of calls between processes");
-  app.add_option("--calls", count, "in each measurement");
-  app.add_option("--rounds", rounds, "measurements of each, in turns");
-  app.add_option("--dimension", dimension, "of the vectors");
+  CLI::App app("Benchmark the CPU cost of RPCs between processes");
+  app.add_option("--calls", count, "number of calls per measurement");
+  app.add_option("--rounds", rounds, "number of interleaved rounds");
+  app.add_option("--dimension", dimension, "vector dimension");
   CLI11_PARSE(app, argc, argv);
 
   int pipe_ends[2] = {};
@@ -197,7 +197,7 @@ int Run(int argc, char** argv) {
     points.points.push_back({PointId(i), {{"", std::vector<float>(dimension, 0.5f)}}, ""});
   }
   const std::vector<Contender> contenders = {
-      {"empty, gRPC's client", [&](Calls* calls) { RunGrpcClient(address, calls); }},
+      {"empty, gRPC client", [&](Calls* calls) { RunGrpcClient(address, calls); }},
       {"empty",
        [&](Calls* calls) {
          calls->Run([&] {
@@ -206,7 +206,7 @@ int Run(int argc, char** argv) {
                [calls](const rpc::CallEnd&, const std::string&) { calls->Done(); }));
          });
        }},
-      {"a search",
+      {"search",
        [&](Calls* calls) {
          calls->Run([&] {
            worker->Search({{ShardId(17), 1}, {.deadline = deadline()}, queries, {}},
@@ -216,7 +216,7 @@ int Run(int argc, char** argv) {
                           });
          });
        }},
-      {"a write of 100 vectors", [&](Calls* calls) {
+      {"write of 100 vectors", [&](Calls* calls) {
          calls->Run([&] {
            worker->Write({{ShardId(17), 1}, {1, 2, 3}, points, deadline()},
                          [calls](const StatusOr<WriteResult>& response) {
@@ -225,7 +225,7 @@ int Run(int argc, char** argv) {
                          });
          });
        }}};
-  fmt::print("{:24}{:>12}{:>16}{:>16}\n", "us of CPU a call", "under way", "client", "server");
+  fmt::print("{:24}{:>12}{:>16}{:>16}\n", "CPU us per call", "in flight", "client", "server");
   for (int round = 0; round < rounds; ++round) {
     for (const int window : {1, 8, 32}) {
       for (const Contender& contender : contenders) {

@@ -82,8 +82,8 @@ std::string ConcurrentSearcher::Summary() const {
     return Percentile(seconds, fraction) * 1e6;
   };
   return fmt::format(
-      "{} searches; us of processor: p50 {:.0f}, p99 {:.0f}; on the wall: p50 {:.0f}, p99 {:.0f}; "
-      "recall@10 {:.4f} of {} neighbours",
+      "{} searches; CPU us: p50 {:.0f}, p99 {:.0f}; wall us: p50 {:.0f}, p99 {:.0f}; recall@10 "
+      "{:.4f} over {} neighbors",
       cpu_seconds_.size(), microseconds(cpu_seconds_, 0.5), microseconds(cpu_seconds_, 0.99),
       microseconds(wall_seconds_, 0.5), microseconds(wall_seconds_, 0.99), recall(), expected_);
 }

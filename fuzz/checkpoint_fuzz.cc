@@ -103,7 +103,7 @@ void CheckIndexWorks(VectorIndex& index) {
   }
   for (int i = 0; i < 20 && index.Consolidate(); ++i) {
   }
-  VECTRON_CHECK(index.Stats().pending_count == 0);
+  VECTRON_CHECK(index.Stats().unindexed_vector_count == 0);
   options.exact = false;
   VECTRON_CHECK(index.Search(query, options)->size() == index.Stats().live_count);
 

@@ -194,7 +194,7 @@ class Cluster:
         while True:
             shards = self.shards()
             if shards and all(
-                    shard["condition"] == "well" and len(shard["replicas"]) == replica_count
+                    shard["condition"] == "healthy" and len(shard["replicas"]) == replica_count
                     for shard in shards):
                 return
             if time.monotonic() > deadline:

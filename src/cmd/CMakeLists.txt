@@ -63,7 +63,7 @@ vectron_library(vectron_bench
   PRIVATE_DEPS CLI11::CLI11)
 
 
-# The database itself.
+# The server: `vectron serve`.
 vectron_library(vectron_serve
   SOURCES
     cluster/address_file.cc

@@ -18,7 +18,7 @@ Status Client::WaitConnected(std::chrono::milliseconds timeout) {
                    gpr_time_from_millis(static_cast<int64_t>(timeout.count()), GPR_TIMESPAN));
   if (channel_->WaitForConnected(deadline)) return OkStatus();
   return MakeError(Reason::kUnavailable,
-                   fmt::format("no vectron server answers on {} (gRPC)", server_));
+                   fmt::format("cannot connect to a vectron server at {} (gRPC)", server_));
 }
 
 void SetTimeout(grpc::ClientContext* context, std::chrono::milliseconds timeout) {

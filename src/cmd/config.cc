@@ -19,10 +19,11 @@ StatusOr<uint64_t> ParseInteger(std::string_view text, uint64_t low, uint64_t hi
   uint64_t value = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
   if (error == std::errc::invalid_argument || end != text.data() + text.size()) {
-    return InvalidArgument(fmt::format("'{}' is not a whole number", text));
+    return InvalidArgument(fmt::format("'{}' is not a non-negative integer", text));
   }
   if (error != std::errc() || value < low || value > high) {
-    return InvalidArgument(fmt::format("{} is out of range, it must be {} to {}", text, low, high));
+    return InvalidArgument(
+        fmt::format("{} is out of range; must be between {} and {}", text, low, high));
   }
   return value;
 }
@@ -42,7 +43,7 @@ StatusOr<uint64_t> ParseBytes(std::string_view text, uint64_t low, uint64_t high
   const uint64_t bytes = value << shift;
   if (bytes < low || bytes > high) {
     return InvalidArgument(
-        fmt::format("{} bytes are out of range, it must be {} to {}", bytes, low, high));
+        fmt::format("{} bytes is out of range; must be between {} and {}", bytes, low, high));
   }
   return bytes;
 }
@@ -211,7 +212,7 @@ std::string ShowLabels(const ServeConfig& config) {
 Status ParseCorsOrigin(std::string_view value, ServeConfig* config) {
   std::vector<std::string>& origins = config->cors_origins;
   if (!origins.empty() && (value == "*" || origins.front() == "*")) {
-    return InvalidArgument("'*' stands for every origin, and cannot be given beside others");
+    return InvalidArgument("'*' allows all origins and cannot be combined with other origins");
   }
   if (value == "*") {
     origins.emplace_back(value);
@@ -225,45 +226,52 @@ std::vector<Setting> ProcessSettings() {
   return {
       {.name = "data-dir",
        .value_name = "DIR",
-       .help = "where the data are; made when missing",
+       .help = "directory for this node's data; created if it does not exist",
        .parse = [](std::string_view value, ServeConfig* config) -> Status {
          if (value.empty()) return InvalidArgument("must not be empty");
          config->data_dir = value;
          return OkStatus();
        },
        .show = [](const ServeConfig& config) { return config.data_dir; }},
-      Listen("http-listen", "REST, metrics and health; port 0 takes a free one",
+      Listen("http-listen",
+             "address to listen on for the REST API, metrics and health checks; port 0 picks a "
+             "free port",
              &ServeConfig::http_listen),
-      Listen("grpc-listen", "gRPC; port 0 takes a free one", &ServeConfig::grpc_listen),
+      Listen("grpc-listen", "address to listen on for the gRPC API; port 0 picks a free port",
+             &ServeConfig::grpc_listen),
       {.name = "internal-listen",
        .value_name = "HOST:PORT",
-       .help = "for the cluster's other processes",
+       .help = "address to listen on for traffic from other nodes of the cluster",
        .parse = ParseInternalListen,
        .show = [](const ServeConfig& config) { return config.internal_listen.ToString(); }},
       {.name = "advertise",
        .value_name = "HOST:PORT",
-       .help = "where others reach --internal-listen, if not there",
+       .help = "internal address that other nodes use to reach this node; defaults to "
+               "--internal-listen",
        .parse = [](std::string_view value, ServeConfig* config) -> Status {
          VECTRON_ASSIGN_OR_RETURN(config->advertise, ParseListenAddress(value));
-         return config->advertise.port != 0 ? OkStatus() : InvalidArgument("needs a port");
+         return config->advertise.port != 0 ? OkStatus()
+                                            : InvalidArgument("the port must not be 0");
        },
        .show = [](const ServeConfig&) { return std::string(); }},
       Addresses("peers",
-                "internal addresses of the founding nodes, the same for all; a node that is not "
-                "listed joins them",
+                "internal addresses of the initial members of a new cluster; use the same list on "
+                "every node; a node that is not in the list joins the cluster instead",
                 &ServeConfig::peers),
-      Addresses("join", "internal addresses of any processes of a running cluster, to join it",
+      Addresses("join", "internal addresses of one or more nodes of a running cluster to join",
                 &ServeConfig::join),
       Addresses("discovery",
-                "a load balancer in front of the nodes' internal ports, through which a starting "
-                "node learns their IP addresses before DNS has them",
+                "addresses of load balancers in front of the nodes' internal ports; a starting "
+                "node uses them to learn its peers' IP addresses before they appear in DNS",
                 &ServeConfig::discovery),
-      Flag("rejoin", "if this node was drained and removed, join again as a new node",
+      Flag("rejoin",
+           "if this node was drained and removed from the cluster, erase its data directory and "
+           "join as a new node; requires --peers or --join",
            &ServeConfig::rejoin),
       {.name = "cors-origin",
        .value_name = "ORIGIN",
-       .help = "web pages that may use REST, e.g. https://app.example, or * for all; may be "
-               "repeated",
+       .help = "origin allowed to call the REST API from a browser (CORS), e.g. "
+               "https://app.example, or * for all origins; may be repeated",
        .repeatable = true,
        .parse = ParseCorsOrigin,
        .show =
@@ -272,22 +280,25 @@ std::vector<Setting> ProcessSettings() {
            }},
       {.name = "roles",
        .value_name = "LIST",
-       .help = "what this process does",
+       .help = "comma-separated roles of this node: placement (stores cluster metadata), worker "
+               "(hosts shards), gateway (serves clients)",
        .parse = ParseRoles,
        .show = ShowRoles},
       Flag("insecure",
-           "listen where other machines get: there is no authentication and no encryption",
+           "allow listening on non-loopback addresses; connections are neither authenticated nor "
+           "encrypted",
            &ServeConfig::insecure),
       {.name = "label",
        .value_name = "KEY=VALUE",
-       .help = "says where this process runs; may be repeated",
+       .help = "failure domain of this node, e.g. zone=a; a shard's replicas are placed on nodes "
+               "that share as few labels as possible; may be repeated",
        .repeatable = true,
        .parse = ParseLabel,
        .show = ShowLabels},
       {.name = "disk-reserve-bytes",
        .value_name = "BYTES",
-       .help = "room to leave on the disk: below it nothing is added, below a quarter of it "
-               "nothing is deleted but collections",
+       .help = "disk space to keep free; with less free space, writes that add data are rejected; "
+               "with less than a quarter of it, so are deletions other than dropping a collection",
        .parse = [](std::string_view value, ServeConfig* config) -> Status {
          VECTRON_ASSIGN_OR_RETURN(config->disk_reserve_bytes,
                                   ParseBytes(value, 0, uint64_t{1} << 40));
@@ -296,8 +307,8 @@ std::vector<Setting> ProcessSettings() {
        .show = [](const ServeConfig& config) { return ShowBytes(config.disk_reserve_bytes); }},
       {.name = "memory-limit-bytes",
        .value_name = "BYTES",
-       .help = "memory that the process may use: near it, writes that add data are rejected; "
-               "auto: the cgroup's limit, or else the machine's memory",
+       .help = "memory limit of the process; writes that add data are rejected as usage approaches "
+               "it; auto uses the cgroup limit, or the physical memory if there is none",
        .parse = [](std::string_view value, ServeConfig* config) -> Status {
          config->memory_limit_bytes = 0;
          if (value == "auto") return OkStatus();
@@ -311,7 +322,7 @@ std::vector<Setting> ProcessSettings() {
            }},
       {.name = "log-level",
        .value_name = "LEVEL",
-       .help = "trace, debug, info, warn, error or off",
+       .help = "minimum severity to log: trace, debug, info, warn, error or off",
        .parse = [](std::string_view value, ServeConfig* config) -> Status {
          for (std::string_view level : {"trace", "debug", "info", "warn", "error", "off"}) {
            if (value != level) continue;
@@ -322,45 +333,54 @@ std::vector<Setting> ProcessSettings() {
              fmt::format("'{}' is not one of trace, debug, info, warn, error, off", value));
        },
        .show = [](const ServeConfig& config) { return config.log_level; }},
-      Count("drain-seconds", "how long a stop waits for requests under way",
+      Count("drain-seconds",
+            "maximum number of seconds to wait for in-flight requests during shutdown",
             &ServeConfig::drain_seconds, 0, 3600),
       Count("shutdown-delay-seconds",
-            "how long to keep serving after SIGTERM, so that load balancers can drop the node",
+            "number of seconds to keep serving after SIGTERM while reporting not ready, so that "
+            "load balancers can remove the node",
             &ServeConfig::shutdown_delay_seconds, 0, 3600),
       Count("default-replication-factor",
-            "for collections that name none; set it on every placement node; 0: 3 once the cluster "
-            "has three workers, else 1",
+            "replication factor for collections created without one; set the same value on every "
+            "placement node; 0 uses 3 if the cluster has at least three workers, and 1 otherwise",
             &ServeConfig::default_replication_factor, 0, kReplicationFactorMax),
-      Count("search-threads", "threads that search; 0: one a core", &ServeConfig::search_threads, 0,
-            1024),
-      Count("index-threads", "threads that link vectors into graphs; 0: one a core",
+      Count("search-threads", "number of threads that run searches; 0 uses one per CPU core",
+            &ServeConfig::search_threads, 0, 1024),
+      Count("index-threads", "number of threads that build HNSW graphs; 0 uses one per CPU core",
             &ServeConfig::index_threads, 0, 1024),
   };
 }
 
 std::vector<Setting> LimitSettings() {
   return {
-      LimitCount("batch-points-max", "points or ids in one request", &Limits::batch_points_max,
-                 1'000'000),
-      LimitCount("batch-queries-max", "queries in one request", &Limits::batch_queries_max, 65'536),
-      LimitBytes("payload-bytes-max", "payload of one point", &Limits::payload_bytes_max, 1,
-                 64 << 20),
-      LimitCount("payload-depth-max", "nested objects and arrays of a payload",
+      LimitCount("batch-points-max", "maximum number of points or ids in one request",
+                 &Limits::batch_points_max, 1'000'000),
+      LimitCount("batch-queries-max", "maximum number of queries in one request",
+                 &Limits::batch_queries_max, 65'536),
+      LimitBytes("payload-bytes-max", "maximum payload size of one point",
+                 &Limits::payload_bytes_max, 1, 64 << 20),
+      LimitCount("payload-depth-max", "maximum nesting depth of objects and arrays in a payload",
                  &Limits::payload_depth_max, kPayloadDepthMax),
-      LimitBytes("request-bytes-max", "one request", &Limits::request_bytes_max, 1 << 10, 64 << 20),
-      LimitBytes("response-bytes-max", "payloads and vectors in one answer",
+      LimitBytes("request-bytes-max", "maximum size of one request", &Limits::request_bytes_max,
+                 1 << 10, 64 << 20),
+      LimitBytes("response-bytes-max",
+                 "maximum total size of the payloads and vectors in one response",
                  &Limits::response_bytes_max, 1 << 10, 1 << 30),
-      LimitCount("k-max", "limit + offset of a search", &Limits::k_max, 1'000'000),
-      LimitCount("ef-max", "ef of a search", &Limits::ef_max, 1'000'000),
-      LimitCount("read-work-max", "work units of one read", &Limits::read_work_max, INT64_MAX),
-      LimitCount("write-work-max", "work units of one write on one shard", &Limits::write_work_max,
-                 INT64_MAX),
-      LimitBytes("request-memory-bytes-max", "working memory of one request",
+      LimitCount("k-max", "maximum value of limit + offset in a search", &Limits::k_max, 1'000'000),
+      LimitCount("ef-max", "maximum ef (HNSW beam width) of a search", &Limits::ef_max, 1'000'000),
+      LimitCount("read-work-max", "maximum number of work units that one read may consume",
+                 &Limits::read_work_max, INT64_MAX),
+      LimitCount("write-work-max",
+                 "maximum number of work units that one write may consume on one shard",
+                 &Limits::write_work_max, INT64_MAX),
+      LimitBytes("request-memory-bytes-max", "maximum working memory of one request",
                  &Limits::request_memory_bytes_max, 1 << 20, uint64_t{1} << 40),
-      LimitBytes("total-request-memory-bytes-max", "working memory of all requests in flight",
+      LimitBytes("total-request-memory-bytes-max",
+                 "maximum total working memory of all in-flight requests",
                  &Limits::total_request_memory_bytes_max, 2 << 20, uint64_t{1} << 40),
-      LimitCount("connections-max", "open connections of one interface", &Limits::connections_max,
-                 1'000'000),
+      LimitCount("connections-max",
+                 "maximum number of open client connections, counted separately for REST and gRPC",
+                 &Limits::connections_max, 1'000'000),
   };
 }
 
@@ -408,12 +428,12 @@ StatusOr<SettingValues> ReadMapping(const std::string& path, const YAML::Node& r
     const std::string location = fmt::format("{}:{}", path, item.first.Mark().line + 1);
     const Setting* setting = FindSetting(key);
     if (setting == nullptr) {
-      return InvalidArgument(fmt::format("{}: there is no setting '{}'", location, key));
+      return InvalidArgument(fmt::format("{}: unknown setting '{}'", location, key));
     }
     auto value = FileValue(*setting, item.second);
     if (!value.ok()) return Annotate(value.status(), fmt::format("{}: {}", location, key));
     if (!values.emplace(key, *std::move(value)).second) {
-      return InvalidArgument(fmt::format("{}: {} is given twice", location, key));
+      return InvalidArgument(fmt::format("{}: {} is set more than once", location, key));
     }
   }
   return values;
@@ -438,8 +458,7 @@ StatusOr<ListenAddress> ParseListenAddress(std::string_view text) {
     return InvalidArgument(fmt::format("'{}': an IPv6 host needs brackets, [HOST]:PORT", text));
   }
   if (host.empty()) {
-    return InvalidArgument(
-        fmt::format("'{}' has no host; 0.0.0.0 stands for all interfaces", text));
+    return InvalidArgument(fmt::format("'{}' has no host; use 0.0.0.0 for all interfaces", text));
   }
   const auto port = ParseInteger(text.substr(colon + 1), 0, 65'535);
   if (!port.ok()) return Annotate(port.status(), fmt::format("'{}': port", text));
@@ -470,7 +489,7 @@ StatusOr<SettingValues> ReadConfigFile(const std::string& path) {
   try {
     return ReadMapping(path, YAML::LoadFile(path));
   } catch (const YAML::BadFile&) {
-    return InvalidArgument(fmt::format("{}: the configuration file cannot be read", path));
+    return InvalidArgument(fmt::format("{}: cannot read the configuration file", path));
   } catch (const YAML::Exception& error) {
     return InvalidArgument(fmt::format("{}:{}: {}", path, error.mark.line + 1, error.msg));
   }
@@ -507,10 +526,10 @@ Status CheckAdvertised(const ServeConfig& config) {
   if (!config.internal_listen_required) return OkStatus();
   const ListenAddress& address = InternalAddressOf(config);
   if (!address.is_wildcard()) return OkStatus();
-  return InvalidArgument(fmt::format(
-      "other processes cannot reach this one at {}, which means every address of a machine: say "
-      "with --advertise HOST:PORT where they do",
-      address.ToString()));
+  return InvalidArgument(
+      fmt::format("other nodes cannot connect to the wildcard address {}: set --advertise to a "
+                  "HOST:PORT at which they can reach this node",
+                  address.ToString()));
 }
 
 // Validates the constraints that involve more than one setting.
@@ -518,10 +537,12 @@ Status CheckCombinedSettings(ServeConfig* config) {
   std::vector<std::string>& peers = config->peers;
   std::sort(peers.begin(), peers.end());
   if (std::adjacent_find(peers.begin(), peers.end()) != peers.end()) {
-    return InvalidArgument("--peers names an address twice");
+    return InvalidArgument("--peers lists an address twice");
   }
   if (!peers.empty() && !config->join.empty()) {
-    return InvalidArgument("--peers founds a cluster, --join joins one: give one of them");
+    return InvalidArgument(
+        "--peers and --join are mutually exclusive: use --peers to bootstrap a cluster, or --join "
+        "to join a running one");
   }
   const std::string self = InternalAddressOf(*config).ToString();
   // Pods share one command line, so a node that is not an initial member treats --peers as --join.
@@ -540,15 +561,15 @@ Status CheckCombinedSettings(ServeConfig* config) {
     return InvalidArgument("--rejoin needs --peers or --join");
   }
   if (config->roles == rpc::Roles{false, false, false}) {
-    return InvalidArgument("--roles must have one at least");
+    return InvalidArgument("--roles must include at least one role");
   }
   for (const ListenAddress& address :
        {config->http_listen, config->grpc_listen, config->internal_listen}) {
     if (config->insecure || IsLoopback(address.host)) continue;
-    return InvalidArgument(fmt::format(
-        "{} can be reached from other machines, by anybody, as there is no authentication yet: "
-        "say --insecure if that is what you want",
-        address.ToString()));
+    return InvalidArgument(
+        fmt::format("refusing to listen on the non-loopback address {}, because connections are "
+                    "not authenticated: pass --insecure to allow it",
+                    address.ToString()));
   }
   return CheckAdvertised(*config);
 }

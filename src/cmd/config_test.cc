@@ -65,7 +65,7 @@ TEST(ConfigTest, CorsOriginsAreAListOrAWildcard) {
   EXPECT_EQ(origins({"*"})->cors_origins, std::vector<std::string>{"*"});
   for (const auto& mixed : {origins({"*", "http://a"}), origins({"http://a", "*"})}) {
     EXPECT_EQ(MessageOf(mixed.status()),
-              "--cors-origin: '*' stands for every origin, and cannot be given beside others");
+              "--cors-origin: '*' allows all origins and cannot be combined with other origins");
   }
 }
 
@@ -73,15 +73,16 @@ TEST(ConfigTest, InvalidValueErrorNamesSettingAndSource) {
   const auto error = [](const std::string& name, const std::string& value) {
     return MessageOf(ResolveConfig({{name, {value}}}, {}, {}, "").status());
   };
-  EXPECT_EQ(error("k-max", "many"), "--k-max: 'many' is not a whole number");
-  EXPECT_EQ(error("k-max", "0"), "--k-max: 0 is out of range, it must be 1 to 1000000");
+  EXPECT_EQ(error("k-max", "many"), "--k-max: 'many' is not a non-negative integer");
+  EXPECT_EQ(error("k-max", "0"), "--k-max: 0 is out of range; must be between 1 and 1000000");
   EXPECT_EQ(error("k-max", "99999999999999999999999"),
-            "--k-max: 99999999999999999999999 is out of range, it must be 1 to 1000000");
+            "--k-max: 99999999999999999999999 is out of range; must be between 1 and 1000000");
   EXPECT_EQ(error("http-listen", "6333"), "--http-listen: '6333' is not HOST:PORT");
   EXPECT_EQ(error("http-listen", ":6333"),
-            "--http-listen: ':6333' has no host; 0.0.0.0 stands for all interfaces");
-  EXPECT_EQ(error("grpc-listen", "localhost:65536"),
-            "--grpc-listen: 'localhost:65536': port: 65536 is out of range, it must be 0 to 65535");
+            "--http-listen: ':6333' has no host; use 0.0.0.0 for all interfaces");
+  EXPECT_EQ(
+      error("grpc-listen", "localhost:65536"),
+      "--grpc-listen: 'localhost:65536': port: 65536 is out of range; must be between 0 and 65535");
   EXPECT_EQ(error("label", "zone=z\xfcrich"), "--label: a label is not UTF-8");
   EXPECT_EQ(error("label", "rack"), "--label: 'rack' is not KEY=VALUE");
   EXPECT_EQ(error("cors-origin", "app.example"),
@@ -89,13 +90,14 @@ TEST(ConfigTest, InvalidValueErrorNamesSettingAndSource) {
             "SCHEME://HOST:PORT, without a path");
   EXPECT_EQ(error("log-level", "loud"),
             "--log-level: 'loud' is not one of trace, debug, info, warn, error, off");
-  EXPECT_EQ(error("request-bytes-max", "65MiB"),
-            "--request-bytes-max: 68157440 bytes are out of range, it must be 1024 to 67108864");
+  EXPECT_EQ(
+      error("request-bytes-max", "65MiB"),
+      "--request-bytes-max: 68157440 bytes is out of range; must be between 1024 and 67108864");
   EXPECT_EQ(error("data-dir", ""), "--data-dir: must not be empty");
   EXPECT_EQ(MessageOf(ResolveConfig({}, {{"k-max", {"x"}}}, {}, "").status()),
-            "VECTRON_K_MAX: 'x' is not a whole number");
+            "VECTRON_K_MAX: 'x' is not a non-negative integer");
   EXPECT_EQ(MessageOf(ResolveConfig({}, {}, {{"k-max", {"x"}}}, "f.yaml").status()),
-            "f.yaml: k-max: 'x' is not a whole number");
+            "f.yaml: k-max: 'x' is not a non-negative integer");
 }
 
 TEST(ConfigTest, ValidatesClusterSettingsTogether) {
@@ -117,7 +119,7 @@ TEST(ConfigTest, ValidatesClusterSettingsTogether) {
 
   EXPECT_NE(error({{"peers", {"a:1,a:1"}}}).find("twice"), std::string::npos);
   EXPECT_EQ(error({{"peers", {"a:0"}}}), "--peers: 'a:0' has no port");
-  EXPECT_NE(error({{"peers", {"127.0.0.1:6335"}}, {"join", {"a:1"}}}).find("one of them"),
+  EXPECT_NE(error({{"peers", {"127.0.0.1:6335"}}, {"join", {"a:1"}}}).find("mutually exclusive"),
             std::string::npos);
   EXPECT_EQ(error({{"roles", {"worker,king"}}}),
             "--roles: 'king' is not one of placement, worker, gateway");
@@ -182,14 +184,14 @@ TEST_F(ConfigFileTest, ReadsScalarsAndLists) {
 }
 
 TEST_F(ConfigFileTest, ErrorsNameLineAndKey) {
-  EXPECT_EQ(ErrorOf("k-max: 3\ndata_dir: x\n"), "2: there is no setting 'data_dir'");
-  EXPECT_EQ(ErrorOf("k-max: 3\nk-max: 4\n"), "2: k-max is given twice");
+  EXPECT_EQ(ErrorOf("k-max: 3\ndata_dir: x\n"), "2: unknown setting 'data_dir'");
+  EXPECT_EQ(ErrorOf("k-max: 3\nk-max: 4\n"), "2: k-max is set more than once");
   EXPECT_EQ(ErrorOf("k-max: [1, 2]\n"), "1: k-max: must be a single value");
   EXPECT_EQ(ErrorOf("label: {a: b}\n"), "1: label: must be a value or a list of values");
   EXPECT_EQ(ErrorOf("- a\n"), " must be a mapping of settings");
   EXPECT_NE(ErrorOf("k-max: [1,\n"), "accepted");
   EXPECT_EQ(MessageOf(ReadConfigFile(temp_.Join("none.yaml")).status()),
-            temp_.Join("none.yaml") + ": the configuration file cannot be read");
+            temp_.Join("none.yaml") + ": cannot read the configuration file");
 }
 
 }  // namespace

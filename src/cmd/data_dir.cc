@@ -47,8 +47,8 @@ StatusOr<int> TakeLock(const std::string& dir) {
     std::string_view pid = holder.ok() && holder->has_value() ? **holder : std::string_view();
     while (!pid.empty() && pid.back() == '\n') pid.remove_suffix(1);
     return absl::AlreadyExistsError(
-        fmt::format("{} is in use by another process, pid {}; stop that one first, or choose "
-                    "another directory with --data-dir",
+        fmt::format("{} is in use by another process, pid {}; stop that process or choose another "
+                    "directory with --data-dir",
                     dir, pid.empty() ? "unknown" : pid));
   }
   // Write before truncating, so that a full disk does not have to allocate a new block. The pid is
@@ -76,12 +76,12 @@ Status CheckFormat(const std::string& dir) {
   const auto [end, error] = std::from_chars(rest.data(), rest.data() + rest.size(), version);
   if (error != std::errc() || version < 1 ||
       std::string_view(end, rest.data() + rest.size() - end) != "\n") {
-    return Corruption(fmt::format("{}: the format's number is malformed", path));
+    return Corruption(fmt::format("{}: the format version is malformed", path));
   }
   if (version > kFormatVersion) {
     return MakeError(Reason::kIncompatibleFormat,
-                     fmt::format("{}: the data have format {}, written by a newer version of "
-                                 "vectron; this one reads formats up to {}",
+                     fmt::format("{}: the data directory has format {}, written by a newer version "
+                                 "of vectron; this version supports formats up to {}",
                                  path, version, kFormatVersion));
   }
   return OkStatus();
@@ -108,13 +108,13 @@ StatusOr<bool> IsFresh(const std::string& dir) {
   // coincidence.
   if (known_dirs.size() > 1) {
     std::sort(known_dirs.begin(), known_dirs.end());
-    return Corruption(
-        fmt::format("{}/FORMAT is missing, but there is {}", dir, fmt::join(known_dirs, " and ")));
+    return Corruption(fmt::format("{}/FORMAT is missing, but the directory contains {}", dir,
+                                  fmt::join(known_dirs, " and ")));
   }
   if (!unexpected_file.empty()) {
     return InvalidArgument(
-        fmt::format("{}: holds '{}' but no FORMAT file, so it is not a data directory of vectron",
-                    dir, unexpected_file));
+        fmt::format("{} is not a vectron data directory: it contains '{}' but no FORMAT file", dir,
+                    unexpected_file));
   }
   return true;
 }
@@ -133,7 +133,7 @@ Status CheckLogExists(const DataDir& dir) {
   for (const std::string& other : {dir.placement_path(), dir.shards_path()}) {
     if (!fs::exists(other, error)) continue;
     return Corruption(
-        fmt::format("{} {}, but there is {}", dir.raft_path(),
+        fmt::format("{} {}, but {} exists", dir.raft_path(),
                     fs::exists(dir.raft_path(), error) ? "has no log file" : "is missing", other));
   }
   return OkStatus();

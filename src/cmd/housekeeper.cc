@@ -66,10 +66,10 @@ Housekeeper::Housekeeper(const Clock* clock, const MemoryLimit* memory, MetricsR
       pressure_(AddGauge(metrics, "vectron_memory_pressure",
                          "0: normal; 1: writes that add data are rejected; 2: critical")),
       resident_bytes_(AddGauge(metrics, "vectron_process_resident_memory_bytes",
-                               "Memory of the process that is in RAM")),
+                               "Resident memory of the process")),
       cpu_seconds_(prometheus::BuildCounter()
                        .Name("vectron_process_cpu_seconds_total")
-                       .Help("CPU time that the process has used, user and system")
+                       .Help("Total user and system CPU time of the process")
                        .Register(*metrics)
                        .Add({})),
       open_files_(AddGauge(metrics, "vectron_process_open_files", "Open file descriptors")),
@@ -79,7 +79,7 @@ Housekeeper::Housekeeper(const Clock* clock, const MemoryLimit* memory, MetricsR
   AddGauge(metrics, "vectron_memory_limit_bytes", "The memory limit of the process")
       .Set(static_cast<double>(memory->limit_bytes()));
   AddGauge(metrics, "vectron_memory_full_bytes",
-           "Usage from which writes that add data are rejected")
+           "Memory usage at which writes that add data are rejected")
       .Set(static_cast<double>(memory->full_bytes()));
 }
 

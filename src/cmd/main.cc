@@ -15,9 +15,9 @@ namespace vectron::cmd {
 namespace {
 
 void AddVersionCommand(CLI::App* app) {
-  CLI::App* version = app->add_subcommand("version", "Say which version this is");
+  CLI::App* version = app->add_subcommand("version", "Print version and build information");
   auto json = std::make_shared<bool>(false);
-  version->add_flag("--json", *json, "as JSON");
+  version->add_flag("--json", *json, "print the output as JSON");
   version->callback([json] { fmt::print("{}", *json ? VersionJson() : VersionText()); });
 }
 
@@ -33,7 +33,8 @@ std::string UnknownCommand(const CLI::App& app, int argc, char** argv) {
       names += (names.empty() ? "" : ", ") + command->get_name();
     }
     if (names.empty()) return {};
-    if (found == nullptr) return fmt::format("there is no command '{}', only {}", argv[i], names);
+    if (found == nullptr)
+      return fmt::format("unknown command '{}'; available commands: {}", argv[i], names);
     level = found;
   }
   return {};
@@ -45,10 +46,9 @@ int Main(int argc, char** argv) {
   app.set_version_flag("--version",
                        [] { return std::string("vectron ") + std::string(Version()); });
   app.footer(
-      "Exit codes: 0 done; 1 something failed; 2 a flag, setting or input file is wrong; 3 the "
-      "data "
-      "directory\nis in use by another process; 4 the data are corrupt or of another version.\n"
-      "'vectron COMMAND --help' says more about each.");
+      "Exit codes:\n  0  success\n  1  runtime failure\n  2  invalid flag, setting or input file\n "
+      " 3  the data directory is in use by another process\n  4  the data is corrupt or has an "
+      "incompatible format\n\nRun 'vectron COMMAND --help' for more information on a command.");
   int exit_code = kExitOk;
   AddServeCommand(&app, &exit_code);
   AddAdminCommand(&app, &exit_code);

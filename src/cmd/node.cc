@@ -262,8 +262,7 @@ void Node::MaybeResumeFromCachedMap() {
     return;
   }
   VECTRON_LOG_WARN(
-      "placement does not answer: the shards go on by the cluster's map {}, the last "
-      "that was seen here",
+      "placement is unreachable: starting shards from the cached cluster map, version {}",
       cached_map_->version);
   local_status_->OnMap(cached_map_);
   network_->placement()->SetCachedMap(cached_map_);
@@ -283,7 +282,8 @@ Status Node::RunMaintenance() {
       map != nullptr && (cached_map_ == nullptr || map->version != cached_map_->version);
   if (is_new_map && map->nodes.size() > 1) {
     const Status saved = SaveCachedMap(dir_->path(), map);
-    if (!saved.ok()) VECTRON_LOG_WARN("keeping the cluster's map: {}", saved.ToString());
+    if (!saved.ok())
+      VECTRON_LOG_WARN("failed to save the cached cluster map: {}", saved.ToString());
     if (saved.ok()) cached_map_ = map;
   }
   Status membership = worker_->Membership();
@@ -413,8 +413,8 @@ Status Node::ListenAll() {
   if (files_.connections_max < config_.limits.connections_max ||
       files_.shard_count_max < placement::PlacementOptions().replicas_per_worker_max) {
     VECTRON_LOG_WARN(
-        "this process may have {} files open (ulimit -n): enough for {} connections of each "
-        "interface and {} shards",
+        "this process may only have {} files open, which limits it to {} connections per interface "
+        "and {} shards; raise the limit with ulimit -n",
         OpenFilesMax(), files_.connections_max, files_.shard_count_max);
   }
   const Budget::Options decode_budget{.memory_bytes_max = config_.limits.request_memory_bytes_max,
@@ -429,11 +429,12 @@ Status Node::ListenAll() {
   grpc_options.connections_max = files_.connections_max;
   memory_.Cap(&grpc_options.received_bytes_max, kQueueDivisor);
   memory_.Cap(&grpc_options.responses_bytes_max, kQueueDivisor);
-  prometheus::Counter& refused = prometheus::BuildCounter()
-                                     .Name("vectron_grpc_connections_refused_total")
-                                     .Help("gRPC connections beyond --connections-max")
-                                     .Register(*metrics_)
-                                     .Add({});
+  prometheus::Counter& refused =
+      prometheus::BuildCounter()
+          .Name("vectron_grpc_connections_refused_total")
+          .Help("gRPC connections rejected because --connections-max was reached")
+          .Register(*metrics_)
+          .Add({});
   grpc_options.serving = false;
   grpc_options.on_connection_refused = [&refused] { refused.Increment(); };
   VECTRON_ASSIGN_OR_RETURN(grpc_server_,

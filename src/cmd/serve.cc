@@ -56,7 +56,7 @@ StatusOr<ServeConfig> LoadConfig(const ServeFlags& flags) {
                            ResolveConfig(flags.values, environment.values, file, path));
   VECTRON_RETURN_IF_ERROR(SetUpLogging(config.log_level));
   for (const std::string& name : environment.unknown) {
-    VECTRON_LOG_WARN("the variable {} is set, but there is no such setting; ignored", name);
+    VECTRON_LOG_WARN("ignoring environment variable {}: no such setting", name);
   }
   return config;
 }
@@ -106,15 +106,11 @@ void PrintReadyBanner(const Node& node, const DataDir* dir) {
   const std::string member =
       identity.node == NodeId()
           ? fmt::format("stateless gateway of cluster {}", identity.cluster_id)
-          : fmt::format("{} of cluster {}, for others at {}", identity.node.value(),
-                        identity.cluster_id, address.empty() ? "no address" : address);
+          : fmt::format("{} of cluster {}, internal address {}", identity.node.value(),
+                        identity.cluster_id, address.empty() ? "none" : address);
   fmt::print(
-      "vectron {} is ready, pid {}\n"
-      "  data   {}\n"
-      "  REST   http://{}\n"
-      "  gRPC   {}\n"
-      "  node   {}\n"
-      "Ctrl-C or SIGTERM stops it.\n",
+      "vectron {} is ready, pid {}\n  data   {}\n  REST   http://{}\n  gRPC   {}\n  node   "
+      "{}\nPress Ctrl-C or send SIGTERM to stop.\n",
       Version(), getpid(), dir == nullptr ? "none" : dir->path(), node.http_address(),
       node.grpc_address(), member);
   std::fflush(stdout);
@@ -184,7 +180,8 @@ Status CheckRoles(const ServeConfig& config) {
       HasIdentity(config.data_dir)) {
     return OkStatus();
   }
-  return InvalidArgument("--roles: a process without --peers or --join has all three");
+  return InvalidArgument(
+      "--roles: a node started without --peers or --join must have all three roles");
 }
 
 struct StartedNode {
@@ -236,15 +233,15 @@ Status Serve(const ServeConfig& config) {
          {config.http_listen, config.grpc_listen, config.internal_listen}) {
       if (IsLoopback(address.host)) continue;
       VECTRON_LOG_WARN(
-          "{} can be reached from other machines, by anybody: there is no "
-          "authentication",
+          "listening on the non-loopback address {} without authentication: anyone who can reach "
+          "it has full access",
           address.ToString());
     }
     const StatusOr<int> signal = WaitStopped(node, dir.get(), &signals);
     exit_status = signal.status();
-    const char* reason = "the cluster has no place for this process";
+    const char* reason = "the cluster no longer accepts this node";
     if (signal.ok()) reason = *signal == SIGINT ? "SIGINT" : "SIGTERM";
-    fmt::print("Stopping ({}); a second signal ends it at once.\n", reason);
+    fmt::print("Stopping ({}); send another signal to exit immediately.\n", reason);
     std::fflush(stdout);
   }
   signals.ExitOnNextSignal();
@@ -260,11 +257,12 @@ Status Serve(const ServeConfig& config) {
 }  // namespace
 
 void AddServeCommand(CLI::App* app, int* exit_code) {
-  CLI::App* serve = app->add_subcommand("serve", "Run the database");
+  CLI::App* serve = app->add_subcommand("serve", "Run a database node");
   auto flags = std::make_shared<ServeFlags>();
   serve
-      ->add_option("--config", flags->config_path,
-                   "YAML file of the settings below, by their names without --")
+      ->add_option(
+          "--config", flags->config_path,
+          "YAML configuration file; its keys are the flag names below without the leading dashes")
       ->type_name("FILE");
   const ServeConfig defaults;
   for (const Setting& setting : ServeSettings()) {
@@ -285,10 +283,10 @@ void AddServeCommand(CLI::App* app, int* exit_code) {
     if (std::string shown = setting.show(defaults); !shown.empty()) option->default_str(shown);
   }
   serve->footer(
-      "Every setting is also read from a variable (--data-dir: VECTRON_DATA_DIR) and from the file "
-      "of --config.\nA flag wins over a variable, a variable over the file. SIGTERM or SIGINT "
-      "stops "
-      "the server in order.");
+      "Each setting can also be given as an environment variable (--data-dir as VECTRON_DATA_DIR) "
+      "or in\nthe --config file. Flags override environment variables, which override the "
+      "file.\nBYTES values accept the suffixes KiB, MiB and GiB.\nSIGTERM or SIGINT shuts the node "
+      "down gracefully.");
   serve->callback([flags, exit_code] {
     const auto config = LoadConfig(*flags);
     const Status status = config.ok() ? Serve(*config) : config.status();

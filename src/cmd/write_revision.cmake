@@ -1,5 +1,5 @@
 # Run at every build: writes the git revision to OUTPUT, touching the file only
-# when it changed, so that nothing is rebuilt for nothing.
+# when it changed, to avoid needless rebuilds.
 execute_process(
   COMMAND git describe --always --dirty --abbrev=12 --exclude=*
   WORKING_DIRECTORY "${SOURCE_DIR}"

@@ -137,22 +137,23 @@ StatusOr<std::string_view> UnwrapChecked(std::string_view magic, uint32_t format
                                          std::string_view file, const std::string& path) {
   VECTRON_CHECK(magic.size() == kMagicBytes);
   if (file.size() < kHeaderBytes) {
-    return Corruption(fmt::format("{} has {} bytes, too few for its header", path, file.size()));
+    return Corruption(
+        fmt::format("{} is truncated: {} bytes are too few for the header", path, file.size()));
   }
   if (file.substr(0, kMagicBytes) != magic) {
-    return Corruption(fmt::format("{} does not begin as such a file does", path));
+    return Corruption(fmt::format("{} has an invalid magic number", path));
   }
   const auto stored_format = ReadAt<uint32_t>(file, kMagicBytes);
   if (stored_format != format) {
-    return MakeError(
-        Reason::kIncompatibleFormat,
-        fmt::format("{} has format {}, this program reads format {}", path, stored_format, format));
+    return MakeError(Reason::kIncompatibleFormat,
+                     fmt::format("{} has format {}, but this version reads format {}", path,
+                                 stored_format, format));
   }
   const std::string_view payload = file.substr(kHeaderBytes);
   const auto length = ReadAt<uint64_t>(file, kMagicBytes + 8);
   if (length != payload.size() || ReadAt<uint32_t>(file, kMagicBytes + 4) != 0) {
-    return Corruption(
-        fmt::format("{} holds {} bytes where its header says {}", path, payload.size(), length));
+    return Corruption(fmt::format("{} has {} bytes of data, but its header specifies {}", path,
+                                  payload.size(), length));
   }
   if (ReadAt<uint64_t>(file, kMagicBytes + 16) != Checksum(format, payload)) {
     return Corruption(fmt::format("{} does not match its checksum", path));
@@ -170,7 +171,7 @@ Status MakeDirectories(const std::string& path) {
     parents.push_back(ParentOf(parents.back()));
   }
   if (!std::filesystem::create_directories(dir, error) && error) {
-    return ErrnoStatus("cannot make directory", path, error.value());
+    return ErrnoStatus("cannot create directory", path, error.value());
   }
   // A directory entry is durable only after its parent directory is synced.
   for (const std::string& parent : parents) VECTRON_RETURN_IF_ERROR(SyncDirectory(parent));

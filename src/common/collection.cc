@@ -44,17 +44,17 @@ Status ValidateName(std::string_view what, std::string_view name) {
   }
   if (name == "." || name == "..") {
     return InvalidArgument(
-        fmt::format("{} must not be '{}', which a URL's path cannot hold", what, name));
+        fmt::format("{} must not be '{}', which is not allowed in a URL path", what, name));
   }
   if (const size_t slash = name.find_first_of("/\\"); slash != std::string_view::npos) {
     return InvalidArgument(
-        fmt::format("{} must not have '{}', which divides a URL's path", what, name[slash]));
+        fmt::format("{} must not contain '{}', which is a URL path separator", what, name[slash]));
   }
   if (const size_t offset = FindUnprintable(name); offset != name.size()) {
-    return InvalidArgument(fmt::format(
-        "{} must not have control characters, line separators or marks of text direction: there "
-        "is one at byte {}",
-        what, offset));
+    return InvalidArgument(
+        fmt::format("{} must not contain control characters, line separators or text direction "
+                    "marks; found one at byte {}",
+                    what, offset));
   }
   return OkStatus();
 }
@@ -69,7 +69,7 @@ Status ValidateSparseConfig(const VectorConfig& config) {
   if (config.name.empty()) return InvalidArgument("a sparse vector needs a name");
   if (config.dimension != 0 || config.metric != Metric::kDot || config.on_disk) {
     return InvalidArgument(fmt::format(
-        "vector '{}' is sparse: it has no dimension, its metric is dot, and it is kept in memory",
+        "sparse vector '{}' must have no dimension, use the dot metric, and not set on_disk",
         config.name));
   }
   return OkStatus();
@@ -77,17 +77,16 @@ Status ValidateSparseConfig(const VectorConfig& config) {
 
 Status ValidateVectorConfig(const VectorConfig& config) {
   if (!config.name.empty()) {
-    VECTRON_RETURN_IF_ERROR(ValidateName("a vector's name", config.name));
+    VECTRON_RETURN_IF_ERROR(ValidateName("vector name", config.name));
   }
   if (config.is_sparse()) return ValidateSparseConfig(config);
-  if (config.weighs_by_idf) {
+  if (config.idf_weighting) {
     return InvalidArgument(
-        fmt::format("vector '{}' is dense, and has no indices to weigh", config.name));
+        fmt::format("vector '{}' is dense; IDF weighting requires a sparse vector", config.name));
   }
   if (config.is_multi() && config.on_disk) {
     return InvalidArgument(fmt::format(
-        "vector '{}' has several vectors a point, which are kept in memory: on_disk is not for it",
-        config.name));
+        "vector '{}' is a multivector; on_disk is not supported for multivectors", config.name));
   }
   VECTRON_RETURN_IF_ERROR(CheckRange("dimension", config.dimension, 1, kDimensionMax));
   VECTRON_RETURN_IF_ERROR(CheckRange("hnsw m", config.hnsw.m, 2, 64));
@@ -130,7 +129,7 @@ StatusOr<Quantization> QuantizationFromName(std::string_view name) {
 }
 
 Status ValidateCollectionName(std::string_view name) {
-  return ValidateName("a collection's name", name);
+  return ValidateName("collection name", name);
 }
 
 Status CollectionNotFound(std::string_view name) {

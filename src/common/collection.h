@@ -61,7 +61,7 @@ struct VectorConfig {
   HnswConfig hnsw;
   VectorKind kind = VectorKind::kDense;
   // Sparse vectors only. Weights each query value by the inverse document frequency of its index.
-  bool weighs_by_idf = false;
+  bool idf_weighting = false;
   // Dense vectors only. Keeps the values in a memory-mapped file instead of in memory. Not
   // supported for kMulti.
   bool on_disk = false;

@@ -26,21 +26,21 @@ TEST(CollectionTest, RejectsInvalidNames) {
   const auto error_for = [](std::string_view name) {
     return std::string(ValidateCollectionName(name).message());
   };
-  EXPECT_EQ(error_for(""), "a collection's name must not be empty");
-  EXPECT_EQ(error_for(std::string(256, 'x')),
-            "a collection's name has 256 bytes, the limit is 255");
-  EXPECT_EQ(error_for("k\xe4se"), "a collection's name is not valid UTF-8");
+  EXPECT_EQ(error_for(""), "collection name must not be empty");
+  EXPECT_EQ(error_for(std::string(256, 'x')), "collection name has 256 bytes, the limit is 255");
+  EXPECT_EQ(error_for("k\xe4se"), "collection name is not valid UTF-8");
   EXPECT_EQ(error_for(".."),
-            "a collection's name must not be '..', which a URL's path cannot hold");
-  EXPECT_EQ(error_for("../x"), "a collection's name must not have '/', which divides a URL's path");
+            "collection name must not be '..', which is not allowed in a URL path");
+  EXPECT_EQ(error_for("../x"),
+            "collection name must not contain '/', which is a URL path separator");
   EXPECT_EQ(error_for("a\\b"),
-            "a collection's name must not have '\\', which divides a URL's path");
+            "collection name must not contain '\\', which is a URL path separator");
   for (const std::string& character :
        {std::string(1, '\0'), std::string("\n"), std::string("\x1f"), std::string("\x7f"),
         std::string("\xc2\x80"), std::string("\xc2\x9f"), std::string("\xe2\x80\xa8"),
         std::string("\xe2\x80\xae"), std::string("\xe2\x81\xa6"), std::string("\xe2\x81\xa9"),
         std::string("\xe2\x80\x8e"), std::string("\xe2\x80\x8f"), std::string("\xd8\x9c")}) {
-    EXPECT_TRUE(error_for("ab" + character + "c").ends_with("there is one at byte 2"));
+    EXPECT_TRUE(error_for("ab" + character + "c").ends_with("found one at byte 2"));
   }
 }
 
@@ -50,7 +50,7 @@ TEST(CollectionTest, VectorNamesFollowCollectionNameRules) {
   EXPECT_TRUE(ValidateCollectionConfig(config).ok());
   config.vectors[0].name = "a/b";
   EXPECT_EQ(ValidateCollectionConfig(config).message(),
-            "a vector's name must not have '/', which divides a URL's path");
+            "vector name must not contain '/', which is a URL path separator");
 }
 
 TEST(CollectionTest, ErrorIdentifiesOutOfRangeField) {
@@ -101,8 +101,7 @@ TEST(CollectionTest, RejectsOnDiskMultivector) {
   EXPECT_TRUE(ValidateCollectionConfig(config).ok());
   config.vectors[0].on_disk = true;
   EXPECT_EQ(ValidateCollectionConfig(config).message(),
-            "vector 'pages' has several vectors a point, which are kept in memory: on_disk is not "
-            "for it");
+            "vector 'pages' is a multivector; on_disk is not supported for multivectors");
 }
 
 TEST(CollectionTest, HashRangesCoverTheSpaceWithoutOverlap) {

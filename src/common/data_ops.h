@@ -303,10 +303,10 @@ struct SessionToken {
 
 struct ShardStats {
   uint64_t point_count = 0;
-  uint64_t linked_count = 0;   // Vectors in the graph, summed over all named vectors.
-  uint64_t pending_count = 0;  // Unindexed vectors, which are searched by an exact scan.
-  uint64_t index_bytes = 0;    // In memory.
-  uint64_t store_bytes = 0;    // On disk.
+  uint64_t indexed_vector_count = 0;    // Vectors in the graph, summed over all named vectors.
+  uint64_t unindexed_vector_count = 0;  // Unindexed vectors, which are searched by an exact scan.
+  uint64_t index_bytes = 0;             // In memory.
+  uint64_t store_bytes = 0;             // On disk.
   LogIndex applied;
   uint64_t unindexed_payload_count = 0;  // Points not yet added to the payload indexes.
 };

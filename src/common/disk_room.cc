@@ -28,16 +28,18 @@ Status DiskSpaceGuard::Check(DiskSpaceUse use) const {
   if (use == DiskSpaceUse::kGrowth) {
     return MakeError(
         Reason::kDiskFull,
-        fmt::format("{} are free on the disk of {}, less than --disk-reserve-bytes: nothing is "
-                    "added until {} are; reads, deletes and dropping a collection go on",
-                    FormatDiskBytes(free_bytes()), dir_, FormatDiskBytes(resume_floor_bytes())));
+        fmt::format(
+            "only {} free on the disk of {}, less than --disk-reserve-bytes; writes that add data "
+            "are rejected until {} are free; reads, deletes and collection drops still work",
+            FormatDiskBytes(free_bytes()), dir_, FormatDiskBytes(resume_floor_bytes())));
   }
   if (!is_exhausted_.load(std::memory_order_relaxed)) return OkStatus();
   return MakeError(
       Reason::kDiskFull,
-      fmt::format("{} are free on the disk of {}, less than a quarter of --disk-reserve-bytes: "
-                  "points cannot be deleted until {} are; reads and dropping a collection go on",
-                  FormatDiskBytes(free_bytes()), dir_, FormatDiskBytes(removal_floor_bytes())));
+      fmt::format(
+          "only {} free on the disk of {}, less than a quarter of --disk-reserve-bytes; points "
+          "cannot be deleted until {} are free; reads and collection drops still work",
+          FormatDiskBytes(free_bytes()), dir_, FormatDiskBytes(removal_floor_bytes())));
 }
 
 }  // namespace vectron

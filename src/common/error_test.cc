@@ -7,9 +7,9 @@ namespace {
 
 TEST(ErrorTest, AnnotatePreservesReasonDetailsAndCode) {
   const Status status = Annotate(
-      MakeError(Reason::kOverloaded, "tail is full", {{"retry_after_ms", "20"}}), "shard 17");
+      MakeError(Reason::kOverloaded, "queue is full", {{"retry_after_ms", "20"}}), "shard 17");
   EXPECT_EQ(status.code(), absl::StatusCode::kResourceExhausted);
-  EXPECT_EQ(status.message(), "shard 17: tail is full");
+  EXPECT_EQ(status.message(), "shard 17: queue is full");
   EXPECT_EQ(ReasonOf(status), Reason::kOverloaded);
   EXPECT_EQ(DetailsOf(status), (ErrorDetails{{"retry_after_ms", "20"}}));
   EXPECT_EQ(HttpCodeOf(status), 429);

@@ -56,7 +56,7 @@ Status ScanMembers(std::string_view text, JsonScanner* scanner_ptr, Visit visit)
     }
   }
   scanner.SkipSpace();
-  return scanner.AtEnd() ? OkStatus() : scanner.Error("more text after the object");
+  return scanner.AtEnd() ? OkStatus() : scanner.Error("unexpected text after the object");
 }
 
 // Like ScanMembers, but prefixes an error with the JSON path at which it occurred.

@@ -33,13 +33,13 @@ TEST(JsonObjectTest, RejectsInvalidJsonWithOffset) {
   EXPECT_EQ(Message(""), "expected an object at byte 0");
   EXPECT_EQ(Message("[1]"), "expected an object at byte 0");
   EXPECT_EQ(Message("{"), "expected a string at byte 1");
-  EXPECT_EQ(Message("{} x"), "more text after the object at byte 3");
+  EXPECT_EQ(Message("{} x"), "unexpected text after the object at byte 3");
   EXPECT_EQ(Message(R"({"a" 1})"), "a: expected ':' at byte 5");
   EXPECT_EQ(Message(R"({"a":1,})"), "expected a string at byte 7");
   EXPECT_EQ(Message(R"({"a":[1,]})"), "a[1]: expected a value at byte 8");
   EXPECT_EQ(Message(R"({"a":[1 2]})"), "a[0]: expected ',' or ']' at byte 8");
   EXPECT_EQ(Message(R"({"a":{"b":1 "c":2}})"), "a.b: expected ',' or '}' at byte 12");
-  EXPECT_EQ(Message(R"({"a":)"), "a: the text ends too early at byte 5");
+  EXPECT_EQ(Message(R"({"a":)"), "a: unexpected end of input at byte 5");
   EXPECT_EQ(Message(R"({"a":nul})"), "a: expected a value at byte 5");
   EXPECT_EQ(Message(R"({"a":NaN})"), "a: expected a value at byte 5");
   EXPECT_EQ(Message(R"({"a":"x)"), "a: unterminated string at byte 7");

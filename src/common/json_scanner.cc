@@ -174,7 +174,7 @@ Status JsonScanner::SkipLiteral(std::string_view word) {
 
 Status JsonScanner::SkipValue(size_t depth) {
   SkipSpace();
-  if (position_ == end_) return Error("the text ends too early");
+  if (position_ == end_) return Error("unexpected end of input");
   std::string_view ignored;
   switch (*position_) {
     case '{':

@@ -34,7 +34,7 @@ StatusOr<T> SyncCall(Call&& call, Duration timeout = std::chrono::seconds(30)) {
   MutexLock lock(shared->mutex);
   while (!shared->result.has_value()) {
     if (!shared->completed.WaitFor(shared->mutex, timeout) && !shared->result.has_value()) {
-      return MakeError(Reason::kDeadlineExceeded, "no answer in time");
+      return MakeError(Reason::kDeadlineExceeded, "timed out waiting for a response");
     }
   }
   return *std::move(shared->result);

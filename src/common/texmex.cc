@@ -49,17 +49,17 @@ StatusOr<Shape> CheckRecords(const MappedFile& file, const std::string& path,
   const int32_t width = HeaderAt(file, 0);
   if (width < 1 || width > kWidthMax) {
     return InvalidArgument(
-        fmt::format("{}: record 0 says it has {} components; not a TEXMEX file?", path, width));
+        fmt::format("{}: record 0 has invalid dimension {}; is this a TEXMEX file?", path, width));
   }
   const size_t record_bytes = kDimensionBytes + static_cast<size_t>(width) * component_bytes;
   for (size_t offset = 0, row = 0; offset < file.size(); offset += record_bytes, ++row) {
     if (file.size() - offset < record_bytes) {
-      return InvalidArgument(fmt::format("{}: record {} is torn: {} of {} bytes", path, row,
+      return InvalidArgument(fmt::format("{}: record {} is truncated: {} of {} bytes", path, row,
                                          file.size() - offset, record_bytes));
     }
     if (const int32_t header = HeaderAt(file, offset); header != width) {
-      return InvalidArgument(fmt::format("{}: record {} has {} components, those before it {}",
-                                         path, row, header, width));
+      return InvalidArgument(
+          fmt::format("{}: record {} has {} components, expected {}", path, row, header, width));
     }
   }
   return Shape{file.size() / record_bytes, static_cast<uint32_t>(width)};
@@ -100,7 +100,7 @@ StatusOr<VectorFile> VectorFile::Open(const std::string& path) {
   VectorFile result;
   result.bytes_ = extension == ".bvecs";
   if (!result.bytes_ && extension != ".fvecs") {
-    return InvalidArgument(fmt::format("{}: vectors are read from .fvecs and .bvecs files", path));
+    return InvalidArgument(fmt::format("{}: expected a .fvecs or .bvecs file", path));
   }
   VECTRON_ASSIGN_OR_RETURN(result.file_, MappedFile::Open(path));
   VECTRON_ASSIGN_OR_RETURN(

@@ -74,12 +74,13 @@ TEST_F(TexmexTest, RejectsMalformedFiles) {
     return text.substr(0, path.size()) == path ? text.substr(path.size() + 2) : text;
   };
   EXPECT_EQ(message("empty.fvecs", ""), "no record in 0 bytes");
-  EXPECT_EQ(message("torn.fvecs", good + good.substr(0, 7)), "record 1 is torn: 7 of 12 bytes");
+  EXPECT_EQ(message("torn.fvecs", good + good.substr(0, 7)),
+            "record 1 is truncated: 7 of 12 bytes");
   EXPECT_EQ(message("mixed.fvecs", good + Record<float>({1, 2}, 1)),
-            "record 1 has 1 components, those before it 2");
+            "record 1 has 1 components, expected 2");
   EXPECT_EQ(message("header.fvecs", Record<float>({1, 2}, -1)),
-            "record 0 says it has -1 components; not a TEXMEX file?");
-  EXPECT_EQ(message("text.csv", good), "vectors are read from .fvecs and .bvecs files");
+            "record 0 has invalid dimension -1; is this a TEXMEX file?");
+  EXPECT_EQ(message("text.csv", good), "expected a .fvecs or .bvecs file");
   EXPECT_EQ(VectorFile::Open(temp_.Join("none.fvecs")).status().code(),
             absl::StatusCode::kNotFound);
   EXPECT_EQ(VectorFile::Open(temp_.Join(".fvecs")).status().code(), absl::StatusCode::kNotFound);

@@ -62,8 +62,7 @@ Status InvalidNormError(std::span<const float> values) {
     if (std::isinf(values[i])) return InvalidArgument(fmt::format("component {} is infinite", i));
   }
   return InvalidArgument(
-      fmt::format("its length is too large: the squares of its components must add up to less "
-                  "than {:.2g}",
+      fmt::format("norm is too large: the sum of squared components must be less than {:.2g}",
                   kSquaredNormMax));
 }
 
@@ -71,13 +70,13 @@ Status InvalidNormError(std::span<const float> values) {
 Status ValidateSparse(std::span<const float> values, std::span<const uint32_t> indices) {
   if (values.size() != indices.size()) {
     return InvalidArgument(
-        fmt::format("it has {} indices and {} values", indices.size(), values.size()));
+        fmt::format("got {} indices but {} values", indices.size(), values.size()));
   }
   for (size_t i = 1; i < indices.size(); ++i) {
     if (indices[i - 1] < indices[i]) continue;
     return InvalidArgument(indices[i - 1] == indices[i]
                                ? fmt::format("index {} is given twice", indices[i])
-                               : std::string("its indices are not in ascending order"));
+                               : std::string("indices are not in ascending order"));
   }
   return SquaredNorm(values) < kSquaredNormMax ? OkStatus() : InvalidNormError(values);
 }
@@ -92,14 +91,14 @@ Status ValidateDense(const VectorConfig& config, std::span<const float> values) 
   if (!(squared_norm < kSquaredNormMax)) return InvalidNormError(values);
   if (config.metric == Metric::kCosine && squared_norm < std::numeric_limits<float>::min() &&
       IsZero(values)) {
-    return InvalidArgument("it is zero: the cosine metric needs a direction");
+    return InvalidArgument("a zero vector is not allowed with the cosine metric");
   }
   return OkStatus();
 }
 
 // Validates each vector of a multivector as a dense vector.
 Status ValidateMulti(const VectorConfig& config, std::span<const float> values) {
-  if (values.empty()) return InvalidArgument("it has no vectors");
+  if (values.empty()) return InvalidArgument("multivector is empty");
   for (size_t i = 0; i < values.size(); i += config.dimension) {
     const auto one = values.subspan(i, std::min<size_t>(config.dimension, values.size() - i));
     VECTRON_RETURN_IF_ERROR(ValidateDense(config, one));
@@ -111,7 +110,7 @@ Status ValidateMulti(const VectorConfig& config, std::span<const float> values) 
 Status ValidateValues(const VectorConfig& config, std::span<const float> values,
                       std::span<const uint32_t> indices) {
   if (config.is_sparse()) return ValidateSparse(values, indices);
-  if (!indices.empty()) return InvalidArgument("it is sparse, and should be dense");
+  if (!indices.empty()) return InvalidArgument("expected a dense vector, got a sparse vector");
   return config.is_multi() ? ValidateMulti(config, values) : ValidateDense(config, values);
 }
 
@@ -139,7 +138,7 @@ Status ValidateId(const PointId& id) {
 }
 
 Status ValidateVectorCount(const VectorConfig& config, const NamedVector& vector) {
-  if (!config.is_multi()) return InvalidArgument("it is several vectors, and should be one");
+  if (!config.is_multi()) return InvalidArgument("expected a single vector, got a multivector");
   if (vector.values.size() == uint64_t{vector.vector_count} * config.dimension) return OkStatus();
   return InvalidArgument(fmt::format("dimension {}, expected {}",
                                      vector.values.size() / vector.vector_count, config.dimension));
@@ -224,7 +223,7 @@ Status ValidateChange(const std::vector<PointId>& ids, std::string_view payload,
   return MakeError(
       Reason::kLimitExceeded,
       fmt::format("a payload of {} bytes for {} points would write {} bytes, the limit is {}; "
-                  "change fewer points at once",
+                  "change fewer points per request",
                   payload.size(), ids.size(), written_bytes, limits.request_bytes_max));
 }
 
@@ -259,9 +258,9 @@ Status Validate(const CollectionConfig& config, const UpdateVectors& op, const L
   for (size_t i = 0; i < op.points.size(); ++i) {
     const Point& point = op.points[i];
     Status status = ValidatePoint(config, point, limits);
-    if (status.ok() && point.vectors.empty()) status = InvalidArgument("it has no vectors");
+    if (status.ok() && point.vectors.empty()) status = InvalidArgument("no vectors to update");
     if (status.ok() && !point.payload.empty()) {
-      status = InvalidArgument("it has a payload, and only vectors are updated");
+      status = InvalidArgument("a vector update must not include a payload");
     }
     if (!status.ok()) return Annotate(status, PointLabel(i, point.id));
   }
@@ -282,9 +281,10 @@ Status Validate(const CollectionConfig&, const ChangeIdSet& op, const Limits&) {
   const bool has_ids = op.kind != ChangeIdSet::Kind::kTake && op.kind != ChangeIdSet::Kind::kDelete;
   if (op.kind == ChangeIdSet::Kind::kTake) {
     VECTRON_RETURN_IF_ERROR(ValidateIdSetName(op.source));
-    if (op.source == op.name) return InvalidArgument("a set of ids cannot take its own place");
+    if (op.source == op.name) return InvalidArgument("an id set cannot be renamed to itself");
   }
-  if (!has_ids && !op.ids.empty()) return InvalidArgument("ids are given, and none are needed");
+  if (!has_ids && !op.ids.empty())
+    return InvalidArgument("this id set operation does not accept ids");
   return op.ids.empty() ? OkStatus() : ValidateIdsUpTo(kIdSetChangeIdsMax, op.ids);
 }
 
@@ -339,7 +339,7 @@ Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query,
   }
   VECTRON_RETURN_IF_ERROR(ParseFilter(query.filter).status());
   if (!query.after.has_value()) return OkStatus();
-  if (query.offset > 0) return InvalidArgument("either offset or after, not both");
+  if (query.offset > 0) return InvalidArgument("offset and after cannot be combined");
   if (!std::isfinite(query.after->score)) return InvalidArgument("after: the score is not finite");
   status = ValidateId(query.after->id);
   return status.ok() ? status : Annotate(status, "after");
@@ -357,23 +357,23 @@ Status ValidateScroll(const ScrollQuery& query) {
   VECTRON_RETURN_IF_ERROR(ParseFilter(query.filter).status());
   const bool is_ordered = query.order_by.has_value() || query.sample_seed.has_value();
   if (!query.id_set.empty() && (is_ordered || !query.filter.empty())) {
-    return InvalidArgument("the ids of a set are in their own order, without a filter");
+    return InvalidArgument("scrolling an id set does not support ordering or filters");
   }
   if (query.order_by.has_value() && query.sample_seed.has_value()) {
-    return InvalidArgument("either the order of a field or a random one, not both");
+    return InvalidArgument("order_by and random sampling cannot be combined");
   }
   if (query.order_by.has_value() && query.order_by->start_from.has_value()) {
     const auto* const start = std::get_if<double>(&*query.order_by->start_from);
     if (start != nullptr && !std::isfinite(*start)) {
-      return InvalidArgument("the value that the order starts from is not a finite number");
+      return InvalidArgument("order_by.start_from is not a finite number");
     }
   }
   if (!query.from.has_value()) return OkStatus();
   if (is_ordered) {
-    return InvalidArgument("a page begins at an id only in the order of ids");
+    return InvalidArgument("a start id cannot be combined with order_by or random sampling");
   }
   Status status = ValidateId(*query.from);
-  return status.ok() ? status : Annotate(status, "the start of the page");
+  return status.ok() ? status : Annotate(status, "start id");
 }
 
 Status ValidateAggregation(const CollectionConfig& config, const AggregationQuery& query) {
@@ -388,7 +388,8 @@ Status ValidateAggregation(const CollectionConfig& config, const AggregationQuer
 }
 
 Status ValidateIdSetName(std::string_view name) {
-  return Annotate(ValidateCollectionName(name), "a set of ids is named as a collection is");
+  return Annotate(ValidateCollectionName(name),
+                  "id set names follow the rules for collection names");
 }
 
 Status ValidateIds(const std::vector<PointId>& ids, const Limits& limits) {

@@ -72,13 +72,14 @@ TEST(ValidationTest, RejectsNaNAndInfinityAtEveryPosition) {
 
 TEST(ValidationTest, RejectsVectorsWhoseDistancesWouldOverflow) {
   EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(OneVector(Metric::kL2), {3e38f, 0, 0, 0})),
-              HasSubstr("its length is too large"));
+              HasSubstr("norm is too large"));
   EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kL2), {9e18f, 0, 0, 0}).ok());
 }
 
 TEST(ValidationTest, RejectsZeroVectorOnlyForCosine) {
   EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(OneVector(Metric::kCosine), {0, 0, 0, 0})),
-              AllOf(StartsWith("point 42 (id 1000): vector: it is zero"), HasSubstr("cosine")));
+              AllOf(StartsWith("point 42 (id 1000): vector: a zero vector is not allowed"),
+                    HasSubstr("cosine")));
   // The squares of these values underflow to zero in float32.
   for (const float tiny : {1e-30f, -std::numeric_limits<float>::denorm_min()}) {
     EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kCosine), {tiny, 0, 0, 0}).ok()) << tiny;
@@ -160,12 +161,12 @@ TEST(ValidationTest, ChecksSparseVectorsAndMultivectors) {
   EXPECT_EQ(store({"words", {1, 2}, {3, 9}}), "");
   EXPECT_EQ(store({"words", {}}), "");
   EXPECT_EQ(store({"words", {1, 2}, {3}}),
-            "point 0 (id 5): vector 'words': it has 1 indices and 2 values");
+            "point 0 (id 5): vector 'words': got 1 indices but 2 values");
   EXPECT_EQ(store({"words", {1, 2}, {3, 3}}),
             "point 0 (id 5): vector 'words': index 3 is given twice");
   EXPECT_EQ(store({"parts", {1, 2, 3, 4}, {}, 2}), "");
   EXPECT_EQ(store({"parts", {1, 2}}), "");
-  EXPECT_EQ(store({"parts", {}}), "point 0 (id 5): vector 'parts': it has no vectors");
+  EXPECT_EQ(store({"parts", {}}), "point 0 (id 5): vector 'parts': multivector is empty");
   EXPECT_EQ(store({"parts", {1, 2, 3}}), "point 0 (id 5): vector 'parts': dimension 1, expected 2");
   EXPECT_EQ(store({"parts", {1, 2, 3, 4}, {}, 1}),
             "point 0 (id 5): vector 'parts': dimension 4, expected 2");
@@ -239,7 +240,7 @@ TEST(ValidationTest, ChecksSearches) {
   EXPECT_THAT(search({.vector = {1, 0}, .after = SearchQuery::Hit{.id = PointId("")}}),
               HasSubstr("after: "));
   EXPECT_EQ(search({.vector = {1, 0}, .after = SearchQuery::Hit{}, .offset = 1}),
-            "either offset or after, not both");
+            "offset and after cannot be combined");
   EXPECT_EQ(search({.vector = {1, 0}, .k = 16'384, .ef = 65'536, .score_threshold = 0.5f}), "");
 }
 

@@ -61,13 +61,13 @@ void Applier::Run(const std::shared_ptr<Replica>& replica) {
     return Resume(replica);
   }
   if (ReasonOf(status) == Reason::kDiskFull) {
-    VECTRON_LOG_WARN("group {}: applying waits for room: {}", replica->group().value(),
+    VECTRON_LOG_WARN("group {}: apply is waiting for free disk space: {}", replica->group().value(),
                      std::string(status.message()));
     replica->PutBack(std::move(tasks));
     return;
   }
   if (!status.ok()) {
-    VECTRON_LOG_ERROR("group {}: applying: {}", replica->group().value(),
+    VECTRON_LOG_ERROR("group {}: apply failed: {}", replica->group().value(),
                       std::string(status.message()));
     replica->Fail(status);
     report_({replica, replica->applied(), {}, is_restore, status});
@@ -125,7 +125,7 @@ Status Applier::ApplyBlocks(const std::shared_ptr<Replica>& replica,
   if (entries.empty()) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(std::vector<ApplyResult> results, replica->machine().Apply(entries));
   if (results.size() != entries.size()) {
-    return Internal("the state machine did not give one result an entry");
+    return Internal("the state machine did not return one result per entry");
   }
   const LogIndex first = entries.front().index;
   const LogIndex last = entries.back().index;

@@ -56,7 +56,7 @@ void HostImpl::CheckDisk() {
   if (!changed) return;
   const Status growth = disk_space_.Check(DiskSpaceUse::kGrowth);
   if (growth.ok()) {
-    VECTRON_LOG_INFO("{}: there is room again, writes are taken", options_.dir);
+    VECTRON_LOG_INFO("{}: disk space is available again, accepting writes", options_.dir);
   } else {
     VECTRON_LOG_ERROR("raft log: {}", std::string(growth.message()));
   }
@@ -124,14 +124,14 @@ void HostImpl::RegisterMetrics(MetricsRegistry* metrics) {
   const auto gauge = [&](const char* name, const char* help) {
     return &prometheus::BuildGauge().Name(name).Help(help).Register(*metrics).Add({});
   };
-  proposals_ = counter("vectron_raft_proposals_total", "Proposals that were taken");
+  proposals_ = counter("vectron_raft_proposals_total", "Proposals accepted");
   rejected_ = counter("vectron_raft_proposals_refused_total",
-                      "Proposals refused for want of memory or disk");
-  inflight_bytes_ = gauge("vectron_raft_inflight_bytes", "Bytes of proposals not yet answered");
-  groups_gauge_ = gauge("vectron_raft_groups", "Groups that run in this process");
-  leaders_gauge_ = gauge("vectron_raft_leaders", "Groups that this process leads");
+                      "Proposals rejected for lack of memory or disk space");
+  inflight_bytes_ = gauge("vectron_raft_inflight_bytes", "Bytes of in-flight proposals");
+  groups_gauge_ = gauge("vectron_raft_groups", "Raft groups running on this node");
+  leaders_gauge_ = gauge("vectron_raft_leaders", "Raft groups led by this node");
   lag_gauge_ = gauge("vectron_raft_apply_lag_entries",
-                     "Entries committed and not applied, of the group with most");
+                     "Largest number of committed but unapplied entries in any group");
   log_bytes_gauge_ = gauge("vectron_log_bytes", "Size of the raft log on disk");
 }
 

@@ -50,11 +50,11 @@ StatusOr<Membership> MembershipOf(const std::vector<Member>& members) {
   for (const Member& member : members) {
     if (member.replica == ReplicaId()) return InvalidArgument("replica 0 cannot be a member");
     if (!membership.nodes.emplace(member.replica, member.node).second) {
-      return InvalidArgument("a replica is named twice as a member");
+      return InvalidArgument("a replica appears twice in the membership");
     }
     (member.learner ? membership.learners : membership.voters).push_back(member.replica);
   }
-  if (membership.voters.empty()) return InvalidArgument("a group needs a member that votes");
+  if (membership.voters.empty()) return InvalidArgument("a group needs at least one voter");
   std::sort(membership.voters.begin(), membership.voters.end());
   std::sort(membership.learners.begin(), membership.learners.end());
   return membership;

@@ -69,9 +69,9 @@ struct RawNode::Core {
       case core::Outcome::Ok:
         return OkStatus();
       case core::Outcome::Dropped:
-        return MakeError(Reason::kUnavailable, "raft cannot take it now");
+        return MakeError(Reason::kUnavailable, "raft cannot accept the request now");
       case core::Outcome::Rejected:
-        return InvalidArgument("raft refused it");
+        return InvalidArgument("raft rejected the request");
       default:
         return Internal(fmt::format("the raft core failed: {}", std::string(node->error())));
     }

@@ -35,7 +35,7 @@ void Replica::WaitApplied(LogIndex index, WaiterPtr<LogIndex> waiter) {
   {
     MutexLock lock(mutex_);
     if (closed_) {
-      failure = MakeError(Reason::kShuttingDown, "the group stops");
+      failure = MakeError(Reason::kShuttingDown, "the group is stopping");
     } else if (!status_.health.ok()) {
       failure = status_.health;
     } else if (applied() < index) {

@@ -90,11 +90,11 @@ std::optional<ApplyResult> SessionTable::Find(const WriteSession& write) const {
   const auto unknown = [&](std::string_view detail) {
     return ApplyResult(MakeError(
         Reason::kOutcomeForgotten,
-        fmt::format("whether write {} of session {:016x} was applied earlier cannot be known: {}",
+        fmt::format("cannot determine whether write {} of session {:016x} was already applied: {}",
                     write.sequence, write.session, detail)));
   };
   if (write.sequence < write.acked_below) {
-    return unknown("the session said that it had seen its outcome");
+    return unknown("the client has already acknowledged its result");
   }
   const auto it = sessions_.find(write.session);
   if (it == sessions_.end()) return std::nullopt;

@@ -28,7 +28,7 @@ StepWorker::StepWorker(const GroupServices& services, LogWriter* log_writer,
   if (metrics != nullptr) {
     rounds_ = &prometheus::BuildCounter()
                    .Name("vectron_raft_rounds_total")
-                   .Help("Passes of the step workers over the groups with work")
+                   .Help("Rounds run by the Raft step workers")
                    .Register(*metrics)
                    .Add({});
   }
@@ -166,7 +166,7 @@ void StepWorker::Deliver(Inbox inbox, Round* round) {
   for (Removal& removal : inbox.removed) {
     if (Group* const group = Find(removal.replica)) {
       const GroupId id = removal.replica->group();
-      group->Close(MakeError(Reason::kShuttingDown, "the group stops"), round);
+      group->Close(MakeError(Reason::kShuttingDown, "the group is stopping"), round);
       groups_.erase(id);
       awake_.erase(id);
       touched_.erase(id);

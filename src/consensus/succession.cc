@@ -59,8 +59,7 @@ Status UnsafeRecover(const GroupOptions& options, NodeId node, LogIndex applied,
                            ReplayMembership(options, applied, log, *state, local->membership));
   if (!members->membership().HasReplica(options.successor_of)) {
     return InvalidArgument(
-        fmt::format("replica {} of group {} is no member: it has nothing that "
-                    "another one could go on with",
+        fmt::format("cannot recover from replica {} of group {}: it is not a member",
                     options.successor_of.value(), options.group.value()));
   }
   const LogIndex old_last_index = state->last_index;
@@ -76,9 +75,8 @@ Status UnsafeRecover(const GroupOptions& options, NodeId node, LogIndex applied,
   const Membership& sole = members->membership();
   VECTRON_CHECK(sole.voters == std::vector{options.self} && sole.nodes.size() == 1);
   VECTRON_LOG_WARN(
-      "group {}: replica {} goes on alone as replica {} from entry {} on, of which {} are not "
-      "known "
-      "to have been committed",
+      "group {}: unsafe recovery: replica {} continues as sole replica {} after entry {}; {} "
+      "entries were not known to be committed",
       options.group.value(), options.successor_of.value(), options.self.value(),
       old_last_index.value(),
       old_last_index.value() - std::min(old_last_index, state->hard_state.commit).value());

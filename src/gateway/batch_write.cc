@@ -35,7 +35,7 @@ struct Batch {
     } else if (!report.done.empty()) {
       report.status = PartialWriteError(
           report.status,
-          fmt::format("operations[{}] (those before it are done)", report.done.size()),
+          fmt::format("operations[{}] (earlier operations were applied)", report.done.size()),
           changed_count);
     }
   }

@@ -55,7 +55,7 @@ class StaleGatewayTest : public GatewayFixture {
   }
   void SetStrictMode(const std::string& json) {
     FenceBlue();
-    cluster_.EditMap([&](auto& map) { map.collections.at("blue").notes.strict_mode = json; });
+    cluster_.EditMap([&](auto& map) { map.collections.at("blue").attributes.strict_mode = json; });
   }
   size_t PointsIn(const std::string& name) {
     const rpc::CollectionInfo info = cluster_.Info(name);

@@ -15,35 +15,35 @@ namespace {
 
 Status CheckNode(NodeId node, std::string_view what = "node") {
   if (node != NodeId()) return OkStatus();
-  return InvalidArgument(fmt::format("the {} is missing: nodes have numbers from 1", what));
+  return InvalidArgument(fmt::format("the {} is missing: node ids start at 1", what));
 }
 
 Status CheckShard(ShardId shard) {
   if (shard >= kFirstShardId) return OkStatus();
-  return InvalidArgument(fmt::format("there is no shard {}: shards have numbers from {}",
-                                     shard.value(), kFirstShardId.value()));
+  return InvalidArgument(fmt::format("there is no shard {}: shard ids start at {}", shard.value(),
+                                     kFirstShardId.value()));
 }
 
 Status Normalize(rpc::SetReplicationFactor* change) {
   VECTRON_RETURN_IF_ERROR(ValidateCollectionName(change->collection));
   const uint32_t factor = change->replication_factor;
   if (factor >= 1 && factor <= kReplicationFactorMax) return OkStatus();
-  return InvalidArgument(fmt::format("the replication factor is {}, and must be 1 to {}", factor,
+  return InvalidArgument(fmt::format("the replication factor is {}, it must be 1 to {}", factor,
                                      kReplicationFactorMax));
 }
 
 Status Normalize(rpc::MoveReplica* change) {
   VECTRON_RETURN_IF_ERROR(CheckShard(change->shard));
-  VECTRON_RETURN_IF_ERROR(CheckNode(change->from, "node to move from"));
-  VECTRON_RETURN_IF_ERROR(CheckNode(change->to, "node to move to"));
+  VECTRON_RETURN_IF_ERROR(CheckNode(change->from, "source node"));
+  VECTRON_RETURN_IF_ERROR(CheckNode(change->to, "target node"));
   if (change->from != change->to) return OkStatus();
   return InvalidArgument(
-      fmt::format("node {} is both where to move from and where to", change->to.value()));
+      fmt::format("node {} is both the source and the target of the move", change->to.value()));
 }
 
 Status Normalize(rpc::TransferLeadership* change) {
   VECTRON_RETURN_IF_ERROR(CheckShard(change->shard));
-  return CheckNode(change->to, "node that shall lead");
+  return CheckNode(change->to, "target node");
 }
 
 Status Normalize(rpc::RecoverShard* change) { return CheckShard(change->shard); }
@@ -57,14 +57,14 @@ Status Normalize(rpc::SetPayloadIndex* change) {
 }
 
 Status Normalize(rpc::ChangeSettings* change) {
-  VECTRON_RETURN_IF_ERROR(ParseStrictMode(change->to.notes.strict_mode).status());
+  VECTRON_RETURN_IF_ERROR(ParseStrictMode(change->to.attributes.strict_mode).status());
   return ValidateCollectionConfig(change->to.config);
 }
 
 Status Normalize(rpc::ChangeAliases* change) {
   if (change->changes.size() > rpc::kAliasesMax) {
     return MakeError(Reason::kLimitExceeded,
-                     fmt::format("{} aliases are changed at once, the limit is {}",
+                     fmt::format("the request has {} alias changes, the limit is {}",
                                  change->changes.size(), rpc::kAliasesMax));
   }
   for (const rpc::AliasChange& one : change->changes) {

@@ -132,7 +132,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   Status MetadataChanged() const {
     return MakeError(
         Reason::kUnavailable,
-        fmt::format("collection '{}' was changed or replaced during the request; send it again",
+        fmt::format("collection '{}' was changed or replaced during the request; retry the request",
                     op_.collection));
   }
 
@@ -209,16 +209,16 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
 
   void Send(PartType* part) {
     if (op_.options.cancelled != nullptr && *op_.options.cancelled) {
-      return OnResponse(part, MakeError(Reason::kCancelled, "the caller has gone"));
+      return OnResponse(part, MakeError(Reason::kCancelled, "the client cancelled the request"));
     }
     if (!ChooseReplica(part)) {
-      return OnResponse(part, MakeError(Reason::kUnavailable, "it has no replica"));
+      return OnResponse(part, MakeError(Reason::kUnavailable, "the shard has no replicas"));
     }
     ++part->attempts;
     rpc::WorkerApi* worker = core_.options().find_worker(part->target);
     if (worker == nullptr) {
       return OnResponse(part, MakeError(Reason::kUnavailable,
-                                        fmt::format("node {} is not known", part->target.value())));
+                                        fmt::format("unknown node {}", part->target.value())));
     }
     op_.Send(*worker, *part, part_deadline_,
              [held = std::shared_ptr<PartType>(this->shared_from_this(), part)](

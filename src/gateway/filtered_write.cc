@@ -125,8 +125,9 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     if (report_.changed_count == 0) return done_(cause);
     report_.status = PartialWriteError(
         cause,
-        fmt::format("the write by filter is partly done ({} point changes); repeat it to finish",
-                    report_.changed_count),
+        fmt::format(
+            "the write by filter is only partially done ({} points changed); retry it to finish",
+            report_.changed_count),
         report_.changed_count);
     done_(std::move(report_));
   }

@@ -151,7 +151,7 @@ void GatewayImpl::CreateCollection(rpc::CollectionSettings settings, Deadline de
                                    Callback<rpc::CollectionInfo> done) {
   auto reply = Metered(Operation::kCreateCollection, std::move(done));
   Status status = ValidateCollectionConfig(settings.config);
-  if (status.ok()) status = ParseStrictMode(settings.notes.strict_mode).status();
+  if (status.ok()) status = ParseStrictMode(settings.attributes.strict_mode).status();
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
   core_.placement().CreateCollection(
@@ -385,7 +385,7 @@ void GatewayImpl::ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> 
   deadline = ReadDeadline(deadline);
   if (local_status) {
     rpc::ClusterStatus local = local_status();
-    if (!local.placement_trouble.empty()) return reply(std::move(local));
+    if (!local.placement_error.empty()) return reply(std::move(local));
     // Leave time to return the local view before the caller's deadline.
     const TimePoint now = core_.clock().Now();
     deadline = std::min(deadline - (deadline - now) / 4, now + kPlacementStatusTimeout);
@@ -394,11 +394,10 @@ void GatewayImpl::ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> 
                                             StatusOr<rpc::ClusterStatus> status) mutable {
     if (status.ok() || !local_status) return reply(std::move(status));
     rpc::ClusterStatus local = local_status();
-    if (local.placement_trouble.empty()) {
-      local.placement_trouble = fmt::format(
-          "placement, which has the cluster's metadata, does not "
-          "answer: {}",
-          std::string(status.status().message()));
+    if (local.placement_error.empty()) {
+      local.placement_error =
+          fmt::format("placement, which stores the cluster metadata, is not responding: {}",
+                      std::string(status.status().message()));
     }
     reply(std::move(local));
   });

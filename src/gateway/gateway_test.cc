@@ -57,7 +57,7 @@ TEST_F(GatewayTest, RejectsSmallRequestWithExcessiveWriteVolume) {
   EXPECT_EQ(ReasonOf(report.status()), Reason::kLimitExceeded);
   EXPECT_EQ(report.status().message(),
             "a payload of 1000008 bytes for 100 points would write 100000800 bytes, the limit is "
-            "67108864; change fewer points at once");
+            "67108864; change fewer points per request");
   EXPECT_THAT(cluster_.Writes(), IsEmpty());
 }
 
@@ -141,7 +141,7 @@ TEST_F(GatewayTest, ForwardsClientWriteSession) {
 
 TEST_F(GatewayTest, ReportsOutcomeOfEachPoint) {
   const rpc::CollectionInfo info = Create(Config(3));
-  cluster_.Inject(info.shards[1].id, {MakeError(Reason::kDiskFull, "no room")});
+  cluster_.Inject(info.shards[1].id, {MakeError(Reason::kDiskFull, "disk full")});
   cluster_.Inject(info.shards[2].id, {MakeError(Reason::kOutcomeUnknown, "lost")}, 1000);
   const auto report = Write(Line(0, 90), Within(milliseconds(150)));
   ASSERT_TRUE(report.ok()) << report.status();
@@ -156,7 +156,7 @@ TEST_F(GatewayTest, ReportsOutcomeOfEachPoint) {
   EXPECT_TRUE(all_in(report->done, info.shards[0]));
   EXPECT_TRUE(all_in(report->not_done, info.shards[1]));
   EXPECT_TRUE(all_in(report->unknown, info.shards[2]));
-  EXPECT_THAT(MessageOf(report->status), HasSubstr("of 90 points are done"));
+  EXPECT_THAT(MessageOf(report->status), HasSubstr("of 90 points applied"));
 }
 
 TEST_F(GatewayTest, UnknownOutcomeSurvivesLaterError) {
@@ -184,7 +184,7 @@ TEST_F(GatewayTest, ForgottenOutcomeIsNotRetried) {
 TEST_F(GatewayTest, UnknownOutcomeSurvivesCollectionDrop) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true}, 100'000);
-  StatusOr<WriteReport> report = Internal("not answered");
+  StatusOr<WriteReport> report = Internal("no response");
   Thread writer("writer", ThreadPriority::kNormal, [&] { report = Write(Line(0, 3)); });
   while (cluster_.Writes().empty()) std::this_thread::yield();
   ASSERT_TRUE(*Await<bool>(
@@ -240,8 +240,8 @@ TEST_F(GatewayTest, ClusterStatusFallsBackToLocalView) {
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
   options.local_status = [&] {
     rpc::ClusterStatus local;
-    local.cluster_id = "as known here";
-    local.placement_trouble = error;
+    local.cluster_id = "local view";
+    local.placement_error = error;
     return local;
   };
   const auto gateway = MakeGateway(std::move(options));
@@ -249,10 +249,10 @@ TEST_F(GatewayTest, ClusterStatusFallsBackToLocalView) {
     return Await<rpc::ClusterStatus>(
         [&](auto done) { gateway->ClusterStatus(kNoDeadline, std::move(done)); });
   };
-  EXPECT_NE(status()->cluster_id, "as known here");
+  EXPECT_NE(status()->cluster_id, "local view");
   error = "no majority";
-  EXPECT_EQ(status()->cluster_id, "as known here");
-  EXPECT_EQ(status()->placement_trouble, error);
+  EXPECT_EQ(status()->cluster_id, "local view");
+  EXPECT_EQ(status()->placement_error, error);
 }
 
 TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
@@ -264,7 +264,7 @@ TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
   };
   EXPECT_EQ(get()->stats.point_count, 30u);
   const ShardId corrupt_shard = info.shards[1].id;
-  cluster_.Inject(corrupt_shard, {MakeError(Reason::kCorruption, "a file is damaged")});
+  cluster_.Inject(corrupt_shard, {MakeError(Reason::kCorruption, "a file is corrupt")});
   const auto report = get();
   ASSERT_TRUE(report.ok()) << report.status();
   ASSERT_THAT(report->failed_shards, SizeIs(1));
@@ -272,7 +272,7 @@ TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
   EXPECT_EQ(ReasonOf(report->failed_shards[0].second), Reason::kCorruption);
   EXPECT_LT(report->stats.point_count, 30u);
   // Count fails instead of returning a total over the remaining shards.
-  cluster_.Inject(corrupt_shard, {MakeError(Reason::kCorruption, "a file is damaged")});
+  cluster_.Inject(corrupt_shard, {MakeError(Reason::kCorruption, "a file is corrupt")});
   const auto count = [&](auto done) { gateway_->Count(kName, "", {}, std::move(done)); };
   EXPECT_EQ(ReasonOf(Await<uint64_t>(count).status()), Reason::kCorruption);
   // A transient error fails the request instead of being listed as a failed shard.
@@ -443,7 +443,7 @@ TEST_F(GatewayTest, RejectsInvalidAdminCommandsLocally) {
               HasSubstr("node 2 is both"));
   EXPECT_THAT(change(rpc::RecoverShard{ShardId(3), true}), HasSubstr("there is no shard 3"));
   EXPECT_THAT(change(rpc::TransferLeadership{kFirstShardId, NodeId()}),
-              HasSubstr("the node that shall lead is missing"));
+              HasSubstr("the target node is missing"));
   EXPECT_THAT(change(rpc::SetReplicationFactor{kName, 0}), HasSubstr("must be 1 to 7"));
   EXPECT_THAT(change(rpc::SetReplicationFactor{"a/b", 3}), HasSubstr("name"));
   EXPECT_THAT(cluster_.Changes(), IsEmpty());

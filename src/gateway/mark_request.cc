@@ -32,7 +32,7 @@ void CallAllReplicas(Core& core, std::vector<rpc::ShardReplica> replicas,
     if (rpc::WorkerApi* const worker = core.options().find_worker(node)) {
       (worker->*method)(request, respond);
     } else {
-      respond(MakeError(Reason::kUnavailable, fmt::format("node {} is not known", node.value())));
+      respond(MakeError(Reason::kUnavailable, fmt::format("unknown node {}", node.value())));
     }
   }
 }

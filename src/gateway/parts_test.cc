@@ -71,7 +71,7 @@ TEST(SplitWriteTest, IdSetChangeGoesToEveryShard) {
     EXPECT_EQ(set.name, "team");
     EXPECT_EQ(set.ids.size(), shard->range.Contains(PointId(7).RingHash()) ? 1u : 0u);
   }
-  EXPECT_TRUE(IdsOf(change).empty()) << "they are no points";
+  EXPECT_TRUE(IdsOf(change).empty()) << "the ids of an id set are not points";
   EXPECT_EQ(SplitWrite(DeletePoints{{PointId(7)}}, shards).size(), 1u);
 }
 

@@ -50,8 +50,8 @@ bool ShouldRestartRead(const Status& status, const RequestOptions& options, cons
 
 Status ResponseTooLarge(const Limits& limits) {
   return MakeError(Reason::kResponseTooLarge,
-                   fmt::format("the points asked for have more than {} bytes of payload and "
-                               "vectors; ask for fewer at once, or leave out what is not needed",
+                   fmt::format("the requested points have more than {} bytes of payload and "
+                               "vectors; request fewer points or select less data",
                                limits.response_bytes_max));
 }
 
@@ -360,7 +360,7 @@ void SearchOperation::FetchTopHits(Core& core, CollectionId id, SearchReport rep
 void SearchOperation::OnFetched(Core& core, SearchReport report, StatusOr<RecordsReport> fetched) {
   if (!fetched.ok()) {
     if (!ShouldRestartRead(fetched.status(), options, core.clock())) {
-      return reply_(Annotate(fetched.status(), "fetching the points found"));
+      return reply_(Annotate(fetched.status(), "fetching the hits"));
     }
     const bool is_overloaded = ReasonOf(fetched.status()) == Reason::kOverloaded;
     return is_overloaded ? RestartSearchAfterBackoff(core) : RestartSearch(core);
@@ -396,7 +396,7 @@ Status GetOperation::Validate(const rpc::CollectionInfo& info, const Limits& lim
   if (source_collection_.has_value()) {
     if (info.id == *source_collection_) return OkStatus();
     return MakeError(Reason::kUnavailable,
-                     fmt::format("collection '{}' was replaced while it was read", collection));
+                     fmt::format("collection '{}' was replaced during the read", collection));
   }
   VECTRON_RETURN_IF_ERROR(ValidateSelect(info.config, select_));
   return ValidateIds(ids_, limits);
@@ -556,8 +556,8 @@ void StatsOperation::Finish(Core&, const std::vector<Part<StatsOperation>*>& par
     }
     const ShardStats& stats = part->outcome->stats;
     report.stats.point_count += stats.point_count;
-    report.stats.linked_count += stats.linked_count;
-    report.stats.pending_count += stats.pending_count;
+    report.stats.indexed_vector_count += stats.indexed_vector_count;
+    report.stats.unindexed_vector_count += stats.unindexed_vector_count;
     report.stats.unindexed_payload_count += stats.unindexed_payload_count;
     report.stats.index_bytes += stats.index_bytes;
     report.stats.store_bytes += stats.store_bytes;

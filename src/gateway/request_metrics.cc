@@ -16,7 +16,7 @@ constexpr std::array<const char*, kOperationCount> kOperationNames = {"create_co
                                                                       "get",
                                                                       "scroll",
                                                                       "count",
-                                                                      "tally",
+                                                                      "aggregate",
                                                                       "query",
                                                                       "cluster_status",
                                                                       "change_cluster",
@@ -36,15 +36,15 @@ RequestMetrics::RequestMetrics(MetricsRegistry* registry, const Clock* clock)
     : clock_(clock),
       requests_(prometheus::BuildCounter()
                     .Name("vectron_gateway_requests_total")
-                    .Help("Requests answered, by operation and error reason.")
+                    .Help("Completed requests, by operation and error reason.")
                     .Register(*registry)),
       retries_(prometheus::BuildCounter()
                    .Name("vectron_gateway_retries_total")
-                   .Help("Parts of requests sent once more, by the reason of the refusal.")
+                   .Help("Retried shard requests, by the reason of the error.")
                    .Register(*registry)) {
   auto& seconds = prometheus::BuildHistogram()
                       .Name("vectron_gateway_request_seconds")
-                      .Help("Time from a request's arrival at the gateway to its answer.")
+                      .Help("Request latency at the gateway, from arrival to response.")
                       .Register(*registry);
   for (size_t i = 0; i < kOperationCount; ++i) {
     succeeded_[i] = &requests_.Add({{"operation", kOperationNames[i]}, {"reason", "OK"}});
@@ -52,7 +52,7 @@ RequestMetrics::RequestMetrics(MetricsRegistry* registry, const Clock* clock)
   }
   partial_ = &prometheus::BuildCounter()
                   .Name("vectron_gateway_partial_searches_total")
-                  .Help("Searches answered without some of the shards.")
+                  .Help("Searches that returned results without some of the shards.")
                   .Register(*registry)
                   .Add({});
 }

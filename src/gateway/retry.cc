@@ -77,14 +77,14 @@ Status RetriesExhaustedError(const rpc::ShardInfo& shard, const Status& last, bo
                              bool maybe_applied) {
   if (is_write && maybe_applied && ReasonOf(last) == Reason::kCollectionNotFound) {
     return MakeError(Reason::kOutcomeUnknown,
-                     fmt::format("shard {}: the write may or may not have been done before its "
+                     fmt::format("shard {}: the write may or may not have been applied before its "
                                  "collection was dropped ({})",
                                  shard.id.value(), MessageOf(last)));
   }
   if (is_write && maybe_applied && ReasonOf(last) != Reason::kOutcomeForgotten) {
     return MakeError(
         Reason::kOutcomeUnknown,
-        fmt::format("shard {}: the write may or may not have been done (last error: {})",
+        fmt::format("shard {}: the write may or may not have been applied (last error: {})",
                     shard.id.value(), MessageOf(last)));
   }
   switch (ReasonOf(last)) {
@@ -94,7 +94,7 @@ Status RetriesExhaustedError(const rpc::ShardInfo& shard, const Status& last, bo
     case Reason::kStarting:
     case Reason::kUnavailable:
     case Reason::kNone:
-      return MakeError(Reason::kUnavailable, fmt::format("shard {} could not answer in time: {}",
+      return MakeError(Reason::kUnavailable, fmt::format("shard {} did not respond in time: {}",
                                                          shard.id.value(), MessageOf(last)));
     default:
       return Annotate(last, fmt::format("shard {}", shard.id.value()));

@@ -33,8 +33,8 @@ void SubmitSettingsChange(const std::shared_ptr<Change>& change,
           return change->done(std::move(version));
         }
         if (++change->attempts < kAttemptsMax) return AttemptSettingsChange(change);
-        change->done(
-            MakeError(Reason::kUnavailable, "too many concurrent changes of the settings"));
+        change->done(MakeError(Reason::kUnavailable,
+                               "too many concurrent changes to the collection's settings"));
       });
 }
 
@@ -48,7 +48,7 @@ void AttemptSettingsChange(const std::shared_ptr<Change>& change) {
              std::binary_search(info.aliases.begin(), info.aliases.end(), change->collection);
     });
     if (found == infos->end()) return change->done(CollectionNotFound(change->collection));
-    SubmitSettingsChange(change, {found->config, found->notes});
+    SubmitSettingsChange(change, {found->config, found->attributes});
   });
 }
 

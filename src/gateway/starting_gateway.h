@@ -61,7 +61,7 @@ class StartingGateway final : public Gateway {
 
   std::atomic<Gateway*> gateway_{nullptr};
   mutable Mutex mutex_;
-  std::string progress_ ABSL_GUARDED_BY(mutex_) = "the data are being opened";
+  std::string progress_ ABSL_GUARDED_BY(mutex_) = "opening the data directory";
 };
 
 }  // namespace vectron::gateway

@@ -56,7 +56,7 @@ bool ReadInto(const Fields& fields, std::string_view name, Value value, StrictMo
     } else {
       *status = InvalidArgument(
           fmt::format("strict_mode_config.{}: expected {}", name,
-                      std::is_same_v<T, bool> ? "true or false" : "a whole number from 0"));
+                      std::is_same_v<T, bool> ? "true or false" : "a non-negative integer"));
     }
     return true;
   }
@@ -166,7 +166,7 @@ std::string WriteStrictMode(const StrictMode& mode) {
 }
 
 StatusOr<std::optional<StrictModeCheck>> StrictModeCheck::Of(const rpc::CollectionInfo& info) {
-  VECTRON_ASSIGN_OR_RETURN(StrictMode mode, ParseStrictMode(info.notes.strict_mode));
+  VECTRON_ASSIGN_OR_RETURN(StrictMode mode, ParseStrictMode(info.attributes.strict_mode));
   if (!mode.enabled.value_or(false)) return std::optional<StrictModeCheck>();
   return std::optional<StrictModeCheck>(StrictModeCheck(info, std::move(mode)));
 }

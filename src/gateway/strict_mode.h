@@ -78,7 +78,7 @@ class StrictModeCheck {
 template <typename Check>
 Status EnforceStrictMode(const rpc::CollectionInfo& info, const RequestOptions& options,
                          const Check& check) {
-  if (info.notes.strict_mode.empty() || options.origin == RequestOptions::Origin::kQuery) {
+  if (info.attributes.strict_mode.empty() || options.origin == RequestOptions::Origin::kQuery) {
     return OkStatus();
   }
   VECTRON_ASSIGN_OR_RETURN(const std::optional<StrictModeCheck> strict, StrictModeCheck::Of(info));

@@ -10,7 +10,7 @@ using testing::HasSubstr;
 
 class StrictModeTest : public testing::Test {
  protected:
-  void SetMode(const std::string& json) { info_.notes.strict_mode = json; }
+  void SetMode(const std::string& json) { info_.attributes.strict_mode = json; }
   template <typename Check>
   std::string CheckMessage(const Check& check, const RequestOptions& options = {}) const {
     return std::string(EnforceStrictMode(info_, options, check).message());
@@ -30,7 +30,7 @@ TEST_F(StrictModeTest, LimitsApplyOnlyWhenEnabledAndOnlyToClients) {
   SetMode(R"({"max_query_limit":4})");
   EXPECT_EQ(CheckMessage(search), "");
   SetMode(R"({"enabled":true,"max_query_limit":5})");
-  EXPECT_EQ(CheckMessage(search), "") << "what was skipped does not count";
+  EXPECT_EQ(CheckMessage(search), "") << "the offset does not count toward the limit";
   SetMode(R"({"enabled":true,"max_query_limit":4})");
   EXPECT_THAT(CheckMessage(search), HasSubstr("Limit exceeded 5 > 4 for \"limit\""));
   EXPECT_EQ(CheckMessage(search, {.origin = RequestOptions::Origin::kQuery}), "");
@@ -39,7 +39,7 @@ TEST_F(StrictModeTest, LimitsApplyOnlyWhenEnabledAndOnlyToClients) {
   SetMode(R"({"enabled":true,"search_allow_exact":false})");
   EXPECT_THAT(CheckMessage(search), HasSubstr("Exact search disabled"));
   SetMode(R"({"enabled":true,"max_timeout":2})");
-  EXPECT_EQ(CheckMessage(search), "") << "none was named";
+  EXPECT_EQ(CheckMessage(search), "") << "the client specified no timeout";
   EXPECT_THAT(CheckMessage(search, {.timeout_s = 3}), HasSubstr("timeout"));
 }
 

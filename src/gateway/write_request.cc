@@ -17,7 +17,7 @@ namespace {
 Status ValidateSession(const WriteSession& session) {
   if (session.session == 0) {
     if (session.sequence == 0 && session.acked_below == 0) return OkStatus();
-    return InvalidArgument("a write session's number is 0; it must be chosen at random, not 0");
+    return InvalidArgument("a write session's id is 0, it must be a random nonzero number");
   }
   if (session.sequence == 0) {
     return InvalidArgument("a write session's sequence is 0, it must be at least 1");
@@ -56,7 +56,7 @@ std::string Describe(const std::vector<PointId>& ids) {
 Status Summarize(const WriteReport& report, const Status& worst) {
   const bool is_partial = !report.token.seen.empty();  // Some shard committed its part.
   if (is_partial && report.done.empty()) {             // An id set change lists no points.
-    return PartialWriteError(worst, "only some shards have done it; repeat it",
+    return PartialWriteError(worst, "the change was applied on only some shards; retry it",
                              report.changed_count);
   }
   const bool mixed = is_partial || (!report.not_done.empty() && !report.unknown.empty());
@@ -64,7 +64,7 @@ Status Summarize(const WriteReport& report, const Status& worst) {
   const auto& failed = IsOutcomeUnknown(worst) ? report.unknown : report.not_done;
   const size_t total = report.done.size() + report.not_done.size() + report.unknown.size();
   const std::string progress =
-      fmt::format("{} of {} points are done, {} not done, {} unknown; {}", report.done.size(),
+      fmt::format("{} of {} points applied, {} not applied, {} unknown; {}", report.done.size(),
                   total, report.not_done.size(), report.unknown.size(), Describe(failed));
   return is_partial ? PartialWriteError(worst, progress, report.changed_count)
                     : Annotate(worst, progress);

@@ -33,7 +33,7 @@ TEST(Deletion, DeletedVectorsAreNotFound) {
   for (size_t i = 0; i < vectors.size(); i += 2) index->Delete(slots[i]);
   EXPECT_EQ(index->Stats().live_count, 1000u);
   EXPECT_EQ(index->Stats().deleted_count, 1000u);
-  EXPECT_EQ(index->Stats().pending_count, 250u);
+  EXPECT_EQ(index->Stats().unindexed_vector_count, 250u);
   EXPECT_EQ(ReasonOf(index->GetVector(slots[0]).status()), Reason::kPointNotFound);
   for (int round = 0; round < 2; ++round) {
     for (const auto& query : ClusteredVectors(50, 16, 2)) {

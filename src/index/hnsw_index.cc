@@ -66,19 +66,20 @@ uint64_t SlotsPerGroup(uint64_t dimension) {
 
 Status ValidateOptions(const IndexOptions& options) {
   if (options.dimension < 1 || options.dimension > kDimensionMax) {
-    return InvalidArgument(
-        fmt::format("dimension is {}, not within 1 to {}", options.dimension, kDimensionMax));
+    return InvalidArgument(fmt::format("dimension is {}, but must be between 1 and {}",
+                                       options.dimension, kDimensionMax));
   }
   if (options.m < kMMin || options.m > kMMax) {
-    return InvalidArgument(fmt::format("m is {}, not within {} to {}", options.m, kMMin, kMMax));
+    return InvalidArgument(
+        fmt::format("m is {}, but must be between {} and {}", options.m, kMMin, kMMax));
   }
   if (options.ef_construction < 1 || options.ef_construction > kEfConstructionMax) {
-    return InvalidArgument(fmt::format("ef_construction is {}, not within 1 to {}",
+    return InvalidArgument(fmt::format("ef_construction is {}, but must be between 1 and {}",
                                        options.ef_construction, kEfConstructionMax));
   }
   if (options.slots_max < 1 || options.slots_max > kSlotsMax) {
     return InvalidArgument(
-        fmt::format("slots_max is {}, not within 1 to {}", options.slots_max, kSlotsMax));
+        fmt::format("slots_max is {}, but must be between 1 and {}", options.slots_max, kSlotsMax));
   }
   if (std::find(std::begin(kMetrics), std::end(kMetrics), options.metric) == std::end(kMetrics)) {
     return InvalidArgument("unknown metric");
@@ -147,7 +148,7 @@ HnswIndex::HnswIndex(const IndexOptions& options)
       consolidator_({core_.epochs, core_.graph, builder_, core_.live, removing_,
                      [this] { return core_.MakeRepairScorer(); },
                      [this] { return OldestSnapshot(); }, [this] { return InSnapshots(); },
-                     core_.slot_count, core_.linked_count, core_.dead_count,
+                     core_.slot_count, core_.indexed_vector_count, core_.dead_count,
                      core_.obstructed_count}),
       free_(
           [this](uint64_t first, uint64_t count) {
@@ -189,9 +190,10 @@ StatusOr<Slot> HnswIndex::TakeSlot() {
 }
 
 Status HnswIndex::NoMemory() const {
-  return MakeError(Reason::kOverloaded,
-                   fmt::format("no memory for another vector of {} dimensions beside {}",
-                               core_.options.dimension, core_.live_count.load()));
+  return MakeError(
+      Reason::kOverloaded,
+      fmt::format("out of memory adding a vector of dimension {} to an index of {} vectors",
+                  core_.options.dimension, core_.live_count.load()));
 }
 
 StatusOr<Slot> HnswIndex::Put(std::span<const float> vector, uint64_t label) {
@@ -205,7 +207,7 @@ StatusOr<Slot> HnswIndex::Put(std::span<const float> vector, uint64_t label) {
   core_.labels[slot] = label;
   core_.graph.Reset(slot);
   core_.live_count.fetch_add(1, std::memory_order_relaxed);
-  core_.pending_count.fetch_add(1, std::memory_order_relaxed);
+  core_.unindexed_vector_count.fetch_add(1, std::memory_order_relaxed);
   core_.codes.Encode(slot, vector.data(), [&] {
     if (is_new) core_.slot_count.store(slot + uint64_t{1}, std::memory_order_release);
     core_.graph.AddState(slot, Graph::kUsed);
@@ -229,7 +231,7 @@ void HnswIndex::Delete(Slot slot) {
   core_.live_count.fetch_sub(1, std::memory_order_relaxed);
   // This races with LinkOne. The second of the two sees the bit set by the first.
   if (!(core_.graph.AddState(slot, Graph::kDead) & Graph::kLinked)) {
-    core_.pending_count.fetch_sub(1, std::memory_order_relaxed);
+    core_.unindexed_vector_count.fetch_sub(1, std::memory_order_relaxed);
   }
   consolidator_.AddDead(slot, sequence_);
 }
@@ -251,8 +253,9 @@ size_t HnswIndex::LinkPending(size_t count_max) {
   core_.codes.DropOld();
   // While vectors arrive faster than they are linked, background threads never get to call
   // Consolidate. Do it here so that tombstones and their memory stay bounded.
-  const uint64_t linked_count = core_.linked_count.load(std::memory_order_relaxed);
-  if (core_.dead_count.load(std::memory_order_relaxed) * kBackpressureDeadDivisor > linked_count) {
+  const uint64_t indexed_vector_count = core_.indexed_vector_count.load(std::memory_order_relaxed);
+  if (core_.dead_count.load(std::memory_order_relaxed) * kBackpressureDeadDivisor >
+      indexed_vector_count) {
     const size_t steps = count / kLinksPerStep + 1;
     for (size_t i = 0; i < steps && Consolidate(); ++i) {
     }
@@ -270,9 +273,9 @@ void HnswIndex::LinkOne(const UnindexedQueue::Claimed& claimed, LinkScratch* scr
     builder_.Link(core_.MakeLinkScorer(), claimed.slot, scratch);
   } else {
     builder_.Link(core_.MakeLinkScorer(), claimed.slot, scratch);
-    core_.linked_count.fetch_add(1, std::memory_order_relaxed);
+    core_.indexed_vector_count.fetch_add(1, std::memory_order_relaxed);
     if (!(core_.graph.AddState(claimed.slot, Graph::kLinked) & Graph::kDead)) {
-      core_.pending_count.fetch_sub(1, std::memory_order_relaxed);
+      core_.unindexed_vector_count.fetch_sub(1, std::memory_order_relaxed);
     }
   }
   core_.graph.AddState(claimed.slot, Graph::kDequeued);
@@ -323,7 +326,7 @@ std::function<bool(Slot slot, uint64_t sequence)> HnswIndex::InSnapshots() const
 StatusOr<std::vector<Hit>> HnswIndex::Search(std::span<const float> query,
                                              const SearchOptions& options) const {
   VECTRON_RETURN_IF_ERROR(core_.space.Validate(query, "query"));
-  if (options.k == 0) return InvalidArgument("k is 0, not at least 1");
+  if (options.k == 0) return InvalidArgument("k is 0, but must be at least 1");
   ThreadScratch<SearchScratch> scratch;
   SlotFilter filter(options, core_.live);
   return Find(query, options, filter, scratch.get());
@@ -343,10 +346,11 @@ StatusOr<std::vector<std::vector<Hit>>> HnswIndex::SearchBatch(std::span<const f
                                                                const SearchOptions& options) const {
   const size_t dimension = core_.options.dimension;
   if (queries.empty() || queries.size() % dimension != 0) {
-    return InvalidArgument(
-        fmt::format("{} components are no queries of {} dimensions", queries.size(), dimension));
+    return InvalidArgument(fmt::format(
+        "query batch has {} components, which is not a positive multiple of the dimension {}",
+        queries.size(), dimension));
   }
-  if (options.k == 0) return InvalidArgument("k is 0, not at least 1");
+  if (options.k == 0) return InvalidArgument("k is 0, but must be at least 1");
   for (size_t first = 0; first < queries.size(); first += dimension) {
     const std::string name = fmt::format("query {}", first / dimension);
     VECTRON_RETURN_IF_ERROR(core_.space.Validate(queries.subspan(first, dimension), name.c_str()));
@@ -431,7 +435,7 @@ IndexStats HnswIndex::Stats() const {
   IndexStats stats;
   stats.live_count = core_.live_count.load(std::memory_order_relaxed);
   stats.deleted_count = core_.dead_count.load(std::memory_order_relaxed);
-  stats.pending_count = core_.pending_count.load(std::memory_order_relaxed);
+  stats.unindexed_vector_count = core_.unindexed_vector_count.load(std::memory_order_relaxed);
   stats.slot_count = core_.SlotCount();
   {
     const EpochManager::Guard guard = core_.epochs.Enter();

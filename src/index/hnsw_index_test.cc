@@ -71,7 +71,7 @@ TEST_P(EveryConfig, HasHighRecall) {
   const auto index = MakeIndex(Options(48));
   PutAll(*index, ClusteredVectors(2500, 48, 1));
   LinkAll(*index);
-  EXPECT_EQ(index->Stats().pending_count, 0u);
+  EXPECT_EQ(index->Stats().unindexed_vector_count, 0u);
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(100, 48, 2), 128), 0.97);
 }
 
@@ -80,7 +80,7 @@ TEST_P(EveryConfig, UnlinkedVectorsAreFoundExactly) {
   PutAll(*index, ClusteredVectors(500, 20, 1));
   // Link only some of the vectors.
   EXPECT_EQ(index->LinkPending(100), 100u);
-  EXPECT_EQ(index->Stats().pending_count, 400u);
+  EXPECT_EQ(index->Stats().unindexed_vector_count, 400u);
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(50, 20, 2), 300), 0.999);
 }
 
@@ -289,7 +289,8 @@ TEST(Index, ErrorDescribesInvalidVector) {
   EXPECT_THAT(error_of({1, 2}), HasSubstr("the vector has 2 dimensions, not 3"));
   EXPECT_THAT(error_of({1, kNan, 2}), HasSubstr("component 1 of the vector is not finite"));
   EXPECT_THAT(error_of({0, 1, -kInfinity}), HasSubstr("component 2 of the vector is not finite"));
-  EXPECT_THAT(error_of({0, -0.0f, 0}), HasSubstr("all zeros, which has no cosine"));
+  EXPECT_THAT(error_of({0, -0.0f, 0}),
+              HasSubstr("all zeros, so its cosine similarity is undefined"));
   const auto search = index->Search(std::vector<float>{1, 2}, {});
   EXPECT_THAT(std::string(search.status().message()), HasSubstr("the query has 2 dimensions"));
 }
@@ -305,7 +306,7 @@ TEST(Index, RejectedVectorLeavesIndexUnchanged) {
   }
   EXPECT_EQ(index->Stats().live_count, 100u);
   EXPECT_EQ(index->Stats().slot_count, 100u);
-  EXPECT_EQ(index->Stats().pending_count, 0u);
+  EXPECT_EQ(index->Stats().unindexed_vector_count, 0u);
   EXPECT_EQ(SearchOrDie(*index, query, {}), before);
 }
 

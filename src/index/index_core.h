@@ -78,8 +78,8 @@ struct IndexCore {
   PlanCostCache plan_costs;  // Cost model for filtered searches.
 
   std::atomic<uint64_t> live_count{0};
-  std::atomic<uint64_t> pending_count{0};  // Live vectors that are not linked yet.
-  std::atomic<uint64_t> linked_count{0};   // Nodes in the graph, including deleted ones.
+  std::atomic<uint64_t> unindexed_vector_count{0};  // Live vectors that are not linked yet.
+  std::atomic<uint64_t> indexed_vector_count{0};    // Nodes in the graph, including deleted ones.
   // Deleted vectors whose slots are not free yet. Incremented before the live bit is cleared.
   std::atomic<uint64_t> dead_count{0};
   // Searches that found mostly deleted nodes. They trigger consolidation even if few nodes are

@@ -26,8 +26,8 @@ struct MagnitudeCase {
 };
 
 void PrintTo(const MagnitudeCase& c, std::ostream* out) {
-  *out << "metric " << static_cast<int>(c.metric) << ", vectors of " << c.vectors_size
-       << ", queries of " << c.query_size;
+  *out << "metric " << static_cast<int>(c.metric) << ", vector magnitude " << c.vectors_size
+       << ", query magnitude " << c.query_size;
 }
 
 Vectors OfSize(Vectors vectors, float size) {

@@ -317,7 +317,7 @@ TEST(Reachability, StaysConnectedUnderConcurrentReplacement) {
   std::atomic<bool> done = false;
   RunInParallel("churn", 4, [&](int thread) {
     if (thread > 0) {
-      while (!done || index->Stats().pending_count > 0) {
+      while (!done || index->Stats().unindexed_vector_count > 0) {
         index->LinkPending(16);
         index->Consolidate();
       }

@@ -131,7 +131,7 @@ TEST_P(Stress, AllOperationsRunConcurrently) {
   });
 
   std::vector<Slot> slots(kPoints, kNoSlot);
-  const auto round = [&] {
+  const auto take_snapshot = [&] {
     if (snapshot != nullptr) return;
     snapshot = index->TakeSnapshot();
     at_snapshot.clear();
@@ -166,7 +166,7 @@ TEST_P(Stress, AllOperationsRunConcurrently) {
   LinkAll(*index);
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().live_count, kPoints);
-  EXPECT_EQ(index->Stats().pending_count, 0u);
+  EXPECT_EQ(index->Stats().unindexed_vector_count, 0u);
   Vectors queries;
   for (uint64_t i = 0; i < 50; ++i) queries.push_back(vector_of(version - 1 - i));
   EXPECT_GE(RecallAt10(*index, queries, 200), 0.95);
@@ -222,7 +222,7 @@ TEST(Stress, SnapshotPinsLiveSlots) {
     for (int i = 0; i < 200; ++i) std::this_thread::yield();
     for (size_t i = 0; i < kReplaced; ++i) {
       slots.push_back(index->Put(vectors[random.Below(vectors.size())], 1).value());
-      ASSERT_FALSE(held.contains(slots.back())) << "cut " << round;
+      ASSERT_FALSE(held.contains(slots.back())) << "round " << round;
     }
     LinkAll(*index);
   }

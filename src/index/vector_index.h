@@ -117,12 +117,12 @@ struct SearchOptions {
 };
 
 struct IndexStats {
-  uint64_t live_count = 0;     // Vectors that were put and not deleted.
-  uint64_t deleted_count = 0;  // Deleted vectors whose slots are not reusable yet.
-  uint64_t pending_count = 0;  // Unindexed live vectors, which searches scan.
-  uint64_t slot_count = 0;     // High-water mark of slots.
-  uint64_t memory_bytes = 0;   // Memory allocated, excluding mapped_bytes.
-  uint64_t mapped_bytes = 0;   // Size of the vectors on disk.
+  uint64_t live_count = 0;              // Vectors that were put and not deleted.
+  uint64_t deleted_count = 0;           // Deleted vectors whose slots are not reusable yet.
+  uint64_t unindexed_vector_count = 0;  // Unindexed live vectors, which searches scan.
+  uint64_t slot_count = 0;              // High-water mark of slots.
+  uint64_t memory_bytes = 0;            // Memory allocated, excluding mapped_bytes.
+  uint64_t mapped_bytes = 0;            // Size of the vectors on disk.
   // The part of memory_bytes that a graph search on codes does not touch (the full-precision
   // vectors).
   uint64_t cold_bytes = 0;

@@ -28,7 +28,7 @@ uint32_t LostBits(float x) {
 
 Status NoMemory(uint64_t count, size_t dimension) {
   return MakeError(Reason::kOverloaded,
-                   fmt::format("no memory for {} vectors of {} dimensions", count, dimension));
+                   fmt::format("out of memory for {} vectors of dimension {}", count, dimension));
 }
 
 }  // namespace

@@ -21,7 +21,7 @@ using rpc::ShardReplica;
 constexpr size_t kGroupReplicasMax = 4 * kReplicationFactorMax;
 
 // Should not happen: proposers wait for initialization first.
-Status NotInitialized() { return Internal("the cluster is not initialised"); }
+Status NotInitialized() { return Internal("the cluster is not initialized"); }
 
 ReplicaId NewReplica(Catalog* catalog) {
   return std::exchange(catalog->next_replica, ReplicaId(catalog->next_replica.value() + 1));
@@ -40,24 +40,25 @@ void AddTombstone(GroupId group, const ShardReplica& replica, Catalog* catalog) 
 
 StatusOr<CommandResult> Apply(const InitCluster& command, int64_t, Catalog* catalog) {
   if (!catalog->cluster_id.empty()) return CommandResult{0, catalog->map_version};
-  if (command.cluster_id.empty()) return InvalidArgument("a cluster's id must not be empty");
-  if (command.member_count == 0 || command.member_count > command.founders.size()) {
-    return InvalidArgument("a cluster's placement begins in its founders");
+  if (command.cluster_id.empty()) return InvalidArgument("the cluster id must not be empty");
+  if (command.member_count == 0 || command.member_count > command.initial_members.size()) {
+    return InvalidArgument(
+        "the placement group size must be between 1 and the number of initial members");
   }
   absl::flat_hash_set<NodeId> nodes;
-  for (const NodeInfo& initial_member : command.founders) {
+  for (const NodeInfo& initial_member : command.initial_members) {
     if (initial_member.node == NodeId() || !nodes.insert(initial_member.node).second) {
-      return InvalidArgument("the founders need an id each");
+      return InvalidArgument("every initial member needs a unique node id");
     }
   }
   catalog->cluster_id = command.cluster_id;
-  for (const NodeInfo& initial_member : command.founders) {
+  for (const NodeInfo& initial_member : command.initial_members) {
     catalog->nodes[initial_member.node] = initial_member;
     catalog->next_node = std::max(catalog->next_node, NodeId(initial_member.node.value() + 1));
   }
   const uint32_t count = command.member_count;
   for (uint32_t i = 0; i < count; ++i) {
-    catalog->placement.replicas.push_back({ReplicaId(i + 1), command.founders[i].node});
+    catalog->placement.replicas.push_back({ReplicaId(i + 1), command.initial_members[i].node});
   }
   // A single initial member does not reserve its replica id, for compatibility with clusters
   // created before the catalog tracked placement members. This is safe because it stays in the
@@ -80,7 +81,7 @@ StatusOr<const NodeInfo*> Identify(const RegisterNode& command, const Catalog& c
     if (info.store != StoreId() && other.store == info.store) known = &other;
   }
   if (known == nullptr && info.node == NodeId()) {
-    if (info.store == StoreId()) return InvalidArgument("a new node needs a store");
+    if (info.store == StoreId()) return InvalidArgument("a new node needs a store id");
     return nullptr;
   }
   if (known == nullptr) {
@@ -92,18 +93,18 @@ StatusOr<const NodeInfo*> Identify(const RegisterNode& command, const Catalog& c
     // A node that registered before store ids existed adopts the reported one.
     if (found->second.store != StoreId()) {
       return InvalidArgument(
-          fmt::format("the data directory is not that of node {}", info.node.value()));
+          fmt::format("the data directory does not belong to node {}", info.node.value()));
     }
     known = &found->second;
   }
   if (info.node != NodeId() && info.node != known->node) {
-    return InvalidArgument(fmt::format("the data directory is that of node {}, not of node {}",
+    return InvalidArgument(fmt::format("the data directory belongs to node {}, not to node {}",
                                        known->node.value(), info.node.value()));
   }
   if (known->state == NodeState::kRemoved) {
     return InvalidArgument(
-        fmt::format("node {} was removed from this cluster for good; with an empty data directory "
-                    "the process may join as a new one",
+        fmt::format("node {} was permanently removed from this cluster; start it with an empty "
+                    "data directory to join as a new node",
                     known->node.value()));
   }
   return known;
@@ -125,12 +126,12 @@ Status CheckGeneration(const RegisterNode& command, NodeId node, const Catalog& 
   if (seen == catalog.generations.end() || !IsOlder(command.generation, seen->second)) {
     return OkStatus();
   }
-  return InvalidArgument(fmt::format(
-      "this is an older copy of the data directory of node {}, and lacks what the node has "
-      "acknowledged since. Bring back the newest one, or start the process with an empty directory "
-      "and --join: it gets its data from the others, as a new node; then take this one out "
-      "(`vectron admin remove-worker --node {}`)",
-      node.value(), node.value()));
+  return InvalidArgument(
+      fmt::format("this is an older copy of the data directory of node {} and lacks writes that "
+                  "the node has since acknowledged. Restore the latest copy, or start with an "
+                  "empty data directory and --join to replicate the data as a new node, then "
+                  "remove the old node with `vectron admin remove-worker --node {}`",
+                  node.value(), node.value()));
 }
 
 // Returns the other node that has the command's address, or null if there is none. Fails unless the
@@ -141,10 +142,10 @@ StatusOr<NodeInfo*> FindDisplaced(const RegisterNode& command, NodeId self, Cata
   for (auto& [node, other] : catalog->nodes) {
     if (node == self || other.state == NodeState::kRemoved) continue;
     if (other.addresses.internal != address) continue;
-    if (node == command.silent) return &other;
+    if (node == command.displaced_node) return &other;
     return InvalidArgument(fmt::format(
-        "{} is the address of node {}, which is alive, and cannot be that of {} too", address,
-        node.value(), self == NodeId() ? "a new node" : fmt::format("node {}", self.value())));
+        "address {} is in use by live node {} and cannot be assigned to {}", address, node.value(),
+        self == NodeId() ? "a new node" : fmt::format("node {}", self.value())));
   }
   return nullptr;
 }
@@ -165,7 +166,7 @@ StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* cat
   VECTRON_ASSIGN_OR_RETURN(NodeInfo * displaced, FindDisplaced(command, info.node, catalog));
   if (displaced != nullptr) {
     displaced->addresses = {};
-    if (command.remove_silent) RemovePermanently(displaced, catalog);
+    if (command.remove_displaced) RemovePermanently(displaced, catalog);
   }
   if (known == nullptr) {
     info.node = catalog->next_node;
@@ -187,15 +188,15 @@ StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* cat
 StatusOr<CommandResult> Apply(const SetNodeState& command, int64_t, Catalog* catalog) {
   const auto found = catalog->nodes.find(command.node);
   if (found == catalog->nodes.end()) {
-    return InvalidArgument(fmt::format("there is no node {}", command.node.value()));
+    return InvalidArgument(fmt::format("node {} does not exist", command.node.value()));
   }
   if (command.map_version != 0 && command.map_version != catalog->map_version) {
-    return MakeError(Reason::kStaleEpoch, "the cluster changed meanwhile");
+    return MakeError(Reason::kStaleEpoch, "the cluster changed concurrently");
   }
   NodeInfo& info = found->second;
   if (info.state == command.state) return CommandResult{info.node.value(), catalog->map_version};
   if (info.state == NodeState::kRemoved) {
-    return InvalidArgument(fmt::format("node {} was removed for good", command.node.value()));
+    return InvalidArgument(fmt::format("node {} was permanently removed", command.node.value()));
   }
   info.state = command.state;
   if (command.state == NodeState::kRemoved) RemovePermanently(&info, catalog);
@@ -243,10 +244,10 @@ AliasOwners OwnersOf(const Catalog& catalog) {
 
 Status ChangeAlias(const rpc::AliasChange& change, const Catalog& catalog, AliasOwners* owners) {
   std::string collection = change.collection;
-  if (!change.instead_of.empty()) {
-    const auto renamed = owners->find(change.instead_of);
+  if (!change.rename_from.empty()) {
+    const auto renamed = owners->find(change.rename_from);
     if (renamed == owners->end()) {
-      return InvalidArgument(fmt::format("there is no alias '{}'", change.instead_of));
+      return InvalidArgument(fmt::format("alias '{}' does not exist", change.rename_from));
     }
     collection = std::move(renamed->second);
     owners->erase(renamed);
@@ -256,8 +257,9 @@ Status ChangeAlias(const rpc::AliasChange& change, const Catalog& catalog, Alias
     return OkStatus();
   }
   if (catalog.collections.contains(change.alias)) {
-    return MakeError(Reason::kCollectionExists,
-                     fmt::format("'{}' is the name of a collection, and no alias", change.alias));
+    return MakeError(
+        Reason::kCollectionExists,
+        fmt::format("cannot create alias '{}': a collection with that name exists", change.alias));
   }
   if (!catalog.collections.contains(collection)) return CollectionNotFound(collection);
   (*owners)[change.alias] = std::move(collection);
@@ -290,15 +292,15 @@ Status CheckAttribute(std::string_view what, std::string_view json) {
                   what);
 }
 
-Status CheckAttributes(const rpc::CollectionAttributes& notes) {
-  VECTRON_RETURN_IF_ERROR(CheckAttribute("metadata", notes.metadata));
-  return CheckAttribute("strict_mode_config", notes.strict_mode);
+Status CheckAttributes(const rpc::CollectionAttributes& attributes) {
+  VECTRON_RETURN_IF_ERROR(CheckAttribute("metadata", attributes.metadata));
+  return CheckAttribute("strict_mode_config", attributes.strict_mode);
 }
 
 StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, Catalog* catalog) {
   if (catalog->cluster_id.empty()) return NotInitialized();
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(command.config));
-  VECTRON_RETURN_IF_ERROR(CheckAttributes(command.notes));
+  VECTRON_RETURN_IF_ERROR(CheckAttributes(command.attributes));
   if (command.config.replication_factor == 0) return NoReplicationFactor();
   const auto existing = catalog->collections.find(command.config.name);
   if (existing != catalog->collections.end()) {
@@ -315,7 +317,7 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
   info.id = catalog->next_collection;
   catalog->next_collection = CollectionId(info.id.value() + 1);
   info.config = command.config;
-  info.notes = command.notes;
+  info.attributes = command.attributes;
   info.config.shard_count = static_cast<uint32_t>(command.placements.size());
   info.created_at_ms = time_ms;
   const std::vector<HashRange> ranges = SplitHashSpace(info.config.shard_count);
@@ -368,12 +370,12 @@ Status CheckSameShards(const CollectionConfig& from, const CollectionConfig& to)
   CollectionConfig normalized = to;
   normalized.replication_factor = from.replication_factor;
   for (size_t i = 0; i < std::min(normalized.vectors.size(), from.vectors.size()); ++i) {
-    normalized.vectors[i].weighs_by_idf = from.vectors[i].weighs_by_idf;
+    normalized.vectors[i].idf_weighting = from.vectors[i].idf_weighting;
     normalized.vectors[i].hnsw.ef_search = from.vectors[i].hnsw.ef_search;
   }
   if (normalized == from) return OkStatus();
   return InvalidArgument(
-      fmt::format("collection '{}' cannot get such settings any more", from.name));
+      fmt::format("these settings of collection '{}' cannot be changed after creation", from.name));
 }
 
 StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* catalog) {
@@ -381,16 +383,16 @@ StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* c
   if (found == catalog->collections.end()) return CollectionNotFound(command.from.config.name);
   VECTRON_RETURN_IF_ERROR(CheckSameShards(command.from.config, command.to.config));
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(command.to.config));
-  VECTRON_RETURN_IF_ERROR(CheckAttributes(command.to.notes));
+  VECTRON_RETURN_IF_ERROR(CheckAttributes(command.to.attributes));
   if (command.to.config.replication_factor == 0) return NoReplicationFactor();
   rpc::CollectionInfo& info = found->second;
-  const rpc::CollectionSettings present{info.config, info.notes};
+  const rpc::CollectionSettings present{info.config, info.attributes};
   if (present != command.from) {
-    return MakeError(Reason::kStaleEpoch, "the collection's settings changed meanwhile");
+    return MakeError(Reason::kStaleEpoch, "the collection's settings changed concurrently");
   }
   if (present != command.to) {
     info.config = command.to.config;
-    info.notes = command.to.notes;
+    info.attributes = command.to.attributes;
     ++catalog->map_version;
   }
   return CommandResult{info.id.value(), catalog->map_version};
@@ -431,7 +433,7 @@ GroupMembers FindGroup(GroupId group, Catalog* catalog) {
   return {};
 }
 
-bool CompleteChange(const Settlement& completion, Catalog* catalog) {
+bool CompleteChange(const CompletedChange& completion, Catalog* catalog) {
   const GroupMembers group = FindGroup(completion.group, catalog);
   if (group.replicas == nullptr || *group.conf_version != completion.conf_version) return false;
   std::vector<ShardReplica> members;
@@ -507,10 +509,10 @@ bool Change(const ReplicaChange& change, Catalog* catalog) {
 
 StatusOr<CommandResult> Apply(const ChangePlacement& command, int64_t, Catalog* catalog) {
   if (command.change.group != kPlacementGroup || command.size > kPlacementSizeMax) {
-    return InvalidArgument("no change of placement's members");
+    return InvalidArgument("invalid change to the placement group");
   }
   if (!Change(command.change, catalog)) {
-    return MakeError(Reason::kStaleEpoch, "the members of placement changed meanwhile");
+    return MakeError(Reason::kStaleEpoch, "the placement group's membership changed concurrently");
   }
   catalog->placement_size = command.size;
   return CommandResult{0, ++catalog->map_version};
@@ -518,7 +520,7 @@ StatusOr<CommandResult> Apply(const ChangePlacement& command, int64_t, Catalog* 
 
 StatusOr<CommandResult> Apply(const UpdateReplicas& command, int64_t, Catalog* catalog) {
   bool has_updates = false;
-  for (const Settlement& completion : command.settled)
+  for (const CompletedChange& completion : command.completed)
     has_updates |= CompleteChange(completion, catalog);
   for (const rpc::Tombstone& tombstone : command.destroyed) {
     has_updates |= catalog->tombstones.erase(tombstone) > 0;
@@ -534,7 +536,7 @@ StatusOr<CommandResult> Apply(const RecoverShard& command, int64_t, Catalog* cat
   const GroupMembers group = FindGroup(id, catalog);
   if (group.replicas == nullptr || *group.conf_version != command.conf_version) {
     return MakeError(Reason::kStaleEpoch,
-                     fmt::format("shard {} changed meanwhile", command.shard.value()));
+                     fmt::format("shard {} changed concurrently", command.shard.value()));
   }
   const auto survivor =
       std::find_if(group.replicas->begin(), group.replicas->end(),
@@ -598,7 +600,8 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog) {
   VECTRON_ASSIGN_OR_RETURN(const FenceVersions needed,
                            RaisedFences(RequiredFences(*catalog, changed), *catalog));
   if (needed != *command.enforced_fences) {
-    return MakeError(Reason::kStaleEpoch, "the change needs other fences by now");
+    return MakeError(Reason::kStaleEpoch,
+                     "the fences required by the change are no longer the enforced ones");
   }
   ClearMarks(needed, &changed);
   *catalog = std::move(changed);
@@ -610,8 +613,8 @@ Status CollectionExists(const CollectionConfig& config, const CollectionConfig& 
   if (desired.shard_count == 0) desired.shard_count = existing.shard_count;
   if (desired.replication_factor == 0) desired.replication_factor = existing.replication_factor;
   return MakeError(Reason::kCollectionExists,
-                   fmt::format("collection '{}' already exists, with {} settings", config.name,
-                               desired == existing ? "the same" : "other"));
+                   fmt::format("collection '{}' already exists with {} settings", config.name,
+                               desired == existing ? "the same" : "different"));
 }
 
 rpc::ClusterMapPtr MakeClusterMap(const Catalog& catalog) {

@@ -50,7 +50,7 @@ struct InitCluster {
   std::string cluster_id;
   // The cluster's first nodes, with their ids. The first `member_count` of them form the placement
   // group, as replicas 1, 2 and so on.
-  std::vector<rpc::NodeInfo> founders;
+  std::vector<rpc::NodeInfo> initial_members;
   uint32_t member_count = 1;
 
   bool operator==(const InitCluster&) const = default;
@@ -62,8 +62,8 @@ struct RegisterNode {
   // An unreachable node that loses its internal address if `info` has the same one. If
   // remove_displaced is set, because no data depends on that node, it is also removed permanently.
   // Otherwise it may return at another address.
-  NodeId silent;
-  bool remove_silent = false;
+  NodeId displaced_node;
+  bool remove_displaced = false;
   rpc::StoreGeneration generation = {};
 
   bool operator==(const RegisterNode&) const = default;
@@ -83,7 +83,7 @@ struct CreateCollection {
   // The workers that get a replica: one list per shard, in hash range order. A list is shorter than
   // the replication factor if there are too few workers.
   std::vector<std::vector<NodeId>> placements;
-  rpc::CollectionAttributes notes = {};
+  rpc::CollectionAttributes attributes = {};
 
   bool operator==(const CreateCollection&) const = default;
 };
@@ -122,21 +122,21 @@ struct ChangePlacement {
 };
 
 // Reports that a group has reached the membership of `conf_version`.
-struct Settlement {
+struct CompletedChange {
   GroupId group;
   uint64_t conf_version = 0;
 
-  bool operator==(const Settlement&) const = default;
+  bool operator==(const CompletedChange&) const = default;
 };
 
 // A batch of the scheduler's decisions and observations. Each part is applied only if it is still
 // valid, so a late or duplicate command has no effect.
 struct UpdateReplicas {
-  std::vector<Settlement> settled;
+  std::vector<CompletedChange> completed;
   std::vector<rpc::Tombstone> destroyed;
   std::vector<ReplicaChange> changes;
 
-  bool empty() const { return settled.empty() && destroyed.empty() && changes.empty(); }
+  bool empty() const { return completed.empty() && destroyed.empty() && changes.empty(); }
   bool operator==(const UpdateReplicas&) const = default;
 };
 

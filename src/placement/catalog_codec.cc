@@ -26,7 +26,7 @@ void ToProto(const std::vector<rpc::ShardReplica>& replicas, ProtoReplicas* out)
 StatusOr<std::vector<rpc::ShardReplica>> FromProto(const ProtoReplicas& in) {
   std::vector<rpc::ShardReplica> replicas;
   for (const pb::Replica& r : in) {
-    if (r.state() > 3) return Malformed("replica's state");
+    if (r.state() > 3) return Malformed("replica state");
     const auto state =
         r.state() == 0 ? rpc::ReplicaState::kMember : static_cast<rpc::ReplicaState>(r.state());
     replicas.push_back(
@@ -37,7 +37,7 @@ StatusOr<std::vector<rpc::ShardReplica>> FromProto(const ProtoReplicas& in) {
 
 void ToProto(const rpc::CollectionInfo& info, pb::Collection* out) {
   out->set_id(info.id.value());
-  ToProto(rpc::CollectionSettings{info.config, info.notes}, out->mutable_settings());
+  ToProto(rpc::CollectionSettings{info.config, info.attributes}, out->mutable_settings());
   for (const rpc::ShardInfo& shard : info.shards) {
     pb::Shard* s = out->add_shards();
     s->set_id(shard.id.value());
@@ -64,7 +64,7 @@ StatusOr<rpc::CollectionInfo> FromProto(const pb::Collection& in) {
   info.id = CollectionId(in.id());
   VECTRON_ASSIGN_OR_RETURN(rpc::CollectionSettings settings, SettingsFromProto(in.settings()));
   info.config = std::move(settings.config);
-  info.notes = std::move(settings.notes);
+  info.attributes = std::move(settings.attributes);
   VECTRON_RETURN_IF_ERROR(
       Annotate(ValidateCollectionConfig(info.config), "a stored collection is malformed"));
   if (info.config.replication_factor == 0) return Malformed("replication factor");

@@ -44,7 +44,7 @@ ReplicaChange AnyReplicaChange(const Catalog& catalog, Random* random) {
 UpdateReplicas AnyUpdate(const Catalog& catalog, Random* random) {
   UpdateReplicas update;
   const ReplicaChange change = AnyReplicaChange(catalog, random);
-  if (random->Below(2) == 0) update.settled.push_back({change.group, change.conf_version});
+  if (random->Below(2) == 0) update.completed.push_back({change.group, change.conf_version});
   if (random->Below(2) == 0) update.changes.push_back(change);
   for (const rpc::Tombstone& tombstone : catalog.tombstones) {
     if (random->Below(3) == 0) update.destroyed.push_back(tombstone);
@@ -97,8 +97,8 @@ Command AnyCommand(const Catalog& catalog, Random* random) {
       node.info.node = random->Below(2) == 0 ? NodeId() : AnyNode(random);
       node.info.addresses.http = "http";
       node.info.roles = {random->Below(3) != 0, random->Below(3) != 0, random->Below(3) != 0};
-      node.silent = AnyNode(random);
-      node.remove_silent = random->Below(4) == 0;
+      node.displaced_node = AnyNode(random);
+      node.remove_displaced = random->Below(4) == 0;
       if (random->Below(2) == 0) node.generation = {1 + random->Below(3), 7, 7};
       return {time, std::move(node)};
     }
@@ -132,11 +132,11 @@ Command AnyCommand(const Catalog& catalog, Random* random) {
     case 9: {
       const auto known = catalog.collections.find(name);
       if (known == catalog.collections.end()) return {time, ChangeSettings{}};
-      const rpc::CollectionSettings from{known->second.config, known->second.notes};
+      const rpc::CollectionSettings from{known->second.config, known->second.attributes};
       ChangeSettings change{from, from};
       change.to.config.vectors[0].hnsw.ef_search = 1 + static_cast<uint32_t>(random->Below(9));
-      change.to.notes.metadata = random->Below(2) == 0 ? "" : R"({"a":null})";
-      change.to.notes.strict_mode = random->Below(2) == 0 ? "" : R"({"enabled":true})";
+      change.to.attributes.metadata = random->Below(2) == 0 ? "" : R"({"a":null})";
+      change.to.attributes.strict_mode = random->Below(2) == 0 ? "" : R"({"enabled":true})";
       return {time, std::move(change)};
     }
     case 10: {
@@ -209,7 +209,7 @@ TEST(CatalogCodecTest, EqualLogsProduceEqualCatalogs) {
       ASSERT_EQ(direct, stored) << "seed " << seed << " step " << step;
     }
   }
-  EXPECT_GT(applied_changes, 100u) << "too few changes of replicas fit";
+  EXPECT_GT(applied_changes, 100u) << "too few replica changes were valid";
 }
 
 // Decoding arbitrary bytes must never crash.
@@ -259,7 +259,7 @@ TEST(CatalogCodecTest, ReadsLegacySingleNodeFormat) {
 
   internal::placement::Command init_command;
   init_command.mutable_init_cluster()->set_cluster_id("c1");
-  init_command.mutable_init_cluster()->set_founder_count(1);
+  init_command.mutable_init_cluster()->set_initial_member_count(1);
   const auto command = DecodeCommand(init_command.SerializeAsString());
   ASSERT_TRUE(command.ok()) << command.status();
   Catalog catalog;

@@ -155,7 +155,7 @@ StatusOr<LogIndex> CatalogMachine::SaveSnapshot(const std::string& dir) {
 Status CatalogMachine::RestoreSnapshot(const std::string& dir) {
   const std::string path = dir + std::string(kFileName);
   VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> content, ReadWholeFile(path));
-  if (!content.has_value()) return Corruption(fmt::format("the snapshot lacks {}", path));
+  if (!content.has_value()) return Corruption(fmt::format("the snapshot is missing {}", path));
   VECTRON_ASSIGN_OR_RETURN(CheckpointState state, ParseCheckpointFile(*content, path));
   const LogIndex applied = state.applied;
   MutexLock lock(file_mutex_);

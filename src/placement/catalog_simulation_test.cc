@@ -100,7 +100,7 @@ class CatalogSubject final : public vectron::testing::Subject {
         // The shard may or may not exist.
         const GroupId group = GroupOf(ShardId(1 + random->Below(30)));
         const uint64_t conf_version = 1 + random->Below(3);
-        return Encode(number, UpdateReplicas{.settled = {{group, conf_version}},
+        return Encode(number, UpdateReplicas{.completed = {{group, conf_version}},
                                              .destroyed = {},
                                              .changes = {{group, conf_version, {node}, {}}}});
       }
@@ -120,9 +120,8 @@ class CatalogSubject final : public vectron::testing::Subject {
   std::optional<std::string> Compare(const SimMachine& machine) const override {
     const CatalogPtr current = dynamic_cast<const CatalogReplica&>(machine).machine().Current();
     if (*current == catalog_) return std::nullopt;
-    return fmt::format(
-        "its catalogue of version {} is not the one of version {} that the log makes",
-        current->map_version, catalog_.map_version);
+    return fmt::format("its catalog at version {} differs from the model's at version {}",
+                       current->map_version, catalog_.map_version);
   }
 
  private:

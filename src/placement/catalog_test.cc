@@ -22,7 +22,7 @@ Reason ReasonFor(const Command& command, Catalog* catalog) {
   const Catalog before = *catalog;
   const auto result = ApplyCommand(command, catalog);
   EXPECT_FALSE(result.ok());
-  EXPECT_EQ(*catalog, before) << "an error must change nothing";
+  EXPECT_EQ(*catalog, before) << "a failed command must not modify the catalog";
   return ReasonOf(result.status());
 }
 
@@ -46,7 +46,7 @@ TEST(CatalogTest, InitClusterRegistersInitialMembersAndPlacementGroup) {
   EXPECT_EQ(catalog.placement.conf_version, 1u);
   ASSERT_EQ(catalog.placement.replicas.size(), 5u);
   EXPECT_EQ(catalog.placement.replicas[4], (ShardReplica{ReplicaId(5), NodeId(5)}));
-  EXPECT_EQ(catalog.placement_size, 5u) << "or it would shrink to three";
+  EXPECT_EQ(catalog.placement_size, 5u) << "otherwise the group would shrink to three";
   EXPECT_GT(catalog.next_replica, ReplicaId(5));
 }
 
@@ -88,11 +88,11 @@ TEST(CatalogTest, RejectsForeignNodes) {
   unknown.info.node = NodeId(9);
   EXPECT_EQ(MessageFor({1, unknown}, &catalog), "node 9 was never part of this cluster");
   unknown.info.node = NodeId(2);
-  EXPECT_EQ(MessageFor({1, unknown}, &catalog), "the data directory is not that of node 2");
+  EXPECT_EQ(MessageFor({1, unknown}, &catalog), "the data directory does not belong to node 2");
   unknown = Registration(2);
   unknown.info.node = NodeId(1);
   EXPECT_EQ(MessageFor({1, unknown}, &catalog),
-            "the data directory is that of node 2, not of node 1");
+            "the data directory belongs to node 2, not to node 1");
   unknown = Registration(2);
   unknown.cluster_id = "other";
   EXPECT_EQ(MessageFor({1, unknown}, &catalog),
@@ -125,7 +125,7 @@ TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
   Must(with(1, 10, 0), &catalog);  // a retry after a lost response
   Must(with(2, 20, 10), &catalog);
   Must(with(3, 30, 20), &catalog);
-  EXPECT_EQ(catalog.map_version, map_version) << "nobody needs a new map";
+  EXPECT_EQ(catalog.map_version, map_version) << "generations are not part of the map";
 
   EXPECT_EQ(ReasonFor(with(1, 10, 0), &catalog), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonFor(with(2, 20, 10), &catalog), Reason::kInvalidArgument);
@@ -133,7 +133,7 @@ TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
       << "a copy of generation 2 that was started";
   EXPECT_EQ(ReasonFor(with(4, 41, 31), &catalog), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonFor(with(0, 0, 0), &catalog), Reason::kInvalidArgument)
-      << "one of before there were generations";
+      << "a copy that predates generations";
   EXPECT_NE(MessageFor(with(1, 10, 0), &catalog).find("older copy of the data directory of node 2"),
             std::string::npos);
 
@@ -146,18 +146,19 @@ TEST(CatalogTest, AddressBelongsToAtMostOneNode) {
   Catalog catalog = ClusterOf(1);
   Must({1, Registration(2, "h:1")}, &catalog);
   EXPECT_EQ(MessageFor({1, Registration(3, "h:1")}, &catalog),
-            "h:1 is the address of node 2, which is alive, and cannot be that of a new node too");
+            "address h:1 is in use by live node 2 and cannot be assigned to a new node");
   // The old node is unreachable and can be removed without losing data.
   RegisterNode replacement = Registration(3, "h:1");
-  replacement.silent = NodeId(2);
-  replacement.remove_silent = true;
+  replacement.displaced_node = NodeId(2);
+  replacement.remove_displaced = true;
   EXPECT_EQ(Must({1, replacement}, &catalog).id, 3u);
   EXPECT_EQ(catalog.nodes.at(NodeId(2)).state, NodeState::kRemoved);
-  EXPECT_NE(MessageFor({1, Registration(2)}, &catalog).find("was removed from this cluster"),
-            std::string::npos);
+  EXPECT_NE(
+      MessageFor({1, Registration(2)}, &catalog).find("was permanently removed from this cluster"),
+      std::string::npos);
   // Here the old node's data is needed, so it may return at another address.
   RegisterNode newcomer = Registration(4, "h:1");
-  newcomer.silent = NodeId(3);
+  newcomer.displaced_node = NodeId(3);
   EXPECT_EQ(Must({1, newcomer}, &catalog).id, 4u);
   EXPECT_EQ(catalog.nodes.at(NodeId(3)).addresses.internal, "");
   EXPECT_EQ(Must({1, Registration(3, "h:2")}, &catalog).id, 3u);
@@ -169,7 +170,7 @@ TEST(CatalogTest, RemovalIsPermanentAndRequiresCurrentMapVersion) {
   Must({1, SetNodeState{node, NodeState::kDraining}}, &catalog);
   const uint64_t version = catalog.map_version;
   Must({1, SetNodeState{node, NodeState::kDraining}}, &catalog);
-  EXPECT_EQ(catalog.map_version, version) << "it was so already";
+  EXPECT_EQ(catalog.map_version, version) << "the state did not change";
   Must({1, SetNodeState{node, NodeState::kUp}}, &catalog);
   EXPECT_EQ(ReasonFor({1, SetNodeState{node, NodeState::kRemoved, version}}, &catalog),
             Reason::kStaleEpoch);
@@ -259,10 +260,10 @@ TEST(CatalogTest, ExistsErrorReportsWhetherSettingsMatch) {
   EXPECT_NE(message(Config("a", 3), Config("a", 3)).find("the same settings"), std::string::npos);
   EXPECT_NE(message(Config("a", 0, 0), Config("a", 3, 3)).find("the same settings"),
             std::string::npos);
-  EXPECT_NE(message(Config("a", 2), Config("a", 3)).find("other settings"), std::string::npos);
+  EXPECT_NE(message(Config("a", 2), Config("a", 3)).find("different settings"), std::string::npos);
   CollectionConfig cosine = Config("a", 3);
   cosine.vectors[0].metric = Metric::kCosine;
-  EXPECT_NE(message(cosine, Config("a", 3)).find("other settings"), std::string::npos);
+  EXPECT_NE(message(cosine, Config("a", 3)).find("different settings"), std::string::npos);
 }
 
 TEST(CatalogTest, TheReplicationFactorCanBeChanged) {
@@ -281,14 +282,14 @@ TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
   Catalog catalog = ClusterOf(1);
   Must({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
   const rpc::CollectionInfo& info = catalog.collections.at("a");
-  const rpc::CollectionSettings from{info.config, info.notes};
+  const rpc::CollectionSettings from{info.config, info.attributes};
   rpc::CollectionSettings to = from;
   to.config.vectors[0].hnsw.ef_search = 99;
-  to.notes.metadata = R"({"x":1})";
+  to.attributes.metadata = R"({"x":1})";
   const uint64_t version = catalog.map_version;
   EXPECT_EQ(Must({1, ChangeSettings{from, to}}, &catalog).map_version, version + 1);
   EXPECT_EQ(info.config, to.config);
-  EXPECT_EQ(info.notes, to.notes);
+  EXPECT_EQ(info.attributes, to.attributes);
   EXPECT_EQ(ReasonFor({1, ChangeSettings{from, to}}, &catalog), Reason::kStaleEpoch);
 
   const auto is_rejected = [&](auto change) {
@@ -300,7 +301,7 @@ TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
   EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors[0].hnsw.m = 5; }));
   EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors.clear(); }));
   EXPECT_TRUE(is_rejected([](auto* other) { other->config.shard_count = 9; }));
-  EXPECT_TRUE(is_rejected([](auto* other) { other->notes.metadata = "[]"; }));
+  EXPECT_TRUE(is_rejected([](auto* other) { other->attributes.metadata = "[]"; }));
   rpc::CollectionSettings missing = to;
   missing.config.name = "b";
   EXPECT_EQ(ReasonFor({1, ChangeSettings{missing, missing}}, &catalog),
@@ -371,7 +372,7 @@ class ReplicaChangeTest : public ::testing::Test {
   }
   void CompleteChange(uint64_t conf_version) {
     UpdateReplicas update;
-    update.settled = {{GroupOf(shard().id), conf_version}};
+    update.completed = {{GroupOf(shard().id), conf_version}};
     Must({1, update}, &catalog_);
   }
 
@@ -386,7 +387,7 @@ TEST_F(ReplicaChangeTest, MovePassesThroughJoiningLeavingAndTombstone) {
   EXPECT_EQ(replicas()[2].state, ReplicaState::kLeaving);
   EXPECT_EQ(replicas()[3].state, ReplicaState::kJoining);
   EXPECT_GT(replicas()[3].replica, old.replica);
-  EXPECT_TRUE(catalog_.tombstones.empty()) << "it serves until it is out";
+  EXPECT_TRUE(catalog_.tombstones.empty()) << "the old replica serves until the change completes";
 
   CompleteChange(1);  // stale version
   EXPECT_EQ(replicas().size(), 4u);
@@ -424,19 +425,19 @@ TEST_F(ReplicaChangeTest, MoveCanBeRolledBack) {
 TEST_F(ReplicaChangeTest, InvalidChangesAreIgnored) {
   const ReplicaId first = replicas()[0].replica;
   const Catalog before = catalog_;
-  EXPECT_EQ(Change(0, {NodeId(4)}, {}), 0u) << "of another conf_version";
+  EXPECT_EQ(Change(0, {NodeId(4)}, {}), 0u) << "wrong conf_version";
   EXPECT_EQ(Change(2, {NodeId(4)}, {}), 0u);
   EXPECT_EQ(Change(1, {}, {}), 0u);
-  EXPECT_EQ(Change(1, {NodeId(1)}, {}), 0u) << "has one already";
+  EXPECT_EQ(Change(1, {NodeId(1)}, {}), 0u) << "the node already has a replica";
   EXPECT_EQ(Change(1, {NodeId(4), NodeId(4)}, {}), 0u);
   EXPECT_EQ(Change(1, {NodeId(77)}, {}), 0u);
   EXPECT_EQ(Change(1, {}, {ReplicaId(999)}), 0u);
   EXPECT_EQ(Change(1, {}, {first, first}), 0u);
   EXPECT_EQ(Change(1, {}, {first, replicas()[1].replica, replicas()[2].replica}), 0u)
-      << "nobody would be left";
+      << "no member would remain";
   UpdateReplicas unknown;
   unknown.changes = {{GroupId(4711), 1, {NodeId(4)}, {}}};
-  unknown.settled = {{GroupId(4711), 1}};
+  unknown.completed = {{GroupId(4711), 1}};
   unknown.destroyed = {{GroupId(4711), ReplicaId(1), NodeId(1)}};
   EXPECT_EQ(Must({1, unknown}, &catalog_).id, 0u);
   EXPECT_EQ(catalog_, before);
@@ -458,8 +459,8 @@ TEST_F(ReplicaChangeTest, RecoveryConvertsSurvivorIntoSoleNewReplica) {
   const GroupId group = GroupOf(shard().id);
   const std::set<rpc::Tombstone> others{{group, old[0].replica, old[0].node},
                                         {group, old[2].replica, old[2].node}};
-  EXPECT_EQ(catalog_.tombstones, others) << "they are deleted should their nodes come back";
-  EXPECT_EQ(ReasonFor({1, recovery}, &catalog_), Reason::kStaleEpoch) << "asked twice";
+  EXPECT_EQ(catalog_.tombstones, others) << "the other replicas are deleted if their nodes return";
+  EXPECT_EQ(ReasonFor({1, recovery}, &catalog_), Reason::kStaleEpoch) << "duplicate command";
   EXPECT_EQ(ReasonFor({1, RecoverShard{shard().id, 2, old[1].replica}}, &catalog_),
             Reason::kInvalidArgument);
   // A node that missed the recovery still has the shard under the old replica id.
@@ -483,13 +484,13 @@ TEST_F(ReplicaChangeTest, PlacementGroupMembershipChangesLikeAShard) {
   ASSERT_EQ(catalog_.placement.replicas.size(), 3u);
   EXPECT_EQ(catalog_.placement.conf_version, 2u);
   EXPECT_EQ(ReasonFor({1, ChangePlacement{change, 0}}, &catalog_), Reason::kStaleEpoch);
-  UpdateReplicas settled;
-  settled.settled = {{kPlacementGroup, 2}};
-  Must({1, settled}, &catalog_);
+  UpdateReplicas completed;
+  completed.completed = {{kPlacementGroup, 2}};
+  Must({1, completed}, &catalog_);
   change = {kPlacementGroup, 2, {}, {catalog_.placement.replicas[0].replica}};
   Must({1, ChangePlacement{change, 2}}, &catalog_);
-  settled.settled = {{kPlacementGroup, 3}};
-  Must({1, settled}, &catalog_);
+  completed.completed = {{kPlacementGroup, 3}};
+  Must({1, completed}, &catalog_);
   EXPECT_EQ(catalog_.placement.replicas.size(), 2u);
   EXPECT_EQ(catalog_.placement_size, 2u);
   EXPECT_EQ(catalog_.tombstones.begin()->group, kPlacementGroup);

@@ -115,9 +115,9 @@ TEST_F(ClusterChangeTest, CollectionGainsReplicasWhenWorkersJoin) {
   const rpc::ClusterStatus status = Status();
   ASSERT_EQ(status.groups.size(), 2u);
   EXPECT_EQ(status.groups[0].group, kPlacementGroup);
-  EXPECT_EQ(status.groups[0].waits_for, "");
+  EXPECT_EQ(status.groups[0].blocked_reason, "");
   EXPECT_EQ(status.groups[1].replica_count, 3u);
-  EXPECT_EQ(status.groups[1].waits_for, "has 1 of 3 replicas: 2 more workers are needed");
+  EXPECT_EQ(status.groups[1].blocked_reason, "has 1 of 3 replicas: 2 more workers are needed");
   const Nodes all{NodeId(1), Join(2), Join(3)};
   EXPECT_TRUE(HeartbeatUntil(all, [&] { return Members() == all; }));
   EXPECT_EQ(Map()->collections.at("a").shards[0].epoch, (Epoch{1, 2}));
@@ -166,7 +166,7 @@ TEST_F(ClusterChangeTest, LeadershipTransferRespondsOnCompletion) {
   SendHeartbeats(all, all[0]);
   const auto late = Change(rpc::TransferLeadership{shard, all[1]}, milliseconds(300));
   EXPECT_EQ(ReasonOf(late.status()), Reason::kUnavailable);
-  EXPECT_NE(late.status().message().find("did not take over"), absl::string_view::npos);
+  EXPECT_NE(late.status().message().find("did not become the leader"), absl::string_view::npos);
 
   auto moved = std::async(std::launch::async, [&] {
     return Change(rpc::TransferLeadership{shard, all[1]});
@@ -198,7 +198,7 @@ TEST_F(ClusterChangeTest, DrainedWorkerIsEmptiedAndRemoved) {
   ASSERT_TRUE(removed.ok()) << removed.status();
   EXPECT_GE(Map()->version, *removed);
   const auto beat = Heartbeat({victim, 0, {}});
-  EXPECT_NE(beat.status().message().find("was removed"), absl::string_view::npos);
+  EXPECT_NE(beat.status().message().find("was permanently removed"), absl::string_view::npos);
 }
 
 TEST_F(ClusterChangeTest, WipedNodeReplacesPreviousNodeAtItsAddress) {
@@ -210,8 +210,8 @@ TEST_F(ClusterChangeTest, WipedNodeReplacesPreviousNodeAtItsAddress) {
   const auto rejected = Register(wiped);
   EXPECT_EQ(ReasonOf(rejected.status()), Reason::kUnavailable);
   EXPECT_EQ(rejected.status().message(),
-            "h:3 is the address of node 3, which is alive: give this process another one, or end "
-            "that one's and try again 1 s later");
+            "address h:3 is in use by live node 3: use a different address, or stop that node and "
+            "retry after 1 s");
   const Nodes others{all[0], all[1]};
   ASSERT_TRUE(HeartbeatUntil(others, [&] { return !Status().nodes[2].alive; }));
   EXPECT_EQ(Join(33, "h:3"), NodeId(4));
@@ -246,7 +246,7 @@ TEST_F(ClusterChangeTest, InvalidAdminCommandsAreRejected) {
             Reason::kInvalidArgument);
   EXPECT_TRUE(Change(rpc::SetReplicationFactor{"a", 5}).ok());
   EXPECT_EQ(Map()->collections.at("a").config.replication_factor, 5u);
-  EXPECT_TRUE(Change(rpc::DrainNode{NodeId(1)}).ok()) << "it waits for another one";
+  EXPECT_TRUE(Change(rpc::DrainNode{NodeId(1)}).ok()) << "the drain waits for another worker";
   EXPECT_EQ(Members(), Nodes{NodeId(1)});
   placement_->Stop();
   EXPECT_EQ(ReasonOf(Change(rpc::DrainNode{NodeId(1)}).status()), Reason::kShuttingDown);

@@ -46,10 +46,11 @@ rpc::ClusterStatus::Group DescribeGroup(const ClusterView::Group& group) {
   }
   const size_t live = group.live_voter_count();
   if (!group.leader.has_value() && 2 * live <= group.voter_count()) {
-    out.waits_for =
-        fmt::format("only {} of {} members are alive: too few to go on", live, group.voter_count());
+    out.blocked_reason =
+        fmt::format("no quorum: only {} of {} members are alive", live, group.voter_count());
   } else if (!group.leader.has_value() && !group.has_quorum_after_change()) {
-    out.waits_for = "too few of its next members are alive: bring them back, or see recover-shard";
+    out.blocked_reason =
+        "no quorum in the new membership: restart its nodes, or see `vectron admin recover-shard`";
   }
   for (const ClusterView::Replica& replica : group.replicas) {
     out.replicas.push_back(DescribeReplica(group, replica));
@@ -62,7 +63,7 @@ std::string DescribeResourceAlarm(const ClusterView::Group& group, const Cluster
   for (const ClusterView::Replica& replica : group.replicas) {
     if (!view.nodes()[replica.node].has_resource_alarm) continue;
     return fmt::format(
-        "the disk of node {} is full or hangs, or its memory is full: fix that, or drain the node",
+        "node {} has a full or stalled disk, or is out of memory: fix the node or drain it",
         replica.info.node.value());
   }
   return {};
@@ -75,7 +76,7 @@ std::string DescribeLag(const rpc::ClusterStatus::Group& group, const LagMeter& 
     const Duration lag = lags.LagOf(group.group, replica.info.replica, now);
     if (lag < kLagMin) continue;
     return fmt::format(
-        "the replica on node {} has been behind its leader for {} s, now by {} entries",
+        "the replica on node {} has lagged behind its leader for {} s and is {} entries behind",
         replica.info.node.value(), std::chrono::duration_cast<std::chrono::seconds>(lag).count(),
         replica.lag);
   }
@@ -104,9 +105,9 @@ rpc::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan,
   for (const ClusterView::Group& group : view.groups()) {
     rpc::ClusterStatus::Group& out = status.groups.emplace_back(DescribeGroup(group));
     const auto reason = reasons.find(group.group);
-    if (reason != reasons.end()) out.waits_for = *reason->second;
-    if (out.waits_for.empty()) out.waits_for = DescribeResourceAlarm(group, view);
-    if (out.waits_for.empty()) out.waits_for = DescribeLag(out, lags, now);
+    if (reason != reasons.end()) out.blocked_reason = *reason->second;
+    if (out.blocked_reason.empty()) out.blocked_reason = DescribeResourceAlarm(group, view);
+    if (out.blocked_reason.empty()) out.blocked_reason = DescribeLag(out, lags, now);
   }
   status.placement_leader = status.groups.front().leader;
   return status;

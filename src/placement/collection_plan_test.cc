@@ -46,8 +46,9 @@ TEST_F(CollectionPlanTest, DefaultsToOneShardPerLiveWorker) {
 TEST_F(CollectionPlanTest, UsesFewerReplicasWhenWorkersAreMissing) {
   EXPECT_EQ((*Plan(Config("a", 1, 7)))[0].size(), 5u);
   catalog_ = ClusterOf(4);
-  EXPECT_EQ((*Plan(Config("a", 1, 7)))[0].size(), 3u) << "four are no better than three";
-  EXPECT_EQ((*Plan(Config("a", 1, 4)))[0].size(), 4u) << "unless asked for";
+  EXPECT_EQ((*Plan(Config("a", 1, 7)))[0].size(), 3u)
+      << "four replicas tolerate no more failures than three";
+  EXPECT_EQ((*Plan(Config("a", 1, 4)))[0].size(), 4u) << "an explicit even factor is honored";
   catalog_ = ClusterOf(2);
   EXPECT_EQ((*Plan(Config("a", 1, 3)))[0].size(), 1u);
 }
@@ -60,14 +61,15 @@ TEST_F(CollectionPlanTest, UnreachableWorkersGetReplicasIfAQuorumIsAlive) {
   ASSERT_TRUE(plan.ok()) << plan.status();
   for (const std::vector<NodeId>& nodes : *plan) {
     EXPECT_EQ(std::set(nodes.begin(), nodes.end()).size(), 3u);
-    EXPECT_NE(nodes[0], NodeId(1)) << "it would lead first";
+    EXPECT_NE(nodes[0], NodeId(1)) << "the first replica is the initial leader";
   }
   EXPECT_EQ((*Plan(Config("a", 1, 2)))[0], (std::vector{NodeId(2), NodeId(3)}));
   Kill(2);
-  EXPECT_EQ((*Plan(Config("a", 1, 3)))[0], std::vector{NodeId(3)}) << "it could not be written";
+  EXPECT_EQ((*Plan(Config("a", 1, 3)))[0], std::vector{NodeId(3)})
+      << "three replicas would have no quorum";
   catalog_.nodes.at(NodeId(2)).state = rpc::NodeState::kRemoved;
   dead_ = {NodeId(2)};
-  EXPECT_EQ((*Plan(Config("a", 1, 3)))[0].size(), 1u) << "one that was removed never comes back";
+  EXPECT_EQ((*Plan(Config("a", 1, 3)))[0].size(), 1u) << "a removed node never returns";
 }
 
 TEST_F(CollectionPlanTest, ErrorsDescribeWhatIsMissing) {
@@ -87,9 +89,7 @@ TEST_F(CollectionPlanTest, FailsPermanentlyWhenAllWorkersAreDraining) {
   for (auto& [node, info] : catalog_.nodes) info.state = rpc::NodeState::kDraining;
   const Status drained = Plan(Config("a", 1, 1)).status();
   EXPECT_EQ(ReasonOf(drained), Reason::kInvalidArgument);
-  EXPECT_NE(drained.message().find("all workers of the cluster are being drained"),
-            std::string::npos)
-      << drained;
+  EXPECT_NE(drained.message().find("all workers are draining"), std::string::npos) << drained;
   catalog_.nodes.at(NodeId(4)).state = rpc::NodeState::kUp;
   EXPECT_EQ((*Plan(Config("a", 1, 3)))[0], std::vector{NodeId(4)});
 }

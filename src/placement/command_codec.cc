@@ -12,8 +12,8 @@ using vectron::placement::ToProto;
 
 void Encode(const InitCluster& command, pb::Command* out) {
   out->mutable_init_cluster()->set_cluster_id(command.cluster_id);
-  for (const rpc::NodeInfo& initial_member : command.founders) {
-    ToProto(initial_member, out->mutable_init_cluster()->add_founders());
+  for (const rpc::NodeInfo& initial_member : command.initial_members) {
+    ToProto(initial_member, out->mutable_init_cluster()->add_initial_members());
   }
   out->mutable_init_cluster()->set_member_count(command.member_count);
 }
@@ -22,13 +22,13 @@ StatusOr<InitCluster> Decode(const pb::InitCluster& in) {
   InitCluster command;
   command.cluster_id = in.cluster_id();
   command.member_count = in.member_count();
-  for (const pb::Node& initial_member : in.founders()) {
+  for (const pb::Node& initial_member : in.initial_members()) {
     VECTRON_ASSIGN_OR_RETURN(rpc::NodeInfo info, FromProto(initial_member));
-    command.founders.push_back(std::move(info));
+    command.initial_members.push_back(std::move(info));
   }
-  if (in.founder_count() > kPlacementSizeMax) return Malformed("number of founders");
-  for (uint64_t node = 1; node <= in.founder_count(); ++node) {
-    command.founders.emplace_back().node = NodeId(node);
+  if (in.initial_member_count() > kPlacementSizeMax) return Malformed("initial member count");
+  for (uint64_t node = 1; node <= in.initial_member_count(); ++node) {
+    command.initial_members.emplace_back().node = NodeId(node);
     ++command.member_count;
   }
   return command;
@@ -38,14 +38,14 @@ void Encode(const RegisterNode& command, pb::Command* out) {
   pb::RegisterNode* body = out->mutable_register_node();
   DescribeNode(command.info, body);
   body->set_cluster_id(command.cluster_id);
-  body->set_silent(command.silent.value());
-  body->set_remove_silent(command.remove_silent);
+  body->set_displaced_node(command.displaced_node.value());
+  body->set_remove_displaced(command.remove_displaced);
   if (command.generation.number > 0) ToProto(command.generation, body->mutable_generation());
 }
 
 StatusOr<RegisterNode> Decode(const pb::RegisterNode& in) {
-  return RegisterNode{DescribedNode(in), in.cluster_id(), NodeId(in.silent()), in.remove_silent(),
-                      FromProto(in.generation())};
+  return RegisterNode{DescribedNode(in), in.cluster_id(), NodeId(in.displaced_node()),
+                      in.remove_displaced(), FromProto(in.generation())};
 }
 
 void Encode(const SetNodeState& command, pb::Command* out) {
@@ -61,7 +61,7 @@ StatusOr<SetNodeState> Decode(const pb::SetNodeState& in) {
 
 void Encode(const CreateCollection& command, pb::Command* out) {
   pb::CreateCollection* body = out->mutable_create_collection();
-  ToProto(rpc::CollectionSettings{command.config, command.notes}, body->mutable_settings());
+  ToProto(rpc::CollectionSettings{command.config, command.attributes}, body->mutable_settings());
   for (const std::vector<NodeId>& nodes : command.placements) {
     pb::ShardPlacement* placement = body->add_placements();
     for (const NodeId node : nodes) placement->add_nodes(node.value());
@@ -70,7 +70,7 @@ void Encode(const CreateCollection& command, pb::Command* out) {
 
 StatusOr<CreateCollection> Decode(const pb::CreateCollection& in) {
   VECTRON_ASSIGN_OR_RETURN(rpc::CollectionSettings settings, SettingsFromProto(in.settings()));
-  CreateCollection command{std::move(settings.config), {}, std::move(settings.notes)};
+  CreateCollection command{std::move(settings.config), {}, std::move(settings.attributes)};
   for (const pb::ShardPlacement& placement : in.placements()) {
     std::vector<NodeId>& nodes = command.placements.emplace_back();
     for (const uint64_t node : placement.nodes()) nodes.push_back(NodeId(node));
@@ -120,8 +120,8 @@ StatusOr<ChangePlacement> Decode(const pb::ChangePlacement& in) {
 
 void Encode(const UpdateReplicas& command, pb::Command* out) {
   pb::UpdateReplicas* body = out->mutable_update_replicas();
-  for (const Settlement& completion : command.settled) {
-    pb::Settlement* s = body->add_settled();
+  for (const CompletedChange& completion : command.completed) {
+    pb::CompletedChange* s = body->add_completed();
     s->set_group(completion.group.value());
     s->set_conf_version(completion.conf_version);
   }
@@ -135,8 +135,8 @@ void Encode(const UpdateReplicas& command, pb::Command* out) {
 
 StatusOr<UpdateReplicas> Decode(const pb::UpdateReplicas& in) {
   UpdateReplicas command;
-  for (const pb::Settlement& s : in.settled()) {
-    command.settled.push_back({GroupId(s.group()), s.conf_version()});
+  for (const pb::CompletedChange& s : in.completed()) {
+    command.completed.push_back({GroupId(s.group()), s.conf_version()});
   }
   for (const pb::Tombstone& tombstone : in.destroyed()) {
     command.destroyed.push_back(FromProto(tombstone));
@@ -191,14 +191,14 @@ void Encode(const ChangeAliases& command, pb::Command* out) {
     pb::AliasChange* message = body->add_changes();
     message->set_alias(change.alias);
     message->set_collection(change.collection);
-    message->set_instead_of(change.instead_of);
+    message->set_rename_from(change.rename_from);
   }
 }
 
 StatusOr<ChangeAliases> Decode(const pb::ChangeAliases& in) {
   ChangeAliases command;
   for (const pb::AliasChange& change : in.changes()) {
-    command.changes.push_back({change.alias(), change.collection(), change.instead_of()});
+    command.changes.push_back({change.alias(), change.collection(), change.rename_from()});
   }
   return command;
 }
@@ -281,7 +281,7 @@ Status DecodeBody(const pb::Command& in, Command* command) {
     case pb::Command::COMMAND_NOT_SET:
       break;
   }
-  return Malformed("command (of a later version?)");
+  return Malformed("command (written by a newer version?)");
 }
 
 }  // namespace
@@ -301,7 +301,7 @@ StatusOr<Command> DecodeCommand(std::string_view bytes) {
   // Ignoring a field that other replicas act on would make this one diverge.
   const size_t size = in.ByteSizeLong();
   in.DiscardUnknownFields();
-  if (in.ByteSizeLong() != size) return Malformed("command (of a later version?)");
+  if (in.ByteSizeLong() != size) return Malformed("command (written by a newer version?)");
   Command command;
   if (in.has_enforced_fences()) command.enforced_fences = FromProto(in.enforced_fences());
   command.time_ms = in.time_ms();

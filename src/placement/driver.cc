@@ -21,8 +21,8 @@ std::string MakeClusterId(Random* random) {
 
 std::vector<consensus::Member> InitialRaftMembers(const PlacementOptions& options) {
   std::vector<consensus::Member> members;
-  while (members.size() < InitialPlacementSize(options.founders)) {
-    const NodeId node = options.founders[members.size()].node;
+  while (members.size() < InitialPlacementSize(options.initial_members)) {
+    const NodeId node = options.initial_members[members.size()].node;
     members.push_back({ReplicaId(members.size() + 1), node, false});
   }
   return members;
@@ -57,8 +57,8 @@ Status Driver::Start() {
   if (environment_.host->HasLog(kPlacementGroup) && !std::filesystem::exists(options_.dir, error) &&
       !error) {
     // The directory is created before the group's log and never deleted while the log exists.
-    return Corruption(
-        fmt::format("{} is missing, but the raft log is of the catalogue in it", options_.dir));
+    return Corruption(fmt::format(
+        "{} is missing, but the raft log has entries for the catalog that it held", options_.dir));
   }
   VECTRON_ASSIGN_OR_RETURN(machine_, CatalogMachine::Open(std::move(machine_options)));
   client_ =
@@ -91,21 +91,23 @@ void Driver::Stop(bool with_checkpoint) {
   }
   if (client_ == nullptr) return;
   const Status stopped = environment_.host->StopGroup(kPlacementGroup);
-  if (!stopped.ok()) VECTRON_LOG_WARN("placement: stopping its group: {}", stopped.ToString());
+  if (!stopped.ok())
+    VECTRON_LOG_WARN("placement: failed to stop the raft group: {}", stopped.ToString());
   if (!with_checkpoint) return;
   const Status saved = machine_->WriteCheckpoint();
   if (!saved.ok()) VECTRON_LOG_WARN("placement: {}", saved.ToString());
 }
 
 void Driver::InitializeCluster() {
-  if (options_.founders.empty() || initializing_.exchange(true)) return;
-  const size_t member_count = InitialPlacementSize(options_.founders);
-  InitCluster init_command{cluster_id_, options_.founders, static_cast<uint32_t>(member_count)};
+  if (options_.initial_members.empty() || initializing_.exchange(true)) return;
+  const size_t member_count = InitialPlacementSize(options_.initial_members);
+  InitCluster init_command{cluster_id_, options_.initial_members,
+                           static_cast<uint32_t>(member_count)};
   client_->Change(WithTimestamp(std::move(init_command)), Now() + kInitTimeout,
                   [self = shared_from_this()](const StatusOr<CommandResult>& result) {
                     self->initializing_ = false;  // allows a retry on failure
                     if (!result.ok()) {
-                      VECTRON_LOG_WARN("placement: initialising the cluster: {}",
+                      VECTRON_LOG_WARN("placement: failed to initialize the cluster: {}",
                                        result.status().ToString());
                     }
                   });

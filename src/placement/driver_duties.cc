@@ -33,27 +33,27 @@ prometheus::Gauge& MakeGauge(MetricsRegistry* registry, const char* name, const 
 
 Driver::Gauges::Gauges(MetricsRegistry* registry)
     : is_leader(MakeGauge(registry, "vectron_placement_leader",
-                          "1 where this process leads the placement group")),
+                          "1 if this node is the leader of the placement group")),
       map_version(MakeGauge(registry, "vectron_placement_map_version",
-                            "Version of the cluster map known here")),
+                            "Version of the cluster map on this node")),
       collections(
-          MakeGauge(registry, "vectron_placement_collections", "Collections in the catalogue")),
+          MakeGauge(registry, "vectron_placement_collections", "Collections in the catalog")),
       workers(MakeGauge(registry, "vectron_placement_workers",
-                        "Workers in the catalogue, without those removed")),
+                        "Workers in the catalog, excluding removed ones")),
       workers_alive(MakeGauge(registry, "vectron_placement_workers_alive",
-                              "Workers heard of lately; 0 on followers")),
+                              "Workers with a recent heartbeat; 0 on followers")),
       watchers(MakeGauge(registry, "vectron_placement_map_watchers",
-                         "Callers that wait for a newer map")),
+                         "Calls waiting for a newer cluster map")),
       shards_leaderless(MakeGauge(registry, "vectron_placement_shards_without_leader",
-                                  "Shards that no worker reports to lead; 0 on followers")),
-      replicas_missing(MakeGauge(registry, "vectron_placement_replicas_missing",
-                                 "Replicas that collections shall have and that do not live; 0 on "
-                                 "followers")),
+                                  "Shards without a reported leader; 0 on followers")),
+      replicas_missing(
+          MakeGauge(registry, "vectron_placement_replicas_missing",
+                    "Desired shard replicas that are missing or not live; 0 on followers")),
       lag_seconds(MakeGauge(registry, "vectron_placement_replica_lag_seconds",
-                            "For how long the slowest replica of all shards has lacked something "
-                            "that its leader had applied; 0 on followers")),
+                            "Longest time that any shard replica has been missing an entry applied "
+                            "by its leader; 0 on followers")),
       changes(MakeGauge(registry, "vectron_placement_changes",
-                        "Groups whose members are being changed; 0 on followers")) {}
+                        "Groups with a membership change in progress; 0 on followers")) {}
 
 void Driver::ScheduleMaintenance(Duration delay) {
   timers_.RunAfter(delay, [weak = weak_from_this()] {
@@ -87,14 +87,14 @@ void Driver::RunMaintenance() {
 void Driver::CheckWatchers(const StatusOr<consensus::GroupStatus>& group) {
   if (!group.ok() || group->is_removed) {
     return watchers_->SetError(
-        MakeError(Reason::kUnavailable, "this process is no member of placement any more"));
+        MakeError(Reason::kUnavailable, "this node is no longer a member of the placement group"));
   }
   if (!group->health.ok()) return watchers_->SetError(group->health);
   if (group->leader.has_value()) leader_last_seen_ = Now();
   const bool is_leaderless = Now() - leader_last_seen_ > kLeaderlessMax;
-  watchers_->SetError(
-      is_leaderless ? MakeError(Reason::kUnavailable, "this member of placement hears of no leader")
-                    : OkStatus());
+  watchers_->SetError(is_leaderless
+                          ? MakeError(Reason::kUnavailable, "this placement member has no leader")
+                          : OkStatus());
 }
 
 // Calls from different threads are serialized. Otherwise a stale status could be processed after a
@@ -192,7 +192,7 @@ void Driver::ProposeMembershipChange(consensus::MembershipChange change) {
                                    [self = shared_from_this()](const StatusOr<LogIndex>& index) {
                                      self->changing_members_ = false;
                                      if (index.ok()) return;
-                                     VECTRON_LOG_DEBUG("placement: changing its members: {}",
+                                     VECTRON_LOG_DEBUG("placement: membership change failed: {}",
                                                        index.status().ToString());
                                      MutexLock lock(self->mutex_);
                                      if (self->leadership_.has_value())
@@ -254,7 +254,7 @@ void Driver::RunScheduler() {
 void Driver::OnUpdated(uint64_t known_version, const StatusOr<CommandResult>& result) {
   updating_ = false;
   if (!result.ok()) {
-    VECTRON_LOG_DEBUG("placement: changing replicas: {}", result.status().ToString());
+    VECTRON_LOG_DEBUG("placement: replica update failed: {}", result.status().ToString());
   }
   // An update that changed the map may unblock further changes.
   const bool has_updates = result.ok() && result->map_version > known_version;

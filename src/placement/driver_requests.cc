@@ -83,7 +83,7 @@ Status Driver::RejectIfBusy() {
   MutexLock lock(mutex_);
   if (pending_.size() < options_.change_count_max) return OkStatus();
   return MakeError(Reason::kOverloaded,
-                   fmt::format("{} changes of the cluster are under way", pending_.size()),
+                   fmt::format("too many cluster changes in flight ({})", pending_.size()),
                    {{"retry_after_ms", "1000"}});
 }
 
@@ -112,9 +112,9 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
   const Status leader = CheckLeader();  // only the leader tracks liveness
   if (!leader.ok()) return call->respond(leader);
   if (catalog->collections.size() >= options_.collection_count_max) {
-    return call->respond(MakeError(Reason::kLimitExceeded,
-                                   fmt::format("the cluster has {} collections, which is the limit",
-                                               catalog->collections.size())));
+    return call->respond(MakeError(
+        Reason::kLimitExceeded, fmt::format("the cluster has reached its limit of {} collections",
+                                            catalog->collections.size())));
   }
   CollectionConfig config = call->settings.config;
   if (config.replication_factor == 0) {
@@ -137,7 +137,7 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
   }
   if (!placements.ok()) return call->respond(placements.status());
   auto body = vectron::placement::CreateCollection{std::move(config), *std::move(placements),
-                                                   call->settings.notes};
+                                                   call->settings.attributes};
   client_->Change(WithTimestamp(std::move(body)), call->deadline,
                   [self = shared_from_this(), call](const StatusOr<CommandResult>& result) {
                     self->OnCreated(call, result);
@@ -273,7 +273,8 @@ void Driver::ExecuteAdminCommand(const std::shared_ptr<ChangeCall>& call, const 
                                        (result.ok() && must_change && result->id == 0);
                  if (is_stale) {
                    return self->RetryAdminCommand(
-                       call, MakeError(Reason::kUnavailable, "the cluster changes all the time"));
+                       call, MakeError(Reason::kUnavailable,
+                                       "the command conflicted with concurrent cluster changes"));
                  }
                  if (!result.ok()) return call->respond(result.status());
                  self->OnAdminCommandApplied(call, pin, result->map_version);
@@ -332,11 +333,12 @@ void Driver::VerifyAddress(const std::shared_ptr<RegisterCall>& call) {
           return self->Admit(call, *catalog);
         }
         // Not retryable, because other placement members would get the same result.
-        call->respond(Internal(fmt::format(
-            "placement (node {}) does not reach this process at {}: {}. Give it an address that "
-            "the others reach (--advertise)",
-            self->options_.node.value(), call->request.addresses.internal,
-            store.ok() ? "another process answers there" : std::string(store.status().message()))));
+        call->respond(
+            Internal(fmt::format("placement (node {}) cannot reach this node at {}: {}. Set "
+                                 "--advertise to an address that the other nodes can reach",
+                                 self->options_.node.value(), call->request.addresses.internal,
+                                 store.ok() ? "a different node responds at that address"
+                                            : std::string(store.status().message()))));
       });
 }
 
@@ -373,18 +375,16 @@ Status Driver::Displace(const rpc::NodeInfo& holder, const Catalog& catalog,
   MutexLock lock(mutex_);
   if (holder.node == options_.node || liveness_.IsAlive(holder.node, Now())) {
     const auto timeout = std::chrono::ceil<std::chrono::seconds>(options_.worker_alive_timeout);
-    return MakeError(
-        Reason::kUnavailable,
-        fmt::format(
-            "{} is the address of node {}, which is alive: give this process another one, or "
-            "end that one's and try again {} s later",
-            holder.addresses.internal, holder.node.value(), timeout.count()));
+    return MakeError(Reason::kUnavailable,
+                     fmt::format("address {} is in use by live node {}: use a different address, "
+                                 "or stop that node and retry after {} s",
+                                 holder.addresses.internal, holder.node.value(), timeout.count()));
   }
-  command->silent = holder.node;
+  command->displaced_node = holder.node;
   // The node may have been started with the wrong directory by mistake. Do not remove the old node
   // if its data is still needed.
   const bool is_new = command->info.node == NodeId();
-  command->remove_silent = is_new && CheckSafeToRemove(MakeView(catalog), holder.node).ok();
+  command->remove_displaced = is_new && CheckSafeToRemove(MakeView(catalog), holder.node).ok();
   return OkStatus();
 }
 
@@ -397,13 +397,13 @@ void Driver::Heartbeat(const rpc::HeartbeatRequest& request,
   const auto node = catalog->nodes.find(request.node);
   if (node == catalog->nodes.end()) {
     if (!ready_) {
-      return done(MakeError(Reason::kUnavailable, "placement has not caught up with its group"));
+      return done(MakeError(Reason::kUnavailable, "this placement member has not caught up yet"));
     }
     return done(InvalidArgument(fmt::format("node {} is not registered", request.node.value())));
   }
   if (node->second.state == rpc::NodeState::kRemoved) {
     return done(InvalidArgument(
-        fmt::format("node {} was removed from this cluster for good", request.node.value())));
+        fmt::format("node {} was permanently removed from this cluster", request.node.value())));
   }
   rpc::HeartbeatResponse response{catalog->map_version};
   bool has_updates = false;

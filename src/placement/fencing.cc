@@ -7,7 +7,7 @@ namespace {
 
 FenceScope ScopeOfChange(const rpc::CollectionInfo& before, const rpc::CollectionInfo& after) {
   // The replication factor affects no request, and must stay changeable while shards are down.
-  if (before.config.vectors != after.config.vectors || before.notes != after.notes ||
+  if (before.config.vectors != after.config.vectors || before.attributes != after.attributes ||
       before.payload_schema != after.payload_schema) {
     return FenceScope::kAll;
   }

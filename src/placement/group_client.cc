@@ -17,7 +17,7 @@ Status ShuttingDown() { return MakeError(Reason::kShuttingDown, "placement is sh
 
 Status OutcomeUnknown(std::string_view reason) {
   return MakeError(Reason::kOutcomeUnknown,
-                   fmt::format("it is unknown whether the change was made: {}", reason));
+                   fmt::format("the change may or may not have been applied: {}", reason));
 }
 
 // Other commands are small and are needed to start a node or to free space, so they are allowed on
@@ -98,7 +98,7 @@ void GroupClient::TryRead(const std::shared_ptr<ReadCall>& call) {
         if (index.ok()) {
           CatalogPtr catalog = self->environment_.machine->Current();
           if (!catalog->cluster_id.empty()) return call->respond(std::move(catalog));
-          status = MakeError(Reason::kUnavailable, "the cluster is being initialised");
+          status = MakeError(Reason::kUnavailable, "the cluster is being initialized");
         }
         const bool in_time = self->HasTimeToRetry(call->start, call->deadline);
         if (!self->IsTransient(status) || !in_time) return call->respond(std::move(status));

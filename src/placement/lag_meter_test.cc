@@ -33,7 +33,7 @@ class LagMeterTest : public ::testing::Test {
   }
   // The shard's message in the cluster status.
   std::string StatusMessage() const {
-    return DescribeCluster(View(), {}, liveness_, meter_, now_).groups[1].waits_for;
+    return DescribeCluster(View(), {}, liveness_, meter_, now_).groups[1].blocked_reason;
   }
   Duration Lag() const {
     return meter_.LagOf(GroupOf(shard_.id), shard_.replicas[1].replica, now_);
@@ -70,10 +70,11 @@ TEST_F(LagMeterTest, StuckFollowerLags) {
   for (int i = 0; i < 20; ++i) SendHeartbeats(413, 100);
   EXPECT_EQ(Lag(), seconds(19));
   EXPECT_EQ(meter_.Longest(now_), seconds(19));
-  EXPECT_EQ(StatusMessage(),
-            "the replica on node 2 has been behind its leader for 19 s, now by 313 entries");
+  EXPECT_EQ(
+      StatusMessage(),
+      "the replica on node 2 has lagged behind its leader for 19 s and is 313 entries behind");
   SendHeartbeats(500, 413);
-  EXPECT_EQ(Lag(), seconds(0)) << "it has what it lacked, and now lacks something newer";
+  EXPECT_EQ(Lag(), seconds(0)) << "it reached its target, so the measurement restarts";
   EXPECT_EQ(StatusMessage(), "");
   SendHeartbeats(500, 500);
   EXPECT_EQ(meter_.Longest(now_ + seconds(9)), seconds(0));

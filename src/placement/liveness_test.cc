@@ -30,7 +30,8 @@ class LivenessTest : public ::testing::Test {
 };
 
 TEST_F(LivenessTest, NodeWithoutHeartbeatsIsDeadAfterTimeout) {
-  EXPECT_TRUE(liveness_.IsAlive(kNode, kStart + seconds(5))) << "this leader is new";
+  EXPECT_TRUE(liveness_.IsAlive(kNode, kStart + seconds(5)))
+      << "a new leader presumes that nodes are alive";
   EXPECT_FALSE(liveness_.IsAlive(kNode, kStart + seconds(6)));
   EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat(), kStart + seconds(8)));
   EXPECT_TRUE(liveness_.IsAlive(kNode, kStart + seconds(13)));
@@ -48,12 +49,12 @@ TEST_F(LivenessTest, OwnPauseDoesNotCountAgainstNodes) {
 TEST_F(LivenessTest, FailureDurationStartsAtFirstReport) {
   const rpc::ShardReplica replica{ReplicaId(1), kNode};
   for (int second = 0; second <= 4; ++second) {
-    liveness_.OnHeartbeat(MakeHeartbeat({Report(1, "no room")}), kStart + seconds(second));
+    liveness_.OnHeartbeat(MakeHeartbeat({Report(1, "disk full")}), kStart + seconds(second));
   }
   EXPECT_EQ(liveness_.FailedFor(kShard, replica, kStart + seconds(6)), seconds(6));
   liveness_.OnHeartbeat(MakeHeartbeat({Report(1)}), kStart + seconds(7));
   EXPECT_EQ(liveness_.FailedFor(kShard, replica, kStart + seconds(8)), seconds(0));
-  liveness_.OnHeartbeat(MakeHeartbeat({Report(2, "no room")}), kStart + seconds(9));
+  liveness_.OnHeartbeat(MakeHeartbeat({Report(2, "disk full")}), kStart + seconds(9));
   EXPECT_EQ(liveness_.FailedFor(kShard, replica, kStart + seconds(10)), seconds(0));
 }
 
@@ -65,11 +66,12 @@ TEST_F(LivenessTest, OnHeartbeatReportsOnlySignificantChanges) {
   grown.is_leader = true;
   EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({grown}), kStart + seconds(2)));
   EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({grown}), kStart + seconds(60)))
-      << "it was silent";
+      << "the node had timed out";
   rpc::HeartbeatRequest done = MakeHeartbeat({grown});
   done.destroyed = {{GroupId(9), ReplicaId(3), kNode}, {GroupId(9), ReplicaId(4), NodeId(8)}};
   EXPECT_TRUE(liveness_.OnHeartbeat(done, kStart + seconds(61)));
-  EXPECT_EQ(liveness_.Destroyed(), std::vector{done.destroyed[0]}) << "it speaks for itself alone";
+  EXPECT_EQ(liveness_.Destroyed(), std::vector{done.destroyed[0]})
+      << "a node may only confirm its own tombstones";
 }
 
 TEST_F(LivenessTest, ReportOfOldReplicaIsNotAttributedToItsSuccessor) {

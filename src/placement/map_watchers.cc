@@ -41,7 +41,7 @@ void MapWatchers::Watch(uint64_t known_version, Deadline deadline,
       now = error_;
     } else if (waiters_.size() >= count_max_) {
       now = MakeError(Reason::kOverloaded,
-                      fmt::format("{} callers wait for the map already", count_max_),
+                      fmt::format("too many cluster map watchers (the limit is {})", count_max_),
                       {{"retry_after_ms", "1000"}});
     } else {
       const uint64_t id = next_id_++;
@@ -69,7 +69,7 @@ void MapWatchers::Expire(uint64_t id) {
     expired.front().respond(map);
   } else {
     expired.front().respond(
-        MakeError(Reason::kUnavailable, "placement has not caught up with its group yet"));
+        MakeError(Reason::kUnavailable, "this placement member has not caught up yet"));
   }
 }
 

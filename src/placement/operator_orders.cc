@@ -15,9 +15,9 @@ using Replica = ClusterView::Replica;
 
 StatusOr<const Node*> FindNode(const ClusterView& view, NodeId node) {
   const Node* found = view.Find(node);
-  if (found == nullptr) return InvalidArgument(fmt::format("there is no node {}", node.value()));
+  if (found == nullptr) return InvalidArgument(fmt::format("node {} does not exist", node.value()));
   if (found->info->state == rpc::NodeState::kRemoved) {
-    return InvalidArgument(fmt::format("node {} was removed for good", node.value()));
+    return InvalidArgument(fmt::format("node {} was permanently removed", node.value()));
   }
   return found;
 }
@@ -25,7 +25,7 @@ StatusOr<const Node*> FindNode(const ClusterView& view, NodeId node) {
 StatusOr<const Group*> FindShard(const ClusterView& view, ShardId shard) {
   const Group* group = view.Find(GroupOf(shard));
   if (group != nullptr && !group->is_placement()) return group;
-  return InvalidArgument(fmt::format("there is no shard {}", shard.value()));
+  return InvalidArgument(fmt::format("shard {} does not exist", shard.value()));
 }
 
 const Replica* ReplicaOn(const Group& group, NodeId node) {
@@ -44,12 +44,14 @@ std::string NameOf(const Group& group) {
 // Checks that a membership change can start now.
 Status CheckStable(const Group& group) {
   if (group.is_changing()) {
-    return MakeError(Reason::kUnavailable,
-                     fmt::format("the members of {} are being changed; try again when that is done",
-                                 NameOf(group)));
+    return MakeError(
+        Reason::kUnavailable,
+        fmt::format("a membership change of {} is in progress; retry when it has finished",
+                    NameOf(group)));
   }
   if (!group.leader.has_value() || group.leader->conf_version < group.conf_version) {
-    return MakeError(Reason::kUnavailable, fmt::format("{} has no leader now", NameOf(group)));
+    return MakeError(Reason::kUnavailable,
+                     fmt::format("{} currently has no leader", NameOf(group)));
   }
   return OkStatus();
 }
@@ -59,7 +61,7 @@ Status CheckCanHost(const Group& group, const Node& node) {
   const NodeId id = node.info->node;
   const bool has_role = group.is_placement() ? node.info->roles.placement : node.info->roles.worker;
   if (!has_role) {
-    return InvalidArgument(fmt::format("node {} has not the role {}", id.value(),
+    return InvalidArgument(fmt::format("node {} does not have the {} role", id.value(),
                                        group.is_placement() ? "placement" : "worker"));
   }
   if (node.info->state != rpc::NodeState::kUp) {
@@ -82,12 +84,12 @@ StatusOr<AdminPlan> PlanChange(const rpc::ChangeSettings& change, const ClusterV
   const std::string& name = change.from.config.name;
   const auto found = view.catalog().collections.find(name);
   if (found == view.catalog().collections.end()) return CollectionNotFound(name);
-  const rpc::CollectionSettings present{found->second.config, found->second.notes};
+  const rpc::CollectionSettings present{found->second.config, found->second.attributes};
   if (present == change.to) return AdminPlan{};  // a retry; already applied
   if (present == change.from) return AdminPlan{change, {}};
   return MakeError(
       Reason::kStaleEpoch,
-      fmt::format("the settings of collection '{}' were changed by somebody else", name));
+      fmt::format("the settings of collection '{}' were changed by another request", name));
 }
 
 StatusOr<AdminPlan> PlanChange(const rpc::ForceDropCollection& change, const ClusterView& view) {
@@ -123,7 +125,7 @@ StatusOr<AdminPlan> PlanChange(const rpc::MoveReplica& change, const ClusterView
   }
   if (target != nullptr) {
     return InvalidArgument(
-        fmt::format("node {} has a replica of {} already", change.to.value(), NameOf(*group)));
+        fmt::format("node {} already has a replica of {}", change.to.value(), NameOf(*group)));
   }
   VECTRON_RETURN_IF_ERROR(CheckCanHost(*group, *to));
   VECTRON_RETURN_IF_ERROR(CheckStable(*group));
@@ -138,11 +140,11 @@ StatusOr<AdminPlan> PlanChange(const rpc::TransferLeadership& change, const Clus
   const Replica* target = ReplicaOn(*group, change.to);
   if (target == nullptr || !target->is_member()) {
     return InvalidArgument(
-        fmt::format("node {} is no member of {}", change.to.value(), NameOf(*group)));
+        fmt::format("node {} is not a member of {}", change.to.value(), NameOf(*group)));
   }
   if (!to->alive || !target->live) {
     return MakeError(Reason::kUnavailable,
-                     fmt::format("the replica of {} on node {} does not serve", NameOf(*group),
+                     fmt::format("the replica of {} on node {} is unavailable", NameOf(*group),
                                  change.to.value()));
   }
   return AdminPlan{{}, Pin{change.shard, change.to}};
@@ -168,7 +170,7 @@ StatusOr<AdminPlan> PlanChange(const rpc::RemoveNode& change, const ClusterView&
   const auto used = std::find_if(view.groups().begin(), view.groups().end(), is_on_node);
   if (node->alive && used != view.groups().end()) {
     return InvalidArgument(fmt::format(
-        "node {} is alive and has replicas, one of {}: drain it first, or end its process",
+        "node {} is alive and still has replicas, including one of {}: drain it first, or stop it",
         change.node.value(), NameOf(*used)));
   }
   VECTRON_RETURN_IF_ERROR(CheckSafeToRemove(view, change.node));
@@ -196,10 +198,10 @@ Status CheckQuorumLost(const Group& group, const ClusterView& view) {
     const ClusterView::Node& node = view.nodes()[replica.node];
     // The node is only presumed alive by a new placement leader.
     if (node.alive && !node.heard) {
-      return MakeError(Reason::kUnavailable,
-                       fmt::format("it is not known yet whether node {} is alive: try again in a "
-                                   "few seconds",
-                                   replica.info.node.value()));
+      return MakeError(
+          Reason::kUnavailable,
+          fmt::format("it is not yet known whether node {} is alive: retry in a few seconds",
+                      replica.info.node.value()));
     }
     live += replica.live ? 1 : 0;
     if (replica.live) present += fmt::format(" {}", replica.info.node.value());
@@ -209,7 +211,7 @@ Status CheckQuorumLost(const Group& group, const ClusterView& view) {
   if (!group.leader.has_value() && !may_elect) return OkStatus();
   return InvalidArgument(fmt::format(
       "{} has {}: there is nothing to recover", NameOf(group),
-      group.leader.has_value() ? "a leader" : "most of its replicas, on nodes" + present));
+      group.leader.has_value() ? "a leader" : "a quorum of live replicas, on nodes" + present));
 }
 
 std::string DescribeLoss(const Group& group, const Replica& survivor) {
@@ -219,13 +221,11 @@ std::string DescribeLoss(const Group& group, const Replica& survivor) {
     others += fmt::format("{}{}", others.empty() ? "" : ", ", replica.info.node.value());
   }
   return fmt::format(
-      "{} has 1 of {} replicas that can go on: that on node {}, with {} points. To make it the "
-      "whole "
-      "shard may lose data: writes that it has not heard of are gone even if they were "
-      "acknowledged, "
-      "and what the nodes {} have of the shard is deleted when they come back. If enough of them "
-      "can be started with their disks, do that instead. Else ask again, and accept the loss "
-      "(--accept-data-loss)",
+      "{} would be recovered from 1 of {} replicas: the one on node {}, which has {} points. This "
+      "may lose data: writes that this replica has not received are lost even if they were "
+      "acknowledged, and the replicas on nodes {} are deleted when those nodes return. If enough "
+      "of them can be restarted with their data directories, do that instead. Otherwise, repeat "
+      "the command with --accept-data-loss",
       NameOf(group), group.replicas.size(), survivor.info.node.value(),
       survivor.report->stats.point_count, others);
 }
@@ -236,8 +236,8 @@ StatusOr<AdminPlan> PlanChange(const rpc::RecoverShard& change, const ClusterVie
   const Replica* survivor = FindSurvivor(*group);
   if (survivor == nullptr) {
     return InvalidArgument(
-        fmt::format("no replica of {} is left: bring one of its nodes back with its disk, or drop "
-                    "the collection",
+        fmt::format("{} has no surviving replica: restart one of its nodes with its data "
+                    "directory, or drop the collection",
                     NameOf(*group)));
   }
   if (!change.accept_data_loss) return InvalidArgument(DescribeLoss(*group, *survivor));
@@ -254,7 +254,7 @@ StatusOr<AdminPlan> PlanChange(const rpc::AddPlacementMember& change, const Clus
   const auto size = static_cast<uint32_t>(group.replicas.size() + 1);
   if (size > kPlacementSizeMax) {
     return InvalidArgument(
-        fmt::format("placement has {} members, more would only make it slower", size - 1));
+        fmt::format("the placement group already has the maximum of {} members", size - 1));
   }
   return AdminPlan{ChangePlacement{{group.group, group.conf_version, {change.node}, {}},
                                    size <= kPlacementSizeDefault ? 0 : size},
@@ -268,16 +268,17 @@ StatusOr<AdminPlan> PlanChange(const rpc::RemovePlacementMember& change, const C
   if (replica == nullptr || replica->is_leaving()) return AdminPlan{};
   VECTRON_RETURN_IF_ERROR(CheckStable(group));
   if (group.replicas.size() == 1) {
-    return InvalidArgument(fmt::format(
-        "node {} is the last member of placement, which has all metadata: add another one first",
-        change.node.value()));
+    return InvalidArgument(
+        fmt::format("node {} is the last member of the placement group, which stores the cluster "
+                    "metadata: add another member first",
+                    change.node.value()));
   }
   const auto size = static_cast<uint32_t>(group.replicas.size() - 1);
   const size_t live = group.live_voter_count() - (replica->live ? 1 : 0);
   if (live < size / 2 + 1) {
     return InvalidArgument(
-        fmt::format("without node {} only {} of {} members of placement would be alive, too few to "
-                    "decide anything",
+        fmt::format("removing node {} would leave the placement group without a quorum: only {} of "
+                    "{} members would be alive",
                     change.node.value(), live, size));
   }
   return AdminPlan{
@@ -297,7 +298,7 @@ Status CheckSafeToRemove(const ClusterView& view, NodeId node) {
     const size_t live = group.live_voter_count() - (replica->live ? 1 : 0);
     if (live >= group.voter_count() / 2 + 1) continue;
     return InvalidArgument(fmt::format(
-        "{} has {} other {} alive than that on node {}, and would be lost with it", NameOf(group),
+        "{} has {} other live {} and would lose its quorum if node {} were removed", NameOf(group),
         live == 0 ? "no" : "too few", live == 0 ? "replica" : "replicas", node.value()));
   }
   return OkStatus();

@@ -51,14 +51,15 @@ class AdminCommandsTest : public ::testing::Test {
 
 TEST_F(AdminCommandsTest, ErrorsNameUnknownNodesAndShards) {
   const NodeId missing_node(99);
-  EXPECT_EQ(ErrorOf(rpc::DrainNode{missing_node}), "there is no node 99");
-  EXPECT_EQ(ErrorOf(rpc::UndrainNode{missing_node}), "there is no node 99");
-  EXPECT_EQ(ErrorOf(rpc::RemoveNode{missing_node}), "there is no node 99");
-  EXPECT_EQ(ErrorOf(rpc::AddPlacementMember{missing_node}), "there is no node 99");
-  EXPECT_EQ(ErrorOf(rpc::RemovePlacementMember{missing_node}), "there is no node 99");
-  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), missing_node}), "there is no node 99");
-  EXPECT_EQ(ErrorOf(rpc::MoveReplica{ShardId(99), NodeId(2), NodeId(5)}), "there is no shard 99");
-  EXPECT_EQ(ErrorOf(rpc::TransferLeadership{ShardId(1), NodeId(2)}), "there is no shard 1");
+  EXPECT_EQ(ErrorOf(rpc::DrainNode{missing_node}), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(rpc::UndrainNode{missing_node}), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(rpc::RemoveNode{missing_node}), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(rpc::AddPlacementMember{missing_node}), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(rpc::RemovePlacementMember{missing_node}), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), missing_node}), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(rpc::MoveReplica{ShardId(99), NodeId(2), NodeId(5)}),
+            "shard 99 does not exist");
+  EXPECT_EQ(ErrorOf(rpc::TransferLeadership{ShardId(1), NodeId(2)}), "shard 1 does not exist");
   EXPECT_EQ(ErrorOf(rpc::SetReplicationFactor{"zoo", 3}, Reason::kCollectionNotFound),
             "there is no collection 'zoo'");
   ErrorOf(rpc::SetReplicationFactor{"a", 0});
@@ -68,10 +69,11 @@ TEST_F(AdminCommandsTest, RejectsInvalidMoves) {
   EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(5), NodeId(1)}),
             "node 5 has no replica of shard 16 of collection 'a'");
   EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), NodeId(3)}),
-            "node 3 has a replica of shard 16 of collection 'a' already");
-  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), NodeId(1)}), "node 1 has not the role worker");
+            "node 3 already has a replica of shard 16 of collection 'a'");
+  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), NodeId(1)}),
+            "node 1 does not have the worker role");
   EXPECT_EQ(ErrorOf(rpc::TransferLeadership{a_, NodeId(5)}),
-            "node 5 is no member of shard 16 of collection 'a'");
+            "node 5 is not a member of shard 16 of collection 'a'");
   Do(rpc::DrainNode{NodeId(5)});
   EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), NodeId(5)}), "node 5 is being drained");
 }
@@ -84,7 +86,7 @@ TEST_F(AdminCommandsTest, MoveIsIdempotent) {
   EXPECT_EQ(cluster_.catalog(), in_progress);
   EXPECT_NE(ErrorOf(rpc::MoveReplica{a_, NodeId(3), NodeId(2)}).find("has a replica"),
             std::string::npos)
-      << "it is there until the other one is ready";
+      << "the old replica stays until the new one is ready";
   EXPECT_TRUE(cluster_.Settle());
   const Catalog done = cluster_.catalog();
   Do(move);
@@ -94,14 +96,14 @@ TEST_F(AdminCommandsTest, MoveIsIdempotent) {
 TEST_F(AdminCommandsTest, AllowsOneMembershipChangePerShardAtATime) {
   Do(rpc::MoveReplica{b_, NodeId(5), NodeId(2)});
   EXPECT_NE(ErrorOf(rpc::MoveReplica{b_, NodeId(2), NodeId(3)}, Reason::kUnavailable)
-                .find("are being changed"),
+                .find("is in progress"),
             std::string::npos);
 }
 
 TEST_F(AdminCommandsTest, RemovalNeverLosesData) {
   EXPECT_EQ(ErrorOf(rpc::RemoveNode{NodeId(5)}),
-            "node 5 is alive and has replicas, one of shard 17 of collection 'b': drain it first, "
-            "or end its process");
+            "node 5 is alive and still has replicas, including one of shard 17 of collection 'b': "
+            "drain it first, or stop it");
   cluster_.Kill(NodeId(5));
   cluster_.Run(seconds(10));
   EXPECT_NE(ErrorOf(rpc::RemoveNode{NodeId(5)}).find("shard 17 of collection 'b'"),
@@ -111,17 +113,17 @@ TEST_F(AdminCommandsTest, RemovalNeverLosesData) {
   cluster_.Run(seconds(10));
   Do(rpc::RemoveNode{NodeId(2)});  // the other two replicas are alive
   Do(rpc::RemoveNode{NodeId(2)});
-  EXPECT_EQ(ErrorOf(rpc::UndrainNode{NodeId(2)}), "node 2 was removed for good");
+  EXPECT_EQ(ErrorOf(rpc::UndrainNode{NodeId(2)}), "node 2 was permanently removed");
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_EQ(Shard("a").replicas.size(), 3u);
 
   Do(rpc::DrainNode{NodeId(5)});
   EXPECT_TRUE(cluster_.Settle());
-  EXPECT_EQ(Shard("b").replicas[0].node, NodeId(3)) << "drained to the emptiest";
+  EXPECT_EQ(Shard("b").replicas[0].node, NodeId(3)) << "moved to the least loaded worker";
 }
 
 TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndAcceptedDataLoss) {
-  EXPECT_EQ(ErrorOf(rpc::RecoverShard{ShardId(99), true}), "there is no shard 99");
+  EXPECT_EQ(ErrorOf(rpc::RecoverShard{ShardId(99), true}), "shard 99 does not exist");
   EXPECT_EQ(ErrorOf(rpc::RecoverShard{a_, true}),
             "shard 16 of collection 'a' has a leader: there is nothing to recover");
   cluster_.Kill(NodeId(2));
@@ -130,8 +132,9 @@ TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndAcceptedDataLoss) {
   cluster_.Kill(NodeId(3));
   cluster_.Run(seconds(10));
   const std::string warning = ErrorOf(rpc::RecoverShard{a_, false});
-  for (const char* part : {"shard 16 of collection 'a' has 1 of 3 replicas", "on node 4",
-                           "may lose data", "what the nodes 2, 3 have", "--accept-data-loss"}) {
+  for (const char* part :
+       {"shard 16 of collection 'a' would be recovered from 1 of 3 replicas", "on node 4",
+        "may lose data", "the replicas on nodes 2, 3 are deleted", "--accept-data-loss"}) {
     EXPECT_NE(warning.find(part), std::string::npos) << warning;
   }
   Do(rpc::RecoverShard{a_, true});
@@ -150,10 +153,9 @@ TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndAcceptedDataLoss) {
 TEST_F(AdminCommandsTest, RecoveryFailsWithoutASurvivor) {
   for (const uint64_t node : {2, 3, 4}) cluster_.Kill(NodeId(node));
   cluster_.Run(seconds(10));
-  EXPECT_EQ(
-      ErrorOf(rpc::RecoverShard{a_, true}),
-      "no replica of shard 16 of collection 'a' is left: bring one of its nodes back with its "
-      "disk, or drop the collection");
+  EXPECT_EQ(ErrorOf(rpc::RecoverShard{a_, true}),
+            "shard 16 of collection 'a' has no surviving replica: restart one of its nodes with "
+            "its data directory, or drop the collection");
 }
 
 TEST_F(AdminCommandsTest, DrainedNodeCanBeRemovedWhileAlive) {
@@ -186,9 +188,10 @@ TEST_F(AdminCommandsTest, PlacementMemberRemovalPreservesQuorum) {
   cluster_.Run(seconds(5));
   cluster_.Kill(third);
   cluster_.Run(seconds(10));
-  EXPECT_EQ(ErrorOf(rpc::RemovePlacementMember{outsider}),
-            "without node " + std::to_string(outsider.value()) +
-                " only 1 of 2 members of placement would be alive, too few to decide anything");
+  EXPECT_EQ(
+      ErrorOf(rpc::RemovePlacementMember{outsider}),
+      "removing node " + std::to_string(outsider.value()) +
+          " would leave the placement group without a quorum: only 1 of 2 members would be alive");
   Do(rpc::RemovePlacementMember{third});
   cluster_.Run(seconds(5));
   Do(rpc::RemovePlacementMember{outsider});
@@ -197,7 +200,7 @@ TEST_F(AdminCommandsTest, PlacementMemberRemovalPreservesQuorum) {
   EXPECT_NE(ErrorOf(rpc::RemovePlacementMember{NodeId(1)}).find("is the last member"),
             std::string::npos);
   cluster_.Run(seconds(20));
-  EXPECT_EQ(placement.size(), 1u) << "it stays as it was asked to be";
+  EXPECT_EQ(placement.size(), 1u) << "the group keeps the size that the operator chose";
 }
 
 }  // namespace

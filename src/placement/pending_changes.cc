@@ -54,8 +54,8 @@ std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes,
       if (now < deadline && (now < leaderless_deadline || liveness.HasLeader(shard, now))) continue;
       return FenceFailed(
           fmt::format("nothing was changed: shard {} of collection '{}' did not confirm the change "
-                      "in time. If it has lost its quorum for good, recover the shard or drop the "
-                      "collection with force=true",
+                      "in time. If it has permanently lost its quorum, recover the shard or drop "
+                      "the collection with force=true",
                       shard.id.value(), name));
     }
   }
@@ -75,8 +75,9 @@ std::optional<StatusOr<uint64_t>> TransferOutcome(ShardId shard, NodeId node, bo
   if (!expired) return std::nullopt;
   return MakeError(
       Reason::kUnavailable,
-      fmt::format("node {} did not take over shard {} in time; it may be lagging behind",
-                  node.value(), shard.value()));
+      fmt::format(
+          "node {} did not become the leader of shard {} in time; its replica may be lagging",
+          node.value(), shard.value()));
 }
 
 template <typename T>

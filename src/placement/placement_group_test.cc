@@ -86,7 +86,7 @@ class PlacementGroupTest : public ::testing::Test {
     if (self == ReplicaId()) {
       options.self = ReplicaId(node.value());  // an initial member's replica id
     } else {
-      options.founders.clear();
+      options.initial_members.clear();
     }
     Process& process = processes_.at(node);
     auto placement =
@@ -95,7 +95,7 @@ class PlacementGroupTest : public ::testing::Test {
     process.placement = *std::move(placement);
   }
   void Bootstrap(uint64_t count) {
-    options_.founders = InitialMembers(count);
+    options_.initial_members = InitialMembers(count);
     options_.cluster_id = "c1";
     for (uint64_t node = 1; node <= count; ++node) {
       StartHost(NodeId(node));

@@ -99,7 +99,7 @@ TEST_F(PlacementTest, RejectsInvalidCreations) {
             absl::string_view::npos);
   const auto other = Create(Config("a", 7));
   EXPECT_EQ(ReasonOf(other.status()), Reason::kCollectionExists);
-  EXPECT_NE(other.status().message().find("other settings"), absl::string_view::npos);
+  EXPECT_NE(other.status().message().find("different settings"), absl::string_view::npos);
   EXPECT_EQ(ReasonOf(Drop("../x").status()), Reason::kInvalidArgument);
 }
 
@@ -107,7 +107,8 @@ TEST_F(PlacementTest, DefaultReplicationFactorDependsOnWorkerCount) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   EXPECT_EQ(Created(Config("one", 1, 0)).config.replication_factor, 1u);
   const rpc::CollectionInfo wide = Created(Config("wide", 1, 3));
-  EXPECT_EQ(wide.config.replication_factor, 3u) << "reached when there are workers for it";
+  EXPECT_EQ(wide.config.replication_factor, 3u)
+      << "the factor is reached once there are enough workers";
   EXPECT_EQ(wide.shards[0].replicas.size(), 1u);
   ASSERT_TRUE(Register(RequestOf(0)).ok());
   rpc::RegisterRequest third = RequestOf(0);
@@ -153,9 +154,10 @@ TEST_F(PlacementTest, AdmitsOnlyReachableNewNodes) {
     return std::string(Register(RequestOf(0, "", address)).status().message());
   };
   EXPECT_EQ(message("db1:6335"),
-            "placement (node 1) does not reach this process at db1:6335: connection refused. Give "
-            "it an address that the others reach (--advertise)");
-  EXPECT_NE(message("db3:6335").find("another process answers there"), std::string::npos);
+            "placement (node 1) cannot reach this node at db1:6335: connection refused. Set "
+            "--advertise to an address that the other nodes can reach");
+  EXPECT_NE(message("db3:6335").find("a different node responds at that address"),
+            std::string::npos);
   EXPECT_EQ(Map()->nodes.size(), 1u);
   EXPECT_EQ(Register(RequestOf(0, "", "db2:6335"))->node, NodeId(2));
   // A known node is admitted without the check, because other nodes may be waiting for it.

@@ -68,7 +68,7 @@ class Planner {
   void AdvanceChange(const Group& group) {
     busy_.insert(group.group);
     if (group.leader.has_value() && group.leader->conf_version >= group.conf_version) {
-      plan_.update.settled.push_back({group.group, group.conf_version});
+      plan_.update.completed.push_back({group.group, group.conf_version});
     } else if (!RepairChange(group)) {
       const bool moves =
           std::none_of(group.replicas.begin(), group.replicas.end(), [](const Replica& replica) {
@@ -100,9 +100,10 @@ class Planner {
           ReinstateOne(group, &change)) {
         Remove(replica, &change);
       } else {
-        ReportBlocked(group,
-                      fmt::format("waits for node {}, or for another node that can take its place",
-                                  replica.info.node.value()));
+        ReportBlocked(
+            group,
+            fmt::format("waiting for node {} to return, or for another node that can replace it",
+                        replica.info.node.value()));
       }
     }
     return Submit(std::move(change));
@@ -135,9 +136,10 @@ class Planner {
       if (replaced || (is_permanent && change.target_nodes.size() > 1)) {
         Remove(replica, &change);
       } else {
-        ReportBlocked(group,
-                      fmt::format("lacks the replica on node {}, and no other node can have one",
-                                  replica.info.node.value()));
+        ReportBlocked(
+            group,
+            fmt::format("the replica on node {} is lost, and no other node can host a replacement",
+                        replica.info.node.value()));
       }
     }
     Submit(std::move(change));
@@ -196,8 +198,9 @@ class Planner {
         return;
       }
       if (selector_.CountCandidates(group) > 0) return;  // a node will be available soon
-      ReportBlocked(group, fmt::format("stays on node {} until another node can have its replica",
-                                       node.info->node.value()));
+      ReportBlocked(group,
+                    fmt::format("cannot move its replica off node {}: no other node can host it",
+                                node.info->node.value()));
     }
   }
 
@@ -460,8 +463,8 @@ Status NoWorkers(const ClusterView& view) {
   // Retrying does not help, so return a non-retryable error.
   if (has(rpc::NodeState::kDraining)) {
     return InvalidArgument(
-        "all workers of the cluster are being drained, and take nothing new: let one have replicas "
-        "again (`vectron admin undrain`), or add another one");
+        "all workers are draining and accept no new replicas: run `vectron admin undrain` on one, "
+        "or add a worker");
   }
   return MakeError(Reason::kUnavailable, "the cluster has no worker yet");
 }
@@ -516,10 +519,11 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig
     for (const size_t node : chosen) {
       nodes.push_back(view.nodes()[node].info->node);
       if (selector.replica_count(node) <= options.replicas_per_worker_max) continue;
-      return MakeError(Reason::kTooManyShards,
-                       fmt::format("the workers would have more than {} shard replicas each, the "
-                                   "limit (it follows from how many files a process may have open)",
-                                   options.replicas_per_worker_max));
+      return MakeError(
+          Reason::kTooManyShards,
+          fmt::format("the collection would exceed the limit of {} shard replicas per worker, "
+                      "which is derived from the number of open files allowed (ulimit -n)",
+                      options.replicas_per_worker_max));
     }
   }
   return placements;

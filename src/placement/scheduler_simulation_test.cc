@@ -41,7 +41,7 @@ class History {
 
   void HealAndCheck() {
     for (const NodeId node : down_) cluster_.Start(node);
-    ASSERT_TRUE(cluster_.Settle(std::chrono::hours(1))) << "it never comes to rest";
+    ASSERT_TRUE(cluster_.Settle(std::chrono::hours(1))) << "the cluster did not converge";
     ASSERT_EQ(cluster_.violation(), "");
     EXPECT_TRUE(cluster_.catalog().tombstones.empty());
     CheckSizes();

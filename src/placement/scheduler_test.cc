@@ -98,9 +98,11 @@ TEST(LeaderBalance, WaitsForReplicasToCatchUpUnlessPinned) {
     return MakePlan(view, {}, pins).transfers.size();
   };
   EXPECT_EQ(transfers_after({100, 10}), 0u);
-  EXPECT_EQ(transfers_after({110, 50}), 0u) << "it lacks few entries, but those for long";
+  EXPECT_EQ(transfers_after({110, 50}), 0u)
+      << "few entries behind, but for more than one heartbeat";
   EXPECT_EQ(transfers_after({110, 50}, {{shards[0].id, NodeId(2)}}), 1u);
-  EXPECT_EQ(transfers_after({9000, 110}), 1u) << "it lacks many, all of the last second";
+  EXPECT_EQ(transfers_after({9000, 110}), 1u)
+      << "many entries behind, but all since the last heartbeat";
 }
 
 TEST_F(SchedulerTest, ShrinkingRightAfterACrashKeepsLiveReplicas) {
@@ -156,7 +158,7 @@ TEST_F(SchedulerTest, NewWorkerGetsNoMovesFromShardsOfUndetectedDeadWorker) {
     EXPECT_FALSE(nodes.contains(dead) && nodes.contains(replacement))
         << "shard " << shard.id.value();
   }
-  EXPECT_GT(gained, 0u) << "of shards that are whole it may have some";
+  EXPECT_GT(gained, 0u) << "it may get replicas of healthy shards";
 }
 
 TEST_F(SchedulerTest, DeadWorkerIsReplacedOnlyAfterRepairDelay) {
@@ -185,7 +187,8 @@ TEST_F(SchedulerTest, WaitsForDeadWorkerWhenThereIsNoReplacement) {
   ExpectSettled();
   EXPECT_EQ(cluster_->copy_count(), 0u);
   EXPECT_EQ(Shards()[0].replicas.size(), 3u);
-  EXPECT_EQ(BlockedReason(), "lacks the replica on node 2, and no other node can have one");
+  EXPECT_EQ(BlockedReason(),
+            "the replica on node 2 is lost, and no other node can host a replacement");
   cluster_->Start(first);
   ExpectSettled();
   EXPECT_EQ(cluster_->copy_count(), 0u);
@@ -198,7 +201,7 @@ TEST_F(SchedulerTest, WipedWorkerIsReplacedByNewNodeAtItsAddress) {
   const NodeId third = cluster_->AddNode("h:3");
   cluster_->Create(Config("a", 3, 3));
   cluster_->Run(seconds(10));
-  EXPECT_EQ(cluster_->Wipe(third), std::nullopt) << "it was alive a moment ago";
+  EXPECT_EQ(cluster_->Wipe(third), std::nullopt) << "the old node has not timed out yet";
   cluster_->Run(seconds(10));
   const auto replacement = cluster_->Wipe(third);
   ASSERT_TRUE(replacement.has_value());
@@ -216,7 +219,7 @@ TEST_F(SchedulerTest, CorruptReplicaIsRecreatedInPlaceIfNoOtherNodeIsAvailable) 
   cluster_->Run(seconds(10));
   cluster_->Corrupt(first, Shards()[0].id);
   cluster_->Run(seconds(4));
-  EXPECT_EQ(Shards()[0].epoch.conf_version, 1u) << "it may pass";
+  EXPECT_EQ(Shards()[0].epoch.conf_version, 1u) << "the failure may be transient";
   ExpectSettled();
   EXPECT_EQ(NodesOf(Shards()[0]).size(), 3u);
   EXPECT_GT(Shards()[0].replicas.back().replica, Shards()[0].replicas[1].replica);
@@ -273,7 +276,7 @@ TEST_F(SchedulerTest, DrainEmptiesNodeOrWaitsForAnotherNode) {
   ASSERT_TRUE(cluster_->RunAdminCommand(rpc::DrainNode{second}).ok());
   ExpectSettled();
   EXPECT_EQ(Load()[second], 8u) << "three replicas need three nodes";
-  EXPECT_EQ(BlockedReason(), "stays on node 3 until another node can have its replica");
+  EXPECT_EQ(BlockedReason(), "cannot move its replica off node 3: no other node can host it");
   for (const rpc::ShardInfo& shard : Shards()) EXPECT_NE(cluster_->LeaderOf(shard.id), second);
   ASSERT_TRUE(cluster_->RunAdminCommand(rpc::UndrainNode{first}).ok());
   ExpectSettled();
@@ -303,7 +306,7 @@ TEST_F(SchedulerTest, NewWorkerGetsItsShareWithoutExtraMoves) {
   const size_t share = Load()[fresh];
   EXPECT_GE(share, 24u);
   EXPECT_LE(share, 31u);
-  EXPECT_EQ(cluster_->copy_count(), share) << "each move counts";
+  EXPECT_EQ(cluster_->copy_count(), share) << "no move is wasted";
 }
 
 TEST_F(SchedulerTest, OperatorMoveIsNotUndoneByRebalancing) {
@@ -335,7 +338,7 @@ TEST_F(SchedulerTest, MoveIsRolledBackWhenTargetDies) {
   cluster_->Run(seconds(1));
   cluster_->Kill(free);
   cluster_->Run(seconds(20));
-  EXPECT_EQ(Shards()[0].replicas.size(), 4u) << "it may come back";
+  EXPECT_EQ(Shards()[0].replicas.size(), 4u) << "the target may still return";
   cluster_->Run(seconds(20));
   EXPECT_EQ(Shards()[0].replicas, shard.replicas);
   EXPECT_EQ(cluster_->copy_count(), 1u);

@@ -8,7 +8,7 @@
 namespace vectron::placement {
 
 Status Malformed(std::string_view what) {
-  return Corruption(fmt::format("the catalogue's {} is malformed", what));
+  return Corruption(fmt::format("the catalog's {} is malformed", what));
 }
 
 std::string Serialize(const google::protobuf::MessageLite& message) {
@@ -29,7 +29,7 @@ void ToProto(const CollectionConfig& config, pb::CollectionSettings* out) {
     v->set_hnsw_ef_construction(vector.hnsw.ef_construction);
     v->set_hnsw_ef_search(vector.hnsw.ef_search);
     if (vector.kind != VectorKind::kDense) v->set_kind(static_cast<uint32_t>(vector.kind));
-    v->set_weighs_by_idf(vector.weighs_by_idf);
+    v->set_idf_weighting(vector.idf_weighting);
     v->set_on_disk(vector.on_disk);
   }
   out->set_shard_count(config.shard_count);
@@ -47,10 +47,10 @@ StatusOr<CollectionConfig> FromProto(const pb::CollectionSettings& in) {
     vector.quantization = static_cast<Quantization>(v.quantization());
     if (v.metric() < 1 || v.metric() > 4 || v.quantization() < 1 || v.quantization() > 2 ||
         v.kind() > 3) {
-      return Malformed("metric, quantization or kind of a vector");
+      return Malformed("vector metric, quantization or kind");
     }
     if (v.kind() != 0) vector.kind = static_cast<VectorKind>(v.kind());
-    vector.weighs_by_idf = v.weighs_by_idf();
+    vector.idf_weighting = v.idf_weighting();
     vector.on_disk = v.on_disk();
     vector.hnsw = {v.hnsw_m(), v.hnsw_ef_construction(), v.hnsw_ef_search()};
     config.vectors.push_back(std::move(vector));
@@ -62,8 +62,8 @@ StatusOr<CollectionConfig> FromProto(const pb::CollectionSettings& in) {
 
 void ToProto(const rpc::CollectionSettings& settings, pb::CollectionSettings* out) {
   ToProto(settings.config, out);
-  out->set_metadata(settings.notes.metadata);
-  out->set_strict_mode(settings.notes.strict_mode);
+  out->set_metadata(settings.attributes.metadata);
+  out->set_strict_mode(settings.attributes.strict_mode);
 }
 
 StatusOr<FenceScope> FenceScopeOf(uint32_t value) {
@@ -74,7 +74,7 @@ StatusOr<FenceScope> FenceScopeOf(uint32_t value) {
 StatusOr<rpc::CollectionSettings> SettingsFromProto(const pb::CollectionSettings& in) {
   rpc::CollectionSettings settings;
   VECTRON_ASSIGN_OR_RETURN(settings.config, FromProto(in));
-  settings.notes = {in.metadata(), in.strict_mode()};
+  settings.attributes = {in.metadata(), in.strict_mode()};
   return settings;
 }
 
@@ -113,7 +113,7 @@ rpc::Tombstone FromProto(const pb::Tombstone& in) {
 }
 
 StatusOr<rpc::NodeState> NodeStateOf(uint32_t value) {
-  if (value < 1 || value > 3) return Malformed("node's state");
+  if (value < 1 || value > 3) return Malformed("node state");
   return static_cast<rpc::NodeState>(value);
 }
 

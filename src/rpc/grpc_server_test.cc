@@ -159,7 +159,7 @@ TEST_F(ServedCallsTest, RejectsUnknownMethodsAndInvalidMessages) {
   const grpc::Status large = Call("/test.Echo/Echo", request, &response);
   EXPECT_EQ(large.error_code(), grpc::StatusCode::RESOURCE_EXHAUSTED);
   EXPECT_EQ(ReasonOf(FromGrpcStatus(large)), Reason::kRequestTooLarge);
-  EXPECT_TRUE(Echo("goes on", &text).ok());
+  EXPECT_TRUE(Echo("still serving", &text).ok());
 }
 
 // A compressed message could expand by a factor of thousands, so it is never decompressed.
@@ -346,7 +346,7 @@ TEST_F(ServedCallsTest, SurvivesClientDisconnectsAtAnyPoint) {
   }
   for (auto& client : clients) client->Join();
   std::string reply;
-  EXPECT_TRUE(Echo("goes on", &reply).ok());
+  EXPECT_TRUE(Echo("still serving", &reply).ok());
 }
 
 TEST_F(ServedCallsTest, ChecksAndWatchesHealth) {

@@ -34,7 +34,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
 
   void OnReadDone(bool ok) override {
     if (!ok) {
-      return Finish({grpc::StatusCode::INVALID_ARGUMENT, "the call came without a request"});
+      return Finish({grpc::StatusCode::INVALID_ARGUMENT, "the call has no request message"});
     }
     {
       MutexLock lock(mutex_);
@@ -86,7 +86,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
     }
     if (!finish) return StartWrite(response);
     service_.Remove(this);
-    Finish({grpc::StatusCode::CANCELLED, "the server stops"});
+    Finish({grpc::StatusCode::CANCELLED, "the server is shutting down"});
   }
 
  private:
@@ -107,7 +107,7 @@ HealthService::HealthService(const std::vector<std::string>& services)
       "Check", [this](UnaryCall<HealthRequest, HealthResponse>* call) {
         if (!HasService(call->request().service())) {
           return call->Finish({grpc::StatusCode::NOT_FOUND,
-                               fmt::format("there is no service '{}'", call->request().service())});
+                               fmt::format("unknown service '{}'", call->request().service())});
         }
         call->response()->set_status(StatusOf(IsServing()));
         call->Finish(grpc::Status::OK);

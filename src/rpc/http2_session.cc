@@ -198,12 +198,13 @@ void Http2Session::OnRequestHeaders(int32_t id) {
   if (head_.timeout.has_value()) {
     timeout = ParseGrpcTimeout(*head_.timeout);
     if (!timeout.has_value() && !IsGrpcTimeout(*head_.timeout)) {
-      return SubmitStatus(id, ToGrpcStatus(InvalidArgument("grpc-timeout is no timeout")), false);
+      return SubmitStatus(id, ToGrpcStatus(InvalidArgument("invalid grpc-timeout header")), false);
     }
   }
   if (timeout == Duration::zero()) {
-    return SubmitStatus(id, {grpc::StatusCode::DEADLINE_EXCEEDED, "the call came without time"},
-                        false);
+    return SubmitStatus(
+        id, {grpc::StatusCode::DEADLINE_EXCEEDED, "the deadline expired before the call started"},
+        false);
   }
   Http2Stream* const stream =
       accept_(id, {std::move(head_.path), timeout, std::move(head_.cluster_id)});
@@ -242,7 +243,7 @@ void Http2Session::OnData(int32_t id, std::string_view bytes) {
   if (received_bytes_.load(std::memory_order_relaxed) > options_.received_bytes_max &&
       stream->counted_bytes_ > kSmallBytes) {
     return Fail(stream, MakeError(Reason::kOverloaded,
-                                  fmt::format("the requests being received have more than {} bytes",
+                                  fmt::format("buffered requests exceed the limit of {} bytes",
                                               options_.received_bytes_max)));
   }
   Advance(stream);
@@ -286,8 +287,10 @@ void Http2Session::Advance(Http2Stream* stream) {
                             fmt::format("the message has {} bytes, the limit is {}",
                                         assembler.message_bytes(), options_.message_bytes_max)));
     case State::kCompressed:
-      return Fail(stream, MakeError(Reason::kUnsupported,
-                                    "compressed messages are not taken: send them as they are"));
+      return Fail(
+          stream,
+          MakeError(Reason::kUnsupported,
+                    "compressed messages are not supported; disable compression in the client"));
     case State::kComplete:
       stream->had_message_ = true;
       stream->partial_since_ = Http2Stream::kNever;
@@ -300,7 +303,7 @@ void Http2Session::Advance(Http2Stream* stream) {
       Count(stream);
       if (!stream->input_ended_ || !stream->pending().empty()) return;
       if (!assembler.is_empty()) {
-        return Fail(stream, InvalidArgument("the request ends within a message"));
+        return Fail(stream, InvalidArgument("the request ends in the middle of a message"));
       }
       if (std::exchange(stream->read_target_, nullptr) == nullptr) return;
       return Emit(CallEvent::Kind::kReadFailed, stream);
@@ -499,7 +502,7 @@ void Http2Session::AbortTimedOut(TimePoint now, Duration request_timeout) {
     if (is_due(stream) || IsRequestStalled(stream, now, request_timeout)) late.push_back(stream);
   }
   if (late.empty()) return;
-  const grpc::Status due(grpc::StatusCode::DEADLINE_EXCEEDED, "the call's time is over");
+  const grpc::Status due(grpc::StatusCode::DEADLINE_EXCEEDED, "deadline exceeded");
   const grpc::Status stalled(grpc::StatusCode::CANCELLED, "the request took too long to arrive");
   for (Http2Stream* stream : late) Abort(stream, is_due(stream) ? due : stalled);
 }

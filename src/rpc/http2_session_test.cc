@@ -197,7 +197,8 @@ TEST_F(Http2SessionTest, ReportsInvalidMessages) {
   };
   EXPECT_THAT(status_of(std::string("\0\x7f\0\0\0", 5) + "x"), HasSubstr("8 the message has"));
   EXPECT_THAT(status_of(std::string("\1\0\0\0\1x", 6)), HasSubstr("12 compressed messages"));
-  EXPECT_THAT(status_of(std::string("\0\0\0\0\2x", 6)), HasSubstr("3 the request ends within"));
+  EXPECT_THAT(status_of(std::string("\0\0\0\0\2x", 6)),
+              HasSubstr("3 the request ends in the middle of"));
 }
 
 TEST_F(Http2SessionTest, ReadFailsOnEmptyRequestBody) {

@@ -70,7 +70,7 @@ struct CollectionInfo {
   std::vector<ShardInfo> shards;  // Sorted by range. Together they cover the hash space.
   int64_t created_at_ms = 0;      // Wall-clock time.
   PayloadSchema payload_schema;
-  CollectionAttributes notes;
+  CollectionAttributes attributes;
   std::vector<std::string> aliases = {};  // Alternative names, sorted.
   // A change is being prepared: requests in this scope must not be resolved from a cached map.
   FenceScope changing = FenceScope::kNone;
@@ -246,13 +246,13 @@ struct ClusterStatus {
     Term term;
     std::vector<Replica> replicas;
     // Why the group cannot reach its desired state. Empty if it only needs time.
-    std::string waits_for;
+    std::string blocked_reason;
     HashRange range;  // Set for shards only.
   };
   std::vector<Group> groups;  // The placement group first, then shards by collection and range.
   // Why the placement driver is unavailable. If set, the other fields hold only the local view of
   // the responding node. Empty if the placement driver produced this status.
-  std::string placement_trouble = {};
+  std::string placement_error = {};
 };
 
 // Creates or replaces the payload index on `field`, or drops it if `index` is nullopt. `field` has
@@ -267,7 +267,7 @@ struct SetPayloadIndex {
 
 struct CollectionSettings {
   CollectionConfig config;
-  CollectionAttributes notes = {};
+  CollectionAttributes attributes = {};
 
   bool operator==(const CollectionSettings&) const = default;
 };
@@ -288,7 +288,7 @@ struct ChangeSettings {
 struct AliasChange {
   std::string alias;
   std::string collection;
-  std::string instead_of = {};
+  std::string rename_from = {};
 
   bool operator==(const AliasChange&) const = default;
 };

@@ -90,7 +90,7 @@ class ReflectionService::Stream final : public StreamCall<Request, Response> {
         return FillError("there are no extensions", out);
       case Request::MESSAGE_REQUEST_NOT_SET:
         out->mutable_error_response()->set_error_code(grpc::StatusCode::INVALID_ARGUMENT);
-        out->mutable_error_response()->set_error_message("nothing was asked");
+        out->mutable_error_response()->set_error_message("the reflection request is empty");
         return;
     }
   }

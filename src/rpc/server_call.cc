@@ -54,10 +54,10 @@ void ServerCall::Finish(const grpc::Status& status) {
 void ServerCall::WriteAndFinish(std::string message) {
   const size_t bytes = message.size();
   if (!shared_.unread_responses.TryAdd(bytes)) {
-    return Finish(ToGrpcStatus(MakeError(
-        Reason::kOverloaded, fmt::format("the answers that clients have not taken have more than "
-                                         "{} bytes",
-                                         shared_.unread_responses.bytes_max()))));
+    return Finish(ToGrpcStatus(
+        MakeError(Reason::kOverloaded,
+                  fmt::format("responses not yet read by clients exceed the limit of {} bytes",
+                              shared_.unread_responses.bytes_max()))));
   }
   response_bytes_ = bytes;
   VECTRON_CHECK(!finished_.exchange(true));

@@ -38,9 +38,8 @@ thread_local const ServerLoop* this_loop = nullptr;
 class UnknownMethod final : public CallHandler {
  public:
   void OnStart(ServerCall* call) override {
-    call->Finish(
-        ToGrpcStatus(MakeError(Reason::kUnknownRoute, fmt::format("there is no method {}",
-                                                                  call->method().substr(0, 256)))));
+    call->Finish(ToGrpcStatus(MakeError(
+        Reason::kUnknownRoute, fmt::format("unknown method {}", call->method().substr(0, 256)))));
   }
   void OnRead(bool /*ok*/, bool /*may_run_inline*/) override {}
 };
@@ -71,7 +70,7 @@ Status ServerLoop::Start() {
   for (const OwnedFd* fd : {&wake_, &timer_}) {
     epoll_event event{.events = EPOLLIN, .data = {.ptr = const_cast<OwnedFd*>(fd)}};
     if (epoll_ctl(poll_.get(), EPOLL_CTL_ADD, fd->get(), &event) != 0) {
-      return Internal(fmt::format("cannot wait for gRPC connections: {}", std::strerror(errno)));
+      return Internal(fmt::format("cannot set up the gRPC event loop: {}", std::strerror(errno)));
     }
   }
   thread_ = std::make_unique<Thread>(name_, priority_, [this] { Run(); });
@@ -184,7 +183,7 @@ void ServerLoop::ProcessInbox() {
     drained_cond_.NotifyAll();
   }
   if (inbox.aborts_calls) {
-    const grpc::Status cause(grpc::StatusCode::UNAVAILABLE, "the server stops");
+    const grpc::Status cause(grpc::StatusCode::UNAVAILABLE, "the server is shutting down");
     for (const auto& [connection, owner] : connections_) connection->AbortCalls(cause);
   }
   if (inbox.stops) {
@@ -199,7 +198,7 @@ void ServerLoop::AddConnection(AdmittedSocket socket) {
       environment_.connections, this, std::move(socket), &environment_.calls->received_bytes);
   epoll_event event{.events = EPOLLIN, .data = {.ptr = connection.get()}};
   if (epoll_ctl(poll_.get(), EPOLL_CTL_ADD, connection->fd(), &event) != 0) {
-    VECTRON_LOG_WARN("cannot take a gRPC connection: {}", std::strerror(errno));
+    VECTRON_LOG_WARN("cannot add a gRPC connection to the event loop: {}", std::strerror(errno));
     return;
   }
   if (connections_.empty()) SetTicking(true);

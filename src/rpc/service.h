@@ -22,7 +22,7 @@ namespace vectron::rpc {
 template <typename Message>
 grpc::Status Encode(const Message& message, std::string* bytes) {
   if (message.SerializeToString(bytes)) return grpc::Status::OK;
-  return {grpc::StatusCode::INTERNAL, "the answer is too large to be encoded"};
+  return {grpc::StatusCode::INTERNAL, "the response is too large to serialize"};
 }
 
 // A call with one request and one response. Both are allocated in an arena whose first block is
@@ -72,14 +72,14 @@ class UnaryCall final : public CallHandler {
   void OnRead(bool ok, bool may_run_inline) override {
     may_run_inline_ = may_run_inline;
     if (!ok) {
-      return call_->Finish(ToGrpcStatus(InvalidArgument("the call came without a request")));
+      return call_->Finish(ToGrpcStatus(InvalidArgument("the call has no request message")));
     }
     request_ = google::protobuf::Arena::CreateMessage<Request>(&arena_);
     const bool is_message = request_->ParseFromString(bytes_);
     bytes_ = std::string();
     if (!is_message) {
       return call_->Finish(ToGrpcStatus(
-          InvalidArgument("the request is not a message of the type that this method takes")));
+          InvalidArgument("the request is not a valid message of this method's request type")));
     }
     serve_(this);
   }

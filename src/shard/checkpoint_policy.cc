@@ -39,8 +39,8 @@ uint64_t CheckpointPolicy::NegligibleBacklog(const Observed& index) const {
 // Returns how many of the checkpoint's unindexed vectors have been linked since. Vectors are linked
 // in insertion order, so those pending now are either newer or fewer.
 uint64_t CheckpointPolicy::LinkedSince(const Observed& index) const {
-  const uint64_t before = checkpoint_ ? checkpoint_->pending_count : index.vector_count;
-  return before - std::min(before, index.pending_count);
+  const uint64_t before = checkpoint_ ? checkpoint_->unindexed_vector_count : index.vector_count;
+  return before - std::min(before, index.unindexed_vector_count);
 }
 
 bool CheckpointPolicy::HasLinkedMany(const Observed& index) const {
@@ -63,16 +63,16 @@ bool CheckpointPolicy::IsUnchanged(const Observed& index) const {
 
 void CheckpointPolicy::SampleBacklog(const Observed& index, TimePoint now) {
   if (sampled_at_.has_value() && now - *sampled_at_ < kSamplePeriod) return;
-  is_shrinking_ = sampled_at_.has_value() && index.pending_count < sampled_backlog_;
+  is_shrinking_ = sampled_at_.has_value() && index.unindexed_vector_count < sampled_backlog_;
   sampled_at_ = now;
-  sampled_backlog_ = index.pending_count;
+  sampled_backlog_ = index.unindexed_vector_count;
 }
 
 bool CheckpointPolicy::IsDue(const Observed& index, TimePoint now) {
   MutexLock lock(mutex_);
   SampleBacklog(index, now);
-  const bool is_shrinking = is_shrinking_ && index.pending_count > 0;
-  const bool is_linked = !is_shrinking && index.pending_count <= NegligibleBacklog(index);
+  const bool is_shrinking = is_shrinking_ && index.unindexed_vector_count > 0;
+  const bool is_linked = !is_shrinking && index.unindexed_vector_count <= NegligibleBacklog(index);
   if (is_linked && HasLinkedMany(index)) return true;
   const bool is_wanted = requested_ || now - last_ >= options_.interval;
   if (!is_wanted || !IsWorthwhile(index)) return false;

@@ -34,8 +34,8 @@ class CheckpointPolicy {
   // Counters of the live index or of a checkpoint.
   struct Observed {
     uint64_t vector_count = 0;
-    uint64_t change_count = 0;   // Inserts plus deletes. Only differences are meaningful.
-    uint64_t pending_count = 0;  // Vectors not yet linked into the graph.
+    uint64_t change_count = 0;            // Inserts plus deletes. Only differences are meaningful.
+    uint64_t unindexed_vector_count = 0;  // Vectors not yet linked into the graph.
   };
 
   CheckpointPolicy(const Options& options, TimePoint now) : options_(options), last_(now) {}

@@ -33,9 +33,9 @@ class CheckpointPolicyTest : public ::testing::Test {
   void Put(uint64_t count) {
     index_.vector_count += count;
     index_.change_count += count;
-    index_.pending_count += count;
+    index_.unindexed_vector_count += count;
   }
-  void Link(uint64_t count) { index_.pending_count -= count; }
+  void Link(uint64_t count) { index_.unindexed_vector_count -= count; }
   void Write() { policy_.SetCheckpoint(index_, now_); }
 
   TimePoint now_ = SystemClock().Now();
@@ -62,9 +62,9 @@ TEST_F(CheckpointPolicyTest, BulkLoadIsCheckpointedOnceAfterIndexing) {
     if (i == 15) policy_.Request();
     ASSERT_FALSE(IsDue()) << i;
   }
-  while (index_.pending_count > 10'000) {
+  while (index_.unindexed_vector_count > 10'000) {
     Link(10'000);
-    ASSERT_FALSE(IsDue()) << index_.pending_count;
+    ASSERT_FALSE(IsDue()) << index_.unindexed_vector_count;
   }
   Link(10'000);
   ASSERT_TRUE(IsDue());

@@ -15,7 +15,7 @@
 namespace vectron::shard {
 namespace {
 
-static_assert(std::endian::native == std::endian::little, "floats are stored as they are");
+static_assert(std::endian::native == std::endian::little, "floats are stored in native byte order");
 
 constexpr uint32_t kCommandFormat = 9;
 constexpr uint32_t kWorkBudgetFormat = 9;
@@ -160,7 +160,7 @@ uint32_t FormatOf(const DescriptionPtr& description) {
 }
 
 Status Malformed(std::string_view what) {
-  return Corruption(fmt::format("a shard command is malformed: {}", what));
+  return Corruption(fmt::format("malformed shard command: {}", what));
 }
 
 template <typename Message>
@@ -174,7 +174,7 @@ StatusOr<PointId> DecodeId(const Message& message) {
     default:
       break;
   }
-  return Malformed("a point id");
+  return Malformed("invalid point id");
 }
 
 template <typename Message>
@@ -189,7 +189,7 @@ Status DecodeIds(const Message& message, std::vector<PointId>* ids) {
 
 template <typename T>
 Status DecodeNumbers(const std::string& bytes, std::vector<T>* numbers) {
-  if (bytes.size() % sizeof(T) != 0) return Malformed("a vector");
+  if (bytes.size() % sizeof(T) != 0) return Malformed("invalid vector size");
   numbers->resize(bytes.size() / sizeof(T));
   if (!bytes.empty()) std::memcpy(numbers->data(), bytes.data(), bytes.size());
   return OkStatus();
@@ -213,7 +213,7 @@ Status DecodePoints(const Message& message, std::vector<Point>* points) {
       VECTRON_RETURN_IF_ERROR(DecodeVector("", encoded.vector(), &point));
     }
     for (const pb::NamedVector& vector : encoded.named_vectors()) {
-      if (vector.name().empty()) return Malformed("a named vector without a name");
+      if (vector.name().empty()) return Malformed("named vector has no name");
       VECTRON_RETURN_IF_ERROR(DecodeVector(vector.name(), vector.values(), &point));
       VECTRON_RETURN_IF_ERROR(DecodeNumbers(vector.indices(), &point.vectors.back().indices));
     }
@@ -225,7 +225,8 @@ Status DecodePoints(const Message& message, std::vector<Point>* points) {
 StatusOr<WriteOp> DecodeUpsert(const pb::UpsertPoints& message) {
   UpsertPoints op;
   VECTRON_RETURN_IF_ERROR(DecodePoints(message, &op.points));
-  if (message.mode() > static_cast<uint32_t>(UpdateMode::kUpdateOnly)) return Malformed("a mode");
+  if (message.mode() > static_cast<uint32_t>(UpdateMode::kUpdateOnly))
+    return Malformed("unknown update mode");
   if (message.mode() != 0) op.mode = static_cast<UpdateMode>(message.mode());
   op.condition = message.condition();
   return WriteOp(std::move(op));
@@ -234,7 +235,7 @@ StatusOr<WriteOp> DecodeUpsert(const pb::UpsertPoints& message) {
 StatusOr<WriteOp> DecodeIdSetChange(const pb::ChangeIdSet& message) {
   if (message.kind() < static_cast<uint32_t>(ChangeIdSet::Kind::kReplace) ||
       message.kind() > static_cast<uint32_t>(ChangeIdSet::Kind::kDelete)) {
-    return Malformed("a change of a set of ids");
+    return Malformed("unknown id set operation");
   }
   ChangeIdSet op{
       message.name(), static_cast<ChangeIdSet::Kind>(message.kind()), {}, message.source()};
@@ -306,7 +307,7 @@ StatusOr<WriteOp> DecodeOp(const pb::ShardCommand& command) {
     case pb::ShardCommand::OP_NOT_SET:
       break;
   }
-  return Malformed("an unknown operation");
+  return Malformed("unknown operation");
 }
 
 }  // namespace
@@ -364,18 +365,19 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   google::protobuf::Arena arena;
   auto* message = google::protobuf::Arena::CreateMessage<pb::ShardCommand>(&arena);
   if (!message->ParseFromArray(command.data(), static_cast<int>(command.size()))) {
-    return Malformed("it does not parse");
+    return Malformed("cannot parse protobuf");
   }
   if (message->format() > kCommandFormat) {
-    return MakeError(Reason::kIncompatibleFormat,
-                     fmt::format("a shard command has format {}, this version knows {}",
-                                 message->format(), kCommandFormat));
+    return MakeError(
+        Reason::kIncompatibleFormat,
+        fmt::format("shard command has format {}, but this version supports only up to {}",
+                    message->format(), kCommandFormat));
   }
-  if (message->format() == 0) return Malformed("no format");
+  if (message->format() == 0) return Malformed("missing format");
   Command decoded;
   // Without this check, an unknown operation with a description would be mistaken for a mark.
   if (!message->GetReflection()->GetUnknownFields(*message).empty())
-    return Malformed("an unknown field");
+    return Malformed("unknown field");
   if (message->op_case() != pb::ShardCommand::OP_NOT_SET || !message->has_description()) {
     VECTRON_ASSIGN_OR_RETURN(decoded.op, DecodeOp(*message));
   }
@@ -408,7 +410,7 @@ std::string EncodeOutcome(uint64_t changed_count) {
 
 StatusOr<uint64_t> DecodeOutcome(std::string_view outcome) {
   uint64_t changed_count = 0;
-  if (outcome.size() != sizeof(changed_count)) return Corruption("a write's result is malformed");
+  if (outcome.size() != sizeof(changed_count)) return Corruption("malformed write result");
   std::memcpy(&changed_count, outcome.data(), sizeof(changed_count));
   return changed_count;
 }

@@ -135,7 +135,8 @@ TEST_F(RestoreUnderMemoryLimitTest, FreesTheOldIndexFirstAndFailsIfThatIsNotEnou
     constexpr uint64_t kLimit = 1 << 30;
     MemoryLimit memory(kLimit, [&] {
       const ShardStats stats = shard_->Stats();
-      return is_enough && stats.linked_count + stats.pending_count == 0 ? 0 : kLimit;
+      return is_enough && stats.indexed_vector_count + stats.unindexed_vector_count == 0 ? 0
+                                                                                         : kLimit;
     });
     ShardEnvironment environment = Environment();
     environment.memory = &memory;

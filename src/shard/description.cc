@@ -16,7 +16,7 @@ namespace pb = ::vectron::internal;
 StatusOr<pb::ShardDescription> Parse(std::string_view bytes) {
   pb::ShardDescription message;
   if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return message;
-  return Corruption("a shard's description does not parse");
+  return Corruption("cannot parse shard description");
 }
 
 const VectorConfig* FindByName(const std::vector<VectorConfig>& configs, std::string_view name) {
@@ -38,7 +38,7 @@ void EncodeDescription(const Description& description, pb::ShardDescription* out
     vector->set_hnsw_ef_construction(config.hnsw.ef_construction);
     vector->set_hnsw_ef_search(config.hnsw.ef_search);
     if (config.kind != VectorKind::kDense) vector->set_kind(static_cast<uint32_t>(config.kind));
-    vector->set_weighs_by_idf(config.weighs_by_idf);
+    vector->set_idf_weighting(config.idf_weighting);
     vector->set_on_disk(config.on_disk);
   }
   out->set_first(description.range.first);
@@ -66,21 +66,21 @@ StatusOr<Description> DecodeDescription(const pb::ShardDescription& message) {
         (config.quantization != Quantization::kNone && config.quantization != Quantization::kSq8) ||
         vector.kind() > static_cast<uint32_t>(VectorKind::kMulti)) {
       return Corruption(
-          fmt::format("a shard's description: vector \"{}\" is of an unknown kind", config.name));
+          fmt::format("invalid shard description: vector \"{}\" has an unknown kind", config.name));
     }
     config.hnsw = {vector.hnsw_m(), vector.hnsw_ef_construction(), vector.hnsw_ef_search()};
     if (vector.kind() != 0) config.kind = static_cast<VectorKind>(vector.kind());
-    config.weighs_by_idf = vector.weighs_by_idf();
+    config.idf_weighting = vector.idf_weighting();
     config.on_disk = vector.on_disk();
   }
   description.range = {message.first(), message.last()};
   description.version = message.version();
   const Status valid = ValidateVectorConfigs(description.vectors);
   if (!valid.ok()) {
-    return Corruption(fmt::format("a shard's description: {}", std::string(valid.message())));
+    return Corruption(fmt::format("invalid shard description: {}", std::string(valid.message())));
   }
   if (description.version == 0 || description.range.first > description.range.last) {
-    return Corruption("a shard's description has no range");
+    return Corruption("invalid shard description: bad hash range or version");
   }
   return description;
 }
@@ -98,12 +98,11 @@ StatusOr<Description> CompleteDescription(std::string_view stored, const Descrip
     const VectorConfig* config = FindByName(known.vectors, vector.name());
     if (config == nullptr || config->dimension != vector.dimension() ||
         static_cast<uint32_t>(config->metric) != vector.metric()) {
-      return MakeError(
-          Reason::kIncompatibleFormat,
-          fmt::format("vector \"{}\" is stored with dimension {} and metric {}, which is not what "
-                      "the collection has",
-                      vector.name(), vector.dimension(),
-                      MetricName(static_cast<Metric>(vector.metric()))));
+      return MakeError(Reason::kIncompatibleFormat,
+                       fmt::format("vector \"{}\" is stored with dimension {} and metric {}, which "
+                                   "does not match the collection",
+                                   vector.name(), vector.dimension(),
+                                   MetricName(static_cast<Metric>(vector.metric()))));
     }
     description.vectors.push_back(*config);
   }

@@ -35,7 +35,7 @@ StatusOr<vectron::internal::IndexManifest> ReadManifest(const std::string& dir) 
                            UnwrapChecked(kManifestMagic, kManifestFormat, *file, path));
   vectron::internal::IndexManifest manifest;
   if (!manifest.ParseFromArray(payload.data(), static_cast<int>(payload.size()))) {
-    return Corruption(fmt::format("{} does not parse", path));
+    return Corruption(fmt::format("cannot parse {}", path));
   }
   return manifest;
 }
@@ -45,7 +45,8 @@ StatusOr<std::unique_ptr<PointIndex>> LoadFrom(const std::string& dir, LogIndex 
                                                const std::string& vectors_dir) {
   VECTRON_ASSIGN_OR_RETURN(const auto manifest, ReadManifest(dir));
   if (manifest.applied() != applied.value()) {
-    return Corruption(fmt::format("{}: its manifest is of index {}", dir, manifest.applied()));
+    return Corruption(
+        fmt::format("{}: manifest has unexpected log index {}", dir, manifest.applied()));
   }
   std::vector<std::string> files;
   for (const auto& file : manifest.files()) {
@@ -53,7 +54,7 @@ StatusOr<std::unique_ptr<PointIndex>> LoadFrom(const std::string& dir, LogIndex 
     std::error_code error;
     const uint64_t size_bytes = std::filesystem::file_size(path, error);
     if (error || size_bytes != file.size_bytes()) {
-      return Corruption(fmt::format("{} is missing or of a wrong size", path));
+      return Corruption(fmt::format("{} is missing or has the wrong size", path));
     }
     files.push_back(file.name());
   }
@@ -91,14 +92,14 @@ StatusOr<std::optional<IndexCheckpoints::Loaded>> IndexCheckpoints::Load(
   for (const LogIndex applied : found) {
     const std::string dir = PathOf(applied);
     if (applied > applied_max) {
-      VECTRON_LOG_WARN("{} is newer than its store and not used", dir);
+      VECTRON_LOG_WARN("ignoring checkpoint {}: it is newer than the store", dir);
       continue;
     }
     auto index = LoadFrom(dir, applied, schema, epochs, vectors_dir);
     if (index.ok()) return std::optional<Loaded>({*std::move(index), applied});
     // An older checkpoint or a rebuild from the store would need as much space.
     if (ReasonOf(index.status()) == Reason::kDiskFull) return index.status();
-    VECTRON_LOG_WARN("{} is not used: {}", dir, index.status().ToString());
+    VECTRON_LOG_WARN("ignoring checkpoint {}: {}", dir, index.status().ToString());
   }
   return std::optional<Loaded>();
 }

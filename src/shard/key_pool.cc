@@ -47,7 +47,8 @@ StatusOr<uint64_t> KeyPool::Add(const PointId& id) {
   const std::string key = id.Key();
   const uint64_t unit = Allocate(UnitsOf(key.size()));
   if (unit == kPooled) {
-    return MakeError(Reason::kLimitExceeded, "the shard holds as many bytes of ids as it can");
+    return MakeError(Reason::kLimitExceeded,
+                     "the shard has reached its limit on the total size of point ids");
   }
   char* entry = At(unit);
   const auto length = static_cast<uint16_t>(key.size());
@@ -102,7 +103,7 @@ Status KeyPool::Load(std::string_view serialized, std::vector<uint64_t> used_lab
   VECTRON_CHECK(chunk_count_ == 0);
   const uint64_t unit_count = serialized.size() / kUnitBytes;
   if (serialized.size() % kUnitBytes != 0 || unit_count > kChunkCountMax * kChunkUnits) {
-    return Corruption("the ids of an index checkpoint have a wrong size");
+    return Corruption("id pool in index checkpoint has an invalid size");
   }
   for (uint64_t unit = 0; unit < unit_count; unit += kChunkUnits) {
     AddChunk();
@@ -120,7 +121,7 @@ Status KeyPool::Load(std::string_view serialized, std::vector<uint64_t> used_lab
     const size_t units = length == 0 ? kChunkUnits - unit % kChunkUnits : UnitsOf(length);
     if (units > kChunkUnits - unit % kChunkUnits || length > kPointIdBytesMax + 1 ||
         (length > 0 && unit + units > unit_count)) {
-      return Corruption("the ids of an index checkpoint are malformed");
+      return Corruption("id pool in index checkpoint is malformed");
     }
     if (length > 0 && used != used_labels.end() && *used == (kPooled | unit)) {
       VECTRON_RETURN_IF_ERROR(PointId::FromKey(Key(*used)).status());
@@ -130,7 +131,7 @@ Status KeyPool::Load(std::string_view serialized, std::vector<uint64_t> used_lab
     }
     unit += units;
   }
-  if (used != used_labels.end()) return Corruption("an index checkpoint lacks an id");
+  if (used != used_labels.end()) return Corruption("id pool in index checkpoint is missing an id");
   return OkStatus();
 }
 

@@ -35,7 +35,7 @@ TEST(KeyPoolTest, LabelsResolveUntilRetiredAndSpaceIsReused) {
       const PointId id = RandomId(&random);
       const auto label = pool.Add(id);
       ASSERT_TRUE(label.ok());
-      ASSERT_TRUE(live.emplace(*label, id).second) << "a place was given twice";
+      ASSERT_TRUE(live.emplace(*label, id).second) << "label allocated twice";
     }
     for (const auto& [label, id] : live) ASSERT_EQ(pool.Resolve(label), id);
     if (round == 4) memory_bytes = pool.memory_bytes();

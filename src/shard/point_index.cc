@@ -367,7 +367,7 @@ CheckpointPolicy::Observed PointIndex::Observe() const {
   for (const Field& field : fields_) {
     const index::IndexStats stats = field.index->Stats();
     observed.vector_count += stats.live_count;
-    observed.pending_count += stats.pending_count;
+    observed.unindexed_vector_count += stats.unindexed_vector_count;
   }
   return observed;
 }

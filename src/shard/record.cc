@@ -11,7 +11,8 @@
 namespace vectron::shard {
 namespace {
 
-static_assert(std::endian::native == std::endian::little, "stored as it is in memory");
+static_assert(std::endian::native == std::endian::little,
+              "records are stored in native byte order");
 
 template <typename T>
 std::string_view BytesOf(const std::vector<T>& numbers) {
@@ -98,7 +99,8 @@ StatusOr<NamedVector> DecodeVector(const VectorConfig& config, std::string_view 
   if (config.is_multi()) {
     const size_t bytes_each = config.dimension * sizeof(float);
     if (bytes.empty() || bytes.size() % bytes_each != 0) {
-      return Corruption(fmt::format("stored vectors have {} bytes", bytes.size()));
+      return Corruption(
+          fmt::format("stored multi-vector has an invalid size of {} bytes", bytes.size()));
     }
     ReadNumbers(bytes, &vector.values);
     vector.vector_count = static_cast<uint32_t>(bytes.size() / bytes_each);
@@ -114,7 +116,8 @@ StatusOr<NamedVector> DecodeVector(const VectorConfig& config, std::string_view 
   }
   constexpr size_t kBytesEach = sizeof(uint32_t) + sizeof(float);
   if (bytes.size() % kBytesEach != 0) {
-    return Corruption(fmt::format("a stored sparse vector has {} bytes", bytes.size()));
+    return Corruption(
+        fmt::format("stored sparse vector has an invalid size of {} bytes", bytes.size()));
   }
   const size_t indices_bytes = bytes.size() / kBytesEach * sizeof(uint32_t);
   ReadNumbers(bytes.substr(0, indices_bytes), &vector.indices);

@@ -12,7 +12,8 @@ namespace {
 Status CheckIndices(const VectorConfig& config, const NamedVector& vector) {
   if (!config.is_sparse()) {
     if (vector.indices.empty()) return OkStatus();
-    return InvalidArgument(fmt::format("vector \"{}\" is dense, and has no indices", config.name));
+    return InvalidArgument(
+        fmt::format("vector \"{}\" is dense and cannot have indices", config.name));
   }
   const std::vector<uint32_t>& indices = vector.indices;
   if (indices.size() != vector.values.size()) {
@@ -24,7 +25,7 @@ Status CheckIndices(const VectorConfig& config, const NamedVector& vector) {
     return OkStatus();
   }
   return InvalidArgument(
-      fmt::format("vector \"{}\" has an index twice, or not in ascending order", config.name));
+      fmt::format("vector \"{}\" has duplicate or unsorted indices", config.name));
 }
 
 Status CheckVector(const VectorConfig& config, const NamedVector& vector) {
@@ -47,8 +48,8 @@ Status CheckVector(const VectorConfig& config, const NamedVector& vector) {
         fmt::format("vector \"{}\" has a value that is not finite", config.name));
   }
   if (zero && config.metric == Metric::kCosine) {
-    return InvalidArgument(
-        fmt::format("vector \"{}\" is all zero, which has no cosine", config.name));
+    return InvalidArgument(fmt::format(
+        "vector \"{}\" is all zero, so its cosine similarity is undefined", config.name));
   }
   return OkStatus();
 }
@@ -69,7 +70,8 @@ StatusOr<size_t> Schema::Require(std::string_view name) const {
   for (const VectorConfig& config : vectors_) {
     names += fmt::format("{}\"{}\"", names.empty() ? "" : ", ", config.name);
   }
-  return InvalidArgument(fmt::format("there is no vector \"{}\"; there are: {}", name, names));
+  return InvalidArgument(
+      fmt::format("there is no vector \"{}\"; available vectors: {}", name, names));
 }
 
 Status Schema::Check(const Point& point) const {

@@ -149,7 +149,7 @@ Status Shard::CheckRouteIn(const State& state, uint64_t range_version) const {
   if (range_version == present) return OkStatus();
   return MakeError(
       range_version < present ? Reason::kStaleEpoch : Reason::kUnavailable,
-      fmt::format("the range of shard {} is at version {}, the request was routed by {}",
+      fmt::format("shard {} has range version {}, but the request was routed with version {}",
                   options_.shard.value(), present, range_version));
 }
 
@@ -222,7 +222,7 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
     StatusOr<std::vector<ApplyResult>> some =
         turn_work_ < options_.apply_turn_work_max
             ? ApplyNext(&state, entries)
-            : MakeError(Reason::kDeadlineExceeded, "the shard yields its turn");
+            : MakeError(Reason::kDeadlineExceeded, "apply yielded to other shards");
     if (!some.ok()) {
       uint64_t index = entries.front().index.value() - results.size();
       for (ApplyResult& result : results) unreported_[LogIndex(index++)] = std::move(result);
@@ -243,8 +243,8 @@ void Shard::LogReady(const State& state) const {
   const TimePoint now = environment_.clock->Now();
   const State::OpenTimes& times = state.open_times;
   VECTRON_LOG_INFO(
-      "shard {} with {} points serves after {} ms: store {} ms, index {} ms, replay from log index "
-      "{} to {} {} ms",
+      "shard {} with {} points is ready after {} ms: store {} ms, index {} ms, replay from log "
+      "index {} to {} {} ms",
       options_.shard.value(), state.point_count.load(), ms(now - times.begun), ms(times.store),
       ms(times.index), state.replay_from.value(), state.serveable_from.value(),
       ms(now - times.opened));
@@ -433,8 +433,8 @@ Status Shard::ApplyToIndex(State& state, const WriteStage& stage) {
     state.prepared_filter.clear();
   }
   if (!status.ok()) {
-    return Annotate(
-        status, fmt::format("shard {}: its index lags behind its store", options_.shard.value()));
+    return Annotate(status, fmt::format("shard {}: failed to apply stored writes to the index",
+                                        options_.shard.value()));
   }
   // Publish before the write is acknowledged, so that later filtered reads see it.
   if (columns != nullptr) columns->EndWrites(stage.state().applied());

@@ -51,7 +51,7 @@ void Shard::RunFlushes() {
     }
     const Status status = Checkpoint(CheckpointRule::kIfDue);
     if (status.ok()) continue;
-    VECTRON_LOG_WARN("shard {}: cannot be made durable: {}", options_.shard.value(),
+    VECTRON_LOG_WARN("shard {}: flush or checkpoint failed: {}", options_.shard.value(),
                      status.ToString());
     return;
   }

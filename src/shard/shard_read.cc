@@ -70,7 +70,7 @@ Status Shard::CheckServeable(const State& state) const {
   if (state.is_blank()) {
     return MakeError(
         Reason::kUnavailable,
-        fmt::format("this replica of shard {} has yet to get the shard from its leader",
+        fmt::format("this replica of shard {} has not yet received the shard from its leader",
                     options_.shard.value()));
   }
   return Recovering(fmt::format("shard {} is replaying its log (at {} of {})",
@@ -325,7 +325,7 @@ StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& selec
   SearchExplanation explanation;
   Explainer explainer(*environment_.clock, query.explain ? &explanation : nullptr);
   const auto by_ids = [&](const State& state, const FilterContext* filter_context) {
-    explainer.SetPlan("order of ids");
+    explainer.SetPlan("order by id");
     if (filter_context != nullptr)
       return ScrollFiltered(state, query, *filter_context, select, limits, &explainer);
     explainer.SetMatching(state.point_count.load(std::memory_order_relaxed));
@@ -452,8 +452,9 @@ ShardStats Shard::Stats() const {
   stats.point_count = state.point_count.load(std::memory_order_relaxed);
   for (size_t number = 0; number < state.store->schema().size(); ++number) {
     const index::IndexStats index = state.index->Stats(number);
-    stats.pending_count += index.pending_count;
-    stats.linked_count += index.live_count - std::min(index.live_count, index.pending_count);
+    stats.unindexed_vector_count += index.unindexed_vector_count;
+    stats.indexed_vector_count +=
+        index.live_count - std::min(index.live_count, index.unindexed_vector_count);
     stats.index_bytes += index.memory_bytes;
   }
   stats.store_bytes = state.store->database().Stats().disk_bytes;
@@ -493,7 +494,7 @@ double Shard::IndexingBacklog() const {
   const State& state = CurrentState();
   double fill = 0;
   for (size_t number = 0; number < state.store->schema().size(); ++number) {
-    const auto pending = static_cast<double>(state.index->Stats(number).pending_count);
+    const auto pending = static_cast<double>(state.index->Stats(number).unindexed_vector_count);
     const auto most = static_cast<double>(UnindexedCountMax(state.store->schema().vector(number)));
     fill = std::max(fill, pending / most);
   }
@@ -517,13 +518,13 @@ StatusOr<StateHash> Shard::Verify(LogIndex mark,
   const std::optional<StateHash> marked = state->HashAt(mark);
   if (!marked.has_value()) {
     return MakeError(Reason::kUnavailable,
-                     "this replica came by a snapshot or a restart since it was to be compared");
+                     "this replica restored a snapshot or restarted after the verification began");
   }
   const StatusOr<Store::HashCheck> check = state->store->CheckHash(check_cancelled);
   if (!check.ok()) return RecordIfCorrupt(*state, check.status());
   if (check->kept == check->computed) return *marked;
   return Corruption(fmt::format(
-      "shard {}: the {} stored points are not the {} that were written, as of log index {}",
+      "shard {}: the {} stored points do not match the {} that were written, as of log index {}",
       options_.shard.value(), check->computed.point_count, check->kept.point_count,
       check->kept.index.value()));
 }

@@ -43,8 +43,8 @@ class ReadMeter {
     if (bytes_ <= limits_.bytes_max) return OkStatus();
     if (records_ == 1 && limits_.allow_one_oversized) return OkStatus();
     return MakeError(Reason::kResponseTooLarge,
-                     fmt::format("the points asked for have more than {} bytes of payload and "
-                                 "vectors; ask for fewer at once, or leave out what is not needed",
+                     fmt::format("the requested points exceed {} bytes of payload and vectors; "
+                                 "request fewer points or omit fields that are not needed",
                                  limits_.bytes_max));
   }
 

@@ -40,7 +40,7 @@ class ShardRecoveryTest : public ShardFixture {
     ASSERT_TRUE(file.good()) << path;
   }
 
-  uint64_t PendingCount() const { return shard_->Stats().pending_count; }
+  uint64_t PendingCount() const { return shard_->Stats().unindexed_vector_count; }
 
   std::vector<fs::path> FilesEnding(const std::string& dir, const std::string& ending) const {
     std::vector<fs::path> found;
@@ -599,12 +599,12 @@ TEST_F(ShardRecoveryTest, NewLinksTriggerCheckpoint) {
   options_.checkpoint_interval = std::chrono::hours(1);
   Start();
   WriteMany(60, &random);
-  const uint64_t pending_count = PendingCount();
-  ASSERT_GT(pending_count, 10u);
+  const uint64_t unindexed_vector_count = PendingCount();
+  ASSERT_GT(unindexed_vector_count, 10u);
   MakeDurable();
   Kill();
   Start();
-  EXPECT_EQ(PendingCount(), pending_count);
+  EXPECT_EQ(PendingCount(), unindexed_vector_count);
   LinkAll();
   // No vector has changed, but many were linked.
   shard_->Tick();

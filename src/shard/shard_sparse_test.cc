@@ -156,8 +156,8 @@ TEST_F(ShardSparseTest, InvalidSparseVectorIsApplicationError) {
   Start();
   const std::vector<std::pair<Point, std::string>> wrong = {
       {MakeWords(1, {1, 2}, {1}), "has 2 indices and 1 values"},
-      {MakeWords(1, {2, 2}, {1, 1}), "has an index twice, or not in ascending order"},
-      {{PointId(uint64_t{1}), {{"small", {1, 2, 3}, {1, 2, 3}}}, ""}, "has no indices"},
+      {MakeWords(1, {2, 2}, {1, 1}), "has duplicate or unsorted indices"},
+      {{PointId(uint64_t{1}), {{"small", {1, 2, 3}, {1, 2, 3}}}, ""}, "cannot have indices"},
   };
   for (const auto& [point, message] : wrong) {
     const Status status = Write(UpsertPoints{{point}}).status();

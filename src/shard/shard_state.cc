@@ -65,7 +65,7 @@ Status Shard::State::VerifyStore(Mode mode) {
   if (!mark.has_value() && mode != Mode::kAdopt) return OkStatus();
   VECTRON_RETURN_IF_ERROR(storage::VerifyFiles(store->database()));
   if (!mark.has_value()) return OkStatus();
-  VECTRON_LOG_WARN("{}: was damaged, and all of its files are intact again", path);
+  VECTRON_LOG_WARN("{}: was marked corrupt, but all of its files are intact again", path);
   return storage::RemoveTree(CorruptionMarkerPath());
 }
 
@@ -81,7 +81,7 @@ void Shard::State::MarkCorrupt(const Status& corruption) const {
   corruption_ = corruption;
   is_corrupt_.store(true, std::memory_order_release);
   const std::string message(corruption.message().data(), corruption.message().size());
-  VECTRON_LOG_ERROR("{}; the shard does not serve any more", message);
+  VECTRON_LOG_ERROR("{}; the shard has stopped serving", message);
   // Open normally verifies only what it reads. The marker file makes it verify everything.
   const Status marked = WriteFileAtomically(CorruptionMarkerPath(), message + "\n");
   if (!marked.ok()) VECTRON_LOG_WARN("{}", marked.ToString());
@@ -126,7 +126,7 @@ Status Shard::State::OpenIndex(ReadEpochs* epochs, TimePoint now) {
 
 Status Shard::State::BuildIndex(ReadEpochs* epochs) {
   if (store_state.hash.point_count > 0) {
-    VECTRON_LOG_WARN("{}: no checkpoint of the index is of use; it is built from {} points", path,
+    VECTRON_LOG_WARN("{}: no usable index checkpoint; rebuilding the index from {} points", path,
                      store_state.hash.point_count);
   }
   VECTRON_ASSIGN_OR_RETURN(index, PointIndex::Create(store->schema(), epochs, path));

@@ -72,11 +72,11 @@ TEST_F(ShardTest, SearchFindsPointsBeforeAndAfterIndexing) {
     points.push_back({PointId(static_cast<uint64_t>(i)), {Default(static_cast<float>(i))}, ""});
   }
   ASSERT_TRUE(Upsert(points).ok());
-  EXPECT_EQ(shard_->Stats().pending_count, 50u);
+  EXPECT_EQ(shard_->Stats().unindexed_vector_count, 50u);
   EXPECT_THAT(Ids(*Search(Near(20.1f))), ElementsAre(20, 21, 19));
   EXPECT_GT(shard_->IndexingBacklog(), 0);
   LinkAll();
-  EXPECT_EQ(shard_->Stats().linked_count, 50u);
+  EXPECT_EQ(shard_->Stats().indexed_vector_count, 50u);
   EXPECT_EQ(shard_->IndexingBacklog(), 0);
   EXPECT_THAT(Ids(*Search(Near(20.1f))), ElementsAre(20, 21, 19));
 }
@@ -434,7 +434,7 @@ TEST_F(ShardTest, InvalidSearchIsRejectedWithReason) {
   query.vector.pop_back();
   EXPECT_EQ(ReasonOf(Search(query).status()), Reason::kInvalidArgument);
   query.vector_name = "none";
-  EXPECT_THAT(Message(Search(query).status()), HasSubstr("there are: \"\", \"small\""));
+  EXPECT_THAT(Message(Search(query).status()), HasSubstr("available vectors: \"\", \"small\""));
 }
 
 TEST_F(ShardTest, MalformedLogEntryFailsApplyWithoutChanges) {
@@ -539,7 +539,7 @@ TEST_F(ShardTest, VerifyReturnsHashAtMark) {
   EXPECT_NE(marked->low, shard_->CurrentStateHash().low);
 
   EXPECT_EQ(ReasonOf(shard_->Verify(last(), check_cancelled).status()), Reason::kUnavailable);
-  const auto cancelled = [] { return MakeError(Reason::kCancelled, "no more"); };
+  const auto cancelled = [] { return MakeError(Reason::kCancelled, "cancelled by test"); };
   EXPECT_EQ(ReasonOf(shard_->Verify(mark, cancelled).status()), Reason::kCancelled);
 }
 

@@ -37,7 +37,8 @@ std::string StateDirectory::PathOf(uint64_t number) const {
 
 StatusOr<StateDirectory> StateDirectory::Open(const std::string& dir, bool must_exist) {
   if (must_exist && !Exists(dir)) {
-    return Corruption(fmt::format("{} is missing, but the raft log is of a shard in it", dir));
+    return Corruption(
+        fmt::format("{} is missing, but the Raft log shows that the shard existed", dir));
   }
   VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
   const std::string path = fmt::format("{}/{}", dir, kCurrentFile);
@@ -52,10 +53,11 @@ StatusOr<StateDirectory> StateDirectory::Open(const std::string& dir, bool must_
   }
   StateDirectory directory(dir, number);
   if (directory.is_new() && must_exist) {
-    return Corruption(fmt::format("{} names no state, but the raft log is of one", path));
+    return Corruption(
+        fmt::format("{} refers to no state, but the Raft log shows that one existed", path));
   }
   if (!directory.is_new() && !Exists(directory.current())) {
-    return Corruption(fmt::format("{} is missing, but {} names it", directory.current(), path));
+    return Corruption(fmt::format("{} is missing, but {} refers to it", directory.current(), path));
   }
   return directory;
 }
@@ -66,11 +68,12 @@ StatusOr<StateDirectory> StateDirectory::OpenWithoutCurrent(const std::string& d
   VECTRON_ASSIGN_OR_RETURN(const auto names, storage::ListDirectory(dir));
   for (const std::string& name : names) {
     if (name.starts_with(kStatePrefix)) {
-      return Corruption(fmt::format("{} is missing, but there is {}/{}", path, dir, name));
+      return Corruption(fmt::format("{} is missing, but {}/{} exists", path, dir, name));
     }
   }
   if (must_exist) {
-    return Corruption(fmt::format("{} is missing, but the raft log is of a shard there", path));
+    return Corruption(
+        fmt::format("{} is missing, but the Raft log shows that the shard existed", path));
   }
   // Record explicitly that there is no state yet, so that a lost state can be detected later.
   VECTRON_RETURN_IF_ERROR(WriteCurrent(dir, 0));

@@ -38,7 +38,7 @@ StatusOr<std::array<uint64_t, kCount>> DecodeNumbers(std::string_view value,
                                                      const std::string& dir) {
   std::array<uint64_t, kCount> numbers;
   if (value.size() != sizeof(numbers)) {
-    return Corruption(fmt::format("database {}: its state is malformed", dir));
+    return Corruption(fmt::format("database {}: malformed shard state", dir));
   }
   std::memcpy(numbers.data(), value.data(), sizeof(numbers));
   return numbers;
@@ -108,9 +108,10 @@ Status Store::ReadOrWriteMeta(const Options& options) {
   if (format.has_value()) {
     VECTRON_ASSIGN_OR_RETURN(const auto number, DecodeNumbers<1>(*format, options.dir));
     if (number[0] < kFirstStoreFormat || number[0] > kStoreFormat) {
-      return MakeError(Reason::kIncompatibleFormat,
-                       fmt::format("the shard is stored in format {}, this version knows {} to {}",
-                                   number[0], kFirstStoreFormat, kStoreFormat));
+      return MakeError(
+          Reason::kIncompatibleFormat,
+          fmt::format("the shard is stored in format {}, but this version supports {} to {}",
+                      number[0], kFirstStoreFormat, kStoreFormat));
     }
     if (!state.has_value()) return Corruption("the shard's state is missing");
     VECTRON_ASSIGN_OR_RETURN(description_, ReadDescription(number[0], options));
@@ -137,7 +138,7 @@ Status Store::ReadOrWriteMeta(const Options& options) {
 StatusOr<DescriptionPtr> Store::ReadDescription(uint64_t format, const Options& options) const {
   VECTRON_ASSIGN_OR_RETURN(const auto stored, database_->Get(kMeta, kDescriptionKey));
   if (format == kFirstStoreFormat) {
-    if (!stored.has_value()) return Corruption("the list of the shard's vectors is missing");
+    if (!stored.has_value()) return Corruption("the shard's vector schema is missing");
     VECTRON_CHECK(options.description != nullptr);
     VECTRON_ASSIGN_OR_RETURN(Description description,
                              CompleteDescription(*stored, *options.description));
@@ -243,7 +244,7 @@ StatusOr<std::vector<NamedVector>> Store::ReadVectors(std::string_view key,
     VECTRON_ASSIGN_OR_RETURN(const bool found, database_->Get(kVectors, VectorKey(number, key),
                                                               &value, {.snapshot = snapshot}));
     if (!found) {
-      return Corruption(fmt::format("database {}: a point lacks its vector \"{}\"",
+      return Corruption(fmt::format("database {}: a point is missing its vector \"{}\"",
                                     database_->dir(), config.name));
     }
     auto vector = DecodeVector(config, {value.data(), value.size()});

@@ -223,7 +223,7 @@ StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
   ConditionResult evaluation;
   const StatusOr<Filter> filter = ParseFilter(condition, filter_version_);
   if (!filter.ok()) {
-    evaluation.rejection = Annotate(filter.status(), "the condition");
+    evaluation.rejection = Annotate(filter.status(), "invalid condition");
     return evaluation;
   }
   const ConditionIdSets id_sets(store_);
@@ -356,8 +356,8 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched
   if (rejection.ok() && touched.size() > 1 && evaluation.payload_bytes > kRewrittenBytesMax) {
     rejection =
         MakeError(Reason::kLimitExceeded,
-                  fmt::format("the payloads of these {} points have {} bytes together, the "
-                              "limit is {}; change fewer points at once",
+                  fmt::format("the payloads of these {} points total {} bytes, the limit is {}; "
+                              "update fewer points per request",
                               touched.size(), evaluation.payload_bytes, kRewrittenBytesMax));
   }
   if (!rejection.ok()) {
@@ -470,8 +470,8 @@ Status WriteStage::CheckPayload(std::string_view payload, std::string_view prese
   if (written_count == 0 || written_bytes + payload.size() <= change_bytes_max_) return OkStatus();
   return MakeError(
       Reason::kLimitExceeded,
-      fmt::format("with it, the payloads of {} points would have {} bytes together, "
-                  "the limit is {}; change fewer points at once",
+      fmt::format("the payloads of {} points would total {} bytes, the limit is {}; update fewer "
+                  "points per request",
                   written_count + 1, written_bytes + payload.size(), change_bytes_max_));
 }
 

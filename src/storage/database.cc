@@ -52,7 +52,7 @@ class Database::Listener : public rocksdb::EventListener {
 
   void OnBackgroundError(rocksdb::BackgroundErrorReason, rocksdb::Status* status) override {
     const Status error = FromRocksStatus(*status, dir_);
-    VECTRON_LOG_ERROR("{}; writes are refused until it is resolved",
+    VECTRON_LOG_ERROR("{}; writes are rejected until this is resolved",
                       std::string_view(error.message().data(), error.message().size()));
     MutexLock lock(mutex_);
     error_ = error;
@@ -61,7 +61,7 @@ class Database::Listener : public rocksdb::EventListener {
 
   void OnErrorRecoveryEnd(const rocksdb::BackgroundErrorRecoveryInfo& info) override {
     if (!info.new_bg_error.ok()) return;
-    VECTRON_LOG_INFO("database {}: accepts writes again", dir_);
+    VECTRON_LOG_INFO("database {}: accepting writes again", dir_);
     ClearError();
   }
 
@@ -389,8 +389,8 @@ Status Database::CheckFiles() const {
     }
     if (!got.ok()) return FromRocks(got);
     if (size_bytes != file.size_bytes) {
-      return Corruption(fmt::format("database {}: {} has {} bytes, not {}", options_.dir, file.path,
-                                    size_bytes, file.size_bytes));
+      return Corruption(fmt::format("database {}: {} has {} bytes, expected {}", options_.dir,
+                                    file.path, size_bytes, file.size_bytes));
     }
   }
   // Read the table footers and the blocks that they reference.

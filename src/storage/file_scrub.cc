@@ -100,7 +100,7 @@ StatusOr<uint64_t> FileScrub::ReadNextChunk() {
   if (!read.ok()) return database_.FromRocks(read);
   const uint64_t wanted = std::min<uint64_t>(kReadBytes, stored.size_bytes - offset_);
   if (got.size() != wanted) {
-    return Corruption(fmt::format("database {}: {} has {} bytes at offset {}, not {}",
+    return Corruption(fmt::format("database {}: {} has {} bytes at offset {}, expected {}",
                                   database_.dir(), stored.path, got.size(), offset_, wanted));
   }
   checksum_->Update(got.data(), got.size());

@@ -75,7 +75,7 @@ Status CloneTree(const std::string& from, const std::string& to,
     const std::string source = from + "/" + name;
     const std::string target = to + "/" + name;
     const bool is_directory = fs::is_directory(source, error);
-    if (error) return ErrorAt("look at", source, error);
+    if (error) return ErrorAt("stat", source, error);
     VECTRON_RETURN_IF_ERROR(is_directory ? CloneTree(source, target, name_is_mutable)
                                          : CloneFile(source, target, name_is_mutable(name)));
   }

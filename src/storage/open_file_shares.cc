@@ -19,8 +19,8 @@ constexpr int kShareMax = 4096;
 void SetLimit(rocksdb::DB* database, int share) {
   const rocksdb::Status set = database->SetDBOptions({{"max_open_files", std::to_string(share)}});
   if (!set.ok()) {
-    VECTRON_LOG_WARN("database {}: may still have as many files open as before: {}",
-                     database->GetName(), set.ToString());
+    VECTRON_LOG_WARN("database {}: cannot update max_open_files: {}", database->GetName(),
+                     set.ToString());
   }
 }
 

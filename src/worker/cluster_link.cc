@@ -76,10 +76,10 @@ void ClusterLink::OnRegistered(const StatusOr<rpc::RegisterResponse>& response,
   is_registering_ = false;
   Status status = response.status();
   if (response.ok() && response->node != options_.self.node) {
-    status = Internal(fmt::format("registered as node {}, this is node {}", response->node.value(),
-                                  options_.self.node.value()));
+    status = Internal(fmt::format("registered as node {}, but this is node {}",
+                                  response->node.value(), options_.self.node.value()));
   } else if (response.ok() && !cluster_id_.empty() && response->cluster_id != cluster_id_) {
-    status = Internal(fmt::format("registered at cluster {}, this is a node of cluster {}",
+    status = Internal(fmt::format("registered with cluster {}, but this node belongs to cluster {}",
                                   response->cluster_id, cluster_id_));
   }
   const Status before = Registered();
@@ -135,12 +135,12 @@ void ClusterLink::CatchUp() {
 
 bool ClusterLink::ApplyMap(const StatusOr<rpc::ClusterMapPtr>& map) {
   if (!map.ok()) {
-    VECTRON_LOG_DEBUG("worker: the cluster map: {}", map.status().ToString());
+    VECTRON_LOG_DEBUG("worker: cannot get the cluster map: {}", map.status().ToString());
     return false;
   }
   if ((*map)->cluster_id != cluster_id_) {
-    VECTRON_LOG_ERROR("worker: got the map of cluster {}, this is cluster {}", (*map)->cluster_id,
-                      cluster_id_);
+    VECTRON_LOG_ERROR("worker: received the map of cluster {}, but this node belongs to cluster {}",
+                      (*map)->cluster_id, cluster_id_);
     return false;
   }
   if ((*map)->version <= environment_.lifecycle->map_version()) return false;

@@ -93,7 +93,8 @@ TEST_F(ClusterTest, CachedMapReopensReplicasButCreatesNone) {
 
   placement_.SetDown(false);
   placement_.SetCollections({});
-  EXPECT_TRUE(WaitUntil([&] { return !HasReplicaDir(back, 102); })) << "it follows the map again";
+  EXPECT_TRUE(WaitUntil([&] { return !HasReplicaDir(back, 102); }))
+      << "the worker should follow the map again";
 }
 
 TEST_F(ClusterTest, ReplicasAreAddedAndRemovedToMatchMap) {

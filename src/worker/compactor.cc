@@ -98,7 +98,7 @@ void Compactor::Tick() {
     const ShardStats stats = hosted->shard->Stats();
     const CompactionSchedule::Observed observed{
         .garbage = garbage,
-        .vector_count = stats.linked_count + stats.pending_count,
+        .vector_count = stats.indexed_vector_count + stats.unindexed_vector_count,
         .store_bytes = stats.store_bytes + hosted->shard->StoreStats().memtable_bytes,
         .is_memory_full = is_memory_full};
     if (!replica.due_since && replica.schedule.IsDue(observed, now)) replica.due_since = now;
@@ -161,7 +161,7 @@ std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const rpc::ReadO
   job->read = read;
   job->hosted = environment_.table->Find(shard);
   if (job->hosted == nullptr) {
-    job->status = MakeError(Reason::kShardNotFound, "the replica has left this worker");
+    job->status = MakeError(Reason::kShardNotFound, "the replica is no longer on this worker");
     return job;
   }
   {

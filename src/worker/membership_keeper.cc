@@ -47,12 +47,12 @@ void MembershipReconciler::Reconcile(const HostedShardPtr& hosted,
     proposal.space_use = DiskSpaceUse::kEssential;
     return host_->Propose(hosted->group(), std::move(proposal), deadline,
                           [self = shared_from_this(), shard](const auto& applied) {
-                            self->OnStep(shard, "describing it", applied.status());
+                            self->OnStep(shard, "proposing the description", applied.status());
                           });
   }
   host_->ChangeMembers(hosted->group(), {*std::move(next), status.members_index}, deadline,
                        [self = shared_from_this(), shard](const auto& index) {
-                         self->OnStep(shard, "changing its members", index.status());
+                         self->OnStep(shard, "changing membership", index.status());
                        });
 }
 

@@ -59,8 +59,8 @@ StatusOr<std::vector<ReplicaKey>> ReplicaDirectories::List() const {
     if (!item.is_directory(error)) continue;
     const std::optional<ReplicaKey> key = KeyOf(name);
     if (!key.has_value()) {
-      return InvalidArgument(
-          fmt::format("{} is no shard's directory: not ours?", item.path().string()));
+      return InvalidArgument(fmt::format("unexpected directory {}: it is not a shard directory",
+                                         item.path().string()));
     }
     keys.push_back(*key);
   }

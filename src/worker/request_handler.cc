@@ -200,10 +200,10 @@ Status ShuttingDown() { return MakeError(Reason::kShuttingDown, "the worker is s
 
 Status CheckReadActive(const rpc::ReadOptions& read, TimePoint now) {
   if (read.cancelled != nullptr && read.cancelled->load(std::memory_order_relaxed)) {
-    return MakeError(Reason::kCancelled, "the caller has gone");
+    return MakeError(Reason::kCancelled, "the caller cancelled the request");
   }
   if (now < read.deadline) return OkStatus();
-  return MakeError(Reason::kDeadlineExceeded, "the request's turn came after its deadline");
+  return MakeError(Reason::kDeadlineExceeded, "the deadline expired before the request could run");
 }
 
 struct RequestHandler::WriteCall {
@@ -385,7 +385,7 @@ void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, 
         return !CheckReadActive(read, clock->Now()).ok();
       });
   if (queued) return;
-  call->responder(MakeError(Reason::kOverloaded, "too many searches wait on this worker",
+  call->responder(MakeError(Reason::kOverloaded, "too many searches are queued on this worker",
                             {{"retry_after_ms", "50"}}));
 }
 
@@ -537,7 +537,7 @@ void RequestHandler::Count(rpc::CountRequest request, Callback<rpc::CountRespons
                           LogIndex index) -> StatusOr<rpc::CountResponse> {
     const shard::Shard& shard = *hosted.shard;
     if (!shard.Serveable()) {
-      return Recovering("the shard is being replayed");
+      return Recovering("the shard is replaying its log");
     }
     ShardStats stats = shard.Stats();
     stats.unindexed_payload_count = shard.CountUnindexedPayloads(*hosted.index_filter);

@@ -177,7 +177,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
   }
   if (!entry->desired.has_value()) {
     if (entry->state == State::kIdle && entry->exists && !std::exchange(entry->is_stray, true)) {
-      VECTRON_LOG_WARN("worker: {} is in no map; {} is left as it is", NameOf(key),
+      VECTRON_LOG_WARN("worker: {} is not in the cluster map; leaving {} untouched", NameOf(key),
                        directories_.PathOf(key));
     }
     return;
@@ -211,7 +211,8 @@ void ShardLifecycle::RemoveFromTable(const ReplicaKey& key) {
 
 void ShardLifecycle::Submit(std::function<void()> task) {
   // This fails only after the pool has stopped, when the task is no longer needed.
-  if (!pool_.TrySubmit(std::move(task))) VECTRON_LOG_DEBUG("worker: a task came after the end");
+  if (!pool_.TrySubmit(std::move(task)))
+    VECTRON_LOG_DEBUG("worker: dropped a task submitted after shutdown");
 }
 
 void ShardLifecycle::ScheduleAfter(Duration delay, std::function<void(ShardLifecycle*)> task) {
@@ -246,18 +247,18 @@ Status ShardLifecycle::CheckLocalState(const ReplicaKey& key, const DesiredState
   const std::string here = cluster_id();
   VECTRON_ASSIGN_OR_RETURN(const std::string cluster, directories_.ClusterOf(key));
   if (!cluster.empty() && cluster != here) {
-    return Corruption(fmt::format("{} belongs to cluster {}, this is cluster {}",
+    return Corruption(fmt::format("{} belongs to cluster {}, but this is cluster {}",
                                   directories_.PathOf(key), cluster, here));
   }
   if (has_log) return OkStatus();  // Shard::Open checks the rest
   if (!cluster.empty()) {
-    return Corruption(fmt::format("{} was a part of its group, but the raft log has nothing of it",
+    return Corruption(fmt::format("{} was a member of its group, but its Raft log is missing",
                                   directories_.PathOf(key)));
   }
   const bool is_first = desired.info.epoch.conf_version == 1;
   if (is_first || desired.state == rpc::ReplicaState::kJoining) return OkStatus();
   return Corruption(
-      fmt::format("{} is a part of its group, but there is nothing of it here", NameOf(key)));
+      fmt::format("{} is a member of its group, but this node has no data for it", NameOf(key)));
 }
 
 StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
@@ -277,7 +278,7 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
   VECTRON_RETURN_IF_ERROR(CheckLocalState(key, desired, options.must_exist));
   // Creating a shard requires free disk space.
   if (!options.must_exist) {
-    VECTRON_RETURN_IF_ERROR(Annotate(environment_.check_growth(), "a new shard"));
+    VECTRON_RETURN_IF_ERROR(Annotate(environment_.check_growth(), "cannot create a new shard"));
   }
   VECTRON_ASSIGN_OR_RETURN(std::shared_ptr<shard::Shard> shard,
                            shard::Shard::Open(options, environment_.shard));
@@ -301,7 +302,7 @@ void ShardLifecycle::Fail(ShardId shard, const Status& error) {
   const HostedShardPtr hosted = environment_.table->Find(shard);
   if (stopping_ || hosted == nullptr) return;
   const ReplicaKey key{shard, hosted->replica};
-  VECTRON_LOG_ERROR("worker: {} of collection '{}' serves no more: {}", NameOf(key),
+  VECTRON_LOG_ERROR("worker: {} of collection '{}' stopped serving: {}", NameOf(key),
                     hosted->collection->name, error.ToString());
   Entry& entry = entries_.at(key);
   entry.state = State::kFailed;
@@ -348,7 +349,7 @@ void ShardLifecycle::DeleteFiles(const ReplicaKey& key) {
   if (!in_use) {
     const StatusOr<std::string> cluster = directories_.ClusterOf(key);
     if (cluster.ok() && !cluster->empty() && *cluster != cluster_id()) {
-      VECTRON_LOG_WARN("worker: {} is another cluster's and left as it is",
+      VECTRON_LOG_WARN("worker: not deleting {}: it belongs to another cluster",
                        directories_.PathOf(key));
     } else {
       status = directories_.TakeOver(key);
@@ -385,8 +386,8 @@ void ShardLifecycle::HandOver(const ReplicaKey& key, ReplicaId successor) {
   }
   if (status.ok() && !in_use) status = directories_.TakeOver({key.shard, successor}, key.replica);
   if (!status.ok()) {
-    VECTRON_LOG_WARN("worker: {} becomes replica {}: {}", NameOf(key), successor.value(),
-                     status.ToString());
+    VECTRON_LOG_WARN("worker: cannot convert {} into replica {}: {}", NameOf(key),
+                     successor.value(), status.ToString());
   }
   if (in_use || !status.ok()) {
     return ScheduleAfter(in_use ? kInUseDelay : options_.retry_delay,
@@ -394,7 +395,7 @@ void ShardLifecycle::HandOver(const ReplicaKey& key, ReplicaId successor) {
                            self->Submit([self, key, successor] { self->HandOver(key, successor); });
                          });
   }
-  VECTRON_LOG_WARN("worker: {} goes on as replica {}, which is all that is left of the shard",
+  VECTRON_LOG_WARN("worker: unsafe recovery: {} continues as replica {}, the shard's only member",
                    NameOf(key), successor.value());
   MutexLock lock(mutex_);
   Entry& entry = entries_[{key.shard, successor}];

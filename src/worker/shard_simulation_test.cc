@@ -155,7 +155,8 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::Subjec
 
   std::optional<std::string> Compare(const SimMachine& machine) const override {
     ExpectEqualToModel(dynamic_cast<const ShardReplica&>(machine).shard());
-    return HasFailure() ? std::optional<std::string>("it is not as the log says") : std::nullopt;
+    return HasFailure() ? std::optional<std::string>("replica does not match the model")
+                        : std::nullopt;
   }
 
   void Forget() {

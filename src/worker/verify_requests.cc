@@ -26,7 +26,8 @@ void RequestHandler::Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> do
   const shard::DescriptionPtr description = (*hosted)->shard->description();
   // A blank replica cannot be the leader either.
   if (description == nullptr) {
-    return finish(MakeError(Reason::kUnavailable, "this replica has yet to learn what it holds"));
+    return finish(MakeError(Reason::kUnavailable,
+                            "this replica has not yet received the shard's description"));
   }
   auto responder = std::make_shared<Responder<rpc::MarkResult>>(std::move(finish));
   environment_.host->Propose(
@@ -78,8 +79,9 @@ void RequestHandler::Verify(rpc::VerifyRequest request, Callback<rpc::ContentHas
               self->TranslateGroupError(applied.status(), call->hosted->info.id));
         }
         if (self->is_verifying_.exchange(true)) {
-          return call->responder(MakeError(
-              Reason::kOverloaded, "this worker verifies another replica: ask again later"));
+          return call->responder(
+              MakeError(Reason::kOverloaded,
+                        "this worker is already verifying another replica; retry later"));
         }
         const bool submitted = self->environment_.background->TrySubmit([self, call] {
           StatusOr<rpc::ContentHash> hash = self->VerifyNow(*call);

@@ -229,7 +229,7 @@ Status WorkerImpl::Check(const HostedShard& hosted) const {
     return MakeError(Reason::kUnavailable, fmt::format("{} has no leader yet", name));
   }
   if (hosted.shard->Serveable()) return OkStatus();
-  return MakeError(Reason::kUnavailable, fmt::format("{} is being replayed", name));
+  return MakeError(Reason::kUnavailable, fmt::format("{} is replaying its log", name));
 }
 
 bool WorkerImpl::IsFull() const {
@@ -277,7 +277,7 @@ void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
   compactor_.Stop();
   const bool drained = tracker_->CloseAndWait(*environment_.clock, deadline);
   if (!drained && mode == ShardLifecycle::StopMode::kMakeDurable) {
-    VECTRON_LOG_WARN("worker: stopping with requests under way");
+    VECTRON_LOG_WARN("worker: stopping with requests still in flight");
   }
   link_->Stop();
   timers_.Stop();  // delayed writes fail with SHUTTING_DOWN

@@ -39,7 +39,7 @@ WorkerMetrics::WorkerMetrics(MetricsRegistry* registry)
                     .Register(*registry)) {
   auto& latencies = prometheus::BuildHistogram()
                         .Name("vectron_worker_request_seconds")
-                        .Help("Time that requests to shards took, by operation")
+                        .Help("Latency of shard requests in seconds, by operation")
                         .Register(*registry);
   for (size_t i = 0; i < kOperationCount; ++i) {
     latencies_[i] =
@@ -74,13 +74,13 @@ void WorkerMetrics::SetCounter(const char* name, const char* help, double value)
 }
 
 void WorkerMetrics::Update(const Sources& sources) {
-  Set("vectron_worker_searches_running", "Searches that run",
+  Set("vectron_worker_searches_running", "Searches currently running",
       static_cast<double>(sources.searches.running_count()));
-  Set("vectron_worker_searches_queued", "Searches that wait for their turn",
+  Set("vectron_worker_searches_queued", "Searches waiting in the queue",
       static_cast<double>(sources.searches.queue_length()));
-  Set("vectron_worker_writes_delayed", "Writes that wait while vectors are linked",
+  Set("vectron_worker_writes_delayed", "Writes currently delayed by indexing backpressure",
       static_cast<double>(sources.admission.delayed_count()));
-  Set("vectron_disk_free_bytes", "Room on the file system of the shards",
+  Set("vectron_disk_free_bytes", "Free space on the file system that holds the shards, in bytes",
       static_cast<double>(sources.admission.disk_free_bytes()));
   const ShardLifecycle::Counts counts = sources.lifecycle.Count();
   Set("vectron_worker_shards_opening", "Shard replicas that are being opened",
@@ -109,8 +109,8 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
     }
     const ShardStats stats = hosted->shard->Stats();
     points += static_cast<double>(stats.point_count);
-    linked += static_cast<double>(stats.linked_count);
-    pending += static_cast<double>(stats.pending_count);
+    linked += static_cast<double>(stats.indexed_vector_count);
+    pending += static_cast<double>(stats.unindexed_vector_count);
     index_bytes += static_cast<double>(stats.index_bytes);
     const storage::DatabaseStats store = hosted->shard->StoreStats();
     disk += static_cast<double>(store.disk_bytes);
@@ -119,52 +119,53 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
     memtable += static_cast<double>(store.memtable_bytes);
     compaction += static_cast<double>(store.pending_compaction_bytes);
   }
-  Set("vectron_worker_shards_serving", "Shard replicas that serve", serving);
+  Set("vectron_worker_shards_serving", "Shard replicas that are serving", serving);
   Set("vectron_worker_shards_indexing_payloads",
-      "Shard replicas whose payload indexes are being made", indexing_payloads);
-  Set("vectron_worker_shards_leading", "Shard replicas that lead their group", leading);
-  Set("vectron_shard_apply_lag_entries", "Log entries committed and not yet applied", apply_lag);
-  Set("vectron_shard_log_entries", "Log entries kept for the shards", log_entries);
+      "Shard replicas whose payload indexes are being built", indexing_payloads);
+  Set("vectron_worker_shards_leading", "Shard replicas that are the leader of their Raft group",
+      leading);
+  Set("vectron_shard_apply_lag_entries", "Raft log entries committed but not yet applied",
+      apply_lag);
+  Set("vectron_shard_log_entries", "Raft log entries retained for all shards", log_entries);
   Set("vectron_points", "Points stored on this worker", points);
-  Set("vectron_indexed_vectors", "Vectors in the graphs", linked);
-  Set("vectron_unindexed_vectors", "Vectors searched exactly until they are linked", pending);
-  Set("vectron_index_bytes", "Memory of the indexes", index_bytes);
-  Set("vectron_store_disk_bytes", "Files of the shards' stores", disk);
-  Set("vectron_store_blob_bytes", "Of them, files of large values", blob);
-  Set("vectron_store_blob_garbage_bytes", "Of those, what is no longer used", garbage);
-  Set("vectron_store_memtable_bytes", "Memory of what is not flushed yet", memtable);
-  Set("vectron_store_compaction_pending_bytes", "What compactions have still to write", compaction);
+  Set("vectron_indexed_vectors", "Vectors linked into the HNSW graphs", linked);
+  Set("vectron_unindexed_vectors", "Unindexed vectors, which searches scan exhaustively", pending);
+  Set("vectron_index_bytes", "Memory used by vector indexes, in bytes", index_bytes);
+  Set("vectron_store_disk_bytes", "Size of the shards' RocksDB files, in bytes", disk);
+  Set("vectron_store_blob_bytes", "Size of the shards' RocksDB blob files, in bytes", blob);
+  Set("vectron_store_blob_garbage_bytes", "Obsolete data in RocksDB blob files, in bytes", garbage);
+  Set("vectron_store_memtable_bytes", "Memory used by RocksDB memtables, in bytes", memtable);
+  Set("vectron_store_compaction_pending_bytes",
+      "Estimated bytes that pending RocksDB compactions must rewrite", compaction);
 }
 
 void WorkerMetrics::UpdateScrub(const Scrubber& scrubber) {
   const Scrubber::Stats stats = scrubber.GetStats();
-  SetCounter("vectron_scrub_read_bytes_total", "Read to verify the shards' files since the start",
+  SetCounter("vectron_scrub_read_bytes_total", "Bytes of shard files read by the scrubber",
              static_cast<double>(stats.read_bytes));
-  SetCounter("vectron_scrub_passes_total",
-             "Times that a shard's files were all verified since the start",
+  SetCounter("vectron_scrub_passes_total", "Completed scrub passes over a shard's files",
              static_cast<double>(stats.pass_count));
-  SetCounter("vectron_scrub_failures_total", "Files found damaged or unreadable since the start",
+  SetCounter("vectron_scrub_failures_total", "Corrupt or unreadable files found by the scrubber",
              static_cast<double>(stats.failure_count));
   Set("vectron_scrub_oldest_pass_age_seconds",
-      "Since the shard that was verified the longest ago was; 0 before the first pass",
+      "Seconds since the least recently scrubbed shard was scrubbed; 0 before the first pass",
       static_cast<double>(stats.oldest_pass_age.count()));
 }
 
 void WorkerMetrics::UpdateStorage(const storage::SharedResources& resources) {
   const storage::SharedResources::Stats stats = resources.GetStats();
-  SetCounter("vectron_store_flush_written_bytes_total", "Written by flushes since the start",
+  SetCounter("vectron_store_flush_written_bytes_total", "Bytes written by RocksDB flushes",
              static_cast<double>(stats.flush_written_bytes));
-  SetCounter("vectron_store_compaction_written_bytes_total",
-             "Written by compactions since the start",
+  SetCounter("vectron_store_compaction_written_bytes_total", "Bytes written by RocksDB compactions",
              static_cast<double>(stats.compaction_written_bytes));
-  SetCounter("vectron_store_blob_written_bytes_total",
-             "Written to files of large values since the start",
+  SetCounter("vectron_store_blob_written_bytes_total", "Bytes written to RocksDB blob files",
              static_cast<double>(stats.blob_written_bytes));
-  SetCounter("vectron_store_stall_seconds_total", "That writes waited for flushes and compactions",
+  SetCounter("vectron_store_stall_seconds_total",
+             "Seconds that writes were stalled by RocksDB flushes and compactions",
              static_cast<double>(stats.stall_us) / 1e6);
-  Set("vectron_store_block_cache_bytes", "Memory of the cache of blocks",
+  Set("vectron_store_block_cache_bytes", "Memory used by the RocksDB block cache, in bytes",
       static_cast<double>(stats.block_cache_bytes));
-  Set("vectron_store_write_buffer_bytes", "Memory of all write buffers",
+  Set("vectron_store_write_buffer_bytes", "Memory used by all RocksDB write buffers, in bytes",
       static_cast<double>(stats.write_buffer_bytes));
 }
 

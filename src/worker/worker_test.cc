@@ -618,7 +618,8 @@ TEST_F(WorkerTest, IndexingCatchesUpAfterWrites) {
     const auto count = SyncCall<rpc::CountResponse>([&](auto done) {
       worker_->Count({RouteTo(16), {}}, std::move(done));
     });
-    return count.ok() && count->stats.pending_count == 0 && count->stats.linked_count == 2000;
+    return count.ok() && count->stats.unindexed_vector_count == 0 &&
+           count->stats.indexed_vector_count == 2000;
   }));
 }
 

@@ -46,7 +46,7 @@ void AdmissionControl::RefreshDiskSpace() {
   if (!disk_space_.Update(space.available)) return;
   const Status growth = disk_space_.Check(DiskSpaceUse::kGrowth);
   if (growth.ok()) {
-    VECTRON_LOG_WARN("worker: there is room on the disk again, writes are taken");
+    VECTRON_LOG_WARN("worker: disk space is available again; accepting writes");
   } else {
     const Status removal = disk_space_.Check(DiskSpaceUse::kRemoval);
     VECTRON_LOG_ERROR("worker: {}", std::string((removal.ok() ? growth : removal).message()));
@@ -62,7 +62,8 @@ StatusOr<Duration> AdmissionControl::DelayOf(double backlog, Deadline deadline) 
   const double pressure = (backlog - kDelayFrom) / (1 - kDelayFrom);
   const Duration delay = std::chrono::duration_cast<Duration>(options_.delay_max * pressure);
   if (deadline != kNoDeadline && clock_->Now() + delay >= deadline) {
-    return Overloaded("the shard is slowed down while its vectors are indexed", options_.delay_max);
+    return Overloaded("writes to the shard are throttled while its vectors are indexed",
+                      options_.delay_max);
   }
   return delay;
 }
@@ -72,7 +73,8 @@ Status AdmissionControl::RunLater(Duration delay, size_t bytes, std::function<vo
   const size_t total = delayed_bytes_.fetch_add(bytes) + bytes;
   auto reservation = std::make_shared<Reservation>(this, bytes);
   if (count > options_.delayed_count_max || total > options_.delayed_bytes_max) {
-    return Overloaded("too many writes wait while vectors are indexed", 2 * options_.delay_max);
+    return Overloaded("too many writes are waiting for vectors to be indexed",
+                      2 * options_.delay_max);
   }
   timers_->RunAfter(delay,
                     [reservation = std::move(reservation), write = std::move(write)]() mutable {

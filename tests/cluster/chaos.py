@@ -277,7 +277,7 @@ def run_round(cluster, ledger, fault, rng, checker):
 
 def wait_healthy(cluster):
     deadline = time.monotonic() + RECOVERY_TIMEOUT_S
-    while unhealthy := [shard for shard in cluster.shards() if shard["condition"] != "well"]:
+    while unhealthy := [shard for shard in cluster.shards() if shard["condition"] != "healthy"]:
         assert time.monotonic() < deadline, f"the cluster did not recover: {unhealthy}"
         time.sleep(0.5)
     assert cluster.running == cluster.nodes, "a node exited"

@@ -26,7 +26,7 @@ def test_replicas_follow_orders(cluster):
     compared = admin(cluster, "verify", "--collection", "c").stdout
     assert compared.count("equal") == 6 and "DIFFERENT" not in compared
     refused = admin(cluster, "verify", "--shard", 999, check=False)
-    assert refused.returncode == 2 and "there is no shard 999" in refused.stderr
+    assert refused.returncode == 2 and "shard 999 does not exist" in refused.stderr
 
     # A fourth process takes the place of the third.
     cluster.add()

@@ -69,7 +69,7 @@ def test_a_copied_directory_does_not_run_beside_its_original(cluster, run, tmp_p
     for flags in ([], ["--join", cluster.nodes[0].internal_address]):
         refused = run("serve", "--data-dir", tmp_path / "copy", *listen, *flags)
         assert refused.returncode == 2, refused.stderr
-        assert "is a copy of the data directory of the process at " + original.internal_address \
+        assert "duplicates the data directory of the node running at " + original.internal_address \
             in refused.stderr
     assert original.http("GET", "/readyz")[0] == 200
 
@@ -108,7 +108,7 @@ def test_a_process_that_hung_while_it_was_removed_ends(cluster):
         time.sleep(0.5)
     victim.resume()
     assert victim.wait_exit(30) == 4
-    assert "was removed from this cluster for good" in victim.log_tail()
+    assert "was permanently removed from this cluster" in victim.log_tail()
 
 
 def test_a_build_of_another_patch_version_takes_over_one_by_one(cluster, make_collection, binary,
@@ -151,5 +151,5 @@ def test_a_process_of_another_protocol_is_refused_by_name(run, tmp_path, protoco
     finally:
         server.stop(None)
     assert refused.returncode != 0
-    assert f"vectron 9.8.7 and speaks protocol {protocol}" in refused.stderr, refused.stderr
-    assert "this one is vectron " in refused.stderr
+    assert f"vectron 9.8.7 with peer protocol {protocol}" in refused.stderr, refused.stderr
+    assert "this node runs vectron " in refused.stderr

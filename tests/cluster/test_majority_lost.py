@@ -65,19 +65,19 @@ def test_the_last_of_three_tells_what_is_missing(cluster, make_collection):
     survivor, *others = cluster.nodes
     for node in others:
         node.kill9()
-    wait_for(lambda: "no majority" in str(survivor.http("GET", "/readyz")))
+    wait_for(lambda: "no quorum" in str(survivor.http("GET", "/readyz")))
     addresses = [node.internal_address for node in others]
     begin = time.monotonic()
     code, answer = survivor.http("GET", "/readyz")
     text = answer["status"]["error"]
-    assert code == 503 and "no majority" in text and all(a in text for a in addresses), text
+    assert code == 503 and "no quorum" in text and all(a in text for a in addresses), text
     code, answer = survivor.http("GET", "/cluster")
     assert code == 200 and len(answer["result"]["peers"]) == 3
     thread = answer["result"]["consensus_thread_status"]
-    assert thread["consensus_thread_status"] == "stopped_with_err" and "no majority" in thread["err"]
+    assert thread["consensus_thread_status"] == "stopped_with_err" and "no quorum" in thread["err"]
     assert time.monotonic() - begin < 2, "it waits for nobody"
     told = survivor.client("admin", "status").stdout
-    assert "no majority: 2 of its 3 members are silent" in told, told
+    assert "no quorum: 2 of its 3 members are unreachable" in told, told
     status = survivor.admin("status")
     assert sorted(node["alive"] for node in status["workers"]) == [False, False, True]
     assert all(shard["condition"] == "no leader" for shard in status["shards"])
@@ -86,7 +86,7 @@ def test_the_last_of_three_tells_what_is_missing(cluster, make_collection):
     survivor.kill9()
     survivor.spawn()
     survivor.wait_ports()
-    wait_for(lambda: "no majority" in str(survivor.http("GET", "/readyz")))
+    wait_for(lambda: "no quorum" in str(survivor.http("GET", "/readyz")))
     for node in others:
         node.start()
     survivor.wait_ready()
@@ -125,7 +125,7 @@ def test_nothing_is_created_while_all_workers_are_drained(cluster):
         node.client("admin", "drain", "--no-wait", "--node", worker["node_id"])
     begin = time.monotonic()
     code, answer = node.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}})
-    assert code == 400 and "drained" in answer["status"]["error"], answer
+    assert code == 400 and "are draining" in answer["status"]["error"], answer
     assert time.monotonic() - begin < 5
     node.client("admin", "undrain", "--node", 1)
     assert node.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}})[0] == 200

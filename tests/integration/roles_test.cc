@@ -70,7 +70,7 @@ class RolesTest : public ::testing::Test {
     placement::PlacementOptions placement;
     placement.dir = temp_.Join("placement");
     placement.node = NodeId(1);
-    placement.founders = {{.node = NodeId(1), .store = StoreId(7)}};
+    placement.initial_members = {{.node = NodeId(1), .store = StoreId(7)}};
     placement.seed = RandomSeed();
     auto started =
         placement::Placement::Start(placement, {&SystemClock(), host_.get(), metrics_.get()});

@@ -209,7 +209,7 @@ def test_write_sessions_are_checked_and_forgotten_writes_end_at_once(stub, v1, c
         return v1.DeleteVectorsRequest(collection=collection, ids=[v1.PointId(number=99)],
                                        session=v1.WriteSession(**session))
 
-    for bad, named in [({"sequence": 1}, "number is 0"), ({"session": 5}, "sequence is 0"),
+    for bad, named in [({"sequence": 1}, "id is 0"), ({"session": 5}, "sequence is 0"),
                        ({"session": 5, "sequence": 1, "acked_below": 2}, "acked_below is 2")]:
         code, reason, message = refused(stub.DeleteVectors, store(**bad))
         assert (code, reason) == ("INVALID_ARGUMENT", "INVALID_ARGUMENT") and named in message

@@ -135,7 +135,7 @@ def test_admin_shows_every_replica_of_a_shard(loaded, vectors):
     shards = json.loads(server.client("admin", "shards", "--collection", "small", "--json").stdout)
     assert len(shards["shards"]) == 2
     for shard in shards["shards"]:
-        assert shard["condition"] == "well" and shard["leader_node_id"] == 1 and shard["term"] > 0
+        assert shard["condition"] == "healthy" and shard["leader_node_id"] == 1 and shard["term"] > 0
         (replica,) = shard["replicas"]
         assert replica["leader"] and replica["live"] and replica["lag"] == 0
     assert sum(s["replicas"][0]["points"] for s in shards["shards"]) == len(vectors.rows)
@@ -154,16 +154,16 @@ def test_admin_shows_every_replica_of_a_shard(loaded, vectors):
 def test_orders_that_cannot_be_are_refused(loaded):
     server, _, _ = loaded
     for order, message in [
-            (["drain", "--node", 9], "there is no node 9"),
-            (["move", "--shard", 99, "--from", 1, "--to", 2], "there is no shard 99"),
+            (["drain", "--node", 9], "node 9 does not exist"),
+            (["move", "--shard", 99, "--from", 1, "--to", 2], "shard 99 does not exist"),
             (["move", "--shard", 16, "--from", 1, "--to", 1], "both"),
             (["remove-worker", "--node", 1], "drain it first"),
             (["remove-placement", "--node", 1], "last member"),
             (["replication", "--collection", "small", "--factor", 8], "8"),
-            (["drain", "--node", 0], "'0' is no id"),
-            (["drain", "--node", 10 ** 24], "is no id"),
+            (["drain", "--node", 0], "'0' is not a valid id"),
+            (["drain", "--node", 10 ** 24], "is not a valid id"),
             (["drain"], "--node"),
-            (["bogus"], "there is no command 'bogus', only status")]:
+            (["bogus"], "unknown command 'bogus'; available commands: status")]:
         done = server.client("admin", *order, check=False)
         assert done.returncode == 2 and message in done.stderr, done
 
@@ -173,9 +173,9 @@ def test_whoever_stops_waiting_is_told_that_the_cluster_goes_on(server):
     # Nobody else can take what it has.
     command = [str(server.binary), "admin", "drain", "--node", "1", "--server", server.grpc_address]
     drain = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-    assert "stays on node 1" in drain.stderr.readline()
+    assert "cannot move its replica off node 1" in drain.stderr.readline()
     drain.send_signal(signal.SIGINT)
-    assert "goes on by itself" in drain.communicate(timeout=30)[1]
+    assert "continues in the background" in drain.communicate(timeout=30)[1]
     assert drain.returncode == 130
     status = json.loads(server.client("admin", "status", "--json").stdout)
     assert status["workers"][0]["state"] == "draining"
@@ -183,7 +183,7 @@ def test_whoever_stops_waiting_is_told_that_the_cluster_goes_on(server):
     server.client("admin", "undrain", "--node", 1)
     assert json.loads(server.client("admin", "status", "--json").stdout)["workers"][0]["state"] == "up"
     begun = server.client("admin", "replication", "--collection", "c", "--factor", 3, "--no-wait")
-    assert "has begun" in begun.stdout
+    assert "Operation started" in begun.stdout
     assert "2 more workers are needed" in server.client("admin", "status").stdout
 
 

@@ -38,7 +38,7 @@ def test_a_permission_list_holds_on_every_shard_and_after_a_crash(server):
     assert ok(server.http("POST", f"{SETS}/next/add", {"ids": list(range(990, 3000))})) == {
         "changed_count": 2000}
     assert nearest(server, allowed) == [1, 2, 3]
-    ok(server.http("PUT", f"{SETS}/team%20a", {"take": "next"}))
+    ok(server.http("PUT", f"{SETS}/team%20a", {"rename_from": "next"}))
     assert nearest(server, allowed) == [500, 501, 502]
     ok(server.http("POST", f"{SETS}/team%20a/remove", {"ids": [500, 502]}))
 

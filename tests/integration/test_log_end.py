@@ -126,8 +126,8 @@ def test_a_tail_that_is_dropped_is_reported_and_kept(make_server, two_segments):
     assert points - 1 <= count(server) <= points
     said = server.log()
     copy = last.with_name(last.name + ".dropped")
-    assert "unless the file was altered since" in said and str(copy) in said, said
-    assert f"{copy.stat().st_size} bytes are dropped" in said, said
+    assert "unless the file was modified afterwards" in said and str(copy) in said, said
+    assert f"Dropping {copy.stat().st_size} bytes" in said, said
 
 
 def test_a_log_without_its_note_is_refused(make_server, two_segments):

@@ -88,9 +88,8 @@ ClusterOperation Move(const Arguments& arguments) {
   change->set_to_node_id(arguments.to);
   operation.description = fmt::format("move the replica of shard {} from node {} to node {}",
                                       arguments.shard, arguments.from, arguments.to);
-  operation.success_message =
-      fmt::format("Shard {} has its replica on node {}, and none on node {}.", arguments.shard,
-                  arguments.to, arguments.from);
+  operation.success_message = fmt::format("Moved the replica of shard {} to node {} from node {}.",
+                                          arguments.shard, arguments.to, arguments.from);
   return operation;
 }
 
@@ -99,8 +98,10 @@ ClusterOperation TransferLeader(const Arguments& arguments) {
   v1::TransferLeadership* change = operation.request.mutable_transfer_leadership();
   change->set_shard_id(arguments.shard);
   change->set_to_node_id(arguments.to);
-  operation.description = fmt::format("let node {} lead shard {}", arguments.to, arguments.shard);
-  operation.success_message = fmt::format("Node {} leads shard {}.", arguments.to, arguments.shard);
+  operation.description =
+      fmt::format("make node {} the leader of shard {}", arguments.to, arguments.shard);
+  operation.success_message =
+      fmt::format("Node {} is now the leader of shard {}.", arguments.to, arguments.shard);
   return operation;
 }
 
@@ -109,8 +110,8 @@ ClusterOperation Drain(const Arguments& arguments) {
   operation.request.mutable_drain_node()->set_node_id(arguments.node);
   operation.description = fmt::format("drain node {}", arguments.node);
   operation.success_message = fmt::format(
-      "Node {} is drained: it has nothing any more, and gets nothing. Its process may be ended; "
-      "`remove-worker` takes it out for good, `undrain` back in.",
+      "Node {} is drained and can be stopped: it has no replicas and will not receive any. Use "
+      "`remove-worker` to remove it permanently, or `undrain` to return it to service.",
       arguments.node);
   return operation;
 }
@@ -118,8 +119,8 @@ ClusterOperation Drain(const Arguments& arguments) {
 ClusterOperation Undrain(const Arguments& arguments) {
   ClusterOperation operation;
   operation.request.mutable_undrain_node()->set_node_id(arguments.node);
-  operation.description = fmt::format("give node {} replicas again", arguments.node);
-  operation.success_message = fmt::format("Node {} gets replicas again.", arguments.node);
+  operation.description = fmt::format("undrain node {}", arguments.node);
+  operation.success_message = fmt::format("Node {} can receive replicas again.", arguments.node);
   return operation;
 }
 
@@ -128,8 +129,8 @@ ClusterOperation RemoveWorker(const Arguments& arguments) {
   operation.request.mutable_remove_node()->set_node_id(arguments.node);
   operation.description = fmt::format("remove node {}", arguments.node);
   operation.success_message = fmt::format(
-      "Node {} is removed for good: a process can come back only with an empty data directory, as "
-      "another node.",
+      "Node {} was permanently removed. It can rejoin only as a new node, with an empty data "
+      "directory.",
       arguments.node);
   return operation;
 }
@@ -139,10 +140,11 @@ ClusterOperation RecoverShard(const Arguments& arguments) {
   v1::RecoverShard* change = operation.request.mutable_recover_shard();
   change->set_shard_id(arguments.shard);
   change->set_accept_data_loss(arguments.accept_data_loss);
-  operation.description = fmt::format("bring shard {} back from its last replica", arguments.shard);
+  operation.description =
+      fmt::format("recover shard {} from its surviving replica", arguments.shard);
   operation.success_message = fmt::format(
-      "Shard {} has a leader again. It gets its other replicas as far as there are workers for "
-      "them.",
+      "Shard {} has a leader again. Its other replicas will be recreated if enough workers are "
+      "available.",
       arguments.shard);
   return operation;
 }
@@ -150,16 +152,18 @@ ClusterOperation RecoverShard(const Arguments& arguments) {
 ClusterOperation AddPlacement(const Arguments& arguments) {
   ClusterOperation operation;
   operation.request.mutable_add_placement_member()->set_node_id(arguments.node);
-  operation.description = fmt::format("make node {} a member of placement", arguments.node);
-  operation.success_message = fmt::format("Node {} is a member of placement.", arguments.node);
+  operation.description = fmt::format("add node {} to the placement group", arguments.node);
+  operation.success_message =
+      fmt::format("Node {} is now a member of the placement group.", arguments.node);
   return operation;
 }
 
 ClusterOperation RemovePlacement(const Arguments& arguments) {
   ClusterOperation operation;
   operation.request.mutable_remove_placement_member()->set_node_id(arguments.node);
-  operation.description = fmt::format("take node {} out of placement", arguments.node);
-  operation.success_message = fmt::format("Node {} is no member of placement.", arguments.node);
+  operation.description = fmt::format("remove node {} from the placement group", arguments.node);
+  operation.success_message =
+      fmt::format("Node {} is no longer a member of the placement group.", arguments.node);
   return operation;
 }
 
@@ -169,9 +173,9 @@ ClusterOperation Replication(const Arguments& arguments) {
   change->set_collection(arguments.collection);
   change->set_replication_factor(arguments.factor);
   const char* replicas = arguments.factor == 1 ? "replica" : "replicas";
-  operation.description = fmt::format("give each shard of '{}' {} {}", arguments.collection,
+  operation.description = fmt::format("change each shard of '{}' to {} {}", arguments.collection,
                                       arguments.factor, replicas);
-  operation.success_message = fmt::format("Each shard of '{}' has {} {}.", arguments.collection,
+  operation.success_message = fmt::format("Each shard of '{}' now has {} {}.", arguments.collection,
                                           arguments.factor, replicas);
   return operation;
 }
@@ -188,13 +192,13 @@ class Commands {
     AdminOptions& options = arguments->options;
     options.timeout_seconds = timeout_seconds;
     CLI::App* command = admin_->add_subcommand(name, help);
-    command->add_option("--server", options.server, "gRPC address of any process")
+    command->add_option("--server", options.server, "gRPC address of any node in the cluster")
         ->type_name("HOST:PORT")
         ->capture_default_str();
-    command->add_option("--timeout", options.timeout_seconds, "seconds to wait for an answer")
+    command->add_option("--timeout", options.timeout_seconds, "timeout of each request, in seconds")
         ->check(CLI::Range(0.001, 3600.0))
         ->capture_default_str();
-    command->add_flag("--json", options.json, "as JSON");
+    command->add_flag("--json", options.json, "print the output as JSON");
     command->callback([arguments, run = std::move(run), exit_code = exit_code_] {
       const Status status = run(*arguments);
       if (!status.ok()) *exit_code = ReportError(status);
@@ -216,8 +220,9 @@ class Commands {
   std::pair<CLI::App*, Arguments*> AddLongRunning(const std::string& name, const std::string& help,
                                                   ClusterOperation (*make)(const Arguments&)) {
     const auto added = AddImmediate(name, help, make);
-    added.first->add_flag("--no-wait", added.second->no_wait,
-                          "do not wait until the cluster is there");
+    added.first->add_flag(
+        "--no-wait", added.second->no_wait,
+        "return once the operation is accepted, without waiting for it to finish");
     return added;
   }
 
@@ -234,7 +239,7 @@ CLI::Validator IsId() {
         const char* end = text.data() + text.size();
         const auto [rest, error] = std::from_chars(text.data(), end, id);
         if (error == std::errc() && rest == end && id > 0) return {};
-        return fmt::format("'{}' is no id, which is a whole number from 1 on", text);
+        return fmt::format("'{}' is not a valid id; expected a positive integer", text);
       },
       "");
 }
@@ -248,40 +253,46 @@ void AddDecommission(Commands* commands) {
       "decommission", "Scale down: drain nodes, then remove them from the cluster",
       [](const Arguments& given) { return Decommission(given.options, given.decommission); });
   DecommissionOptions& options = arguments->decommission;
-  CLI::Option* node = command->add_option("--node", options.nodes, "node id; may be repeated")
-                          ->type_name("N")
-                          ->check(IsId());
-  CLI::Option* statefulset =
-      command->add_option("--statefulset", options.statefulset, "select this StatefulSet's pods")
-          ->type_name("NAME")
-          ->excludes(node);
-  statefulset->needs(command->add_option("--replicas", options.replicas, "how many pods remain")
-                         ->needs(statefulset));
-  command->add_flag("--drain-only", options.drain_only, "do not remove the drained nodes");
+  CLI::Option* node =
+      command->add_option("--node", options.nodes, "id of a node to decommission; may be repeated")
+          ->type_name("N")
+          ->check(IsId());
+  CLI::Option* statefulset = command
+                                 ->add_option("--statefulset", options.statefulset,
+                                              "decommission the pods of this Kubernetes "
+                                              "StatefulSet whose ordinal is --replicas or higher")
+                                 ->type_name("NAME")
+                                 ->excludes(node);
+  statefulset->needs(
+      command
+          ->add_option("--replicas", options.replicas, "number of pods of the StatefulSet to keep")
+          ->needs(statefulset));
+  command->add_flag("--drain-only", options.drain_only, "drain the nodes but do not remove them");
 }
 
 void AddOperationCommands(Commands* commands) {
   {
     const auto [command, arguments] =
-        commands->AddLongRunning("move", "Move a replica of a shard to another worker", Move);
-    Require(command, "--shard", &arguments->shard, "its id, as `shards` shows it");
-    Require(command, "--from", &arguments->from, "the node that has it");
-    Require(command, "--to", &arguments->to, "the node that shall have it");
+        commands->AddLongRunning("move", "Move a shard replica to another worker", Move);
+    Require(command, "--shard", &arguments->shard, "shard id, as listed by 'vectron admin shards'");
+    Require(command, "--from", &arguments->from, "id of the node that currently hosts the replica");
+    Require(command, "--to", &arguments->to, "id of the node to move the replica to");
   }
   {
     const auto [command, arguments] = commands->AddImmediate(
-        "transfer-leader", "Let another replica of a shard lead it", TransferLeader);
-    Require(command, "--shard", &arguments->shard, "its id, as `shards` shows it");
-    Require(command, "--to", &arguments->to, "the node that shall lead it");
+        "transfer-leader", "Transfer leadership of a shard to another replica", TransferLeader);
+    Require(command, "--shard", &arguments->shard, "shard id, as listed by 'vectron admin shards'");
+    Require(command, "--to", &arguments->to, "id of the node that should become the leader");
   }
   {
     const auto [command, arguments] = commands->AddLongRunning(
         "recover-shard",
-        "Bring a shard back that lost most of its replicas for good, from the one that is left",
+        "Recover a shard that permanently lost its quorum from a surviving replica (may lose data)",
         RecoverShard);
-    Require(command, "--shard", &arguments->shard, "its id, as `shards` shows it");
-    command->add_flag("--accept-data-loss", arguments->accept_data_loss,
-                      "do it; without this the command says what may be lost, and does nothing");
+    Require(command, "--shard", &arguments->shard, "shard id, as listed by 'vectron admin shards'");
+    command->add_flag(
+        "--accept-data-loss", arguments->accept_data_loss,
+        "perform the recovery; without this flag, the command only reports what could be lost");
   }
   using Add = std::pair<CLI::App*, Arguments*> (Commands::*)(
       const std::string&, const std::string&, ClusterOperation (*)(const Arguments&));
@@ -292,25 +303,26 @@ void AddOperationCommands(Commands* commands) {
     ClusterOperation (*make)(const Arguments&);
   };
   for (const NodeCommand& entry : {
-           NodeCommand{"drain", "Move all that a node has to others", &Commands::AddLongRunning,
-                       Drain},
-           NodeCommand{"undrain", "Let a node have replicas again", &Commands::AddImmediate,
-                       Undrain},
+           NodeCommand{"drain", "Move all replicas off a node and stop assigning new ones to it",
+                       &Commands::AddLongRunning, Drain},
+           NodeCommand{"undrain", "Allow a drained node to host replicas again",
+                       &Commands::AddImmediate, Undrain},
            NodeCommand{"remove-worker",
-                       "Take a node that is drained or dead out of the cluster for good",
+                       "Permanently remove a drained or dead node from the cluster",
                        &Commands::AddImmediate, RemoveWorker},
-           NodeCommand{"add-placement", "Let a node keep the cluster's metadata too",
+           NodeCommand{"add-placement",
+                       "Add a node to the placement group, which stores the cluster metadata",
                        &Commands::AddLongRunning, AddPlacement},
-           NodeCommand{"remove-placement", "Let a node keep the cluster's metadata no more",
+           NodeCommand{"remove-placement", "Remove a node from the placement group",
                        &Commands::AddLongRunning, RemovePlacement},
        }) {
     const auto [command, arguments] = (commands->*entry.add)(entry.name, entry.help, entry.make);
-    Require(command, "--node", &arguments->node, "its id, as `status` shows it");
+    Require(command, "--node", &arguments->node, "node id, as listed by 'vectron admin status'");
   }
   const auto [command, arguments] = commands->AddLongRunning(
-      "replication", "Change how many replicas the shards of a collection have", Replication);
-  command->add_option("--collection", arguments->collection, "its name")->required();
-  command->add_option("--factor", arguments->factor, "replicas of each shard")
+      "replication", "Change the replication factor of a collection", Replication);
+  command->add_option("--collection", arguments->collection, "collection name")->required();
+  command->add_option("--factor", arguments->factor, "number of replicas per shard")
       ->required()
       ->check(CLI::Range(1u, kReplicationFactorMax));
 }
@@ -318,29 +330,36 @@ void AddOperationCommands(Commands* commands) {
 }  // namespace
 
 void AddAdminCommand(CLI::App* app, int* exit_code) {
-  CLI::App* admin = app->add_subcommand("admin", "Look at a running cluster and change it");
+  CLI::App* admin = app->add_subcommand("admin", "Inspect and manage a running cluster");
   admin->require_subcommand(1);
   admin->footer(
-      "Orders that take time are waited for, with progress on a terminal. Ending the command does "
-      "not end\nthem: the cluster goes on by itself. Asking again does no harm.");
+      "Commands that start a long-running operation wait for it and show progress on a "
+      "terminal.\nInterrupting a command does not cancel its operation, and repeating a command is "
+      "safe.");
   Commands commands(admin, exit_code);
-  commands.Add("status", "What is in trouble, the nodes, and who has the metadata", RunStatus);
-  commands.Add("ready", "Exit with 0 if the node is ready: a container health check", RunReady);
-  commands.Add("collections", "Collections and their sizes", RunCollections);
+  commands.Add("status", "Show unhealthy shards, all nodes and the placement group", RunStatus);
+  commands.Add("ready",
+               "Exit with code 0 if the node is ready; intended for container health checks",
+               RunReady);
+  commands.Add("collections", "List collections and their sizes", RunCollections);
   const auto [shards, arguments] =
-      commands.Add("shards", "Every replica of every shard, those in trouble first", RunShards);
-  shards->add_option("--collection", arguments->collection, "only of this one");
+      commands.Add("shards", "List the replicas of every shard, unhealthy shards first", RunShards);
+  shards->add_option("--collection", arguments->collection,
+                     "list only the shards of this collection");
   const auto [verify, chosen] =
-      commands.Add("verify", "Compare the contents of all replicas of each shard", RunVerify,
-                   kVerifyTimeoutSeconds);
-  verify->add_option("--collection", chosen->collection, "only the shards of this one");
-  verify->add_option("--shard", chosen->shard, "only this one: its id, as `shards` shows it")
+      commands.Add("verify", "Check that all replicas of each shard have identical contents",
+                   RunVerify, kVerifyTimeoutSeconds);
+  verify->add_option("--collection", chosen->collection,
+                     "verify only the shards of this collection");
+  verify
+      ->add_option("--shard", chosen->shard,
+                   "verify only the shard with this id, as listed by 'vectron admin shards'")
       ->type_name("N")
       ->check(IsId());
   const auto [compact, target] =
-      commands.Add("compact", "Remove deleted data from the files of all replicas now", RunCompact,
-                   kVerifyTimeoutSeconds);
-  compact->add_option("--collection", target->collection, "its name")->required();
+      commands.Add("compact", "Purge a collection's deleted data from the files of all replicas",
+                   RunCompact, kVerifyTimeoutSeconds);
+  compact->add_option("--collection", target->collection, "collection name")->required();
   AddOperationCommands(&commands);
   AddDecommission(&commands);
 }

@@ -112,20 +112,20 @@ std::string UnhealthyShardsText(const v1::ClusterStatusResponse& status) {
         return entry.health.condition != Condition::kHealthy;
       }));
   if (count == 0) return {};
-  std::string text = fmt::format("{} of {} shards {} not as they should be:\n", count,
-                                 shards.size(), count == 1 ? "is" : "are");
+  std::string text = fmt::format("{} of {} shards {} not healthy:\n", count, shards.size(),
+                                 count == 1 ? "is" : "are");
   for (size_t i = 0; i < std::min(count, kUnhealthyListedMax); ++i) {
     text += fmt::format("  {}: {}\n", NameOf(*shards[i].group), shards[i].health.text);
   }
   if (count > kUnhealthyListedMax) {
-    text += fmt::format("  and {} more: `vectron admin shards` has them all\n",
+    text += fmt::format("  and {} more; run `vectron admin shards` for the full list\n",
                         count - kUnhealthyListedMax);
   }
   return text + "\n";
 }
 
 std::string NodesText(const v1::ClusterStatusResponse& status) {
-  Table table({"NODE", "STATE", "ALIVE", "HEARTBEAT", "ROLES", "SHARDS", "LEADS", "POINTS",
+  Table table({"NODE", "STATE", "ALIVE", "HEARTBEAT", "ROLES", "SHARDS", "LEADERS", "POINTS",
                "MEMORY", "DISK", "HTTP", "GRPC", "INTERNAL"});
   std::map<uint64_t, uint64_t> leader_counts = CountLeaders(status);
   size_t removed = 0;
@@ -152,8 +152,8 @@ std::string NodesText(const v1::ClusterStatusResponse& status) {
   }
   std::string text = table.Render();
   if (removed > 0) {
-    text +=
-        fmt::format("and {} that {} removed for good\n", removed, removed == 1 ? "was" : "were");
+    text += fmt::format("not shown: {} that {} permanently removed\n", removed,
+                        removed == 1 ? "was" : "were");
   }
   return text;
 }
@@ -163,14 +163,15 @@ std::string PlacementText(const v1::GroupStatus& group) {
   for (const v1::GroupStatus::Replica& replica : group.replicas()) {
     std::string notes;
     const auto note = [&](const std::string& text) { notes += (notes.empty() ? "" : ", ") + text; };
-    if (IsLeader(replica, group)) note(fmt::format("leads in term {}", group.term()));
+    if (IsLeader(replica, group)) note(fmt::format("leader, term {}", group.term()));
     if (replica.state() != v1::MEMBER_STATE_MEMBER) note(StateName(replica.state()));
-    if (!replica.live()) note("silent");
+    if (!replica.live()) note("unreachable");
     members += fmt::format("{}node {}{}", members.empty() ? "" : ", ", replica.node_id(),
                            notes.empty() ? "" : " (" + notes + ")");
   }
-  std::string text = fmt::format("\nplacement, which has the metadata, is on {}\n", members);
-  if (!group.waits_for().empty()) text += fmt::format("placement: {}\n", group.waits_for());
+  std::string text = fmt::format("\nplacement group (cluster metadata): {}\n", members);
+  if (!group.blocked_reason().empty())
+    text += fmt::format("placement: {}\n", group.blocked_reason());
   return text;
 }
 
@@ -184,8 +185,8 @@ void WriteGroup(const Entry& entry, JsonWriter* json) {
     json->Field("hash_last", fmt::format("{:016x}", group.hash_last()));
   }
   json->Field("condition", ConditionName(entry.health.condition));
-  if (!entry.health.text.empty()) json->Field("trouble", entry.health.text);
-  if (!group.waits_for().empty()) json->Field("waits_for", group.waits_for());
+  if (!entry.health.text.empty()) json->Field("details", entry.health.text);
+  if (!group.blocked_reason().empty()) json->Field("blocked_reason", group.blocked_reason());
   if (group.has_leader_node_id()) json->Field("leader_node_id", uint64_t{group.leader_node_id()});
   json->Field("term", uint64_t{group.term()});
   json->BeginObject("epoch");
@@ -242,7 +243,7 @@ void WriteNode(const v1::WorkerStatus& node, uint64_t leader_count, JsonWriter* 
   if (node.has_last_heartbeat_ms_ago()) {
     json->Field("last_heartbeat_ms_ago", int64_t{node.last_heartbeat_ms_ago()});
   }
-  json->Field("leads", leader_counts);
+  json->Field("leader_count", leader_count);
   json->BeginObject("labels");
   for (const auto& [key, value] : node.labels()) json->Field(key, value);
   json->End();
@@ -266,12 +267,12 @@ void WriteNode(const v1::WorkerStatus& node, uint64_t leader_count, JsonWriter* 
 std::string StatusText(const v1::ClusterStatusResponse& status) {
   const std::string leader = status.has_placement_leader_node_id()
                                  ? fmt::format("node {}", status.placement_leader_node_id())
-                                 : "nobody";
-  std::string text = fmt::format("cluster {}, placement led by {}, metadata version {}\n\n",
+                                 : "none";
+  std::string text = fmt::format("cluster {}, placement leader: {}, metadata version {}\n\n",
                                  status.cluster_id(), leader, status.map_version());
-  if (!status.placement_trouble().empty()) {
-    text += fmt::format("{}.\nWhat follows is what the process that answers knows by itself.\n\n",
-                        status.placement_trouble());
+  if (!status.placement_error().empty()) {
+    text += fmt::format("{}.\nThe following is only the local view of the node that responded.\n\n",
+                        status.placement_error());
   }
   text += UnhealthyShardsText(status) + NodesText(status);
   if (status.groups_size() > 0) text += PlacementText(status.groups(0));
@@ -285,8 +286,8 @@ std::string StatusJson(const v1::ClusterStatusResponse& status) {
   if (status.has_placement_leader_node_id()) {
     json.Field("placement_leader_node_id", uint64_t{status.placement_leader_node_id()});
   }
-  if (!status.placement_trouble().empty()) {
-    json.Field("placement_trouble", status.placement_trouble());
+  if (!status.placement_error().empty()) {
+    json.Field("placement_error", status.placement_error());
   }
   std::map<uint64_t, uint64_t> leader_counts = CountLeaders(status);
   json.BeginArray("workers");
@@ -317,8 +318,8 @@ StatusOr<std::string> ShardsText(const v1::ClusterStatusResponse& status,
       problems += fmt::format("{}: {}\n", NameOf(group), entry.health.text);
     }
     for (const v1::GroupStatus::Replica& replica : group.replicas()) {
-      const std::string state = !replica.failure().empty() ? "damaged"
-                                : !replica.live()          ? "silent"
+      const std::string state = !replica.failure().empty() ? "failed"
+                                : !replica.live()          ? "unreachable"
                                 : IsLeader(replica, group) ? "leader"
                                                            : StateName(replica.state());
       table.Add({std::to_string(group.shard_id()), group.collection(),

@@ -34,8 +34,8 @@ std::string VectorsText(const v1::CollectionConfig& config) {
 
 void WriteStats(const v1::Stats& stats, JsonWriter* json) {
   json->Field("points", uint64_t{stats.point_count()});
-  json->Field("indexed_vectors", uint64_t{stats.linked_count()});
-  json->Field("pending_vectors", uint64_t{stats.pending_count()});
+  json->Field("indexed_vectors", uint64_t{stats.indexed_vector_count()});
+  json->Field("pending_vectors", uint64_t{stats.unindexed_vector_count()});
   json->Field("index_bytes", uint64_t{stats.index_bytes()});
   json->Field("store_bytes", uint64_t{stats.store_bytes()});
 }
@@ -77,8 +77,9 @@ std::string CollectionsText(const std::vector<CollectionRow>& rows) {
   for (const CollectionRow& row : rows) {
     table.Add({row.collection.config().name(), VectorsText(row.collection.config()),
                std::to_string(row.collection.shards_size()),
-               std::to_string(row.stats.point_count()), std::to_string(row.stats.linked_count()),
-               std::to_string(row.stats.pending_count()),
+               std::to_string(row.stats.point_count()),
+               std::to_string(row.stats.indexed_vector_count()),
+               std::to_string(row.stats.unindexed_vector_count()),
                HumanBytes(static_cast<double>(row.stats.index_bytes())),
                HumanBytes(static_cast<double>(row.stats.store_bytes())),
                std::to_string(row.collection.config().replication_factor())});

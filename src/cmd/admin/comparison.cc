@@ -81,12 +81,12 @@ Status CompareReplicas(const AdminOptions& options, const std::string& collectio
     shards.push_back({group.collection(), group.shard_id(), {}});
   }
   if (shards.empty() && shard != 0)
-    return InvalidArgument(fmt::format("there is no shard {}", shard));
+    return InvalidArgument(fmt::format("shard {} does not exist", shard));
   if (shards.empty() && !collection.empty()) return CollectionNotFound(collection);
   {
     StatusLine line;
     for (size_t i = 0; i < shards.size(); ++i) {
-      line.Show(fmt::format("shard {} of '{}': {} of {} shards to go", shards[i].shard,
+      line.Show(fmt::format("verifying shard {} of '{}' ({} of {} remaining)", shards[i].shard,
                             shards[i].collection, shards.size() - i, shards.size()));
       auto compared = Compare(options, shards[i].collection, shards[i].shard, &client);
       // The collection was dropped after the status was fetched.
@@ -161,13 +161,13 @@ std::string ComparisonJson(const std::vector<ComparedShard>& shards) {
 
 Status ComparisonResult(const std::vector<ComparedShard>& shards) {
   if (const size_t count = Count(shards, Outcome::kDifferent); count > 0) {
-    return Corruption(
-        fmt::format("the replicas of {} of {} shards do not hold the same", count, shards.size()));
+    return Corruption(fmt::format("{} of {} shards have replicas that differ or are corrupt", count,
+                                  shards.size()));
   }
   if (const size_t count = Count(shards, Outcome::kIncomplete); count > 0) {
-    return MakeError(
-        Reason::kUnavailable,
-        fmt::format("not all replicas of {} of {} shards could be compared", count, shards.size()));
+    return MakeError(Reason::kUnavailable,
+                     fmt::format("{} of {} shards have replicas that could not be verified", count,
+                                 shards.size()));
   }
   return OkStatus();
 }

@@ -43,7 +43,7 @@ StatusOr<std::set<uint64_t>> SelectNodes(const DecommissionOptions& options,
     if (matches && node.state() != v1::WORKER_STATE_REMOVED) selected.insert(node.node_id());
   }
   if (!unknown.empty())
-    return InvalidArgument(fmt::format("there is no node {}", *unknown.begin()));
+    return InvalidArgument(fmt::format("node {} does not exist", *unknown.begin()));
   if (!options.statefulset.empty() && !has_pods) {
     return InvalidArgument(fmt::format("no node is a pod of '{}'", options.statefulset));
   }
@@ -82,7 +82,8 @@ Status WaitUntilStopped(const AdminOptions& admin, uint64_t id, Client* client) 
         std::any_of(status.workers().begin(), status.workers().end(),
                     [id](const auto& node) { return node.node_id() == id && node.alive(); });
     if (!is_alive) return OkStatus();
-    line.Show(fmt::format("remove node {}", id), "its pod still runs: scale the StatefulSet down");
+    line.Show(fmt::format("remove node {}", id),
+              "its pod is still running; scale the StatefulSet down");
     SleepUntil(SystemClock().Now() + kPollPeriod);
   }
 }
@@ -93,7 +94,7 @@ void PrintSummary(const AdminOptions& admin, const std::set<uint64_t>& nodes, co
     json.Field(action, uint64_t{nodes.size()});
     fmt::print("{}", json.Finish());
   } else if (nodes.empty()) {
-    fmt::print("No node is left to decommission.\n");
+    fmt::print("No nodes to decommission.\n");
   } else {
     fmt::print("Nodes {}: {}.\n", action, fmt::join(nodes, ", "));
   }
@@ -103,8 +104,8 @@ void PrintSummary(const AdminOptions& admin, const std::set<uint64_t>& nodes, co
 
 StatusOr<std::set<uint64_t>> PlanDecommission(const DecommissionOptions& options,
                                               const v1::ClusterStatusResponse& status) {
-  if (!status.placement_trouble().empty()) {
-    return MakeError(Reason::kUnavailable, status.placement_trouble());
+  if (!status.placement_error().empty()) {
+    return MakeError(Reason::kUnavailable, status.placement_error());
   }
   VECTRON_ASSIGN_OR_RETURN(std::set<uint64_t> nodes, SelectNodes(options, status));
   for (const v1::GroupStatus& group : status.groups()) {
@@ -115,7 +116,7 @@ StatusOr<std::set<uint64_t>> PlanDecommission(const DecommissionOptions& options
 
 Status Decommission(const AdminOptions& admin, const DecommissionOptions& options) {
   if (options.nodes.empty() && options.statefulset.empty()) {
-    return InvalidArgument("give --node or --statefulset");
+    return InvalidArgument("either --node or --statefulset is required");
   }
   Client client(admin.server);
   VECTRON_ASSIGN_OR_RETURN(const auto status, FetchStatus(admin, &client));

@@ -25,17 +25,17 @@ Health HealthOf(const v1::GroupStatus& group) {
       Add(Condition::kDegraded,
           fmt::format("the replica on node {} cannot serve: {}", node, replica.failure()), &health);
     } else if (!replica.live()) {
-      Add(Condition::kDegraded, fmt::format("node {} is silent", node), &health);
+      Add(Condition::kDegraded, fmt::format("node {} is unreachable", node), &health);
     }
     if (replica.state() == v1::MEMBER_STATE_JOINING) {
-      Add(Condition::kChanging, fmt::format("node {} gets a replica", node), &health);
+      Add(Condition::kChanging, fmt::format("adding a replica on node {}", node), &health);
     } else if (replica.state() == v1::MEMBER_STATE_LEAVING) {
-      Add(Condition::kChanging, fmt::format("node {} gives its replica up", node), &health);
+      Add(Condition::kChanging, fmt::format("removing the replica on node {}", node), &health);
     }
     count += replica.state() == v1::MEMBER_STATE_LEAVING ? 0 : 1;
   }
-  if (!group.waits_for().empty()) {
-    Add(Condition::kWaiting, group.waits_for(), &health);
+  if (!group.blocked_reason().empty()) {
+    Add(Condition::kWaiting, group.blocked_reason(), &health);
   } else if (!group.collection().empty() && count != group.replica_count()) {
     Add(Condition::kChanging, fmt::format("has {} of {} replicas", count, group.replica_count()),
         &health);
@@ -54,7 +54,7 @@ std::string ConditionName(Condition condition) {
     case Condition::kChanging:
       return "changing";
     case Condition::kHealthy:
-      return "well";
+      return "healthy";
   }
   return "unknown";
 }

@@ -56,7 +56,7 @@ bool IsTransientError(const Status& status) {
 
 std::string ProgressText(const ClusterOperation& operation, size_t remaining, size_t total) {
   const char* what = total == 1 ? "replica" : "replicas";
-  return fmt::format("{}: {} of {} {} still to go", operation.description, remaining, total, what);
+  return fmt::format("{}: {} of {} {} remaining", operation.description, remaining, total, what);
 }
 
 void PrintOutcome(const AdminOptions& options, const ClusterOperation& operation,
@@ -69,7 +69,7 @@ void PrintOutcome(const AdminOptions& options, const ClusterOperation& operation
   } else if (is_done) {
     fmt::print("{}\n", operation.success_message);
   } else {
-    fmt::print("The cluster has begun to {}. `vectron admin status` tells how far it is.\n",
+    fmt::print("Operation started: {}. Run `vectron admin status` to check its progress.\n",
                operation.description);
   }
 }
@@ -80,25 +80,27 @@ Status WaitUntilDone(const AdminOptions& options, const ClusterOperation& operat
                      Client* client) {
   StatusLine line;
   const InterruptMessage interrupt_message(
-      fmt::format("{}Not waiting any more. The cluster goes on by itself: {}.\n"
-                  "`vectron admin status` tells how far it is.\n",
+      fmt::format("{}Stopped waiting. The operation continues in the background: {}.\nRun `vectron "
+                  "admin status` to check its progress.\n",
                   line.is_terminal() ? "\n" : "", operation.description));
   size_t total = 0;
   TimePoint last_response = SystemClock().Now();
   while (true) {
     const auto status = FetchStatus(options, client);
     const TimePoint now = SystemClock().Now();
-    if (status.ok() && !status->placement_trouble().empty()) {
-      line.Show(operation.description, status->placement_trouble());
+    if (status.ok() && !status->placement_error().empty()) {
+      line.Show(operation.description, status->placement_error());
     } else if (status.ok()) {
       last_response = now;
       VECTRON_ASSIGN_OR_RETURN(const OperationProgress progress,
                                GetOperationProgress(operation.request, *status));
       if (progress.replicas_left == 0) return OkStatus();
       total = std::max(total, progress.replicas_left);
-      line.Show(ProgressText(operation, progress.replicas_left, total), progress.waits_for);
+      line.Show(ProgressText(operation, progress.replicas_left, total), progress.blocked_reason);
     } else if (!IsTransientError(status.status()) || now - last_response > kServerUnreachableMax) {
-      return Annotate(status.status(), "the cluster goes on by itself, but cannot be asked");
+      return Annotate(
+          status.status(),
+          "the operation continues in the background, but its progress cannot be fetched");
     } else {
       line.Show(operation.description, std::string(status.status().message()));
     }
@@ -112,7 +114,7 @@ Status RunOperation(const AdminOptions& options, const ClusterOperation& operati
   const Status status = SendChange(options, operation.request, &client, &response);
   if (ReasonOf(status) == Reason::kOutcomeUnknown ||
       ReasonOf(status) == Reason::kDeadlineExceeded) {
-    return Annotate(status, "it may have been taken on, and asking again does no harm");
+    return Annotate(status, "the operation may have been accepted; it is safe to retry");
   }
   VECTRON_RETURN_IF_ERROR(status);
   const bool is_long_running = IsLongRunning(operation.request);

@@ -31,8 +31,8 @@ Status Superseded(const std::string& message) { return MakeError(Reason::kUnavai
 void Add(const v1::GroupStatus& group, size_t replicas, OperationProgress* progress) {
   if (replicas == 0) return;
   progress->replicas_left += replicas;
-  if (!progress->waits_for.empty() || group.waits_for().empty()) return;
-  progress->waits_for = fmt::format("{}: {}", NameOf(group), group.waits_for());
+  if (!progress->blocked_reason.empty() || group.blocked_reason().empty()) return;
+  progress->blocked_reason = fmt::format("{}: {}", NameOf(group), group.blocked_reason());
 }
 
 StatusOr<const v1::GroupStatus*> FindShard(const v1::ClusterStatusResponse& status,
@@ -40,8 +40,7 @@ StatusOr<const v1::GroupStatus*> FindShard(const v1::ClusterStatusResponse& stat
   for (const v1::GroupStatus& group : status.groups()) {
     if (!group.collection().empty() && group.shard_id() == shard) return &group;
   }
-  return Superseded(
-      fmt::format("there is no shard {} any more: its collection was dropped", shard));
+  return Superseded(fmt::format("shard {} no longer exists: its collection was dropped", shard));
 }
 
 StatusOr<OperationProgress> ProgressOf(const v1::MoveReplica& change,
@@ -53,7 +52,7 @@ StatusOr<OperationProgress> ProgressOf(const v1::MoveReplica& change,
   if (has_arrived && ReplicaOn(*group, change.from_node_id()) == nullptr) return progress;
   if (HasOnlyFullMembers(*group) || to == nullptr) {
     return Superseded(fmt::format(
-        "{} was given other replicas meanwhile: node {} failed, or somebody asked for it",
+        "the move of {} was superseded: node {} failed, or another change was requested",
         NameOf(*group), change.to_node_id()));
   }
   Add(*group, 1, &progress);
@@ -74,8 +73,8 @@ StatusOr<OperationProgress> ProgressOf(const v1::DrainNode& change,
       std::find_if(status.workers().begin(), status.workers().end(),
                    [&](const auto& entry) { return entry.node_id() == change.node_id(); });
   if (node != status.workers().end() && node->state() == v1::WORKER_STATE_UP) {
-    return Superseded(fmt::format("node {} is not drained any more: somebody asked for `undrain`",
-                                  change.node_id()));
+    return Superseded(
+        fmt::format("the drain of node {} was cancelled by `undrain`", change.node_id()));
   }
   OperationProgress progress;
   for (const v1::GroupStatus& group : status.groups()) {
@@ -93,8 +92,7 @@ StatusOr<OperationProgress> ProgressOf(const v1::SetReplicationFactor& change,
     exists = true;
     if (group.replica_count() != change.replication_factor()) {
       return Superseded(
-          fmt::format("collection '{}' shall have {} replicas now: somebody asked for "
-                      "it meanwhile",
+          fmt::format("another request changed the replication factor of collection '{}' to {}",
                       change.collection(), group.replica_count()));
     }
     size_t members = 0;
@@ -115,8 +113,8 @@ StatusOr<OperationProgress> ProgressOf(const v1::AddPlacementMember& change,
   const Replica* replica = ReplicaOn(placement, change.node_id());
   if (replica == nullptr || replica->state() == v1::MEMBER_STATE_LEAVING) {
     return Superseded(
-        fmt::format("node {} was taken out of placement again: it failed, or somebody "
-                    "asked for it",
+        fmt::format("node {} was removed from the placement group again: it failed, or its removal "
+                    "was requested",
                     change.node_id()));
   }
   OperationProgress progress;
@@ -129,7 +127,8 @@ StatusOr<OperationProgress> ProgressOf(const v1::RemovePlacementMember& change,
   OperationProgress progress;
   const Replica* replica = ReplicaOn(placement, change.node_id());
   if (replica != nullptr && replica->state() != v1::MEMBER_STATE_LEAVING) {
-    return Superseded(fmt::format("node {} was added to placement again", change.node_id()));
+    return Superseded(
+        fmt::format("node {} was added to the placement group again", change.node_id()));
   }
   Add(placement, replica == nullptr ? 0 : 1, &progress);
   return progress;
@@ -145,7 +144,7 @@ bool IsLongRunning(const v1::ChangeClusterRequest& change) {
 StatusOr<OperationProgress> GetOperationProgress(const v1::ChangeClusterRequest& change,
                                                  const v1::ClusterStatusResponse& status) {
   if (status.groups_size() == 0) {
-    return MakeError(Reason::kUnsupported, "the server does not tell how far it is: it is older");
+    return MakeError(Reason::kUnsupported, "the server is too old to report operation progress");
   }
   switch (change.change_case()) {
     case v1::ChangeClusterRequest::kMoveReplica:
@@ -161,7 +160,7 @@ StatusOr<OperationProgress> GetOperationProgress(const v1::ChangeClusterRequest&
     case v1::ChangeClusterRequest::kRemovePlacementMember:
       return ProgressOf(change.remove_placement_member(), status.groups(0));
     default:
-      return Internal("this change takes no time");
+      return Internal("this change is not a long-running operation");
   }
 }
 

@@ -10,8 +10,8 @@ namespace vectron::cmd {
 
 // The progress of a long-running cluster operation.
 struct OperationProgress {
-  size_t replicas_left = 0;  // replicas still to add, remove or move; 0 when done
-  std::string waits_for;     // what the operation is blocked on, if anything
+  size_t replicas_left = 0;    // replicas still to add, remove or move; 0 when done
+  std::string blocked_reason;  // what the operation is blocked on, if anything
 };
 
 // Whether the change continues in the background after the server responds.

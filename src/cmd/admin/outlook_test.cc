@@ -26,11 +26,11 @@ TEST(OperationProgressTest, MoveCompletesWhenTargetIsMemberAndSourceIsRemoved) {
 
   v1::ClusterStatusResponse status = Cluster({{1, 'm'}, {2, 'm'}, {3, 'm'}});
   AddShard(16, "c", {{1, 'l'}, {2, 'm'}, {3, 'm'}, {4, 'j'}}, &status)
-      ->set_waits_for("waits for node 4");
+      ->set_blocked_reason("waiting for node 4");
   const auto progress = GetOperationProgress(change, status);
   ASSERT_TRUE(progress.ok()) << progress.status();
   EXPECT_EQ(progress->replicas_left, 1u);
-  EXPECT_EQ(progress->waits_for, "shard 16 of 'c': waits for node 4");
+  EXPECT_EQ(progress->blocked_reason, "shard 16 of 'c': waiting for node 4");
 
   status = Cluster({{1, 'm'}});
   AddShard(16, "c", {{2, 'm'}, {3, 'm'}, {4, 'm'}}, &status);
@@ -74,7 +74,7 @@ TEST(OperationProgressTest, ReplicationChangeCountsReplicasToAddAndRemove) {
 
   change.mutable_set_replication_factor()->set_replication_factor(1);
   EXPECT_THAT(MessageOf(GetOperationProgress(change, status)),
-              HasSubstr("shall have 3 replicas now"));
+              HasSubstr("replication factor of collection 'c' to 3"));
   status = Cluster({{1, 'm'}});
   AddShard(16, "c", {{1, 'm'}, {2, 'm'}, {3, 'm'}}, &status)->set_replica_count(1);
   AddShard(17, "c", {{1, 'm'}, {2, 'l'}, {3, 'l'}}, &status)->set_replica_count(1);
@@ -88,7 +88,8 @@ TEST(OperationProgressTest, TracksPlacementMembershipChanges) {
   change.mutable_add_placement_member()->set_node_id(2);
   EXPECT_EQ(GetOperationProgress(change, Cluster({{1, 'm'}, {2, 'j'}}))->replicas_left, 1u);
   EXPECT_EQ(GetOperationProgress(change, Cluster({{1, 'm'}, {2, 'm'}}))->replicas_left, 0u);
-  EXPECT_THAT(MessageOf(GetOperationProgress(change, Cluster({{1, 'm'}}))), HasSubstr("taken out"));
+  EXPECT_THAT(MessageOf(GetOperationProgress(change, Cluster({{1, 'm'}}))),
+              HasSubstr("removed from the placement group"));
   change.mutable_remove_placement_member()->set_node_id(2);
   EXPECT_EQ(GetOperationProgress(change, Cluster({{1, 'm'}, {2, 'l'}}))->replicas_left, 1u);
   EXPECT_EQ(GetOperationProgress(change, Cluster({{1, 'm'}}))->replicas_left, 0u);

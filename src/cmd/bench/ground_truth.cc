@@ -218,17 +218,18 @@ StatusOr<std::vector<std::vector<int32_t>>> ExactNeighbors(const VectorFile& bas
                                        base.dimension(), options.query_path, queries.dimension()));
   }
   if (options.k < 1 || options.k > base.count()) {
-    return InvalidArgument(fmt::format("k is {}, it must be 1 to {}, the number of rows in {}",
-                                       options.k, base.count(), options.base_path));
+    return InvalidArgument(
+        fmt::format("k is {}; must be between 1 and {}, the number of rows in {}", options.k,
+                    base.count(), options.base_path));
   }
   if (base.count() > static_cast<size_t>(std::numeric_limits<int32_t>::max())) {
-    return InvalidArgument(
-        fmt::format("{} has more rows than .ivecs can number", options.base_path));
+    return InvalidArgument(fmt::format("{} has too many rows for the 32-bit ids of an .ivecs file",
+                                       options.base_path));
   }
   std::vector<std::vector<int32_t>> results(queries.count());
   std::atomic<size_t> next{0};
   std::atomic<size_t> done{0};
-  Progress progress("exact neighbours", "queries", queries.count(), options.quiet);
+  Progress progress("exact neighbors", "queries", queries.count(), options.quiet);
   std::vector<std::unique_ptr<Thread>> threads;
   const int thread_count = options.thread_count > 0 ? options.thread_count : UsableCores();
   for (int t = 0; t < thread_count; ++t) {

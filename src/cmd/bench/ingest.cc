@@ -198,7 +198,8 @@ Status CheckOptions(const IngestOptions& options, const VectorFile& file) {
   const uint64_t bytes = uint64_t{options.batch_size} * file.dimension() * sizeof(float);
   if (bytes > kBatchBytesMax) {
     return InvalidArgument(fmt::format(
-        "--batch {}: {} bytes of vectors are too much for one request; at most {}",
+        "--batch {}: {} bytes of vectors exceed the request size limit; use a batch size of at "
+        "most {}",
         options.batch_size, bytes, kBatchBytesMax / (file.dimension() * sizeof(float))));
   }
   return OkStatus();
@@ -256,11 +257,12 @@ StatusOr<v1::Stats> WaitIndexed(const IngestOptions& options, Client* client) {
   for (;;) {
     VECTRON_ASSIGN_OR_RETURN(v1::Stats stats, FetchStats(options, client));
     if (!progress.has_value()) {
-      progress.emplace("index", "vectors", stats.linked_count() + stats.pending_count(),
+      progress.emplace("index", "vectors",
+                       stats.indexed_vector_count() + stats.unindexed_vector_count(),
                        options.quiet);
     }
-    progress->Update(stats.linked_count());
-    if (stats.pending_count() == 0) return stats;
+    progress->Update(stats.indexed_vector_count());
+    if (stats.unindexed_vector_count() == 0) return stats;
     SleepUntil(SystemClock().Now() + kPollIndexed);
   }
 }

@@ -112,7 +112,7 @@ Status LoadResult::FirstError() const {
 StatusOr<LoadResult> RunLoad(const LoadOptions& options,
                              const std::function<Status(int client, uint64_t index)>& operation) {
   if (options.op_count == 0 && options.duration <= Duration::zero()) {
-    return InvalidArgument("a load needs a number of operations or a duration");
+    return InvalidArgument("an operation count or a duration is required");
   }
   std::optional<Duration> server_before;
   if (options.server_pid != 0) {

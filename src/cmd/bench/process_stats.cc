@@ -10,7 +10,7 @@ StatusOr<Duration> ProcessCpuTime(pid_t pid) {
   timespec time{};
   if (clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, &time) != 0) {
     return MakeError(Reason::kUnavailable,
-                     fmt::format("the processor time of process {} cannot be read", pid));
+                     fmt::format("cannot read the CPU time of process {}", pid));
   }
   return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
 }

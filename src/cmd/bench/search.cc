@@ -150,7 +150,7 @@ Status CheckOptions(const SearchOptions& options, const VectorFile& queries, con
                                        options.query_path));
   }
   if (truth != nullptr && truth->width() < options.k) {
-    return InvalidArgument(fmt::format("{} has {} neighbours a query, fewer than k = {}",
+    return InvalidArgument(fmt::format("{} has {} neighbors per query, fewer than k = {}",
                                        options.ground_truth_path, truth->width(), options.k));
   }
   if (truth == nullptr && options.target_recall > 0) {

@@ -103,12 +103,12 @@ class Verifier {
     file_.CopyRow(row, row_);
     if (static_cast<size_t>(record.vector_size()) != row_.size() ||
         std::memcmp(record.vector().data(), row_.data(), row_.size() * sizeof(float)) != 0) {
-      findings->Problem(&findings->wrong_vector, fmt::format("row {} has another vector", row));
+      findings->Problem(&findings->wrong_vector, fmt::format("row {} has the wrong vector", row));
     }
     const std::string payload = options_.payload ? RowPayload(row, row_) : std::string();
     if (record.payload() != payload) {
       findings->Problem(&findings->wrong_payload,
-                        fmt::format("row {} has the payload '{}'", row, record.payload()));
+                        fmt::format("row {} has the wrong payload '{}'", row, record.payload()));
     }
   }
 
@@ -157,7 +157,7 @@ class Verifier {
     v1::SearchResponse response;
     VECTRON_RETURN_IF_ERROR(
         rpc::FromGrpcStatus(client_.stub().Search(&context, request, &response)));
-    if (response.results_size() != 1) return Internal("one query got several results");
+    if (response.results_size() != 1) return Internal("expected exactly one result for one query");
     const auto& points = response.results(0).points();
     const bool is_found = std::any_of(points.begin(), points.end(), [row](const auto& point) {
       return point.id().has_number() && point.id().number() == row;
@@ -178,16 +178,16 @@ Status CheckFindings(const Findings& findings) {
   if (findings.missing + findings.never_sent + findings.wrong_vector + findings.wrong_payload !=
           0 ||
       findings.found_exact != findings.searched) {
-    return Corruption(
-        fmt::format("the collection is not what was acknowledged: {}", findings.first_problem));
+    return Corruption(fmt::format("the collection does not match the acknowledged writes: {}",
+                                  findings.first_problem));
   }
   if (findings.counted != findings.read) {
-    return Corruption(
-        fmt::format("the collection counts {} points and has {}", findings.counted, findings.read));
+    return Corruption(fmt::format("Count reports {} points, but Scroll returned {}",
+                                  findings.counted, findings.read));
   }
   const double found = static_cast<double>(findings.found_graph);
   if (found < kGraphFoundMin * static_cast<double>(findings.searched)) {
-    return Corruption(fmt::format("the graph finds {} of {} points by their own vectors",
+    return Corruption(fmt::format("graph search found only {} of {} points by their own vectors",
                                   findings.found_graph, findings.searched));
   }
   return OkStatus();

@@ -26,13 +26,13 @@ Candidate CandidateOf(const std::string& address, const rpc::ProcessHello& hello
   Candidate candidate;
   candidate.address = address;
   candidate.store = hello.store;
-  candidate.configured_peers = hello.founders;
+  candidate.configured_peers = hello.initial_members;
   candidate.has_cluster = hello.node != NodeId();
   candidate.roles = hello.roles;
-  if (hello.initial_member_stores.size() != hello.founders.size()) return candidate;
-  for (size_t i = 0; i < hello.founders.size(); ++i) {
+  if (hello.initial_member_stores.size() != hello.initial_members.size()) return candidate;
+  for (size_t i = 0; i < hello.initial_members.size(); ++i) {
     candidate.voted_for.push_back(
-        {NodeId(i + 1), hello.initial_member_stores[i], hello.founders[i]});
+        {NodeId(i + 1), hello.initial_member_stores[i], hello.initial_members[i]});
     if (i < hello.initial_member_roles.size())
       candidate.voted_for.back().roles = hello.initial_member_roles[i];
   }
@@ -69,7 +69,7 @@ Status ClusterJoiner::Poll(Identity* identity) {
   if (identity->node != NodeId()) return CheckCluster(*identity);
   if (!options_.join.empty()) return Join(options_.join, identity);
   if (!options_.peers.empty()) return Bootstrap(identity);
-  identity->founders = {{NodeId(1), identity->store, options_.self.addresses.internal}};
+  identity->initial_members = {{NodeId(1), identity->store, options_.self.addresses.internal}};
   return FinishBootstrap(identity);
 }
 
@@ -126,7 +126,7 @@ Status ClusterJoiner::CheckCluster(const Identity& identity) {
   }
   // If no node responds, trust the data directory.
   if (responses_->in_flight_count == 0) return OkStatus();
-  return MakeError(Reason::kUnavailable, "looking whether the others are of the same cluster");
+  return MakeError(Reason::kUnavailable, "checking that the peers belong to the same cluster");
 }
 
 Status ClusterJoiner::CheckProtocols(const Identity& identity) const {
@@ -136,10 +136,9 @@ Status ClusterJoiner::CheckProtocols(const Identity& identity) const {
     if (identity.node != NodeId() && hello->cluster_id != identity.cluster_id) continue;
     return MakeError(
         Reason::kIncompatibleFormat,
-        fmt::format(
-            "the process at {} is vectron {} and speaks protocol {} with others, this one is "
-            "vectron {} and speaks {}: their versions do not go together",
-            address, hello->version, hello->protocol, Version(), rpc::kPeerProtocol));
+        fmt::format("incompatible versions: the node at {} runs vectron {} with peer protocol {}, "
+                    "but this node runs vectron {} with peer protocol {}",
+                    address, hello->version, hello->protocol, Version(), rpc::kPeerProtocol));
   }
   return OkStatus();
 }
@@ -148,14 +147,13 @@ Status ClusterJoiner::CheckPeer(const std::string& address, const rpc::ProcessHe
                                 const Identity& identity) const {
   if (hello.store == identity.store && hello.instance != ThisInstance()) {
     return InvalidArgument(fmt::format(
-        "{} is a copy of the data directory of the process at {}, or that one has a copy of this: "
-        "both are node {} of cluster {}, which can run only once. End that process first, or give "
-        "this one an empty data directory",
+        "{} duplicates the data directory of the node running at {}: both are node {} of cluster "
+        "{}. Stop the other process, or start this one with an empty data directory",
         options_.dir, address, identity.node.value(), identity.cluster_id));
   }
   // For a node with peers, a foreign node at one address is just one unreachable peer. Only a
   // standalone node that is configured to join another cluster is certainly misconfigured.
-  if (identity.founders.size() != 1 || identity.known_nodes().size() > 1) return OkStatus();
+  if (identity.initial_members.size() != 1 || identity.known_nodes().size() > 1) return OkStatus();
   const bool is_named =
       std::find(options_.peers.begin(), options_.peers.end(), address) != options_.peers.end() ||
       std::find(options_.join.begin(), options_.join.end(), address) != options_.join.end();
@@ -163,8 +161,8 @@ Status ClusterJoiner::CheckPeer(const std::string& address, const rpc::ProcessHe
     return OkStatus();
   }
   return InvalidArgument(
-      fmt::format("{} belongs to cluster {}, but the process at {} to cluster {}: give this one "
-                  "an empty data directory to join that, or leave out --join and --peers",
+      fmt::format("{} belongs to cluster {}, but the node at {} belongs to cluster {}: use an "
+                  "empty data directory to join that cluster, or omit --join and --peers",
                   options_.dir, identity.cluster_id, address, hello.cluster_id));
 }
 
@@ -201,17 +199,14 @@ Status ClusterJoiner::Bootstrap(Identity* identity) {
           hello.has_value() ? std::optional(CandidateOf(address, *hello)) : std::nullopt;
     }
   }
-  const Candidate self{options_.self.addresses.internal,
-                       identity->store,
-                       options_.peers,
-                       identity->founders,
-                       false,
-                       options_.self.roles};
+  const Candidate self{options_.self.addresses.internal, identity->store, options_.peers,
+                       identity->initial_members,        false,           options_.self.roles};
   const NextStep step = NextBootstrapStep(self, others);
   if (const auto* vote = std::get_if<BootstrapVote>(&step)) {
-    identity->founders = vote->founders;
+    identity->initial_members = vote->initial_members;
     VECTRON_RETURN_IF_ERROR(Save(*identity));
-    return MakeError(Reason::kUnavailable, "the others have to agree on the new cluster");
+    return MakeError(Reason::kUnavailable,
+                     "waiting for the other initial members to agree on the new cluster");
   }
   if (std::holds_alternative<StartCluster>(step)) return FinishBootstrap(identity);
   if (const auto* join = std::get_if<vectron::cmd::Join>(&step)) {
@@ -221,10 +216,10 @@ Status ClusterJoiner::Bootstrap(Identity* identity) {
 }
 
 Status ClusterJoiner::FinishBootstrap(Identity* identity) {
-  for (const Peer& initial_member : identity->founders) {
+  for (const Peer& initial_member : identity->initial_members) {
     if (initial_member.store == identity->store) identity->node = initial_member.node;
   }
-  identity->cluster_id = ClusterIdOf(identity->founders);
+  identity->cluster_id = ClusterIdOf(identity->initial_members);
   return Save(*identity);
 }
 
@@ -242,30 +237,30 @@ Status ClusterJoiner::Join(const std::vector<std::string>& addresses, Identity* 
     }
     registered.swap(responses_->registered);
     if (!registered.has_value() && responses_->is_registering) {
-      return MakeError(Reason::kUnavailable, "the cluster is asked to take this process in");
+      return MakeError(Reason::kUnavailable, "registering with the cluster");
     }
     responses_->is_registering = false;
   }
   if (!registered.has_value()) {
     if (members.empty()) {
-      return WaitingStatus(fmt::format("no cluster answers at {} for {} to join",
+      return WaitingStatus(fmt::format("cannot reach a cluster at {} for {} to join",
                                        fmt::join(addresses, ", "),
                                        options_.self.addresses.internal));
     }
     VECTRON_RETURN_IF_ERROR(AdoptRetiredAddresses());
     environment_.placement->AddAddresses(std::move(members));
     Register(identity->store);
-    return MakeError(Reason::kUnavailable, "the cluster is asked to take this process in");
+    return MakeError(Reason::kUnavailable, "registering with the cluster");
   }
   if (ReasonOf(registered->status()) == Reason::kInvalidArgument) return registered->status();
   if (!registered->ok()) {
     return MakeError(Reason::kUnavailable,
-                     fmt::format("the cluster cannot take this process in: {}",
+                     fmt::format("failed to register with the cluster: {}",
                                  std::string(registered->status().message())));
   }
   identity->node = (*registered)->node;
   identity->cluster_id = (*registered)->cluster_id;
-  identity->founders.clear();
+  identity->initial_members.clear();
   return Save(*identity);
 }
 
@@ -291,7 +286,7 @@ Status ClusterJoiner::AttachGateway(Identity* identity) {
     return OkStatus();
   }
   return WaitingStatus(fmt::format(
-      "{} at {}", clusters.size() > 1 ? "several clusters answer" : "no cluster answers",
+      "{} at {}", clusters.size() > 1 ? "found more than one cluster" : "cannot reach a cluster",
       fmt::join(options_.join, ", ")));
 }
 
@@ -339,10 +334,10 @@ rpc::ProcessHello HelloOf(const Identity& identity, const std::vector<std::strin
   hello.version = Version();
   hello.node = identity.node;
   hello.cluster_id = identity.cluster_id;
-  hello.founders = peers;
-  if (!identity.founders.empty()) hello.founders.clear();
-  for (const Peer& initial_member : identity.founders) {
-    hello.founders.push_back(initial_member.address);
+  hello.initial_members = peers;
+  if (!identity.initial_members.empty()) hello.initial_members.clear();
+  for (const Peer& initial_member : identity.initial_members) {
+    hello.initial_members.push_back(initial_member.address);
     hello.initial_member_stores.push_back(initial_member.store);
     hello.initial_member_roles.push_back(initial_member.roles);
   }

@@ -13,8 +13,8 @@ namespace {
 
 using Responses = std::map<std::string, std::optional<Candidate>>;
 
-bool IsAmong(StoreId store, const std::vector<Peer>& founders) {
-  return std::any_of(founders.begin(), founders.end(),
+bool IsAmong(StoreId store, const std::vector<Peer>& initial_members) {
+  return std::any_of(initial_members.begin(), initial_members.end(),
                      [store](const Peer& initial_member) { return initial_member.store == store; });
 }
 
@@ -28,27 +28,27 @@ NextStep StepAfterVoting(const Candidate& self, const Responses& responses) {
       if (response->has_cluster) return StartCluster{};  // it saw a unanimous vote
     } else if (response->has_cluster || !IsAmong(response->store, self.voted_for)) {
       return Wait{fmt::format(
-          "{} is not the process that it was when this cluster began to be founded: if it never "
-          "served, empty the data directories of all and start them again",
+          "the node at {} was replaced during cluster bootstrap: if the cluster has never served "
+          "requests, wipe the data directories of all nodes and restart them",
           address)};
     } else {
       missing.push_back(address);
     }
   }
   if (missing.empty()) return StartCluster{};
-  return Wait{fmt::format("waiting for {} to found the cluster", fmt::join(missing, ", "))};
+  return Wait{fmt::format("waiting for {} to bootstrap the cluster", fmt::join(missing, ", "))};
 }
 
 std::vector<Peer> InitialMembersOf(const Candidate& self, const Responses& responses) {
-  std::vector<Peer> founders = {{NodeId(), self.store, self.address, self.roles}};
+  std::vector<Peer> initial_members = {{NodeId(), self.store, self.address, self.roles}};
   for (const auto& [address, response] : responses) {
-    founders.push_back({NodeId(), response->store, address, response->roles});
+    initial_members.push_back({NodeId(), response->store, address, response->roles});
   }
-  std::sort(founders.begin(), founders.end(), [](const Peer& a, const Peer& b) {
+  std::sort(initial_members.begin(), initial_members.end(), [](const Peer& a, const Peer& b) {
     return std::tuple(!a.roles.placement, a.address) < std::tuple(!b.roles.placement, b.address);
   });
-  for (size_t i = 0; i < founders.size(); ++i) founders[i].node = NodeId(i + 1);
-  return founders;
+  for (size_t i = 0; i < initial_members.size(); ++i) initial_members[i].node = NodeId(i + 1);
+  return initial_members;
 }
 
 }  // namespace
@@ -63,37 +63,39 @@ NextStep NextBootstrapStep(const Candidate& self, const Responses& responses) {
     }
     if (response->has_cluster) return Join{address};
     if (response->store == self.store) {
-      return Wait{fmt::format("{} has the data directory of this process, or a copy", address)};
+      return Wait{
+          fmt::format("the node at {} uses this node's data directory or a copy of it", address)};
     }
     if (!response->voted_for.empty()) {
       if (IsAmong(self.store, response->voted_for)) return BootstrapVote{response->voted_for};
-      return Wait{fmt::format(
-          "{} began to found a cluster with a process that was here before: empty the data "
-          "directories of all and start them again",
-          address)};
+      return Wait{
+          fmt::format("the node at {} began bootstrapping with a previous node at this address: "
+                      "wipe the data directories of all nodes and restart them",
+                      address)};
     }
     if (response->configured_peers != self.configured_peers) {
-      return Wait{fmt::format("{} was started with other --peers: {} there, {} here", address,
-                              fmt::join(response->configured_peers, ","),
-                              fmt::join(self.configured_peers, ","))};
+      return Wait{fmt::format(
+          "the node at {} was started with different --peers: it has {}, this node has {}", address,
+          fmt::join(response->configured_peers, ","), fmt::join(self.configured_peers, ","))};
     }
   }
   if (!missing.empty()) {
-    return Wait{fmt::format("waiting for {}: a cluster is founded once all --peers are there",
-                            fmt::join(missing, ", "))};
-  }
-  std::vector<Peer> founders = InitialMembersOf(self, responses);
-  if (!founders.front().roles.placement) {
     return Wait{
-        "none of --peers may keep the cluster's metadata: start one at least with placement among "
-        "its --roles"};
+        fmt::format("waiting for {}: bootstrapping a cluster requires all --peers to be running",
+                    fmt::join(missing, ", "))};
   }
-  return BootstrapVote{std::move(founders)};
+  std::vector<Peer> initial_members = InitialMembersOf(self, responses);
+  if (!initial_members.front().roles.placement) {
+    return Wait{
+        "no node in --peers has the placement role: include placement in the --roles of at least "
+        "one"};
+  }
+  return BootstrapVote{std::move(initial_members)};
 }
 
-std::string ClusterIdOf(const std::vector<Peer>& founders) {
+std::string ClusterIdOf(const std::vector<Peer>& initial_members) {
   std::string stores;
-  for (const Peer& initial_member : founders)
+  for (const Peer& initial_member : initial_members)
     stores += fmt::format("{:016x}", initial_member.store.value());
   const XXH128_hash_t hash = XXH3_128bits(stores.data(), stores.size());
   return fmt::format("{:016x}{:016x}", hash.high64, hash.low64);

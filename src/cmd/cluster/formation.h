@@ -42,7 +42,7 @@ struct Wait {
   std::string reason;  // human-readable
 };
 struct BootstrapVote {
-  std::vector<Peer> founders;  // must be durable before it is advertised
+  std::vector<Peer> initial_members;  // must be durable before it is advertised
 };
 struct StartCluster {};  // start the cluster that this node voted for
 struct Join {
@@ -65,6 +65,6 @@ NextStep NextBootstrapStep(const Candidate& self,
                            const std::map<std::string, std::optional<Candidate>>& responses);
 
 // Derives the cluster id from the initial members' store ids, so that all compute the same one.
-std::string ClusterIdOf(const std::vector<Peer>& founders);
+std::string ClusterIdOf(const std::vector<Peer>& initial_members);
 
 }  // namespace vectron::cmd

@@ -44,7 +44,7 @@ class BootstrapSimulation {
     if (process.state.has_cluster) return;
     const NextStep step = NextBootstrapStep(process.state, process.responses);
     if (const auto* vote = std::get_if<BootstrapVote>(&step)) {
-      process.state.voted_for = vote->founders;
+      process.state.voted_for = vote->initial_members;
     } else if (std::holds_alternative<StartCluster>(step)) {
       process.state.has_cluster = true;
       clusters_.insert(ClusterIdOf(process.state.voted_for));
@@ -138,9 +138,9 @@ TEST(BootstrapTest, PlacementNodesAreOrderedFirst) {
       {"b:1", candidate("b:1", 2, false)}, {"c:1", candidate("c:1", 3, true)}};
   const NextStep step = NextBootstrapStep(a, others);
   ASSERT_TRUE(std::holds_alternative<BootstrapVote>(step));
-  const std::vector<Peer>& founders = std::get<BootstrapVote>(step).founders;
-  EXPECT_EQ(founders[0], (Peer{NodeId(1), StoreId(3), "c:1", {true, true, true}}));
-  EXPECT_EQ(founders[1], (Peer{NodeId(2), StoreId(1), "a:1", {false, true, true}}));
+  const std::vector<Peer>& initial_members = std::get<BootstrapVote>(step).initial_members;
+  EXPECT_EQ(initial_members[0], (Peer{NodeId(1), StoreId(3), "c:1", {true, true, true}}));
+  EXPECT_EQ(initial_members[1], (Peer{NodeId(2), StoreId(1), "a:1", {false, true, true}}));
 
   const NextStep without_placement = NextBootstrapStep(a, {{"b:1", candidate("b:1", 2, false)}});
   ASSERT_TRUE(std::holds_alternative<Wait>(without_placement));
@@ -154,7 +154,7 @@ TEST(BootstrapTest, ReportsMismatchedPeersAndCopiedDirectories) {
     const NextStep step = NextBootstrapStep(self, {{"b:1", other}});
     return std::holds_alternative<Wait>(step) ? std::get<Wait>(step).reason : "";
   };
-  EXPECT_NE(reason().find("other --peers"), std::string::npos);
+  EXPECT_NE(reason().find("different --peers"), std::string::npos);
   other.configured_peers = kAddresses;
   other.store = self.store;
   EXPECT_NE(reason().find("copy"), std::string::npos);

@@ -60,7 +60,8 @@ bool GenerationFile::Save(const State& state) {
       path_, WrapWithChecksum(kGenerationMagic, kGenerationFormat,
                               fmt::format("{} {} {} {:d}\n", generation.number, generation.mark,
                                           generation.previous_mark, state.is_acknowledged)));
-  if (!saved.ok()) VECTRON_LOG_WARN("counting the generation: {}", saved.ToString());
+  if (!saved.ok())
+    VECTRON_LOG_WARN("failed to save the data directory generation: {}", saved.ToString());
   if (saved.ok()) saved_ = state;
   return saved.ok();
 }

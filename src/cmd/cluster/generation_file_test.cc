@@ -24,19 +24,20 @@ TEST_F(GenerationFileTest, RestartAdvancesGenerationOnlyAfterAcknowledgment) {
   const rpc::StoreGeneration first = file->Current();
   EXPECT_EQ(first.number, 1u);
   file = Open();
-  EXPECT_EQ(file->Current(), first) << "placement may never have heard of it";
+  EXPECT_EQ(file->Current(), first) << "placement has not acknowledged it";
   file->OnAcknowledged(first);
   file->RunMaintenance();
   const rpc::StoreGeneration second = file->Current();
-  EXPECT_EQ(second.number, 2u) << "this start has yet to be counted";
+  EXPECT_EQ(second.number, 2u) << "the restart still had to be counted";
   EXPECT_EQ(second.previous_mark, first.mark);
   EXPECT_NE(second.mark, first.mark);
   file->OnAcknowledged(first);
   file->RunMaintenance();
-  EXPECT_EQ(Open()->Current(), second) << "an answer that came late says nothing of this one";
+  EXPECT_EQ(Open()->Current(), second)
+      << "a late acknowledgment of the previous generation is ignored";
   file->OnAcknowledged(second);
   file->RunMaintenance();
-  EXPECT_EQ(file->Current(), second) << "it is not time yet";
+  EXPECT_EQ(file->Current(), second) << "the next generation is not due yet";
   EXPECT_EQ(Open()->Current().number, 3u);
 }
 

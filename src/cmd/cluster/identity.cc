@@ -28,8 +28,8 @@ std::string Encode(const Identity& identity) {
                           peer.address);
     }
   };
-  add("founder", identity.founders);
-  for (const Peer& initial_member : identity.founders) {
+  add("founder", identity.initial_members);
+  for (const Peer& initial_member : identity.initial_members) {
     if (initial_member.roles == rpc::Roles()) continue;
     text += fmt::format("roles {} {} {} {}\n", initial_member.node.value(),
                         int{initial_member.roles.placement}, int{initial_member.roles.worker},
@@ -59,15 +59,15 @@ StatusOr<Identity> Decode(std::string_view text, const std::string& path) {
     } else if (keyword == "cluster") {
       lines >> identity.cluster_id;
     } else if (keyword == "founder" || keyword == "neighbour") {
-      Peer& peer =
-          (keyword == "founder" ? identity.founders : identity.last_seen_nodes).emplace_back();
+      Peer& peer = (keyword == "founder" ? identity.initial_members : identity.last_seen_nodes)
+                       .emplace_back();
       lines >> node >> std::hex >> store >> std::dec >> peer.address;
       peer.node = NodeId(node);
       peer.store = StoreId(store);
     } else if (keyword == "roles") {
       rpc::Roles roles;
       lines >> node >> roles.placement >> roles.worker >> roles.gateway;
-      for (Peer& initial_member : identity.founders) {
+      for (Peer& initial_member : identity.initial_members) {
         if (initial_member.node == NodeId(node)) initial_member.roles = roles;
       }
     } else if (keyword == "founded") {
@@ -80,7 +80,7 @@ StatusOr<Identity> Decode(std::string_view text, const std::string& path) {
     }
     if (!lines) return Corruption(fmt::format("{}: '{}' is malformed", path, keyword));
   }
-  if (identity.store == StoreId()) return Corruption(fmt::format("{} names no store", path));
+  if (identity.store == StoreId()) return Corruption(fmt::format("{} has no store id", path));
   return identity;
 }
 

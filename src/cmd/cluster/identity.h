@@ -17,7 +17,7 @@ struct Identity {
   NodeId node;
   std::string cluster_id;
   // The initial members that this node voted for; empty if it joined an existing cluster.
-  std::vector<Peer> founders;
+  std::vector<Peer> initial_members;
 
   // Whether the one-time bootstrap of the placement group is done. It is never repeated, even if
   // data is lost later.
@@ -28,7 +28,7 @@ struct Identity {
   std::vector<Peer> last_seen_nodes;
 
   const std::vector<Peer>& known_nodes() const {
-    return last_seen_nodes.empty() ? founders : last_seen_nodes;
+    return last_seen_nodes.empty() ? initial_members : last_seen_nodes;
   }
 
   bool operator==(const Identity&) const = default;

@@ -26,7 +26,7 @@ StatusOr<rpc::ClusterMapPtr> Load(const std::string& path) {
 rpc::ClusterMapPtr LoadCachedMap(const std::string& dir) {
   StatusOr<rpc::ClusterMapPtr> map = Load(PathIn(dir));
   if (map.ok()) return *std::move(map);
-  VECTRON_LOG_WARN("the cluster's last map is of no use: {}", map.status().ToString());
+  VECTRON_LOG_WARN("ignoring the cached cluster map: {}", map.status().ToString());
   return nullptr;
 }
 

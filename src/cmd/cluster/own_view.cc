@@ -80,9 +80,9 @@ std::string LocalStatus::PlacementError(const rpc::ClusterMap* map,
   }
   if (members.empty() || 2 * (members.size() - unreachable_count) > members.size()) return {};
   return fmt::format(
-      "placement, which has the cluster's metadata, has no majority: {} of its {} members are "
-      "silent, {}. Start them again, with their disks; if most processes of the cluster have new "
-      "addresses, start each with all of them as --peers",
+      "the placement group (cluster metadata) has no quorum: {} of its {} members are unreachable: "
+      "{}. Restart them with their data directories; if most nodes of the cluster have new "
+      "addresses, start each node with all of the new addresses in --peers",
       unreachable_count, members.size(), unreachable_list);
 }
 
@@ -115,7 +115,7 @@ rpc::ClusterStatus::Group LocalStatus::DescribeGroup(
     live += replica.live ? 1 : 0;
   }
   if (2 * live <= voters) {
-    out.waits_for = fmt::format("only {} of {} members are alive: too few to go on", live, voters);
+    out.blocked_reason = fmt::format("no quorum: only {} of {} members are alive", live, voters);
   }
   return out;
 }
@@ -124,7 +124,7 @@ rpc::ClusterStatus LocalStatus::Describe(std::vector<rpc::ReplicaReport> own) co
   rpc::ClusterStatus status;
   const rpc::ClusterMapPtr map = Map();
   const UnreachableMap unreachable = UnreachableNodes();
-  status.placement_trouble = PlacementError(map.get(), unreachable);
+  status.placement_error = PlacementError(map.get(), unreachable);
   if (map == nullptr) return status;
   status.cluster_id = map->cluster_id;
   status.map_version = map->version;

@@ -58,8 +58,7 @@ Status PeerNetwork::Listen(const Identity& identity) {
   if (!server.ok() && config_.internal_listen_required) return server.status();
   if (!server.ok()) {
     VECTRON_LOG_INFO(
-        "{}: other processes cannot join this one, unless --internal-listen gives it another "
-        "address",
+        "{}: other nodes cannot join this node unless --internal-listen is set to a free address",
         std::string(server.status().message()));
     return OkStatus();
   }
@@ -107,7 +106,7 @@ Status PeerNetwork::PersistAddresses() {
 
 void PeerNetwork::Relocate(const Peer& peer) {
   if (!directory_.Relocate(peer.node, peer.store, peer.address)) return;
-  VECTRON_LOG_INFO("node {} is at {} now", peer.node.value(), peer.address);
+  VECTRON_LOG_INFO("node {} moved to {}", peer.node.value(), peer.address);
 }
 
 std::string PeerNetwork::internal_address() const {

@@ -14,15 +14,15 @@ PlacementMember::PlacementMember(Options options, const Environment& environment
 PlacementMember::~PlacementMember() { Stop(); }
 
 Status PlacementMember::Start() {
-  const std::vector<Peer>& founders = identity_.founders;
+  const std::vector<Peer>& initial_members = identity_.initial_members;
   if (!identity_.is_bootstrapped) {
-    const size_t member_count = placement::InitialPlacementSize(NodesOf(founders));
+    const size_t member_count = placement::InitialPlacementSize(NodesOf(initial_members));
     for (size_t i = 0; i < member_count; ++i) {
-      if (founders[i].node == identity_.node) identity_.placement_replica = ReplicaId(i + 1);
+      if (initial_members[i].node == identity_.node) identity_.placement_replica = ReplicaId(i + 1);
     }
   }
   if (identity_.placement_replica != ReplicaId()) {
-    VECTRON_RETURN_IF_ERROR(StartMember(identity_.placement_replica, NodesOf(founders)));
+    VECTRON_RETURN_IF_ERROR(StartMember(identity_.placement_replica, NodesOf(initial_members)));
   }
   if (!identity_.is_bootstrapped) {
     // Set only after the member has started. An earlier crash leaves either the group's log or
@@ -30,7 +30,7 @@ Status PlacementMember::Start() {
     identity_.is_bootstrapped = true;
     VECTRON_RETURN_IF_ERROR(SaveIdentity(options_.data_dir, identity_));
   }
-  thread_ = std::make_unique<Thread>("placement-seat", ThreadPriority::kNormal, [this] { Run(); });
+  thread_ = std::make_unique<Thread>("placement-map", ThreadPriority::kNormal, [this] { Run(); });
   return OkStatus();
 }
 
@@ -56,12 +56,12 @@ std::vector<rpc::Tombstone> PlacementMember::Destroyed() const {
   return destroyed_;
 }
 
-Status PlacementMember::StartMember(ReplicaId replica, std::vector<rpc::NodeInfo> founders) {
+Status PlacementMember::StartMember(ReplicaId replica, std::vector<rpc::NodeInfo> initial_members) {
   placement::PlacementOptions options = options_.placement;
   options.node = identity_.node;
   options.self = replica;
   options.cluster_id = identity_.cluster_id;
-  options.founders = std::move(founders);
+  options.initial_members = std::move(initial_members);
   VECTRON_ASSIGN_OR_RETURN(member_, placement::Placement::Start(options, environment_.placement));
   environment_.client->SetLocal(identity_.node, member_.get());
   if (environment_.server != nullptr) environment_.server->placement().Attach(member_.get());
@@ -104,17 +104,18 @@ void PlacementMember::ApplyMap(const rpc::ClusterMap& map) {
   if (identity_.placement_replica != ReplicaId()) return;
   for (const rpc::ShardReplica& replica : map.placement.replicas) {
     if (replica.node != identity_.node || replica.state != rpc::ReplicaState::kJoining) continue;
-    VECTRON_LOG_INFO("this process becomes a member of placement");
+    VECTRON_LOG_INFO("this node is joining the placement group");
     identity_.placement_replica = replica.replica;
     Status started = SaveIdentity(options_.data_dir, identity_);
     if (started.ok()) started = StartMember(replica.replica, {});
-    if (!started.ok()) VECTRON_LOG_ERROR("joining placement: {}", started.ToString());
+    if (!started.ok())
+      VECTRON_LOG_ERROR("failed to join the placement group: {}", started.ToString());
   }
 }
 
 // Deletes all state of a member that was removed from the group.
 void PlacementMember::Leave(const rpc::Tombstone& tombstone) {
-  VECTRON_LOG_INFO("this process is no member of placement any more");
+  VECTRON_LOG_INFO("this node is no longer a member of the placement group");
   StopMember();
   Status status =
       placement::Placement::Destroy(options_.placement.dir, environment_.placement.host);
@@ -123,7 +124,7 @@ void PlacementMember::Leave(const rpc::Tombstone& tombstone) {
     status = SaveIdentity(options_.data_dir, identity_);
   }
   if (status.ok()) return;
-  VECTRON_LOG_WARN("leaving placement: {}", status.ToString());
+  VECTRON_LOG_WARN("failed to delete the removed placement member: {}", status.ToString());
   identity_.placement_replica = tombstone.replica;  // retry with the next map
 }
 
@@ -143,7 +144,8 @@ void PlacementMember::RecordNodes(const rpc::ClusterMap& map) {
   if (last_seen_nodes == identity_.last_seen_nodes) return;
   identity_.last_seen_nodes = std::move(last_seen_nodes);
   const Status saved = SaveIdentity(options_.data_dir, identity_);
-  if (!saved.ok()) VECTRON_LOG_WARN("remembering the cluster's processes: {}", saved.ToString());
+  if (!saved.ok())
+    VECTRON_LOG_WARN("failed to save the addresses of the cluster's nodes: {}", saved.ToString());
 }
 
 }  // namespace vectron::cmd

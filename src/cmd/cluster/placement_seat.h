@@ -50,7 +50,7 @@ class PlacementMember {
   std::vector<rpc::Tombstone> Destroyed() const;
 
  private:
-  Status StartMember(ReplicaId replica, std::vector<rpc::NodeInfo> founders);
+  Status StartMember(ReplicaId replica, std::vector<rpc::NodeInfo> initial_members);
   void StopMember();
   void Run();
   void ApplyMap(const rpc::ClusterMap& map);

@@ -94,12 +94,12 @@ Status Diagnose(const rpc::ClusterStatus& status, const rpc::Roles& roles, const
 
 std::string Warnings(const rpc::ClusterStatus& local) {
   std::string text;
-  if (!local.placement_trouble.empty()) {
-    text = fmt::format("collections cannot be created or changed: {}\n", local.placement_trouble);
+  if (!local.placement_error.empty()) {
+    text = fmt::format("collections cannot be created or changed: {}\n", local.placement_error);
   }
   for (const Group& group : local.groups) {
-    if (group.group == kPlacementGroup || group.waits_for.empty()) continue;
-    text += fmt::format("{} cannot serve: {}\n", NameOf(group.group), group.waits_for);
+    if (group.group == kPlacementGroup || group.blocked_reason.empty()) continue;
+    text += fmt::format("{} cannot serve: {}\n", NameOf(group.group), group.blocked_reason);
   }
   return text;
 }
@@ -115,7 +115,7 @@ StatusOr<std::string> ReadinessChecker::Check() {
   const bool has_quorum =
       std::any_of(local.groups.begin(), local.groups.end(),
                   [this](const Group& group) { return VotersOf(group, self_).has_quorum(); });
-  if (!has_quorum && !local.placement_trouble.empty()) return NotReady(local.placement_trouble);
+  if (!has_quorum && !local.placement_error.empty()) return NotReady(local.placement_error);
   VECTRON_RETURN_IF_ERROR(CheckRecovered(local));
 
   const Status serving = CheckServing(local);
@@ -129,7 +129,7 @@ StatusOr<std::string> ReadinessChecker::Check() {
 Status ReadinessChecker::CheckRecovered(const rpc::ClusterStatus& local) {
   if (self_ == NodeId() || (recovering_.has_value() && recovering_->empty())) return OkStatus();
   const rpc::ClusterStatus status =
-      local.placement_trouble.empty() ? environment_.placement_status().value_or(local) : local;
+      local.placement_error.empty() ? environment_.placement_status().value_or(local) : local;
   const TimePoint now = environment_.clock->Now();
   std::map<GroupId, TimePoint> recovering;
   std::vector<std::string> reasons;

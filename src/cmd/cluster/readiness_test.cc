@@ -41,7 +41,7 @@ class ReadinessTest : public ::testing::Test {
     auto& group = status_.groups[index];
     group.leader.reset();
     group.replicas[1].live = group.replicas[2].live = false;
-    group.waits_for = "no quorum";
+    group.blocked_reason = "no quorum";
     failing_.insert(group.group);
   }
 
@@ -137,13 +137,13 @@ TEST_F(ReadinessTest, ShardThatNeverElectsALeaderStopsBlocking) {
 }
 
 TEST_F(ReadinessTest, WithoutPlacementOneShardIsEnough) {
-  status_.placement_trouble = "no majority";
+  status_.placement_error = "placement has no quorum";
   LoseQuorum(0);
   LoseQuorum(1);
   ReadinessChecker checker = Start(1);
   EXPECT_TRUE(checker.Check().ok());
   LoseQuorum(2);
-  EXPECT_EQ(checker.Check().status().message(), "no majority");
+  EXPECT_EQ(checker.Check().status().message(), "placement has no quorum");
 }
 
 TEST_F(ReadinessTest, GatewayWaitsForTheFirstWorker) {

@@ -190,7 +190,7 @@ class Merger {
   Status CheckSize(const std::string& out) const {
     if (std::max(out.size(), patched_bytes_) <= bytes_max_) return OkStatus();
     return MakeError(Reason::kLimitExceeded,
-                     fmt::format("the payload would have more than {} bytes", bytes_max_));
+                     fmt::format("the payload would exceed {} bytes", bytes_max_));
   }
 
   const std::string_view patch_;

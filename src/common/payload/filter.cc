@@ -35,7 +35,7 @@ class FilterParser {
     // Use the payload parser, because a range bound may be an integer wider than 64 bits.
     PayloadParser parser;
     const StatusOr<Value> parsed = parser.Parse(json);
-    if (!parsed.ok()) return InvalidArgument("filter: it is no JSON, or nested too deep");
+    if (!parsed.ok()) return InvalidArgument("filter: invalid JSON, or nested too deeply");
     const Value root = *parsed;
     Filter filter;
     if (root.is_null()) return filter;
@@ -54,7 +54,7 @@ class FilterParser {
     return InvalidArgument(fmt::format("{}: {}", where, what));
   }
   static Status UnknownKey(std::string_view where, std::string_view key) {
-    return InvalidAt(where, fmt::format("'{}' is not supported, or misspelt", key));
+    return InvalidAt(where, fmt::format("'{}' is not supported; check the spelling", key));
   }
 
   // Calls read(key, value, where) for each non-null member. `read` must reject unknown keys, and
@@ -98,10 +98,10 @@ class FilterParser {
     for (const Value element : array) {
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
       if (++value_count_ > kFilterValuesMax) {
-        return MakeError(Reason::kLimitExceeded,
-                         fmt::format("a filter lists more than {} values; a stored set of ids may "
-                                     "have more",
-                                     kFilterValuesMax));
+        return MakeError(
+            Reason::kLimitExceeded,
+            fmt::format("a filter lists more than {} values; use a stored id set for larger lists",
+                        kFilterValuesMax));
       }
       const Status status = read(element);
       if (!status.ok()) return Annotate(status, fmt::format("{}[{}]", where, i));
@@ -181,9 +181,9 @@ class FilterParser {
           if (key == "conditions") return ReadConditions(member, at, depth, &filter->min_should);
           if (key != "min_count") return UnknownKey(where, key);
           has_count = member.get(filter->min_should_count) == simdjson::SUCCESS;
-          return has_count ? OkStatus() : InvalidAt(at, "expected a whole number from 0");
+          return has_count ? OkStatus() : InvalidAt(at, "expected a non-negative integer");
         }));
-    return has_count ? OkStatus() : InvalidAt(where, "the 'min_count' is missing");
+    return has_count ? OkStatus() : InvalidAt(where, "'min_count' is missing");
   }
 
   // Accepts an array of conditions or a single condition.
@@ -222,10 +222,10 @@ class FilterParser {
     const bool is_point_condition = only_key == "has_id" || only_key == "has_id_set" ||
                                     only_key == "has_vector" || only_key == "slice";
     if (is_point_condition && !outer_path_.empty()) {
-      return InvalidAt(where,
-                       fmt::format("'{}' is about points, and not about what is nested in them; "
-                                   "put it beside 'nested'",
-                                   only_key));
+      return InvalidAt(
+          where,
+          fmt::format("'{}' applies to points, not to nested objects; move it outside 'nested'",
+                      only_key));
     }
     return ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
       if (key == "is_empty" || key == "is_null") return ReadEmptyOrNull(key, member, at, condition);
@@ -249,7 +249,7 @@ class FilterParser {
         ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
           return key == "key" ? ReadPath(member, at, &field.path) : UnknownKey(where, key);
         }));
-    return field.path.steps.empty() ? InvalidAt(where, "the 'key' is missing") : OkStatus();
+    return field.path.steps.empty() ? InvalidAt(where, "'key' is missing") : OkStatus();
   }
 
   Status ReadIds(Value value, const std::string& where, HasId* condition) {
@@ -261,7 +261,7 @@ class FilterParser {
       }
       std::string_view text;
       if (each.get(text) != simdjson::SUCCESS) {
-        return InvalidArgument("expected an id: a whole number from 0, or a string");
+        return InvalidArgument("expected an id: a non-negative integer or a string");
       }
       StatusOr<PointId> id = PointId::FromString(CanonicalUuid(text).value_or(std::string(text)));
       if (!id.ok()) return id.status();
@@ -274,7 +274,7 @@ class FilterParser {
 
   static Status ReadIdSet(Value value, const std::string& where, HasIdSet* set) {
     VECTRON_RETURN_IF_ERROR(ReadText(value, where, &set->name));
-    return set->name.empty() ? InvalidAt(where, "the set has no name") : OkStatus();
+    return set->name.empty() ? InvalidAt(where, "the id set name is empty") : OkStatus();
   }
 
   static Status ReadSlice(Value value, const std::string& where, Slice* slice) {
@@ -285,7 +285,7 @@ class FilterParser {
           ++members;
           const bool is_number =
               member.get(key == "total" ? slice->total : slice->index) == simdjson::SUCCESS;
-          return is_number ? OkStatus() : InvalidAt(at, "expected a whole number from 0");
+          return is_number ? OkStatus() : InvalidAt(at, "expected a non-negative integer");
         }));
     if (members != 2) return InvalidAt(where, "expected a 'total' and an 'index'");
     if (slice->total == 0) return InvalidAt(where, "the 'total' is 0, it must be at least 1");
@@ -318,8 +318,8 @@ class FilterParser {
         });
     outer_path_.resize(outer_size);
     VECTRON_RETURN_IF_ERROR(status);
-    if (nested->path.steps.empty()) return InvalidAt(where, "the 'key' is missing");
-    return has_filter ? OkStatus() : InvalidAt(where, "the 'filter' is missing");
+    if (nested->path.steps.empty()) return InvalidAt(where, "'key' is missing");
+    return has_filter ? OkStatus() : InvalidAt(where, "'filter' is missing");
   }
 
   Status ReadField(Value value, const std::string& where, FieldCondition* field) {
@@ -336,7 +336,7 @@ class FilterParser {
           if (key == "values_count") return ReadCount(member, at, &field->count.emplace());
           return UnknownKey(where, key);
         }));
-    if (field->path.steps.empty()) return InvalidAt(where, "the 'key' is null");
+    if (field->path.steps.empty()) return InvalidAt(where, "'key' is null");
     field->version = version_;
     for (ValuePredicate& predicate : field->predicates) {
       if (auto* values = std::get_if<MatchValues>(&predicate)) PrepareValues(field->path, values);
@@ -348,10 +348,9 @@ class FilterParser {
         (field->is_empty.has_value() ? 1 : 0) + (field->is_null.has_value() ? 1 : 0);
     if (kind_count == 1) return OkStatus();
     if (kind_count > 1) {
-      return InvalidAt(
-          where,
-          "'values_count', 'is_empty' and 'is_null' are conditions of their own: put each "
-          "in an object with the 'key'");
+      return InvalidAt(where,
+                       "'values_count', 'is_empty' and 'is_null' must be separate conditions; put "
+                       "each in its own object with a 'key'");
     }
     // The "condition" detail marks this as a semantic error rather than a syntax error.
     return MakeError(Reason::kInvalidArgument,
@@ -377,7 +376,7 @@ class FilterParser {
         auto& match = Add<MatchValues>(field);
         if (key == "except") match.kind = MatchValues::Kind::kExcept;
         return ReadValues(member, at, [&](Value each) {
-          if (each.is_bool()) return InvalidArgument("expected a string or a whole number");
+          if (each.is_bool()) return InvalidArgument("expected a string or an integer");
           return ReadMatchValue(each, &match);
         });
       }
@@ -469,7 +468,7 @@ class FilterParser {
     } else if (value.get(boolean) == simdjson::SUCCESS) {
       match->boolean = boolean;
     } else {
-      return InvalidArgument("expected a string, a whole number of 64 bits, true or false");
+      return InvalidArgument("expected a string, a 64-bit integer, true or false");
     }
     return OkStatus();
   }
@@ -515,7 +514,7 @@ class FilterParser {
       auto* const bound = BoundOf(key, bounds);
       if (bound == nullptr) return UnknownKey(where, key);
       if (member.get(bound->emplace()) == simdjson::SUCCESS) return OkStatus();
-      return InvalidAt(at, "expected a whole number from 0");
+      return InvalidAt(at, "expected a non-negative integer");
     });
   }
 
@@ -566,7 +565,7 @@ class FilterParser {
     const bool is_closed = ring->size() >= 4 && ring->front().lat == ring->back().lat &&
                            ring->front().lon == ring->back().lon;
     if (is_closed) return OkStatus();
-    return InvalidAt(where, "expected at least 4 'points', the last of which is the first again");
+    return InvalidAt(where, "expected at least 4 'points', with the last equal to the first");
   }
 
   static Status ReadPolygon(Value value, const std::string& where, GeoPolygon* polygon) {
@@ -578,7 +577,7 @@ class FilterParser {
             return ReadRing(each, place, &polygon->interiors.emplace_back());
           });
         }));
-    return polygon->exterior.empty() ? InvalidAt(where, "the 'exterior' is missing") : OkStatus();
+    return polygon->exterior.empty() ? InvalidAt(where, "'exterior' is missing") : OkStatus();
   }
 
   const FilterVersion version_;
@@ -593,7 +592,7 @@ class FilterParser {
 
 Status IdSetNotFound(std::string_view name) {
   return MakeError(Reason::kInvalidArgument,
-                   fmt::format("the collection has no set of ids \"{}\"", name),
+                   fmt::format("the collection has no id set \"{}\"", name),
                    {{"unknown_id_set", std::string(name)}});
 }
 

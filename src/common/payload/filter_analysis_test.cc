@@ -113,7 +113,7 @@ TEST(FilterAnalysisTest, RejectsInvalidTextAnalysis) {
   const std::pair<const char*, const char*> wrong[] = {
       {R"({"text_analysis":[]})", "filter.text_analysis: expected an object"},
       {R"({"text_analysis":{"a":{"tokenizer":"x"}}})",
-       "filter.text_analysis.a: 'x' is no tokenizer"},
+       "filter.text_analysis.a: 'x' is not a valid tokenizer"},
       {R"({"text_analysis":{"a":{"stemmer":{"type":"snowball","language":"x"}}}})", "'x'"},
       {R"({"must":[{"must":[],"text_analysis":{}}]})", "'text_analysis' is not supported"},
   };

@@ -171,7 +171,7 @@ TEST(FilterTest, RejectsPointConditionsInsideNested) {
         R"({"has_id_set":"s"})", R"({"must":{"has_id":[7]}})"}) {
     const std::string filter = fmt::format(
         R"({{"must":{{"nested":{{"key":"parts","filter":{{"must_not":{}}}}}}}}})", condition);
-    EXPECT_THAT(std::string(ParseFilter(filter).status().message()), HasSubstr("is about points"))
+    EXPECT_THAT(std::string(ParseFilter(filter).status().message()), HasSubstr("applies to points"))
         << condition;
   }
 }
@@ -230,19 +230,19 @@ TEST(FilterTest, ErrorsIncludeLocation) {
   // These must be rejected instead of matching every point.
   EXPECT_THAT(message(R"({"must_not":[{"has_id":null}]})"), HasSubstr("'has_id' is null"));
   EXPECT_THAT(message(R"({"must":[{"key":null,"match":{"except":["x"]}}]})"),
-              HasSubstr("the 'key' is null"));
+              HasSubstr("'key' is null"));
   EXPECT_THAT(message(R"({"min_should":{"conditions":[{"has_id":[1]}]}})"),
-              HasSubstr("the 'min_count' is missing"));
+              HasSubstr("'min_count' is missing"));
   EXPECT_FALSE(ParseFilter(R"({"min_should":{"conditions":[],"min_count":1}})")->empty());
   EXPECT_THAT(message(R"({"must":[{"nested":{"key":"a"}}]})"),
-              HasSubstr("nested: the 'filter' is missing"));
+              HasSubstr("nested: 'filter' is missing"));
   // Duplicate keys are ambiguous.
   EXPECT_THAT(message(R"({"must":[{"has_id":[1]}],"must":[{"has_id":[2]}]})"),
               HasSubstr("filter: 'must' appears twice"));
   for (const char* more :
        {R"("is_null":false)", R"("is_empty":false)", R"("values_count":{"gt":1})"}) {
     EXPECT_THAT(message(fmt::format(R"({{"must":{{"key":"a","match":{{"value":1}},{}}}}})", more)),
-                HasSubstr("conditions of their own"));
+                HasSubstr("must be separate conditions"));
   }
   EXPECT_THAT(message("[]"), HasSubstr("expected an object"));
   EXPECT_THAT(message("{"), HasSubstr("filter"));

@@ -55,7 +55,7 @@ StatusOr<Enum> FromName(std::string_view what, std::span<const Name<Enum>> names
     all.push_back(known.name);
   }
   return InvalidArgument(
-      fmt::format("'{}' is no {}: it must be one of {}", name, what, fmt::join(all, ", ")));
+      fmt::format("'{}' is not a valid {}; expected one of {}", name, what, fmt::join(all, ", ")));
 }
 
 struct Language {
@@ -94,7 +94,7 @@ Status NormalizeLanguage(std::string_view what, bool Language::*has, std::string
     }
     all.push_back(language.name);
   }
-  return InvalidArgument(fmt::format("there are no {} of the language '{}': it must be one of {}",
+  return InvalidArgument(fmt::format("no {} are available for language '{}'; expected one of {}",
                                      what, *name, fmt::join(all, ", ")));
 }
 
@@ -104,7 +104,7 @@ void SortUnique(std::vector<std::string>* list) {
 }
 
 Status NormalizeText(TextAnalysis* text) {
-  if (TokenizerName(text->tokenizer).empty()) return InvalidArgument("the tokenizer is not known");
+  if (TokenizerName(text->tokenizer).empty()) return InvalidArgument("unknown tokenizer");
   if (text->min_token_len.value_or(0) > text->max_token_len.value_or(UINT32_MAX)) {
     return InvalidArgument(fmt::format("min_token_len is {}, which is more than max_token_len, {}",
                                        *text->min_token_len, *text->max_token_len));
@@ -118,7 +118,7 @@ Status NormalizeText(TextAnalysis* text) {
   }
   SortUnique(&text->stopwords);
   if (!text->stemmer.has_value() || *text->stemmer == "none") return OkStatus();
-  return NormalizeLanguage("stems", &Language::has_stemmer, &*text->stemmer);
+  return NormalizeLanguage("stemmers", &Language::has_stemmer, &*text->stemmer);
 }
 
 // Checks that the index type supports every option that is set.
@@ -173,21 +173,21 @@ std::string_view MemoryPlacementName(MemoryPlacement memory) {
 }
 
 StatusOr<PayloadType> PayloadTypeFromName(std::string_view name) {
-  return FromName<PayloadType>("type of a payload index", kTypeNames, name);
+  return FromName<PayloadType>("payload index type", kTypeNames, name);
 }
 StatusOr<Tokenizer> TokenizerFromName(std::string_view name) {
   return FromName<Tokenizer>("tokenizer", kTokenizerNames, name);
 }
 StatusOr<MemoryPlacement> MemoryPlacementFromName(std::string_view name) {
-  return FromName<MemoryPlacement>("place in memory", kMemoryNames, name);
+  return FromName<MemoryPlacement>("memory placement", kMemoryNames, name);
 }
 
 Status NormalizePayloadIndex(PayloadIndex* index) {
   if (PayloadTypeName(index->type).empty()) {
-    return InvalidArgument("the type of the payload index is missing, or not known");
+    return InvalidArgument("the payload index type is missing or unknown");
   }
   if (index->memory.has_value() && MemoryPlacementName(*index->memory).empty()) {
-    return InvalidArgument("the place in memory is not known");
+    return InvalidArgument("unknown memory placement");
   }
   VECTRON_RETURN_IF_ERROR(CheckOptions(*index));
   if (!index->lookup.value_or(true) && !index->range.value_or(true)) {
@@ -211,7 +211,7 @@ Status PutPayloadIndex(const std::string& field, PayloadIndex index, PayloadSche
   if (count > kPayloadIndexesMax) {
     return MakeError(
         Reason::kLimitExceeded,
-        fmt::format("a collection has at most {} payload indexes", kPayloadIndexesMax));
+        fmt::format("a collection can have at most {} payload indexes", kPayloadIndexesMax));
   }
   if (bytes > kPayloadSchemaBytesMax) {
     return MakeError(Reason::kLimitExceeded,

@@ -31,8 +31,8 @@ class PathParser {
         VECTRON_RETURN_IF_ERROR(TakeElement(&path));
       } else {
         return Expected(
-            "'.', '[' or the end (other characters than letters, digits, '_' and '-' "
-            "need double quotes around the key)");
+            "'.', '[' or the end (characters other than letters, digits, '_' and '-' need double "
+            "quotes around the key)");
       }
     }
     return path;
@@ -46,7 +46,7 @@ class PathParser {
   }
 
   Status Expected(std::string_view what) const {
-    return InvalidArgument(fmt::format("'{}' is not a path into a payload: expected {} at byte {}",
+    return InvalidArgument(fmt::format("'{}' is not a valid payload path: expected {} at byte {}",
                                        text_, what, text_.size() - rest_.size()));
   }
 
@@ -88,11 +88,11 @@ class PathParser {
 StatusOr<PayloadPath> PayloadPath::Parse(std::string_view text) {
   if (text.size() > kPayloadPathBytesMax) {
     return MakeError(Reason::kLimitExceeded,
-                     fmt::format("a path into a payload has {} bytes, the limit is {}", text.size(),
+                     fmt::format("a payload path has {} bytes, the limit is {}", text.size(),
                                  kPayloadPathBytesMax));
   }
   if (!simdjson::validate_utf8(text.data(), text.size())) {
-    return InvalidArgument("a path into a payload is not valid UTF-8");
+    return InvalidArgument("a payload path is not valid UTF-8");
   }
   return PathParser(text).Parse();
 }

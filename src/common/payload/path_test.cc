@@ -28,17 +28,17 @@ TEST(PayloadPathTest, ErrorsIncludeByteOffset) {
   const auto error = [](std::string_view text) {
     return std::string(PayloadPath::Parse(text).status().message());
   };
-  EXPECT_EQ(error(""), "'' is not a path into a payload: expected a key at byte 0");
-  EXPECT_EQ(error("a..b"), "'a..b' is not a path into a payload: expected a key at byte 2");
-  EXPECT_EQ(error("[0]"), "'[0]' is not a path into a payload: expected a key at byte 0");
+  EXPECT_EQ(error(""), "'' is not a valid payload path: expected a key at byte 0");
+  EXPECT_EQ(error("a..b"), "'a..b' is not a valid payload path: expected a key at byte 2");
+  EXPECT_EQ(error("[0]"), "'[0]' is not a valid payload path: expected a key at byte 0");
   EXPECT_EQ(error("a[x]"),
-            "'a[x]' is not a path into a payload: expected a number or ']' at byte 2");
-  EXPECT_EQ(error("a[1"), "'a[1' is not a path into a payload: expected ']' at byte 3");
+            "'a[x]' is not a valid payload path: expected a number or ']' at byte 2");
+  EXPECT_EQ(error("a[1"), "'a[1' is not a valid payload path: expected ']' at byte 3");
   EXPECT_EQ(error("a[99999999999999999999]").substr(0, 5), "'a[99");
   EXPECT_TRUE(error(R"("a)").ends_with("expected the closing '\"' at byte 2"));
   EXPECT_TRUE(error(R"("a\"b")").ends_with("expected the closing '\"' at byte 2"));
   EXPECT_TRUE(error("my field").ends_with("around the key) at byte 2"));
-  EXPECT_EQ(error("\xff"), "a path into a payload is not valid UTF-8");
+  EXPECT_EQ(error("\xff"), "a payload path is not valid UTF-8");
   EXPECT_EQ(ReasonOf(PayloadPath::Parse(std::string(1'025, 'a')).status()), Reason::kLimitExceeded);
 }
 

@@ -163,7 +163,7 @@ StatusOr<PayloadValue> PayloadParser::Parse(std::string_view payload) {
   auto error = parse(payload.empty() ? "{}" : payload, &value);
   if (error != simdjson::SUCCESS) error = parse(WithoutHugeIntegers(payload), &value);
   if (error != simdjson::SUCCESS) {
-    return Corruption(std::string("a stored payload is no JSON: ") +
+    return Corruption(std::string("a stored payload is not valid JSON: ") +
                       simdjson::error_message(error));
   }
   return value;

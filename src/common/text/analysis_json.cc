@@ -30,7 +30,7 @@ Status ReadText(std::string_view key, Value value, std::string* text) {
 Status ReadLength(std::string_view key, Value value, std::optional<uint32_t>* length) {
   uint64_t number = 0;
   if (value.get(number) != simdjson::SUCCESS || number > UINT32_MAX) {
-    return InvalidOption(key, "a whole number from 0");
+    return InvalidOption(key, "a non-negative integer");
   }
   *length = static_cast<uint32_t>(number);
   return OkStatus();
@@ -93,7 +93,8 @@ Status ReadStemmer(Value value, TextAnalysis* text) {
     return InvalidArgument("the 'type' of a stemmer must be snowball or none");
   }
   if ((type == "none") != language.empty()) {
-    return InvalidArgument("snowball needs a 'language', and none has none");
+    return InvalidArgument(
+        "a stemmer of type snowball requires a 'language', and type none does not accept one");
   }
   text->stemmer = type == "none" ? type : language;
   return OkStatus();

@@ -48,13 +48,13 @@ Status Validate(const Bm25Options& options) {
   // The negated comparisons also reject NaN.
   if (!(options.k >= 0 && options.k <= kTermFrequencyMax)) {
     return InvalidArgument(
-        fmt::format("BM25's 'k' must be a number from 0 to {}", kTermFrequencyMax));
+        fmt::format("BM25 option 'k' must be a number from 0 to {}", kTermFrequencyMax));
   }
   if (!(options.b >= 0 && options.b <= 1)) {
-    return InvalidArgument("BM25's 'b' must be a number from 0 to 1");
+    return InvalidArgument("BM25 option 'b' must be a number from 0 to 1");
   }
   if (!(options.avg_len > 0 && std::isfinite(options.avg_len))) {
-    return InvalidArgument("BM25's 'avg_len' must be a number above 0");
+    return InvalidArgument("BM25 option 'avg_len' must be a positive number");
   }
   return OkStatus();
 }
@@ -84,12 +84,12 @@ StatusOr<Bm25Options> ParseBm25Options(std::string_view json) {
   simdjson::dom::parser parser;
   simdjson::dom::element root;
   if (const auto error = parser.parse(simdjson::padded_string(json)).get(root)) {
-    return InvalidArgument(fmt::format("BM25's options: {}", simdjson::error_message(error)));
+    return InvalidArgument(fmt::format("BM25 options: {}", simdjson::error_message(error)));
   }
   if (root.is_null()) return options;
   simdjson::dom::object object;
   if (root.get(object) != simdjson::SUCCESS) {
-    return InvalidArgument("BM25's options: expected an object");
+    return InvalidArgument("BM25 options: expected an object");
   }
   std::string language = "english";
   bool has_stopwords = false;
@@ -103,12 +103,12 @@ StatusOr<Bm25Options> ParseBm25Options(std::string_view json) {
                                               : nullptr;
     if (number != nullptr) {
       if (member.value.get(*number) == simdjson::SUCCESS) continue;
-      return InvalidArgument(fmt::format("BM25's '{}' must be a number", key));
+      return InvalidArgument(fmt::format("BM25 option '{}' must be a number", key));
     }
     if (key == "language") {
       std::string_view text;
       if (member.value.get(text) != simdjson::SUCCESS) {
-        return InvalidArgument("BM25's 'language' must be a string");
+        return InvalidArgument("BM25 option 'language' must be a string");
       }
       language = text;
       continue;
@@ -116,7 +116,7 @@ StatusOr<Bm25Options> ParseBm25Options(std::string_view json) {
     has_stopwords |= key == "stopwords";
     has_stemmer |= key == "stemmer";
     const Status status = SetTextOption(key, member.value, &options.text);
-    if (!status.ok()) return Annotate(status, "BM25's options");
+    if (!status.ok()) return Annotate(status, "BM25 options");
   }
   if (language == "none") {
     if (!has_stopwords) options.text.stopword_languages.clear();

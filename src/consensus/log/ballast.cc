@@ -32,7 +32,7 @@ void Ballast::Release() {
     return;
   }
   held_ = false;
-  VECTRON_LOG_WARN("{}: the disk is full; the room kept for this was given up", path_);
+  VECTRON_LOG_WARN("{}: the disk is full; deleted this ballast file to free space", path_);
 }
 
 void Ballast::ReleaseIfFull() {

@@ -137,8 +137,8 @@ class PosixFileSystem : public LogFileSystem {
     if (fallocate(fd, 0, 0, static_cast<off_t>(bytes)) != 0) {
       status = errno == EOPNOTSUPP
                    ? MakeError(Reason::kUnsupported,
-                               fmt::format("room cannot be taken for {} ahead", path))
-                   : FromErrno("taking room for", path);
+                               fmt::format("the file system cannot preallocate {}", path))
+                   : FromErrno("preallocating", path);
       unlink(path.c_str());
     }
     close(fd);
@@ -155,7 +155,7 @@ class PosixFileSystem : public LogFileSystem {
 
   StatusOr<Space> GetSpace(const std::string& dir) override {
     struct statvfs info {};
-    if (statvfs(dir.c_str(), &info) != 0) return FromErrno("asking for the room in", dir);
+    if (statvfs(dir.c_str(), &info) != 0) return FromErrno("checking the free space of", dir);
     return Space{info.f_bavail * info.f_frsize, info.f_blocks * info.f_frsize};
   }
 };

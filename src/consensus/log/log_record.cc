@@ -218,9 +218,9 @@ StatusOr<SegmentKind> CheckSegmentHeader(std::string_view bytes, uint64_t segmen
   const uint32_t kind = reader.Fixed32();
   const uint64_t stored_segment = reader.Fixed64();
   const uint64_t checksum = reader.Fixed64();
-  if (!reader.ok() || magic != kSegmentMagic) return Corruption("not a file of the raft log");
+  if (!reader.ok() || magic != kSegmentMagic) return Corruption("not a raft log file");
   if (checksum != ChecksumOf(bytes.substr(0, kSegmentHeaderBytes - 8))) {
-    return Corruption("the file's header is damaged");
+    return Corruption("the file header is corrupt");
   }
   if (version != kLogFormatVersion) {
     return MakeError(
@@ -231,8 +231,7 @@ StatusOr<SegmentKind> CheckSegmentHeader(std::string_view bytes, uint64_t segmen
     return Corruption(fmt::format("the file holds segment {}", stored_segment));
   }
   if (kind > static_cast<uint32_t>(SegmentKind::kWatermarked)) {
-    return MakeError(Reason::kIncompatibleFormat,
-                     fmt::format("segments of kind {} are not known to this program", kind));
+    return MakeError(Reason::kIncompatibleFormat, fmt::format("unsupported segment kind {}", kind));
   }
   return static_cast<SegmentKind>(kind);
 }

@@ -107,7 +107,7 @@ StatusOr<std::vector<uint64_t>> LogStore::ListSegments() const {
     }
   }
   if (watermark_.has_value() && (ids.empty() || ids.back() < watermark_->segment)) {
-    return Corruption(fmt::format("raft log: {} is missing, of which {} bytes were synced",
+    return Corruption(fmt::format("raft log: {} is missing, although {} bytes of it were synced",
                                   PathOf(watermark_->segment), watermark_->offset));
   }
   return ids;
@@ -127,7 +127,7 @@ StatusOr<std::optional<SegmentKind>> LogStore::RecoverHeader(uint64_t id, bool i
     problem =
         fmt::format("raft log {}: the file ends at offset {}, within its first record", path, end);
   } else if (IsZeros(header)) {
-    problem = fmt::format("raft log {}: the header at offset 0 is zeros", path);
+    problem = fmt::format("raft log {}: the header at offset 0 is all zeros", path);
   }
   if (!problem.empty()) {
     if (SyncedBytes(id) > 0) {
@@ -165,11 +165,11 @@ StatusOr<LogStore::FoundRecord> LogStore::ReadRecord(uint64_t id, const LogFile&
   Whiten(id, offset, head.data(), head.size());
   record.header = DecodeRecordHeader(head, id);
   if (!record.header.has_value()) {
-    record.problem = "has a damaged header";
+    record.problem = "has a corrupt header";
     return record;
   }
   if (!RecordFits(*record.header, end - offset)) {
-    record.problem = "is cut off";
+    record.problem = "is truncated";
     return record;
   }
   std::string& payload = record.payload;
@@ -178,7 +178,7 @@ StatusOr<LogStore::FoundRecord> LogStore::ReadRecord(uint64_t id, const LogFile&
                            file.Read(offset + kRecordHeaderBytes, PaddedBytes(payload_bytes)));
   Whiten(id, offset + kRecordHeaderBytes, payload.data(), payload.size());
   if (payload.find_first_not_of('\0', payload_bytes) != std::string::npos) {
-    record.problem = "has damaged padding";
+    record.problem = "has corrupt padding";
   }
   payload.resize(payload_bytes);
   if (ChecksumOf(payload) != record.header->payload_checksum) {
@@ -211,8 +211,8 @@ Status LogStore::RecoverSegment(uint64_t id, bool is_last) {
     const uint64_t sequence = record.header->sequence;
     const bool is_first_record = is_first_segment && offset == kSegmentHeaderBytes;
     if (!is_first_record && sequence != next_sequence_) {
-      return Corruption(fmt::format("raft log {}: record {} at offset {}, where {} should be", path,
-                                    sequence, offset, next_sequence_));
+      return Corruption(fmt::format("raft log {}: found record {} at offset {}, expected record {}",
+                                    path, sequence, offset, next_sequence_));
     }
     {
       MutexLock lock(mutex_);
@@ -225,17 +225,15 @@ Status LogStore::RecoverSegment(uint64_t id, bool is_last) {
     offset += kRecordHeaderBytes + PaddedBytes(record.header->payload_bytes);
     if (kind == SegmentKind::kWatermarked && !watermark_.has_value() &&
         (!is_last || offset < end)) {
-      return Corruption(
-          fmt::format("raft log: {} is missing, which was there before the record "
-                      "at offset {} of {}",
-                      DurableWatermarkPath(options_.dir), offset, path));
+      return Corruption(fmt::format(
+          "raft log: {} is missing, although it was written before the record at offset {} of {}",
+          DurableWatermarkPath(options_.dir), offset, path));
     }
   }
   if (offset >= SyncedBytes(id)) return OkStatus();
   return Corruption(
-      fmt::format("raft log {}: the file ends at offset {}, and {} bytes of it were "
-                  "synced",
-                  path, offset, SyncedBytes(id)));
+      fmt::format("raft log {}: the file ends at offset {}, but {} bytes of it were synced", path,
+                  offset, SyncedBytes(id)));
 }
 
 // Handles an invalid record at `offset` of the last segment. It is a torn write, and is dropped,
@@ -269,8 +267,8 @@ Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, 
   Whiten(id, offset, rest.data(), rest.size());
   const std::string copy = SaveDroppedBytes(id, rest);
   VECTRON_LOG_WARN(
-      "{}: it was not completely written; unless the file was altered since, it was never "
-      "acknowledged. {} bytes are dropped; {}",
+      "{}: torn write; it was never acknowledged unless the file was modified afterwards. Dropping "
+      "{} bytes; {}",
       what, rest.size(), copy);
   MutexLock lock(mutex_);
   Segment& segment = segments_.at(id);
@@ -286,17 +284,17 @@ std::string LogStore::SaveDroppedBytes(uint64_t id, std::string_view bytes) cons
   const auto file = file_system_->Open(path);
   if (file.ok()) status = (*file)->Append({&bytes, 1});
   if (file.ok() && status.ok()) status = (*file)->Sync();
-  if (file.ok() && status.ok()) return fmt::format("{} has a copy", path);
+  if (file.ok() && status.ok()) return fmt::format("saved a copy as {}", path);
   file_system_->Remove(path).IgnoreError();
   // Startup must succeed on a full disk.
-  return fmt::format("there is no copy: {}",
+  return fmt::format("could not save a copy: {}",
                      std::string((file.ok() ? status : file.status()).message()));
 }
 
 Status LogStore::DropSegment(uint64_t id, uint64_t bytes, std::string_view what) {
   VECTRON_LOG_WARN(
-      "{}: the segment was not completely begun; unless the file was altered since, nothing in it "
-      "was acknowledged. Its {} bytes are dropped, and kept as {}",
+      "{}: segment creation was interrupted; nothing in it was acknowledged unless the file was "
+      "modified afterwards. Dropping {} bytes; saved a copy as {}",
       what, bytes, DroppedPathOf(id));
   return file_system_->Rename(PathOf(id), DroppedPathOf(id));
 }
@@ -328,7 +326,7 @@ Status LogStore::VerifyGroups() const {
                                    chunk.first.value() - 1));
       }
       if (chunk.term < term) {
-        return problem(fmt::format("the terms go back at entry {}", chunk.first.value()));
+        return problem(fmt::format("the term decreases at entry {}", chunk.first.value()));
       }
       previous = chunk.last;
       term = chunk.term;

@@ -307,7 +307,7 @@ Status LogStore::WriteRecord(const LogBatch& batch) {
   if (!status.ok() && !current_->Truncate(start).ok()) {
     // The partial record could not be removed, so nothing can be appended after it.
     failed_ = status =
-        MakeError(Reason::kInternal, fmt::format("{}, and what was written could not be removed",
+        MakeError(Reason::kInternal, fmt::format("{}, and the partial record could not be removed",
                                                  std::string(status.message())));
   }
   mutex_.Lock();
@@ -440,7 +440,7 @@ Status LogStore::AdvanceWatermark() {
 void LogStore::Close() {
   if (!failed_.ok() || current_ == nullptr) return;
   const Status status = AdvanceWatermark();
-  if (!noted.ok()) VECTRON_LOG_WARN("{}", std::string(noted.message()));
+  if (!status.ok()) VECTRON_LOG_WARN("{}", std::string(status.message()));
 }
 
 LogBatch LogStore::CheckpointBatch() const {

@@ -75,9 +75,10 @@ Status LogWriter::WriteAll(std::deque<Write>* writes) {
   const bool full = ReasonOf(status) == Reason::kDiskFull;
   if (full != disk_full_.exchange(full)) {
     if (full) {
-      VECTRON_LOG_ERROR("{}; writes wait until there is room", std::string(status.message()));
+      VECTRON_LOG_ERROR("{}; writes are blocked until disk space is available",
+                        std::string(status.message()));
     } else {
-      VECTRON_LOG_INFO("raft log: there is room again");
+      VECTRON_LOG_INFO("raft log: disk space is available again");
     }
   }
   return status;

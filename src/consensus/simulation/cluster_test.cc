@@ -460,7 +460,7 @@ TEST_F(ClusterTest, WriteBlockedByFullDiskCompletesWhenSpaceIsFreed) {
 TEST_F(ClusterTest, ApplyBlockedByFullDiskResumesWhenSpaceIsFreed) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  cluster.machine(1, kGroup).FailApply(MakeError(Reason::kDiskFull, "no room"));
+  cluster.machine(1, kGroup).FailApply(MakeError(Reason::kDiskFull, "disk full"));
   std::optional<StatusOr<Applied>> response;
   for (const char* command : {"b", "c"}) {
     cluster.host(1).Propose(kGroup, {{}, command}, kNoDeadline,

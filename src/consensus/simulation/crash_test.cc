@@ -105,7 +105,8 @@ TEST(CrashTest, AcknowledgedWritesSurviveKill) {
     close(fds[0]);
     int status = 0;
     ASSERT_EQ(waitpid(child, &status, 0), child);
-    ASSERT_TRUE(killed && WIFSIGNALED(status)) << "the writer ended by itself: " << status;
+    ASSERT_TRUE(killed && WIFSIGNALED(status))
+        << "the writer exited before it was killed: " << status;
     next += kWriters;  // Skip writes that may have been applied without being acknowledged.
   }
   Process process = Open(dir.path());

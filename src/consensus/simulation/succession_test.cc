@@ -81,7 +81,7 @@ TEST_F(UnsafeRecoveryTest, SurvivorRecoversAloneAndAddsMembers) {
               cluster.host(1).GetStatus(kGroup)->members);
   }
   cluster.Crash(1);
-  EXPECT_TRUE(cluster.Write(kGroup, "without the heir").has_value());
+  EXPECT_TRUE(cluster.Write(kGroup, "after the recovered replica crashed").has_value());
 }
 
 // The returning replicas form a quorum of the old group and elect their own leader.

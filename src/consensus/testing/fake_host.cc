@@ -15,7 +15,8 @@ Status FakeHost::StartGroup(const GroupOptions& options, std::shared_ptr<StateMa
   {
     MutexLock lock(mutex_);
     if (stopped_) return MakeError(Reason::kShuttingDown, "the host is stopped");
-    if (!groups_.emplace(options.group, group).second) return Internal("the group runs already");
+    if (!groups_.emplace(options.group, group).second)
+      return Internal("the group is already running");
   }
   std::vector<LogEntry> log;
   {
@@ -201,7 +202,7 @@ FakeHost::GroupPtr FakeHost::Find(GroupId group) const {
 
 Status FakeHost::NotRunningError(GroupId group) const {
   return MakeError(Reason::kShardNotFound,
-                   fmt::format("group {} does not run here", group.value()));
+                   fmt::format("group {} is not running on this node", group.value()));
 }
 
 }  // namespace vectron::consensus

@@ -132,9 +132,11 @@ std::optional<Violation> FindViolation(const History& history) {
   for (const auto& [point, operations] : history) {
     OrderSearch search(ResolveUnknownWrites(operations));
     if (search.Succeeds()) continue;
-    return Violation{point, fmt::format("no order explains what was seen of point {}; after all "
-                                        "that can be explained there are left:{}",
-                                        point, search.Stuck())};
+    return Violation{
+        point,
+        fmt::format(
+            "the history of point {} is not linearizable; these operations cannot be ordered:{}",
+            point, search.Stuck())};
   }
   return std::nullopt;
 }

@@ -161,7 +161,7 @@ void LogDisk::FailAfter(uint64_t changes) {
 }
 
 Status LogDisk::State::CountChange() {
-  if (changes_left == 0) return Internal("there is no power");
+  if (changes_left == 0) return Internal("simulated power loss");
   if (changes_left != UINT64_MAX) --changes_left;
   return OkStatus();
 }

@@ -133,7 +133,7 @@ void MemoryNetwork::Deliver(Packet packet) {
   }
   if (!packet.dir.empty()) {
     const auto done = std::move(packet.done);
-    const Status cut_off = MakeError(Reason::kUnavailable, "the network is cut");
+    const Status cut_off = MakeError(Reason::kUnavailable, "the network is partitioned");
     const Status arrived = cut ? cut_off : DeliverSnapshot(&packet);
     done(is_response_lost ? cut_off : arrived);
   } else if (!cut) {

@@ -146,7 +146,8 @@ void RandomRun::Check() {
     if (status->is_leader) {
       const auto [first, is_new] = leaders_.emplace(status->term, node);
       if (first->second != node) {
-        Fail(fmt::format("{} and {} lead in term {}", first->second, node, status->term.value()));
+        Fail(fmt::format("nodes {} and {} are both leaders in term {}", first->second, node,
+                         status->term.value()));
       }
       if (is_new) OnRareEvent(node);
       if (first == std::prev(leaders_.end())) current_members_ = status->members;
@@ -157,12 +158,12 @@ void RandomRun::Check() {
     const std::string membership = Name(status->members);
     if (memberships_.insert(membership).second) OnRareEvent(node);
     if (rejected_memberships_.contains(membership)) {
-      Fail("a membership that was refused came about:" + membership);
+      Fail("a rejected membership change took effect:" + membership);
     }
   }
   for (const std::string& membership : std::exchange(expected_memberships_, {})) {
     if (memberships_.contains(membership)) continue;
-    Fail("a membership that was said to hold never did:" + membership);
+    Fail("an acknowledged membership change never took effect:" + membership);
   }
   const uint64_t snapshots = cluster_->network().snapshot_count();
   if (std::exchange(seen_snapshots_, snapshots) != snapshots) OnRareEvent(Victim());
@@ -178,7 +179,7 @@ void RandomRun::OnApply(const CommittedEntry& entry) {
                      entry.term.value()));
   }
   if (rejected_.contains(std::string(entry.command))) {
-    Fail(fmt::format("'{:.20}' was refused, and applied", entry.command));
+    Fail(fmt::format("'{:.20}' was rejected but applied", entry.command));
   }
 }
 
@@ -211,7 +212,7 @@ void RandomRun::Write(Client* client) {
         if (is_crashing_ || ReasonOf(result.status()) != Reason::kOutcomeUnknown) return;
         const TestMachine& machine = cluster_->machine(node, kGroup);
         if (machine.restore_count() == restores && machine.CountOf(command) > 0) {
-          Fail(fmt::format("'{:.20}' was applied at node {}, and not answered", command, node));
+          Fail(fmt::format("'{:.20}' was applied at node {} but not acknowledged", command, node));
         }
       });
 }
@@ -246,8 +247,8 @@ void RandomRun::Read() {
     const LogIndex seen = cluster_->machine(node, kGroup).AppliedIndex();
     if (index < acknowledged || seen < std::max(index, read)) {
       Fail(
-          fmt::format("a read at node {} was promised entries up to {} and saw {}, but {} were "
-                      "acknowledged and {} read",
+          fmt::format("a read at node {} got read index {} and saw index {}, but index {} was "
+                      "acknowledged and index {} was already read",
                       node, index.value(), seen.value(), acknowledged.value(), read.value()));
     }
     read_index_ = std::max(read_index_, seen);
@@ -269,7 +270,7 @@ void RandomRun::Recover() {
   for (int healthy_steps = 0; !failure_.has_value() && healthy_steps < 100;
        healthy_steps = IsHealthy() ? healthy_steps + 1 : 0) {
     Step();
-    if (cluster_->clock().Now() > end) Fail("it does not recover:" + Describe());
+    if (cluster_->clock().Now() > end) Fail("the group did not recover:" + Describe());
   }
   const uint64_t sent = cluster_->network().snapshot_count() - snapshots;
   if (sent > 3 * kMembersMax) Fail(fmt::format("{} snapshots were sent to recover", sent));
@@ -342,7 +343,7 @@ void RandomRun::CheckResponsiveness() {
   const GroupStatus status = *cluster_->host(leader).GetStatus(kGroup);
   for (const Member& member : status.members) {
     if (!cluster_->Read(NodeOf(member), kGroup).has_value()) {
-      Fail(fmt::format("node {} does not read", NodeOf(member)));
+      Fail(fmt::format("a read at node {} failed", NodeOf(member)));
     }
   }
   std::optional<StatusOr<Applied>> response;
@@ -350,7 +351,7 @@ void RandomRun::CheckResponsiveness() {
                                  cluster_->clock().Now() + seconds(1),
                                  [&](StatusOr<Applied> result) { response = std::move(result); });
   cluster_->RunUntil([&] { return response.has_value(); });
-  if (!response->ok()) Fail("the last write: " + std::string(response->status().message()));
+  if (!response->ok()) Fail("the last write failed: " + std::string(response->status().message()));
 }
 
 void RandomRun::CheckHibernation() {
@@ -374,7 +375,7 @@ void RandomRun::CheckWrites() {
   for (const std::vector<std::string>& attempts : acknowledged_) {
     int count = 0;
     for (const std::string& attempt : attempts) count += machine.CountOf(attempt);
-    if (count != 1) Fail(fmt::format("'{:.20}' is there {} times", attempts.front(), count));
+    if (count != 1) Fail(fmt::format("'{:.20}' was applied {} times", attempts.front(), count));
   }
 }
 
@@ -386,7 +387,8 @@ void RandomRun::CheckSubject() {
   consensus::SessionTable sessions;
   LogIndex last;
   for (const auto& [index, entry] : entries_) {
-    if (index != Next(last)) return Fail(fmt::format("nobody applied entry {}", last.value() + 1));
+    if (index != Next(last))
+      return Fail(fmt::format("no replica applied entry {}", last.value() + 1));
     last = index;
     if (entry.command.empty()) continue;
     std::optional<consensus::ApplyResult> result = sessions.Find(entry.session);
@@ -398,7 +400,7 @@ void RandomRun::CheckSubject() {
     const std::string expected = TestMachine::FormatResult(*result);
     const auto response = responses_.find(index);
     if (response == responses_.end() || response->second == expected) continue;
-    Fail(fmt::format("entry {} was answered '{}', its model says '{}'", index.value(),
+    Fail(fmt::format("entry {} returned '{}', but the model expects '{}'", index.value(),
                      response->second, expected));
   }
   const GroupStatus status = *cluster_->host(cluster_->LeaderOf(kGroup)).GetStatus(kGroup);

@@ -177,7 +177,7 @@ void RandomRun::CrashFor(int node, Duration time) {
   const auto restart = [this, node] {
     const Status started = cluster_->TryRestart(node);
     if (started.ok()) return OnRareEvent(node);
-    Fail(fmt::format("node {} does not start: {}", node, std::string(started.message())));
+    Fail(fmt::format("node {} failed to restart: {}", node, std::string(started.message())));
   };
   faults_.push_back({node, cluster_->clock().Now() + time, restart});
 }
@@ -234,7 +234,7 @@ void RandomRun::ChangeMembers() {
         } else if (is_new && requested_memberships_[target] == 1 &&
                    ReasonOf(result.status()) != Reason::kOutcomeUnknown) {
           if (memberships_.contains(target)) {
-            Fail(fmt::format("a membership that came about was refused:{} ({})", target,
+            Fail(fmt::format("a membership change took effect but was rejected:{} ({})", target,
                              std::string(result.status().message())));
           }
           rejected_memberships_.insert(target);

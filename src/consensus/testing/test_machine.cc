@@ -118,7 +118,7 @@ ApplyResult TestMachine::ApplyOne(const CommittedEntry& entry) {
   }
   if (keep_commands_) ++state_.commands[hash];
   const ApplyResult result = entry.command.starts_with("error")
-                                 ? ApplyResult(MakeError(Reason::kPointNotFound, "as asked"))
+                                 ? ApplyResult(MakeError(Reason::kPointNotFound, "requested error"))
                                  : ApplyResult(fmt::format("{}", entry.index.value()));
   std::vector<consensus::SessionChange> changes;
   sessions_.Record(entry.session, entry.index, result, &changes);
@@ -164,7 +164,7 @@ StatusOr<LogIndex> TestMachine::SaveSnapshot(const std::string& dir) {
   std::filesystem::create_directory(dir);
   WriteFile(dir + "/state", Encode(state_));
   if (real_ != nullptr && real_->AppliedIndex() < state_.applied) {
-    return MakeError(Reason::kUnavailable, "it has not caught up yet");
+    return MakeError(Reason::kUnavailable, "the real state machine has not caught up yet");
   }
   if (real_ != nullptr) {
     VECTRON_ASSIGN_OR_RETURN(const LogIndex saved, real_->SaveSnapshot(dir + "/real"));

@@ -50,7 +50,7 @@ void FillGroup(const rpc::ClusterStatus::Group& group, v1::GroupStatus* out) {
   if (group.leader.has_value()) out->set_leader_node_id(group.leader->value());
   out->set_term(group.term.value());
   out->set_replica_count(group.replica_count);
-  out->set_waits_for(group.waits_for);
+  out->set_blocked_reason(group.blocked_reason);
   for (const rpc::ClusterStatus::Replica& replica : group.replicas) {
     v1::GroupStatus::Replica* message = out->add_replicas();
     message->set_replica_id(replica.info.replica.value());
@@ -75,7 +75,7 @@ void FillClusterStatus(const rpc::ClusterStatus& status, v1::ClusterStatusRespon
   }
   for (const rpc::ClusterStatus::Node& node : status.nodes) FillNode(node, out->add_workers());
   for (const rpc::ClusterStatus::Group& group : status.groups) FillGroup(group, out->add_groups());
-  out->set_placement_trouble(status.placement_trouble);
+  out->set_placement_error(status.placement_error);
 }
 
 void FillVerifyReport(const VerifyReport& report, v1::VerifyShardResponse* out) {
@@ -145,7 +145,7 @@ StatusOr<rpc::ClusterChange> ToClusterChange(const v1::ChangeClusterRequest& req
     case Request::CHANGE_NOT_SET:
       break;
   }
-  return InvalidArgument("the change is missing, or of a kind that this version does not know");
+  return InvalidArgument("the change is missing or is not supported by this version");
 }
 
 }  // namespace vectron::gateway

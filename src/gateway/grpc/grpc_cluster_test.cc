@@ -22,7 +22,7 @@ TEST(GrpcClusterTest, ConvertsReplicasAndBlockedReason) {
   group.range = {8, 15};
   group.replica_count = 3;
   group.term = Term(6);
-  group.waits_for = "more workers";
+  group.blocked_reason = "more workers";
   rpc::ClusterStatus::Replica& replica = group.replicas.emplace_back();
   replica.info = {ReplicaId(4), NodeId(3), rpc::ReplicaState::kJoining};
   replica.live = true;
@@ -44,7 +44,7 @@ TEST(GrpcClusterTest, ConvertsReplicasAndBlockedReason) {
             "epoch { version: 2 conf_version: 5 } term: 6 "
             "replicas { replica_id: 4 node_id: 3 state: MEMBER_STATE_JOINING live: true "
             "applied_index: 100 lag: 7 point_count: 50 store_bytes: 4096 failure: \"damaged\" } "
-            "replica_count: 3 waits_for: \"more workers\"");
+            "replica_count: 3 blocked_reason: \"more workers\"");
 }
 
 TEST(GrpcClusterTest, ConvertsEveryKindOfChange) {

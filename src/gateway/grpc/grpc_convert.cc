@@ -40,10 +40,10 @@ StatusOr<Metric> ToMetric(v1::Metric metric) {
       return Metric::kManhattan;
     case v1::METRIC_UNSPECIFIED:
       return InvalidArgument(
-          "metric is missing: METRIC_L2, METRIC_COSINE, METRIC_DOT or METRIC_MANHATTAN, as the "
-          "vectors were made for");
+          "metric is missing: use METRIC_L2, METRIC_COSINE, METRIC_DOT or METRIC_MANHATTAN to "
+          "match the embedding model");
     default:
-      return InvalidArgument(fmt::format("metric {} is not known", static_cast<int>(metric)));
+      return InvalidArgument(fmt::format("unknown metric {}", static_cast<int>(metric)));
   }
 }
 
@@ -71,13 +71,13 @@ StatusOr<Quantization> ToQuantization(v1::Quantization quantization) {
       return Quantization::kSq8;
     default:
       return InvalidArgument(
-          fmt::format("quantization {} is not known", static_cast<int>(quantization)));
+          fmt::format("unknown quantization {}", static_cast<int>(quantization)));
   }
 }
 
 StatusOr<VectorConfig> ToVectorConfig(const v1::VectorConfig& message) {
   VectorConfig config{.name = message.name(), .dimension = message.dimension()};
-  config.weighs_by_idf = message.weighs_by_idf();
+  config.idf_weighting = message.idf_weighting();
   config.on_disk = message.on_disk();
   if (message.kind() == v1::VECTOR_KIND_SPARSE) {
     config.kind = VectorKind::kSparse;
@@ -85,14 +85,13 @@ StatusOr<VectorConfig> ToVectorConfig(const v1::VectorConfig& message) {
     if (message.metric() == v1::METRIC_UNSPECIFIED || message.metric() == v1::METRIC_DOT) {
       return config;
     }
-    return InvalidArgument("a sparse vector is compared by inner product, METRIC_DOT");
+    return InvalidArgument("sparse vectors support only METRIC_DOT");
   }
   if (message.kind() == v1::VECTOR_KIND_MULTI) {
     config.kind = VectorKind::kMulti;
   } else if (message.kind() != v1::VECTOR_KIND_UNSPECIFIED &&
              message.kind() != v1::VECTOR_KIND_DENSE) {
-    return InvalidArgument(
-        fmt::format("vector kind {} is not known", static_cast<int>(message.kind())));
+    return InvalidArgument(fmt::format("unknown vector kind {}", static_cast<int>(message.kind())));
   }
   VECTRON_ASSIGN_OR_RETURN(config.metric, ToMetric(message.metric()));
   VECTRON_ASSIGN_OR_RETURN(config.quantization, ToQuantization(message.quantization()));
@@ -112,7 +111,7 @@ void FillVectorConfig(const VectorConfig& config, v1::VectorConfig* out) {
   out->set_kind(config.is_sparse()  ? v1::VECTOR_KIND_SPARSE
                 : config.is_multi() ? v1::VECTOR_KIND_MULTI
                                     : v1::VECTOR_KIND_DENSE);
-  out->set_weighs_by_idf(config.weighs_by_idf);
+  out->set_idf_weighting(config.idf_weighting);
   out->set_on_disk(config.on_disk);
   if (config.is_sparse()) return;
   out->mutable_hnsw()->set_m(config.hnsw.m);
@@ -154,7 +153,8 @@ StatusOr<NamedVector> ToNamedVector(const v1::NamedVector& message) {
                      {message.indices().begin(), message.indices().end()},
                      message.vector_count()};
   if (!message.has_bm25()) return vector;
-  if (ContentBytes(vector) > 0) return InvalidArgument("either values or a text, not both");
+  if (ContentBytes(vector) > 0)
+    return InvalidArgument("a vector must have either values or bm25 text, not both");
   VECTRON_ASSIGN_OR_RETURN(Bm25Embedding embedding, Embed(message.bm25(), Bm25Role::kDocument));
   vector.values = std::move(embedding.values);
   vector.indices = std::move(embedding.indices);
@@ -187,7 +187,7 @@ StatusOr<PointId> ToPointId(const v1::PointId& id) {
     case v1::PointId::ID_NOT_SET:
       break;
   }
-  return InvalidArgument("the id is missing: it must be a number or a text");
+  return InvalidArgument("the id is missing: set either number or text");
 }
 
 StatusOr<PointId> ToCursorId(const v1::PointId& id) {
@@ -239,7 +239,7 @@ StatusOr<UpdateMode> ToUpdateMode(v1::UpdateMode mode) {
     case v1::UPDATE_MODE_UPDATE_ONLY:
       return UpdateMode::kUpdateOnly;
     default:
-      return InvalidArgument(fmt::format("update mode {} is not known", static_cast<int>(mode)));
+      return InvalidArgument(fmt::format("unknown update mode {}", static_cast<int>(mode)));
   }
 }
 
@@ -315,7 +315,7 @@ Status ParseReadOptions(const v1::ReadOptions& read, RequestOptions* options) {
       break;
     default:
       return InvalidArgument(
-          fmt::format("consistency {} is not known", static_cast<int>(read.consistency())));
+          fmt::format("unknown consistency {}", static_cast<int>(read.consistency())));
   }
   for (const v1::SessionToken::Shard& shard : read.session().shards()) {
     options->session.seen.emplace_back(ShardId(shard.shard_id()), LogIndex(shard.log_index()));
@@ -365,11 +365,11 @@ Status AlterSettings(const v1::ChangeCollectionRequest& request,
     for (VectorConfig& vector : settings->config.vectors) {
       if (vector.name != change.name()) continue;
       if (change.has_ef_search()) vector.hnsw.ef_search = change.ef_search();
-      if (change.has_weighs_by_idf()) vector.weighs_by_idf = change.weighs_by_idf();
+      if (change.has_idf_weighting()) vector.idf_weighting = change.idf_weighting();
     }
   }
-  if (request.has_metadata()) settings->notes.metadata = request.metadata();
-  if (request.has_strict_mode()) settings->notes.strict_mode = request.strict_mode();
+  if (request.has_metadata()) settings->attributes.metadata = request.metadata();
+  if (request.has_strict_mode()) settings->attributes.strict_mode = request.strict_mode();
   return OkStatus();
 }
 
@@ -400,7 +400,7 @@ StatusOr<ChangeIdSet> ToIdSetChange(const v1::ChangeIdSetRequest& request) {
     case Request::CHANGE_NOT_SET:
       break;
   }
-  if (ids == nullptr) return InvalidArgument("the change of a set of ids is missing");
+  if (ids == nullptr) return InvalidArgument("the id set change is missing");
   VECTRON_ASSIGN_OR_RETURN(change.ids, ToPointIds(ids->ids()));
   return change;
 }
@@ -440,8 +440,8 @@ void FillCollection(const rpc::CollectionInfo& info, v1::Collection* out) {
   config->set_name(info.config.name);
   config->set_shard_count(info.config.shard_count);
   config->set_replication_factor(info.config.replication_factor);
-  out->set_metadata(info.notes.metadata);
-  out->set_strict_mode(info.notes.strict_mode);
+  out->set_metadata(info.attributes.metadata);
+  out->set_strict_mode(info.attributes.strict_mode);
   for (const VectorConfig& vector : info.config.vectors) {
     FillVectorConfig(vector, config->add_vectors());
   }
@@ -465,8 +465,8 @@ void FillCollection(const rpc::CollectionInfo& info, v1::Collection* out) {
 
 void FillStats(const ShardStats& stats, v1::Stats* out) {
   out->set_point_count(stats.point_count);
-  out->set_linked_count(stats.linked_count);
-  out->set_pending_count(stats.pending_count);
+  out->set_indexed_vector_count(stats.indexed_vector_count);
+  out->set_unindexed_vector_count(stats.unindexed_vector_count);
   out->set_unindexed_payload_count(stats.unindexed_payload_count);
   out->set_index_bytes(stats.index_bytes);
   out->set_store_bytes(stats.store_bytes);

@@ -20,7 +20,7 @@ class FilterWriter {
 
   Status Write(const v1::Filter& filter) {
     if (!filter.min_should().empty() && filter.min_should_count() == 0) {
-      return InvalidArgument("min_should needs a min_should_count: with 0 every point would pass");
+      return InvalidArgument("min_should needs a min_should_count of at least 1");
     }
     json_.Begin('{');
     VECTRON_RETURN_IF_ERROR(WriteList("must", filter.must()));
@@ -140,8 +140,7 @@ class FilterWriter {
       case Field::PREDICATE_NOT_SET:
         break;
     }
-    return InvalidArgument(fmt::format(
-        "the condition on '{}' does not say what its values are held to", field.path()));
+    return InvalidArgument(fmt::format("the condition on '{}' has no predicate", field.path()));
   }
 
   Status WriteValues(std::string_view kind, const v1::ValueList& values) {
@@ -149,7 +148,7 @@ class FilterWriter {
     if (values.has_boolean()) {
       if (kind != "any" || !values.strings().empty() || !values.integers().empty() ||
           !values.unsigned_integers().empty()) {
-        return InvalidArgument("a boolean stands alone in any_of");
+        return InvalidArgument("a boolean is allowed only as the sole value of any_of");
       }
       json_.Key("value").Value(values.boolean()).End('}');
       return OkStatus();
@@ -183,7 +182,7 @@ class FilterWriter {
         break;
       default:
         return InvalidArgument(
-            fmt::format("text match kind {} is not known", static_cast<int>(match.kind())));
+            fmt::format("unknown text match kind {}", static_cast<int>(match.kind())));
     }
     json_.Key("match").Begin('{').Key(kind).Value(match.text()).End('}');
     return OkStatus();
@@ -196,8 +195,8 @@ class FilterWriter {
     for (const double bound : {static_cast<double>(range.gt()), static_cast<double>(range.gte()),
                                static_cast<double>(range.lt()), static_cast<double>(range.lte())}) {
       if (std::isfinite(bound)) continue;
-      return InvalidArgument(fmt::format(
-          "the condition on '{}' has a bound that is no finite number: {}", path, bound));
+      return InvalidArgument(
+          fmt::format("the condition on '{}' has a non-finite bound: {}", path, bound));
     }
     json_.Begin('{');
     if (range.has_gt()) json_.Key("gt").Value(range.gt());

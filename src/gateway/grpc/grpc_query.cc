@@ -42,7 +42,7 @@ StatusOr<VectorInput> ToInput(const v1::VectorInput& message) {
     case v1::VectorInput::INPUT_NOT_SET:
       break;
   }
-  return InvalidArgument("a vector to compare with is missing: give one, or a point's id");
+  return InvalidArgument("the query vector is missing: give a vector or a point id");
 }
 
 StatusOr<std::vector<VectorInput>> ToInputs(
@@ -91,7 +91,7 @@ StatusOr<RecommendQuery> ToRecommend(const v1::RecommendQuery& message) {
       return query;
     default:
       return InvalidArgument(
-          fmt::format("recommend strategy {} is not known", static_cast<int>(message.strategy())));
+          fmt::format("unknown recommend strategy {}", static_cast<int>(message.strategy())));
   }
 }
 
@@ -114,7 +114,7 @@ StatusOr<FusionQuery> ToFusion(const v1::FusionQuery& message) {
   if (message.kind() == v1::FusionQuery::KIND_RRF) return query;
   query.kind = FusionQuery::Kind::kDbsf;
   if (message.kind() == v1::FusionQuery::KIND_DBSF) return query;
-  return InvalidArgument("the kind of a fusion is missing: KIND_RRF or KIND_DBSF");
+  return InvalidArgument("the fusion kind is missing: use KIND_RRF or KIND_DBSF");
 }
 
 StatusOr<Expression> ToExpression(const v1::Expression& message);
@@ -151,7 +151,7 @@ StatusOr<Expression> ToDecay(const v1::Expression::Decay& message) {
   } else if (message.kind() == v1::Expression::Decay::KIND_EXPONENTIAL) {
     op = Expression::Op::kExponentialDecay;
   } else if (message.kind() != v1::Expression::Decay::KIND_GAUSS) {
-    return InvalidArgument("the kind of a decay is missing");
+    return InvalidArgument("the decay kind is missing");
   }
   VECTRON_ASSIGN_OR_RETURN(Expression expression,
                            message.has_target() ? ToOperation(op, message.value(), message.target())
@@ -348,11 +348,12 @@ StatusOr<MatrixQuery> ToMatrixQuery(const v1::DistanceMatrixRequest& request,
   if (request.sample_count() != 0) query.sample_count = request.sample_count();
   if (request.limit() != 0) query.limit = request.limit();
   if (query.sample_count < 2 || query.sample_count > limits.batch_queries_max) {
-    return InvalidArgument(fmt::format("sample_count is {}, not within 2 to {}", query.sample_count,
+    return InvalidArgument(fmt::format("sample_count is {}, it must be 2 to {}", query.sample_count,
                                        limits.batch_queries_max));
   }
   if (query.limit < limits.k_max) return query;
-  return InvalidArgument(fmt::format("limit is {}, at most {}", query.limit, limits.k_max - 1));
+  return InvalidArgument(
+      fmt::format("limit is {}, it must be at most {}", query.limit, limits.k_max - 1));
 }
 
 StatusOr<GroupQuery> ToGroupQuery(const v1::QueryGroupsRequest& request) {

@@ -49,15 +49,14 @@ TEST(GrpcFilterTest, ConvertsFiltersToJson) {
 
 TEST(GrpcFilterTest, RejectsMalformedConditions) {
   EXPECT_EQ(FilterOf("must {}"), "a condition of the filter is empty");
-  EXPECT_EQ(FilterOf("must { field { path: 'a' } }"),
-            "the condition on 'a' does not say what its values are held to");
+  EXPECT_EQ(FilterOf("must { field { path: 'a' } }"), "the condition on 'a' has no predicate");
   EXPECT_EQ(FilterOf("must { field { path: 'a' none_of { boolean: true } } }"),
-            "a boolean stands alone in any_of");
+            "a boolean is allowed only as the sole value of any_of");
   // Dropping a non-finite bound would match more points.
   EXPECT_EQ(FilterOf("must { field { path: 'a' range { gte: nan lt: 5 } } }"),
-            "the condition on 'a' has a bound that is no finite number: nan");
+            "the condition on 'a' has a non-finite bound: nan");
   EXPECT_EQ(FilterOf("must { field { path: 'a' range { gt: inf } } }"),
-            "the condition on 'a' has a bound that is no finite number: inf");
+            "the condition on 'a' has a non-finite bound: inf");
   EXPECT_EQ(FilterOf("must { field { path: 'a' time_range {} } }"),
             "the time range of the condition on 'a' is empty");
 }
@@ -105,9 +104,8 @@ TEST(GrpcQueryTest, RejectsEmptyQueries) {
   const auto error_of = [](const char* text) {
     return std::string(ToQueryTree(Parse<v1::QueryTree>(text)).status().message());
   };
-  EXPECT_EQ(error_of("nearest {}"),
-            "a vector to compare with is missing: give one, or a point's id");
-  EXPECT_EQ(error_of("fusion {}"), "the kind of a fusion is missing: KIND_RRF or KIND_DBSF");
+  EXPECT_EQ(error_of("nearest {}"), "the query vector is missing: give a vector or a point id");
+  EXPECT_EQ(error_of("fusion {}"), "the fusion kind is missing: use KIND_RRF or KIND_DBSF");
   EXPECT_EQ(error_of("formula { formula { negation {} } }"),
             "an expression of the formula is empty");
 }

@@ -314,7 +314,7 @@ TEST_F(GrpcServiceTest, PayloadIndexOptionsRoundTrip) {
     return CallStatus<v1::CreatePayloadIndexResponse>(&v1::Vectron::Stub::CreatePayloadIndex,
                                                       create);
   };
-  EXPECT_THAT(std::string(error_of().message()), StartsWith("the type of the payload index is"));
+  EXPECT_THAT(std::string(error_of().message()), StartsWith("the payload index type is"));
   // Would be 1 if truncated to a byte.
   create.mutable_index()->set_type(static_cast<v1::PayloadType>(257));
   EXPECT_EQ(ReasonOf(error_of()), Reason::kInvalidArgument);
@@ -357,7 +357,7 @@ TEST_F(GrpcServiceTest, RejectsInvalidPoints) {
   request = Store(0, 3);
   request.mutable_points(1)->clear_id();
   EXPECT_EQ(StoreStatus(request).message(),
-            "point 1: the id is missing: it must be a number or a text");
+            "point 1: the id is missing: set either number or text");
   request.mutable_points(1)->mutable_id()->set_text(std::string(513, 'x'));
   EXPECT_EQ(ReasonOf(StoreStatus(request)), Reason::kLimitExceeded);
   request.mutable_points(1)->mutable_id()->set_text("");
@@ -419,7 +419,7 @@ TEST_F(GrpcServiceTest, RejectsInvalidSearches) {
   EXPECT_EQ(SearchStatus(request).message(), "the request has no queries");
   request = Query({1, 1}, 3);
   request.mutable_read()->set_consistency(static_cast<v1::Consistency>(9));
-  EXPECT_EQ(SearchStatus(request).message(), "consistency 9 is not known");
+  EXPECT_EQ(SearchStatus(request).message(), "unknown consistency 9");
   request = Query({1, 1}, 3);
   request.set_collection("nowhere");
   EXPECT_EQ(ReasonOf(SearchStatus(request)), Reason::kCollectionNotFound);
@@ -440,7 +440,7 @@ TEST_F(GrpcServiceTest, RejectsInvalidCollections) {
   config->add_vectors()->set_dimension(2);
   EXPECT_THAT(std::string(error_of(request).message()), StartsWith("vector '': metric is missing"));
   config->mutable_vectors(0)->set_metric(static_cast<v1::Metric>(77));
-  EXPECT_EQ(error_of(request).message(), "vector '': metric 77 is not known");
+  EXPECT_EQ(error_of(request).message(), "vector '': unknown metric 77");
   config->mutable_vectors(0)->set_metric(v1::METRIC_DOT);
   config->mutable_vectors(0)->set_dimension(65'536);
   EXPECT_EQ(ReasonOf(error_of(request)), Reason::kLimitExceeded);
@@ -499,7 +499,7 @@ TEST_F(GrpcServiceTest, RejectsUnparsableMessage) {
 TEST_F(GrpcServiceTest, ReportsMixedOutcomesPerPoint) {
   Create(2);
   const rpc::CollectionInfo info = cluster_.Info("c");
-  cluster_.Inject(info.shards[1].id, {MakeError(Reason::kDiskFull, "no room")});
+  cluster_.Inject(info.shards[1].id, {MakeError(Reason::kDiskFull, "disk full")});
   const v1::StoreVectorRequest request = Store(0, 40);
   v1::WriteResponse response;
   const grpc::Status status = Call(&v1::Vectron::Stub::StoreVector, request, &response);
@@ -519,7 +519,7 @@ TEST_F(GrpcServiceTest, ReportsMixedOutcomesPerPoint) {
 
 TEST_F(GrpcServiceTest, LargestMixedOutcomeFitsInTrailers) {
   Create(2);
-  cluster_.Inject(cluster_.Info("c").shards[1].id, {MakeError(Reason::kDiskFull, "no room")});
+  cluster_.Inject(cluster_.Info("c").shards[1].id, {MakeError(Reason::kDiskFull, "disk full")});
   v1::WriteResponse response;
   const grpc::Status status = Call(&v1::Vectron::Stub::StoreVector, Store(0, 10'000), &response);
   EXPECT_EQ(ReasonOf(rpc::FromGrpcStatus(status)), Reason::kDiskFull);
@@ -683,7 +683,7 @@ TEST_F(GrpcServiceTest, StreamRejectsMissingCollectionName) {
   ASSERT_TRUE(stream->WritesDone());
   v1::StoreVectorsResponse ack;
   ASSERT_TRUE(stream->Read(&ack));
-  EXPECT_EQ(ack.error().message(), "a collection's name must not be empty");
+  EXPECT_EQ(ack.error().message(), "collection name must not be empty");
   EXPECT_TRUE(stream->Finish().ok());
 }
 

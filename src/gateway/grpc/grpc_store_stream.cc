@@ -182,11 +182,10 @@ class StoreStream final : public rpc::StreamCall<v1::StoreVectorsRequest, v1::St
       finished_ = true;
       has_parse_error = input_ended_ && malformed();
     }
-    Finish(has_parse_error
-               ? rpc::ToGrpcStatus(InvalidArgument(
-                     "a message is not of the type that this method takes; those before "
-                     "it were answered"))
-               : grpc::Status::OK);
+    Finish(has_parse_error ? rpc::ToGrpcStatus(InvalidArgument(
+                                 "a message could not be parsed as a StoreVectorsRequest; all "
+                                 "earlier messages were acknowledged"))
+                           : grpc::Status::OK);
   }
 
   const GrpcServiceOptions options_;

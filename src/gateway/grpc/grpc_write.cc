@@ -15,9 +15,10 @@ template <typename Request, typename Op>
 StatusOr<WriteRequest> ForPoints(const Request& request, Op op) {
   VECTRON_ASSIGN_OR_RETURN(op.ids, ToPointIds(request.ids()));
   if (!request.has_filter()) return WriteRequest{std::move(op)};
-  if (!op.ids.empty()) return InvalidArgument("either ids or a filter, not both");
+  if (!op.ids.empty()) return InvalidArgument("give either ids or a filter, not both");
   if (request.has_session()) {
-    return InvalidArgument("a write by a filter is several, and has no session");
+    return InvalidArgument(
+        "a write by filter cannot use a write session: it is not applied exactly once");
   }
   VECTRON_ASSIGN_OR_RETURN(std::string filter, ToFilter(request.filter()));
   // An empty string would mean that there is no filter.
@@ -27,7 +28,7 @@ StatusOr<WriteRequest> ForPoints(const Request& request, Op op) {
 template <typename Request>
 StatusOr<WriteRequest> InBatch(const Request& request) {
   if (request.collection().empty() && !request.has_session()) return ToWrite(request);
-  return InvalidArgument("an operation has no collection and no session of its own");
+  return InvalidArgument("an operation in a batch must not set collection or session");
 }
 
 StatusOr<WriteRequest> ToOperation(const v1::WriteBatchRequest::Operation& message) {
@@ -52,7 +53,7 @@ StatusOr<WriteRequest> ToOperation(const v1::WriteBatchRequest::Operation& messa
     case M::OPERATION_NOT_SET:
       break;
   }
-  return InvalidArgument("it is empty");
+  return InvalidArgument("the operation is empty");
 }
 
 }  // namespace
@@ -111,8 +112,8 @@ StatusOr<std::vector<WriteRequest>> ToWrites(const v1::WriteBatchRequest& reques
                                              const Limits& limits) {
   const auto count = static_cast<size_t>(request.operations_size());
   if (count == 0 || count > limits.batch_queries_max) {
-    return InvalidArgument(
-        fmt::format("there are {} operations, not 1 to {}", count, limits.batch_queries_max));
+    return InvalidArgument(fmt::format("the batch has {} operations, it must have 1 to {}", count,
+                                       limits.batch_queries_max));
   }
   std::vector<WriteRequest> writes;
   for (const v1::WriteBatchRequest::Operation& operation : request.operations()) {

@@ -12,9 +12,10 @@ StatusOr<PayloadProjection> PayloadProjection::Of(const v1::Select& select) {
   const int count = select.payload_include_size() + select.payload_exclude_size();
   if (count > kPathsMax) {
     return MakeError(Reason::kLimitExceeded,
-                     fmt::format("select has {} paths, at most {}", count, kPathsMax));
+                     fmt::format("select has {} paths, the limit is {}", count, kPathsMax));
   }
-  if (count > 0 && !select.payload()) return InvalidArgument("select has paths, and no `payload`");
+  if (count > 0 && !select.payload())
+    return InvalidArgument("select has payload paths, but `payload` is not set");
   PayloadProjection projection;
   VECTRON_ASSIGN_OR_RETURN(projection.include_,
                            ToPaths(select.payload_include(), "payload_include"));

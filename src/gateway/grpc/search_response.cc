@@ -23,7 +23,7 @@ enum WireType : uint32_t { kVarint = 0, kLengthDelimited = 2, kFixed32 = 5 };
 
 template <int kField, WireType kType>
 constexpr uint8_t Tag() {
-  static_assert(kField > 0 && kField < 16, "its tag would have more than one byte");
+  static_assert(kField > 0 && kField < 16, "the tag must fit into one byte");
   return static_cast<uint8_t>(kField << 3 | kType);
 }
 
@@ -162,7 +162,8 @@ class BackwardWriter {
   }
   template <int kField>
   void OptionalFloats(const std::vector<float>& values) {
-    static_assert(std::endian::native == std::endian::little, "floats go as they lie in memory");
+    static_assert(std::endian::native == std::endian::little,
+                  "floats are copied in native byte order");
     if (!values.empty()) Bytes<kField>(values.data(), values.size() * sizeof(float));
   }
 

@@ -91,7 +91,7 @@ StatusOr<QueryVector> Sum(const WeightedVectors& terms) {
       return term.first.indices.empty() && !term.first.values.empty();
     };
     if (std::any_of(terms.begin(), terms.end(), is_dense)) {
-      return InvalidArgument("some of the examples are sparse vectors, and some are dense");
+      return InvalidArgument("the examples mix sparse and dense vectors");
     }
     return SumOfSparse(terms);
   }

@@ -120,10 +120,10 @@ StatusOr<FormulaScorer> FormulaScorer::Make(const FormulaQuery& query, size_t pr
 
 Status FormulaScorer::Check(const Expression& term, size_t depth, size_t prefetch_count) {
   if (++term_count_ > kFormulaTermsMax || depth > kFormulaDepthMax) {
-    return MakeError(Reason::kLimitExceeded,
-                     fmt::format("the formula has more than {} terms, or they are nested more than "
-                                 "{} deep",
-                                 kFormulaTermsMax, kFormulaDepthMax));
+    return MakeError(
+        Reason::kLimitExceeded,
+        fmt::format("the formula has more than {} terms or is nested more than {} deep",
+                    kFormulaTermsMax, kFormulaDepthMax));
   }
   const Arity arity = ArityOf(term.op);
   if (term.operands.size() < arity.min || term.operands.size() > arity.max) {
@@ -132,8 +132,9 @@ Status FormulaScorer::Check(const Expression& term, size_t depth, size_t prefetc
   switch (term.op) {
     case Op::kScore:
       if (term.prefetch >= prefetch_count) {
-        return InvalidArgument(fmt::format("the formula names {}, and there are {} prefetches",
-                                           ScoreName(term.prefetch), prefetch_count));
+        return InvalidArgument(
+            fmt::format("the formula refers to {}, but there are only {} prefetches",
+                        ScoreName(term.prefetch), prefetch_count));
       }
       break;
     case Op::kCondition: {
@@ -178,7 +179,7 @@ Status FormulaScorer::ReadDefaults() {
   object.push_back('}');
   defaults_parser_ = std::make_unique<PayloadParser>();
   StatusOr<PayloadValue> parsed = defaults_parser_->Parse(object);
-  if (!parsed.ok()) return InvalidArgument("the formula's defaults are no JSON values");
+  if (!parsed.ok()) return InvalidArgument("the formula's defaults are not valid JSON");
   defaults_ = *parsed;
   return OkStatus();
 }
@@ -230,7 +231,7 @@ StatusOr<double> FormulaScorer::Evaluate(const Expression& term, const Subject& 
       const double result = Apply(term.op, value);
       if (std::isfinite(result)) return result;
       return InvalidArgument(
-          fmt::format("a root, power or logarithm of {} is no finite number", value));
+          fmt::format("the root, exponential or logarithm of {} is not finite", value));
     }
   }
 }
@@ -248,7 +249,7 @@ StatusOr<PayloadValue> FormulaScorer::ValueAt(const PayloadPath& path,
   }
   PayloadValue default_value;
   if (defaults_.at_key(name).get(default_value) == simdjson::SUCCESS) return default_value;
-  return InvalidArgument(fmt::format("field '{}' is missing, and has no default", name));
+  return InvalidArgument(fmt::format("field '{}' is missing and has no default", name));
 }
 
 StatusOr<double> FormulaScorer::EvaluateField(const Expression& term,
@@ -269,9 +270,9 @@ StatusOr<double> FormulaScorer::EvaluateField(const Expression& term,
   } else {
     const std::optional<GeoPoint> location = GeoPointOf(value);
     if (location.has_value()) return DistanceM(term.origin, *location);
-    expected = "place";
+    expected = "geo point";
   }
-  return InvalidArgument(fmt::format("field '{}' is no {}", term.path.ToString(), expected));
+  return InvalidArgument(fmt::format("field '{}' is not a {}", term.path.ToString(), expected));
 }
 
 StatusOr<double> FormulaScorer::EvaluateList(const Expression& term, const Subject& subject) const {
@@ -295,8 +296,8 @@ StatusOr<double> FormulaScorer::EvaluateQuotient(const Expression& term,
   if (!is_power && right == 0 && term.constant.has_value()) return *term.constant;
   const double result = is_power ? std::pow(left, right) : left / right;
   if (std::isfinite(result)) return result;
-  return InvalidArgument(fmt::format("{} {} {} is no finite number", left,
-                                     is_power ? "to the power of" : "by", right));
+  return InvalidArgument(fmt::format("{} {} {} is not finite", left,
+                                     is_power ? "to the power of" : "divided by", right));
 }
 
 StatusOr<double> FormulaScorer::EvaluateDecay(const Expression& term,

@@ -123,7 +123,7 @@ StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool has_payload
       if (bytes > bytes_max) {
         return MakeError(Reason::kResponseTooLarge,
                          fmt::format("the groups' points have more than {} bytes of payload and "
-                                     "vectors; ask for fewer, or leave out what is not needed",
+                                     "vectors; request fewer points or select less data",
                                      bytes_max));
       }
       VECTRON_RETURN_IF_ERROR(memory_.Add(MemoryBytes(hits_[hit])));

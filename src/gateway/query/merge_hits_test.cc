@@ -106,16 +106,18 @@ TEST(FormulaTest, ReportsEvaluationErrors) {
     return std::string(Score(std::move(formula), std::move(payload)).status().message());
   };
   EXPECT_EQ(message(Field("n"), "{}"),
-            "the formula for point 7: field 'n' is missing, and has no default");
-  EXPECT_EQ(message(Field("n"), R"({"n":"x"})"), "the formula for point 7: field 'n' is no number");
+            "the formula for point 7: field 'n' is missing and has no default");
+  EXPECT_EQ(message(Field("n"), R"({"n":"x"})"),
+            "the formula for point 7: field 'n' is not a number");
   EXPECT_EQ(message(Field("n"), R"({"n":[1,2]})"),
             "the formula for point 7: field 'n' has 2 values");
   Expression quotient = Term(Op::kQuotient, {Number(1), Field("n")});
-  EXPECT_EQ(message(quotient, R"({"n":0})"), "the formula for point 7: 1 by 0 is no finite number");
+  EXPECT_EQ(message(quotient, R"({"n":0})"),
+            "the formula for point 7: 1 divided by 0 is not finite");
   quotient.constant = 3;
   EXPECT_EQ(*Score(quotient, R"({"n":0})"), 3);
   EXPECT_EQ(message({.op = Op::kScore, .prefetch = 2}, "{}"),
-            "the formula names $score[2], and there are 2 prefetches");
+            "the formula refers to $score[2], but there are only 2 prefetches");
   EXPECT_EQ(message({.op = Op::kCondition, .condition = R"({"must":[{"has_vector":"a"}]})"}, "{}"),
             "has_vector is not supported in a formula");
 }

@@ -38,12 +38,13 @@ Status CheckCombination(const QueryTree& tree) {
     return InvalidArgument("Bad request: Can't use score_threshold with an order_by query.");
   }
   if (IsMerge(tree) && tree.prefetches.empty()) {
-    return InvalidArgument("a fusion or a formula needs prefetches, whose hits it works on");
+    return InvalidArgument("a fusion or formula query needs at least one prefetch");
   }
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   const bool is_search = nearest != nullptr && !nearest->mmr.has_value() && tree.prefetches.empty();
   if (tree.after.has_value() && !is_search) {
-    return InvalidArgument("'after' is for searches of the nearest, without prefetches");
+    return InvalidArgument(
+        "'after' is supported only for nearest neighbor queries without prefetches or mmr");
   }
   return OkStatus();
 }
@@ -59,7 +60,7 @@ Status CheckFusion(const QueryTree& tree) {
   }
   const auto is_usable = [](float weight) { return std::isfinite(weight) && weight >= 0; };
   if (std::all_of(weights.begin(), weights.end(), is_usable)) return OkStatus();
-  return InvalidArgument("the weights of a fusion must be finite numbers from 0");
+  return InvalidArgument("the weights of a fusion must be finite and non-negative");
 }
 
 Status CheckMmr(const QueryTree& tree, const Limits& limits) {
@@ -71,8 +72,9 @@ Status CheckMmr(const QueryTree& tree, const Limits& limits) {
         fmt::format("the diversity is {}, it must be from 0 to 1", mmr.diversity));
   }
   if (mmr.candidate_count <= limits.k_max) return OkStatus();
-  return MakeError(Reason::kLimitExceeded, fmt::format("the number of candidates is {}, at most {}",
-                                                       mmr.candidate_count, limits.k_max));
+  return MakeError(Reason::kLimitExceeded,
+                   fmt::format("the number of candidates is {}, the limit is {}",
+                               mmr.candidate_count, limits.k_max));
 }
 
 Status CheckOne(const QueryTree& tree, bool is_prefetch, const Limits& limits) {
@@ -100,10 +102,10 @@ class Planner {
     *node = {.tree = tree, .parent = parent, .position = position};
     Status status = CheckOne(*tree, parent != nullptr, limits_);
     if (depth > kQueryDepthMax || ++node_count_ > kQueryNodesMax) {
-      status = MakeError(Reason::kLimitExceeded,
-                         fmt::format("a query has more than {} prefetches, or they are nested more "
-                                     "than {} deep",
-                                     kQueryNodesMax - 1, kQueryDepthMax - 1));
+      status = MakeError(
+          Reason::kLimitExceeded,
+          fmt::format("a query has more than {} prefetches or they are nested more than {} deep",
+                      kQueryNodesMax - 1, kQueryDepthMax - 1));
     }
     if (!status.ok()) return AnnotateWithQueryPath(status, *node, query_count_);
     for (size_t i = 0; i < tree->prefetches.size(); ++i) {
@@ -204,8 +206,7 @@ void SetPairs(ExampleScoring::Kind kind, const std::vector<ContextPair>& pairs,
 // vectors. Cosine search normalizes that sum, so score_factor restores its length.
 Status PlanFeedback(const VectorConfig& config, const FeedbackQuery& query, QueryNode* node) {
   if (config.is_multi()) {
-    return MakeError(Reason::kUnsupported,
-                     "relevance feedback is not supported for points that are several vectors");
+    return MakeError(Reason::kUnsupported, "relevance feedback is not supported for multivectors");
   }
   if (config.metric != Metric::kDot && config.metric != Metric::kCosine) {
     return MakeError(Reason::kUnsupported,
@@ -241,8 +242,9 @@ StatusOr<std::vector<std::unique_ptr<QueryNode>>> PlanQueries(std::vector<QueryT
                                                               const Limits& limits) {
   if (trees->empty()) return InvalidArgument("the request has no queries");
   if (trees->size() > limits.batch_queries_max) {
-    return MakeError(Reason::kLimitExceeded, fmt::format("the number of queries is {}, at most {}",
-                                                         trees->size(), limits.batch_queries_max));
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("the number of queries is {}, the limit is {}", trees->size(),
+                                 limits.batch_queries_max));
   }
   Planner planner(trees->size(), limits);
   for (size_t i = 0; i < trees->size(); ++i) {

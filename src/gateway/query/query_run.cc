@@ -80,9 +80,8 @@ Status CheckMmrSupport(const QueryTree& tree, const VectorConfig& config) {
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   if (nearest == nullptr || !nearest->mmr.has_value()) return OkStatus();
   if (config.is_multi()) {
-    return MakeError(
-        Reason::kUnsupported,
-        fmt::format("mmr compares points by one vector each, and '{}' is several", config.name));
+    return MakeError(Reason::kUnsupported,
+                     fmt::format("mmr is not supported for the multivector '{}'", config.name));
   }
   return OkStatus();
 }
@@ -148,10 +147,10 @@ Status QueryExecutor::PlanOne(QueryNode* node) {
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config, FindVectorConfig(config_, tree.vector_name));
   VECTRON_RETURN_IF_ERROR(CheckMmrSupport(tree, *config));
   VECTRON_RETURN_IF_ERROR(PlanSearch(*config, node));
-  if (!config->weighs_by_idf) {
+  if (!config->idf_weighting) {
     if (tree.idf_corpus.empty()) return OkStatus();
     return InvalidArgument(fmt::format(
-        "idf: vector '{}' does not weigh by inverse document frequency", tree.vector_name));
+        "idf: vector '{}' does not use inverse document frequency weighting", tree.vector_name));
   }
   IdfCall& call = IdfCallFor(*node);
   call.nodes.push_back(node);
@@ -175,7 +174,7 @@ QueryExecutor::IdfCall& QueryExecutor::IdfCallFor(const QueryNode& node) {
 
 void QueryExecutor::ComputeIdfWeights() {
   auto calls = WaitGroup::Begin([self = shared_from_this()](const Status& status) {
-    if (!status.ok()) return self->Fail(Annotate(status, "counting the points by their indices"));
+    if (!status.ok()) return self->Fail(Annotate(status, "computing document frequencies"));
     for (const IdfCall& call : self->idf_calls_) {
       for (QueryNode* node : call.nodes) {
         VisitSparse(&*node->search, [&](const auto& indices, std::vector<float>* values) {
@@ -406,8 +405,8 @@ Status QueryExecutor::ProcessStage() {
     }
     if (call.report.records.size() < call.query.limit && call.report.next.has_value()) {
       return MakeError(Reason::kResponseTooLarge,
-                       "the points asked for have too many bytes of payload and vectors; ask for "
-                       "fewer at once, or leave out what is not needed");
+                       "the requested points have too many bytes of payload and vectors; request "
+                       "fewer points or select less data");
     }
     VECTRON_RETURN_IF_ERROR(CompleteNode(call.node, std::move(hits)));
   }
@@ -463,7 +462,7 @@ void QueryExecutor::FetchRecords(size_t first) {
   });
   if (!fits) return RerunWithInlineRecords();
   auto calls = WaitGroup::Begin([self = shared_from_this(), next](const Status& status) {
-    if (!status.ok()) return self->Fail(Annotate(status, "fetching the points found"));
+    if (!status.ok()) return self->Fail(Annotate(status, "fetching the hits"));
     const StatusOr<bool> is_complete = self->AttachRecords();
     if (!is_complete.ok()) return self->Fail(is_complete.status());
     *is_complete ? self->FetchRecords(next) : self->RerunWithInlineRecords();

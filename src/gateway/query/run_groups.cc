@@ -149,7 +149,8 @@ void RunGroups(Gateway* gateway, const Limits& limits, std::string collection, G
   if (query.query.limit == 0 || query.group_size == 0) {
     return reply(InvalidArgument("limit and group_size must be at least 1"));
   }
-  if (query.query.offset != 0) return reply(InvalidArgument("groups have no offset"));
+  if (query.query.offset != 0)
+    return reply(InvalidArgument("offset is not supported for group queries"));
   std::make_shared<GroupExecutor>(gateway, limits, std::move(collection), std::move(query),
                                   std::move(select), std::move(options), std::move(reply))
       ->Start();

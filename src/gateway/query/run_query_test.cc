@@ -78,7 +78,7 @@ class QueryExecutionTest : public GatewayFixture {
     config.vectors.push_back({.name = "words",
                               .metric = Metric::kDot,
                               .kind = VectorKind::kSparse,
-                              .weighs_by_idf = true});
+                              .idf_weighting = true});
     Create(config);
     UpsertPoints op;
     for (uint64_t id = 1; id <= kPointCount; ++id) op.points.push_back(MakeRichPoint(id));
@@ -237,7 +237,7 @@ TEST_F(QueryExecutionTest, ErrorsIdentifyTheSubquery) {
   EXPECT_EQ(ErrorOf(Over({Nearest({1, 0}), Nearest({1, 2, 3})}, FusionQuery{})),
             "prefetch[1]: vector: dimension 3, expected 2");
   EXPECT_EQ(ErrorOf(Over({}, FusionQuery{})),
-            "a fusion or a formula needs prefetches, whose hits it works on");
+            "a fusion or formula query needs at least one prefetch");
   EXPECT_EQ(ErrorOf(Over({Over({Nearest({1, 0})}, std::monostate())}, FusionQuery{})),
             "prefetch[0]: Bad request: A query is needed to merge the prefetches. Can't have "
             "prefetches without defining a query.");
@@ -294,7 +294,7 @@ TEST_F(QueryExecutionTest, RejectsMultivectorQueryForDenseVector) {
   Fill(1);
   QueryTree tree = Nearest({});
   tree.query = NearestQuery{VectorList{{1, 0}, 2}};
-  EXPECT_THAT(ErrorOf(tree), HasSubstr("the query has 2 vectors, and '' is one"));
+  EXPECT_THAT(ErrorOf(tree), HasSubstr("the query has 2 vectors, but '' is not a multivector"));
 }
 
 TEST_F(QueryExecutionTest, FillsAllGroupsWhenOneGroupDominates) {

@@ -129,7 +129,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
                              FindVectorConfig(sources_.at(collection_).info.config, name));
     if (!config->is_multi()) {
       return InvalidArgument(
-          fmt::format("the query has {} vectors, and '{}' is one", list.count, name));
+          fmt::format("the query has {} vectors, but '{}' is not a multivector", list.count, name));
     }
     if (list.values.size() == uint64_t{list.count} * config->dimension) {
       return QueryVector{std::move(list.values)};

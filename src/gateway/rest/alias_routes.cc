@@ -44,7 +44,7 @@ Status ReadAction(JsonReader* json, rpc::AliasChange* change) {
     if (key == "delete_alias") return ReadStringMembers(json, {{"alias_name", &change->alias}});
     if (key != "rename_alias") return json->UnknownField(key);
     return ReadStringMembers(
-        json, {{"old_alias_name", &change->instead_of}, {"new_alias_name", &change->alias}});
+        json, {{"old_alias_name", &change->rename_from}, {"new_alias_name", &change->alias}});
   }));
   return count == 1 ? OkStatus() : json->Error("expected one action in each object");
 }

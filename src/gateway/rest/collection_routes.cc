@@ -149,7 +149,7 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
               ThenAlways<uint64_t>(call, [call, map_version](const StatusOr<uint64_t>& built) {
                 if (built.ok()) return SendCompleted(call, map_version);
                 call->SendError(PartialWriteError(
-                    built.status(), "the index was created, but building it is not done yet", 0));
+                    built.status(), "the index was created but is not fully built yet", 0));
               }));
         });
   }

@@ -36,7 +36,7 @@ TEST_F(IdSetRoutesTest, CreatesUpdatesReadsAndFiltersByIdSet) {
             R"({"changed_count":0})");
   EXPECT_EQ(Result("GET", "/collections/c/id-sets"),
             R"({"id_sets":[{"name":"next","count":0},{"name":"team a","count":3}]})");
-  EXPECT_EQ(Result("PUT", set, R"({"take":"next"})"), R"({"changed_count":0})");
+  EXPECT_EQ(Result("PUT", set, R"({"rename_from":"next"})"), R"({"changed_count":0})");
   EXPECT_EQ(CountIn("team a"), R"({"count":0})");
   EXPECT_EQ(Result("DELETE", set), "true");
   EXPECT_EQ(Result("DELETE", set), "false");
@@ -52,23 +52,25 @@ TEST_F(IdSetRoutesTest, DeletesPointsByIdSetFilter) {
 
 TEST_F(IdSetRoutesTest, RejectsInvalidRequests) {
   const std::string set = "/collections/c/id-sets/a";
-  EXPECT_EQ(Error("GET", set), R"(404 the collection has no set of ids "a")");
-  EXPECT_EQ(Error("POST", set + "/scroll", "{}"), R"(404 the collection has no set of ids "a")");
+  EXPECT_EQ(Error("GET", set), R"(404 the collection has no id set "a")");
+  EXPECT_EQ(Error("POST", set + "/scroll", "{}"), R"(404 the collection has no id set "a")");
   EXPECT_EQ(Error("POST", set + "/add", R"({"ids":[1]})"),
-            R"(404 the collection has no set of ids "a")");
-  EXPECT_EQ(Error("PUT", set, "{}"), "400 expected 'ids', or 'take' with the name of another set");
-  EXPECT_EQ(Error("PUT", set, R"({"ids":[],"take":"b"})"),
-            "400 expected 'ids', or 'take' with the name of another set");
-  EXPECT_EQ(Error("PUT", set, R"({"take":"a"})"), "400 a set of ids cannot take its own place");
+            R"(404 the collection has no id set "a")");
+  EXPECT_EQ(Error("PUT", set, "{}"),
+            "400 expected 'ids', or 'rename_from' with the name of another set");
+  EXPECT_EQ(Error("PUT", set, R"({"ids":[],"rename_from":"b"})"),
+            "400 expected 'ids', or 'rename_from' with the name of another set");
+  EXPECT_EQ(Error("PUT", set, R"({"rename_from":"a"})"),
+            "400 an id set cannot be renamed to itself");
   EXPECT_THAT(Error("PUT", set, R"({"ids":["x"]})"), HasSubstr("ids[0]"));
   EXPECT_EQ(Error("POST", set + "/remove", "{}"), "400 'ids' is missing");
   EXPECT_THAT(Error("PUT", "/collections/c/id-sets/a%2Fb", R"({"ids":[]})"),
-              HasSubstr("a set of ids is named as a collection is"));
+              HasSubstr("id set names follow the rules for collection names"));
   EXPECT_THAT(
       Error(
           "POST", "/collections/c/points/count",
           R"({"filter":{"must":{"nested":{"key":"a","filter":{"must_not":{"has_id_set":"a"}}}}}})"),
-      HasSubstr("'has_id_set' is about points"));
+      HasSubstr("'has_id_set' applies to points"));
 }
 
 }  // namespace

@@ -77,9 +77,9 @@ TEST_F(PayloadIndexRoutesTest, AllOptionsRoundTrip) {
 
 TEST_F(PayloadIndexRoutesTest, RejectsInvalidIndexDefinitions) {
   EXPECT_THAT(CreateError(R"("string")"),
-              StartsWith("400 field_schema: 'string' is no type of a payload index: it must be one "
-                         "of keyword, integer, float, bool, geo, datetime, text, uuid"));
-  EXPECT_EQ(CreateError("null"), "400 'field_schema' is missing: types are not guessed");
+              StartsWith("400 field_schema: 'string' is not a valid payload index type; expected "
+                         "one of keyword, integer, float, bool, geo, datetime, text, uuid"));
+  EXPECT_EQ(CreateError("null"), "400 'field_schema' is missing: field types are not inferred");
   EXPECT_THAT(CreateError(R"({"lookup":true})"), HasSubstr("'type' is missing"));
   EXPECT_EQ(CreateError(R"({"type":"keyword","lookup":true})"),
             "400 an index of type keyword has no option 'lookup'");
@@ -90,13 +90,14 @@ TEST_F(PayloadIndexRoutesTest, RejectsInvalidIndexDefinitions) {
   EXPECT_EQ(CreateError(R"({"type":"text","min_token_len":9,"max_token_len":8})"),
             "400 min_token_len is 9, which is more than max_token_len, 8");
   EXPECT_THAT(CreateError(R"({"type":"text","stopwords":"klingon"})"),
-              StartsWith("400 there are no stop words of the language 'klingon'"));
+              StartsWith("400 no stop words are available for language 'klingon'"));
   EXPECT_THAT(CreateError(R"({"type":"text","stemmer":{"type":"snowball"}})"),
-              HasSubstr("snowball needs a 'language'"));
-  EXPECT_THAT(CreateError(R"({"type":"text","tokenizer":"words"})"), HasSubstr("no tokenizer"));
+              HasSubstr("snowball requires a 'language'"));
+  EXPECT_THAT(CreateError(R"({"type":"text","tokenizer":"words"})"),
+              HasSubstr("not a valid tokenizer"));
   EXPECT_THAT(CreateError(R"({"type":"geo","radius":1})"), HasSubstr("unknown field 'radius'"));
   EXPECT_THAT(Error("PUT", "/collections/c/index", Body(R"("a b")", R"("geo")")),
-              StartsWith("400 'a b' is not a path into a payload"));
+              StartsWith("400 'a b' is not a valid payload path"));
   EXPECT_EQ(Error("PUT", "/collections/c/index", R"({"field_schema":"geo"})"),
             "400 'field_name' is missing");
   EXPECT_EQ(Error("PUT", "/collections/d/index", Body("\"f\"", R"("geo")")),

@@ -41,9 +41,9 @@ Select UnionOfSelects(const std::vector<ParsedQuery>& queries) {
 Status WriteHits(const ParsedQuery& query, const std::vector<ScoredRecord>& hits,
                  ResponseShape shape, const Limits& limits, JsonWriter* json) {
   if (query.is_limit_clamped && hits.size() >= query.tree.limit) {
-    return MakeError(
-        Reason::kLimitExceeded,
-        fmt::format("there are more hits than limit + offset may be, which is {}", limits.k_max));
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("the query has too many hits: limit + offset must be at most {}",
+                                 limits.k_max));
   }
   const bool is_wrapped = shape == ResponseShape::kPoints || shape == ResponseShape::kPointsBatch;
   if (is_wrapped) json->Begin('{').Key("points");

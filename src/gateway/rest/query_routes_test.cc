@@ -90,7 +90,8 @@ TEST_F(QueryRoutesTest, ComputesDistanceMatrix) {
 }
 
 TEST_F(QueryRoutesTest, RejectsInvalidQueries) {
-  EXPECT_THAT(QueryError(R"({"query":{"fusion":"rrf"}})"), HasSubstr("needs prefetches"));
+  EXPECT_THAT(QueryError(R"({"query":{"fusion":"rrf"}})"),
+              HasSubstr("needs at least one prefetch"));
   EXPECT_THAT(QueryError(R"({"prefetch":{"query":[0,0]}})"),
               StartsWith("400 Bad request: A query is needed to merge the prefetches."));
   EXPECT_THAT(QueryError(R"({"query":{"fusion":"rrf","sample":"random"}})"),

@@ -116,7 +116,7 @@ TEST_F(RestApiTest, RejectsInvalidCollectionNames) {
   const std::string body = R"({"vectors":{"size":2,"distance":"Dot"}})";
   for (const std::string& name : {std::string("..%2Fx"), std::string(256, 'x'), std::string("%00"),
                                   std::string("%2E%2e"), std::string("a%0Ab")}) {
-    EXPECT_THAT(Error("PUT", "/collections/" + name, body), StartsWith("400 a collection's name"));
+    EXPECT_THAT(Error("PUT", "/collections/" + name, body), StartsWith("400 collection name"));
   }
   EXPECT_EQ(Do("PUT", "/collections/", body).status, 405);
   EXPECT_THAT(Error("PUT", "/collections/k%E4se", body), StartsWith("400 the URL is not UTF-8"));
@@ -191,7 +191,7 @@ TEST_F(RestApiTest, RejectsInvalidAndUnsupportedSettings) {
   EXPECT_EQ(create(R"({"size":2,"distance":"Dot","colour":1})"),
             "400 vectors.colour: unknown field 'colour'");
   EXPECT_EQ(create(R"({"size":2,"distance":"Dot","datatype":"float16"})"),
-            "400 vectors.datatype: the only datatype that is supported is float32");
+            "400 vectors.datatype: the only supported datatype is float32");
   EXPECT_THAT(create(R"({"size":2,"distance":"Dot","multivector_config":{}})"),
               HasSubstr("the 'comparator' is missing"));
   EXPECT_THAT(create(good, R"(,"sparse_vectors":{"s":{"modifier":"tf"}})"),
@@ -368,11 +368,11 @@ TEST_F(RestApiTest, RejectsInvalidQueries) {
             "400 after: expected the 'score' and the 'id' of a hit at byte 34");
   EXPECT_THAT(query(R"({"query":[0,0],"after":{"score":1e39,"id":1}})"), HasSubstr("after.score"));
   EXPECT_EQ(query(R"({"query":[0,0],"offset":1,"after":{"score":1,"id":1}})"),
-            "400 either offset or after, not both");
+            "400 offset and after cannot be combined");
   EXPECT_THAT(query(R"({"query":{"text":"x","model":"y"}})"),
               HasSubstr("the only model is qdrant/bm25"));
   EXPECT_THAT(query(R"({"query":[[0,0],[1,1]]})"),
-              HasSubstr("the query has 2 vectors, and '' is one"));
+              HasSubstr("the query has 2 vectors, but '' is not a multivector"));
   EXPECT_EQ(
       query(R"({"query":[0,0],"filter":{"must":[{"key":"a"}]}})"),
       "422 Validation error in JSON body: [internal.filter: filter.must[0]: At least one field "
@@ -402,7 +402,7 @@ TEST_F(RestApiTest, ScrollsThroughAllPoints) {
                         R"("next_page_offset":null}})",
                         kUuid));
   EXPECT_THAT(Error("POST", "/collections/c/points/scroll", R"({"order_by":"x","offset":3})"),
-              HasSubstr("a page begins at an id only in the order of ids"));
+              HasSubstr("a start id cannot be combined with order_by or random sampling"));
   EXPECT_THAT(Error("POST", "/collections/c/points/scroll", R"({"limit":0})"), StartsWith("422 "));
 }
 
@@ -450,7 +450,7 @@ TEST_F(RestApiTest, ChangesPayloads) {
   EXPECT_EQ(Error("POST", "/collections/c/points/payload", R"({"payload":{"a":1},"points":[77]})"),
             "404 Not found: No point with id 77 found");
   EXPECT_EQ(Error("POST", "/collections/c/points/payload", R"({"payload":{"a":1}})"),
-            "400 'points' (the ids) or a 'filter' is missing at byte 19");
+            "400 either 'points' or 'filter' is required at byte 19");
   Result("POST", "/collections/c/points/payload",
          R"({"payload":{"a":1,"c":null},"points":[1],"key":"a.b"})");
   Result("POST", "/collections/c/points/payload", R"({"payload":{"d":1,"e":null},"points":[1]})");
@@ -460,7 +460,7 @@ TEST_F(RestApiTest, ChangesPayloads) {
   EXPECT_THAT(Result("GET", "/collections/c/points/1"), HasSubstr(R"("payload":{"d":1})"));
   EXPECT_THAT(Error("PUT", "/collections/c/points/payload",
                     R"({"payload":{"a":1},"points":[1],"key":"a.b"})"),
-              HasSubstr("'key' is not supported where payloads are overwritten"));
+              HasSubstr("'key' is not supported when overwriting payloads"));
 }
 
 TEST_F(RestApiTest, RejectsInvalidPoints) {

@@ -6,13 +6,14 @@ RouteMetrics::RouteMetrics(MetricsRegistry* registry, std::string route)
     : route_(std::move(route)),
       counters_(&prometheus::BuildCounter()
                      .Name("vectron_http_requests_total")
-                     .Help("Requests answered over HTTP, by route and status code")
+                     .Help("Number of HTTP requests, by route and status code")
                      .Register(*registry)),
-      latency_(&prometheus::BuildHistogram()
-                    .Name("vectron_http_request_duration_seconds")
-                    .Help("From the end of a request's header to its answer, by route")
-                    .Register(*registry)
-                    .Add({{"route", route_}}, LatencyBuckets())) {}
+      latency_(
+          &prometheus::BuildHistogram()
+               .Name("vectron_http_request_duration_seconds")
+               .Help("Time from receiving the request header to producing the response, by route")
+               .Register(*registry)
+               .Add({{"route", route_}}, LatencyBuckets())) {}
 
 void RouteMetrics::Count(int code) {
   if (code < kFirstCode || code >= kFirstCode + kCodes) code = 500;

@@ -131,7 +131,7 @@ void Router::Route(const HttpExchangePtr& exchange) {
     } else {
       response = MakeErrorResponse(
           MakeError(Reason::kMethodNotAllowed,
-                    fmt::format("this path takes {}, not {}", list, request.method)),
+                    fmt::format("this path supports {}, not {}", list, request.method)),
           0);
     }
     response.headers.emplace_back("Allow", list);

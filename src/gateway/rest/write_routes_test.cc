@@ -156,10 +156,11 @@ TEST_F(WriteRoutesTest, BatchAppliesOperationsInOrder) {
 
   // A malformed operation rejects the whole batch up front. An operation that fails during
   // execution leaves the preceding ones applied.
-  EXPECT_THAT(batch(R"({"delete":{"points":[1]}},{"clear_payload":{}})"),
-              StartsWith("400 operations[1].clear_payload: 'points' (the ids) or a 'filter' is "));
+  EXPECT_THAT(
+      batch(R"({"delete":{"points":[1]}},{"clear_payload":{}})"),
+      StartsWith("400 operations[1].clear_payload: either 'points' or 'filter' is required"));
   EXPECT_THAT(batch(R"({"delete":{"points":[1]},"clear_payload":{"points":[2]}})"),
-              HasSubstr("operations[0].clear_payload: one operation in each object"));
+              HasSubstr("operations[0].clear_payload: expected one operation per object"));
   EXPECT_THAT(batch("{}"), HasSubstr("operations[0]: an operation is missing"));
   EXPECT_THAT(Point(1), HasSubstr("[5,5]"));
   EXPECT_THAT(batch(R"({"delete":{"points":[1]}},{"clear_payload":{"points":[1]}})"),

@@ -439,7 +439,7 @@ void FakeCluster::CreateCollection(rpc::CollectionSettings settings, Deadline,
       if (config.replication_factor == 0) config.replication_factor = 1;
       info.id = CollectionId(next_id_++);
       info.config = config;
-      info.notes = settings.notes;
+      info.attributes = settings.attributes;
       for (const HashRange& range : SplitHashSpace(config.shard_count)) {
         rpc::ShardInfo shard{.id = ShardId(next_id_++), .collection = info.id, .range = range};
         shard.epoch = {1, 1};
@@ -542,11 +542,11 @@ void FakeCluster::ChangeCluster(rpc::ClusterChange change, Deadline, Callback<ui
 }
 
 void FakeCluster::Register(rpc::RegisterRequest, Deadline, Callback<rpc::RegisterResponse> done) {
-  done(MakeError(Reason::kUnsupported, "workers of this cluster do not register"));
+  done(MakeError(Reason::kUnsupported, "FakeCluster does not support Register"));
 }
 
 void FakeCluster::Heartbeat(rpc::HeartbeatRequest, Callback<rpc::HeartbeatResponse> done) {
-  done(MakeError(Reason::kUnsupported, "workers of this cluster have no heartbeat"));
+  done(MakeError(Reason::kUnsupported, "FakeCluster does not support Heartbeat"));
 }
 
 void FakeCluster::GetStatus(Deadline, Callback<rpc::ClusterStatus> done) {
@@ -587,11 +587,11 @@ FakeCluster::Shard* FakeCluster::Find(NodeId node, const rpc::ShardRoute& route,
   const auto hosts = [&](const rpc::ShardReplica& replica) { return replica.node == node; };
   if (it == shards_.end() ||
       std::none_of(it->second.info.replicas.begin(), it->second.info.replicas.end(), hosts)) {
-    *status = MakeError(Reason::kShardNotFound, "no such shard here");
+    *status = MakeError(Reason::kShardNotFound, "the shard is not on this node");
     return nullptr;
   }
   if (it->second.info.epoch.version != route.version) {
-    *status = MakeError(Reason::kStaleEpoch, "the shard has another range");
+    *status = MakeError(Reason::kStaleEpoch, "the shard's range has changed");
     return nullptr;
   }
   if (is_write && it->second.leader != node) {
@@ -641,7 +641,7 @@ StatusOr<WriteResult> FakeCluster::Apply(const rpc::WriteRequest& request, Shard
       ++result.changed_count;
     }
   } else {
-    status = MakeError(Reason::kUnsupported, "not an operation of this cluster");
+    status = MakeError(Reason::kUnsupported, "FakeCluster does not support this operation");
   }
   const StatusOr<WriteResult> outcome = status.ok() ? StatusOr<WriteResult>(result) : status;
   shard->applied.emplace(key, outcome);

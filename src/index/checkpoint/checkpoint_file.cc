@@ -38,7 +38,7 @@ Status CheckpointFile::Open() {
 
 Status CheckpointFile::ReadAt(uint64_t offset, void* data, uint64_t bytes, const char* what) const {
   if (bytes > size_bytes_ - offset)
-    return CorruptionErrorAt(offset, fmt::format("ends within {}", what));
+    return CorruptionErrorAt(offset, fmt::format("unexpected end of file in {}", what));
   auto* at = static_cast<std::byte*>(data);
   while (bytes > 0) {
     const ssize_t count = pread(fd_, at, bytes, static_cast<off_t>(offset));
@@ -46,7 +46,8 @@ Status CheckpointFile::ReadAt(uint64_t offset, void* data, uint64_t bytes, const
     if (count < 0) {
       return Internal(fmt::format("cannot read checkpoint {}: {}", path_, std::strerror(errno)));
     }
-    if (count == 0) return CorruptionErrorAt(offset, fmt::format("ends within {}", what));
+    if (count == 0)
+      return CorruptionErrorAt(offset, fmt::format("unexpected end of file in {}", what));
     at += count;
     bytes -= static_cast<uint64_t>(count);
     offset += static_cast<uint64_t>(count);
@@ -57,10 +58,10 @@ Status CheckpointFile::ReadAt(uint64_t offset, void* data, uint64_t bytes, const
 Status CheckpointFile::ReadHeader() {
   VECTRON_RETURN_IF_ERROR(ReadAt(0, &header_, sizeof(header_), "the header"));
   if (std::memcmp(header_.magic, kCheckpointMagic, sizeof(header_.magic)) != 0) {
-    return CorruptionErrorAt(0, "this is not an index checkpoint");
+    return CorruptionErrorAt(0, "bad magic number, not an index checkpoint");
   }
   if (header_.hash != XXH3_64bits(&header_, offsetof(CheckpointHeader, hash))) {
-    return CorruptionErrorAt(0, "the header does not match its hash");
+    return CorruptionErrorAt(0, "header checksum mismatch");
   }
   if (header_.version != kCheckpointVersion) {
     return MakeError(Reason::kIncompatibleFormat,
@@ -69,24 +70,24 @@ Status CheckpointFile::ReadHeader() {
   }
   // Each slot takes at least one byte, for its flags.
   if (header_.slot_count > size_bytes_ || header_.slot_count > kSlotsMax) {
-    return CorruptionErrorAt(0, "more slots than the file has bytes");
+    return CorruptionErrorAt(0, "slot count is too large for the file");
   }
   if (header_.live_count > header_.slot_count)
-    return CorruptionErrorAt(0, "more vectors than slots");
+    return CorruptionErrorAt(0, "live vector count exceeds slot count");
   return OkStatus();
 }
 
 Status CheckpointFile::NextBlock(uint64_t* offset, Block* block) const {
   block->offset = *offset;
   BlockHeader& header = block->header;
-  VECTRON_RETURN_IF_ERROR(ReadAt(*offset, &header, sizeof(header), "a block's header"));
+  VECTRON_RETURN_IF_ERROR(ReadAt(*offset, &header, sizeof(header), "a block header"));
   if (header.header_hash != XXH3_64bits(&header, offsetof(BlockHeader, header_hash))) {
-    return CorruptionError(*block, "a block's header does not match its hash");
+    return CorruptionError(*block, "block header checksum mismatch");
   }
   *offset += sizeof(header);
   // Validate the size before allocating memory for the payload.
   if (header.payload_bytes > size_bytes_ - *offset)
-    return CorruptionError(*block, "ends within a block");
+    return CorruptionError(*block, "unexpected end of file in a block");
   *offset += header.payload_bytes;
   return OkStatus();
 }
@@ -100,7 +101,8 @@ Status CheckpointFile::ReadLayout() {
     VECTRON_RETURN_IF_ERROR(NextBlock(&offset, &block));
     switch (block.header.type) {
       case BlockType::kRanges:
-        if (blocks != 0) return CorruptionError(block, "ranges after vectors");
+        if (blocks != 0)
+          return CorruptionError(block, "quantizer ranges block is not the first block");
         ranges_ = block;
         ++blocks;
         break;
@@ -111,11 +113,11 @@ Status CheckpointFile::ReadLayout() {
         blocks += 2;
         break;
       case BlockType::kLinks:
-        return CorruptionError(block, "links of unexpected slots");
+        return CorruptionError(block, "link block without a preceding vector block");
       case BlockType::kEnd:
         return ReadEnd(block, offset, blocks, slots);
       default:
-        return CorruptionError(block, "a block of an unknown type");
+        return CorruptionError(block, "unknown block type");
     }
   }
 }
@@ -125,13 +127,13 @@ Status CheckpointFile::AddRun(const Block& vectors, uint64_t* offset, uint64_t f
   if (header.first_slot != first_slot || header.slot_count == 0 ||
       header.slot_count > header_.slot_count - first_slot ||
       header.slot_count > header.payload_bytes) {
-    return CorruptionError(vectors, "vectors of unexpected slots");
+    return CorruptionError(vectors, "vector block has an unexpected slot range");
   }
   Block links;
   VECTRON_RETURN_IF_ERROR(NextBlock(offset, &links));
   if (links.header.type != BlockType::kLinks || links.header.first_slot != first_slot ||
       links.header.slot_count != header.slot_count) {
-    return CorruptionError(links, "not the links of the slots before it");
+    return CorruptionError(links, "vector block is not followed by its link block");
   }
   runs_.push_back({vectors, links});
   return OkStatus();
@@ -141,12 +143,12 @@ Status CheckpointFile::ReadEnd(const Block& block, uint64_t offset, uint64_t blo
                                uint64_t slot_count) {
   std::vector<std::byte> payload;
   if (block.header.payload_bytes != sizeof(end_) || offset != size_bytes_) {
-    return CorruptionError(block, "something after the end");
+    return CorruptionError(block, "malformed end block or trailing data");
   }
   VECTRON_RETURN_IF_ERROR(ReadPayload(block, &payload));
   std::memcpy(&end_, payload.data(), sizeof(end_));
   if (end_.block_count != block_count || slot_count != header_.slot_count) {
-    return CorruptionError(block, "blocks are missing before the end");
+    return CorruptionError(block, "end block does not match the blocks read");
   }
   return OkStatus();
 }
@@ -156,7 +158,7 @@ Status CheckpointFile::ReadPayload(const Block& block, std::vector<std::byte>* p
   VECTRON_RETURN_IF_ERROR(
       ReadAt(block.offset + sizeof(BlockHeader), payload->data(), payload->size(), "a block"));
   if (block.header.payload_hash != XXH3_64bits(payload->data(), payload->size())) {
-    return CorruptionError(block, "a block does not match its hash");
+    return CorruptionError(block, "block checksum mismatch");
   }
   return OkStatus();
 }

@@ -65,7 +65,7 @@ struct EndPayload {
   uint64_t block_count;  // Excludes the end block.
   uint64_t live_count;
   uint64_t present_count;
-  uint64_t linked_count;
+  uint64_t indexed_vector_count;
 };
 
 enum SlotFlags : uint8_t {

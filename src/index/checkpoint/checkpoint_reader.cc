@@ -31,7 +31,7 @@ struct alignas(64) CheckpointReader::Worker {
   std::vector<float> vector;
   uint64_t present_count = 0;
   uint64_t out_of_range_count = 0;  // Components outside the quantizer's ranges.
-  uint64_t linked_count = 0;
+  uint64_t indexed_vector_count = 0;
 };
 
 Status CheckpointReader::Read(const std::string& path) {
@@ -57,17 +57,19 @@ Status CheckpointReader::Read(const std::string& path) {
   for (const Worker& worker : workers) {
     total.present_count += worker.present_count;
     total.out_of_range_count += worker.out_of_range_count;
-    total.linked_count += worker.linked_count;
+    total.indexed_vector_count += worker.indexed_vector_count;
   }
   core_.codes.FinishRestore(total.present_count, total.out_of_range_count);
   const uint64_t lost_count = CheckDuplicates();
   const uint64_t live_count = RestoreSlotStates();
   core_.live_count.store(live_count);
-  core_.linked_count.store(total.linked_count - lost_count);
+  core_.indexed_vector_count.store(total.indexed_vector_count - lost_count);
   const EndPayload& end = file.end();
   if (live_count != file.header().live_count || end.live_count != live_count ||
-      end.linked_count != total.linked_count || end.present_count != total.present_count) {
-    return Corruption(fmt::format("checkpoint {}: the blocks do not add up", path));
+      end.indexed_vector_count != total.indexed_vector_count ||
+      end.present_count != total.present_count) {
+    return Corruption(
+        fmt::format("checkpoint {}: vector counts do not match the header and end block", path));
   }
   ChooseEntry();
   SpanningTreeRestorer(core_.graph, slot_count_).Run();
@@ -80,7 +82,7 @@ Status CheckpointReader::ReserveSlots(const CheckpointFile& file) {
     const BlockHeader& block = run.vectors.header;
     if (block.type == BlockType::kBytes) continue;
     if (core_.vectors.KeepAsFloats(block.first_slot, block.slot_count)) continue;
-    return MakeError(Reason::kOverloaded, fmt::format("no memory for {} vectors", slot_count_));
+    return MakeError(Reason::kOverloaded, fmt::format("out of memory for {} vectors", slot_count_));
   }
   return OkStatus();
 }
@@ -98,12 +100,12 @@ Status CheckpointReader::CheckOptions(const CheckpointFile& file) const {
   if (header.m != options.m) return differs("m", header.m, options.m);
   if (header.seed != options.seed) return differs("seed", header.seed, options.seed);
   if (header.metric != static_cast<uint8_t>(options.metric)) {
-    return InvalidArgument(fmt::format("checkpoint {} was written with another metric than {}",
+    return InvalidArgument(fmt::format("checkpoint {} was written with a metric other than {}",
                                        file.path(), MetricName(options.metric)));
   }
   if (header.quantization != static_cast<uint8_t>(options.quantization)) {
     return InvalidArgument(
-        fmt::format("checkpoint {} was written with another quantization than {}", file.path(),
+        fmt::format("checkpoint {} was written with a quantization other than {}", file.path(),
                     QuantizationName(options.quantization)));
   }
   return OkStatus();
@@ -117,7 +119,7 @@ Status CheckpointReader::ReadRanges(const CheckpointFile& file) {
   RangesPrefix prefix;
   if (payload.size() != sizeof(prefix) + 2 * dimension * sizeof(float) ||
       core_.options.quantization != Quantization::kSq8) {
-    return file.CorruptionError(block, "ranges that do not belong to such an index");
+    return file.CorruptionError(block, "quantizer ranges do not match the index options");
   }
   std::memcpy(&prefix, payload.data(), sizeof(prefix));
   std::vector<float> low(dimension);
@@ -129,15 +131,16 @@ Status CheckpointReader::ReadRanges(const CheckpointFile& file) {
   for (size_t d = 0; d < dimension; ++d) {
     const bool fits = integral ? low[d] == 0 && range[d] == 255
                                : std::isfinite(low[d]) && std::isfinite(range[d]) && range[d] >= 0;
-    if (!fits) return file.CorruptionError(block, "ranges that no data has");
+    if (!fits) return file.CorruptionError(block, "invalid quantizer ranges");
   }
   if (prefix.sample_count == 0 || (integral && core_.options.metric == Metric::kCosine)) {
-    return file.CorruptionError(block, "ranges that no data has");
+    return file.CorruptionError(block, "invalid quantizer ranges");
   }
   Sq8Quantizer quantizer(core_.options.metric, std::move(low), std::move(range), integral,
                          core_.space.kernels());
   if (!core_.codes.Restore(std::move(quantizer), prefix.sample_count, slot_count_)) {
-    return MakeError(Reason::kOverloaded, "no memory for the codes of a checkpoint");
+    return MakeError(Reason::kOverloaded,
+                     "out of memory for the quantized vectors of a checkpoint");
   }
   return OkStatus();
 }
@@ -180,13 +183,13 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
     const bool valid = rest == 0 || rest == (kSlotPresent | kSlotLive) ||
                        rest == (kSlotPresent | kSlotLinked) ||
                        rest == (kSlotPresent | kSlotLive | kSlotLinked);
-    if (!valid) return file.CorruptionError(block, "slots in a state that does not exist");
+    if (!valid) return file.CorruptionError(block, "invalid slot flags");
     present += flags[i] != 0;
   }
   const bool bytes = block.header.type == BlockType::kBytes;
   const uint64_t row_bytes = core_.options.dimension * (bytes ? 1 : sizeof(float));
   if (payload.size() - count != present * (sizeof(uint64_t) + row_bytes)) {
-    return file.CorruptionError(block, "more or fewer vectors than slots in use");
+    return file.CorruptionError(block, "block size does not match the number of used slots");
   }
   worker->present_count += present;
   const std::byte* label_at = payload.data() + count;
@@ -198,7 +201,7 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
     std::memcpy(&core_.labels[slot], label_at, sizeof(uint64_t));
     label_at += sizeof(uint64_t);
     if (!RestoreRow(slot, row, bytes, worker)) {
-      return file.CorruptionError(block, "a vector that nobody can have put");
+      return file.CorruptionError(block, "invalid vector");
     }
     row += row_bytes;
   }
@@ -232,10 +235,10 @@ Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointF
     const uint8_t flags = flags_[slot].load(std::memory_order_relaxed);
     if (flags == 0) continue;
     const bool linked = flags & kSlotLinked;
-    worker->linked_count += linked;
+    worker->indexed_vector_count += linked;
     if (linked) {
       if (payload.size() - at < sizeof(Slot))
-        return file.CorruptionError(block, "fewer links than nodes");
+        return file.CorruptionError(block, "link block is too short");
       Slot parent = kNoSlot;
       std::memcpy(&parent, payload.data() + at, sizeof(parent));
       at += sizeof(parent);
@@ -246,7 +249,7 @@ Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointF
       if (linked && !(flags & kSlotDuplicate)) {
         const size_t degree_max = core_.graph.degree_max(level);
         if (payload.size() - at < degree_max * sizeof(Slot)) {
-          return file.CorruptionError(block, "fewer links than nodes");
+          return file.CorruptionError(block, "link block is too short");
         }
         ReadList(slot, level, payload.data() + at, &worker->list);
         at += degree_max * sizeof(Slot);
@@ -254,7 +257,7 @@ Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointF
       core_.graph.SetLinks(slot, level, worker->list);
     }
   }
-  return at == payload.size() ? OkStatus() : file.CorruptionError(block, "more links than nodes");
+  return at == payload.size() ? OkStatus() : file.CorruptionError(block, "link block is too long");
 }
 
 // Drops dangling links, such as those to vectors added after the snapshot. A list that changed
@@ -333,7 +336,7 @@ uint64_t CheckpointReader::RestoreSlotStates() {
     }
     if (!settled) core_.unindexed.Append(slot);
   }
-  core_.pending_count.store(pending);
+  core_.unindexed_vector_count.store(pending);
   return live_count;
 }
 

@@ -140,7 +140,7 @@ TEST_F(CheckpointRuns, LoadsAllRuns) {
       EXPECT_EQ(*vector, (*vectors_)[i]) << i;
     }
   }
-  EXPECT_EQ((*index)->Stats().pending_count, index_->Stats().pending_count);
+  EXPECT_EQ((*index)->Stats().unindexed_vector_count, index_->Stats().unindexed_vector_count);
   const Vectors queries = ByteVectors(100, kDimension, 2);
   EXPECT_GE(RecallAt10(**index, queries, 64), RecallAt10(*index_, queries, 64) - 0.03);
   LinkAll(**index);

@@ -83,14 +83,14 @@ TEST(Checkpoint, RoundTripPreservesContents) {
         const IndexStats after = (*loaded)->Stats();
         EXPECT_EQ(after.live_count, before.live_count);
         EXPECT_EQ(after.deleted_count, before.deleted_count);
-        EXPECT_EQ(after.pending_count, before.pending_count);
+        EXPECT_EQ(after.unindexed_vector_count, before.unindexed_vector_count);
         EXPECT_EQ(after.slot_count, before.slot_count);
         const Vectors queries = bytes ? ByteVectors(50, 20, 3) : ClusteredVectors(50, 20, 3);
         EXPECT_NEAR(RecallAt10(**loaded, queries, 64), RecallAt10(*index, queries, 64), 0.01);
 
         // The loaded index supports linking, deletion and slot reuse.
         LinkAll(**loaded);
-        EXPECT_EQ((*loaded)->Stats().pending_count, 0u);
+        EXPECT_EQ((*loaded)->Stats().unindexed_vector_count, 0u);
         const auto slot = (*loaded)->Put(queries[0], 5);
         ASSERT_TRUE(slot.ok());
         EXPECT_LT(*slot, before.slot_count);
@@ -218,7 +218,7 @@ TEST(Checkpoint, HandlesIndexWithoutGraph) {
   const auto loaded = VectorIndex::Load(options, file.path());
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   EXPECT_EQ(ContentOf(**loaded), ContentOf(*index));
-  EXPECT_EQ((*loaded)->Stats().pending_count, 100u);
+  EXPECT_EQ((*loaded)->Stats().unindexed_vector_count, 100u);
 }
 
 TEST(Checkpoint, RespectsRateLimit) {

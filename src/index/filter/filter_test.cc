@@ -334,7 +334,7 @@ class EveryPlan : public ::testing::TestWithParam<FilterPlan> {
 };
 
 std::string NameOf(const ::testing::TestParamInfo<FilterPlan>& info) {
-  const char* const names[] = {"auto", "scan", "two_hop", "collect"};
+  const char* const names[] = {"auto", "scan", "two_hop", "inline"};
   return names[static_cast<size_t>(info.param)];
 }
 

@@ -78,14 +78,15 @@ bool Consolidator::Expedite(uint64_t sequence) {
 }
 
 bool Consolidator::Begin() {
-  const uint64_t linked_count = context_.linked_count.load(std::memory_order_relaxed);
+  const uint64_t indexed_vector_count =
+      context_.indexed_vector_count.load(std::memory_order_relaxed);
   const uint64_t dead =
       context_.dead_count.load(std::memory_order_relaxed) - held_.size() - unlinked_.size();
   const uint64_t obstructed = context_.obstructed_count.load(std::memory_order_relaxed);
   const bool is_obstructed =
-      obstructed > 0 && obstructed * kListsPerObstructedSearch >= linked_count;
+      obstructed > 0 && obstructed * kListsPerObstructedSearch >= indexed_vector_count;
   const bool is_urgent = std::exchange(is_expedited_, false) || is_obstructed;
-  if (dead == 0 || (!is_urgent && dead * kDeadDivisor < linked_count)) return false;
+  if (dead == 0 || (!is_urgent && dead * kDeadDivisor < indexed_vector_count)) return false;
   context_.obstructed_count.store(0, std::memory_order_relaxed);
   TakeDead();
   if (removing_.empty()) return false;
@@ -205,7 +206,7 @@ void Consolidator::Unmark() {
     linked += (context_.graph.State(slot) & Graph::kLinked) != 0;
     context_.graph.ClearState(slot);
   }
-  context_.linked_count.fetch_sub(linked, std::memory_order_relaxed);
+  context_.indexed_vector_count.fetch_sub(linked, std::memory_order_relaxed);
 }
 
 void Consolidator::Free(std::vector<Slot>* freed) {

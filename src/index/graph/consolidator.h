@@ -46,7 +46,7 @@ class Consolidator {
     // open snapshot.
     std::function<InSnapshots()> in_snapshots;
     const std::atomic<uint64_t>& slot_count;
-    std::atomic<uint64_t>& linked_count;  // Number of nodes in the graph.
+    std::atomic<uint64_t>& indexed_vector_count;  // Number of nodes in the graph.
     // Deleted slots that are not free yet. The caller increments it before calling AddDead.
     std::atomic<uint64_t>& dead_count;
     // Number of searches obstructed by deleted nodes. The consolidator resets it.

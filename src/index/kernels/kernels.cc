@@ -111,7 +111,7 @@ const Kernels& KernelsFor(Isa) { return kScalarKernels; }
 #endif
 
 const Kernels& ChooseKernels(const char* wanted, const char** warning) {
-  *warning = wanted == nullptr ? nullptr : "is no instruction set";
+  *warning = wanted == nullptr ? nullptr : "is not a known instruction set";
   Isa best = Isa::kScalar;
   for (const Isa isa : kIsas) {
     const bool is_wanted = wanted != nullptr && IsNameOf(isa, wanted);
@@ -133,7 +133,7 @@ const Kernels& BestKernels() {
     const char* warning = nullptr;
     const Kernels& chosen = ChooseKernels(wanted, &warning);
     if (warning != nullptr) {
-      VECTRON_LOG_WARN("VECTRON_ISA: '{}' {}; {} is used", wanted, warning, chosen.name);
+      VECTRON_LOG_WARN("VECTRON_ISA: '{}' {}; using {}", wanted, warning, chosen.name);
     }
     return chosen;
   }();

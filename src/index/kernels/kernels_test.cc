@@ -29,7 +29,7 @@ size_t Padded(size_t dimension) { return (dimension + 63) / 64 * 64; }
 class EveryIsa : public ::testing::TestWithParam<Isa> {
  protected:
   void SetUp() override {
-    if (!IsaSupported(GetParam())) GTEST_SKIP() << "not on this processor";
+    if (!IsaSupported(GetParam())) GTEST_SKIP() << "not supported by this processor";
   }
   const Kernels& kernels() const { return KernelsFor(GetParam()); }
 };
@@ -51,11 +51,12 @@ int Between(Random& random, int low, int high) {
 const Pattern kPatterns[] = {
     {"random", [](Random& random) { return Between(random, 0, 255); },
      [](Random& random, int limit) { return Between(random, 0, limit); }},
-    {"zeros against the most", [](Random&) { return 0; }, [](Random&, int limit) { return limit; }},
-    {"the most against zeros", [](Random&) { return 255; }, [](Random&, int) { return 0; }},
-    {"the most against the most", [](Random&) { return 255; },
+    {"zero rows, maximum query", [](Random&) { return 0; },
      [](Random&, int limit) { return limit; }},
-    {"ends in turn", [](Random& random) { return 255 * Between(random, 0, 1); },
+    {"maximum rows, zero query", [](Random&) { return 255; }, [](Random&, int) { return 0; }},
+    {"maximum rows, maximum query", [](Random&) { return 255; },
+     [](Random&, int limit) { return limit; }},
+    {"random extremes", [](Random& random) { return 255 * Between(random, 0, 1); },
      [](Random& random, int limit) { return limit * Between(random, 0, 1); }},
 };
 
@@ -447,13 +448,13 @@ TEST(ChooseKernels, FallsBackToBestIsa) {
   const Kernels& best = ChooseKernels(nullptr, &warning);
   EXPECT_EQ(warning, nullptr);
   EXPECT_EQ(&ChooseKernels("sse9", &warning), &best);
-  EXPECT_STREQ(warning, "is no instruction set");
+  EXPECT_STREQ(warning, "is not a known instruction set");
   EXPECT_EQ(&ChooseKernels("", &warning), &best);
-  EXPECT_STREQ(warning, "is no instruction set");
+  EXPECT_STREQ(warning, "is not a known instruction set");
   // The alternative spelling is recognized whether or not the CPU supports it.
   ChooseKernels("avx512-vnni", &warning);
   if (warning != nullptr) {
-    EXPECT_STRNE(warning, "is no instruction set");
+    EXPECT_STRNE(warning, "is not a known instruction set");
   }
 }
 

@@ -59,7 +59,7 @@ Status FileSlab::Extend(size_t bytes, const std::string& dir) {
   if (wanted <= mapped_bytes_) return OkStatus();
   const size_t added = wanted - mapped_bytes_;
   const int file = OpenUnnamed(dir);
-  if (file < 0) return FileError("make", dir, errno);
+  if (file < 0) return FileError("create", dir, errno);
   // posix_fallocate returns the error code instead of setting errno.
   int error = posix_fallocate(file, 0, static_cast<off_t>(added));
   std::byte* const to = start_ + mapped_bytes_;
@@ -68,7 +68,7 @@ Status FileSlab::Extend(size_t bytes, const std::string& dir) {
     error = errno;
   }
   close(file);
-  if (error != 0) return FileError("make room for", dir, error);
+  if (error != 0) return FileError("allocate", dir, error);
   // Vectors are accessed randomly, so disable readahead.
   madvise(to, added, MADV_RANDOM);
   mapped_bytes_ = wanted;

@@ -58,7 +58,7 @@ class Reader {
   }
   Status Read(void* data, uint64_t bytes) {
     if (!file_) return Internal(fmt::format("cannot read checkpoint {}", path_));
-    if (bytes > left_bytes_) return CorruptionError("the file ends too early");
+    if (bytes > left_bytes_) return CorruptionError("unexpected end of file");
     left_bytes_ -= bytes;
     if (file_.read(static_cast<char*>(data), static_cast<std::streamsize>(bytes))) {
       return OkStatus();
@@ -77,15 +77,16 @@ Status ReadHeader(uint32_t dimension, Reader* file) {
   Header header{};
   VECTRON_RETURN_IF_ERROR(file->Read(&header, sizeof(header)));
   if (std::memcmp(header.magic, kMagic, sizeof(kMagic)) != 0) {
-    return file->CorruptionError("this is not a checkpoint of documents of several vectors");
+    return file->CorruptionError("bad magic number, not a multi-vector checkpoint");
   }
   if (header.hash != XXH3_64bits(&header, offsetof(Header, hash))) {
-    return file->CorruptionError("the header does not match its hash");
+    return file->CorruptionError("header checksum mismatch");
   }
   if (header.version == kVersion && header.dimension == dimension) return OkStatus();
-  return MakeError(Reason::kIncompatibleFormat,
-                   fmt::format("a checkpoint of version {} and dimension {}, not {} and {}",
-                               header.version, header.dimension, kVersion, dimension));
+  return MakeError(
+      Reason::kIncompatibleFormat,
+      fmt::format("checkpoint has format version {} and dimension {}, expected {} and {}",
+                  header.version, header.dimension, kVersion, dimension));
 }
 
 }  // namespace
@@ -122,16 +123,16 @@ Status ReadMultiCheckpoint(const std::string& path, uint32_t dimension, const Ad
     Entry entry{};
     VECTRON_RETURN_IF_ERROR(file.Read(&entry, sizeof(entry)));
     if (entry.hash != XXH3_64bits(&entry, offsetof(Entry, hash))) {
-      return file.CorruptionError("an entry does not match its hash");
+      return file.CorruptionError("entry checksum mismatch");
     }
     if (entry.slot == kNoSlot) {
       const bool is_end = entry.label == count && file.left_bytes() == 0;
-      return is_end ? OkStatus() : file.CorruptionError("documents are missing before the end");
+      return is_end ? OkStatus() : file.CorruptionError("document count mismatch or trailing data");
     }
     const uint64_t bytes = uint64_t{entry.value_count} * sizeof(float);
     if (entry.slot < next_slot || entry.value_count == 0 || entry.value_count % dimension != 0 ||
         bytes > file.left_bytes()) {
-      return file.CorruptionError("an entry that no index has");
+      return file.CorruptionError("entry has an invalid slot or size");
     }
     next_slot = entry.slot + uint64_t{1};
     std::vector<float> values(entry.value_count);
@@ -139,7 +140,7 @@ Status ReadMultiCheckpoint(const std::string& path, uint32_t dimension, const Ad
     if (entry.values_hash != XXH3_64bits(values.data(), bytes) ||
         !std::all_of(values.begin(), values.end(),
                      [](float value) { return std::isfinite(value); })) {
-      return file.CorruptionError("vectors do not match their hash");
+      return file.CorruptionError("vector checksum mismatch or non-finite value");
     }
     VECTRON_RETURN_IF_ERROR(add(entry.slot, entry.label, std::move(values)));
   }

@@ -100,15 +100,16 @@ StatusOr<Slot> MultiIndex::TakeSlot() {
   }
   if (slot_count_ == options_.slots_max) {
     return MakeError(Reason::kOverloaded,
-                     fmt::format("the index has its {} slots in use", options_.slots_max));
+                     fmt::format("the index has used all of its {} slots", options_.slots_max));
   }
   return static_cast<Slot>(slot_count_++);
 }
 
 StatusOr<Slot> MultiIndex::Put(std::span<const float> vectors, uint64_t label) {
   if (vectors.empty() || vectors.size() % options_.dimension != 0) {
-    return InvalidArgument(
-        fmt::format("{} values are no vectors of {}", vectors.size(), options_.dimension));
+    return InvalidArgument(fmt::format(
+        "document has {} components, which is not a positive multiple of the dimension {}",
+        vectors.size(), options_.dimension));
   }
   VECTRON_ASSIGN_OR_RETURN(const Slot slot, TakeSlot());
   SetDocument(slot, std::make_shared<Document>(Document{label, {vectors.begin(), vectors.end()}}));
@@ -171,7 +172,8 @@ StatusOr<std::vector<Hit>> MultiIndex::Search(std::span<const float> query,
                                               const SearchOptions& options) const {
   if (query.empty() || query.size() % options_.dimension != 0) {
     return InvalidArgument(
-        fmt::format("{} values are no vectors of {}", query.size(), options_.dimension));
+        fmt::format("query has {} components, which is not a positive multiple of the dimension {}",
+                    query.size(), options_.dimension));
   }
   const SearchLimit limit{options_.clock, options.deadline, options.cancelled};
   const HitOrder order(options_.metric, options, DotProductScale());
@@ -220,7 +222,8 @@ StatusOr<std::unique_ptr<MultiIndex>> MultiIndex::Load(const MultiIndexOptions& 
   auto index = std::make_unique<MultiIndex>(options);
   VECTRON_RETURN_IF_ERROR(ReadMultiCheckpoint(
       path, options.dimension, [&](Slot slot, uint64_t label, std::vector<float> values) {
-        if (slot >= options.slots_max) return Corruption("a slot that no index has");
+        if (slot >= options.slots_max)
+          return Corruption("checkpoint contains a slot beyond the index's limit");
         for (; index->slot_count_ < slot; ++index->slot_count_) {
           index->dead_.emplace_back(static_cast<Slot>(index->slot_count_), DocumentPtr());
         }

@@ -104,7 +104,7 @@ class ExampleSearch {
       VECTRON_RETURN_IF_ERROR(SearchNearExamples(stats.slot_count));
       if (query_.HasTargetAndPairs()) VECTRON_RETURN_IF_ERROR(SearchNearTarget());
       VECTRON_RETURN_IF_ERROR(SearchNearBest());
-      SearchTrace::SetPlan("walks from the examples and the best");
+      SearchTrace::SetPlan("hnsw_from_examples");
     }
     return order_.Best(std::move(scored_));
   }

@@ -175,10 +175,10 @@ class BlockReader {
     left_bytes_ = size_bytes_ = static_cast<uint64_t>(stat.st_size);
     VECTRON_RETURN_IF_ERROR(Read(header, sizeof(*header)));
     if (std::memcmp(header->magic, kMagic, sizeof(kMagic)) != 0) {
-      return CorruptionError("this is not a checkpoint of a sparse index");
+      return CorruptionError("bad magic number, not a sparse index checkpoint");
     }
     if (header->hash != XXH3_64bits(header, offsetof(Header, hash))) {
-      return CorruptionError("the header does not match its hash");
+      return CorruptionError("header checksum mismatch");
     }
     if (header->version == kVersion) return OkStatus();
     return MakeError(Reason::kIncompatibleFormat,
@@ -190,14 +190,15 @@ class BlockReader {
     BlockHeader header{};
     VECTRON_RETURN_IF_ERROR(Read(&header, sizeof(header)));
     if (header.header_hash != XXH3_64bits(&header, offsetof(BlockHeader, header_hash))) {
-      return CorruptionError("a block's header does not match its hash");
+      return CorruptionError("block header checksum mismatch");
     }
     // Validate the size before allocating memory for the payload.
-    if (header.payload_bytes > left_bytes_) return CorruptionError("the file ends within a block");
+    if (header.payload_bytes > left_bytes_)
+      return CorruptionError("unexpected end of file in a block");
     payload->resize(header.payload_bytes);
     VECTRON_RETURN_IF_ERROR(Read(payload->data(), payload->size()));
     if (header.payload_hash != XXH3_64bits(payload->data(), payload->size())) {
-      return CorruptionError("a block does not match its hash");
+      return CorruptionError("block checksum mismatch");
     }
     *type = header.type;
     return OkStatus();
@@ -213,7 +214,7 @@ class BlockReader {
 
  private:
   Status Read(void* data, size_t bytes) {
-    if (bytes > left_bytes_) return CorruptionError("the file ends too early");
+    if (bytes > left_bytes_) return CorruptionError("unexpected end of file");
     auto* at = static_cast<std::byte*>(data);
     while (bytes > 0) {
       const ssize_t count = read(fd_, at, bytes);
@@ -221,7 +222,7 @@ class BlockReader {
       if (count < 0) {
         return Internal(fmt::format("cannot read checkpoint {}: {}", path_, std::strerror(errno)));
       }
-      if (count == 0) return CorruptionError("the file ends too early");
+      if (count == 0) return CorruptionError("unexpected end of file");
       at += count;
       bytes -= static_cast<size_t>(count);
       left_bytes_ -= static_cast<uint64_t>(count);
@@ -242,9 +243,9 @@ class Restorer {
       : file_(*file), writer_(*writer), core_(*core) {}
 
   Status Run(uint64_t slot_count, std::vector<Slot>* free) {
-    if (slot_count > kSlotsMax) return file_.CorruptionError("more slots than an index has");
+    if (slot_count > kSlotsMax) return file_.CorruptionError("slot count exceeds the maximum");
     if (!core_.slots.Reserve(RoundUp(slot_count, 64))) {
-      return MakeError(Reason::kOverloaded, fmt::format("no memory for {} slots", slot_count));
+      return MakeError(Reason::kOverloaded, fmt::format("out of memory for {} slots", slot_count));
     }
     core_.slot_count.store(slot_count, std::memory_order_relaxed);
     core_.version.store(kInitialVersion, std::memory_order_relaxed);
@@ -253,7 +254,7 @@ class Restorer {
     for (;; ++seen_.block_count) {
       BlockType type{};
       VECTRON_RETURN_IF_ERROR(file_.Next(&type, &payload));
-      if (type < last) return file_.CorruptionError("a block out of order");
+      if (type < last) return file_.CorruptionError("block is out of order");
       last = type;
       if (type == BlockType::kVectors) {
         VECTRON_RETURN_IF_ERROR(AddVectors(payload));
@@ -263,7 +264,7 @@ class Restorer {
         VECTRON_RETURN_IF_ERROR(CheckEnd(payload));
         return Finish(free);
       } else {
-        return file_.CorruptionError("a block of an unknown type");
+        return file_.CorruptionError("unknown block type");
       }
     }
   }
@@ -279,19 +280,20 @@ class Restorer {
   };
 
   Status AddVectors(std::span<const std::byte> payload) {
-    if (payload.size() % sizeof(VectorEntry) != 0) return file_.CorruptionError("half a vector");
+    if (payload.size() % sizeof(VectorEntry) != 0)
+      return file_.CorruptionError("truncated vector entry");
     for (size_t at = 0; at < payload.size(); at += sizeof(VectorEntry)) {
       VectorEntry entry{};
       std::memcpy(&entry, payload.data() + at, sizeof(entry));
       const bool ascends = vectors_.empty() || vectors_.back().entry.slot < entry.slot;
       if (!ascends || entry.slot >= core_.slot_count.load(std::memory_order_relaxed)) {
-        return file_.CorruptionError("vectors of unexpected slots");
+        return file_.CorruptionError("vector slot is out of order or out of range");
       }
       vectors_.push_back({entry, 0, term_count_});
       term_count_ += entry.term_count;
       // Validate the count before allocating memory for the terms.
       if (term_count_ > file_.size_bytes() / sizeof(Posting)) {
-        return file_.CorruptionError("vectors have more terms than the file has bytes");
+        return file_.CorruptionError("term count is too large for the file");
       }
       SparseCore::SlotState& state = core_.State(entry.slot);
       state.label = entry.label;
@@ -305,13 +307,13 @@ class Restorer {
     terms_.resize(term_count_);
     while (!payload.empty()) {
       PostingsPrefix prefix{};
-      if (payload.size() < sizeof(prefix)) return file_.CorruptionError("half a list");
+      if (payload.size() < sizeof(prefix)) return file_.CorruptionError("truncated posting list");
       std::memcpy(&prefix, payload.data(), sizeof(prefix));
       payload = payload.subspan(sizeof(prefix));
       const uint64_t bytes = uint64_t{prefix.posting_count} * sizeof(Posting);
-      if (bytes > payload.size()) return file_.CorruptionError("half a list");
+      if (bytes > payload.size()) return file_.CorruptionError("truncated posting list");
       if (!is_first_term_ && prefix.term < term_)
-        return file_.CorruptionError("a term out of order");
+        return file_.CorruptionError("term is out of order");
       if (is_first_term_ || prefix.term != term_) {
         next_vector_ = 0;
         next_slot_ = 0;
@@ -331,12 +333,12 @@ class Restorer {
 
   Status AddPosting(const Posting& posting, TermTable::Entry* entry) {
     if (posting.slot < next_slot_ || !std::isfinite(posting.weight)) {
-      return file_.CorruptionError("a posting out of order, or without a weight");
+      return file_.CorruptionError("posting is out of order or has a non-finite weight");
     }
     next_slot_ = posting.slot + uint64_t{1};
     Restored* const vector = FindVector(posting.slot);
     if (vector == nullptr || vector->restored_count == vector->entry.term_count) {
-      return file_.CorruptionError("a posting of no vector");
+      return file_.CorruptionError("posting does not belong to any vector");
     }
     terms_[vector->first_term + vector->restored_count++] = term_;
     entry->live_count.fetch_add(1, std::memory_order_relaxed);
@@ -365,12 +367,12 @@ class Restorer {
   Status CheckEnd(std::span<const std::byte> payload) {
     EndEntry end{};
     if (payload.size() != sizeof(end) || file_.left_bytes() > 0) {
-      return file_.CorruptionError("something after the end");
+      return file_.CorruptionError("malformed end block or trailing data");
     }
     std::memcpy(&end, payload.data(), sizeof(end));
     if (end.block_count != seen_.block_count || end.vector_count != vectors_.size() ||
         end.posting_count != seen_.posting_count || seen_.posting_count != term_count_) {
-      return file_.CorruptionError("blocks are missing before the end");
+      return file_.CorruptionError("end block does not match the blocks read");
     }
     return OkStatus();
   }

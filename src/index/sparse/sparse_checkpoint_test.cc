@@ -94,7 +94,7 @@ TEST(SparseCheckpointTest, DetectsCorruptionAtAnyOffset) {
     std::string altered = intact;
     altered[i] = static_cast<char>(altered[i] ^ 4);
     EXPECT_EQ(reason_of(altered), Reason::kCorruption) << "byte " << i;
-    EXPECT_EQ(reason_of(intact.substr(0, i)), Reason::kCorruption) << "torn at " << i;
+    EXPECT_EQ(reason_of(intact.substr(0, i)), Reason::kCorruption) << "truncated at " << i;
   }
   EXPECT_EQ(reason_of(intact + "x"), Reason::kCorruption);
 }

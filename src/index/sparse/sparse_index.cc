@@ -65,9 +65,9 @@ StatusOr<Slot> SparseIndex::TakeSlot() {
                      fmt::format("the index has used all of its {} slots", options_.slots_max));
   }
   if (slot % kSlotBatch == 0 && !core_.slots.Reserve(slot + kSlotBatch)) {
-    return MakeError(
-        Reason::kOverloaded,
-        fmt::format("no memory for another sparse vector beside {}", core_.live_count.load()));
+    return MakeError(Reason::kOverloaded,
+                     fmt::format("out of memory adding a sparse vector to an index of {} vectors",
+                                 core_.live_count.load()));
   }
   return static_cast<Slot>(slot);
 }
@@ -169,7 +169,7 @@ bool SparseIndex::RemoveDead() {
 StatusOr<std::vector<Hit>> SparseIndex::Search(SparseView query,
                                                const SearchOptions& options) const {
   VECTRON_RETURN_IF_ERROR(ValidateSparse(query, "query"));
-  if (options.k == 0) return InvalidArgument("k is 0, not at least 1");
+  if (options.k == 0) return InvalidArgument("k is 0, but must be at least 1");
   const SparseCore::View view = core_.AcquireView();
   return SparseSearcher(core_, view.version, *options_.clock, options).Run(query);
 }

@@ -33,7 +33,7 @@ SparseSearcher::SparseSearcher(const SparseCore& core, uint64_t version, const C
 }
 
 StatusOr<std::vector<Hit>> SparseSearcher::Run(SparseView query) {
-  SearchTrace::SetPlan("postings");
+  SearchTrace::SetPlan("inverted_index");
   query_ = query;
   terms_.reserve(query.size());
   for (const TermWeight& entry : query) {

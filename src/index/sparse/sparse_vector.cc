@@ -33,11 +33,11 @@ Status ValidateSparse(SparseView vector, const char* what) {
   for (size_t i = 0; i < vector.size(); ++i) {
     if (!std::isfinite(vector[i].weight)) {
       return InvalidArgument(fmt::format(
-          "the sparse {} has a weight that is not finite, of term {}", what, vector[i].term));
+          "the sparse {} has a weight that is not finite for term {}", what, vector[i].term));
     }
     if (i > 0 && vector[i - 1].term >= vector[i].term) {
-      return InvalidArgument(fmt::format(
-          "the sparse {} has term {} twice, or not in ascending order", what, vector[i].term));
+      return InvalidArgument(fmt::format("the sparse {} has a duplicate or out-of-order term {}",
+                                         what, vector[i].term));
     }
   }
   return OkStatus();

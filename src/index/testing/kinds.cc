@@ -219,20 +219,20 @@ SyntheticDataset Versions(size_t count, size_t query_count, Random& random) {
 }
 
 constexpr DatasetGenerator kGenerators[] = {
-    {"one-hot", "bags of one to three words of 256", OneHot},
-    {"recommender", "30 factors and a popularity, by inner product", Recommender},
-    {"groups", "70 of each vector, by inner product", Groups},
-    {"rare-topic", "one in 200 on another topic than all others, by cosine", RareTopic},
-    {"outliers", "one in 1,000 far from all others", Outliers},
-    {"off-topic", "one in 200 on a topic of its own, by cosine", OffTopic},
-    {"islands", "groups of 40 beside a cloud, and queries for those", Islands},
-    {"averse", "queries that point away from nearly all, by inner product", NegativeProducts},
-    {"few-long", "one in 200 ten times as long as the others, by inner product", FewLong},
-    {"lognormal", "lengths that differ by orders of magnitude, by inner product", LogNormal},
-    {"clusters", "around 300 centres", Clusters},
-    {"tiny", "the same, with components of about 1e-25", Tiny},
+    {"one-hot", "bags of one to three words from a vocabulary of 256", OneHot},
+    {"recommender", "30 latent factors and a popularity term, inner product", Recommender},
+    {"groups", "70 copies of each vector, inner product", Groups},
+    {"rare-topic", "one vector in 200 belongs to a second topic, cosine", RareTopic},
+    {"outliers", "one vector in 1,000 is an outlier", Outliers},
+    {"off-topic", "one vector in 200 belongs to no topic, cosine", OffTopic},
+    {"islands", "clusters of 40 outside a large cloud, with queries near the clusters", Islands},
+    {"averse", "queries point away from nearly all vectors, inner product", NegativeProducts},
+    {"few-long", "one vector in 200 has ten times the norm of the others, inner product", FewLong},
+    {"lognormal", "norms span orders of magnitude, inner product", LogNormal},
+    {"clusters", "300 Gaussian clusters", Clusters},
+    {"tiny", "like clusters, with components of about 1e-25", Tiny},
     {"places", "latitude and longitude in 12 towns", Places},
-    {"versions", "750 of each vector that differ in the third decimal", Versions},
+    {"versions", "750 near-duplicates of each vector, differing in the third decimal", Versions},
 };
 
 }  // namespace
@@ -252,7 +252,7 @@ StatusOr<SyntheticDataset> GenerateDataset(std::string_view name, size_t count, 
     if (kind.name == name) return kind.make(count, query_count, random);
     names += fmt::format("{}{}", names.empty() ? "" : ", ", kind.name);
   }
-  return InvalidArgument(fmt::format("no kind of data is called {}; there are {}", name, names));
+  return InvalidArgument(fmt::format("unknown dataset {}; valid names are {}", name, names));
 }
 
 }  // namespace vectron::index::testing

@@ -24,12 +24,12 @@ inline CollectionConfig Config(const std::string& name, uint32_t shard_count = 0
 
 // Nodes 1 to `count`; each node's store id equals its node id.
 inline std::vector<rpc::NodeInfo> InitialMembers(uint64_t count) {
-  std::vector<rpc::NodeInfo> founders(count);
+  std::vector<rpc::NodeInfo> initial_members(count);
   for (uint64_t i = 0; i < count; ++i) {
-    founders[i].node = NodeId(i + 1);
-    founders[i].store = StoreId(i + 1);
+    initial_members[i].node = NodeId(i + 1);
+    initial_members[i].store = StoreId(i + 1);
   }
-  return founders;
+  return initial_members;
 }
 
 // The registration of a node that knows only its store id.

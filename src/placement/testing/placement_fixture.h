@@ -48,7 +48,7 @@ class PlacementFixture : public ::testing::Test {
     std::filesystem::remove_all(dir_);
     options_.dir = dir_;
     options_.node = NodeId(1);
-    options_.founders = InitialMembers(1);
+    options_.initial_members = InitialMembers(1);
     StartProcess();
   }
   void TearDown() override {

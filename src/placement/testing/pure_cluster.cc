@@ -44,8 +44,8 @@ std::optional<NodeId> PureCluster::Wipe(NodeId id) {
   old.replicas.clear();
   if (liveness_.IsAlive(id, now_)) return std::nullopt;
   RegisterNode replacement = Registration(next_store_++, old.address);
-  replacement.silent = id;
-  replacement.remove_silent = CheckSafeToRemove(View(), id).ok();
+  replacement.displaced_node = id;
+  replacement.remove_displaced = CheckSafeToRemove(View(), id).ok();
   const NodeId node(Apply(replacement).id);
   nodes_[node].address = old.address;
   liveness_.OnRegister(node, now_);
@@ -141,7 +141,8 @@ void PureCluster::FollowMap(NodeId id, Node* node) {
     if (group.voters.contains(tombstone.replica)) {
       // A voter may be deleted only when its collection is dropped.
       const bool is_dropped = View().Find(tombstone.group) == nullptr;
-      if (!is_dropped) Violate(fmt::format("a voter of group {} dies", tombstone.group.value()));
+      if (!is_dropped)
+        Violate(fmt::format("a voter of group {} was deleted", tombstone.group.value()));
     }
   }
   for (const auto& [name, collection] : node->map->collections) {

@@ -10,10 +10,10 @@ void ClientCall::Resume() {
 
 std::optional<grpc::Status> ClientCall::CheckExpired(TimePoint now) const {
   if (options_.cancelled != nullptr && options_.cancelled->load(std::memory_order_relaxed)) {
-    return grpc::Status(grpc::StatusCode::CANCELLED, "the caller has gone");
+    return grpc::Status(grpc::StatusCode::CANCELLED, "cancelled by the caller");
   }
   if (now < options_.deadline) return std::nullopt;
-  return grpc::Status(grpc::StatusCode::DEADLINE_EXCEEDED, "no answer in time");
+  return grpc::Status(grpc::StatusCode::DEADLINE_EXCEEDED, "no response before the deadline");
 }
 
 }  // namespace vectron::rpc

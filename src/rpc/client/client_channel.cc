@@ -68,7 +68,8 @@ Status ClientChannel::Enqueue(const std::shared_ptr<ClientCall>& call, const Con
   if (has_failed) return failure_;
   if (waiting_.size() >= options_.waiting_calls_max) {
     return MakeError(Reason::kUnavailable,
-                     fmt::format("{}: {} calls wait for a connection", address(), waiting_.size()));
+                     fmt::format("{}: {} calls are already waiting for a connection", address(),
+                                 waiting_.size()));
   }
   waiting_.push_back(call);
   return OkStatus();

@@ -252,15 +252,15 @@ TEST_F(ClientChannelTest, DetectsUnresponsiveServer) {
   EXPECT_TRUE(Call(channel, "one").end.status.ok());
   proxy.Stall();
   const CallResult timed_out = Call(channel, "two");
-  EXPECT_THAT(timed_out.end.status.error_message(), HasSubstr("no sign of life"));
+  EXPECT_THAT(timed_out.end.status.error_message(), HasSubstr("keepalive timed out"));
   EXPECT_TRUE(timed_out.end.maybe_served);
   // The next call fails without waiting for a new connection.
   const CallResult next = Call(channel, "three");
-  EXPECT_THAT(next.end.status.error_message(), HasSubstr("no sign of life"));
+  EXPECT_THAT(next.end.status.error_message(), HasSubstr("keepalive timed out"));
   EXPECT_FALSE(next.end.maybe_served);
   // The server accepts connections but never responds.
   const CallResult stalled = Call(MakeChannel(proxy.address(), options), "four");
-  EXPECT_THAT(stalled.end.status.error_message(), HasSubstr("no answer to a new connection"));
+  EXPECT_THAT(stalled.end.status.error_message(), HasSubstr("timed out while connecting"));
   EXPECT_FALSE(stalled.end.maybe_served);
   // A call that waits for a connection still observes its own deadline.
   const CallResult late =

@@ -133,7 +133,7 @@ bool ClientConnection::Receive(std::span<char> buffer) {
       is_http2 = session.Receive({buffer.data(), static_cast<size_t>(got)});
       settings_received = session.settings_received();
     });
-    if (!is_http2) return Fail("it does not speak gRPC");
+    if (!is_http2) return Fail("the server does not speak gRPC");
     if (settings_received && !std::exchange(is_ready_, true)) {
       if (const auto owner = owner_.lock()) owner->OnReady(shared_from_this());
     }
@@ -144,7 +144,7 @@ bool ClientConnection::Receive(std::span<char> buffer) {
 
 bool ClientConnection::OnTick(TimePoint now, bool loop_stalled) {
   if (!is_ready_) {
-    return now - opened_at_ < options_.connect_timeout || Fail("no answer to a new connection");
+    return now - opened_at_ < options_.connect_timeout || Fail("timed out while connecting");
   }
   if (std::exchange(received_data_, false)) {
     last_received_at_ = now;
@@ -169,14 +169,14 @@ bool ClientConnection::OnTick(TimePoint now, bool loop_stalled) {
       pinged_at_ = now;
     }
   });
-  if (owner_.expired() && !has_calls) return Fail("nobody needs it any more");
+  if (owner_.expired() && !has_calls) return Fail("the connection is no longer in use");
   if (keepalive_expired) {
     keepalive_failed_ = true;
     return Fail(fmt::format(
-        "no sign of life for {} ms",
+        "keepalive timed out: nothing received for {} ms",
         std::chrono::duration_cast<std::chrono::milliseconds>(now - last_received_at_).count()));
   }
-  return !is_drained || Fail("the server takes no more calls");
+  return !is_drained || Fail("the server no longer accepts calls on this connection");
 }
 
 bool ClientConnection::IsPingOverdue(TimePoint now) {

@@ -75,7 +75,7 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   // True if the connection ended with a keepalive timeout. A new one is unlikely to work either.
   bool keepalive_failed() const { return keepalive_failed_; }
   std::string close_reason() const {
-    return close_reason_.empty() ? "the connection broke" : close_reason_;
+    return close_reason_.empty() ? "the connection was lost" : close_reason_;
   }
 
  private:

@@ -37,7 +37,8 @@ StatusOr<std::unique_ptr<ClientLoop>> ClientLoop::Start(const Options& options) 
   OwnedFd wake(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
   epoll_event event{.events = EPOLLIN, .data = {.ptr = nullptr}};
   if (!poll || !wake || epoll_ctl(poll.get(), EPOLL_CTL_ADD, wake.get(), &event) != 0) {
-    return Internal(fmt::format("cannot wait for answers: {}", std::strerror(errno)));
+    return Internal(
+        fmt::format("cannot set up the gRPC client event loop: {}", std::strerror(errno)));
   }
   return std::unique_ptr<ClientLoop>(new ClientLoop(options, std::move(poll), std::move(wake)));
 }
@@ -87,7 +88,8 @@ bool ClientLoop::PostAfter(Duration delay, std::function<void()> task) {
 Status ClientLoop::Add(std::shared_ptr<ClientConnection> connection) {
   epoll_event event{.events = EPOLLIN | EPOLLOUT, .data = {.ptr = connection.get()}};
   if (epoll_ctl(poll_.get(), EPOLL_CTL_ADD, connection->fd(), &event) != 0) {
-    return Internal(fmt::format("cannot wait for a connection: {}", std::strerror(errno)));
+    return Internal(
+        fmt::format("cannot add a connection to the event loop: {}", std::strerror(errno)));
   }
   const ClientConnectionOptions& options = connection->options();
   const milliseconds shortest =

@@ -219,12 +219,13 @@ void ClientSession::OnData(int32_t id, std::string_view bytes) {
         events_.push_back({found->second, assembler.Take()});
         break;
       case State::kTooLarge:
-        return Abort(
-            id, {grpc::StatusCode::RESOURCE_EXHAUSTED,
-                 fmt::format("the answer has {} bytes, the limit is {}", assembler.message_bytes(),
-                             found->second->options_.message_bytes_max)});
+        return Abort(id, {grpc::StatusCode::RESOURCE_EXHAUSTED,
+                          fmt::format("the response has {} bytes, the limit is {}",
+                                      assembler.message_bytes(),
+                                      found->second->options_.message_bytes_max)});
       case State::kCompressed:
-        return Abort(id, {grpc::StatusCode::INTERNAL, "the answer is compressed"});
+        return Abort(
+            id, {grpc::StatusCode::INTERNAL, "the response is compressed, which is not supported"});
     }
   }
 }
@@ -235,13 +236,14 @@ void ClientSession::OnResponseEnd(int32_t id) {
   if (call == nullptr) return;
   CallEnd end;
   if (!call->code_.has_value()) {
-    end.status = {grpc::StatusCode::UNAVAILABLE,
-                  fmt::format("{} answered HTTP {} and no gRPC status: it is no server of ours",
-                              authority_, call->http_status_)};
+    end.status = {
+        grpc::StatusCode::UNAVAILABLE,
+        fmt::format("{} returned HTTP {} without a gRPC status; it is not a Vectron gRPC server",
+                    authority_, call->http_status_)};
   } else if (*call->code_ != grpc::StatusCode::OK) {
     end.status = {*call->code_, call->error_, call->details_};
   } else if (!call->assembler_.is_empty()) {
-    end.status = {grpc::StatusCode::INTERNAL, "the answer ends within a message"};
+    end.status = {grpc::StatusCode::INTERNAL, "the response ends in the middle of a message"};
   }
   if (nghttp2_session_get_stream_local_close(http_.get(), id) == 0) {
     nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR);
@@ -254,7 +256,7 @@ void ClientSession::OnStreamClosed(int32_t id, uint32_t error) {
   if (call == nullptr) return;
   const bool maybe_served = call->is_sent_ && error != NGHTTP2_REFUSED_STREAM;
   End(id, {{grpc::StatusCode::UNAVAILABLE,
-            fmt::format("{} broke the call: {}", authority_, nghttp2_http2_strerror(error))},
+            fmt::format("{} reset the stream: {}", authority_, nghttp2_http2_strerror(error))},
            maybe_served});
 }
 

@@ -29,7 +29,7 @@ class UnaryClientCall final : public ClientCall {
   }
   void OnEnd(CallEnd end) override {
     if (end.status.ok() && !has_response_) {
-      end.status = {grpc::StatusCode::INTERNAL, "the call was answered without a message"};
+      end.status = {grpc::StatusCode::INTERNAL, "the call succeeded without a response message"};
     }
     done_(std::move(end), std::move(response_));
   }

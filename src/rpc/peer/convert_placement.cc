@@ -66,7 +66,7 @@ template <>
 struct Schema<VectorConfig> {
   using C = VectorConfig;
   static constexpr auto kFields = FieldsOf<C>(&C::name, &C::dimension, &C::metric, &C::quantization,
-                                              &C::hnsw, &C::kind, &C::weighs_by_idf, &C::on_disk);
+                                              &C::hnsw, &C::kind, &C::idf_weighting, &C::on_disk);
 };
 
 template <>
@@ -125,8 +125,8 @@ template <>
 struct Schema<CollectionInfo> {
   using I = CollectionInfo;
   static constexpr auto kFields =
-      FieldsOf<I>(&I::id, &I::config, &I::shards, &I::created_at_ms, &I::payload_schema, &I::notes,
-                  &I::aliases, &I::changing);
+      FieldsOf<I>(&I::id, &I::config, &I::shards, &I::created_at_ms, &I::payload_schema,
+                  &I::attributes, &I::aliases, &I::changing);
 };
 
 // Cluster ----------------------------------------------------------------------
@@ -228,14 +228,14 @@ struct Schema<ClusterStatus::Group> {
   using G = ClusterStatus::Group;
   static constexpr auto kFields =
       FieldsOf<G>(&G::collection, &G::group, &G::epoch, &G::replica_count, &G::leader, &G::term,
-                  &G::replicas, &G::waits_for, &G::range);
+                  &G::replicas, &G::blocked_reason, &G::range);
 };
 
 template <>
 struct Schema<ClusterStatus> {
   using S = ClusterStatus;
   static constexpr auto kFields = FieldsOf<S>(&S::cluster_id, &S::map_version, &S::placement_leader,
-                                              &S::nodes, &S::groups, &S::placement_trouble);
+                                              &S::nodes, &S::groups, &S::placement_error);
 };
 
 // Changes ------------------------------------------------------------------------
@@ -273,7 +273,7 @@ struct Schema<RecoverShard> {
 template <>
 struct Schema<CollectionSettings> {
   using C = CollectionSettings;
-  static constexpr auto kFields = FieldsOf<C>(&C::config, &C::notes);
+  static constexpr auto kFields = FieldsOf<C>(&C::config, &C::attributes);
 };
 
 template <>
@@ -290,7 +290,7 @@ struct Schema<ForceDropCollection> {
 template <>
 struct Schema<AliasChange> {
   using C = AliasChange;
-  static constexpr auto kFields = FieldsOf<C>(&C::alias, &C::collection, &C::instead_of);
+  static constexpr auto kFields = FieldsOf<C>(&C::alias, &C::collection, &C::rename_from);
 };
 
 template <>

@@ -16,9 +16,9 @@ template <>
 struct Schema<ProcessHello> {
   using H = ProcessHello;
   static constexpr auto kFields = FieldsOf<H>(
-      &H::store, &H::version, &H::node, &H::cluster_id, &H::founders, &H::initial_member_stores,
-      &H::placement_addresses, &H::roles, &H::initial_member_roles, &H::instance, &H::protocol,
-      &H::address, &H::retired_addresses);
+      &H::store, &H::version, &H::node, &H::cluster_id, &H::initial_members,
+      &H::initial_member_stores, &H::placement_addresses, &H::roles, &H::initial_member_roles,
+      &H::instance, &H::protocol, &H::address, &H::retired_addresses);
 };
 
 }  // namespace wire

@@ -24,7 +24,7 @@ struct ProcessHello {
   std::string cluster_id;
   // The initial members of the cluster: their internal addresses as configured on this node and,
   // after bootstrap, their store ids in the same order.
-  std::vector<std::string> founders;
+  std::vector<std::string> initial_members;
   std::vector<StoreId> initial_member_stores;
   // Addresses of the placement group's members, if known.
   std::vector<std::string> placement_addresses;

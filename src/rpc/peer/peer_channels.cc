@@ -20,8 +20,9 @@ constexpr std::chrono::milliseconds kResponseMarginMax{50};
 int ThreadCount(int asked) { return asked > 0 ? asked : std::max(1, UsableCores() / 4); }
 
 Status UnknownOutcome(std::string_view cause) {
-  return MakeError(Reason::kOutcomeUnknown,
-                   fmt::format("the answer to a change is lost: {}", cause));
+  return MakeError(
+      Reason::kOutcomeUnknown,
+      fmt::format("no valid response; the change may or may not have been applied: {}", cause));
 }
 
 // Converts a call's outcome to a Status. Preserves the reason and details of a server error.
@@ -107,9 +108,10 @@ void PeerChannels::CallBytes(ClientChannel* channel, const PeerCallOptions& opti
   if (options.deadline != kNoDeadline) {
     const Duration left = options.deadline - SystemClock().Now();
     if (left <= Duration::zero()) {
-      return done(ToStatus({{grpc::StatusCode::DEADLINE_EXCEEDED, "the call came without time"},
-                            /*maybe_served=*/false},
-                           options));
+      return done(ToStatus(
+          {{grpc::StatusCode::DEADLINE_EXCEEDED, "the deadline expired before the call started"},
+           /*maybe_served=*/false},
+          options));
     }
     call.timeout = left - std::min<Duration>(left / 10, kResponseMarginMax);
   }
@@ -129,7 +131,7 @@ void PeerChannels::CallBytes(ClientChannel* channel, const PeerCallOptions& opti
 Status PeerChannels::DecodeFailure(const Status& cause, const PeerCallOptions& options) {
   const std::string_view message(cause.message().data(), cause.message().size());
   if (options.is_change) return UnknownOutcome(message);
-  return Internal(fmt::format("another process answered what is not understood: {}", message));
+  return Internal(fmt::format("cannot decode the response from another node: {}", message));
 }
 
 }  // namespace vectron::rpc

@@ -89,7 +89,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
     if (member->stub != nullptr) return invoke_api_(*member->stub, std::move(done));
     const auto local = client_.local_.Enter();
     if (local) return invoke_api_(*local, std::move(done));
-    done(MakeError(Reason::kUnavailable, "placement has left this process"));
+    done(MakeError(Reason::kUnavailable, "this node is no longer a placement member"));
   }
 
  private:
@@ -168,8 +168,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
     // A watch is a long poll, so it can afford a longer delay.
     const Duration delay = client_.options_.retry_delay * (kind_ == Kind::kWatch ? 10 : 1);
     if (SystemClock().Now() + delay >= deadline_) {
-      if (failure.ok())
-        failure = MakeError(Reason::kUnavailable, "no member of placement is known");
+      if (failure.ok()) failure = MakeError(Reason::kUnavailable, "no placement member is known");
       return Finish(std::move(failure));
     }
     client_.channels_.RunAfter(delay, [self = this->shared_from_this()] { self->TryNextMember(); });

@@ -211,7 +211,7 @@ TEST_F(PlacementClientTest, WatchDoesNotChangePreferredMember) {
   ASSERT_TRUE(GetMap().ok());
   At(1).placement.Fail(NotLeader(kPlacementGroup, NodeId(2)));
   ASSERT_TRUE(Drop().ok());
-  At(2).placement.Fail(MakeError(Reason::kUnavailable, "no news here"));
+  At(2).placement.Fail(MakeError(Reason::kUnavailable, "no newer map"));
   EXPECT_TRUE(SyncCall<ClusterMapPtr>([&](auto done) {
                 client_->WatchMap(0, In(seconds(20)), std::move(done));
               }).ok());

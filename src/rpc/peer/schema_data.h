@@ -24,8 +24,8 @@ template <>
 struct Schema<ShardStats> {
   using S = ShardStats;
   static constexpr auto kFields =
-      FieldsOf<S>(&S::point_count, &S::linked_count, &S::pending_count, &S::index_bytes,
-                  &S::store_bytes, &S::applied, &S::unindexed_payload_count);
+      FieldsOf<S>(&S::point_count, &S::indexed_vector_count, &S::unindexed_vector_count,
+                  &S::index_bytes, &S::store_bytes, &S::applied, &S::unindexed_payload_count);
 };
 
 template <>

@@ -44,7 +44,7 @@ class ValueCall final : public CallHandler {
   }
   void OnRead(bool ok, bool may_run_inline) override {
     may_run_inline_ = may_run_inline;
-    if (!ok) return Finish(InvalidArgument("the call came without a request"));
+    if (!ok) return Finish(InvalidArgument("the call has no request message"));
     StatusOr<Request> request = Decode<Request>(bytes_);
     bytes_ = std::string();
     if (!request.ok()) return Finish(request.status());

@@ -50,7 +50,7 @@ template <typename T, typename... Members>
 constexpr auto FieldsOf(Members... members) {
   constexpr size_t kRemovedCount = (size_t{std::is_same_v<Members, RemovedField>} + ... + 0);
   static_assert(sizeof...(Members) - kRemovedCount == boost::pfr::tuple_size_v<T>,
-                "a field is missing in the list, or should be marked as Local");
+                "every field must be in the list; wrap it in Local if it is not serialized");
   return std::make_tuple(members...);
 }
 
@@ -80,7 +80,8 @@ inline constexpr bool kIsStrongId = false;
 template <typename Tag, typename Rep>
 inline constexpr bool kIsStrongId<StrongId<Tag, Rep>> = true;
 
-static_assert(std::endian::native == std::endian::little, "floats go as they lie in memory");
+static_assert(std::endian::native == std::endian::little,
+              "floats are serialized in host byte order");
 
 class Writer {
  public:

@@ -24,7 +24,7 @@ StatusOr<T> Decode(std::string_view bytes) {
   T value{};
   wire::Reader reader(bytes);
   if (!reader.GetAll(1, &value)) {
-    return InvalidArgument("the message is none of this type, or of a newer version");
+    return InvalidArgument("the message is malformed or comes from a newer version");
   }
   return value;
 }

@@ -25,7 +25,8 @@ void WorkerService::Add(std::string_view name,
     const Status admitted = hello_.CheckCaller(call->cluster_id());
     if (!admitted.ok()) return call->Finish(admitted);
     const auto worker = worker_.Enter();
-    if (!worker) return call->Finish(MakeError(Reason::kStarting, "the worker is not there yet"));
+    if (!worker)
+      return call->Finish(MakeError(Reason::kStarting, "the worker has not started yet"));
     if constexpr (requires { request.read; }) {
       request.read.deadline = call->deadline();
       request.read.cancelled = &call->cancelled();

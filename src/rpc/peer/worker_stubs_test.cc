@@ -117,7 +117,7 @@ class FakeWorker final : public WorkerApi {
         "reader", ThreadPriority::kNormal, [this, cancelled = read.cancelled, shared] {
           while (!cancelled->load()) SleepUntil(SystemClock().Now() + milliseconds(1));
           ++cancelled_count;
-          (*shared)(MakeError(Reason::kCancelled, "nobody wants it"));
+          (*shared)(MakeError(Reason::kCancelled, "cancelled"));
         }));
   }
 

@@ -116,7 +116,7 @@ Status PayloadIndexes::AssignInitialVersions(const PointIndex& index) {
   slots_ = std::vector<index::TypedSlabArray<std::atomic<uint32_t>>>(store_.schema().size());
   for (size_t vector = 0; vector < slots_.size(); ++vector) {
     if (!slots_[vector].Reserve(index.Stats(vector).slot_count + 1)) {
-      return MakeError(Reason::kOverloaded, "there is no memory for what filters need");
+      return MakeError(Reason::kOverloaded, "out of memory for payload indexes");
     }
   }
   slots_of_.assign(slots_.size(), std::vector<index::Slot>(ids_.size(), index::kNoSlot));

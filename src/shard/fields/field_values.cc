@@ -43,11 +43,10 @@ class FrequentValues {
     }
     bytes_ += BytesOf(counted);
     if (bytes_ > bytes_max_) {
-      return MakeError(
-          Reason::kResponseTooLarge,
-          fmt::format("the field has so many values that their counts have more than {} bytes; "
-                      "count fewer points, by a filter",
-                      bytes_max_));
+      return MakeError(Reason::kResponseTooLarge,
+                       fmt::format("the field has too many distinct values: their counts exceed {} "
+                                   "bytes; use a filter to count fewer points",
+                                   bytes_max_));
     }
     kept_.push_back(std::move(counted));
     if (limit_ != 0) std::push_heap(kept_.begin(), kept_.end(), IsBefore);

@@ -67,11 +67,11 @@ void Shard::SyncPayloadIndexes(const std::string& filter) {
     const std::shared_ptr<State> prepared = filter_context.state;
     if (prepared == nullptr) return;  // not ready yet; the next call retries
     if (!status.ok()) {
-      VECTRON_LOG_WARN("shard {}: the columns of its payload indexes cannot be made: {}",
-                       options_.shard.value(), status.ToString());
+      VECTRON_LOG_WARN("shard {}: cannot build payload indexes: {}", options_.shard.value(),
+                       status.ToString());
     } else {
       VECTRON_LOG_INFO(
-          "shard {}: payload indexes are in memory after {} ms", options_.shard.value(),
+          "shard {}: built payload indexes in {} ms", options_.shard.value(),
           std::chrono::duration_cast<std::chrono::milliseconds>(environment_.clock->Now() - begin)
               .count());
     }

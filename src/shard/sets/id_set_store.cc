@@ -51,7 +51,7 @@ std::string EncodeInfo(const IdSetInfo& info) {
 StatusOr<IdSetInfo> DecodeInfo(std::string_view value, const std::string& dir) {
   Numbers numbers;
   if (value.size() < sizeof(numbers)) {
-    return Corruption(fmt::format("database {}: a set of ids is malformed", dir));
+    return Corruption(fmt::format("database {}: malformed id set", dir));
   }
   std::memcpy(numbers.data(), value.data(), sizeof(numbers));
   return IdSetInfo{numbers[0], numbers[1], numbers[2],
@@ -98,7 +98,7 @@ class Stage {
         SetInfo(change.name, before, std::nullopt);
         return 1;
     }
-    return Internal("an unknown change of a set of ids");
+    return Internal("unknown id set operation");
   }
 
  private:

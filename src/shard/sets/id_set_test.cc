@@ -66,7 +66,7 @@ TEST_F(IdSetTest, FilterReflectsSetAndPointChanges) {
   ASSERT_TRUE(Write(DeletePoints{{PointId(2)}}).ok());
   EXPECT_EQ(*shard_->Count(InSet("must", "team")), 23u);
   PutPoints(1, 2);
-  EXPECT_EQ(*shard_->Count(InSet("must", "team")), 24u) << "it is in the set all the same";
+  EXPECT_EQ(*shard_->Count(InSet("must", "team")), 24u) << "a recreated point is still in the set";
 
   SearchQuery query{.vector = std::vector<float>(8, 1), .k = 100, .exact = true};
   query.filter = InSet("must_not", "team");

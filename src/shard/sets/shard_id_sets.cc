@@ -40,15 +40,14 @@ StatusOr<AggregationResult> Shard::AggregateIdSets(const IdSetAggregation& spec,
       return result;
     }
     size_t bytes = 0;
-    VECTRON_RETURN_IF_ERROR(
-        reader.ForEachSet([&](const std::string& name, const IdSetInfo& set) -> Status {
-          bytes += sizeof(result.counts.front()) + name.size();
-          result.counts.emplace_back(name, set.count);
-          if (bytes <= limits.bytes_max) return OkStatus();
-          return MakeError(
-              Reason::kResponseTooLarge,
-              fmt::format("the names of all sets have more than {} bytes", limits.bytes_max));
-        }));
+    VECTRON_RETURN_IF_ERROR(reader.ForEachSet([&](const std::string& name,
+                                                  const IdSetInfo& set) -> Status {
+      bytes += sizeof(result.counts.front()) + name.size();
+      result.counts.emplace_back(name, set.count);
+      if (bytes <= limits.bytes_max) return OkStatus();
+      return MakeError(Reason::kResponseTooLarge,
+                       fmt::format("the names of all id sets exceed {} bytes", limits.bytes_max));
+    }));
     return result;
   };
   return ReadFrom("", read);

@@ -304,7 +304,7 @@ void ShardFixture::MakeDurable() {
 }
 
 void ShardFixture::LinkAll() {
-  while (shard_->Stats().pending_count > 0) shard_->DoIndexWork(64);
+  while (shard_->Stats().unindexed_vector_count > 0) shard_->DoIndexWork(64);
 }
 
 std::vector<Record> ShardFixture::ScrollAll(const Shard& shard) const {

@@ -189,7 +189,9 @@ class FakePlacement : public rpc::PlacementApi {
 
  private:
   static Status Down() { return MakeError(Reason::kUnavailable, "placement is down"); }
-  static Status Unsupported() { return MakeError(Reason::kUnsupported, "not a worker's call"); }
+  static Status Unsupported() {
+    return MakeError(Reason::kUnsupported, "workers do not use this call");
+  }
 
   static std::set<rpc::Tombstone> ReplicasOf(const rpc::ClusterMap& map) {
     std::set<rpc::Tombstone> replicas;

@@ -88,12 +88,12 @@ class VectronDriver(Driver):
 
     def is_indexed(self):
         info = self._call("GetCollection", name=self.collection)
-        if info.stats.pending_count or self.options.replicas == 1:
-            return not info.stats.pending_count
+        if info.stats.unindexed_vector_count or self.options.replicas == 1:
+            return not info.stats.unindexed_vector_count
         # Those statistics cover one replica per shard. Heartbeats report on all of them.
         shards = {shard.id for shard in info.collection.shards}
         linked = sum(
-            replica.stats.linked_count
+            replica.stats.indexed_vector_count
             for node in self._call("ClusterStatus").workers
             for replica in node.replicas
             if replica.shard_id in shards
@@ -128,7 +128,7 @@ class VectronDriver(Driver):
 
     def is_healthy(self):
         status = self._call("ClusterStatus")
-        return not status.placement_trouble and all(
+        return not status.placement_error and all(
             group.HasField("leader_node_id")
             and sum(r.live and not r.lag for r in group.replicas) >= self.options.replicas
             for group in status.groups

@@ -203,7 +203,7 @@ mod tests {
         reject(&mut node, 10, 3);
         assert!(
             node.take_fetches().is_empty(),
-            "it is not known yet where its log ends"
+            "the end of the follower's log is not known yet"
         );
         acknowledge(&mut node, 3);
         let fetch = node.take_fetches();
@@ -220,7 +220,7 @@ mod tests {
         assert_eq!(sent(&mut node), [6, 7]);
         assert!(
             node.take_fetches().is_empty(),
-            "two blocks are on their way"
+            "two blocks are in flight"
         );
         acknowledge(&mut node, 5);
         assert_eq!(first_indexes(&node.take_fetches()), [8]);

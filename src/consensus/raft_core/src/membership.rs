@@ -73,5 +73,5 @@ fn encode_one(id: u64, kind: ConfChangeType, context: &[u8]) -> Vec<u8> {
     let mut change = ConfChangeV2::default();
     change.mut_changes().push(single);
     change.set_context(context.to_vec().into());
-    change.write_to_bytes().expect("a membership change encodes")
+    change.write_to_bytes().expect("failed to encode a membership change")
 }

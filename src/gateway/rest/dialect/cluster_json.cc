@@ -91,12 +91,12 @@ std::string WriteClusterInfo(const rpc::ClusterStatus& status, NodeId self, int6
   json.End('}');
   WriteRaftInfo(status.groups.front(), self, &json);
   json.Key("consensus_thread_status").Begin('{');
-  if (status.placement_trouble.empty()) {
+  if (status.placement_error.empty()) {
     json.Key("consensus_thread_status").Value("working");
     json.Key("last_update").Value(DateTime(wall_ms)).End('}');
   } else {
     json.Key("consensus_thread_status").Value("stopped_with_err");
-    json.Key("err").Value(status.placement_trouble).End('}');
+    json.Key("err").Value(status.placement_error).End('}');
   }
   json.Key("message_send_failures").Begin('{').End('}').End('}');
   return out;

@@ -46,7 +46,7 @@ Status ReadDatatype(JsonReader* json) {
   std::string name;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
   if (name == "float32") return OkStatus();
-  return json->Unsupported("the only datatype that is supported is float32");
+  return json->Unsupported("the only supported datatype is float32");
 }
 
 // {"comparator":"max_sim"}
@@ -140,9 +140,9 @@ Status ReadSparseVectors(JsonReader* json, std::vector<VectorConfig>* vectors) {
     config.name = name;
     config.metric = Metric::kDot;
     config.kind = VectorKind::kSparse;
-    std::optional<bool> weighs_by_idf;
-    VECTRON_RETURN_IF_ERROR(ReadSparseVector(json, &weighs_by_idf));
-    config.weighs_by_idf = weighs_by_idf.value_or(false);
+    std::optional<bool> idf_weighting;
+    VECTRON_RETURN_IF_ERROR(ReadSparseVector(json, &idf_weighting));
+    config.idf_weighting = idf_weighting.value_or(false);
     return OkStatus();
   });
 }
@@ -160,7 +160,7 @@ struct CreateRequest {
   std::vector<VectorConfig> sparse_vectors;
   IndexSettings index;
   uint32_t write_consistency_factor = 1;
-  rpc::CollectionAttributes notes;
+  rpc::CollectionAttributes attributes;
 };
 
 Status ReadMember(JsonReader* json, std::string_view key, CreateRequest* request) {
@@ -184,8 +184,8 @@ Status ReadMember(JsonReader* json, std::string_view key, CreateRequest* request
   }
   if (key == "sparse_vectors") return ReadSparseVectors(json, &request->sparse_vectors);
   if (key == "init_from") return RejectUnlessNull(json, "copying a collection is");
-  if (key == "strict_mode_config") return ReadStrictMode(json, &request->notes.strict_mode);
-  if (key == "metadata") return ReadMetadata(json, &request->notes.metadata);
+  if (key == "strict_mode_config") return ReadStrictMode(json, &request->attributes.strict_mode);
+  if (key == "metadata") return ReadMetadata(json, &request->attributes.metadata);
   return json->UnknownField(key);
 }
 
@@ -234,7 +234,7 @@ void WriteVectorParams(const VectorConfig& vector, const VectorConfig& common, J
 
 void WriteSparseParams(const VectorConfig& vector, JsonWriter* json) {
   json->Begin('{');
-  if (vector.weighs_by_idf) json->Key("modifier").Value("idf");
+  if (vector.idf_weighting) json->Key("modifier").Value("idf");
   json->End('}');
 }
 
@@ -310,9 +310,9 @@ void WriteConfig(const CollectionReport& report, JsonWriter* json) {
   json->Key("indexing_threshold").Value(0).Key("flush_interval_sec").Value(0).End('}');
   json->Key("wal_config").Null();
   WriteQuantization(common.quantization, json);
-  const rpc::CollectionAttributes& notes = report.info.notes;
-  if (!notes.strict_mode.empty()) json->Key("strict_mode_config").Raw(notes.strict_mode);
-  if (!notes.metadata.empty()) json->Key("metadata").Raw(notes.metadata);
+  const rpc::CollectionAttributes& attributes = report.info.attributes;
+  if (!attributes.strict_mode.empty()) json->Key("strict_mode_config").Raw(attributes.strict_mode);
+  if (!attributes.metadata.empty()) json->Key("metadata").Raw(attributes.metadata);
   json->End('}');
 }
 
@@ -351,7 +351,7 @@ StatusOr<rpc::CollectionSettings> ParseCreateCollection(std::string name, std::s
   }
   std::move(request.sparse_vectors.begin(), request.sparse_vectors.end(),
             std::back_inserter(config.vectors));
-  return rpc::CollectionSettings{std::move(config), std::move(request.notes)};
+  return rpc::CollectionSettings{std::move(config), std::move(request.attributes)};
 }
 
 std::string WriteCollectionInfo(const CollectionReport& report, const IndexedCounts& counts) {
@@ -360,7 +360,8 @@ std::string WriteCollectionInfo(const CollectionReport& report, const IndexedCou
   const ShardStats& stats = report.stats;
   json.Begin('{').Key("status");
   if (report.failed_shards.empty()) {
-    json.Value(stats.pending_count == 0 && stats.unindexed_payload_count == 0 ? "green" : "yellow");
+    json.Value(stats.unindexed_vector_count == 0 && stats.unindexed_payload_count == 0 ? "green"
+                                                                                       : "yellow");
     json.Key("optimizer_status").Value("ok");
   } else {
     const auto& [shard, status] = report.failed_shards.front();
@@ -368,7 +369,7 @@ std::string WriteCollectionInfo(const CollectionReport& report, const IndexedCou
         fmt::format("shard {} cannot serve: {}", shard.value(), std::string(status.message()));
     json.Value("red").Key("optimizer_status").Begin('{').Key("error").Value(error_message).End('}');
   }
-  json.Key("indexed_vectors_count").Value(stats.linked_count);
+  json.Key("indexed_vectors_count").Value(stats.indexed_vector_count);
   if (stats.unindexed_payload_count > 0)
     json.Key("unindexed_payloads_count").Value(stats.unindexed_payload_count);
   json.Key("points_count").Value(stats.point_count);

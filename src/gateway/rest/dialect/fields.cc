@@ -158,7 +158,7 @@ Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths) {
   return json->ReadArray([&]() -> Status {
     if (paths->size() == kPathsMax) {
       return MakeError(Reason::kLimitExceeded,
-                       fmt::format("more than {} paths into payloads", kPathsMax));
+                       fmt::format("more than {} payload paths", kPathsMax));
     }
     return ReadPayloadPath(json, &paths->emplace_back());
   });
@@ -184,7 +184,8 @@ Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector) {
   }
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key != "include" && key != "exclude") return json->UnknownField(key);
-    if (selector->mode != Mode::kNone) return json->Error("'include' and 'exclude' together");
+    if (selector->mode != Mode::kNone)
+      return json->Error("'include' and 'exclude' cannot be used together");
     selector->mode = key == "include" ? Mode::kInclude : Mode::kExclude;
     return ReadPayloadPaths(json, &selector->paths);
   }));

@@ -96,7 +96,7 @@ class FormulaParser {
   }
   static Status ReadPath(Value value, PayloadPath* path) {
     std::string_view text;
-    if (value.get(text) != simdjson::SUCCESS) return InvalidArgument("expected a field's path");
+    if (value.get(text) != simdjson::SUCCESS) return InvalidArgument("expected a field path");
     VECTRON_ASSIGN_OR_RETURN(*path, DecodePayloadPath(text));
     return OkStatus();
   }
@@ -230,7 +230,7 @@ class FormulaParser {
     Value to;
     if (object.at_key("origin").get(origin) != simdjson::SUCCESS ||
         object.at_key("to").get(to) != simdjson::SUCCESS) {
-      return InvalidArgument("expected the 'origin' and 'to', the field of the other place");
+      return InvalidArgument("expected 'origin' (a geo point) and 'to' (a field path)");
     }
     const std::optional<GeoPoint> geo_point = GeoPointOf(origin);
     if (!geo_point.has_value() ||
@@ -251,7 +251,7 @@ Status ReadFormula(JsonReader* json, Expression* formula) {
   VECTRON_RETURN_IF_ERROR(json->ReadRaw(&raw));
   PayloadParser parser;
   const StatusOr<Value> root = parser.Parse(raw);
-  if (!root.ok()) return json->Error("the formula cannot be read");
+  if (!root.ok()) return json->Error("cannot parse the formula");
   const Status status = FormulaParser().Read(*root, 1, formula);
   return status.ok() ? status : Annotate(status, "formula");
 }

@@ -20,14 +20,14 @@ StatusOr<ChangeIdSet> ParsePutIdSet(std::string name, std::string_view body) {
   ChangeIdSet change{.name = std::move(name), .kind = ChangeIdSet::Kind::kReplace};
   int members = 0;
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key != "ids" && key != "take") return json->UnknownField(key);
+    if (key != "ids" && key != "rename_from") return json->UnknownField(key);
     ++members;
     if (key == "ids") return ReadSetIds(json, &change.ids);
     change.kind = ChangeIdSet::Kind::kTake;
     return json->ReadString(&change.source);
   }));
   if (members == 1) return change;
-  return InvalidArgument("expected 'ids', or 'take' with the name of another set");
+  return InvalidArgument("expected 'ids', or 'rename_from' with the name of another set");
 }
 
 StatusOr<ChangeIdSet> ParseIdSetChange(std::string name, ChangeIdSet::Kind kind,

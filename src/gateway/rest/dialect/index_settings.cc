@@ -82,7 +82,7 @@ Status ReadQuantization(JsonReader* json, IndexSettings* index) {
   return index->quantization.has_value() ? OkStatus() : json->Error("expected 'scalar'");
 }
 
-Status ReadSparseVector(JsonReader* json, std::optional<bool>* weighs_by_idf) {
+Status ReadSparseVector(JsonReader* json, std::optional<bool>* idf_weighting) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key == "index") return ReadSparseIndex(json);
@@ -90,7 +90,7 @@ Status ReadSparseVector(JsonReader* json, std::optional<bool>* weighs_by_idf) {
     if (json->TryNull()) return OkStatus();
     std::string modifier;
     VECTRON_RETURN_IF_ERROR(json->ReadString(&modifier));
-    *weighs_by_idf = modifier == "idf";
+    *idf_weighting = modifier == "idf";
     return modifier == "idf" || modifier == "none" ? OkStatus()
                                                    : json->Error("expected idf or none");
   });

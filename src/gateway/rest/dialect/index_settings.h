@@ -32,6 +32,6 @@ Status ReadHnswConfig(JsonReader* json, IndexSettings* index);
 // accepts in updates. Null keeps the default.
 Status ReadQuantization(JsonReader* json, IndexSettings* index);
 // Reads {"modifier":"idf"}. Leaves `idf_weighting` unchanged if there is no modifier.
-Status ReadSparseVector(JsonReader* json, std::optional<bool>* weighs_by_idf);
+Status ReadSparseVector(JsonReader* json, std::optional<bool>* idf_weighting);
 
 }  // namespace vectron::gateway::rest

@@ -75,12 +75,13 @@ StatusOr<FieldIndexRequest> ParseCreateFieldIndex(std::string_view body) {
     // "field_type" is the legacy name of "field_schema".
     if (key != "field_schema" && key != "field_type") return json->UnknownField(key);
     if (json->TryNull()) return OkStatus();
-    if (has_schema) return json->Error("'field_schema' and 'field_type' together");
+    if (has_schema) return json->Error("'field_schema' and 'field_type' cannot be used together");
     has_schema = true;
     return ReadSchema(json, &request.index);
   }));
   if (!has_field) return InvalidArgument("'field_name' is missing");
-  if (!has_schema) return InvalidArgument("'field_schema' is missing: types are not guessed");
+  if (!has_schema)
+    return InvalidArgument("'field_schema' is missing: field types are not inferred");
   return request;
 }
 

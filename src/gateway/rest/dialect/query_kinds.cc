@@ -182,12 +182,12 @@ class QueryObject {
     }
     if (mmr_.has_value()) {
       auto* nearest = std::get_if<NearestQuery>(&tree_->query);
-      if (nearest == nullptr) return json_->Error("'mmr' is for 'nearest'");
+      if (nearest == nullptr) return json_->Error("'mmr' is only valid with 'nearest'");
       nearest->mmr = mmr_;
     }
     if (defaults_.empty()) return OkStatus();
     auto* formula = std::get_if<FormulaQuery>(&tree_->query);
-    if (formula == nullptr) return json_->Error("'defaults' are for a 'formula'");
+    if (formula == nullptr) return json_->Error("'defaults' is only valid with 'formula'");
     formula->defaults = std::move(defaults_);
     return OkStatus();
   }

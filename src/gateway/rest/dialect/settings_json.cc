@@ -52,15 +52,15 @@ Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) 
   if (key == "sparse_vectors") {
     if (json->TryNull()) return OkStatus();
     return json->ReadObject([&](std::string_view name) {
-      return ReadSparseVector(json, &patch->weighs_by_idf[std::string(name)]);
+      return ReadSparseVector(json, &patch->idf_weighting[std::string(name)]);
     });
   }
   if (key == "hnsw_config") return ReadHnswConfig(json, &patch->index);
   if (key == "quantization_config") return ReadQuantization(json, &patch->index);
   if (key == "params") return ReadParams(json, patch);
   if (key == "optimizers_config") return SkipIgnoredValue(json);
-  if (key == "metadata") return ReadMetadata(json, &patch->notes.metadata);
-  if (key == "strict_mode_config") return ReadStrictMode(json, &patch->notes.strict_mode);
+  if (key == "metadata") return ReadMetadata(json, &patch->attributes.metadata);
+  if (key == "strict_mode_config") return ReadStrictMode(json, &patch->attributes.strict_mode);
   return json->UnknownField(key);
 }
 
@@ -70,9 +70,9 @@ Status CheckUnchanged(std::string_view setting, const VectorConfig& vector,
   if (!requested.has_value() || *requested == current) return OkStatus();
   return MakeError(
       Reason::kUnsupported,
-      fmt::format("changing {} is not supported{}: the collection's index was made "
-                  "with another one",
-                  setting, vector.name.empty() ? "" : fmt::format(" (vector '{}')", vector.name)));
+      fmt::format(
+          "changing {} is not supported{}: the collection's index was built with a different value",
+          setting, vector.name.empty() ? "" : fmt::format(" (vector '{}')", vector.name)));
 }
 
 Status CheckIndex(const IndexSettings& index, const VectorConfig& vector) {
@@ -88,7 +88,7 @@ StatusOr<VectorConfig*> Find(const std::string& name, bool is_sparse, Collection
     if (vector.name == name && vector.is_sparse() == is_sparse) return &vector;
   }
   return InvalidArgument(
-      fmt::format("vector '{}' is {}", name, is_sparse ? "not sparse" : "a sparse one"));
+      fmt::format("vector '{}' is {}", name, is_sparse ? "not sparse" : "sparse"));
 }
 
 }  // namespace
@@ -132,22 +132,23 @@ Status ApplySettingsPatch(const SettingsPatch& patch, rpc::CollectionSettings* s
       VECTRON_RETURN_IF_ERROR(CheckIndex(patch.index, vector));
     }
   }
-  for (const auto& [name, weighs_by_idf] : patch.weighs_by_idf) {
+  for (const auto& [name, idf_weighting] : patch.idf_weighting) {
     VECTRON_ASSIGN_OR_RETURN(VectorConfig * vector, Find(name, true, config));
-    vector->weighs_by_idf = weighs_by_idf.value_or(vector->weighs_by_idf);
+    vector->idf_weighting = idf_weighting.value_or(vector->idf_weighting);
   }
   config->replication_factor = patch.replication_factor.value_or(config->replication_factor);
   VECTRON_RETURN_IF_ERROR(
       CheckWriteConsistency(patch.write_consistency_factor, config->replication_factor));
-  rpc::CollectionAttributes& notes = settings->notes;
-  if (!patch.notes.metadata.empty()) {
-    VECTRON_ASSIGN_OR_RETURN(notes.metadata,
-                             MergeJsonObjects(notes.metadata, patch.notes.metadata));
-    if (notes.metadata == "{}") notes.metadata.clear();
+  rpc::CollectionAttributes& attributes = settings->attributes;
+  if (!patch.attributes.metadata.empty()) {
+    VECTRON_ASSIGN_OR_RETURN(attributes.metadata,
+                             MergeJsonObjects(attributes.metadata, patch.attributes.metadata));
+    if (attributes.metadata == "{}") attributes.metadata.clear();
   }
-  if (!patch.notes.strict_mode.empty()) {
-    VECTRON_ASSIGN_OR_RETURN(notes.strict_mode,
-                             MergeJsonObjects(notes.strict_mode, patch.notes.strict_mode));
+  if (!patch.attributes.strict_mode.empty()) {
+    VECTRON_ASSIGN_OR_RETURN(
+        attributes.strict_mode,
+        MergeJsonObjects(attributes.strict_mode, patch.attributes.strict_mode));
   }
   return OkStatus();
 }

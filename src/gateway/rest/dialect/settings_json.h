@@ -21,10 +21,10 @@ struct SettingsPatch {
   };
   IndexSettings index;  // Applies to all dense vectors.
   std::map<std::string, Vector> vectors;
-  std::map<std::string, std::optional<bool>> weighs_by_idf;  // By sparse vector name.
+  std::map<std::string, std::optional<bool>> idf_weighting;  // By sparse vector name.
   std::optional<uint32_t> replication_factor;
   uint32_t write_consistency_factor = 1;
-  rpc::CollectionAttributes notes;  // Merged key by key. A null value removes a metadata key.
+  rpc::CollectionAttributes attributes;  // Merged key by key. A null value removes a metadata key.
 };
 StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body);
 

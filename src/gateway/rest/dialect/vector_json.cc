@@ -16,7 +16,7 @@ Status ReadIndices(JsonReader* json, std::vector<uint32_t>* indices) {
     uint64_t index = 0;
     VECTRON_RETURN_IF_ERROR(json->ReadUint(&index));
     if (index > std::numeric_limits<uint32_t>::max()) {
-      return json->Error("an index has at most 32 bits");
+      return json->Error("a sparse vector index must have at most 32 bits");
     }
     indices->push_back(static_cast<uint32_t>(index));
     return OkStatus();
@@ -50,7 +50,7 @@ bool VectorObject::TryRead(JsonReader* json, std::string_view key, Status* statu
     *status = json->ReadRaw(&raw);
     options_ = raw;
   } else if (key == "image" || key == "object") {
-    *status = json->Unsupported("vectors are made of texts only: send the vector");
+    *status = json->Unsupported("only text can be embedded by the server; send the vector instead");
   } else {
     return false;
   }
@@ -76,7 +76,8 @@ StatusOr<QueryVector> VectorObject::Embed(JsonReader* json) const {
   if (!text_.has_value()) return json->Error("'text' is missing");
   if (!absl::EqualsIgnoreCase(model_, "qdrant/bm25")) {
     return json->Unsupported(
-        "the only model is qdrant/bm25, which makes sparse vectors of texts: send others' vectors");
+        "the only model is qdrant/bm25, which embeds text as a sparse vector; for other models, "
+        "send the vector instead");
   }
   const StatusOr<Bm25Options> options = ParseBm25Options(options_);
   if (!options.ok()) return json->Error(std::string(options.status().message()));

@@ -63,7 +63,7 @@ Status ReadPoint(JsonReader* json, PointParts parts, size_t size_hint, Point* po
       return ReadPointId(json, &point->id);
     }
     if (key == "vector" || key == "vectors") {
-      if (has_vector) return json->Error("'vector' and 'vectors' together");
+      if (has_vector) return json->Error("'vector' and 'vectors' cannot be used together");
       has_vector = true;
       VECTRON_RETURN_IF_ERROR(ReadVectorsByName(json, size_hint, &point->vectors));
       if (parts == PointParts::kAll || !point->vectors.empty()) return OkStatus();
@@ -180,7 +180,7 @@ class PointSelection {
     }));
     if (has_ids_ && has_filter_) return json_->Error("either 'points' or 'filter', not both");
     return has_ids_ || has_filter_ ? OkStatus()
-                                   : json_->Error("'points' (the ids) or a 'filter' is missing");
+                                   : json_->Error("either 'points' or 'filter' is required");
   }
 
   std::vector<PointId> ids;
@@ -211,7 +211,7 @@ constexpr Operation kOperations[] = {
 Status ReadOperation(JsonReader* json, const Limits& limits, std::vector<WriteRequest>* requests) {
   const size_t before = requests->size();
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
-    if (requests->size() > before) return json->Error("one operation in each object");
+    if (requests->size() > before) return json->Error("expected one operation per object");
     for (const Operation& operation : kOperations) {
       if (operation.name != key) continue;
       VECTRON_ASSIGN_OR_RETURN(WriteRequest request, operation.read(json, limits));
@@ -230,7 +230,7 @@ StatusOr<WriteRequest> ReadUpsert(JsonReader* json, const Limits& limits) {
   bool has_points = false;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key == "points" || key == "batch") {
-      if (has_points) return json->Error("'points' and 'batch' together");
+      if (has_points) return json->Error("'points' and 'batch' cannot be used together");
       has_points = true;
       return key == "points" ? ReadPointList(json, PointParts::kAll, limits, &op.points)
                              : ReadBatch(json, limits, &op.points);
@@ -279,8 +279,7 @@ StatusOr<WriteRequest> ReadDeleteVectors(JsonReader* json, const Limits& limits)
   VECTRON_RETURN_IF_ERROR(points.Read([&](std::string_view key) -> Status {
     if (key != "vector" && key != "vectors") return json->UnknownField(key);
     return json->ReadArray([&]() -> Status {
-      if (op.names.size() >= kVectorNamesMax)
-        return json->Error("more names than a point can have");
+      if (op.names.size() >= kVectorNamesMax) return json->Error("too many vector names");
       return json->ReadString(&op.names.emplace_back());
     });
   }));
@@ -310,7 +309,7 @@ StatusOr<WriteRequest> ReadOverwritePayload(JsonReader* json, const Limits& limi
   auto& set = std::get<SetPayload>(request.op);
   if (!set.at.steps.empty()) {
     return json->Unsupported(
-        "'key' is not supported where payloads are overwritten: they are replaced whole");
+        "'key' is not supported when overwriting payloads: the whole payload is replaced");
   }
   OverwritePayload op{std::move(set.ids), std::move(set.payload)};
   return WriteRequest{std::move(op), std::move(request.filter)};

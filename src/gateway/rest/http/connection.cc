@@ -51,7 +51,7 @@ class ConnectionExchange final : public HttpExchange {
 
   ~ConnectionExchange() override {
     if (responded_.exchange(true)) return;
-    Send(MakeErrorResponse(Internal("the request was dropped without an answer"), 0));
+    Send(MakeErrorResponse(Internal("the request was dropped without a response"), 0));
   }
 
   void Run(absl::AnyInvocable<void()> task) override { loop_->Run(std::move(task)); }
@@ -249,18 +249,19 @@ bool HttpConnection::AcceptHeader() {
   const auto expect = header[http::field::expect];
   if (!expect.empty() && !beast::iequals(expect, "100-continue") && header.version() >= 11) {
     RejectRequest(
-        MakeError(Reason::kExpectationFailed, "the only expectation that is met is 100-continue"));
+        MakeError(Reason::kExpectationFailed, "the only supported Expect value is 100-continue"));
     return false;
   }
   const size_t coding_count = header.count(http::field::transfer_encoding);
   if (coding_count > 1 ||
       (coding_count == 1 && !beast::iequals(header[http::field::transfer_encoding], "chunked"))) {
-    RejectRequest(InvalidArgument("the only transfer encoding that is understood is chunked"));
+    RejectRequest(InvalidArgument("the only supported transfer encoding is chunked"));
     return false;
   }
   const auto encoding = header[http::field::content_encoding];
   if (!encoding.empty() && !beast::iequals(encoding, "identity")) {
-    RejectRequest(MakeError(Reason::kUnsupportedMediaType, "compressed bodies are not understood"));
+    RejectRequest(
+        MakeError(Reason::kUnsupportedMediaType, "compressed request bodies are not supported"));
     return false;
   }
   return true;
@@ -290,9 +291,10 @@ void HttpConnection::OnBody(ErrorCode error) {
   if (error) return OnReadError(error);
   const size_t bytes = parser_->get().body().size();
   if (!ReserveBodyBytes(bytes)) {
-    return RejectRequest(MakeError(Reason::kOverloaded,
-                                   fmt::format("the requests being read have more than {} bytes",
-                                               context_->options.bodies_bytes_max)));
+    return RejectRequest(
+        MakeError(Reason::kOverloaded,
+                  fmt::format("the server is overloaded: buffered request bodies exceed {} bytes",
+                              context_->options.bodies_bytes_max)));
   }
   if (parser_->is_done()) {
     StopTimer();
@@ -372,7 +374,7 @@ void HttpConnection::HandleRequest() {
   try {
     context_->handler(exchange);
   } catch (const std::exception& error) {
-    VECTRON_LOG_ERROR("a request's handler failed: {}", error.what());
+    VECTRON_LOG_ERROR("HTTP request handler failed: {}", error.what());
     exchange->Respond(MakeErrorResponse(Internal(error.what()), 0));
   }
   exchange.reset();
@@ -419,8 +421,9 @@ void HttpConnection::Write(HttpResponse response) {
     ReleaseResponseBytes();
     response = MakeErrorResponse(
         MakeError(Reason::kOverloaded,
-                  fmt::format("the answers that clients have not taken have more than {} bytes",
-                              context_->options.responses_bytes_max)),
+                  fmt::format(
+                      "the server is overloaded: responses not yet read by clients exceed {} bytes",
+                      context_->options.responses_bytes_max)),
         0);
     context_->options.on_rejected(response.status);
   }

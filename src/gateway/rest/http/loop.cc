@@ -28,7 +28,7 @@ void HttpLoop::ThreadBody() noexcept {
     } catch (const std::exception& error) {
       // Handlers catch their own exceptions. Any other exception (most likely out of memory) loses
       // one event instead of crashing the process.
-      VECTRON_LOG_ERROR("an event of the HTTP server failed: {}", error.what());
+      VECTRON_LOG_ERROR("uncaught exception in the HTTP event loop: {}", error.what());
     }
   }
 }

@@ -252,7 +252,9 @@ TEST_F(HttpServerTest, ErrorNamesTheInvalidHeader) {
        {"Transfer-Encoding: gzip, chunked\r\n", "Transfer-Encoding: chunked, chunked\r\n",
         "Transfer-Encoding: gzip\r\nTransfer-Encoding: chunked\r\n",
         "Transfer-Encoding: identity, chunked\r\n"}) {
-    EXPECT_THAT(error("Host: x\r\n" + codings), HasSubstr("understood is chunked")) << codings;
+    EXPECT_THAT(error("Host: x\r\n" + codings),
+                HasSubstr("only supported transfer encoding is chunked"))
+        << codings;
   }
 }
 

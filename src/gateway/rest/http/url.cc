@@ -39,7 +39,7 @@ StatusOr<std::string> Decode(std::string_view text, Plus plus) {
   }
   // Parts of the URL are echoed in JSON error messages, which must be valid UTF-8.
   if (!simdjson::validate_utf8(out)) {
-    return InvalidArgument("the URL is not UTF-8 once its escapes are resolved");
+    return InvalidArgument("the URL is not UTF-8 after percent-decoding");
   }
   return out;
 }

@@ -58,7 +58,7 @@ FakeGateway::~FakeGateway() { Release(); }
 
 template <typename T, typename Make>
 void FakeGateway::Respond(Callback<T> done, Make make) {
-  StatusOr<T> result = Internal("no answer");
+  StatusOr<T> result = Internal("no result");
   {
     MutexLock lock(mutex_);
     result = failure_.ok() ? make() : StatusOr<T>(failure_);
@@ -138,7 +138,7 @@ void FakeGateway::CreateCollection(rpc::CollectionSettings settings, Deadline,
     if (config.shard_count == 0) config.shard_count = 1;
     created.info.shards.resize(config.shard_count);
     created.info.config = config;
-    created.info.notes = settings.notes;
+    created.info.attributes = settings.attributes;
     return created.info;
   });
 }
@@ -162,7 +162,7 @@ void FakeGateway::GetCollection(std::string name, Deadline, Callback<CollectionR
     CollectionReport report;
     report.info = collection->info;
     report.stats.point_count = collection->points.size();
-    report.stats.linked_count = collection->points.size();
+    report.stats.indexed_vector_count = collection->points.size();
     return report;
   });
 }
@@ -419,7 +419,8 @@ void FakeGateway::Aggregate(std::string collection, AggregationQuery query, Requ
   Respond<AggregationReport>(std::move(done), [&]() -> StatusOr<AggregationReport> {
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
     const auto* spec = std::get_if<IdSetAggregation>(&query.spec);
-    if (spec == nullptr) return MakeError(Reason::kUnsupported, "points are not counted here");
+    if (spec == nullptr)
+      return MakeError(Reason::kUnsupported, "the fake gateway supports only id set counts");
     AggregationReport report;
     for (const auto& [name, ids] : found->id_sets) {
       if (spec->name.empty() || spec->name == name)
@@ -458,11 +459,11 @@ void FakeGateway::ChangeCluster(rpc::ClusterChange change, Deadline, Callback<ui
       VECTRON_ASSIGN_OR_RETURN(Collection * changed, Find(settings->from.config.name));
       VECTRON_RETURN_IF_ERROR(NormalizeClusterChange(&change));
       rpc::CollectionInfo& info = changed->info;
-      if (rpc::CollectionSettings{info.config, info.notes} != settings->from) {
-        return MakeError(Reason::kStaleEpoch, "somebody else changed them");
+      if (rpc::CollectionSettings{info.config, info.attributes} != settings->from) {
+        return MakeError(Reason::kStaleEpoch, "the settings were changed concurrently");
       }
       info.config = settings->to.config;
-      info.notes = settings->to.notes;
+      info.attributes = settings->to.attributes;
       return ++write_count_;
     }
     if (const auto* aliases = std::get_if<rpc::ChangeAliases>(&change)) {
@@ -474,7 +475,9 @@ void FakeGateway::ChangeCluster(rpc::ClusterChange change, Deadline, Callback<ui
       return ++write_count_;
     }
     const auto* set = std::get_if<rpc::SetPayloadIndex>(&change);
-    if (set == nullptr) return MakeError(Reason::kUnsupported, "this cluster stays as it is");
+    if (set == nullptr)
+      return MakeError(Reason::kUnsupported,
+                       "the fake gateway does not support this cluster change");
     VECTRON_ASSIGN_OR_RETURN(Collection * found, Find(set->collection));
     VECTRON_RETURN_IF_ERROR(NormalizeClusterChange(&change));
     PayloadSchema& schema = found->info.payload_schema;

@@ -52,10 +52,10 @@ class FakeGateway final : public Gateway {
                      Callback<uint64_t> done) override;
   // Not used by the REST API.
   void VerifyShard(std::string, ShardId, RequestOptions, Callback<VerifyReport> done) override {
-    done(MakeError(Reason::kUnsupported, "there are no replicas here"));
+    done(MakeError(Reason::kUnsupported, "the fake gateway has no replicas"));
   }
   void CompactShard(std::string, ShardId, RequestOptions, Callback<CompactReport> done) override {
-    done(MakeError(Reason::kUnsupported, "there are no replicas here"));
+    done(MakeError(Reason::kUnsupported, "the fake gateway has no replicas"));
   }
   NodeId node() const override { return NodeId(1); }
 

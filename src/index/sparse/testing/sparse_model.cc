@@ -29,7 +29,7 @@ SparseVector RandomSparse(const SparseShape& shape, Random* random) {
 }
 
 void SparseModel::Put(Slot slot, SparseVector vector, uint64_t label) {
-  ASSERT_FALSE(entries_.contains(slot)) << "slot " << slot << " is given out twice";
+  ASSERT_FALSE(entries_.contains(slot)) << "slot " << slot << " was allocated twice";
   entries_[slot] = {std::move(vector), label};
 }
 

@@ -31,7 +31,7 @@ StatusOr<std::string> Delivery::Offer(NodeId from, GroupId group, const std::str
                                       uint64_t bytes) {
   MutexLock lock(mutex_);
   if (receiver_ == nullptr) {
-    return MakeError(Reason::kUnavailable, "nobody takes snapshots at the moment");
+    return MakeError(Reason::kUnavailable, "this node is not accepting snapshots at the moment");
   }
   return receiver_->OnSnapshotOffered(from, group, name, bytes);
 }

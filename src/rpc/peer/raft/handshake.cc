@@ -27,9 +27,9 @@ Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
   if (hello.protocol != kPeerProtocol) {
     return MakeError(
         Reason::kIncompatibleFormat,
-        fmt::format("{} speaks protocol {} of Vectron's processes, {} speaks {}: their "
-                    "versions do not go together",
-                    caller, hello.protocol, here, kPeerProtocol));
+        fmt::format(
+            "{} speaks protocol {}, but {} speaks {}; their Vectron versions are incompatible",
+            caller, hello.protocol, here, kPeerProtocol));
   }
   if (hello.cluster_id != self.cluster_id) {
     return InvalidArgument(fmt::format("{} of cluster '{}' called {} of cluster '{}'", caller,
@@ -40,12 +40,12 @@ Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
         fmt::format("{} called {}, but found {} there", caller, NameOf(hello.to), here));
   }
   if (hello.from.node == NodeId() || hello.from.node == self.id.node) {
-    return InvalidArgument(fmt::format("{} called {}, which cannot be", caller, here));
+    return InvalidArgument(
+        fmt::format("{} called {} with an invalid or duplicate node id", caller, here));
   }
   if (hello.address.size() > kAddressBytesMax) {
-    return InvalidArgument(
-        fmt::format("{} says that it is at an address of {} bytes, the limit is {}", caller,
-                    hello.address.size(), kAddressBytesMax));
+    return InvalidArgument(fmt::format("{} advertises an address of {} bytes, the limit is {}",
+                                       caller, hello.address.size(), kAddressBytesMax));
   }
   // Accept an unknown node, because the map that contains it may not have arrived yet.
   const std::optional<NodeInfo> known = directory.Find(hello.from.node);

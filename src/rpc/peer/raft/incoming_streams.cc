@@ -12,7 +12,7 @@ namespace vectron::rpc {
 namespace {
 
 Status TransportNotStarted() {
-  return MakeError(Reason::kStarting, "the process takes no part in any Raft group yet");
+  return MakeError(Reason::kStarting, "this node has not started its Raft transport yet");
 }
 
 class IncomingMessages final : public IncomingCall {
@@ -84,7 +84,7 @@ class IncomingSnapshot final : public IncomingCall {
         [this, receiver, message = std::move(message)] { return Write(receiver, message); });
   }
   void OnPeerClosed() override {
-    End({grpc::StatusCode::ABORTED, "the stream ended before the snapshot did"});
+    End({grpc::StatusCode::ABORTED, "the stream ended before the snapshot was complete"});
   }
 
   // Runs `step` on the receiver thread. Ends the stream if the step fails or completes the
@@ -96,7 +96,7 @@ class IncomingSnapshot final : public IncomingCall {
       if (!is_complete.ok()) return End(ToGrpcStatus(is_complete.status()));
       *is_complete ? End(grpc::Status::OK) : ReadNext();
     });
-    if (!runs) End(ToGrpcStatus(MakeError(Reason::kOverloaded, "too many snapshots arrive")));
+    if (!runs) End(ToGrpcStatus(MakeError(Reason::kOverloaded, "too many incoming snapshots")));
   }
   StatusOr<bool> Begin(SnapshotReceiver* receiver, const SnapshotOffer& offer) {
     VECTRON_ASSIGN_OR_RETURN(snapshot_, receiver->Begin(offer, this));

@@ -107,8 +107,8 @@ StatusOr<std::vector<GroupMessage>> FrameReader::Take(MessageFrame frame) {
   std::vector<GroupMessage> messages = std::move(frame.messages);
   for (const GroupMessage& message : messages) {
     if (message.bytes.size() > message_bytes_max_) {
-      return InvalidArgument(fmt::format("a message of {} bytes for group {}", message.bytes.size(),
-                                         message.group.value()));
+      return InvalidArgument(fmt::format("oversized message of {} bytes for group {}",
+                                         message.bytes.size(), message.group.value()));
     }
   }
   if (frame.part.has_value()) {
@@ -124,8 +124,8 @@ Status FrameReader::TakePart(MessageFrame::Part part, std::vector<GroupMessage>*
                                 : part.group == partial_.group && bytes == missing_bytes_;
   if (!follows || part.bytes.empty() || part.missing_bytes > message_bytes_max_) {
     return InvalidArgument(
-        fmt::format("a part of {} bytes of a message for group {}, of which {} are missing then, "
-                    "does not follow the part before it",
+        fmt::format("message fragment of {} bytes for group {} ({} bytes remaining) is invalid or "
+                    "out of sequence",
                     part.bytes.size(), part.group.value(), part.missing_bytes));
   }
   if (is_first) partial_ = {part.group, {}};

@@ -163,7 +163,7 @@ void PeerLink::OnEnd(const CallEnd& end) {
   }
   if (IsRefusal(cause)) {
     if (refusals_.ShouldLog(cause, now)) {
-      VECTRON_LOG_WARN("node {} at {} refuses this process: {}", node_.value(), channel_->address(),
+      VECTRON_LOG_WARN("node {} at {} rejected this node: {}", node_.value(), channel_->address(),
                        std::string(cause.message()));
     }
     channel_ = nullptr;  // The next attempt resolves the address again.

@@ -28,11 +28,12 @@ bool HasGroups(const NodeInfo& node) {
 
 RaftTransport::Metrics::Metrics(MetricsRegistry* registry)
     : sent(CounterOf(registry, "vectron_raft_messages_sent_total",
-                     "Raft messages for other processes, dropped ones included")),
-      dropped(CounterOf(registry, "vectron_raft_messages_dropped_total",
-                        "Raft messages that were not sent: no connection, or too many waited")),
+                     "Raft messages sent to other nodes, including dropped ones")),
+      dropped(CounterOf(
+          registry, "vectron_raft_messages_dropped_total",
+          "Raft messages dropped because there was no connection or the send queue was full")),
       received(CounterOf(registry, "vectron_raft_messages_received_total",
-                         "Raft messages from other processes")) {}
+                         "Raft messages received from other nodes")) {}
 
 StatusOr<std::unique_ptr<RaftTransport>> RaftTransport::Start(const RaftTransportOptions& options,
                                                               const Environment& environment) {
@@ -150,8 +151,8 @@ void RaftTransport::Disconnect(NodeId node) {
   }
   if (link != nullptr) link->Close();
   for (const auto& stream : streams) {
-    stream->End(ToGrpcStatus(InvalidArgument(
-        fmt::format("node {} was removed from the cluster, or has no groups", node.value()))));
+    stream->End(ToGrpcStatus(InvalidArgument(fmt::format(
+        "node {} was removed from the cluster or does not host Raft groups", node.value()))));
   }
 }
 
@@ -159,7 +160,7 @@ void RaftTransport::CleanUpSnapshots() {
   SnapshotReceiver* const snapshots = snapshots_in_.get();
   // If the queue is full, skip this round. Nothing waits for the cleanup.
   if (!snapshots->Run([snapshots] { snapshots->DropIdle(SystemClock().Now()); })) {
-    VECTRON_LOG_DEBUG("snapshots that arrive are tidied later");
+    VECTRON_LOG_DEBUG("postponing cleanup of incoming snapshots: the task queue is full");
   }
   snapshot_loop_->PostAfter(kSnapshotCleanupPeriod, [this] { CleanUpSnapshots(); });
 }
@@ -171,7 +172,7 @@ Status RaftTransport::Check(const StreamHello& hello) {
   if (status.ok()) return status;
   MutexLock lock(mutex_);
   if (refusals_.ShouldLog(status, SystemClock().Now())) {
-    VECTRON_LOG_WARN("another process was refused: {}", std::string(status.message()));
+    VECTRON_LOG_WARN("rejected a Raft stream from another node: {}", std::string(status.message()));
   }
   return status;
 }
@@ -195,7 +196,7 @@ Status RaftTransport::Admit(const std::shared_ptr<IncomingCall>& stream, const S
   delivery_.OnStream(hello.from.node);
   if (!hello.address.empty() &&
       environment_.directory->Relocate(hello.from.node, hello.from.store, hello.address)) {
-    VECTRON_LOG_INFO("node {} is at {} now", hello.from.node.value(), hello.address);
+    VECTRON_LOG_INFO("node {} has moved to {}", hello.from.node.value(), hello.address);
   }
   // The peer is alive, so reconnect to it without waiting for the backoff.
   if (const auto link = LinkTo(hello.from.node)) link->ReconnectNow();

@@ -64,7 +64,8 @@ StatusOr<std::vector<SnapshotFile>> ListSnapshot(const std::string& dir) {
     } else if (fs::is_regular_file(status)) {
       files.push_back({path, entry->file_size(error)});
     } else if (!error) {
-      return Internal(fmt::format("{} is neither a file nor a folder", entry->path().string()));
+      return Internal(
+          fmt::format("{} is neither a regular file nor a directory", entry->path().string()));
     }
     if (error) break;
   }
@@ -76,23 +77,23 @@ StatusOr<std::vector<SnapshotFile>> ListSnapshot(const std::string& dir) {
 
 Status CheckSnapshotFiles(const std::vector<SnapshotFile>& files) {
   if (files.size() > kFilesMax) {
-    return InvalidArgument(fmt::format("a snapshot of {} files", files.size()));
+    return InvalidArgument(fmt::format("snapshot has too many files: {}", files.size()));
   }
   uint64_t total_bytes = 0;
   StringSet paths;
   for (const SnapshotFile& file : files) {
     if (file.path.size() > kPathBytesMax || !IsPath(file.path)) {
-      return InvalidArgument(fmt::format("a snapshot with a file '{}'",
+      return InvalidArgument(fmt::format("snapshot contains the invalid path '{}'",
                                          std::string_view(file.path).substr(0, kPathBytesMax)));
     }
     if (!paths.insert(file.path).second) {
-      return InvalidArgument(fmt::format("a snapshot with two files '{}'", file.path));
+      return InvalidArgument(fmt::format("snapshot contains the path '{}' twice", file.path));
     }
     if (file.path.ends_with('/') && file.size_bytes > 0) {
-      return InvalidArgument(fmt::format("a snapshot with bytes in the folder '{}'", file.path));
+      return InvalidArgument(fmt::format("snapshot directory '{}' has a nonzero size", file.path));
     }
     if (file.size_bytes > kTotalBytesMax || (total_bytes += file.size_bytes) > kTotalBytesMax) {
-      return InvalidArgument(fmt::format("a snapshot of more than {} bytes", kTotalBytesMax));
+      return InvalidArgument(fmt::format("snapshot exceeds the limit of {} bytes", kTotalBytesMax));
     }
   }
   return OkStatus();
@@ -128,7 +129,7 @@ StatusOr<SnapshotChunk> SnapshotReader::Next(size_t bytes_max) {
                                 static_cast<off_t>(offset_ + read));
       if (got < 0 && errno == EINTR) continue;
       if (got < 0) return ErrnoStatus("read", path, errno);
-      if (got == 0) return Internal(fmt::format("{} has become shorter", path));
+      if (got == 0) return Internal(fmt::format("{} was truncated while it was being read", path));
       read += static_cast<size_t>(got);
     }
     offset_ += chunk.bytes.size();
@@ -149,7 +150,7 @@ StatusOr<SnapshotChunk> SnapshotReader::Next(size_t bytes_max) {
 Status SnapshotWriter::Begin() {
   std::error_code error;
   fs::create_directories(dir_, error);
-  if (error) return ErrnoStatus("make", dir_, error.value());
+  if (error) return ErrnoStatus("create", dir_, error.value());
   return NextFile();
 }
 
@@ -169,23 +170,23 @@ Status SnapshotWriter::MakeFile(const SnapshotFile& file) {
   const std::string path = dir_ + "/" + file.path;
   std::error_code error;
   fs::create_directories(fs::path(path).parent_path(), error);
-  if (error) return ErrnoStatus("make the folder of", path, error.value());
+  if (error) return ErrnoStatus("create the parent directory of", path, error.value());
   if (file.path.ends_with('/')) return OkStatus();
   fd_ = OwnedFd(open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0644));
-  return fd_ ? OkStatus() : ErrnoStatus("make", path, errno);
+  return fd_ ? OkStatus() : ErrnoStatus("create", path, errno);
 }
 
 Status SnapshotWriter::Write(const SnapshotChunk& chunk) {
   const bool fits = chunk.begin == received_bytes_ && chunk.bytes.size() <= missing_of_file_ &&
                     chunk.is_last == (chunk.bytes.size() == missing_bytes());
   if (!fits || (chunk.bytes.empty() && !chunk.is_last)) {
-    return InvalidArgument(
-        fmt::format("a chunk of {} bytes at {} of a snapshot of which {} are there",
-                    chunk.bytes.size(), chunk.begin, received_bytes_));
+    return InvalidArgument(fmt::format(
+        "unexpected snapshot chunk of {} bytes at offset {}; {} bytes were received so far",
+        chunk.bytes.size(), chunk.begin, received_bytes_));
   }
   if (chunk.checksum != ChecksumOf(chunk)) {
     return InvalidArgument(
-        fmt::format("the chunk at {} of a snapshot was damaged on its way", chunk.begin));
+        fmt::format("snapshot chunk at offset {} is corrupt (checksum mismatch)", chunk.begin));
   }
   for (std::string_view left = chunk.bytes; !left.empty();) {
     const ssize_t written = write(fd_.get(), left.data(), left.size());

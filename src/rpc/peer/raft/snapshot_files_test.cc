@@ -76,7 +76,7 @@ TEST(SnapshotFilesTest, RejectsInvalidChunks) {
   EXPECT_FALSE(writer.Write(chunk(0, 5, true)).ok());
   SnapshotChunk corrupt = chunk(0, 10);
   corrupt.bytes[3] ^= 1;
-  EXPECT_THAT(std::string(writer.Write(corrupt).message()), HasSubstr("damaged"));
+  EXPECT_THAT(std::string(writer.Write(corrupt).message()), HasSubstr("corrupt"));
   EXPECT_TRUE(writer.Write(chunk(0, 10)).ok());
   EXPECT_FALSE(writer.Write(chunk(10, 10)).ok());  // The last chunk must set is_last.
   EXPECT_TRUE(writer.Write(chunk(10, 10, true)).ok());

@@ -45,11 +45,11 @@ StatusOr<std::shared_ptr<SnapshotReceiver::IncomingTransfer>> SnapshotReceiver::
 }
 
 StatusOr<SnapshotWriter> SnapshotReceiver::Accept(const SnapshotOffer& offer) {
-  if (offer.message.group == GroupId()) return InvalidArgument("a snapshot of no group");
+  if (offer.message.group == GroupId()) return InvalidArgument("snapshot offer has no group id");
   VECTRON_RETURN_IF_ERROR(CheckSnapshotFiles(offer.files));
   if (transfers_.size() >= options_.concurrent_max) {
     return MakeError(Reason::kOverloaded,
-                     fmt::format("{} snapshots are arriving already", options_.concurrent_max));
+                     fmt::format("already receiving {} snapshots", options_.concurrent_max));
   }
   VECTRON_ASSIGN_OR_RETURN(const std::string dir,
                            delivery_.Offer(offer.hello.from.node, offer.message.group, offer.name,
@@ -72,7 +72,7 @@ StatusOr<SnapshotWriter> SnapshotReceiver::Accept(const SnapshotOffer& offer) {
 StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<IncomingTransfer>& snapshot,
                                        const void* stream, const SnapshotChunk& chunk) {
   if (snapshot->stream != stream) {
-    return MakeError(Reason::kUnavailable, "another stream goes on with the snapshot");
+    return MakeError(Reason::kUnavailable, "another stream has taken over the snapshot transfer");
   }
   snapshot->used_at = SystemClock().Now();
   const Status status = snapshot->writer.Write(chunk);
@@ -90,7 +90,7 @@ StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<IncomingTransfer>& 
   const NodeId from = snapshot->offer.hello.from.node;
   if (!delivery_.Deliver(from,
                          {snapshot->offer.name, snapshot->offer.message, snapshot->writer.dir()})) {
-    return MakeError(Reason::kUnavailable, "nobody takes snapshots at the moment");
+    return MakeError(Reason::kUnavailable, "this node is not accepting snapshots at the moment");
   }
   transfers_.erase(key);
   complete_.push_back(key);

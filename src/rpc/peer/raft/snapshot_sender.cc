@@ -177,7 +177,7 @@ void SnapshotSender::Transfer::Watch() {
   }
   if (is_stuck) {
     return End(MakeError(Reason::kUnavailable,
-                         fmt::format("a snapshot got no further on its way to node {} for {} s",
+                         fmt::format("snapshot transfer to node {} made no progress for {} s",
                                      to_.value(), options_.progress_timeout.count() / 1'000)));
   }
   environment_.loop->PostAfter(options_.progress_timeout / 8,
@@ -259,8 +259,9 @@ void SnapshotSender::Send(NodeId to, consensus::SnapshotTransfer snapshot, Done 
     if (is_stopped_) {
       refusal = ShuttingDown();
     } else if (waiting_.size() >= options_.waiting_max) {
-      refusal = MakeError(Reason::kOverloaded,
-                          fmt::format("{} snapshots wait to be sent already", waiting_.size()));
+      refusal =
+          MakeError(Reason::kOverloaded,
+                    fmt::format("{} snapshots are already queued for sending", waiting_.size()));
     } else {
       waiting_.push_back(transfer);
     }

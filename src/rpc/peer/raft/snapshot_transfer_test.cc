@@ -96,11 +96,11 @@ TEST_F(SnapshotTransferTest, RespectsRateLimit) {
 }
 
 TEST_F(SnapshotTransferTest, ReportsHostRejectionToSender) {
-  two_.receiver.refusal = MakeError(Reason::kDiskFull, "it has no room");
+  two_.receiver.refusal = MakeError(Reason::kDiskFull, "not enough free space");
   Start();
   const Status status = Send(dir_);
   EXPECT_EQ(ReasonOf(status), Reason::kDiskFull);
-  EXPECT_THAT(std::string(status.message()), HasSubstr("has no room"));
+  EXPECT_THAT(std::string(status.message()), HasSubstr("not enough free space"));
 }
 
 TEST_F(SnapshotTransferTest, StalledTransferTimesOut) {

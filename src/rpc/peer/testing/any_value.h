@@ -105,7 +105,7 @@ class ValueFiller {
     if constexpr (std::is_integral_v<T>) {
       *value = static_cast<T>(AnyNumber());
     } else {
-      static_assert(!std::is_enum_v<T>, "its values are to be named above");
+      static_assert(!std::is_enum_v<T>, "add a Fill overload for this enum");
       FillFields(value);
     }
   }
