@@ -2,7 +2,7 @@
 
 # What the programs for the index alone share.
 add_library(bench_common STATIC data_set.cc stopwatch.cc
-  "${CMAKE_SOURCE_DIR}/src/index/testing/kinds.cc")
+  "${CMAKE_SOURCE_DIR}/src/index/testing/synthetic_datasets.cc")
 target_include_directories(bench_common PUBLIC "${CMAKE_CURRENT_SOURCE_DIR}")
 target_link_libraries(bench_common PUBLIC vectron_common vectron_index)
 
@@ -25,7 +25,7 @@ if(HNSWLIB_INCLUDE_DIR)
   target_link_libraries(index_bench PRIVATE bench_contender CLI11::CLI11)
 
   # The index while it changes.
-  add_executable(churn_bench churn_bench.cc search_beside.cc)
+  add_executable(churn_bench churn_bench.cc concurrent_searcher.cc)
   target_link_libraries(churn_bench PRIVATE bench_hnswlib CLI11::CLI11)
 
   # Either in process: what a search costs without a server around it.

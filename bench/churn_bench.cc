@@ -17,11 +17,11 @@
 #include "common/clock.h"
 #include "common/texmex.h"
 #include "common/thread.h"
+#include "concurrent_searcher.h"
 #include "data_set.h"
 #include "hnswlib_index.h"
 #include "index/kernels/kernels.h"
 #include "index/vector_index.h"
-#include "search_beside.h"
 #include "stopwatch.h"
 
 namespace vectron::bench {

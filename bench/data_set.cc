@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "common/check.h"
-#include "index/testing/kinds.h"
+#include "index/testing/synthetic_datasets.h"
 
 namespace vectron::bench {
 namespace {

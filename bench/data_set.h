@@ -49,8 +49,8 @@ Status CheckRows(const VectorFile& file, const std::string& name, size_t limit, 
 // base is used.
 StatusOr<DataSet> ReadDataSet(const DataSetFiles& files, Metric metric);
 
-// Generates one of the synthetic data sets of index/testing/kinds.h. Returns INVALID_ARGUMENT for
-// an unknown name.
+// Generates one of the synthetic data sets of index/testing/synthetic_datasets.h. Returns
+// INVALID_ARGUMENT for an unknown name.
 StatusOr<DataSet> MakeDataSet(const std::string& kind, size_t count, size_t query_count,
                               uint64_t seed);
 

@@ -20,7 +20,7 @@
 #include "contender.h"
 #include "data_set.h"
 #include "index/kernels/kernels.h"
-#include "index/testing/kinds.h"
+#include "index/testing/synthetic_datasets.h"
 #include "index_report.h"
 #include "on_disk.h"
 

@@ -21,11 +21,11 @@ vectron_library(vectron_cmd
     admin/comparison.cc
     admin/decommission.cc
     admin/group_health.cc
-    admin/order.cc
-    admin/outlook.cc
+    admin/cluster_operation.cc
+    admin/operation_progress.cc
     admin/status_line.cc
     client.cc
-    cluster/formation.cc
+    cluster/bootstrap.cc
     cluster/generation_file.cc
     cluster/identity.cc
     cluster/readiness.cc
@@ -67,11 +67,11 @@ vectron_library(vectron_bench
 vectron_library(vectron_serve
   SOURCES
     cluster/address_file.cc
-    cluster/enrolment.cc
-    cluster/last_map.cc
-    cluster/own_view.cc
+    cluster/cluster_joiner.cc
+    cluster/cached_map.cc
+    cluster/local_status.cc
     cluster/peer_network.cc
-    cluster/placement_seat.cc
+    cluster/placement_member.cc
     housekeeper.cc
     node.cc
     serve.cc
@@ -86,10 +86,10 @@ vectron_test(cmd_test
   SOURCES
     admin/cluster_report_test.cc
     admin/decommission_test.cc
-    admin/outlook_test.cc
+    admin/operation_progress_test.cc
     bench/bench_test.cc
     cluster/address_file_test.cc
-    cluster/formation_test.cc
+    cluster/bootstrap_test.cc
     cluster/generation_file_test.cc
     cluster/identity_test.cc
     cluster/readiness_test.cc

@@ -7,12 +7,12 @@
 #include <algorithm>
 #include <future>
 
-#include "cmd/cluster/enrolment.h"
+#include "cmd/cluster/cached_map.h"
+#include "cmd/cluster/cluster_joiner.h"
 #include "cmd/cluster/generation_file.h"
-#include "cmd/cluster/last_map.h"
-#include "cmd/cluster/own_view.h"
+#include "cmd/cluster/local_status.h"
 #include "cmd/cluster/peer_network.h"
-#include "cmd/cluster/placement_seat.h"
+#include "cmd/cluster/placement_member.h"
 #include "common/cgroup.h"
 #include "common/logging.h"
 #include "common/random.h"

@@ -6,7 +6,7 @@ vectron_library(vectron_common
     check.cc
     clock.cc
     collection.cc
-    disk_room.cc
+    disk_space.cc
     error.cc
     fair_executor.cc
     json_object.cc
@@ -23,7 +23,7 @@ vectron_library(vectron_common
     payload/matches.cc
     payload/path.cc
     payload/uuid.cc
-    payload/value_test.cc
+    payload/predicate.cc
     point.cc
     random.cc
     select.cc
@@ -50,7 +50,7 @@ vectron_test(common_test
     budget_test.cc
     cgroup_test.cc
     collection_test.cc
-    disk_room_test.cc
+    disk_space_test.cc
     error_test.cc
     fair_executor_test.cc
     json_object_test.cc

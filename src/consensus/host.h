@@ -10,7 +10,7 @@
 
 #include "common/callback.h"
 #include "common/clock.h"
-#include "common/disk_room.h"
+#include "common/disk_space.h"
 #include "common/error.h"
 #include "common/fair_executor.h"
 #include "common/ids.h"

@@ -18,10 +18,10 @@ vectron_library(vectron_gateway
     query/mmr.cc
     query/query_filter.cc
     query/query_plan.cc
-    query/query_run.cc
-    query/run_groups.cc
-    query/run_matrix.cc
-    query/run_query.cc
+    query/query_executor.cc
+    query/group_executor.cc
+    query/distance_matrix.cc
+    query/query_dispatch.cc
     query/vector_lookup.cc
     read_requests.cc
     request_metrics.cc
@@ -30,7 +30,7 @@ vectron_library(vectron_gateway
     settings_change.cc
     starting_gateway.cc
     strict_mode.cc
-    tally_request.cc
+    aggregation_request.cc
     write_request.cc
     write_sessions.cc
   DEPS vectron_common)
@@ -45,7 +45,7 @@ vectron_library(vectron_gateway_grpc
     grpc/grpc_service.cc
     grpc/grpc_store_stream.cc
     grpc/grpc_write.cc
-    grpc/payload_cut.cc
+    grpc/payload_projection.cc
     grpc/search_response.cc
   DEPS vectron_gateway vectron_rpc vectron_proto_v1)
 
@@ -58,7 +58,7 @@ vectron_test(gateway_test
     gateway_test.cc
     parts_test.cc
     query/merge_hits_test.cc
-    query/run_query_test.cc
+    query/query_dispatch_test.cc
     strict_mode_test.cc
   DEPS vectron_gateway)
 

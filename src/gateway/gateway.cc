@@ -5,18 +5,18 @@
 #include <algorithm>
 #include <utility>
 
+#include "gateway/aggregation_request.h"
 #include "gateway/catalog_check.h"
 #include "gateway/cluster_change.h"
 #include "gateway/core.h"
 #include "gateway/fan_out.h"
 #include "gateway/mark_request.h"
 #include "gateway/memory_bytes.h"
+#include "gateway/query/distance_matrix.h"
+#include "gateway/query/query_dispatch.h"
 #include "gateway/query/query_plan.h"
-#include "gateway/query/run_matrix.h"
-#include "gateway/query/run_query.h"
 #include "gateway/read_requests.h"
 #include "gateway/strict_mode.h"
-#include "gateway/tally_request.h"
 #include "gateway/write_request.h"
 
 namespace vectron::gateway {

@@ -3,21 +3,21 @@ vectron_library(vectron_index
     checkpoint/checkpoint_file.cc
     checkpoint/checkpoint_reader.cc
     checkpoint/checkpoint_writer.cc
-    checkpoint/paced_file.cc
-    checkpoint/tree_restorer.cc
-    code_guard.cc
+    checkpoint/rate_limited_file.cc
+    checkpoint/spanning_tree_restorer.cc
+    quantization_noise.cc
     code_store.cc
     filter/filter_planner.cc
-    filter/filtered_walk.cc
+    filter/filtered_graph_search.cc
     filter/plan_costs.cc
     filter/slot_filter.cc
     free_slots.cc
     graph/consolidator.cc
     graph/graph.cc
-    graph/landmarks.cc
-    graph/linker.cc
-    graph/neighbour_choice.cc
-    graph/walk.cc
+    graph/entry_points.cc
+    graph/graph_builder.cc
+    graph/neighbor_selector.cc
+    graph/graph_search.cc
     hnsw_index.cc
     kernels/kernels.cc
     kernels/kernels_scalar.cc
@@ -27,23 +27,23 @@ vectron_library(vectron_index
     memory/slab_array.cc
     multi/multi_checkpoint.cc
     multi/multi_index.cc
-    product_unit.cc
+    dot_product_scale.cc
     quantizer.cc
-    search/code_rounding.cc
+    search/rounding_error_model.cc
     search/example_search.cc
     search/full_scan.cc
     search/search_cursor.cc
     search/search_within.cc
     search/searcher.cc
     sparse/posting_list.cc
-    sparse/retiring_memory.cc
+    sparse/epoch_allocator.cc
     sparse/sparse_checkpoint.cc
     sparse/sparse_index.cc
     sparse/sparse_searcher.cc
     sparse/sparse_vector.cc
     sparse/term_counter.cc
     sparse/term_table.cc
-    tail.cc
+    unindexed_queue.cc
     vector_space.cc
     vector_store.cc
   DEPS vectron_common
@@ -76,14 +76,14 @@ vectron_test(index_test
     free_slots_test.cc
     graph/candidate_pool_test.cc
     graph/graph_test.cc
-    graph/landmarks_test.cc
+    graph/entry_points_test.cc
     graph/visited_test.cc
     hnsw_index_test.cc
     kernels/kernels_test.cc
     magnitudes_test.cc
     multi/multi_index_test.cc
     quantizer_test.cc
-    reach_test.cc
+    reachability_test.cc
     recall_test.cc
     search/example_search_test.cc
     search/full_scan_test.cc
@@ -93,7 +93,7 @@ vectron_test(index_test
     sparse/sparse_index_test.cc
     sparse/testing/sparse_model.cc
     testing/fixtures.cc
-    testing/kinds.cc
+    testing/synthetic_datasets.cc
     vectors_on_disk_test.cc
   DEPS vectron_index roaring::roaring
   ONE_THREAD

@@ -7,7 +7,7 @@
 #include "common/mutex.h"
 #include "index/free_slots.h"
 #include "index/graph/consolidator.h"
-#include "index/graph/linker.h"
+#include "index/graph/graph_builder.h"
 #include "index/index_core.h"
 #include "index/vector_index.h"
 

@@ -7,7 +7,7 @@
 #include "index/graph/graph.h"
 #include "index/memory/epoch.h"
 #include "index/memory/slot_bitmap.h"
-#include "index/tail.h"
+#include "index/unindexed_queue.h"
 #include "index/vector_index.h"
 #include "index/vector_space.h"
 #include "index/vector_store.h"

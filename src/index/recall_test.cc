@@ -7,9 +7,9 @@
 #include <limits>
 #include <ostream>
 
-#include "index/code_guard.h"
+#include "index/quantization_noise.h"
 #include "index/testing/fixtures.h"
-#include "index/testing/kinds.h"
+#include "index/testing/synthetic_datasets.h"
 
 namespace vectron::index {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <filesystem>
 
-#include "common/testing/small_files.h"
+#include "common/testing/file_size_limit.h"
 #include "common/testing/temp_dir.h"
 #include "index/testing/fixtures.h"
 

@@ -7,7 +7,7 @@ vectron_library(vectron_placement
     cluster_view.cc
     command_codec.cc
     driver.cc
-    driver_duties.cc
+    driver_maintenance.cc
     driver_requests.cc
     fenced_change.cc
     fencing.cc
@@ -16,8 +16,8 @@ vectron_library(vectron_placement
     lag_meter.cc
     liveness.cc
     map_watchers.cc
-    node_choice.cc
-    operator_orders.cc
+    node_selector.cc
+    admin_commands.cc
     pending_changes.cc
     placement.cc
     scheduler.cc
@@ -36,7 +36,7 @@ if(VECTRON_BUILD_TESTS)
       fencing_test.cc
       lag_meter_test.cc
       liveness_test.cc
-      operator_orders_test.cc
+      admin_commands_test.cc
       placement_group_test.cc
       placement_test.cc
       scheduler_simulation_test.cc

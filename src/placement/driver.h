@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "common/answer.h"
 #include "common/mutex.h"
+#include "common/responder.h"
 #include "common/timer_queue.h"
 #include "placement/catalog_machine.h"
 #include "placement/cluster_view.h"

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
+#include "placement/admin_commands.h"
 #include "placement/cluster_status.h"
 #include "placement/driver.h"
 #include "placement/labels.h"
-#include "placement/operator_orders.h"
 
 // Handlers for requests from gateways, workers and operators.
 

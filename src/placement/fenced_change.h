@@ -3,7 +3,7 @@
 #include <functional>
 #include <memory>
 
-#include "common/answer.h"
+#include "common/responder.h"
 #include "placement/catalog.h"
 #include "placement/group_client.h"
 

@@ -6,9 +6,9 @@
 #include <set>
 #include <string>
 
-#include "common/answer.h"
 #include "common/clock.h"
 #include "common/mutex.h"
+#include "common/responder.h"
 #include "common/timer_queue.h"
 #include "consensus/host.h"
 #include "placement/catalog.h"

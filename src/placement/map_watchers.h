@@ -4,9 +4,9 @@
 #include <map>
 #include <memory>
 
-#include "common/answer.h"
 #include "common/clock.h"
 #include "common/mutex.h"
+#include "common/responder.h"
 #include "common/timer_queue.h"
 #include "rpc/placement_api.h"
 

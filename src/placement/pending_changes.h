@@ -5,9 +5,9 @@
 #include <string>
 #include <vector>
 
-#include "common/answer.h"
 #include "common/clock.h"
 #include "common/ids.h"
+#include "common/responder.h"
 #include "placement/catalog.h"
 #include "placement/liveness.h"
 #include "rpc/placement_api.h"

@@ -7,7 +7,7 @@
 #include <set>
 #include <tuple>
 
-#include "placement/node_choice.h"
+#include "placement/node_selector.h"
 
 namespace vectron::placement {
 namespace {

@@ -5,10 +5,10 @@ vectron_library(vectron_shard
     compaction.cc
     description.cc
     fields/column.cc
-    fields/field_columns.cc
+    fields/payload_indexes.cc
     fields/field_values.cc
     fields/geo_column.cc
-    fields/number_set.cc
+    fields/version_set.cc
     fields/shard_columns.cc
     fields/shard_order.cc
     fields/text_postings.cc
@@ -17,7 +17,7 @@ vectron_library(vectron_shard
     key_pool.cc
     named_index.cc
     point_index.cc
-    reader_gate.cc
+    read_epochs.cc
     record.cc
     schema.cc
     sets/id_set_store.cc
@@ -27,7 +27,7 @@ vectron_library(vectron_shard
     shard_background.cc
     shard_read.cc
     shard_state.cc
-    shard_tally.cc
+    shard_aggregation.cc
     state_directory.cc
     store.cc
     write_stage.cc
@@ -39,13 +39,13 @@ vectron_test(shard_test
     checkpoint_policy_test.cc
     command_test.cc
     compaction_test.cc
-    fields/field_columns_test.cc
+    fields/payload_indexes_test.cc
     fields/field_values_test.cc
     fields/ordered_values_test.cc
     id_table_test.cc
     key_pool_test.cc
     named_index_test.cc
-    reader_gate_test.cc
+    read_epochs_test.cc
     sets/id_set_test.cc
     shard_concurrency_test.cc
     shard_recovery_test.cc

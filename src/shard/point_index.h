@@ -18,7 +18,7 @@
 #include "shard/id_table.h"
 #include "shard/key_pool.h"
 #include "shard/named_index.h"
-#include "shard/reader_gate.h"
+#include "shard/read_epochs.h"
 #include "shard/schema.h"
 
 namespace vectron::shard {

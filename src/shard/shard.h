@@ -27,7 +27,7 @@
 #include "consensus/state_machine.h"
 #include "shard/description.h"
 #include "shard/garbage.h"
-#include "shard/reader_gate.h"
+#include "shard/read_epochs.h"
 #include "shard/state_directory.h"
 #include "shard/state_hash.h"
 #include "storage/database.h"

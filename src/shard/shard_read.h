@@ -15,7 +15,7 @@
 #include "common/error.h"
 #include "common/payload/filter.h"
 #include "index/search_trace.h"
-#include "shard/fields/field_columns.h"
+#include "shard/fields/payload_indexes.h"
 #include "shard/shard.h"
 #include "shard/shard_state.h"
 

@@ -13,7 +13,7 @@
 #include "common/payload/edit.h"
 #include "common/payload/filter.h"
 #include "common/validation.h"
-#include "shard/fields/field_columns.h"
+#include "shard/fields/payload_indexes.h"
 #include "shard/sets/id_set_store.h"
 
 namespace vectron::shard {

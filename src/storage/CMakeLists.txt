@@ -3,7 +3,7 @@ vectron_library(vectron_storage
     database.cc
     database_families.cc
     database_options.cc
-    file_damage.cc
+    file_corruption.cc
     file_scrub.cc
     files.cc
     open_file_shares.cc

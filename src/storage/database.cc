@@ -15,7 +15,7 @@
 #include "common/logging.h"
 #include "common/mutex.h"
 #include "storage/database_options.h"
-#include "storage/file_damage.h"
+#include "storage/file_corruption.h"
 #include "storage/open_file_shares.h"
 #include "storage/rocks_status.h"
 

@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "common/check.h"
-#include "storage/file_damage.h"
+#include "storage/file_corruption.h"
 #include "storage/rocks_status.h"
 
 namespace vectron::storage {

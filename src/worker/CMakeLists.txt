@@ -4,21 +4,21 @@ vectron_library(vectron_worker
     compaction_schedule.cc
     compactor.cc
     index_threads.cc
-    membership_keeper.cc
-    replica_folders.cc
+    membership_reconciler.cc
+    replica_directories.cc
     request_handler.cc
     scrubber.cc
     shard_lifecycle.cc
     verify_requests.cc
     worker.cc
     worker_metrics.cc
-    write_gate.cc
+    admission_control.cc
   DEPS vectron_common vectron_consensus vectron_shard vectron_storage)
 
 if(VECTRON_BUILD_TESTS)
   vectron_test(worker_test
     SOURCES
-      bounds_test.cc
+      admission_control_test.cc
       cluster_test.cc
       compaction_schedule_test.cc
       shard_lifecycle_test.cc

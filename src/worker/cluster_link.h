@@ -13,7 +13,7 @@
 #include "common/timer_queue.h"
 #include "consensus/host.h"
 #include "rpc/placement_api.h"
-#include "worker/membership_keeper.h"
+#include "worker/membership_reconciler.h"
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
 

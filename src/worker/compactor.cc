@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/answer.h"
 #include "common/logging.h"
+#include "common/responder.h"
 #include "shard/compaction.h"
 
 namespace vectron::worker {

@@ -7,8 +7,8 @@
 #include <map>
 #include <utility>
 
-#include "common/answer.h"
 #include "common/payload/filter.h"
+#include "common/responder.h"
 #include "common/retry_window.h"
 #include "common/validation.h"
 #include "shard/command.h"

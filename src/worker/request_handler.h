@@ -12,13 +12,13 @@
 #include "common/thread_pool.h"
 #include "consensus/host.h"
 #include "rpc/worker_api.h"
+#include "worker/admission_control.h"
 #include "worker/compactor.h"
 #include "worker/index_threads.h"
 #include "worker/request_tracker.h"
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
 #include "worker/worker_metrics.h"
-#include "worker/write_gate.h"
 
 namespace vectron::worker {
 

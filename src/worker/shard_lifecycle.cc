@@ -9,7 +9,7 @@
 #include "common/logging.h"
 #include "common/payload/filter_analysis.h"
 #include "common/retry_window.h"
-#include "worker/membership_keeper.h"
+#include "worker/membership_reconciler.h"
 
 namespace vectron::worker {
 namespace {

@@ -14,7 +14,7 @@
 #include "consensus/host.h"
 #include "rpc/placement_api.h"
 #include "shard/shard.h"
-#include "worker/replica_folders.h"
+#include "worker/replica_directories.h"
 #include "worker/shard_table.h"
 
 namespace vectron::worker {

@@ -2,7 +2,7 @@
 #include <optional>
 #include <utility>
 
-#include "common/answer.h"
+#include "common/responder.h"
 #include "shard/command.h"
 #include "worker/request_handler.h"
 

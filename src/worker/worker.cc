@@ -11,17 +11,17 @@
 #include "common/logging.h"
 #include "common/thread_pool.h"
 #include "common/timer_queue.h"
+#include "worker/admission_control.h"
 #include "worker/cluster_link.h"
 #include "worker/compactor.h"
 #include "worker/index_threads.h"
-#include "worker/membership_keeper.h"
+#include "worker/membership_reconciler.h"
 #include "worker/request_handler.h"
 #include "worker/request_tracker.h"
 #include "worker/scrubber.h"
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
 #include "worker/worker_metrics.h"
-#include "worker/write_gate.h"
 
 namespace vectron::worker {
 namespace {

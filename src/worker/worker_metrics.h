@@ -10,10 +10,10 @@
 #include "common/metrics.h"
 #include "consensus/host.h"
 #include "storage/shared_resources.h"
+#include "worker/admission_control.h"
 #include "worker/scrubber.h"
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
-#include "worker/write_gate.h"
 
 namespace vectron::worker {
 

@@ -11,12 +11,12 @@
 #include <vector>
 
 #include "cmd/admin/cluster_client.h"
+#include "cmd/admin/cluster_operation.h"
 #include "cmd/admin/cluster_report.h"
 #include "cmd/admin/collection_report.h"
 #include "cmd/admin/compact.h"
 #include "cmd/admin/comparison.h"
 #include "cmd/admin/decommission.h"
-#include "cmd/admin/order.h"
 #include "cmd/exit_codes.h"
 #include "common/collection.h"
 

@@ -8,8 +8,8 @@
 #include <optional>
 #include <string_view>
 
+#include "cmd/admin/cluster_operation.h"
 #include "cmd/admin/group_health.h"
-#include "cmd/admin/order.h"
 #include "cmd/admin/status_line.h"
 #include "cmd/json_writer.h"
 #include "common/clock.h"

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "cmd/cluster/formation.h"
+#include "cmd/cluster/bootstrap.h"
 #include "common/error.h"
 #include "common/ids.h"
 #include "rpc/placement_api.h"

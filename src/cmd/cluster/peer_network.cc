@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "cmd/cluster/enrolment.h"
+#include "cmd/cluster/cluster_joiner.h"
 #include "common/logging.h"
 
 namespace vectron::cmd {

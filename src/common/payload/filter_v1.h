@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "common/payload/filter.h"
-#include "common/payload/value_test.h"
+#include "common/payload/predicate.h"
 
 // The semantics of FilterVersion::kV1, used only to replay old Raft log entries. Do not fix their
 // bugs: a replay must reach the result that was acknowledged and that other replicas hold.

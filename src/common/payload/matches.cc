@@ -6,7 +6,7 @@
 #include "common/payload/filter.h"
 #include "common/payload/filter_v1.h"
 #include "common/payload/parsed_match.h"
-#include "common/payload/value_test.h"
+#include "common/payload/predicate.h"
 
 namespace vectron {
 namespace {

@@ -2,7 +2,7 @@
 
 #include "common/error.h"
 #include "common/payload/filter.h"
-#include "common/payload/value_test.h"
+#include "common/payload/predicate.h"
 
 namespace vectron {
 

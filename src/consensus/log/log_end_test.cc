@@ -7,7 +7,7 @@
 
 #include "common/logging.h"
 #include "consensus/coding.h"
-#include "consensus/log/log_note.h"
+#include "consensus/log/durable_watermark.h"
 #include "consensus/log/log_store.h"
 #include "consensus/testing/log_disk.h"
 

@@ -17,8 +17,8 @@
 #include "common/error.h"
 #include "common/ids.h"
 #include "common/mutex.h"
+#include "consensus/log/durable_watermark.h"
 #include "consensus/log/log_file.h"
-#include "consensus/log/log_note.h"
 #include "consensus/log/log_record.h"
 #include "consensus/raft_types.h"
 

@@ -15,7 +15,7 @@
 #include "gateway/grpc/grpc_query.h"
 #include "gateway/grpc/grpc_store_stream.h"
 #include "gateway/grpc/grpc_write.h"
-#include "gateway/grpc/payload_cut.h"
+#include "gateway/grpc/payload_projection.h"
 #include "gateway/grpc/search_response.h"
 #include "gateway/query/groups.h"
 #include "gateway/settings_change.h"

@@ -8,7 +8,7 @@
 
 #include "common/data_ops.h"
 #include "common/payload/filter.h"
-#include "common/payload/value_test.h"
+#include "common/payload/predicate.h"
 #include "gateway/query/query_tree.h"
 
 namespace vectron::gateway {

@@ -8,7 +8,7 @@
 
 #include "common/budget.h"
 #include "common/payload/path.h"
-#include "common/payload/value_test.h"
+#include "common/payload/predicate.h"
 #include "gateway/gateway.h"
 
 namespace vectron::gateway {

@@ -10,7 +10,7 @@
 #include "common/validation.h"
 #include "gateway/memory_bytes.h"
 #include "gateway/merge.h"
-#include "gateway/query/gathering.h"
+#include "gateway/query/wait_group.h"
 
 namespace vectron::gateway {
 namespace {

@@ -7,7 +7,7 @@
 #include "common/thread.h"
 #include "index/checkpoint/checkpoint.h"
 #include "index/checkpoint/checkpoint_file.h"
-#include "index/checkpoint/tree_restorer.h"
+#include "index/checkpoint/spanning_tree_restorer.h"
 
 namespace vectron::index {
 namespace {

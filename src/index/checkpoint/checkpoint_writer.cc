@@ -6,7 +6,7 @@
 
 #include "index/checkpoint/checkpoint.h"
 #include "index/checkpoint/checkpoint_format.h"
-#include "index/checkpoint/paced_file.h"
+#include "index/checkpoint/rate_limited_file.h"
 
 namespace vectron::index {
 namespace {

@@ -7,7 +7,7 @@
 #include <optional>
 
 #include "common/mutex.h"
-#include "index/graph/walk.h"
+#include "index/graph/graph_search.h"
 #include "index/memory/slot_bitmap.h"
 
 namespace vectron::index {

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "common/random.h"
-#include "index/graph/walk.h"
+#include "index/graph/graph_search.h"
 #include "index/memory/slot_bitmap.h"
 #include "index/vector_index.h"
 

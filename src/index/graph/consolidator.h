@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/mutex.h"
-#include "index/graph/linker.h"
+#include "index/graph/graph_builder.h"
 #include "index/memory/epoch.h"
 
 namespace vectron::index {

@@ -8,7 +8,7 @@
 
 #include "common/clock.h"
 #include "common/error.h"
-#include "index/checkpoint/paced_file.h"
+#include "index/checkpoint/rate_limited_file.h"
 #include "index/vector_index.h"
 
 namespace vectron::index {

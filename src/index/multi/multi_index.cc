@@ -9,7 +9,7 @@
 
 #include "common/budget.h"
 #include "common/check.h"
-#include "index/graph/walk.h"
+#include "index/graph/graph_search.h"
 #include "index/multi/multi_checkpoint.h"
 #include "index/search/hit_order.h"
 

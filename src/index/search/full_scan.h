@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "index/filter/slot_filter.h"
-#include "index/graph/walk.h"
+#include "index/graph/graph_search.h"
 #include "index/index_core.h"
 #include "index/search/hit_order.h"
 

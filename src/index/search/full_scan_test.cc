@@ -9,7 +9,7 @@
 #include <set>
 
 #include "index/testing/fixtures.h"
-#include "index/testing/kinds.h"
+#include "index/testing/synthetic_datasets.h"
 
 namespace vectron::index {
 namespace {

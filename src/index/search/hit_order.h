@@ -1,6 +1,6 @@
 #pragma once
 
-#include "index/product_unit.h"
+#include "index/dot_product_scale.h"
 #include "index/vector_index.h"
 
 namespace vectron::index {

@@ -4,7 +4,7 @@
 #include <array>
 #include <cstddef>
 
-#include "index/graph/walk.h"
+#include "index/graph/graph_search.h"
 #include "index/search_trace.h"
 #include "index/vector_space.h"
 

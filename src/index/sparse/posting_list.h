@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <span>
 
-#include "index/sparse/retiring_memory.h"
+#include "index/sparse/epoch_allocator.h"
 #include "index/vector_index.h"
 
 // A posting list holds the slots and weights of the vectors that contain a term, sorted by slot. It

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "common/error.h"
-#include "index/checkpoint/paced_file.h"
+#include "index/checkpoint/rate_limited_file.h"
 #include "index/sparse/posting_list.h"
 #include "index/sparse/sparse_core.h"
 

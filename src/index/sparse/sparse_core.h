@@ -4,10 +4,10 @@
 #include <cstdint>
 
 #include "common/error.h"
-#include "index/graph/walk.h"
+#include "index/graph/graph_search.h"
 #include "index/memory/epoch.h"
 #include "index/memory/slab_array.h"
-#include "index/sparse/retiring_memory.h"
+#include "index/sparse/epoch_allocator.h"
 #include "index/sparse/term_table.h"
 #include "index/vector_index.h"
 

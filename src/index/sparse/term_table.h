@@ -5,8 +5,8 @@
 #include <cstdint>
 #include <utility>
 
+#include "index/sparse/epoch_allocator.h"
 #include "index/sparse/posting_list.h"
-#include "index/sparse/retiring_memory.h"
 
 namespace vectron::index {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "common/check.h"
-#include "placement/operator_orders.h"
+#include "placement/admin_commands.h"
 #include "placement/testing/catalog_fixture.h"
 
 namespace vectron::placement::testing {

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/answer.h"
+#include "common/responder.h"
 #include "rpc/client/client_loop.h"
 #include "rpc/client/unary_client_call.h"
 #include "rpc/status.h"

@@ -4,7 +4,7 @@
 
 #include "common/sync_call.h"
 #include "rpc/peer/testing/any_value.h"
-#include "rpc/peer/testing/patient_channels.h"
+#include "rpc/peer/testing/channel_options.h"
 
 namespace vectron::rpc {
 namespace {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/answer.h"
+#include "common/responder.h"
 #include "common/retry_window.h"
 #include "rpc/peer/peer_channel.h"
 #include "rpc/peer/placement_stub.h"

@@ -10,7 +10,7 @@
 #include "rpc/grpc_server.h"
 #include "rpc/peer/placement_service.h"
 #include "rpc/peer/testing/any_value.h"
-#include "rpc/peer/testing/patient_channels.h"
+#include "rpc/peer/testing/channel_options.h"
 
 namespace vectron::rpc {
 namespace {

@@ -9,7 +9,7 @@
 #include "rpc/grpc_server.h"
 #include "rpc/peer/relay_service.h"
 #include "rpc/peer/testing/any_value.h"
-#include "rpc/peer/testing/patient_channels.h"
+#include "rpc/peer/testing/channel_options.h"
 #include "rpc/peer/worker_service.h"
 #include "rpc/testing/tcp_proxy.h"
 

@@ -15,7 +15,7 @@
 #include "common/budget.h"
 #include "common/payload/filter.h"
 #include "common/payload/path.h"
-#include "common/payload/value_test.h"
+#include "common/payload/predicate.h"
 #include "common/string_map.h"
 #include "shard/fields/geo_column.h"
 #include "shard/fields/growth_guard.h"

@@ -10,7 +10,7 @@
 #include "common/payload/order.h"
 #include "common/payload/uuid.h"
 #include "common/random.h"
-#include "shard/fields/field_columns.h"
+#include "shard/fields/payload_indexes.h"
 
 // Value-based queries on PayloadIndexes: facet counts, ordering by a field, and sampling.
 

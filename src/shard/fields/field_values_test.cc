@@ -7,7 +7,7 @@
 #include <set>
 
 #include "common/payload/order.h"
-#include "common/payload/value_test.h"
+#include "common/payload/predicate.h"
 #include "shard/testing/shard_fixture.h"
 
 // Compares facet counts and ordering with results computed directly from the payloads.

@@ -10,7 +10,7 @@
 
 #include "common/budget.h"
 #include "common/payload/filter.h"
-#include "common/payload/value_test.h"
+#include "common/payload/predicate.h"
 
 namespace vectron::shard {
 

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "shard/fields/number_set.h"
+#include "shard/fields/version_set.h"
 
 namespace vectron::shard {
 

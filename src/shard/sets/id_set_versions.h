@@ -7,7 +7,7 @@
 #include "common/data_ops.h"
 #include "common/error.h"
 #include "common/string_map.h"
-#include "shard/fields/field_columns.h"
+#include "shard/fields/payload_indexes.h"
 #include "shard/sets/id_set_store.h"
 
 namespace vectron::shard {

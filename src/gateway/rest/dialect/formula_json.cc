@@ -11,7 +11,7 @@
 #include <string_view>
 #include <utility>
 
-#include "common/payload/value_test.h"
+#include "common/payload/predicate.h"
 #include "gateway/decode_budget.h"
 #include "gateway/query/formula.h"
 

@@ -15,8 +15,8 @@
 #include "common/select.h"
 #include "common/validation.h"
 #include "gateway/cluster_change.h"
-#include "gateway/query/run_matrix.h"
-#include "gateway/query/run_query.h"
+#include "gateway/query/distance_matrix.h"
+#include "gateway/query/query_dispatch.h"
 
 namespace vectron::gateway::rest {
 namespace {

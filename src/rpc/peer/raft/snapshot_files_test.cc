@@ -8,7 +8,7 @@
 
 #include "common/random.h"
 #include "common/testing/temp_dir.h"
-#include "rpc/peer/raft/testing/snapshot_folder.h"
+#include "rpc/peer/raft/testing/snapshot_dir.h"
 
 namespace vectron::rpc {
 namespace {

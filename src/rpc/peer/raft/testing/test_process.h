@@ -14,7 +14,7 @@
 #include "common/testing/temp_dir.h"
 #include "rpc/grpc_server.h"
 #include "rpc/peer/raft/raft_service.h"
-#include "rpc/peer/raft/testing/snapshot_folder.h"
+#include "rpc/peer/raft/testing/snapshot_dir.h"
 
 namespace vectron::testing {
 

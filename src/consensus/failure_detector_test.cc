@@ -1,0 +1,70 @@
+#include "consensus/failure_detector.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+namespace vectron::consensus {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+using ::testing::Pair;
+
+constexpr std::chrono::milliseconds kInterval{50};
+constexpr NodeId kPeer{2};
+
+class FailureDetectorTest : public ::testing::Test {
+ protected:
+  FailureDetectorTest() { detector_.Watch({kPeer}); }
+
+  FailureDetector::Changes NextTick() { return detector_.Tick(now_ += kInterval); }
+
+  FailureDetector detector_{{kInterval, 3}};
+  TimePoint now_;
+};
+
+TEST_F(FailureDetectorTest, UnresponsivePeerIsPingedThenMarkedUnreachable) {
+  EXPECT_THAT(NextTick().to_ping, IsEmpty());
+  EXPECT_THAT(NextTick().to_ping, ElementsAre(kPeer));
+  EXPECT_THAT(NextTick().unreachable, IsEmpty());
+  EXPECT_THAT(NextTick().unreachable, ElementsAre(kPeer));
+  EXPECT_TRUE(detector_.IsUnreachable(kPeer));
+  // Pings continue, but the failure is reported only once.
+  const FailureDetector::Changes later = NextTick();
+  EXPECT_THAT(later.to_ping, ElementsAre(kPeer));
+  EXPECT_THAT(later.unreachable, IsEmpty());
+  EXPECT_TRUE(detector_.OnMessageReceived(kPeer));
+  EXPECT_FALSE(detector_.OnMessageReceived(kPeer));
+  EXPECT_FALSE(detector_.IsUnreachable(kPeer));
+}
+
+TEST_F(FailureDetectorTest, ResponsivePeerStaysReachable) {
+  for (int i = 0; i < 20; ++i) {
+    EXPECT_THAT(NextTick().unreachable, IsEmpty());
+    EXPECT_FALSE(detector_.OnMessageReceived(kPeer));
+  }
+}
+
+TEST_F(FailureDetectorTest, LocalPauseDoesNotMarkPeersUnreachable) {
+  detector_.Tick(now_);
+  now_ += std::chrono::hours(1);
+  EXPECT_THAT(NextTick().unreachable, IsEmpty());
+}
+
+TEST_F(FailureDetectorTest, BrokenConnectionMarksPeerUnreachableImmediately) {
+  EXPECT_TRUE(detector_.OnDisconnected(kPeer, now_));
+  const TimePoint lost = std::exchange(now_, now_ + std::chrono::seconds(1));
+  EXPECT_FALSE(detector_.OnDisconnected(kPeer, now_));
+  EXPECT_TRUE(detector_.IsUnreachable(kPeer));
+  EXPECT_THAT(detector_.UnreachableSince(), ElementsAre(Pair(kPeer, lost)));
+  EXPECT_TRUE(detector_.OnMessageReceived(kPeer));
+}
+
+TEST_F(FailureDetectorTest, UnwatchedPeerIsNotPinged) {
+  detector_.Watch({});
+  EXPECT_EQ(detector_.NextTick(), TimePoint::max());
+  for (int i = 0; i < 5; ++i) EXPECT_THAT(NextTick().to_ping, IsEmpty());
+}
+
+}  // namespace
+}  // namespace vectron::consensus

@@ -1,0 +1,95 @@
+#include "consensus/unsafe_recovery.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/check.h"
+#include "common/logging.h"
+#include "consensus/raw_node.h"
+
+namespace vectron::consensus {
+namespace {
+
+// Returns a Raft core with all membership changes in the log applied.
+StatusOr<std::unique_ptr<RawNode>> ReplayMembership(const GroupOptions& options, LogIndex applied,
+                                                    const LogStore& log, const GroupLogState& state,
+                                                    const Membership& known) {
+  RawNode::Options core;
+  core.group = options.group;
+  core.self = options.successor_of;
+  core.applied = applied;
+  VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<RawNode> node, RawNode::Create(core, state, known));
+  for (const LogIndex index : state.conf_changes) {
+    if (index <= state.membership_index) continue;
+    VECTRON_ASSIGN_OR_RETURN(const EntryBlock block, log.Read(options.group, index, index, 0));
+    const auto entry = EntryReader(index, block.bytes).Next();
+    if (!entry.has_value()) return Corruption("a membership change is malformed");
+    const Status applied_change = node->ApplyMembershipChange(entry->data);
+    // A rejected change is a no-op on every replica.
+    if (!applied_change.ok() && ReasonOf(applied_change) != Reason::kInvalidArgument) {
+      return applied_change;
+    }
+  }
+  return node;
+}
+
+// Returns the changes that leave `sole` as the only member. Each changes one member, because joint
+// consensus would need the lost voters.
+std::vector<std::string> ChangesTo(const Member& sole, const Membership& from) {
+  std::vector<std::string> changes;
+  if (from.IsJoint()) changes.emplace_back();  // An empty change leaves the joint configuration.
+  changes.push_back(RawNode::EncodeAddition(sole));
+  for (const auto* replicas : {&from.voters, &from.learners, &from.learners_next}) {
+    for (const ReplicaId replica : *replicas) changes.push_back(RawNode::EncodeRemoval(replica));
+  }
+  return changes;
+}
+
+}  // namespace
+
+Status UnsafeRecover(const GroupOptions& options, NodeId node, LogIndex applied,
+                     const LogStore& log, GroupLogState* state, LocalMembership* local,
+                     LogBatch* batch) {
+  VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<RawNode> members,
+                           ReplayMembership(options, applied, log, *state, local->membership));
+  if (!members->membership().HasReplica(options.successor_of)) {
+    return InvalidArgument(
+        fmt::format("cannot recover from replica {} of group {}: it is not a member",
+                    options.successor_of.value(), options.group.value()));
+  }
+  const LogIndex old_last_index = state->last_index;
+  const Term last = state->term_runs.empty() ? state->truncated_term : state->term_runs.back().term;
+  const Term term(std::max(state->hard_state.term, last).value() + 1);
+  std::string block;
+  for (const std::string& change : ChangesTo({options.self, node, false}, members->membership())) {
+    VECTRON_RETURN_IF_ERROR(members->ApplyMembershipChange(change));
+    state->last_index = Next(state->last_index);
+    state->conf_changes.push_back(state->last_index);
+    AppendEntry({state->last_index, term, EntryType::kConfChangeV2, "", change}, &block);
+  }
+  const Membership& sole = members->membership();
+  VECTRON_CHECK(sole.voters == std::vector{options.self} && sole.nodes.size() == 1);
+  VECTRON_LOG_WARN(
+      "group {}: unsafe recovery: replica {} continues as sole replica {} after entry {}; {} "
+      "entries were not known to be committed",
+      options.group.value(), options.successor_of.value(), options.self.value(),
+      old_last_index.value(),
+      old_last_index.value() - std::min(old_last_index, state->hard_state.commit).value());
+  state->hard_state = {term, ReplicaId(), state->last_index};
+  state->term_runs.push_back({Next(old_last_index), term});
+  *local = {sole, options.self, false};
+  state->membership = EncodeLocalMembership(*local);
+  state->membership_index = state->last_index;
+  batch->Append(options.group, Next(old_last_index), std::move(block));
+  batch->SetHardState(options.group, state->hard_state);
+  batch->SetMembership(options.group, state->membership_index, state->membership);
+  batch->RequireSync();
+  return OkStatus();
+}
+
+}  // namespace vectron::consensus

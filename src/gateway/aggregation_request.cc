@@ -1,0 +1,82 @@
+#include "gateway/aggregation_request.h"
+
+#include <algorithm>
+#include <map>
+
+#include "common/payload/filter_analysis.h"
+#include "common/validation.h"
+#include "gateway/strict_mode.h"
+
+namespace vectron::gateway {
+namespace {
+
+// Sorts `counts` by descending frequency, with ties in value order, and keeps the first `limit` (0
+// keeps all).
+void KeepMostFrequent(uint32_t limit, std::vector<std::pair<AggregationValue, uint64_t>>* counts) {
+  std::stable_sort(counts->begin(), counts->end(),
+                   [](const auto& a, const auto& b) { return a.second > b.second; });
+  if (limit != 0 && counts->size() > limit) counts->resize(limit);
+}
+
+}  // namespace
+
+AggregationOperation::AggregationOperation(std::string collection, AggregationQuery query,
+                                           RequestOptions options, Reply<AggregationReport> reply)
+    : OperationBase{std::move(collection), std::move(options)},
+      query_(std::move(query)),
+      reply_(std::move(reply)) {}
+
+Status AggregationOperation::Validate(const rpc::CollectionInfo& info, const Limits&) const {
+  VECTRON_RETURN_IF_ERROR(EnforceStrictMode(info, options, [this](const StrictModeCheck& strict) {
+    const auto* field = std::get_if<FieldAggregation>(&query_.spec);
+    return strict.Read(field == nullptr ? 0 : field->limit, query_.filter);
+  }));
+  return ValidateAggregation(info.config, query_);
+}
+
+void AggregationOperation::Begin(Core&, const CollectionView& collection) {
+  sent_query_ = query_;
+  AddIndexOptions(collection->payload_schema, &sent_query_.filter);
+  limit_ = 0;
+  auto* spec = std::get_if<FieldAggregation>(&sent_query_.spec);
+  if (spec == nullptr) return;
+  spec->merges_uuids = HasUuidIndex(collection->payload_schema, spec->path);
+  if (collection->shards.size() == 1) return;
+  // Request all values, because the overall most frequent ones need not be in each shard's top
+  // list.
+  limit_ = std::exchange(spec->limit, 0);
+}
+
+void AggregationOperation::Send(rpc::WorkerApi& worker, const Part<AggregationOperation>& part,
+                                Deadline deadline, Callback<rpc::AggregationResponse> done) const {
+  worker.Aggregate({part.Route(), ShardReadOptions(part.shard->id, options, deadline), sent_query_},
+                   std::move(done));
+}
+
+void AggregationOperation::Finish(Core&, const std::vector<Part<AggregationOperation>*>& all) {
+  std::vector<Part<AggregationOperation>*> parts = all;
+  if (options.allow_partial) {
+    // This is a stage of a partial search, which reports the missing shards itself.
+    std::erase_if(parts, [](const auto* part) { return IsShardFailure(part->outcome.status()); });
+    if (parts.empty()) parts = all;
+  }
+  if (const auto* failed = FirstFailure(parts)) return reply_(failed->outcome.status());
+  AggregationReport report;
+  report.token = TokenOf(parts);
+  if (parts.size() == 1) {
+    report.result = std::move(parts[0]->outcome->aggregation);
+    return reply_(std::move(report));
+  }
+  std::map<AggregationValue, uint64_t> counts;
+  for (const Part<AggregationOperation>* part : parts) {
+    report.result.point_count += part->outcome->aggregation.point_count;
+    for (const auto& [value, count] : part->outcome->aggregation.counts) counts[value] += count;
+  }
+  report.result.counts.assign(counts.begin(), counts.end());
+  if (std::holds_alternative<FieldAggregation>(query_.spec)) {
+    KeepMostFrequent(limit_, &report.result.counts);
+  }
+  reply_(std::move(report));
+}
+
+}  // namespace vectron::gateway

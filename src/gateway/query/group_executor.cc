@@ -1,0 +1,159 @@
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "common/payload/filter_analysis.h"
+#include "common/select.h"
+#include "common/validation.h"
+#include "gateway/merge.h"
+#include "gateway/query/groups.h"
+#include "gateway/query/query_dispatch.h"
+#include "gateway/query/query_filter.h"
+#include "gateway/query/query_plan.h"
+
+namespace vectron::gateway {
+namespace {
+
+using Ranking = GroupCollector::Ranking;
+
+// Enough for the candidates of most queries to be grouped in one round.
+constexpr uint32_t kFirstCandidateCount = 128;
+// Bounds the scan of a field whose values, such as fractions, cannot be grouped.
+constexpr int kEmptyRoundsMax = 12;
+
+// Whether the query ranks a limited set of candidates. Another filter would change that set and the
+// fused scores, so later rounds read more of the same ranking instead of excluding full groups.
+bool HasFixedCandidates(const QueryTree& tree) {
+  const auto* nearest = std::get_if<NearestQuery>(&tree.query);
+  return !tree.prefetches.empty() ||
+         (nearest != nullptr && nearest->mmr.has_value() && nearest->mmr->candidate_count > 0);
+}
+
+// Returns how the query's scores order its hits.
+Ranking RankingOf(const QueryTree& tree, const CollectionConfig& config) {
+  if (IsMerge(tree)) return Ranking::kLargerFirst;
+  const auto* nearest = std::get_if<NearestQuery>(&tree.query);
+  const bool is_ranked = ComparesVectors(tree) && (nearest == nullptr || !nearest->mmr.has_value());
+  if (!is_ranked) return Ranking::kAsFound;
+  const auto* recommend = std::get_if<RecommendQuery>(&tree.query);
+  const bool uses_metric_score =
+      nearest != nullptr ||
+      (recommend != nullptr && recommend->strategy == RecommendQuery::Strategy::kAverageVector);
+  const auto vector = FindVectorConfig(config, tree.vector_name);
+  const bool is_distance = vector.ok() && IsBetterScore((*vector)->metric, 0, 1);
+  return uses_metric_score && is_distance ? Ranking::kSmallerFirst : Ranking::kLargerFirst;
+}
+
+uint32_t SaturatingProduct(uint32_t a, uint32_t b, uint32_t max) {
+  return static_cast<uint32_t>(std::min<uint64_t>(uint64_t{a} * b, max));
+}
+
+class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
+ public:
+  GroupExecutor(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
+                Select select, RequestOptions options, Callback<GroupsReport> reply)
+      : gateway_(gateway),
+        limits_(limits),
+        collection_(std::move(collection)),
+        query_(std::move(query)),
+        select_(std::move(select)),
+        options_(std::move(options)),
+        reply_(std::move(reply)) {}
+
+  void Start() {
+    gateway_->FindCollection(
+        collection_, options_,
+        [self = shared_from_this()](const StatusOr<rpc::CollectionInfo>& info) {
+          if (!info.ok()) return self->reply_(info.status());
+          self->Begin(*info);
+        });
+  }
+
+ private:
+  void Begin(const rpc::CollectionInfo& info) {
+    const QueryTree& tree = query_.query;
+    grouping_ = {.path = query_.group_by,
+                 .merges_uuids = HasUuidIndex(info.payload_schema, query_.group_by),
+                 .ranking = RankingOf(tree, info.config),
+                 .group_count = tree.limit,
+                 .group_size = query_.group_size,
+                 .budget = options_.budget};
+    groups_.emplace(grouping_);
+    hit_count_ = SaturatingProduct(tree.limit, query_.group_size, limits_.k_max);
+    if (HasFixedCandidates(tree)) {
+      hit_count_ = std::max(hit_count_, std::min(kFirstCandidateCount, limits_.k_max));
+    }
+    Search();
+  }
+
+  void Search() {
+    QueryTree tree = query_.query;
+    tree.limit = hit_count_;
+    if (!HasFixedCandidates(tree)) tree.filter = AllOf({tree.filter, groups_->NextFilter()});
+    Select select = UnionOf(select_, SelectPaths({query_.group_by}));
+    std::vector<QueryTree> trees;
+    trees.push_back(std::move(tree));
+    gateway_->Query(collection_, std::move(trees), std::move(select), options_,
+                    [self = shared_from_this()](StatusOr<SearchReport> report) {
+                      if (!report.ok()) return self->reply_(report.status());
+                      self->OnHits(*std::move(report));
+                    });
+  }
+
+  void OnHits(SearchReport found) {
+    const std::vector<ScoredRecord>& hits = found.results.front();
+    MergeSessionToken(found.token, &report_.token);
+    const bool is_fixed = HasFixedCandidates(query_.query);
+    if (is_fixed) groups_.emplace(grouping_);  // These hits supersede those of the last round.
+    const size_t grouped_count = groups_->point_count();
+    const Status status = RunWithBudget(options_.budget.get(), [&] { return groups_->Add(hits); });
+    if (!status.ok()) return reply_(status);
+    report_.explanations.insert(report_.explanations.end(), found.explanations.begin(),
+                                found.explanations.end());
+    if (groups_->is_complete() || hits.size() < hit_count_) return Finish();
+    if (is_fixed && hit_count_ == limits_.k_max) return Finish();
+    if (groups_->point_count() == grouped_count && ++empty_rounds_ == kEmptyRoundsMax) {
+      return Finish();
+    }
+    hit_count_ = SaturatingProduct(hit_count_, 2, limits_.k_max);
+    Search();
+  }
+
+  void Finish() {
+    auto groups = groups_->Take(select_.payload, limits_.response_bytes_max);
+    if (!groups.ok()) return reply_(groups.status());
+    report_.groups = *std::move(groups);
+    groups_.reset();  // The report is charged instead.
+    reply_(std::move(report_));
+  }
+
+  Gateway* const gateway_;
+  const Limits limits_;
+  const std::string collection_;
+  const GroupQuery query_;
+  const Select select_;
+  const RequestOptions options_;
+  Callback<GroupsReport> reply_;
+  GroupCollector::Options grouping_;
+  std::optional<GroupCollector> groups_;
+  uint32_t hit_count_ = 0;  // The limit of the next round.
+  int empty_rounds_ = 0;
+  GroupsReport report_;
+};
+
+}  // namespace
+
+void RunGroups(Gateway* gateway, const Limits& limits, std::string collection, GroupQuery query,
+               Select select, RequestOptions options, Callback<GroupsReport> reply) {
+  if (query.query.limit == 0 || query.group_size == 0) {
+    return reply(InvalidArgument("limit and group_size must be at least 1"));
+  }
+  if (query.query.offset != 0)
+    return reply(InvalidArgument("offset is not supported for group queries"));
+  std::make_shared<GroupExecutor>(gateway, limits, std::move(collection), std::move(query),
+                                  std::move(select), std::move(options), std::move(reply))
+      ->Start();
+}
+
+}  // namespace vectron::gateway

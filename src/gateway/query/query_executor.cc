@@ -1,0 +1,524 @@
+#include "gateway/query/query_executor.h"
+
+#include <absl/container/flat_hash_map.h>
+#include <absl/container/flat_hash_set.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <iterator>
+
+#include "common/payload/filter_analysis.h"
+#include "common/random.h"
+#include "common/select.h"
+#include "common/validation.h"
+#include "gateway/memory_bytes.h"
+#include "gateway/merge.h"
+#include "gateway/query/example_vectors.h"
+#include "gateway/query/formula.h"
+#include "gateway/query/fusion.h"
+#include "gateway/query/mmr.h"
+#include "gateway/query/query_filter.h"
+#include "gateway/query/vector_lookup.h"
+#include "gateway/query/wait_group.h"
+#include "gateway/read_requests.h"
+
+namespace vectron::gateway {
+namespace {
+
+// Up to this many referenced points are excluded by requesting extra hits. More are excluded with a
+// filter.
+constexpr size_t kOverfetchMax = 64;
+// The maximum number of reads in flight for one request. More would fill the workers' queues and
+// keep running after the budget is spent.
+constexpr size_t kStageCallsMax = 16;
+
+bool IsDistance(Metric metric) { return IsBetterScore(metric, 0, 1); }
+
+// Removes the payload and vectors that only intermediate stages needed.
+void Trim(const Select& select, Record* record) {
+  if (!select.payload) record->payload.clear();
+  if (!select.vectors) return record->vectors.clear();
+  if (select.vector_names.empty()) return;
+  std::erase_if(record->vectors, [&](const NamedVector& vector) {
+    return !std::binary_search(select.vector_names.begin(), select.vector_names.end(), vector.name);
+  });
+}
+
+std::vector<PointId> IdsOf(const std::vector<QueryNode*>& nodes) {
+  std::vector<PointId> ids;
+  for (const QueryNode* node : nodes) {
+    for (const ScoredRecord& hit : node->hits) ids.push_back(hit.record.id);
+  }
+  return DeduplicateIds(std::move(ids));
+}
+
+// Returns the disjunction of the prefetches' filters. Every hit of `node` came from one of them.
+std::string PrefetchFilter(const QueryNode& node) {
+  std::vector<std::string> filters;
+  for (const QueryNode* prefetch : node.prefetches) {
+    filters.push_back(AllOf({prefetch->tree->filter, PrefetchFilter(*prefetch)}));
+  }
+  return AnyOf(filters);
+}
+
+// Adds the text analysis options to a formula's conditions, as searches do for their filters.
+void AddAnalysis(const PayloadSchema& schema, Expression* formula) {
+  AddIndexOptions(schema, &formula->condition);
+  for (Expression& operand : formula->operands) AddAnalysis(schema, &operand);
+}
+
+// Returns the number of hits that the query needs from the shards.
+uint32_t CandidateCount(const QueryTree& tree) {
+  const auto* nearest = std::get_if<NearestQuery>(&tree.query);
+  if (nearest != nullptr && nearest->mmr.has_value() && nearest->mmr->candidate_count > 0) {
+    return nearest->mmr->candidate_count;
+  }
+  return tree.limit + tree.offset;
+}
+
+Status CheckMmrSupport(const QueryTree& tree, const VectorConfig& config) {
+  const auto* nearest = std::get_if<NearestQuery>(&tree.query);
+  if (nearest == nullptr || !nearest->mmr.has_value()) return OkStatus();
+  if (config.is_multi()) {
+    return MakeError(Reason::kUnsupported,
+                     fmt::format("mmr is not supported for the multivector '{}'", config.name));
+  }
+  return OkStatus();
+}
+
+// Calls visit(indices, values) for all vectors of a search.
+template <typename Visit>
+void VisitSparse(SearchQuery* search, const Visit& visit) {
+  visit(search->indices, &search->vector);
+  if (!search->examples.has_value()) return;
+  for (auto* examples : {&search->examples->positives, &search->examples->negatives}) {
+    for (QueryVector& example : *examples) visit(example.indices, &example.values);
+  }
+}
+
+}  // namespace
+
+QueryExecutor::QueryExecutor(Gateway* gateway, const Limits& limits, std::string collection,
+                             std::vector<QueryTree> trees, Select select, RequestOptions options,
+                             Callback<SearchReport> reply)
+    : gateway_(gateway),
+      limits_(limits),
+      collection_(std::move(collection)),
+      trees_(std::move(trees)),
+      select_(std::move(select)),
+      options_(std::move(options)),
+      reply_(std::move(reply)) {
+  std::sort(select_.vector_names.begin(), select_.vector_names.end());
+}
+
+void QueryExecutor::Start(std::vector<std::unique_ptr<QueryNode>> nodes) {
+  nodes_ = std::move(nodes);
+  LookUpVectors(gateway_, collection_, &nodes_, trees_.size(), options_,
+                [self = shared_from_this()](StatusOr<VectorLookupResult> found) {
+                  if (!found.ok()) return self->Fail(found.status());
+                  self->config_ = std::move(found->info.config);
+                  self->payload_schema_ = std::move(found->info.payload_schema);
+                  self->referenced_ids_ = std::move(found->referenced_ids);
+                  self->report_.token = std::move(found->token);
+                  self->lookup_memory_ = std::move(found->memory);
+                  self->PlanSearches();
+                });
+}
+
+void QueryExecutor::PlanSearches() {
+  for (const auto& node : nodes_) {
+    const Status status = RunWithBudget(budget(), [&] { return PlanOne(node.get()); });
+    if (!status.ok()) return Fail(AnnotateWithQueryPath(status, *node, trees_.size()));
+  }
+  idf_calls_.empty() ? RunStage() : ComputeIdfWeights();
+}
+
+Status QueryExecutor::PlanOne(QueryNode* node) {
+  const QueryTree& tree = *node->tree;
+  if (std::holds_alternative<FusionQuery>(tree.query) && !tree.vector_name.empty()) {
+    return InvalidArgument(
+        "Bad request: Fusion queries cannot be combined with the 'using' field.");
+  }
+  if (auto* formula = std::get_if<FormulaQuery>(&node->tree->query)) {
+    AddAnalysis(payload_schema_, &formula->formula);
+    node->formula_inputs = InputsOf(formula->formula);
+  }
+  if (!ComparesVectors(tree)) return OkStatus();
+  VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config, FindVectorConfig(config_, tree.vector_name));
+  VECTRON_RETURN_IF_ERROR(CheckMmrSupport(tree, *config));
+  VECTRON_RETURN_IF_ERROR(PlanSearch(*config, node));
+  if (!config->idf_weighting) {
+    if (tree.idf_corpus.empty()) return OkStatus();
+    return InvalidArgument(fmt::format(
+        "idf: vector '{}' does not use inverse document frequency weighting", tree.vector_name));
+  }
+  IdfCall& call = IdfCallFor(*node);
+  call.nodes.push_back(node);
+  VisitSparse(&*node->search, [&](const std::vector<uint32_t>& indices, std::vector<float>*) {
+    call.indices.insert(call.indices.end(), indices.begin(), indices.end());
+  });
+  return OkStatus();
+}
+
+QueryExecutor::IdfCall& QueryExecutor::IdfCallFor(const QueryNode& node) {
+  const QueryTree& tree = *node.tree;
+  ChargeWork(idf_calls_.size() * work::kStep);
+  for (IdfCall& call : idf_calls_) {
+    if (call.vector_name == tree.vector_name && call.corpus == tree.idf_corpus) return call;
+  }
+  IdfCall& call = idf_calls_.emplace_back();
+  call.vector_name = tree.vector_name;
+  call.corpus = tree.idf_corpus;
+  return call;
+}
+
+void QueryExecutor::ComputeIdfWeights() {
+  auto calls = WaitGroup::Begin([self = shared_from_this()](const Status& status) {
+    if (!status.ok()) return self->Fail(Annotate(status, "computing document frequencies"));
+    for (const IdfCall& call : self->idf_calls_) {
+      for (QueryNode* node : call.nodes) {
+        VisitSparse(&*node->search, [&](const auto& indices, std::vector<float>* values) {
+          // The search reports a length mismatch later.
+          if (indices.size() == values->size()) {
+            ApplyIdfWeights(call.report.result, indices, values);
+          }
+        });
+      }
+    }
+    self->RunStage();
+  });
+  for (IdfCall& call : idf_calls_) {
+    std::sort(call.indices.begin(), call.indices.end());
+    call.indices.erase(std::unique(call.indices.begin(), call.indices.end()), call.indices.end());
+    gateway_->Aggregate(collection_,
+                        {SparseIndexAggregation{call.vector_name, call.indices}, call.corpus},
+                        options_, calls->Into(&call.report));
+  }
+  calls->Wait();
+}
+
+void QueryExecutor::RunStage() {
+  const Status status = RunWithBudget(budget(), [this] { return PlanStage(); });
+  if (!status.ok()) return Fail(status);
+  searches_.empty() && scrolls_.empty() ? FetchRecords(0) : SendStage();
+}
+
+Status QueryExecutor::PlanStage() {
+  searches_.clear();
+  scrolls_.clear();
+  stage_memory_.Release();
+  for (const auto& node : nodes_) {
+    if (searches_.size() + scrolls_.size() == kStageCallsMax) break;
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kStep));
+    const bool is_ready =
+        !node->is_done && std::all_of(node->prefetches.begin(), node->prefetches.end(),
+                                      [](const QueryNode* prefetch) { return prefetch->is_done; });
+    const Status status = is_ready ? Advance(node.get()) : OkStatus();
+    if (!status.ok()) return AnnotateWithQueryPath(status, *node, trees_.size());
+  }
+  return OkStatus();
+}
+
+Status QueryExecutor::Advance(QueryNode* node) {
+  if (IsMerge(*node->tree)) return Merge(node);
+  const bool is_empty =
+      !node->prefetches.empty() &&
+      std::all_of(node->prefetches.begin(), node->prefetches.end(),
+                  [](const QueryNode* prefetch) { return prefetch->hits.empty(); });
+  if (is_empty) {
+    // An invalid query must fail even if its prefetches found nothing.
+    if (node->search.has_value()) {
+      node->search->k = std::min(CandidateCount(*node->tree), limits_.k_max);
+      VECTRON_RETURN_IF_ERROR(ValidateSearch(config_, *node->search, limits_));
+    }
+    node->is_done = true;
+    return OkStatus();
+  }
+  return node->search.has_value() ? AddSearch(node) : AddScroll(node);
+}
+
+Status QueryExecutor::Merge(QueryNode* node) {
+  std::vector<ScoredRecord> hits;
+  if (const auto* fusion = std::get_if<FusionQuery>(&node->tree->query)) {
+    std::vector<RankedHits> lists;
+    for (QueryNode* prefetch : node->prefetches) {
+      RankedHits& list = lists.emplace_back();
+      list.hits = std::move(prefetch->hits);
+      const bool uses_metric_score = prefetch->search.has_value() && !prefetch->search->examples;
+      if (uses_metric_score) {
+        const auto config = FindVectorConfig(config_, prefetch->tree->vector_name);
+        list.is_distance = config.ok() && IsDistance((*config)->metric);
+      }
+    }
+    hits = Fuse(*fusion, std::move(lists));
+  } else {
+    std::vector<std::vector<ScoredRecord>> lists;
+    for (QueryNode* prefetch : node->prefetches) lists.push_back(std::move(prefetch->hits));
+    VECTRON_ASSIGN_OR_RETURN(hits,
+                             ScoreByFormula(std::get<FormulaQuery>(node->tree->query), lists));
+  }
+  if (const std::optional<float> threshold = node->tree->score_threshold; threshold.has_value()) {
+    std::erase_if(hits, [&](const ScoredRecord& hit) { return hit.score < *threshold; });
+  }
+  return CompleteNode(node, std::move(hits));
+}
+
+const std::vector<PointId>& QueryExecutor::ReferencedIds(const QueryNode& node) const {
+  return referenced_ids_[RootOf(node).position];
+}
+
+std::string QueryExecutor::FilterOf(const QueryNode& node) const {
+  std::vector<std::string> filters = {PrefetchFilter(node)};
+  for (const QueryNode* at = &node; at != nullptr; at = at->parent) {
+    filters.push_back(at->tree->filter);
+  }
+  return AllOf(filters);
+}
+
+Select QueryExecutor::SelectFor(const QueryNode& node) const {
+  Select select;
+  // Fusions and formulas pass records through unchanged, so include the fields that they need.
+  const QueryNode* at = &node;
+  for (; at->parent != nullptr && IsMerge(*at->parent->tree); at = at->parent) {
+    select = UnionOf(std::move(select), at->parent->formula_inputs);
+  }
+  if (at->parent == nullptr && (at == &node || reads_records_inline_))
+    select = UnionOf(select, select_);
+  const auto* nearest = std::get_if<NearestQuery>(&node.tree->query);
+  if (nearest == nullptr || !nearest->mmr.has_value()) return select;
+  return UnionOf(select, {.vectors = true, .vector_names = {node.tree->vector_name}});
+}
+
+Status QueryExecutor::AddSearch(QueryNode* node) {
+  const QueryTree& tree = *node->tree;
+  SearchQuery query = *node->search;
+  query.k = std::min(CandidateCount(tree), limits_.k_max);
+  // With MMR, the offset applies to the reranked hits, and all pages need the same candidates.
+  const auto* nearest = std::get_if<NearestQuery>(&tree.query);
+  if (nearest != nullptr && nearest->mmr.has_value()) query.offset = 0;
+  std::string filter = FilterOf(*node);
+  if (!node->prefetches.empty()) {
+    filter = AllOf({WithIds(IdsOf(node->prefetches)), filter});
+    query.exact = true;  // The prefetches yield few candidates.
+  }
+  const std::vector<PointId>& referenced_ids = ReferencedIds(*node);
+  if (referenced_ids.size() <= kOverfetchMax && query.k + referenced_ids.size() <= limits_.k_max) {
+    query.k += static_cast<uint32_t>(referenced_ids.size());
+  } else {
+    filter = AllOf({WithoutIds(referenced_ids), filter});
+  }
+  query.filter = std::move(filter);
+  VECTRON_RETURN_IF_ERROR(stage_memory_.Add(MemoryBytes(query)));
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + MemoryBytes(query)));
+  Select select = SelectFor(*node);
+  // Send an invalid search separately, so that its error can identify the query.
+  const bool is_isolated = !ValidateSearch(config_, query, limits_).ok();
+  auto call = std::find_if(searches_.begin(), searches_.end(), [&](const SearchCall& other) {
+    return !is_isolated && !other.is_isolated && other.select == select &&
+           other.queries.size() < limits_.batch_queries_max;
+  });
+  if (call == searches_.end()) {
+    call = searches_.emplace(call);
+    call->select = std::move(select);
+    call->is_isolated = is_isolated;
+  }
+  call->queries.push_back(std::move(query));
+  call->nodes.push_back(node);
+  return OkStatus();
+}
+
+Status QueryExecutor::AddScroll(QueryNode* node) {
+  const QueryTree& tree = *node->tree;
+  ScrollCall& call = scrolls_.emplace_back();
+  call.node = node;
+  call.select = SelectFor(*node);
+  call.query.limit = tree.limit + tree.offset;
+  call.query.explain = RootOf(*node).tree->explain;
+  std::vector<std::string> filters = {FilterOf(*node)};
+  if (!node->prefetches.empty()) filters.push_back(WithIds(IdsOf(node->prefetches)));
+  if (!ReferencedIds(*node).empty()) filters.push_back(WithoutIds(ReferencedIds(*node)));
+  call.query.filter = AllOf(filters);
+  if (const auto* order = std::get_if<OrderBy>(&tree.query)) {
+    call.query.order_by = *order;
+  } else if (std::holds_alternative<SampleQuery>(tree.query)) {
+    call.query.sample_seed = RandomSeed();
+  }
+  return stage_memory_.Add(call.query.filter.size());
+}
+
+void QueryExecutor::SendStage() {
+  auto calls = WaitGroup::Begin([self = shared_from_this()](Status status) {
+    if (status.ok()) status = RunWithBudget(self->budget(), [&] { return self->ProcessStage(); });
+    status.ok() ? self->RunStage() : self->Fail(status);
+  });
+  for (SearchCall& call : searches_) {
+    const QueryNode* only = call.nodes.size() == 1 ? call.nodes.front() : nullptr;
+    gateway_->Search(collection_, std::move(call.queries), call.select, options_,
+                     calls->Into(&call.report, [only, count = trees_.size()](const Status& status) {
+                       return only == nullptr ? status
+                                              : AnnotateWithQueryPath(status, *only, count);
+                     }));
+  }
+  for (ScrollCall& call : scrolls_) {
+    gateway_->Scroll(
+        collection_, call.query, call.select, options_,
+        calls->Into(&call.report, [node = call.node, count = trees_.size()](const Status& status) {
+          return AnnotateWithQueryPath(status, *node, count);
+        }));
+  }
+  calls->Wait();
+}
+
+Status QueryExecutor::ProcessStage() {
+  // CompleteNode charges what is kept of the reports.
+  for (SearchCall& call : searches_) call.report.memory.reset();
+  for (ScrollCall& call : scrolls_) call.report.memory.reset();
+  for (SearchCall& call : searches_) {
+    MergeSessionToken(call.report.token, &report_.token);
+    for (const ShardId shard : call.report.missing_shards) {
+      auto& missing = report_.missing_shards;
+      if (std::find(missing.begin(), missing.end(), shard) == missing.end()) {
+        missing.push_back(shard);
+      }
+    }
+    for (SearchReport::Explanation& explanation : call.report.explanations) {
+      explanation.query = RootOf(*call.nodes[explanation.query]).position;
+      report_.explanations.push_back(std::move(explanation));
+    }
+    for (size_t i = 0; i < call.nodes.size(); ++i) {
+      VECTRON_RETURN_IF_ERROR(CompleteNode(call.nodes[i], std::move(call.report.results[i])));
+    }
+  }
+  for (ScrollCall& call : scrolls_) {
+    MergeSessionToken(call.report.token, &report_.token);
+    std::vector<ScoredRecord> hits;
+    for (SearchReport::Explanation& explanation : call.report.explanations) {
+      explanation.query = RootOf(*call.node).position;
+      report_.explanations.push_back(std::move(explanation));
+    }
+    // Ordering by a field returns a point once per value. A prefetch keeps only the first
+    // occurrence.
+    absl::flat_hash_set<PointId> seen;
+    for (Record& record : call.report.records) {
+      const bool should_keep = call.node->parent == nullptr || seen.insert(record.id).second;
+      if (should_keep) hits.push_back({std::move(record), 1});
+    }
+    if (call.report.records.size() < call.query.limit && call.report.next.has_value()) {
+      return MakeError(Reason::kResponseTooLarge,
+                       "the requested points have too many bytes of payload and vectors; request "
+                       "fewer points or select less data");
+    }
+    VECTRON_RETURN_IF_ERROR(CompleteNode(call.node, std::move(hits)));
+  }
+  // Later stages must see at least the state that this stage saw.
+  options_.consistency = Consistency::kSession;
+  options_.session = report_.token;
+  return OkStatus();
+}
+
+Status QueryExecutor::CompleteNode(QueryNode* node, std::vector<ScoredRecord> hits) {
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
+  const QueryTree& tree = *node->tree;
+  if (node->search.has_value() && CandidateCount(tree) > limits_.k_max &&
+      hits.size() >= limits_.k_max) {
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("a prefetch reached the limit of {} hits", limits_.k_max));
+  }
+  const std::vector<PointId>& referenced_ids = ReferencedIds(*node);
+  std::erase_if(hits, [&](const ScoredRecord& hit) {
+    return std::binary_search(referenced_ids.begin(), referenced_ids.end(), hit.record.id);
+  });
+  for (ScoredRecord& hit : hits) hit.score *= node->score_factor;
+  const auto* nearest = std::get_if<NearestQuery>(&tree.query);
+  if (nearest != nullptr && nearest->mmr.has_value()) {
+    const auto config = FindVectorConfig(config_, tree.vector_name);
+    if (config.ok()) {
+      // Drop the overfetched hits.
+      if (hits.size() > CandidateCount(tree)) hits.resize(CandidateCount(tree));
+      hits = ChooseDiverse(std::move(hits), **config, nearest->mmr->diversity,
+                           size_t{tree.limit} + tree.offset);
+    }
+  }
+  hits.erase(hits.begin(), hits.begin() + std::min<ptrdiff_t>(tree.offset, std::ssize(hits)));
+  if (hits.size() > tree.limit) hits.resize(tree.limit);
+  hits.shrink_to_fit();
+  node->hits = std::move(hits);
+  node->is_done = true;
+  return hits_memory_.Add(MemoryBytes(node->hits));
+}
+
+void QueryExecutor::FetchRecords(size_t first) {
+  fetches_.clear();
+  size_t next = first;
+  while (next < nodes_.size() && fetches_.size() < kStageCallsMax) {
+    const auto& node = nodes_[next++];
+    const bool needs_fetch = node->parent == nullptr && IsMerge(*node->tree) && !node->hits.empty();
+    if (needs_fetch && !reads_records_inline_ && select_.anything())
+      fetches_.push_back({node.get(), {}});
+  }
+  if (fetches_.empty()) return SendResults();
+  const bool fits = std::all_of(fetches_.begin(), fetches_.end(), [&](const FetchCall& call) {
+    return call.root->hits.size() <= limits_.batch_points_max;
+  });
+  if (!fits) return RerunWithInlineRecords();
+  auto calls = WaitGroup::Begin([self = shared_from_this(), next](const Status& status) {
+    if (!status.ok()) return self->Fail(Annotate(status, "fetching the hits"));
+    const StatusOr<bool> is_complete = self->AttachRecords();
+    if (!is_complete.ok()) return self->Fail(is_complete.status());
+    *is_complete ? self->FetchRecords(next) : self->RerunWithInlineRecords();
+  });
+  for (FetchCall& call : fetches_) {
+    std::vector<PointId> ids = IdsOf({call.root});
+    const std::string filter = FilterOf(*call.root);
+    if (filter.empty()) {
+      gateway_->Get(collection_, std::move(ids), select_, options_, calls->Into(&call.report));
+      continue;
+    }
+    const ScrollQuery query{.limit = static_cast<uint32_t>(ids.size()),
+                            .filter = AllOf({WithIds(ids), filter})};
+    gateway_->Scroll(collection_, query, select_, options_, calls->Into(&call.report));
+  }
+  calls->Wait();
+}
+
+// Returns false if a point was deleted or no longer matches the filter.
+StatusOr<bool> QueryExecutor::AttachRecords() {
+  for (FetchCall& call : fetches_) {
+    call.report.memory.reset();
+    VECTRON_RETURN_IF_ERROR(hits_memory_.Add(MemoryBytes(call.report)));
+    absl::flat_hash_map<PointId, Record*> records;
+    for (Record& record : call.report.records) records.emplace(record.id, &record);
+    for (ScoredRecord& hit : call.root->hits) {
+      const auto it = records.find(hit.record.id);
+      if (it == records.end()) return false;
+      hit.record = *it->second;
+    }
+    MergeSessionToken(call.report.token, &report_.token);
+  }
+  return true;
+}
+
+void QueryExecutor::RerunWithInlineRecords() {
+  reads_records_inline_ = true;
+  fetches_.clear();
+  hits_memory_.Release();
+  for (const auto& node : nodes_) {
+    node->is_done = false;
+    node->hits.clear();
+  }
+  RunStage();
+}
+
+void QueryExecutor::SendResults() {
+  report_.results.resize(trees_.size());
+  for (const auto& node : nodes_) {
+    if (node->parent != nullptr) continue;
+    for (ScoredRecord& hit : node->hits) Trim(select_, &hit.record);
+    report_.results[node->position] = std::move(node->hits);
+  }
+  if (Status fits = CheckResponseSize(report_.results, limits_); !fits.ok()) return Fail(fits);
+  hits_memory_.Release();  // The report is charged instead.
+  reply_(std::move(report_));
+}
+
+}  // namespace vectron::gateway

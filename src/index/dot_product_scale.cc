@@ -1,0 +1,55 @@
+#include "index/dot_product_scale.h"
+
+#include <algorithm>
+#include <bit>
+#include <cfloat>
+#include <cmath>
+#include <cstdint>
+
+namespace vectron::index {
+namespace {
+
+// Exponent of the largest component after scaling. Products with the smallest floats are then
+// normal numbers, and products with the longest supported vectors do not overflow.
+constexpr int kExponent = 30;
+
+// Compares bit patterns without the sign, which order like the absolute values and compare faster.
+float LargestComponent(std::span<const float> vector) {
+  uint32_t largest = 0;
+  for (const float x : vector) largest = std::max(largest, std::bit_cast<uint32_t>(x) << 1 >> 1);
+  return std::bit_cast<float>(largest);
+}
+
+// Maps x in (0, FLT_MIN) to a subnormal float, preserving order. The 23 mantissa bits are used as 8
+// more exponent bits and a 15-bit mantissa, which covers any product of floats.
+float ToOrderedSubnormal(double x) {
+  constexpr int kDroppedBits = DBL_MANT_DIG - 1 - 15;
+  constexpr double kLeast = 0x1p-382;  // FLT_MIN * 2^-256
+  const uint64_t first = std::bit_cast<uint64_t>(kLeast) >> kDroppedBits;
+  const uint64_t place = std::bit_cast<uint64_t>(std::max(x, kLeast)) >> kDroppedBits;
+  return std::bit_cast<float>(static_cast<uint32_t>(place - first));
+}
+
+}  // namespace
+
+DotProductScale::DotProductScale(Metric metric, std::span<const float> vector,
+                                 std::vector<float>* scratch)
+    : vector_(vector) {
+  if (metric != Metric::kDot) return;
+  const float largest = LargestComponent(vector);
+  if (largest >= kLargestMin || largest == 0) return;
+  multiple_ = std::ldexp(1.0, kExponent - std::ilogb(largest));
+  scratch->resize(vector.size());
+  std::transform(vector.begin(), vector.end(), scratch->begin(),
+                 [this](float x) { return static_cast<float>(x * multiple_); });
+  vector_ = *scratch;
+}
+
+float DotProductScale::Divided(float distance) const {
+  const double divided = distance / multiple_;
+  const double size = std::abs(divided);
+  if (size >= FLT_MIN || size == 0) return static_cast<float>(divided);
+  return std::copysign(ToOrderedSubnormal(size), distance);
+}
+
+}  // namespace vectron::index

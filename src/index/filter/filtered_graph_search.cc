@@ -1,0 +1,280 @@
+#include "index/filter/filtered_graph_search.h"
+
+#include <algorithm>
+
+#include "index/search_trace.h"
+
+namespace vectron::index {
+namespace {
+
+// InlineFilter checks the recent pass rate after the first nodes, and then at this interval.
+constexpr size_t kPassRateCheckInterval = 24;
+constexpr size_t kPassRateDivisor = 5;  // The minimum pass rate is 1/5.
+// With fewer matches within two hops of the start, the matches are considered far from the query.
+constexpr size_t kNearbyMin = 4;
+// Number of sampled matches that seed TwoHop. For far matches, up to 1/kSeedSampleDivisor of the
+// slots are tested, so that the seeds also cover smaller clusters.
+constexpr size_t kSeeds = 16;
+constexpr size_t kSeedsFar = 256;
+constexpr uint64_t kSeedSampleDivisor = 16;
+static_assert(kSeedsFar < GraphSearchScratch::kDegreeMax);
+
+// Number of sampled matches that seed FloodFill. Up to 1/kFloodSampleDivisor of the slots are
+// tested to find them.
+constexpr size_t kFloodSeeds = 16;
+constexpr uint64_t kFloodSampleDivisor = 32;
+// FloodFill succeeds if the ratio of found to expected matches is in this range.
+constexpr double kFloodedMin = 0.994;
+constexpr double kFloodedMax = 1.1;
+// From this ratio on, a border search for the remaining matches is worthwhile, provided that it
+// reads at most one link per kBorderDivisor slots.
+constexpr double kBorderSearchMin = 0.97;
+constexpr uint64_t kBorderDivisor = 3;
+// Sizes the VisitedFilter of tested slots. It has 64 entries per unit of beam width, so this gives
+// 16 per expanded node.
+constexpr size_t kNodesPerBeam = 4;
+constexpr size_t kCheckedBeamMax = 16'384;
+constexpr size_t kBatch = 32;  // Number of rows prefetched together.
+
+}  // namespace
+
+// Computes the distances to the first `count` rows in the scratch.
+void FilteredGraphSearch::ComputeDistances(const Prepared& query, size_t count) {
+  SearchTrace::AddCompared(count);
+  scorer_.Distances(query, scratch_.rows.data(), count, scratch_.distances.data());
+}
+
+void FilteredGraphSearch::Gather(Slot slot, size_t* count) {
+  scratch_.slots[*count] = slot;
+  scratch_.rows[*count] = scorer_.Row(slot);
+  scorer_.Prefetch(scratch_.rows[*count]);
+  ++*count;
+}
+
+TraversalResult FilteredGraphSearch::InlineFilter(const Prepared& query, Candidate start,
+                                                  const InlineFilterBounds& bounds,
+                                                  CandidatePool* found) {
+  CandidatePool& pool = scratch_.pool;
+  VisitedSet& visited = scratch_.visited;
+  visited.Reset(slot_limit_);
+  pool.Reset(bounds.beam_max);
+  const Beam& beam = bounds.beam;
+  found->Reset(beam.width_max());
+  visited.Insert(start.slot);
+  pool.Insert(start.distance, start.slot);
+  if (filter_.Passes(start.slot)) found->Insert(start.distance, start.slot);
+
+  size_t offered = 0;
+  size_t passed = 0;
+  size_t next_check = bounds.nodes_min;
+  bool matches_exhausted = false;  // Set when no more matches are expected.
+  Slot node = kNoSlot;
+  for (uint32_t expanded = 0; pool.ExpandNext(&node); ++expanded) {
+    if (expanded % nodes_per_limit_check_ == 0 && limit_.Exceeded())
+      return TraversalResult::kAborted;
+    const float distance_left = pool[pool.cursor()].distance;
+    const float bound = beam.Prune(found);
+    if (distance_left > bound) break;
+    if (matches_exhausted && expanded >= beam.width) {
+      if ((*found)[bounds.enough - 1].distance < distance_left) break;
+      return TraversalResult::kSparse;
+    }
+    if (expanded == next_check) {
+      matches_exhausted = found->size() < beam.width && passed * kPassRateDivisor < offered;
+      if (matches_exhausted && found->size() < bounds.enough) return TraversalResult::kSparse;
+      offered = passed = 0;
+      next_check += kPassRateCheckInterval;
+    }
+    size_t count = 0;
+    graph_.ForEachMarkedLink(node, 0, [&](Slot neighbor) {
+      if (neighbor < slot_limit_ && visited.Insert(neighbor)) Gather(neighbor, &count);
+    });
+    for (Slot duplicate = graph_.NextDuplicate(node);
+         duplicate != kNoSlot && distance_left < found->bound();
+         duplicate = graph_.NextDuplicate(duplicate)) {
+      if (filter_.Passes(duplicate)) found->Insert(distance_left, duplicate);
+    }
+    ComputeDistances(query, count);
+    for (size_t i = 0; i < count; ++i) {
+      const float distance = scratch_.distances[i];
+      if (!(distance < bound)) continue;
+      if (pool.Insert(distance, scratch_.slots[i])) PrefetchLinks(graph_, scratch_.slots[i]);
+      ++offered;
+      if (!filter_.Passes(scratch_.slots[i])) continue;
+      ++passed;
+      found->Insert(distance, scratch_.slots[i]);
+    }
+  }
+  found->Shrink(beam.width);
+  return TraversalResult::kFinished;
+}
+
+void FilteredGraphSearch::MeasureIntoPool(const Prepared& query, size_t count) {
+  CandidatePool& pool = scratch_.pool;
+  ComputeDistances(query, count);
+  for (size_t i = 0; i < count; ++i) {
+    const Slot slot = scratch_.slots[i];
+    if (pool.Insert(scratch_.distances[i], slot)) PrefetchLinks(graph_, slot);
+  }
+}
+
+TraversalResult FilteredGraphSearch::TwoHop(const Prepared& query, Slot start,
+                                            const BeamChoice& choose_beam) {
+  VisitedSet& visited = scratch_.visited;
+  visited.Reset(slot_limit_);
+  size_t count = GatherTwoHops(start);
+  const bool far = count < kNearbyMin;
+  const Beam beam = choose_beam(far);
+  if (beam.width == 0) return TraversalResult::kSparse;
+  scratch_.pool.Reset(beam.width_max());
+  MeasureIntoPool(query, count);
+
+  count = 0;
+  if (filter_.Passes(start) && visited.Insert(start)) Gather(start, &count);
+  if (far) {
+    filter_.Sample(slot_limit_, kSeedsFar, slot_limit_ / kSeedSampleDivisor, limit_, &seeds_);
+  } else {
+    filter_.Sample(slot_limit_, kSeeds, limit_, &seeds_);
+  }
+  for (const Slot seed : seeds_) {
+    if (graph_.State(seed) & Graph::kLinked && visited.Insert(seed)) Gather(seed, &count);
+  }
+  MeasureIntoPool(query, count);
+  return ExpandTwoHops(query, beam);
+}
+
+TraversalResult FilteredGraphSearch::FloodFill(const Prepared& query, uint64_t matches, size_t ef,
+                                               const std::vector<Slot>& flood_seeds) {
+  scratch_.visited.Reset(slot_limit_);
+  scratch_.filter.Reset(std::min<size_t>(matches / kNodesPerBeam, kCheckedBeamMax));
+  flooded_.clear();
+  const double expected = static_cast<double>(matches);
+  const auto flooded_max = static_cast<size_t>(expected * kFloodedMax);
+  const auto flooded = [&] { return static_cast<double>(flooded_.size()); };
+  if (!FloodFrom(flood_seeds, flooded_max)) return TraversalResult::kAborted;
+  if (flooded() < kFloodedMin * expected) {
+    filter_.Sample(slot_limit_, kFloodSeeds, slot_limit_ / kFloodSampleDivisor, limit_, &seeds_);
+    if (!FloodFrom(seeds_, flooded_max)) return TraversalResult::kAborted;
+  }
+  if (flooded() >= kBorderSearchMin * expected && flooded() < kFloodedMin * expected) {
+    const size_t first = flooded_.size();
+    if (!SearchBorder() || !ContinueFlood(first, flooded_max)) return TraversalResult::kAborted;
+  }
+  if (flooded() < kFloodedMin * expected || flooded_.size() > flooded_max)
+    return TraversalResult::kSparse;
+
+  scratch_.pool.Reset(ef);
+  for (size_t first = 0; first < flooded_.size(); first += kBatch) {
+    const size_t end = std::min(first + kBatch, flooded_.size());
+    size_t gathered = 0;
+    for (size_t i = first; i < end; ++i) Gather(flooded_[i], &gathered);
+    MeasureIntoPool(query, gathered);
+  }
+  return ExpandTwoHops(query, {.width = ef});
+}
+
+// Appends the matching neighbors of `node` to flooded_.
+void FilteredGraphSearch::FloodNeighbors(Slot node) {
+  graph_.ForEachLink(node, 0, [&](Slot neighbor) {
+    // Most neighbors were already tested and do not match.
+    if (neighbor >= slot_limit_ || !scratch_.filter.Insert(neighbor)) return;
+    if (scratch_.visited.Contains(neighbor) || !filter_.Passes(neighbor)) return;
+    scratch_.visited.Insert(neighbor);
+    flooded_.push_back(neighbor);
+    PrefetchLinks(graph_, neighbor);
+  });
+}
+
+bool FilteredGraphSearch::FloodFrom(const std::vector<Slot>& flood_seeds, size_t flooded_max) {
+  const size_t first = flooded_.size();
+  for (const Slot slot : flood_seeds) {
+    if (graph_.State(slot) & Graph::kLinked && scratch_.visited.Insert(slot)) {
+      flooded_.push_back(slot);
+    }
+  }
+  return ContinueFlood(first, flooded_max);
+}
+
+// Expands flooded_[first] onward until no new matches appear or there are more than `flooded_max`.
+bool FilteredGraphSearch::ContinueFlood(size_t first, size_t flooded_max) {
+  for (size_t next = first; next < flooded_.size() && flooded_.size() <= flooded_max; ++next) {
+    if (next % nodes_per_limit_check_ == 0 && limit_.Exceeded()) return false;
+    FloodNeighbors(flooded_[next]);
+  }
+  return true;
+}
+
+// A match that no other match links to lies on the border of the cluster. Searches for such matches
+// among the links of all non-matching neighbors, unless there are too many.
+bool FilteredGraphSearch::SearchBorder() {
+  std::vector<Slot>& border = seeds_;
+  border.clear();
+  for (const Slot node : flooded_) {
+    graph_.ForEachLink(node, 0, [&](Slot neighbor) {
+      if (neighbor < slot_limit_ && scratch_.visited.Insert(neighbor)) {
+        border.push_back(neighbor);
+      }
+    });
+  }
+  if (border.size() * graph_.degree_max(0) > slot_limit_ / kBorderDivisor) return true;
+  scratch_.filter.Reset(std::min(border.size() / kNodesPerBeam, kCheckedBeamMax));
+  for (size_t i = 0; i < border.size(); ++i) {
+    if (i % nodes_per_limit_check_ == 0 && limit_.Exceeded()) return false;
+    if (i + kBatch < border.size()) PrefetchLinks(graph_, border[i + kBatch]);
+    FloodNeighbors(border[i]);
+  }
+  return true;
+}
+
+// Expands the remaining candidates in the pool.
+TraversalResult FilteredGraphSearch::ExpandTwoHops(const Prepared& query, const Beam& beam) {
+  Slot node = kNoSlot;
+  for (uint32_t expanded = 1; scratch_.pool.ExpandNext(&node); ++expanded) {
+    if (expanded % nodes_per_limit_check_ == 0 && limit_.Exceeded())
+      return TraversalResult::kAborted;
+    const size_t count = GatherTwoHops(node);
+    MeasureIntoPool(query, count);
+    beam.Prune(&scratch_.pool);
+  }
+  scratch_.pool.Shrink(beam.width);
+  return TraversalResult::kFinished;
+}
+
+// A non-matching node is marked visited once its links have been followed. One that is two hops
+// away is not marked, because it may be a direct neighbor of another node.
+size_t FilteredGraphSearch::GatherTwoHops(Slot node) {
+  VisitedSet& visited = scratch_.visited;
+  const uint32_t degree = graph_.degree_max(0);
+  size_t count = 0;
+  size_t between_count = 0;
+  graph_.ForEachMarkedLink(node, 0, [&](Slot neighbor) {
+    if (neighbor >= slot_limit_ || visited.Contains(neighbor)) return;
+    if (filter_.Passes(neighbor)) {
+      visited.Insert(neighbor);
+      Gather(neighbor, &count);
+    } else {
+      scratch_.between[between_count++] = neighbor;
+      PrefetchLinks(graph_, neighbor);
+    }
+  });
+  for (size_t b = 0; b < between_count && count < degree; ++b) {
+    visited.Insert(scratch_.between[b]);
+    // One matching duplicate represents the whole chain, since all have the same vector.
+    Slot duplicate = graph_.NextDuplicate(scratch_.between[b]);
+    while (duplicate != kNoSlot && !filter_.Passes(duplicate))
+      duplicate = graph_.NextDuplicate(duplicate);
+    if (duplicate < slot_limit_ && visited.Insert(duplicate)) Gather(duplicate, &count);
+    const std::atomic<Slot>* links = graph_.BaseLinks(scratch_.between[b]);
+    for (uint32_t i = 0; i < degree && count < degree; ++i) {
+      const Slot neighbor = links[i].load(std::memory_order_acquire);
+      if (neighbor == kNoSlot) break;
+      if (neighbor >= slot_limit_ || visited.Contains(neighbor)) continue;
+      if (!filter_.Passes(neighbor)) continue;
+      visited.Insert(neighbor);
+      Gather(neighbor, &count);
+    }
+  }
+  return count;
+}
+
+}  // namespace vectron::index

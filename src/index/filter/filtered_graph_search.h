@@ -1,0 +1,101 @@
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <vector>
+
+#include "index/filter/slot_filter.h"
+#include "index/graph/graph_search.h"
+
+namespace vectron::index {
+
+enum class TraversalResult {
+  kFinished,
+  kAborted,  // The search limit was exceeded.
+  // The caller needs another plan. InlineFilter saw too few matches, FloodFill did not reach the
+  // expected number, or TwoHop was given a beam of width 0.
+  kSparse,
+};
+
+// The graph traversals for filtered searches. Like GraphSearcher, this is a view for one operation
+// under one epoch guard.
+class FilteredGraphSearch {
+ public:
+  FilteredGraphSearch(const Graph& graph, const Scorer& scorer, SlotFilter& filter,
+                      uint64_t slot_limit, const SearchLimit& limit, GraphSearchScratch* scratch)
+      : graph_(graph),
+        scorer_(scorer),
+        filter_(filter),
+        slot_limit_(slot_limit),
+        limit_(limit),
+        nodes_per_limit_check_(filter.has_predicate() ? 1 : kNodesPerLimitCheck),
+        scratch_(*scratch) {}
+
+  struct InlineFilterBounds {
+    Beam beam;         // The beam of matching nodes.
+    size_t nodes_min;  // Nodes to expand before the first pass rate check.
+    size_t beam_max;   // Capacity of the pool of all candidates.
+    size_t enough;     // Matches required to continue despite a low pass rate.
+  };
+  // Traverses all nodes from `start` and collects the matches in `found`, until they are all nearer
+  // than every unexpanded candidate. Returns kSparse if the pass rate is low, unless
+  // `bounds.enough` matches were already found. Those are accepted if they are nearer than all
+  // remaining candidates after as many expansions as an unfiltered search would make.
+  TraversalResult InlineFilter(const Prepared& query, Candidate start,
+                               const InlineFilterBounds& bounds, CandidatePool* found);
+
+  // Traverses only matching nodes. The neighbors of a node are its matching links and the matching
+  // links of its non-matching links (ACORN-1: Patel et al., "ACORN: Performant and
+  // Predicate-Agnostic Search Over Vector Embeddings and Structured Data", SIGMOD 2024, section 5).
+  // Starts around `start`, which need not match, and at sampled matches. Leaves the results in the
+  // scratch pool.
+  //
+  // `choose_beam` is called with `far` set if there are almost no matches within two hops of
+  // `start`. The nearest matches are then on the boundary of the matching region, where a narrow
+  // beam gets stuck in local minima. If it returns a width of 0, the result is kSparse.
+  using BeamChoice = std::function<Beam(bool far)>;
+  TraversalResult TwoHop(const Prepared& query, Slot start, const BeamChoice& choose_beam);
+
+  // Finds a small, clustered set of matches by breadth-first search over matching nodes, without
+  // testing the rest of the index. `matches` is their exact number.
+  //
+  // The search starts at `flood_seeds`, which must match. If matches are still missing, it
+  // continues from sampled matches, and then checks nodes two hops from those it has found. Finally
+  // it runs a two-hop search from the best `ef`, because matches on the cluster's boundary have the
+  // fewest incoming links and may be the nearest.
+  //
+  // Returns kSparse unless it found close to `matches` nodes. Leaves the results in the scratch
+  // pool.
+  TraversalResult FloodFill(const Prepared& query, uint64_t matches, size_t ef,
+                            const std::vector<Slot>& flood_seeds);
+
+ private:
+  static constexpr uint32_t kNodesPerLimitCheck = 64;
+
+  void ComputeDistances(const Prepared& query, size_t count);
+  // Gathers the unvisited matches within two hops of `node` into the scratch and returns their
+  // number.
+  size_t GatherTwoHops(Slot node);
+  void Gather(Slot slot, size_t* count);
+  void MeasureIntoPool(const Prepared& query, size_t count);
+  TraversalResult ExpandTwoHops(const Prepared& query, const Beam& beam);
+  void FloodNeighbors(Slot node);
+  // These return false if the search limit was exceeded.
+  bool FloodFrom(const std::vector<Slot>& flood_seeds, size_t flooded_max);
+  bool ContinueFlood(size_t first, size_t flooded_max);
+  bool SearchBorder();
+
+  const Graph& graph_;
+  const Scorer& scorer_;
+  SlotFilter& filter_;
+  const uint64_t slot_limit_;
+  const SearchLimit& limit_;
+  // 1 if there is a predicate, because one expansion can call it a thousand times and it may be
+  // arbitrarily slow.
+  const uint32_t nodes_per_limit_check_;
+  GraphSearchScratch& scratch_;
+  std::vector<Slot> seeds_;
+  std::vector<Slot> flooded_;
+};
+
+}  // namespace vectron::index

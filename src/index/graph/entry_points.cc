@@ -1,0 +1,34 @@
+#include "index/graph/entry_points.h"
+
+#include <algorithm>
+
+namespace vectron::index {
+
+void EntryPointSet::Offer(Candidate node) {
+  if (!Takes(node.distance)) return;  // Lock-free fast path for nearly all calls.
+  MutexLock lock(mutex_);
+  if (!Takes(node.distance)) return;
+  // Find the node's current position. If it is absent, append it or replace the last entry.
+  size_t rank = 0;
+  while (rank < std::min(size(), kCountMax - 1) && (*this)[rank].slot != node.slot) ++rank;
+  if (rank < size() && (*this)[rank].distance >= node.distance) return;
+  const size_t new_count = std::max(size(), rank + 1);
+  if (!nodes_.Reserve(new_count)) return;
+  for (; rank > 0 && (*this)[rank - 1].distance < node.distance; --rank) {
+    nodes_[rank].store((*this)[rank - 1], std::memory_order_release);
+  }
+  nodes_[rank].store(node, std::memory_order_release);
+  size_.store(new_count, std::memory_order_release);
+}
+
+void EntryPointSet::Remove(const SlotBitmap& removing) {
+  MutexLock lock(mutex_);
+  size_t kept = 0;
+  for (size_t rank = 0; rank < size(); ++rank) {
+    const Candidate node = (*this)[rank];
+    if (!removing.Test(node.slot)) nodes_[kept++].store(node, std::memory_order_release);
+  }
+  size_.store(kept, std::memory_order_release);
+}
+
+}  // namespace vectron::index

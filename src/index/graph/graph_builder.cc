@@ -1,0 +1,460 @@
+#include "index/graph/graph_builder.h"
+
+#include <sched.h>
+
+#include <algorithm>
+#include <cfloat>
+
+namespace vectron::index {
+namespace {
+
+// A node that has fewer links than this after a repair is relinked.
+constexpr size_t kLinksMin = 4;
+// Number of a removed node's neighbors that are considered as replacements. They are taken
+// alternately from both ends of its list. The front has its nearest neighbors, so a long link is
+// replaced by another long link. The back has its farther neighbors and later reverse links, which
+// keep clusters connected.
+constexpr size_t kRepairCandidatesMax = 12;
+// Number of a new node's nearest candidates that are checked for being duplicates.
+constexpr size_t kDuplicateCandidatesMax = 4;
+// When a full list overflows, pruning leaves 1/kSlackDivisor of it empty, so that the next few
+// links can be added without pruning.
+constexpr size_t kSlackDivisor = 8;
+// If a search finds too few usable candidates for a new node, ef grows by this factor, at most
+// twice.
+constexpr size_t kEfGrowth = 4;
+constexpr size_t kEfGrowthMax = kEfGrowth * kEfGrowth;
+// If fewer neighbors than this survive pruning, the search probably ended far from the node. Closer
+// nodes may exist that are hard to reach. Linking without them would create a second cluster in the
+// same region, and later searches would find only one of the two.
+constexpr size_t kSelectedMin = 3;
+
+// Appends the slots of `more` that are not in `list` yet.
+void AddMissing(const std::vector<Slot>& more, std::vector<Slot>* list) {
+  for (const Slot slot : more) {
+    if (std::find(list->begin(), list->end(), slot) == list->end()) list->push_back(slot);
+  }
+}
+
+}  // namespace
+
+GraphBuilder::GraphBuilder(Graph& graph, const SlotBitmap& live, const SlotBitmap& removing,
+                           const std::atomic<uint64_t>& slot_count, uint32_t ef_construction)
+    : graph_(graph),
+      live_(live),
+      removing_(removing),
+      slot_count_(slot_count),
+      selector_(graph, live),
+      ef_construction_(ef_construction) {}
+
+void GraphBuilder::Link(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
+  const int level = graph_.LevelOf(slot);
+  scorer.PrepareNode(slot, &scratch->node);
+  for (;;) {
+    const Graph::Entry entry = graph_.entry();
+    if (entry.slot == kNoSlot) {
+      if (!graph_.ReplaceEntry(entry, {slot, level})) continue;
+      graph_.set_root(slot);
+      break;
+    }
+    if (!removing_.Test(entry.slot)) {
+      if (TryLink(scorer, slot, level, entry, scratch)) break;
+    } else {
+      // The consolidator is removing the entry point and will choose a new one shortly.
+      sched_yield();
+    }
+  }
+  OfferAsEntryPoint(scorer, slot, scratch);
+}
+
+void GraphBuilder::OfferAsEntryPoint(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
+  if (graph_.IsDuplicate(slot)) return;
+  float gap = FLT_MAX;  // The root has no parent and always qualifies.
+  if (const Slot parent = graph_.Parent(slot); parent != kNoSlot) {
+    scorer.PrepareNode(slot, &scratch->origin);
+    gap = scorer.Gap(scratch->origin, parent, scorer.Distance(scratch->origin, parent));
+  }
+  graph_.entry_points().Offer({gap, slot});
+  if (scorer.space().metric() != Metric::kDot) return;
+  graph_.max_norm_nodes().Offer(
+      {static_cast<float>(std::min<double>(scorer.Length(slot), FLT_MAX)), slot});
+}
+
+void GraphBuilder::RebuildEntryPoints(const Scorer& scorer, LinkScratch* scratch) {
+  constexpr uint64_t kAhead = 8;
+  const uint64_t count = slot_count_.load(std::memory_order_acquire);
+  for (uint64_t i = 0; i < count; ++i) {
+    const Slot upcoming = graph_.Parent(static_cast<Slot>(std::min(i + kAhead, count - 1)));
+    if (upcoming < count) scorer.Prefetch(scorer.Row(upcoming));
+    const auto slot = static_cast<Slot>(i);
+    if (graph_.State(slot) & Graph::kLinked) OfferAsEntryPoint(scorer, slot, scratch);
+  }
+}
+
+bool GraphBuilder::TryLink(const Scorer& scorer, Slot slot, int level, Graph::Entry entry,
+                           LinkScratch* scratch) {
+  // Load the slot count after the entry point, so that the entry point is below it.
+  const GraphSearcher graph_searcher(graph_, scorer, slot_count_.load(std::memory_order_acquire));
+  if (!FindNeighbors(graph_searcher, scorer, slot, level, entry, scratch)) {
+    const Scorer floats = scorer.OnFloats();
+    floats.PrepareNode(slot, &scratch->node);
+    const bool linked = TryLink(floats, slot, level, entry, scratch);
+    if (!linked) scorer.PrepareNode(slot, &scratch->node);  // Restore for the retry.
+    return linked;
+  }
+  const bool is_orphan = graph_.Parent(slot) == kNoSlot && graph_.root() != slot;
+  if (is_orphan && graph_.NextDuplicate(slot) == kNoSlot) {
+    const Slot duplicate = FindDuplicate(scorer, slot, scratch->nearest);
+    if (duplicate != kNoSlot && ChainDuplicate(scorer, duplicate, slot, scratch)) return true;
+  }
+  if (scratch->lists[0].empty()) return entry.slot == slot;  // The node has no neighbors.
+  // Set all outgoing links before adding any incoming link, and add those from layer 0 upward. A
+  // search that reaches the node on any layer can then continue from it.
+  const int top = std::min(level, entry.level);
+  for (int l = 0; l <= top; ++l) SetOwnLinks(slot, l, scratch);
+  for (const Slot neighbor : scratch->lists[0]) PrefetchLinks(graph_, neighbor);
+  if (is_orphan && !FindParent(scorer, slot, scratch)) return false;
+  for (int l = 0; l <= top; ++l) {
+    for (const Slot neighbor : scratch->lists[static_cast<size_t>(l)]) {
+      AddLink(scorer, neighbor, l, slot, scratch);
+    }
+  }
+  for (Graph::Entry now = graph_.entry(); level > now.level || now.slot == kNoSlot;
+       now = graph_.entry()) {
+    if (graph_.ReplaceEntry(now, {slot, level})) break;
+  }
+  return true;
+}
+
+// Searches one layer and fills scratch->candidates. Returns the number of live candidates.
+size_t GraphBuilder::FindCandidates(const GraphSearcher& graph_searcher, Slot slot, int level,
+                                    size_t ef, LinkScratch* scratch) {
+  graph_searcher.SearchLayer(scratch->node, level, {.width = ef}, SearchLimit{},
+                             &scratch->graph_search);
+  const CandidatePool& pool = scratch->graph_search.pool;
+  scratch->candidates.clear();
+  size_t live_count = 0;
+  for (size_t i = 0; i < pool.size(); ++i) {
+    if (pool[i].slot == slot || removing_.Test(pool[i].slot)) continue;
+    scratch->candidates.push_back(pool[i]);
+    live_count += live_.Test(pool[i].slot);
+  }
+  return live_count;
+}
+
+// Selects a new node's neighbors on one layer from scratch->candidates.
+void GraphBuilder::SelectNeighbors(const Scorer& scorer, Slot slot, int level, Graph::Entry entry,
+                                   LinkScratch* scratch) {
+  std::vector<Candidate>& candidates = scratch->candidates;
+  selector_.PreferLive(&candidates);
+  if (level == 0) {
+    scratch->nearest.assign(
+        candidates.begin(),
+        candidates.begin() + std::min(candidates.size(), kDuplicateCandidatesMax));
+  }
+  if (candidates.empty() && entry.slot != slot && !removing_.Test(entry.slot)) {
+    candidates.push_back({scorer.Distance(scratch->node, entry.slot), entry.slot});
+  }
+  selector_.SelectForNewNode(scorer, graph_.m(), scratch);
+}
+
+// Fills scratch->lists for each layer that contains both the node and the entry point.
+bool GraphBuilder::FindNeighbors(const GraphSearcher& graph_searcher, const Scorer& scorer,
+                                 Slot slot, int level, Graph::Entry entry, LinkScratch* scratch) {
+  graph_searcher.Descend(scratch->node, entry, level, ef_construction_, &scratch->graph_search);
+  for (int l = std::min(level, entry.level); l >= 0; --l) {
+    std::vector<Slot>& list = scratch->lists[static_cast<size_t>(l)];
+    list.clear();
+    for (size_t ef = ef_construction_;; ef *= kEfGrowth) {
+      const size_t live_count = FindCandidates(graph_searcher, slot, l, ef, scratch);
+      if (l == 0 && selector_.CodesAreTooNoisy(scorer, slot, scratch)) return false;
+      SelectNeighbors(scorer, slot, l, entry, scratch);
+      const bool is_isolated = l == 0 && scratch->selected.size() < kSelectedMin;
+      const bool is_last = !scratch->graph_search.pool.full() ||
+                           ef >= ef_construction_ * kEfGrowthMax ||
+                           (live_count >= graph_.m() && !is_isolated);
+      // Keep the neighbors found with the smaller ef too. Narrow searches will end at them and need
+      // a link onward.
+      if (is_isolated || is_last) AddMissing(scratch->selected, &list);
+      if (is_last) break;
+    }
+    GraphSearcher::StartFromResults(&scratch->graph_search);
+  }
+  return true;
+}
+
+// Sets the node's list to the selected neighbors, preceded by any tree edges that a relinked node
+// must keep.
+void GraphBuilder::SetOwnLinks(Slot slot, int level, LinkScratch* scratch) {
+  std::vector<Slot>& list = scratch->neighbors;
+  Graph::NodeLock lock(graph_, slot);
+  graph_.CopyLinks(slot, level, &list);
+  std::erase_if(list, [&](Slot other) { return level > 0 || !graph_.IsTreeEdge(slot, other); });
+  AddMissing(scratch->lists[static_cast<size_t>(level)], &list);
+  list.resize(std::min<size_t>(list.size(), graph_.degree_max(level)));
+  graph_.SetLinks(slot, level, list);
+}
+
+void GraphBuilder::AddLink(const Scorer& scorer, Slot from, int level, Slot to,
+                           LinkScratch* scratch) {
+  Graph::NodeLock lock(graph_, from);
+  if (!removing_.Test(from)) AddLinkLocked(scorer, from, level, to, scratch);
+}
+
+void GraphBuilder::AddLinkLocked(const Scorer& scorer, Slot from, int level, Slot to,
+                                 LinkScratch* scratch) {
+  std::vector<Slot>& neighbors = scratch->neighbors;
+  graph_.CopyLinks(from, level, &neighbors);
+  if (std::find(neighbors.begin(), neighbors.end(), to) != neighbors.end()) return;
+  if (neighbors.size() < graph_.degree_max(level)) {
+    graph_.SetLink(from, level, neighbors.size(), to);
+    return;
+  }
+  // If the next duplicate is being removed, link to the next surviving one to preserve the chain.
+  const Slot duplicate = level == 0 ? NextSurvivingDuplicate(from) : kNoSlot;
+  if (duplicate != kNoSlot) neighbors.front() = duplicate;
+  neighbors.push_back(to);
+  std::erase_if(neighbors, [&](Slot slot) { return removing_.Test(slot); });
+  selector_.ComputeCandidates(scorer, from, scratch);
+  scratch->selected.clear();
+  if (level == 0) selector_.SelectTreeEdges(from, scratch);
+  selector_.PreferLive(&scratch->candidates);
+  const size_t degree_max = graph_.degree_max(level);
+  selector_.SelectWithReplacement(scorer, degree_max - degree_max / kSlackDivisor, scratch);
+  graph_.SetLinks(from, level, scratch->selected);
+}
+
+// Attaches `slot` to the nearest neighbor that can take another child, or otherwise to a descendant
+// of a neighbor; a leaf always can. Returns false if all neighbors are now being removed.
+bool GraphBuilder::FindParent(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
+  std::vector<Slot>& parent_candidates = scratch->parent_candidates;
+  parent_candidates = scratch->lists[0];
+  for (size_t i = 0; i < parent_candidates.size(); ++i) {
+    const Slot candidate = parent_candidates[i];
+    if (TrySetParent(scorer, candidate, slot, scratch)) return true;
+    if (candidate == slot) continue;  // A node's descendants cannot be its parent.
+    graph_.ForEachLink(candidate, 0, [&](Slot other) {
+      if (graph_.Parent(other) == candidate && !graph_.IsDuplicate(other))
+        parent_candidates.push_back(other);
+    });
+  }
+  return false;
+}
+
+// Makes `parent` the parent of `slot`. Returns false if `parent` is being removed or has the
+// maximum number of children.
+bool GraphBuilder::TrySetParent(const Scorer& scorer, Slot parent, Slot slot,
+                                LinkScratch* scratch) {
+  if (parent == slot || graph_.IsDuplicate(parent)) return false;
+  {
+    Graph::NodeLock lock(graph_, parent);
+    if (removing_.Test(parent)) return false;
+    uint32_t children = 0;
+    graph_.ForEachLink(parent, 0, [&](Slot other) {
+      children += graph_.Parent(other) == parent && !removing_.Test(other);
+    });
+    if (children >= graph_.children_max()) return false;
+    graph_.SetParent(slot, parent);
+    AddLinkLocked(scorer, parent, 0, slot, scratch);
+  }
+  AddLink(scorer, slot, 0, parent, scratch);
+  return true;
+}
+
+// Finds a new parent for a node whose parent is being removed.
+void GraphBuilder::ReplaceParent(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
+  std::vector<Slot>& parent_candidates = scratch->parent_candidates;
+  graph_.CopyLinks(slot, 0, &parent_candidates);
+  for (const Slot neighbor : parent_candidates) {
+    if (!IsDescendant(neighbor, slot) && TrySetParent(scorer, neighbor, slot, scratch)) return;
+  }
+  // Every neighbor is a descendant or cannot take another child.
+  const Slot ancestor = SurvivingAncestor(slot);
+  if (ancestor == kNoSlot) {
+    graph_.SetParent(slot, kNoSlot);
+    graph_.set_root(slot);
+    return;
+  }
+  scratch->lists[0] = {ancestor};
+  FindParent(scorer, slot, scratch);
+}
+
+// Returns true if `from` is an ancestor of `slot`, or if the path is too long to rule that out.
+bool GraphBuilder::IsDescendant(Slot slot, Slot from) const {
+  constexpr int kAncestorsMax = 256;
+  for (int i = 0; i < kAncestorsMax; ++i) {
+    if (slot == kNoSlot) return false;
+    if (slot == from) return true;
+    slot = graph_.Parent(slot);
+  }
+  return true;
+}
+
+// Returns the nearest ancestor that is not being removed. If there is none, the old root is being
+// removed, so returns the new root, or kNoSlot if there is no new root yet.
+Slot GraphBuilder::SurvivingAncestor(Slot slot) {
+  Slot ancestor = graph_.Parent(slot);
+  while (ancestor != kNoSlot && removing_.Test(ancestor)) {
+    const Slot next = graph_.Parent(ancestor);
+    // Path halving shortens later lookups. It is safe because nothing else uses the parents of
+    // removed nodes.
+    if (next != kNoSlot && removing_.Test(next)) graph_.SetParent(ancestor, graph_.Parent(next));
+    ancestor = graph_.Parent(ancestor);
+  }
+  if (ancestor != kNoSlot) return ancestor;
+  const Slot root = graph_.root();
+  return root != kNoSlot && !removing_.Test(root) && root != slot ? root : kNoSlot;
+}
+
+// Returns a live chain head among `candidates` whose vector is identical to that of `slot`, or
+// kNoSlot.
+Slot GraphBuilder::FindDuplicate(const Scorer& scorer, Slot slot,
+                                 const std::vector<Candidate>& candidates) const {
+  for (const Candidate& candidate : candidates) {
+    if (!selector_.IsDuplicate(scorer, candidate)) break;
+    if (live_.Test(candidate.slot) && scorer.space().vectors().Equal(slot, candidate.slot)) {
+      return candidate.slot;
+    }
+  }
+  return kNoSlot;
+}
+
+// Inserts `slot` into the duplicate chain directly after `first`. Returns false if `first` is being
+// removed or is no longer a chain head.
+bool GraphBuilder::ChainDuplicate(const Scorer& scorer, Slot first, Slot slot,
+                                  LinkScratch* scratch) {
+  Graph::NodeLock lock(graph_, first);
+  if (removing_.Test(first) || graph_.IsDuplicate(first)) return false;
+  const Slot next = NextSurvivingDuplicate(first);
+  graph_.MarkDuplicate(slot);
+  graph_.SetParent(slot, first);
+  graph_.SetLinks(slot, 0, next != kNoSlot ? std::vector<Slot>{next, first} : std::vector{first});
+  ReplaceNextDuplicate(scorer, first, slot, scratch);
+  return true;
+}
+
+// The caller must hold the lock of `slot`. `next` may be kNoSlot.
+void GraphBuilder::ReplaceNextDuplicate(const Scorer& scorer, Slot slot, Slot next,
+                                        LinkScratch* scratch) {
+  std::vector<Slot>& links = scratch->neighbors;
+  graph_.CopyLinks(slot, 0, &links);
+  if (graph_.NextDuplicate(slot) != kNoSlot) links.erase(links.begin());
+  if (next != kNoSlot && links.size() == graph_.degree_max(0)) {
+    AddLinkLocked(scorer, slot, 0, next, scratch);
+    return;
+  }
+  if (next != kNoSlot) links.insert(links.begin(), next);
+  graph_.SetLinks(slot, 0, links);
+}
+
+Slot GraphBuilder::NextSurvivingDuplicate(Slot slot) const {
+  do {
+    slot = graph_.NextDuplicate(slot);
+  } while (slot != kNoSlot && removing_.Test(slot));
+  return slot;
+}
+
+// Promotes the next surviving duplicate to chain head in place of `first`, which is being removed.
+void GraphBuilder::PromoteDuplicate(const Scorer& scorer, Slot first, LinkScratch* scratch) {
+  const Slot promoted = NextSurvivingDuplicate(first);
+  // Clear the flag before linking to the new head. Otherwise those links would be marked as
+  // duplicate links and the chain would form a cycle.
+  graph_.UnmarkDuplicate(promoted);
+  const Slot next = NextSurvivingDuplicate(promoted);
+  for (Slot duplicate = next; duplicate != kNoSlot;) {
+    const Slot following = NextSurvivingDuplicate(duplicate);
+    graph_.SetParent(duplicate, promoted);
+    graph_.SetLinks(
+        duplicate, 0,
+        following != kNoSlot ? std::vector<Slot>{following, promoted} : std::vector{promoted});
+    duplicate = following;
+  }
+  graph_.SetParent(promoted, kNoSlot);
+  graph_.SetLinks(promoted, 0, next != kNoSlot ? std::vector<Slot>{next} : std::vector<Slot>{});
+  Link(scorer, promoted, scratch);
+}
+
+// Links `slot` to the next surviving duplicate. Returns true if any were skipped.
+bool GraphBuilder::UnlinkRemovedDuplicates(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
+  const Slot next = graph_.NextDuplicate(slot);
+  if (next == kNoSlot || !removing_.Test(next)) return false;
+  Graph::NodeLock lock(graph_, slot);
+  ReplaceNextDuplicate(scorer, slot, NextSurvivingDuplicate(slot), scratch);
+  return true;
+}
+
+bool GraphBuilder::Reparent(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
+  const Slot parent = graph_.Parent(slot);
+  if (parent == kNoSlot || !removing_.Test(parent)) return false;
+  if (graph_.IsDuplicate(slot)) {
+    PromoteDuplicate(scorer, parent, scratch);
+  } else {
+    ReplaceParent(scorer, slot, scratch);
+    OfferAsEntryPoint(scorer, slot, scratch);
+  }
+  return true;
+}
+
+bool GraphBuilder::Repair(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
+  bool repaired = UnlinkRemovedDuplicates(scorer, slot, scratch);
+  if (graph_.IsDuplicate(slot)) return repaired;
+  bool is_weak = false;
+  for (int level = graph_.LevelOf(slot); level >= 0; --level) {
+    if (!RepairLevel(scorer, slot, level, scratch)) continue;
+    repaired = true;
+    is_weak = level == 0 && scratch->selected.size() < kLinksMin;
+  }
+  // Nearly all of the node's neighbors were removed, so it probably lost most incoming links too.
+  if (is_weak) Link(scorer, slot, scratch);
+  return repaired;
+}
+
+bool GraphBuilder::RepairLevel(const Scorer& scorer, Slot slot, int level, LinkScratch* scratch) {
+  Graph::NodeLock lock(graph_, slot);
+  std::vector<Slot>& list = scratch->selected;
+  graph_.CopyLinks(slot, level, &list);
+  const auto removing = [&](Slot other) { return removing_.Test(other); };
+  if (std::none_of(list.begin(), list.end(), removing)) return false;
+
+  const uint64_t slot_count = slot_count_.load(std::memory_order_acquire);
+  VisitedSet& seen = scratch->graph_search.visited;
+  seen.Reset(slot_count);
+  seen.Insert(slot);
+  for (const Slot neighbor : list) {
+    if (level == 0 && removing(neighbor)) PrefetchLinks(graph_, neighbor);
+    if (neighbor < slot_count) seen.Insert(neighbor);
+  }
+  std::vector<Slot>& neighbors = scratch->neighbors;
+  std::vector<Slot>& around = scratch->lists[0];
+  neighbors.clear();
+  for (const Slot neighbor : list) {
+    if (!removing(neighbor)) continue;
+    graph_.CopyLinks(neighbor, level, &around);
+    size_t candidate_count = 0;
+    for (size_t i = 0; i < around.size() && candidate_count < kRepairCandidatesMax; ++i) {
+      const Slot other = around[i % 2 == 0 ? i / 2 : around.size() - 1 - i / 2];
+      if (other >= slot_count || removing(other) || graph_.IsDuplicate(other)) continue;
+      ++candidate_count;
+      if (seen.Insert(other)) neighbors.push_back(other);
+    }
+  }
+  std::erase_if(list, removing);
+  selector_.ComputeCandidates(scorer, slot, scratch);
+  std::vector<Candidate>& candidates = scratch->candidates;
+  if (!candidates.empty() && selector_.IsDuplicate(scorer, candidates.front())) {
+    // The limit on duplicates applies to the whole list, so select all neighbors again.
+    neighbors.insert(neighbors.end(), list.begin(), list.end());
+    selector_.ComputeCandidates(scorer, slot, scratch);
+    list.clear();
+    if (level == 0) selector_.SelectTreeEdges(slot, scratch);
+    selector_.PreferLive(&candidates);
+    selector_.Select(scorer, graph_.degree_max(level), scratch);
+  } else {
+    selector_.PreferLive(&candidates);
+    selector_.Extend(scorer, graph_.degree_max(level), scratch);
+  }
+  graph_.SetLinks(slot, level, list);
+  return true;
+}
+
+}  // namespace vectron::index

@@ -1,0 +1,85 @@
+#pragma once
+
+#include <vector>
+
+#include "index/graph/neighbor_selector.h"
+
+namespace vectron::index {
+
+// Inserts nodes into the graph (HNSW paper, algorithm 1) and repairs neighbor lists around deleted
+// nodes (FreshDiskANN: Singh et al., 2021, section 4.2).
+//
+// Pruning by distance alone could drop the last link to a node or cluster. To keep layer 0 strongly
+// connected, the builder maintains a spanning tree: every linked node except the root has a parent
+// (Graph::Parent), and the links between the two are never pruned. A new node becomes the child of
+// a neighbor. When a parent is removed, consolidation picks a new one that is not a descendant of
+// the node. Nothing else changes parents, so there are no cycles.
+//
+// Of several identical vectors, the first becomes a regular node and the others are chained to it
+// (Graph::NextDuplicate). Links are never added to slots in `removing`, which are about to be
+// freed.
+//
+// Thread safety: any number of threads may call Link, each with its own scratch and under an epoch
+// guard. Synchronization uses per-node locks. Reparent and Repair must be called by one thread at a
+// time.
+class GraphBuilder {
+ public:
+  // `slot_count` is the number of slots ever used.
+  GraphBuilder(Graph& graph, const SlotBitmap& live, const SlotBitmap& removing,
+               const std::atomic<uint64_t>& slot_count, uint32_t ef_construction);
+
+  // Selects neighbors for `slot` and makes it reachable. The caller then marks it as linked.
+  void Link(const Scorer& scorer, Slot slot, LinkScratch* scratch);
+
+  // If the parent of `slot` is being removed, assigns a new one so that `slot` stays reachable, and
+  // returns true.
+  bool Reparent(const Scorer& scorer, Slot slot, LinkScratch* scratch);
+
+  // Replaces the neighbors of `slot` that are being removed with the best of their own neighbors,
+  // and keeps the other links. Returns true if there were any to replace.
+  bool Repair(const Scorer& scorer, Slot slot, LinkScratch* scratch);
+
+  // Recomputes the extra entry points from the spanning tree of a loaded graph, which must not be
+  // in use yet.
+  void RebuildEntryPoints(const Scorer& scorer, LinkScratch* scratch);
+
+ private:
+  void OfferAsEntryPoint(const Scorer& scorer, Slot slot, LinkScratch* scratch);
+  bool TryLink(const Scorer& scorer, Slot slot, int level, Graph::Entry entry,
+               LinkScratch* scratch);
+  size_t FindCandidates(const GraphSearcher& graph_searcher, Slot slot, int level, size_t ef,
+                        LinkScratch* scratch);
+  void SelectNeighbors(const Scorer& scorer, Slot slot, int level, Graph::Entry entry,
+                       LinkScratch* scratch);
+  // Returns false if the scorer's codes are too noisy to rank the candidates.
+  bool FindNeighbors(const GraphSearcher& graph_searcher, const Scorer& scorer, Slot slot,
+                     int level, Graph::Entry entry, LinkScratch* scratch);
+  void SetOwnLinks(Slot slot, int level, LinkScratch* scratch);
+  void AddLink(const Scorer& scorer, Slot from, int level, Slot to, LinkScratch* scratch);
+  // Like AddLink, but the caller holds the lock of `from`.
+  void AddLinkLocked(const Scorer& scorer, Slot from, int level, Slot to, LinkScratch* scratch);
+  bool RepairLevel(const Scorer& scorer, Slot slot, int level, LinkScratch* scratch);
+
+  Slot FindDuplicate(const Scorer& scorer, Slot slot,
+                     const std::vector<Candidate>& candidates) const;
+  bool ChainDuplicate(const Scorer& scorer, Slot first, Slot slot, LinkScratch* scratch);
+  void PromoteDuplicate(const Scorer& scorer, Slot first, LinkScratch* scratch);
+  Slot NextSurvivingDuplicate(Slot slot) const;
+  void ReplaceNextDuplicate(const Scorer& scorer, Slot slot, Slot next, LinkScratch* scratch);
+  bool UnlinkRemovedDuplicates(const Scorer& scorer, Slot slot, LinkScratch* scratch);
+
+  bool FindParent(const Scorer& scorer, Slot slot, LinkScratch* scratch);
+  bool TrySetParent(const Scorer& scorer, Slot parent, Slot slot, LinkScratch* scratch);
+  void ReplaceParent(const Scorer& scorer, Slot slot, LinkScratch* scratch);
+  bool IsDescendant(Slot slot, Slot from) const;
+  Slot SurvivingAncestor(Slot slot);
+
+  Graph& graph_;
+  const SlotBitmap& live_;
+  const SlotBitmap& removing_;
+  const std::atomic<uint64_t>& slot_count_;
+  const NeighborSelector selector_;
+  const uint32_t ef_construction_;
+};
+
+}  // namespace vectron::index

@@ -1,0 +1,187 @@
+#include "index/graph/graph_search.h"
+
+#include <algorithm>
+#include <limits>
+#include <type_traits>
+#include <utility>
+
+#include "index/search_trace.h"
+
+namespace vectron::index {
+namespace {
+
+// In benchmarks, speculatively prefetching the next node's rows helped only for short rows.
+constexpr size_t kAheadRowBytesMax = 256;
+
+// A greedy descent can get stuck in an isolated cluster and miss the target in the next one, so
+// wide searches descend with a small beam. Narrow searches do not, because it would dominate their
+// cost.
+constexpr size_t kDescentBeamMax = 8;
+constexpr size_t kDescentBeamDivisor = 8;
+
+// Visiting the extra entry points roughly doubles the cost of a search. They are limited to a small
+// fraction of the nodes, so that few in-distribution queries visit them.
+constexpr size_t kEntryPointsPerEf = 16;
+constexpr uint64_t kNodesPerEntryPoint = 32;
+
+}  // namespace
+
+template <typename Visit>
+void GraphSearcher::VisitEntryPoints(const Prepared& query, Candidate nearest, size_t count_max,
+                                     Visit&& visit) const {
+  constexpr size_t kAhead = 8;
+  const EntryPointSet& entry_points = graph_.entry_points();
+  const size_t count =
+      std::min<size_t>({count_max, entry_points.size(), slot_limit_ / kNodesPerEntryPoint});
+  if (count == 0) return;
+  if (scorer_.Gap(query, nearest.slot, nearest.distance) <= entry_points[count - 1].distance)
+    return;
+  for (size_t rank = 0; rank < count; ++rank) {
+    const Slot upcoming = entry_points[std::min(rank + kAhead, count - 1)].slot;
+    if (upcoming < slot_limit_) scorer_.Prefetch(scorer_.Row(upcoming));
+    const Slot slot = entry_points[rank].slot;
+    if (slot < slot_limit_) visit(Candidate{scorer_.Distance(query, slot), slot});
+  }
+  SearchTrace::AddCompared(count);
+}
+
+Candidate GraphSearcher::ChooseStart(const Prepared& query, Candidate start, size_t ef) const {
+  // Use fewer entry points here. A start node is farther from the query than a search result, so it
+  // triggers the check more often.
+  VisitEntryPoints(query, start, ef * kEntryPointsPerEf / 4, [&](Candidate candidate) {
+    if (Nearer(candidate, start)) start = candidate;
+  });
+  return start;
+}
+
+Candidate GraphSearcher::Descend(const Prepared& query, Graph::Entry entry, int level, size_t ef,
+                                 GraphSearchScratch* scratch) const {
+  const size_t beam = std::clamp<size_t>(ef / kDescentBeamDivisor, 1, kDescentBeamMax);
+  scratch->starts.assign(1, {scorer_.Distance(query, entry.slot), entry.slot});
+  for (int l = entry.level; l > level; --l) {
+    SearchLayer(query, l, {.width = beam}, SearchLimit{}, scratch);
+    scratch->starts.assign(1, scratch->pool[0]);
+  }
+  if (level == 0 && query.length == 0) AddMaxNormStarts(query, ef, &scratch->starts);
+  return *std::min_element(scratch->starts.begin(), scratch->starts.end(), Nearer);
+}
+
+// Adds the nodes whose norm is much larger than that of the current start.
+void GraphSearcher::AddMaxNormStarts(const Prepared& query, size_t count_max,
+                                     std::vector<Candidate>* starts) const {
+  const EntryPointSet& max_norm_nodes = graph_.max_norm_nodes();
+  const size_t count = std::min(count_max, max_norm_nodes.size());
+  if (count == 0) return;
+  const double length_min = Scorer::kSimilarLengthRatio * scorer_.Length(starts->front().slot);
+  for (size_t rank = 0; rank < count; ++rank) {
+    const auto [length, slot] = max_norm_nodes[rank];
+    if (length < length_min) break;
+    if (slot < slot_limit_) starts->push_back({scorer_.Distance(query, slot), slot});
+  }
+  SearchTrace::AddCompared(starts->size() - 1);
+}
+
+void GraphSearcher::StartFromResults(GraphSearchScratch* scratch) {
+  scratch->starts.clear();
+  for (size_t i = 0; i < scratch->pool.size(); ++i) scratch->starts.push_back(scratch->pool[i]);
+}
+
+// Tracks visited nodes in the smaller of two structures: a VisitedSet, which has one bit per slot,
+// or a VisitedFilter, which is sized by the beam.
+bool GraphSearcher::SearchLayer(const Prepared& query, int level, const Beam& beam,
+                                const SearchLimit& limit, GraphSearchScratch* scratch) const {
+  return scorer_.WithRows([&](const auto& rows) {
+    VisitedSet* const all = &scratch->visited;
+    if (level > 0) return Run<false>(query, level, beam, limit, rows, all, scratch);
+    if (VisitedFilter::BytesOf(beam.width) >= slot_limit_ / 8) {
+      return Run<true>(query, level, beam, limit, rows, all, scratch);
+    }
+    return Run<true>(query, level, beam, limit, rows, &scratch->filter, scratch);
+  });
+}
+
+template <typename Visited, typename Rows>
+size_t GraphSearcher::Gather(Slot node, int level, const Rows& rows, Visited* visited,
+                             GraphSearchScratch* scratch) const {
+  size_t count = 0;
+  graph_.ForEachMarkedLink(node, level, [&](Slot neighbor) {
+    const bool in_view = neighbor < slot_limit_;
+    if constexpr (std::is_same_v<Visited, VisitedFilter>) {
+      // Branch-free, because whether a neighbor is new is unpredictable.
+      scratch->slots[count] = neighbor;
+      count += static_cast<size_t>(in_view & visited->Insert(neighbor));
+    } else if (in_view && visited->Insert(neighbor)) {
+      scratch->slots[count++] = neighbor;
+    }
+  });
+  for (size_t i = 0; i < count; ++i) {
+    const std::byte* row = rows.Row(scratch->slots[i]);
+    rows.Prefetch(row);
+    scratch->rows[i] = row;
+  }
+  return count;
+}
+
+// Prefetches the neighbors' rows of the node most likely to be expanded next, most of which are
+// unvisited. The loads overlap with the current distance computations.
+template <typename Rows>
+void GraphSearcher::PrefetchNextRows(const CandidatePool& pool, const Rows& rows) const {
+  Slot next = kNoSlot;
+  pool.PeekNext(1, [&](Slot slot) { next = slot; });
+  if (next == kNoSlot) return;
+  graph_.ForEachMarkedLink(next, 0, [&](Slot neighbor) {
+    if (neighbor < slot_limit_) rows.Prefetch(rows.Row(neighbor));
+  });
+}
+
+template <bool kBase, typename Visited, typename Rows>
+bool GraphSearcher::Run(const Prepared& query, int level, const Beam& beam,
+                        const SearchLimit& limit, const Rows& rows, Visited* visited,
+                        GraphSearchScratch* scratch) const {
+  constexpr uint32_t kNodesPerLimitCheck = 64;
+  // VisitedFilter is used only when the index is much larger than the CPU caches.
+  constexpr bool kIsLarge = std::is_same_v<Visited, VisitedFilter>;
+  const bool rows_ahead = kIsLarge && scorer_.row_bytes() <= kAheadRowBytesMax;
+  CandidatePool& pool = scratch->pool;
+  visited->Reset(kIsLarge ? beam.width : slot_limit_);
+  pool.Reset(beam.width_max());
+  for (const Candidate& start : scratch->starts) {
+    if (visited->Insert(start.slot)) pool.Insert(start.distance, start.slot);
+  }
+
+  uint64_t compared = 0;
+  bool entry_points_pending = kBase;
+  for (uint32_t expanded = 1;; ++expanded) {
+    const float bound = beam.Prune(&pool);
+    Slot node = kNoSlot;
+    if (!pool.ExpandNext(&node)) {
+      if (!std::exchange(entry_points_pending, false)) break;
+      VisitEntryPoints(query, pool[0], beam.width * kEntryPointsPerEf, [&](Candidate candidate) {
+        if (candidate.distance < bound && visited->Insert(candidate.slot))
+          pool.InsertUnique(candidate.distance, candidate.slot);
+      });
+      continue;
+    }
+    if (expanded % kNodesPerLimitCheck == 0 && limit.Exceeded(kNodesPerLimitCheck * work::kRecord))
+      return false;
+    const size_t count = Gather(node, kBase ? 0 : level, rows, visited, scratch);
+    compared += count;
+    if (rows_ahead) PrefetchNextRows(pool, rows);
+    scorer_.Distances(query, scratch->rows.data(), count, scratch->distances.data());
+    scorer_.AdjustForNorms(query, scratch->slots.data(), count, scratch->distances.data());
+    for (size_t i = 0; i < count; ++i) {
+      const Candidate candidate{scratch->distances[i], scratch->slots[i]};
+      if (candidate.distance >= bound) continue;
+      // VisitedFilter is lossy, so the node may already be in the pool.
+      const bool enters = kIsLarge ? pool.InsertUnique(candidate.distance, candidate.slot)
+                                   : pool.Insert(candidate.distance, candidate.slot);
+      // The node may be expanded next, and loading its list is the slowest step here.
+      if (kBase && enters) PrefetchLinks(graph_, candidate.slot);
+    }
+  }
+  pool.Shrink(beam.width);
+  SearchTrace::AddCompared(compared);
+  return true;
+}
+
+}  // namespace vectron::index

@@ -1,0 +1,186 @@
+#include "index/graph/neighbor_selector.h"
+
+#include <algorithm>
+#include <array>
+#include <cmath>
+#include <numeric>
+
+#include "common/random.h"
+
+namespace vectron::index {
+namespace {
+
+float AlphaOf(const Scorer& scorer) { return scorer.squares() ? 1.21f : 1.1f; }
+
+// Number of candidates examined after the list is full.
+constexpr size_t kExaminedMax = 8;
+
+}  // namespace
+
+void NeighborSelector::ComputeCandidates(const Scorer& scorer, Slot origin,
+                                         LinkScratch* scratch) const {
+  const std::vector<Slot>& neighbors = scratch->neighbors;
+  scratch->rows.clear();
+  for (const Slot slot : neighbors) {
+    scratch->rows.push_back(scorer.Row(slot));
+    scorer.Prefetch(scratch->rows.back());
+  }
+  scratch->distances.resize(neighbors.size());
+  scorer.PrepareNode(origin, &scratch->origin);
+  scorer.Distances(scratch->origin, scratch->rows.data(), neighbors.size(),
+                   scratch->distances.data());
+  scorer.AdjustForNorms(scratch->origin, neighbors.data(), neighbors.size(),
+                        scratch->distances.data());
+  scratch->candidates.clear();
+  for (size_t i = 0; i < neighbors.size(); ++i) {
+    scratch->candidates.push_back({scratch->distances[i], neighbors[i]});
+  }
+  std::sort(scratch->candidates.begin(), scratch->candidates.end(), Nearer);
+}
+
+void NeighborSelector::PreferLive(std::vector<Candidate>* candidates) const {
+  const auto first_dead =
+      std::stable_partition(candidates->begin(), candidates->end(),
+                            [&](const Candidate& candidate) { return live_.Test(candidate.slot); });
+  const auto live_count = static_cast<size_t>(first_dead - candidates->begin());
+  if (live_count >= graph_.m()) candidates->erase(first_dead, candidates->end());
+}
+
+bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
+                                        LinkScratch* scratch) const {
+  constexpr size_t kCompared = 16;
+  constexpr double kLossMax = 0.02;
+  if (scorer.exact() || scorer.LosslessRows()) return false;
+  const std::vector<Candidate>& candidates = scratch->candidates;
+  const size_t count = std::min(candidates.size(), kCompared);
+  if (count == 0) return false;
+  const Scorer floats = scorer.OnFloats();
+  std::array<const std::byte*, kCompared> rows;
+  std::array<float, kCompared> coded;
+  std::array<float, kCompared> exact;
+  std::array<Slot, kCompared> slots;
+  for (size_t i = 0; i < count; ++i) {
+    rows[i] = floats.Row(candidates[i].slot);
+    floats.Prefetch(rows[i]);
+    coded[i] = static_cast<float>(scorer.ToMetric(candidates[i].distance));
+    slots[i] = candidates[i].slot;
+  }
+  floats.PrepareNode(slot, &scratch->origin);
+  floats.Distances(scratch->origin, rows.data(), count, exact.data());
+  floats.AdjustForNorms(scratch->origin, slots.data(), count, exact.data());
+  const QuantizationNoise noise(exact.data(), coded.data(), count);
+  const double bound = scorer.ToMetric(scratch->graph_search.pool.bound());
+  bool needs_fallback = noise.ExpectedRecallLoss(exact.data(), count, bound) > kLossMax;
+  // Selection depends on ratios of distances, so also limit the relative error.
+  const double noise_max = floats.squares() ? 0.25 : 0.125;
+  const double sum = std::accumulate(exact.begin(), exact.begin() + count, 0.0);
+  // Vectors much closer together than one quantization step all get the same code distance. Their
+  // error then appears as bias rather than deviation, and is as large as the distances.
+  const double off_by = std::max(noise.deviation(), std::abs(noise.bias()));
+  needs_fallback = needs_fallback || off_by * static_cast<double>(count) > noise_max * sum;
+  scorer.Report(needs_fallback);
+  return needs_fallback;
+}
+
+bool NeighborSelector::IsDuplicate(const Scorer& scorer, const Candidate& candidate) const {
+  const bool is_rounded = scorer.space().metric() == Metric::kCosine && scorer.exact();
+  return candidate.distance <= (is_rounded ? 1e-6f : 0.0f);
+}
+
+// Keeps a random `duplicates_max` of the candidates that equal the node. Such candidates sort first
+// and never occlude each other. Without a limit, nodes in a large cluster of duplicates would link
+// only to each other, and searches could neither enter nor leave it.
+void NeighborSelector::LimitDuplicates(const Scorer& scorer, size_t duplicates_max,
+                                       std::vector<Candidate>* candidates) const {
+  size_t count = 0;
+  while (count < candidates->size() && IsDuplicate(scorer, (*candidates)[count])) ++count;
+  if (count <= duplicates_max) return;
+  Random random(candidates->front().slot * uint64_t{0x9e3779b9} + candidates->back().slot);
+  for (size_t i = 0; i < duplicates_max; ++i) {
+    std::swap((*candidates)[i], (*candidates)[i + random.Below(count - i)]);
+  }
+  candidates->erase(candidates->begin() + static_cast<ptrdiff_t>(duplicates_max),
+                    candidates->begin() + static_cast<ptrdiff_t>(count));
+}
+
+void NeighborSelector::SelectTreeEdges(Slot slot, LinkScratch* scratch) const {
+  scratch->selected.clear();
+  std::erase_if(scratch->candidates, [&](const Candidate& candidate) {
+    if (!graph_.IsTreeEdge(slot, candidate.slot)) return false;
+    scratch->selected.push_back(candidate.slot);
+    return true;
+  });
+}
+
+void NeighborSelector::SelectForNewNode(const Scorer& scorer, size_t count_max,
+                                        LinkScratch* scratch) const {
+  std::vector<Slot>& selected = scratch->selected;
+  selected.clear();
+  LimitDuplicates(scorer, count_max / 2, &scratch->candidates);
+  Add(scorer, {1.0f, count_max}, scratch);
+  if (selected.size() == count_max) return;
+  std::erase_if(scratch->candidates, [&](const Candidate& candidate) {
+    return std::find(selected.begin(), selected.end(), candidate.slot) != selected.end();
+  });
+  Add(scorer, {AlphaOf(scorer), count_max}, scratch);
+}
+
+void NeighborSelector::Select(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const {
+  LimitDuplicates(scorer, count_max / 2, &scratch->candidates);
+  Add(scorer, {AlphaOf(scorer), count_max}, scratch);
+}
+
+void NeighborSelector::SelectWithReplacement(const Scorer& scorer, size_t count_max,
+                                             LinkScratch* scratch) const {
+  LimitDuplicates(scorer, count_max / 2, &scratch->candidates);
+  Add(scorer, {AlphaOf(scorer), count_max, kExaminedMax}, scratch);
+}
+
+void NeighborSelector::Extend(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const {
+  Add(scorer, {AlphaOf(scorer), count_max}, scratch);
+}
+
+void NeighborSelector::Add(const Scorer& scorer, Limits limits, LinkScratch* scratch) const {
+  constexpr size_t kBatch = 4;
+  std::vector<Slot>& selected = scratch->selected;
+  std::vector<const std::byte*>& rows = scratch->rows;
+  std::vector<uint8_t>& dominated = scratch->dominated;
+  rows.clear();
+  for (const Slot slot : selected) {
+    rows.push_back(scorer.Row(slot));
+    scorer.Prefetch(rows.back());
+  }
+  dominated.assign(selected.size(), 0);
+  float distances[kBatch];
+  for (const Candidate& candidate : scratch->candidates) {
+    const bool is_overflow = selected.size() >= limits.count_max;
+    if (is_overflow && limits.overflow_max-- == 0) break;
+    if (is_overflow) limits.alpha = 1.0f;
+    bool occluded = false;
+    bool is_dominated = false;
+    if (!selected.empty()) scorer.PrepareNode(candidate.slot, &scratch->pivot);
+    for (size_t first = 0; first < selected.size() && !occluded; first += kBatch) {
+      const size_t count = std::min(kBatch, selected.size() - first);
+      scorer.Distances(scratch->pivot, rows.data() + first, count, distances);
+      scorer.AdjustForNorms(scratch->pivot, selected.data() + first, count, distances);
+      for (size_t i = 0; i < count; ++i) {
+        occluded = occluded || limits.alpha * distances[i] < candidate.distance;
+        is_dominated = is_dominated || distances[i] < candidate.distance;
+      }
+    }
+    if (occluded) continue;
+    if (is_overflow) {
+      const auto last = std::find(dominated.rbegin(), dominated.rend(), 1);
+      if (last == dominated.rend()) break;
+      const auto place = dominated.rend() - last - 1;
+      dominated.erase(dominated.begin() + place);
+      selected.erase(selected.begin() + place);
+      rows.erase(rows.begin() + place);
+    }
+    selected.push_back(candidate.slot);
+    rows.push_back(scorer.Row(candidate.slot));
+    dominated.push_back(is_dominated ? 1 : 0);
+  }
+}
+
+}  // namespace vectron::index

@@ -1,0 +1,89 @@
+#pragma once
+
+#include <array>
+#include <vector>
+
+#include "index/graph/graph_search.h"
+#include "index/memory/slot_bitmap.h"
+
+namespace vectron::index {
+
+// Per-thread buffers for graph construction, reused from one node to the next.
+struct LinkScratch {
+  GraphSearchScratch graph_search;
+  Prepared node;    // The node being inserted.
+  Prepared origin;  // The node whose list is being pruned.
+  Prepared pivot;   // The candidate being compared with the selected neighbors.
+  std::vector<Candidate> candidates;
+  std::vector<Candidate> nearest;
+  std::vector<Slot> neighbors;
+  std::vector<Slot> selected;
+  std::vector<Slot> parent_candidates;
+  // For each selected neighbor, whether an earlier one is closer to it than the node is.
+  std::vector<uint8_t> dominated;
+  std::vector<const std::byte*> rows;
+  std::vector<float> distances;
+  std::array<std::vector<Slot>, kLevelMax + 1> lists;
+};
+
+// Selects a node's neighbors from a list of candidates.
+//
+// It uses the heuristic of the HNSW paper (algorithm 4), relaxed by alpha as in Vamana's
+// RobustPrune (Subramanya et al., "DiskANN", NeurIPS 2019). A candidate is occluded, and dropped,
+// if a selected neighbor is closer to it than the node is by a factor of alpha. With alpha > 1, the
+// graph keeps enough long links to withstand replacements.
+//
+// The input is scratch->candidates, nearest first, and the output is scratch->selected. Thread-safe
+// if each thread uses its own scratch.
+class NeighborSelector {
+ public:
+  NeighborSelector(const Graph& graph, const SlotBitmap& live) : graph_(graph), live_(live) {}
+
+  // Fills scratch->candidates with scratch->neighbors, sorted by distance to `origin`.
+  void ComputeCandidates(const Scorer& scorer, Slot origin, LinkScratch* scratch) const;
+
+  // Compares the code distances of the nearest candidates for `slot` with their exact distances.
+  // Returns true if the quantization error is too large to rank them.
+  bool CodesAreTooNoisy(const Scorer& scorer, Slot slot, LinkScratch* scratch) const;
+
+  // Drops deleted candidates if there are enough live ones. Otherwise moves them to the end, where
+  // they cannot displace a live neighbor. They connect the node to the rest of the graph until
+  // consolidation replaces them with their own neighbors.
+  void PreferLive(std::vector<Candidate>* candidates) const;
+
+  // Returns whether the candidate's distance indicates that it equals the node.
+  bool IsDuplicate(const Scorer& scorer, const Candidate& candidate) const;
+
+  // Starts a layer 0 selection with the spanning tree edges, which must be kept (Graph::Parent).
+  void SelectTreeEdges(Slot slot, LinkScratch* scratch) const;
+
+  // Selects neighbors for a new node, which has far more candidates than links. A first pass with
+  // alpha = 1 covers all directions, and a second pass uses the relaxed alpha. With only the
+  // relaxed alpha, the nearest candidates would fill the list when distances are similar.
+  void SelectForNewNode(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;
+
+  // Adds candidates in order until `count_max` are selected. Keeps only a random subset of the
+  // candidates that equal the node.
+  void Select(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;
+  // Like Select, but then examines a few more candidates. One that is closer to the node than to
+  // any selected neighbor covers a new direction, and replaces the farthest dominated neighbor.
+  void SelectWithReplacement(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;
+  // Like Select, but does not limit duplicates.
+  void Extend(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const;
+
+ private:
+  struct Limits {
+    float alpha;
+    size_t count_max;
+    size_t overflow_max = 0;  // Candidates to examine after the list is full.
+  };
+
+  void LimitDuplicates(const Scorer& scorer, size_t duplicates_max,
+                       std::vector<Candidate>* candidates) const;
+  void Add(const Scorer& scorer, Limits limits, LinkScratch* scratch) const;
+
+  const Graph& graph_;
+  const SlotBitmap& live_;
+};
+
+}  // namespace vectron::index

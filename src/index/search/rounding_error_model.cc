@@ -1,0 +1,63 @@
+#include "index/search/rounding_error_model.h"
+
+#include <algorithm>
+#include <cfloat>
+#include <cmath>
+
+namespace vectron::index {
+
+RoundingErrorModel::RoundingErrorModel(Metric metric, const Sq8Quantizer& quantizer,
+                                       const float* query)
+    : metric_(metric), query_(query), squares_(quantizer.dimension()) {
+  for (size_t d = 0; d < squares_.size(); ++d) {
+    const double step = quantizer.step()[d];
+    const double factor = metric == Metric::kDot ? query[d] : 1.0;
+    const double square = step * step;
+    squares_[d] = square;
+    square_sum_ += square * factor * factor;
+    step_sum_ += step;
+    fourth_power_sum_ += square * square;
+    widest_square_ = std::max(widest_square_, square);
+  }
+  const bool squares_distances = metric == Metric::kL2 || metric == Metric::kCosine;
+  constexpr double kAlike = 0.9;
+  needs_samples_ = squares_distances &&
+                   square_sum_ < kAlike * widest_square_ * static_cast<double>(squares_.size());
+}
+
+void RoundingErrorModel::AddSample(const float* vector) {
+  for (size_t d = 0; d < squares_.size(); ++d) {
+    const double difference = static_cast<double>(vector[d]) - query_[d];
+    differences_ += difference * difference;
+    weighted_differences_ += difference * difference * squares_[d];
+  }
+}
+
+// The rounding error of one component has variance step^2 / 12, and the errors of the two vectors
+// add. For vectors much closer together than one step, most components share a code and a few
+// differ by one, which behaves like a coin flip.
+double RoundingErrorModel::DeviationsBeyond(double distance, double code_distance) const {
+  if (std::isinf(code_distance)) return HUGE_VAL;
+  double mean = distance;
+  double variance = square_sum_ / 12;
+  if (metric_ == Metric::kManhattan) {
+    // Rounding adds a third of a step on average for equal components, and nothing for components
+    // more than one step apart. The latter dominate when the mean difference is many steps.
+    const double few = distance > 0
+                           ? static_cast<double>(squares_.size()) * square_sum_ / (6 * distance)
+                           : HUGE_VAL;
+    mean += std::min(step_sum_ / 3, few);
+    variance = square_sum_ / 4;
+  } else if (metric_ != Metric::kDot) {
+    // Rounding errors add to the squared distance. 1 - cos(a, b) = |a - b|^2 / 2.
+    const bool is_half_square = metric_ == Metric::kCosine;
+    const double square = is_half_square ? 2 * distance : distance * distance;
+    code_distance = is_half_square ? 2 * code_distance : code_distance * code_distance;
+    mean = square + square_sum_ / 6;
+    const double along = differences_ > 0 ? weighted_differences_ / differences_ : widest_square_;
+    variance = 4 * square * along / 6 + fourth_power_sum_ / 4;
+  }
+  return (code_distance - mean) / std::max(std::sqrt(variance), DBL_MIN);
+}
+
+}  // namespace vectron::index

@@ -1,0 +1,98 @@
+#include "index/unindexed_queue.h"
+
+namespace vectron::index {
+
+UnindexedQueue::UnindexedQueue(EpochManager& epochs)
+    : epochs_(epochs), head_chunk_(new Chunk(0)), end_chunk_(head_chunk_.load()) {
+  claim_chunk_ = head_chunk_.load();
+}
+
+UnindexedQueue::~UnindexedQueue() {
+  for (Chunk* chunk = head_chunk_.load(); chunk != nullptr;) {
+    Chunk* next = chunk->next.load();
+    delete chunk;
+    chunk = next;
+  }
+}
+
+void UnindexedQueue::Append(Slot slot) {
+  const uint64_t position = end_.load(std::memory_order_relaxed);
+  Chunk* chunk = end_chunk_.load(std::memory_order_relaxed);
+  if (!chunk->Holds(position)) {
+    auto* next = new Chunk(position);
+    chunk->next.store(next, std::memory_order_release);
+    end_chunk_.store(next, std::memory_order_release);
+    chunk = next;
+  }
+  chunk->slots[position - chunk->base].store(slot, std::memory_order_relaxed);
+  end_.store(position + 1, std::memory_order_release);
+}
+
+UnindexedQueue::Cursor UnindexedQueue::Head() const {
+  const Chunk* chunk = head_chunk_.load(std::memory_order_acquire);
+  return {chunk, head_.load(std::memory_order_acquire)};
+}
+
+UnindexedQueue::Cursor UnindexedQueue::End() const {
+  // This load order guarantees that the chunk is at or before the one containing the position.
+  const Chunk* chunk = end_chunk_.load(std::memory_order_acquire);
+  return {chunk, end_.load(std::memory_order_acquire)};
+}
+
+size_t UnindexedQueue::Read(Cursor* cursor, size_t count_max, Slot* slots) const {
+  size_t count = 0;
+  while (count < count_max && cursor->position < end_.load(std::memory_order_acquire)) {
+    while (!cursor->chunk->Holds(cursor->position)) {
+      cursor->chunk = cursor->chunk->next.load(std::memory_order_acquire);
+    }
+    const uint64_t offset = cursor->position - cursor->chunk->base;
+    slots[count++] = cursor->chunk->slots[offset].load(std::memory_order_relaxed);
+    ++cursor->position;
+  }
+  return count;
+}
+
+bool UnindexedQueue::Claim(Claimed* claimed) {
+  MutexLock lock(mutex_);
+  if (claimed_ == end_.load(std::memory_order_acquire)) return false;
+  while (!claim_chunk_->Holds(claimed_)) {
+    claim_chunk_ = claim_chunk_->next.load(std::memory_order_acquire);
+  }
+  claimed->position = claimed_;
+  claimed->slot =
+      claim_chunk_->slots[claimed_ - claim_chunk_->base].load(std::memory_order_relaxed);
+  ++claimed_;
+  return true;
+}
+
+void UnindexedQueue::Complete(const Claimed& claimed) {
+  MutexLock lock(mutex_);
+  Chunk* first = head_chunk_.load(std::memory_order_relaxed);
+  Chunk* chunk = first;
+  while (!chunk->Holds(claimed.position)) chunk = chunk->next.load(std::memory_order_acquire);
+  chunk->completed[claimed.position - chunk->base] = true;
+
+  uint64_t head = head_.load(std::memory_order_relaxed);
+  if (head != claimed.position) return;
+  chunk = first;
+  while (head < claimed_) {
+    while (!chunk->Holds(head)) chunk = chunk->next.load(std::memory_order_acquire);
+    if (!chunk->completed[head - chunk->base]) break;
+    ++head;
+  }
+  head_.store(head, std::memory_order_release);
+  // `chunk` contains the head or the entry just before it, and the claim cursor and the end are not
+  // before it. Only readers that already hold a pointer can still access earlier chunks.
+  head_chunk_.store(chunk, std::memory_order_release);
+  while (first != chunk) {
+    Chunk* next = first->next.load(std::memory_order_acquire);
+    epochs_.Retire(std::shared_ptr<Chunk>(first));
+    first = next;
+  }
+}
+
+uint64_t UnindexedQueue::memory_bytes() const {
+  return (length() / kChunkEntries + 1) * sizeof(Chunk);
+}
+
+}  // namespace vectron::index

@@ -1,0 +1,307 @@
+#include "placement/admin_commands.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "common/payload/path.h"
+
+namespace vectron::placement {
+namespace {
+
+using Group = ClusterView::Group;
+using Node = ClusterView::Node;
+using Replica = ClusterView::Replica;
+
+StatusOr<const Node*> FindNode(const ClusterView& view, NodeId node) {
+  const Node* found = view.Find(node);
+  if (found == nullptr) return InvalidArgument(fmt::format("node {} does not exist", node.value()));
+  if (found->info->state == rpc::NodeState::kRemoved) {
+    return InvalidArgument(fmt::format("node {} was permanently removed", node.value()));
+  }
+  return found;
+}
+
+StatusOr<const Group*> FindShard(const ClusterView& view, ShardId shard) {
+  const Group* group = view.Find(GroupOf(shard));
+  if (group != nullptr && !group->is_placement()) return group;
+  return InvalidArgument(fmt::format("shard {} does not exist", shard.value()));
+}
+
+const Replica* ReplicaOn(const Group& group, NodeId node) {
+  const auto found =
+      std::find_if(group.replicas.begin(), group.replicas.end(),
+                   [&](const Replica& replica) { return replica.info.node == node; });
+  return found == group.replicas.end() ? nullptr : &*found;
+}
+
+std::string NameOf(const Group& group) {
+  if (group.is_placement()) return "placement";
+  return fmt::format("shard {} of collection '{}'", group.group.value(),
+                     group.collection->config.name);
+}
+
+// Checks that a membership change can start now.
+Status CheckStable(const Group& group) {
+  if (group.is_changing()) {
+    return MakeError(
+        Reason::kUnavailable,
+        fmt::format("a membership change of {} is in progress; retry when it has finished",
+                    NameOf(group)));
+  }
+  if (!group.leader.has_value() || group.leader->conf_version < group.conf_version) {
+    return MakeError(Reason::kUnavailable,
+                     fmt::format("{} currently has no leader", NameOf(group)));
+  }
+  return OkStatus();
+}
+
+// Checks that `node`, which has no replica of the group, can receive one.
+Status CheckCanHost(const Group& group, const Node& node) {
+  const NodeId id = node.info->node;
+  const bool has_role = group.is_placement() ? node.info->roles.placement : node.info->roles.worker;
+  if (!has_role) {
+    return InvalidArgument(fmt::format("node {} does not have the {} role", id.value(),
+                                       group.is_placement() ? "placement" : "worker"));
+  }
+  if (node.info->state != rpc::NodeState::kUp) {
+    return InvalidArgument(fmt::format("node {} is being drained", id.value()));
+  }
+  if (!node.alive) {
+    return MakeError(Reason::kUnavailable, fmt::format("node {} is not alive", id.value()));
+  }
+  return OkStatus();
+}
+
+StatusOr<AdminPlan> PlanChange(const rpc::SetReplicationFactor& change, const ClusterView& view) {
+  if (!view.catalog().collections.contains(change.collection)) {
+    return CollectionNotFound(change.collection);
+  }
+  return AdminPlan{SetReplicationFactor{change.collection, change.replication_factor}, {}};
+}
+
+StatusOr<AdminPlan> PlanChange(const rpc::ChangeSettings& change, const ClusterView& view) {
+  const std::string& name = change.from.config.name;
+  const auto found = view.catalog().collections.find(name);
+  if (found == view.catalog().collections.end()) return CollectionNotFound(name);
+  const rpc::CollectionSettings present{found->second.config, found->second.attributes};
+  if (present == change.to) return AdminPlan{};  // a retry; already applied
+  if (present == change.from) return AdminPlan{change, {}};
+  return MakeError(
+      Reason::kStaleEpoch,
+      fmt::format("the settings of collection '{}' were changed by another request", name));
+}
+
+StatusOr<AdminPlan> PlanChange(const rpc::ForceDropCollection& change, const ClusterView& view) {
+  if (!view.catalog().collections.contains(change.name)) return CollectionNotFound(change.name);
+  return AdminPlan{DropCollection{change.name}, {}};
+}
+
+StatusOr<AdminPlan> PlanChange(const rpc::ChangeAliases& change, const ClusterView&) {
+  return AdminPlan{change, {}};
+}
+
+StatusOr<AdminPlan> PlanChange(const rpc::SetPayloadIndex& change, const ClusterView&) {
+  SetPayloadIndex command = change;
+  VECTRON_RETURN_IF_ERROR(PayloadPath::Parse(command.field).status());
+  if (command.index.has_value()) {
+    VECTRON_RETURN_IF_ERROR(NormalizePayloadIndex(&*command.index));
+  }
+  return AdminPlan{std::move(command), {}};
+}
+
+StatusOr<AdminPlan> PlanChange(const rpc::MoveReplica& change, const ClusterView& view) {
+  VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, change.shard));
+  VECTRON_RETURN_IF_ERROR(FindNode(view, change.from).status());
+  VECTRON_ASSIGN_OR_RETURN(const Node* to, FindNode(view, change.to));
+  const Replica* source = ReplicaOn(*group, change.from);
+  const Replica* target = ReplicaOn(*group, change.to);
+  const bool is_gone = source == nullptr || source->is_leaving();
+  // a retry; already applied
+  if (is_gone && target != nullptr && !target->is_leaving()) return AdminPlan{};
+  if (is_gone) {
+    return InvalidArgument(
+        fmt::format("node {} has no replica of {}", change.from.value(), NameOf(*group)));
+  }
+  if (target != nullptr) {
+    return InvalidArgument(
+        fmt::format("node {} already has a replica of {}", change.to.value(), NameOf(*group)));
+  }
+  VECTRON_RETURN_IF_ERROR(CheckCanHost(*group, *to));
+  VECTRON_RETURN_IF_ERROR(CheckStable(*group));
+  UpdateReplicas update;
+  update.changes = {{group->group, group->conf_version, {change.to}, {source->info.replica}}};
+  return AdminPlan{std::move(update), Pin{change.shard, {}}};
+}
+
+StatusOr<AdminPlan> PlanChange(const rpc::TransferLeadership& change, const ClusterView& view) {
+  VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, change.shard));
+  VECTRON_ASSIGN_OR_RETURN(const Node* to, FindNode(view, change.to));
+  const Replica* target = ReplicaOn(*group, change.to);
+  if (target == nullptr || !target->is_member()) {
+    return InvalidArgument(
+        fmt::format("node {} is not a member of {}", change.to.value(), NameOf(*group)));
+  }
+  if (!to->alive || !target->live) {
+    return MakeError(Reason::kUnavailable,
+                     fmt::format("the replica of {} on node {} is unavailable", NameOf(*group),
+                                 change.to.value()));
+  }
+  return AdminPlan{{}, Pin{change.shard, change.to}};
+}
+
+StatusOr<AdminPlan> PlanChange(const rpc::DrainNode& change, const ClusterView& view) {
+  VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
+  return AdminPlan{SetNodeState{change.node, rpc::NodeState::kDraining}, {}};
+}
+
+StatusOr<AdminPlan> PlanChange(const rpc::UndrainNode& change, const ClusterView& view) {
+  VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
+  return AdminPlan{SetNodeState{change.node, rpc::NodeState::kUp}, {}};
+}
+
+StatusOr<AdminPlan> PlanChange(const rpc::RemoveNode& change, const ClusterView& view) {
+  const Node* node = view.Find(change.node);
+  if (node != nullptr && node->info->state == rpc::NodeState::kRemoved) return AdminPlan{};
+  VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
+  const auto is_on_node = [&](const Group& group) {
+    return ReplicaOn(group, change.node) != nullptr;
+  };
+  const auto used = std::find_if(view.groups().begin(), view.groups().end(), is_on_node);
+  if (node->alive && used != view.groups().end()) {
+    return InvalidArgument(fmt::format(
+        "node {} is alive and still has replicas, including one of {}: drain it first, or stop it",
+        change.node.value(), NameOf(*used)));
+  }
+  VECTRON_RETURN_IF_ERROR(CheckSafeToRemove(view, change.node));
+  return AdminPlan{SetNodeState{change.node, rpc::NodeState::kRemoved, view.catalog().map_version},
+                   {}};
+}
+
+// The live voter with the highest applied index, or null if there is none.
+const Replica* FindSurvivor(const Group& group) {
+  const Replica* best = nullptr;
+  for (const Replica& replica : group.replicas) {
+    if (!replica.live || replica.info.state == rpc::ReplicaState::kJoining) continue;
+    if (replica.report == nullptr) continue;
+    const auto applied = [](const Replica& r) { return r.report->stats.applied; };
+    if (best == nullptr || applied(*best) < applied(replica)) best = &replica;
+  }
+  return best;
+}
+
+// Checks that the group has lost its quorum, as far as heartbeats show.
+Status CheckQuorumLost(const Group& group, const ClusterView& view) {
+  std::string present;
+  size_t live = 0;
+  for (const Replica& replica : group.replicas) {
+    const ClusterView::Node& node = view.nodes()[replica.node];
+    // The node is only presumed alive by a new placement leader.
+    if (node.alive && !node.heard) {
+      return MakeError(
+          Reason::kUnavailable,
+          fmt::format("it is not yet known whether node {} is alive: retry in a few seconds",
+                      replica.info.node.value()));
+    }
+    live += replica.live ? 1 : 0;
+    if (replica.live) present += fmt::format(" {}", replica.info.node.value());
+  }
+  const bool may_elect = 2 * group.live_voter_count() > group.voter_count() &&
+                         2 * live > group.replicas.size() && group.has_quorum_after_change();
+  if (!group.leader.has_value() && !may_elect) return OkStatus();
+  return InvalidArgument(fmt::format(
+      "{} has {}: there is nothing to recover", NameOf(group),
+      group.leader.has_value() ? "a leader" : "a quorum of live replicas, on nodes" + present));
+}
+
+std::string DescribeLoss(const Group& group, const Replica& survivor) {
+  std::string others;
+  for (const Replica& replica : group.replicas) {
+    if (&replica == &survivor) continue;
+    others += fmt::format("{}{}", others.empty() ? "" : ", ", replica.info.node.value());
+  }
+  return fmt::format(
+      "{} would be recovered from 1 of {} replicas: the one on node {}, which has {} points. This "
+      "may lose data: writes that this replica has not received are lost even if they were "
+      "acknowledged, and the replicas on nodes {} are deleted when those nodes return. If enough "
+      "of them can be restarted with their data directories, do that instead. Otherwise, repeat "
+      "the command with --accept-data-loss",
+      NameOf(group), group.replicas.size(), survivor.info.node.value(),
+      survivor.report->stats.point_count, others);
+}
+
+StatusOr<AdminPlan> PlanChange(const rpc::RecoverShard& change, const ClusterView& view) {
+  VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, change.shard));
+  VECTRON_RETURN_IF_ERROR(CheckQuorumLost(*group, view));
+  const Replica* survivor = FindSurvivor(*group);
+  if (survivor == nullptr) {
+    return InvalidArgument(
+        fmt::format("{} has no surviving replica: restart one of its nodes with its data "
+                    "directory, or drop the collection",
+                    NameOf(*group)));
+  }
+  if (!change.accept_data_loss) return InvalidArgument(DescribeLoss(*group, *survivor));
+  return AdminPlan{RecoverShard{change.shard, group->conf_version, survivor->info.replica}, {}};
+}
+
+StatusOr<AdminPlan> PlanChange(const rpc::AddPlacementMember& change, const ClusterView& view) {
+  VECTRON_ASSIGN_OR_RETURN(const Node* node, FindNode(view, change.node));
+  const Group& group = view.groups().front();
+  const Replica* present = ReplicaOn(group, change.node);
+  if (present != nullptr && !present->is_leaving()) return AdminPlan{};
+  VECTRON_RETURN_IF_ERROR(CheckCanHost(group, *node));
+  VECTRON_RETURN_IF_ERROR(CheckStable(group));
+  const auto size = static_cast<uint32_t>(group.replicas.size() + 1);
+  if (size > kPlacementSizeMax) {
+    return InvalidArgument(
+        fmt::format("the placement group already has the maximum of {} members", size - 1));
+  }
+  return AdminPlan{ChangePlacement{{group.group, group.conf_version, {change.node}, {}},
+                                   size <= kPlacementSizeDefault ? 0 : size},
+                   {}};
+}
+
+StatusOr<AdminPlan> PlanChange(const rpc::RemovePlacementMember& change, const ClusterView& view) {
+  VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
+  const Group& group = view.groups().front();
+  const Replica* replica = ReplicaOn(group, change.node);
+  if (replica == nullptr || replica->is_leaving()) return AdminPlan{};
+  VECTRON_RETURN_IF_ERROR(CheckStable(group));
+  if (group.replicas.size() == 1) {
+    return InvalidArgument(
+        fmt::format("node {} is the last member of the placement group, which stores the cluster "
+                    "metadata: add another member first",
+                    change.node.value()));
+  }
+  const auto size = static_cast<uint32_t>(group.replicas.size() - 1);
+  const size_t live = group.live_voter_count() - (replica->live ? 1 : 0);
+  if (live < size / 2 + 1) {
+    return InvalidArgument(
+        fmt::format("removing node {} would leave the placement group without a quorum: only {} of "
+                    "{} members would be alive",
+                    change.node.value(), live, size));
+  }
+  return AdminPlan{
+      ChangePlacement{{group.group, group.conf_version, {}, {replica->info.replica}}, size}, {}};
+}
+
+}  // namespace
+
+StatusOr<AdminPlan> PlanAdminCommand(const rpc::ClusterChange& change, const ClusterView& view) {
+  return std::visit([&](const auto& body) { return PlanChange(body, view); }, change);
+}
+
+Status CheckSafeToRemove(const ClusterView& view, NodeId node) {
+  for (const Group& group : view.groups()) {
+    const Replica* replica = ReplicaOn(group, node);
+    if (replica == nullptr || replica->info.state == rpc::ReplicaState::kJoining) continue;
+    const size_t live = group.live_voter_count() - (replica->live ? 1 : 0);
+    if (live >= group.voter_count() / 2 + 1) continue;
+    return InvalidArgument(fmt::format(
+        "{} has {} other live {} and would lose its quorum if node {} were removed", NameOf(group),
+        live == 0 ? "no" : "too few", live == 0 ? "replica" : "replicas", node.value()));
+  }
+  return OkStatus();
+}
+
+}  // namespace vectron::placement

@@ -1,0 +1,524 @@
+#include "shard/fields/payload_indexes.h"
+
+#include <algorithm>
+#include <mutex>
+#include <utility>
+
+#include "common/logging.h"
+
+namespace vectron::shard {
+namespace {
+
+// Below these thresholds, keeping obsolete versions is cheaper than rebuilding the columns.
+constexpr size_t kObsoleteVersionsMin = 1 << 20;
+constexpr size_t kObsoleteBytesMin = 64 << 20;
+// Maximum number of columns for paths without a declared index. Every write must update all
+// columns. Filters on further paths scan the payloads.
+constexpr size_t kColumnsMax = 64;
+// Retrying a column that did not fit in memory is expensive.
+constexpr std::chrono::minutes kOversizedRetryDelay{5};
+
+// Returns the work units for one operation on the set.
+uint64_t SetWork(const PayloadIndexes::VersionSet& set) {
+  return work::kRecord + set.getSizeInBytes();
+}
+
+// Returns flat conditions that are necessary for `nested` to match: if one array element satisfies
+// all `must` conditions, then each of them is satisfied by some element.
+std::vector<Condition> ImpliedBy(const Nested& nested) {
+  std::vector<Condition> implied;
+  for (const Condition& condition : nested.filter.must) {
+    const auto* const field = std::get_if<FieldCondition>(&condition.body);
+    if (field == nullptr || field->count || field->is_empty || field->is_null) continue;
+    FieldCondition flat = *field;
+    flat.path.steps.insert(flat.path.steps.begin(), nested.path.steps.begin(),
+                           nested.path.steps.end());
+    implied.push_back({std::move(flat)});
+  }
+  return implied;
+}
+
+// Calls visit(field condition) for each condition that is evaluated using a column.
+template <typename Visit>
+void ForEachField(const Filter& filter, const Visit& visit) {
+  ForEachCondition(filter, "", [&](const Condition& condition, const std::string& outer) {
+    if (!outer.empty()) return;
+    if (const auto* field = std::get_if<FieldCondition>(&condition.body)) visit(*field);
+    if (const auto* nested = std::get_if<Nested>(&condition.body)) {
+      for (const Condition& implied : ImpliedBy(*nested))
+        visit(std::get<FieldCondition>(implied.body));
+    }
+  });
+}
+
+StringSet PathsOf(const Filter& filter) {
+  StringSet paths;
+  ForEachField(filter, [&](const FieldCondition& field) { paths.insert(field.path.ToString()); });
+  return paths;
+}
+
+// Calls visit(match) for each text match that uses an analyzer.
+template <typename Visit>
+void ForEachTextMatch(const FieldCondition& condition, const Visit& visit) {
+  for (const ValuePredicate& test : condition.predicates) {
+    const auto* const match = std::get_if<MatchText>(&test);
+    if (match != nullptr && match->analyzer != nullptr) visit(*match);
+  }
+}
+
+}  // namespace
+
+template <typename Visit>
+Status PayloadIndexes::ForEachPayload(const storage::Snapshot* snapshot, Visit&& visit) const {
+  const auto it = store_.database().NewIterator(
+      Store::kPoints, {.read = {.snapshot = snapshot, .fill_cache = false}});
+  for (it->SeekToFirst(); it->Valid(); it->Next()) {
+    VECTRON_ASSIGN_OR_RETURN(const PointId id, PointId::FromKey(it->key()));
+    VECTRON_ASSIGN_OR_RETURN(const RecordView record, DecodeRecord(it->value()));
+    VECTRON_RETURN_IF_ERROR(visit(id, record.payload));
+  }
+  return it->status();
+}
+
+uint32_t PayloadIndexes::LatestOf(const PointId& id) const {
+  const uint32_t number =
+      latest_.Find(IdTable::HashOf(id), [&](uint32_t other) { return ids_[other] == id; });
+  return number == index::kNoSlot ? 0 : number;
+}
+
+uint32_t PayloadIndexes::NewVersion(const PointId& id) {
+  const auto number = static_cast<uint32_t>(ids_.size());
+  ids_.push_back(id);
+  const uint32_t before = before_.emplace_back(LatestOf(id));
+  if (before == 0) {
+    latest_.Insert(IdTable::HashOf(id), number);
+  } else {
+    latest_.Replace(IdTable::HashOf(id), before, number);
+    visible_.remove(before);
+  }
+  for (std::vector<index::Slot>& slots : slots_of_) slots.push_back(index::kNoSlot);
+  return number;
+}
+
+uint32_t PayloadIndexes::VersionAt(const PointId& id, const ReadView& view) const {
+  uint32_t number = LatestOf(id);
+  while (number >= view.end) number = before_[number];
+  return number;
+}
+
+Status PayloadIndexes::AssignInitialVersions(const PointIndex& index) {
+  VECTRON_ASSIGN_OR_RETURN(const StoreState stored, store_.ReadState());
+  latest_.Reserve(stored.hash.point_count);
+  VECTRON_RETURN_IF_ERROR(ForEachPayload(nullptr, [this](const PointId& id, std::string_view) {
+    visible_.add(NewVersion(id));
+    return ChargeWorkOrFail(work::kRecord);
+  }));
+  slots_ = std::vector<index::TypedSlabArray<std::atomic<uint32_t>>>(store_.schema().size());
+  for (size_t vector = 0; vector < slots_.size(); ++vector) {
+    if (!slots_[vector].Reserve(index.Stats(vector).slot_count + 1)) {
+      return MakeError(Reason::kOverloaded, "out of memory for payload indexes");
+    }
+  }
+  slots_of_.assign(slots_.size(), std::vector<index::Slot>(ids_.size(), index::kNoSlot));
+  having_.resize(slots_.size());
+  index.ForEachLive([this](size_t vector, index::Slot slot, const PointId& id) {
+    const uint32_t number = LatestOf(id);
+    if (number == 0) return;
+    slots_[vector][slot].store(number, std::memory_order_release);
+    slots_of_[vector][number] = slot;
+    having_[vector].add(number);
+  });
+  return OkStatus();
+}
+
+void PayloadIndexes::Declare(const Filter& filter) {
+  std::vector<Columns::node_type> dropped;  // destroyed after the lock is released
+  const std::unique_lock lock(mutex_);
+  if (declared_ != PathsOf(filter)) oversized_.clear();
+  for (const std::string& path : std::exchange(declared_, PathsOf(filter))) {
+    if (!declared_.contains(path)) dropped.push_back(columns_.extract(path));
+  }
+  for (auto& [path, column] : columns_) column.guard = {memory_, declared_.contains(path)};
+}
+
+bool PayloadIndexes::IsDeclared(const Filter& filter) const {
+  const std::shared_lock lock(mutex_);
+  return declared_ == PathsOf(filter);
+}
+
+bool PayloadIndexes::CanHaveColumn(const std::string& path, const Columns& building) const {
+  const auto oversized = oversized_.find(path);
+  if (oversized != oversized_.end() && clock_.Now() < oversized->second) return false;
+  if (columns_.contains(path)) return true;
+  size_t count = 0;
+  for (const Columns* columns : {&columns_, &building}) {
+    for (const auto& [other, column] : *columns) count += declared_.contains(other) ? 0 : 1;
+  }
+  return count < kColumnsMax || declared_.contains(path);
+}
+
+bool PayloadIndexes::Covers(const Filter& filter, const PayloadPath* path,
+                            const ReadView& view) const {
+  const std::shared_lock lock(mutex_);
+  const auto is_ineligible = [&](const PayloadPath& at) {
+    return !CanHaveColumn(at.ToString(), {});
+  };
+  const auto column_at = [&](const PayloadPath& at) { return ColumnAt(at.ToString(), view); };
+  bool has_all = path == nullptr || column_at(*path) != nullptr || is_ineligible(*path);
+  ForEachField(filter, [&](const FieldCondition& field) {
+    const Column* const column = column_at(field.path);
+    has_all =
+        has_all && ((column != nullptr && column->CanFind(field)) || is_ineligible(field.path));
+  });
+  return has_all;
+}
+
+PayloadIndexes::PendingColumns PayloadIndexes::BeginBuild(const Filter& filter,
+                                                          const PayloadPath* path) const {
+  PendingColumns pending;
+  const std::shared_lock lock(mutex_);
+  const auto require = [&](const FieldCondition& field) {
+    const std::string name = field.path.ToString();
+    const auto present = columns_.find(name);
+    if (present != columns_.end() && present->second.column.CanFind(field)) return;
+    if (!pending.columns_.contains(name) && !CanHaveColumn(name, pending.columns_)) return;
+    const auto [it, is_new] = pending.columns_.try_emplace(
+        name, PathColumn{field.path, {}, 0, {memory_, declared_.contains(name)}});
+    Column& column = it->second.column;
+    // A column that lacks postings is replaced by one that has them too.
+    if (is_new && present != columns_.end()) {
+      for (const TextPostings& postings : present->second.column.postings())
+        column.AddPostings(postings.analyzer());
+    }
+    ForEachTextMatch(field, [&](const MatchText& match) {
+      if (column.PostingsFor(match) == nullptr) column.AddPostings(match.analyzer);
+    });
+  };
+  if (path != nullptr) require({.path = *path});
+  ForEachField(filter, require);
+  scanned_count_.store(0, std::memory_order_relaxed);
+  return pending;
+}
+
+void PayloadIndexes::AddToAll(PayloadValue payload, uint32_t number, Columns* columns,
+                              std::vector<std::string>* dropped) {
+  for (auto next = columns->begin(); next != columns->end();) {
+    const auto it = next++;
+    PathColumn& entry = it->second;
+    if (entry.column.Add(payload, entry.path, number, &entry.guard)) continue;
+    dropped->push_back(it->first);
+    columns->erase(it);
+    if (CheckBudget().ok()) ReleaseFreeHeap();  // the other columns may fit now
+  }
+}
+
+void PayloadIndexes::MarkOversized(const std::vector<std::string>& paths) {
+  for (const std::string& path : paths) {
+    VECTRON_LOG_WARN(
+        "{}: the index of field '{}' does not fit the memory limit; filters on it scan the "
+        "payloads",
+        store_.database().dir(), path);
+    const TimePoint now = clock_.Now();
+    absl::erase_if(oversized_, [now](const auto& entry) { return entry.second <= now; });
+    oversized_[path] = now + kOversizedRetryDelay;
+  }
+}
+
+Status PayloadIndexes::AdvanceBuild(const ReadView& view, PendingColumns* pending) const {
+  PayloadParser parser;
+  const auto add = [&](uint32_t number, std::string_view text) -> Status {
+    VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(text));
+    scanned_count_.fetch_add(1, std::memory_order_relaxed);
+    AddToAll(payload, number, &pending->columns_, &pending->oversized_);
+    return ChargeWorkOrFail(work::kRecord);
+  };
+  if (pending->columns_.empty()) {
+    // No columns are missing, or none fit in memory.
+  } else if (pending->end_ == 0) {
+    VECTRON_RETURN_IF_ERROR(
+        ForEachPayload(view.store.get(), [&](const PointId& id, std::string_view text) {
+          const uint32_t number = [&] {
+            const std::shared_lock lock(mutex_);
+            return VersionAt(id, view);
+          }();
+          return add(number, text);
+        }));
+  } else {
+    VersionSet before;
+    before.addRange(0, pending->end_);
+    VECTRON_RETURN_IF_ERROR(
+        ForEachRecord(view.visible - before, view,
+                      [&](uint32_t number, const PointId&, const RecordView& record) {
+                        return add(number, record.payload);
+                      }));
+  }
+  pending->end_ = view.end;
+  return OkStatus();
+}
+
+void PayloadIndexes::FinishBuild(PendingColumns pending) {
+  const std::unique_lock lock(mutex_);
+  for (auto& [name, building] : pending.columns_) building.since = pending.end_;
+  scanned_count_.store(0, std::memory_order_relaxed);
+  // Replaced columns stay in `pending`, which is destroyed after the lock is released.
+  columns_.swap(pending.columns_);
+  columns_.merge(pending.columns_);
+  MarkOversized(pending.oversized_);
+}
+
+void PayloadIndexes::Put(const PointId& id, std::string_view payload) {
+  thread_local PayloadParser parser;
+  // Stored payloads have already been validated.
+  const StatusOr<PayloadValue> value = parser.Parse(payload);
+  const std::unique_lock lock(mutex_);
+  put_number_ = NewVersion(id);
+  visible_.add(put_number_);
+  if (!value.ok()) return;
+  std::vector<std::string> dropped;
+  AddToAll(*value, put_number_, &columns_, &dropped);
+  MarkOversized(dropped);
+}
+
+void PayloadIndexes::Remove(const PointId& id) {
+  const std::unique_lock lock(mutex_);
+  NewVersion(id);
+}
+
+void PayloadIndexes::OnSlot(size_t vector, index::Slot slot) {
+  slots_[vector][slot].store(put_number_, std::memory_order_release);
+  // The next vector may use the following slot. If this allocation fails, so will the vector's.
+  (void)slots_[vector].Reserve(uint64_t{slot} + 2);
+  const std::unique_lock lock(mutex_);
+  slots_of_[vector][put_number_] = slot;
+  having_[vector].add(put_number_);
+}
+
+bool PayloadIndexes::IsStale() const {
+  const std::shared_lock lock(mutex_);
+  const size_t twice = 2 * visible_.cardinality() + 1;
+  if (ids_.size() <= twice) return false;
+  size_t bytes = 0;
+  for (const auto& [path, column] : columns_) bytes += column.column.value_bytes();
+  const size_t beyond = ids_.size() - twice;
+  return beyond > kObsoleteVersionsMin || beyond * (bytes / ids_.size()) > kObsoleteBytesMin;
+}
+
+PayloadIndexes::ReadViewPtr PayloadIndexes::PublishView(LogIndex applied) {
+  ReadViewPtr view = NewViewWithIdSets({}, applied);
+  MutexLock lock(view_mutex_);
+  latest_view_ = view;
+  return view;
+}
+
+PayloadIndexes::ReadViewPtr PayloadIndexes::NewViewWithIdSets(
+    StringMap<std::shared_ptr<const VersionSet>> id_sets, LogIndex applied) const {
+  auto view = std::make_shared<ReadView>();
+  view->visible = visible_;
+  view->end = static_cast<uint32_t>(ids_.size());
+  view->store = store_.database().NewSnapshot();
+  view->applied = applied;
+  view->id_sets = std::move(id_sets);
+  return view;
+}
+
+void PayloadIndexes::EndWrites(LogIndex applied) {
+  ReadViewPtr before;  // destroyed after the lock is released
+  {
+    MutexLock lock(view_mutex_);
+    before = std::move(latest_view_);
+    latest_view_ = nullptr;
+    if (!std::exchange(is_view_requested_, false)) return;
+  }
+  PublishView(applied);
+}
+
+PayloadIndexes::ReadViewPtr PayloadIndexes::Latest() const {
+  MutexLock lock(view_mutex_);
+  is_view_requested_ = true;
+  return latest_view_;
+}
+
+const Column* PayloadIndexes::ColumnAt(const std::string& path, const ReadView& view) const {
+  const auto it = columns_.find(path);
+  return it == columns_.end() || view.end < it->second.since ? nullptr : &it->second.column;
+}
+
+std::optional<PayloadIndexes::VersionSet> PayloadIndexes::SlotsOf(const VersionSet& selected,
+                                                                  size_t vector) const {
+  // Listing slots has a cost per match. Testing slots has a cost per visited graph node, and a
+  // graph search visits fewer nodes the more points match.
+  constexpr uint64_t kListSlotsDivisor = 4;
+  const uint64_t count = selected.cardinality();
+  const std::shared_lock lock(mutex_);
+  if (count * kListSlotsDivisor > visible_.cardinality()) return std::nullopt;
+  std::vector<uint32_t> slots(count);
+  selected.toUint32Array(slots.data());
+  const std::vector<index::Slot>& slots_of = slots_of_[vector];
+  for (uint32_t& number : slots) number = slots_of[number];
+  std::erase(slots, index::kNoSlot);
+  return MakeVersionSet(std::move(slots));
+}
+
+std::vector<PointId> PayloadIndexes::RewrittenOf(const VersionSet& selected,
+                                                 size_t count_max) const {
+  std::vector<PointId> rewritten;
+  const std::shared_lock lock(mutex_);
+  if (selected.isSubset(visible_)) return rewritten;
+  for (const uint32_t number : selected - visible_) {
+    if (rewritten.size() == count_max) break;
+    const PointId& id = ids_[number];
+    if (visible_.contains(LatestOf(id))) rewritten.push_back(id);
+  }
+  return rewritten;
+}
+
+std::vector<PointId> PayloadIndexes::PointsOf(const VersionSet& selected,
+                                              const std::optional<PointId>& from,
+                                              size_t count_max) const {
+  std::vector<const PointId*> found;
+  const std::shared_lock lock(mutex_);
+  for (const uint32_t number : selected) {
+    if (!from.has_value() || !(ids_[number] < *from)) found.push_back(&ids_[number]);
+  }
+  const size_t count = std::min(found.size(), count_max);
+  std::partial_sort(found.begin(), found.begin() + static_cast<std::ptrdiff_t>(count), found.end(),
+                    [](const PointId* a, const PointId* b) { return *a < *b; });
+  std::vector<PointId> ids;
+  for (size_t i = 0; i < count; ++i) ids.push_back(*found[i]);
+  return ids;
+}
+
+StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Select(const Filter& filter,
+                                                            const ReadView& view) const {
+  VECTRON_ASSIGN_OR_RETURN(VersionSet selected, Find(filter, view.visible, view));
+  VECTRON_RETURN_IF_ERROR(CheckBudget());
+  return selected;
+}
+
+StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Find(const Filter& filter, VersionSet among,
+                                                          const ReadView& view) const {
+  // Evaluate indexed conditions first, so that the others read fewer payloads.
+  std::vector<const Condition*> rest;
+  for (const Condition& condition : filter.must) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(among)));
+    if (const std::optional<VersionSet> found = FindInColumns(condition, view)) {
+      among &= *found;
+    } else {
+      rest.push_back(&condition);
+    }
+  }
+  for (const Condition* condition : rest) {
+    VECTRON_ASSIGN_OR_RETURN(among, Find(*condition, among, view));
+  }
+  for (const Condition& condition : filter.must_not) {
+    VECTRON_ASSIGN_OR_RETURN(const VersionSet found, Find(condition, among, view));
+    among -= found;
+  }
+  if (!filter.should.empty()) {
+    VersionSet any;
+    for (const Condition& condition : filter.should) {
+      VECTRON_ASSIGN_OR_RETURN(const VersionSet found, Find(condition, among, view));
+      any |= found;
+    }
+    among &= any;
+  }
+  if (filter.min_should_count == 0) return among;
+  MemoryCharge memory;
+  // at_least[i] holds the versions that match more than i of the conditions.
+  std::vector<VersionSet> at_least(
+      std::min<uint64_t>(filter.min_should_count, filter.min_should.size() + 1));
+  for (const Condition& condition : filter.min_should) {
+    VECTRON_ASSIGN_OR_RETURN(const VersionSet found, Find(condition, among, view));
+    for (size_t i = at_least.size(); i-- > 1;) {
+      if (at_least[i - 1].isEmpty()) continue;
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(found)));
+      if (at_least[i].isEmpty() && at_least[i - 1].intersect(found))
+        VECTRON_RETURN_IF_ERROR(memory.Add(among.getSizeInBytes()));
+      at_least[i] |= at_least[i - 1] & found;
+    }
+    at_least[0] |= found;
+  }
+  return among & at_least.back();
+}
+
+StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Find(const Condition& condition,
+                                                          const VersionSet& among,
+                                                          const ReadView& view) const {
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(among)));
+  if (const auto* filter = std::get_if<Filter>(&condition.body)) {
+    return Find(*filter, among, view);
+  }
+  if (const auto* slice = std::get_if<Slice>(&condition.body)) {
+    return FindSlice(*slice, among);
+  }
+  if (const std::optional<VersionSet> found = FindInColumns(condition, view)) return among & *found;
+  VersionSet possible = among;
+  if (const auto* nested = std::get_if<Nested>(&condition.body)) {
+    for (const Condition& implied : ImpliedBy(*nested)) {
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(among)));
+      if (const std::optional<VersionSet> found = FindInColumns(implied, view)) possible &= *found;
+    }
+  }
+  return FindInPayloads(condition, possible, view);
+}
+
+std::optional<PayloadIndexes::VersionSet> PayloadIndexes::FindInColumns(
+    const Condition& condition, const ReadView& view) const {
+  const std::shared_lock lock(mutex_);
+  if (const auto* field = std::get_if<FieldCondition>(&condition.body)) {
+    const Column* const column = ColumnAt(field->path.ToString(), view);
+    if (column == nullptr || !column->CanFind(*field)) return std::nullopt;
+    return column->Find(*field, view.visible);
+  }
+  if (const auto* has_id = std::get_if<HasId>(&condition.body)) {
+    std::vector<uint32_t> numbers;
+    for (const PointId& id : has_id->ids) numbers.push_back(VersionAt(id, view));
+    return MakeVersionSet(std::move(numbers));
+  }
+  if (const auto* vector = std::get_if<HasVector>(&condition.body)) {
+    const StatusOr<size_t> number = store_.schema().Require(vector->name);
+    return number.ok() ? having_[*number] : VersionSet();
+  }
+  if (const auto* set = std::get_if<HasIdSet>(&condition.body)) {
+    return *view.id_sets.at(set->name);
+  }
+  return std::nullopt;
+}
+
+StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::FindInPayloads(const Condition& condition,
+                                                                    const VersionSet& among,
+                                                                    const ReadView& view) const {
+  Filter filter;
+  filter.must.push_back(condition);
+  const Schema& schema = store_.schema();
+  VersionSet found;
+  VECTRON_RETURN_IF_ERROR(ForEachRecord(
+      among, view, [&](uint32_t number, const PointId& id, const RecordView& record) -> Status {
+        VECTRON_ASSIGN_OR_RETURN(const bool matches,
+                                 Matches(filter, SubjectOf(id, record, schema)));
+        if (matches) found.add(number);
+        return OkStatus();
+      }));
+  return found;
+}
+
+StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::FindSlice(const Slice& slice,
+                                                               const VersionSet& among) const {
+  std::vector<uint32_t> found;
+  const std::shared_lock lock(mutex_);
+  for (const uint32_t number : among) {
+    if (!ChargeWork(work::kLookup)) break;
+    if (slice.Has(ids_[number])) found.push_back(number);
+  }
+  return MakeVersionSet(std::move(found));
+}
+
+FilterSubject SubjectOf(const PointId& id, const RecordView& record, const Schema& schema) {
+  FilterSubject subject{&id, record.payload, {}};
+  for (size_t number = 0; number < schema.size(); ++number) {
+    if (record.header.Has(number)) subject.vector_names.push_back(schema.vector(number).name);
+  }
+  return subject;
+}
+
+}  // namespace vectron::shard

@@ -1,0 +1,277 @@
+#pragma once
+
+#include <absl/container/node_hash_map.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <roaring/roaring.hh>
+#include <shared_mutex>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "common/budget.h"
+#include "common/data_ops.h"
+#include "common/error.h"
+#include "common/payload/filter.h"
+#include "common/payload/predicate.h"
+#include "common/string_map.h"
+#include "index/memory/slab_array.h"
+#include "index/vector_index.h"
+#include "shard/fields/column.h"
+#include "shard/fields/fair_shared_mutex.h"
+#include "shard/id_table.h"
+#include "shard/point_index.h"
+#include "shard/record.h"
+#include "shard/schema.h"
+#include "shard/store.h"
+
+namespace vectron::shard {
+
+// Adapts a stored point for filter evaluation. All arguments must outlive the result.
+FilterSubject SubjectOf(const PointId& id, const RecordView& record, const Schema& schema);
+
+// A shard's in-memory payload indexes, used to evaluate filters. They are created by the first
+// filtered read, have one Column per path that filters use, and are updated by every later write.
+//
+// The indexes are multi-versioned. Each write of a point gets a new version number, whose indexed
+// values never change. A filter is evaluated against a ReadView, so it sees a consistent state
+// without blocking writes.
+//
+// Thread safety: "writer" methods must be called by one thread at a time, with no other write to
+// the shard in progress. Other methods may run concurrently on any thread.
+class PayloadIndexes final : public PointIndex::SlotObserver {
+ public:
+  using VersionSet = Column::VersionSet;
+
+  // A consistent view of the shard between two writes.
+  struct ReadView {
+    VersionSet visible;
+    uint32_t end = 0;  // Versions from this number on were written after the view.
+    std::unique_ptr<storage::Snapshot> store;
+    LogIndex applied;
+    StringMap<std::shared_ptr<const VersionSet>> id_sets = {};  // Set by NewViewWithIdSets.
+  };
+  using ReadViewPtr = std::shared_ptr<const ReadView>;
+  // Columns under construction. They catch up through successive read views.
+  class PendingColumns;
+
+  // A column that outgrows `memory` (null means unlimited) is dropped, and filters on its path scan
+  // the payloads instead. All arguments must outlive this object.
+  PayloadIndexes(const Store* store, const MemoryLimit* memory, const Clock* clock)
+      : store_(*store), memory_(memory), clock_(*clock) {}
+
+  // --- writer ---
+
+  // Assigns a version number to every stored point. Call once, before any other method.
+  Status AssignInitialVersions(const PointIndex& index);
+  // Adds a new version of the point. The caller must then report the slots of its vectors, by
+  // passing this object to PointIndex as the observer.
+  void Put(const PointId& id, std::string_view payload);
+  void Remove(const PointId& id);
+  // Records a vector slot of the point most recently passed to Put.
+  void OnSlot(size_t vector, index::Slot slot) override;
+  // Returns true if obsolete versions dominate and the indexes should be rebuilt.
+  bool IsStale() const;
+  // Creates a view of the current state and publishes it as Latest().
+  ReadViewPtr PublishView(LogIndex applied);
+  // Creates an unpublished view for a single read. `id_sets` maps set names to their members'
+  // versions.
+  ReadViewPtr NewViewWithIdSets(StringMap<std::shared_ptr<const VersionSet>> id_sets,
+                                LogIndex applied) const;
+  // Invalidates or refreshes Latest() after a batch of writes. Cheap if no read has requested a
+  // view since the last batch.
+  void EndWrites(LogIndex applied);
+  // Installs columns that have caught up with the current state. They then serve filters and are
+  // updated by every write.
+  void FinishBuild(PendingColumns pending);
+  // Version numbers are in [1, VersionsEnd()).
+  uint32_t VersionsEnd() const { return static_cast<uint32_t>(ids_.size()); }
+  const PointId& IdOf(uint32_t version) const { return ids_[version]; }
+  // Returns the previous version of the same point, or 0 if there is none.
+  uint32_t VersionBefore(uint32_t version) const { return before_[version]; }
+  // Returns the point's latest version, even if that is a delete, or 0 if the id is unknown.
+  uint32_t LatestOf(const PointId& id) const;
+
+  // --- any thread ---
+
+  // Returns the view as of the last completed write batch. Returns null if none has been created;
+  // call PublishView in that case.
+  ReadViewPtr Latest() const;
+  // Returns true if no column needs to be built to evaluate `filter` at `view` and to read the
+  // values at `path`, which may be null.
+  bool Covers(const Filter& filter, const PayloadPath* path, const ReadView& view) const;
+  // Sets the declared payload indexes to the filter's fields. These are exempt from the limit on
+  // the number of columns. Drops the columns of fields that are no longer declared. Must not be
+  // called while a PendingColumns exists.
+  void Declare(const Filter& filter);
+  bool IsDeclared(const Filter& filter) const;
+  // Number of payloads read so far by the column build in progress.
+  uint64_t scanned_count() const { return scanned_count_.load(std::memory_order_relaxed); }
+  // Starts building the columns that `filter` and `path` need and that do not exist yet.
+  PendingColumns BeginBuild(const Filter& filter, const PayloadPath* path) const;
+  // Adds the versions written up to `view` to `pending`. The first call scans all payloads.
+  Status AdvanceBuild(const ReadView& view, PendingColumns* pending) const;
+
+  // Returns the versions that match the filter. Fails on a storage error or if this thread's budget
+  // runs out.
+  StatusOr<VersionSet> Select(const Filter& filter, const ReadView& view) const;
+  // Returns true if the slot's version is in `selected` or is newer than the view.
+  bool Passes(const VersionSet& selected, const ReadView& view, size_t vector,
+              index::Slot slot) const {
+    const uint32_t number = slots_[vector][slot].load(std::memory_order_acquire);
+    return number == 0 || number >= view.end || selected.contains(number);
+  }
+  // Returns true if the slot's version is in `selected`.
+  bool Holds(const VersionSet& selected, size_t vector, index::Slot slot) const {
+    return selected.contains(slots_[vector][slot].load(std::memory_order_acquire));
+  }
+  // Returns the slots of the selected versions, or nullopt if there are so many that calling Passes
+  // per slot is faster.
+  std::optional<VersionSet> SlotsOf(const VersionSet& selected, size_t vector) const;
+  // Returns up to `count_max` points whose selected version has since been overwritten.
+  std::vector<PointId> RewrittenOf(const VersionSet& selected, size_t count_max) const;
+  // Returns the first `count_max` selected points in id order, starting at `from`.
+  std::vector<PointId> PointsOf(const VersionSet& selected, const std::optional<PointId>& from,
+                                size_t count_max) const;
+
+  // Counts the selected points per value at a path. A point counts once for each distinct value.
+  // Returns RESPONSE_TOO_LARGE if the result exceeds `bytes_max`.
+  StatusOr<AggregationResult> Aggregate(const FieldAggregation& aggregation,
+                                        const VersionSet& selected, const ReadView& view,
+                                        size_t bytes_max) const;
+  struct OrderedPoint {
+    OrderValue value;
+    PointId id;
+  };
+  // Returns the first `count_max` points ordered by the numbers and datetimes at a path, with ties
+  // broken by id.
+  StatusOr<std::vector<OrderedPoint>> InOrder(const OrderBy& order, const VersionSet& selected,
+                                              const ReadView& view, size_t count_max) const;
+  // Like InOrder, but orders by a pseudorandom function of `seed` and the id.
+  StatusOr<std::vector<OrderedPoint>> Sample(uint64_t seed, const VersionSet& selected,
+                                             size_t count_max) const;
+
+ private:
+  struct PathColumn {
+    PayloadPath path;
+    Column column;
+    // The column is complete for views whose `end` is at least this.
+    uint32_t since = 0;
+    GrowthGuard guard;
+  };
+  using Columns = absl::node_hash_map<std::string, PathColumn>;  // Keyed by path.
+
+  // Calls visit(id, payload) for each point in `snapshot`, or in the current state if it is null.
+  template <typename Visit>
+  Status ForEachPayload(const storage::Snapshot* snapshot, Visit&& visit) const;
+  // Adds a version to all `columns`. Erases the columns that cannot grow and appends their paths to
+  // `dropped`.
+  static void AddToAll(PayloadValue payload, uint32_t number, Columns* columns,
+                       std::vector<std::string>* dropped);
+  // Requires an exclusive lock on `mutex_`.
+  void MarkOversized(const std::vector<std::string>& paths);
+  // Allocates the point's next version number and hides its previous version.
+  uint32_t NewVersion(const PointId& id);
+  // Returns the point's version as of `view`, or 0 if it had none.
+  uint32_t VersionAt(const PointId& id, const ReadView& view) const;
+
+  // Calls visit(number, id, record) with the stored record of each of these versions.
+  template <typename Visit>
+  Status ForEachRecord(const VersionSet& numbers, const ReadView& view, Visit&& visit) const;
+  // Returns true if `path` may have a column in addition to the existing ones and those in
+  // `building`. Requires `mutex_`.
+  bool CanHaveColumn(const std::string& path, const Columns& building) const;
+  // Returns the path's column if it is complete for `view`, otherwise null.
+  const Column* ColumnAt(const std::string& path, const ReadView& view) const;
+  // Calls use(column) with `mutex_` held. The column is either the shared one for `path` or a
+  // temporary one built from `selected`.
+  template <typename Use>
+  Status WithColumn(const PayloadPath& path, const VersionSet& selected, const ReadView& view,
+                    Use&& use) const;
+
+  // Returns the versions in `among` that match.
+  StatusOr<VersionSet> Find(const Filter& filter, VersionSet among, const ReadView& view) const;
+  StatusOr<VersionSet> Find(const Condition& condition, const VersionSet& among,
+                            const ReadView& view) const;
+  // Evaluates the condition using only the indexes. Returns nullopt if they are insufficient.
+  std::optional<VersionSet> FindInColumns(const Condition& condition, const ReadView& view) const;
+  StatusOr<VersionSet> FindSlice(const Slice& slice, const VersionSet& among) const;
+  // Evaluates the condition by reading each payload.
+  StatusOr<VersionSet> FindInPayloads(const Condition& condition, const VersionSet& among,
+                                      const ReadView& view) const;
+
+  const Store& store_;
+  const MemoryLimit* const memory_;
+  const Clock& clock_;
+
+  // Readers hold it while they use a column. The writer holds it exclusively for updates.
+  mutable FairSharedMutex mutex_;
+  Columns columns_;
+  StringSet declared_;
+  StringMap<TimePoint> oversized_;  // Path -> earliest time to retry building its column.
+  mutable std::atomic<uint64_t> scanned_count_{0};
+  std::vector<VersionSet> having_;  // Per vector number, the versions that have that vector.
+  IdTable latest_;  // Id -> latest version, stored as the slot. Deletes have versions too.
+  // Indexed by version number, from 1: the point's id and its previous version (0 if none).
+  std::deque<PointId> ids_{PointId()};
+  std::vector<uint32_t> before_{0};
+  VersionSet visible_;
+
+  // [vector][slot] -> version, or 0 if not yet assigned. Modified by the writer and read without a
+  // lock.
+  std::vector<index::TypedSlabArray<std::atomic<uint32_t>>> slots_;
+  std::vector<std::vector<index::Slot>> slots_of_;  // [vector][version] -> slot.
+  uint32_t put_number_ = 0;
+
+  mutable Mutex view_mutex_;
+  ReadViewPtr latest_view_ ABSL_GUARDED_BY(view_mutex_);
+  // True if Latest() was called since the last EndWrites.
+  mutable bool is_view_requested_ ABSL_GUARDED_BY(view_mutex_) = false;
+};
+
+class PayloadIndexes::PendingColumns {
+ public:
+  // Versions from this number on have not been added yet.
+  uint32_t end() const { return end_; }
+
+ private:
+  friend class PayloadIndexes;
+
+  Columns columns_;
+  std::vector<std::string> oversized_;  // Paths dropped for lack of memory.
+  uint32_t end_ = 0;
+};
+
+template <typename Visit>
+Status PayloadIndexes::ForEachRecord(const VersionSet& numbers, const ReadView& view,
+                                     Visit&& visit) const {
+  std::vector<std::pair<uint32_t, PointId>> points;
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(numbers.cardinality() * work::kStep));
+  {
+    const std::shared_lock lock(mutex_);
+    for (const uint32_t number : numbers) points.emplace_back(number, ids_[number]);
+  }
+  std::vector<std::string> keys;
+  for (size_t first = 0; first < points.size(); first += kRecordsPerRead) {
+    const size_t count = std::min(kRecordsPerRead, points.size() - first);
+    keys.clear();
+    for (size_t i = first; i < first + count; ++i) keys.push_back(points[i].second.Key());
+    VECTRON_ASSIGN_OR_RETURN(const auto records, store_.ReadRecords(keys, view.store.get()));
+    for (size_t i = 0; i < count; ++i) {
+      if (!records[i].has_value()) continue;
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + records[i]->size()));
+      VECTRON_ASSIGN_OR_RETURN(const RecordView record, DecodeRecord(*records[i]));
+      const auto& [number, id] = points[first + i];
+      VECTRON_RETURN_IF_ERROR(visit(number, id, record));
+    }
+  }
+  return OkStatus();
+}
+
+}  // namespace vectron::shard

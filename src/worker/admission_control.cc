@@ -1,0 +1,87 @@
+#include "worker/admission_control.h"
+
+#include <fmt/format.h>
+
+#include <filesystem>
+#include <system_error>
+#include <utility>
+
+#include "common/logging.h"
+
+namespace vectron::worker {
+namespace {
+
+constexpr double kDelayFrom = 0.5;
+
+Status Overloaded(std::string_view message, std::chrono::milliseconds retry_after) {
+  return MakeError(Reason::kOverloaded, message,
+                   {{"retry_after_ms", std::to_string(retry_after.count())}});
+}
+
+}  // namespace
+
+struct AdmissionControl::Reservation {
+  Reservation(AdmissionControl* owner, size_t bytes_count) : admission(owner), bytes(bytes_count) {}
+  ~Reservation() {
+    admission->delayed_count_.fetch_sub(1);
+    admission->delayed_bytes_.fetch_sub(bytes);
+  }
+  Reservation(const Reservation&) = delete;
+  Reservation& operator=(const Reservation&) = delete;
+
+  AdmissionControl* const admission;
+  const size_t bytes;
+};
+
+AdmissionControl::AdmissionControl(Options options, TimerQueue* timers, const Clock* clock)
+    : options_(std::move(options)),
+      timers_(timers),
+      clock_(clock),
+      disk_space_(options_.disk_reserve_bytes, options_.dir) {}
+
+void AdmissionControl::RefreshDiskSpace() {
+  std::error_code error;
+  const std::filesystem::space_info space = std::filesystem::space(options_.dir, error);
+  if (error) return;  // keep the previous measurement
+  if (!disk_space_.Update(space.available)) return;
+  const Status growth = disk_space_.Check(DiskSpaceUse::kGrowth);
+  if (growth.ok()) {
+    VECTRON_LOG_WARN("worker: disk space is available again; accepting writes");
+  } else {
+    const Status removal = disk_space_.Check(DiskSpaceUse::kRemoval);
+    VECTRON_LOG_ERROR("worker: {}", std::string((removal.ok() ? growth : removal).message()));
+  }
+}
+
+StatusOr<Duration> AdmissionControl::DelayOf(double backlog, Deadline deadline) const {
+  if (backlog < kDelayFrom) return Duration::zero();
+  if (backlog >= 1) {
+    return Overloaded("the shard has too many vectors that are not indexed yet",
+                      2 * options_.delay_max);
+  }
+  const double pressure = (backlog - kDelayFrom) / (1 - kDelayFrom);
+  const Duration delay = std::chrono::duration_cast<Duration>(options_.delay_max * pressure);
+  if (deadline != kNoDeadline && clock_->Now() + delay >= deadline) {
+    return Overloaded("writes to the shard are throttled while its vectors are indexed",
+                      options_.delay_max);
+  }
+  return delay;
+}
+
+Status AdmissionControl::RunLater(Duration delay, size_t bytes, std::function<void()> write) {
+  const size_t count = delayed_count_.fetch_add(1) + 1;
+  const size_t total = delayed_bytes_.fetch_add(bytes) + bytes;
+  auto reservation = std::make_shared<Reservation>(this, bytes);
+  if (count > options_.delayed_count_max || total > options_.delayed_bytes_max) {
+    return Overloaded("too many writes are waiting for vectors to be indexed",
+                      2 * options_.delay_max);
+  }
+  timers_->RunAfter(delay,
+                    [reservation = std::move(reservation), write = std::move(write)]() mutable {
+                      reservation.reset();
+                      write();
+                    });
+  return OkStatus();
+}
+
+}  // namespace vectron::worker

@@ -1,0 +1,67 @@
+#include "worker/admission_control.h"
+
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <future>
+
+#include "common/clock.h"
+
+// Unit tests for a worker's admission control.
+
+namespace vectron::worker {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+
+class AdmissionControlTest : public ::testing::Test {
+ protected:
+  TimerQueue timers_{"test-timers", SystemClock()};
+};
+
+TEST_F(AdmissionControlTest, DelaysBeforeRejecting) {
+  AdmissionControl admission({.dir = ::testing::TempDir(), .delay_max = milliseconds(200)},
+                             &timers_, &SystemClock());
+  EXPECT_EQ(*admission.DelayOf(0, kNoDeadline), Duration::zero());
+  EXPECT_EQ(*admission.DelayOf(0.49, kNoDeadline), Duration::zero());
+  EXPECT_NEAR(static_cast<double>(admission.DelayOf(0.75, kNoDeadline)->count()), 100e6, 1e6);
+  EXPECT_EQ(ReasonOf(admission.DelayOf(1, kNoDeadline).status()), Reason::kOverloaded);
+  EXPECT_EQ(ReasonOf(admission.DelayOf(7, kNoDeadline).status()), Reason::kOverloaded);
+  // The delay would exceed the deadline.
+  const Deadline soon = SystemClock().Now() + milliseconds(50);
+  EXPECT_EQ(ReasonOf(admission.DelayOf(0.9, soon).status()), Reason::kOverloaded);
+}
+
+TEST_F(AdmissionControlTest, DelayedWritesAreBoundedInCountAndBytes) {
+  AdmissionControl admission(
+      {.dir = ::testing::TempDir(), .delayed_count_max = 2, .delayed_bytes_max = 100}, &timers_,
+      &SystemClock());
+  std::promise<void> ran;
+  EXPECT_TRUE(admission.RunLater(seconds(100), 40, [] {}).ok());
+  EXPECT_EQ(ReasonOf(admission.RunLater(seconds(100), 70, [] {})), Reason::kOverloaded);
+  EXPECT_TRUE(admission.RunLater(milliseconds(5), 60, [&] { ran.set_value(); }).ok());
+  EXPECT_EQ(ReasonOf(admission.RunLater(seconds(100), 0, [] {})), Reason::kOverloaded);
+  EXPECT_EQ(admission.delayed_count(), 2u);
+  ran.get_future().get();
+  EXPECT_EQ(admission.delayed_count(), 1u);
+  EXPECT_TRUE(admission.RunLater(seconds(100), 60, [] {}).ok());
+  timers_.Stop();  // drops the delayed writes
+  EXPECT_EQ(admission.delayed_count(), 0u);
+}
+
+TEST_F(AdmissionControlTest, RejectsWhileDiskIsNearlyFull) {
+  AdmissionControl full({.dir = ::testing::TempDir(), .disk_reserve_bytes = uint64_t{1} << 62},
+                        &timers_, &SystemClock());
+  EXPECT_TRUE(full.CheckDiskSpace(DiskSpaceUse::kGrowth).ok());
+  full.RefreshDiskSpace();
+  EXPECT_EQ(ReasonOf(full.CheckDiskSpace(DiskSpaceUse::kGrowth)), Reason::kDiskFull);
+  AdmissionControl has_space({.dir = ::testing::TempDir(), .disk_reserve_bytes = 1}, &timers_,
+                             &SystemClock());
+  has_space.RefreshDiskSpace();
+  EXPECT_TRUE(has_space.CheckDiskSpace(DiskSpaceUse::kGrowth).ok());
+  EXPECT_GT(has_space.disk_free_bytes(), 1u);
+}
+
+}  // namespace
+}  // namespace vectron::worker

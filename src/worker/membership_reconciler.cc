@@ -1,0 +1,80 @@
+#include "worker/membership_reconciler.h"
+
+#include <utility>
+#include <vector>
+
+#include "common/logging.h"
+#include "consensus/membership_plan.h"
+#include "shard/command.h"
+
+namespace vectron::worker {
+std::vector<consensus::Member> DesiredMembers(const rpc::ShardInfo& info) {
+  std::vector<consensus::Member> members;
+  for (const rpc::ShardReplica& replica : info.replicas) {
+    if (replica.state == rpc::ReplicaState::kLeaving) continue;
+    members.push_back({replica.replica, replica.node, false});
+  }
+  return members;
+}
+
+uint64_t ReachedConfVersion(const rpc::ShardInfo& info, const consensus::GroupStatus& status) {
+  const bool has_desired_members = status.is_leader && HasMembers(status, DesiredMembers(info));
+  return has_desired_members ? info.epoch.conf_version : 0;
+}
+
+void MembershipReconciler::Reconcile(const HostedShardPtr& hosted,
+                                     const consensus::GroupStatus& status) {
+  const ShardId shard = hosted->info.id;
+  auto next = NextMembers(status, DesiredMembers(hosted->info));
+  const TimePoint now = clock_->Now();
+  {
+    MutexLock lock(mutex_);
+    if (!next.has_value()) {
+      const auto work = work_.find(shard);
+      if (work != work_.end() && !work->second.is_in_progress) work_.erase(work);
+      return;
+    }
+    Work& work = work_[shard];
+    if (work.is_in_progress || now < work.not_before) return;
+    work.is_in_progress = true;
+  }
+  const Deadline deadline = now + options_.step_timeout;
+  // A joining replica must be able to read the shard's description from the log.
+  const shard::DescriptionPtr description = hosted->shard->description();
+  if (description != nullptr && !hosted->shard->IsDescribedInLog()) {
+    consensus::Proposal proposal;
+    proposal.command = shard::EncodeDescriptionCommand(description);
+    proposal.space_use = DiskSpaceUse::kEssential;
+    return host_->Propose(hosted->group(), std::move(proposal), deadline,
+                          [self = shared_from_this(), shard](const auto& applied) {
+                            self->OnStep(shard, "proposing the description", applied.status());
+                          });
+  }
+  host_->ChangeMembers(hosted->group(), {*std::move(next), status.members_index}, deadline,
+                       [self = shared_from_this(), shard](const auto& index) {
+                         self->OnStep(shard, "changing membership", index.status());
+                       });
+}
+
+void MembershipReconciler::OnStep(ShardId shard, const char* what, const Status& status) {
+  MutexLock lock(mutex_);
+  Work& work = work_[shard];
+  work.is_in_progress = false;
+  if (status.ok()) return;
+  work.not_before = clock_->Now() + options_.retry_delay;
+  VECTRON_LOG_DEBUG("worker: shard {}: {}: {}", shard.value(), what, status.ToString());
+}
+
+bool MembershipReconciler::IsIdle() const {
+  MutexLock lock(mutex_);
+  return work_.empty();
+}
+
+void MembershipReconciler::Transfer(const rpc::LeaderTransfer& transfer) {
+  const GroupId group = GroupOf(transfer.shard);
+  const auto status = host_->GetStatus(group);
+  if (!status.ok() || !status->is_leader || status->term != transfer.term) return;
+  host_->TransferLeadership(group, transfer.to);
+}
+
+}  // namespace vectron::worker

@@ -1,0 +1,117 @@
+#include "worker/replica_directories.h"
+
+#include <fmt/format.h>
+
+#include <charconv>
+#include <cstdint>
+#include <filesystem>
+#include <optional>
+#include <string_view>
+#include <system_error>
+
+#include "common/atomic_file.h"
+#include "storage/files.h"
+
+namespace vectron::worker {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr std::string_view kShardPrefix = "shard-";
+constexpr std::string_view kReplicaPrefix = "-r";
+// Earlier versions stored the node's identity here. It is now in the node's data directory.
+constexpr std::string_view kOldIdentityFile = "identity";
+constexpr std::string_view kClusterMagic = "VTRNRPLC";
+constexpr uint32_t kClusterFormat = 1;
+
+bool TakePrefix(std::string_view prefix, std::string_view* text) {
+  if (!text->starts_with(prefix)) return false;
+  text->remove_prefix(prefix.size());
+  return true;
+}
+
+std::optional<uint64_t> TakeNumber(std::string_view* text) {
+  uint64_t value = 0;
+  const auto [end, error] = std::from_chars(text->data(), text->data() + text->size(), value);
+  if (error != std::errc()) return std::nullopt;
+  text->remove_prefix(static_cast<size_t>(end - text->data()));
+  return value;
+}
+
+std::optional<ReplicaKey> KeyOf(std::string_view name) {
+  if (!TakePrefix(kShardPrefix, &name)) return std::nullopt;
+  const std::optional<uint64_t> shard = TakeNumber(&name);
+  if (!shard.has_value() || *shard < kFirstShardId.value()) return std::nullopt;
+  if (name.empty()) return ReplicaKey{ShardId(*shard), ReplicaId()};
+  if (!TakePrefix(kReplicaPrefix, &name)) return std::nullopt;
+  const std::optional<uint64_t> replica = TakeNumber(&name);
+  if (!replica.has_value() || *replica == 0 || !name.empty()) return std::nullopt;
+  return ReplicaKey{ShardId(*shard), ReplicaId(*replica)};
+}
+
+}  // namespace
+
+StatusOr<std::vector<ReplicaKey>> ReplicaDirectories::List() const {
+  std::vector<ReplicaKey> keys;
+  std::error_code error;
+  for (const fs::directory_entry& item : fs::directory_iterator(dir_, error)) {
+    const std::string name = item.path().filename().string();
+    if (!item.is_directory(error)) continue;
+    const std::optional<ReplicaKey> key = KeyOf(name);
+    if (!key.has_value()) {
+      return InvalidArgument(fmt::format("unexpected directory {}: it is not a shard directory",
+                                         item.path().string()));
+    }
+    keys.push_back(*key);
+  }
+  if (error) return Internal(fmt::format("cannot list {}: {}", dir_, error.message()));
+  return keys;
+}
+
+std::string ReplicaDirectories::PathOf(const ReplicaKey& key) const {
+  std::string path = fmt::format("{}/{}{}", dir_, kShardPrefix, key.shard.value());
+  if (key.replica != ReplicaId()) path += fmt::format("{}{}", kReplicaPrefix, key.replica.value());
+  return path;
+}
+
+bool ReplicaDirectories::Exists(const ReplicaKey& key) const {
+  std::error_code error;
+  // Treat an error as existence. Opening the path will then report a better error.
+  return fs::exists(PathOf(key), error) || error;
+}
+
+Status ReplicaDirectories::TakeOver(const ReplicaKey& key, ReplicaId from) const {
+  const ReplicaKey old{key.shard, from};
+  if (!Exists(old)) return OkStatus();
+  if (from == ReplicaId()) {
+    VECTRON_RETURN_IF_ERROR(storage::RemoveTree(fmt::format("{}/{}", dir_, kOldIdentityFile)));
+  }
+  return storage::RenameDurably(PathOf(old), PathOf(key));
+}
+
+std::string ReplicaDirectories::ClusterPath(const ReplicaKey& key) const {
+  return PathOf(key) + "/CLUSTER";
+}
+
+StatusOr<std::string> ReplicaDirectories::ClusterOf(const ReplicaKey& key) const {
+  const std::string path = ClusterPath(key);
+  VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> file, ReadWholeFile(path));
+  if (!file.has_value()) return std::string();
+  VECTRON_ASSIGN_OR_RETURN(const std::string_view cluster,
+                           UnwrapChecked(kClusterMagic, kClusterFormat, *file, path));
+  return std::string(cluster);
+}
+
+Status ReplicaDirectories::RecordCluster(const ReplicaKey& key,
+                                         const std::string& cluster_id) const {
+  const StatusOr<std::string> recorded = ClusterOf(key);
+  if (recorded.ok() && *recorded == cluster_id) return OkStatus();
+  return WriteFileAtomically(ClusterPath(key),
+                             WrapWithChecksum(kClusterMagic, kClusterFormat, cluster_id));
+}
+
+Status ReplicaDirectories::Remove(const ReplicaKey& key) const {
+  return storage::RemoveTree(PathOf(key));
+}
+
+}  // namespace vectron::worker
