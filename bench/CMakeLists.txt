@@ -1,10 +1,10 @@
-# What measures, beside `vectron bench` (src/cmd), which measures a server.
+# What measures, beside `vectron bench` (src/cli), which measures a server.
 
 # What the programs for the index alone share.
 add_library(bench_common STATIC data_set.cc stopwatch.cc
   "${CMAKE_SOURCE_DIR}/src/index/testing/synthetic_datasets.cc")
 target_include_directories(bench_common PUBLIC "${CMAKE_CURRENT_SOURCE_DIR}")
-target_link_libraries(bench_common PUBLIC vectron_common vectron_index)
+target_link_libraries(bench_common PUBLIC vectron_model vectron_index)
 
 # Filtered search: what each plan costs and finds.
 add_executable(filter_bench filter_bench.cc filter_sets.cc)
@@ -30,9 +30,9 @@ if(HNSWLIB_INCLUDE_DIR)
 
   # Either in process: what a search costs without a server around it.
   add_executable(inprocess_search inprocess_search.cc search_service.cc)
-  target_link_libraries(inprocess_search PRIVATE bench_contender vectron_rpc vectron_proto_v1)
+  target_link_libraries(inprocess_search PRIVATE bench_contender vectron_net vectron_proto_v1)
 endif()
 
 # What a call between two processes costs them.
 add_executable(peer_bench peer_bench.cc)
-target_link_libraries(peer_bench PRIVATE vectron_peer CLI11::CLI11)
+target_link_libraries(peer_bench PRIVATE vectron_cluster CLI11::CLI11)

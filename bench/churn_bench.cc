@@ -13,10 +13,10 @@
 #include <string>
 #include <vector>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/texmex.h"
-#include "common/thread.h"
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/texmex.h"
+#include "base/thread.h"
 #include "concurrent_searcher.h"
 #include "data_set.h"
 #include "hnswlib_index.h"

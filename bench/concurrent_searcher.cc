@@ -7,7 +7,7 @@
 #include <limits>
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 #include "stopwatch.h"
 
 namespace vectron::bench {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "common/thread.h"
+#include "base/thread.h"
 #include "index/vector_index.h"
 
 namespace vectron::bench {

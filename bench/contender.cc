@@ -4,8 +4,8 @@
 #include <cmath>
 #include <utility>
 
-#include "common/check.h"
-#include "common/thread.h"
+#include "base/check.h"
+#include "base/thread.h"
 #include "hnswlib_index.h"
 
 namespace vectron::bench {

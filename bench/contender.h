@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
-#include "common/collection.h"
 #include "data_set.h"
 #include "index/vector_index.h"
+#include "model/collection.h"
 #include "stopwatch.h"
 
 namespace vectron::bench {

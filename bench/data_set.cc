@@ -9,7 +9,7 @@
 #include <span>
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 #include "index/testing/synthetic_datasets.h"
 
 namespace vectron::bench {

@@ -5,10 +5,10 @@
 #include <string>
 #include <vector>
 
-#include "common/collection.h"
-#include "common/error.h"
-#include "common/texmex.h"
+#include "base/error.h"
+#include "base/texmex.h"
 #include "index/vector_index.h"
+#include "model/collection.h"
 
 namespace vectron::bench {
 

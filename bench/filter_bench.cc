@@ -13,8 +13,8 @@
 #include <string>
 #include <vector>
 
-#include "common/check.h"
-#include "common/thread.h"
+#include "base/check.h"
+#include "base/thread.h"
 #include "data_set.h"
 #include "filter_sets.h"
 #include "index/kernels/kernels.h"

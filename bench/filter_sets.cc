@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/random.h"
+#include "base/random.h"
 
 namespace vectron::bench {
 namespace {

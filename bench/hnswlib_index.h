@@ -4,7 +4,7 @@
 #include <memory>
 #include <vector>
 
-#include "common/collection.h"
+#include "model/collection.h"
 
 namespace vectron::bench {
 

@@ -15,8 +15,8 @@
 #include <string>
 #include <vector>
 
-#include "common/check.h"
-#include "common/thread.h"
+#include "base/check.h"
+#include "base/thread.h"
 #include "contender.h"
 #include "data_set.h"
 #include "index/kernels/kernels.h"

@@ -30,10 +30,10 @@
 #include <utility>
 #include <vector>
 
-#include "common/error.h"
+#include "base/error.h"
 #include "contender.h"
 #include "data_set.h"
-#include "rpc/grpc_server.h"
+#include "net/grpc/grpc_server.h"
 #include "search_service.h"
 #include "stopwatch.h"
 
@@ -109,11 +109,11 @@ Status Run(char** argv) {
   const Contender contender =
       name == "hnswlib" ? BuildHnswlib(options, data) : BuildVectron(options, data, &ours);
   std::unique_ptr<SearchService> service;
-  std::unique_ptr<rpc::GrpcServer> server;
+  std::unique_ptr<net::GrpcServer> server;
   if (ours != nullptr) {
     service = std::make_unique<SearchService>(*ours);
     VECTRON_ASSIGN_OR_RETURN(server,
-                             rpc::GrpcServer::Start({.listen = "127.0.0.1:0"}, {service.get()}));
+                             net::GrpcServer::Start({.listen = "127.0.0.1:0"}, {service.get()}));
   }
   fmt::print(
       "{{\"points\": {}, \"dimension\": {}, \"threads\": {}, \"seconds\": {:.3f}, "

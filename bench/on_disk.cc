@@ -10,7 +10,7 @@
 #include <fstream>
 #include <memory>
 
-#include "common/check.h"
+#include "base/check.h"
 #include "stopwatch.h"
 
 namespace vectron::bench {

@@ -11,12 +11,12 @@
 #include <string>
 #include <vector>
 
-#include "common/mutex.h"
-#include "rpc/channel.h"
-#include "rpc/client/unary_client_call.h"
-#include "rpc/grpc_server.h"
-#include "rpc/peer/worker_service.h"
-#include "rpc/peer/worker_stubs.h"
+#include "base/mutex.h"
+#include "cluster/peer/worker_service.h"
+#include "cluster/peer/worker_stubs.h"
+#include "net/grpc/channel.h"
+#include "net/grpc/client/unary_client_call.h"
+#include "net/grpc/grpc_server.h"
 
 // Measures the client and server CPU cost of an RPC between two processes at several concurrency
 // levels. Covers an empty RPC, using both the gRPC library's client and Vectron's, and a search and
@@ -25,12 +25,12 @@
 namespace vectron::bench {
 namespace {
 
-using rpc::SearchRequest;
-using rpc::SearchResponse;
+using cluster::SearchRequest;
+using cluster::SearchResponse;
 
-class IdleWorker final : public rpc::WorkerApi {
+class IdleWorker final : public cluster::WorkerApi {
  public:
-  void Write(rpc::WriteRequest request, Callback<WriteResult> done) override {
+  void Write(cluster::WriteRequest request, Callback<WriteResult> done) override {
     done(WriteResult{LogIndex(1), std::get<UpsertPoints>(request.op).points.size()});
   }
   void Search(SearchRequest request, Callback<SearchResponse> done) override {
@@ -43,27 +43,27 @@ class IdleWorker final : public rpc::WorkerApi {
     }
     done(std::move(response));
   }
-  void Get(rpc::GetRequest, Callback<rpc::GetResponse>) override {}
-  void Scroll(rpc::ScrollRequest, Callback<rpc::ScrollResponse>) override {}
-  void Count(rpc::CountRequest, Callback<rpc::CountResponse>) override {}
-  void Aggregate(rpc::AggregationRequest, Callback<rpc::AggregationResponse>) override {}
-  void Mark(rpc::MarkRequest, Callback<rpc::MarkResult>) override {}
-  void Compact(rpc::CompactRequest, Callback<rpc::CompactResult>) override {}
-  void Verify(rpc::VerifyRequest, Callback<rpc::ContentHash>) override {}
+  void Get(cluster::GetRequest, Callback<cluster::GetResponse>) override {}
+  void Scroll(cluster::ScrollRequest, Callback<cluster::ScrollResponse>) override {}
+  void Count(cluster::CountRequest, Callback<cluster::CountResponse>) override {}
+  void Aggregate(cluster::AggregationRequest, Callback<cluster::AggregationResponse>) override {}
+  void Mark(cluster::MarkRequest, Callback<cluster::MarkResult>) override {}
+  void Compact(cluster::CompactRequest, Callback<cluster::CompactResult>) override {}
+  void Verify(cluster::VerifyRequest, Callback<cluster::ContentHash>) override {}
 };
 
-class Empty final : public rpc::CallHandler {
-  void OnStart(rpc::ServerCall* call) override {
+class Empty final : public net::CallHandler {
+  void OnStart(net::ServerCall* call) override {
     call_ = call;
     call_->Read(&message_);
   }
   void OnRead(bool /*ok*/, bool /*may_run_inline*/) override { call_->WriteAndFinish({}); }
 
-  rpc::ServerCall* call_ = nullptr;
+  net::ServerCall* call_ = nullptr;
   std::string message_;
 };
 
-class EmptyService final : public rpc::Service {
+class EmptyService final : public net::Service {
  public:
   EmptyService() : Service("bench") {
     AddMethod("Empty", [] { return std::make_shared<Empty>(); });
@@ -73,11 +73,11 @@ class EmptyService final : public rpc::Service {
 // Runs the server until the process is killed. Writes its address to the file descriptor `to`.
 [[noreturn]] void Serve(int to) {
   EmptyService empty;
-  const rpc::HelloService hello{rpc::ProcessHello()};
-  rpc::WorkerService service(&hello);
+  const cluster::HelloService hello{cluster::ProcessHello()};
+  cluster::WorkerService service(&hello);
   IdleWorker worker;
   service.Attach(&worker);
-  auto server = rpc::GrpcServer::Start({.listen = "127.0.0.1:0"}, {&empty, &service});
+  auto server = net::GrpcServer::Start({.listen = "127.0.0.1:0"}, {&empty, &service});
   VECTRON_CHECK_OK(server);
   const std::string address = (*server)->address() + "\n";
   VECTRON_CHECK(write(to, address.data(), address.size()) > 0);
@@ -140,7 +140,7 @@ void RunGrpcClient(const std::string& address, Calls* calls) {
     grpc::Status status;
     std::unique_ptr<grpc::GenericClientAsyncResponseReader> reader;
   };
-  grpc::GenericStub stub(rpc::MakeChannel(address, {.own_connection = true}));
+  grpc::GenericStub stub(net::MakeChannel(address, {.own_connection = true}));
   grpc::CompletionQueue queue;
   Thread poller("poller", ThreadPriority::kNormal, [&] {
     void* tag = nullptr;
@@ -153,7 +153,7 @@ void RunGrpcClient(const std::string& address, Calls* calls) {
   });
   calls->Run([&] {
     auto* call = new Call;
-    rpc::SetDeadline(SystemClock().Now() + std::chrono::seconds(10), SystemClock(), &call->context);
+    net::SetDeadline(SystemClock().Now() + std::chrono::seconds(10), SystemClock(), &call->context);
     const grpc::Slice slice("");
     call->reader =
         stub.PrepareUnaryCall(&call->context, "/bench/Empty", grpc::ByteBuffer(&slice, 1), &queue);
@@ -181,16 +181,16 @@ int Run(int argc, char** argv) {
   std::string address(64, '\0');
   address.resize(static_cast<size_t>(read(pipe_ends[0], address.data(), address.size())) - 1);
 
-  auto channels = rpc::PeerChannels::Start({});
+  auto channels = cluster::PeerChannels::Start({});
   VECTRON_CHECK_OK(channels);
-  rpc::PeerDirectory directory;
+  cluster::PeerDirectory directory;
   directory.Set({.node = NodeId(1), .addresses = {.internal = address}});
-  rpc::WorkerStubs stubs(channels->get(), &directory);
-  rpc::WorkerApi* const worker = stubs.Find(NodeId(1));
+  cluster::WorkerStubs stubs(channels->get(), &directory);
+  cluster::WorkerApi* const worker = stubs.Find(NodeId(1));
   const auto channel = *(*channels)->To(address);
   const auto deadline = [] { return SystemClock().Now() + std::chrono::seconds(10); };
 
-  const rpc::SharedQueries queries(
+  const cluster::SharedQueries queries(
       {SearchQuery{.vector = std::vector<float>(dimension, 0.5f), .k = 10, .ef = 64}});
   UpsertPoints points;
   for (uint64_t i = 0; i < 100; ++i) {
@@ -201,9 +201,9 @@ int Run(int argc, char** argv) {
       {"empty",
        [&](Calls* calls) {
          calls->Run([&] {
-           channel->Start(std::make_shared<rpc::UnaryClientCall>(
-               rpc::ClientCall::Options{.method = "/bench/Empty", .deadline = deadline()}, "",
-               [calls](const rpc::CallEnd&, const std::string&) { calls->Done(); }));
+           channel->Start(std::make_shared<net::UnaryClientCall>(
+               net::ClientCall::Options{.method = "/bench/Empty", .deadline = deadline()}, "",
+               [calls](const net::CallEnd&, const std::string&) { calls->Done(); }));
          });
        }},
       {"search",

@@ -7,7 +7,7 @@
 namespace vectron::bench {
 namespace {
 
-using Call = rpc::UnaryCall<v1::SearchRequest, v1::SearchResponse>;
+using Call = net::UnaryCall<v1::SearchRequest, v1::SearchResponse>;
 
 void Search(const index::VectorIndex& index, Call* call) {
   for (const v1::Query& query : call->request().queries()) {
@@ -16,7 +16,7 @@ void Search(const index::VectorIndex& index, Call* call) {
         .k = query.k(), .ef = query.ef(), .label_less = std::less<>()};
     const auto hits =
         index.Search({query.vector().data(), static_cast<size_t>(query.vector_size())}, options);
-    if (!hits.ok()) return call->Finish(rpc::ToGrpcStatus(hits.status()));
+    if (!hits.ok()) return call->Finish(net::ToGrpcStatus(hits.status()));
     v1::SearchResponse::Result* result = call->response()->add_results();
     for (const index::Hit& hit : *hits) {
       v1::ScoredRecord* point = result->add_points();

@@ -2,7 +2,7 @@
 
 #include <time.h>
 
-#include "common/clock.h"
+#include "base/clock.h"
 
 namespace vectron::bench {
 

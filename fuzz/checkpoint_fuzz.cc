@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <cstring>
 
-#include "common/check.h"
-#include "common/random.h"
+#include "base/check.h"
+#include "base/random.h"
 #include "fuzz_target.h"
 #include "index/checkpoint/checkpoint_format.h"
 #include "index/vector_index.h"

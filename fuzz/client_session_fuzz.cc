@@ -3,22 +3,22 @@
 #include <memory>
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 #include "fuzz_target.h"
-#include "rpc/client/client_session.h"
-#include "rpc/http2_session.h"
-#include "rpc/testing/http2_peer.h"
+#include "net/grpc/client/client_session.h"
+#include "net/grpc/http2_session.h"
+#include "net/testing/http2_peer.h"
 
 // Input: a server's response bytes for a few calls, delivered in chunks. Property: every call ends
 // exactly once, whatever the input.
 
 namespace {
 
-using vectron::rpc::CallEvent;
-using vectron::rpc::ClientCall;
-using vectron::rpc::ClientSession;
-using vectron::rpc::Http2Session;
-using vectron::rpc::Http2Stream;
+using vectron::net::CallEvent;
+using vectron::net::ClientCall;
+using vectron::net::ClientSession;
+using vectron::net::Http2Session;
+using vectron::net::Http2Stream;
 
 constexpr size_t kMessageBytesMax = 1 << 16;
 
@@ -34,7 +34,7 @@ class Call final : public ClientCall {
     return Next::kLastMessage;
   }
   void OnMessage(std::string) override {}
-  void OnEnd(vectron::rpc::CallEnd) override {}
+  void OnEnd(vectron::net::CallEnd) override {}
 
   std::string request_;
 };
@@ -85,9 +85,9 @@ std::string ServerResponses(bool with_message) {
   std::vector<std::unique_ptr<Http2Stream>> streams;
   Http2Session server(
       {.message_bytes_max = 1 << 20, .streams_max = 10, .received_bytes_max = 1 << 20},
-      &received_bytes, [&](int32_t id, vectron::rpc::CallHead) {
+      &received_bytes, [&](int32_t id, vectron::net::CallHead) {
         // The session never dereferences the call pointer; it only returns it in events.
-        auto* const call = reinterpret_cast<vectron::rpc::ServerCall*>(&streams);
+        auto* const call = reinterpret_cast<vectron::net::ServerCall*>(&streams);
         streams.push_back(std::make_unique<Http2Stream>(call, id, 1 << 20));
         return streams.back().get();
       });

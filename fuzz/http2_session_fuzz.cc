@@ -2,10 +2,10 @@
 #include <memory>
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 #include "fuzz_target.h"
-#include "rpc/http2_session.h"
-#include "rpc/testing/http2_peer.h"
+#include "net/grpc/http2_session.h"
+#include "net/testing/http2_peer.h"
 
 // Input: the bytes a client sends to the gRPC port, delivered in chunks. The server echoes each
 // message and finishes a call when its input ends. Properties: every call is notified of its end
@@ -13,9 +13,9 @@
 
 namespace {
 
-using vectron::rpc::CallEvent;
-using vectron::rpc::Http2Session;
-using vectron::rpc::Http2Stream;
+using vectron::net::CallEvent;
+using vectron::net::Http2Session;
+using vectron::net::Http2Stream;
 using vectron::testing::Framed;
 using vectron::testing::Http2Peer;
 
@@ -25,7 +25,7 @@ constexpr size_t kReceivedBytesMax = 1 << 18;
 // A stand-in for ServerCall, which the session never dereferences.
 struct Call {
   explicit Call(int32_t id)
-      : stream(reinterpret_cast<vectron::rpc::ServerCall*>(this), id, kMessageBytesMax) {}
+      : stream(reinterpret_cast<vectron::net::ServerCall*>(this), id, kMessageBytesMax) {}
 
   Http2Stream stream;
   std::string message;
@@ -110,7 +110,7 @@ class Server {
                          .streams_max = 16,
                          .received_bytes_max = kReceivedBytesMax},
                         &received_bytes_,
-                        [this](int32_t id, vectron::rpc::CallHead) {
+                        [this](int32_t id, vectron::net::CallHead) {
                           calls_.push_back(std::make_unique<Call>(id));
                           return &calls_.back()->stream;
                         }};

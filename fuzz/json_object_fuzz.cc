@@ -1,7 +1,7 @@
-#include "common/check.h"
-#include "common/json_object.h"
-#include "common/payload/edit.h"
+#include "base/check.h"
+#include "base/json_object.h"
 #include "fuzz_target.h"
+#include "model/payload/edit.h"
 
 // Property: merging and removing accept every object that ValidateJsonObject accepts, and return
 // valid objects.

@@ -1,13 +1,13 @@
 #include <array>
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
+#include "cluster/peer/convert.h"
+#include "cluster/peer/hello.h"
+#include "cluster/peer/testing/any_value.h"
+#include "cluster/raft/message_queue.h"
+#include "cluster/raft/snapshot_files.h"
 #include "fuzz_target.h"
-#include "rpc/peer/convert.h"
-#include "rpc/peer/hello.h"
-#include "rpc/peer/raft/message_queue.h"
-#include "rpc/peer/raft/snapshot_files.h"
-#include "rpc/peer/testing/any_value.h"
 
 // Input: one byte that selects a peer message type, followed by the message. Property: a message
 // that decodes can be encoded and decoded again to an equivalent message.
@@ -16,24 +16,25 @@ namespace {
 
 using vectron::StatusOr;
 using vectron::testing::AnyValue;
-namespace rpc = vectron::rpc;
+namespace cluster = vectron::cluster;
 
 template <typename T>
 void Read(std::string_view bytes) {
-  const StatusOr<T> value = rpc::Decode<T>(bytes);
+  const StatusOr<T> value = cluster::Decode<T>(bytes);
   if (!value.ok()) return;
-  const std::string again = rpc::Encode(*value);
-  const StatusOr<T> same = rpc::Decode<T>(again);
+  const std::string again = cluster::Encode(*value);
+  const StatusOr<T> same = cluster::Decode<T>(again);
   // Compare only sizes, because the order of map entries may vary.
-  VECTRON_CHECK(same.ok() && rpc::Encode(*same).size() == again.size());
+  VECTRON_CHECK(same.ok() && cluster::Encode(*same).size() == again.size());
 }
 
 // Splits `bytes` at every 0xff and reads the parts as a stream of frames.
 void ReadFrames(std::string_view bytes) {
-  rpc::FrameReader reader(1 << 16);
+  cluster::FrameReader reader(1 << 16);
   while (!bytes.empty()) {
     const size_t end = bytes.find('\xff');
-    StatusOr<rpc::MessageFrame> frame = rpc::Decode<rpc::MessageFrame>(bytes.substr(0, end));
+    StatusOr<cluster::MessageFrame> frame =
+        cluster::Decode<cluster::MessageFrame>(bytes.substr(0, end));
     if (!frame.ok()) return;
     const auto messages = reader.Take(*std::move(frame));
     if (!messages.ok() || end == std::string_view::npos) return;
@@ -43,9 +44,9 @@ void ReadFrames(std::string_view bytes) {
 }
 
 void ReadOffer(std::string_view bytes) {
-  const StatusOr<rpc::SnapshotOffer> offer = rpc::Decode<rpc::SnapshotOffer>(bytes);
-  if (!offer.ok() || !rpc::CheckSnapshotFiles(offer->files).ok()) return;
-  for (const rpc::SnapshotFile& file : offer->files) {
+  const StatusOr<cluster::SnapshotOffer> offer = cluster::Decode<cluster::SnapshotOffer>(bytes);
+  if (!offer.ok() || !cluster::CheckSnapshotFiles(offer->files).ok()) return;
+  for (const cluster::SnapshotFile& file : offer->files) {
     VECTRON_CHECK(("/" + file.path + "/").find("/../") == std::string::npos);
     VECTRON_CHECK(file.path[0] != '/');
   }
@@ -58,26 +59,27 @@ struct Kind {
 
 template <typename T>
 constexpr Kind KindOf() {
-  return {Read<T>, [](uint64_t seed) { return rpc::Encode(AnyValue<T>(seed)); }};
+  return {Read<T>, [](uint64_t seed) { return cluster::Encode(AnyValue<T>(seed)); }};
 }
 
 constexpr std::array kKinds = {
-    KindOf<rpc::WriteRequest>(),
-    KindOf<rpc::SearchRequest>(),
-    KindOf<rpc::GetRequest>(),
-    KindOf<rpc::ScrollRequest>(),
-    KindOf<rpc::CountRequest>(),
-    KindOf<rpc::CollectionSettings>(),
-    KindOf<rpc::ClusterChange>(),
-    KindOf<rpc::RegisterRequest>(),
-    KindOf<rpc::HeartbeatRequest>(),
-    KindOf<rpc::ClusterMapPtr>(),
-    KindOf<rpc::ProcessHello>(),
-    KindOf<rpc::StreamHello>(),
-    KindOf<rpc::SnapshotChunk>(),
+    KindOf<cluster::WriteRequest>(),
+    KindOf<cluster::SearchRequest>(),
+    KindOf<cluster::GetRequest>(),
+    KindOf<cluster::ScrollRequest>(),
+    KindOf<cluster::CountRequest>(),
+    KindOf<cluster::CollectionSettings>(),
+    KindOf<cluster::ClusterChange>(),
+    KindOf<cluster::RegisterRequest>(),
+    KindOf<cluster::HeartbeatRequest>(),
+    KindOf<cluster::ClusterMapPtr>(),
+    KindOf<cluster::ProcessHello>(),
+    KindOf<cluster::StreamHello>(),
+    KindOf<cluster::SnapshotChunk>(),
     Kind{ReadFrames,
-         [](uint64_t seed) { return rpc::Encode(AnyValue<rpc::MessageFrame>(seed)) + "\xff"; }},
-    Kind{ReadOffer, [](uint64_t seed) { return rpc::Encode(AnyValue<rpc::SnapshotOffer>(seed)); }},
+         [](uint64_t seed) { return cluster::Encode(AnyValue<cluster::MessageFrame>(seed)) + "\xff"; }},
+    Kind{ReadOffer,
+         [](uint64_t seed) { return cluster::Encode(AnyValue<cluster::SnapshotOffer>(seed)); }},
 };
 
 }  // namespace

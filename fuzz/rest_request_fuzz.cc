@@ -3,17 +3,17 @@
 #include <cmath>
 #include <variant>
 
-#include "common/check.h"
-#include "common/json_object.h"
+#include "api/rest/call_options.h"
+#include "api/rest/dialect/collection_json.h"
+#include "api/rest/dialect/id_set_json.h"
+#include "api/rest/dialect/points_json.h"
+#include "api/rest/dialect/query_json.h"
+#include "api/rest/dialect/settings_json.h"
+#include "api/rest/dialect/write_json.h"
+#include "api/rest/http/url.h"
+#include "base/check.h"
+#include "base/json_object.h"
 #include "fuzz_target.h"
-#include "gateway/rest/call_options.h"
-#include "gateway/rest/dialect/collection_json.h"
-#include "gateway/rest/dialect/id_set_json.h"
-#include "gateway/rest/dialect/points_json.h"
-#include "gateway/rest/dialect/query_json.h"
-#include "gateway/rest/dialect/settings_json.h"
-#include "gateway/rest/dialect/write_json.h"
-#include "gateway/rest/http/url.h"
 
 // Input: the body or target of a REST request. Properties: an accepted body is also valid JSON for
 // an independent parser, and the parsed values meet the gateway's assumptions (floats are finite,
@@ -21,7 +21,7 @@
 
 namespace {
 
-using namespace vectron::gateway::rest;
+using namespace vectron::api::rest;
 
 constexpr vectron::Limits kLimits{.batch_points_max = 64, .batch_queries_max = 8};
 

@@ -1,4 +1,4 @@
-#include "common/check.h"
+#include "base/check.h"
 #include "consensus/session_table.h"
 #include "fuzz_target.h"
 

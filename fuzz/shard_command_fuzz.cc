@@ -1,6 +1,6 @@
 #include <cmath>
 
-#include "common/check.h"
+#include "base/check.h"
 #include "fuzz_target.h"
 #include "shard/command.h"
 

@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
-#include "common/check.h"
-#include "common/random.h"
+#include "base/check.h"
+#include "base/random.h"
 #include "fuzz_target.h"
 
 // Usage: fuzz_<name> [ITERATIONS [SEED]], or fuzz_<name> FILE to run a single input.

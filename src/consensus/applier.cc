@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/logging.h"
+#include "base/check.h"
+#include "base/logging.h"
 
 namespace vectron::consensus {
 namespace {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "common/error.h"
+#include "base/error.h"
 #include "consensus/executor.h"
 #include "consensus/log/log_store.h"
 #include "consensus/replica.h"

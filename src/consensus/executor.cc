@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 
 namespace vectron::consensus {
 namespace {

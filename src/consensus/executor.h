@@ -4,8 +4,8 @@
 #include <memory>
 #include <string>
 
-#include "common/fair_executor.h"
-#include "common/thread.h"
+#include "base/fair_executor.h"
+#include "base/thread.h"
 
 namespace vectron::consensus {
 

@@ -6,10 +6,10 @@
 #include <string_view>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/ids.h"
-#include "common/memory_limit.h"
-#include "common/mutex.h"
+#include "base/clock.h"
+#include "base/ids.h"
+#include "base/memory_limit.h"
+#include "base/mutex.h"
 #include "consensus/host.h"
 
 namespace vectron::consensus {

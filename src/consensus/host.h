@@ -8,14 +8,14 @@
 #include <string>
 #include <vector>
 
-#include "common/callback.h"
-#include "common/clock.h"
-#include "common/disk_space.h"
-#include "common/error.h"
-#include "common/fair_executor.h"
-#include "common/ids.h"
-#include "common/memory_limit.h"
-#include "common/metrics.h"
+#include "base/callback.h"
+#include "base/clock.h"
+#include "base/disk_space.h"
+#include "base/error.h"
+#include "base/fair_executor.h"
+#include "base/ids.h"
+#include "base/memory_limit.h"
+#include "base/metrics.h"
 #include "consensus/state_machine.h"
 #include "consensus/transport.h"
 
@@ -131,7 +131,7 @@ struct HostOptions {
   size_t backlog_bytes_max = 256 << 20;
   int snapshots_max = 4;  // Maximum number of outgoing snapshots on disk at a time.
   // Proposals are rejected with DISK_FULL when free space is below this reserve. Proposals that
-  // free space have a lower threshold (common/disk_space.h). Part of the reserve is preallocated as
+  // free space have a lower threshold (base/disk_space.h). Part of the reserve is preallocated as
   // ballast (log/ballast.h) for writes that must succeed on a full disk.
   uint64_t disk_reserve_bytes = 256 << 20;
 };

@@ -4,7 +4,7 @@
 #include <chrono>
 #include <set>
 
-#include "common/logging.h"
+#include "base/logging.h"
 #include "consensus/host_impl.h"
 
 // Periodic host maintenance: disk space, failure detection, memory pressure and metrics.

@@ -8,7 +8,7 @@
 #include <memory>
 #include <thread>
 
-#include "common/testing/temp_dir.h"
+#include "base/testing/temp_dir.h"
 #include "consensus/testing/test_machine.h"
 
 namespace vectron::consensus {

@@ -5,8 +5,8 @@
 #include <string_view>
 #include <vector>
 
-#include "common/error.h"
-#include "common/ids.h"
+#include "base/error.h"
+#include "base/ids.h"
 #include "consensus/host.h"
 
 namespace vectron::consensus {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <set>
 
-#include "common/random.h"
+#include "base/random.h"
 
 namespace vectron::consensus {
 namespace {

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/ids.h"
+#include "base/ids.h"
 #include "consensus/coding.h"
 
 // Types shared by the Raft core, the log and the host.

@@ -7,8 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/error.h"
-#include "common/ids.h"
+#include "base/error.h"
+#include "base/ids.h"
 #include "consensus/log/log_store.h"
 #include "consensus/membership.h"
 #include "consensus/raft_types.h"

@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "common/fair_executor.h"
-#include "common/ids.h"
-#include "common/mutex.h"
+#include "base/fair_executor.h"
+#include "base/ids.h"
+#include "base/mutex.h"
 #include "consensus/host.h"
 #include "consensus/log/log_store.h"
 #include "consensus/state_machine.h"

@@ -10,9 +10,8 @@
 #include <string_view>
 #include <vector>
 
-#include "common/data_ops.h"
-#include "common/error.h"
-#include "common/ids.h"
+#include "base/error.h"
+#include "base/ids.h"
 #include "consensus/state_machine.h"
 
 namespace vectron::consensus {

@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <system_error>
 
-#include "common/logging.h"
+#include "base/logging.h"
 
 namespace vectron::consensus {
 namespace {

@@ -5,8 +5,8 @@
 #include <string>
 #include <utility>
 
-#include "common/error.h"
-#include "common/ids.h"
+#include "base/error.h"
+#include "base/ids.h"
 #include "consensus/executor.h"
 
 namespace vectron::consensus {

@@ -6,9 +6,8 @@
 #include <string_view>
 #include <vector>
 
-#include "common/data_ops.h"
-#include "common/error.h"
-#include "common/ids.h"
+#include "base/error.h"
+#include "base/ids.h"
 
 namespace vectron::consensus {
 

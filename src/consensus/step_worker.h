@@ -11,9 +11,9 @@
 #include <utility>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/metrics.h"
-#include "common/mutex.h"
+#include "base/clock.h"
+#include "base/metrics.h"
+#include "base/mutex.h"
 #include "consensus/group.h"
 #include "consensus/log/log_writer.h"
 

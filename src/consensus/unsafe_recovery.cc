@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/check.h"
-#include "common/logging.h"
+#include "base/check.h"
+#include "base/logging.h"
 #include "consensus/raw_node.h"
 
 namespace vectron::consensus {

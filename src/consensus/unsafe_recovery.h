@@ -1,7 +1,7 @@
 #pragma once
 
-#include "common/error.h"
-#include "common/ids.h"
+#include "base/error.h"
+#include "base/ids.h"
 #include "consensus/host.h"
 #include "consensus/log/log_store.h"
 #include "consensus/membership.h"

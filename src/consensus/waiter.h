@@ -5,9 +5,9 @@
 #include <memory>
 #include <utility>
 
-#include "common/callback.h"
-#include "common/clock.h"
-#include "common/error.h"
+#include "base/callback.h"
+#include "base/clock.h"
+#include "base/error.h"
 
 namespace vectron::consensus {
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <map>
 
-#include "common/payload/filter_analysis.h"
-#include "common/validation.h"
 #include "gateway/strict_mode.h"
+#include "model/payload/filter_analysis.h"
+#include "model/validation.h"
 
 namespace vectron::gateway {
 namespace {
@@ -26,7 +26,7 @@ AggregationOperation::AggregationOperation(std::string collection, AggregationQu
       query_(std::move(query)),
       reply_(std::move(reply)) {}
 
-Status AggregationOperation::Validate(const rpc::CollectionInfo& info, const Limits&) const {
+Status AggregationOperation::Validate(const cluster::CollectionInfo& info, const Limits&) const {
   VECTRON_RETURN_IF_ERROR(EnforceStrictMode(info, options, [this](const StrictModeCheck& strict) {
     const auto* field = std::get_if<FieldAggregation>(&query_.spec);
     return strict.Read(field == nullptr ? 0 : field->limit, query_.filter);
@@ -47,8 +47,9 @@ void AggregationOperation::Begin(Core&, const CollectionView& collection) {
   limit_ = std::exchange(spec->limit, 0);
 }
 
-void AggregationOperation::Send(rpc::WorkerApi& worker, const Part<AggregationOperation>& part,
-                                Deadline deadline, Callback<rpc::AggregationResponse> done) const {
+void AggregationOperation::Send(cluster::WorkerApi& worker, const Part<AggregationOperation>& part,
+                                Deadline deadline,
+                                Callback<cluster::AggregationResponse> done) const {
   worker.Aggregate({part.Route(), ShardReadOptions(part.shard->id, options, deadline), sent_query_},
                    std::move(done));
 }

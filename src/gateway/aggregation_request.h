@@ -12,21 +12,21 @@ namespace vectron::gateway {
 class AggregationOperation : public OperationBase {
  public:
   using Input = NoInput;
-  using Response = rpc::AggregationResponse;
+  using Response = cluster::AggregationResponse;
   static constexpr bool kIsWrite = false;
 
   AggregationOperation(std::string collection, AggregationQuery query, RequestOptions options,
                        Reply<AggregationReport> reply);
 
-  Status Validate(const rpc::CollectionInfo& info, const Limits& limits) const;
+  Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
   NoInput TakeInput() const { return {}; }
-  std::vector<std::pair<const rpc::ShardInfo*, NoInput>> Split(NoInput,
-                                                               const ShardPointers& shards) const {
+  std::vector<std::pair<const cluster::ShardInfo*, NoInput>> Split(
+      NoInput, const ShardPointers& shards) const {
     return ToEveryShard(shards);
   }
-  void Send(rpc::WorkerApi& worker, const Part<AggregationOperation>& part, Deadline deadline,
-            Callback<rpc::AggregationResponse> done) const;
+  void Send(cluster::WorkerApi& worker, const Part<AggregationOperation>& part, Deadline deadline,
+            Callback<cluster::AggregationResponse> done) const;
   size_t BytesPerShard() const { return query_.filter.size(); }
   void Finish(Core& core, const std::vector<Part<AggregationOperation>*>& parts);
   void Fail(Core&, Status status) { reply_(std::move(status)); }

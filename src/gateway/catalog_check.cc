@@ -23,7 +23,7 @@ void ConfirmWithPlacement(Core* core, std::shared_ptr<CatalogSnapshot> catalog, 
                           Callback<bool> done) {
   ReadCurrentMap(core, deadline,
                  [catalog = std::move(catalog),
-                  done = std::move(done)](StatusOr<rpc::ClusterMapPtr> map) mutable {
+                  done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
                    if (!map.ok()) return done(map.status());
                    done(catalog->Replace(*std::move(map)));
                  });
@@ -31,10 +31,10 @@ void ConfirmWithPlacement(Core* core, std::shared_ptr<CatalogSnapshot> catalog, 
 
 }  // namespace
 
-void ReadCurrentMap(Core* core, Deadline deadline, Callback<rpc::ClusterMapPtr> done) {
+void ReadCurrentMap(Core* core, Deadline deadline, Callback<cluster::ClusterMapPtr> done) {
   core->routing().Refresh(
       std::min(deadline, core->clock().Now() + kMapTimeout),
-      [done = std::move(done)](StatusOr<rpc::ClusterMapPtr> map) mutable {
+      [done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
         if (map.ok()) return done(std::move(map));
         done(MakeError(Reason::kUnavailable,
                        fmt::format("cannot read the current collection metadata from placement: {}",

@@ -15,7 +15,7 @@ namespace vectron::gateway {
 
 // Reads the cluster map linearizably. Fails with UNAVAILABLE within seconds if placement does not
 // respond.
-void ReadCurrentMap(Core* core, Deadline deadline, Callback<rpc::ClusterMapPtr> done);
+void ReadCurrentMap(Core* core, Deadline deadline, Callback<cluster::ClusterMapPtr> done);
 
 // Confirms `name` if one of its shards admits an empty read, and reports whether it was confirmed.
 void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions& options,

@@ -31,7 +31,7 @@ void CatalogSnapshot::Invalidate() {
   state_ = State::kInvalid;
 }
 
-bool CatalogSnapshot::Replace(rpc::ClusterMapPtr map) {
+bool CatalogSnapshot::Replace(cluster::ClusterMapPtr map) {
   MutexLock lock(mutex_);
   const bool differs =
       state_ == State::kInvalid || map_ == nullptr || map_->version != map->version;

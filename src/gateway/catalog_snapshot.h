@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "gateway/routing.h"
 
 namespace vectron::gateway {
@@ -36,7 +36,7 @@ class CatalogSnapshot {
   };
 
   // If `map` is null, the first call to Resolve uses the cached map.
-  explicit CatalogSnapshot(Pin pin, rpc::ClusterMapPtr map = nullptr)
+  explicit CatalogSnapshot(Pin pin, cluster::ClusterMapPtr map = nullptr)
       : pin_(pin), map_(std::move(map)) {}
 
   // `name` is a collection's name or an alias.
@@ -47,7 +47,7 @@ class CatalogSnapshot {
   void Invalidate();
   // Installs a map that was read from placement during the request, which confirms every name.
   // Returns true if work based on the previous map must be repeated.
-  bool Replace(rpc::ClusterMapPtr map);
+  bool Replace(cluster::ClusterMapPtr map);
 
   bool is_pinned() const;
   bool is_invalid() const;
@@ -65,7 +65,7 @@ class CatalogSnapshot {
 
   mutable Mutex mutex_;
   Pin pin_ ABSL_GUARDED_BY(mutex_);
-  rpc::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
+  cluster::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
   enum class State { kCached, kCurrent, kInvalid } state_ ABSL_GUARDED_BY(mutex_) = State::kCached;
   absl::InlinedVector<Name, 1> names_ ABSL_GUARDED_BY(mutex_);
 };

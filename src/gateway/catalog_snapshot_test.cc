@@ -24,12 +24,12 @@ class StaleGatewayTest : public GatewayFixture {
 
   // Also refreshes the gateway's map.
   Status List() {
-    return Await<std::vector<rpc::CollectionInfo>>(
+    return Await<std::vector<cluster::CollectionInfo>>(
                [&](auto done) { gateway_->ListCollections(kNoDeadline, std::move(done)); })
         .status();
   }
   Status Find() {
-    return Await<rpc::CollectionInfo>(
+    return Await<cluster::CollectionInfo>(
                [&](auto done) { gateway_->FindCollection(kName, {}, std::move(done)); })
         .status();
   }
@@ -58,7 +58,7 @@ class StaleGatewayTest : public GatewayFixture {
     cluster_.EditMap([&](auto& map) { map.collections.at("blue").attributes.strict_mode = json; });
   }
   size_t PointsIn(const std::string& name) {
-    const rpc::CollectionInfo info = cluster_.Info(name);
+    const cluster::CollectionInfo info = cluster_.Info(name);
     return cluster_.IdsOn(info.shards[0].id).size() + cluster_.IdsOn(info.shards[1].id).size();
   }
 };

@@ -5,10 +5,10 @@
 #include <string_view>
 #include <variant>
 
-#include "common/collection.h"
-#include "common/payload/index.h"
-#include "common/payload/path.h"
 #include "gateway/strict_mode.h"
+#include "model/collection.h"
+#include "model/payload/index.h"
+#include "model/payload/path.h"
 
 namespace vectron::gateway {
 namespace {
@@ -24,7 +24,7 @@ Status CheckShard(ShardId shard) {
                                      kFirstShardId.value()));
 }
 
-Status Normalize(rpc::SetReplicationFactor* change) {
+Status Normalize(cluster::SetReplicationFactor* change) {
   VECTRON_RETURN_IF_ERROR(ValidateCollectionName(change->collection));
   const uint32_t factor = change->replication_factor;
   if (factor >= 1 && factor <= kReplicationFactorMax) return OkStatus();
@@ -32,7 +32,7 @@ Status Normalize(rpc::SetReplicationFactor* change) {
                                      kReplicationFactorMax));
 }
 
-Status Normalize(rpc::MoveReplica* change) {
+Status Normalize(cluster::MoveReplica* change) {
   VECTRON_RETURN_IF_ERROR(CheckShard(change->shard));
   VECTRON_RETURN_IF_ERROR(CheckNode(change->from, "source node"));
   VECTRON_RETURN_IF_ERROR(CheckNode(change->to, "target node"));
@@ -41,33 +41,35 @@ Status Normalize(rpc::MoveReplica* change) {
       fmt::format("node {} is both the source and the target of the move", change->to.value()));
 }
 
-Status Normalize(rpc::TransferLeadership* change) {
+Status Normalize(cluster::TransferLeadership* change) {
   VECTRON_RETURN_IF_ERROR(CheckShard(change->shard));
   return CheckNode(change->to, "target node");
 }
 
-Status Normalize(rpc::RecoverShard* change) { return CheckShard(change->shard); }
+Status Normalize(cluster::RecoverShard* change) { return CheckShard(change->shard); }
 
-Status Normalize(rpc::ForceDropCollection* change) { return ValidateCollectionName(change->name); }
+Status Normalize(cluster::ForceDropCollection* change) {
+  return ValidateCollectionName(change->name);
+}
 
-Status Normalize(rpc::SetPayloadIndex* change) {
+Status Normalize(cluster::SetPayloadIndex* change) {
   VECTRON_ASSIGN_OR_RETURN(const PayloadPath path, PayloadPath::Parse(change->field));
   change->field = path.ToString();
   return change->index.has_value() ? NormalizePayloadIndex(&*change->index) : OkStatus();
 }
 
-Status Normalize(rpc::ChangeSettings* change) {
+Status Normalize(cluster::ChangeSettings* change) {
   VECTRON_RETURN_IF_ERROR(ParseStrictMode(change->to.attributes.strict_mode).status());
   return ValidateCollectionConfig(change->to.config);
 }
 
-Status Normalize(rpc::ChangeAliases* change) {
-  if (change->changes.size() > rpc::kAliasesMax) {
+Status Normalize(cluster::ChangeAliases* change) {
+  if (change->changes.size() > cluster::kAliasesMax) {
     return MakeError(Reason::kLimitExceeded,
                      fmt::format("the request has {} alias changes, the limit is {}",
-                                 change->changes.size(), rpc::kAliasesMax));
+                                 change->changes.size(), cluster::kAliasesMax));
   }
-  for (const rpc::AliasChange& one : change->changes) {
+  for (const cluster::AliasChange& one : change->changes) {
     VECTRON_RETURN_IF_ERROR(Annotate(ValidateCollectionName(one.alias), "alias"));
   }
   return OkStatus();
@@ -81,13 +83,13 @@ Status Normalize(Change* change) {
 
 }  // namespace
 
-Status NormalizeClusterChange(rpc::ClusterChange* change) {
+Status NormalizeClusterChange(cluster::ClusterChange* change) {
   return std::visit([](auto& body) { return Normalize(&body); }, *change);
 }
 
 void ForceDropCollection(Gateway* gateway, std::string name, Deadline deadline,
                          Callback<bool> done) {
-  gateway->ChangeCluster(rpc::ForceDropCollection{std::move(name)}, deadline,
+  gateway->ChangeCluster(cluster::ForceDropCollection{std::move(name)}, deadline,
                          [done = std::move(done)](const StatusOr<uint64_t>& version) mutable {
                            if (version.ok()) return done(true);
                            if (ReasonOf(version.status()) == Reason::kCollectionNotFound)

@@ -6,10 +6,10 @@
 #include <memory>
 #include <optional>
 
-#include "common/fair_executor.h"
-#include "common/mutex.h"
-#include "common/random.h"
-#include "common/timer_queue.h"
+#include "base/fair_executor.h"
+#include "base/mutex.h"
+#include "base/random.h"
+#include "base/timer_queue.h"
 #include "gateway/gateway.h"
 #include "gateway/request_metrics.h"
 #include "gateway/routing.h"
@@ -48,7 +48,7 @@ class Core {
   const GatewayOptions& options() const { return options_; }
   const Limits& limits() const { return options_.limits; }
   const Clock& clock() const { return *options_.clock; }
-  rpc::PlacementApi& placement() { return *options_.placement; }
+  cluster::PlacementApi& placement() { return *options_.placement; }
   RequestMetrics& metrics() { return metrics_; }
   RoutingTable& routing() { return *routing_; }
   WriteSessions& sessions() { return sessions_; }

@@ -3,8 +3,8 @@
 #include <optional>
 #include <string_view>
 
-#include "common/budget.h"
-#include "common/payload/path.h"
+#include "base/budget.h"
+#include "model/payload/path.h"
 
 namespace vectron::gateway {
 

@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/check.h"
-#include "common/retry_window.h"
+#include "base/check.h"
+#include "base/retry_window.h"
 #include "gateway/catalog_check.h"
 #include "gateway/core.h"
 #include "gateway/memory_bytes.h"
@@ -25,8 +25,8 @@ class FanOut;
 // The part of a request that goes to one shard.
 template <typename Op>
 struct Part {
-  CollectionView collection;              // The metadata that the part was routed by.
-  const rpc::ShardInfo* shard = nullptr;  // Points into `collection`.
+  CollectionView collection;                  // The metadata that the part was routed by.
+  const cluster::ShardInfo* shard = nullptr;  // Points into `collection`.
   typename Op::Input input;
   // The result of the latest attempt. Final once the request finishes.
   StatusOr<typename Op::Response> outcome;
@@ -48,7 +48,7 @@ struct Part {
   std::optional<NodeId> leader;  // The leader hint from the last error.
   FanOut<Op>* owner = nullptr;
 
-  rpc::ShardRoute Route() const { return {shard->id, shard->epoch.version, stamp}; }
+  cluster::ShardRoute Route() const { return {shard->id, shard->epoch.version, stamp}; }
 };
 
 // Base class of the operations that FanOut executes.
@@ -62,7 +62,7 @@ struct OperationBase {
   size_t BytesPerRemoteShard() const { return 0; }
 };
 
-using ShardPointers = std::vector<const rpc::ShardInfo*>;
+using ShardPointers = std::vector<const cluster::ShardInfo*>;
 
 // Executes one operation across the shards of a collection. It resolves the collection, splits the
 // input by shard and sends the parts. It retries retryable errors within a RetryWindow, follows
@@ -80,11 +80,11 @@ using ShardPointers = std::vector<const rpc::ShardInfo*>;
 //   using Input = ...;     // The data sent to one shard.
 //   using Response = ...;  // A worker's response.
 //   static constexpr bool kIsWrite;
-//   Status Validate(const rpc::CollectionInfo&, const Limits&);
+//   Status Validate(const cluster::CollectionInfo&, const Limits&);
 //   void Begin(Core&, const CollectionView&);  // Called before anything is sent.
 //   Input TakeInput();                         // Returns the input to split.
-//   std::vector<std::pair<const rpc::ShardInfo*, Input>> Split(Input, const ShardPointers&);
-//   void Send(rpc::WorkerApi&, const Part<Op>&, Deadline, Callback<Response>);
+//   std::vector<std::pair<const cluster::ShardInfo*, Input>> Split(Input, const ShardPointers&);
+//   void Send(cluster::WorkerApi&, const Part<Op>&, Deadline, Callback<Response>);
 //   void RestoreInput(std::vector<Input>);     // Optional. Undoes TakeInput before a restart.
 //   void Finish(Core&, const std::vector<Part<Op>*>&);  // All parts have an outcome.
 //   void Fail(Core&, Status);                  // Replaces Finish if nothing was applied.
@@ -160,14 +160,14 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     }
     ShardPointers shards;
     shards.reserve(collection->shards.size());
-    for (const rpc::ShardInfo& shard : collection->shards) shards.push_back(&shard);
+    for (const cluster::ShardInfo& shard : collection->shards) shards.push_back(&shard);
     MakeParts(collection, op_.TakeInput(), shards, &parts_);
     VECTRON_CHECK(!parts_.empty());
     pending_.store(parts_.size(), std::memory_order_relaxed);
     SendAll(&parts_);
   }
 
-  Status ChargeCopies(const std::vector<rpc::ShardInfo>& shards) {
+  Status ChargeCopies(const std::vector<cluster::ShardInfo>& shards) {
     if (shards.size() == 1) return OkStatus();
     const size_t remote_count = std::count_if(shards.begin(), shards.end(), [&](const auto& shard) {
       return shard.replicas.size() != 1 || shard.replicas[0].node != core_.options().node;
@@ -192,11 +192,11 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   }
 
   // Picks a random replica, preferring those that are not still joining.
-  size_t PickReadReplica(const rpc::ShardInfo& shard) {
+  size_t PickReadReplica(const cluster::ShardInfo& shard) {
     const size_t count = shard.replicas.size();
     const size_t any = core_.NextReplicaChoice() % count;
     for (size_t i = any; i < any + count; ++i) {
-      if (shard.replicas[i % count].state != rpc::ReplicaState::kJoining) return i;
+      if (shard.replicas[i % count].state != cluster::ReplicaState::kJoining) return i;
     }
     return any;
   }
@@ -215,7 +215,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       return OnResponse(part, MakeError(Reason::kUnavailable, "the shard has no replicas"));
     }
     ++part->attempts;
-    rpc::WorkerApi* worker = core_.options().find_worker(part->target);
+    cluster::WorkerApi* worker = core_.options().find_worker(part->target);
     if (worker == nullptr) {
       return OnResponse(part, MakeError(Reason::kUnavailable,
                                         fmt::format("unknown node {}", part->target.value())));
@@ -314,7 +314,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     const Deadline deadline = std::min(part_deadline_, core_.clock().Now() + kRefreshTimeout);
     core_.routing().RefreshPast(part->collection.map->version, deadline,
                                 [held = std::shared_ptr<PartType>(this->shared_from_this(), part)](
-                                    StatusOr<rpc::ClusterMapPtr> map) {
+                                    StatusOr<cluster::ClusterMapPtr> map) {
                                   FanOut* self = held->owner;
                                   if (map.ok())
                                     return self->OnRerouted(held.get(), *std::move(map));
@@ -322,7 +322,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
                                 });
   }
 
-  void OnRerouted(PartType* part, rpc::ClusterMapPtr map) {
+  void OnRerouted(PartType* part, cluster::ClusterMapPtr map) {
     CollectionView collection = FindSameCollection(map, *part->collection.info);
     if (!collection) {
       part->outdated = Outdated::kDropped;
@@ -331,7 +331,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       return FailPart(part);
     }
     ShardPointers shards;
-    for (const rpc::ShardInfo& shard : collection->shards) {
+    for (const cluster::ShardInfo& shard : collection->shards) {
       const bool is_disjoint = shard.range.last < part->shard->range.first ||
                                part->shard->range.last < shard.range.first;
       if (!is_disjoint) shards.push_back(&shard);

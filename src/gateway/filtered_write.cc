@@ -12,10 +12,10 @@
 #include <variant>
 #include <vector>
 
-#include "common/payload/json_writer.h"
 #include "gateway/catalog_snapshot.h"
 #include "gateway/merge.h"
 #include "gateway/partial_write.h"
+#include "model/payload/json_writer.h"
 
 namespace vectron::gateway {
 namespace {

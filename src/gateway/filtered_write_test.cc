@@ -52,7 +52,7 @@ TEST_F(FilteredWriteTest, StopsAtFirstError) {
 }
 
 TEST_F(FilteredWriteTest, FailedBatchCountsTheShardsThatCommitted) {
-  const rpc::CollectionInfo info = Create(Config(2));
+  const cluster::CollectionInfo info = Create(Config(2));
   const auto fail_after_first = [&](Callback<WriteReport> next) -> Callback<WriteReport> {
     return [&, next = std::move(next)](StatusOr<WriteReport> report) mutable {
       if (report->status.ok()) cluster_.Inject(info.shards[1].id, {Internal("injected")});
@@ -69,7 +69,7 @@ TEST_F(FilteredWriteTest, FailedBatchCountsTheShardsThatCommitted) {
 }
 
 TEST_F(FilteredWriteTest, ReportsPartialOnlyIfDataChanged) {
-  const rpc::CollectionInfo info = Create(Config(2));
+  const cluster::CollectionInfo info = Create(Config(2));
   for (const auto& shard : info.shards) cluster_.Inject(shard.id, {Internal("injected")});
   EXPECT_THAT(DetailsOf(Write(Line(0, 40))->status), ::testing::IsEmpty());
   cluster_.Inject(info.shards[0].id, {Internal("injected")});

@@ -31,13 +31,14 @@ class GatewayImpl final : public Gateway {
  public:
   explicit GatewayImpl(GatewayOptions options) : core_(std::move(options)) {}
 
-  void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
-                        Callback<rpc::CollectionInfo> done) override;
+  void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                        Callback<cluster::CollectionInfo> done) override;
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
-  void ListCollections(Deadline deadline, Callback<std::vector<rpc::CollectionInfo>> done) override;
+  void ListCollections(Deadline deadline,
+                       Callback<std::vector<cluster::CollectionInfo>> done) override;
   void GetCollection(std::string name, Deadline deadline, Callback<CollectionReport> done) override;
   void FindCollection(std::string name, RequestOptions options,
-                      Callback<rpc::CollectionInfo> done) override;
+                      Callback<cluster::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, RequestOptions options,
              Callback<WriteReport> done) override;
   void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
@@ -56,8 +57,8 @@ class GatewayImpl final : public Gateway {
                    Callback<GroupsReport> done) override;
   void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
                    Callback<Matrix> done) override;
-  void ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) override;
-  void ChangeCluster(rpc::ClusterChange change, Deadline deadline,
+  void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
+  void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
   void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                     Callback<CompactReport> done) override;
@@ -105,13 +106,14 @@ class GatewayImpl final : public Gateway {
   // watch delivers the map later.
   template <typename T>
   void RefreshMapAndReply(Deadline deadline, T result, Reply<T> reply) {
-    core_.routing().Refresh(
-        deadline, [result = std::move(result), reply = std::move(reply)](
-                      const StatusOr<rpc::ClusterMapPtr>&) mutable { reply(std::move(result)); });
+    core_.routing().Refresh(deadline, [result = std::move(result), reply = std::move(reply)](
+                                          const StatusOr<cluster::ClusterMapPtr>&) mutable {
+      reply(std::move(result));
+    });
   }
 
-  void SendChange(rpc::ClusterChange change, Deadline deadline, Reply<uint64_t> reply);
-  void SetPayloadIndex(rpc::SetPayloadIndex change, Deadline deadline, Reply<uint64_t> reply);
+  void SendChange(cluster::ClusterChange change, Deadline deadline, Reply<uint64_t> reply);
+  void SetPayloadIndex(cluster::SetPayloadIndex change, Deadline deadline, Reply<uint64_t> reply);
 
   // Looks up the collection in the request's snapshot, which may not be confirmed yet.
   StatusOr<CollectionView> Resolve(const std::string& name, const RequestOptions& options) {
@@ -147,8 +149,8 @@ class GatewayImpl final : public Gateway {
   Core core_;
 };
 
-void GatewayImpl::CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
-                                   Callback<rpc::CollectionInfo> done) {
+void GatewayImpl::CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                                   Callback<cluster::CollectionInfo> done) {
   auto reply = Metered(Operation::kCreateCollection, std::move(done));
   Status status = ValidateCollectionConfig(settings.config);
   if (status.ok()) status = ParseStrictMode(settings.attributes.strict_mode).status();
@@ -156,7 +158,7 @@ void GatewayImpl::CreateCollection(rpc::CollectionSettings settings, Deadline de
   deadline = WriteDeadline(deadline);
   core_.placement().CreateCollection(
       std::move(settings), deadline,
-      [this, deadline, reply = std::move(reply)](StatusOr<rpc::CollectionInfo> info) mutable {
+      [this, deadline, reply = std::move(reply)](StatusOr<cluster::CollectionInfo> info) mutable {
         if (!info.ok()) return reply(std::move(info));
         RefreshMapAndReply(deadline, *std::move(info), std::move(reply));
       });
@@ -175,9 +177,9 @@ void GatewayImpl::DropCollection(std::string name, Deadline deadline, Callback<b
       });
 }
 
-void GatewayImpl::ChangeCluster(rpc::ClusterChange change, Deadline deadline,
+void GatewayImpl::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                                 Callback<uint64_t> done) {
-  auto* const index = std::get_if<rpc::SetPayloadIndex>(&change);
+  auto* const index = std::get_if<cluster::SetPayloadIndex>(&change);
   auto reply = Metered(index != nullptr ? Operation::kSetPayloadIndex : Operation::kChangeCluster,
                        std::move(done));
   Status status = NormalizeClusterChange(&change);
@@ -188,10 +190,10 @@ void GatewayImpl::ChangeCluster(rpc::ClusterChange change, Deadline deadline,
 }
 
 // Resolves aliases and enforces strict mode here, because placement does neither.
-void GatewayImpl::SetPayloadIndex(rpc::SetPayloadIndex change, Deadline deadline,
+void GatewayImpl::SetPayloadIndex(cluster::SetPayloadIndex change, Deadline deadline,
                                   Reply<uint64_t> reply) {
   auto send = [this, change = std::move(change), deadline,
-               reply = std::move(reply)](StatusOr<rpc::ClusterMapPtr> map) mutable {
+               reply = std::move(reply)](StatusOr<cluster::ClusterMapPtr> map) mutable {
     if (!map.ok()) return reply(map.status());
     const CollectionView view = FindCollectionInMap(*std::move(map), change.collection);
     if (!view) return reply(CollectionNotFound(change.collection));
@@ -205,7 +207,8 @@ void GatewayImpl::SetPayloadIndex(rpc::SetPayloadIndex change, Deadline deadline
   ReadCurrentMap(&core_, deadline, std::move(send));
 }
 
-void GatewayImpl::SendChange(rpc::ClusterChange change, Deadline deadline, Reply<uint64_t> reply) {
+void GatewayImpl::SendChange(cluster::ClusterChange change, Deadline deadline,
+                             Reply<uint64_t> reply) {
   core_.placement().ChangeCluster(
       std::move(change), deadline,
       [this, deadline, reply = std::move(reply)](StatusOr<uint64_t> version) mutable {
@@ -215,11 +218,11 @@ void GatewayImpl::SendChange(rpc::ClusterChange change, Deadline deadline, Reply
 }
 
 void GatewayImpl::ListCollections(Deadline deadline,
-                                  Callback<std::vector<rpc::CollectionInfo>> done) {
+                                  Callback<std::vector<cluster::CollectionInfo>> done) {
   auto list = [reply = Metered(Operation::kListCollections, std::move(done))](
-                  StatusOr<rpc::ClusterMapPtr> map) mutable {
+                  StatusOr<cluster::ClusterMapPtr> map) mutable {
     if (!map.ok()) return reply(map.status());
-    std::vector<rpc::CollectionInfo> infos;
+    std::vector<cluster::CollectionInfo> infos;
     for (const auto& [name, info] : (*map)->collections) infos.push_back(info);
     std::sort(infos.begin(), infos.end(),
               [](const auto& a, const auto& b) { return a.config.name < b.config.name; });
@@ -246,18 +249,18 @@ void GatewayImpl::GetCollection(std::string name, Deadline deadline,
 }
 
 void GatewayImpl::FindCollection(std::string name, RequestOptions options,
-                                 Callback<rpc::CollectionInfo> done) {
+                                 Callback<cluster::CollectionInfo> done) {
   auto reply = Metered(Operation::kFindCollection, std::move(done));
   auto find = [this, name = std::move(name)](const RequestOptions& in,
-                                             Callback<rpc::CollectionInfo> finish) {
+                                             Callback<cluster::CollectionInfo> finish) {
     const StatusOr<CollectionView> view = Resolve(name, in);
     view.ok() ? finish(*view->info) : finish(view.status());
   };
   if (options.catalog != nullptr) return find(options, std::move(reply));
   options.deadline = ReadDeadline(options.deadline);
   EnsureSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
-  std::make_shared<SnapshotRead<rpc::CollectionInfo>>(&core_, std::move(options), std::move(find),
-                                                      std::move(reply))
+  std::make_shared<SnapshotRead<cluster::CollectionInfo>>(&core_, std::move(options),
+                                                          std::move(find), std::move(reply))
       ->Run();
 }
 
@@ -379,21 +382,21 @@ void GatewayImpl::QueryMatrix(std::string collection, MatrixQuery query, Request
       std::move(done));
 }
 
-void GatewayImpl::ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) {
+void GatewayImpl::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) {
   auto reply = Metered(Operation::kClusterStatus, std::move(done));
   const auto& local_status = core_.options().local_status;
   deadline = ReadDeadline(deadline);
   if (local_status) {
-    rpc::ClusterStatus local = local_status();
+    cluster::ClusterStatus local = local_status();
     if (!local.placement_error.empty()) return reply(std::move(local));
     // Leave time to return the local view before the caller's deadline.
     const TimePoint now = core_.clock().Now();
     deadline = std::min(deadline - (deadline - now) / 4, now + kPlacementStatusTimeout);
   }
   core_.placement().GetStatus(deadline, [&local_status, reply = std::move(reply)](
-                                            StatusOr<rpc::ClusterStatus> status) mutable {
+                                            StatusOr<cluster::ClusterStatus> status) mutable {
     if (status.ok() || !local_status) return reply(std::move(status));
-    rpc::ClusterStatus local = local_status();
+    cluster::ClusterStatus local = local_status();
     if (local.placement_error.empty()) {
       local.placement_error =
           fmt::format("placement, which stores the cluster metadata, is not responding: {}",

@@ -11,17 +11,17 @@
 #include <utility>
 #include <vector>
 
-#include "common/budget.h"
-#include "common/callback.h"
-#include "common/clock.h"
-#include "common/collection.h"
-#include "common/data_ops.h"
-#include "common/limits.h"
-#include "common/metrics.h"
-#include "common/payload/index.h"
+#include "base/budget.h"
+#include "base/callback.h"
+#include "base/clock.h"
+#include "base/metrics.h"
+#include "cluster/placement_api.h"
+#include "cluster/worker_api.h"
 #include "gateway/query/query_tree.h"
-#include "rpc/placement_api.h"
-#include "rpc/worker_api.h"
+#include "model/collection.h"
+#include "model/data_ops.h"
+#include "model/limits.h"
+#include "model/payload/index.h"
 
 namespace vectron::gateway {
 
@@ -117,7 +117,7 @@ struct RecordsReport {
 };
 
 struct CollectionReport {
-  rpc::CollectionInfo info;
+  cluster::CollectionInfo info;
   // Totals over the shards, excluding failed ones.
   ShardStats stats;
   // Shards whose data is corrupt.
@@ -128,10 +128,10 @@ struct CollectionReport {
 struct VerifyReport {
   LogIndex index;
   struct Replica {
-    rpc::ShardReplica info;
+    cluster::ShardReplica info;
     // On error, the reason why the replica could not be compared. CORRUPTION means that its data
     // differs from what was written.
-    StatusOr<rpc::ContentHash> content;
+    StatusOr<cluster::ContentHash> content;
   };
   std::vector<Replica> replicas;
 };
@@ -140,8 +140,8 @@ struct VerifyReport {
 struct CompactReport {
   LogIndex index;
   struct Replica {
-    rpc::ShardReplica info;
-    StatusOr<rpc::CompactResult> result;  // On error, it may still hold deleted data.
+    cluster::ShardReplica info;
+    StatusOr<cluster::CompactResult> result;  // On error, it may still hold deleted data.
   };
   std::vector<Replica> replicas;
 };
@@ -154,19 +154,19 @@ class Gateway {
  public:
   virtual ~Gateway() = default;
 
-  virtual void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
-                                Callback<rpc::CollectionInfo> done) = 0;
+  virtual void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                                Callback<cluster::CollectionInfo> done) = 0;
   virtual void DropCollection(std::string name, Deadline deadline, Callback<bool> done) = 0;
   // Linearizable. Fails with UNAVAILABLE while placement is down.
   virtual void ListCollections(Deadline deadline,
-                               Callback<std::vector<rpc::CollectionInfo>> done) = 0;
+                               Callback<std::vector<cluster::CollectionInfo>> done) = 0;
   // The metadata is confirmed by placement, or by the collection's shards while placement is down.
   virtual void GetCollection(std::string name, Deadline deadline,
                              Callback<CollectionReport> done) = 0;
   // Like GetCollection, but without shard statistics. If `options.catalog` is set, only reads that
   // snapshot, and its owner must confirm it.
   virtual void FindCollection(std::string name, RequestOptions options,
-                              Callback<rpc::CollectionInfo> done) = 0;
+                              Callback<cluster::CollectionInfo> done) = 0;
 
   // The callback receives an error only if the whole request was rejected before anything was sent,
   // such as INVALID_ARGUMENT for an invalid point. Other errors are in WriteReport::status.
@@ -196,11 +196,11 @@ class Gateway {
 
   // Returns the status from placement. If placement is unavailable, returns this node's local view
   // with placement_error set.
-  virtual void ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) = 0;
+  virtual void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) = 0;
   // Submits an admin command or a payload index change, and returns the version of the first map
   // that includes it. Errors: INVALID_ARGUMENT if the change is impossible or would lose data or a
   // quorum, UNAVAILABLE if it may succeed later, LIMIT_EXCEEDED, COLLECTION_NOT_FOUND.
-  virtual void ChangeCluster(rpc::ClusterChange change, Deadline deadline,
+  virtual void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                              Callback<uint64_t> done) = 0;
 
   // Makes every replica of the shard read and hash all of its data. This may take minutes, and the
@@ -220,16 +220,16 @@ class Gateway {
 
 struct GatewayOptions {
   // Not owned. Must outlive the gateway.
-  rpc::PlacementApi* placement = nullptr;
+  cluster::PlacementApi* placement = nullptr;
   const Clock* clock = nullptr;
   MetricsRegistry* metrics = nullptr;
   NodeId node;  // This node's id.
   // Returns the worker on a node, or null if the node is unknown. Must be thread-safe, and the
   // worker must outlive the gateway.
-  std::function<rpc::WorkerApi*(NodeId)> find_worker;
+  std::function<cluster::WorkerApi*(NodeId)> find_worker;
   // Returns this node's local view of the cluster, used when placement does not respond. Its
   // placement_error is set if placement is already known to be unavailable. May be null.
-  std::function<rpc::ClusterStatus()> local_status = nullptr;
+  std::function<cluster::ClusterStatus()> local_status = nullptr;
   uint64_t seed = 0;  // Seeds the write session ids. Use RandomSeed().
   Limits limits;
   std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // Null means no shared limit.

@@ -70,7 +70,7 @@ TEST_F(GatewayReadsTest, SingleShardSearchTakesOneRoundTrip) {
 }
 
 TEST_F(GatewayReadsTest, PartialSearchListsMissingShards) {
-  const rpc::CollectionInfo info = Create(Config(3));
+  const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 60))->status.ok());
   const ShardId dead = info.shards[1].id;
   cluster_.Inject(dead, {MakeError(Reason::kUnavailable, "gone")}, 1000);
@@ -85,7 +85,7 @@ TEST_F(GatewayReadsTest, PartialSearchListsMissingShards) {
             Reason::kUnavailable);
   // An invalid request is not a shard failure, so allow_partial does not hide it.
   EXPECT_EQ(ReasonOf(Search({{.vector = {1}}}, {}, options).status()), Reason::kInvalidArgument);
-  for (const rpc::ShardInfo& shard : info.shards) {
+  for (const cluster::ShardInfo& shard : info.shards) {
     cluster_.Inject(shard.id, {MakeError(Reason::kUnavailable, "gone")}, 1000);
   }
   EXPECT_EQ(ReasonOf(Search({{.vector = {1, 1}}}, {}, options).status()), Reason::kUnavailable);
@@ -137,7 +137,7 @@ TEST_F(GatewayReadsTest, ReadOfRecreatedCollectionUsesNewCollection) {
   for (int round = 1; round <= 4; ++round) {
     ASSERT_TRUE(*Await<bool>(
         [&](auto done) { cluster_.DropCollection(kName, kNoDeadline, std::move(done)); }));
-    ASSERT_TRUE(Await<rpc::CollectionInfo>([&](auto done) {
+    ASSERT_TRUE(Await<cluster::CollectionInfo>([&](auto done) {
                   cluster_.CreateCollection({Config(2)}, kNoDeadline, std::move(done));
                 }).ok());
     // Each read starts with the map from the previous round.
@@ -168,7 +168,7 @@ TEST_F(GatewayReadsTest, ReadOfRecreatedCollectionUsesNewCollection) {
 }
 
 TEST_F(GatewayReadsTest, SearchRestartsIfHitChangesBeforeFetch) {
-  const rpc::CollectionInfo info = Create(Config(3));
+  const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   // Point 0 is the nearest. Each change is applied after the last shard has been searched.
   const std::vector<WriteOp> changes = {UpsertPoints{{MakePoint(0, {1000, 1})}},
@@ -188,7 +188,7 @@ TEST_F(GatewayReadsTest, SearchRestartsIfHitChangesBeforeFetch) {
 }
 
 TEST_F(GatewayReadsTest, ContinuouslyChangingHitsMatchTheirScores) {
-  const rpc::CollectionInfo info = Create(Config(3));
+  const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   float place = 0;
   std::function<void()> move = [&] {
@@ -207,7 +207,7 @@ TEST_F(GatewayReadsTest, ContinuouslyChangingHitsMatchTheirScores) {
 }
 
 TEST_F(GatewayReadsTest, HitsAreNotFetchedFromRecreatedCollection) {
-  const rpc::CollectionInfo info = Create(Config(3));
+  const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   const auto replace = [&] {
     ASSERT_TRUE(*Await<bool>(
@@ -233,7 +233,7 @@ TEST_F(GatewayReadsTest, HitsAreNotFetchedFromRecreatedCollection) {
 }
 
 TEST_F(GatewayReadsTest, PartialSearchSkipsShardThatFailsDuringFetch) {
-  const rpc::CollectionInfo info = Create(Config(3));
+  const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   const ShardId gone = info.shards.front().id;
   cluster_.AfterRead(info.shards.back().id, [&] {
@@ -249,7 +249,7 @@ TEST_F(GatewayReadsTest, PartialSearchSkipsShardThatFailsDuringFetch) {
 }
 
 TEST_F(GatewayReadsTest, DoesNotRestartAfterPersistentFetchError) {
-  const rpc::CollectionInfo info = Create(Config(3));
+  const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   for (const Reason reason : {Reason::kLimitExceeded, Reason::kInvalidArgument, Reason::kInternal,
                               Reason::kOverloaded, Reason::kCorruption}) {
@@ -270,7 +270,7 @@ TEST_F(GatewayReadsTest, DoesNotRestartAfterPersistentFetchError) {
 }
 
 TEST_F(GatewayReadsTest, PartialSearchSkipsShardOverloadedDuringFetch) {
-  const rpc::CollectionInfo info = Create(Config(3));
+  const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   const ShardId busy = info.shards.front().id;
   cluster_.AfterRead(info.shards.back().id,
@@ -286,7 +286,7 @@ TEST_F(GatewayReadsTest, ScrollRestartsAreBounded) {
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
   options.limits.response_bytes_max = 10 * 2 * sizeof(float);
   gateway_ = MakeGateway(std::move(options));
-  const rpc::CollectionInfo info = Create(Config(3));
+  const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   const ShardId last = info.shards.back().id;
   std::function<void()> fail_fetch = [&] {
@@ -338,7 +338,7 @@ class GatewayReplicasTest : public GatewayFixture {
     });
   }
 
-  rpc::CollectionInfo info_;
+  cluster::CollectionInfo info_;
 };
 
 TEST_F(GatewayReplicasTest, FetchIsAtLeastAsFreshAsSearch) {
@@ -404,7 +404,7 @@ TEST_F(GatewayReplicasTest, VerifyComparesReplicasAtOneLogIndex) {
   const auto equal = verify(shard);
   ASSERT_TRUE(equal.ok()) << equal.status();
   ASSERT_THAT(equal->replicas, SizeIs(3));
-  const rpc::ContentHash content = *equal->replicas[0].content;
+  const cluster::ContentHash content = *equal->replicas[0].content;
   EXPECT_EQ(content.high, equal->index.value());
   for (const VerifyReport::Replica& replica : equal->replicas) EXPECT_EQ(*replica.content, content);
 
@@ -454,7 +454,7 @@ TEST_F(GatewayReadsTest, GetKeepsRequestOrderAndDeduplicates) {
 }
 
 TEST_F(GatewayReadsTest, SessionTokensReachTheirShards) {
-  const rpc::CollectionInfo info = Create(Config(2));
+  const cluster::CollectionInfo info = Create(Config(2));
   RequestOptions options{.consistency = Consistency::kSession};
   options.session.seen = {{info.shards[0].id, LogIndex(5)}};
   ASSERT_TRUE(Search({{.vector = {1, 1}}}, {}, options).ok());

@@ -6,7 +6,7 @@
 #include <set>
 #include <thread>
 
-#include "common/thread.h"
+#include "base/thread.h"
 #include "gateway/starting_gateway.h"
 #include "gateway/testing/gateway_fixture.h"
 
@@ -22,7 +22,7 @@ using ::testing::SizeIs;
 using GatewayTest = GatewayFixture;
 
 TEST_F(GatewayTest, RoutesPointsToShardsByHash) {
-  const rpc::CollectionInfo info = Create(Config(4));
+  const cluster::CollectionInfo info = Create(Config(4));
   const auto report = Write(Line(0, 1000));
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_TRUE(report->status.ok()) << report->status;
@@ -30,7 +30,7 @@ TEST_F(GatewayTest, RoutesPointsToShardsByHash) {
   EXPECT_THAT(report->done, IsEmpty());
   EXPECT_THAT(report->token.seen, SizeIs(4));
   size_t total = 0;
-  for (const rpc::ShardInfo& shard : info.shards) {
+  for (const cluster::ShardInfo& shard : info.shards) {
     const auto ids = cluster_.IdsOn(shard.id);
     EXPECT_GT(ids.size(), 150u);
     total += ids.size();
@@ -84,7 +84,7 @@ TEST_F(GatewayTest, RetriesUseSameSessionAndSequence) {
   EXPECT_EQ(report->token.seen[0].second, LogIndex(1));
   const auto attempts = cluster_.Writes();
   ASSERT_THAT(attempts, SizeIs(4));
-  for (const rpc::WriteRequest& attempt : attempts) {
+  for (const cluster::WriteRequest& attempt : attempts) {
     EXPECT_NE(attempt.session.session, 0u);
     EXPECT_EQ(attempt.session.session, attempts[0].session.session);
     EXPECT_EQ(attempt.session.sequence, attempts[0].session.sequence);
@@ -106,7 +106,7 @@ TEST_F(GatewayTest, SequencesAreUniqueAndAckedBelowAdvances) {
   }
   for (auto& writer : writers) writer->Join();
   std::set<std::pair<uint64_t, uint64_t>> seen;
-  for (const rpc::WriteRequest& write : cluster_.Writes()) {
+  for (const cluster::WriteRequest& write : cluster_.Writes()) {
     EXPECT_TRUE(seen.emplace(write.session.session, write.session.sequence).second);
     EXPECT_LE(write.session.acked_below, write.session.sequence);
   }
@@ -123,7 +123,7 @@ TEST_F(GatewayTest, ForwardsClientWriteSession) {
   ASSERT_TRUE(Write(Line(0, 10), {.write_session = session})->status.ok());
   const uint64_t changed = Write(Line(0, 10), {.write_session = session})->changed_count;
   EXPECT_EQ(changed, 10u);
-  for (const rpc::WriteRequest& write : cluster_.Writes()) {
+  for (const cluster::WriteRequest& write : cluster_.Writes()) {
     EXPECT_EQ(write.session.session, 99u);
     EXPECT_EQ(write.session.sequence, 7u);
     EXPECT_EQ(write.session.acked_below, 5u);
@@ -140,7 +140,7 @@ TEST_F(GatewayTest, ForwardsClientWriteSession) {
 }
 
 TEST_F(GatewayTest, ReportsOutcomeOfEachPoint) {
-  const rpc::CollectionInfo info = Create(Config(3));
+  const cluster::CollectionInfo info = Create(Config(3));
   cluster_.Inject(info.shards[1].id, {MakeError(Reason::kDiskFull, "disk full")});
   cluster_.Inject(info.shards[2].id, {MakeError(Reason::kOutcomeUnknown, "lost")}, 1000);
   const auto report = Write(Line(0, 90), Within(milliseconds(150)));
@@ -148,7 +148,7 @@ TEST_F(GatewayTest, ReportsOutcomeOfEachPoint) {
   EXPECT_EQ(ReasonOf(report->status), Reason::kOutcomeUnknown);
   EXPECT_EQ(report->done.size() + report->not_done.size() + report->unknown.size(), 90u);
   EXPECT_EQ(report->changed_count, report->done.size());
-  const auto all_in = [&](const std::vector<PointId>& ids, const rpc::ShardInfo& shard) {
+  const auto all_in = [&](const std::vector<PointId>& ids, const cluster::ShardInfo& shard) {
     return !ids.empty() && std::all_of(ids.begin(), ids.end(), [&](const PointId& id) {
       return shard.range.Contains(id.RingHash());
     });
@@ -239,14 +239,14 @@ TEST_F(GatewayTest, ClusterStatusFallsBackToLocalView) {
   std::string error;
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
   options.local_status = [&] {
-    rpc::ClusterStatus local;
+    cluster::ClusterStatus local;
     local.cluster_id = "local view";
     local.placement_error = error;
     return local;
   };
   const auto gateway = MakeGateway(std::move(options));
   const auto status = [&] {
-    return Await<rpc::ClusterStatus>(
+    return Await<cluster::ClusterStatus>(
         [&](auto done) { gateway->ClusterStatus(kNoDeadline, std::move(done)); });
   };
   EXPECT_NE(status()->cluster_id, "local view");
@@ -256,7 +256,7 @@ TEST_F(GatewayTest, ClusterStatusFallsBackToLocalView) {
 }
 
 TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
-  const rpc::CollectionInfo info = Create(Config(3));
+  const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 30))->status.ok());
   const auto get = [&] {
     return Await<CollectionReport>(
@@ -306,7 +306,7 @@ TEST_F(GatewayTest, ChecksPlacementBeforeReturningCollectionNotFound) {
   EXPECT_EQ(cluster_.get_map_count(), 1);
   // The collection is created through another gateway, and the watch is delayed.
   cluster_.HoldWatchers();
-  ASSERT_TRUE(Await<rpc::CollectionInfo>([&](auto done) {
+  ASSERT_TRUE(Await<cluster::CollectionInfo>([&](auto done) {
                 cluster_.CreateCollection({Config(2)}, kNoDeadline, std::move(done));
               }).ok());
   EXPECT_TRUE(Write(Line(0, 10))->status.ok());
@@ -315,7 +315,7 @@ TEST_F(GatewayTest, ChecksPlacementBeforeReturningCollectionNotFound) {
 }
 
 TEST_F(GatewayTest, FollowsShardSplit) {
-  const rpc::CollectionInfo info = Create(Config(2));
+  const cluster::CollectionInfo info = Create(Config(2));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   cluster_.HoldWatchers();
   cluster_.Split(kName, info.shards[0].id);
@@ -367,11 +367,11 @@ TEST_F(GatewayTest, DetectsDroppedAndRecreatedCollection) {
   const auto create = [&](auto done) {
     cluster_.CreateCollection({other}, kNoDeadline, std::move(done));
   };
-  ASSERT_TRUE(Await<rpc::CollectionInfo>(create).ok());
+  ASSERT_TRUE(Await<cluster::CollectionInfo>(create).ok());
   ASSERT_TRUE(Write(Line(0, 1))->status.ok());
   ASSERT_TRUE(*Await<bool>(drop));
   other.vectors[0].dimension = 3;
-  ASSERT_TRUE(Await<rpc::CollectionInfo>(create).ok());
+  ASSERT_TRUE(Await<cluster::CollectionInfo>(create).ok());
   EXPECT_TRUE(Write(UpsertPoints{{MakePoint(1, {1, 2, 3})}})->status.ok());
   cluster_.ReleaseWatchers();
 }
@@ -379,15 +379,15 @@ TEST_F(GatewayTest, DetectsDroppedAndRecreatedCollection) {
 TEST_F(GatewayTest, SeesOwnCollectionChangesImmediately) {
   cluster_.HoldWatchers();
   const auto find = [&](auto done) { gateway_->FindCollection(kName, {}, std::move(done)); };
-  EXPECT_EQ(ReasonOf(Await<rpc::CollectionInfo>(find).status()), Reason::kCollectionNotFound);
+  EXPECT_EQ(ReasonOf(Await<cluster::CollectionInfo>(find).status()), Reason::kCollectionNotFound);
   Create(Config(2));
-  EXPECT_TRUE(Await<rpc::CollectionInfo>(find).ok());
+  EXPECT_TRUE(Await<cluster::CollectionInfo>(find).ok());
   const auto report = Await<CollectionReport>(
       [&](auto done) { gateway_->GetCollection(kName, kNoDeadline, std::move(done)); });
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_THAT(report->info.shards, SizeIs(2));
   EXPECT_EQ(report->stats.point_count, 0u);
-  const auto again = Await<rpc::CollectionInfo>(
+  const auto again = Await<cluster::CollectionInfo>(
       [&](auto done) { gateway_->CreateCollection({Config(2)}, kNoDeadline, std::move(done)); });
   EXPECT_EQ(ReasonOf(again.status()), Reason::kCollectionExists);
   const auto drop = [&](auto done) {
@@ -395,8 +395,8 @@ TEST_F(GatewayTest, SeesOwnCollectionChangesImmediately) {
   };
   EXPECT_TRUE(*Await<bool>(drop));
   EXPECT_FALSE(*Await<bool>(drop));
-  EXPECT_EQ(ReasonOf(Await<rpc::CollectionInfo>(find).status()), Reason::kCollectionNotFound);
-  const auto list = Await<std::vector<rpc::CollectionInfo>>(
+  EXPECT_EQ(ReasonOf(Await<cluster::CollectionInfo>(find).status()), Reason::kCollectionNotFound);
+  const auto list = Await<std::vector<cluster::CollectionInfo>>(
       [&](auto done) { gateway_->ListCollections(kNoDeadline, std::move(done)); });
   EXPECT_THAT(*list, IsEmpty());
   cluster_.ReleaseWatchers();
@@ -407,7 +407,7 @@ TEST_F(GatewayTest, PayloadIndexIsVisibleImmediatelyUnderCanonicalPath) {
   Create(Config(1));
   const auto set = [&](const std::string& field, std::optional<PayloadIndex> index) {
     return Await<uint64_t>([&](auto done) {
-      gateway_->ChangeCluster(rpc::SetPayloadIndex{kName, field, index}, kNoDeadline,
+      gateway_->ChangeCluster(cluster::SetPayloadIndex{kName, field, index}, kNoDeadline,
                               std::move(done));
     });
   };
@@ -431,32 +431,32 @@ TEST_F(GatewayTest, PayloadIndexIsVisibleImmediatelyUnderCanonicalPath) {
 }
 
 TEST_F(GatewayTest, RejectsInvalidAdminCommandsLocally) {
-  const auto change = [&](rpc::ClusterChange command) {
+  const auto change = [&](cluster::ClusterChange command) {
     return MessageOf(Await<uint64_t>([&](auto done) {
                        gateway_->ChangeCluster(std::move(command), kNoDeadline, std::move(done));
                      }).status());
   };
-  EXPECT_THAT(change(rpc::DrainNode{}), HasSubstr("the node is missing"));
-  EXPECT_THAT(change(rpc::MoveReplica{ShardId(3), NodeId(1), NodeId(2)}),
+  EXPECT_THAT(change(cluster::DrainNode{}), HasSubstr("the node is missing"));
+  EXPECT_THAT(change(cluster::MoveReplica{ShardId(3), NodeId(1), NodeId(2)}),
               HasSubstr("there is no shard 3"));
-  EXPECT_THAT(change(rpc::MoveReplica{kFirstShardId, NodeId(2), NodeId(2)}),
+  EXPECT_THAT(change(cluster::MoveReplica{kFirstShardId, NodeId(2), NodeId(2)}),
               HasSubstr("node 2 is both"));
-  EXPECT_THAT(change(rpc::RecoverShard{ShardId(3), true}), HasSubstr("there is no shard 3"));
-  EXPECT_THAT(change(rpc::TransferLeadership{kFirstShardId, NodeId()}),
+  EXPECT_THAT(change(cluster::RecoverShard{ShardId(3), true}), HasSubstr("there is no shard 3"));
+  EXPECT_THAT(change(cluster::TransferLeadership{kFirstShardId, NodeId()}),
               HasSubstr("the target node is missing"));
-  EXPECT_THAT(change(rpc::SetReplicationFactor{kName, 0}), HasSubstr("must be 1 to 7"));
-  EXPECT_THAT(change(rpc::SetReplicationFactor{"a/b", 3}), HasSubstr("name"));
+  EXPECT_THAT(change(cluster::SetReplicationFactor{kName, 0}), HasSubstr("must be 1 to 7"));
+  EXPECT_THAT(change(cluster::SetReplicationFactor{"a/b", 3}), HasSubstr("name"));
   EXPECT_THAT(cluster_.Changes(), IsEmpty());
-  EXPECT_EQ(change(rpc::RemoveNode{NodeId(2)}), "");
+  EXPECT_EQ(change(cluster::RemoveNode{NodeId(2)}), "");
   ASSERT_EQ(cluster_.Changes().size(), 1u);
-  EXPECT_EQ(std::get<rpc::RemoveNode>(cluster_.Changes()[0]).node, NodeId(2));
+  EXPECT_EQ(std::get<cluster::RemoveNode>(cluster_.Changes()[0]).node, NodeId(2));
   EXPECT_EQ(gateway_->node(), NodeId(1));
 }
 
 TEST_F(GatewayTest, WritesGoToLeaderAndReadsAreSpread) {
   CollectionConfig config = Config(1);
   config.replication_factor = 3;
-  const rpc::CollectionInfo info = Create(config);
+  const cluster::CollectionInfo info = Create(config);
   cluster_.SetLeader(info.shards[0].id, info.shards[0].replicas[2].node);
   ASSERT_TRUE(Write(Line(0, 1))->status.ok());
   EXPECT_THAT(cluster_.Writes(), SizeIs(2));  // One NOT_LEADER with a hint, then the retry.

@@ -10,8 +10,8 @@ namespace {
 
 // Sends `request` to all replicas, and calls `done` with a Report of their responses.
 template <typename Report, typename Request, typename Response, typename Done>
-void CallAllReplicas(Core& core, std::vector<rpc::ShardReplica> replicas,
-                     void (rpc::WorkerApi::*method)(Request, Callback<Response>),
+void CallAllReplicas(Core& core, std::vector<cluster::ShardReplica> replicas,
+                     void (cluster::WorkerApi::*method)(Request, Callback<Response>),
                      const Request& request, Done done) {
   struct Pending {
     Pending(size_t initial_count, Done callback)
@@ -29,7 +29,7 @@ void CallAllReplicas(Core& core, std::vector<rpc::ShardReplica> replicas,
       if (--pending->count == 0) pending->done(std::move(pending->report));
     };
     const NodeId node = replicas[i].node;
-    if (rpc::WorkerApi* const worker = core.options().find_worker(node)) {
+    if (cluster::WorkerApi* const worker = core.options().find_worker(node)) {
       (worker->*method)(request, respond);
     } else {
       respond(MakeError(Reason::kUnavailable, fmt::format("unknown node {}", node.value())));
@@ -38,7 +38,7 @@ void CallAllReplicas(Core& core, std::vector<rpc::ShardReplica> replicas,
 }
 
 // Adds a failure for each copy of the shard in `map` that the compaction did not reach.
-void AddMissedReplicas(const rpc::ClusterMap& map, ShardId shard, CompactReport* report) {
+void AddMissedReplicas(const cluster::ClusterMap& map, ShardId shard, CompactReport* report) {
   const auto add = [&](ReplicaId replica, NodeId node, std::string_view message) {
     for (const CompactReport::Replica& asked : report->replicas) {
       if (asked.info.replica == replica) return;
@@ -48,14 +48,14 @@ void AddMissedReplicas(const rpc::ClusterMap& map, ShardId shard, CompactReport*
     missed.info.node = node;
     missed.result = MakeError(Reason::kUnavailable, message);
   };
-  for (const rpc::Tombstone& removed : map.tombstones) {
+  for (const cluster::Tombstone& removed : map.tombstones) {
     if (removed.group != GroupOf(shard)) continue;
     add(removed.replica, removed.node, "the node has not yet deleted this former replica");
   }
   for (const auto& [name, collection] : map.collections) {
-    for (const rpc::ShardInfo& info : collection.shards) {
+    for (const cluster::ShardInfo& info : collection.shards) {
       if (info.id != shard) continue;
-      for (const rpc::ShardReplica& replica : info.replicas) {
+      for (const cluster::ShardReplica& replica : info.replicas) {
         add(replica.replica, replica.node, "the replica was added during the compaction");
       }
     }
@@ -71,37 +71,37 @@ MarkOperation::MarkOperation(std::string collection, ShardId shard, Deadline end
       end_(end),
       reply_(std::move(reply)) {}
 
-Status MarkOperation::Validate(const rpc::CollectionInfo& info, const Limits&) const {
+Status MarkOperation::Validate(const cluster::CollectionInfo& info, const Limits&) const {
   const bool has_shard =
       std::any_of(info.shards.begin(), info.shards.end(),
-                  [this](const rpc::ShardInfo& shard) { return shard.id == shard_; });
+                  [this](const cluster::ShardInfo& shard) { return shard.id == shard_; });
   if (has_shard) return OkStatus();
   return InvalidArgument(
       fmt::format("collection '{}' has no shard {}", info.config.name, shard_.value()));
 }
 
 // If the shard no longer exists because it was split, uses one of the resulting shards.
-std::vector<std::pair<const rpc::ShardInfo*, ShardId>> MarkOperation::Split(
+std::vector<std::pair<const cluster::ShardInfo*, ShardId>> MarkOperation::Split(
     ShardId wanted, const ShardPointers& shards) const {
   const auto it = std::find_if(shards.begin(), shards.end(),
                                [wanted](const auto* shard) { return shard->id == wanted; });
   return {{it == shards.end() ? shards.front() : *it, wanted}};
 }
 
-void MarkOperation::Send(rpc::WorkerApi& worker, const Part<MarkOperation>& part, Deadline deadline,
-                         Callback<rpc::MarkResult> done) const {
+void MarkOperation::Send(cluster::WorkerApi& worker, const Part<MarkOperation>& part,
+                         Deadline deadline, Callback<cluster::MarkResult> done) const {
   worker.Mark({part.Route(), deadline}, std::move(done));
 }
 
 void MarkOperation::Finish(Core& core, const std::vector<Part<MarkOperation>*>& parts) {
   const Part<MarkOperation>& part = *parts.front();
   if (!part.outcome.ok()) return Fail(core, part.outcome.status());
-  rpc::ReadOptions read;
+  cluster::ReadOptions read;
   read.deadline = end_;
   read.cancelled = options.cancelled;
   const LogIndex mark = part.outcome->index;
   if (auto* verified = std::get_if<Reply<VerifyReport>>(&reply_)) {
-    return CallAllReplicas<VerifyReport>(core, part.shard->replicas, &rpc::WorkerApi::Verify,
+    return CallAllReplicas<VerifyReport>(core, part.shard->replicas, &cluster::WorkerApi::Verify,
                                          {part.Route(), read, mark}, std::move(*verified));
   }
   auto compacted =
@@ -111,14 +111,14 @@ void MarkOperation::Finish(Core& core, const std::vector<Part<MarkOperation>*>& 
         core.routing().Refresh(
             std::min(end, core.clock().Now() + kMapTimeout),
             [shard, report = std::move(report),
-             reply = std::move(reply)](const StatusOr<rpc::ClusterMapPtr>& map) mutable {
+             reply = std::move(reply)](const StatusOr<cluster::ClusterMapPtr>& map) mutable {
               if (!map.ok())
                 return reply(Annotate(map.status(), "cannot confirm the list of replicas"));
               AddMissedReplicas(**map, shard, &report);
               reply(std::move(report));
             });
       };
-  CallAllReplicas<CompactReport>(core, part.shard->replicas, &rpc::WorkerApi::Compact,
+  CallAllReplicas<CompactReport>(core, part.shard->replicas, &cluster::WorkerApi::Compact,
                                  {part.Route(), read, mark}, std::move(compacted));
 }
 

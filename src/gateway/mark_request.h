@@ -15,7 +15,7 @@ namespace vectron::gateway {
 class MarkOperation : public OperationBase {
  public:
   using Input = ShardId;
-  using Response = rpc::MarkResult;
+  using Response = cluster::MarkResult;
   // Treated as a write so that it is routed to the leader. A duplicate mark is harmless.
   static constexpr bool kIsWrite = true;
 
@@ -26,13 +26,13 @@ class MarkOperation : public OperationBase {
   MarkOperation(std::string collection, ShardId shard, Deadline end, RequestOptions options,
                 AnyReply reply);
 
-  Status Validate(const rpc::CollectionInfo& info, const Limits& limits) const;
+  Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core&, const CollectionView&) {}
   ShardId TakeInput() const { return shard_; }
-  std::vector<std::pair<const rpc::ShardInfo*, ShardId>> Split(ShardId wanted,
-                                                               const ShardPointers& shards) const;
-  void Send(rpc::WorkerApi& worker, const Part<MarkOperation>& part, Deadline deadline,
-            Callback<rpc::MarkResult> done) const;
+  std::vector<std::pair<const cluster::ShardInfo*, ShardId>> Split(
+      ShardId wanted, const ShardPointers& shards) const;
+  void Send(cluster::WorkerApi& worker, const Part<MarkOperation>& part, Deadline deadline,
+            Callback<cluster::MarkResult> done) const;
   void Finish(Core& core, const std::vector<Part<MarkOperation>*>& parts);
   void Fail(Core&, Status status) {
     std::visit([&](auto& reply) { reply(std::move(status)); }, reply_);

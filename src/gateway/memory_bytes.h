@@ -3,9 +3,9 @@
 #include <memory>
 #include <vector>
 
-#include "common/budget.h"
+#include "base/budget.h"
+#include "cluster/worker_api.h"
 #include "gateway/gateway.h"
-#include "rpc/worker_api.h"
 
 // Estimates of the heap memory that the gateway holds for a request, used to charge its budget.
 
@@ -45,11 +45,13 @@ inline size_t MemoryBytes(const AggregationResult& aggregation) {
   return bytes;
 }
 
-inline size_t MemoryBytes(const rpc::SearchResponse& r) { return MemoryBytes(r.results); }
-inline size_t MemoryBytes(const rpc::GetResponse& r) { return MemoryBytes(r.records); }
-inline size_t MemoryBytes(const rpc::ScrollResponse& r) { return MemoryBytes(r.page.records); }
-inline size_t MemoryBytes(const rpc::CountResponse&) { return 0; }
-inline size_t MemoryBytes(const rpc::AggregationResponse& r) { return MemoryBytes(r.aggregation); }
+inline size_t MemoryBytes(const cluster::SearchResponse& r) { return MemoryBytes(r.results); }
+inline size_t MemoryBytes(const cluster::GetResponse& r) { return MemoryBytes(r.records); }
+inline size_t MemoryBytes(const cluster::ScrollResponse& r) { return MemoryBytes(r.page.records); }
+inline size_t MemoryBytes(const cluster::CountResponse&) { return 0; }
+inline size_t MemoryBytes(const cluster::AggregationResponse& r) {
+  return MemoryBytes(r.aggregation);
+}
 
 inline size_t MemoryBytes(const SearchReport& r) { return MemoryBytes(r.results); }
 inline size_t MemoryBytes(const RecordsReport& r) { return MemoryBytes(r.records); }

@@ -7,8 +7,8 @@
 #include <iterator>
 #include <type_traits>
 
-#include "common/check.h"
-#include "common/payload/order.h"
+#include "base/check.h"
+#include "model/payload/order.h"
 
 namespace vectron::gateway {
 namespace {
@@ -17,7 +17,7 @@ size_t IndexOf(const ShardPointers& shards, const PointId& id) {
   const uint64_t hash = id.RingHash();
   const auto it = std::partition_point(
       shards.begin(), shards.end(),
-      [hash](const rpc::ShardInfo* shard) { return shard->range.last < hash; });
+      [hash](const cluster::ShardInfo* shard) { return shard->range.last < hash; });
   VECTRON_CHECK(it != shards.end() && (*it)->range.Contains(hash));
   return static_cast<size_t>(it - shards.begin());
 }
@@ -51,9 +51,9 @@ std::vector<std::vector<Item>> SplitItems(std::vector<Item> items, const ShardPo
 
 }  // namespace
 
-std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> SplitWrite(WriteOp op,
-                                                                  const ShardPointers& shards) {
-  std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> parts;
+std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> SplitWrite(WriteOp op,
+                                                                      const ShardPointers& shards) {
+  std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> parts;
   if (shards.size() == 1) {
     parts.emplace_back(shards[0], std::move(op));
     return parts;
@@ -87,9 +87,9 @@ WriteOp JoinWrite(std::vector<WriteOp> pieces) {
   return whole;
 }
 
-std::vector<std::pair<const rpc::ShardInfo*, std::vector<PointId>>> SplitIds(
+std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> SplitIds(
     std::vector<PointId> ids, const ShardPointers& shards) {
-  std::vector<std::pair<const rpc::ShardInfo*, std::vector<PointId>>> parts;
+  std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> parts;
   if (shards.size() == 1) {
     parts.emplace_back(shards[0], std::move(ids));
     return parts;

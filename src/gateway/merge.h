@@ -4,9 +4,9 @@
 #include <utility>
 #include <vector>
 
-#include "common/collection.h"
-#include "common/data_ops.h"
 #include "gateway/fan_out.h"
+#include "model/collection.h"
+#include "model/data_ops.h"
 
 // Pure functions that split requests by shard and merge the responses.
 
@@ -15,9 +15,9 @@ namespace vectron::gateway {
 // Splits `op` by id hash, preserving the order of points and ids. `shards` must be sorted by range
 // and cover all of the hashes. Shards that get no points are omitted, except for id set changes,
 // which go to every shard.
-std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> SplitWrite(WriteOp op,
-                                                                  const ShardPointers& shards);
-std::vector<std::pair<const rpc::ShardInfo*, std::vector<PointId>>> SplitIds(
+std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> SplitWrite(WriteOp op,
+                                                                      const ShardPointers& shards);
+std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> SplitIds(
     std::vector<PointId> ids, const ShardPointers& shards);
 // Undoes SplitWrite, except for the relative order of points from different shards. `pieces` must
 // not be empty.

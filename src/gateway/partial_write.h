@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "common/error.h"
+#include "base/error.h"
 
 namespace vectron::gateway {
 

@@ -57,7 +57,7 @@ TEST(MergePagesTest, TruncatedPageContinuesAtFirstDroppedId) {
 
 TEST(SplitWriteTest, IdSetChangeGoesToEveryShard) {
   const std::vector<HashRange> ranges = SplitHashSpace(3);
-  std::vector<rpc::ShardInfo> infos(3);
+  std::vector<cluster::ShardInfo> infos(3);
   ShardPointers shards;
   for (size_t i = 0; i < ranges.size(); ++i) {
     infos[i].range = ranges[i];

@@ -7,9 +7,9 @@
 #include <iterator>
 #include <memory>
 
-#include "common/validation.h"
 #include "gateway/merge.h"
 #include "gateway/strict_mode.h"
+#include "model/validation.h"
 
 namespace vectron::gateway {
 namespace {
@@ -176,10 +176,11 @@ void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
 
 }  // namespace
 
-std::vector<std::pair<const rpc::ShardInfo*, NoInput>> ToEveryShard(const ShardPointers& shards) {
-  std::vector<std::pair<const rpc::ShardInfo*, NoInput>> parts;
+std::vector<std::pair<const cluster::ShardInfo*, NoInput>> ToEveryShard(
+    const ShardPointers& shards) {
+  std::vector<std::pair<const cluster::ShardInfo*, NoInput>> parts;
   parts.reserve(shards.size());
-  for (const rpc::ShardInfo* shard : shards) parts.emplace_back(shard, NoInput{});
+  for (const cluster::ShardInfo* shard : shards) parts.emplace_back(shard, NoInput{});
   return parts;
 }
 
@@ -192,13 +193,14 @@ Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
   return OkStatus();
 }
 
-rpc::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& options, Deadline deadline) {
-  rpc::ReadOptions read{.consistency = options.consistency,
-                        .deadline = deadline,
-                        .cancelled = options.cancelled,
-                        .must_offload = options.must_offload,
-                        .work_max = options.budget->work_left(),
-                        .memory_bytes_max = options.budget->memory_bytes_left()};
+cluster::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& options,
+                                      Deadline deadline) {
+  cluster::ReadOptions read{.consistency = options.consistency,
+                            .deadline = deadline,
+                            .cancelled = options.cancelled,
+                            .must_offload = options.must_offload,
+                            .work_max = options.budget->work_left(),
+                            .memory_bytes_max = options.budget->memory_bytes_left()};
   if (options.consistency != Consistency::kSession) return read;
   bool found = false;
   for (const auto& [seen, index] : options.session.seen) {
@@ -219,7 +221,7 @@ SearchOperation::SearchOperation(std::string collection, std::vector<SearchQuery
       select_(std::move(select)),
       reply_(std::move(reply)) {}
 
-Status SearchOperation::Validate(const rpc::CollectionInfo& info, const Limits& limits) const {
+Status SearchOperation::Validate(const cluster::CollectionInfo& info, const Limits& limits) const {
   const CollectionConfig& config = info.config;
   if (queries_.empty()) return InvalidArgument("the request has no queries");
   if (queries_.size() > limits.batch_queries_max) {
@@ -251,7 +253,7 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
     if (changed.empty()) changed = queries_.all();
     changed[i].filter = std::move(filter);
   }
-  sent_queries_ = changed.empty() ? queries_ : rpc::SharedQueries(std::move(changed));
+  sent_queries_ = changed.empty() ? queries_ : cluster::SharedQueries(std::move(changed));
   ef_search_.clear();
   for (const VectorConfig& vector : collection->config.vectors) {
     ef_search_.push_back(vector.hnsw.ef_search);
@@ -260,8 +262,8 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
       collection->shards.size() > 1 && select_.anything() && attempt_ < kAttemptCountMax;
 }
 
-void SearchOperation::Send(rpc::WorkerApi& worker, const Part<SearchOperation>& part,
-                           Deadline deadline, Callback<rpc::SearchResponse> done) const {
+void SearchOperation::Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part,
+                           Deadline deadline, Callback<cluster::SearchResponse> done) const {
   worker.Search({part.Route(), ShardReadOptions(part.shard->id, options, deadline), sent_queries_,
                  fetch_top_hits_ ? Select{} : select_, ef_search_},
                 std::move(done));
@@ -392,7 +394,7 @@ GetOperation::GetOperation(std::string collection, std::vector<PointId> ids, Sel
       select_(std::move(select)),
       done_(std::move(done)) {}
 
-Status GetOperation::Validate(const rpc::CollectionInfo& info, const Limits& limits) const {
+Status GetOperation::Validate(const cluster::CollectionInfo& info, const Limits& limits) const {
   if (source_collection_.has_value()) {
     if (info.id == *source_collection_) return OkStatus();
     return MakeError(Reason::kUnavailable,
@@ -407,13 +409,13 @@ std::vector<PointId> GetOperation::TakeInput() {
   return ids_;
 }
 
-std::vector<std::pair<const rpc::ShardInfo*, std::vector<PointId>>> GetOperation::Split(
+std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> GetOperation::Split(
     std::vector<PointId> ids, const ShardPointers& shards) const {
   return SplitIds(std::move(ids), shards);
 }
 
-void GetOperation::Send(rpc::WorkerApi& worker, const Part<GetOperation>& part, Deadline deadline,
-                        Callback<rpc::GetResponse> done) const {
+void GetOperation::Send(cluster::WorkerApi& worker, const Part<GetOperation>& part,
+                        Deadline deadline, Callback<cluster::GetResponse> done) const {
   worker.Get(
       {part.Route(), ShardReadOptions(part.shard->id, options, deadline), part.input, select_},
       std::move(done));
@@ -449,7 +451,7 @@ ScrollOperation::ScrollOperation(std::string collection, ScrollQuery query, Sele
       reply_(std::move(reply)),
       attempt_(attempt) {}
 
-Status ScrollOperation::Validate(const rpc::CollectionInfo& info, const Limits&) const {
+Status ScrollOperation::Validate(const cluster::CollectionInfo& info, const Limits&) const {
   VECTRON_RETURN_IF_ERROR(ValidateSelect(info.config, select_));
   VECTRON_RETURN_IF_ERROR(EnforceStrictMode(info, options, [this](const StrictModeCheck& strict) {
     if (options.origin != RequestOptions::Origin::kClient) return strict.Update(query_.filter);
@@ -473,8 +475,8 @@ void ScrollOperation::Begin(Core&, const CollectionView& collection) {
                    (query_.filter.empty() || IsOrdered(query_)) && attempt_ < kAttemptCountMax;
 }
 
-void ScrollOperation::Send(rpc::WorkerApi& worker, const Part<ScrollOperation>& part,
-                           Deadline deadline, Callback<rpc::ScrollResponse> done) const {
+void ScrollOperation::Send(cluster::WorkerApi& worker, const Part<ScrollOperation>& part,
+                           Deadline deadline, Callback<cluster::ScrollResponse> done) const {
   worker.Scroll({part.Route(), ShardReadOptions(part.shard->id, options, deadline), sent_query_,
                  fetch_records_ ? Select{} : select_, page_memory_bytes_max_},
                 std::move(done));
@@ -538,8 +540,8 @@ StatsOperation::StatsOperation(std::string collection, std::string filter, Reque
       filter_(std::move(filter)),
       done_(std::move(done)) {}
 
-void StatsOperation::Send(rpc::WorkerApi& worker, const Part<StatsOperation>& part,
-                          Deadline deadline, Callback<rpc::CountResponse> done) const {
+void StatsOperation::Send(cluster::WorkerApi& worker, const Part<StatsOperation>& part,
+                          Deadline deadline, Callback<cluster::CountResponse> done) const {
   worker.Count({part.Route(), ShardReadOptions(part.shard->id, options, deadline), sent_filter_},
                std::move(done));
 }

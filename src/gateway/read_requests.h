@@ -7,10 +7,10 @@
 #include <variant>
 #include <vector>
 
-#include "common/callback.h"
-#include "common/payload/filter.h"
-#include "common/payload/filter_analysis.h"
+#include "base/callback.h"
 #include "gateway/fan_out.h"
+#include "model/payload/filter.h"
+#include "model/payload/filter_analysis.h"
 
 // The read operations that FanOut executes.
 
@@ -41,14 +41,16 @@ using NoInput = std::monostate;
 // shards failed before the fetch phase. The last attempt has no separate fetch phase.
 inline constexpr int kAttemptCountMax = 3;
 
-std::vector<std::pair<const rpc::ShardInfo*, NoInput>> ToEveryShard(const ShardPointers& shards);
+std::vector<std::pair<const cluster::ShardInfo*, NoInput>> ToEveryShard(
+    const ShardPointers& shards);
 
 // Returns RESPONSE_TOO_LARGE if the hits exceed Limits::response_bytes_max in total.
 Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
                          const Limits& limits);
 
 // Returns the options for reading from `shard`.
-rpc::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& options, Deadline deadline);
+cluster::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& options,
+                                      Deadline deadline);
 
 // Searches every shard and merges the top k hits.
 //
@@ -59,21 +61,21 @@ rpc::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& options, 
 class SearchOperation : public OperationBase {
  public:
   using Input = NoInput;
-  using Response = rpc::SearchResponse;
+  using Response = cluster::SearchResponse;
   static constexpr bool kIsWrite = false;
 
   SearchOperation(std::string collection, std::vector<SearchQuery> queries, Select select,
                   RequestOptions options, Reply<SearchReport> reply);
 
-  Status Validate(const rpc::CollectionInfo& info, const Limits& limits) const;
+  Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
   NoInput TakeInput() const { return {}; }
-  std::vector<std::pair<const rpc::ShardInfo*, NoInput>> Split(NoInput,
-                                                               const ShardPointers& shards) const {
+  std::vector<std::pair<const cluster::ShardInfo*, NoInput>> Split(
+      NoInput, const ShardPointers& shards) const {
     return ToEveryShard(shards);
   }
-  void Send(rpc::WorkerApi& worker, const Part<SearchOperation>& part, Deadline deadline,
-            Callback<rpc::SearchResponse> done) const;
+  void Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part, Deadline deadline,
+            Callback<cluster::SearchResponse> done) const;
   size_t BytesPerShard() const { return MemoryBytes(select_); }
   size_t BytesPerRemoteShard() const;
   void Finish(Core& core, const std::vector<Part<SearchOperation>*>& parts);
@@ -86,8 +88,8 @@ class SearchOperation : public OperationBase {
   void RestartSearch(Core& core);
   void RestartSearchAfterBackoff(Core& core);
 
-  rpc::SharedQueries queries_;
-  rpc::SharedQueries sent_queries_ = queries_;  // With the current attempt's index options.
+  cluster::SharedQueries queries_;
+  cluster::SharedQueries sent_queries_ = queries_;  // With the current attempt's index options.
   std::vector<uint32_t> ef_search_;
   Select select_;
   Reply<SearchReport> reply_;
@@ -99,7 +101,7 @@ class SearchOperation : public OperationBase {
 class GetOperation : public OperationBase {
  public:
   using Input = std::vector<PointId>;
-  using Response = rpc::GetResponse;
+  using Response = cluster::GetResponse;
   static constexpr bool kIsWrite = false;
 
   GetOperation(std::string collection, std::vector<PointId> ids, Select select,
@@ -109,13 +111,13 @@ class GetOperation : public OperationBase {
   // collection.
   void MarkAsFetchPhase(CollectionId found_in) { source_collection_ = found_in; }
 
-  Status Validate(const rpc::CollectionInfo& info, const Limits& limits) const;
+  Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core&, const CollectionView&) {}
   std::vector<PointId> TakeInput();
-  std::vector<std::pair<const rpc::ShardInfo*, std::vector<PointId>>> Split(
+  std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> Split(
       std::vector<PointId> ids, const ShardPointers& shards) const;
-  void Send(rpc::WorkerApi& worker, const Part<GetOperation>& part, Deadline deadline,
-            Callback<rpc::GetResponse> done) const;
+  void Send(cluster::WorkerApi& worker, const Part<GetOperation>& part, Deadline deadline,
+            Callback<cluster::GetResponse> done) const;
   size_t BytesPerShard() const { return MemoryBytes(select_); }
   void Finish(Core& core, const std::vector<Part<GetOperation>*>& parts);
   void Fail(Core&, Status status) { done_(std::move(status)); }
@@ -132,21 +134,21 @@ class GetOperation : public OperationBase {
 class ScrollOperation : public OperationBase {
  public:
   using Input = NoInput;
-  using Response = rpc::ScrollResponse;
+  using Response = cluster::ScrollResponse;
   static constexpr bool kIsWrite = false;
 
   ScrollOperation(std::string collection, ScrollQuery query, Select select, RequestOptions options,
                   Reply<RecordsReport> reply, int attempt = 1);
 
-  Status Validate(const rpc::CollectionInfo& info, const Limits& limits) const;
+  Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
   NoInput TakeInput() const { return {}; }
-  std::vector<std::pair<const rpc::ShardInfo*, NoInput>> Split(NoInput,
-                                                               const ShardPointers& shards) const {
+  std::vector<std::pair<const cluster::ShardInfo*, NoInput>> Split(
+      NoInput, const ShardPointers& shards) const {
     return ToEveryShard(shards);
   }
-  void Send(rpc::WorkerApi& worker, const Part<ScrollOperation>& part, Deadline deadline,
-            Callback<rpc::ScrollResponse> done) const;
+  void Send(cluster::WorkerApi& worker, const Part<ScrollOperation>& part, Deadline deadline,
+            Callback<cluster::ScrollResponse> done) const;
   size_t BytesPerShard() const { return query_.filter.size() + MemoryBytes(select_); }
   void Finish(Core& core, const std::vector<Part<ScrollOperation>*>& parts);
   void Fail(Core&, Status status) { reply_(std::move(status)); }
@@ -169,14 +171,14 @@ class ScrollOperation : public OperationBase {
 class StatsOperation : public OperationBase {
  public:
   using Input = NoInput;
-  using Response = rpc::CountResponse;
+  using Response = cluster::CountResponse;
   static constexpr bool kIsWrite = false;
 
   // `filter` has the format of SearchQuery::filter and affects only the point count.
   StatsOperation(std::string collection, std::string filter, RequestOptions options,
                  Callback<CollectionReport> done);
 
-  Status Validate(const rpc::CollectionInfo&, const Limits&) const {
+  Status Validate(const cluster::CollectionInfo&, const Limits&) const {
     return ParseFilter(filter_).status();
   }
   void Begin(Core&, const CollectionView& collection) {
@@ -185,12 +187,12 @@ class StatsOperation : public OperationBase {
     AddIndexOptions(collection->payload_schema, &sent_filter_);
   }
   NoInput TakeInput() const { return {}; }
-  std::vector<std::pair<const rpc::ShardInfo*, NoInput>> Split(NoInput,
-                                                               const ShardPointers& shards) const {
+  std::vector<std::pair<const cluster::ShardInfo*, NoInput>> Split(
+      NoInput, const ShardPointers& shards) const {
     return ToEveryShard(shards);
   }
-  void Send(rpc::WorkerApi& worker, const Part<StatsOperation>& part, Deadline deadline,
-            Callback<rpc::CountResponse> done) const;
+  void Send(cluster::WorkerApi& worker, const Part<StatsOperation>& part, Deadline deadline,
+            Callback<cluster::CountResponse> done) const;
   size_t BytesPerShard() const { return filter_.size(); }
   void Finish(Core& core, const std::vector<Part<StatsOperation>*>& parts);
   void Fail(Core&, Status status) { done_(std::move(status)); }

@@ -4,10 +4,10 @@
 #include <string_view>
 #include <utility>
 
-#include "common/callback.h"
-#include "common/clock.h"
-#include "common/error.h"
-#include "common/metrics.h"
+#include "base/callback.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/metrics.h"
 
 namespace vectron::gateway {
 

@@ -67,13 +67,13 @@ bool IsShardFailure(const Status& status) {
   }
 }
 
-Status AnnotateWithShard(const rpc::ShardInfo& shard, const Status& status) {
+Status AnnotateWithShard(const cluster::ShardInfo& shard, const Status& status) {
   const std::string name = fmt::format("shard {}", shard.id.value());
   const bool is_named = MessageOf(status).find(name) != std::string_view::npos;
   return is_named || !IsShardFailure(status) ? status : Annotate(status, name);
 }
 
-Status RetriesExhaustedError(const rpc::ShardInfo& shard, const Status& last, bool is_write,
+Status RetriesExhaustedError(const cluster::ShardInfo& shard, const Status& last, bool is_write,
                              bool maybe_applied) {
   if (is_write && maybe_applied && ReasonOf(last) == Reason::kCollectionNotFound) {
     return MakeError(Reason::kOutcomeUnknown,

@@ -1,7 +1,7 @@
 #pragma once
 
-#include "common/error.h"
-#include "rpc/placement_api.h"
+#include "base/error.h"
+#include "cluster/placement_api.h"
 
 namespace vectron::gateway {
 
@@ -23,11 +23,11 @@ bool IsDataCorruption(const Status& status);
 bool IsShardFailure(const Status& status);
 
 // Adds the shard id to the message if `status` is a shard failure and does not mention it yet.
-Status AnnotateWithShard(const rpc::ShardInfo& shard, const Status& status);
+Status AnnotateWithShard(const cluster::ShardInfo& shard, const Status& status);
 
 // Returns the error for a part that ran out of time or replicas. Internal routing errors, such as
 // NOT_LEADER, are reported to clients as UNAVAILABLE.
-Status RetriesExhaustedError(const rpc::ShardInfo& shard, const Status& last, bool is_write,
+Status RetriesExhaustedError(const cluster::ShardInfo& shard, const Status& last, bool is_write,
                              bool maybe_applied);
 
 }  // namespace vectron::gateway

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/logging.h"
+#include "base/logging.h"
 
 namespace vectron::gateway {
 namespace {
@@ -17,7 +17,7 @@ constexpr Duration kBackoffMax = milliseconds(1000);
 
 }  // namespace
 
-CollectionView FindCollectionInMap(rpc::ClusterMapPtr map, std::string_view name) {
+CollectionView FindCollectionInMap(cluster::ClusterMapPtr map, std::string_view name) {
   CollectionView view{std::move(map)};
   if (view.map == nullptr) return view;
   const auto it = view.map->collections.find(name);
@@ -33,7 +33,8 @@ CollectionView FindCollectionInMap(rpc::ClusterMapPtr map, std::string_view name
   return view;
 }
 
-CollectionView FindSameCollection(rpc::ClusterMapPtr map, const rpc::CollectionInfo& collection) {
+CollectionView FindSameCollection(cluster::ClusterMapPtr map,
+                                  const cluster::CollectionInfo& collection) {
   CollectionView view = FindCollectionInMap(std::move(map), collection.config.name);
   return view && view->id == collection.id ? view : CollectionView();
 }
@@ -49,18 +50,18 @@ void RoutingTable::Stop() {
   while (calls_ > 0) idle_.Wait(mutex_);
 }
 
-rpc::ClusterMapPtr RoutingTable::Map() const {
+cluster::ClusterMapPtr RoutingTable::Map() const {
   MutexLock lock(mutex_);
   return map_;
 }
 
-void RoutingTable::Refresh(Deadline deadline, Callback<rpc::ClusterMapPtr> done) {
+void RoutingTable::Refresh(Deadline deadline, Callback<cluster::ClusterMapPtr> done) {
   if (!Enter()) {
     done(MakeError(Reason::kShuttingDown, "the gateway is shutting down"));
     return;
   }
   options_.placement->GetMap(deadline, [self = shared_from_this(), done = std::move(done)](
-                                           StatusOr<rpc::ClusterMapPtr> map) mutable {
+                                           StatusOr<cluster::ClusterMapPtr> map) mutable {
     if (!map.ok()) {
       done(std::move(map));
       return;
@@ -71,8 +72,8 @@ void RoutingTable::Refresh(Deadline deadline, Callback<rpc::ClusterMapPtr> done)
 }
 
 void RoutingTable::RefreshPast(uint64_t version, Deadline deadline,
-                               Callback<rpc::ClusterMapPtr> done) {
-  rpc::ClusterMapPtr map = Map();
+                               Callback<cluster::ClusterMapPtr> done) {
+  cluster::ClusterMapPtr map = Map();
   if (map != nullptr && map->version > version) {
     done(std::move(map));
     return;
@@ -82,16 +83,16 @@ void RoutingTable::RefreshPast(uint64_t version, Deadline deadline,
 
 void RoutingTable::Watch() {
   if (!Enter()) return;
-  const rpc::ClusterMapPtr map = Map();
+  const cluster::ClusterMapPtr map = Map();
   options_.placement->WatchMap(map == nullptr ? 0 : map->version,
                                options_.clock->Now() + kWatchTime,
-                               [weak = weak_from_this()](StatusOr<rpc::ClusterMapPtr> result) {
+                               [weak = weak_from_this()](StatusOr<cluster::ClusterMapPtr> result) {
                                  if (auto self = weak.lock()) self->OnWatched(std::move(result));
                                });
   Leave();
 }
 
-void RoutingTable::OnWatched(StatusOr<rpc::ClusterMapPtr> result) {
+void RoutingTable::OnWatched(StatusOr<cluster::ClusterMapPtr> result) {
   Duration delay = kBackoffMin;
   {
     MutexLock lock(mutex_);
@@ -108,8 +109,8 @@ void RoutingTable::OnWatched(StatusOr<rpc::ClusterMapPtr> result) {
     WatchAfter(delay);
     return;
   }
-  const rpc::ClusterMapPtr before = Map();
-  const rpc::ClusterMapPtr now = Install(*std::move(result));
+  const cluster::ClusterMapPtr before = Map();
+  const cluster::ClusterMapPtr now = Install(*std::move(result));
   if (now != before) {
     Watch();
   } else {
@@ -127,7 +128,7 @@ void RoutingTable::WatchAfter(Duration delay) {
   Leave();
 }
 
-rpc::ClusterMapPtr RoutingTable::Install(rpc::ClusterMapPtr map) {
+cluster::ClusterMapPtr RoutingTable::Install(cluster::ClusterMapPtr map) {
   MutexLock lock(mutex_);
   if (map != nullptr && (map_ == nullptr || map->version > map_->version)) map_ = std::move(map);
   return map_;

@@ -5,29 +5,30 @@
 #include <string_view>
 #include <vector>
 
-#include "common/callback.h"
-#include "common/clock.h"
-#include "common/mutex.h"
-#include "common/timer_queue.h"
-#include "rpc/placement_api.h"
+#include "base/callback.h"
+#include "base/clock.h"
+#include "base/mutex.h"
+#include "base/timer_queue.h"
+#include "cluster/placement_api.h"
 
 namespace vectron::gateway {
 
 // A collection's entry in one version of the cluster map. Keeps that map alive.
 struct CollectionView {
-  rpc::ClusterMapPtr map;
-  const rpc::CollectionInfo* info = nullptr;  // Points into `map`. Null if not found.
+  cluster::ClusterMapPtr map;
+  const cluster::CollectionInfo* info = nullptr;  // Points into `map`. Null if not found.
 
   explicit operator bool() const { return info != nullptr; }
-  const rpc::CollectionInfo* operator->() const { return info; }
+  const cluster::CollectionInfo* operator->() const { return info; }
 };
 
 // Finds a collection by name or alias.
-CollectionView FindCollectionInMap(rpc::ClusterMapPtr map, std::string_view name);
+CollectionView FindCollectionInMap(cluster::ClusterMapPtr map, std::string_view name);
 
 // Finds `collection` in another version of the map, ignoring aliases. Returns an empty view if it
 // was dropped.
-CollectionView FindSameCollection(rpc::ClusterMapPtr map, const rpc::CollectionInfo& collection);
+CollectionView FindSameCollection(cluster::ClusterMapPtr map,
+                                  const cluster::CollectionInfo& collection);
 
 // The gateway's cached cluster map, kept up to date by a watch on placement. The cache may be stale
 // at any time. Workers reject requests routed with an old epoch, and RefreshPast then fetches a
@@ -36,7 +37,7 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
  public:
   // The pointers must remain valid until Stop() returns.
   struct Options {
-    rpc::PlacementApi* placement = nullptr;
+    cluster::PlacementApi* placement = nullptr;
     const Clock* clock = nullptr;
     TimerQueue* timers = nullptr;
   };
@@ -50,19 +51,19 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
   void Stop();
 
   // Returns the cached map, or null until the first one arrives.
-  rpc::ClusterMapPtr Map() const;
+  cluster::ClusterMapPtr Map() const;
 
   // Reads the map from placement. The result includes every change made before the call.
-  void Refresh(Deadline deadline, Callback<rpc::ClusterMapPtr> done);
+  void Refresh(Deadline deadline, Callback<cluster::ClusterMapPtr> done);
   // Returns the cached map if it is newer than `version`. Otherwise, calls Refresh.
-  void RefreshPast(uint64_t version, Deadline deadline, Callback<rpc::ClusterMapPtr> done);
+  void RefreshPast(uint64_t version, Deadline deadline, Callback<cluster::ClusterMapPtr> done);
 
  private:
   void Watch();
-  void OnWatched(StatusOr<rpc::ClusterMapPtr> map);
+  void OnWatched(StatusOr<cluster::ClusterMapPtr> map);
   void WatchAfter(Duration delay);
   // Caches `map` if it is newer than the cached one, and returns the newer of the two.
-  rpc::ClusterMapPtr Install(rpc::ClusterMapPtr map);
+  cluster::ClusterMapPtr Install(cluster::ClusterMapPtr map);
   // Enter and Leave bracket each call to placement. Enter returns false once the table is stopped.
   bool Enter();
   void Leave();
@@ -71,7 +72,7 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
 
   mutable Mutex mutex_;
   CondVar idle_;
-  rpc::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
+  cluster::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;
   Duration watch_backoff_ ABSL_GUARDED_BY(mutex_);

@@ -13,7 +13,7 @@ constexpr int kAttemptsMax = 64;
 struct Change {
   Gateway& gateway;
   const std::string collection;
-  const std::function<Status(rpc::CollectionSettings*)> alter;
+  const std::function<Status(cluster::CollectionSettings*)> alter;
   const Deadline deadline;
   Callback<uint64_t> done;
   int attempts = 0;
@@ -22,12 +22,12 @@ struct Change {
 void AttemptSettingsChange(const std::shared_ptr<Change>& change);
 
 void SubmitSettingsChange(const std::shared_ptr<Change>& change,
-                          const rpc::CollectionSettings& from) {
-  rpc::CollectionSettings to = from;
+                          const cluster::CollectionSettings& from) {
+  cluster::CollectionSettings to = from;
   Status status = change->alter(&to);
   if (!status.ok()) return change->done(std::move(status));
   change->gateway.ChangeCluster(
-      rpc::ChangeSettings{from, std::move(to)}, change->deadline,
+      cluster::ChangeSettings{from, std::move(to)}, change->deadline,
       [change](StatusOr<uint64_t> version) {
         if (ReasonOf(version.status()) != Reason::kStaleEpoch) {
           return change->done(std::move(version));
@@ -39,7 +39,7 @@ void SubmitSettingsChange(const std::shared_ptr<Change>& change,
 }
 
 void AttemptSettingsChange(const std::shared_ptr<Change>& change) {
-  using Infos = std::vector<rpc::CollectionInfo>;
+  using Infos = std::vector<cluster::CollectionInfo>;
   // Read the current settings from placement instead of the cached map.
   change->gateway.ListCollections(change->deadline, [change](const StatusOr<Infos>& infos) {
     if (!infos.ok()) return change->done(infos.status());
@@ -55,7 +55,7 @@ void AttemptSettingsChange(const std::shared_ptr<Change>& change) {
 }  // namespace
 
 void ChangeSettings(Gateway* gateway, std::string collection,
-                    std::function<Status(rpc::CollectionSettings*)> alter, Deadline deadline,
+                    std::function<Status(cluster::CollectionSettings*)> alter, Deadline deadline,
                     Callback<uint64_t> done) {
   AttemptSettingsChange(std::make_shared<Change>(
       Change{*gateway, std::move(collection), std::move(alter), deadline, std::move(done)}));

@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 
 namespace vectron::gateway {
 
@@ -31,8 +31,8 @@ Gateway* StartingGateway::GatewayOrFail(Callback<T>* done) {
   return gateway;
 }
 
-void StartingGateway::CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
-                                       Callback<rpc::CollectionInfo> done) {
+void StartingGateway::CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                                       Callback<cluster::CollectionInfo> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->CreateCollection(std::move(settings), deadline, std::move(done));
   }
@@ -45,7 +45,7 @@ void StartingGateway::DropCollection(std::string name, Deadline deadline, Callba
 }
 
 void StartingGateway::ListCollections(Deadline deadline,
-                                      Callback<std::vector<rpc::CollectionInfo>> done) {
+                                      Callback<std::vector<cluster::CollectionInfo>> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) gateway->ListCollections(deadline, std::move(done));
 }
 
@@ -57,7 +57,7 @@ void StartingGateway::GetCollection(std::string name, Deadline deadline,
 }
 
 void StartingGateway::FindCollection(std::string name, RequestOptions options,
-                                     Callback<rpc::CollectionInfo> done) {
+                                     Callback<cluster::CollectionInfo> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->FindCollection(std::move(name), std::move(options), std::move(done));
   }
@@ -133,11 +133,11 @@ void StartingGateway::QueryMatrix(std::string collection, MatrixQuery query, Req
   }
 }
 
-void StartingGateway::ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) {
+void StartingGateway::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) gateway->ClusterStatus(deadline, std::move(done));
 }
 
-void StartingGateway::ChangeCluster(rpc::ClusterChange change, Deadline deadline,
+void StartingGateway::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                                     Callback<uint64_t> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->ChangeCluster(std::move(change), deadline, std::move(done));

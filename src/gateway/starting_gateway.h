@@ -3,7 +3,7 @@
 #include <atomic>
 #include <string>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "gateway/gateway.h"
 
 namespace vectron::gateway {
@@ -20,13 +20,14 @@ class StartingGateway final : public Gateway {
   // Returns the error that requests receive before Open.
   Status Starting() const;
 
-  void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
-                        Callback<rpc::CollectionInfo> done) override;
+  void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                        Callback<cluster::CollectionInfo> done) override;
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
-  void ListCollections(Deadline deadline, Callback<std::vector<rpc::CollectionInfo>> done) override;
+  void ListCollections(Deadline deadline,
+                       Callback<std::vector<cluster::CollectionInfo>> done) override;
   void GetCollection(std::string name, Deadline deadline, Callback<CollectionReport> done) override;
   void FindCollection(std::string name, RequestOptions options,
-                      Callback<rpc::CollectionInfo> done) override;
+                      Callback<cluster::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, RequestOptions options,
              Callback<WriteReport> done) override;
   void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
@@ -45,8 +46,8 @@ class StartingGateway final : public Gateway {
                    Callback<GroupsReport> done) override;
   void QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
                    Callback<Matrix> done) override;
-  void ClusterStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) override;
-  void ChangeCluster(rpc::ClusterChange change, Deadline deadline,
+  void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
+  void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
   void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                     Callback<CompactReport> done) override;

@@ -8,8 +8,8 @@
 #include <utility>
 #include <variant>
 
-#include "common/payload/filter.h"
-#include "common/payload/json_writer.h"
+#include "model/payload/filter.h"
+#include "model/payload/json_writer.h"
 
 namespace vectron::gateway {
 namespace {
@@ -165,7 +165,7 @@ std::string WriteStrictMode(const StrictMode& mode) {
   return out;
 }
 
-StatusOr<std::optional<StrictModeCheck>> StrictModeCheck::Of(const rpc::CollectionInfo& info) {
+StatusOr<std::optional<StrictModeCheck>> StrictModeCheck::Of(const cluster::CollectionInfo& info) {
   VECTRON_ASSIGN_OR_RETURN(StrictMode mode, ParseStrictMode(info.attributes.strict_mode));
   if (!mode.enabled.value_or(false)) return std::optional<StrictModeCheck>();
   return std::optional<StrictModeCheck>(StrictModeCheck(info, std::move(mode)));

@@ -6,16 +6,16 @@
 #include <string_view>
 #include <vector>
 
-#include "common/data_ops.h"
-#include "common/error.h"
+#include "base/error.h"
+#include "cluster/placement_api.h"
 #include "gateway/gateway.h"
 #include "gateway/query/query_tree.h"
-#include "rpc/placement_api.h"
+#include "model/data_ops.h"
 
 namespace vectron::gateway {
 
-// Per-collection limits on requests, stored in rpc::CollectionAttributes. The field names match the
-// REST API's strict_mode_config.
+// Per-collection limits on requests, stored in cluster::CollectionAttributes. The field names match
+// the REST API's strict_mode_config.
 struct StrictMode {
   std::optional<bool> enabled;
   std::optional<uint64_t> max_query_limit;
@@ -44,7 +44,7 @@ class StrictModeCheck {
  public:
   // Returns nullopt if strict mode is not configured or not enabled. `info` must outlive the
   // result.
-  static StatusOr<std::optional<StrictModeCheck>> Of(const rpc::CollectionInfo& info);
+  static StatusOr<std::optional<StrictModeCheck>> Of(const cluster::CollectionInfo& info);
 
   Status Timeout(std::optional<uint64_t> seconds) const;
   Status Limit(uint64_t limit) const { return AtMost(mode_.max_query_limit, limit, "limit"); }
@@ -59,7 +59,7 @@ class StrictModeCheck {
   Status NewIndex(const std::string& field) const;
 
  private:
-  StrictModeCheck(const rpc::CollectionInfo& info, StrictMode mode)
+  StrictModeCheck(const cluster::CollectionInfo& info, StrictMode mode)
       : info_(info), mode_(std::move(mode)) {}
 
   static Status AtMost(const std::optional<uint64_t>& limit, uint64_t value, std::string_view what);
@@ -69,14 +69,14 @@ class StrictModeCheck {
   Status Formula(const Expression& term) const;
   Status Tree(const QueryTree& tree) const;
 
-  const rpc::CollectionInfo& info_;
+  const cluster::CollectionInfo& info_;
   const StrictMode mode_;
 };
 
 // Checks the timeout and calls check(StrictModeCheck). Returns OK without checking if strict mode
 // is off or the request is an internal stage of a query.
 template <typename Check>
-Status EnforceStrictMode(const rpc::CollectionInfo& info, const RequestOptions& options,
+Status EnforceStrictMode(const cluster::CollectionInfo& info, const RequestOptions& options,
                          const Check& check) {
   if (info.attributes.strict_mode.empty() || options.origin == RequestOptions::Origin::kQuery) {
     return OkStatus();

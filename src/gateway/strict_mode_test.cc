@@ -19,7 +19,7 @@ class StrictModeTest : public testing::Test {
     return CheckMessage([&](const StrictModeCheck& strict) { return strict.Retrieval(filter); });
   }
 
-  rpc::CollectionInfo info_;
+  cluster::CollectionInfo info_;
 };
 
 TEST_F(StrictModeTest, LimitsApplyOnlyWhenEnabledAndOnlyToClients) {

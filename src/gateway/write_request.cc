@@ -5,11 +5,11 @@
 #include <algorithm>
 #include <iterator>
 
-#include "common/payload/filter_analysis.h"
-#include "common/validation.h"
 #include "gateway/merge.h"
 #include "gateway/partial_write.h"
 #include "gateway/strict_mode.h"
+#include "model/payload/filter_analysis.h"
+#include "model/validation.h"
 
 namespace vectron::gateway {
 namespace {
@@ -78,7 +78,7 @@ WriteOperation::WriteOperation(std::string collection, WriteOp op, RequestOption
       op_(std::move(op)),
       reply_(std::move(reply)) {}
 
-Status WriteOperation::Validate(const rpc::CollectionInfo& info, const Limits& limits) const {
+Status WriteOperation::Validate(const cluster::CollectionInfo& info, const Limits& limits) const {
   VECTRON_RETURN_IF_ERROR(ValidateSession(options.write_session));
   if (options.origin == RequestOptions::Origin::kClient) {
     VECTRON_RETURN_IF_ERROR(EnforceStrictMode(
@@ -103,12 +103,12 @@ void WriteOperation::RestoreInput(std::vector<WriteOp> pieces) {
   if (std::string* condition = ConditionOf(&op_)) *condition = std::move(condition_);
 }
 
-std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> WriteOperation::Split(
+std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> WriteOperation::Split(
     WriteOp op, const ShardPointers& shards) const {
   return SplitWrite(std::move(op), shards);
 }
 
-void WriteOperation::Send(rpc::WorkerApi& worker, const Part<WriteOperation>& part,
+void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>& part,
                           Deadline deadline, Callback<WriteResult> done) const {
   // The maximum version is sufficient, because all versions from one shard were read from the same
   // state.

@@ -18,13 +18,13 @@ class WriteOperation : public OperationBase {
   WriteOperation(std::string collection, WriteOp op, RequestOptions options,
                  Reply<WriteReport> reply);
 
-  Status Validate(const rpc::CollectionInfo& info, const Limits& limits) const;
+  Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core& core, const CollectionView& collection);
   WriteOp TakeInput() { return std::move(op_); }
   void RestoreInput(std::vector<WriteOp> pieces);
-  std::vector<std::pair<const rpc::ShardInfo*, WriteOp>> Split(WriteOp op,
-                                                               const ShardPointers& shards) const;
-  void Send(rpc::WorkerApi& worker, const Part<WriteOperation>& part, Deadline deadline,
+  std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> Split(
+      WriteOp op, const ShardPointers& shards) const;
+  void Send(cluster::WorkerApi& worker, const Part<WriteOperation>& part, Deadline deadline,
             Callback<WriteResult> done) const;
   size_t BytesPerShard() const;
   void Finish(Core& core, const std::vector<Part<WriteOperation>*>& parts);

@@ -1,6 +1,6 @@
 #include "gateway/write_sessions.h"
 
-#include "common/check.h"
+#include "base/check.h"
 
 namespace vectron::gateway {
 

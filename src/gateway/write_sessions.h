@@ -4,9 +4,9 @@
 #include <deque>
 #include <memory>
 
-#include "common/data_ops.h"
-#include "common/mutex.h"
-#include "common/random.h"
+#include "base/mutex.h"
+#include "base/random.h"
+#include "model/data_ops.h"
 
 namespace vectron::gateway {
 

@@ -46,7 +46,7 @@ vectron_library(vectron_index
     unindexed_queue.cc
     vector_space.cc
     vector_store.cc
-  DEPS vectron_common
+  DEPS vectron_model
   PRIVATE_DEPS roaring::roaring)
 
 # Each file of kernels is compiled for its own instruction set.

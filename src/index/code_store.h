@@ -4,7 +4,7 @@
 #include <memory>
 #include <vector>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "index/graph/graph.h"
 #include "index/memory/epoch.h"
 #include "index/vector_space.h"

@@ -6,7 +6,7 @@
 
 #include <vector>
 
-#include "common/testing/temp_dir.h"
+#include "base/testing/temp_dir.h"
 #include "index/free_slots.h"
 #include "index/hnsw_index.h"
 #include "index/testing/fixtures.h"

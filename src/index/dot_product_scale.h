@@ -3,7 +3,7 @@
 #include <span>
 #include <vector>
 
-#include "common/collection.h"
+#include "model/collection.h"
 
 namespace vectron::index {
 

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "index/vector_index.h"
 
 namespace vectron::index {

@@ -6,7 +6,7 @@
 #include <numeric>
 #include <set>
 
-#include "common/random.h"
+#include "base/random.h"
 
 namespace vectron::index {
 namespace {

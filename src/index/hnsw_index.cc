@@ -8,7 +8,7 @@
 #include <cstring>
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 #include "index/checkpoint/checkpoint.h"
 #include "index/memory/slab.h"
 #include "index/search/searcher.h"

@@ -4,7 +4,7 @@
 #include <memory>
 #include <vector>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "index/free_slots.h"
 #include "index/graph/consolidator.h"
 #include "index/graph/graph_builder.h"

@@ -11,7 +11,7 @@
 #include <set>
 #include <utility>
 
-#include "common/texmex.h"
+#include "base/texmex.h"
 #include "index/testing/fixtures.h"
 #include "index/vector_index.h"
 

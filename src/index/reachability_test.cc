@@ -4,7 +4,7 @@
 
 #include <vector>
 
-#include "common/thread.h"
+#include "base/thread.h"
 #include "index/testing/fixtures.h"
 #include "index/testing/synthetic_datasets.h"
 

@@ -6,10 +6,10 @@
 #include <set>
 #include <thread>
 
-#include "common/clock.h"
-#include "common/mutex.h"
-#include "common/random.h"
-#include "common/thread.h"
+#include "base/clock.h"
+#include "base/mutex.h"
+#include "base/random.h"
+#include "base/thread.h"
 #include "index/free_slots.h"
 #include "index/testing/fixtures.h"
 #include "index/vector_index.h"

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <memory>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "index/memory/epoch.h"
 #include "index/vector_index.h"
 

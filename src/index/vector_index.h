@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/collection.h"
-#include "common/error.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "model/collection.h"
 
 struct roaring_bitmap_s;  // CRoaring's roaring_bitmap_t
 

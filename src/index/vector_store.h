@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/error.h"
+#include "base/error.h"
 #include "index/memory/epoch.h"
 #include "index/memory/file_slab.h"
 #include "index/memory/slab.h"

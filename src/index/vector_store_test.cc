@@ -9,7 +9,7 @@
 #include <thread>
 #include <vector>
 
-#include "common/random.h"
+#include "base/random.h"
 #include "index/testing/fixtures.h"
 
 namespace vectron::index {

@@ -2,8 +2,8 @@
 
 #include <filesystem>
 
-#include "common/testing/file_size_limit.h"
-#include "common/testing/temp_dir.h"
+#include "base/testing/file_size_limit.h"
+#include "base/testing/temp_dir.h"
 #include "index/testing/fixtures.h"
 
 namespace vectron::index {

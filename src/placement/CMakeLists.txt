@@ -22,7 +22,7 @@ vectron_library(vectron_placement
     placement.cc
     scheduler.cc
     values_codec.cc
-  DEPS vectron_common vectron_consensus
+  DEPS vectron_model vectron_consensus
   PRIVATE_DEPS vectron_proto_internal)
 
 if(VECTRON_BUILD_TESTS)

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "common/payload/path.h"
+#include "model/payload/path.h"
 
 namespace vectron::placement {
 namespace {
@@ -16,7 +16,7 @@ using Replica = ClusterView::Replica;
 StatusOr<const Node*> FindNode(const ClusterView& view, NodeId node) {
   const Node* found = view.Find(node);
   if (found == nullptr) return InvalidArgument(fmt::format("node {} does not exist", node.value()));
-  if (found->info->state == rpc::NodeState::kRemoved) {
+  if (found->info->state == cluster::NodeState::kRemoved) {
     return InvalidArgument(fmt::format("node {} was permanently removed", node.value()));
   }
   return found;
@@ -64,7 +64,7 @@ Status CheckCanHost(const Group& group, const Node& node) {
     return InvalidArgument(fmt::format("node {} does not have the {} role", id.value(),
                                        group.is_placement() ? "placement" : "worker"));
   }
-  if (node.info->state != rpc::NodeState::kUp) {
+  if (node.info->state != cluster::NodeState::kUp) {
     return InvalidArgument(fmt::format("node {} is being drained", id.value()));
   }
   if (!node.alive) {
@@ -73,18 +73,19 @@ Status CheckCanHost(const Group& group, const Node& node) {
   return OkStatus();
 }
 
-StatusOr<AdminPlan> PlanChange(const rpc::SetReplicationFactor& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const cluster::SetReplicationFactor& change,
+                               const ClusterView& view) {
   if (!view.catalog().collections.contains(change.collection)) {
     return CollectionNotFound(change.collection);
   }
   return AdminPlan{SetReplicationFactor{change.collection, change.replication_factor}, {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const rpc::ChangeSettings& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const cluster::ChangeSettings& change, const ClusterView& view) {
   const std::string& name = change.from.config.name;
   const auto found = view.catalog().collections.find(name);
   if (found == view.catalog().collections.end()) return CollectionNotFound(name);
-  const rpc::CollectionSettings present{found->second.config, found->second.attributes};
+  const cluster::CollectionSettings present{found->second.config, found->second.attributes};
   if (present == change.to) return AdminPlan{};  // a retry; already applied
   if (present == change.from) return AdminPlan{change, {}};
   return MakeError(
@@ -92,16 +93,17 @@ StatusOr<AdminPlan> PlanChange(const rpc::ChangeSettings& change, const ClusterV
       fmt::format("the settings of collection '{}' were changed by another request", name));
 }
 
-StatusOr<AdminPlan> PlanChange(const rpc::ForceDropCollection& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const cluster::ForceDropCollection& change,
+                               const ClusterView& view) {
   if (!view.catalog().collections.contains(change.name)) return CollectionNotFound(change.name);
   return AdminPlan{DropCollection{change.name}, {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const rpc::ChangeAliases& change, const ClusterView&) {
+StatusOr<AdminPlan> PlanChange(const cluster::ChangeAliases& change, const ClusterView&) {
   return AdminPlan{change, {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const rpc::SetPayloadIndex& change, const ClusterView&) {
+StatusOr<AdminPlan> PlanChange(const cluster::SetPayloadIndex& change, const ClusterView&) {
   SetPayloadIndex command = change;
   VECTRON_RETURN_IF_ERROR(PayloadPath::Parse(command.field).status());
   if (command.index.has_value()) {
@@ -110,7 +112,7 @@ StatusOr<AdminPlan> PlanChange(const rpc::SetPayloadIndex& change, const Cluster
   return AdminPlan{std::move(command), {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const rpc::MoveReplica& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const cluster::MoveReplica& change, const ClusterView& view) {
   VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, change.shard));
   VECTRON_RETURN_IF_ERROR(FindNode(view, change.from).status());
   VECTRON_ASSIGN_OR_RETURN(const Node* to, FindNode(view, change.to));
@@ -134,7 +136,7 @@ StatusOr<AdminPlan> PlanChange(const rpc::MoveReplica& change, const ClusterView
   return AdminPlan{std::move(update), Pin{change.shard, {}}};
 }
 
-StatusOr<AdminPlan> PlanChange(const rpc::TransferLeadership& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const cluster::TransferLeadership& change, const ClusterView& view) {
   VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, change.shard));
   VECTRON_ASSIGN_OR_RETURN(const Node* to, FindNode(view, change.to));
   const Replica* target = ReplicaOn(*group, change.to);
@@ -150,19 +152,19 @@ StatusOr<AdminPlan> PlanChange(const rpc::TransferLeadership& change, const Clus
   return AdminPlan{{}, Pin{change.shard, change.to}};
 }
 
-StatusOr<AdminPlan> PlanChange(const rpc::DrainNode& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const cluster::DrainNode& change, const ClusterView& view) {
   VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
-  return AdminPlan{SetNodeState{change.node, rpc::NodeState::kDraining}, {}};
+  return AdminPlan{SetNodeState{change.node, cluster::NodeState::kDraining}, {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const rpc::UndrainNode& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const cluster::UndrainNode& change, const ClusterView& view) {
   VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
-  return AdminPlan{SetNodeState{change.node, rpc::NodeState::kUp}, {}};
+  return AdminPlan{SetNodeState{change.node, cluster::NodeState::kUp}, {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const rpc::RemoveNode& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const cluster::RemoveNode& change, const ClusterView& view) {
   const Node* node = view.Find(change.node);
-  if (node != nullptr && node->info->state == rpc::NodeState::kRemoved) return AdminPlan{};
+  if (node != nullptr && node->info->state == cluster::NodeState::kRemoved) return AdminPlan{};
   VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
   const auto is_on_node = [&](const Group& group) {
     return ReplicaOn(group, change.node) != nullptr;
@@ -174,15 +176,15 @@ StatusOr<AdminPlan> PlanChange(const rpc::RemoveNode& change, const ClusterView&
         change.node.value(), NameOf(*used)));
   }
   VECTRON_RETURN_IF_ERROR(CheckSafeToRemove(view, change.node));
-  return AdminPlan{SetNodeState{change.node, rpc::NodeState::kRemoved, view.catalog().map_version},
-                   {}};
+  return AdminPlan{
+      SetNodeState{change.node, cluster::NodeState::kRemoved, view.catalog().map_version}, {}};
 }
 
 // The live voter with the highest applied index, or null if there is none.
 const Replica* FindSurvivor(const Group& group) {
   const Replica* best = nullptr;
   for (const Replica& replica : group.replicas) {
-    if (!replica.live || replica.info.state == rpc::ReplicaState::kJoining) continue;
+    if (!replica.live || replica.info.state == cluster::ReplicaState::kJoining) continue;
     if (replica.report == nullptr) continue;
     const auto applied = [](const Replica& r) { return r.report->stats.applied; };
     if (best == nullptr || applied(*best) < applied(replica)) best = &replica;
@@ -230,7 +232,7 @@ std::string DescribeLoss(const Group& group, const Replica& survivor) {
       survivor.report->stats.point_count, others);
 }
 
-StatusOr<AdminPlan> PlanChange(const rpc::RecoverShard& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const cluster::RecoverShard& change, const ClusterView& view) {
   VECTRON_ASSIGN_OR_RETURN(const Group* group, FindShard(view, change.shard));
   VECTRON_RETURN_IF_ERROR(CheckQuorumLost(*group, view));
   const Replica* survivor = FindSurvivor(*group);
@@ -244,7 +246,7 @@ StatusOr<AdminPlan> PlanChange(const rpc::RecoverShard& change, const ClusterVie
   return AdminPlan{RecoverShard{change.shard, group->conf_version, survivor->info.replica}, {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const rpc::AddPlacementMember& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const cluster::AddPlacementMember& change, const ClusterView& view) {
   VECTRON_ASSIGN_OR_RETURN(const Node* node, FindNode(view, change.node));
   const Group& group = view.groups().front();
   const Replica* present = ReplicaOn(group, change.node);
@@ -261,7 +263,8 @@ StatusOr<AdminPlan> PlanChange(const rpc::AddPlacementMember& change, const Clus
                    {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const rpc::RemovePlacementMember& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanChange(const cluster::RemovePlacementMember& change,
+                               const ClusterView& view) {
   VECTRON_RETURN_IF_ERROR(FindNode(view, change.node).status());
   const Group& group = view.groups().front();
   const Replica* replica = ReplicaOn(group, change.node);
@@ -287,14 +290,15 @@ StatusOr<AdminPlan> PlanChange(const rpc::RemovePlacementMember& change, const C
 
 }  // namespace
 
-StatusOr<AdminPlan> PlanAdminCommand(const rpc::ClusterChange& change, const ClusterView& view) {
+StatusOr<AdminPlan> PlanAdminCommand(const cluster::ClusterChange& change,
+                                     const ClusterView& view) {
   return std::visit([&](const auto& body) { return PlanChange(body, view); }, change);
 }
 
 Status CheckSafeToRemove(const ClusterView& view, NodeId node) {
   for (const Group& group : view.groups()) {
     const Replica* replica = ReplicaOn(group, node);
-    if (replica == nullptr || replica->info.state == rpc::ReplicaState::kJoining) continue;
+    if (replica == nullptr || replica->info.state == cluster::ReplicaState::kJoining) continue;
     const size_t live = group.live_voter_count() - (replica->live ? 1 : 0);
     if (live >= group.voter_count() / 2 + 1) continue;
     return InvalidArgument(fmt::format(

@@ -3,12 +3,12 @@
 #include <optional>
 #include <variant>
 
-#include "common/error.h"
-#include "common/ids.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "cluster/placement_api.h"
 #include "placement/catalog.h"
 #include "placement/cluster_view.h"
 #include "placement/scheduler.h"
-#include "rpc/placement_api.h"
 
 namespace vectron::placement {
 
@@ -23,7 +23,7 @@ struct AdminPlan {
 // Validates an admin command and plans it. Pure. Errors describe the problem and the remedy:
 // COLLECTION_NOT_FOUND or INVALID_ARGUMENT if the command is impossible or would lose data or a
 // quorum, and UNAVAILABLE if it may succeed later.
-StatusOr<AdminPlan> PlanAdminCommand(const rpc::ClusterChange& change, const ClusterView& view);
+StatusOr<AdminPlan> PlanAdminCommand(const cluster::ClusterChange& change, const ClusterView& view);
 
 // Returns an error if immediately and permanently removing `node` would leave a group without a
 // quorum.

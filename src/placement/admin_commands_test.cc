@@ -29,17 +29,18 @@ class AdminCommandsTest : public ::testing::Test {
     EXPECT_EQ(Shard("b").replicas[0].node, NodeId(5));
   }
 
-  const rpc::ShardInfo& Shard(const std::string& name) const {
+  const cluster::ShardInfo& Shard(const std::string& name) const {
     return cluster_.catalog().collections.at(name).shards[0];
   }
-  std::string ErrorOf(const rpc::ClusterChange& change, Reason reason = Reason::kInvalidArgument) {
+  std::string ErrorOf(const cluster::ClusterChange& change,
+                      Reason reason = Reason::kInvalidArgument) {
     const Catalog before = cluster_.catalog();
     const Status status = cluster_.RunAdminCommand(change);
     EXPECT_EQ(ReasonOf(status), reason) << status;
     EXPECT_EQ(cluster_.catalog(), before);
     return std::string(status.message());
   }
-  void Do(const rpc::ClusterChange& change) {
+  void Do(const cluster::ClusterChange& change) {
     const Status status = cluster_.RunAdminCommand(change);
     EXPECT_TRUE(status.ok()) << status;
   }
@@ -51,40 +52,40 @@ class AdminCommandsTest : public ::testing::Test {
 
 TEST_F(AdminCommandsTest, ErrorsNameUnknownNodesAndShards) {
   const NodeId missing_node(99);
-  EXPECT_EQ(ErrorOf(rpc::DrainNode{missing_node}), "node 99 does not exist");
-  EXPECT_EQ(ErrorOf(rpc::UndrainNode{missing_node}), "node 99 does not exist");
-  EXPECT_EQ(ErrorOf(rpc::RemoveNode{missing_node}), "node 99 does not exist");
-  EXPECT_EQ(ErrorOf(rpc::AddPlacementMember{missing_node}), "node 99 does not exist");
-  EXPECT_EQ(ErrorOf(rpc::RemovePlacementMember{missing_node}), "node 99 does not exist");
-  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), missing_node}), "node 99 does not exist");
-  EXPECT_EQ(ErrorOf(rpc::MoveReplica{ShardId(99), NodeId(2), NodeId(5)}),
+  EXPECT_EQ(ErrorOf(cluster::DrainNode{missing_node}), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(cluster::UndrainNode{missing_node}), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(cluster::RemoveNode{missing_node}), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(cluster::AddPlacementMember{missing_node}), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(cluster::RemovePlacementMember{missing_node}), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(cluster::MoveReplica{a_, NodeId(2), missing_node}), "node 99 does not exist");
+  EXPECT_EQ(ErrorOf(cluster::MoveReplica{ShardId(99), NodeId(2), NodeId(5)}),
             "shard 99 does not exist");
-  EXPECT_EQ(ErrorOf(rpc::TransferLeadership{ShardId(1), NodeId(2)}), "shard 1 does not exist");
-  EXPECT_EQ(ErrorOf(rpc::SetReplicationFactor{"zoo", 3}, Reason::kCollectionNotFound),
+  EXPECT_EQ(ErrorOf(cluster::TransferLeadership{ShardId(1), NodeId(2)}), "shard 1 does not exist");
+  EXPECT_EQ(ErrorOf(cluster::SetReplicationFactor{"zoo", 3}, Reason::kCollectionNotFound),
             "there is no collection 'zoo'");
-  ErrorOf(rpc::SetReplicationFactor{"a", 0});
+  ErrorOf(cluster::SetReplicationFactor{"a", 0});
 }
 
 TEST_F(AdminCommandsTest, RejectsInvalidMoves) {
-  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(5), NodeId(1)}),
+  EXPECT_EQ(ErrorOf(cluster::MoveReplica{a_, NodeId(5), NodeId(1)}),
             "node 5 has no replica of shard 16 of collection 'a'");
-  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), NodeId(3)}),
+  EXPECT_EQ(ErrorOf(cluster::MoveReplica{a_, NodeId(2), NodeId(3)}),
             "node 3 already has a replica of shard 16 of collection 'a'");
-  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), NodeId(1)}),
+  EXPECT_EQ(ErrorOf(cluster::MoveReplica{a_, NodeId(2), NodeId(1)}),
             "node 1 does not have the worker role");
-  EXPECT_EQ(ErrorOf(rpc::TransferLeadership{a_, NodeId(5)}),
+  EXPECT_EQ(ErrorOf(cluster::TransferLeadership{a_, NodeId(5)}),
             "node 5 is not a member of shard 16 of collection 'a'");
-  Do(rpc::DrainNode{NodeId(5)});
-  EXPECT_EQ(ErrorOf(rpc::MoveReplica{a_, NodeId(2), NodeId(5)}), "node 5 is being drained");
+  Do(cluster::DrainNode{NodeId(5)});
+  EXPECT_EQ(ErrorOf(cluster::MoveReplica{a_, NodeId(2), NodeId(5)}), "node 5 is being drained");
 }
 
 TEST_F(AdminCommandsTest, MoveIsIdempotent) {
-  const rpc::MoveReplica move{a_, NodeId(2), NodeId(5)};
+  const cluster::MoveReplica move{a_, NodeId(2), NodeId(5)};
   Do(move);
   const Catalog in_progress = cluster_.catalog();
   Do(move);
   EXPECT_EQ(cluster_.catalog(), in_progress);
-  EXPECT_NE(ErrorOf(rpc::MoveReplica{a_, NodeId(3), NodeId(2)}).find("has a replica"),
+  EXPECT_NE(ErrorOf(cluster::MoveReplica{a_, NodeId(3), NodeId(2)}).find("has a replica"),
             std::string::npos)
       << "the old replica stays until the new one is ready";
   EXPECT_TRUE(cluster_.Settle());
@@ -94,52 +95,52 @@ TEST_F(AdminCommandsTest, MoveIsIdempotent) {
 }
 
 TEST_F(AdminCommandsTest, AllowsOneMembershipChangePerShardAtATime) {
-  Do(rpc::MoveReplica{b_, NodeId(5), NodeId(2)});
-  EXPECT_NE(ErrorOf(rpc::MoveReplica{b_, NodeId(2), NodeId(3)}, Reason::kUnavailable)
+  Do(cluster::MoveReplica{b_, NodeId(5), NodeId(2)});
+  EXPECT_NE(ErrorOf(cluster::MoveReplica{b_, NodeId(2), NodeId(3)}, Reason::kUnavailable)
                 .find("is in progress"),
             std::string::npos);
 }
 
 TEST_F(AdminCommandsTest, RemovalNeverLosesData) {
-  EXPECT_EQ(ErrorOf(rpc::RemoveNode{NodeId(5)}),
+  EXPECT_EQ(ErrorOf(cluster::RemoveNode{NodeId(5)}),
             "node 5 is alive and still has replicas, including one of shard 17 of collection 'b': "
             "drain it first, or stop it");
   cluster_.Kill(NodeId(5));
   cluster_.Run(seconds(10));
-  EXPECT_NE(ErrorOf(rpc::RemoveNode{NodeId(5)}).find("shard 17 of collection 'b'"),
+  EXPECT_NE(ErrorOf(cluster::RemoveNode{NodeId(5)}).find("shard 17 of collection 'b'"),
             std::string::npos);
   cluster_.Start(NodeId(5));
   cluster_.Kill(NodeId(2));
   cluster_.Run(seconds(10));
-  Do(rpc::RemoveNode{NodeId(2)});  // the other two replicas are alive
-  Do(rpc::RemoveNode{NodeId(2)});
-  EXPECT_EQ(ErrorOf(rpc::UndrainNode{NodeId(2)}), "node 2 was permanently removed");
+  Do(cluster::RemoveNode{NodeId(2)});  // the other two replicas are alive
+  Do(cluster::RemoveNode{NodeId(2)});
+  EXPECT_EQ(ErrorOf(cluster::UndrainNode{NodeId(2)}), "node 2 was permanently removed");
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_EQ(Shard("a").replicas.size(), 3u);
 
-  Do(rpc::DrainNode{NodeId(5)});
+  Do(cluster::DrainNode{NodeId(5)});
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_EQ(Shard("b").replicas[0].node, NodeId(3)) << "moved to the least loaded worker";
 }
 
 TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndAcceptedDataLoss) {
-  EXPECT_EQ(ErrorOf(rpc::RecoverShard{ShardId(99), true}), "shard 99 does not exist");
-  EXPECT_EQ(ErrorOf(rpc::RecoverShard{a_, true}),
+  EXPECT_EQ(ErrorOf(cluster::RecoverShard{ShardId(99), true}), "shard 99 does not exist");
+  EXPECT_EQ(ErrorOf(cluster::RecoverShard{a_, true}),
             "shard 16 of collection 'a' has a leader: there is nothing to recover");
   cluster_.Kill(NodeId(2));
   cluster_.Run(seconds(10));
-  EXPECT_NE(ErrorOf(rpc::RecoverShard{a_, true}).find("has a leader"), std::string::npos);
+  EXPECT_NE(ErrorOf(cluster::RecoverShard{a_, true}).find("has a leader"), std::string::npos);
   cluster_.Kill(NodeId(3));
   cluster_.Run(seconds(10));
-  const std::string warning = ErrorOf(rpc::RecoverShard{a_, false});
+  const std::string warning = ErrorOf(cluster::RecoverShard{a_, false});
   for (const char* part :
        {"shard 16 of collection 'a' would be recovered from 1 of 3 replicas", "on node 4",
         "may lose data", "the replicas on nodes 2, 3 are deleted", "--accept-data-loss"}) {
     EXPECT_NE(warning.find(part), std::string::npos) << warning;
   }
-  Do(rpc::RecoverShard{a_, true});
+  Do(cluster::RecoverShard{a_, true});
   EXPECT_TRUE(cluster_.Settle());
-  EXPECT_NE(ErrorOf(rpc::RecoverShard{a_, true}).find("has a leader"), std::string::npos);
+  EXPECT_NE(ErrorOf(cluster::RecoverShard{a_, true}).find("has a leader"), std::string::npos);
   // The old nodes return and delete their stale replicas, and the shard regains three replicas.
   cluster_.Start(NodeId(2));
   cluster_.Start(NodeId(3));
@@ -153,18 +154,18 @@ TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndAcceptedDataLoss) {
 TEST_F(AdminCommandsTest, RecoveryFailsWithoutASurvivor) {
   for (const uint64_t node : {2, 3, 4}) cluster_.Kill(NodeId(node));
   cluster_.Run(seconds(10));
-  EXPECT_EQ(ErrorOf(rpc::RecoverShard{a_, true}),
+  EXPECT_EQ(ErrorOf(cluster::RecoverShard{a_, true}),
             "shard 16 of collection 'a' has no surviving replica: restart one of its nodes with "
             "its data directory, or drop the collection");
 }
 
 TEST_F(AdminCommandsTest, DrainedNodeCanBeRemovedWhileAlive) {
-  Do(rpc::RemovePlacementMember{NodeId(2)});
+  Do(cluster::RemovePlacementMember{NodeId(2)});
   EXPECT_TRUE(cluster_.Settle());
-  Do(rpc::DrainNode{NodeId(2)});
+  Do(cluster::DrainNode{NodeId(2)});
   EXPECT_TRUE(cluster_.Settle());
-  Do(rpc::RemoveNode{NodeId(2)});
-  EXPECT_EQ(cluster_.catalog().nodes.at(NodeId(2)).state, rpc::NodeState::kRemoved);
+  Do(cluster::RemoveNode{NodeId(2)});
+  EXPECT_EQ(cluster_.catalog().nodes.at(NodeId(2)).state, cluster::NodeState::kRemoved);
 }
 
 TEST_F(AdminCommandsTest, PlacementMemberRemovalPreservesQuorum) {
@@ -175,8 +176,8 @@ TEST_F(AdminCommandsTest, PlacementMemberRemovalPreservesQuorum) {
                      [&](const auto& replica) { return replica.node == outsider; })) {
     outsider = NodeId(outsider.value() + 1);
   }
-  Do(rpc::RemovePlacementMember{outsider});  // not a member, so a no-op
-  Do(rpc::AddPlacementMember{outsider});
+  Do(cluster::RemovePlacementMember{outsider});  // not a member, so a no-op
+  Do(cluster::AddPlacementMember{outsider});
   EXPECT_EQ(cluster_.catalog().placement_size, 4u);
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_EQ(placement.size(), 4u);
@@ -184,20 +185,20 @@ TEST_F(AdminCommandsTest, PlacementMemberRemovalPreservesQuorum) {
   const NodeId third = placement[2].node;
   cluster_.Kill(second);
   cluster_.Run(seconds(10));
-  Do(rpc::RemovePlacementMember{second});
+  Do(cluster::RemovePlacementMember{second});
   cluster_.Run(seconds(5));
   cluster_.Kill(third);
   cluster_.Run(seconds(10));
   EXPECT_EQ(
-      ErrorOf(rpc::RemovePlacementMember{outsider}),
+      ErrorOf(cluster::RemovePlacementMember{outsider}),
       "removing node " + std::to_string(outsider.value()) +
           " would leave the placement group without a quorum: only 1 of 2 members would be alive");
-  Do(rpc::RemovePlacementMember{third});
+  Do(cluster::RemovePlacementMember{third});
   cluster_.Run(seconds(5));
-  Do(rpc::RemovePlacementMember{outsider});
+  Do(cluster::RemovePlacementMember{outsider});
   cluster_.Run(seconds(5));
   EXPECT_EQ(placement.size(), 1u);
-  EXPECT_NE(ErrorOf(rpc::RemovePlacementMember{NodeId(1)}).find("is the last member"),
+  EXPECT_NE(ErrorOf(cluster::RemovePlacementMember{NodeId(1)}).find("is the last member"),
             std::string::npos);
   cluster_.Run(seconds(20));
   EXPECT_EQ(placement.size(), 1u) << "the group keeps the size that the operator chose";

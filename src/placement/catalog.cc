@@ -6,16 +6,16 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/json_object.h"
+#include "base/json_object.h"
 #include "placement/fencing.h"
 
 namespace vectron::placement {
 namespace {
 
-using rpc::NodeInfo;
-using rpc::NodeState;
-using rpc::ReplicaState;
-using rpc::ShardReplica;
+using cluster::NodeInfo;
+using cluster::NodeState;
+using cluster::ReplicaState;
+using cluster::ShardReplica;
 
 // Includes leaving replicas, so that a repeatedly failing change cannot accumulate them.
 constexpr size_t kGroupReplicasMax = 4 * kReplicationFactorMax;
@@ -114,7 +114,7 @@ StatusOr<const NodeInfo*> Identify(const RegisterNode& command, const Catalog& c
 // Repeating the last generation is valid, because after a crash the node may not know that it was
 // acknowledged. So is skipping ahead, which happens when placement itself was restored from a
 // backup.
-bool IsOlder(const rpc::StoreGeneration& reported, const rpc::StoreGeneration& seen) {
+bool IsOlder(const cluster::StoreGeneration& reported, const cluster::StoreGeneration& seen) {
   if (reported.number == seen.number) return reported.mark != seen.mark;
   if (reported.number == seen.number + 1) return reported.previous_mark != seen.mark;
   return reported.number < seen.number;
@@ -154,7 +154,7 @@ void RemovePermanently(NodeInfo* info, Catalog* catalog) {
   info->state = NodeState::kRemoved;
   catalog->generations.erase(info->node);
   std::erase_if(catalog->tombstones,
-                [&](const rpc::Tombstone& tombstone) { return tombstone.node == info->node; });
+                [&](const cluster::Tombstone& tombstone) { return tombstone.node == info->node; });
 }
 
 StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* catalog) {
@@ -242,7 +242,8 @@ AliasOwners OwnersOf(const Catalog& catalog) {
   return owners;
 }
 
-Status ChangeAlias(const rpc::AliasChange& change, const Catalog& catalog, AliasOwners* owners) {
+Status ChangeAlias(const cluster::AliasChange& change, const Catalog& catalog,
+                   AliasOwners* owners) {
   std::string collection = change.collection;
   if (!change.rename_from.empty()) {
     const auto renamed = owners->find(change.rename_from);
@@ -269,16 +270,16 @@ Status ChangeAlias(const rpc::AliasChange& change, const Catalog& catalog, Alias
 StatusOr<CommandResult> Apply(const ChangeAliases& command, int64_t, Catalog* catalog) {
   const AliasOwners before = OwnersOf(*catalog);
   AliasOwners owners = before;
-  for (const rpc::AliasChange& change : command.changes) {
+  for (const cluster::AliasChange& change : command.changes) {
     VECTRON_RETURN_IF_ERROR(ChangeAlias(change, *catalog, &owners));
   }
   if (owners == before) return CommandResult{0, catalog->map_version};
   std::map<std::string, std::vector<std::string>> aliases;
   for (const auto& [alias, collection] : owners) {
-    if (aliases[collection].size() == rpc::kAliasesMax) {
+    if (aliases[collection].size() == cluster::kAliasesMax) {
       return MakeError(Reason::kLimitExceeded,
                        fmt::format("collection '{}' would have more than {} aliases", collection,
-                                   rpc::kAliasesMax));
+                                   cluster::kAliasesMax));
     }
     aliases[collection].push_back(alias);
   }
@@ -288,11 +289,11 @@ StatusOr<CommandResult> Apply(const ChangeAliases& command, int64_t, Catalog* ca
 
 Status CheckAttribute(std::string_view what, std::string_view json) {
   if (json.empty()) return OkStatus();
-  return Annotate(ValidateJsonObject(json, {.bytes_max = rpc::kCollectionAttributesBytesMax}),
+  return Annotate(ValidateJsonObject(json, {.bytes_max = cluster::kCollectionAttributesBytesMax}),
                   what);
 }
 
-Status CheckAttributes(const rpc::CollectionAttributes& attributes) {
+Status CheckAttributes(const cluster::CollectionAttributes& attributes) {
   VECTRON_RETURN_IF_ERROR(CheckAttribute("metadata", attributes.metadata));
   return CheckAttribute("strict_mode_config", attributes.strict_mode);
 }
@@ -313,7 +314,7 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
   }
   VECTRON_RETURN_IF_ERROR(CheckPlacements(command, *catalog));
 
-  rpc::CollectionInfo info;
+  cluster::CollectionInfo info;
   info.id = catalog->next_collection;
   catalog->next_collection = CollectionId(info.id.value() + 1);
   info.config = command.config;
@@ -322,7 +323,7 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
   info.created_at_ms = time_ms;
   const std::vector<HashRange> ranges = SplitHashSpace(info.config.shard_count);
   for (size_t i = 0; i < ranges.size(); ++i) {
-    rpc::ShardInfo shard;
+    cluster::ShardInfo shard;
     shard.id = catalog->next_shard;
     catalog->next_shard = ShardId(shard.id.value() + 1);
     shard.collection = info.id;
@@ -341,7 +342,7 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
 StatusOr<CommandResult> Apply(const DropCollection& command, int64_t, Catalog* catalog) {
   const auto found = catalog->collections.find(command.name);
   if (found == catalog->collections.end()) return CommandResult{0, catalog->map_version};
-  for (const rpc::ShardInfo& shard : found->second.shards) {
+  for (const cluster::ShardInfo& shard : found->second.shards) {
     for (const ShardReplica& replica : shard.replicas)
       AddTombstone(GroupOf(shard.id), replica, catalog);
   }
@@ -385,8 +386,8 @@ StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* c
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(command.to.config));
   VECTRON_RETURN_IF_ERROR(CheckAttributes(command.to.attributes));
   if (command.to.config.replication_factor == 0) return NoReplicationFactor();
-  rpc::CollectionInfo& info = found->second;
-  const rpc::CollectionSettings present{info.config, info.attributes};
+  cluster::CollectionInfo& info = found->second;
+  const cluster::CollectionSettings present{info.config, info.attributes};
   if (present != command.from) {
     return MakeError(Reason::kStaleEpoch, "the collection's settings changed concurrently");
   }
@@ -426,7 +427,7 @@ GroupMembers FindGroup(GroupId group, Catalog* catalog) {
     return {&catalog->placement.conf_version, &catalog->placement.replicas};
   }
   for (auto& [name, collection] : catalog->collections) {
-    for (rpc::ShardInfo& shard : collection.shards) {
+    for (cluster::ShardInfo& shard : collection.shards) {
       if (GroupOf(shard.id) == group) return {&shard.epoch.conf_version, &shard.replicas};
     }
   }
@@ -454,7 +455,7 @@ bool CanHost(GroupId group, NodeId node, const std::vector<ShardReplica>& replic
              const Catalog& catalog) {
   const auto found = catalog.nodes.find(node);
   if (found == catalog.nodes.end() || found->second.state != NodeState::kUp) return false;
-  const rpc::Roles& roles = found->second.roles;
+  const cluster::Roles& roles = found->second.roles;
   if (!(group == kPlacementGroup ? roles.placement : roles.worker)) return false;
   const auto is_on_node = [&](const auto& replica) { return replica.node == node; };
   if (std::any_of(replicas.begin(), replicas.end(), is_on_node)) return false;
@@ -522,7 +523,7 @@ StatusOr<CommandResult> Apply(const UpdateReplicas& command, int64_t, Catalog* c
   bool has_updates = false;
   for (const CompletedChange& completion : command.completed)
     has_updates |= CompleteChange(completion, catalog);
-  for (const rpc::Tombstone& tombstone : command.destroyed) {
+  for (const cluster::Tombstone& tombstone : command.destroyed) {
     has_updates |= catalog->tombstones.erase(tombstone) > 0;
   }
   uint64_t changed = 0;
@@ -562,7 +563,7 @@ StatusOr<CommandResult> Apply(const RaiseFences& command, int64_t, Catalog* cata
     const auto found = catalog->collections.find(name);
     if (found == catalog->collections.end() || found->second.changing >= scope) continue;
     found->second.changing = scope;
-    for (rpc::ShardInfo& shard : found->second.shards) {
+    for (cluster::ShardInfo& shard : found->second.shards) {
       shard.fence.RaiseTo({scope == FenceScope::kAll ? version : 0, version});
     }
     catalog->map_version = version;
@@ -617,8 +618,8 @@ Status CollectionExists(const CollectionConfig& config, const CollectionConfig& 
                                desired == existing ? "the same" : "different"));
 }
 
-rpc::ClusterMapPtr MakeClusterMap(const Catalog& catalog) {
-  auto map = std::make_shared<rpc::ClusterMap>();
+cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog) {
+  auto map = std::make_shared<cluster::ClusterMap>();
   map->version = catalog.map_version;
   map->cluster_id = catalog.cluster_id;
   map->collections.reserve(catalog.collections.size());

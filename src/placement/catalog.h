@@ -8,10 +8,10 @@
 #include <variant>
 #include <vector>
 
-#include "common/collection.h"
-#include "common/error.h"
-#include "common/ids.h"
-#include "rpc/placement_api.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "cluster/placement_api.h"
+#include "model/collection.h"
 
 namespace vectron::placement {
 
@@ -31,14 +31,14 @@ struct Catalog {
   CollectionId next_collection{1};
   ShardId next_shard = kFirstShardId;
   ReplicaId next_replica{1};  // shared by all groups
-  std::map<std::string, rpc::CollectionInfo> collections;
-  std::map<NodeId, rpc::NodeInfo> nodes;  // includes removed nodes, which never return
-  rpc::PlacementGroup placement;
+  std::map<std::string, cluster::CollectionInfo> collections;
+  std::map<NodeId, cluster::NodeInfo> nodes;  // includes removed nodes, which never return
+  cluster::PlacementGroup placement;
   // The desired size of the placement group; 0 means kPlacementSizeDefault.
   uint32_t placement_size = 0;
-  std::set<rpc::Tombstone> tombstones;
+  std::set<cluster::Tombstone> tombstones;
   // The latest generation reported by each node's data directory. Not part of the cluster map.
-  std::map<NodeId, rpc::StoreGeneration> generations;
+  std::map<NodeId, cluster::StoreGeneration> generations;
 
   bool operator==(const Catalog&) const = default;
 };
@@ -50,28 +50,28 @@ struct InitCluster {
   std::string cluster_id;
   // The cluster's first nodes, with their ids. The first `member_count` of them form the placement
   // group, as replicas 1, 2 and so on.
-  std::vector<rpc::NodeInfo> initial_members;
+  std::vector<cluster::NodeInfo> initial_members;
   uint32_t member_count = 1;
 
   bool operator==(const InitCluster&) const = default;
 };
 
 struct RegisterNode {
-  rpc::NodeInfo info;      // node id 0: look it up by store id, or allocate one
+  cluster::NodeInfo info;  // node id 0: look it up by store id, or allocate one
   std::string cluster_id;  // empty if the node does not know it yet
   // An unreachable node that loses its internal address if `info` has the same one. If
   // remove_displaced is set, because no data depends on that node, it is also removed permanently.
   // Otherwise it may return at another address.
   NodeId displaced_node;
   bool remove_displaced = false;
-  rpc::StoreGeneration generation = {};
+  cluster::StoreGeneration generation = {};
 
   bool operator==(const RegisterNode&) const = default;
 };
 
 struct SetNodeState {
   NodeId node;
-  rpc::NodeState state = rpc::NodeState::kUp;
+  cluster::NodeState state = cluster::NodeState::kUp;
   // The map version that the decision is based on; 0 means any.
   uint64_t map_version = 0;
 
@@ -83,7 +83,7 @@ struct CreateCollection {
   // The workers that get a replica: one list per shard, in hash range order. A list is shorter than
   // the replication factor if there are too few workers.
   std::vector<std::vector<NodeId>> placements;
-  rpc::CollectionAttributes attributes = {};
+  cluster::CollectionAttributes attributes = {};
 
   bool operator==(const CreateCollection&) const = default;
 };
@@ -133,7 +133,7 @@ struct CompletedChange {
 // valid, so a late or duplicate command has no effect.
 struct UpdateReplicas {
   std::vector<CompletedChange> completed;
-  std::vector<rpc::Tombstone> destroyed;
+  std::vector<cluster::Tombstone> destroyed;
   std::vector<ReplicaChange> changes;
 
   bool empty() const { return completed.empty() && destroyed.empty() && changes.empty(); }
@@ -168,9 +168,9 @@ struct AbortChanges {
   bool operator==(const AbortChanges&) const = default;
 };
 
-using rpc::ChangeAliases;
-using rpc::ChangeSettings;
-using rpc::SetPayloadIndex;
+using cluster::ChangeAliases;
+using cluster::ChangeSettings;
+using cluster::SetPayloadIndex;
 
 struct Command {
   int64_t time_ms = 0;  // wall time at the proposer
@@ -207,6 +207,6 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog);
 Status CollectionExists(const CollectionConfig& config, const CollectionConfig& existing);
 
 // Extracts the part of the catalog that gateways and workers need.
-rpc::ClusterMapPtr MakeClusterMap(const Catalog& catalog);
+cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog);
 
 }  // namespace vectron::placement

@@ -1,7 +1,7 @@
 #include "placement/catalog_codec.h"
 
-#include "common/check.h"
-#include "common/payload/index_message.h"
+#include "base/check.h"
+#include "model/payload/index_message.h"
 #include "placement/values_codec.h"
 
 namespace vectron::placement {
@@ -12,33 +12,33 @@ using vectron::placement::ToProto;
 
 using ProtoReplicas = google::protobuf::RepeatedPtrField<pb::Replica>;
 
-void ToProto(const std::vector<rpc::ShardReplica>& replicas, ProtoReplicas* out) {
-  for (const rpc::ShardReplica& replica : replicas) {
+void ToProto(const std::vector<cluster::ShardReplica>& replicas, ProtoReplicas* out) {
+  for (const cluster::ShardReplica& replica : replicas) {
     pb::Replica* r = out->Add();
     r->set_replica(replica.replica.value());
     r->set_node(replica.node.value());
-    const bool is_member = replica.state == rpc::ReplicaState::kMember;
+    const bool is_member = replica.state == cluster::ReplicaState::kMember;
     r->set_state(is_member ? 0 : static_cast<uint32_t>(replica.state));
     r->set_successor_of(replica.successor_of.value());
   }
 }
 
-StatusOr<std::vector<rpc::ShardReplica>> FromProto(const ProtoReplicas& in) {
-  std::vector<rpc::ShardReplica> replicas;
+StatusOr<std::vector<cluster::ShardReplica>> FromProto(const ProtoReplicas& in) {
+  std::vector<cluster::ShardReplica> replicas;
   for (const pb::Replica& r : in) {
     if (r.state() > 3) return Malformed("replica state");
-    const auto state =
-        r.state() == 0 ? rpc::ReplicaState::kMember : static_cast<rpc::ReplicaState>(r.state());
+    const auto state = r.state() == 0 ? cluster::ReplicaState::kMember
+                                      : static_cast<cluster::ReplicaState>(r.state());
     replicas.push_back(
         {ReplicaId(r.replica()), NodeId(r.node()), state, ReplicaId(r.successor_of())});
   }
   return replicas;
 }
 
-void ToProto(const rpc::CollectionInfo& info, pb::Collection* out) {
+void ToProto(const cluster::CollectionInfo& info, pb::Collection* out) {
   out->set_id(info.id.value());
-  ToProto(rpc::CollectionSettings{info.config, info.attributes}, out->mutable_settings());
-  for (const rpc::ShardInfo& shard : info.shards) {
+  ToProto(cluster::CollectionSettings{info.config, info.attributes}, out->mutable_settings());
+  for (const cluster::ShardInfo& shard : info.shards) {
     pb::Shard* s = out->add_shards();
     s->set_id(shard.id.value());
     s->set_first(shard.range.first);
@@ -59,10 +59,10 @@ void ToProto(const rpc::CollectionInfo& info, pb::Collection* out) {
   out->set_changing(static_cast<uint32_t>(info.changing));
 }
 
-StatusOr<rpc::CollectionInfo> FromProto(const pb::Collection& in) {
-  rpc::CollectionInfo info;
+StatusOr<cluster::CollectionInfo> FromProto(const pb::Collection& in) {
+  cluster::CollectionInfo info;
   info.id = CollectionId(in.id());
-  VECTRON_ASSIGN_OR_RETURN(rpc::CollectionSettings settings, SettingsFromProto(in.settings()));
+  VECTRON_ASSIGN_OR_RETURN(cluster::CollectionSettings settings, SettingsFromProto(in.settings()));
   info.config = std::move(settings.config);
   info.attributes = std::move(settings.attributes);
   VECTRON_RETURN_IF_ERROR(
@@ -76,7 +76,7 @@ StatusOr<rpc::CollectionInfo> FromProto(const pb::Collection& in) {
   }
   uint64_t expected_first = 0;
   for (const pb::Shard& s : in.shards()) {
-    rpc::ShardInfo shard;
+    cluster::ShardInfo shard;
     shard.id = ShardId(s.id());
     shard.collection = info.id;
     shard.range = {s.first(), s.last()};
@@ -103,7 +103,7 @@ void ToProto(const Catalog& catalog, pb::Catalog* out) {
   out->mutable_placement()->set_conf_version(catalog.placement.conf_version);
   ToProto(catalog.placement.replicas, out->mutable_placement()->mutable_replicas());
   out->mutable_placement()->set_size(catalog.placement_size);
-  for (const rpc::Tombstone& tombstone : catalog.tombstones) {
+  for (const cluster::Tombstone& tombstone : catalog.tombstones) {
     ToProto(tombstone, out->add_tombstones());
   }
   for (const auto& [node, generation] : catalog.generations) {
@@ -113,8 +113,8 @@ void ToProto(const Catalog& catalog, pb::Catalog* out) {
   }
 }
 
-Status CheckNodes(const std::vector<rpc::ShardReplica>& replicas, const Catalog& catalog) {
-  for (const rpc::ShardReplica& replica : replicas) {
+Status CheckNodes(const std::vector<cluster::ShardReplica>& replicas, const Catalog& catalog) {
+  for (const cluster::ShardReplica& replica : replicas) {
     if (!catalog.nodes.contains(replica.node)) return Malformed("list of nodes");
   }
   return OkStatus();
@@ -129,14 +129,14 @@ StatusOr<Catalog> FromProto(const pb::Catalog& in) {
   catalog.next_shard = ShardId(in.next_shard());
   catalog.next_replica = ReplicaId(in.next_replica());
   for (const pb::Collection& collection : in.collections()) {
-    VECTRON_ASSIGN_OR_RETURN(rpc::CollectionInfo info, FromProto(collection));
+    VECTRON_ASSIGN_OR_RETURN(cluster::CollectionInfo info, FromProto(collection));
     std::string name = info.config.name;
     if (!catalog.collections.emplace(std::move(name), std::move(info)).second) {
       return Malformed("list of collections");
     }
   }
   for (const pb::Node& node : in.nodes()) {
-    VECTRON_ASSIGN_OR_RETURN(rpc::NodeInfo info, FromProto(node));
+    VECTRON_ASSIGN_OR_RETURN(cluster::NodeInfo info, FromProto(node));
     catalog.nodes.emplace(info.node, std::move(info));
   }
   if (in.has_placement()) {
@@ -156,7 +156,7 @@ StatusOr<Catalog> FromProto(const pb::Catalog& in) {
   }
   VECTRON_RETURN_IF_ERROR(CheckNodes(catalog.placement.replicas, catalog));
   for (const auto& [name, info] : catalog.collections) {
-    for (const rpc::ShardInfo& shard : info.shards) {
+    for (const cluster::ShardInfo& shard : info.shards) {
       VECTRON_RETURN_IF_ERROR(CheckNodes(shard.replicas, catalog));
     }
   }

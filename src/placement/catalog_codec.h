@@ -4,8 +4,8 @@
 #include <string_view>
 #include <vector>
 
-#include "common/error.h"
-#include "common/ids.h"
+#include "base/error.h"
+#include "base/ids.h"
 #include "consensus/session_table.h"
 #include "placement/catalog.h"
 

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/random.h"
+#include "base/random.h"
 #include "placement/testing/catalog_fixture.h"
 #include "vectron/internal/placement.pb.h"
 
@@ -19,11 +19,11 @@ NodeId AnyNode(Random* random) { return NodeId(random->Below(7)); }
 
 ReplicaChange AnyReplicaChange(const Catalog& catalog, Random* random) {
   ReplicaChange change;
-  const std::vector<rpc::ShardReplica>* replicas = &catalog.placement.replicas;
+  const std::vector<cluster::ShardReplica>* replicas = &catalog.placement.replicas;
   change.group = kPlacementGroup;
   change.conf_version = catalog.placement.conf_version;
   for (const auto& [name, collection] : catalog.collections) {
-    const rpc::ShardInfo& shard = collection.shards[random->Below(collection.shards.size())];
+    const cluster::ShardInfo& shard = collection.shards[random->Below(collection.shards.size())];
     if (random->Below(2) == 0) continue;
     change.group = GroupOf(shard.id);
     change.conf_version = shard.epoch.conf_version;
@@ -34,8 +34,8 @@ ReplicaChange AnyReplicaChange(const Catalog& catalog, Random* random) {
   if (!replicas->empty() && random->Below(2) == 0) {
     change.remove.push_back((*replicas)[random->Below(replicas->size())].replica);
   }
-  for (const rpc::ShardReplica& replica : *replicas) {
-    const bool is_leaving = replica.state == rpc::ReplicaState::kLeaving;
+  for (const cluster::ShardReplica& replica : *replicas) {
+    const bool is_leaving = replica.state == cluster::ReplicaState::kLeaving;
     if (is_leaving && random->Below(2) == 0) change.keep.push_back(replica.replica);
   }
   return change;
@@ -46,7 +46,7 @@ UpdateReplicas AnyUpdate(const Catalog& catalog, Random* random) {
   const ReplicaChange change = AnyReplicaChange(catalog, random);
   if (random->Below(2) == 0) update.completed.push_back({change.group, change.conf_version});
   if (random->Below(2) == 0) update.changes.push_back(change);
-  for (const rpc::Tombstone& tombstone : catalog.tombstones) {
+  for (const cluster::Tombstone& tombstone : catalog.tombstones) {
     if (random->Below(3) == 0) update.destroyed.push_back(tombstone);
   }
   return update;
@@ -111,8 +111,8 @@ Command AnyCommand(const Catalog& catalog, Random* random) {
     case 5:
       return {time, SetNodeState{AnyNode(random),
                                  random->Below(20) == 0
-                                     ? rpc::NodeState::kRemoved
-                                     : static_cast<rpc::NodeState>(1 + random->Below(2)),
+                                     ? cluster::NodeState::kRemoved
+                                     : static_cast<cluster::NodeState>(1 + random->Below(2)),
                                  random->Below(3)}};
     case 6:
       return {time, ChangePlacement{AnyReplicaChange(catalog, random),
@@ -125,14 +125,14 @@ Command AnyCommand(const Catalog& catalog, Random* random) {
     case 8: {
       const auto known = catalog.collections.find(name);
       if (known == catalog.collections.end()) return {time, RecoverShard{ShardId(99), 1, {}}};
-      const rpc::ShardInfo& shard = known->second.shards[0];
+      const cluster::ShardInfo& shard = known->second.shards[0];
       return {time, RecoverShard{shard.id, shard.epoch.conf_version - random->Below(2),
                                  shard.replicas.back().replica}};
     }
     case 9: {
       const auto known = catalog.collections.find(name);
       if (known == catalog.collections.end()) return {time, ChangeSettings{}};
-      const rpc::CollectionSettings from{known->second.config, known->second.attributes};
+      const cluster::CollectionSettings from{known->second.config, known->second.attributes};
       ChangeSettings change{from, from};
       change.to.config.vectors[0].hnsw.ef_search = 1 + static_cast<uint32_t>(random->Below(9));
       change.to.attributes.metadata = random->Below(2) == 0 ? "" : R"({"a":null})";
@@ -151,14 +151,14 @@ Command AnyCommand(const Catalog& catalog, Random* random) {
 // Checks the invariants that must hold after every command.
 void CheckInvariants(const Catalog& catalog) {
   std::set<ReplicaId> seen;
-  const auto check = [&](const std::vector<rpc::ShardReplica>& replicas) {
+  const auto check = [&](const std::vector<cluster::ShardReplica>& replicas) {
     size_t staying = 0;
     std::set<NodeId> nodes;
-    for (const rpc::ShardReplica& replica : replicas) {
+    for (const cluster::ShardReplica& replica : replicas) {
       ASSERT_TRUE(catalog.nodes.contains(replica.node));
       ASSERT_TRUE(nodes.insert(replica.node).second) << "two replicas on a node";
       ASSERT_TRUE(seen.insert(replica.replica).second);
-      staying += replica.state == rpc::ReplicaState::kLeaving ? 0 : 1;
+      staying += replica.state == cluster::ReplicaState::kLeaving ? 0 : 1;
     }
     ASSERT_GE(staying, 1u);
   };
@@ -166,7 +166,7 @@ void CheckInvariants(const Catalog& catalog) {
   check(catalog.placement.replicas);
   seen.clear();  // a sole initial member's replica id may be reused by a shard
   for (const auto& [name, info] : catalog.collections) {
-    for (const rpc::ShardInfo& shard : info.shards) check(shard.replicas);
+    for (const cluster::ShardInfo& shard : info.shards) check(shard.replicas);
   }
 }
 
@@ -254,7 +254,7 @@ TEST(CatalogCodecTest, ReadsLegacySingleNodeFormat) {
   old.mutable_catalog()->mutable_nodes(0)->set_state(1);
   const auto state = DecodeCheckpoint(old.SerializeAsString());
   ASSERT_TRUE(state.ok()) << state.status();
-  const std::vector<rpc::ShardReplica> sole_member{{ReplicaId(1), NodeId(1)}};
+  const std::vector<cluster::ShardReplica> sole_member{{ReplicaId(1), NodeId(1)}};
   EXPECT_EQ(state->catalog.placement.replicas, sole_member);
 
   internal::placement::Command init_command;

@@ -4,8 +4,8 @@
 
 #include <utility>
 
-#include "common/atomic_file.h"
-#include "common/logging.h"
+#include "base/atomic_file.h"
+#include "base/logging.h"
 
 namespace vectron::placement {
 namespace {
@@ -54,7 +54,7 @@ CatalogMachine::CatalogMachine(Options options)
     : options_(std::move(options)),
       path_(options_.dir + std::string(kFileName)),
       catalog_(std::make_shared<Catalog>()),
-      map_(std::make_shared<rpc::ClusterMap>()),
+      map_(std::make_shared<cluster::ClusterMap>()),
       flush_pool_({.name = "catalog-flush", .thread_count = 1, .queue_count_max = 1}) {}
 
 CatalogMachine::~CatalogMachine() = default;
@@ -71,7 +71,7 @@ CatalogPtr CatalogMachine::Current() const {
   return catalog_;
 }
 
-rpc::ClusterMapPtr CatalogMachine::Map() const {
+cluster::ClusterMapPtr CatalogMachine::Map() const {
   MutexLock lock(mutex_);
   return map_;
 }
@@ -92,7 +92,7 @@ StatusOr<std::vector<consensus::ApplyResult>> CatalogMachine::Apply(
   }
   std::vector<consensus::ApplyResult> results;
   results.reserve(entries.size());
-  rpc::ClusterMapPtr changed;
+  cluster::ClusterMapPtr changed;
   uint64_t not_durable = 0;
   {
     MutexLock lock(mutex_);

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "common/mutex.h"
-#include "common/thread_pool.h"
+#include "base/mutex.h"
+#include "base/thread_pool.h"
 #include "consensus/session_table.h"
 #include "consensus/state_machine.h"
 #include "placement/catalog.h"
@@ -31,7 +31,7 @@ class CatalogMachine : public consensus::StateMachine {
     // A checkpoint is written automatically after this many entries.
     uint64_t checkpoint_entries = 512;
     // Called on the apply thread after the map changes, with no locks held.
-    std::function<void(const rpc::ClusterMapPtr&)> on_map;
+    std::function<void(const cluster::ClusterMapPtr&)> on_map;
   };
 
   // Loads the checkpoint if there is one. Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
@@ -48,7 +48,7 @@ class CatalogMachine : public consensus::StateMachine {
 
   // Never null.
   CatalogPtr Current() const;
-  rpc::ClusterMapPtr Map() const;
+  cluster::ClusterMapPtr Map() const;
 
   // Writes the checkpoint file synchronously.
   Status WriteCheckpoint();
@@ -69,7 +69,7 @@ class CatalogMachine : public consensus::StateMachine {
   mutable Mutex mutex_;
   LogIndex applied_ ABSL_GUARDED_BY(mutex_);
   CatalogPtr catalog_ ABSL_GUARDED_BY(mutex_);
-  rpc::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
+  cluster::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
   consensus::SessionTable sessions_ ABSL_GUARDED_BY(mutex_);
 
   Mutex file_mutex_;  // serializes checkpoint writes; acquired before mutex_

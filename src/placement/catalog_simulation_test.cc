@@ -85,8 +85,9 @@ class CatalogSubject final : public vectron::testing::Subject {
         return Encode(number,
                       testing::Registration(node.value(), fmt::format("a{}", random->Below(8))));
       case 1:
-        return Encode(number, SetNodeState{node, random->Below(4) == 0 ? rpc::NodeState::kRemoved
-                                                                       : rpc::NodeState::kUp});
+        return Encode(number,
+                      SetNodeState{node, random->Below(4) == 0 ? cluster::NodeState::kRemoved
+                                                               : cluster::NodeState::kUp});
       case 2:
       case 3:
         return Encode(number, CreateCollection{testing::Config(name, 2, 3),

@@ -9,9 +9,9 @@
 namespace vectron::placement {
 namespace {
 
-using rpc::NodeState;
-using rpc::ReplicaState;
-using rpc::ShardReplica;
+using cluster::NodeState;
+using cluster::ReplicaState;
+using cluster::ShardReplica;
 using testing::ClusterOf;
 using testing::Config;
 using testing::InitialMembers;
@@ -59,7 +59,7 @@ TEST(CatalogTest, RejectsCommandsBeforeInitAndInvalidInit) {
   EXPECT_EQ(ReasonFor({1, InitCluster{"c1", {}, 0}}, &catalog), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonFor({1, InitCluster{"c1", InitialMembers(2), 3}}, &catalog),
             Reason::kInvalidArgument);
-  std::vector<rpc::NodeInfo> duplicates = InitialMembers(2);
+  std::vector<cluster::NodeInfo> duplicates = InitialMembers(2);
   duplicates[1].node = NodeId(1);
   EXPECT_EQ(ReasonFor({1, InitCluster{"c1", duplicates}}, &catalog), Reason::kInvalidArgument);
 }
@@ -102,7 +102,7 @@ TEST(CatalogTest, RejectsForeignNodes) {
 
 TEST(CatalogTest, LegacyNodeAdoptsReportedStoreId) {
   Catalog catalog;
-  std::vector<rpc::NodeInfo> initial_member(1);
+  std::vector<cluster::NodeInfo> initial_member(1);
   initial_member[0].node = NodeId(1);
   Must({1, InitCluster{"c1", initial_member}}, &catalog);
   RegisterNode first = Registration(7);
@@ -184,7 +184,7 @@ TEST(CatalogTest, CreationCoversTheHashSpaceAndNeverReusesIds) {
   Catalog catalog = ClusterOf(2);
   const CreateCollection create{Config("a"), {{NodeId(1)}, {NodeId(2)}, {NodeId(1)}}};
   const CommandResult first = Must({1234, create}, &catalog);
-  const rpc::CollectionInfo info = catalog.collections.at("a");
+  const cluster::CollectionInfo info = catalog.collections.at("a");
   EXPECT_EQ(info.config.shard_count, 3u);
   EXPECT_EQ(info.created_at_ms, 1234);
   ASSERT_EQ(info.shards.size(), 3u);
@@ -196,7 +196,7 @@ TEST(CatalogTest, CreationCoversTheHashSpaceAndNeverReusesIds) {
   EXPECT_EQ(Must({1, DropCollection{"a"}}, &catalog).id, first.id);
   EXPECT_EQ(Must({1, DropCollection{"a"}}, &catalog).id, 0u);
   Must({1, create}, &catalog);
-  const rpc::CollectionInfo again = catalog.collections.at("a");
+  const cluster::CollectionInfo again = catalog.collections.at("a");
   EXPECT_GT(again.id, info.id);
   EXPECT_GT(again.shards[0].id, info.shards[2].id);
   EXPECT_GT(again.shards[0].replicas[0].replica, info.shards[2].replicas[0].replica);
@@ -281,9 +281,9 @@ TEST(CatalogTest, TheReplicationFactorCanBeChanged) {
 TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
   Catalog catalog = ClusterOf(1);
   Must({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
-  const rpc::CollectionInfo& info = catalog.collections.at("a");
-  const rpc::CollectionSettings from{info.config, info.attributes};
-  rpc::CollectionSettings to = from;
+  const cluster::CollectionInfo& info = catalog.collections.at("a");
+  const cluster::CollectionSettings from{info.config, info.attributes};
+  cluster::CollectionSettings to = from;
   to.config.vectors[0].hnsw.ef_search = 99;
   to.attributes.metadata = R"({"x":1})";
   const uint64_t version = catalog.map_version;
@@ -293,7 +293,7 @@ TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
   EXPECT_EQ(ReasonFor({1, ChangeSettings{from, to}}, &catalog), Reason::kStaleEpoch);
 
   const auto is_rejected = [&](auto change) {
-    rpc::CollectionSettings other = to;
+    cluster::CollectionSettings other = to;
     change(&other);
     return ReasonFor({1, ChangeSettings{to, other}}, &catalog) == Reason::kInvalidArgument;
   };
@@ -302,7 +302,7 @@ TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
   EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors.clear(); }));
   EXPECT_TRUE(is_rejected([](auto* other) { other->config.shard_count = 9; }));
   EXPECT_TRUE(is_rejected([](auto* other) { other->attributes.metadata = "[]"; }));
-  rpc::CollectionSettings missing = to;
+  cluster::CollectionSettings missing = to;
   missing.config.name = "b";
   EXPECT_EQ(ReasonFor({1, ChangeSettings{missing, missing}}, &catalog),
             Reason::kCollectionNotFound);
@@ -316,7 +316,7 @@ TEST(CatalogTest, AliasChangesAreAtomic) {
   const Aliases& of_a = catalog.collections.at("a").aliases;
   const Aliases& of_b = catalog.collections.at("b").aliases;
   uint64_t version = catalog.map_version;
-  const auto change = [&](std::vector<rpc::AliasChange> changes) {
+  const auto change = [&](std::vector<cluster::AliasChange> changes) {
     return Command{1, ChangeAliases{std::move(changes)}};
   };
   EXPECT_EQ(Must(change({{"live", "a"}, {"all", "a"}}), &catalog).map_version, version + 1);
@@ -344,7 +344,7 @@ TEST(CatalogTest, ClusterMapReflectsCatalog) {
   Must({1, CreateCollection{Config("a"), {{NodeId(1)}, {NodeId(2)}}}}, &catalog);
   Must({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
   Must({1, DropCollection{"b"}}, &catalog);
-  const rpc::ClusterMapPtr map = MakeClusterMap(catalog);
+  const cluster::ClusterMapPtr map = MakeClusterMap(catalog);
   EXPECT_EQ(map->version, catalog.map_version);
   EXPECT_EQ(map->cluster_id, "c1");
   EXPECT_EQ(map->collections.at("a"), catalog.collections.at("a"));
@@ -362,7 +362,7 @@ class ReplicaChangeTest : public ::testing::Test {
     Must({1, CreateCollection{Config("a", 1, 3), {{NodeId(1), NodeId(2), NodeId(3)}}}}, &catalog_);
   }
 
-  const rpc::ShardInfo& shard() const { return catalog_.collections.at("a").shards[0]; }
+  const cluster::ShardInfo& shard() const { return catalog_.collections.at("a").shards[0]; }
   const std::vector<ShardReplica>& replicas() const { return shard().replicas; }
   // Returns the number of changes applied.
   uint64_t Change(uint64_t conf_version, std::vector<NodeId> add, std::vector<ReplicaId> remove) {
@@ -395,7 +395,7 @@ TEST_F(ReplicaChangeTest, MovePassesThroughJoiningLeavingAndTombstone) {
   ASSERT_EQ(replicas().size(), 3u);
   EXPECT_EQ(replicas()[2].state, ReplicaState::kMember);
   EXPECT_EQ(replicas()[2].node, NodeId(4));
-  const rpc::Tombstone tombstone_entry{GroupOf(shard().id), old.replica, old.node};
+  const cluster::Tombstone tombstone_entry{GroupOf(shard().id), old.replica, old.node};
   EXPECT_EQ(catalog_.tombstones, std::set{tombstone_entry});
 
   // The node can host a new replica only after the old one is deleted.
@@ -448,17 +448,17 @@ TEST_F(ReplicaChangeTest, InvalidChangesAreIgnored) {
 }
 
 TEST_F(ReplicaChangeTest, RecoveryConvertsSurvivorIntoSoleNewReplica) {
-  const std::vector<rpc::ShardReplica> old = replicas();
+  const std::vector<cluster::ShardReplica> old = replicas();
   const RecoverShard recovery{shard().id, 1, old[1].replica};
   const uint64_t replacement = Must({1, recovery}, &catalog_).id;
-  const rpc::ShardReplica sole{ReplicaId(replacement), old[1].node, ReplicaState::kMember,
-                               old[1].replica};
+  const cluster::ShardReplica sole{ReplicaId(replacement), old[1].node, ReplicaState::kMember,
+                                   old[1].replica};
   EXPECT_EQ(replicas(), std::vector{sole});
   EXPECT_GT(sole.replica, old[2].replica);
   EXPECT_EQ(shard().epoch.conf_version, 2u);
   const GroupId group = GroupOf(shard().id);
-  const std::set<rpc::Tombstone> others{{group, old[0].replica, old[0].node},
-                                        {group, old[2].replica, old[2].node}};
+  const std::set<cluster::Tombstone> others{{group, old[0].replica, old[0].node},
+                                            {group, old[2].replica, old[2].node}};
   EXPECT_EQ(catalog_.tombstones, others) << "the other replicas are deleted if their nodes return";
   EXPECT_EQ(ReasonFor({1, recovery}, &catalog_), Reason::kStaleEpoch) << "duplicate command";
   EXPECT_EQ(ReasonFor({1, RecoverShard{shard().id, 2, old[1].replica}}, &catalog_),

@@ -9,7 +9,7 @@
 namespace vectron::placement {
 namespace {
 
-using rpc::ReplicaState;
+using cluster::ReplicaState;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 using testing::Config;
@@ -27,8 +27,8 @@ class ClusterChangeTest : public testing::PlacementFixture {
   }
 
   // A node without the placement role, because the fake host supports only single-member groups.
-  rpc::RegisterRequest Worker(uint64_t store, std::string address = "") {
-    rpc::RegisterRequest request;
+  cluster::RegisterRequest Worker(uint64_t store, std::string address = "") {
+    cluster::RegisterRequest request;
     request.store = StoreId(store);
     request.addresses.internal = std::move(address);
     request.roles.placement = false;
@@ -37,31 +37,31 @@ class ClusterChangeTest : public testing::PlacementFixture {
   NodeId Join(uint64_t store, std::string address = "") {
     const auto response = Register(Worker(store, std::move(address)));
     EXPECT_TRUE(response.ok()) << response.status();
-    return response.value_or(rpc::RegisterResponse()).node;
+    return response.value_or(cluster::RegisterResponse()).node;
   }
 
-  StatusOr<uint64_t> Change(rpc::ClusterChange change, Duration timeout = seconds(10)) {
+  StatusOr<uint64_t> Change(cluster::ClusterChange change, Duration timeout = seconds(10)) {
     return SyncCall<uint64_t>(
         [&](auto done) { placement_->ChangeCluster(change, In(timeout), std::move(done)); });
   }
-  rpc::ClusterStatus Status() {
-    const auto status = SyncCall<rpc::ClusterStatus>(
+  cluster::ClusterStatus Status() {
+    const auto status = SyncCall<cluster::ClusterStatus>(
         [&](auto done) { placement_->GetStatus(In(seconds(10)), std::move(done)); });
     EXPECT_TRUE(status.ok()) << status.status();
-    return status.value_or(rpc::ClusterStatus());
+    return status.value_or(cluster::ClusterStatus());
   }
 
   // Each of `nodes` reports the replicas that the map assigns to it. `leader` leads all of its
   // shards and reports that they have reached the desired membership.
   void SendHeartbeats(const std::vector<NodeId>& nodes, NodeId leader) {
-    const rpc::ClusterMapPtr map = Map();
+    const cluster::ClusterMapPtr map = Map();
     for (const NodeId node : nodes) {
-      rpc::HeartbeatRequest request{node, map->version, {}};
+      cluster::HeartbeatRequest request{node, map->version, {}};
       for (const auto& [name, collection] : map->collections) {
-        for (const rpc::ShardInfo& shard : collection.shards) {
-          for (const rpc::ShardReplica& replica : shard.replicas) {
+        for (const cluster::ShardInfo& shard : collection.shards) {
+          for (const cluster::ShardReplica& replica : shard.replicas) {
             if (replica.node != node) continue;
-            rpc::ReplicaReport report = LeaderOf(shard.id, replica.replica);
+            cluster::ReplicaReport report = LeaderOf(shard.id, replica.replica);
             report.is_leader = node == leader;
             report.conf_version = report.is_leader ? shard.epoch.conf_version : 0;
             report.stats.applied = LogIndex(report.is_leader ? 100 : 90);
@@ -69,12 +69,12 @@ class ClusterChangeTest : public testing::PlacementFixture {
           }
         }
       }
-      for (const rpc::Tombstone& tombstone : map->tombstones) {
+      for (const cluster::Tombstone& tombstone : map->tombstones) {
         if (tombstone.node == node) request.destroyed.push_back(tombstone);
       }
       const auto response = Heartbeat(request);
       ASSERT_TRUE(response.ok()) << response.status();
-      for (const rpc::LeaderTransfer& transfer : response->transfers)
+      for (const cluster::LeaderTransfer& transfer : response->transfers)
         transfers_.push_back(transfer);
     }
   }
@@ -96,7 +96,7 @@ class ClusterChangeTest : public testing::PlacementFixture {
   // The nodes of the first shard of `a`; empty while its membership is changing.
   std::vector<NodeId> Members() {
     std::vector<NodeId> nodes;
-    for (const rpc::ShardReplica& replica : Map()->collections.at("a").shards[0].replicas) {
+    for (const cluster::ShardReplica& replica : Map()->collections.at("a").shards[0].replicas) {
       if (replica.state != ReplicaState::kMember) return {};
       nodes.push_back(replica.node);
     }
@@ -104,7 +104,7 @@ class ClusterChangeTest : public testing::PlacementFixture {
     return nodes;
   }
 
-  std::vector<rpc::LeaderTransfer> transfers_;
+  std::vector<cluster::LeaderTransfer> transfers_;
 };
 
 using Nodes = std::vector<NodeId>;
@@ -112,7 +112,7 @@ using Nodes = std::vector<NodeId>;
 TEST_F(ClusterChangeTest, CollectionGainsReplicasWhenWorkersJoin) {
   Created(Config("a", 1, 3));
   EXPECT_EQ(Members(), Nodes{NodeId(1)});
-  const rpc::ClusterStatus status = Status();
+  const cluster::ClusterStatus status = Status();
   ASSERT_EQ(status.groups.size(), 2u);
   EXPECT_EQ(status.groups[0].group, kPlacementGroup);
   EXPECT_EQ(status.groups[0].blocked_reason, "");
@@ -143,15 +143,15 @@ TEST_F(ClusterChangeTest, StatusShowsLeadersAndLag) {
   SendHeartbeats(all, all[0]);
   Created(Config("a", 1, 3));
   SendHeartbeats(all, all[0]);
-  rpc::ClusterStatus status = Status();
+  cluster::ClusterStatus status = Status();
   EXPECT_EQ(status.placement_leader, NodeId(1));
   ASSERT_EQ(status.groups.size(), 2u);
-  const rpc::ClusterStatus::Group& shard = status.groups[1];
+  const cluster::ClusterStatus::Group& shard = status.groups[1];
   EXPECT_EQ(shard.collection, "a");
   EXPECT_EQ(shard.leader, NodeId(1));
   EXPECT_EQ(shard.term, Term(1));
   ASSERT_EQ(shard.replicas.size(), 3u);
-  for (const rpc::ClusterStatus::Replica& replica : shard.replicas) {
+  for (const cluster::ClusterStatus::Replica& replica : shard.replicas) {
     EXPECT_TRUE(replica.live);
     EXPECT_EQ(replica.lag, replica.info.node == NodeId(1) ? 0u : 10u);
   }
@@ -164,12 +164,12 @@ TEST_F(ClusterChangeTest, LeadershipTransferRespondsOnCompletion) {
   SendHeartbeats(all, all[0]);
   const ShardId shard = Created(Config("a", 1, 3)).shards[0].id;
   SendHeartbeats(all, all[0]);
-  const auto late = Change(rpc::TransferLeadership{shard, all[1]}, milliseconds(300));
+  const auto late = Change(cluster::TransferLeadership{shard, all[1]}, milliseconds(300));
   EXPECT_EQ(ReasonOf(late.status()), Reason::kUnavailable);
   EXPECT_NE(late.status().message().find("did not become the leader"), absl::string_view::npos);
 
   auto moved = std::async(std::launch::async, [&] {
-    return Change(rpc::TransferLeadership{shard, all[1]});
+    return Change(cluster::TransferLeadership{shard, all[1]});
   });
   transfers_.clear();
   ASSERT_TRUE(HeartbeatUntil(all, [&] { return !transfers_.empty(); }));
@@ -187,14 +187,14 @@ TEST_F(ClusterChangeTest, DrainedWorkerIsEmptiedAndRemoved) {
   Created(Config("a", 1, 3));
   const NodeId victim = Members().back();
   SendHeartbeats(all, all[0]);
-  EXPECT_EQ(ReasonOf(Change(rpc::RemoveNode{victim}).status()), Reason::kInvalidArgument);
-  ASSERT_TRUE(Change(rpc::DrainNode{victim}).ok());
+  EXPECT_EQ(ReasonOf(Change(cluster::RemoveNode{victim}).status()), Reason::kInvalidArgument);
+  ASSERT_TRUE(Change(cluster::DrainNode{victim}).ok());
   ASSERT_TRUE(HeartbeatUntil(all, [&] {
     const Nodes members = Members();
     return members.size() == 3 && !std::binary_search(members.begin(), members.end(), victim);
   }));
   ASSERT_TRUE(HeartbeatUntil(all, [&] { return Map()->tombstones.empty(); }));
-  const auto removed = Change(rpc::RemoveNode{victim});
+  const auto removed = Change(cluster::RemoveNode{victim});
   ASSERT_TRUE(removed.ok()) << removed.status();
   EXPECT_GE(Map()->version, *removed);
   const auto beat = Heartbeat({victim, 0, {}});
@@ -206,7 +206,7 @@ TEST_F(ClusterChangeTest, WipedNodeReplacesPreviousNodeAtItsAddress) {
   SendHeartbeats(all, all[0]);
   Created(Config("a", 1, 3));
   SendHeartbeats(all, all[0]);
-  rpc::RegisterRequest wiped = Worker(33, "h:3");
+  cluster::RegisterRequest wiped = Worker(33, "h:3");
   const auto rejected = Register(wiped);
   EXPECT_EQ(ReasonOf(rejected.status()), Reason::kUnavailable);
   EXPECT_EQ(rejected.status().message(),
@@ -215,7 +215,7 @@ TEST_F(ClusterChangeTest, WipedNodeReplacesPreviousNodeAtItsAddress) {
   const Nodes others{all[0], all[1]};
   ASSERT_TRUE(HeartbeatUntil(others, [&] { return !Status().nodes[2].alive; }));
   EXPECT_EQ(Join(33, "h:3"), NodeId(4));
-  EXPECT_EQ(Map()->nodes[2].state, rpc::NodeState::kRemoved);
+  EXPECT_EQ(Map()->nodes[2].state, cluster::NodeState::kRemoved);
   const Nodes now{all[0], all[1], NodeId(4)};
   EXPECT_TRUE(HeartbeatUntil(now, [&] { return Members() == now; }));
   EXPECT_EQ(ReasonOf(Register(Worker(3, "h:9")).status()), Reason::kInvalidArgument);
@@ -232,24 +232,25 @@ TEST_F(ClusterChangeTest, StartingWithWrongDirectoryDoesNotLoseData) {
   ASSERT_TRUE(HeartbeatUntil({NodeId(1)}, [&] { return !Status().nodes[1].alive; }));
   // The node is started with an empty directory by mistake...
   EXPECT_EQ(Join(44, "h:2"), NodeId(3));
-  EXPECT_EQ(Map()->nodes[1].state, rpc::NodeState::kUp);
+  EXPECT_EQ(Map()->nodes[1].state, cluster::NodeState::kUp);
   // ... and then with the correct one, at another address.
   EXPECT_EQ(Join(2, "h:5"), second);
 }
 
 TEST_F(ClusterChangeTest, InvalidAdminCommandsAreRejected) {
   Created(Config("a", 1, 1));
-  EXPECT_EQ(ReasonOf(Change(rpc::SetReplicationFactor{"zoo", 3}).status()),
+  EXPECT_EQ(ReasonOf(Change(cluster::SetReplicationFactor{"zoo", 3}).status()),
             Reason::kCollectionNotFound);
-  EXPECT_EQ(ReasonOf(Change(rpc::SetReplicationFactor{"a", 0}).status()), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonOf(Change(rpc::RemovePlacementMember{NodeId(1)}).status()),
+  EXPECT_EQ(ReasonOf(Change(cluster::SetReplicationFactor{"a", 0}).status()),
             Reason::kInvalidArgument);
-  EXPECT_TRUE(Change(rpc::SetReplicationFactor{"a", 5}).ok());
+  EXPECT_EQ(ReasonOf(Change(cluster::RemovePlacementMember{NodeId(1)}).status()),
+            Reason::kInvalidArgument);
+  EXPECT_TRUE(Change(cluster::SetReplicationFactor{"a", 5}).ok());
   EXPECT_EQ(Map()->collections.at("a").config.replication_factor, 5u);
-  EXPECT_TRUE(Change(rpc::DrainNode{NodeId(1)}).ok()) << "the drain waits for another worker";
+  EXPECT_TRUE(Change(cluster::DrainNode{NodeId(1)}).ok()) << "the drain waits for another worker";
   EXPECT_EQ(Members(), Nodes{NodeId(1)});
   placement_->Stop();
-  EXPECT_EQ(ReasonOf(Change(rpc::DrainNode{NodeId(1)}).status()), Reason::kShuttingDown);
+  EXPECT_EQ(ReasonOf(Change(cluster::DrainNode{NodeId(1)}).status()), Reason::kShuttingDown);
 }
 
 }  // namespace

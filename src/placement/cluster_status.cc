@@ -11,9 +11,9 @@ namespace {
 // Shorter lags are normal; heartbeat intervals, elections and full queues cause them.
 constexpr std::chrono::seconds kLagMin{10};
 
-rpc::ClusterStatus::Replica DescribeReplica(const ClusterView::Group& group,
-                                            const ClusterView::Replica& replica) {
-  rpc::ClusterStatus::Replica out;
+cluster::ClusterStatus::Replica DescribeReplica(const ClusterView::Group& group,
+                                                const ClusterView::Replica& replica) {
+  cluster::ClusterStatus::Replica out;
   out.info = replica.info;
   out.live = replica.live;
   const bool leads = group.leader.has_value() && &replica == &group.replicas[group.leader->replica];
@@ -30,8 +30,8 @@ rpc::ClusterStatus::Replica DescribeReplica(const ClusterView::Group& group,
   return out;
 }
 
-rpc::ClusterStatus::Group DescribeGroup(const ClusterView::Group& group) {
-  rpc::ClusterStatus::Group out;
+cluster::ClusterStatus::Group DescribeGroup(const ClusterView::Group& group) {
+  cluster::ClusterStatus::Group out;
   out.group = group.group;
   out.epoch.conf_version = group.conf_version;
   out.replica_count = group.size;
@@ -70,9 +70,9 @@ std::string DescribeResourceAlarm(const ClusterView::Group& group, const Cluster
 }
 
 // Describes the first lagging replica; empty if there is none.
-std::string DescribeLag(const rpc::ClusterStatus::Group& group, const LagMeter& lags,
+std::string DescribeLag(const cluster::ClusterStatus::Group& group, const LagMeter& lags,
                         TimePoint now) {
-  for (const rpc::ClusterStatus::Replica& replica : group.replicas) {
+  for (const cluster::ClusterStatus::Replica& replica : group.replicas) {
     const Duration lag = lags.LagOf(group.group, replica.info.replica, now);
     if (lag < kLagMin) continue;
     return fmt::format(
@@ -85,13 +85,14 @@ std::string DescribeLag(const rpc::ClusterStatus::Group& group, const LagMeter& 
 
 }  // namespace
 
-rpc::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan,
-                                   const Liveness& liveness, const LagMeter& lags, TimePoint now) {
-  rpc::ClusterStatus status;
+cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan,
+                                       const Liveness& liveness, const LagMeter& lags,
+                                       TimePoint now) {
+  cluster::ClusterStatus status;
   status.cluster_id = view.catalog().cluster_id;
   status.map_version = view.catalog().map_version;
   for (const ClusterView::Node& node : view.nodes()) {
-    rpc::ClusterStatus::Node& out = status.nodes.emplace_back();
+    cluster::ClusterStatus::Node& out = status.nodes.emplace_back();
     out.info = *node.info;
     out.alive = node.alive;
     if (const auto heard = liveness.LastHeard(node.info->node)) {
@@ -103,7 +104,7 @@ rpc::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan,
   std::map<GroupId, const std::string*> reasons;
   for (const BlockedGroup& blocked : plan.blocked) reasons[blocked.group] = &blocked.reason;
   for (const ClusterView::Group& group : view.groups()) {
-    rpc::ClusterStatus::Group& out = status.groups.emplace_back(DescribeGroup(group));
+    cluster::ClusterStatus::Group& out = status.groups.emplace_back(DescribeGroup(group));
     const auto reason = reasons.find(group.group);
     if (reason != reasons.end()) out.blocked_reason = *reason->second;
     if (out.blocked_reason.empty()) out.blocked_reason = DescribeResourceAlarm(group, view);

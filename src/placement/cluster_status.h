@@ -1,17 +1,18 @@
 #pragma once
 
-#include "common/clock.h"
+#include "base/clock.h"
+#include "cluster/placement_api.h"
 #include "placement/cluster_view.h"
 #include "placement/lag_meter.h"
 #include "placement/liveness.h"
 #include "placement/scheduler.h"
-#include "rpc/placement_api.h"
 
 namespace vectron::placement {
 
 // Builds the cluster status shown to operators. `view` must be built from `liveness`, and `plan`
 // from `view`; the plan supplies the reasons why groups are blocked. Pure.
-rpc::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan,
-                                   const Liveness& liveness, const LagMeter& lags, TimePoint now);
+cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan,
+                                       const Liveness& liveness, const LagMeter& lags,
+                                       TimePoint now);
 
 }  // namespace vectron::placement

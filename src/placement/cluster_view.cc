@@ -2,12 +2,12 @@
 
 #include <algorithm>
 
-#include "common/check.h"
+#include "base/check.h"
 
 namespace vectron::placement {
 namespace {
 
-size_t CommonLabels(const rpc::Labels& a, const rpc::Labels& b) {
+size_t CommonLabels(const cluster::Labels& a, const cluster::Labels& b) {
   return static_cast<size_t>(std::count_if(a.begin(), a.end(), [&](const auto& label) {
     return std::find(b.begin(), b.end(), label) != b.end();
   }));
@@ -21,15 +21,16 @@ bool ClusterView::Group::is_changing() const {
 }
 
 size_t ClusterView::Group::voter_count() const {
-  return static_cast<size_t>(std::count_if(
-      replicas.begin(), replicas.end(),
-      [](const Replica& replica) { return replica.info.state != rpc::ReplicaState::kJoining; }));
+  return static_cast<size_t>(
+      std::count_if(replicas.begin(), replicas.end(), [](const Replica& replica) {
+        return replica.info.state != cluster::ReplicaState::kJoining;
+      }));
 }
 
 size_t ClusterView::Group::live_voter_count() const {
   return static_cast<size_t>(
       std::count_if(replicas.begin(), replicas.end(), [](const Replica& replica) {
-        return replica.live && replica.info.state != rpc::ReplicaState::kJoining;
+        return replica.live && replica.info.state != cluster::ReplicaState::kJoining;
       }));
 }
 
@@ -47,11 +48,11 @@ ClusterView::ClusterView(const Catalog& catalog, const Liveness& liveness, TimeP
   AddNodes(liveness, now, leadership.node, options);
   AddPlacement(leadership);
   for (const auto& [name, collection] : catalog.collections) {
-    for (const rpc::ShardInfo& shard : collection.shards) {
+    for (const cluster::ShardInfo& shard : collection.shards) {
       AddShard(collection, shard, liveness, now, options);
     }
   }
-  for (const rpc::Tombstone& tombstone : liveness.Destroyed()) {
+  for (const cluster::Tombstone& tombstone : liveness.Destroyed()) {
     if (catalog.tombstones.contains(tombstone)) destroyed_.push_back(tombstone);
   }
 }
@@ -62,7 +63,7 @@ void ClusterView::AddNodes(const Liveness& liveness, TimePoint now, NodeId self,
   for (const auto& [id, info] : catalog_->nodes) {
     Node& node = nodes_.emplace_back();
     node.info = &info;
-    const bool removed = info.state == rpc::NodeState::kRemoved;
+    const bool removed = info.state == cluster::NodeState::kRemoved;
     node.alive = !removed && (id == self || liveness.IsAlive(id, now));
     node.heard = node.alive && (id == self || liveness.LastHeard(id).has_value());
     node.stable = !removed && liveness.IsStable(id, now);
@@ -84,7 +85,7 @@ void ClusterView::AddPlacement(const PlacementLeadership& leadership) {
   group.group = kPlacementGroup;
   group.conf_version = catalog_->placement.conf_version;
   group.size = catalog_->placement_size == 0 ? kPlacementSizeDefault : catalog_->placement_size;
-  for (const rpc::ShardReplica& info : catalog_->placement.replicas) {
+  for (const cluster::ShardReplica& info : catalog_->placement.replicas) {
     Replica& replica = group.replicas.emplace_back();
     replica.info = info;
     replica.node = IndexOf(info.node);
@@ -97,8 +98,9 @@ void ClusterView::AddPlacement(const PlacementLeadership& leadership) {
   }
 }
 
-void ClusterView::AddShard(const rpc::CollectionInfo& collection, const rpc::ShardInfo& shard,
-                           const Liveness& liveness, TimePoint now, const ViewOptions& options) {
+void ClusterView::AddShard(const cluster::CollectionInfo& collection,
+                           const cluster::ShardInfo& shard, const Liveness& liveness, TimePoint now,
+                           const ViewOptions& options) {
   Group& group = groups_.emplace_back();
   group.group = GroupOf(shard.id);
   group.collection = &collection;
@@ -106,7 +108,7 @@ void ClusterView::AddShard(const rpc::CollectionInfo& collection, const rpc::Sha
   group.conf_version = shard.epoch.conf_version;
   group.size = collection.config.replication_factor;
   group.replicas.reserve(shard.replicas.size());
-  for (const rpc::ShardReplica& info : shard.replicas) {
+  for (const cluster::ShardReplica& info : shard.replicas) {
     Replica& replica = group.replicas.emplace_back();
     replica.info = info;
     replica.node = IndexOf(info.node);
@@ -118,7 +120,7 @@ void ClusterView::AddShard(const rpc::CollectionInfo& collection, const rpc::Sha
     replica.lost =
         node.dead || (failed && liveness.FailedFor(shard.id, info, now) >= options.failed_after);
     if (!replica.is_leaving()) ++node.replica_count;
-    if (info.state == rpc::ReplicaState::kJoining) ++node.joining_count;
+    if (info.state == cluster::ReplicaState::kJoining) ++node.joining_count;
     const bool leads = replica.live && replica.report != nullptr && replica.report->is_leader;
     // If two replicas claim leadership, the one with the lower term is stale.
     if (leads && (!group.leader.has_value() || group.leader->term < replica.report->term)) {

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/ids.h"
+#include "base/clock.h"
+#include "base/ids.h"
 #include "placement/catalog.h"
 #include "placement/liveness.h"
 
@@ -34,7 +34,7 @@ struct ViewOptions {
 class ClusterView {
  public:
   struct Node {
-    const rpc::NodeInfo* info = nullptr;
+    const cluster::NodeInfo* info = nullptr;
     bool alive = false;
     bool heard = false;               // confirmed alive, not just presumed so by a new leader
     bool dead = false;                // unreachable for longer than repair_after, or removed
@@ -49,22 +49,22 @@ class ClusterView {
     // not be alive.
     bool IsEligible(bool for_placement) const {
       const bool has_role = for_placement ? info->roles.placement : info->roles.worker;
-      return has_role && info->state == rpc::NodeState::kUp;
+      return has_role && info->state == cluster::NodeState::kUp;
     }
     // Whether the node may get new replicas of this kind of group.
     bool AcceptsReplicas(bool for_placement) const { return alive && IsEligible(for_placement); }
   };
 
   struct Replica {
-    rpc::ShardReplica info;
+    cluster::ShardReplica info;
     size_t node = 0;  // index in nodes()
-    const rpc::ReplicaReport* report = nullptr;
-    const rpc::ReplicaReport* previous_report = nullptr;  // from the preceding heartbeat
+    const cluster::ReplicaReport* report = nullptr;
+    const cluster::ReplicaReport* previous_report = nullptr;  // from the preceding heartbeat
     bool live = false;  // its node is alive and has not reported a failure
     bool lost = false;  // must be replaced: its node is dead or it has failed
 
-    bool is_member() const { return info.state == rpc::ReplicaState::kMember; }
-    bool is_leaving() const { return info.state == rpc::ReplicaState::kLeaving; }
+    bool is_member() const { return info.state == cluster::ReplicaState::kMember; }
+    bool is_leaving() const { return info.state == cluster::ReplicaState::kLeaving; }
   };
 
   struct Leader {
@@ -76,8 +76,8 @@ class ClusterView {
 
   struct Group {
     GroupId group;
-    const rpc::CollectionInfo* collection = nullptr;  // null for the placement group
-    const rpc::ShardInfo* shard = nullptr;
+    const cluster::CollectionInfo* collection = nullptr;  // null for the placement group
+    const cluster::ShardInfo* shard = nullptr;
     uint64_t conf_version = 0;
     uint32_t size = 0;  // desired replica count
     std::vector<Replica> replicas;
@@ -99,7 +99,7 @@ class ClusterView {
   const std::vector<Node>& nodes() const { return nodes_; }     // sorted by id
   const std::vector<Group>& groups() const { return groups_; }  // the placement group is first
   // The catalog's tombstones whose replicas their nodes have reported as deleted.
-  const std::vector<rpc::Tombstone>& destroyed() const { return destroyed_; }
+  const std::vector<cluster::Tombstone>& destroyed() const { return destroyed_; }
   // Returns null if not found.
   const Node* Find(NodeId node) const;
   const Group* Find(GroupId group) const;
@@ -110,14 +110,14 @@ class ClusterView {
   size_t IndexOf(NodeId node) const;
   void AddNodes(const Liveness& liveness, TimePoint now, NodeId self, const ViewOptions& options);
   void AddPlacement(const PlacementLeadership& leadership);
-  void AddShard(const rpc::CollectionInfo& collection, const rpc::ShardInfo& shard,
+  void AddShard(const cluster::CollectionInfo& collection, const cluster::ShardInfo& shard,
                 const Liveness& liveness, TimePoint now, const ViewOptions& options);
 
   const Catalog* catalog_;
   std::vector<Node> nodes_;
   std::vector<size_t> shared_labels_;
   std::vector<Group> groups_;
-  std::vector<rpc::Tombstone> destroyed_;
+  std::vector<cluster::Tombstone> destroyed_;
 };
 
 }  // namespace vectron::placement

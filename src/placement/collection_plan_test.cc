@@ -4,7 +4,7 @@
 #include <map>
 #include <set>
 
-#include "common/random.h"
+#include "base/random.h"
 #include "placement/scheduler.h"
 #include "placement/testing/catalog_fixture.h"
 
@@ -67,7 +67,7 @@ TEST_F(CollectionPlanTest, UnreachableWorkersGetReplicasIfAQuorumIsAlive) {
   Kill(2);
   EXPECT_EQ((*Plan(Config("a", 1, 3)))[0], std::vector{NodeId(3)})
       << "three replicas would have no quorum";
-  catalog_.nodes.at(NodeId(2)).state = rpc::NodeState::kRemoved;
+  catalog_.nodes.at(NodeId(2)).state = cluster::NodeState::kRemoved;
   dead_ = {NodeId(2)};
   EXPECT_EQ((*Plan(Config("a", 1, 3)))[0].size(), 1u) << "a removed node never returns";
 }
@@ -86,11 +86,11 @@ TEST_F(CollectionPlanTest, ErrorsDescribeWhatIsMissing) {
 
 // The error must not be retryable, because waiting does not help.
 TEST_F(CollectionPlanTest, FailsPermanentlyWhenAllWorkersAreDraining) {
-  for (auto& [node, info] : catalog_.nodes) info.state = rpc::NodeState::kDraining;
+  for (auto& [node, info] : catalog_.nodes) info.state = cluster::NodeState::kDraining;
   const Status drained = Plan(Config("a", 1, 1)).status();
   EXPECT_EQ(ReasonOf(drained), Reason::kInvalidArgument);
   EXPECT_NE(drained.message().find("all workers are draining"), std::string::npos) << drained;
-  catalog_.nodes.at(NodeId(4)).state = rpc::NodeState::kUp;
+  catalog_.nodes.at(NodeId(4)).state = cluster::NodeState::kUp;
   EXPECT_EQ((*Plan(Config("a", 1, 3)))[0], std::vector{NodeId(4)});
 }
 
@@ -99,7 +99,7 @@ TEST_F(CollectionPlanTest, NewReplicasGoToLeastLoadedWorkers) {
   const NodeId first(1);
   Must({1, CreateCollection{Config("old"), {{first}, {first}, {first}, {NodeId(2)}, {NodeId(2)}}}},
        &catalog_);
-  Must({1, SetNodeState{NodeId(4), rpc::NodeState::kDraining}}, &catalog_);
+  Must({1, SetNodeState{NodeId(4), cluster::NodeState::kDraining}}, &catalog_);
   const auto plan = Plan(Config("a", 4, 1));
   ASSERT_TRUE(plan.ok());
   std::map<NodeId, size_t> load;

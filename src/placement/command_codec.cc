@@ -1,4 +1,4 @@
-#include "common/payload/index_message.h"
+#include "model/payload/index_message.h"
 #include "placement/catalog_codec.h"
 #include "placement/values_codec.h"
 
@@ -12,7 +12,7 @@ using vectron::placement::ToProto;
 
 void Encode(const InitCluster& command, pb::Command* out) {
   out->mutable_init_cluster()->set_cluster_id(command.cluster_id);
-  for (const rpc::NodeInfo& initial_member : command.initial_members) {
+  for (const cluster::NodeInfo& initial_member : command.initial_members) {
     ToProto(initial_member, out->mutable_init_cluster()->add_initial_members());
   }
   out->mutable_init_cluster()->set_member_count(command.member_count);
@@ -23,7 +23,7 @@ StatusOr<InitCluster> Decode(const pb::InitCluster& in) {
   command.cluster_id = in.cluster_id();
   command.member_count = in.member_count();
   for (const pb::Node& initial_member : in.initial_members()) {
-    VECTRON_ASSIGN_OR_RETURN(rpc::NodeInfo info, FromProto(initial_member));
+    VECTRON_ASSIGN_OR_RETURN(cluster::NodeInfo info, FromProto(initial_member));
     command.initial_members.push_back(std::move(info));
   }
   if (in.initial_member_count() > kPlacementSizeMax) return Malformed("initial member count");
@@ -55,13 +55,14 @@ void Encode(const SetNodeState& command, pb::Command* out) {
 }
 
 StatusOr<SetNodeState> Decode(const pb::SetNodeState& in) {
-  VECTRON_ASSIGN_OR_RETURN(const rpc::NodeState state, NodeStateOf(in.state()));
+  VECTRON_ASSIGN_OR_RETURN(const cluster::NodeState state, NodeStateOf(in.state()));
   return SetNodeState{NodeId(in.node()), state, in.map_version()};
 }
 
 void Encode(const CreateCollection& command, pb::Command* out) {
   pb::CreateCollection* body = out->mutable_create_collection();
-  ToProto(rpc::CollectionSettings{command.config, command.attributes}, body->mutable_settings());
+  ToProto(cluster::CollectionSettings{command.config, command.attributes},
+          body->mutable_settings());
   for (const std::vector<NodeId>& nodes : command.placements) {
     pb::ShardPlacement* placement = body->add_placements();
     for (const NodeId node : nodes) placement->add_nodes(node.value());
@@ -69,7 +70,7 @@ void Encode(const CreateCollection& command, pb::Command* out) {
 }
 
 StatusOr<CreateCollection> Decode(const pb::CreateCollection& in) {
-  VECTRON_ASSIGN_OR_RETURN(rpc::CollectionSettings settings, SettingsFromProto(in.settings()));
+  VECTRON_ASSIGN_OR_RETURN(cluster::CollectionSettings settings, SettingsFromProto(in.settings()));
   CreateCollection command{std::move(settings.config), {}, std::move(settings.attributes)};
   for (const pb::ShardPlacement& placement : in.placements()) {
     std::vector<NodeId>& nodes = command.placements.emplace_back();
@@ -125,7 +126,7 @@ void Encode(const UpdateReplicas& command, pb::Command* out) {
     s->set_group(completion.group.value());
     s->set_conf_version(completion.conf_version);
   }
-  for (const rpc::Tombstone& tombstone : command.destroyed) {
+  for (const cluster::Tombstone& tombstone : command.destroyed) {
     ToProto(tombstone, body->add_destroyed());
   }
   for (const ReplicaChange& change : command.changes) {
@@ -187,7 +188,7 @@ StatusOr<ChangeSettings> Decode(const pb::ChangeSettings& in) {
 
 void Encode(const ChangeAliases& command, pb::Command* out) {
   pb::ChangeAliases* body = out->mutable_change_aliases();
-  for (const rpc::AliasChange& change : command.changes) {
+  for (const cluster::AliasChange& change : command.changes) {
     pb::AliasChange* message = body->add_changes();
     message->set_alias(change.alias);
     message->set_collection(change.collection);

@@ -6,9 +6,9 @@
 #include <filesystem>
 #include <system_error>
 
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/random.h"
+#include "base/check.h"
+#include "base/logging.h"
+#include "base/random.h"
 
 namespace vectron::placement {
 namespace {
@@ -44,7 +44,7 @@ Status Driver::Start() {
   cluster_id_ = options_.cluster_id.empty() ? MakeClusterId(&random) : options_.cluster_id;
   CatalogMachine::Options machine_options;
   machine_options.dir = options_.dir;
-  machine_options.on_map = [weak = weak_from_this()](const rpc::ClusterMapPtr& map) {
+  machine_options.on_map = [weak = weak_from_this()](const cluster::ClusterMapPtr& map) {
     const std::shared_ptr<Driver> self = weak.lock();
     if (self == nullptr) return;
     // Maps replayed at startup are older than those that watchers have already seen.
@@ -115,7 +115,7 @@ void Driver::InitializeCluster() {
 
 void Driver::OnReady() {
   ready_ = true;
-  const rpc::ClusterMapPtr map = machine_->Map();
+  const cluster::ClusterMapPtr map = machine_->Map();
   watchers_->Publish(map);
   VECTRON_LOG_INFO("placement: cluster {}, map version {}, {} collections", map->cluster_id,
                    map->version, map->collections.size());

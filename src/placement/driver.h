@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "common/mutex.h"
-#include "common/responder.h"
-#include "common/timer_queue.h"
+#include "base/mutex.h"
+#include "base/responder.h"
+#include "base/timer_queue.h"
 #include "placement/catalog_machine.h"
 #include "placement/cluster_view.h"
 #include "placement/fenced_change.h"
@@ -36,32 +36,33 @@ class Driver : public std::enable_shared_from_this<Driver> {
   Status Start();
   void Stop(bool with_checkpoint);
 
-  void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
-                        Callback<rpc::CollectionInfo> done);
+  void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                        Callback<cluster::CollectionInfo> done);
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done);
-  void GetMap(Deadline deadline, Callback<rpc::ClusterMapPtr> done);
-  void WatchMap(uint64_t known_version, Deadline deadline, Callback<rpc::ClusterMapPtr> done);
-  void ChangeCluster(rpc::ClusterChange change, Deadline deadline, Callback<uint64_t> done);
-  void Register(rpc::RegisterRequest request, Deadline deadline,
-                Callback<rpc::RegisterResponse> done);
-  void Heartbeat(const rpc::HeartbeatRequest& request, Callback<rpc::HeartbeatResponse> done);
-  void GetStatus(Deadline deadline, Callback<rpc::ClusterStatus> done);
+  void GetMap(Deadline deadline, Callback<cluster::ClusterMapPtr> done);
+  void WatchMap(uint64_t known_version, Deadline deadline, Callback<cluster::ClusterMapPtr> done);
+  void ChangeCluster(cluster::ClusterChange change, Deadline deadline, Callback<uint64_t> done);
+  void Register(cluster::RegisterRequest request, Deadline deadline,
+                Callback<cluster::RegisterResponse> done);
+  void Heartbeat(const cluster::HeartbeatRequest& request,
+                 Callback<cluster::HeartbeatResponse> done);
+  void GetStatus(Deadline deadline, Callback<cluster::ClusterStatus> done);
 
  private:
   struct CreateCall {
-    rpc::CollectionSettings settings;
+    cluster::CollectionSettings settings;
     Deadline deadline;
-    Responder<rpc::CollectionInfo> respond;
+    Responder<cluster::CollectionInfo> respond;
   };
   struct ChangeCall {
-    rpc::ClusterChange change;
+    cluster::ClusterChange change;
     Deadline deadline;
     Responder<uint64_t> respond;
   };
   struct RegisterCall {
-    rpc::RegisterRequest request;
+    cluster::RegisterRequest request;
     Deadline deadline;
-    Responder<rpc::RegisterResponse> respond;
+    Responder<cluster::RegisterResponse> respond;
   };
 
   // Exported at /metrics.
@@ -153,7 +154,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void VerifyAddress(const std::shared_ptr<RegisterCall>& call);
   void Admit(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog);
   // Sets up `command` to take its address from `holder`. Fails if that node is alive.
-  Status Displace(const rpc::NodeInfo& holder, const Catalog& catalog, RegisterNode* command);
+  Status Displace(const cluster::NodeInfo& holder, const Catalog& catalog, RegisterNode* command);
 
   const PlacementOptions options_;
   const PlacementEnvironment environment_;
@@ -182,7 +183,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
   std::optional<Leadership> leadership_ ABSL_GUARDED_BY(mutex_);
   std::map<ShardId, PinEntry> pins_ ABSL_GUARDED_BY(mutex_);
   // Leadership transfers to send in the next heartbeat responses.
-  std::map<NodeId, std::vector<rpc::LeaderTransfer>> transfers_ ABSL_GUARDED_BY(mutex_);
+  std::map<NodeId, std::vector<cluster::LeaderTransfer>> transfers_ ABSL_GUARDED_BY(mutex_);
   TimePoint next_schedule_ ABSL_GUARDED_BY(mutex_);
   TimePoint last_leader_check_ ABSL_GUARDED_BY(mutex_);  // when CheckLeader last ran
 

@@ -1,6 +1,6 @@
 #include <algorithm>
 
-#include "common/logging.h"
+#include "base/logging.h"
 #include "consensus/membership_plan.h"
 #include "placement/driver.h"
 
@@ -163,8 +163,8 @@ void Driver::CatchUp(Term term) {
 bool Driver::ReconcileMembers(const consensus::GroupStatus& group) {
   const CatalogPtr catalog = machine_->Current();
   std::vector<consensus::Member> desired;
-  for (const rpc::ShardReplica& replica : catalog->placement.replicas) {
-    if (replica.state == rpc::ReplicaState::kLeaving) continue;
+  for (const cluster::ShardReplica& replica : catalog->placement.replicas) {
+    if (replica.state == cluster::ReplicaState::kLeaving) continue;
     desired.push_back({replica.replica, replica.node, false});
   }
   const bool has_desired_members = HasMembers(group, desired);
@@ -321,7 +321,7 @@ void Driver::UpdateGauges(bool is_leader) {
   size_t workers = 0;
   size_t alive = 0;
   for (const auto& [node, info] : catalog->nodes) {
-    if (!info.roles.worker || info.state == rpc::NodeState::kRemoved) continue;
+    if (!info.roles.worker || info.state == cluster::NodeState::kRemoved) continue;
     ++workers;
     if (is_leader && liveness_.IsAlive(node, Now())) ++alive;
   }

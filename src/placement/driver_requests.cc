@@ -22,13 +22,13 @@ constexpr std::chrono::minutes kFenceTimeMax{1};
 // How long a new node may take to respond at its advertised address.
 constexpr std::chrono::seconds kVerifyAddressTimeout{2};
 
-Status ValidateRegistration(const rpc::RegisterRequest& request) {
-  const rpc::NodeAddresses& addresses = request.addresses;
+Status ValidateRegistration(const cluster::RegisterRequest& request) {
+  const cluster::NodeAddresses& addresses = request.addresses;
   for (const std::string* address : {&addresses.internal, &addresses.http, &addresses.grpc}) {
-    if (address->size() <= rpc::kAddressBytesMax) continue;
+    if (address->size() <= cluster::kAddressBytesMax) continue;
     return MakeError(Reason::kLimitExceeded,
                      fmt::format("a node's address has {} bytes, the limit is {}", address->size(),
-                                 rpc::kAddressBytesMax));
+                                 cluster::kAddressBytesMax));
   }
   return ValidateLabels(request.labels);
 }
@@ -38,7 +38,7 @@ Status ValidateRegistration(const rpc::RegisterRequest& request) {
 uint32_t DefaultReplicationFactor(const Catalog& catalog) {
   const auto workers =
       std::count_if(catalog.nodes.begin(), catalog.nodes.end(), [](const auto& node) {
-        return node.second.roles.worker && node.second.state != rpc::NodeState::kRemoved;
+        return node.second.roles.worker && node.second.state != cluster::NodeState::kRemoved;
       });
   return workers >= 3 ? 3 : 1;
 }
@@ -57,11 +57,11 @@ bool HasHeardFromMostWorkers(const ClusterView& view) {
 }
 
 // Returns the other node that has the request's internal address, or null.
-const rpc::NodeInfo* FindAddressHolder(const rpc::RegisterRequest& request,
-                                       const Catalog& catalog) {
+const cluster::NodeInfo* FindAddressHolder(const cluster::RegisterRequest& request,
+                                           const Catalog& catalog) {
   if (request.addresses.internal.empty()) return nullptr;
   for (const auto& [node, info] : catalog.nodes) {
-    if (info.state == rpc::NodeState::kRemoved) continue;
+    if (info.state == cluster::NodeState::kRemoved) continue;
     if (info.addresses.internal != request.addresses.internal) continue;
     const bool is_self =
         request.store == StoreId() ? info.node == request.node : info.store == request.store;
@@ -87,8 +87,8 @@ Status Driver::RejectIfBusy() {
                    {{"retry_after_ms", "1000"}});
 }
 
-void Driver::CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
-                              Callback<rpc::CollectionInfo> done) {
+void Driver::CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                              Callback<cluster::CollectionInfo> done) {
   Status status = ValidateCollectionConfig(settings.config);
   if (status.ok()) status = RejectIfBusy();
   if (!status.ok()) return done(std::move(status));
@@ -151,7 +151,7 @@ void Driver::OnCreated(const std::shared_ptr<CreateCall>& call,
     return BeginCreation(call);
   }
   if (!result.ok()) return call->respond(result.status());
-  auto respond = [call](StatusOr<rpc::CollectionInfo> info) {
+  auto respond = [call](StatusOr<cluster::CollectionInfo> info) {
     // SHUTTING_DOWN would claim that nothing was done, and the retry would get COLLECTION_EXISTS.
     if (ReasonOf(info.status()) == Reason::kShuttingDown) {
       info = MakeError(Reason::kOutcomeUnknown,
@@ -214,7 +214,7 @@ void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog,
       ->Start(catalog);
 }
 
-void Driver::GetMap(Deadline deadline, Callback<rpc::ClusterMapPtr> done) {
+void Driver::GetMap(Deadline deadline, Callback<cluster::ClusterMapPtr> done) {
   client_->Read(deadline, [self = shared_from_this(), respond = Responder(std::move(done))](
                               const StatusOr<CatalogPtr>& catalog) mutable {
     if (!catalog.ok()) return respond(catalog.status());
@@ -223,11 +223,12 @@ void Driver::GetMap(Deadline deadline, Callback<rpc::ClusterMapPtr> done) {
 }
 
 void Driver::WatchMap(uint64_t known_version, Deadline deadline,
-                      Callback<rpc::ClusterMapPtr> done) {
+                      Callback<cluster::ClusterMapPtr> done) {
   watchers_->Watch(known_version, deadline, std::move(done));
 }
 
-void Driver::ChangeCluster(rpc::ClusterChange change, Deadline deadline, Callback<uint64_t> done) {
+void Driver::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
+                           Callback<uint64_t> done) {
   const Status status = RejectIfBusy();
   if (!status.ok()) return done(status);
   StartAdminCommand(std::make_shared<ChangeCall>(
@@ -263,7 +264,7 @@ void Driver::ExecuteAdminCommand(const std::shared_ptr<ChangeCall>& call, const 
   const bool must_change =
       std::holds_alternative<UpdateReplicas>(*admin_plan->command) ||
       std::holds_alternative<vectron::placement::DropCollection>(*admin_plan->command);
-  const auto mode = std::holds_alternative<rpc::ForceDropCollection>(call->change)
+  const auto mode = std::holds_alternative<cluster::ForceDropCollection>(call->change)
                         ? FencedChange::Mode::kForce
                         : FencedChange::Mode::kAbort;
   CommitFenced(*std::move(admin_plan->command), catalog, mode, call->deadline,
@@ -305,15 +306,15 @@ void Driver::OnAdminCommandApplied(const std::shared_ptr<ChangeCall>& call, std:
   CompletePending();
 }
 
-void Driver::Register(rpc::RegisterRequest request, Deadline deadline,
-                      Callback<rpc::RegisterResponse> done) {
+void Driver::Register(cluster::RegisterRequest request, Deadline deadline,
+                      Callback<cluster::RegisterResponse> done) {
   const Status status = ValidateRegistration(request);
   if (!status.ok()) return done(status);
   auto call = std::make_shared<RegisterCall>(
       RegisterCall{std::move(request), deadline, Responder(std::move(done))});
   client_->Read(deadline, [self = shared_from_this(), call](const StatusOr<CatalogPtr>& catalog) {
     if (!catalog.ok()) return call->respond(catalog.status());
-    const rpc::RegisterRequest& request = call->request;
+    const cluster::RegisterRequest& request = call->request;
     const bool is_new = request.node == NodeId() && !request.addresses.internal.empty();
     if (is_new && self->environment_.fetch_store_id && self->CheckLeader().ok()) {
       return self->VerifyAddress(call);
@@ -345,7 +346,7 @@ void Driver::VerifyAddress(const std::shared_ptr<RegisterCall>& call) {
 void Driver::Admit(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog) {
   const Status leader = CheckLeader();
   if (!leader.ok()) return call->respond(leader);
-  const rpc::RegisterRequest& request = call->request;
+  const cluster::RegisterRequest& request = call->request;
   RegisterNode body{{.node = request.node,
                      .store = request.store,
                      .addresses = request.addresses,
@@ -353,7 +354,7 @@ void Driver::Admit(const std::shared_ptr<RegisterCall>& call, const Catalog& cat
                      .labels = request.labels},
                     request.cluster_id};
   body.generation = request.generation;
-  if (const rpc::NodeInfo* holder = FindAddressHolder(request, catalog)) {
+  if (const cluster::NodeInfo* holder = FindAddressHolder(request, catalog)) {
     const Status displaced = Displace(*holder, catalog, &body);
     if (!displaced.ok()) return call->respond(displaced);
   }
@@ -366,11 +367,11 @@ void Driver::Admit(const std::shared_ptr<RegisterCall>& call, const Catalog& cat
           MutexLock lock(self->mutex_);
           self->liveness_.OnRegister(node, self->Now());
         }
-        call->respond(rpc::RegisterResponse{node, self->machine_->Current()->cluster_id});
+        call->respond(cluster::RegisterResponse{node, self->machine_->Current()->cluster_id});
       });
 }
 
-Status Driver::Displace(const rpc::NodeInfo& holder, const Catalog& catalog,
+Status Driver::Displace(const cluster::NodeInfo& holder, const Catalog& catalog,
                         RegisterNode* command) {
   MutexLock lock(mutex_);
   if (holder.node == options_.node || liveness_.IsAlive(holder.node, Now())) {
@@ -388,8 +389,8 @@ Status Driver::Displace(const rpc::NodeInfo& holder, const Catalog& catalog,
   return OkStatus();
 }
 
-void Driver::Heartbeat(const rpc::HeartbeatRequest& request,
-                       Callback<rpc::HeartbeatResponse> done) {
+void Driver::Heartbeat(const cluster::HeartbeatRequest& request,
+                       Callback<cluster::HeartbeatResponse> done) {
   if (stopped_) return done(MakeError(Reason::kShuttingDown, "placement is shutting down"));
   const Status leader = CheckLeader();
   if (!leader.ok()) return done(leader);
@@ -401,11 +402,11 @@ void Driver::Heartbeat(const rpc::HeartbeatRequest& request,
     }
     return done(InvalidArgument(fmt::format("node {} is not registered", request.node.value())));
   }
-  if (node->second.state == rpc::NodeState::kRemoved) {
+  if (node->second.state == cluster::NodeState::kRemoved) {
     return done(InvalidArgument(
         fmt::format("node {} was permanently removed from this cluster", request.node.value())));
   }
-  rpc::HeartbeatResponse response{catalog->map_version};
+  cluster::HeartbeatResponse response{catalog->map_version};
   bool has_updates = false;
   {
     MutexLock lock(mutex_);
@@ -418,13 +419,13 @@ void Driver::Heartbeat(const rpc::HeartbeatRequest& request,
   done(std::move(response));
 }
 
-void Driver::GetStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) {
+void Driver::GetStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) {
   client_->Read(deadline, [self = shared_from_this(), respond = Responder(std::move(done))](
                               const StatusOr<CatalogPtr>& catalog) mutable {
     if (!catalog.ok()) return respond(catalog.status());
     const Status leader = self->CheckLeader();
     if (!leader.ok()) return respond(leader);
-    rpc::ClusterStatus status;
+    cluster::ClusterStatus status;
     {
       MutexLock lock(self->mutex_);
       const ClusterView view = self->MakeView(**catalog);

@@ -3,7 +3,7 @@
 #include <functional>
 #include <memory>
 
-#include "common/responder.h"
+#include "base/responder.h"
 #include "placement/catalog.h"
 #include "placement/group_client.h"
 

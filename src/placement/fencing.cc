@@ -5,7 +5,8 @@
 namespace vectron::placement {
 namespace {
 
-FenceScope ScopeOfChange(const rpc::CollectionInfo& before, const rpc::CollectionInfo& after) {
+FenceScope ScopeOfChange(const cluster::CollectionInfo& before,
+                         const cluster::CollectionInfo& after) {
   // The replication factor affects no request, and must stay changeable while shards are down.
   if (before.config.vectors != after.config.vectors || before.attributes != after.attributes ||
       before.payload_schema != after.payload_schema) {
@@ -41,17 +42,17 @@ StatusOr<FenceVersions> RaisedFences(const FenceScopes& scopes, const Catalog& c
   return versions;
 }
 
-bool EnforcesFence(const rpc::ShardInfo& shard, const Liveness& liveness) {
+bool EnforcesFence(const cluster::ShardInfo& shard, const Liveness& liveness) {
   const uint64_t version = shard.fence.version();
   // One replica suffices: it applies only committed entries.
-  const auto has_applied = [&](const rpc::ShardReplica& replica) {
-    const rpc::ReplicaReport* report = liveness.ReportOf(shard.id, replica);
+  const auto has_applied = [&](const cluster::ShardReplica& replica) {
+    const cluster::ReplicaReport* report = liveness.ReportOf(shard.id, replica);
     return report != nullptr && report->fence_version >= version;
   };
   // A shard that is corrupt or out of disk space everywhere cannot commit anything, and dropping it
   // is the remedy. Its workers enforce the fence from their map.
-  const auto is_stuck_and_informed = [&](const rpc::ShardReplica& replica) {
-    const rpc::ReplicaReport* report = liveness.ReportOf(shard.id, replica);
+  const auto is_stuck_and_informed = [&](const cluster::ShardReplica& replica) {
+    const cluster::ReplicaReport* report = liveness.ReportOf(shard.id, replica);
     const bool has_failed = report != nullptr && !report->failure.empty();
     return (has_failed || liveness.HasResourceAlarm(replica.node)) &&
            liveness.MapVersion(replica.node) >= version;

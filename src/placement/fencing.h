@@ -20,6 +20,6 @@ FenceScopes RequiredFences(const Catalog& before, const Catalog& after);
 StatusOr<FenceVersions> RaisedFences(const FenceScopes& scopes, const Catalog& catalog);
 
 // Whether heartbeats show that the shard rejects requests older than its fence.
-bool EnforcesFence(const rpc::ShardInfo& shard, const Liveness& liveness);
+bool EnforcesFence(const cluster::ShardInfo& shard, const Liveness& liveness);
 
 }  // namespace vectron::placement

@@ -6,10 +6,10 @@
 #include <set>
 #include <string>
 
-#include "common/clock.h"
-#include "common/mutex.h"
-#include "common/responder.h"
-#include "common/timer_queue.h"
+#include "base/clock.h"
+#include "base/mutex.h"
+#include "base/responder.h"
+#include "base/timer_queue.h"
 #include "consensus/host.h"
 #include "placement/catalog.h"
 #include "placement/catalog_machine.h"

@@ -3,11 +3,11 @@
 #include <fmt/format.h>
 #include <simdjson.h>
 
-#include "common/string_map.h"
+#include "base/string_map.h"
 
 namespace vectron::placement {
 
-Status ValidateLabels(const rpc::Labels& labels) {
+Status ValidateLabels(const cluster::Labels& labels) {
   constexpr size_t kLabelCountMax = 64;
   constexpr size_t kLabelBytesMax = 255;
   if (labels.size() > kLabelCountMax) {

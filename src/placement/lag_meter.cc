@@ -10,7 +10,7 @@ void LagMeter::Update(const ClusterView& view, TimePoint now) {
     if (group.is_placement()) continue;
     for (const ClusterView::Replica& replica : group.replicas) {
       // Joining and unreachable replicas are reported as such, not as lagging.
-      const bool is_voter = replica.info.state != rpc::ReplicaState::kJoining;
+      const bool is_voter = replica.info.state != cluster::ReplicaState::kJoining;
       if (replica.report == nullptr || !replica.live || !is_voter) continue;
       const std::pair key(group.group, replica.info.replica);
       const LogIndex applied = replica.report->stats.applied;

@@ -4,8 +4,8 @@
 #include <map>
 #include <utility>
 
-#include "common/clock.h"
-#include "common/ids.h"
+#include "base/clock.h"
+#include "base/ids.h"
 #include "placement/cluster_view.h"
 
 namespace vectron::placement {

@@ -40,7 +40,7 @@ class LagMeterTest : public ::testing::Test {
   }
 
   void Report(size_t replica, uint64_t applied) {
-    rpc::ReplicaReport report;
+    cluster::ReplicaReport report;
     report.shard = shard_.id;
     report.replica = shard_.replicas[replica].replica;
     report.is_leader = replica == 0;
@@ -52,7 +52,7 @@ class LagMeterTest : public ::testing::Test {
   TimePoint now_{std::chrono::hours(1)};
   Catalog catalog_;
   Liveness liveness_;
-  rpc::ShardInfo shard_;
+  cluster::ShardInfo shard_;
   LagMeter meter_;
 };
 

@@ -5,14 +5,14 @@
 namespace vectron::placement {
 namespace {
 
-bool HasSameState(const rpc::ReplicaReport& a, const rpc::ReplicaReport& b) {
+bool HasSameState(const cluster::ReplicaReport& a, const cluster::ReplicaReport& b) {
   return a.shard == b.shard && a.replica == b.replica && a.is_leader == b.is_leader &&
          a.term == b.term && a.conf_version == b.conf_version &&
          a.failure.empty() == b.failure.empty();
 }
 
-const rpc::ReplicaReport* FindReport(const std::vector<rpc::ReplicaReport>& reports, ShardId shard,
-                                     ReplicaId replica) {
+const cluster::ReplicaReport* FindReport(const std::vector<cluster::ReplicaReport>& reports,
+                                         ShardId shard, ReplicaId replica) {
   auto report = std::lower_bound(reports.begin(), reports.end(), shard,
                                  [](const auto& r, ShardId id) { return r.shard < id; });
   // A node may report two replicas of a shard while it destroys one and creates the other.
@@ -43,7 +43,7 @@ void Liveness::OnRegister(NodeId node, TimePoint now) {
   entries_[node] = Entry{now};
 }
 
-bool Liveness::OnHeartbeat(const rpc::HeartbeatRequest& request, TimePoint now) {
+bool Liveness::OnHeartbeat(const cluster::HeartbeatRequest& request, TimePoint now) {
   bool has_updates = !IsAlive(request.node, now);
   const auto [known, is_first] = entries_.try_emplace(request.node);
   Entry& entry = known->second;
@@ -51,14 +51,14 @@ bool Liveness::OnHeartbeat(const rpc::HeartbeatRequest& request, TimePoint now) 
   entry.heard = now;
   entry.has_resource_alarm = request.has_resource_alarm;
   entry.map_version = request.map_version;
-  std::vector<rpc::ReplicaReport> replicas = request.replicas;
+  std::vector<cluster::ReplicaReport> replicas = request.replicas;
   std::sort(replicas.begin(), replicas.end(),
             [](const auto& a, const auto& b) { return a.shard < b.shard; });
   has_updates |= !std::equal(replicas.begin(), replicas.end(), entry.replicas.begin(),
                              entry.replicas.end(), HasSameState);
   entry.previous_replicas = std::exchange(entry.replicas, std::move(replicas));
   std::map<std::pair<ShardId, ReplicaId>, TimePoint> failing;
-  for (const rpc::ReplicaReport& report : entry.replicas) {
+  for (const cluster::ReplicaReport& report : entry.replicas) {
     if (report.failure.empty()) continue;
     const std::pair key(report.shard, report.replica);
     const auto before = entry.failing.find(key);
@@ -67,7 +67,7 @@ bool Liveness::OnHeartbeat(const rpc::HeartbeatRequest& request, TimePoint now) 
   entry.failing = std::move(failing);
   entry.destroyed.clear();
   // A node may only confirm its own tombstones.
-  for (const rpc::Tombstone& tombstone : request.destroyed) {
+  for (const cluster::Tombstone& tombstone : request.destroyed) {
     if (tombstone.node == request.node) entry.destroyed.push_back(tombstone);
   }
   return has_updates || !entry.destroyed.empty();
@@ -90,25 +90,26 @@ bool Liveness::IsStable(NodeId node, TimePoint now) const {
          now - entry->second.since > alive_timeout_;
 }
 
-const std::vector<rpc::ReplicaReport>& Liveness::Replicas(NodeId node) const {
-  static const std::vector<rpc::ReplicaReport> none;
+const std::vector<cluster::ReplicaReport>& Liveness::Replicas(NodeId node) const {
+  static const std::vector<cluster::ReplicaReport> none;
   const auto entry = entries_.find(node);
   return entry == entries_.end() ? none : entry->second.replicas;
 }
 
-const rpc::ReplicaReport* Liveness::ReportOf(ShardId shard,
-                                             const rpc::ShardReplica& replica) const {
+const cluster::ReplicaReport* Liveness::ReportOf(ShardId shard,
+                                                 const cluster::ShardReplica& replica) const {
   return FindReport(Replicas(replica.node), shard, replica.replica);
 }
 
-const rpc::ReplicaReport* Liveness::PreviousReportOf(ShardId shard,
-                                                     const rpc::ShardReplica& replica) const {
+const cluster::ReplicaReport* Liveness::PreviousReportOf(
+    ShardId shard, const cluster::ShardReplica& replica) const {
   const auto entry = entries_.find(replica.node);
   if (entry == entries_.end()) return nullptr;
   return FindReport(entry->second.previous_replicas, shard, replica.replica);
 }
 
-Duration Liveness::FailedFor(ShardId shard, const rpc::ShardReplica& replica, TimePoint now) const {
+Duration Liveness::FailedFor(ShardId shard, const cluster::ShardReplica& replica,
+                             TimePoint now) const {
   const auto entry = entries_.find(replica.node);
   if (entry == entries_.end()) return Duration::zero();
   const auto since = entry->second.failing.find({shard, replica.replica});
@@ -125,18 +126,18 @@ uint64_t Liveness::MapVersion(NodeId node) const {
   return entry == entries_.end() ? 0 : entry->second.map_version;
 }
 
-std::vector<rpc::Tombstone> Liveness::Destroyed() const {
-  std::vector<rpc::Tombstone> destroyed;
+std::vector<cluster::Tombstone> Liveness::Destroyed() const {
+  std::vector<cluster::Tombstone> destroyed;
   for (const auto& [node, entry] : entries_) {
     destroyed.insert(destroyed.end(), entry.destroyed.begin(), entry.destroyed.end());
   }
   return destroyed;
 }
 
-bool Liveness::HasLeader(const rpc::ShardInfo& shard, TimePoint now) const {
+bool Liveness::HasLeader(const cluster::ShardInfo& shard, TimePoint now) const {
   return std::any_of(shard.replicas.begin(), shard.replicas.end(), [&](const auto& replica) {
     if (!IsAlive(replica.node, now)) return false;
-    const rpc::ReplicaReport* report = ReportOf(shard.id, replica);
+    const cluster::ReplicaReport* report = ReportOf(shard.id, replica);
     return report != nullptr && report->is_leader;
   });
 }

@@ -6,9 +6,9 @@
 #include <utility>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/ids.h"
-#include "rpc/placement_api.h"
+#include "base/clock.h"
+#include "base/ids.h"
+#include "cluster/placement_api.h"
 
 namespace vectron::placement {
 
@@ -29,7 +29,7 @@ class Liveness {
   // Records a registration, which shows that the node is alive but carries no replica reports.
   void OnRegister(NodeId node, TimePoint now);
   // Records a heartbeat. Returns whether anything other than statistics changed.
-  bool OnHeartbeat(const rpc::HeartbeatRequest& request, TimePoint now);
+  bool OnHeartbeat(const cluster::HeartbeatRequest& request, TimePoint now);
 
   bool IsAlive(NodeId node, TimePoint now) const {
     return TimeSinceHeard(node, now) <= alive_timeout_;
@@ -45,30 +45,31 @@ class Liveness {
   bool IsStable(NodeId node, TimePoint now) const;
   bool HasResourceAlarm(NodeId node) const;
   // The node's latest replica reports; empty if there are none.
-  const std::vector<rpc::ReplicaReport>& Replicas(NodeId node) const;
+  const std::vector<cluster::ReplicaReport>& Replicas(NodeId node) const;
   // The latest report for one replica, or null.
-  const rpc::ReplicaReport* ReportOf(ShardId shard, const rpc::ShardReplica& replica) const;
+  const cluster::ReplicaReport* ReportOf(ShardId shard, const cluster::ShardReplica& replica) const;
   // Like ReportOf, but from the preceding heartbeat.
-  const rpc::ReplicaReport* PreviousReportOf(ShardId shard, const rpc::ShardReplica& replica) const;
+  const cluster::ReplicaReport* PreviousReportOf(ShardId shard,
+                                                 const cluster::ShardReplica& replica) const;
   // How long the replica has been reported as failed; zero if it has not failed.
-  Duration FailedFor(ShardId shard, const rpc::ShardReplica& replica, TimePoint now) const;
+  Duration FailedFor(ShardId shard, const cluster::ShardReplica& replica, TimePoint now) const;
   // The map version in the node's latest heartbeat, or 0.
   uint64_t MapVersion(NodeId node) const;
   // The tombstones whose replicas their nodes have reported as deleted.
-  std::vector<rpc::Tombstone> Destroyed() const;
+  std::vector<cluster::Tombstone> Destroyed() const;
 
   // Whether a live node reports its replica as the shard's leader.
-  bool HasLeader(const rpc::ShardInfo& shard, TimePoint now) const;
+  bool HasLeader(const cluster::ShardInfo& shard, TimePoint now) const;
 
  private:
   struct Entry {
     TimePoint heard;
     TimePoint since = heard;  // continuously alive since
     uint64_t map_version = 0;
-    std::vector<rpc::ReplicaReport> replicas = {};  // sorted by shard
-    std::vector<rpc::ReplicaReport> previous_replicas = {};
+    std::vector<cluster::ReplicaReport> replicas = {};  // sorted by shard
+    std::vector<cluster::ReplicaReport> previous_replicas = {};
     std::map<std::pair<ShardId, ReplicaId>, TimePoint> failing = {};  // start of each failure
-    std::vector<rpc::Tombstone> destroyed = {};
+    std::vector<cluster::Tombstone> destroyed = {};
     bool has_resource_alarm = false;
   };
 

@@ -11,12 +11,12 @@ constexpr TimePoint kStart{std::chrono::hours(1)};
 constexpr NodeId kNode{7};
 constexpr ShardId kShard{16};
 
-rpc::HeartbeatRequest MakeHeartbeat(std::vector<rpc::ReplicaReport> replicas = {}) {
+cluster::HeartbeatRequest MakeHeartbeat(std::vector<cluster::ReplicaReport> replicas = {}) {
   return {kNode, 1, std::move(replicas)};
 }
 
-rpc::ReplicaReport Report(uint64_t replica, const std::string& failure = "") {
-  rpc::ReplicaReport report;
+cluster::ReplicaReport Report(uint64_t replica, const std::string& failure = "") {
+  cluster::ReplicaReport report;
   report.shard = kShard;
   report.replica = ReplicaId(replica);
   report.failure = failure;
@@ -47,7 +47,7 @@ TEST_F(LivenessTest, OwnPauseDoesNotCountAgainstNodes) {
 }
 
 TEST_F(LivenessTest, FailureDurationStartsAtFirstReport) {
-  const rpc::ShardReplica replica{ReplicaId(1), kNode};
+  const cluster::ShardReplica replica{ReplicaId(1), kNode};
   for (int second = 0; second <= 4; ++second) {
     liveness_.OnHeartbeat(MakeHeartbeat({Report(1, "disk full")}), kStart + seconds(second));
   }
@@ -60,14 +60,14 @@ TEST_F(LivenessTest, FailureDurationStartsAtFirstReport) {
 
 TEST_F(LivenessTest, OnHeartbeatReportsOnlySignificantChanges) {
   EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({Report(1)}), kStart));
-  rpc::ReplicaReport grown = Report(1);
+  cluster::ReplicaReport grown = Report(1);
   grown.stats.applied = LogIndex(5);
   EXPECT_FALSE(liveness_.OnHeartbeat(MakeHeartbeat({grown}), kStart + seconds(1)));
   grown.is_leader = true;
   EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({grown}), kStart + seconds(2)));
   EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({grown}), kStart + seconds(60)))
       << "the node had timed out";
-  rpc::HeartbeatRequest done = MakeHeartbeat({grown});
+  cluster::HeartbeatRequest done = MakeHeartbeat({grown});
   done.destroyed = {{GroupId(9), ReplicaId(3), kNode}, {GroupId(9), ReplicaId(4), NodeId(8)}};
   EXPECT_TRUE(liveness_.OnHeartbeat(done, kStart + seconds(61)));
   EXPECT_EQ(liveness_.Destroyed(), std::vector{done.destroyed[0]})
@@ -75,10 +75,10 @@ TEST_F(LivenessTest, OnHeartbeatReportsOnlySignificantChanges) {
 }
 
 TEST_F(LivenessTest, ReportOfOldReplicaIsNotAttributedToItsSuccessor) {
-  rpc::ReplicaReport leader = Report(1);
+  cluster::ReplicaReport leader = Report(1);
   leader.is_leader = true;
   liveness_.OnHeartbeat(MakeHeartbeat({leader}), kStart);
-  rpc::ShardInfo shard;
+  cluster::ShardInfo shard;
   shard.id = kShard;
   shard.replicas = {{ReplicaId(1), kNode}};
   EXPECT_TRUE(liveness_.HasLeader(shard, kStart));

@@ -7,7 +7,7 @@
 
 namespace vectron::placement {
 
-void MapWatchers::Publish(const rpc::ClusterMapPtr& map) {
+void MapWatchers::Publish(const cluster::ClusterMapPtr& map) {
   std::vector<Waiter> notified;
   {
     MutexLock lock(mutex_);
@@ -29,8 +29,8 @@ void MapWatchers::Publish(const rpc::ClusterMapPtr& map) {
 }
 
 void MapWatchers::Watch(uint64_t known_version, Deadline deadline,
-                        Callback<rpc::ClusterMapPtr> done) {
-  StatusOr<rpc::ClusterMapPtr> now = rpc::ClusterMapPtr();
+                        Callback<cluster::ClusterMapPtr> done) {
+  StatusOr<cluster::ClusterMapPtr> now = cluster::ClusterMapPtr();
   {
     MutexLock lock(mutex_);
     if (closed_) {
@@ -56,7 +56,7 @@ void MapWatchers::Watch(uint64_t known_version, Deadline deadline,
 
 void MapWatchers::Expire(uint64_t id) {
   std::vector<Waiter> expired;
-  rpc::ClusterMapPtr map;
+  cluster::ClusterMapPtr map;
   {
     MutexLock lock(mutex_);
     const auto waiter = waiters_.find(id);

@@ -4,11 +4,11 @@
 #include <map>
 #include <memory>
 
-#include "common/clock.h"
-#include "common/mutex.h"
-#include "common/responder.h"
-#include "common/timer_queue.h"
-#include "rpc/placement_api.h"
+#include "base/clock.h"
+#include "base/mutex.h"
+#include "base/responder.h"
+#include "base/timer_queue.h"
+#include "cluster/placement_api.h"
 
 namespace vectron::placement {
 
@@ -20,11 +20,11 @@ class MapWatchers : public std::enable_shared_from_this<MapWatchers> {
 
   // Completes the watchers that have an older version. Ignores a map that is not newer than the
   // last one.
-  void Publish(const rpc::ClusterMapPtr& map);
+  void Publish(const cluster::ClusterMapPtr& map);
 
   // Fails with OVERLOADED if there are too many watchers, and with UNAVAILABLE if `deadline` passes
   // before the first Publish.
-  void Watch(uint64_t known_version, Deadline deadline, Callback<rpc::ClusterMapPtr> done);
+  void Watch(uint64_t known_version, Deadline deadline, Callback<cluster::ClusterMapPtr> done);
 
   // A non-OK status means that this member no longer receives updates. Pending watchers, and new
   // ones that already have the latest map, fail with it so that they can try another member.
@@ -38,7 +38,7 @@ class MapWatchers : public std::enable_shared_from_this<MapWatchers> {
  private:
   struct Waiter {
     uint64_t known_version = 0;
-    Responder<rpc::ClusterMapPtr> respond;
+    Responder<cluster::ClusterMapPtr> respond;
     TimerQueue::TimerId timer = 0;
   };
 
@@ -48,7 +48,7 @@ class MapWatchers : public std::enable_shared_from_this<MapWatchers> {
   const size_t count_max_;
   mutable Mutex mutex_;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
-  rpc::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);  // null until the first Publish
+  cluster::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);  // null until the first Publish
   Status error_ ABSL_GUARDED_BY(mutex_);
   uint64_t next_id_ ABSL_GUARDED_BY(mutex_) = 1;
   std::map<uint64_t, Waiter> waiters_ ABSL_GUARDED_BY(mutex_);

@@ -21,7 +21,7 @@ bool NodeSelector::CanHost(const ClusterView::Group& group, size_t node) const {
   const auto is_there = [&](const ClusterView::Replica& replica) { return replica.node == node; };
   if (std::any_of(group.replicas.begin(), group.replicas.end(), is_there)) return false;
   // The node's previous replica of the group must be deleted first.
-  const std::set<rpc::Tombstone>& tombstones = view_->catalog().tombstones;
+  const std::set<cluster::Tombstone>& tombstones = view_->catalog().tombstones;
   auto it = tombstones.lower_bound({group.group, ReplicaId(), NodeId()});
   for (; it != tombstones.end() && it->group == group.group; ++it) {
     if (it->node == entry.info->node) return false;

@@ -14,17 +14,17 @@ namespace vectron::placement {
 namespace {
 
 // Returns nullopt while the creation is in progress.
-std::optional<StatusOr<rpc::CollectionInfo>> CreationOutcome(const std::string& name,
-                                                             CollectionId id, bool expired,
-                                                             const Catalog& catalog,
-                                                             const Liveness& liveness,
-                                                             TimePoint now) {
+std::optional<StatusOr<cluster::CollectionInfo>> CreationOutcome(const std::string& name,
+                                                                 CollectionId id, bool expired,
+                                                                 const Catalog& catalog,
+                                                                 const Liveness& liveness,
+                                                                 TimePoint now) {
   const auto found = catalog.collections.find(name);
   if (found == catalog.collections.end() || found->second.id != id) {
     return MakeError(Reason::kCollectionNotFound,
                      fmt::format("collection '{}' was dropped while it was being created", name));
   }
-  const std::vector<rpc::ShardInfo>& shards = found->second.shards;
+  const std::vector<cluster::ShardInfo>& shards = found->second.shards;
   const auto leaderless_shard = std::find_if(shards.begin(), shards.end(), [&](const auto& shard) {
     return !liveness.HasLeader(shard, now);
   });
@@ -48,7 +48,7 @@ std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes,
   if (!fences.ok()) return fences;
   bool is_complete = true;
   for (const auto& [name, scope] : scopes) {
-    for (const rpc::ShardInfo& shard : catalog.collections.at(name).shards) {
+    for (const cluster::ShardInfo& shard : catalog.collections.at(name).shards) {
       if (EnforcesFence(shard, liveness)) continue;
       is_complete = false;
       if (now < deadline && (now < leaderless_deadline || liveness.HasLeader(shard, now))) continue;
@@ -67,7 +67,7 @@ std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes,
 std::optional<StatusOr<uint64_t>> TransferOutcome(ShardId shard, NodeId node, bool expired,
                                                   const Catalog& catalog,
                                                   const Liveness& liveness) {
-  const std::vector<rpc::ReplicaReport>& reports = liveness.Replicas(node);
+  const std::vector<cluster::ReplicaReport>& reports = liveness.Replicas(node);
   const bool leads = std::any_of(reports.begin(), reports.end(), [&](const auto& report) {
     return report.shard == shard && report.is_leader;
   });
@@ -89,7 +89,7 @@ std::function<void()> BindCompletion(Responder<T> respond, StatusOr<T> result) {
 }  // namespace
 
 void PendingChanges::AddCreation(std::string name, CollectionId id, Deadline deadline,
-                                 Callback<rpc::CollectionInfo> done) {
+                                 Callback<cluster::CollectionInfo> done) {
   creations_.push_back({std::move(name), id, deadline, Responder(std::move(done))});
 }
 

@@ -5,12 +5,12 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/ids.h"
-#include "common/responder.h"
+#include "base/clock.h"
+#include "base/ids.h"
+#include "base/responder.h"
+#include "cluster/placement_api.h"
 #include "placement/catalog.h"
 #include "placement/liveness.h"
-#include "rpc/placement_api.h"
 
 namespace vectron::placement {
 
@@ -22,7 +22,7 @@ class PendingChanges {
   using Completions = std::vector<std::function<void()>>;
 
   void AddCreation(std::string name, CollectionId id, Deadline deadline,
-                   Callback<rpc::CollectionInfo> done);
+                   Callback<cluster::CollectionInfo> done);
   // Waits until every shard of the collections enforces its fence, then responds with the fence
   // versions. Fails with STALE_EPOCH if a collection loses its mark, and with FenceFailed at
   // `deadline`, or after `leaderless_deadline` if an outstanding shard has no leader.
@@ -46,7 +46,7 @@ class PendingChanges {
     std::string name;
     CollectionId id;
     Deadline deadline;
-    Responder<rpc::CollectionInfo> respond;
+    Responder<cluster::CollectionInfo> respond;
   };
   struct FenceWait {
     FenceScopes scopes;

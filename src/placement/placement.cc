@@ -6,7 +6,7 @@
 #include <system_error>
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 #include "placement/driver.h"
 
 namespace vectron::placement {
@@ -20,32 +20,33 @@ class PlacementImpl final : public Placement {
 
   void Stop() override { driver_->Stop(/*with_checkpoint=*/true); }
 
-  void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
-                        Callback<rpc::CollectionInfo> done) override {
+  void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                        Callback<cluster::CollectionInfo> done) override {
     driver_->CreateCollection(std::move(settings), deadline, std::move(done));
   }
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override {
     driver_->DropCollection(std::move(name), deadline, std::move(done));
   }
-  void GetMap(Deadline deadline, Callback<rpc::ClusterMapPtr> done) override {
+  void GetMap(Deadline deadline, Callback<cluster::ClusterMapPtr> done) override {
     driver_->GetMap(deadline, std::move(done));
   }
   void WatchMap(uint64_t known_version, Deadline deadline,
-                Callback<rpc::ClusterMapPtr> done) override {
+                Callback<cluster::ClusterMapPtr> done) override {
     driver_->WatchMap(known_version, deadline, std::move(done));
   }
-  void ChangeCluster(rpc::ClusterChange change, Deadline deadline,
+  void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override {
     driver_->ChangeCluster(std::move(change), deadline, std::move(done));
   }
-  void Register(rpc::RegisterRequest request, Deadline deadline,
-                Callback<rpc::RegisterResponse> done) override {
+  void Register(cluster::RegisterRequest request, Deadline deadline,
+                Callback<cluster::RegisterResponse> done) override {
     driver_->Register(std::move(request), deadline, std::move(done));
   }
-  void Heartbeat(rpc::HeartbeatRequest request, Callback<rpc::HeartbeatResponse> done) override {
+  void Heartbeat(cluster::HeartbeatRequest request,
+                 Callback<cluster::HeartbeatResponse> done) override {
     driver_->Heartbeat(request, std::move(done));
   }
-  void GetStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) override {
+  void GetStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override {
     driver_->GetStatus(deadline, std::move(done));
   }
 

@@ -8,22 +8,22 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/error.h"
-#include "common/ids.h"
-#include "common/metrics.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "base/metrics.h"
+#include "cluster/placement_api.h"
 #include "consensus/host.h"
-#include "rpc/placement_api.h"
 
 namespace vectron::placement {
 
 // The number of initial members that form the placement group. Always odd (or 0), because an even
 // size tolerates no more failures than the next smaller one. Nodes with the placement role must
 // come first in the list.
-inline size_t InitialPlacementSize(const std::vector<rpc::NodeInfo>& initial_members) {
+inline size_t InitialPlacementSize(const std::vector<cluster::NodeInfo>& initial_members) {
   const auto eligible =
       std::count_if(initial_members.begin(), initial_members.end(),
-                    [](const rpc::NodeInfo& info) { return info.roles.placement; });
+                    [](const cluster::NodeInfo& info) { return info.roles.placement; });
   return eligible >= 5 ? 5 : eligible >= 3 ? 3 : eligible >= 1 ? 1 : 0;
 }
 
@@ -35,7 +35,7 @@ struct PlacementOptions {
   // The initial members of a new cluster; must be identical on all of them. The first
   // InitialPlacementSize() form the placement group, as replicas 1, 2 and so on. Ignored once a log
   // exists. Empty if this member joins an existing group.
-  std::vector<rpc::NodeInfo> initial_members;
+  std::vector<cluster::NodeInfo> initial_members;
   // The id for a new cluster; must be identical on all initial members. Empty means random.
   std::string cluster_id;
   // Seeds the cluster id and the write session. Must differ in every run of the process (use
@@ -74,7 +74,7 @@ struct PlacementEnvironment {
 // them with NOT_LEADER and a hint. While there is no leader, calls wait until their deadline.
 //
 // Start the Host, Placement and Worker in that order, and stop them in reverse.
-class Placement : public rpc::PlacementApi {
+class Placement : public cluster::PlacementApi {
  public:
   // Loads the catalog checkpoint and starts the Raft group. Calls are accepted immediately and wait
   // for a leader until their deadline. Errors: CORRUPTION (naming the file), INCOMPATIBLE_FORMAT.

@@ -5,10 +5,10 @@
 #include <memory>
 #include <set>
 
-#include "common/atomic_file.h"
-#include "common/sync_call.h"
-#include "common/testing/temp_dir.h"
-#include "common/thread.h"
+#include "base/atomic_file.h"
+#include "base/sync_call.h"
+#include "base/testing/temp_dir.h"
+#include "base/thread.h"
 #include "consensus/testing/memory_network.h"
 #include "placement/placement.h"
 #include "placement/testing/catalog_fixture.h"
@@ -140,32 +140,32 @@ class PlacementGroupTest : public ::testing::Test {
     });
     return reply;
   }
-  rpc::ClusterMapPtr MapAt(NodeId node) {
-    const auto map = SyncCall<rpc::ClusterMapPtr>(
+  cluster::ClusterMapPtr MapAt(NodeId node) {
+    const auto map = SyncCall<cluster::ClusterMapPtr>(
         [&](auto done) { At(node).GetMap(DeadlineIn(seconds(20)), std::move(done)); });
     EXPECT_TRUE(map.ok()) << map.status();
-    return map.value_or(std::make_shared<rpc::ClusterMap>());
+    return map.value_or(std::make_shared<cluster::ClusterMap>());
   }
   // The leader's map, or an empty map if no leader responds promptly.
-  rpc::ClusterMapPtr LeadersMap() {
+  cluster::ClusterMapPtr LeadersMap() {
     const NodeId leader = Leader();
-    if (leader == NodeId()) return std::make_shared<rpc::ClusterMap>();
-    const auto map = SyncCall<rpc::ClusterMapPtr>(
+    if (leader == NodeId()) return std::make_shared<cluster::ClusterMap>();
+    const auto map = SyncCall<cluster::ClusterMapPtr>(
         [&](auto done) { At(leader).GetMap(DeadlineIn(milliseconds(300)), std::move(done)); });
-    return map.value_or(std::make_shared<rpc::ClusterMap>());
+    return map.value_or(std::make_shared<cluster::ClusterMap>());
   }
 
   // Sends a heartbeat from every node with the replicas that the map assigns to it, as its worker
   // would. The first live replica of each shard is its leader.
   void SendHeartbeats() {
-    const rpc::ClusterMapPtr map = LeadersMap();
+    const cluster::ClusterMapPtr map = LeadersMap();
     const NodeId leader = Leader();
     if (leader == NodeId()) return;
     for (const auto& [node, process] : processes_) {
-      rpc::HeartbeatRequest request{node, map->version, {}};
+      cluster::HeartbeatRequest request{node, map->version, {}};
       for (const auto& [name, collection] : map->collections) {
-        for (const rpc::ShardInfo& shard : collection.shards) {
-          for (const rpc::ShardReplica& replica : shard.replicas) {
+        for (const cluster::ShardInfo& shard : collection.shards) {
+          for (const cluster::ShardReplica& replica : shard.replicas) {
             if (replica.node != node) continue;
             const auto leader_of =
                 std::find_if(shard.replicas.begin(), shard.replicas.end(),
@@ -180,7 +180,7 @@ class PlacementGroupTest : public ::testing::Test {
           }
         }
       }
-      for (const rpc::Tombstone& tombstone : map->tombstones) {
+      for (const cluster::Tombstone& tombstone : map->tombstones) {
         if (tombstone.node == node) request.destroyed.push_back(tombstone);
       }
       At(leader).Heartbeat(request, [](const auto&) {});
@@ -196,7 +196,7 @@ class PlacementGroupTest : public ::testing::Test {
   void Create(const std::string& name) {
     std::atomic<bool> done = false;
     Thread caller("caller", ThreadPriority::kNormal, [&] {
-      const auto info = CallLeader<rpc::CollectionInfo>([&](Placement& placement, auto reply) {
+      const auto info = CallLeader<cluster::CollectionInfo>([&](Placement& placement, auto reply) {
         placement.CreateCollection({Config(name, 2)}, DeadlineIn(seconds(10)), std::move(reply));
       });
       // If the leader died, the response may be lost and the retry finds that the collection
@@ -211,10 +211,10 @@ class PlacementGroupTest : public ::testing::Test {
   // Retries, because the scheduler may change the map between two reads.
   void ExpectMapsConverge() {
     EXPECT_TRUE(WaitUntil([&] {
-      const rpc::ClusterMapPtr map = MapAt(Leader());
+      const cluster::ClusterMapPtr map = MapAt(Leader());
       return std::all_of(processes_.begin(), processes_.end(), [&](const auto& process) {
         if (process.second.placement == nullptr) return true;
-        const rpc::ClusterMapPtr other = MapAt(process.first);
+        const cluster::ClusterMapPtr other = MapAt(process.first);
         return other->version == map->version && other->cluster_id == map->cluster_id &&
                other->collections == map->collections && other->nodes == map->nodes &&
                other->placement == map->placement && other->tombstones == map->tombstones;
@@ -234,17 +234,18 @@ class PlacementGroupTest : public ::testing::Test {
   }
   // Registers a new node and starts its Raft host.
   void Join(uint64_t store) {
-    rpc::RegisterRequest request;
+    cluster::RegisterRequest request;
     request.store = StoreId(store);
-    const auto response = CallLeader<rpc::RegisterResponse>([&](Placement& placement, auto reply) {
-      placement.Register(request, DeadlineIn(seconds(10)), std::move(reply));
-    });
+    const auto response =
+        CallLeader<cluster::RegisterResponse>([&](Placement& placement, auto reply) {
+          placement.Register(request, DeadlineIn(seconds(10)), std::move(reply));
+        });
     ASSERT_TRUE(response.ok()) << response.status();
     StartHost(response->node);
   }
   // Starts a placement member on each node to which the map assigns one.
   void FollowMap() {
-    for (const rpc::ShardReplica& replica : LeadersMap()->placement.replicas) {
+    for (const cluster::ShardReplica& replica : LeadersMap()->placement.replicas) {
       const auto process = processes_.find(replica.node);
       if (process == processes_.end() || process->second.placement != nullptr) continue;
       StartPlacement(replica.node, replica.replica);
@@ -273,7 +274,7 @@ TEST_F(PlacementGroupTest, ChangesContinueAfterLeaderCrash) {
   Kill(Leader());
   Create("c");
   ExpectMapsConverge();
-  const rpc::ClusterMapPtr map = MapAt(Leader());
+  const cluster::ClusterMapPtr map = MapAt(Leader());
   EXPECT_EQ(map->collections.size(), 3u);
   EXPECT_EQ(map->cluster_id, "c1");
 }
@@ -281,7 +282,7 @@ TEST_F(PlacementGroupTest, ChangesContinueAfterLeaderCrash) {
 TEST_F(PlacementGroupTest, StateSurvivesRestartOfAllMembers) {
   Bootstrap(3);
   Create("a");
-  const rpc::ClusterMapPtr before = MapAt(Leader());
+  const cluster::ClusterMapPtr before = MapAt(Leader());
   for (uint64_t node = 1; node <= 3; ++node) Kill(NodeId(node));
   for (uint64_t node = 1; node <= 3; ++node) {
     StartHost(NodeId(node));
@@ -300,22 +301,22 @@ TEST_F(PlacementGroupTest, FollowersServeMapAndRedirectOtherCalls) {
   const uint64_t version = MapAt(follower)->version;
   EXPECT_TRUE(MapAt(follower)->collections.contains("a"));
 
-  const auto created = SyncCall<rpc::CollectionInfo>([&](auto done) {
+  const auto created = SyncCall<cluster::CollectionInfo>([&](auto done) {
     At(follower).CreateCollection({Config("b")}, DeadlineIn(seconds(5)), std::move(done));
   });
   EXPECT_EQ(LeaderHint(created.status()), leader) << created.status();
-  const auto status = SyncCall<rpc::ClusterStatus>(
+  const auto status = SyncCall<cluster::ClusterStatus>(
       [&](auto done) { At(follower).GetStatus(DeadlineIn(seconds(5)), std::move(done)); });
   EXPECT_EQ(LeaderHint(status.status()), leader);
   const auto drained = SyncCall<uint64_t>([&](auto done) {
-    At(follower).ChangeCluster(rpc::DrainNode{leader}, DeadlineIn(seconds(5)), std::move(done));
+    At(follower).ChangeCluster(cluster::DrainNode{leader}, DeadlineIn(seconds(5)), std::move(done));
   });
   EXPECT_EQ(LeaderHint(drained.status()), leader);
-  const auto beat = SyncCall<rpc::HeartbeatResponse>([&](auto done) {
+  const auto beat = SyncCall<cluster::HeartbeatResponse>([&](auto done) {
     At(follower).Heartbeat({follower, 0, {}}, std::move(done));
   });
   EXPECT_EQ(LeaderHint(beat.status()), leader);
-  const auto registered = SyncCall<rpc::RegisterResponse>([&](auto done) {
+  const auto registered = SyncCall<cluster::RegisterResponse>([&](auto done) {
     At(follower).Register({.store = StoreId(9)}, DeadlineIn(seconds(5)), std::move(done));
   });
   EXPECT_EQ(LeaderHint(registered.status()), leader);
@@ -333,14 +334,14 @@ TEST_F(PlacementGroupTest, RemovedOrPartitionedMemberRejectsWatchers) {
   Bootstrap(3);
   Create("a");
   const auto rejects_watch = [&](NodeId node) {
-    const auto map = SyncCall<rpc::ClusterMapPtr>([&](auto done) {
+    const auto map = SyncCall<cluster::ClusterMapPtr>([&](auto done) {
       At(node).WatchMap(UINT64_MAX, DeadlineIn(seconds(20)), std::move(done));
     });
     return ReasonOf(map.status()) == Reason::kUnavailable;
   };
   const NodeId removed = Leader();
   const auto reply = CallLeader<uint64_t>([&](Placement& placement, auto done) {
-    placement.ChangeCluster(rpc::RemovePlacementMember{removed}, DeadlineIn(seconds(10)),
+    placement.ChangeCluster(cluster::RemovePlacementMember{removed}, DeadlineIn(seconds(10)),
                             std::move(done));
   });
   ASSERT_TRUE(reply.ok()) << reply.status();
@@ -353,7 +354,7 @@ TEST_F(PlacementGroupTest, RemovedOrPartitionedMemberRejectsWatchers) {
   EXPECT_TRUE(rejects_watch(cut_off));
   network_.Isolate(cut_off, false);
   EXPECT_TRUE(WaitUntil([&] {
-    const auto map = SyncCall<rpc::ClusterMapPtr>([&](auto done) {
+    const auto map = SyncCall<cluster::ClusterMapPtr>([&](auto done) {
       At(cut_off).WatchMap(UINT64_MAX, DeadlineIn(milliseconds(100)), std::move(done));
     });
     return map.ok();
@@ -371,10 +372,10 @@ TEST_F(PlacementGroupTest, SingleMemberGrowsToThreeAndSurvivesItsLoss) {
     return Voters() == all;
   }));
   ASSERT_TRUE(HeartbeatUntil([&] {
-    const rpc::PlacementGroup placement = LeadersMap()->placement;
+    const cluster::PlacementGroup placement = LeadersMap()->placement;
     return placement.conf_version == 2 &&
            std::all_of(placement.replicas.begin(), placement.replicas.end(),
-                       [](const auto& r) { return r.state == rpc::ReplicaState::kMember; });
+                       [](const auto& r) { return r.state == cluster::ReplicaState::kMember; });
   }));
   ExpectMapsConverge();
   Kill(NodeId(1));
@@ -401,7 +402,7 @@ TEST_F(PlacementGroupTest, RemovedLeaderTransfersLeadership) {
   Create("a");
   const NodeId leader = Leader();
   const auto removed = CallLeader<uint64_t>([&](Placement& placement, auto reply) {
-    placement.ChangeCluster(rpc::RemovePlacementMember{leader}, DeadlineIn(seconds(10)),
+    placement.ChangeCluster(cluster::RemovePlacementMember{leader}, DeadlineIn(seconds(10)),
                             std::move(reply));
   });
   ASSERT_TRUE(removed.ok()) << removed.status();
@@ -411,7 +412,7 @@ TEST_F(PlacementGroupTest, RemovedLeaderTransfersLeadership) {
 
   // The node can rejoin as a new replica.
   const auto has_tombstone = [&] {
-    const std::vector<rpc::Tombstone> tombstones = LeadersMap()->tombstones;
+    const std::vector<cluster::Tombstone> tombstones = LeadersMap()->tombstones;
     return std::any_of(tombstones.begin(), tombstones.end(),
                        [](const auto& t) { return t.group == kPlacementGroup; });
   };
@@ -421,7 +422,7 @@ TEST_F(PlacementGroupTest, RemovedLeaderTransfersLeadership) {
   for (int i = 0; i < 2; ++i) EXPECT_EQ(Placement::Destroy(dir, process.host.get()), OkStatus());
   ASSERT_TRUE(HeartbeatUntil([&] { return !has_tombstone(); }));
   const auto added = CallLeader<uint64_t>([&](Placement& placement, auto reply) {
-    placement.ChangeCluster(rpc::AddPlacementMember{leader}, DeadlineIn(seconds(10)),
+    placement.ChangeCluster(cluster::AddPlacementMember{leader}, DeadlineIn(seconds(10)),
                             std::move(reply));
   });
   ASSERT_TRUE(added.ok()) << added.status();

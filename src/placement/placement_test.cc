@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <future>
 
-#include "common/atomic_file.h"
+#include "base/atomic_file.h"
 #include "placement/catalog_machine.h"
 #include "placement/testing/placement_fixture.h"
 
@@ -106,18 +106,18 @@ TEST_F(PlacementTest, RejectsInvalidCreations) {
 TEST_F(PlacementTest, DefaultReplicationFactorDependsOnWorkerCount) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   EXPECT_EQ(Created(Config("one", 1, 0)).config.replication_factor, 1u);
-  const rpc::CollectionInfo wide = Created(Config("wide", 1, 3));
+  const cluster::CollectionInfo wide = Created(Config("wide", 1, 3));
   EXPECT_EQ(wide.config.replication_factor, 3u)
       << "the factor is reached once there are enough workers";
   EXPECT_EQ(wide.shards[0].replicas.size(), 1u);
   ASSERT_TRUE(Register(RequestOf(0)).ok());
-  rpc::RegisterRequest third = RequestOf(0);
+  cluster::RegisterRequest third = RequestOf(0);
   third.store = StoreId(78);
   ASSERT_TRUE(Register(third).ok());
-  const rpc::CollectionInfo three = Created(Config("three", 1, 0));
+  const cluster::CollectionInfo three = Created(Config("three", 1, 0));
   EXPECT_EQ(three.config.replication_factor, 3u);
   EXPECT_EQ(three.shards[0].replicas.size(), 3u);
-  ASSERT_TRUE(Submit(rpc::DrainNode{NodeId(3)}).ok());
+  ASSERT_TRUE(Submit(cluster::DrainNode{NodeId(3)}).ok());
   Create(Config("draining", 1, 0), milliseconds(500)).IgnoreError();
   EXPECT_EQ(Map()->collections.at("draining").config.replication_factor, 3u);
 }
@@ -185,7 +185,7 @@ TEST_F(PlacementTest, DropWithoutAQuorumNeedsForce) {
   auto created = StartCreate(Config("a"));  // never gets a leader
   EXPECT_TRUE(IsFenceFailure(Drop("a").status()));
   EXPECT_TRUE(Map()->collections.contains("a"));
-  EXPECT_TRUE(Submit(rpc::ForceDropCollection{"a"}).ok());
+  EXPECT_TRUE(Submit(cluster::ForceDropCollection{"a"}).ok());
   EXPECT_EQ(ReasonOf(created.get().status()), Reason::kCollectionNotFound);
 }
 
@@ -229,7 +229,7 @@ TEST_F(PlacementTest, ConcurrentCreatesAndDropsAreConsistent) {
           if (reason == Reason::kOutcomeUnknown || reason == Reason::kCollectionNotFound) {
             ++balance[n];
           }
-        } else if (Submit(rpc::ForceDropCollection{name}).ok()) {
+        } else if (Submit(cluster::ForceDropCollection{name}).ok()) {
           --balance[n];
         }
       }
@@ -247,9 +247,10 @@ TEST_F(PlacementTest, AllMetadataSurvivesRestarts) {
   Created(Config("dropped", 1));
   ASSERT_EQ(*WithFences([&] { return Drop("dropped"); }), true);
   const auto indexed = WithFences([&] {
-    return Submit(rpc::SetPayloadIndex{"kept", "a.b[]", PayloadIndex{.type = PayloadType::kUuid}});
+    return Submit(
+        cluster::SetPayloadIndex{"kept", "a.b[]", PayloadIndex{.type = PayloadType::kUuid}});
   });
-  const rpc::ClusterMapPtr before = Map();
+  const cluster::ClusterMapPtr before = Map();
   EXPECT_EQ(*indexed, before->version);
   ASSERT_TRUE(before->collections.at("kept").payload_schema.contains("a.b[]"));
   for (int round = 0; round < 4; ++round) {
@@ -260,7 +261,7 @@ TEST_F(PlacementTest, AllMetadataSurvivesRestarts) {
       Crash();
     }
     StartProcess();
-    const rpc::ClusterMapPtr after = Map();
+    const cluster::ClusterMapPtr after = Map();
     EXPECT_EQ(after->version, before->version);
     EXPECT_EQ(after->cluster_id, before->cluster_id);
     EXPECT_EQ(after->nodes, before->nodes);
@@ -298,7 +299,7 @@ TEST_F(PlacementTest, UnknownOutcomeIsNotReportedAsFailure) {
 TEST_F(PlacementTest, CallsWaitForALeaderUntilTheDeadline) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   host_->SetLeading(kPlacementGroup, false);
-  const auto map = SyncCall<rpc::ClusterMapPtr>(
+  const auto map = SyncCall<cluster::ClusterMapPtr>(
       [&](auto done) { placement_->GetMap(In(milliseconds(100)), std::move(done)); });
   EXPECT_EQ(ReasonOf(map.status()), Reason::kUnavailable);
   EXPECT_EQ(ReasonOf(Heartbeat({NodeId(1), 0, {}}).status()), Reason::kNotLeader);
@@ -323,7 +324,7 @@ TEST_F(PlacementTest, WatchersSeeEveryChangeAndAreBounded) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   const uint64_t version = Map()->version;
   const auto watch = [&](uint64_t known, Duration timeout) {
-    return SyncCall<rpc::ClusterMapPtr>(
+    return SyncCall<cluster::ClusterMapPtr>(
         [&](auto done) { placement_->WatchMap(known, In(timeout), std::move(done)); });
   };
   EXPECT_EQ((*watch(0, seconds(10)))->version, version);
@@ -363,7 +364,7 @@ TEST_F(PlacementTest, StopFailsPendingCalls) {
 TEST_F(PlacementTest, StatusShowsWorkersAndTheirReports) {
   ASSERT_TRUE(Register(RequestOf(1, "", "h:1", {})).ok());
   Created(Config("a", 3));
-  const auto status = SyncCall<rpc::ClusterStatus>(
+  const auto status = SyncCall<cluster::ClusterStatus>(
       [&](auto done) { placement_->GetStatus(In(seconds(5)), std::move(done)); });
   ASSERT_TRUE(status.ok());
   EXPECT_EQ(status->placement_leader, NodeId(1));
@@ -390,7 +391,7 @@ TEST_F(PlacementTest, StaleLeadershipStatusDoesNotDiscardHeartbeat) {
   heartbeat.get();
   // Check across the rest of that maintenance round and the following ones.
   for (int round = 0; round < 5; ++round) {
-    const auto status = SyncCall<rpc::ClusterStatus>(
+    const auto status = SyncCall<cluster::ClusterStatus>(
         [&](auto done) { placement_->GetStatus(In(seconds(5)), std::move(done)); });
     ASSERT_TRUE(status.ok()) << status.status();
     EXPECT_EQ(status->nodes[0].replicas.size(), 3u);
@@ -417,7 +418,7 @@ TEST_F(PlacementTest, CorruptCheckpointFailsStart) {
 
 TEST_F(PlacementTest, DataDirectoryGenerationSurvivesRestart) {
   const auto at = [&](uint64_t number) {
-    rpc::RegisterRequest request = RequestOf(1);
+    cluster::RegisterRequest request = RequestOf(1);
     request.generation = {number, 10 * number, 10 * (number - 1)};
     return Register(request).status();
   };
@@ -508,7 +509,7 @@ TEST_F(PlacementTest, SnapshotContainsAllState) {
 
   options.dir = dir_ + "/other";
   int maps = 0;
-  options.on_map = [&](const rpc::ClusterMapPtr&) { ++maps; };
+  options.on_map = [&](const cluster::ClusterMapPtr&) { ++maps; };
   {
     auto other = *CatalogMachine::Open(options);
     ASSERT_TRUE(other->RestoreSnapshot(snapshot).ok());

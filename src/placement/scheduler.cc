@@ -72,7 +72,7 @@ class Planner {
     } else if (!RepairChange(group)) {
       const bool moves =
           std::none_of(group.replicas.begin(), group.replicas.end(), [](const Replica& replica) {
-            return replica.lost && replica.info.state == rpc::ReplicaState::kJoining;
+            return replica.lost && replica.info.state == cluster::ReplicaState::kJoining;
           });
       changing_count_ += moves ? 1 : 0;
     }
@@ -92,7 +92,7 @@ class Planner {
           ReinstateOne(group, &change)) {
         Remove(replica, &change);
       }
-      if (replica.info.state != rpc::ReplicaState::kJoining || !replica.lost) continue;
+      if (replica.info.state != cluster::ReplicaState::kJoining || !replica.lost) continue;
       const bool replaced = AddInsteadOf(replica, group, &change);
       // a node will be available soon
       if (!replaced && selector_.CountCandidates(group) > 0) continue;
@@ -128,7 +128,7 @@ class Planner {
     for (const Replica& replica : group.replicas) {
       if (!replica.lost) continue;
       const ClusterView::Node& node = view_.nodes()[replica.node];
-      const bool is_permanent = !node.dead || node.info->state == rpc::NodeState::kRemoved;
+      const bool is_permanent = !node.dead || node.info->state == cluster::NodeState::kRemoved;
       const bool replaced = AddInsteadOf(replica, group, &change);
       // a node will be available soon
       if (!replaced && selector_.CountCandidates(group) > 0) continue;
@@ -173,7 +173,7 @@ class Planner {
         const ClusterView::Node& node = view_.nodes()[replica->node];
         const bool leads = replica == &group.replicas[group.leader->replica];
         return std::tuple(!replica->live, node.has_resource_alarm,
-                          node.info->state != rpc::NodeState::kUp,
+                          node.info->state != cluster::NodeState::kUp,
                           selector_.SharedLabels(replica->node, change.target_nodes),
                           selector_.replica_count(replica->node), !leads);
       };
@@ -371,7 +371,7 @@ class LeaderPlanner {
     for (const ClusterView::Node& node : view.nodes()) counts_.push_back(node.leader_count);
   }
 
-  std::vector<std::pair<NodeId, rpc::LeaderTransfer>> Run(const std::vector<Pin>& pins) {
+  std::vector<std::pair<NodeId, cluster::LeaderTransfer>> Run(const std::vector<Pin>& pins) {
     std::map<GroupId, NodeId> pinned;
     for (const Pin& pin : pins) pinned[GroupOf(pin.shard)] = pin.leader;
     for (const bool is_urgent : {true, false}) {
@@ -396,7 +396,7 @@ class LeaderPlanner {
   static bool CanLead(const Group& group, const Replica& replica, bool is_urgent) {
     constexpr uint64_t kUrgentLagMax = 1000;
     if (!replica.live || replica.report == nullptr) return false;
-    const rpc::ReplicaReport* earlier = group.replicas[group.leader->replica].previous_report;
+    const cluster::ReplicaReport* earlier = group.replicas[group.leader->replica].previous_report;
     const LogIndex desired = earlier != nullptr ? earlier->stats.applied : group.leader->applied;
     return replica.report->stats.applied.value() + (is_urgent ? kUrgentLagMax : 0) >=
            desired.value();
@@ -434,13 +434,13 @@ class LeaderPlanner {
     ++counts_[to.node];
     transfers_.emplace_back(
         from.info.node,
-        rpc::LeaderTransfer{ShardId(group.group.value()), group.leader->term, to.info.replica});
+        cluster::LeaderTransfer{ShardId(group.group.value()), group.leader->term, to.info.replica});
   }
 
   const ClusterView& view_;
   const SchedulerOptions& options_;
   std::vector<size_t> counts_;
-  std::vector<std::pair<NodeId, rpc::LeaderTransfer>> transfers_;
+  std::vector<std::pair<NodeId, cluster::LeaderTransfer>> transfers_;
 };
 
 // The replica count for each shard of a new collection, given `live` workers and `present` workers
@@ -452,16 +452,16 @@ size_t InitialReplicaCount(size_t desired, size_t live, size_t present) {
 
 // The error for when no worker can host a new collection.
 Status NoWorkers(const ClusterView& view) {
-  const auto has = [&](rpc::NodeState state) {
+  const auto has = [&](cluster::NodeState state) {
     return std::any_of(view.nodes().begin(), view.nodes().end(), [state](const auto& node) {
       return node.info->roles.worker && node.info->state == state;
     });
   };
-  if (has(rpc::NodeState::kUp)) {
+  if (has(cluster::NodeState::kUp)) {
     return MakeError(Reason::kUnavailable, "none of the cluster's workers is alive");
   }
   // Retrying does not help, so return a non-retryable error.
-  if (has(rpc::NodeState::kDraining)) {
+  if (has(cluster::NodeState::kDraining)) {
     return InvalidArgument(
         "all workers are draining and accept no new replicas: run `vectron admin undrain` on one, "
         "or add a worker");
@@ -491,7 +491,7 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig
   NodeSelector selector(view,
                         {.replicas_max = SIZE_MAX, .joining_max = SIZE_MAX, .only_heard = false});
   ClusterView::Group shard;
-  const rpc::CollectionInfo collection{.config = config};
+  const cluster::CollectionInfo collection{.config = config};
   shard.collection = &collection;
   const auto worker_count = static_cast<size_t>(std::count_if(
       view.nodes().begin(), view.nodes().end(),

@@ -5,9 +5,9 @@
 #include <utility>
 #include <vector>
 
-#include "common/collection.h"
-#include "common/error.h"
-#include "common/ids.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "model/collection.h"
 #include "placement/catalog.h"
 #include "placement/cluster_view.h"
 
@@ -40,7 +40,7 @@ struct BlockedGroup {
 struct Plan {
   UpdateReplicas update;
   // Sent to each shard's current leader, repeatedly until the transfer completes.
-  std::vector<std::pair<NodeId, rpc::LeaderTransfer>> transfers;
+  std::vector<std::pair<NodeId, cluster::LeaderTransfer>> transfers;
   std::vector<BlockedGroup> blocked;
   std::optional<ReplicaId> placement_leader;  // transferee for the placement group
 };

@@ -63,7 +63,7 @@ class History {
   }
 
   void Join() {
-    rpc::Labels labels;
+    cluster::Labels labels;
     if (zone_count_ > 0) labels = {{"zone", std::to_string(random_.Below(zone_count_))}};
     workers_.push_back(cluster_.AddNode(std::to_string(workers_.size()), labels));
   }
@@ -73,9 +73,9 @@ class History {
   // A node with a joining replica. Killing it causes a failure in the middle of a change.
   std::optional<NodeId> AnyJoiningNode() const {
     for (const auto& [name, collection] : cluster_.catalog().collections) {
-      for (const rpc::ShardInfo& shard : collection.shards) {
-        for (const rpc::ShardReplica& replica : shard.replicas) {
-          if (replica.state == rpc::ReplicaState::kJoining) return replica.node;
+      for (const cluster::ShardInfo& shard : collection.shards) {
+        for (const cluster::ShardReplica& replica : shard.replicas) {
+          if (replica.state == cluster::ReplicaState::kJoining) return replica.node;
         }
       }
     }
@@ -100,13 +100,14 @@ class History {
         break;
       case 5:
         // A rejected command has no effect.
-        cluster_.RunAdminCommand(rpc::DrainNode{node}).IgnoreError();
+        cluster_.RunAdminCommand(cluster::DrainNode{node}).IgnoreError();
         break;
       case 6:
-        cluster_.RunAdminCommand(rpc::UndrainNode{node}).IgnoreError();
+        cluster_.RunAdminCommand(cluster::UndrainNode{node}).IgnoreError();
         break;
       case 7: {
-        const rpc::SetReplicationFactor factor{"b", static_cast<uint32_t>(1 + random_.Below(5))};
+        const cluster::SetReplicationFactor factor{"b",
+                                                   static_cast<uint32_t>(1 + random_.Below(5))};
         ASSERT_TRUE(cluster_.RunAdminCommand(factor).ok());
         break;
       }

@@ -6,14 +6,14 @@
 #include <map>
 #include <set>
 
-#include "common/random.h"
+#include "base/random.h"
 #include "placement/testing/catalog_fixture.h"
 #include "placement/testing/pure_cluster.h"
 
 namespace vectron::placement {
 namespace {
 
-using rpc::ReplicaState;
+using cluster::ReplicaState;
 using std::chrono::minutes;
 using std::chrono::seconds;
 using testing::Config;
@@ -31,24 +31,24 @@ class SchedulerTest : public ::testing::Test {
     cluster_->Apply(first);
   }
   // Returns the id of the first new worker.
-  NodeId AddWorkers(int count, const rpc::Labels& labels = {}) {
+  NodeId AddWorkers(int count, const cluster::Labels& labels = {}) {
     const NodeId first = cluster_->AddNode("", labels);
     for (int i = 1; i < count; ++i) cluster_->AddNode("", labels);
     return first;
   }
-  const std::vector<rpc::ShardInfo>& Shards(const std::string& name = "a") const {
+  const std::vector<cluster::ShardInfo>& Shards(const std::string& name = "a") const {
     return cluster_->catalog().collections.at(name).shards;
   }
-  std::set<NodeId> NodesOf(const rpc::ShardInfo& shard) const {
+  std::set<NodeId> NodesOf(const cluster::ShardInfo& shard) const {
     std::set<NodeId> nodes;
-    for (const rpc::ShardReplica& replica : shard.replicas) nodes.insert(replica.node);
+    for (const cluster::ShardReplica& replica : shard.replicas) nodes.insert(replica.node);
     return nodes;
   }
   std::map<NodeId, size_t> Load() const {
     std::map<NodeId, size_t> load;
     for (const auto& [name, collection] : cluster_->catalog().collections) {
-      for (const rpc::ShardInfo& shard : collection.shards) {
-        for (const rpc::ShardReplica& replica : shard.replicas) ++load[replica.node];
+      for (const cluster::ShardInfo& shard : collection.shards) {
+        for (const cluster::ShardReplica& replica : shard.replicas) ++load[replica.node];
       }
     }
     return load;
@@ -70,9 +70,9 @@ TEST_F(SchedulerTest, BalancedClusterIsUnchanged) {
   cluster_->Create(Config("a", 16, 3));
   cluster_->Run(minutes(2));
   EXPECT_EQ(cluster_->copy_count(), 0u);
-  for (const rpc::ShardInfo& shard : Shards()) EXPECT_EQ(shard.epoch, (Epoch{1, 1}));
+  for (const cluster::ShardInfo& shard : Shards()) EXPECT_EQ(shard.epoch, (Epoch{1, 1}));
   std::map<NodeId, size_t> leaders;
-  for (const rpc::ShardInfo& shard : Shards()) ++leaders[*cluster_->LeaderOf(shard.id)];
+  for (const cluster::ShardInfo& shard : Shards()) ++leaders[*cluster_->LeaderOf(shard.id)];
   for (const auto& [node, count] : leaders) EXPECT_LE(count, 7u);
   EXPECT_EQ(leaders.size(), 3u);
 }
@@ -81,14 +81,14 @@ TEST(LeaderBalance, WaitsForReplicasToCatchUpUnlessPinned) {
   Catalog catalog = testing::ClusterOf(2);
   const std::vector nodes{NodeId(1), NodeId(2)};
   testing::Must({1, CreateCollection{Config("a", 2, 2), {nodes, nodes}}}, &catalog);
-  const std::vector<rpc::ShardInfo>& shards = catalog.collections.at("a").shards;
+  const std::vector<cluster::ShardInfo>& shards = catalog.collections.at("a").shards;
   Liveness liveness(seconds(5));
   // Node 1 leads both shards. `applied` holds each node's applied index.
   const auto transfers_after = [&](const std::vector<uint64_t>& applied,
                                    const std::vector<Pin>& pins = {}) {
     for (const size_t i : {0, 1}) {
-      std::vector<rpc::ReplicaReport> reports;
-      for (const rpc::ShardInfo& shard : shards) {
+      std::vector<cluster::ReplicaReport> reports;
+      for (const cluster::ShardInfo& shard : shards) {
         reports.push_back({shard.id, shard.replicas[i].replica, i == 0, Term(1), 1, {}});
         reports.back().stats.applied = LogIndex(applied[i]);
       }
@@ -112,10 +112,10 @@ TEST_F(SchedulerTest, ShrinkingRightAfterACrashKeepsLiveReplicas) {
     cluster_->Create(Config("a", 12, 3));
     cluster_->Run(seconds(10));
     cluster_->Kill(dead);
-    ASSERT_TRUE(cluster_->RunAdminCommand(rpc::SetReplicationFactor{"a", factor}).ok());
+    ASSERT_TRUE(cluster_->RunAdminCommand(cluster::SetReplicationFactor{"a", factor}).ok());
     ExpectSettled();
     EXPECT_FALSE(Load().contains(dead));
-    for (const rpc::ShardInfo& shard : Shards()) EXPECT_EQ(shard.replicas.size(), factor);
+    for (const cluster::ShardInfo& shard : Shards()) EXPECT_EQ(shard.replicas.size(), factor);
   }
 }
 
@@ -152,7 +152,7 @@ TEST_F(SchedulerTest, NewWorkerGetsNoMovesFromShardsOfUndetectedDeadWorker) {
   const NodeId replacement = cluster_->AddNode();
   cluster_->Run(seconds(20));
   size_t gained = 0;
-  for (const rpc::ShardInfo& shard : Shards()) {
+  for (const cluster::ShardInfo& shard : Shards()) {
     const std::set<NodeId> nodes = NodesOf(shard);
     gained += nodes.contains(replacement) ? 1 : 0;
     EXPECT_FALSE(nodes.contains(dead) && nodes.contains(replacement))
@@ -169,7 +169,7 @@ TEST_F(SchedulerTest, DeadWorkerIsReplacedOnlyAfterRepairDelay) {
   cluster_->Run(seconds(25));
   EXPECT_EQ(cluster_->copy_count(), 0u);
   ExpectSettled();
-  for (const rpc::ShardInfo& shard : Shards()) {
+  for (const cluster::ShardInfo& shard : Shards()) {
     EXPECT_EQ(shard.replicas.size(), 3u);
     EXPECT_FALSE(NodesOf(shard).contains(first));
   }
@@ -206,7 +206,7 @@ TEST_F(SchedulerTest, WipedWorkerIsReplacedByNewNodeAtItsAddress) {
   const auto replacement = cluster_->Wipe(third);
   ASSERT_TRUE(replacement.has_value());
   cluster_->Run(seconds(10));  // shorter than repair_after
-  for (const rpc::ShardInfo& shard : Shards()) {
+  for (const cluster::ShardInfo& shard : Shards()) {
     EXPECT_TRUE(NodesOf(shard).contains(*replacement));
     EXPECT_EQ(shard.replicas.size(), 3u);
   }
@@ -230,7 +230,7 @@ TEST_F(SchedulerTest, SoleReplicaIsNeverRemoved) {
   const NodeId first = AddWorkers(2);
   cluster_->Create(Config("a", 2, 1));
   cluster_->Run(seconds(10));
-  const rpc::ShardInfo shard = Shards()[0];
+  const cluster::ShardInfo shard = Shards()[0];
   ASSERT_EQ(shard.replicas[0].node, first);
   cluster_->Corrupt(first, shard.id);
   ExpectSettled();
@@ -257,9 +257,9 @@ TEST_F(SchedulerTest, ReplicationFactorCanBeRaisedAndLowered) {
   cluster_->Create(Config("a", 5, 1));
   cluster_->Run(seconds(10));
   for (const uint32_t factor : {3u, 5u, 2u, 1u}) {
-    ASSERT_TRUE(cluster_->RunAdminCommand(rpc::SetReplicationFactor{"a", factor}).ok());
+    ASSERT_TRUE(cluster_->RunAdminCommand(cluster::SetReplicationFactor{"a", factor}).ok());
     ExpectSettled();
-    for (const rpc::ShardInfo& shard : Shards()) EXPECT_EQ(shard.replicas.size(), factor);
+    for (const cluster::ShardInfo& shard : Shards()) EXPECT_EQ(shard.replicas.size(), factor);
     for (const auto& [node, count] : Load()) EXPECT_LE(count, factor + 1);
     EXPECT_TRUE(cluster_->catalog().tombstones.empty());
   }
@@ -269,16 +269,16 @@ TEST_F(SchedulerTest, DrainEmptiesNodeOrWaitsForAnotherNode) {
   const NodeId first = AddWorkers(4);
   cluster_->Create(Config("a", 8, 3));
   cluster_->Run(seconds(10));
-  ASSERT_TRUE(cluster_->RunAdminCommand(rpc::DrainNode{first}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::DrainNode{first}).ok());
   ExpectSettled();
   EXPECT_EQ(Load()[first], 0u);
   const NodeId second(first.value() + 1);
-  ASSERT_TRUE(cluster_->RunAdminCommand(rpc::DrainNode{second}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::DrainNode{second}).ok());
   ExpectSettled();
   EXPECT_EQ(Load()[second], 8u) << "three replicas need three nodes";
   EXPECT_EQ(BlockedReason(), "cannot move its replica off node 3: no other node can host it");
-  for (const rpc::ShardInfo& shard : Shards()) EXPECT_NE(cluster_->LeaderOf(shard.id), second);
-  ASSERT_TRUE(cluster_->RunAdminCommand(rpc::UndrainNode{first}).ok());
+  for (const cluster::ShardInfo& shard : Shards()) EXPECT_NE(cluster_->LeaderOf(shard.id), second);
+  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::UndrainNode{first}).ok());
   ExpectSettled();
   EXPECT_EQ(Load()[second], 0u);
   EXPECT_EQ(Load()[first], 8u);
@@ -291,7 +291,7 @@ TEST_F(SchedulerTest, ReplicasSpreadAcrossFailureDomains) {
   const NodeId b = cluster_->AddNode("", {{"zone", "b"}});
   const NodeId c = cluster_->AddNode("", {{"zone", "c"}});
   ExpectSettled();
-  for (const rpc::ShardInfo& shard : Shards()) {
+  for (const cluster::ShardInfo& shard : Shards()) {
     EXPECT_TRUE(NodesOf(shard).contains(b));
     EXPECT_TRUE(NodesOf(shard).contains(c));
   }
@@ -313,15 +313,15 @@ TEST_F(SchedulerTest, OperatorMoveIsNotUndoneByRebalancing) {
   const NodeId first = AddWorkers(4);
   cluster_->Create(Config("a", 4, 3));
   ExpectSettled();
-  const rpc::ShardInfo shard = Shards()[0];
+  const cluster::ShardInfo shard = Shards()[0];
   NodeId free = first;
   while (NodesOf(shard).contains(free)) free = NodeId(free.value() + 1);
   ASSERT_TRUE(
-      cluster_->RunAdminCommand(rpc::MoveReplica{shard.id, shard.replicas[0].node, free}).ok());
+      cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, shard.replicas[0].node, free}).ok());
   ExpectSettled();
   EXPECT_TRUE(NodesOf(Shards()[0]).contains(free));
   EXPECT_FALSE(NodesOf(Shards()[0]).contains(shard.replicas[0].node));
-  ASSERT_TRUE(cluster_->RunAdminCommand(rpc::TransferLeadership{shard.id, free}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::TransferLeadership{shard.id, free}).ok());
   ExpectSettled();
   EXPECT_EQ(cluster_->LeaderOf(shard.id), free);
 }
@@ -330,11 +330,11 @@ TEST_F(SchedulerTest, MoveIsRolledBackWhenTargetDies) {
   const NodeId first = AddWorkers(4);
   cluster_->Create(Config("a", 1, 3));
   ExpectSettled();
-  const rpc::ShardInfo shard = Shards()[0];
+  const cluster::ShardInfo shard = Shards()[0];
   NodeId free = first;
   while (NodesOf(shard).contains(free)) free = NodeId(free.value() + 1);
   ASSERT_TRUE(
-      cluster_->RunAdminCommand(rpc::MoveReplica{shard.id, shard.replicas[0].node, free}).ok());
+      cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, shard.replicas[0].node, free}).ok());
   cluster_->Run(seconds(1));
   cluster_->Kill(free);
   cluster_->Run(seconds(20));
@@ -349,14 +349,15 @@ TEST_F(SchedulerTest, MoveIsRedirectedWhenTargetDies) {
   const NodeId first = AddWorkers(5);
   cluster_->Create(Config("a", 1, 3));
   ExpectSettled();
-  const rpc::ShardInfo shard = Shards()[0];
+  const cluster::ShardInfo shard = Shards()[0];
   std::vector<NodeId> free;
   for (uint64_t i = 0; i < 5; ++i) {
     const NodeId node(first.value() + i);
     if (!NodesOf(shard).contains(node)) free.push_back(node);
   }
   ASSERT_TRUE(
-      cluster_->RunAdminCommand(rpc::MoveReplica{shard.id, shard.replicas[0].node, free[0]}).ok());
+      cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, shard.replicas[0].node, free[0]})
+          .ok());
   cluster_->Run(seconds(1));
   cluster_->Kill(free[0]);
   cluster_->Run(minutes(2));
@@ -369,14 +370,14 @@ TEST_F(SchedulerTest, RemovingTargetNodeCancelsMove) {
   const NodeId first = AddWorkers(2);
   cluster_->Create(Config("a", 1, 1));
   ExpectSettled();
-  const rpc::ShardInfo shard = Shards()[0];
+  const cluster::ShardInfo shard = Shards()[0];
   const NodeId from = shard.replicas[0].node;
   const NodeId to(2 * first.value() + 1 - from.value());
-  ASSERT_TRUE(cluster_->RunAdminCommand(rpc::MoveReplica{shard.id, from, to}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::MoveReplica{shard.id, from, to}).ok());
   cluster_->Kill(to);
   cluster_->Run(seconds(10));
   ASSERT_EQ(Shards()[0].replicas.size(), 2u);
-  ASSERT_TRUE(cluster_->RunAdminCommand(rpc::RemoveNode{to}).ok());
+  ASSERT_TRUE(cluster_->RunAdminCommand(cluster::RemoveNode{to}).ok());
   cluster_->Run(seconds(5));
   EXPECT_EQ(Shards()[0].replicas, shard.replicas);
 }
@@ -384,7 +385,7 @@ TEST_F(SchedulerTest, RemovingTargetNodeCancelsMove) {
 TEST_F(SchedulerTest, PlacementGroupGrowsToThreeAndReplacesDeadMember) {
   const auto members = [&] {
     std::set<NodeId> nodes;
-    for (const rpc::ShardReplica& replica : cluster_->catalog().placement.replicas) {
+    for (const cluster::ShardReplica& replica : cluster_->catalog().placement.replicas) {
       nodes.insert(replica.node);
     }
     return nodes;
@@ -416,9 +417,9 @@ TEST_F(SchedulerTest, ConcurrentChangesAreLimited) {
     cluster_->Run(std::chrono::milliseconds(250));
     size_t changing = 0;
     std::map<NodeId, size_t> joining;
-    for (const rpc::ShardInfo& shard : Shards()) {
+    for (const cluster::ShardInfo& shard : Shards()) {
       size_t own = 0;
-      for (const rpc::ShardReplica& replica : shard.replicas) {
+      for (const cluster::ShardReplica& replica : shard.replicas) {
         if (replica.state == ReplicaState::kJoining) ++joining[replica.node];
         own += replica.state == ReplicaState::kMember ? 0 : 1;
       }

@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
-#include "common/check.h"
-#include "common/payload/index_message.h"
+#include "base/check.h"
+#include "model/payload/index_message.h"
 
 namespace vectron::placement {
 
@@ -60,7 +60,7 @@ StatusOr<CollectionConfig> FromProto(const pb::CollectionSettings& in) {
   return config;
 }
 
-void ToProto(const rpc::CollectionSettings& settings, pb::CollectionSettings* out) {
+void ToProto(const cluster::CollectionSettings& settings, pb::CollectionSettings* out) {
   ToProto(settings.config, out);
   out->set_metadata(settings.attributes.metadata);
   out->set_strict_mode(settings.attributes.strict_mode);
@@ -71,14 +71,14 @@ StatusOr<FenceScope> FenceScopeOf(uint32_t value) {
   return static_cast<FenceScope>(value);
 }
 
-StatusOr<rpc::CollectionSettings> SettingsFromProto(const pb::CollectionSettings& in) {
-  rpc::CollectionSettings settings;
+StatusOr<cluster::CollectionSettings> SettingsFromProto(const pb::CollectionSettings& in) {
+  cluster::CollectionSettings settings;
   VECTRON_ASSIGN_OR_RETURN(settings.config, FromProto(in));
   settings.attributes = {in.metadata(), in.strict_mode()};
   return settings;
 }
 
-void ToProto(const rpc::Labels& labels, google::protobuf::RepeatedPtrField<pb::Label>* out) {
+void ToProto(const cluster::Labels& labels, google::protobuf::RepeatedPtrField<pb::Label>* out) {
   for (const auto& [key, value] : labels) {
     pb::Label* label = out->Add();
     label->set_key(key);
@@ -86,44 +86,44 @@ void ToProto(const rpc::Labels& labels, google::protobuf::RepeatedPtrField<pb::L
   }
 }
 
-rpc::Labels FromProto(const google::protobuf::RepeatedPtrField<pb::Label>& in) {
-  rpc::Labels labels;
+cluster::Labels FromProto(const google::protobuf::RepeatedPtrField<pb::Label>& in) {
+  cluster::Labels labels;
   for (const pb::Label& label : in) labels.emplace_back(label.key(), label.value());
   return labels;
 }
 
-void ToProto(const rpc::StoreGeneration& generation, pb::StoreGeneration* out) {
+void ToProto(const cluster::StoreGeneration& generation, pb::StoreGeneration* out) {
   out->set_number(generation.number);
   out->set_mark(generation.mark);
   out->set_previous_mark(generation.previous_mark);
 }
 
-rpc::StoreGeneration FromProto(const pb::StoreGeneration& in) {
+cluster::StoreGeneration FromProto(const pb::StoreGeneration& in) {
   return {in.number(), in.mark(), in.previous_mark()};
 }
 
-void ToProto(const rpc::Tombstone& tombstone, pb::Tombstone* out) {
+void ToProto(const cluster::Tombstone& tombstone, pb::Tombstone* out) {
   out->set_group(tombstone.group.value());
   out->set_replica(tombstone.replica.value());
   out->set_node(tombstone.node.value());
 }
 
-rpc::Tombstone FromProto(const pb::Tombstone& in) {
+cluster::Tombstone FromProto(const pb::Tombstone& in) {
   return {GroupId(in.group()), ReplicaId(in.replica()), NodeId(in.node())};
 }
 
-StatusOr<rpc::NodeState> NodeStateOf(uint32_t value) {
+StatusOr<cluster::NodeState> NodeStateOf(uint32_t value) {
   if (value < 1 || value > 3) return Malformed("node state");
-  return static_cast<rpc::NodeState>(value);
+  return static_cast<cluster::NodeState>(value);
 }
 
-void ToProto(const rpc::NodeInfo& info, pb::Node* out) {
+void ToProto(const cluster::NodeInfo& info, pb::Node* out) {
   DescribeNode(info, out);
   out->set_state(static_cast<uint32_t>(info.state));
 }
 
-StatusOr<rpc::NodeInfo> FromProto(const pb::Node& in) {
-  rpc::NodeInfo info = DescribedNode(in);
+StatusOr<cluster::NodeInfo> FromProto(const pb::Node& in) {
+  cluster::NodeInfo info = DescribedNode(in);
   VECTRON_ASSIGN_OR_RETURN(info.state, NodeStateOf(in.state()));
   return info;
 }

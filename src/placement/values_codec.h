@@ -2,10 +2,10 @@
 
 #include <string_view>
 
-#include "common/collection.h"
-#include "common/error.h"
+#include "base/error.h"
+#include "cluster/placement_api.h"
+#include "model/collection.h"
 #include "placement/catalog.h"
-#include "rpc/placement_api.h"
 #include "vectron/internal/placement.pb.h"
 
 namespace vectron::placement {
@@ -29,30 +29,30 @@ StatusOr<Message> Parse(std::string_view bytes, std::string_view what) {
 
 void ToProto(const CollectionConfig& config, pb::CollectionSettings* out);
 StatusOr<CollectionConfig> FromProto(const pb::CollectionSettings& in);
-void ToProto(const rpc::CollectionSettings& settings, pb::CollectionSettings* out);
-StatusOr<rpc::CollectionSettings> SettingsFromProto(const pb::CollectionSettings& in);
+void ToProto(const cluster::CollectionSettings& settings, pb::CollectionSettings* out);
+StatusOr<cluster::CollectionSettings> SettingsFromProto(const pb::CollectionSettings& in);
 
 StatusOr<FenceScope> FenceScopeOf(uint32_t value);
 
 // Rejects values written by a newer version.
 StatusOr<PayloadIndex> FromProto(const vectron::internal::PayloadIndex& in);
 
-void ToProto(const rpc::Labels& labels, google::protobuf::RepeatedPtrField<pb::Label>* out);
-rpc::Labels FromProto(const google::protobuf::RepeatedPtrField<pb::Label>& in);
+void ToProto(const cluster::Labels& labels, google::protobuf::RepeatedPtrField<pb::Label>* out);
+cluster::Labels FromProto(const google::protobuf::RepeatedPtrField<pb::Label>& in);
 
-void ToProto(const rpc::Tombstone& tombstone, pb::Tombstone* out);
-rpc::Tombstone FromProto(const pb::Tombstone& in);
+void ToProto(const cluster::Tombstone& tombstone, pb::Tombstone* out);
+cluster::Tombstone FromProto(const pb::Tombstone& in);
 
-void ToProto(const rpc::StoreGeneration& generation, pb::StoreGeneration* out);
-rpc::StoreGeneration FromProto(const pb::StoreGeneration& in);
+void ToProto(const cluster::StoreGeneration& generation, pb::StoreGeneration* out);
+cluster::StoreGeneration FromProto(const pb::StoreGeneration& in);
 
-void ToProto(const rpc::NodeInfo& info, pb::Node* out);
-StatusOr<rpc::NodeInfo> FromProto(const pb::Node& in);
-StatusOr<rpc::NodeState> NodeStateOf(uint32_t value);
+void ToProto(const cluster::NodeInfo& info, pb::Node* out);
+StatusOr<cluster::NodeInfo> FromProto(const pb::Node& in);
+StatusOr<cluster::NodeState> NodeStateOf(uint32_t value);
 
 // Writes the fields that pb::Node and pb::RegisterNode have in common.
 template <typename Message>
-void DescribeNode(const rpc::NodeInfo& info, Message* out) {
+void DescribeNode(const cluster::NodeInfo& info, Message* out) {
   out->set_node(info.node.value());
   out->set_store(info.store.value());
   out->set_internal_address(info.addresses.internal);
@@ -64,8 +64,8 @@ void DescribeNode(const rpc::NodeInfo& info, Message* out) {
 }
 
 template <typename Message>
-rpc::NodeInfo DescribedNode(const Message& in) {
-  rpc::NodeInfo info;
+cluster::NodeInfo DescribedNode(const Message& in) {
+  cluster::NodeInfo info;
   info.node = NodeId(in.node());
   info.store = StoreId(in.store());
   info.addresses = {in.internal_address(), in.http_address(), in.grpc_address()};

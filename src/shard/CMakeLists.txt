@@ -31,7 +31,7 @@ vectron_library(vectron_shard
     state_directory.cc
     store.cc
     write_stage.cc
-  DEPS vectron_common vectron_consensus vectron_index vectron_storage roaring::roaring
+  DEPS vectron_model vectron_consensus vectron_index vectron_storage roaring::roaring
   PRIVATE_DEPS vectron_proto_internal)
 
 vectron_test(shard_test

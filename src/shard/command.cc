@@ -9,7 +9,7 @@
 #include <limits>
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 #include "vectron/internal/shard.pb.h"
 
 namespace vectron::shard {

@@ -5,12 +5,12 @@
 #include <string>
 #include <string_view>
 
-#include "common/data_ops.h"
-#include "common/error.h"
-#include "common/fence.h"
-#include "common/json_object.h"
-#include "common/limits.h"
-#include "common/payload/filter.h"
+#include "base/error.h"
+#include "base/json_object.h"
+#include "model/data_ops.h"
+#include "model/fence.h"
+#include "model/limits.h"
+#include "model/payload/filter.h"
 #include "shard/description.h"
 
 // Encoding of a shard's log entries and their results (vectron/internal/shard.proto).
@@ -24,7 +24,7 @@ struct CommandHeader {
   // Maximum total size of the resulting payloads of a multi-point SetPayload, OverwritePayload or
   // DeletePayloadKeys. Vector updates store it too, but apply a fixed limit (see write_stage.cc).
   uint64_t change_bytes_max = Limits{}.request_bytes_max;
-  // Work budget for applying the entry (common/budget.h). An entry that exceeds it fails with
+  // Work budget for applying the entry (base/budget.h). An entry that exceeds it fails with
   // LIMIT_EXCEEDED and changes nothing. Unlimited in older formats.
   uint64_t work_max = UINT64_MAX;
   // Version of the shard's hash range that was used to route the write. On a mismatch the write

@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "common/atomic_file.h"
+#include "base/atomic_file.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {

@@ -6,8 +6,8 @@
 #include <string_view>
 #include <vector>
 
-#include "common/collection.h"
-#include "common/error.h"
+#include "base/error.h"
+#include "model/collection.h"
 
 namespace vectron::internal {
 class ShardDescription;

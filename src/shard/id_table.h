@@ -4,8 +4,8 @@
 #include <cstdint>
 #include <vector>
 
-#include "common/point.h"
 #include "index/vector_index.h"
+#include "model/point.h"
 
 namespace vectron::shard {
 

@@ -4,7 +4,7 @@
 
 #include <map>
 
-#include "common/random.h"
+#include "base/random.h"
 
 namespace vectron::shard {
 namespace {

@@ -7,8 +7,8 @@
 #include <filesystem>
 #include <utility>
 
-#include "common/atomic_file.h"
-#include "common/logging.h"
+#include "base/atomic_file.h"
+#include "base/logging.h"
 #include "storage/files.h"
 #include "vectron/internal/shard.pb.h"
 

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "common/error.h"
-#include "common/ids.h"
+#include "base/error.h"
+#include "base/ids.h"
 #include "shard/point_index.h"
 
 namespace vectron::shard {

@@ -4,7 +4,7 @@
 #include <cstring>
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 
 namespace vectron::shard {
 

@@ -10,8 +10,8 @@
 #include <string_view>
 #include <vector>
 
-#include "common/error.h"
-#include "common/point.h"
+#include "base/error.h"
+#include "model/point.h"
 
 namespace vectron::shard {
 

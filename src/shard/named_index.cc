@@ -3,7 +3,7 @@
 #include <cstring>
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 
 namespace vectron::shard {
 namespace {

@@ -8,13 +8,13 @@
 #include <string>
 #include <vector>
 
-#include "common/collection.h"
-#include "common/data_ops.h"
-#include "common/error.h"
-#include "common/point.h"
+#include "base/error.h"
 #include "index/search/example_search.h"
 #include "index/sparse/sparse_index.h"
 #include "index/vector_index.h"
+#include "model/collection.h"
+#include "model/data_ops.h"
+#include "model/point.h"
 
 namespace vectron::shard {
 

@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/atomic_file.h"
-#include "common/check.h"
-#include "common/string_map.h"
+#include "base/atomic_file.h"
+#include "base/check.h"
+#include "base/string_map.h"
 #include "index/search/example_search.h"
 
 namespace vectron::shard {

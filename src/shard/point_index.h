@@ -9,11 +9,11 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/data_ops.h"
-#include "common/error.h"
-#include "common/point.h"
+#include "base/clock.h"
+#include "base/error.h"
 #include "index/vector_index.h"
+#include "model/data_ops.h"
+#include "model/point.h"
 #include "shard/checkpoint_policy.h"
 #include "shard/id_table.h"
 #include "shard/key_pool.h"

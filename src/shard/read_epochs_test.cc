@@ -6,7 +6,7 @@
 #include <optional>
 #include <vector>
 
-#include "common/thread.h"
+#include "base/thread.h"
 
 namespace vectron::shard {
 namespace {

@@ -8,8 +8,8 @@
 #include <string_view>
 #include <vector>
 
-#include "common/error.h"
-#include "common/point.h"
+#include "base/error.h"
+#include "model/point.h"
 #include "shard/schema.h"
 
 // Storage format of points, by column family:

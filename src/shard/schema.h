@@ -6,9 +6,9 @@
 #include <utility>
 #include <vector>
 
-#include "common/collection.h"
-#include "common/data_ops.h"
-#include "common/error.h"
+#include "base/error.h"
+#include "model/collection.h"
+#include "model/data_ops.h"
 
 namespace vectron::shard {
 

@@ -9,9 +9,9 @@
 #include <utility>
 #include <variant>
 
-#include "common/atomic_file.h"
-#include "common/check.h"
-#include "common/logging.h"
+#include "base/atomic_file.h"
+#include "base/check.h"
+#include "base/logging.h"
 #include "shard/command.h"
 #include "shard/shard_state.h"
 #include "shard/write_stage.h"

@@ -14,17 +14,17 @@
 #include <utility>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/collection.h"
-#include "common/data_ops.h"
-#include "common/error.h"
-#include "common/fence.h"
-#include "common/ids.h"
-#include "common/memory_limit.h"
-#include "common/mutex.h"
-#include "common/payload/filter.h"
-#include "common/thread_pool.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "base/memory_limit.h"
+#include "base/mutex.h"
+#include "base/thread_pool.h"
 #include "consensus/state_machine.h"
+#include "model/collection.h"
+#include "model/data_ops.h"
+#include "model/fence.h"
+#include "model/payload/filter.h"
 #include "shard/description.h"
 #include "shard/garbage.h"
 #include "shard/read_epochs.h"
@@ -71,7 +71,7 @@ struct ShardOptions {
 };
 
 // Limits on the size of a read's result. The work limit, deadline and cancellation come from the
-// calling thread's budget (common/budget.h).
+// calling thread's budget (base/budget.h).
 struct ReadLimits {
   // Maximum total ContentBytes of the records.
   size_t bytes_max = std::numeric_limits<size_t>::max();

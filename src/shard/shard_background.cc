@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/atomic_file.h"
-#include "common/check.h"
-#include "common/logging.h"
+#include "base/atomic_file.h"
+#include "base/check.h"
+#include "base/logging.h"
 #include "shard/shard.h"
 #include "shard/shard_state.h"
 

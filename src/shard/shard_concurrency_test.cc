@@ -4,9 +4,9 @@
 #include <filesystem>
 #include <tuple>
 
-#include "common/clock.h"
-#include "common/thread.h"
-#include "common/thread_pool.h"
+#include "base/clock.h"
+#include "base/thread.h"
+#include "base/thread_pool.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {

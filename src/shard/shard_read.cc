@@ -8,7 +8,7 @@
 #include <optional>
 #include <utility>
 
-#include "common/retry_window.h"
+#include "base/retry_window.h"
 #include "index/search/result_page.h"
 #include "index/search_trace.h"
 #include "shard/record.h"

@@ -9,12 +9,12 @@
 #include <memory>
 #include <string>
 
-#include "common/budget.h"
-#include "common/clock.h"
-#include "common/data_ops.h"
-#include "common/error.h"
-#include "common/payload/filter.h"
+#include "base/budget.h"
+#include "base/clock.h"
+#include "base/error.h"
 #include "index/search_trace.h"
+#include "model/data_ops.h"
+#include "model/payload/filter.h"
 #include "shard/fields/payload_indexes.h"
 #include "shard/shard.h"
 #include "shard/shard_state.h"

@@ -4,8 +4,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "common/atomic_file.h"
-#include "common/random.h"
+#include "base/atomic_file.h"
+#include "base/random.h"
 #include "shard/store.h"
 #include "shard/testing/shard_fixture.h"
 #include "vectron/internal/shard.pb.h"

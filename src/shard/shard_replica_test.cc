@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "common/random.h"
+#include "base/random.h"
 #include "shard/command.h"
 #include "shard/testing/shard_fixture.h"
 

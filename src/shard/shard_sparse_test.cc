@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/random.h"
+#include "base/random.h"
 #include "shard/testing/shard_fixture.h"
 
 // Tests specific to sparse vectors. Every test that compares a shard with the model also covers

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/atomic_file.h"
-#include "common/logging.h"
+#include "base/atomic_file.h"
+#include "base/logging.h"
 #include "shard/record.h"
 #include "storage/files.h"
 

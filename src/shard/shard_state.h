@@ -8,9 +8,9 @@
 #include <span>
 #include <string>
 
-#include "common/error.h"
-#include "common/ids.h"
-#include "common/mutex.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "base/mutex.h"
 #include "consensus/session_table.h"
 #include "shard/checkpoint_policy.h"
 #include "shard/fields/payload_indexes.h"

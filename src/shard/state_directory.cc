@@ -7,7 +7,7 @@
 #include <optional>
 #include <string_view>
 
-#include "common/atomic_file.h"
+#include "base/atomic_file.h"
 #include "storage/files.h"
 
 namespace vectron::shard {

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "common/error.h"
+#include "base/error.h"
 
 namespace vectron::shard {
 

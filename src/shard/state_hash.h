@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "common/ids.h"
+#include "base/ids.h"
 
 namespace vectron::shard {
 

@@ -6,10 +6,10 @@
 #include <cstring>
 #include <utility>
 
-#include "common/budget.h"
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/select.h"
+#include "base/budget.h"
+#include "base/check.h"
+#include "base/logging.h"
+#include "model/select.h"
 #include "shard/sets/id_set_store.h"
 
 namespace vectron::shard {

@@ -9,12 +9,12 @@
 #include <string>
 #include <vector>
 
-#include "common/data_ops.h"
-#include "common/error.h"
-#include "common/fence.h"
-#include "common/ids.h"
-#include "common/mutex.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "base/mutex.h"
 #include "consensus/session_table.h"
+#include "model/data_ops.h"
+#include "model/fence.h"
 #include "shard/description.h"
 #include "shard/garbage.h"
 #include "shard/record.h"

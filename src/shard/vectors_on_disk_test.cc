@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "common/testing/file_size_limit.h"
+#include "base/testing/file_size_limit.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {

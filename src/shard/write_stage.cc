@@ -7,12 +7,12 @@
 #include <utility>
 #include <variant>
 
-#include "common/budget.h"
-#include "common/check.h"
-#include "common/json_object.h"
-#include "common/payload/edit.h"
-#include "common/payload/filter.h"
-#include "common/validation.h"
+#include "base/budget.h"
+#include "base/check.h"
+#include "base/json_object.h"
+#include "model/payload/edit.h"
+#include "model/payload/filter.h"
+#include "model/validation.h"
 #include "shard/fields/payload_indexes.h"
 #include "shard/sets/id_set_store.h"
 

@@ -10,10 +10,10 @@
 #include <string_view>
 #include <vector>
 
-#include "common/data_ops.h"
-#include "common/error.h"
+#include "base/error.h"
 #include "consensus/session_table.h"
 #include "consensus/state_machine.h"
+#include "model/data_ops.h"
 #include "shard/command.h"
 #include "shard/point_index.h"
 #include "shard/store.h"

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "shard/command.h"
 #include "shard/testing/shard_fixture.h"
 #include "vectron/internal/shard.pb.h"

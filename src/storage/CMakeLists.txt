@@ -10,7 +10,7 @@ vectron_library(vectron_storage
     rocks_logger.cc
     rocks_status.cc
     shared_resources.cc
-  DEPS vectron_common ${VECTRON_ROCKSDB})
+  DEPS vectron_base ${VECTRON_ROCKSDB})
 
 if(VECTRON_BUILD_TESTS)
   # For the tests of everything that lives on a disk.

@@ -11,9 +11,9 @@
 #include <algorithm>
 #include <limits>
 
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/mutex.h"
+#include "base/check.h"
+#include "base/logging.h"
+#include "base/mutex.h"
 #include "storage/database_options.h"
 #include "storage/file_corruption.h"
 #include "storage/open_file_shares.h"

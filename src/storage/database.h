@@ -14,8 +14,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/error.h"
-#include "common/mutex.h"
+#include "base/error.h"
+#include "base/mutex.h"
 #include "storage/shared_resources.h"
 
 namespace rocksdb {

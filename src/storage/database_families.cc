@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <numeric>
 
-#include "common/check.h"
+#include "base/check.h"
 #include "storage/database.h"
 #include "storage/database_options.h"
 

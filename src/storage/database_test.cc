@@ -7,8 +7,8 @@
 #include <fstream>
 #include <thread>
 
-#include "common/mutex.h"
-#include "common/testing/temp_dir.h"
+#include "base/mutex.h"
+#include "base/testing/temp_dir.h"
 #include "storage/testing/faulty_disk.h"
 
 namespace vectron::storage {

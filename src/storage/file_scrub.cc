@@ -8,7 +8,7 @@
 #include <cstdlib>
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 #include "storage/file_corruption.h"
 #include "storage/rocks_status.h"
 

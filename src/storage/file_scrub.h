@@ -4,7 +4,7 @@
 #include <memory>
 #include <vector>
 
-#include "common/error.h"
+#include "base/error.h"
 #include "storage/database.h"
 
 namespace rocksdb {

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "common/testing/temp_dir.h"
+#include "base/testing/temp_dir.h"
 
 namespace vectron::storage {
 namespace {

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "common/error.h"
+#include "base/error.h"
 
 // File and directory operations for checkpoints and snapshots. Errors are DISK_FULL or INTERNAL,
 // and include the path.

@@ -6,7 +6,7 @@
 #include <bit>
 #include <string>
 
-#include "common/logging.h"
+#include "base/logging.h"
 
 namespace vectron::storage {
 namespace {

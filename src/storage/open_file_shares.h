@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <vector>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 
 namespace rocksdb {
 class DB;

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "common/testing/temp_dir.h"
+#include "base/testing/temp_dir.h"
 
 namespace vectron::storage {
 namespace {

@@ -5,7 +5,7 @@
 #include <cstdarg>
 #include <cstdio>
 
-#include "common/logging.h"
+#include "base/logging.h"
 
 namespace vectron::storage {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <string_view>
 
-#include "common/error.h"
+#include "base/error.h"
 
 namespace rocksdb {
 class Status;

@@ -6,7 +6,7 @@
 #include <system_error>
 #include <utility>
 
-#include "common/logging.h"
+#include "base/logging.h"
 
 namespace vectron::worker {
 namespace {

@@ -5,12 +5,12 @@
 #include <memory>
 #include <string>
 
-#include "common/callback.h"
-#include "common/clock.h"
-#include "common/disk_space.h"
-#include "common/error.h"
-#include "common/mutex.h"
-#include "common/timer_queue.h"
+#include "base/callback.h"
+#include "base/clock.h"
+#include "base/disk_space.h"
+#include "base/error.h"
+#include "base/mutex.h"
+#include "base/timer_queue.h"
 
 namespace vectron::worker {
 

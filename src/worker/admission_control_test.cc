@@ -5,7 +5,7 @@
 #include <atomic>
 #include <future>
 
-#include "common/clock.h"
+#include "base/clock.h"
 
 // Unit tests for a worker's admission control.
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/logging.h"
+#include "base/logging.h"
 #include "shard/command.h"
 
 namespace vectron::worker {
@@ -54,16 +54,16 @@ void ClusterLink::Start() {
   ScheduleAfter(Duration::zero(), &ClusterLink::Poll);
 }
 
-rpc::StoreGeneration ClusterLink::Generation() const {
-  return environment_.generation ? environment_.generation() : rpc::StoreGeneration();
+cluster::StoreGeneration ClusterLink::Generation() const {
+  return environment_.generation ? environment_.generation() : cluster::StoreGeneration();
 }
 
 void ClusterLink::Register() {
   if (std::exchange(is_registering_, true)) return;
-  rpc::RegisterRequest request = options_.self;
+  cluster::RegisterRequest request = options_.self;
   request.cluster_id = cluster_id_;
   request.generation = Generation();
-  const rpc::StoreGeneration sent_generation = request.generation;
+  const cluster::StoreGeneration sent_generation = request.generation;
   environment_.placement->Register(
       std::move(request), environment_.clock->Now() + kCallTimeout,
       OnTimerThread([sent_generation](ClusterLink& self, const auto& response) {
@@ -71,8 +71,8 @@ void ClusterLink::Register() {
       }));
 }
 
-void ClusterLink::OnRegistered(const StatusOr<rpc::RegisterResponse>& response,
-                               const rpc::StoreGeneration& sent_generation) {
+void ClusterLink::OnRegistered(const StatusOr<cluster::RegisterResponse>& response,
+                               const cluster::StoreGeneration& sent_generation) {
   is_registering_ = false;
   Status status = response.status();
   if (response.ok() && response->node != options_.self.node) {
@@ -133,7 +133,7 @@ void ClusterLink::CatchUp() {
       OnTimerThread([](ClusterLink& self, const auto& map) { self.ApplyMap(map); }));
 }
 
-bool ClusterLink::ApplyMap(const StatusOr<rpc::ClusterMapPtr>& map) {
+bool ClusterLink::ApplyMap(const StatusOr<cluster::ClusterMapPtr>& map) {
   if (!map.ok()) {
     VECTRON_LOG_DEBUG("worker: cannot get the cluster map: {}", map.status().ToString());
     return false;
@@ -205,10 +205,10 @@ Duration ClusterLink::Inspect() {
   return is_quiet ? std::max(options_.poll, quiet_poll) : options_.poll;
 }
 
-std::vector<rpc::Tombstone> ClusterLink::Destroyed() const {
-  std::vector<rpc::Tombstone> destroyed = environment_.lifecycle->Destroyed();
+std::vector<cluster::Tombstone> ClusterLink::Destroyed() const {
+  std::vector<cluster::Tombstone> destroyed = environment_.lifecycle->Destroyed();
   if (!environment_.destroyed) return destroyed;
-  const std::vector<rpc::Tombstone> others = environment_.destroyed();
+  const std::vector<cluster::Tombstone> others = environment_.destroyed();
   destroyed.insert(destroyed.end(), others.begin(), others.end());
   return destroyed;
 }
@@ -219,7 +219,8 @@ ClusterLink::ReplicaSummary ClusterLink::SummaryOf(const HostedShard& hosted,
           hosted.shard->fence().version()};
 }
 
-rpc::ReplicaReport ClusterLink::ReportOf(const HostedShard& hosted, const ReplicaSummary& summary) {
+cluster::ReplicaReport ClusterLink::ReportOf(const HostedShard& hosted,
+                                             const ReplicaSummary& summary) {
   return {.shard = hosted.info.id,
           .replica = hosted.replica,
           .is_leader = summary.is_leader,
@@ -229,8 +230,8 @@ rpc::ReplicaReport ClusterLink::ReportOf(const HostedShard& hosted, const Replic
           .fence_version = summary.fence_version};
 }
 
-std::vector<rpc::ReplicaReport> ClusterLink::Replicas() const {
-  std::vector<rpc::ReplicaReport> reports;
+std::vector<cluster::ReplicaReport> ClusterLink::Replicas() const {
+  std::vector<cluster::ReplicaReport> reports;
   for (const HostedShardPtr& hosted : environment_.table->All()) {
     const auto status = environment_.host->GetStatus(hosted->group());
     if (status.ok()) reports.push_back(ReportOf(*hosted, SummaryOf(*hosted, *status)));
@@ -239,7 +240,7 @@ std::vector<rpc::ReplicaReport> ClusterLink::Replicas() const {
 }
 
 void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
-  rpc::HeartbeatRequest request;
+  cluster::HeartbeatRequest request;
   request.node = options_.self.node;
   request.has_resource_alarm = environment_.is_full();
   // Read the version before the table, so that replicas tombstoned in this version are not
@@ -252,7 +253,7 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
     request.has_resource_alarm |= known->second.is_stalled;
   }
   for (const ShardLifecycle::Failure& failure : environment_.lifecycle->Failures()) {
-    rpc::ReplicaReport& report = request.replicas.emplace_back();
+    cluster::ReplicaReport& report = request.replicas.emplace_back();
     report.shard = failure.key.shard;
     report.replica = failure.key.replica;
     report.failure = std::string(failure.error.message());
@@ -270,7 +271,7 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
                                     });
 }
 
-void ClusterLink::OnHeartbeat(const StatusOr<rpc::HeartbeatResponse>& response) {
+void ClusterLink::OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& response) {
   environment_.timers->RunAfter(Duration::zero(), [self = shared_from_this(), response] {
     self->heartbeat_in_flight_ = false;
     if (self->stopped_) return;
@@ -285,7 +286,7 @@ void ClusterLink::OnHeartbeat(const StatusOr<rpc::HeartbeatResponse>& response) 
         // The node that serves the watch may have been removed from placement without noticing.
         self->CatchUp();
       }
-      for (const rpc::LeaderTransfer& transfer : response->transfers) {
+      for (const cluster::LeaderTransfer& transfer : response->transfers) {
         self->environment_.reconciler->Transfer(transfer);
       }
       return;

@@ -8,11 +8,11 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/mutex.h"
-#include "common/timer_queue.h"
+#include "base/clock.h"
+#include "base/mutex.h"
+#include "base/timer_queue.h"
+#include "cluster/placement_api.h"
 #include "consensus/host.h"
-#include "rpc/placement_api.h"
 #include "worker/membership_reconciler.h"
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
@@ -27,23 +27,23 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
  public:
   struct Options {
     // This node's identity. The cluster id may be empty; see WorkerOptions.
-    rpc::RegisterRequest self;
+    cluster::RegisterRequest self;
     std::chrono::milliseconds heartbeat{1000};
     std::chrono::milliseconds poll{20};
   };
   struct Environment {
     const Clock* clock = nullptr;
     consensus::Host* host = nullptr;
-    rpc::PlacementApi* placement = nullptr;
+    cluster::PlacementApi* placement = nullptr;
     TimerQueue* timers = nullptr;
     ShardTable* table = nullptr;
     std::shared_ptr<ShardLifecycle> lifecycle;
     std::shared_ptr<MembershipReconciler> reconciler;
     // See WorkerEnvironment.
-    std::function<void(const rpc::ClusterMapPtr&)> on_map;
-    std::function<std::vector<rpc::Tombstone>()> destroyed;
-    std::function<rpc::StoreGeneration()> generation;
-    std::function<void(const rpc::StoreGeneration&)> on_generation;
+    std::function<void(const cluster::ClusterMapPtr&)> on_map;
+    std::function<std::vector<cluster::Tombstone>()> destroyed;
+    std::function<cluster::StoreGeneration()> generation;
+    std::function<void(const cluster::StoreGeneration&)> on_generation;
     std::function<bool()> is_full;
   };
 
@@ -56,7 +56,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   // after registration, means that placement has permanently rejected this node.
   Status Registered() const;
   // Returns the heartbeat reports of the serving replicas.
-  std::vector<rpc::ReplicaReport> Replicas() const;
+  std::vector<cluster::ReplicaReport> Replicas() const;
 
  private:
   // The replica state whose changes trigger an immediate heartbeat.
@@ -69,7 +69,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     bool operator==(const ReplicaSummary&) const = default;
   };
   static ReplicaSummary SummaryOf(const HostedShard& hosted, const consensus::GroupStatus& status);
-  static rpc::ReplicaReport ReportOf(const HostedShard& hosted, const ReplicaSummary& summary);
+  static cluster::ReplicaReport ReportOf(const HostedShard& hosted, const ReplicaSummary& summary);
 
   void ScheduleAfter(Duration delay, void (ClusterLink::*step)());
   // Returns a callback that runs take(link, response) on the timer thread, unless the link has been
@@ -77,9 +77,9 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   template <typename Take>
   auto OnTimerThread(Take take);
   void Register();
-  void OnRegistered(const StatusOr<rpc::RegisterResponse>& response,
-                    const rpc::StoreGeneration& sent_generation);
-  rpc::StoreGeneration Generation() const;
+  void OnRegistered(const StatusOr<cluster::RegisterResponse>& response,
+                    const cluster::StoreGeneration& sent_generation);
+  cluster::StoreGeneration Generation() const;
   void FetchMap();
   void WatchMap();
   // Fetches the map directly when the watch has missed a version that the placement leader
@@ -87,7 +87,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   void CatchUp();
   // Applies the map. Returns false on an error, or if the map is from another cluster or is not
   // new.
-  bool ApplyMap(const StatusOr<rpc::ClusterMapPtr>& map);
+  bool ApplyMap(const StatusOr<cluster::ClusterMapPtr>& map);
   void Poll();
   // Reconciles the replicas and sends a heartbeat if one is due. Returns the time until the next
   // poll.
@@ -97,9 +97,9 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   // Proposes the map's fence to a shard that this node leads, unless it is already applied.
   void CommitFence(const HostedShard& hosted);
   // Returns the tombstones whose replicas have been completely removed from this node.
-  std::vector<rpc::Tombstone> Destroyed() const;
+  std::vector<cluster::Tombstone> Destroyed() const;
   void SendHeartbeat(std::map<ShardId, ReplicaSummary> summary);
-  void OnHeartbeat(const StatusOr<rpc::HeartbeatResponse>& response);
+  void OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& response);
 
   const Options options_;
   const Environment environment_;
@@ -114,7 +114,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   uint64_t known_generation_ = 0;        // The generation that placement has acknowledged.
   std::map<ShardId, ReplicaSummary> reported_;
   uint64_t reported_map_version_ = 0;
-  std::vector<rpc::Tombstone> reported_destroyed_;
+  std::vector<cluster::Tombstone> reported_destroyed_;
   TimePoint next_heartbeat_;
   TimePoint heartbeat_sent_;
   uint64_t newest_map_version_ = 0;  // From the last heartbeat response.

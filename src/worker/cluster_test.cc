@@ -13,9 +13,9 @@ class ClusterTest : public testing::ClusterFixture {
  protected:
   // Creates one shard whose initial replicas 101, 102, ... are on nodes 1, 2, ...
   void CreateShard(uint64_t replica_count) {
-    rpc::CollectionInfo collection = testing::Collection("c", {kShard.value()});
+    cluster::CollectionInfo collection = testing::Collection("c", {kShard.value()});
     collection.config.replication_factor = static_cast<uint32_t>(replica_count);
-    std::vector<rpc::ShardReplica>& replicas = collection.shards[0].replicas;
+    std::vector<cluster::ShardReplica>& replicas = collection.shards[0].replicas;
     replicas.clear();
     for (uint64_t node = 1; node <= replica_count; ++node) {
       replicas.push_back({ReplicaId(100 + node), NodeId(node)});
@@ -72,7 +72,7 @@ TEST_F(ClusterTest, CachedMapReopensReplicasButCreatesNone) {
   WaitSettled();
   ASSERT_TRUE(Upsert(kShard, {MakePoint(1)}).ok());
   placement_.SetDown(true);
-  const auto last = std::make_shared<const rpc::ClusterMap>(placement_.map());
+  const auto last = std::make_shared<const cluster::ClusterMap>(placement_.map());
   const NodeId back(2);
   Kill(back);
   Start(back);

@@ -2,7 +2,7 @@
 
 #include <cstdint>
 
-#include "common/clock.h"
+#include "base/clock.h"
 #include "shard/garbage.h"
 
 namespace vectron::worker {

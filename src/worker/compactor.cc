@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/logging.h"
-#include "common/responder.h"
+#include "base/logging.h"
+#include "base/responder.h"
 #include "shard/compaction.h"
 
 namespace vectron::worker {
@@ -42,7 +42,7 @@ prometheus::Counter& CompactionCounter(MetricsRegistry* metrics, const char* out
 
 struct Compactor::Job {
   ShardId shard;
-  rpc::ReadOptions read;
+  cluster::ReadOptions read;
   HostedShardPtr hosted;  // Null if the shard is no longer on this worker.
   std::atomic<bool> cancelled{false};
   std::optional<shard::Compaction> compaction;
@@ -140,21 +140,21 @@ void Compactor::RunDue() {
   next_run_ = end + std::min(end - begin, kPauseMax);
 }
 
-void Compactor::Compact(ShardId shard, const rpc::ReadOptions& read,
-                        Callback<rpc::CompactResult> done) {
-  auto responder = std::make_shared<Responder<rpc::CompactResult>>(std::move(done));
+void Compactor::Compact(ShardId shard, const cluster::ReadOptions& read,
+                        Callback<cluster::CompactResult> done) {
+  auto responder = std::make_shared<Responder<cluster::CompactResult>>(std::move(done));
   const bool queued = thread_.TrySubmit([this, shard, read, responder] {
     std::vector<std::unique_ptr<Job>> jobs;
     const Job& job = *jobs.emplace_back(Begin(shard, read, kRequestedLogTimeout));
     Finish(jobs);
     if (!job.status.ok()) return (*responder)(job.status);
-    (*responder)(rpc::CompactResult{job.hosted->shard->Stats().store_bytes});
+    (*responder)(cluster::CompactResult{job.hosted->shard->Stats().store_bytes});
   });
   if (!queued && !stopping_)
     (*responder)(MakeError(Reason::kOverloaded, "too many compactions are queued"));
 }
 
-std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const rpc::ReadOptions& read,
+std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const cluster::ReadOptions& read,
                                                  Duration log_timeout) {
   auto job = std::make_unique<Job>();
   job->shard = shard;

@@ -7,11 +7,11 @@
 #include <set>
 #include <vector>
 
-#include "common/memory_limit.h"
-#include "common/metrics.h"
-#include "common/thread_pool.h"
+#include "base/memory_limit.h"
+#include "base/metrics.h"
+#include "base/thread_pool.h"
+#include "cluster/worker_api.h"
 #include "consensus/host.h"
-#include "rpc/worker_api.h"
 #include "worker/compaction_schedule.h"
 #include "worker/shard_table.h"
 
@@ -39,7 +39,8 @@ class Compactor {
   void Tick();
   // Queues a compaction of everything that the replica has applied. Fails with OVERLOADED or any
   // error of shard::Compaction::Run, Host::ReleaseLog or Host::PurgeLog.
-  void Compact(ShardId shard, const rpc::ReadOptions& read, Callback<rpc::CompactResult> done);
+  void Compact(ShardId shard, const cluster::ReadOptions& read,
+               Callback<cluster::CompactResult> done);
   // Cancels all work and joins the thread. Idempotent.
   void Stop();
 
@@ -50,7 +51,7 @@ class Compactor {
   // Dequeues the replica that has been due the longest, if any.
   std::optional<ShardId> TakeDue();
   // Compacts the replica and truncates its log. Stores the outcome in the job's status.
-  std::unique_ptr<Job> Begin(ShardId shard, const rpc::ReadOptions& read, Duration log_timeout);
+  std::unique_ptr<Job> Begin(ShardId shard, const cluster::ReadOptions& read, Duration log_timeout);
   // Purges the log once for all jobs, and commits the successful ones.
   void Finish(const std::vector<std::unique_ptr<Job>>& jobs);
   bool IsWanted(const Job& job) const;

@@ -4,8 +4,8 @@
 #include <memory>
 #include <vector>
 
-#include "common/mutex.h"
-#include "common/thread.h"
+#include "base/mutex.h"
+#include "base/thread.h"
 #include "worker/shard_table.h"
 
 namespace vectron::worker {

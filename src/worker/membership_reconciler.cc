@@ -3,21 +3,21 @@
 #include <utility>
 #include <vector>
 
-#include "common/logging.h"
+#include "base/logging.h"
 #include "consensus/membership_plan.h"
 #include "shard/command.h"
 
 namespace vectron::worker {
-std::vector<consensus::Member> DesiredMembers(const rpc::ShardInfo& info) {
+std::vector<consensus::Member> DesiredMembers(const cluster::ShardInfo& info) {
   std::vector<consensus::Member> members;
-  for (const rpc::ShardReplica& replica : info.replicas) {
-    if (replica.state == rpc::ReplicaState::kLeaving) continue;
+  for (const cluster::ShardReplica& replica : info.replicas) {
+    if (replica.state == cluster::ReplicaState::kLeaving) continue;
     members.push_back({replica.replica, replica.node, false});
   }
   return members;
 }
 
-uint64_t ReachedConfVersion(const rpc::ShardInfo& info, const consensus::GroupStatus& status) {
+uint64_t ReachedConfVersion(const cluster::ShardInfo& info, const consensus::GroupStatus& status) {
   const bool has_desired_members = status.is_leader && HasMembers(status, DesiredMembers(info));
   return has_desired_members ? info.epoch.conf_version : 0;
 }
@@ -70,7 +70,7 @@ bool MembershipReconciler::IsIdle() const {
   return work_.empty();
 }
 
-void MembershipReconciler::Transfer(const rpc::LeaderTransfer& transfer) {
+void MembershipReconciler::Transfer(const cluster::LeaderTransfer& transfer) {
   const GroupId group = GroupOf(transfer.shard);
   const auto status = host_->GetStatus(group);
   if (!status.ok() || !status->is_leader || status->term != transfer.term) return;

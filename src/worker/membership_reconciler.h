@@ -4,16 +4,16 @@
 #include <memory>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/mutex.h"
+#include "base/clock.h"
+#include "base/mutex.h"
+#include "cluster/placement_api.h"
 #include "consensus/host.h"
-#include "rpc/placement_api.h"
 #include "worker/shard_table.h"
 
 namespace vectron::worker {
 
 // Returns the desired membership of the shard's Raft group.
-std::vector<consensus::Member> DesiredMembers(const rpc::ShardInfo& info);
+std::vector<consensus::Member> DesiredMembers(const cluster::ShardInfo& info);
 
 // Changes the membership of the Raft groups that this node leads to match the cluster map, one step
 // per shard at a time (consensus/membership_plan.h). It has no essential state, so a new leader
@@ -40,7 +40,7 @@ class MembershipReconciler : public std::enable_shared_from_this<MembershipRecon
   bool IsIdle() const;
 
   // Performs a leadership transfer requested by placement, unless the leader or term has changed.
-  void Transfer(const rpc::LeaderTransfer& transfer);
+  void Transfer(const cluster::LeaderTransfer& transfer);
 
  private:
   struct Work {
@@ -61,6 +61,6 @@ class MembershipReconciler : public std::enable_shared_from_this<MembershipRecon
 
 // Returns the conf_version in `info` if this node leads the group and the group has the desired
 // members, otherwise 0.
-uint64_t ReachedConfVersion(const rpc::ShardInfo& info, const consensus::GroupStatus& status);
+uint64_t ReachedConfVersion(const cluster::ShardInfo& info, const consensus::GroupStatus& status);
 
 }  // namespace vectron::worker

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <system_error>
 
-#include "common/atomic_file.h"
+#include "base/atomic_file.h"
 #include "storage/files.h"
 
 namespace vectron::worker {

@@ -5,8 +5,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/error.h"
-#include "common/ids.h"
+#include "base/error.h"
+#include "base/ids.h"
 
 namespace vectron::worker {
 

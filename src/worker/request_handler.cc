@@ -7,10 +7,10 @@
 #include <map>
 #include <utility>
 
-#include "common/payload/filter.h"
-#include "common/responder.h"
-#include "common/retry_window.h"
-#include "common/validation.h"
+#include "base/responder.h"
+#include "base/retry_window.h"
+#include "model/payload/filter.h"
+#include "model/validation.h"
 #include "shard/command.h"
 
 namespace vectron::worker {
@@ -69,7 +69,7 @@ Status CheckPendingFence(const CatalogStamp& stamp, const HostedShard& hosted) {
   return MakeError(Reason::kUnavailable, "the shard is committing a metadata change");
 }
 
-Status ValidateSearches(const CollectionConfig& config, const rpc::SearchRequest& request,
+Status ValidateSearches(const CollectionConfig& config, const cluster::SearchRequest& request,
                         const Limits& limits) {
   if (request.queries.empty()) return InvalidArgument("a search needs at least one query");
   if (request.queries.size() > limits.batch_queries_max) {
@@ -95,7 +95,7 @@ constexpr uint64_t kSmallReadWork = 8'000'000;
 
 // Returns the search's ef. The request's default takes precedence because the collection's setting
 // may have changed since the shard was created.
-uint32_t EfOf(const CollectionConfig& collection, const rpc::SearchRequest& request,
+uint32_t EfOf(const CollectionConfig& collection, const cluster::SearchRequest& request,
               const SearchQuery& query) {
   if (query.ef != 0) return query.ef;
   const auto vector = FindVectorConfig(collection, query.vector_name);
@@ -104,7 +104,7 @@ uint32_t EfOf(const CollectionConfig& collection, const rpc::SearchRequest& requ
   return number < request.ef_search.size() ? request.ef_search[number] : (*vector)->hnsw.ef_search;
 }
 
-bool IsSmall(const rpc::SearchRequest& request, const CollectionConfig& collection) {
+bool IsSmall(const cluster::SearchRequest& request, const CollectionConfig& collection) {
   uint64_t nodes = 0;
   for (const SearchQuery& query : request.queries) {
     if (query.exact || query.examples.has_value() || !query.filter.empty()) return false;
@@ -115,25 +115,25 @@ bool IsSmall(const rpc::SearchRequest& request, const CollectionConfig& collecti
   }
   return nodes <= kSmallSearchNodes;
 }
-bool IsSmall(const rpc::GetRequest& request, const CollectionConfig&) {
+bool IsSmall(const cluster::GetRequest& request, const CollectionConfig&) {
   return request.ids.size() <= kSmallReadPoints;
 }
-bool IsSmall(const rpc::ScrollRequest& request, const CollectionConfig&) {
+bool IsSmall(const cluster::ScrollRequest& request, const CollectionConfig&) {
   const ScrollQuery& query = request.query;
   return query.limit <= kSmallReadPoints && query.filter.empty() && !query.order_by.has_value() &&
          !query.sample_seed.has_value();
 }
-bool IsSmall(const rpc::CountRequest& request, const CollectionConfig&) {
+bool IsSmall(const cluster::CountRequest& request, const CollectionConfig&) {
   return request.filter.empty();
 }
-bool IsSmall(const rpc::AggregationRequest&, const CollectionConfig&) { return false; }
+bool IsSmall(const cluster::AggregationRequest&, const CollectionConfig&) { return false; }
 
 // Returns the log index up to which this type of read currently reflects all entries. Reads by id
 // use only the store, so they need not wait for the vector index.
-LogIndex ServedIndex(const shard::Shard& shard, const rpc::GetRequest&) {
+LogIndex ServedIndex(const shard::Shard& shard, const cluster::GetRequest&) {
   return shard.StoredIndex();
 }
-LogIndex ServedIndex(const shard::Shard& shard, const rpc::ScrollRequest& request) {
+LogIndex ServedIndex(const shard::Shard& shard, const cluster::ScrollRequest& request) {
   const ScrollQuery& query = request.query;
   const bool is_by_id =
       query.filter.empty() && !query.order_by.has_value() && !query.sample_seed.has_value();
@@ -198,7 +198,7 @@ size_t BytesOf(const WriteOp& op) {
 
 Status ShuttingDown() { return MakeError(Reason::kShuttingDown, "the worker is shutting down"); }
 
-Status CheckReadActive(const rpc::ReadOptions& read, TimePoint now) {
+Status CheckReadActive(const cluster::ReadOptions& read, TimePoint now) {
   if (read.cancelled != nullptr && read.cancelled->load(std::memory_order_relaxed)) {
     return MakeError(Reason::kCancelled, "the caller cancelled the request");
   }
@@ -207,7 +207,7 @@ Status CheckReadActive(const rpc::ReadOptions& read, TimePoint now) {
 }
 
 struct RequestHandler::WriteCall {
-  rpc::WriteRequest request;
+  cluster::WriteRequest request;
   HostedShardPtr hosted;
   Responder<WriteResult> responder;
 };
@@ -221,7 +221,7 @@ struct RequestHandler::ReadCall {
   Responder<Response> responder;
 };
 
-StatusOr<HostedShardPtr> RequestHandler::FindShard(const rpc::ShardRoute& route) const {
+StatusOr<HostedShardPtr> RequestHandler::FindShard(const cluster::ShardRoute& route) const {
   HostedShardPtr hosted = environment_.table->Find(route.shard);
   if (hosted == nullptr) return environment_.lifecycle->NotServingError(route.shard);
   const Status routed = hosted->shard->CheckRoute(route.version);
@@ -236,7 +236,7 @@ Status RequestHandler::TranslateGroupError(const Status& status, ShardId shard) 
   return environment_.lifecycle->NotServingError(shard);
 }
 
-void RequestHandler::Write(rpc::WriteRequest request, Callback<WriteResult> done) {
+void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> done) {
   RequestTracker::Ticket entered = environment_.tracker->Enter();
   const bool is_open = static_cast<bool>(entered);
   auto finish = Counted(Operation::kWrite, std::move(entered), std::move(done));
@@ -333,7 +333,7 @@ std::optional<LogIndex> RequestHandler::TryGetReadIndex(const HostedShard& hoste
   return served;
 }
 
-void RequestHandler::AwaitReadIndex(const HostedShard& hosted, const rpc::ReadOptions& read,
+void RequestHandler::AwaitReadIndex(const HostedShard& hosted, const cluster::ReadOptions& read,
                                     Callback<LogIndex> done) {
   consensus::Host* const host = environment_.host;
   const GroupId group = hosted.group();
@@ -353,7 +353,7 @@ void RequestHandler::AwaitReadIndex(const HostedShard& hosted, const rpc::ReadOp
 }
 
 template <typename Response, typename Body>
-std::optional<StatusOr<Response>> RequestHandler::Attempt(const rpc::ReadOptions& read,
+std::optional<StatusOr<Response>> RequestHandler::Attempt(const cluster::ReadOptions& read,
                                                           bool is_small, const Body& body) const {
   const uint64_t work_max = std::min(limits_.read_work_max, read.work_max.value_or(UINT64_MAX));
   Budget budget({.work_max = is_small ? std::min(work_max, kSmallReadWork) : work_max,
@@ -424,7 +424,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   bool is_small = IsSmall(request, *hosted->collection);
   const std::optional<LogIndex> now = TryGetReadIndex(*hosted, request);
   // Statistics take the lock of the payload index, which a long filter may hold.
-  constexpr bool kMayBlock = std::is_same_v<Request, rpc::CountRequest>;
+  constexpr bool kMayBlock = std::is_same_v<Request, cluster::CountRequest>;
   if (now.has_value() && !request.read.must_offload && !kMayBlock && is_small) {
     // Fast path: no thread handoff and no call state to allocate.
     if (const FairExecutor::Slot slot = environment_.executor->TryEnter()) {
@@ -458,16 +458,17 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
       });
 }
 
-void RequestHandler::Search(rpc::SearchRequest request, Callback<rpc::SearchResponse> done) {
-  const auto validate = [this](const HostedShard& hosted, const rpc::SearchRequest& r) {
+void RequestHandler::Search(cluster::SearchRequest request,
+                            Callback<cluster::SearchResponse> done) {
+  const auto validate = [this](const HostedShard& hosted, const cluster::SearchRequest& r) {
     const Status status = ValidateSearches(*hosted.collection, r, limits_);
     return status.ok() ? ValidateSelect(*hosted.collection, r.select) : status;
   };
   const auto execute = [bytes_max = limits_.response_bytes_max](
-                           const HostedShard& hosted, const rpc::SearchRequest& r,
-                           LogIndex index) -> StatusOr<rpc::SearchResponse> {
+                           const HostedShard& hosted, const cluster::SearchRequest& r,
+                           LogIndex index) -> StatusOr<cluster::SearchResponse> {
     const shard::Shard& shard = *hosted.shard;
-    rpc::SearchResponse response;
+    cluster::SearchResponse response;
     response.read_index = index;
     response.results.reserve(r.queries.size());
     shard::ReadLimits limits = {.bytes_max = bytes_max};
@@ -490,51 +491,52 @@ void RequestHandler::Search(rpc::SearchRequest request, Callback<rpc::SearchResp
     response.seen_index = r.select.anything() ? shard.SeenIndex() : shard.StoredIndex();
     return response;
   };
-  Read<rpc::SearchRequest, rpc::SearchResponse>(Operation::kSearch, std::move(request),
-                                                std::move(done), validate, execute);
+  Read<cluster::SearchRequest, cluster::SearchResponse>(Operation::kSearch, std::move(request),
+                                                        std::move(done), validate, execute);
 }
 
-void RequestHandler::Get(rpc::GetRequest request, Callback<rpc::GetResponse> done) {
-  const auto validate = [](const HostedShard& hosted, const rpc::GetRequest& r) {
+void RequestHandler::Get(cluster::GetRequest request, Callback<cluster::GetResponse> done) {
+  const auto validate = [](const HostedShard& hosted, const cluster::GetRequest& r) {
     VECTRON_RETURN_IF_ERROR(ValidateFetch(r.ids));
     VECTRON_RETURN_IF_ERROR(ValidateSelect(*hosted.collection, r.select));
     return CheckRange(r.ids, hosted);
   };
   const auto execute = [bytes_max = limits_.response_bytes_max](
-                           const HostedShard& hosted, const rpc::GetRequest& r,
-                           LogIndex index) -> StatusOr<rpc::GetResponse> {
+                           const HostedShard& hosted, const cluster::GetRequest& r,
+                           LogIndex index) -> StatusOr<cluster::GetResponse> {
     const shard::Shard& shard = *hosted.shard;
     VECTRON_ASSIGN_OR_RETURN(auto records, shard.Get(r.ids, r.select, {.bytes_max = bytes_max}));
-    return rpc::GetResponse{index, shard.SeenIndex(), std::move(records)};
+    return cluster::GetResponse{index, shard.SeenIndex(), std::move(records)};
   };
-  Read<rpc::GetRequest, rpc::GetResponse>(Operation::kGet, std::move(request), std::move(done),
-                                          validate, execute);
+  Read<cluster::GetRequest, cluster::GetResponse>(Operation::kGet, std::move(request),
+                                                  std::move(done), validate, execute);
 }
 
-void RequestHandler::Scroll(rpc::ScrollRequest request, Callback<rpc::ScrollResponse> done) {
-  const auto validate = [](const HostedShard& hosted, const rpc::ScrollRequest& r) {
+void RequestHandler::Scroll(cluster::ScrollRequest request,
+                            Callback<cluster::ScrollResponse> done) {
+  const auto validate = [](const HostedShard& hosted, const cluster::ScrollRequest& r) {
     const Status status = ValidateScroll(r.query);
     return status.ok() ? ValidateSelect(*hosted.collection, r.select) : status;
   };
   const auto execute = [bytes_max = limits_.response_bytes_max](
-                           const HostedShard& hosted, const rpc::ScrollRequest& r,
-                           LogIndex index) -> StatusOr<rpc::ScrollResponse> {
+                           const HostedShard& hosted, const cluster::ScrollRequest& r,
+                           LogIndex index) -> StatusOr<cluster::ScrollResponse> {
     const shard::Shard& shard = *hosted.shard;
     shard::ReadLimits limits = {.bytes_max = bytes_max};
     limits.page_memory_bytes_max = r.page_memory_bytes_max.value_or(SIZE_MAX);
     VECTRON_ASSIGN_OR_RETURN(auto page, shard.Scroll(r.query, r.select, limits));
-    return rpc::ScrollResponse{index, shard.SeenIndex(), std::move(page)};
+    return cluster::ScrollResponse{index, shard.SeenIndex(), std::move(page)};
   };
-  Read<rpc::ScrollRequest, rpc::ScrollResponse>(Operation::kScroll, std::move(request),
-                                                std::move(done), validate, execute);
+  Read<cluster::ScrollRequest, cluster::ScrollResponse>(Operation::kScroll, std::move(request),
+                                                        std::move(done), validate, execute);
 }
 
-void RequestHandler::Count(rpc::CountRequest request, Callback<rpc::CountResponse> done) {
-  const auto validate = [](const HostedShard&, const rpc::CountRequest& r) {
+void RequestHandler::Count(cluster::CountRequest request, Callback<cluster::CountResponse> done) {
+  const auto validate = [](const HostedShard&, const cluster::CountRequest& r) {
     return ParseFilter(r.filter).status();
   };
-  const auto execute = [](const HostedShard& hosted, const rpc::CountRequest& r,
-                          LogIndex index) -> StatusOr<rpc::CountResponse> {
+  const auto execute = [](const HostedShard& hosted, const cluster::CountRequest& r,
+                          LogIndex index) -> StatusOr<cluster::CountResponse> {
     const shard::Shard& shard = *hosted.shard;
     if (!shard.Serveable()) {
       return Recovering("the shard is replaying its log");
@@ -544,27 +546,27 @@ void RequestHandler::Count(rpc::CountRequest request, Callback<rpc::CountRespons
     if (!r.filter.empty()) {
       VECTRON_ASSIGN_OR_RETURN(stats.point_count, shard.Count(r.filter));
     }
-    return rpc::CountResponse{index, shard.SeenIndex(), stats};
+    return cluster::CountResponse{index, shard.SeenIndex(), stats};
   };
-  Read<rpc::CountRequest, rpc::CountResponse>(Operation::kCount, std::move(request),
-                                              std::move(done), validate, execute);
+  Read<cluster::CountRequest, cluster::CountResponse>(Operation::kCount, std::move(request),
+                                                      std::move(done), validate, execute);
 }
 
-void RequestHandler::Aggregate(rpc::AggregationRequest request,
-                               Callback<rpc::AggregationResponse> done) {
-  const auto validate = [](const HostedShard& hosted, const rpc::AggregationRequest& r) {
+void RequestHandler::Aggregate(cluster::AggregationRequest request,
+                               Callback<cluster::AggregationResponse> done) {
+  const auto validate = [](const HostedShard& hosted, const cluster::AggregationRequest& r) {
     return ValidateAggregation(*hosted.collection, r.query);
   };
   const auto execute = [bytes_max = limits_.response_bytes_max](
-                           const HostedShard& hosted, const rpc::AggregationRequest& r,
-                           LogIndex index) -> StatusOr<rpc::AggregationResponse> {
+                           const HostedShard& hosted, const cluster::AggregationRequest& r,
+                           LogIndex index) -> StatusOr<cluster::AggregationResponse> {
     const shard::Shard& shard = *hosted.shard;
     VECTRON_ASSIGN_OR_RETURN(AggregationResult tally,
                              shard.Aggregate(r.query, {.bytes_max = bytes_max}));
-    return rpc::AggregationResponse{index, shard.SeenIndex(), std::move(tally)};
+    return cluster::AggregationResponse{index, shard.SeenIndex(), std::move(tally)};
   };
-  Read<rpc::AggregationRequest, rpc::AggregationResponse>(Operation::kTally, std::move(request),
-                                                          std::move(done), validate, execute);
+  Read<cluster::AggregationRequest, cluster::AggregationResponse>(
+      Operation::kTally, std::move(request), std::move(done), validate, execute);
 }
 
 }  // namespace vectron::worker

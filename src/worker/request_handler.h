@@ -5,13 +5,13 @@
 #include <memory>
 #include <utility>
 
-#include "common/budget.h"
-#include "common/clock.h"
-#include "common/fair_executor.h"
-#include "common/limits.h"
-#include "common/thread_pool.h"
+#include "base/budget.h"
+#include "base/clock.h"
+#include "base/fair_executor.h"
+#include "base/thread_pool.h"
+#include "cluster/worker_api.h"
 #include "consensus/host.h"
-#include "rpc/worker_api.h"
+#include "model/limits.h"
 #include "worker/admission_control.h"
 #include "worker/compactor.h"
 #include "worker/index_threads.h"
@@ -24,7 +24,7 @@ namespace vectron::worker {
 
 Status ShuttingDown();
 // Returns CANCELLED or DEADLINE_EXCEEDED if the caller no longer waits for the read, otherwise OK.
-Status CheckReadActive(const rpc::ReadOptions& read, TimePoint now);
+Status CheckReadActive(const cluster::ReadOptions& read, TimePoint now);
 
 // The worker's data path: validates requests, then proposes writes or executes reads.
 //
@@ -59,15 +59,15 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   RequestHandler(const Limits& limits, const Environment& environment)
       : limits_(limits), environment_(environment) {}
 
-  void Write(rpc::WriteRequest request, Callback<WriteResult> done);
-  void Search(rpc::SearchRequest request, Callback<rpc::SearchResponse> done);
-  void Get(rpc::GetRequest request, Callback<rpc::GetResponse> done);
-  void Scroll(rpc::ScrollRequest request, Callback<rpc::ScrollResponse> done);
-  void Count(rpc::CountRequest request, Callback<rpc::CountResponse> done);
-  void Aggregate(rpc::AggregationRequest request, Callback<rpc::AggregationResponse> done);
-  void Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> done);
-  void Compact(rpc::CompactRequest request, Callback<rpc::CompactResult> done);
-  void Verify(rpc::VerifyRequest request, Callback<rpc::ContentHash> done);
+  void Write(cluster::WriteRequest request, Callback<WriteResult> done);
+  void Search(cluster::SearchRequest request, Callback<cluster::SearchResponse> done);
+  void Get(cluster::GetRequest request, Callback<cluster::GetResponse> done);
+  void Scroll(cluster::ScrollRequest request, Callback<cluster::ScrollResponse> done);
+  void Count(cluster::CountRequest request, Callback<cluster::CountResponse> done);
+  void Aggregate(cluster::AggregationRequest request, Callback<cluster::AggregationResponse> done);
+  void Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done);
+  void Compact(cluster::CompactRequest request, Callback<cluster::CompactResult> done);
+  void Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done);
 
  private:
   struct WriteCall;
@@ -88,7 +88,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   }
 
   // Returns the shard if it is serving here and the route is not stale.
-  StatusOr<HostedShardPtr> FindShard(const rpc::ShardRoute& route) const;
+  StatusOr<HostedShardPtr> FindShard(const cluster::ShardRoute& route) const;
   // Translates an error from a shard's group. A stopping group returns SHUTTING_DOWN. If only this
   // shard is leaving the worker, the error is replaced so that the caller refreshes its map.
   Status TranslateGroupError(const Status& status, ShardId shard) const;
@@ -107,7 +107,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
             Execute execute);
   // Runs `body` within the read's budget. Returns nullopt if `is_small` turns out to be wrong.
   template <typename Response, typename Body>
-  std::optional<StatusOr<Response>> Attempt(const rpc::ReadOptions& read, bool is_small,
+  std::optional<StatusOr<Response>> Attempt(const cluster::ReadOptions& read, bool is_small,
                                             const Body& body) const;
   // Queues an attempt at `run(shard, request, index, is_small)` and responds with its result.
   template <typename Call, typename Run>
@@ -115,11 +115,11 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   // Returns the read index if it is available without waiting.
   template <typename Request>
   std::optional<LogIndex> TryGetReadIndex(const HostedShard& hosted, const Request& request) const;
-  void AwaitReadIndex(const HostedShard& hosted, const rpc::ReadOptions& read,
+  void AwaitReadIndex(const HostedShard& hosted, const cluster::ReadOptions& read,
                       Callback<LogIndex> done);
 
   // Runs a verification. Called on a background thread.
-  StatusOr<rpc::ContentHash> VerifyNow(const VerifyCall& call) const;
+  StatusOr<cluster::ContentHash> VerifyNow(const VerifyCall& call) const;
 
   const Limits limits_;
   const Environment environment_;

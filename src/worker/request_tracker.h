@@ -4,8 +4,8 @@
 #include <memory>
 #include <utility>
 
-#include "common/clock.h"
-#include "common/mutex.h"
+#include "base/clock.h"
+#include "base/mutex.h"
 
 namespace vectron::worker {
 

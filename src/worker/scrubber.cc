@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/logging.h"
+#include "base/logging.h"
 
 namespace vectron::worker {
 namespace {

@@ -3,9 +3,9 @@
 #include <atomic>
 #include <map>
 
-#include "common/clock.h"
-#include "common/mutex.h"
-#include "common/thread_pool.h"
+#include "base/clock.h"
+#include "base/mutex.h"
+#include "base/thread_pool.h"
 #include "worker/shard_table.h"
 
 namespace vectron::worker {

@@ -5,10 +5,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/payload/filter_analysis.h"
-#include "common/retry_window.h"
+#include "base/check.h"
+#include "base/logging.h"
+#include "base/retry_window.h"
+#include "model/payload/filter_analysis.h"
 #include "worker/membership_reconciler.h"
 
 namespace vectron::worker {
@@ -48,7 +48,7 @@ Status ShardLifecycle::Scan() {
 
 // --- desired state ---
 
-void ShardLifecycle::Apply(const rpc::ClusterMapPtr& map) {
+void ShardLifecycle::Apply(const cluster::ClusterMapPtr& map) {
   MutexLock lock(mutex_);
   if (stopping_ || map->version <= map_version_) return;
   for (auto& [key, entry] : entries_) {
@@ -62,7 +62,7 @@ void ShardLifecycle::Apply(const rpc::ClusterMapPtr& map) {
   AdvanceRange(entries_.begin(), entries_.end());
 }
 
-void ShardLifecycle::Resume(const rpc::ClusterMapPtr& map) {
+void ShardLifecycle::Resume(const cluster::ClusterMapPtr& map) {
   MutexLock lock(mutex_);
   if (stopping_ || map_version_ != 0 || has_resumed_) return;
   LoadDesiredState(*map);
@@ -82,16 +82,16 @@ bool ShardLifecycle::HasResumed() const {
   return has_resumed_;
 }
 
-void ShardLifecycle::LoadDesiredState(const rpc::ClusterMap& map) {
-  is_alone_ = std::none_of(map.nodes.begin(), map.nodes.end(), [&](const rpc::NodeInfo& info) {
-    return info.node != options_.node && info.state != rpc::NodeState::kRemoved;
+void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
+  is_alone_ = std::none_of(map.nodes.begin(), map.nodes.end(), [&](const cluster::NodeInfo& info) {
+    return info.node != options_.node && info.state != cluster::NodeState::kRemoved;
   });
   for (const auto& [name, collection] : map.collections) {
     auto config = std::make_shared<const CollectionConfig>(collection.config);
     auto index_filter =
         std::make_shared<const std::string>(FilterOverIndexes(collection.payload_schema));
-    for (const rpc::ShardInfo& info : collection.shards) {
-      for (const rpc::ShardReplica& replica : info.replicas) {
+    for (const cluster::ShardInfo& info : collection.shards) {
+      for (const cluster::ShardReplica& replica : info.replicas) {
         if (replica.node != options_.node) continue;
         EntryOf({info.id, replica.replica}).desired =
             DesiredState{info, replica.state, config, replica.successor_of, index_filter};
@@ -102,7 +102,7 @@ void ShardLifecycle::LoadDesiredState(const rpc::ClusterMap& map) {
     }
   }
   tombstones_.clear();
-  for (const rpc::Tombstone& tombstone : map.tombstones) {
+  for (const cluster::Tombstone& tombstone : map.tombstones) {
     if (tombstone.node != options_.node || tombstone.group.value() < kFirstShardId.value())
       continue;
     tombstones_.push_back(tombstone);
@@ -194,7 +194,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
     return;
   }
   // Do not create a replica that is already being removed.
-  const bool is_needed = entry->exists || entry->desired->state != rpc::ReplicaState::kLeaving;
+  const bool is_needed = entry->exists || entry->desired->state != cluster::ReplicaState::kLeaving;
   if (entry->state == State::kIdle && is_needed && !HasOther(key)) {
     entry->state = State::kOpening;
     entry->exists = true;
@@ -256,7 +256,7 @@ Status ShardLifecycle::CheckLocalState(const ReplicaKey& key, const DesiredState
                                   directories_.PathOf(key)));
   }
   const bool is_first = desired.info.epoch.conf_version == 1;
-  if (is_first || desired.state == rpc::ReplicaState::kJoining) return OkStatus();
+  if (is_first || desired.state == cluster::ReplicaState::kJoining) return OkStatus();
   return Corruption(
       fmt::format("{} is a member of its group, but this node has no data for it", NameOf(key)));
 }
@@ -459,7 +459,7 @@ Status ShardLifecycle::CheckAllServing(bool ignore_stuck) const {
       if (ignore_stuck && may_ignore) continue;
       return Annotate(entry.failure, fmt::format("shard {} cannot serve", key.shard.value()));
     }
-    if (!entry.exists && entry.desired->state == rpc::ReplicaState::kLeaving) continue;
+    if (!entry.exists && entry.desired->state == cluster::ReplicaState::kLeaving) continue;
     return MakeError(Reason::kUnavailable,
                      fmt::format("shard {} is being opened", key.shard.value()));
   }
@@ -477,10 +477,10 @@ std::vector<ShardLifecycle::Failure> ShardLifecycle::Failures() const {
   return failures;
 }
 
-std::vector<rpc::Tombstone> ShardLifecycle::Destroyed() const {
+std::vector<cluster::Tombstone> ShardLifecycle::Destroyed() const {
   MutexLock lock(mutex_);
-  std::vector<rpc::Tombstone> destroyed;
-  for (const rpc::Tombstone& tombstone : tombstones_) {
+  std::vector<cluster::Tombstone> destroyed;
+  for (const cluster::Tombstone& tombstone : tombstones_) {
     if (entries_.contains({ShardId(tombstone.group.value()), tombstone.replica})) continue;
     destroyed.push_back(tombstone);
   }

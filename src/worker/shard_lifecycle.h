@@ -7,12 +7,12 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/mutex.h"
-#include "common/thread_pool.h"
-#include "common/timer_queue.h"
+#include "base/clock.h"
+#include "base/mutex.h"
+#include "base/thread_pool.h"
+#include "base/timer_queue.h"
+#include "cluster/placement_api.h"
 #include "consensus/host.h"
-#include "rpc/placement_api.h"
 #include "shard/shard.h"
 #include "worker/replica_directories.h"
 #include "worker/shard_table.h"
@@ -31,7 +31,7 @@ namespace vectron::worker {
 //
 // In unsafe recovery, a surviving replica of a shard that has permanently lost its quorum is
 // converted into a successor, which keeps its data and is the only member
-// (rpc::ShardReplica::successor_of). The old replica stops, its directory is renamed, and the
+// (cluster::ShardReplica::successor_of). The old replica stops, its directory is renamed, and the
 // successor's group takes over the log.
 //
 // Thread-safe. Apply never blocks.
@@ -61,14 +61,14 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
 
   // Applies a newer map, which the caller has verified to be from this cluster. On return,
   // tombstoned replicas have been removed from the table.
-  void Apply(const rpc::ClusterMapPtr& map);
+  void Apply(const cluster::ClusterMapPtr& map);
   // Returns the version of the last map applied, or 0.
   uint64_t map_version() const;
 
   // Opens the existing replicas using the map cached before a restart. Has no effect after the
   // first Apply. The map may be stale, so nothing is created or destroyed: a group simply ignores a
   // removed replica, but a recreated one could vote twice.
-  void Resume(const rpc::ClusterMapPtr& map);
+  void Resume(const cluster::ClusterMapPtr& map);
   bool HasResumed() const;
 
   // Removes a serving shard from the table because it is corrupt or its group stopped. A corrupt
@@ -90,7 +90,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   };
   std::vector<Failure> Failures() const;
   // Returns the tombstones in the last map whose replicas have been completely removed.
-  std::vector<rpc::Tombstone> Destroyed() const;
+  std::vector<cluster::Tombstone> Destroyed() const;
 
   struct Counts {
     size_t opening = 0;
@@ -113,8 +113,8 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     kHandingOver,  // Being converted into its successor.
   };
   struct DesiredState {
-    rpc::ShardInfo info;
-    rpc::ReplicaState state = rpc::ReplicaState::kMember;
+    cluster::ShardInfo info;
+    cluster::ReplicaState state = cluster::ReplicaState::kMember;
     std::shared_ptr<const CollectionConfig> collection;
     ReplicaId successor_of = {};
     std::shared_ptr<const std::string> index_filter;  // See HostedShard.
@@ -133,7 +133,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
 
   std::string cluster_id() const;
   // Updates entries_ with this node's replicas and tombstones in `map`.
-  void LoadDesiredState(const rpc::ClusterMap& map) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void LoadDesiredState(const cluster::ClusterMap& map) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the replica's entry. A legacy entry of the same shard, without a replica id, is
   // adopted.
   Entry& EntryOf(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -175,7 +175,8 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   std::string cluster_id_ ABSL_GUARDED_BY(mutex_);  // From the cluster map.
   // True if this is the cluster's only node, so lost replicas cannot be replaced.
   bool is_alone_ ABSL_GUARDED_BY(mutex_) = true;
-  std::vector<rpc::Tombstone> tombstones_ ABSL_GUARDED_BY(mutex_);  // This node's tombstones only.
+  std::vector<cluster::Tombstone> tombstones_
+      ABSL_GUARDED_BY(mutex_);  // This node's tombstones only.
   Entries entries_ ABSL_GUARDED_BY(mutex_);
   // Shards that were removed from the table but may still be in use by requests.
   std::map<ReplicaKey, std::weak_ptr<shard::Shard>> leaving_ ABSL_GUARDED_BY(mutex_);

@@ -49,10 +49,11 @@ TEST_F(ShardLifecycleTest, CorruptShardStopsServingWithoutAffectingOthers) {
   // The failure is reported to placement.
   ASSERT_TRUE(WaitUntil([&] {
     const auto replicas = placement_.last_heartbeat().replicas;
-    return std::any_of(replicas.begin(), replicas.end(), [&](const rpc::ReplicaReport& replica) {
-      return replica.shard == ShardId(16) && !replica.is_leader &&
-             replica.failure.find(corrupted) != std::string::npos;
-    });
+    return std::any_of(replicas.begin(), replicas.end(),
+                       [&](const cluster::ReplicaReport& replica) {
+                         return replica.shard == ShardId(16) && !replica.is_leader &&
+                                replica.failure.find(corrupted) != std::string::npos;
+                       });
   }));
   EXPECT_EQ(placement_.last_heartbeat().replicas.size(), 2u);
   ASSERT_TRUE(WaitUntil([&] { return !host_->IsRunning(GroupOf(ShardId(16))); }));
@@ -110,12 +111,12 @@ TEST_F(ShardLifecycleTest, DroppedShardsAreDestroyed) {
 }
 
 // Simulates unsafe recovery by replacing the replica of each shard with a successor.
-rpc::CollectionInfo WithSuccessors(rpc::CollectionInfo collection) {
-  for (rpc::ShardInfo& shard : collection.shards) {
-    const rpc::ShardReplica old = shard.replicas[0];
+cluster::CollectionInfo WithSuccessors(cluster::CollectionInfo collection) {
+  for (cluster::ShardInfo& shard : collection.shards) {
+    const cluster::ShardReplica old = shard.replicas[0];
     ++shard.epoch.conf_version;
-    shard.replicas = {
-        {ReplicaId(old.replica.value() + 100), old.node, rpc::ReplicaState::kMember, old.replica}};
+    shard.replicas = {{ReplicaId(old.replica.value() + 100), old.node,
+                       cluster::ReplicaState::kMember, old.replica}};
   }
   return collection;
 }
@@ -129,7 +130,7 @@ TEST_F(ShardLifecycleTest, SuccessorKeepsReplicaData) {
   EXPECT_FALSE(std::filesystem::exists(ReplicaDirOf(16)));
   EXPECT_TRUE(std::filesystem::exists(options_.dir + "/shard-16-r216"));
   EXPECT_TRUE(WaitUntil([&] {
-    const std::vector<rpc::ReplicaReport> reported = placement_.last_heartbeat().replicas;
+    const std::vector<cluster::ReplicaReport> reported = placement_.last_heartbeat().replicas;
     return std::any_of(reported.begin(), reported.end(),
                        [](const auto& report) { return report.replica == ReplicaId(216); });
   }));
@@ -271,17 +272,18 @@ TEST_F(ShardLifecycleTest, ReplicaWithoutLogIsReplacedNotRecreated) {
   EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
   ASSERT_TRUE(WaitUntil([&] {
     const auto replicas = placement_.last_heartbeat().replicas;
-    return std::any_of(replicas.begin(), replicas.end(), [&](const rpc::ReplicaReport& replica) {
-      return replica.replica == ReplicaId(116) &&
-             replica.failure.find(ReplicaDirOf(16)) != std::string::npos;
-    });
+    return std::any_of(replicas.begin(), replicas.end(),
+                       [&](const cluster::ReplicaReport& replica) {
+                         return replica.replica == ReplicaId(116) &&
+                                replica.failure.find(ReplicaDirOf(16)) != std::string::npos;
+                       });
   }));
   EXPECT_TRUE(WaitUntil([&] { return Count(17).ok(); }));
 
   // The replacement is created once the old replica has been removed.
-  rpc::CollectionInfo replaced = Collection("a", {16});
+  cluster::CollectionInfo replaced = Collection("a", {16});
   replaced.shards[0].epoch.conf_version = 3;
-  replaced.shards[0].replicas = {{ReplicaId(200), kNode, rpc::ReplicaState::kJoining}};
+  replaced.shards[0].replicas = {{ReplicaId(200), kNode, cluster::ReplicaState::kJoining}};
   placement_.SetCollections({replaced, Collection("b", {17})});
   ASSERT_TRUE(WaitUntil([&] { return host_->IsRunning(GroupOf(ShardId(16))); }));
   EXPECT_FALSE(std::filesystem::exists(ReplicaDirOf(16)));
@@ -289,7 +291,7 @@ TEST_F(ShardLifecycleTest, ReplicaWithoutLogIsReplacedNotRecreated) {
 }
 
 TEST_F(ShardLifecycleTest, MemberWithoutLocalDataIsNotRecreated) {
-  rpc::CollectionInfo known = Collection("a", {16});
+  cluster::CollectionInfo known = Collection("a", {16});
   known.shards[0].epoch.conf_version = 2;
   placement_.SetCollections({known});
   StartWorker();

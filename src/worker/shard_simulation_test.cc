@@ -5,7 +5,7 @@
 #include <type_traits>
 #include <variant>
 
-#include "common/logging.h"
+#include "base/logging.h"
 #include "consensus/testing/random_run.h"
 #include "consensus/testing/sim_fixture.h"
 #include "shard/command.h"

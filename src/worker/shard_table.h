@@ -7,10 +7,10 @@
 #include <utility>
 #include <vector>
 
-#include "common/collection.h"
-#include "common/ids.h"
-#include "common/mutex.h"
-#include "rpc/placement_api.h"
+#include "base/ids.h"
+#include "base/mutex.h"
+#include "cluster/placement_api.h"
+#include "model/collection.h"
 #include "shard/shard.h"
 
 namespace vectron::worker {
@@ -18,7 +18,7 @@ namespace vectron::worker {
 // A replica that is serving on this node, as described by one version of the cluster map.
 // Immutable: a new epoch creates a new object for the same shard. Requests hold it while they run.
 struct HostedShard {
-  rpc::ShardInfo info;  // For the hash range, the shard's own description is authoritative.
+  cluster::ShardInfo info;  // For the hash range, the shard's own description is authoritative.
   ReplicaId replica;
   std::shared_ptr<const CollectionConfig> collection;
   std::shared_ptr<shard::Shard> shard;

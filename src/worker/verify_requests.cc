@@ -2,7 +2,7 @@
 #include <optional>
 #include <utility>
 
-#include "common/responder.h"
+#include "base/responder.h"
 #include "shard/command.h"
 #include "worker/request_handler.h"
 
@@ -11,12 +11,12 @@
 namespace vectron::worker {
 
 struct RequestHandler::VerifyCall {
-  rpc::VerifyRequest request;
+  cluster::VerifyRequest request;
   HostedShardPtr hosted;
-  Responder<rpc::ContentHash> responder;
+  Responder<cluster::ContentHash> responder;
 };
 
-void RequestHandler::Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> done) {
+void RequestHandler::Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done) {
   RequestTracker::Ticket entered = environment_.tracker->Enter();
   const bool is_open = static_cast<bool>(entered);
   auto finish = Counted(Operation::kMark, std::move(entered), std::move(done));
@@ -29,18 +29,19 @@ void RequestHandler::Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> do
     return finish(MakeError(Reason::kUnavailable,
                             "this replica has not yet received the shard's description"));
   }
-  auto responder = std::make_shared<Responder<rpc::MarkResult>>(std::move(finish));
+  auto responder = std::make_shared<Responder<cluster::MarkResult>>(std::move(finish));
   environment_.host->Propose(
       (*hosted)->group(),
       {{}, shard::EncodeDescriptionCommand(description), DiskSpaceUse::kRemoval}, request.deadline,
       [self = shared_from_this(), responder,
        shard = request.route.shard](StatusOr<consensus::Applied> applied) {
         if (!applied.ok()) return (*responder)(self->TranslateGroupError(applied.status(), shard));
-        (*responder)(rpc::MarkResult{applied->index});
+        (*responder)(cluster::MarkResult{applied->index});
       });
 }
 
-void RequestHandler::Compact(rpc::CompactRequest request, Callback<rpc::CompactResult> done) {
+void RequestHandler::Compact(cluster::CompactRequest request,
+                             Callback<cluster::CompactResult> done) {
   // The request's deadline is sized for a long compaction. A partitioned replica should fail
   // sooner.
   constexpr std::chrono::seconds kCatchUpTimeout{30};
@@ -61,7 +62,7 @@ void RequestHandler::Compact(rpc::CompactRequest request, Callback<rpc::CompactR
       });
 }
 
-void RequestHandler::Verify(rpc::VerifyRequest request, Callback<rpc::ContentHash> done) {
+void RequestHandler::Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done) {
   RequestTracker::Ticket entered = environment_.tracker->Enter();
   const bool is_open = static_cast<bool>(entered);
   auto finish = Counted(Operation::kVerify, std::move(entered), std::move(done));
@@ -84,7 +85,7 @@ void RequestHandler::Verify(rpc::VerifyRequest request, Callback<rpc::ContentHas
                         "this worker is already verifying another replica; retry later"));
         }
         const bool submitted = self->environment_.background->TrySubmit([self, call] {
-          StatusOr<rpc::ContentHash> hash = self->VerifyNow(*call);
+          StatusOr<cluster::ContentHash> hash = self->VerifyNow(*call);
           self->is_verifying_ = false;
           call->responder(std::move(hash));
         });
@@ -94,14 +95,14 @@ void RequestHandler::Verify(rpc::VerifyRequest request, Callback<rpc::ContentHas
       });
 }
 
-StatusOr<rpc::ContentHash> RequestHandler::VerifyNow(const VerifyCall& call) const {
+StatusOr<cluster::ContentHash> RequestHandler::VerifyNow(const VerifyCall& call) const {
   const auto check_cancelled = [&]() -> Status {
     if (environment_.tracker->closed()) return ShuttingDown();
     return CheckReadActive(call.request.read, environment_.clock->Now());
   };
   VECTRON_ASSIGN_OR_RETURN(const shard::StateHash hash,
                            call.hosted->shard->Verify(call.request.mark, check_cancelled));
-  return rpc::ContentHash{hash.point_count, hash.low, hash.high};
+  return cluster::ContentHash{hash.point_count, hash.low, hash.high};
 }
 
 }  // namespace vectron::worker

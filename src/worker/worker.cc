@@ -5,12 +5,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/atomic_file.h"
-#include "common/check.h"
-#include "common/fair_executor.h"
-#include "common/logging.h"
-#include "common/thread_pool.h"
-#include "common/timer_queue.h"
+#include "base/atomic_file.h"
+#include "base/check.h"
+#include "base/fair_executor.h"
+#include "base/logging.h"
+#include "base/thread_pool.h"
+#include "base/timer_queue.h"
 #include "worker/admission_control.h"
 #include "worker/cluster_link.h"
 #include "worker/compactor.h"
@@ -42,40 +42,40 @@ class WorkerImpl final : public Worker {
   Status Begin();
 
   Status Membership() const override;
-  std::vector<rpc::ReplicaReport> Replicas() const override { return link_->Replicas(); }
-  void Resume(const rpc::ClusterMapPtr& map) override { lifecycle_->Resume(map); }
+  std::vector<cluster::ReplicaReport> Replicas() const override { return link_->Replicas(); }
+  void Resume(const cluster::ClusterMapPtr& map) override { lifecycle_->Resume(map); }
   Status Ready() const override;
   Status Settled() const override;
   void Stop(Deadline deadline) override {
     Shutdown(deadline, ShardLifecycle::StopMode::kMakeDurable);
   }
 
-  void Write(rpc::WriteRequest request, Callback<WriteResult> done) override {
+  void Write(cluster::WriteRequest request, Callback<WriteResult> done) override {
     handler_->Write(std::move(request), std::move(done));
   }
-  void Search(rpc::SearchRequest request, Callback<rpc::SearchResponse> done) override {
+  void Search(cluster::SearchRequest request, Callback<cluster::SearchResponse> done) override {
     handler_->Search(std::move(request), std::move(done));
   }
-  void Get(rpc::GetRequest request, Callback<rpc::GetResponse> done) override {
+  void Get(cluster::GetRequest request, Callback<cluster::GetResponse> done) override {
     handler_->Get(std::move(request), std::move(done));
   }
-  void Scroll(rpc::ScrollRequest request, Callback<rpc::ScrollResponse> done) override {
+  void Scroll(cluster::ScrollRequest request, Callback<cluster::ScrollResponse> done) override {
     handler_->Scroll(std::move(request), std::move(done));
   }
-  void Count(rpc::CountRequest request, Callback<rpc::CountResponse> done) override {
+  void Count(cluster::CountRequest request, Callback<cluster::CountResponse> done) override {
     handler_->Count(std::move(request), std::move(done));
   }
-  void Aggregate(rpc::AggregationRequest request,
-                 Callback<rpc::AggregationResponse> done) override {
+  void Aggregate(cluster::AggregationRequest request,
+                 Callback<cluster::AggregationResponse> done) override {
     handler_->Aggregate(std::move(request), std::move(done));
   }
-  void Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> done) override {
+  void Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done) override {
     handler_->Mark(request, std::move(done));
   }
-  void Compact(rpc::CompactRequest request, Callback<rpc::CompactResult> done) override {
+  void Compact(cluster::CompactRequest request, Callback<cluster::CompactResult> done) override {
     handler_->Compact(request, std::move(done));
   }
-  void Verify(rpc::VerifyRequest request, Callback<rpc::ContentHash> done) override {
+  void Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done) override {
     handler_->Verify(request, std::move(done));
   }
 
@@ -124,7 +124,7 @@ storage::SharedResources::Options ResourceOptions(const WorkerOptions& options) 
   return resources;
 }
 
-rpc::RegisterRequest IdentityOf(const WorkerOptions& options) {
+cluster::RegisterRequest IdentityOf(const WorkerOptions& options) {
   return {options.store,     options.node,  options.cluster_id,
           options.addresses, options.roles, options.labels};
 }

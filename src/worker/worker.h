@@ -8,15 +8,15 @@
 #include <utility>
 #include <vector>
 
-#include "common/budget.h"
-#include "common/clock.h"
-#include "common/error.h"
-#include "common/ids.h"
-#include "common/limits.h"
-#include "common/metrics.h"
+#include "base/budget.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "base/metrics.h"
+#include "cluster/placement_api.h"
+#include "cluster/worker_api.h"
 #include "consensus/host.h"
-#include "rpc/placement_api.h"
-#include "rpc/worker_api.h"
+#include "model/limits.h"
 
 namespace vectron::worker {
 
@@ -28,9 +28,9 @@ struct WorkerOptions {
   StoreId store;
   std::string cluster_id;
   // Reported to placement at every startup.
-  rpc::NodeAddresses addresses;
-  rpc::Roles roles;
-  rpc::Labels labels;
+  cluster::NodeAddresses addresses;
+  cluster::Roles roles;
+  cluster::Labels labels;
 
   std::string dir;  // Holds one subdirectory per replica. Created if missing.
 
@@ -52,7 +52,7 @@ struct WorkerOptions {
   size_t delayed_write_count_max = 1024;
   size_t delayed_write_bytes_max = 256 << 20;
 
-  // Free space that writes must leave on the file system (common/disk_space.h).
+  // Free space that writes must leave on the file system (base/disk_space.h).
   uint64_t disk_reserve_bytes = 512ull << 20;
 
   // Background verification of the shards' files. See Scrubber.
@@ -74,19 +74,19 @@ struct WorkerEnvironment {
   const Clock* clock = nullptr;
   consensus::Host* host = nullptr;
   // The local placement driver or a stub for a remote one.
-  rpc::PlacementApi* placement = nullptr;
+  cluster::PlacementApi* placement = nullptr;
   MetricsRegistry* metrics = nullptr;
   std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // Null means no shared limit.
   // Hooks for the rest of the process, which follows the same map. They may be null and must not
   // block. on_map is called after the worker has applied each new map.
-  std::function<void(const rpc::ClusterMapPtr&)> on_map;
+  std::function<void(const cluster::ClusterMapPtr&)> on_map;
   // Returns the tombstones that the process has handled itself, for its placement replicas.
-  std::function<std::vector<rpc::Tombstone>()> destroyed;
+  std::function<std::vector<cluster::Tombstone>()> destroyed;
   // `generation` returns the data directory's generation, which is reported to placement whenever
   // it increases. `on_generation` is called once placement has recorded it. Both may be null and
   // must not block.
-  std::function<rpc::StoreGeneration()> generation;
-  std::function<void(const rpc::StoreGeneration&)> on_generation;
+  std::function<cluster::StoreGeneration()> generation;
+  std::function<void(const cluster::StoreGeneration&)> on_generation;
   MemoryLimit* memory = nullptr;  // Null means unlimited.
 };
 
@@ -95,7 +95,7 @@ struct WorkerEnvironment {
 // heartbeats, so a node without the worker role has a Worker too, with no shards. Thread-safe.
 //
 // A node starts the Host, then placement, then the Worker, and stops them in reverse order.
-class Worker : public rpc::WorkerApi {
+class Worker : public cluster::WorkerApi {
  public:
   // Checks the data directory and starts the threads that register with placement, watch the map
   // and open the shards. Requests for a shard fail until it is open. Returns INVALID_ARGUMENT if
@@ -109,10 +109,10 @@ class Worker : public rpc::WorkerApi {
 
   // Serves the existing replicas using a cached map until a newer one arrives. For use when
   // placement is unreachable. Creates and destroys nothing. `map` must be from this cluster.
-  virtual void Resume(const rpc::ClusterMapPtr& map) = 0;
+  virtual void Resume(const cluster::ClusterMapPtr& map) = 0;
 
   // Returns the serving replicas, as reported to placement.
-  virtual std::vector<rpc::ReplicaReport> Replicas() const = 0;
+  virtual std::vector<cluster::ReplicaReport> Replicas() const = 0;
 
   // Returns OK if every replica that the latest known map assigns to this node is serving.
   // Otherwise the error describes what is missing.

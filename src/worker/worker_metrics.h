@@ -4,10 +4,10 @@
 #include <atomic>
 #include <chrono>
 
-#include "common/clock.h"
-#include "common/error.h"
-#include "common/fair_executor.h"
-#include "common/metrics.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/fair_executor.h"
+#include "base/metrics.h"
 #include "consensus/host.h"
 #include "storage/shared_resources.h"
 #include "worker/admission_control.h"

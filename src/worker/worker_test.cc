@@ -32,7 +32,7 @@ TEST_F(WorkerTest, WritesAreImmediatelyReadable) {
   Select all;
   all.payload = all.vectors = true;
   const std::vector<PointId> ids = {PointId(uint64_t{3}), PointId(uint64_t{9})};
-  const auto got = SyncCall<rpc::GetResponse>([&](auto done) {
+  const auto got = SyncCall<cluster::GetResponse>([&](auto done) {
     worker_->Get({RouteTo(16), {}, ids, all}, std::move(done));
   });
   ASSERT_TRUE(got.ok()) << got.status();
@@ -40,7 +40,7 @@ TEST_F(WorkerTest, WritesAreImmediatelyReadable) {
   EXPECT_EQ(got->records[0].payload, "{\"id\":1}");
   EXPECT_EQ(got->records[0].vectors, MakePoint(3).vectors);
 
-  const auto page = SyncCall<rpc::ScrollResponse>([&](auto done) {
+  const auto page = SyncCall<cluster::ScrollResponse>([&](auto done) {
     worker_->Scroll({RouteTo(16), {}, {PointId(uint64_t{2}), 1}, {}}, std::move(done));
   });
   ASSERT_TRUE(page.ok()) << page.status();
@@ -81,15 +81,15 @@ TEST_F(WorkerTest, ReadsSatisfyTheirConsistencyLevel) {
 
 TEST_F(WorkerTest, SessionReadAheadOfReplicaWaits) {
   StartWith({Collection("a", {16})});
-  const rpc::ReadOptions ahead{Consistency::kSession, LogIndex(1000), In(milliseconds(50))};
+  const cluster::ReadOptions ahead{Consistency::kSession, LogIndex(1000), In(milliseconds(50))};
   EXPECT_EQ(ReasonOf(Count(16, ahead).status()), Reason::kDeadlineExceeded);
 }
 
 TEST_F(WorkerTest, RoutesAreChecked) {
-  rpc::CollectionInfo newer = Collection("b", {18});
+  cluster::CollectionInfo newer = Collection("b", {18});
   newer.shards[0].epoch.version = 2;
   StartWith({Collection("a", {16, 17}), newer});
-  rpc::WriteRequest write{RouteTo(18), {}, UpsertPoints{{MakePoint(1)}}, kNoDeadline};
+  cluster::WriteRequest write{RouteTo(18), {}, UpsertPoints{{MakePoint(1)}}, kNoDeadline};
   EXPECT_EQ(ReasonOf(Write(write).status()), Reason::kStaleEpoch);
   write.route.version = 2;
   EXPECT_TRUE(Write(write).ok());
@@ -100,7 +100,7 @@ TEST_F(WorkerTest, RoutesAreChecked) {
   EXPECT_EQ(ReasonOf(Search(99, {0, 0, 0, 0}).status()), Reason::kShardNotFound);
   SearchQuery query;
   query.vector = {0, 0, 0, 0};
-  rpc::SearchRequest search{RouteTo(18), {}, std::vector<SearchQuery>{query}, {}};
+  cluster::SearchRequest search{RouteTo(18), {}, std::vector<SearchQuery>{query}, {}};
   EXPECT_EQ(ReasonOf(Search(search).status()), Reason::kStaleEpoch);
   search.route.version = 2;
   EXPECT_TRUE(Search(search).ok());
@@ -116,7 +116,7 @@ TEST_F(WorkerTest, RoutesAreChecked) {
   EXPECT_EQ(ReasonOf(Upsert(16, {mine[0], others[0]}).status()), Reason::kStaleEpoch);
   EXPECT_EQ(ReasonOf(Write({RouteTo(16), {}, DeletePoints{{others[0].id}}, kNoDeadline}).status()),
             Reason::kStaleEpoch);
-  const auto got = SyncCall<rpc::GetResponse>([&](auto done) {
+  const auto got = SyncCall<cluster::GetResponse>([&](auto done) {
     worker_->Get({RouteTo(16), {}, {others[0].id}, {}}, std::move(done));
   });
   EXPECT_EQ(ReasonOf(got.status()), Reason::kStaleEpoch);
@@ -157,7 +157,7 @@ TEST_F(WorkerTest, BadRequestsChangeNothing) {
   EXPECT_EQ(Search(16, {1, 2, 3, 4}, 0).status().code(), absl::StatusCode::kInvalidArgument);
   EXPECT_EQ(Search(16, {1, 2, 3, 4}, 1 << 30).status().code(), absl::StatusCode::kInvalidArgument);
   EXPECT_EQ(ReasonOf(Search({RouteTo(16), {}, {}, {}}).status()), Reason::kInvalidArgument);
-  rpc::SearchRequest many{
+  cluster::SearchRequest many{
       RouteTo(16), {}, std::vector<SearchQuery>(Limits().batch_queries_max + 1), {}};
   EXPECT_EQ(ReasonOf(Search(many).status()), Reason::kLimitExceeded);
   std::vector<SearchQuery> queries(2);
@@ -180,7 +180,8 @@ TEST_F(WorkerTest, RaftGroupErrorsReachCaller) {
   StartWith({Collection("a", {16})});
   host_->FailProposals(GroupOf(ShardId(16)), {MakeError(Reason::kOutcomeUnknown, "lost")});
   const WriteSession session{5, 1, 0};
-  const rpc::WriteRequest write{RouteTo(16), session, UpsertPoints{{MakePoint(1)}}, kNoDeadline};
+  const cluster::WriteRequest write{RouteTo(16), session, UpsertPoints{{MakePoint(1)}},
+                                    kNoDeadline};
   EXPECT_EQ(ReasonOf(Write(write).status()), Reason::kOutcomeUnknown);
   // A retry with the same sequence number gets the original result.
   const auto retried = Write(write);
@@ -196,7 +197,7 @@ TEST_F(WorkerTest, RaftGroupErrorsReachCaller) {
 
 TEST_F(WorkerTest, ExpiredRequestsAreNotRun) {
   StartWith({Collection("a", {16})});
-  const rpc::ReadOptions late{Consistency::kLinearizable, LogIndex(0), In(-seconds(1))};
+  const cluster::ReadOptions late{Consistency::kLinearizable, LogIndex(0), In(-seconds(1))};
   EXPECT_EQ(ReasonOf(Count(16, late).status()), Reason::kDeadlineExceeded);
 }
 
@@ -290,7 +291,7 @@ TEST_F(WorkerTest, RegistersWithItsIdentity) {
   options_.roles.placement = false;
   options_.labels = {{"zone", "north"}};
   StartWith({});
-  const rpc::RegisterRequest request = placement_.last_register();
+  const cluster::RegisterRequest request = placement_.last_register();
   EXPECT_EQ(request.node, kNode);
   EXPECT_EQ(request.store, StoreId(77));
   EXPECT_EQ(request.cluster_id, "c1");
@@ -311,19 +312,19 @@ TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacement) {
                  .metrics = &metrics_,
                  .generation =
                      [&] {
-                       return rpc::StoreGeneration{number, 7, 0};
+                       return cluster::StoreGeneration{number, 7, 0};
                      },
                  .on_generation = [&](const auto& generation) { known = generation.number; }});
   ASSERT_TRUE(WaitUntil([&] { return known == 1; }));
   number = 2;
   ASSERT_TRUE(WaitUntil([&] { return known == 2; }));
-  EXPECT_EQ(placement_.last_register().generation, (rpc::StoreGeneration{2, 7, 0}));
+  EXPECT_EQ(placement_.last_register().generation, (cluster::StoreGeneration{2, 7, 0}));
   worker_.reset();
 }
 
 // The process may also run a placement replica, which the worker does not manage.
 TEST_F(WorkerTest, ForwardsMapsAndTombstonesForProcess) {
-  const rpc::Tombstone placement{kPlacementGroup, ReplicaId(4), kNode};
+  const cluster::Tombstone placement{kPlacementGroup, ReplicaId(4), kNode};
   std::atomic<uint64_t> seen = 0;
   placement_.SetCollections({});
   host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
@@ -402,10 +403,10 @@ TEST_F(WorkerTest, SearchesAreRejectedWhenQueueIsFull) {
   SearchQuery query;
   query.vector = {0, 1, 0, 1};
   query.exact = true;
-  const rpc::SearchRequest longest{RouteTo(16), {}, std::vector<SearchQuery>(1000, query), {}};
-  std::promise<StatusOr<rpc::SearchResponse>> promise;
+  const cluster::SearchRequest longest{RouteTo(16), {}, std::vector<SearchQuery>(1000, query), {}};
+  std::promise<StatusOr<cluster::SearchResponse>> promise;
   auto running = promise.get_future();
-  worker_->Search(longest, [&](StatusOr<rpc::SearchResponse> response) {
+  worker_->Search(longest, [&](StatusOr<cluster::SearchResponse> response) {
     promise.set_value(std::move(response));
   });
   Mutex mutex;
@@ -415,8 +416,8 @@ TEST_F(WorkerTest, SearchesAreRejectedWhenQueueIsFull) {
   int sent = 0;
   while (running.wait_for(milliseconds(0)) != std::future_status::ready) {
     ++sent;
-    rpc::SearchRequest one{RouteTo(16), {}, std::vector<SearchQuery>{query}, {}};
-    worker_->Search(one, [&](const StatusOr<rpc::SearchResponse>& response) {
+    cluster::SearchRequest one{RouteTo(16), {}, std::vector<SearchQuery>{query}, {}};
+    worker_->Search(one, [&](const StatusOr<cluster::SearchResponse>& response) {
       MutexLock lock(mutex);
       ++completed;
       rejected += ReasonOf(response.status()) == Reason::kOverloaded ? 1 : 0;
@@ -444,10 +445,10 @@ TEST_F(WorkerTest, CancelledSearchesStop) {
   SearchQuery query;
   query.vector = {0, 1, 0, 1};
   query.exact = true;
-  rpc::SearchRequest request{RouteTo(16), {}, std::vector<SearchQuery>(1000, query), {}};
+  cluster::SearchRequest request{RouteTo(16), {}, std::vector<SearchQuery>(1000, query), {}};
   std::atomic<int> cancelled_count = 0;
   std::atomic<int> completed_count = 0;
-  const auto count = [&](const StatusOr<rpc::SearchResponse>& response) {
+  const auto count = [&](const StatusOr<cluster::SearchResponse>& response) {
     cancelled_count += ReasonOf(response.status()) == Reason::kCancelled ? 1 : 0;
     ++completed_count;
   };
@@ -474,7 +475,7 @@ TEST_F(WorkerTest, FetchMayExceedClientBatchLimit) {
   const auto get = [&](uint64_t count) {
     std::vector<PointId> ids;
     for (uint64_t id = 0; id < count; ++id) ids.emplace_back(id);
-    return SyncCall<rpc::GetResponse>([&](auto done) {
+    return SyncCall<cluster::GetResponse>([&](auto done) {
              worker_->Get({RouteTo(16), {}, std::move(ids), {}}, std::move(done));
            })
         .status();
@@ -493,7 +494,7 @@ TEST_F(WorkerTest, ResponseSizeIsLimited) {
   points.back().payload = "{\"text\":\"" + std::string(20'000, 'x') + "\"}";
   ASSERT_TRUE(Upsert(16, points).ok());
   const auto scroll = [&](PointId from) {
-    return SyncCall<rpc::ScrollResponse>([&](auto done) {
+    return SyncCall<cluster::ScrollResponse>([&](auto done) {
       worker_->Scroll({RouteTo(16), {}, {.from = from, .limit = 100}, {.payload = true}},
                       std::move(done));
     });
@@ -512,7 +513,7 @@ TEST_F(WorkerTest, ResponseSizeIsLimited) {
   EXPECT_EQ(seen.size(), 20u);
 
   const auto get = [&](std::vector<PointId> ids) {
-    return SyncCall<rpc::GetResponse>([&](auto done) {
+    return SyncCall<cluster::GetResponse>([&](auto done) {
              worker_->Get({RouteTo(16), {}, std::move(ids), {.payload = true}}, std::move(done));
            })
         .status();
@@ -559,13 +560,13 @@ TEST_F(WorkerTest, PayloadChangeSizeIsLimited) {
 TEST_F(WorkerTest, VerifyReturnsHashAtMark) {
   StartWith({Collection("a", {10})});
   ASSERT_TRUE(Upsert(10, {MakePoint(1), MakePoint(2)}).ok());
-  const auto mark = SyncCall<rpc::MarkResult>([&](auto done) {
+  const auto mark = SyncCall<cluster::MarkResult>([&](auto done) {
     worker_->Mark({RouteTo(10), kNoDeadline}, std::move(done));
   });
   ASSERT_TRUE(mark.ok()) << mark.status();
   ASSERT_TRUE(Upsert(10, {MakePoint(3)}).ok());
-  const auto verify = [&](rpc::VerifyRequest request) {
-    return SyncCall<rpc::ContentHash>(
+  const auto verify = [&](cluster::VerifyRequest request) {
+    return SyncCall<cluster::ContentHash>(
         [&](auto done) { worker_->Verify(std::move(request), std::move(done)); });
   };
   const auto hash = verify({RouteTo(10), {}, mark->index});
@@ -573,7 +574,7 @@ TEST_F(WorkerTest, VerifyReturnsHashAtMark) {
   EXPECT_EQ(hash->point_count, 2u);
   EXPECT_EQ(*verify({RouteTo(10), {}, mark->index}), *hash);
   // Verify waits for a mark that is not applied yet.
-  rpc::VerifyRequest late{
+  cluster::VerifyRequest late{
       RouteTo(10), {.deadline = In(std::chrono::milliseconds(20))}, LogIndex(99)};
   EXPECT_EQ(ReasonOf(verify(late).status()), Reason::kDeadlineExceeded);
   EXPECT_EQ(ReasonOf(verify({RouteTo(11), {}, mark->index}).status()), Reason::kShardNotFound);
@@ -615,7 +616,7 @@ TEST_F(WorkerTest, IndexingCatchesUpAfterWrites) {
     ASSERT_TRUE(Upsert(16, std::move(points)).ok());
   }
   ASSERT_TRUE(WaitUntil([&] {
-    const auto count = SyncCall<rpc::CountResponse>([&](auto done) {
+    const auto count = SyncCall<cluster::CountResponse>([&](auto done) {
       worker_->Count({RouteTo(16), {}}, std::move(done));
     });
     return count.ok() && count->stats.unindexed_vector_count == 0 &&

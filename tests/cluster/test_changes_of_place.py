@@ -134,7 +134,7 @@ def test_a_build_of_another_patch_version_takes_over_one_by_one(cluster, make_co
 @pytest.mark.parametrize("protocol", [1, 127])
 def test_a_process_of_another_protocol_is_refused_by_name(run, tmp_path, protocol):
     grpc = pytest.importorskip("grpc")
-    # A ProcessHello as rpc/peer/wire.h writes it: its store, its version, its protocol.
+    # A ProcessHello as cluster/peer/wire.h writes it: its store, its version, its protocol.
     hello = b"\x0b" + b"\x08\x07" + b"\x12\x059.8.7" + bytes([0x58, protocol]) + b"\x0c"
 
     class Other(grpc.GenericRpcHandler):

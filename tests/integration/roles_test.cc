@@ -10,9 +10,9 @@
 #include <memory>
 #include <set>
 
-#include "common/random.h"
-#include "common/sync_call.h"
-#include "common/testing/temp_dir.h"
+#include "base/random.h"
+#include "base/sync_call.h"
+#include "base/testing/temp_dir.h"
 #include "consensus/host.h"
 #include "placement/placement.h"
 #include "worker/worker.h"
@@ -111,8 +111,8 @@ class RolesTest : public ::testing::Test {
     ASSERT_TRUE(worker_->Settled().ok()) << worker_->Settled();
   }
 
-  StatusOr<rpc::CollectionInfo> Create(const CollectionConfig& config) {
-    return SyncCall<rpc::CollectionInfo>([&](auto done) {
+  StatusOr<cluster::CollectionInfo> Create(const CollectionConfig& config) {
+    return SyncCall<cluster::CollectionInfo>([&](auto done) {
       placement_->CreateCollection({config}, DeadlineAfter(seconds(20)), std::move(done));
     });
   }
@@ -121,36 +121,36 @@ class RolesTest : public ::testing::Test {
       placement_->DropCollection(name, DeadlineAfter(seconds(20)), std::move(done));
     });
   }
-  rpc::CollectionInfo Lookup(const std::string& name) {
-    auto map = SyncCall<rpc::ClusterMapPtr>(
+  cluster::CollectionInfo Lookup(const std::string& name) {
+    auto map = SyncCall<cluster::ClusterMapPtr>(
         [&](auto done) { placement_->GetMap(DeadlineAfter(seconds(20)), std::move(done)); });
     EXPECT_TRUE(map.ok()) << map.status();
     return (*map)->collections.at(name);
   }
 
-  static rpc::ShardRoute RouteOf(const rpc::CollectionInfo& info, const PointId& id) {
-    for (const rpc::ShardInfo& shard : info.shards) {
+  static cluster::ShardRoute RouteOf(const cluster::CollectionInfo& info, const PointId& id) {
+    for (const cluster::ShardInfo& shard : info.shards) {
       if (shard.range.Contains(id.RingHash())) return {shard.id, shard.epoch.version};
     }
     return {};
   }
-  StatusOr<WriteResult> Store(const rpc::CollectionInfo& info, uint64_t id) {
-    rpc::WriteRequest request{
+  StatusOr<WriteResult> Store(const cluster::CollectionInfo& info, uint64_t id) {
+    cluster::WriteRequest request{
         RouteOf(info, PointId(id)), {}, UpsertPoints{{PointOf(id)}}, DeadlineAfter(seconds(20))};
     return SyncCall<WriteResult>(
         [&](auto done) { worker_->Write(std::move(request), std::move(done)); });
   }
   // Returns the id of the point nearest to the vector of `id`, across all shards.
-  StatusOr<PointId> Nearest(const rpc::CollectionInfo& info, uint64_t id) {
+  StatusOr<PointId> Nearest(const cluster::CollectionInfo& info, uint64_t id) {
     std::optional<ScoredRecord> best;
-    for (const rpc::ShardInfo& shard : info.shards) {
+    for (const cluster::ShardInfo& shard : info.shards) {
       SearchQuery query;
       query.vector = VectorOf(id);
       query.k = 1;
-      rpc::SearchRequest request{
+      cluster::SearchRequest request{
           {shard.id, shard.epoch.version}, {}, std::vector<SearchQuery>{std::move(query)}, {}};
       request.read.deadline = DeadlineAfter(seconds(20));
-      auto response = SyncCall<rpc::SearchResponse>(
+      auto response = SyncCall<cluster::SearchResponse>(
           [&](auto done) { worker_->Search(std::move(request), std::move(done)); });
       if (!response.ok()) return response.status();
       for (ScoredRecord& hit : response->results[0]) {
@@ -160,20 +160,20 @@ class RolesTest : public ::testing::Test {
     if (!best.has_value()) return MakeError(Reason::kPointNotFound, "nothing was found");
     return best->record.id;
   }
-  std::optional<Record> Fetch(const rpc::CollectionInfo& info, uint64_t id) {
+  std::optional<Record> Fetch(const cluster::CollectionInfo& info, uint64_t id) {
     Select all;
     all.payload = all.vectors = true;
-    rpc::GetRequest request{RouteOf(info, PointId(id)), {}, {PointId(id)}, all};
-    auto response = SyncCall<rpc::GetResponse>(
+    cluster::GetRequest request{RouteOf(info, PointId(id)), {}, {PointId(id)}, all};
+    auto response = SyncCall<cluster::GetResponse>(
         [&](auto done) { worker_->Get(std::move(request), std::move(done)); });
     EXPECT_TRUE(response.ok()) << response.status();
     if (!response.ok() || response->records.empty()) return std::nullopt;
     return response->records[0];
   }
-  uint64_t CountAll(const rpc::CollectionInfo& info) {
+  uint64_t CountAll(const cluster::CollectionInfo& info) {
     uint64_t count = 0;
-    for (const rpc::ShardInfo& shard : info.shards) {
-      auto response = SyncCall<rpc::CountResponse>([&](auto done) {
+    for (const cluster::ShardInfo& shard : info.shards) {
+      auto response = SyncCall<cluster::CountResponse>([&](auto done) {
         worker_->Count({{shard.id, shard.epoch.version}, {}}, std::move(done));
       });
       EXPECT_TRUE(response.ok()) << response.status();
@@ -276,7 +276,7 @@ TEST_F(RolesTest, CreateAndDropSurviveCrashes) {
       if (random.Below(2) == 0) {
         EXPECT_TRUE(*dropping.get());
       } else {
-        while (SyncCall<rpc::ClusterMapPtr>([&](auto done) {
+        while (SyncCall<cluster::ClusterMapPtr>([&](auto done) {
                  placement_->GetMap(DeadlineAfter(seconds(20)), std::move(done));
                })
                    .value()
@@ -298,7 +298,7 @@ TEST_F(RolesTest, CreateAndDropSurviveCrashes) {
     }
     WaitReady();
     for (const auto& [existing, id] : expected) {
-      const rpc::CollectionInfo info = Lookup(existing);
+      const cluster::CollectionInfo info = Lookup(existing);
       ASSERT_EQ(CountAll(info), 1u);
       ASSERT_EQ(*Nearest(info, id), PointId(id));
     }

@@ -19,7 +19,7 @@ def write(root, name, text):
 
 
 def test_allowed_includes_pass(tmp_path):
-    write(tmp_path, "gateway/a.cc", '#include "common/error.h"\n#include "rpc/worker_api.h"\n')
+    write(tmp_path, "gateway/a.cc", '#include "base/error.h"\n#include "cluster/worker_api.h"\n')
     write(tmp_path, "shard/b.h", '#pragma once\n#include "consensus/state_machine.h"\n')
     result = run(tmp_path)
     assert result.returncode == 0, result.stdout
@@ -44,7 +44,7 @@ def test_roles_do_not_include_each_other(tmp_path):
 def test_clocks_threads_and_missing_include_guards_are_found(tmp_path):
     write(tmp_path, "index/a.cc", "auto t = std::chrono::steady_clock::now();\n")
     write(tmp_path, "worker/b.cc", "std::thread t;\n")
-    write(tmp_path, "rpc/d.h", "int x;\n")
+    write(tmp_path, "net/d.h", "int x;\n")
     output = run(tmp_path).stdout
-    for expected in ["src/index/a.cc:1", "src/worker/b.cc:1", "src/rpc/d.h: no #pragma once"]:
+    for expected in ["src/index/a.cc:1", "src/worker/b.cc:1", "src/net/d.h: no #pragma once"]:
         assert expected in output

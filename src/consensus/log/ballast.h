@@ -4,7 +4,7 @@
 #include <memory>
 #include <string>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "consensus/log/log_file.h"
 
 namespace vectron::consensus {

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/atomic_file.h"
+#include "base/atomic_file.h"
 #include "consensus/coding.h"
 
 namespace vectron::consensus {

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "common/error.h"
+#include "base/error.h"
 #include "consensus/log/log_file.h"
 
 namespace vectron::consensus {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "common/logging.h"
+#include "base/logging.h"
 #include "consensus/coding.h"
 #include "consensus/log/durable_watermark.h"
 #include "consensus/log/log_store.h"

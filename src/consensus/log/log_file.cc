@@ -14,7 +14,7 @@
 #include <cstring>
 #include <filesystem>
 
-#include "common/atomic_file.h"
+#include "base/atomic_file.h"
 
 namespace vectron::consensus {
 namespace {

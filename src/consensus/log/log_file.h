@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/error.h"
+#include "base/error.h"
 
 // Minimal file system interface for the log, so that tests can simulate power loss and a full disk.
 

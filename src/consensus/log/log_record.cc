@@ -8,8 +8,8 @@
 #include <memory>
 #include <utility>
 
-#include "common/check.h"
-#include "common/error.h"
+#include "base/check.h"
+#include "base/error.h"
 
 namespace vectron::consensus {
 namespace {

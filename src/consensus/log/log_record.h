@@ -6,8 +6,8 @@
 #include <string_view>
 #include <vector>
 
-#include "common/error.h"
-#include "common/ids.h"
+#include "base/error.h"
+#include "base/ids.h"
 #include "consensus/raft_types.h"
 
 // On-disk format of the log.

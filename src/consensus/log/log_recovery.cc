@@ -4,7 +4,7 @@
 #include <charconv>
 #include <utility>
 
-#include "common/logging.h"
+#include "base/logging.h"
 #include "consensus/log/log_store.h"
 
 // Log recovery: reads and verifies all segments when the log is opened.

@@ -14,9 +14,9 @@
 #include <string_view>
 #include <vector>
 
-#include "common/error.h"
-#include "common/ids.h"
-#include "common/mutex.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "base/mutex.h"
 #include "consensus/log/durable_watermark.h"
 #include "consensus/log/log_file.h"
 #include "consensus/log/log_record.h"

@@ -7,8 +7,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "common/logging.h"
-#include "common/testing/temp_dir.h"
+#include "base/logging.h"
+#include "base/testing/temp_dir.h"
 #include "consensus/testing/log_disk.h"
 
 namespace vectron::consensus {

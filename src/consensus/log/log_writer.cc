@@ -3,7 +3,7 @@
 #include <chrono>
 #include <utility>
 
-#include "common/logging.h"
+#include "base/logging.h"
 
 namespace vectron::consensus {
 namespace {

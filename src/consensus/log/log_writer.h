@@ -6,11 +6,11 @@
 #include <memory>
 #include <string>
 
-#include "common/clock.h"
-#include "common/error.h"
-#include "common/metrics.h"
-#include "common/mutex.h"
-#include "common/thread.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/metrics.h"
+#include "base/mutex.h"
+#include "base/thread.h"
 #include "consensus/log/log_store.h"
 
 namespace vectron::consensus {

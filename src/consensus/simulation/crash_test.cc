@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "common/random.h"
-#include "common/testing/temp_dir.h"
+#include "base/random.h"
+#include "base/testing/temp_dir.h"
 #include "consensus/host.h"
 #include "consensus/testing/test_machine.h"
 

@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 
 namespace vectron::consensus {
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "consensus/host.h"
 
 namespace vectron::consensus {

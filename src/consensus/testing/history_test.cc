@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <sstream>
 
-#include "common/random.h"
+#include "base/random.h"
 
 namespace vectron::history {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "consensus/log/log_file.h"
 
 namespace vectron::testing {

@@ -3,7 +3,7 @@
 #include <atomic>
 #include <cstdint>
 
-#include "common/clock.h"
+#include "base/clock.h"
 
 namespace vectron::testing {
 

@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/mutex.h"
-#include "common/random.h"
+#include "base/clock.h"
+#include "base/mutex.h"
+#include "base/random.h"
 #include "consensus/transport.h"
 
 namespace vectron::testing {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 
 namespace vectron::testing {
 namespace {

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/random.h"
+#include "base/random.h"
 #include "consensus/testing/history.h"
 #include "consensus/testing/sim_cluster.h"
 #include "consensus/testing/subject.h"

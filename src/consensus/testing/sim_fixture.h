@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "common/logging.h"
+#include "base/logging.h"
 #include "consensus/testing/sim_cluster.h"
 
 namespace vectron::testing {

@@ -5,8 +5,8 @@
 #include <string>
 #include <string_view>
 
-#include "common/ids.h"
-#include "common/random.h"
+#include "base/ids.h"
+#include "base/random.h"
 #include "consensus/state_machine.h"
 #include "consensus/testing/sim_cluster.h"
 

@@ -6,8 +6,8 @@
 #include <fstream>
 #include <sstream>
 
-#include "common/check.h"
-#include "common/random.h"
+#include "base/check.h"
+#include "base/random.h"
 #include "consensus/coding.h"
 
 namespace vectron::testing {

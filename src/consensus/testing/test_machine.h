@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "consensus/session_table.h"
 #include "consensus/state_machine.h"
 

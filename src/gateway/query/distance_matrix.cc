@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/json_object.h"
+#include "base/json_object.h"
 #include "gateway/merge.h"
 #include "gateway/query/query_filter.h"
 

@@ -7,7 +7,7 @@
 #include <map>
 #include <variant>
 
-#include "common/budget.h"
+#include "base/budget.h"
 
 namespace vectron::gateway {
 namespace {

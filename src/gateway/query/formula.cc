@@ -7,11 +7,11 @@
 #include <optional>
 #include <utility>
 
-#include "common/budget.h"
-#include "common/json_object.h"
-#include "common/payload/parsed_match.h"
-#include "common/select.h"
+#include "base/budget.h"
+#include "base/json_object.h"
 #include "gateway/query/fusion.h"
+#include "model/payload/parsed_match.h"
+#include "model/select.h"
 
 namespace vectron::gateway {
 namespace {

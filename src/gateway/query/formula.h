@@ -6,10 +6,10 @@
 #include <string>
 #include <vector>
 
-#include "common/data_ops.h"
-#include "common/payload/filter.h"
-#include "common/payload/predicate.h"
 #include "gateway/query/query_tree.h"
+#include "model/data_ops.h"
+#include "model/payload/filter.h"
+#include "model/payload/predicate.h"
 
 namespace vectron::gateway {
 

@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <vector>
 
-#include "common/data_ops.h"
 #include "gateway/query/query_tree.h"
+#include "model/data_ops.h"
 
 // Pure functions that fuse several ranked lists into one list of distinct points.
 

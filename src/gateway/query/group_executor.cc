@@ -3,14 +3,14 @@
 #include <optional>
 #include <utility>
 
-#include "common/payload/filter_analysis.h"
-#include "common/select.h"
-#include "common/validation.h"
 #include "gateway/merge.h"
 #include "gateway/query/groups.h"
 #include "gateway/query/query_dispatch.h"
 #include "gateway/query/query_filter.h"
 #include "gateway/query/query_plan.h"
+#include "model/payload/filter_analysis.h"
+#include "model/select.h"
+#include "model/validation.h"
 
 namespace vectron::gateway {
 namespace {
@@ -64,14 +64,14 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
   void Start() {
     gateway_->FindCollection(
         collection_, options_,
-        [self = shared_from_this()](const StatusOr<rpc::CollectionInfo>& info) {
+        [self = shared_from_this()](const StatusOr<cluster::CollectionInfo>& info) {
           if (!info.ok()) return self->reply_(info.status());
           self->Begin(*info);
         });
   }
 
  private:
-  void Begin(const rpc::CollectionInfo& info) {
+  void Begin(const cluster::CollectionInfo& info) {
     const QueryTree& tree = query_.query;
     grouping_ = {.path = query_.group_by,
                  .merges_uuids = HasUuidIndex(info.payload_schema, query_.group_by),

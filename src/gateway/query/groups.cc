@@ -6,10 +6,10 @@
 #include <string_view>
 #include <utility>
 
-#include "common/json_object.h"
-#include "common/payload/json_writer.h"
-#include "common/payload/uuid.h"
+#include "base/json_object.h"
 #include "gateway/query/query_filter.h"
+#include "model/payload/json_writer.h"
+#include "model/payload/uuid.h"
 
 namespace vectron::gateway {
 

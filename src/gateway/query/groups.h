@@ -6,10 +6,10 @@
 #include <string>
 #include <vector>
 
-#include "common/budget.h"
-#include "common/payload/path.h"
-#include "common/payload/predicate.h"
+#include "base/budget.h"
 #include "gateway/gateway.h"
+#include "model/payload/path.h"
+#include "model/payload/predicate.h"
 
 namespace vectron::gateway {
 

@@ -5,7 +5,7 @@
 #include <limits>
 #include <utility>
 
-#include "common/budget.h"
+#include "base/budget.h"
 #include "gateway/query/example_vectors.h"
 
 namespace vectron::gateway {

@@ -3,8 +3,8 @@
 #include <cstddef>
 #include <vector>
 
-#include "common/collection.h"
-#include "common/data_ops.h"
+#include "model/collection.h"
+#include "model/data_ops.h"
 
 namespace vectron::gateway {
 

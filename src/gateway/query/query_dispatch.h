@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
-#include "common/limits.h"
 #include "gateway/gateway.h"
+#include "model/limits.h"
 
 namespace vectron::gateway {
 

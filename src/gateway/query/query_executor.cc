@@ -7,10 +7,7 @@
 #include <algorithm>
 #include <iterator>
 
-#include "common/payload/filter_analysis.h"
-#include "common/random.h"
-#include "common/select.h"
-#include "common/validation.h"
+#include "base/random.h"
 #include "gateway/memory_bytes.h"
 #include "gateway/merge.h"
 #include "gateway/query/example_vectors.h"
@@ -21,6 +18,9 @@
 #include "gateway/query/vector_lookup.h"
 #include "gateway/query/wait_group.h"
 #include "gateway/read_requests.h"
+#include "model/payload/filter_analysis.h"
+#include "model/select.h"
+#include "model/validation.h"
 
 namespace vectron::gateway {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "common/payload/json_writer.h"
+#include "model/payload/json_writer.h"
 
 namespace vectron::gateway {
 namespace {

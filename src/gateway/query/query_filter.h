@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "common/point.h"
+#include "model/point.h"
 
 // Builds filters in the JSON format of SearchQuery::filter. An empty string matches every point.
 

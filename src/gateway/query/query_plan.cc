@@ -6,7 +6,7 @@
 #include <cmath>
 #include <utility>
 
-#include "common/budget.h"
+#include "base/budget.h"
 #include "gateway/query/example_vectors.h"
 #include "gateway/query/formula.h"
 

@@ -5,10 +5,10 @@
 #include <string>
 #include <vector>
 
-#include "common/collection.h"
-#include "common/data_ops.h"
-#include "common/limits.h"
 #include "gateway/query/query_tree.h"
+#include "model/collection.h"
+#include "model/data_ops.h"
+#include "model/limits.h"
 
 // Pure functions that validate and plan query trees before execution.
 

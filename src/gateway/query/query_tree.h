@@ -7,9 +7,9 @@
 #include <variant>
 #include <vector>
 
-#include "common/data_ops.h"
-#include "common/payload/filter.h"
-#include "common/point.h"
+#include "model/data_ops.h"
+#include "model/payload/filter.h"
+#include "model/point.h"
 
 // The model of multi-stage queries, shared by the gRPC and REST front ends.
 

@@ -7,10 +7,10 @@
 #include <map>
 #include <utility>
 
-#include "common/validation.h"
 #include "gateway/memory_bytes.h"
 #include "gateway/merge.h"
 #include "gateway/query/wait_group.h"
+#include "model/validation.h"
 
 namespace vectron::gateway {
 namespace {
@@ -51,7 +51,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
  private:
   // A collection from which referenced points are read.
   struct Source {
-    rpc::CollectionInfo info;
+    cluster::CollectionInfo info;
     std::vector<PointId> ids;
     std::vector<std::string> vector_names;
     RecordsReport found;

@@ -11,7 +11,7 @@ namespace vectron::gateway {
 
 // The result of LookUpVectors.
 struct VectorLookupResult {
-  rpc::CollectionInfo info;  // The collection being searched.
+  cluster::CollectionInfo info;  // The collection being searched.
   // For each query, the sorted ids that it references in the searched collection. They are excluded
   // from its results.
   std::vector<std::vector<PointId>> referenced_ids;

@@ -6,9 +6,9 @@
 #include <memory>
 #include <utility>
 
-#include "common/callback.h"
-#include "common/error.h"
-#include "common/mutex.h"
+#include "base/callback.h"
+#include "base/error.h"
+#include "base/mutex.h"
 
 namespace vectron::gateway {
 

@@ -6,10 +6,10 @@
 #include <string_view>
 #include <vector>
 
-#include "common/collection.h"
-#include "common/data_ops.h"
-#include "common/payload/filter.h"
-#include "common/point.h"
+#include "model/collection.h"
+#include "model/data_ops.h"
+#include "model/payload/filter.h"
+#include "model/point.h"
 
 // Naive reference implementations of the shards' filtering and scoring.
 

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "common/select.h"
 #include "gateway/testing/exact_scores.h"
+#include "model/select.h"
 
 namespace vectron::gateway {
 namespace {
@@ -24,11 +24,11 @@ Record MakeSelectedRecord(const Point& point, uint64_t version, const Select& se
 
 }  // namespace
 
-class FakeCluster::Worker final : public rpc::WorkerApi {
+class FakeCluster::Worker final : public cluster::WorkerApi {
  public:
   Worker(FakeCluster* cluster, NodeId node) : cluster_(*cluster), node_(node) {}
 
-  void Write(rpc::WriteRequest request, Callback<WriteResult> done) override {
+  void Write(cluster::WriteRequest request, Callback<WriteResult> done) override {
     {
       MutexLock lock(cluster_.mutex_);
       if (cluster_.writes_held_) {
@@ -41,8 +41,8 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
     WriteNow(std::move(request), std::move(done));
   }
 
-  void Search(rpc::SearchRequest request, Callback<rpc::SearchResponse> done) override {
-    Read<rpc::SearchResponse>(
+  void Search(cluster::SearchRequest request, Callback<cluster::SearchResponse> done) override {
+    Read<cluster::SearchResponse>(
         request, std::move(done),
         [&](const CollectionConfig& config, const State& state, auto* response) {
           ++cluster_.search_count_;
@@ -52,8 +52,8 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
         });
   }
 
-  void Get(rpc::GetRequest request, Callback<rpc::GetResponse> done) override {
-    Read<rpc::GetResponse>(
+  void Get(cluster::GetRequest request, Callback<cluster::GetResponse> done) override {
+    Read<cluster::GetResponse>(
         request, std::move(done), [&](const auto&, const State& state, auto* response) {
           for (const PointId& id : request.ids) {
             const auto it = state.points.find(id);
@@ -64,8 +64,8 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
         });
   }
 
-  void Scroll(rpc::ScrollRequest request, Callback<rpc::ScrollResponse> done) override {
-    Read<rpc::ScrollResponse>(
+  void Scroll(cluster::ScrollRequest request, Callback<cluster::ScrollResponse> done) override {
+    Read<cluster::ScrollResponse>(
         request, std::move(done), [&](const auto&, const State& state, auto* response) {
           ++cluster_.scroll_count_;
           auto it = request.query.from.has_value() ? state.points.lower_bound(*request.query.from)
@@ -82,23 +82,23 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
         });
   }
 
-  void Count(rpc::CountRequest request, Callback<rpc::CountResponse> done) override {
-    Read<rpc::CountResponse>(request, std::move(done),
-                             [&](const auto&, const State& state, auto* response) {
-                               response->stats.point_count = state.points.size();
-                             });
+  void Count(cluster::CountRequest request, Callback<cluster::CountResponse> done) override {
+    Read<cluster::CountResponse>(request, std::move(done),
+                                 [&](const auto&, const State& state, auto* response) {
+                                   response->stats.point_count = state.points.size();
+                                 });
   }
 
-  void Aggregate(rpc::AggregationRequest request,
-                 Callback<rpc::AggregationResponse> done) override {
-    Read<rpc::AggregationResponse>(request, std::move(done),
-                                   [&](const auto&, const State& state, auto* response) {
-                                     response->aggregation = Count(state, request.query);
-                                   });
+  void Aggregate(cluster::AggregationRequest request,
+                 Callback<cluster::AggregationResponse> done) override {
+    Read<cluster::AggregationResponse>(request, std::move(done),
+                                       [&](const auto&, const State& state, auto* response) {
+                                         response->aggregation = Count(state, request.query);
+                                       });
   }
 
-  void Mark(rpc::MarkRequest request, Callback<rpc::MarkResult> done) override {
-    StatusOr<rpc::MarkResult> result;
+  void Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done) override {
+    StatusOr<cluster::MarkResult> result;
     {
       MutexLock lock(cluster_.mutex_);
       Status status;
@@ -106,19 +106,19 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
       if (shard == nullptr) {
         result = status;
       } else {
-        result = rpc::MarkResult{LogIndex(shard->state.index)};
+        result = cluster::MarkResult{LogIndex(shard->state.index)};
       }
     }
     done(result);
   }
 
-  void Compact(rpc::CompactRequest, Callback<rpc::CompactResult> done) override {
-    done(rpc::CompactResult());
+  void Compact(cluster::CompactRequest, Callback<cluster::CompactResult> done) override {
+    done(cluster::CompactResult());
   }
 
   // A frozen replica does not wait for the mark, so it reports a different hash.
-  void Verify(rpc::VerifyRequest request, Callback<rpc::ContentHash> done) override {
-    StatusOr<rpc::ContentHash> result;
+  void Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done) override {
+    StatusOr<cluster::ContentHash> result;
     {
       MutexLock lock(cluster_.mutex_);
       Status status;
@@ -128,14 +128,14 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
       } else {
         const State& state =
             cluster_.ReplicaStateFor(node_, {.consistency = Consistency::kEventual}, shard);
-        result = rpc::ContentHash{state.points.size(), state.index, request.mark.value()};
+        result = cluster::ContentHash{state.points.size(), state.index, request.mark.value()};
       }
     }
     done(result);
   }
 
  private:
-  void WriteNow(rpc::WriteRequest request, Callback<WriteResult> done) {
+  void WriteNow(cluster::WriteRequest request, Callback<WriteResult> done) {
     StatusOr<WriteResult> result;
     std::function<void()> then;
     {
@@ -250,7 +250,7 @@ class FakeCluster::Worker final : public rpc::WorkerApi {
 };
 
 FakeCluster::FakeCluster(int node_count) {
-  auto map = std::make_shared<rpc::ClusterMap>();
+  auto map = std::make_shared<cluster::ClusterMap>();
   map->version = 1;
   map->cluster_id = "fake";
   for (int i = 1; i <= node_count; ++i) {
@@ -261,7 +261,7 @@ FakeCluster::FakeCluster(int node_count) {
 }
 
 FakeCluster::~FakeCluster() {
-  std::vector<Callback<rpc::ClusterMapPtr>> watchers;
+  std::vector<Callback<cluster::ClusterMapPtr>> watchers;
   {
     MutexLock lock(mutex_);
     watchers.swap(watchers_);
@@ -274,7 +274,7 @@ GatewayOptions FakeCluster::OptionsFor(const Clock& clock) {
           .clock = &clock,
           .metrics = &metrics,
           .node = NodeId(1),
-          .find_worker = [this](NodeId node) -> rpc::WorkerApi* {
+          .find_worker = [this](NodeId node) -> cluster::WorkerApi* {
             const uint64_t i = node.value();
             return i >= 1 && i <= workers_.size() ? workers_[i - 1].get() : nullptr;
           },
@@ -303,7 +303,7 @@ void FakeCluster::BeforeRead(ShardId shard, std::function<void(NodeId)> then) {
 void FakeCluster::FreezeOtherReplicas(ShardId id, NodeId node) {
   MutexLock lock(mutex_);
   Shard& shard = shards_.at(id);
-  for (const rpc::ShardReplica& replica : shard.info.replicas) {
+  for (const cluster::ShardReplica& replica : shard.info.replicas) {
     if (replica.node != node) shard.held[replica.node] = shard.state;
   }
 }
@@ -319,8 +319,8 @@ void FakeCluster::HoldWatchers() {
 }
 
 void FakeCluster::ReleaseWatchers() {
-  rpc::ClusterMapPtr map;
-  std::vector<Callback<rpc::ClusterMapPtr>> watchers;
+  cluster::ClusterMapPtr map;
+  std::vector<Callback<cluster::ClusterMapPtr>> watchers;
   {
     MutexLock lock(mutex_);
     watchers_held_ = false;
@@ -350,19 +350,19 @@ size_t FakeCluster::held_write_count() {
   return held_writes_.size();
 }
 
-void FakeCluster::Publish(rpc::ClusterMap map) {
+void FakeCluster::Publish(cluster::ClusterMap map) {
   bool held = false;
   {
     MutexLock lock(mutex_);
     ++map.version;
-    map_ = std::make_shared<const rpc::ClusterMap>(std::move(map));
+    map_ = std::make_shared<const cluster::ClusterMap>(std::move(map));
     held = watchers_held_;
   }
   if (!held) ReleaseWatchers();
 }
 
 void FakeCluster::Split(const std::string& collection, ShardId id) {
-  rpc::ClusterMap map;
+  cluster::ClusterMap map;
   {
     MutexLock lock(mutex_);
     map = *map_;
@@ -371,7 +371,7 @@ void FakeCluster::Split(const std::string& collection, ShardId id) {
         std::find_if(infos.begin(), infos.end(), [&](const auto& info) { return info.id == id; });
     Shard& left = shards_.at(id);
     const uint64_t middle = it->range.first + (it->range.last - it->range.first) / 2;
-    rpc::ShardInfo right_info = *it;
+    cluster::ShardInfo right_info = *it;
     right_info.id = ShardId(next_id_++);
     right_info.range.first = middle + 1;
     it->range.last = middle;
@@ -388,22 +388,22 @@ void FakeCluster::Split(const std::string& collection, ShardId id) {
   Publish(std::move(map));
 }
 
-rpc::CollectionInfo FakeCluster::Info(const std::string& collection) {
+cluster::CollectionInfo FakeCluster::Info(const std::string& collection) {
   MutexLock lock(mutex_);
   return map_->collections.at(collection);
 }
 
-std::vector<rpc::WriteRequest> FakeCluster::Writes() {
+std::vector<cluster::WriteRequest> FakeCluster::Writes() {
   MutexLock lock(mutex_);
   return writes_;
 }
 
-std::vector<std::pair<NodeId, rpc::ReadOptions>> FakeCluster::Reads() {
+std::vector<std::pair<NodeId, cluster::ReadOptions>> FakeCluster::Reads() {
   MutexLock lock(mutex_);
   return reads_;
 }
 
-std::vector<rpc::ClusterChange> FakeCluster::Changes() {
+std::vector<cluster::ClusterChange> FakeCluster::Changes() {
   MutexLock lock(mutex_);
   return changes_;
 }
@@ -424,11 +424,11 @@ int FakeCluster::search_count() { return search_count_; }
 
 int FakeCluster::scroll_count() { return scroll_count_; }
 
-void FakeCluster::CreateCollection(rpc::CollectionSettings settings, Deadline,
-                                   Callback<rpc::CollectionInfo> done) {
+void FakeCluster::CreateCollection(cluster::CollectionSettings settings, Deadline,
+                                   Callback<cluster::CollectionInfo> done) {
   CollectionConfig& config = settings.config;
-  rpc::ClusterMap map;
-  rpc::CollectionInfo info;
+  cluster::ClusterMap map;
+  cluster::CollectionInfo info;
   bool exists = false;
   {
     MutexLock lock(mutex_);
@@ -441,7 +441,7 @@ void FakeCluster::CreateCollection(rpc::CollectionSettings settings, Deadline,
       info.config = config;
       info.attributes = settings.attributes;
       for (const HashRange& range : SplitHashSpace(config.shard_count)) {
-        rpc::ShardInfo shard{.id = ShardId(next_id_++), .collection = info.id, .range = range};
+        cluster::ShardInfo shard{.id = ShardId(next_id_++), .collection = info.id, .range = range};
         shard.epoch = {1, 1};
         for (uint32_t i = 0; i < config.replication_factor; ++i) {
           const uint64_t node = (shard.id.value() + i) % workers_.size() + 1;
@@ -463,7 +463,7 @@ void FakeCluster::CreateCollection(rpc::CollectionSettings settings, Deadline,
 }
 
 void FakeCluster::DropCollection(std::string name, Deadline, Callback<bool> done) {
-  rpc::ClusterMap map;
+  cluster::ClusterMap map;
   bool existed = false;
   {
     MutexLock lock(mutex_);
@@ -471,7 +471,7 @@ void FakeCluster::DropCollection(std::string name, Deadline, Callback<bool> done
     const auto it = map.collections.find(name);
     if (it != map.collections.end()) {
       existed = true;
-      for (const rpc::ShardInfo& shard : it->second.shards) shards_.erase(shard.id);
+      for (const cluster::ShardInfo& shard : it->second.shards) shards_.erase(shard.id);
       map.collections.erase(it);
     }
   }
@@ -479,8 +479,8 @@ void FakeCluster::DropCollection(std::string name, Deadline, Callback<bool> done
   done(existed);
 }
 
-void FakeCluster::GetMap(Deadline, Callback<rpc::ClusterMapPtr> done) {
-  StatusOr<rpc::ClusterMapPtr> map;
+void FakeCluster::GetMap(Deadline, Callback<cluster::ClusterMapPtr> done) {
+  StatusOr<cluster::ClusterMapPtr> map;
   {
     MutexLock lock(mutex_);
     ++get_map_count_;
@@ -495,8 +495,8 @@ void FakeCluster::FenceShard(ShardId shard) {
   shards_.at(shard).info.fence = {map_->version + 1, map_->version + 1};
 }
 
-void FakeCluster::EditMap(const std::function<void(rpc::ClusterMap&)>& edit) {
-  rpc::ClusterMap map;
+void FakeCluster::EditMap(const std::function<void(cluster::ClusterMap&)>& edit) {
+  cluster::ClusterMap map;
   {
     MutexLock lock(mutex_);
     map = *map_;
@@ -510,8 +510,9 @@ void FakeCluster::FailMaps(Status error) {
   map_error_ = std::move(error);
 }
 
-void FakeCluster::WatchMap(uint64_t known_version, Deadline, Callback<rpc::ClusterMapPtr> done) {
-  rpc::ClusterMapPtr map;
+void FakeCluster::WatchMap(uint64_t known_version, Deadline,
+                           Callback<cluster::ClusterMapPtr> done) {
+  cluster::ClusterMapPtr map;
   {
     MutexLock lock(mutex_);
     if (map_->version <= known_version || watchers_held_) {
@@ -523,9 +524,9 @@ void FakeCluster::WatchMap(uint64_t known_version, Deadline, Callback<rpc::Clust
   done(map);
 }
 
-void FakeCluster::ChangeCluster(rpc::ClusterChange change, Deadline, Callback<uint64_t> done) {
-  const auto* set = std::get_if<rpc::SetPayloadIndex>(&change);
-  rpc::ClusterMap map;
+void FakeCluster::ChangeCluster(cluster::ClusterChange change, Deadline, Callback<uint64_t> done) {
+  const auto* set = std::get_if<cluster::SetPayloadIndex>(&change);
+  cluster::ClusterMap map;
   {
     MutexLock lock(mutex_);
     map = *map_;
@@ -541,38 +542,39 @@ void FakeCluster::ChangeCluster(rpc::ClusterChange change, Deadline, Callback<ui
   done(version);
 }
 
-void FakeCluster::Register(rpc::RegisterRequest, Deadline, Callback<rpc::RegisterResponse> done) {
+void FakeCluster::Register(cluster::RegisterRequest, Deadline,
+                           Callback<cluster::RegisterResponse> done) {
   done(MakeError(Reason::kUnsupported, "FakeCluster does not support Register"));
 }
 
-void FakeCluster::Heartbeat(rpc::HeartbeatRequest, Callback<rpc::HeartbeatResponse> done) {
+void FakeCluster::Heartbeat(cluster::HeartbeatRequest, Callback<cluster::HeartbeatResponse> done) {
   done(MakeError(Reason::kUnsupported, "FakeCluster does not support Heartbeat"));
 }
 
-void FakeCluster::GetStatus(Deadline, Callback<rpc::ClusterStatus> done) {
-  rpc::ClusterStatus status;
+void FakeCluster::GetStatus(Deadline, Callback<cluster::ClusterStatus> done) {
+  cluster::ClusterStatus status;
   {
     MutexLock lock(mutex_);
     status.cluster_id = map_->cluster_id;
     status.map_version = map_->version;
     status.placement_leader = NodeId(1);
-    for (const rpc::NodeInfo& info : map_->nodes) {
+    for (const cluster::NodeInfo& info : map_->nodes) {
       status.nodes.push_back(
           {.info = info, .alive = true, .last_heartbeat_ms_ago = 5, .replicas = {}});
     }
-    rpc::ClusterStatus::Group& placement = status.groups.emplace_back();
+    cluster::ClusterStatus::Group& placement = status.groups.emplace_back();
     placement.group = kPlacementGroup;
     placement.leader = NodeId(1);
     for (const auto& [name, collection] : map_->collections) {
-      for (const rpc::ShardInfo& info : collection.shards) {
-        rpc::ClusterStatus::Group& group = status.groups.emplace_back();
+      for (const cluster::ShardInfo& info : collection.shards) {
+        cluster::ClusterStatus::Group& group = status.groups.emplace_back();
         group.collection = name;
         group.group = GroupOf(info.id);
         group.epoch = info.epoch;
         group.range = info.range;
         group.replica_count = collection.config.replication_factor;
         group.leader = shards_.at(info.id).leader;
-        for (const rpc::ShardReplica& replica : info.replicas) {
+        for (const cluster::ShardReplica& replica : info.replicas) {
           group.replicas.emplace_back().info = replica;
         }
       }
@@ -581,10 +583,10 @@ void FakeCluster::GetStatus(Deadline, Callback<rpc::ClusterStatus> done) {
   done(std::move(status));
 }
 
-FakeCluster::Shard* FakeCluster::Find(NodeId node, const rpc::ShardRoute& route, bool is_write,
+FakeCluster::Shard* FakeCluster::Find(NodeId node, const cluster::ShardRoute& route, bool is_write,
                                       Status* status) {
   const auto it = shards_.find(route.shard);
-  const auto hosts = [&](const rpc::ShardReplica& replica) { return replica.node == node; };
+  const auto hosts = [&](const cluster::ShardReplica& replica) { return replica.node == node; };
   if (it == shards_.end() ||
       std::none_of(it->second.info.replicas.begin(), it->second.info.replicas.end(), hosts)) {
     *status = MakeError(Reason::kShardNotFound, "the shard is not on this node");
@@ -605,7 +607,8 @@ FakeCluster::Shard* FakeCluster::Find(NodeId node, const rpc::ShardRoute& route,
   return &it->second;
 }
 
-const FakeCluster::State& FakeCluster::ReplicaStateFor(NodeId node, const rpc::ReadOptions& read,
+const FakeCluster::State& FakeCluster::ReplicaStateFor(NodeId node,
+                                                       const cluster::ReadOptions& read,
                                                        Shard* shard) {
   const auto held = shard->held.find(node);
   if (held == shard->held.end()) return shard->state;
@@ -617,7 +620,7 @@ const FakeCluster::State& FakeCluster::ReplicaStateFor(NodeId node, const rpc::R
   return shard->state;
 }
 
-StatusOr<WriteResult> FakeCluster::Apply(const rpc::WriteRequest& request, Shard* shard) {
+StatusOr<WriteResult> FakeCluster::Apply(const cluster::WriteRequest& request, Shard* shard) {
   const std::pair<uint64_t, uint64_t> key(request.session.session, request.session.sequence);
   if (const auto it = shard->applied.find(key); it != shard->applied.end()) return it->second;
   WriteResult result{.index = LogIndex(++shard->state.index)};

@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/metrics.h"
-#include "common/mutex.h"
+#include "base/metrics.h"
+#include "base/mutex.h"
 #include "gateway/gateway.h"
 
 namespace vectron::gateway {
@@ -19,7 +19,7 @@ namespace vectron::gateway {
 // An in-memory placement driver and workers for tests. The shards check routes and epochs,
 // deduplicate writes by session and sequence, search exactly, and support fault injection.
 // Callbacks run synchronously. Thread-safe.
-class FakeCluster final : public rpc::PlacementApi {
+class FakeCluster final : public cluster::PlacementApi {
  public:
   explicit FakeCluster(int node_count);
   ~FakeCluster() override;
@@ -56,32 +56,33 @@ class FakeCluster final : public rpc::PlacementApi {
   // The two steps of a metadata change. FenceShard makes the shard reject all existing map
   // versions, and EditMap publishes a modified map.
   void FenceShard(ShardId shard);
-  void EditMap(const std::function<void(rpc::ClusterMap&)>& edit);
+  void EditMap(const std::function<void(cluster::ClusterMap&)>& edit);
   // Splits a shard at the middle of its range. Both halves inherit its session table.
   void Split(const std::string& collection, ShardId shard);
 
-  rpc::CollectionInfo Info(const std::string& collection);
+  cluster::CollectionInfo Info(const std::string& collection);
   // Returns every attempt, in order of arrival.
-  std::vector<rpc::WriteRequest> Writes();
-  std::vector<std::pair<NodeId, rpc::ReadOptions>> Reads();
+  std::vector<cluster::WriteRequest> Writes();
+  std::vector<std::pair<NodeId, cluster::ReadOptions>> Reads();
   std::vector<PointId> IdsOn(ShardId shard);
   // Returns the admin commands received, which are recorded but not executed. Payload index changes
   // are not included.
-  std::vector<rpc::ClusterChange> Changes();
+  std::vector<cluster::ClusterChange> Changes();
   int get_map_count();
   int search_count();
   int scroll_count();
 
-  void CreateCollection(rpc::CollectionSettings settings, Deadline deadline,
-                        Callback<rpc::CollectionInfo> done) override;
+  void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                        Callback<cluster::CollectionInfo> done) override;
   void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
-  void GetMap(Deadline deadline, Callback<rpc::ClusterMapPtr> done) override;
+  void GetMap(Deadline deadline, Callback<cluster::ClusterMapPtr> done) override;
   void WatchMap(uint64_t known_version, Deadline deadline,
-                Callback<rpc::ClusterMapPtr> done) override;
-  void ChangeCluster(rpc::ClusterChange, Deadline, Callback<uint64_t> done) override;
-  void Register(rpc::RegisterRequest, Deadline, Callback<rpc::RegisterResponse> done) override;
-  void Heartbeat(rpc::HeartbeatRequest, Callback<rpc::HeartbeatResponse> done) override;
-  void GetStatus(Deadline deadline, Callback<rpc::ClusterStatus> done) override;
+                Callback<cluster::ClusterMapPtr> done) override;
+  void ChangeCluster(cluster::ClusterChange, Deadline, Callback<uint64_t> done) override;
+  void Register(cluster::RegisterRequest, Deadline,
+                Callback<cluster::RegisterResponse> done) override;
+  void Heartbeat(cluster::HeartbeatRequest, Callback<cluster::HeartbeatResponse> done) override;
+  void GetStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
 
   MetricsRegistry metrics;
 
@@ -93,7 +94,7 @@ class FakeCluster final : public rpc::PlacementApi {
     uint64_t index = 0;
   };
   struct Shard {
-    rpc::ShardInfo info;
+    cluster::ShardInfo info;
     CollectionConfig config;
     State state;
     std::map<NodeId, State> held;  // The state of each frozen replica.
@@ -105,28 +106,28 @@ class FakeCluster final : public rpc::PlacementApi {
   };
 
   // Returns the shard, or null with the error in `status` if the request must be rejected.
-  Shard* Find(NodeId node, const rpc::ShardRoute& route, bool is_write, Status* status)
+  Shard* Find(NodeId node, const cluster::ShardRoute& route, bool is_write, Status* status)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the state of the replica on `node`, after catching it up if the read requires that.
-  const State& ReplicaStateFor(NodeId node, const rpc::ReadOptions& read, Shard* shard)
+  const State& ReplicaStateFor(NodeId node, const cluster::ReadOptions& read, Shard* shard)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  StatusOr<WriteResult> Apply(const rpc::WriteRequest& request, Shard* shard)
+  StatusOr<WriteResult> Apply(const cluster::WriteRequest& request, Shard* shard)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Publish(rpc::ClusterMap map);
+  void Publish(cluster::ClusterMap map);
 
   mutable Mutex mutex_;
-  rpc::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
+  cluster::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
   std::map<ShardId, Shard> shards_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::unique_ptr<Worker>> workers_;
-  std::vector<Callback<rpc::ClusterMapPtr>> watchers_ ABSL_GUARDED_BY(mutex_);
+  std::vector<Callback<cluster::ClusterMapPtr>> watchers_ ABSL_GUARDED_BY(mutex_);
   Status map_error_ ABSL_GUARDED_BY(mutex_);
   bool watchers_held_ ABSL_GUARDED_BY(mutex_) = false;
   std::vector<std::function<void()>> held_writes_ ABSL_GUARDED_BY(mutex_);
   bool writes_held_ ABSL_GUARDED_BY(mutex_) = false;
   uint64_t next_id_ ABSL_GUARDED_BY(mutex_) = kFirstShardId.value();
-  std::vector<rpc::WriteRequest> writes_ ABSL_GUARDED_BY(mutex_);
-  std::vector<std::pair<NodeId, rpc::ReadOptions>> reads_ ABSL_GUARDED_BY(mutex_);
-  std::vector<rpc::ClusterChange> changes_ ABSL_GUARDED_BY(mutex_);
+  std::vector<cluster::WriteRequest> writes_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::pair<NodeId, cluster::ReadOptions>> reads_ ABSL_GUARDED_BY(mutex_);
+  std::vector<cluster::ClusterChange> changes_ ABSL_GUARDED_BY(mutex_);
   int get_map_count_ ABSL_GUARDED_BY(mutex_) = 0;
   std::atomic<int> search_count_ = 0;
   std::atomic<int> scroll_count_ = 0;

@@ -50,8 +50,8 @@ class GatewayFixture : public ::testing::Test {
             .shard_count = shard_count};
   }
 
-  rpc::CollectionInfo Create(const CollectionConfig& config) {
-    const auto info = Await<rpc::CollectionInfo>(
+  cluster::CollectionInfo Create(const CollectionConfig& config) {
+    const auto info = Await<cluster::CollectionInfo>(
         [&](auto done) { gateway_->CreateCollection({config}, kNoDeadline, std::move(done)); });
     EXPECT_TRUE(info.ok()) << info.status();
     return *info;

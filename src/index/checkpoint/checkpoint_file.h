@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/error.h"
+#include "base/error.h"
 #include "index/checkpoint/checkpoint_format.h"
 
 namespace vectron::index {

@@ -4,7 +4,7 @@
 #include <cmath>
 #include <cstring>
 
-#include "common/thread.h"
+#include "base/thread.h"
 #include "index/checkpoint/checkpoint.h"
 #include "index/checkpoint/checkpoint_file.h"
 #include "index/checkpoint/spanning_tree_restorer.h"

@@ -4,7 +4,7 @@
 #include <cstring>
 #include <functional>
 
-#include "common/random.h"
+#include "base/random.h"
 #include "index/checkpoint/checkpoint.h"
 #include "index/checkpoint/checkpoint_format.h"
 #include "index/testing/fixtures.h"

@@ -8,7 +8,7 @@
 #include <cstring>
 #include <map>
 
-#include "common/random.h"
+#include "base/random.h"
 #include "index/checkpoint/checkpoint_format.h"
 #include "index/testing/fixtures.h"
 

@@ -6,9 +6,9 @@
 #include <span>
 #include <string>
 
-#include "common/clock.h"
-#include "common/error.h"
-#include "common/mutex.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/mutex.h"
 
 namespace vectron::index {
 

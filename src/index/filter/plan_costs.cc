@@ -5,7 +5,7 @@
 #include <cmath>
 #include <vector>
 
-#include "common/random.h"
+#include "base/random.h"
 
 namespace vectron::index {
 namespace {

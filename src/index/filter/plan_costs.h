@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "index/graph/graph_search.h"
 #include "index/memory/slot_bitmap.h"
 

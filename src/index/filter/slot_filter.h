@@ -8,7 +8,7 @@
 #include <optional>
 #include <vector>
 
-#include "common/random.h"
+#include "base/random.h"
 #include "index/graph/graph_search.h"
 #include "index/memory/slot_bitmap.h"
 #include "index/vector_index.h"

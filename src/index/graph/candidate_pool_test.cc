@@ -7,7 +7,7 @@
 #include <set>
 #include <vector>
 
-#include "common/random.h"
+#include "base/random.h"
 
 namespace vectron::index {
 namespace {

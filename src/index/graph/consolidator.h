@@ -5,7 +5,7 @@
 #include <memory>
 #include <vector>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "index/graph/graph_builder.h"
 #include "index/memory/epoch.h"
 

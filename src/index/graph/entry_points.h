@@ -4,7 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 #include "index/graph/candidate_pool.h"
 #include "index/memory/slab_array.h"
 #include "index/memory/slot_bitmap.h"

@@ -5,9 +5,9 @@
 #include <cstdint>
 #include <vector>
 
-#include "common/budget.h"
-#include "common/clock.h"
-#include "common/error.h"
+#include "base/budget.h"
+#include "base/clock.h"
+#include "base/error.h"
 #include "index/graph/candidate_pool.h"
 #include "index/graph/graph.h"
 #include "index/graph/visited_filter.h"

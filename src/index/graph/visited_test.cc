@@ -3,7 +3,7 @@
 #include <set>
 #include <vector>
 
-#include "common/random.h"
+#include "base/random.h"
 #include "index/graph/visited_filter.h"
 #include "index/graph/visited_set.h"
 #include "index/testing/fixtures.h"

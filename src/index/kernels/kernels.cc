@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/logging.h"
+#include "base/logging.h"
 
 #if defined(__aarch64__)
 #include <sys/auxv.h>

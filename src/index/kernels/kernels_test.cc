@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "common/random.h"
+#include "base/random.h"
 
 // These tests run on every instruction set that the CPU supports, including scalar; the others are
 // reported as skipped. scripts/check-neon runs this file for ARM.

@@ -7,7 +7,7 @@
 #include <memory>
 #include <utility>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 
 namespace vectron::index {
 

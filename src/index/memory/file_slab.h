@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <string>
 
-#include "common/error.h"
+#include "base/error.h"
 
 namespace vectron::index {
 

@@ -7,8 +7,8 @@
 #include <limits>
 #include <roaring/roaring.hh>
 
-#include "common/budget.h"
-#include "common/check.h"
+#include "base/budget.h"
+#include "base/check.h"
 #include "index/graph/graph_search.h"
 #include "index/multi/multi_checkpoint.h"
 #include "index/search/hit_order.h"

@@ -10,9 +10,9 @@
 #include <utility>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/error.h"
-#include "common/mutex.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/mutex.h"
 #include "index/vector_index.h"
 
 namespace vectron::index {

@@ -8,7 +8,7 @@
 #include <roaring/roaring.hh>
 #include <set>
 
-#include "common/thread.h"
+#include "base/thread.h"
 
 namespace vectron::index {
 namespace {

@@ -10,8 +10,8 @@
 #include <roaring/roaring.hh>
 #include <utility>
 
-#include "common/budget.h"
-#include "common/random.h"
+#include "base/budget.h"
+#include "base/random.h"
 #include "index/search_trace.h"
 
 namespace vectron::index {

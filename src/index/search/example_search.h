@@ -3,10 +3,10 @@
 #include <span>
 #include <vector>
 
-#include "common/data_ops.h"
 #include "index/multi/multi_index.h"
 #include "index/sparse/sparse_index.h"
 #include "index/vector_index.h"
+#include "model/data_ops.h"
 
 namespace vectron::index {
 

@@ -53,7 +53,7 @@ class SmallIndex : public ::testing::TestWithParam<Case> {};
 std::vector<Case> Cases() {
   std::vector<Case> cases;
   for (const testing::DatasetGenerator& kind : testing::DatasetGenerators()) {
-    for (const Quantization quantization : {Quantization::kSq8, Quantization::kUnused}) {
+    for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
       cases.push_back({kind.name, quantization});
     }
   }
@@ -176,7 +176,7 @@ TEST(FullScan, ScansIndexOfTwentyThousandVectors) {
 }
 
 TEST(Numbers, RanksCorrectlyAtExtremeMagnitudes) {
-  for (const Quantization quantization : {Quantization::kSq8, Quantization::kUnused}) {
+  for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
     for (const float size : {1e-36f, 1e-30f, 1e-25f, 1e-10f, 1.0f, 1e15f, 1e25f, 1e35f}) {
       const auto index = testing::MakeIndex({.dimension = 3, .quantization = quantization});
       constexpr size_t kCount = 1200;

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "common/error.h"
+#include "base/error.h"
 #include "index/vector_index.h"
 
 namespace vectron::index {

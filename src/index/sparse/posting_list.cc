@@ -5,7 +5,7 @@
 #include <new>
 #include <vector>
 
-#include "common/check.h"
+#include "base/check.h"
 
 namespace vectron::index {
 namespace {

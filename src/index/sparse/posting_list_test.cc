@@ -5,7 +5,7 @@
 #include <map>
 #include <vector>
 
-#include "common/random.h"
+#include "base/random.h"
 #include "index/sparse/posting_cursor.h"
 
 namespace vectron::index {

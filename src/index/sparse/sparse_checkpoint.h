@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "common/error.h"
+#include "base/error.h"
 #include "index/checkpoint/rate_limited_file.h"
 #include "index/sparse/posting_list.h"
 #include "index/sparse/sparse_core.h"

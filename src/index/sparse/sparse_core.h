@@ -3,7 +3,7 @@
 #include <atomic>
 #include <cstdint>
 
-#include "common/error.h"
+#include "base/error.h"
 #include "index/graph/graph_search.h"
 #include "index/memory/epoch.h"
 #include "index/memory/slab_array.h"

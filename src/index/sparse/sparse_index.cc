@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
+#include "base/check.h"
 #include "index/sparse/sparse_checkpoint.h"
 #include "index/sparse/sparse_searcher.h"
 #include "index/sparse/term_counter.h"

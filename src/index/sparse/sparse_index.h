@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/error.h"
-#include "common/mutex.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/mutex.h"
 #include "index/free_slots.h"
 #include "index/sparse/sparse_core.h"
 #include "index/sparse/sparse_vector.h"

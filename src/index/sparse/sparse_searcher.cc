@@ -7,7 +7,7 @@
 #include <numeric>
 #include <utility>
 
-#include "common/budget.h"
+#include "base/budget.h"
 #include "index/search_trace.h"
 
 namespace vectron::index {

@@ -5,8 +5,8 @@
 #include <set>
 #include <vector>
 
-#include "common/mutex.h"
-#include "common/thread.h"
+#include "base/mutex.h"
+#include "base/thread.h"
 #include "index/sparse/sparse_index.h"
 #include "index/sparse/testing/sparse_model.h"
 #include "index/testing/fixtures.h"

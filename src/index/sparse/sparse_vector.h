@@ -6,7 +6,7 @@
 #include <span>
 #include <vector>
 
-#include "common/error.h"
+#include "base/error.h"
 
 namespace vectron::index {
 

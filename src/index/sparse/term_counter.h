@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <span>
 
-#include "common/clock.h"
-#include "common/error.h"
+#include "base/clock.h"
+#include "base/error.h"
 #include "index/sparse/sparse_core.h"
 #include "index/sparse/sparse_index.h"
 

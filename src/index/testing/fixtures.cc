@@ -6,8 +6,8 @@
 #include <fstream>
 #include <sstream>
 
-#include "common/check.h"
-#include "common/texmex.h"
+#include "base/check.h"
+#include "base/texmex.h"
 #include "index/hnsw_index.h"
 
 namespace vectron::index::testing {

@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "common/random.h"
-#include "common/testing/temp_dir.h"
+#include "base/random.h"
+#include "base/testing/temp_dir.h"
 #include "index/vector_index.h"
 
 // Shared helpers for the tests in this directory.

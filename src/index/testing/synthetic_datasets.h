@@ -6,9 +6,9 @@
 #include <string_view>
 #include <vector>
 
-#include "common/collection.h"
-#include "common/error.h"
-#include "common/random.h"
+#include "base/error.h"
+#include "base/random.h"
+#include "model/collection.h"
 
 // A seeded synthetic dataset that imitates a real workload. Used by tests and by bench/.
 

@@ -23,8 +23,8 @@ inline CollectionConfig Config(const std::string& name, uint32_t shard_count = 0
 }
 
 // Nodes 1 to `count`; each node's store id equals its node id.
-inline std::vector<rpc::NodeInfo> InitialMembers(uint64_t count) {
-  std::vector<rpc::NodeInfo> initial_members(count);
+inline std::vector<cluster::NodeInfo> InitialMembers(uint64_t count) {
+  std::vector<cluster::NodeInfo> initial_members(count);
   for (uint64_t i = 0; i < count; ++i) {
     initial_members[i].node = NodeId(i + 1);
     initial_members[i].store = StoreId(i + 1);
@@ -34,7 +34,7 @@ inline std::vector<rpc::NodeInfo> InitialMembers(uint64_t count) {
 
 // The registration of a node that knows only its store id.
 inline RegisterNode Registration(uint64_t store, std::string address = "",
-                                 rpc::Labels labels = {}) {
+                                 cluster::Labels labels = {}) {
   RegisterNode command;
   command.info.store = StoreId(store);
   command.info.addresses.internal = std::move(address);

@@ -8,8 +8,8 @@
 #include <string>
 #include <utility>
 
-#include "common/sync_call.h"
-#include "common/thread.h"
+#include "base/sync_call.h"
+#include "base/thread.h"
 #include "consensus/testing/fake_host.h"
 #include "placement/placement.h"
 #include "placement/testing/catalog_fixture.h"
@@ -17,9 +17,9 @@
 namespace vectron::placement::testing {
 
 // The registration request of node `node`, or of a new node if it is 0.
-inline rpc::RegisterRequest RequestOf(uint64_t node, std::string cluster_id = "",
-                                      std::string address = "", rpc::Labels labels = {}) {
-  rpc::RegisterRequest request;
+inline cluster::RegisterRequest RequestOf(uint64_t node, std::string cluster_id = "",
+                                          std::string address = "", cluster::Labels labels = {}) {
+  cluster::RegisterRequest request;
   request.node = NodeId(node);
   request.store = StoreId(node == 0 ? 77 : node);
   request.cluster_id = std::move(cluster_id);
@@ -28,7 +28,7 @@ inline rpc::RegisterRequest RequestOf(uint64_t node, std::string cluster_id = ""
   return request;
 }
 
-inline rpc::ReplicaReport LeaderOf(ShardId shard, ReplicaId replica) {
+inline cluster::ReplicaReport LeaderOf(ShardId shard, ReplicaId replica) {
   return {.shard = shard,
           .replica = replica,
           .is_leader = true,
@@ -74,14 +74,14 @@ class PlacementFixture : public ::testing::Test {
     host_.reset();
   }
 
-  StatusOr<rpc::CollectionInfo> Create(CollectionConfig config,
-                                       Duration timeout = std::chrono::seconds(10)) {
-    return SyncCall<rpc::CollectionInfo>(
+  StatusOr<cluster::CollectionInfo> Create(CollectionConfig config,
+                                           Duration timeout = std::chrono::seconds(10)) {
+    return SyncCall<cluster::CollectionInfo>(
         [&](auto done) { placement_->CreateCollection({config}, In(timeout), std::move(done)); });
   }
-  std::future<StatusOr<rpc::CollectionInfo>> StartCreate(
+  std::future<StatusOr<cluster::CollectionInfo>> StartCreate(
       CollectionConfig config, Duration timeout = std::chrono::seconds(10)) {
-    auto promise = std::make_shared<std::promise<StatusOr<rpc::CollectionInfo>>>();
+    auto promise = std::make_shared<std::promise<StatusOr<cluster::CollectionInfo>>>();
     placement_->CreateCollection({std::move(config)}, In(timeout),
                                  [promise](auto info) { promise->set_value(std::move(info)); });
     return promise->get_future();
@@ -91,28 +91,28 @@ class PlacementFixture : public ::testing::Test {
       placement_->DropCollection(name, In(std::chrono::seconds(10)), std::move(done));
     });
   }
-  rpc::ClusterMapPtr Map() {
-    auto map = SyncCall<rpc::ClusterMapPtr>(
+  cluster::ClusterMapPtr Map() {
+    auto map = SyncCall<cluster::ClusterMapPtr>(
         [&](auto done) { placement_->GetMap(In(std::chrono::seconds(10)), std::move(done)); });
     EXPECT_TRUE(map.ok()) << map.status();
     return *map;
   }
-  StatusOr<rpc::RegisterResponse> Register(rpc::RegisterRequest request) {
-    return SyncCall<rpc::RegisterResponse>([&](auto done) {
+  StatusOr<cluster::RegisterResponse> Register(cluster::RegisterRequest request) {
+    return SyncCall<cluster::RegisterResponse>([&](auto done) {
       placement_->Register(request, In(std::chrono::seconds(10)), std::move(done));
     });
   }
-  StatusOr<rpc::HeartbeatResponse> Heartbeat(rpc::HeartbeatRequest request) {
-    return SyncCall<rpc::HeartbeatResponse>(
+  StatusOr<cluster::HeartbeatResponse> Heartbeat(cluster::HeartbeatRequest request) {
+    return SyncCall<cluster::HeartbeatResponse>(
         [&](auto done) { placement_->Heartbeat(request, std::move(done)); });
   }
   // Sends a heartbeat in which `node` leads every shard that the map assigns to it.
   void HeartbeatAsLeader(NodeId node) {
-    const rpc::ClusterMapPtr map = Map();
-    rpc::HeartbeatRequest request{node, map->version, {}};
+    const cluster::ClusterMapPtr map = Map();
+    cluster::HeartbeatRequest request{node, map->version, {}};
     for (const auto& [name, collection] : map->collections) {
-      for (const rpc::ShardInfo& shard : collection.shards) {
-        for (const rpc::ShardReplica& replica : shard.replicas) {
+      for (const cluster::ShardInfo& shard : collection.shards) {
+        for (const cluster::ShardReplica& replica : shard.replicas) {
           if (replica.node != node) continue;
           request.replicas.push_back(LeaderOf(shard.id, replica.replica));
           request.replicas.back().fence_version = shard.fence.version();
@@ -121,7 +121,7 @@ class PlacementFixture : public ::testing::Test {
     }
     ASSERT_TRUE(Heartbeat(request).ok());
   }
-  StatusOr<uint64_t> Submit(const rpc::ClusterChange& change) {
+  StatusOr<uint64_t> Submit(const cluster::ClusterChange& change) {
     return SyncCall<uint64_t>([&](auto done) {
       placement_->ChangeCluster(change, In(std::chrono::seconds(10)), std::move(done));
     });
@@ -139,7 +139,7 @@ class PlacementFixture : public ::testing::Test {
     return result.get();
   }
   // Creates a collection and waits until it is ready.
-  rpc::CollectionInfo Created(const CollectionConfig& config) {
+  cluster::CollectionInfo Created(const CollectionConfig& config) {
     auto info = StartCreate(config);
     HeartbeatAsLeader(NodeId(1));
     auto result = info.get();

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "common/check.h"
+#include "base/check.h"
 #include "placement/admin_commands.h"
 #include "placement/testing/catalog_fixture.h"
 
@@ -31,7 +31,7 @@ PureCluster::PureCluster(const Options& options)
   next_store_ = 2;
 }
 
-NodeId PureCluster::AddNode(const std::string& address, const rpc::Labels& labels) {
+NodeId PureCluster::AddNode(const std::string& address, const cluster::Labels& labels) {
   const NodeId node(Apply(Registration(next_store_++, address, labels)).id);
   nodes_[node].address = address;
   liveness_.OnRegister(node, now_);
@@ -62,7 +62,7 @@ StatusOr<CommandResult> PureCluster::TryApply(decltype(Command::body) body) {
   return ApplyCommand({1, std::move(body)}, &catalog_);
 }
 
-Status PureCluster::RunAdminCommand(const rpc::ClusterChange& change) {
+Status PureCluster::RunAdminCommand(const cluster::ClusterChange& change) {
   VECTRON_ASSIGN_OR_RETURN(const auto admin_plan, PlanAdminCommand(change, View()));
   if (admin_plan.command.has_value())
     VECTRON_RETURN_IF_ERROR(TryApply(*admin_plan.command).status());
@@ -107,14 +107,14 @@ bool PureCluster::Settle(Duration limit) {
 
 void PureCluster::Step() {
   now_ += kStep;
-  const rpc::ClusterMapPtr map = MakeClusterMap(catalog_);
+  const cluster::ClusterMapPtr map = MakeClusterMap(catalog_);
   for (auto& [id, node] : nodes_) {
     if (!node.up) continue;
     if (node.map == nullptr || random_.Below(3) != 0) node.map = map;
     FollowMap(id, &node);
   }
   for (const auto& [name, collection] : catalog_.collections) {
-    for (const rpc::ShardInfo& shard : collection.shards) {
+    for (const cluster::ShardInfo& shard : collection.shards) {
       GroupState& group = groups_[GroupOf(shard.id)];
       StepGroup(GroupOf(shard.id), &group);
     }
@@ -131,9 +131,9 @@ void PureCluster::Step() {
 void PureCluster::FollowMap(NodeId id, Node* node) {
   node->destroyed.clear();
   for (const auto& [name, collection] : node->map->collections) {
-    for (const rpc::ShardInfo& shard : collection.shards) ApplyUnsafeRecovery(shard);
+    for (const cluster::ShardInfo& shard : collection.shards) ApplyUnsafeRecovery(shard);
   }
-  for (const rpc::Tombstone& tombstone : node->map->tombstones) {
+  for (const cluster::Tombstone& tombstone : node->map->tombstones) {
     if (tombstone.node != id) continue;
     node->replicas.erase({tombstone.group, tombstone.replica});
     node->destroyed.push_back(tombstone);
@@ -146,12 +146,12 @@ void PureCluster::FollowMap(NodeId id, Node* node) {
     }
   }
   for (const auto& [name, collection] : node->map->collections) {
-    for (const rpc::ShardInfo& shard : collection.shards) {
+    for (const cluster::ShardInfo& shard : collection.shards) {
       GroupState& group = groups_[GroupOf(shard.id)];
       const bool begins = shard.epoch.conf_version == 1 && group.conf_version == 0;
-      for (const rpc::ShardReplica& replica : shard.replicas) {
+      for (const cluster::ShardReplica& replica : shard.replicas) {
         if (begins) group.voters.emplace(replica.replica, replica.node);
-        if (replica.node != id || replica.state == rpc::ReplicaState::kLeaving) continue;
+        if (replica.node != id || replica.state == cluster::ReplicaState::kLeaving) continue;
         const bool is_new = node->replicas.insert({GroupOf(shard.id), replica.replica}).second;
         if (is_new) node->corrupt.erase(GroupOf(shard.id));
       }
@@ -160,10 +160,10 @@ void PureCluster::FollowMap(NodeId id, Node* node) {
 }
 
 // Models unsafe recovery: the survivor becomes a new replica and the only voter.
-void PureCluster::ApplyUnsafeRecovery(const rpc::ShardInfo& shard) {
+void PureCluster::ApplyUnsafeRecovery(const cluster::ShardInfo& shard) {
   const GroupId id = GroupOf(shard.id);
   GroupState& group = groups_[id];
-  for (const rpc::ShardReplica& replacement : shard.replicas) {
+  for (const cluster::ShardReplica& replacement : shard.replicas) {
     if (!group.voters.contains(replacement.successor_of)) continue;
     auto& replicas = nodes_.at(replacement.node).replicas;
     if (replicas.erase({id, replacement.successor_of}) == 0) continue;
@@ -209,11 +209,11 @@ void PureCluster::StepGroup(GroupId id, GroupState* group) {
 
 // The leader takes one step toward the membership in its map.
 void PureCluster::ChangeMembers(GroupId id, GroupState* group) {
-  const rpc::ClusterMap& map = *nodes_.at(group->voters.at(*group->leader)).map;
-  const rpc::ShardInfo* shard = nullptr;
+  const cluster::ClusterMap& map = *nodes_.at(group->voters.at(*group->leader)).map;
+  const cluster::ShardInfo* shard = nullptr;
   size_t desired_size = 0;
   for (const auto& [name, collection] : map.collections) {
-    for (const rpc::ShardInfo& info : collection.shards) {
+    for (const cluster::ShardInfo& info : collection.shards) {
       if (GroupOf(info.id) != id) continue;
       shard = &info;
       desired_size = collection.config.replication_factor;
@@ -222,8 +222,8 @@ void PureCluster::ChangeMembers(GroupId id, GroupState* group) {
   if (shard == nullptr || shard->epoch.conf_version <= group->conf_version) return;
   std::map<ReplicaId, NodeId> desired;
   bool all_ready = true;
-  for (const rpc::ShardReplica& replica : shard->replicas) {
-    if (replica.state == rpc::ReplicaState::kLeaving) continue;
+  for (const cluster::ShardReplica& replica : shard->replicas) {
+    if (replica.state == cluster::ReplicaState::kLeaving) continue;
     desired.emplace(replica.replica, replica.node);
     if (group->voters.contains(replica.replica)) continue;
     int& copied = group->copied[replica.replica];
@@ -260,10 +260,10 @@ void PureCluster::ChangeMembers(GroupId id, GroupState* group) {
 }
 
 void PureCluster::SendHeartbeat(NodeId id, const Node& node) {
-  if (catalog_.nodes.at(id).state == rpc::NodeState::kRemoved) return;
-  rpc::HeartbeatRequest request{id, node.map->version, {}, node.destroyed, node.is_full};
+  if (catalog_.nodes.at(id).state == cluster::NodeState::kRemoved) return;
+  cluster::HeartbeatRequest request{id, node.map->version, {}, node.destroyed, node.is_full};
   for (const auto& [group, replica] : node.replicas) {
-    rpc::ReplicaReport& report = request.replicas.emplace_back();
+    cluster::ReplicaReport& report = request.replicas.emplace_back();
     report.shard = ShardId(group.value());
     report.replica = replica;
     if (node.corrupt.contains(group)) {

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/random.h"
+#include "base/clock.h"
+#include "base/random.h"
 #include "placement/catalog.h"
 #include "placement/cluster_view.h"
 #include "placement/liveness.h"
@@ -35,7 +35,7 @@ class PureCluster {
   explicit PureCluster(const Options& options);
 
   // Adds a node with an empty data directory.
-  NodeId AddNode(const std::string& address = "", const rpc::Labels& labels = {});
+  NodeId AddNode(const std::string& address = "", const cluster::Labels& labels = {});
   void Kill(NodeId node) { nodes_.at(node).up = false; }
   void Start(NodeId node) { nodes_.at(node).up = true; }
   bool IsUp(NodeId node) const { return nodes_.at(node).up; }
@@ -48,7 +48,7 @@ class PureCluster {
   CommandResult Apply(decltype(Command::body) body);
   StatusOr<CommandResult> TryApply(decltype(Command::body) body);
   // Executes an admin command as the driver would.
-  Status RunAdminCommand(const rpc::ClusterChange& change);
+  Status RunAdminCommand(const cluster::ClusterChange& change);
   void Create(const CollectionConfig& config);
 
   // Advances time in steps of 250 ms.
@@ -73,8 +73,8 @@ class PureCluster {
     std::string address;
     std::set<std::pair<GroupId, ReplicaId>> replicas;  // on disk
     std::set<GroupId> corrupt;
-    std::vector<rpc::Tombstone> destroyed;
-    rpc::ClusterMapPtr map;
+    std::vector<cluster::Tombstone> destroyed;
+    cluster::ClusterMapPtr map;
   };
   struct GroupState {
     std::map<ReplicaId, NodeId> voters;
@@ -87,7 +87,7 @@ class PureCluster {
 
   void Step();
   void FollowMap(NodeId id, Node* node);
-  void ApplyUnsafeRecovery(const rpc::ShardInfo& shard);
+  void ApplyUnsafeRecovery(const cluster::ShardInfo& shard);
   void StepGroup(GroupId id, GroupState* group);
   void ChangeMembers(GroupId id, GroupState* group);
   bool IsServing(GroupId group, ReplicaId replica, NodeId node) const;

@@ -6,8 +6,8 @@
 #include <optional>
 #include <string_view>
 
-#include "common/check.h"
-#include "common/payload/uuid.h"
+#include "base/check.h"
+#include "model/payload/uuid.h"
 
 namespace vectron::shard {
 namespace {

@@ -12,11 +12,11 @@
 #include <utility>
 #include <vector>
 
-#include "common/budget.h"
-#include "common/payload/filter.h"
-#include "common/payload/path.h"
-#include "common/payload/predicate.h"
-#include "common/string_map.h"
+#include "base/budget.h"
+#include "base/string_map.h"
+#include "model/payload/filter.h"
+#include "model/payload/path.h"
+#include "model/payload/predicate.h"
 #include "shard/fields/geo_column.h"
 #include "shard/fields/growth_guard.h"
 #include "shard/fields/ordered_values.h"

@@ -7,9 +7,9 @@
 #include <mutex>
 #include <utility>
 
-#include "common/payload/order.h"
-#include "common/payload/uuid.h"
-#include "common/random.h"
+#include "base/random.h"
+#include "model/payload/order.h"
+#include "model/payload/uuid.h"
 #include "shard/fields/payload_indexes.h"
 
 // Value-based queries on PayloadIndexes: facet counts, ordering by a field, and sampling.

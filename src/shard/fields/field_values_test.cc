@@ -6,8 +6,8 @@
 #include <map>
 #include <set>
 
-#include "common/payload/order.h"
-#include "common/payload/predicate.h"
+#include "model/payload/order.h"
+#include "model/payload/predicate.h"
 #include "shard/testing/shard_fixture.h"
 
 // Compares facet counts and ordering with results computed directly from the payloads.

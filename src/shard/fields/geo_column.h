@@ -8,9 +8,9 @@
 #include <tuple>
 #include <vector>
 
-#include "common/budget.h"
-#include "common/payload/filter.h"
-#include "common/payload/predicate.h"
+#include "base/budget.h"
+#include "model/payload/filter.h"
+#include "model/payload/predicate.h"
 
 namespace vectron::shard {
 

@@ -4,8 +4,8 @@
 #include <cstdint>
 #include <utility>
 
-#include "common/budget.h"
-#include "common/memory_limit.h"
+#include "base/budget.h"
+#include "base/memory_limit.h"
 
 namespace vectron::shard {
 

@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "common/random.h"
+#include "base/random.h"
 
 namespace vectron::shard {
 namespace {

@@ -4,7 +4,7 @@
 #include <mutex>
 #include <utility>
 
-#include "common/logging.h"
+#include "base/logging.h"
 
 namespace vectron::shard {
 namespace {

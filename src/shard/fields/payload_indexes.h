@@ -15,14 +15,14 @@
 #include <utility>
 #include <vector>
 
-#include "common/budget.h"
-#include "common/data_ops.h"
-#include "common/error.h"
-#include "common/payload/filter.h"
-#include "common/payload/predicate.h"
-#include "common/string_map.h"
+#include "base/budget.h"
+#include "base/error.h"
+#include "base/string_map.h"
 #include "index/memory/slab_array.h"
 #include "index/vector_index.h"
+#include "model/data_ops.h"
+#include "model/payload/filter.h"
+#include "model/payload/predicate.h"
 #include "shard/fields/column.h"
 #include "shard/fields/fair_shared_mutex.h"
 #include "shard/id_table.h"

@@ -8,8 +8,8 @@
 #include <iterator>
 #include <set>
 
-#include "common/budget.h"
-#include "common/payload/filter_analysis.h"
+#include "base/budget.h"
+#include "model/payload/filter_analysis.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {

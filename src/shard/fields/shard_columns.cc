@@ -3,8 +3,8 @@
 #include <memory>
 #include <utility>
 
-#include "common/budget.h"
-#include "common/logging.h"
+#include "base/budget.h"
+#include "base/logging.h"
 #include "shard/shard_read.h"
 
 // Builds a shard's payload index columns concurrently with writes.

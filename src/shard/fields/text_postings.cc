@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "common/budget.h"
+#include "base/budget.h"
 
 namespace vectron::shard {
 

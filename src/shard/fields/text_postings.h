@@ -7,10 +7,10 @@
 #include <string_view>
 #include <utility>
 
-#include "common/payload/filter.h"
-#include "common/payload/index.h"
-#include "common/string_map.h"
-#include "common/text/text_analyzer.h"
+#include "base/string_map.h"
+#include "model/payload/filter.h"
+#include "model/payload/index.h"
+#include "model/text/text_analyzer.h"
 #include "shard/fields/growth_guard.h"
 
 namespace vectron::shard {

@@ -7,11 +7,11 @@
 #include <string_view>
 #include <vector>
 
-#include "common/data_ops.h"
-#include "common/error.h"
-#include "common/ids.h"
-#include "common/payload/filter.h"
+#include "base/error.h"
+#include "base/ids.h"
 #include "consensus/state_machine.h"
+#include "model/data_ops.h"
+#include "model/payload/filter.h"
 #include "shard/state_hash.h"
 #include "storage/database.h"
 

@@ -4,9 +4,9 @@
 #include <memory>
 #include <string>
 
-#include "common/data_ops.h"
-#include "common/error.h"
-#include "common/string_map.h"
+#include "base/error.h"
+#include "base/string_map.h"
+#include "model/data_ops.h"
 #include "shard/fields/payload_indexes.h"
 #include "shard/sets/id_set_store.h"
 

@@ -8,9 +8,9 @@
 #include <utility>
 #include <variant>
 
-#include "common/mutex.h"
-#include "common/payload/edit.h"
-#include "common/payload/filter.h"
+#include "base/mutex.h"
+#include "model/payload/edit.h"
+#include "model/payload/filter.h"
 #include "shard/command.h"
 
 namespace vectron::shard {

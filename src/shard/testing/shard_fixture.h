@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "common/random.h"
-#include "common/testing/temp_dir.h"
+#include "base/random.h"
+#include "base/testing/temp_dir.h"
 #include "shard/shard.h"
 #include "storage/testing/faulty_disk.h"
 

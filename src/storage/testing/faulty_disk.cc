@@ -9,7 +9,7 @@
 #include <system_error>
 #include <utility>
 
-#include "common/mutex.h"
+#include "base/mutex.h"
 
 namespace vectron::testing {
 namespace {

@@ -10,10 +10,10 @@
 #include <utility>
 #include <vector>
 
-#include "common/atomic_file.h"
-#include "common/sync_call.h"
-#include "common/testing/temp_dir.h"
-#include "common/thread.h"
+#include "base/atomic_file.h"
+#include "base/sync_call.h"
+#include "base/testing/temp_dir.h"
+#include "base/thread.h"
 #include "consensus/host.h"
 #include "consensus/testing/memory_network.h"
 #include "worker/testing/fake_placement.h"
@@ -102,7 +102,7 @@ class ClusterFixture : public ::testing::Test {
       for (const auto& item : processes_) {
         Worker& worker = *item.second.worker;
         const Deadline deadline = SystemClock().Now() + std::chrono::seconds(1);
-        rpc::WriteRequest request{{shard, 1}, session, op, deadline};
+        cluster::WriteRequest request{{shard, 1}, session, op, deadline};
         result = SyncCall<WriteResult>(
             [&](auto done) { worker.Write(std::move(request), std::move(done)); });
         if (result.ok()) return true;
@@ -116,11 +116,11 @@ class ClusterFixture : public ::testing::Test {
     return Write(shard, UpsertPoints{std::move(points)});
   }
 
-  StatusOr<uint64_t> Count(NodeId node, ShardId shard, rpc::ReadOptions read = {}) {
+  StatusOr<uint64_t> Count(NodeId node, ShardId shard, cluster::ReadOptions read = {}) {
     if (read.deadline == kNoDeadline) {
       read.deadline = SystemClock().Now() + std::chrono::seconds(10);
     }
-    auto response = SyncCall<rpc::CountResponse>([&](auto done) {
+    auto response = SyncCall<cluster::CountResponse>([&](auto done) {
       WorkerOf(node).Count({{shard, 1}, read}, std::move(done));
     });
     if (!response.ok()) return response.status();

@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
-#include "common/sync_call.h"
-#include "common/testing/temp_dir.h"
-#include "common/thread.h"
+#include "base/sync_call.h"
+#include "base/testing/temp_dir.h"
+#include "base/thread.h"
 #include "consensus/testing/fake_host.h"
 #include "worker/testing/fake_placement.h"
 #include "worker/worker.h"
@@ -19,8 +19,8 @@ inline constexpr NodeId kNode{1};
 inline constexpr uint32_t kDimension = 4;
 
 // Returns a collection with one L2 vector, whose shards `ids` are all on kNode.
-inline rpc::CollectionInfo Collection(const std::string& name, std::vector<uint64_t> ids) {
-  rpc::CollectionInfo info;
+inline cluster::CollectionInfo Collection(const std::string& name, std::vector<uint64_t> ids) {
+  cluster::CollectionInfo info;
   info.id = CollectionId(ids.front());
   info.config.name = name;
   VectorConfig vector;
@@ -81,7 +81,7 @@ class WorkerFixture : public ::testing::Test {
     })) << worker_->Ready();
   }
   // Starts the worker with these collections and waits until it is ready.
-  void StartWith(std::vector<rpc::CollectionInfo> collections) {
+  void StartWith(std::vector<cluster::CollectionInfo> collections) {
     placement_.SetCollections(std::move(collections));
     StartWorker();
     WaitReady();
@@ -104,27 +104,28 @@ class WorkerFixture : public ::testing::Test {
   std::string ReplicaDirOf(uint64_t shard) const {
     return options_.dir + "/shard-" + std::to_string(shard) + "-r" + std::to_string(shard + 100);
   }
-  static rpc::ShardRoute RouteTo(uint64_t shard) { return {ShardId(shard), 1}; }
+  static cluster::ShardRoute RouteTo(uint64_t shard) { return {ShardId(shard), 1}; }
 
-  StatusOr<WriteResult> Write(rpc::WriteRequest request) {
+  StatusOr<WriteResult> Write(cluster::WriteRequest request) {
     return SyncCall<WriteResult>(
         [&](auto done) { worker_->Write(std::move(request), std::move(done)); });
   }
   StatusOr<WriteResult> Upsert(uint64_t shard, std::vector<Point> points) {
     return Write({RouteTo(shard), {}, UpsertPoints{std::move(points)}, kNoDeadline});
   }
-  StatusOr<rpc::SearchResponse> Search(rpc::SearchRequest request) {
-    return SyncCall<rpc::SearchResponse>(
+  StatusOr<cluster::SearchResponse> Search(cluster::SearchRequest request) {
+    return SyncCall<cluster::SearchResponse>(
         [&](auto done) { worker_->Search(std::move(request), std::move(done)); });
   }
-  StatusOr<rpc::SearchResponse> Search(uint64_t shard, std::vector<float> vector, uint32_t k = 3) {
+  StatusOr<cluster::SearchResponse> Search(uint64_t shard, std::vector<float> vector,
+                                           uint32_t k = 3) {
     SearchQuery query;
     query.vector = std::move(vector);
     query.k = k;
     return Search({RouteTo(shard), {}, std::vector<SearchQuery>{query}, {}});
   }
-  StatusOr<uint64_t> Count(uint64_t shard, rpc::ReadOptions read = {}) {
-    auto response = SyncCall<rpc::CountResponse>([&](auto done) {
+  StatusOr<uint64_t> Count(uint64_t shard, cluster::ReadOptions read = {}) {
+    auto response = SyncCall<cluster::CountResponse>([&](auto done) {
       worker_->Count({RouteTo(shard), read}, std::move(done));
     });
     if (!response.ok()) return response.status();

@@ -4,7 +4,7 @@
 #include <map>
 #include <vector>
 
-#include "common/random.h"
+#include "base/random.h"
 #include "index/sparse/sparse_index.h"
 
 // Shared helpers for sparse index tests.

@@ -1,0 +1,24 @@
+vectron_library(vectron_api_grpc
+  SOURCES
+    grpc_cluster.cc
+    grpc_convert.cc
+    grpc_filter.cc
+    grpc_query.cc
+    grpc_service.cc
+    grpc_store_stream.cc
+    grpc_write.cc
+    payload_projection.cc
+    search_response.cc
+  DEPS vectron_gateway vectron_net vectron_proto_v1)
+
+# ThreadSanitizer changes the layout of protobuf's map fields, which crashes the distribution's
+# uninstrumented library.
+if(NOT VECTRON_SANITIZE MATCHES "thread")
+  vectron_test(grpc_api_test
+    SOURCES
+      grpc_cluster_test.cc
+      grpc_query_test.cc
+      grpc_service_test.cc
+      search_response_test.cc
+    DEPS vectron_api_grpc vectron_gateway_testing vectron_proto_status)
+endif()

@@ -1,0 +1,23 @@
+#pragma once
+
+#include "base/error.h"
+#include "cluster/placement_api.h"
+#include "gateway/gateway.h"
+#include "vectron/v1/vectron.pb.h"
+
+// Conversions between the cluster administration messages of vectron.v1 and internal types.
+
+namespace vectron::api {
+
+void FillClusterStatus(const cluster::ClusterStatus& status,
+                       ::vectron::v1::ClusterStatusResponse* out);
+
+void FillVerifyReport(const gateway::VerifyReport& report, ::vectron::v1::VerifyShardResponse* out);
+void FillCompactReport(const gateway::CompactReport& report,
+                       ::vectron::v1::CompactShardResponse* out);
+
+// Returns INVALID_ARGUMENT if the request has no change that this version supports.
+StatusOr<cluster::ClusterChange> ToClusterChange(
+    const ::vectron::v1::ChangeClusterRequest& request);
+
+}  // namespace vectron::api

@@ -1,0 +1,529 @@
+#include "api/grpc/grpc_convert.h"
+
+#include <absl/container/flat_hash_map.h>
+#include <fmt/format.h>
+
+#include <string_view>
+#include <utility>
+
+#include "api/grpc/grpc_filter.h"
+#include "gateway/decode_budget.h"
+#include "model/payload/index_message.h"
+#include "model/payload/uuid.h"
+#include "model/select.h"
+#include "model/text/analysis_json.h"
+#include "model/validation.h"
+
+namespace vectron::api {
+namespace {
+
+using google::protobuf::RepeatedField;
+using google::protobuf::RepeatedPtrField;
+
+std::vector<float> ToFloats(const RepeatedField<float>& values) {
+  return std::vector<float>(values.begin(), values.end());
+}
+
+void FillFloats(const std::vector<float>& values, RepeatedField<float>* out) {
+  out->Add(values.begin(), values.end());
+}
+
+StatusOr<Metric> ToMetric(v1::Metric metric) {
+  switch (metric) {
+    case v1::METRIC_L2:
+      return Metric::kL2;
+    case v1::METRIC_COSINE:
+      return Metric::kCosine;
+    case v1::METRIC_DOT:
+      return Metric::kDot;
+    case v1::METRIC_MANHATTAN:
+      return Metric::kManhattan;
+    case v1::METRIC_UNSPECIFIED:
+      return InvalidArgument(
+          "metric is missing: use METRIC_L2, METRIC_COSINE, METRIC_DOT or METRIC_MANHATTAN to "
+          "match the embedding model");
+    default:
+      return InvalidArgument(fmt::format("unknown metric {}", static_cast<int>(metric)));
+  }
+}
+
+v1::Metric FromMetric(Metric metric) {
+  switch (metric) {
+    case Metric::kL2:
+      return v1::METRIC_L2;
+    case Metric::kCosine:
+      return v1::METRIC_COSINE;
+    case Metric::kDot:
+      return v1::METRIC_DOT;
+    case Metric::kManhattan:
+      return v1::METRIC_MANHATTAN;
+  }
+  return v1::METRIC_UNSPECIFIED;
+}
+
+StatusOr<Quantization> ToQuantization(v1::Quantization quantization) {
+  switch (quantization) {
+    case v1::QUANTIZATION_UNSPECIFIED:
+      return VectorConfig().quantization;
+    case v1::QUANTIZATION_NONE:
+      return Quantization::kNone;
+    case v1::QUANTIZATION_SQ8:
+      return Quantization::kSq8;
+    default:
+      return InvalidArgument(
+          fmt::format("unknown quantization {}", static_cast<int>(quantization)));
+  }
+}
+
+StatusOr<VectorConfig> ToVectorConfig(const v1::VectorConfig& message) {
+  VectorConfig config{.name = message.name(), .dimension = message.dimension()};
+  config.idf_weighting = message.idf_weighting();
+  config.on_disk = message.on_disk();
+  if (message.kind() == v1::VECTOR_KIND_SPARSE) {
+    config.kind = VectorKind::kSparse;
+    config.metric = Metric::kDot;
+    if (message.metric() == v1::METRIC_UNSPECIFIED || message.metric() == v1::METRIC_DOT) {
+      return config;
+    }
+    return InvalidArgument("sparse vectors support only METRIC_DOT");
+  }
+  if (message.kind() == v1::VECTOR_KIND_MULTI) {
+    config.kind = VectorKind::kMulti;
+  } else if (message.kind() != v1::VECTOR_KIND_UNSPECIFIED &&
+             message.kind() != v1::VECTOR_KIND_DENSE) {
+    return InvalidArgument(fmt::format("unknown vector kind {}", static_cast<int>(message.kind())));
+  }
+  VECTRON_ASSIGN_OR_RETURN(config.metric, ToMetric(message.metric()));
+  VECTRON_ASSIGN_OR_RETURN(config.quantization, ToQuantization(message.quantization()));
+  const v1::HnswConfig& hnsw = message.hnsw();
+  if (hnsw.m() != 0) config.hnsw.m = hnsw.m();
+  if (hnsw.ef_construction() != 0) config.hnsw.ef_construction = hnsw.ef_construction();
+  if (hnsw.ef_search() != 0) config.hnsw.ef_search = hnsw.ef_search();
+  return config;
+}
+
+void FillVectorConfig(const VectorConfig& config, v1::VectorConfig* out) {
+  out->set_name(config.name);
+  out->set_dimension(config.dimension);
+  out->set_metric(FromMetric(config.metric));
+  out->set_quantization(config.quantization == Quantization::kNone ? v1::QUANTIZATION_NONE
+                                                                   : v1::QUANTIZATION_SQ8);
+  out->set_kind(config.is_sparse()  ? v1::VECTOR_KIND_SPARSE
+                : config.is_multi() ? v1::VECTOR_KIND_MULTI
+                                    : v1::VECTOR_KIND_DENSE);
+  out->set_idf_weighting(config.idf_weighting);
+  out->set_on_disk(config.on_disk);
+  if (config.is_sparse()) return;
+  out->mutable_hnsw()->set_m(config.hnsw.m);
+  out->mutable_hnsw()->set_ef_construction(config.hnsw.ef_construction);
+  out->mutable_hnsw()->set_ef_search(config.hnsw.ef_search);
+}
+
+// `Message` is v1::Record or v1::ScoredRecord.
+template <typename Message>
+void FillContent(Record record, Message* out) {
+  FillPointId(record.id, out->mutable_id());
+  out->set_version(record.version);
+  if (record.order_value.has_value()) {
+    if (const auto* integer = std::get_if<int64_t>(&*record.order_value)) {
+      out->mutable_order_value()->set_integer(*integer);
+    } else if (const auto* large = std::get_if<uint64_t>(&*record.order_value)) {
+      out->mutable_order_value()->set_unsigned_integer(*large);
+    } else {
+      out->mutable_order_value()->set_number(std::get<double>(*record.order_value));
+    }
+  }
+  if (!record.payload.empty()) out->set_payload(std::move(record.payload));
+  for (NamedVector& vector : record.vectors) {
+    if (vector.name.empty()) {
+      FillFloats(vector.values, out->mutable_vector());
+    } else {
+      v1::NamedVector* named = out->add_vectors();
+      named->set_name(std::move(vector.name));
+      FillFloats(vector.values, named->mutable_values());
+      named->mutable_indices()->Add(vector.indices.begin(), vector.indices.end());
+      named->set_vector_count(vector.vector_count);
+    }
+  }
+}
+
+StatusOr<NamedVector> ToNamedVector(const v1::NamedVector& message) {
+  NamedVector vector{message.name(),
+                     ToFloats(message.values()),
+                     {message.indices().begin(), message.indices().end()},
+                     message.vector_count()};
+  if (!message.has_bm25()) return vector;
+  if (ContentBytes(vector) > 0)
+    return InvalidArgument("a vector must have either values or bm25 text, not both");
+  VECTRON_ASSIGN_OR_RETURN(Bm25Embedding embedding, Embed(message.bm25(), Bm25Role::kDocument));
+  vector.values = std::move(embedding.values);
+  vector.indices = std::move(embedding.indices);
+  return vector;
+}
+
+}  // namespace
+
+StatusOr<Bm25Embedding> Embed(const v1::Bm25Text& message, Bm25Role role) {
+  Bm25Options options;
+  if (message.has_k()) options.k = message.k();
+  if (message.has_b()) options.b = message.b();
+  if (message.has_average_length()) options.avg_len = message.average_length();
+  if (message.has_analysis()) {
+    options.text = ToTextAnalysis(message.analysis());
+    VECTRON_RETURN_IF_ERROR(NormalizeTextAnalysis(&options.text));
+  }
+  return EmbedBm25(message.text(), options, role);
+}
+
+StatusOr<PointId> ToPointId(const v1::PointId& id) {
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(PointId)));
+  switch (id.id_case()) {
+    case v1::PointId::kNumber:
+      return PointId(id.number());
+    case v1::PointId::kText: {
+      auto uuid = CanonicalUuid(id.text());
+      return PointId(uuid.has_value() ? *std::move(uuid) : id.text());
+    }
+    case v1::PointId::ID_NOT_SET:
+      break;
+  }
+  return InvalidArgument("the id is missing: set either number or text");
+}
+
+StatusOr<PointId> ToCursorId(const v1::PointId& id) {
+  if (id.id_case() == v1::PointId::kText) return PointId(id.text());
+  return ToPointId(id);
+}
+
+StatusOr<std::vector<PointId>> ToPointIds(const RepeatedPtrField<v1::PointId>& ids) {
+  std::vector<PointId> values;
+  values.reserve(static_cast<size_t>(ids.size()));
+  for (int i = 0; i < ids.size(); ++i) {
+    StatusOr<PointId> id = ToPointId(ids[i]);
+    if (!id.ok()) return Annotate(id.status(), fmt::format("point {}", i));
+    values.push_back(*std::move(id));
+  }
+  return values;
+}
+
+StatusOr<std::vector<Point>> ToPoints(const RepeatedPtrField<v1::Point>& points) {
+  std::vector<Point> values(static_cast<size_t>(points.size()));
+  for (int i = 0; i < points.size(); ++i) {
+    const v1::Point& message = points[i];
+    Point& point = values[static_cast<size_t>(i)];
+    StatusOr<PointId> id = ToPointId(message.id());
+    if (!id.ok()) return Annotate(id.status(), fmt::format("point {}", i));
+    point.id = *std::move(id);
+    point.payload = message.payload();
+    point.vectors.reserve(static_cast<size_t>(message.vectors_size()) +
+                          (message.vector().empty() ? 0 : 1));
+    if (!message.vector().empty()) point.vectors.push_back({"", ToFloats(message.vector())});
+    for (const v1::NamedVector& vector : message.vectors()) {
+      StatusOr<NamedVector> named = ToNamedVector(vector);
+      if (!named.ok()) return Annotate(named.status(), fmt::format("point {}", i));
+      point.vectors.push_back(*std::move(named));
+    }
+  }
+  return values;
+}
+
+namespace {
+
+StatusOr<UpdateMode> ToUpdateMode(v1::UpdateMode mode) {
+  switch (mode) {
+    case v1::UPDATE_MODE_UNSPECIFIED:
+    case v1::UPDATE_MODE_UPSERT:
+      return UpdateMode::kUpsert;
+    case v1::UPDATE_MODE_INSERT_ONLY:
+      return UpdateMode::kInsertOnly;
+    case v1::UPDATE_MODE_UPDATE_ONLY:
+      return UpdateMode::kUpdateOnly;
+    default:
+      return InvalidArgument(fmt::format("unknown update mode {}", static_cast<int>(mode)));
+  }
+}
+
+template <typename Request>
+StatusOr<UpsertPoints> ToUpsert(const Request& request) {
+  UpsertPoints op;
+  VECTRON_ASSIGN_OR_RETURN(op.points, ToPoints(request.points()));
+  VECTRON_ASSIGN_OR_RETURN(op.mode, ToUpdateMode(request.mode()));
+  VECTRON_ASSIGN_OR_RETURN(op.condition, ToFilter(request.condition()));
+  return op;
+}
+
+}  // namespace
+
+StatusOr<UpsertPoints> ToUpsertPoints(const v1::StoreVectorRequest& request) {
+  return ToUpsert(request);
+}
+
+StatusOr<UpsertPoints> ToUpsertPoints(const v1::StoreVectorsRequest& request) {
+  return ToUpsert(request);
+}
+
+std::vector<PointId> IdsOf(const RepeatedPtrField<v1::Point>& points) {
+  std::vector<PointId> ids;
+  ids.reserve(static_cast<size_t>(points.size()));
+  for (const v1::Point& point : points) ids.push_back(*ToPointId(point.id()));
+  return ids;
+}
+
+StatusOr<std::vector<PayloadPath>> ToPaths(const RepeatedPtrField<std::string>& texts,
+                                           const char* field) {
+  std::vector<PayloadPath> paths;
+  for (const std::string& text : texts) {
+    StatusOr<PayloadPath> path = gateway::DecodePayloadPath(text);
+    if (!path.ok()) return Annotate(path.status(), field);
+    paths.push_back(*std::move(path));
+  }
+  return paths;
+}
+
+Select ToSelect(const v1::Select& select) {
+  Select selected;
+  // PayloadProjection reports invalid paths.
+  if (auto paths = ToPaths(select.payload_include(), "payload_include"); paths.ok())
+    selected = SelectPaths(*std::move(paths));
+  if (auto paths = ToPaths(select.payload_exclude(), "payload_exclude"); paths.ok())
+    selected.payload_exclude = *std::move(paths);
+  // With both, exclusions refer to the included payload, so they cannot be applied first.
+  if (!selected.payload_include.empty()) selected.payload_exclude.clear();
+  selected.payload = select.payload();
+  selected.vectors = select.vectors();
+  selected.vector_names = {select.vector_names().begin(), select.vector_names().end()};
+  return selected;
+}
+
+WriteSession ToWriteSession(const v1::WriteSession& session) {
+  return {.session = session.session(),
+          .sequence = session.sequence(),
+          .acked_below = session.acked_below()};
+}
+
+Status ParseReadOptions(const v1::ReadOptions& read, gateway::RequestOptions* options) {
+  switch (read.consistency()) {
+    case v1::CONSISTENCY_UNSPECIFIED:
+    case v1::CONSISTENCY_LINEARIZABLE:
+      options->consistency = Consistency::kLinearizable;
+      break;
+    case v1::CONSISTENCY_SESSION:
+      options->consistency = Consistency::kSession;
+      break;
+    case v1::CONSISTENCY_EVENTUAL:
+      options->consistency = Consistency::kEventual;
+      break;
+    default:
+      return InvalidArgument(
+          fmt::format("unknown consistency {}", static_cast<int>(read.consistency())));
+  }
+  for (const v1::SessionToken::Shard& shard : read.session().shards()) {
+    options->session.seen.emplace_back(ShardId(shard.shard_id()), LogIndex(shard.log_index()));
+  }
+  return OkStatus();
+}
+
+StatusOr<std::vector<SearchQuery>> ToQueries(const RepeatedPtrField<v1::Query>& queries) {
+  std::vector<SearchQuery> values(static_cast<size_t>(queries.size()));
+  for (int i = 0; i < queries.size(); ++i) {
+    const v1::Query& message = queries[i];
+    SearchQuery& query = values[static_cast<size_t>(i)];
+    query.vector_name = message.vector_name();
+    query.vector = ToFloats(message.vector());
+    query.k = message.k();
+    query.ef = message.ef();
+    query.explain = message.explain();
+    query.exact = message.exact();
+    query.indices = {message.indices().begin(), message.indices().end()};
+    StatusOr<std::string> filter = ToFilter(message.filter());
+    if (!filter.ok()) return Annotate(filter.status(), fmt::format("query {}", i));
+    query.filter = *std::move(filter);
+    if (message.has_score_threshold()) query.score_threshold = message.score_threshold();
+    if (!message.has_after()) continue;
+    StatusOr<PointId> id = ToCursorId(message.after().id());
+    if (!id.ok()) return Annotate(id.status(), fmt::format("query {}: after", i));
+    query.after = {.score = message.after().score(), .id = *std::move(id)};
+  }
+  return values;
+}
+
+StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& message) {
+  CollectionConfig config{.name = message.name(), .shard_count = message.shard_count()};
+  if (message.replication_factor() != 0) config.replication_factor = message.replication_factor();
+  for (const v1::VectorConfig& vector : message.vectors()) {
+    StatusOr<VectorConfig> value = ToVectorConfig(vector);
+    if (!value.ok()) return Annotate(value.status(), fmt::format("vector '{}'", vector.name()));
+    config.vectors.push_back(*std::move(value));
+  }
+  return config;
+}
+
+Status AlterSettings(const v1::ChangeCollectionRequest& request,
+                     cluster::CollectionSettings* settings) {
+  for (const v1::ChangeCollectionRequest::Vector& change : request.vectors()) {
+    VECTRON_RETURN_IF_ERROR(FindVectorConfig(settings->config, change.name()).status());
+    for (VectorConfig& vector : settings->config.vectors) {
+      if (vector.name != change.name()) continue;
+      if (change.has_ef_search()) vector.hnsw.ef_search = change.ef_search();
+      if (change.has_idf_weighting()) vector.idf_weighting = change.idf_weighting();
+    }
+  }
+  if (request.has_metadata()) settings->attributes.metadata = request.metadata();
+  if (request.has_strict_mode()) settings->attributes.strict_mode = request.strict_mode();
+  return OkStatus();
+}
+
+StatusOr<ChangeIdSet> ToIdSetChange(const v1::ChangeIdSetRequest& request) {
+  using Request = v1::ChangeIdSetRequest;
+  ChangeIdSet change{.name = request.name()};
+  const v1::IdList* ids = nullptr;
+  switch (request.change_case()) {
+    case Request::kReplace:
+      ids = &request.replace();
+      break;
+    case Request::kAdd:
+      change.kind = ChangeIdSet::Kind::kAdd;
+      ids = &request.add();
+      break;
+    case Request::kRemove:
+      change.kind = ChangeIdSet::Kind::kRemove;
+      ids = &request.remove();
+      break;
+    case Request::kRenameFrom:
+      change.kind = ChangeIdSet::Kind::kTake;
+      change.source = request.rename_from();
+      return change;
+    case Request::kDrop:
+      if (!request.drop()) break;
+      change.kind = ChangeIdSet::Kind::kDelete;
+      return change;
+    case Request::CHANGE_NOT_SET:
+      break;
+  }
+  if (ids == nullptr) return InvalidArgument("the id set change is missing");
+  VECTRON_ASSIGN_OR_RETURN(change.ids, ToPointIds(ids->ids()));
+  return change;
+}
+
+void FillPointId(const PointId& id, v1::PointId* out) {
+  if (id.is_number()) {
+    out->set_number(id.number());
+  } else {
+    out->set_text(id.text());
+  }
+}
+
+void FillToken(const SessionToken& token, v1::SessionToken* out) {
+  for (const auto& [shard, index] : token.seen) {
+    v1::SessionToken::Shard* seen = out->add_shards();
+    seen->set_shard_id(shard.value());
+    seen->set_log_index(index.value());
+  }
+}
+
+void FillScoredRecord(ScoredRecord scored, v1::ScoredRecord* out) {
+  out->set_score(scored.score);
+  FillContent(std::move(scored.record), out);
+}
+
+void FillRecord(Record record, v1::Record* out) { FillContent(std::move(record), out); }
+
+void FillRecords(std::vector<Record> records, RepeatedPtrField<v1::Record>* out) {
+  out->Reserve(static_cast<int>(records.size()));
+  for (Record& record : records) FillRecord(std::move(record), out->Add());
+}
+
+void FillCollection(const cluster::CollectionInfo& info, v1::Collection* out) {
+  out->set_id(info.id.value());
+  out->set_created_at_ms(info.created_at_ms);
+  v1::CollectionConfig* config = out->mutable_config();
+  config->set_name(info.config.name);
+  config->set_shard_count(info.config.shard_count);
+  config->set_replication_factor(info.config.replication_factor);
+  out->set_metadata(info.attributes.metadata);
+  out->set_strict_mode(info.attributes.strict_mode);
+  for (const VectorConfig& vector : info.config.vectors) {
+    FillVectorConfig(vector, config->add_vectors());
+  }
+  for (const auto& [field, index] : info.payload_schema) {
+    FillPayloadIndex(index, &(*out->mutable_payload_schema())[field]);
+  }
+  for (const cluster::ShardInfo& shard : info.shards) {
+    v1::Shard* message = out->add_shards();
+    message->set_id(shard.id.value());
+    message->set_hash_first(shard.range.first);
+    message->set_hash_last(shard.range.last);
+    message->mutable_epoch()->set_version(shard.epoch.version);
+    message->mutable_epoch()->set_conf_version(shard.epoch.conf_version);
+    for (const cluster::ShardReplica& replica : shard.replicas) {
+      v1::Shard::Replica* peer = message->add_replicas();
+      peer->set_replica_id(replica.replica.value());
+      peer->set_node_id(replica.node.value());
+    }
+  }
+}
+
+void FillStats(const ShardStats& stats, v1::Stats* out) {
+  out->set_point_count(stats.point_count);
+  out->set_indexed_vector_count(stats.indexed_vector_count);
+  out->set_unindexed_vector_count(stats.unindexed_vector_count);
+  out->set_unindexed_payload_count(stats.unindexed_payload_count);
+  out->set_index_bytes(stats.index_bytes);
+  out->set_store_bytes(stats.store_bytes);
+}
+
+void FillFailedShards(const gateway::CollectionReport& report, v1::GetCollectionResponse* out) {
+  for (const auto& [shard, status] : report.failed_shards) {
+    v1::FailedShard* failed = out->add_failed_shards();
+    failed->set_shard_id(shard.value());
+    failed->set_reason(std::string(ReasonName(ReasonOf(status))));
+    failed->set_message(std::string(status.message()));
+  }
+}
+
+bool IsMixed(const gateway::WriteReport& report) {
+  return (report.done.empty() ? 0 : 1) + (report.not_done.empty() ? 0 : 1) +
+             (report.unknown.empty() ? 0 : 1) >
+         1;
+}
+
+v1::WriteOutcome ToWriteOutcome(const gateway::WriteReport& report,
+                                const std::vector<PointId>& ids) {
+  // At two bits per point and after base64 encoding, the outcomes must fit into 8 KiB shared with
+  // other trailers.
+  constexpr size_t kCountMax = 16'384;
+  absl::flat_hash_map<PointId, v1::WriteOutcome::PointOutcome> outcomes;
+  outcomes.reserve(ids.size());
+  for (const PointId& id : report.done) {
+    outcomes.emplace(id, v1::WriteOutcome::POINT_OUTCOME_DONE);
+  }
+  for (const PointId& id : report.not_done) {
+    outcomes.emplace(id, v1::WriteOutcome::POINT_OUTCOME_NOT_DONE);
+  }
+  for (const PointId& id : report.unknown) {
+    outcomes.emplace(id, v1::WriteOutcome::POINT_OUTCOME_UNKNOWN);
+  }
+  v1::WriteOutcome message;
+  uint64_t counts[4] = {};
+  std::string packed((ids.size() + 3) / 4, '\0');
+  for (size_t i = 0; i < ids.size(); ++i) {
+    const auto it = outcomes.find(ids[i]);
+    const int outcome = it == outcomes.end() ? v1::WriteOutcome::POINT_OUTCOME_UNKNOWN : it->second;
+    ++counts[outcome];
+    packed[i / 4] = static_cast<char>(packed[i / 4] | (outcome << (2 * (i % 4))));
+  }
+  message.set_done_count(counts[v1::WriteOutcome::POINT_OUTCOME_DONE]);
+  message.set_not_done_count(counts[v1::WriteOutcome::POINT_OUTCOME_NOT_DONE]);
+  message.set_unknown_count(counts[v1::WriteOutcome::POINT_OUTCOME_UNKNOWN]);
+  if (ids.size() <= kCountMax) message.set_outcomes(std::move(packed));
+  return message;
+}
+
+void FillError(const Status& status, v1::Error* out) {
+  out->set_code(status.raw_code());
+  out->set_message(status.message().data(), status.message().size());
+  out->set_reason(std::string(ReasonName(ReasonOf(status))));
+  for (auto& [key, value] : DetailsOf(status)) (*out->mutable_metadata())[key] = value;
+}
+
+}  // namespace vectron::api

@@ -1,0 +1,67 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "base/error.h"
+#include "gateway/gateway.h"
+#include "model/data_ops.h"
+#include "model/text/bm25.h"
+#include "vectron/v1/vectron.pb.h"
+
+// Conversions between vectron.v1 messages and the gateway's types. Malformed messages, such as an
+// unset id or an unknown enum value, are rejected here with INVALID_ARGUMENT. The gateway performs
+// all other validation.
+
+namespace vectron::api {
+
+namespace v1 = ::vectron::v1;
+
+// Normalizes UUIDs to the canonical form that the REST API also uses.
+StatusOr<PointId> ToPointId(const v1::PointId& id);
+// Converts a pagination cursor. UUIDs are not normalized, so a page resumes exactly where the
+// previous one ended.
+StatusOr<PointId> ToCursorId(const v1::PointId& id);
+StatusOr<std::vector<PointId>> ToPointIds(
+    const google::protobuf::RepeatedPtrField<v1::PointId>& ids);
+StatusOr<Bm25Embedding> Embed(const v1::Bm25Text& message, Bm25Role role);
+StatusOr<std::vector<Point>> ToPoints(const google::protobuf::RepeatedPtrField<v1::Point>& points);
+StatusOr<UpsertPoints> ToUpsertPoints(const v1::StoreVectorRequest& request);
+StatusOr<UpsertPoints> ToUpsertPoints(const v1::StoreVectorsRequest& request);
+// Requires that ToPoints has accepted `points`.
+std::vector<PointId> IdsOf(const google::protobuf::RepeatedPtrField<v1::Point>& points);
+// `field` is the name of the message field, used in errors.
+StatusOr<std::vector<PayloadPath>> ToPaths(
+    const google::protobuf::RepeatedPtrField<std::string>& texts, const char* field);
+Select ToSelect(const v1::Select& select);
+WriteSession ToWriteSession(const v1::WriteSession& session);
+// Sets the consistency and the session token of `options`.
+Status ParseReadOptions(const v1::ReadOptions& read, gateway::RequestOptions* options);
+StatusOr<std::vector<SearchQuery>> ToQueries(
+    const google::protobuf::RepeatedPtrField<v1::Query>& queries);
+StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& config);
+StatusOr<ChangeIdSet> ToIdSetChange(const v1::ChangeIdSetRequest& request);
+// Applies the request's changes to `settings`. Returns INVALID_ARGUMENT for an unknown vector name.
+Status AlterSettings(const v1::ChangeCollectionRequest& request,
+                     cluster::CollectionSettings* settings);
+
+void FillPointId(const PointId& id, v1::PointId* out);
+void FillToken(const SessionToken& token, v1::SessionToken* out);
+void FillScoredRecord(ScoredRecord scored, v1::ScoredRecord* out);
+void FillRecord(Record record, v1::Record* out);
+void FillRecords(std::vector<Record> records, google::protobuf::RepeatedPtrField<v1::Record>* out);
+void FillCollection(const cluster::CollectionInfo& info, v1::Collection* out);
+void FillStats(const ShardStats& stats, v1::Stats* out);
+void FillFailedShards(const gateway::CollectionReport& report, v1::GetCollectionResponse* out);
+
+// Returns the per-point outcomes of a write whose shards had different results. `ids` are the
+// request's ids, in order.
+v1::WriteOutcome ToWriteOutcome(const gateway::WriteReport& report,
+                                const std::vector<PointId>& ids);
+// Returns true if the write had different outcomes on different shards.
+bool IsMixed(const gateway::WriteReport& report);
+
+// Converts `status` to an error embedded in a response message.
+void FillError(const Status& status, v1::Error* out);
+
+}  // namespace vectron::api

@@ -1,0 +1,519 @@
+#include "api/grpc/grpc_service.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "api/grpc/grpc_cluster.h"
+#include "api/grpc/grpc_convert.h"
+#include "api/grpc/grpc_filter.h"
+#include "api/grpc/grpc_query.h"
+#include "api/grpc/grpc_store_stream.h"
+#include "api/grpc/grpc_write.h"
+#include "api/grpc/payload_projection.h"
+#include "api/grpc/search_response.h"
+#include "gateway/catalog_snapshot.h"
+#include "gateway/cluster_change.h"
+#include "gateway/decode_budget.h"
+#include "gateway/query/groups.h"
+#include "gateway/settings_change.h"
+#include "model/payload/index_message.h"
+#include "model/validation.h"
+#include "net/grpc/service.h"
+#include "net/grpc/status.h"
+#include "vectron/v1/vectron.pb.h"
+
+namespace vectron::api {
+namespace {
+
+template <typename Request, typename Response>
+using Call = net::UnaryCall<Request, Response>;
+using WriteBatchCall = Call<v1::WriteBatchRequest, v1::WriteBatchResponse>;
+using ListIdSetsCall = Call<v1::ListIdSetsRequest, v1::ListIdSetsResponse>;
+using ScrollIdSetCall = Call<v1::ScrollIdSetRequest, v1::ScrollIdSetResponse>;
+using SearchCall = Call<v1::SearchRequest, v1::SearchResponse>;
+using QueryCall = Call<v1::QueryPointsRequest, v1::SearchResponse>;
+using GroupsCall = Call<v1::QueryGroupsRequest, v1::QueryGroupsResponse>;
+using MatrixCall = Call<v1::DistanceMatrixRequest, v1::DistanceMatrixResponse>;
+using FacetCall = Call<v1::FacetRequest, v1::FacetResponse>;
+using GetCall = Call<v1::GetVectorsRequest, v1::GetVectorsResponse>;
+using ScrollCall = Call<v1::ScrollRequest, v1::ScrollResponse>;
+using CountCall = Call<v1::CountRequest, v1::CountResponse>;
+using CreateCollectionCall = Call<v1::CreateCollectionRequest, v1::CreateCollectionResponse>;
+using GetCollectionCall = Call<v1::GetCollectionRequest, v1::GetCollectionResponse>;
+using ChangeCollectionCall = Call<v1::ChangeCollectionRequest, v1::ChangeCollectionResponse>;
+using ListCollectionsCall = Call<v1::ListCollectionsRequest, v1::ListCollectionsResponse>;
+using DropCollectionCall = Call<v1::DropCollectionRequest, v1::DropCollectionResponse>;
+using CreateIndexCall = Call<v1::CreatePayloadIndexRequest, v1::CreatePayloadIndexResponse>;
+using DropIndexCall = Call<v1::DropPayloadIndexRequest, v1::DropPayloadIndexResponse>;
+using ClusterStatusCall = Call<v1::ClusterStatusRequest, v1::ClusterStatusResponse>;
+using CompactShardCall = Call<v1::CompactShardRequest, v1::CompactShardResponse>;
+using VerifyShardCall = Call<v1::VerifyShardRequest, v1::VerifyShardResponse>;
+using ChangeClusterCall = Call<v1::ChangeClusterRequest, v1::ChangeClusterResponse>;
+
+// Each unary method converts the request, calls the gateway and converts the result. The gateway
+// may run the callback synchronously, before the method returns. A call stays valid until Finish.
+class GrpcService final : public net::Service {
+ public:
+  explicit GrpcService(const GrpcServiceOptions& options)
+      : net::Service("vectron.v1.Vectron"), options_(options), gateway_(*options.gateway) {
+    Add("StoreVector", &GrpcService::Write<v1::StoreVectorRequest>);
+    AddMethod("StoreVectors", [this] { return MakeStoreStream(options_); });
+    Add("DeleteVectors", &GrpcService::Write<v1::DeleteVectorsRequest>);
+    Add("SetPayload", &GrpcService::Write<v1::SetPayloadRequest>);
+    Add("OverwritePayload", &GrpcService::Write<v1::OverwritePayloadRequest>);
+    Add("DeletePayloadKeys", &GrpcService::Write<v1::DeletePayloadKeysRequest>);
+    Add("ClearPayload", &GrpcService::Write<v1::ClearPayloadRequest>);
+    Add("ChangeIdSet", &GrpcService::Write<v1::ChangeIdSetRequest>);
+    Add("ListIdSets", &GrpcService::ListIdSets);
+    Add("ScrollIdSet", &GrpcService::ScrollIdSet);
+    Add("UpdatePointVectors", &GrpcService::Write<v1::UpdatePointVectorsRequest>);
+    Add("DeletePointVectors", &GrpcService::Write<v1::DeletePointVectorsRequest>);
+    Add("WriteBatch", &GrpcService::WriteBatch);
+    Add("Search", &GrpcService::Search);
+    Add("QueryPoints", &GrpcService::QueryPoints);
+    Add("QueryGroups", &GrpcService::QueryGroups);
+    Add("DistanceMatrix", &GrpcService::DistanceMatrix);
+    Add("Facet", &GrpcService::Facet);
+    Add("GetVectors", &GrpcService::GetVectors);
+    Add("Scroll", &GrpcService::Scroll);
+    Add("Count", &GrpcService::Count);
+    Add("CreateCollection", &GrpcService::CreateCollection);
+    Add("GetCollection", &GrpcService::GetCollection);
+    Add("ChangeCollection", &GrpcService::ChangeCollection);
+    Add("ListCollections", &GrpcService::ListCollections);
+    Add("DropCollection", &GrpcService::DropCollection);
+    Add("CreatePayloadIndex", &GrpcService::CreatePayloadIndex);
+    Add("DropPayloadIndex", &GrpcService::DropPayloadIndex);
+    Add("ClusterStatus", &GrpcService::ClusterStatus);
+    Add("ChangeCluster", &GrpcService::ChangeCluster);
+    Add("CompactShard", &GrpcService::CompactShard);
+    Add("VerifyShard", &GrpcService::VerifyShard);
+  }
+
+ private:
+  template <typename Request, typename Response>
+  void Add(std::string_view name, void (GrpcService::*method)(Call<Request, Response>*)) {
+    AddUnary<Request, Response>(name, [this, method](Call<Request, Response>* call) {
+      const gateway::DecodeScope scope(&options_.decode_budget);
+      (this->*method)(call);
+    });
+  }
+
+  template <typename Request>
+  void Write(Call<Request, v1::WriteResponse>* call) {
+    StatusOr<gateway::WriteRequest> write = ToWrite(call->request());
+    if (!write.ok()) return FinishWithError(call, write.status());
+    gateway::RequestOptions options{.deadline = call->DeadlineBy(*options_.clock)};
+    options.write_session = ToWriteSession(call->request().session());
+    gateway::RunWrite(&gateway_, call->request().collection(), *std::move(write),
+                      std::move(options), MakeWriteCallback(call));
+  }
+
+  void WriteBatch(WriteBatchCall* call) {
+    StatusOr<std::vector<gateway::WriteRequest>> writes =
+        ToWrites(call->request(), options_.limits);
+    if (!writes.ok()) return FinishWithError(call, writes.status());
+    gateway::RunWrites(&gateway_, call->request().collection(), *std::move(writes),
+                       {.deadline = call->DeadlineBy(*options_.clock)},
+                       MakeCallback<gateway::BatchReport>(
+                           call, [out = call->response()](const gateway::BatchReport& report) {
+                             for (const gateway::WriteReport& done : report.done)
+                               out->add_changed_counts(done.changed_count);
+                             if (!report.status.ok())
+                               FillError(report.status, out->mutable_error());
+                             FillToken(report.token, out->mutable_token());
+                           }));
+  }
+
+  void ListIdSets(ListIdSetsCall* call) {
+    gateway::RequestOptions options = ReadOptionsOf(*call);
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
+    gateway_.Aggregate(call->request().collection(), {IdSetAggregation{}}, std::move(options),
+                       MakeCallback<gateway::AggregationReport>(
+                           call, [call](const gateway::AggregationReport& report) {
+                             for (const auto& [name, count] : report.result.counts) {
+                               auto* set = call->response()->add_id_sets();
+                               set->set_name(std::get<std::string>(name));
+                               set->set_count(count);
+                             }
+                             FillToken(report.token, call->response()->mutable_token());
+                           }));
+  }
+
+  void ScrollIdSet(ScrollIdSetCall* call) {
+    const v1::ScrollIdSetRequest& request = call->request();
+    gateway::RequestOptions options = ReadOptionsOf(*call);
+    Status status = ParseReadOptions(request.read(), &options);
+    // An empty name would turn this into a scroll over points.
+    if (status.ok()) status = ValidateIdSetName(request.name());
+    if (!status.ok()) return FinishWithError(call, status);
+    ScrollQuery query{.limit = request.limit(), .id_set = request.name()};
+    if (request.has_from()) {
+      StatusOr<PointId> from = ToCursorId(request.from());
+      if (!from.ok()) return FinishWithError(call, Annotate(from.status(), "from"));
+      query.from = *std::move(from);
+    }
+    gateway_.Scroll(
+        request.collection(), std::move(query), {}, std::move(options),
+        MakeCallback<gateway::RecordsReport>(call, [call](const gateway::RecordsReport& report) {
+          v1::ScrollIdSetResponse* response = call->response();
+          for (const Record& record : report.records) FillPointId(record.id, response->add_ids());
+          if (report.next.has_value()) FillPointId(*report.next, response->mutable_next());
+          FillToken(report.token, response->mutable_token());
+        }));
+  }
+
+  void Search(SearchCall* call) {
+    gateway::RequestOptions options = ReadOptionsOf(*call);
+    options.allow_partial = call->request().allow_partial();
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
+    StatusOr<std::vector<SearchQuery>> queries = ToQueries(call->request().queries());
+    if (!queries.ok()) return FinishWithError(call, queries.status());
+    // Sparse queries may need IDF weighting. They and explained queries go through Gateway::Query.
+    const auto is_plain = [](const SearchQuery& query) {
+      return query.indices.empty() && !query.explain;
+    };
+    if (!std::all_of(queries->begin(), queries->end(), is_plain)) {
+      std::vector<gateway::QueryTree> trees;
+      for (SearchQuery& query : *queries) trees.push_back(ToQueryTree(std::move(query)));
+      return Query(call, std::move(trees), std::move(options));
+    }
+    const v1::Select& select = call->request().select();
+    gateway_.Search(call->request().collection(), *std::move(queries), ToSelect(select),
+                    std::move(options),
+                    WithProjection<gateway::SearchReport>(
+                        call, select, [call](const gateway::SearchReport& report) {
+                          call->FinishWith(EncodeSearchResponse(report));
+                        }));
+  }
+
+  void QueryPoints(QueryCall* call) {
+    gateway::RequestOptions options = ReadOptionsOf(*call);
+    options.allow_partial = call->request().allow_partial();
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
+    std::vector<gateway::QueryTree> queries;
+    for (const v1::QueryTree& message : call->request().queries()) {
+      StatusOr<gateway::QueryTree> query = ToQueryTree(message);
+      if (!query.ok()) return FinishWithError(call, query.status());
+      queries.push_back(*std::move(query));
+    }
+    Query(call, std::move(queries), std::move(options));
+  }
+
+  template <typename CallType>
+  void Query(CallType* call, std::vector<gateway::QueryTree> queries,
+             gateway::RequestOptions options) {
+    const v1::Select& select = call->request().select();
+    gateway_.Query(
+        call->request().collection(), std::move(queries), ToSelect(select), std::move(options),
+        WithProjection<gateway::SearchReport>(call, select, [call](gateway::SearchReport report) {
+          FillSearchResponse(std::move(report), call->response());
+          call->Finish(grpc::Status::OK);
+        }));
+  }
+
+  void QueryGroups(GroupsCall* call) {
+    gateway::RequestOptions options = ReadOptionsOf(*call);
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
+    StatusOr<gateway::GroupQuery> query = ToGroupQuery(call->request());
+    if (!query.ok()) return FinishWithError(call, query.status());
+    query->lookup_collection = call->request().lookup().collection();
+    gateway::EnsureSnapshot(gateway::CatalogSnapshot::Pin::kAlways, &options.catalog);
+    const v1::Select& select = call->request().select();
+    gateway_.QueryGroups(call->request().collection(), *std::move(query), ToSelect(select), options,
+                         WithProjection<gateway::GroupsReport>(
+                             call, select, [this, call, options](gateway::GroupsReport report) {
+                               LookUpGroups(call, options, std::move(report));
+                             }));
+  }
+
+  void LookUpGroups(GroupsCall* call, const gateway::RequestOptions& options,
+                    gateway::GroupsReport report) {
+    std::vector<PointId> ids;
+    if (call->request().has_lookup()) ids = gateway::PointIdsOf(report);
+    auto respond = [call,
+                    report = std::move(report)](const gateway::RecordsReport& looked_up) mutable {
+      FillGroups(std::move(report), looked_up, call->response());
+      call->Finish(grpc::Status::OK);
+    };
+    if (ids.empty()) return respond({});
+    const v1::QueryGroupsRequest::Lookup& lookup = call->request().lookup();
+    gateway_.Get(lookup.collection(), std::move(ids), ToSelect(lookup.select()), options,
+                 WithProjection<gateway::RecordsReport>(call, lookup.select(), std::move(respond)));
+  }
+
+  void DistanceMatrix(MatrixCall* call) {
+    gateway::RequestOptions options = ReadOptionsOf(*call);
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
+    const StatusOr<gateway::MatrixQuery> query = ToMatrixQuery(call->request(), options_.limits);
+    if (!query.ok()) return FinishWithError(call, query.status());
+    gateway_.QueryMatrix(call->request().collection(), *query, std::move(options),
+                         MakeCallback<gateway::Matrix>(call, [call](gateway::Matrix& matrix) {
+                           FillMatrix(std::move(matrix), call->response());
+                         }));
+  }
+
+  void Facet(FacetCall* call) {
+    const v1::FacetRequest& request = call->request();
+    gateway::RequestOptions options = ReadOptionsOf(*call);
+    Status status = ParseReadOptions(request.read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
+    StatusOr<AggregationQuery> query = ToFacetQuery(request);
+    if (!query.ok()) return FinishWithError(call, query.status());
+    gateway_.Aggregate(request.collection(), *std::move(query), std::move(options),
+                       MakeCallback<gateway::AggregationReport>(
+                           call, [call](const gateway::AggregationReport& report) {
+                             FillFacets(report, call->response());
+                           }));
+  }
+
+  void GetVectors(GetCall* call) {
+    gateway::RequestOptions options = ReadOptionsOf(*call);
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
+    StatusOr<std::vector<PointId>> ids = ToPointIds(call->request().ids());
+    if (!ids.ok()) return FinishWithError(call, ids.status());
+    gateway_.Get(call->request().collection(), *std::move(ids), ToSelect(call->request().select()),
+                 std::move(options),
+                 WithProjection<gateway::RecordsReport>(
+                     call, call->request().select(), [call](gateway::RecordsReport report) {
+                       FillRecords(std::move(report.records), call->response()->mutable_points());
+                       FillToken(report.token, call->response()->mutable_token());
+                       call->Finish(grpc::Status::OK);
+                     }));
+  }
+
+  void Scroll(ScrollCall* call) {
+    const v1::ScrollRequest& request = call->request();
+    gateway::RequestOptions options = ReadOptionsOf(*call);
+    Status status = ParseReadOptions(request.read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
+    ScrollQuery query{.limit = request.limit()};
+    if (request.has_from()) {
+      StatusOr<PointId> from = ToCursorId(request.from());
+      if (!from.ok()) return FinishWithError(call, Annotate(from.status(), "from"));
+      query.from = *std::move(from);
+    }
+    StatusOr<std::string> filter = ToFilter(request.filter());
+    if (!filter.ok()) return FinishWithError(call, filter.status());
+    query.filter = *std::move(filter);
+    if (request.has_order_by()) {
+      StatusOr<OrderBy> order = ToOrderBy(request.order_by());
+      if (!order.ok()) return FinishWithError(call, Annotate(order.status(), "order_by"));
+      query.order_by = *std::move(order);
+    }
+    gateway_.Scroll(request.collection(), std::move(query), ToSelect(request.select()),
+                    std::move(options),
+                    WithProjection<gateway::RecordsReport>(
+                        call, call->request().select(), [call](gateway::RecordsReport report) {
+                          v1::ScrollResponse* response = call->response();
+                          FillRecords(std::move(report.records), response->mutable_points());
+                          if (report.next.has_value()) {
+                            FillPointId(*report.next, response->mutable_next());
+                          }
+                          FillToken(report.token, response->mutable_token());
+                          call->Finish(grpc::Status::OK);
+                        }));
+  }
+
+  void Count(CountCall* call) {
+    gateway::RequestOptions options = ReadOptionsOf(*call);
+    Status status = ParseReadOptions(call->request().read(), &options);
+    if (!status.ok()) return FinishWithError(call, status);
+    StatusOr<std::string> filter = ToFilter(call->request().filter());
+    if (!filter.ok()) return FinishWithError(call, filter.status());
+    gateway_.Count(call->request().collection(), *std::move(filter), std::move(options),
+                   MakeCallback<uint64_t>(
+                       call, [call](uint64_t count) { call->response()->set_count(count); }));
+  }
+
+  void CreateCollection(CreateCollectionCall* call) {
+    StatusOr<CollectionConfig> config = ToCollectionConfig(call->request().config());
+    if (!config.ok()) return FinishWithError(call, config.status());
+    gateway_.CreateCollection(
+        {*std::move(config)}, call->DeadlineBy(*options_.clock),
+        MakeCallback<cluster::CollectionInfo>(call, [call](const cluster::CollectionInfo& info) {
+          FillCollection(info, call->response()->mutable_collection());
+        }));
+  }
+
+  void GetCollection(GetCollectionCall* call) {
+    gateway_.GetCollection(call->request().name(), call->DeadlineBy(*options_.clock),
+                           MakeCallback<gateway::CollectionReport>(
+                               call, [call](const gateway::CollectionReport& report) {
+                                 FillCollection(report.info,
+                                                call->response()->mutable_collection());
+                                 FillStats(report.stats, call->response()->mutable_stats());
+                                 FillFailedShards(report, call->response());
+                               }));
+  }
+
+  void ListCollections(ListCollectionsCall* call) {
+    using Infos = std::vector<cluster::CollectionInfo>;
+    gateway_.ListCollections(call->DeadlineBy(*options_.clock),
+                             MakeCallback<Infos>(call, [call](const Infos& infos) {
+                               for (const cluster::CollectionInfo& info : infos) {
+                                 FillCollection(info, call->response()->add_collections());
+                               }
+                             }));
+  }
+
+  void ChangeCollection(ChangeCollectionCall* call) {
+    const Deadline deadline = call->DeadlineBy(*options_.clock);
+    const std::string& name = call->request().name();
+    const auto alter = [call](cluster::CollectionSettings* settings) {
+      return AlterSettings(call->request(), settings);
+    };
+    const auto find = [this, call, deadline, name](StatusOr<uint64_t> version) {
+      if (!version.ok()) return FinishWithError(call, version.status());
+      gateway_.FindCollection(name, {.deadline = deadline},
+                              MakeCallback<cluster::CollectionInfo>(call, [call](const auto& info) {
+                                FillCollection(info, call->response()->mutable_collection());
+                              }));
+    };
+    gateway::ChangeSettings(&gateway_, name, alter, deadline, find);
+  }
+
+  void DropCollection(DropCollectionCall* call) {
+    const std::string& name = call->request().name();
+    const Deadline deadline = call->DeadlineBy(*options_.clock);
+    auto done =
+        MakeCallback<bool>(call, [call](bool existed) { call->response()->set_existed(existed); });
+    if (!call->request().force()) return gateway_.DropCollection(name, deadline, std::move(done));
+    gateway::ForceDropCollection(&gateway_, name, deadline, std::move(done));
+  }
+
+  void CreatePayloadIndex(CreateIndexCall* call) {
+    SetPayloadIndex(call, ToPayloadIndex(call->request().index()));
+  }
+
+  void DropPayloadIndex(DropIndexCall* call) { SetPayloadIndex(call, std::nullopt); }
+
+  template <typename CallType>
+  void SetPayloadIndex(CallType* call, std::optional<PayloadIndex> index) {
+    gateway_.ChangeCluster(cluster::SetPayloadIndex{call->request().collection(),
+                                                    call->request().field(), std::move(index)},
+                           call->DeadlineBy(*options_.clock),
+                           MakeCallback<uint64_t>(call, [call](uint64_t version) {
+                             call->response()->set_map_version(version);
+                           }));
+  }
+
+  void ClusterStatus(ClusterStatusCall* call) {
+    gateway_.ClusterStatus(
+        call->DeadlineBy(*options_.clock),
+        MakeCallback<cluster::ClusterStatus>(call, [call](const cluster::ClusterStatus& s) {
+          FillClusterStatus(s, call->response());
+        }));
+  }
+
+  void ChangeCluster(ChangeClusterCall* call) {
+    StatusOr<cluster::ClusterChange> change = ToClusterChange(call->request());
+    if (!change.ok()) return FinishWithError(call, change.status());
+    // Time out shortly before the client does, so that it receives the server's more informative
+    // error.
+    const TimePoint now = options_.clock->Now();
+    Deadline deadline = call->DeadlineBy(*options_.clock);
+    if (deadline != kNoDeadline && deadline > now) deadline -= (deadline - now) / 16;
+    gateway_.ChangeCluster(*std::move(change), deadline,
+                           MakeCallback<uint64_t>(call, [call](uint64_t version) {
+                             call->response()->set_map_version(version);
+                           }));
+  }
+
+  void CompactShard(CompactShardCall* call) {
+    const v1::CompactShardRequest& request = call->request();
+    gateway_.CompactShard(
+        request.collection(), ShardId(request.shard_id()), ReadOptionsOf(*call),
+        MakeCallback<gateway::CompactReport>(call, [call](const gateway::CompactReport& report) {
+          FillCompactReport(report, call->response());
+        }));
+  }
+
+  void VerifyShard(VerifyShardCall* call) {
+    const v1::VerifyShardRequest& request = call->request();
+    gateway_.VerifyShard(
+        request.collection(), ShardId(request.shard_id()), ReadOptionsOf(*call),
+        MakeCallback<gateway::VerifyReport>(call, [call](const gateway::VerifyReport& report) {
+          FillVerifyReport(report, call->response());
+        }));
+  }
+
+  template <typename CallType>
+  gateway::RequestOptions ReadOptionsOf(const CallType& call) const {
+    return {.deadline = call.DeadlineBy(*options_.clock),
+            .cancelled = &call.cancelled(),
+            .must_offload = !call.may_run_inline()};
+  }
+
+  template <typename CallType>
+  static void FinishWithError(CallType* call, const Status& status) {
+    call->Finish(net::ToGrpcStatus(status));
+  }
+
+  // Returns a callback that fills the response with `fill` and finishes the call, or finishes it
+  // with the error.
+  template <typename T, typename CallType, typename Fill>
+  static Callback<T> MakeCallback(CallType* call, Fill fill) {
+    return [call, fill = std::move(fill)](StatusOr<T> value) {
+      if (!value.ok()) return FinishWithError(call, value.status());
+      fill(*value);
+      call->Finish(grpc::Status::OK);
+    };
+  }
+
+  // Returns a callback that applies the payload projection of `select` and passes the report to
+  // `then`, or finishes the call with the error.
+  template <typename Report, typename CallType, typename Then>
+  static Callback<Report> WithProjection(CallType* call, const v1::Select& select, Then then) {
+    return [call, &select, then = std::move(then)](StatusOr<Report> report) mutable {
+      if (!report.ok()) return FinishWithError(call, report.status());
+      const StatusOr<PayloadProjection> projection = PayloadProjection::Of(select);
+      if (!projection.ok()) return FinishWithError(call, projection.status());
+      const Status status =
+          RunWithBudget(report->memory == nullptr ? nullptr : report->memory->budget(),
+                        [&] { return projection->Apply(&*report); });
+      if (!status.ok()) return FinishWithError(call, status);
+      then(*std::move(report));
+    };
+  }
+
+  // Returns the ids in request order. Requires that ToWrite has accepted the request.
+  template <typename Request>
+  static std::vector<PointId> WrittenIds(const Request& request) {
+    if constexpr (requires { request.points(); }) return IdsOf(request.points());
+    if constexpr (requires { request.ids(); }) return *ToPointIds(request.ids());
+    return {};
+  }
+  template <typename CallType>
+  static Callback<gateway::WriteReport> MakeWriteCallback(CallType* call) {
+    return [call](StatusOr<gateway::WriteReport> report) {
+      if (!report.ok()) return FinishWithError(call, report.status());
+      FillToken(report->token, call->response()->mutable_token());
+      call->response()->set_changed_count(report->changed_count);
+      if (report->status.ok()) return call->Finish(grpc::Status::OK);
+      const std::vector<PointId> ids =
+          IsMixed(*report) ? WrittenIds(call->request()) : std::vector<PointId>();
+      if (ids.empty()) return FinishWithError(call, report->status);
+      const v1::WriteOutcome outcome = ToWriteOutcome(*report, ids);
+      call->Finish(net::ToGrpcStatus(report->status, &outcome));
+    };
+  }
+
+  const GrpcServiceOptions options_;
+  gateway::Gateway& gateway_;
+};
+
+}  // namespace
+
+std::unique_ptr<net::Service> MakeGrpcService(const GrpcServiceOptions& options) {
+  return std::make_unique<GrpcService>(options);
+}
+
+}  // namespace vectron::api

@@ -1,0 +1,30 @@
+#pragma once
+
+#include <memory>
+
+#include "base/clock.h"
+#include "gateway/gateway.h"
+#include "model/limits.h"
+
+namespace vectron::net {
+class Service;
+}
+
+namespace vectron::api {
+
+struct GrpcServiceOptions {
+  // Not owned. Must outlive the service.
+  gateway::Gateway* gateway = nullptr;
+  const Clock* clock = nullptr;
+  Limits limits;
+  // The maximum number of concurrent writes per StoreVectors stream.
+  size_t stream_writes_max = 8;
+  Budget::Options decode_budget = {};  // Per request. See DecodeScope.
+};
+
+// Creates the vectron.v1.Vectron service (proto/vectron/v1/vectron.proto), which translates between
+// messages and Gateway calls. Serve it with an net::GrpcServer whose message_bytes_max is
+// Limits::request_bytes_max.
+std::unique_ptr<net::Service> MakeGrpcService(const GrpcServiceOptions& options);
+
+}  // namespace vectron::api

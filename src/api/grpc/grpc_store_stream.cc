@@ -1,0 +1,215 @@
+#include "api/grpc/grpc_store_stream.h"
+
+#include <deque>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "api/grpc/grpc_convert.h"
+#include "base/mutex.h"
+#include "net/grpc/service.h"
+#include "net/grpc/status.h"
+#include "vectron/v1/vectron.pb.h"
+
+namespace vectron::api {
+namespace {
+
+// One message of the stream. The request is kept to report per-point outcomes, and is then reused
+// for a later message to avoid allocations.
+struct Batch {
+  v1::StoreVectorsRequest request;
+  v1::StoreVectorsResponse response;
+  size_t request_bytes = 0;
+};
+
+// Handles a StoreVectors stream by reading, writing and acknowledging messages concurrently.
+//
+// Flow control: the next message is read only while fewer than `stream_writes_max` messages are
+// unacknowledged and their total size is below the request size limit. Otherwise, gRPC flow control
+// blocks the client.
+//
+// The server calls the On... overrides, and the gateway calls OnStored from any thread. The object
+// lives until the call has ended and no write is in flight.
+class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::StoreVectorsResponse>,
+                          public std::enable_shared_from_this<StoreStream> {
+ public:
+  explicit StoreStream(const GrpcServiceOptions& options) : options_(options) {}
+
+  void OnBegin() override {
+    deadline_ = DeadlineBy(*options_.clock);
+    MutexLock lock(mutex_);
+    MaybeRead();
+  }
+
+  void OnReadDone(bool ok) override {
+    std::unique_ptr<Batch> batch;
+    {
+      MutexLock lock(mutex_);
+      batch = std::exchange(reading_, nullptr);
+      if (ok) {
+        ++waiting_count_;
+        batch->request_bytes = batch->request.ByteSizeLong();
+        waiting_bytes_ += batch->request_bytes;
+        batch->response.Clear();
+        batch->response.set_message_index(next_index_++);
+        if (batch->request.collection().empty()) {
+          batch->request.set_collection(collection_);
+        } else {
+          collection_ = batch->request.collection();
+        }
+        MaybeRead();
+      } else {
+        input_ended_ = true;
+      }
+    }
+    if (ok) {
+      Write(std::move(batch));
+    } else {
+      MaybeFinish();
+    }
+  }
+
+  void OnWritten(bool ok) override {
+    {
+      MutexLock lock(mutex_);
+      if (!ok) broken_ = true;
+      Recycle(std::move(acks_.front()));
+      acks_.pop_front();
+      sending_ = false;
+      MaybeSend();
+      MaybeRead();
+    }
+    MaybeFinish();
+  }
+
+  void OnCancelled() override {
+    {
+      MutexLock lock(mutex_);
+      broken_ = true;
+      if (!sending_) DropAcks();
+    }
+    MaybeFinish();
+  }
+
+ private:
+  void Write(std::unique_ptr<Batch> batch) {
+    StatusOr<UpsertPoints> op = ToUpsertPoints(batch->request);
+    if (!op.ok()) return OnStored(std::move(batch), op.status());
+    gateway::RequestOptions request{.deadline = deadline_,
+                                    .write_session = ToWriteSession(batch->request.session())};
+    // Copy the name before `batch` is moved into the callback.
+    std::string collection = batch->request.collection();
+    options_.gateway->Write(std::move(collection), *std::move(op), std::move(request),
+                            [self = shared_from_this(), batch = std::move(batch)](
+                                StatusOr<gateway::WriteReport> report) mutable {
+                              self->OnStored(std::move(batch), std::move(report));
+                            });
+  }
+
+  void OnStored(std::unique_ptr<Batch> batch, StatusOr<gateway::WriteReport> report) {
+    FillAck(report, batch.get());
+    {
+      MutexLock lock(mutex_);
+      if (broken_) {
+        Recycle(std::move(batch));
+      } else {
+        acks_.push_back(std::move(batch));
+        MaybeSend();
+      }
+    }
+    MaybeFinish();
+  }
+
+  static void FillAck(const StatusOr<gateway::WriteReport>& report, Batch* batch) {
+    v1::StoreVectorsResponse& response = batch->response;
+    if (!report.ok()) return FillError(report.status(), response.mutable_error());
+    if (!report->status.ok()) {
+      FillError(report->status, response.mutable_error());
+      if (IsMixed(*report)) {
+        *response.mutable_error()->mutable_outcome() =
+            ToWriteOutcome(*report, IdsOf(batch->request.points()));
+      }
+    }
+    response.set_changed_count(report->changed_count);
+    FillToken(report->token, response.mutable_token());
+  }
+
+  void MaybeRead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (reading_ != nullptr || input_ended_ || broken_ || finished_) return;
+    if (waiting_count_ >= options_.stream_writes_max) return;
+    if (waiting_bytes_ >= options_.limits.request_bytes_max) return;
+    if (spare_.empty()) {
+      reading_ = std::make_unique<Batch>();
+    } else {
+      reading_ = std::move(spare_.back());
+      spare_.pop_back();
+    }
+    StartRead(&reading_->request);
+  }
+
+  void MaybeSend() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (sending_) return;
+    if (broken_) return DropAcks();
+    if (acks_.empty()) return;
+    sending_ = true;
+    StartWrite(acks_.front()->response);
+  }
+
+  void DropAcks() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    while (!acks_.empty()) {
+      Recycle(std::move(acks_.front()));
+      acks_.pop_front();
+    }
+  }
+
+  void Recycle(std::unique_ptr<Batch> batch) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    --waiting_count_;
+    waiting_bytes_ -= batch->request_bytes;
+    // Do not retain the memory of large messages.
+    constexpr size_t kSpareBytesMax = 4 << 20;
+    if (batch->request_bytes <= kSpareBytesMax) spare_.push_back(std::move(batch));
+  }
+
+  // Must be the last action of a callback, because the stream may be destroyed afterwards.
+  void MaybeFinish() {
+    bool has_parse_error = false;
+    {
+      MutexLock lock(mutex_);
+      const bool ended = input_ended_ || broken_;
+      if (!ended || waiting_count_ > 0 || sending_ || finished_) return;
+      // Wait for a pending read, unless the call is broken.
+      if (reading_ != nullptr && !broken_) return;
+      finished_ = true;
+      has_parse_error = input_ended_ && malformed();
+    }
+    Finish(has_parse_error ? net::ToGrpcStatus(InvalidArgument(
+                                 "a message could not be parsed as a StoreVectorsRequest; all "
+                                 "earlier messages were acknowledged"))
+                           : grpc::Status::OK);
+  }
+
+  const GrpcServiceOptions options_;
+  Deadline deadline_ = kNoDeadline;
+
+  Mutex mutex_;
+  std::string collection_ ABSL_GUARDED_BY(mutex_);  // The most recently named collection.
+  std::unique_ptr<Batch> reading_ ABSL_GUARDED_BY(mutex_);
+  // Acknowledgements to send. The first is in flight while sending_ is true.
+  std::deque<std::unique_ptr<Batch>> acks_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::unique_ptr<Batch>> spare_ ABSL_GUARDED_BY(mutex_);
+  uint64_t next_index_ ABSL_GUARDED_BY(mutex_) = 0;
+  size_t waiting_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Read but not yet acknowledged.
+  size_t waiting_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  bool input_ended_ ABSL_GUARDED_BY(mutex_) = false;
+  bool broken_ ABSL_GUARDED_BY(mutex_) = false;
+  bool sending_ ABSL_GUARDED_BY(mutex_) = false;
+  bool finished_ ABSL_GUARDED_BY(mutex_) = false;
+};
+
+}  // namespace
+
+std::shared_ptr<net::CallHandler> MakeStoreStream(const GrpcServiceOptions& options) {
+  return std::make_shared<StoreStream>(options);
+}
+
+}  // namespace vectron::api

@@ -1,0 +1,26 @@
+#pragma once
+
+#include <vector>
+
+#include "api/grpc/grpc_convert.h"
+#include "gateway/batch_write.h"
+
+// Converts the write messages of vectron.v1 to the gateway's types. Errors are as in
+// grpc_convert.h.
+
+namespace vectron::api {
+
+StatusOr<gateway::WriteRequest> ToWrite(const v1::StoreVectorRequest& request);
+StatusOr<gateway::WriteRequest> ToWrite(const v1::DeleteVectorsRequest& request);
+StatusOr<gateway::WriteRequest> ToWrite(const v1::UpdatePointVectorsRequest& request);
+StatusOr<gateway::WriteRequest> ToWrite(const v1::DeletePointVectorsRequest& request);
+StatusOr<gateway::WriteRequest> ToWrite(const v1::SetPayloadRequest& request);
+StatusOr<gateway::WriteRequest> ToWrite(const v1::OverwritePayloadRequest& request);
+StatusOr<gateway::WriteRequest> ToWrite(const v1::DeletePayloadKeysRequest& request);
+StatusOr<gateway::WriteRequest> ToWrite(const v1::ClearPayloadRequest& request);
+StatusOr<gateway::WriteRequest> ToWrite(const v1::ChangeIdSetRequest& request);
+
+StatusOr<std::vector<gateway::WriteRequest>> ToWrites(const v1::WriteBatchRequest& request,
+                                                      const Limits& limits);
+
+}  // namespace vectron::api

@@ -1,0 +1,57 @@
+#include "api/grpc/payload_projection.h"
+
+#include <fmt/format.h>
+
+#include "api/grpc/grpc_convert.h"
+#include "model/payload/edit.h"
+
+namespace vectron::api {
+
+StatusOr<PayloadProjection> PayloadProjection::Of(const v1::Select& select) {
+  constexpr int kPathsMax = 256;
+  const int count = select.payload_include_size() + select.payload_exclude_size();
+  if (count > kPathsMax) {
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("select has {} paths, the limit is {}", count, kPathsMax));
+  }
+  if (count > 0 && !select.payload())
+    return InvalidArgument("select has payload paths, but `payload` is not set");
+  PayloadProjection projection;
+  VECTRON_ASSIGN_OR_RETURN(projection.include_,
+                           ToPaths(select.payload_include(), "payload_include"));
+  VECTRON_ASSIGN_OR_RETURN(projection.exclude_,
+                           ToPaths(select.payload_exclude(), "payload_exclude"));
+  return projection;
+}
+
+Status PayloadProjection::Apply(Record* record) const {
+  if (record->payload.empty()) return OkStatus();
+  if (!include_.empty()) {
+    VECTRON_ASSIGN_OR_RETURN(record->payload, SelectFromPayload(record->payload, include_));
+  }
+  if (!exclude_.empty()) {
+    VECTRON_ASSIGN_OR_RETURN(record->payload, RemoveFromPayload(record->payload, exclude_));
+  }
+  return OkStatus();
+}
+
+Status PayloadProjection::Apply(gateway::SearchReport* report) const {
+  for (std::vector<ScoredRecord>& hits : report->results) {
+    for (ScoredRecord& hit : hits) VECTRON_RETURN_IF_ERROR(Apply(&hit.record));
+  }
+  return OkStatus();
+}
+
+Status PayloadProjection::Apply(gateway::GroupsReport* report) const {
+  for (gateway::GroupsReport::Group& group : report->groups) {
+    for (ScoredRecord& hit : group.hits) VECTRON_RETURN_IF_ERROR(Apply(&hit.record));
+  }
+  return OkStatus();
+}
+
+Status PayloadProjection::Apply(gateway::RecordsReport* report) const {
+  for (Record& record : report->records) VECTRON_RETURN_IF_ERROR(Apply(&record));
+  return OkStatus();
+}
+
+}  // namespace vectron::api

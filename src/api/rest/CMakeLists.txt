@@ -1,0 +1,75 @@
+# Embeds the document that /openapi.json serves.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS openapi.json)
+file(READ openapi.json VECTRON_OPENAPI_JSON)
+configure_file(openapi.cc.in openapi.cc @ONLY)
+
+vectron_library(vectron_api_rest
+  SOURCES
+    alias_routes.cc
+    call.cc
+    call_options.cc
+    cluster_routes.cc
+    collection_routes.cc
+    dialect/cluster_json.cc
+    dialect/collection_json.cc
+    dialect/fields.cc
+    dialect/formula_json.cc
+    dialect/id_set_json.cc
+    dialect/index_settings.cc
+    dialect/json_reader.cc
+    dialect/order_json.cc
+    dialect/payload_index_json.cc
+    dialect/points_json.cc
+    dialect/query_json.cc
+    dialect/query_kinds.cc
+    dialect/query_vector.cc
+    dialect/settings_json.cc
+    dialect/vector_json.cc
+    dialect/write_json.cc
+    group_routes.cc
+    http/connection.cc
+    http/cors.cc
+    http/loop.cc
+    http/media_type.cc
+    http/response.cc
+    http/server.cc
+    http/url.cc
+    id_set_routes.cc
+    matrix_routes.cc
+    point_routes.cc
+    query_routes.cc
+    rest_api.cc
+    rest_metrics.cc
+    router.cc
+    service_routes.cc
+    write_report.cc
+    write_routes.cc
+    "${CMAKE_CURRENT_BINARY_DIR}/openapi.cc"
+  DEPS vectron_gateway
+  PRIVATE_DEPS Boost::headers)
+target_compile_definitions(vectron_api_rest PRIVATE VECTRON_VERSION="${PROJECT_VERSION}")
+if(VECTRON_SANITIZE MATCHES thread AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  # ThreadSanitizer does not model Asio's memory fences, but it does see the locks next to them.
+  target_compile_options(vectron_api_rest PRIVATE -Wno-tsan)
+endif()
+
+vectron_test(rest_test
+  SOURCES
+    testing/fake_gateway.cc
+    cluster_routes_test.cc
+    http/cors_test.cc
+    http/media_type_test.cc
+    http/server_test.cc
+    http/test_client.cc
+    http/url_test.cc
+    id_set_routes_test.cc
+    openapi_test.cc
+    payload_index_routes_test.cc
+    query_routes_test.cc
+    rest_api_test.cc
+    settings_routes_test.cc
+    write_routes_test.cc
+  DEPS vectron_api_rest)
+if(VECTRON_BUILD_TESTS)
+  target_compile_definitions(rest_test PRIVATE VECTRON_VERSION="${PROJECT_VERSION}")
+endif()

@@ -1,0 +1,135 @@
+#include "api/rest/dialect/cluster_json.h"
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <vector>
+
+#include "model/collection.h"
+#include "model/payload/json_writer.h"
+
+namespace vectron::api::rest {
+namespace {
+
+using Group = cluster::ClusterStatus::Group;
+using Replica = cluster::ClusterStatus::Replica;
+
+std::string DateTime(int64_t wall_ms) {
+  const auto seconds = static_cast<std::time_t>(wall_ms / 1000);
+  return fmt::format("{:%Y-%m-%dT%H:%M:%S}.{:03}Z", fmt::gmtime(seconds), wall_ms % 1000);
+}
+
+const Replica* ReplicaOn(const Group& group, NodeId node) {
+  const auto found =
+      std::find_if(group.replicas.begin(), group.replicas.end(),
+                   [&](const Replica& replica) { return replica.info.node == node; });
+  return found == group.replicas.end() ? nullptr : &*found;
+}
+
+void WriteOptional(std::optional<NodeId> node, JsonWriter* json) {
+  node.has_value() ? json->Value(node->value()) : json->Null();
+}
+
+// Reports the placement leader's applied index as the commit index, with no pending operations. The
+// progress of the other members is not known.
+void WriteRaftInfo(const Group& placement, NodeId self, JsonWriter* json) {
+  const Replica* leader =
+      placement.leader.has_value() ? ReplicaOn(placement, *placement.leader) : nullptr;
+  const Replica* local = ReplicaOn(placement, self);
+  json->Key("raft_info").Begin('{').Key("term").Value(placement.term.value());
+  json->Key("commit").Value(leader == nullptr ? 0 : leader->applied.value());
+  json->Key("pending_operations").Value(0).Key("leader");
+  WriteOptional(placement.leader, json);
+  json->Key("role");
+  local == nullptr ? json->Null() : json->Value(local == leader ? "Leader" : "Follower");
+  json->Key("is_voter")
+      .Value(local != nullptr && local->info.state != cluster::ReplicaState::kJoining);
+  json->End('}');
+}
+
+std::string_view StateName(const Replica& replica) {
+  if (!replica.live) return "Dead";
+  return replica.info.state == cluster::ReplicaState::kJoining ? "Partial" : "Active";
+}
+
+// Writes one transfer per joining replica. Its source is the replica that it replaces, if any, and
+// otherwise the leader.
+void WriteTransfers(const Group& group, JsonWriter* json) {
+  std::vector<NodeId> leaving;
+  for (const Replica& replica : group.replicas) {
+    if (replica.info.state == cluster::ReplicaState::kLeaving) leaving.push_back(replica.info.node);
+  }
+  for (const Replica& replica : group.replicas) {
+    if (replica.info.state != cluster::ReplicaState::kJoining) continue;
+    const bool is_move = !leaving.empty();
+    if (!is_move && !group.leader.has_value()) continue;
+    const NodeId from = is_move ? leaving.back() : *group.leader;
+    if (is_move) leaving.pop_back();
+    json->Begin('{').Key("shard_id").Value(group.group.value()).Key("from").Value(from.value());
+    json->Key("to").Value(replica.info.node.value()).Key("sync").Value(!is_move).End('}');
+  }
+}
+
+}  // namespace
+
+std::string WriteClusterInfo(const cluster::ClusterStatus& status, NodeId self, int64_t wall_ms) {
+  std::string out;
+  JsonWriter json(&out);
+  const bool is_standalone =
+      std::all_of(status.nodes.begin(), status.nodes.end(),
+                  [](const auto& node) { return node.info.addresses.internal.empty(); });
+  if (is_standalone || status.groups.empty()) return R"({"status":"disabled"})";
+  json.Begin('{').Key("status").Value("enabled").Key("peer_id").Value(self.value());
+  json.Key("peers").Begin('{');
+  for (const cluster::ClusterStatus::Node& node : status.nodes) {
+    // A dead node loses its address when another process takes it over.
+    const bool has_address = !node.info.addresses.internal.empty();
+    if (node.info.state == cluster::NodeState::kRemoved || !has_address) continue;
+    json.Key(std::to_string(node.info.node.value())).Begin('{').Key("uri");
+    json.Value(fmt::format("http://{}/", node.info.addresses.internal)).End('}');
+  }
+  json.End('}');
+  WriteRaftInfo(status.groups.front(), self, &json);
+  json.Key("consensus_thread_status").Begin('{');
+  if (status.placement_error.empty()) {
+    json.Key("consensus_thread_status").Value("working");
+    json.Key("last_update").Value(DateTime(wall_ms)).End('}');
+  } else {
+    json.Key("consensus_thread_status").Value("stopped_with_err");
+    json.Key("err").Value(status.placement_error).End('}');
+  }
+  json.Key("message_send_failures").Begin('{').End('}').End('}');
+  return out;
+}
+
+StatusOr<std::string> WriteCollectionClusterInfo(const cluster::ClusterStatus& status, NodeId self,
+                                                 std::string_view collection) {
+  std::vector<const Group*> shards;
+  for (const Group& group : status.groups) {
+    if (group.group != kPlacementGroup && group.collection == collection) shards.push_back(&group);
+  }
+  if (shards.empty()) return CollectionNotFound(collection);
+  std::string out;
+  JsonWriter json(&out);
+  json.Begin('{').Key("peer_id").Value(self.value()).Key("shard_count").Value(shards.size());
+  for (const bool is_local : {true, false}) {
+    json.Key(is_local ? "local_shards" : "remote_shards").Begin('[');
+    for (const Group* group : shards) {
+      for (const Replica& replica : group->replicas) {
+        if ((replica.info.node == self) != is_local) continue;
+        json.Begin('{').Key("shard_id").Value(group->group.value());
+        if (is_local) json.Key("points_count").Value(replica.point_count);
+        if (!is_local) json.Key("peer_id").Value(replica.info.node.value());
+        json.Key("state").Value(StateName(replica)).End('}');
+      }
+    }
+    json.End(']');
+  }
+  json.Key("shard_transfers").Begin('[');
+  for (const Group* group : shards) WriteTransfers(*group, &json);
+  json.End(']').End('}');
+  return out;
+}
+
+}  // namespace vectron::api::rest

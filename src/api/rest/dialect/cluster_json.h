@@ -1,0 +1,24 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "base/error.h"
+#include "base/ids.h"
+#include "cluster/placement_api.h"
+
+// Formats the cluster status in Qdrant's format. Peers are nodes, and the consensus state is that
+// of the placement group. `self` is the local node.
+
+namespace vectron::api::rest {
+
+// Returns the result of GET /cluster. The status is "disabled" if no node has an internal address.
+// `wall_ms` is the time at which the placement leader reported `status`.
+std::string WriteClusterInfo(const cluster::ClusterStatus& status, NodeId self, int64_t wall_ms);
+
+// Returns the result of GET /collections/{name}/cluster, or COLLECTION_NOT_FOUND.
+StatusOr<std::string> WriteCollectionClusterInfo(const cluster::ClusterStatus& status, NodeId self,
+                                                 std::string_view collection);
+
+}  // namespace vectron::api::rest

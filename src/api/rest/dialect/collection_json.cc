@@ -1,0 +1,390 @@
+#include "api/rest/dialect/collection_json.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <iterator>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "api/rest/dialect/fields.h"
+#include "api/rest/dialect/index_settings.h"
+#include "api/rest/dialect/json_reader.h"
+#include "api/rest/dialect/payload_index_json.h"
+#include "api/rest/dialect/settings_json.h"
+#include "base/string_map.h"
+#include "model/payload/json_writer.h"
+
+namespace vectron::api::rest {
+namespace {
+
+struct VectorSettings {
+  VectorConfig config;
+  IndexSettings index;
+};
+
+Status ReadDistance(JsonReader* json, Metric* metric) {
+  std::string name;
+  VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
+  if (name == "Cosine") {
+    *metric = Metric::kCosine;
+  } else if (name == "Dot") {
+    *metric = Metric::kDot;
+  } else if (name == "Euclid") {
+    *metric = Metric::kL2;
+  } else if (name == "Manhattan") {
+    *metric = Metric::kManhattan;
+  } else {
+    return json->Error("expected Cosine, Dot, Euclid or Manhattan");
+  }
+  return OkStatus();
+}
+
+Status ReadDatatype(JsonReader* json) {
+  if (json->TryNull()) return OkStatus();
+  std::string name;
+  VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
+  if (name == "float32") return OkStatus();
+  return json->Unsupported("the only supported datatype is float32");
+}
+
+// {"comparator":"max_sim"}
+Status ReadComparator(JsonReader* json, VectorConfig* config) {
+  if (json->TryNull()) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    if (key != "comparator") return json->UnknownField(key);
+    std::string comparator;
+    VECTRON_RETURN_IF_ERROR(json->ReadString(&comparator));
+    config->kind = VectorKind::kMulti;
+    return comparator == "max_sim" ? OkStatus() : json->Error("the only comparator is max_sim");
+  }));
+  return config->is_multi() ? OkStatus() : json->Error("the 'comparator' is missing");
+}
+
+// Parses the settings of one vector member by member, so that it works for both the unnamed and the
+// named form.
+class VectorFields {
+ public:
+  explicit VectorFields(VectorSettings* vector) : vector_(vector) {}
+
+  Status Read(JsonReader* json, std::string_view key) {
+    if (key == "size") {
+      has_size_ = true;
+      return ReadUint32(json, 1, kDimensionMax, &vector_->config.dimension);
+    }
+    if (key == "distance") {
+      has_distance_ = true;
+      return ReadDistance(json, &vector_->config.metric);
+    }
+    if (key == "hnsw_config") return ReadHnswConfig(json, &vector_->index);
+    if (key == "quantization_config") return ReadQuantization(json, &vector_->index);
+    if (key == "datatype") return ReadDatatype(json);
+    if (key == "multivector_config") return ReadComparator(json, &vector_->config);
+    if (key == "on_disk") {
+      return json->TryNull() ? OkStatus() : json->ReadBool(&vector_->config.on_disk);
+    }
+    if (key == "memory") return SkipIgnoredValue(json);
+    return json->UnknownField(key);
+  }
+
+  Status Finish(JsonReader* json) {
+    // Multivectors are always kept in memory, so on_disk is ignored.
+    if (vector_->config.is_multi()) vector_->config.on_disk = false;
+    if (!has_size_) return json->Error("'size' is missing");
+    return has_distance_ ? OkStatus() : json->Error("'distance' is missing");
+  }
+
+ private:
+  VectorSettings* const vector_;
+  bool has_size_ = false;
+  bool has_distance_ = false;
+};
+
+// Returns true if `name`, the first member of "vectors", is a setting of the unnamed vector rather
+// than a vector name.
+bool IsSetting(JsonReader* json, std::string_view name) {
+  return json->Peek() != JsonReader::Kind::kObject ||
+         IsOneOf(name, {"hnsw_config", "quantization_config", "multivector_config"});
+}
+
+// {"size":..., "distance":...} or {NAME:{"size":..., "distance":...}, ...}.
+Status ReadVectors(JsonReader* json, std::vector<VectorSettings>* vectors) {
+  vectors->reserve(kVectorNamesMax);  // `unnamed` holds a pointer into `vectors`.
+  std::optional<VectorFields> unnamed;
+  VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view name) -> Status {
+    if (vectors->empty() && IsSetting(json, name)) unnamed.emplace(&vectors->emplace_back());
+    if (unnamed.has_value()) return unnamed->Read(json, name);
+    if (vectors->size() >= kVectorNamesMax) {
+      return json->Error(fmt::format("more than {} vectors", kVectorNamesMax));
+    }
+    VectorSettings& vector = vectors->emplace_back();
+    vector.config.name = name;
+    VectorFields fields(&vector);
+    VECTRON_RETURN_IF_ERROR(
+        json->ReadObject([&](std::string_view key) { return fields.Read(json, key); }));
+    return fields.Finish(json);
+  }));
+  return unnamed.has_value() ? unnamed->Finish(json) : OkStatus();
+}
+
+// {NAME:{"modifier":"idf"}, ...}.
+Status ReadSparseVectors(JsonReader* json, std::vector<VectorConfig>* vectors) {
+  if (json->TryNull()) return OkStatus();
+  return json->ReadObject([&](std::string_view name) -> Status {
+    if (vectors->size() >= kVectorNamesMax) {
+      return json->Error(fmt::format("more than {} vectors", kVectorNamesMax));
+    }
+    if (name.empty()) return json->Invalid("Sparse vector name cannot be empty");
+    VectorConfig& config = vectors->emplace_back();
+    config.name = name;
+    config.metric = Metric::kDot;
+    config.kind = VectorKind::kSparse;
+    std::optional<bool> idf_weighting;
+    VECTRON_RETURN_IF_ERROR(ReadSparseVector(json, &idf_weighting));
+    config.idf_weighting = idf_weighting.value_or(false);
+    return OkStatus();
+  });
+}
+
+Status ReadShardingMethod(JsonReader* json) {
+  if (json->TryNull()) return OkStatus();
+  std::string method;
+  VECTRON_RETURN_IF_ERROR(json->ReadString(&method));
+  return method == "auto" ? OkStatus() : json->Unsupported("the only sharding method is auto");
+}
+
+struct CreateRequest {
+  CollectionConfig config;
+  std::vector<VectorSettings> vectors;
+  std::vector<VectorConfig> sparse_vectors;
+  IndexSettings index;
+  uint32_t write_consistency_factor = 1;
+  cluster::CollectionAttributes attributes;
+};
+
+Status ReadMember(JsonReader* json, std::string_view key, CreateRequest* request) {
+  if (key == "vectors") return ReadVectors(json, &request->vectors);
+  if (key == "shard_number") {
+    return ReadUint32(json, 1, kShardCountMax, &request->config.shard_count);
+  }
+  if (key == "replication_factor") {
+    return ReadUint32(json, 1, kReplicationFactorMax, &request->config.replication_factor);
+  }
+  if (key == "write_consistency_factor") {
+    return ReadUint32(json, 1, kReplicationFactorMax, &request->write_consistency_factor);
+  }
+  if (key == "hnsw_config") return ReadHnswConfig(json, &request->index);
+  if (key == "quantization_config" || key == "quantization") {
+    return ReadQuantization(json, &request->index);
+  }
+  if (key == "sharding_method") return ReadShardingMethod(json);
+  if (IsOneOf(key, {"on_disk_payload", "payload", "wal_config", "optimizers_config"})) {
+    return SkipIgnoredValue(json);
+  }
+  if (key == "sparse_vectors") return ReadSparseVectors(json, &request->sparse_vectors);
+  if (key == "init_from") return RejectUnlessNull(json, "copying a collection is");
+  if (key == "strict_mode_config") return ReadStrictMode(json, &request->attributes.strict_mode);
+  if (key == "metadata") return ReadMetadata(json, &request->attributes.metadata);
+  return json->UnknownField(key);
+}
+
+std::string_view DistanceName(Metric metric) {
+  switch (metric) {
+    case Metric::kCosine:
+      return "Cosine";
+    case Metric::kDot:
+      return "Dot";
+    case Metric::kL2:
+      return "Euclid";
+    case Metric::kManhattan:
+      return "Manhattan";
+  }
+  return "Euclid";
+}
+
+void WriteQuantization(Quantization quantization, JsonWriter* json) {
+  json->Key("quantization_config");
+  if (quantization == Quantization::kNone) {
+    json->Null();
+    return;
+  }
+  json->Begin('{').Key("scalar").Begin('{').Key("type").Value("int8");
+  json->Key("always_ram").Value(true).End('}').End('}');
+}
+
+void WriteVectorParams(const VectorConfig& vector, const VectorConfig& common, JsonWriter* json) {
+  json->Begin('{').Key("size").Value(vector.dimension);
+  json->Key("distance").Value(DistanceName(vector.metric));
+  if (vector.hnsw != common.hnsw) {
+    json->Key("hnsw_config").Begin('{');
+    if (vector.hnsw.m != common.hnsw.m) json->Key("m").Value(vector.hnsw.m);
+    if (vector.hnsw.ef_construction != common.hnsw.ef_construction) {
+      json->Key("ef_construct").Value(vector.hnsw.ef_construction);
+    }
+    json->End('}');
+  }
+  if (vector.quantization != common.quantization) WriteQuantization(vector.quantization, json);
+  if (vector.on_disk) json->Key("on_disk").Value(true);
+  if (vector.is_multi()) {
+    json->Key("multivector_config").Begin('{').Key("comparator").Value("max_sim").End('}');
+  }
+  json->End('}');
+}
+
+void WriteSparseParams(const VectorConfig& vector, JsonWriter* json) {
+  json->Begin('{');
+  if (vector.idf_weighting) json->Key("modifier").Value("idf");
+  json->End('}');
+}
+
+// Vectron stores settings per vector, whereas Qdrant also has collection-level settings. Derives
+// those from the most common values among the dense vectors, or returns defaults if there are none.
+VectorConfig CommonSettings(const CollectionConfig& config) {
+  VectorConfig common;
+  const auto choose = [&](auto member_of) {
+    ptrdiff_t best_count = 0;
+    for (const VectorConfig& vector : config.vectors) {
+      if (vector.is_sparse()) continue;
+      const auto count = std::count_if(
+          config.vectors.begin(), config.vectors.end(), [&](const VectorConfig& other) {
+            return !other.is_sparse() && member_of(other) == member_of(vector);
+          });
+      if (count <= best_count) continue;
+      best_count = count;
+      member_of(common) = member_of(vector);
+    }
+  };
+  choose([](auto& vector) -> auto& { return vector.hnsw.m; });
+  choose([](auto& vector) -> auto& { return vector.hnsw.ef_construction; });
+  choose([](auto& vector) -> auto& { return vector.hnsw.ef_search; });
+  choose([](auto& vector) -> auto& { return vector.quantization; });
+  return common;
+}
+
+void WriteParams(const CollectionConfig& config, size_t shard_count, JsonWriter* json) {
+  const VectorConfig common = CommonSettings(config);
+  json->Key("params").Begin('{').Key("vectors");
+  const auto unnamed = std::find_if(config.vectors.begin(), config.vectors.end(),
+                                    [](const VectorConfig& vector) { return vector.name.empty(); });
+  if (unnamed != config.vectors.end()) {
+    WriteVectorParams(*unnamed, common, json);
+  } else {
+    json->Begin('{');
+    for (const VectorConfig& vector : config.vectors) {
+      if (vector.is_sparse()) continue;
+      json->Key(vector.name);
+      WriteVectorParams(vector, common, json);
+    }
+    json->End('}');
+  }
+  if (std::any_of(config.vectors.begin(), config.vectors.end(),
+                  [](const VectorConfig& vector) { return vector.is_sparse(); })) {
+    json->Key("sparse_vectors").Begin('{');
+    for (const VectorConfig& vector : config.vectors) {
+      if (!vector.is_sparse()) continue;
+      json->Key(vector.name);
+      WriteSparseParams(vector, json);
+    }
+    json->End('}');
+  }
+  json->Key("shard_number").Value(shard_count);
+  json->Key("replication_factor").Value(config.replication_factor);
+  json->Key("write_consistency_factor").Value(MajorityOf(config.replication_factor));
+  json->Key("on_disk_payload").Value(true).End('}');
+}
+
+// Writes the members that Qdrant clients require. Settings that Vectron does not have are reported
+// with the lowest value that clients accept.
+void WriteConfig(const gateway::CollectionReport& report, JsonWriter* json) {
+  const CollectionConfig& config = report.info.config;
+  const VectorConfig common = CommonSettings(config);
+  json->Key("config").Begin('{');
+  WriteParams(config, report.info.shards.size(), json);
+  json->Key("hnsw_config").Begin('{').Key("m").Value(common.hnsw.m);
+  json->Key("ef_construct").Value(common.hnsw.ef_construction);
+  json->Key("full_scan_threshold").Value(0).Key("max_indexing_threads").Value(0);
+  json->Key("on_disk").Value(false).End('}');
+  json->Key("optimizer_config").Begin('{').Key("deleted_threshold").Value(0);
+  json->Key("vacuum_min_vector_number").Value(100).Key("default_segment_number").Value(1);
+  json->Key("indexing_threshold").Value(0).Key("flush_interval_sec").Value(0).End('}');
+  json->Key("wal_config").Null();
+  WriteQuantization(common.quantization, json);
+  const cluster::CollectionAttributes& attributes = report.info.attributes;
+  if (!attributes.strict_mode.empty()) json->Key("strict_mode_config").Raw(attributes.strict_mode);
+  if (!attributes.metadata.empty()) json->Key("metadata").Raw(attributes.metadata);
+  json->End('}');
+}
+
+}  // namespace
+
+StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
+                                                            std::string_view body) {
+  CreateRequest request;
+  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) {
+    return ReadMember(json, key, &request);
+  }));
+  if (request.vectors.empty() && request.sparse_vectors.empty()) {
+    return InvalidArgument("'vectors' is missing or empty, and so is 'sparse_vectors'");
+  }
+  for (const VectorConfig& sparse : request.sparse_vectors) {
+    if (std::any_of(request.vectors.begin(), request.vectors.end(),
+                    [&](const auto& vector) { return vector.config.name == sparse.name; })) {
+      return InvalidArgument(fmt::format(
+          "Dense and sparse vector names must be unique - duplicate found with '{}'", sparse.name));
+    }
+  }
+  CollectionConfig& config = request.config;
+  // If the request has no replication factor, the collection may end up with one replica.
+  VECTRON_RETURN_IF_ERROR(CheckWriteConsistency(request.write_consistency_factor,
+                                                std::max(config.replication_factor, 1u)));
+  config.name = std::move(name);
+  for (VectorSettings& vector : request.vectors) {
+    const IndexSettings& per_vector = vector.index;
+    const IndexSettings& collection_wide = request.index;
+    HnswConfig& hnsw = vector.config.hnsw;
+    hnsw.m = per_vector.m.value_or(collection_wide.m.value_or(hnsw.m));
+    hnsw.ef_construction = per_vector.ef_construct.value_or(
+        collection_wide.ef_construct.value_or(hnsw.ef_construction));
+    vector.config.quantization = per_vector.quantization.value_or(
+        collection_wide.quantization.value_or(vector.config.quantization));
+    config.vectors.push_back(std::move(vector.config));
+  }
+  std::move(request.sparse_vectors.begin(), request.sparse_vectors.end(),
+            std::back_inserter(config.vectors));
+  return cluster::CollectionSettings{std::move(config), std::move(request.attributes)};
+}
+
+std::string WriteCollectionInfo(const gateway::CollectionReport& report,
+                                const IndexedCounts& counts) {
+  std::string out;
+  JsonWriter json(&out);
+  const ShardStats& stats = report.stats;
+  json.Begin('{').Key("status");
+  if (report.failed_shards.empty()) {
+    json.Value(stats.unindexed_vector_count == 0 && stats.unindexed_payload_count == 0 ? "green"
+                                                                                       : "yellow");
+    json.Key("optimizer_status").Value("ok");
+  } else {
+    const auto& [shard, status] = report.failed_shards.front();
+    const std::string error_message =
+        fmt::format("shard {} cannot serve: {}", shard.value(), std::string(status.message()));
+    json.Value("red").Key("optimizer_status").Begin('{').Key("error").Value(error_message).End('}');
+  }
+  json.Key("indexed_vectors_count").Value(stats.indexed_vector_count);
+  if (stats.unindexed_payload_count > 0)
+    json.Key("unindexed_payloads_count").Value(stats.unindexed_payload_count);
+  json.Key("points_count").Value(stats.point_count);
+  json.Key("segments_count").Value(report.info.shards.size());
+  WriteConfig(report, &json);
+  json.Key("payload_schema").Begin('{');
+  for (const auto& [field, index] : report.info.payload_schema) {
+    json.Key(field);
+    const auto count = counts.find(field);
+    WritePayloadIndex(index, count == counts.end() ? 0 : count->second, &json);
+  }
+  json.End('}').End('}');
+  return out;
+}
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,28 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "base/error.h"
+#include "gateway/gateway.h"
+#include "model/collection.h"
+
+namespace vectron::api::rest {
+
+// Parses the body of PUT /collections/{name}. Qdrant settings that Vectron does not implement are
+// rejected if they would change the collection's behavior, and ignored if they are only tuning
+// hints. docs/API.md lists both.
+StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
+                                                            std::string_view body);
+
+// Maps a field path to the number of points that have a value in that field.
+using IndexedCounts = std::map<std::string, uint64_t, std::less<>>;
+
+// Returns the result of GET /collections/{name}. Fields missing from `counts` show 0 points.
+std::string WriteCollectionInfo(const gateway::CollectionReport& report,
+                                const IndexedCounts& counts);
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,92 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "api/rest/dialect/json_reader.h"
+#include "base/error.h"
+#include "model/data_ops.h"
+#include "model/limits.h"
+#include "model/payload/json_writer.h"
+#include "model/payload/path.h"
+#include "model/point.h"
+
+// Parsers for fields that several requests share, and serializers for records.
+
+namespace vectron::api::rest {
+
+// Parse a point id in Qdrant's format: an unsigned 64-bit integer, or a UUID in any common form
+// (with or without hyphens, either case, braces, urn:uuid:). UUIDs are normalized to the lower-case
+// hyphenated form.
+//
+// PointIdFromText parses a URL segment, where a string of digits is ambiguous. Exactly 32 digits
+// are a UUID without hyphens. Any other length is an integer, and leading zeros are ignored.
+StatusOr<PointId> PointIdFromText(std::string_view text);
+Status ReadPointId(JsonReader* json, PointId* id);
+// Reads a pagination cursor: an integer or any valid string id, which is not normalized. Points
+// written over gRPC can have arbitrary string ids, and paging must be able to resume from them.
+Status ReadCursorId(JsonReader* json, PointId* id);
+Status ReadPointIds(JsonReader* json, const Limits& limits, std::vector<PointId>* ids);
+
+// Selects the parts of the payload to include in a response.
+struct PayloadSelector {
+  enum class Mode { kNone, kAll, kInclude, kExclude };
+  Mode mode = Mode::kNone;
+  std::vector<PayloadPath> paths;
+
+  bool enabled() const { return mode != Mode::kNone; }
+  static PayloadSelector All() { return {Mode::kAll, {}}; }
+};
+
+// Selects the vectors to include in a response.
+struct VectorSelector {
+  bool enabled = false;
+  std::vector<std::string> names;  // Empty selects all vectors.
+
+  static VectorSelector All() { return {true, {}}; }
+};
+
+// with_payload: true, [path ...], {"include":[...]} or {"exclude":[...]}.
+Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector);
+// with_vector: true or [name ...].
+Status ReadVectorSelector(JsonReader* json, VectorSelector* selector);
+Select MakeSelect(const PayloadSelector& payload, const VectorSelector& vectors);
+
+// Reads a payload path. A string without '.', '[', ']' or '"' is a top-level key, regardless of its
+// other characters.
+Status ReadPayloadPath(JsonReader* json, PayloadPath* path);
+Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths);
+
+// Validates a filter and stores its JSON text. Stores "" for null or an object without conditions.
+Status ReadFilter(JsonReader* json, std::string* filter);
+// Reads a member that is unsupported unless it is null. The error is `message` followed by " not
+// supported".
+Status RejectUnlessNull(JsonReader* json, std::string_view message);
+inline Status ReadShardKey(JsonReader* json) { return RejectUnlessNull(json, "shard keys are"); }
+// Skips a member that is accepted but has no effect. Its JSON syntax is still validated.
+Status SkipIgnoredValue(JsonReader* json);
+// Reads an integer in [`low`, `high`]. Null leaves `value` unchanged.
+Status ReadUint32(JsonReader* json, uint32_t low, uint32_t high, uint32_t* value);
+
+// Parses a whole request body, calling `visit`(reader, key) for each top-level member.
+template <typename Visit>
+Status ReadBody(std::string_view body, Visit visit) {
+  VECTRON_RETURN_IF_ERROR(JsonReader::CheckUtf8(body));
+  JsonReader json(body);
+  VECTRON_RETURN_IF_ERROR(
+      json.ReadObject([&](std::string_view key) -> Status { return visit(&json, key); }));
+  return json.Finish();
+}
+
+// Writes the members of a record that follow "id": the selected payload and vectors.
+Status WriteRecordParts(const Record& record, const PayloadSelector& payload,
+                        const VectorSelector& vectors, JsonWriter* json);
+Status WriteRecord(const Record& record, const PayloadSelector& payload,
+                   const VectorSelector& vectors, JsonWriter* json);
+Status WriteScoredRecord(const ScoredRecord& scored, const PayloadSelector& payload,
+                         const VectorSelector& vectors, JsonWriter* json);
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,21 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "base/error.h"
+#include "model/data_ops.h"
+
+// Parsers for id set requests, which are a Vectron extension to Qdrant's API.
+
+namespace vectron::api::rest {
+
+// Parses {"ids":[...]}, the new contents of the set, or {"rename_from":"name of another set"}.
+StatusOr<ChangeIdSet> ParsePutIdSet(std::string name, std::string_view body);
+// Parses {"ids":[...]}, the ids to add or remove.
+StatusOr<ChangeIdSet> ParseIdSetChange(std::string name, ChangeIdSet::Kind kind,
+                                       std::string_view body);
+// Parses {"offset","limit"}.
+StatusOr<ScrollQuery> ParseIdSetScroll(std::string name, std::string_view body);
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,99 @@
+#include "api/rest/dialect/index_settings.h"
+
+#include <fmt/format.h>
+
+#include <string>
+
+#include "api/rest/dialect/fields.h"
+
+namespace vectron::api::rest {
+namespace {
+
+Status ReadOptionalUint(JsonReader* json, uint32_t low, std::optional<uint32_t>* value) {
+  if (json->TryNull()) return OkStatus();
+  uint32_t number = 0;
+  VECTRON_RETURN_IF_ERROR(ReadUint32(json, low, UINT32_MAX, &number));
+  *value = number;
+  return OkStatus();
+}
+
+Status ReadScalarQuantization(JsonReader* json) {
+  bool has_type = false;
+  VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "type") {
+      has_type = true;
+      std::string type;
+      VECTRON_RETURN_IF_ERROR(json->ReadString(&type));
+      return type == "int8" ? OkStatus() : json->Error("the only scalar type is int8");
+    }
+    if (IsOneOf(key, {"quantile", "always_ram", "memory"})) return SkipIgnoredValue(json);
+    return json->UnknownField(key);
+  }));
+  return has_type ? OkStatus() : json->Error("'type' is missing");
+}
+
+// Ignores all members, except that it rejects the datatypes that Qdrant also rejects.
+Status ReadSparseIndex(JsonReader* json) {
+  if (json->TryNull()) return OkStatus();
+  return json->ReadObject([&](std::string_view key) -> Status {
+    if (key != "datatype" || json->Peek() != JsonReader::Kind::kString)
+      return SkipIgnoredValue(json);
+    std::string datatype;
+    VECTRON_RETURN_IF_ERROR(json->ReadString(&datatype));
+    if (IsOneOf(datatype, {"float32", "float16", "uint8"})) return OkStatus();
+    return json->Invalid(fmt::format("sparse vectors do not support {}", datatype));
+  });
+}
+
+}  // namespace
+
+Status ReadHnswConfig(JsonReader* json, IndexSettings* index) {
+  if (json->TryNull()) return OkStatus();
+  return json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "m") return ReadOptionalUint(json, 0, &index->m);
+    if (key == "ef_construct") return ReadOptionalUint(json, 4, &index->ef_construct);
+    if (IsOneOf(key, {"full_scan_threshold", "max_indexing_threads", "on_disk", "memory",
+                      "payload_m", "inline_storage"})) {
+      return SkipIgnoredValue(json);
+    }
+    return json->UnknownField(key);
+  });
+}
+
+Status ReadQuantization(JsonReader* json, IndexSettings* index) {
+  if (json->TryNull()) return OkStatus();
+  if (json->Peek() == JsonReader::Kind::kString) {
+    std::string text;
+    VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
+    if (text != "Disabled") return json->Error("expected an object or \"Disabled\"");
+    index->quantization = Quantization::kNone;
+    return OkStatus();
+  }
+  VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "scalar") {
+      index->quantization = Quantization::kSq8;
+      return ReadScalarQuantization(json);
+    }
+    if (IsOneOf(key, {"product", "binary", "turbo"})) {
+      return json->Unsupported(fmt::format("{} quantization is not supported", key));
+    }
+    return json->UnknownField(key);
+  }));
+  return index->quantization.has_value() ? OkStatus() : json->Error("expected 'scalar'");
+}
+
+Status ReadSparseVector(JsonReader* json, std::optional<bool>* idf_weighting) {
+  if (json->TryNull()) return OkStatus();
+  return json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "index") return ReadSparseIndex(json);
+    if (key != "modifier") return json->UnknownField(key);
+    if (json->TryNull()) return OkStatus();
+    std::string modifier;
+    VECTRON_RETURN_IF_ERROR(json->ReadString(&modifier));
+    *idf_weighting = modifier == "idf";
+    return modifier == "idf" || modifier == "none" ? OkStatus()
+                                                   : json->Error("expected idf or none");
+  });
+}
+
+}  // namespace vectron::api::rest

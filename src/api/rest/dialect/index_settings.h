@@ -1,0 +1,37 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <initializer_list>
+#include <optional>
+#include <string_view>
+
+#include "api/rest/dialect/json_reader.h"
+#include "base/error.h"
+#include "model/collection.h"
+
+// Parsers for the vector index settings in requests that create or update a collection.
+
+namespace vectron::api::rest {
+
+// Settings that may be given for the collection, for a vector, or both. Each per-vector setting
+// overrides the collection's.
+struct IndexSettings {
+  std::optional<uint32_t> m;
+  std::optional<uint32_t> ef_construct;
+  std::optional<Quantization> quantization;
+};
+
+inline bool IsOneOf(std::string_view key, std::initializer_list<std::string_view> names) {
+  return std::find(names.begin(), names.end(), key) != names.end();
+}
+
+// Reads "hnsw_config". Null leaves a setting unchanged.
+Status ReadHnswConfig(JsonReader* json, IndexSettings* index);
+// Reads {"scalar":{"type":"int8"}}, or "Disabled", which selects 32-bit floats and which Qdrant
+// accepts in updates. Null keeps the default.
+Status ReadQuantization(JsonReader* json, IndexSettings* index);
+// Reads {"modifier":"idf"}. Leaves `idf_weighting` unchanged if there is no modifier.
+Status ReadSparseVector(JsonReader* json, std::optional<bool>* idf_weighting);
+
+}  // namespace vectron::api::rest

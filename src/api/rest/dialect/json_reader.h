@@ -1,0 +1,137 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/error.h"
+#include "base/json_scanner.h"
+
+namespace vectron::api::rest {
+
+// A single-pass JSON reader that parses a request directly into its target types, without building
+// a DOM. Each value is validated as it is read. Errors are INVALID_ARGUMENT and include the
+// location: "points[3].vector[7]: expected a number at byte 1234".
+//
+// Numbers are parsed with std::from_chars, so a float is rounded once from its decimal digits.
+// Parsing through double would round twice.
+//
+// Duplicate members are rejected as ambiguous. `text` must be UTF-8 (see CheckUtf8) and must
+// outlive the reader. Not thread-safe.
+class JsonReader {
+ public:
+  explicit JsonReader(std::string_view text);
+
+  // Returns INVALID_ARGUMENT unless `text` is valid UTF-8.
+  static Status CheckUtf8(std::string_view text);
+
+  enum class Kind { kObject, kArray, kString, kNumber, kBool, kNull, kNone };
+  // Returns the type of the next value based on its first byte, or kNone if no value starts here.
+  Kind Peek();
+  // Consumes the next value and returns true if it is null.
+  bool TryNull();
+  Status ReadBool(bool* value);
+  Status ReadUint(uint64_t* value);
+  Status ReadDouble(double* value);
+  // Fails unless the number is finite as a float.
+  Status ReadFloat(float* value);
+  Status ReadString(std::string* value);
+  // Validates the next value, of any type, and sets `value` to its JSON text.
+  Status ReadRaw(std::string_view* value);
+  // Reads an array of numbers, each of which must be finite as a float.
+  Status ReadFloats(std::vector<float>* values);
+  // Reads a flat array of numbers and sets `count` to 0, or reads an array of equal-length arrays,
+  // concatenates them and sets `count` to the number of arrays.
+  Status ReadFloatArrays(std::vector<float>* values, uint32_t* count);
+
+  // Calls `visit`(key) for each member. It must read the value and return a Status.
+  template <typename Visit>
+  Status ReadObject(Visit visit);
+  // Calls `visit`() for each element. It must read the element and return a Status.
+  template <typename Visit>
+  Status ReadArray(Visit visit);
+
+  // Fails if anything but whitespace remains.
+  Status Finish();
+
+  // Returns an error located at the current or most recently read value.
+  Status Error(std::string_view message) const;
+  // Returns a validation error (HTTP 422, as in Qdrant) for a value that has the right type but
+  // violates a constraint. `member`, if given, is appended to the path. `message` states the
+  // constraint.
+  Status Invalid(std::string_view message, std::string_view member = {}) const;
+  // Returns the error for an unrecognized member.
+  Status UnknownField(std::string_view key) const;
+  // Returns the error for a member that is recognized but not supported.
+  Status Unsupported(std::string_view message) const;
+
+ private:
+  // One level of the path to the current value.
+  struct Step {
+    std::string_view key;  // Member name, still escaped.
+    size_t index = 0;      // Array index.
+    bool is_index = false;
+  };
+
+  Status AnnotateWithPath(const Status& status) const;
+  std::string CurrentPath() const;
+  Status TakeKey(std::string_view* raw, std::vector<std::string_view>* seen);
+  // Enters a nested value and enforces the depth limit. The scanner enforces it for raw values.
+  Status Enter();
+
+  const std::string_view text_;
+  JsonScanner scanner_;
+  std::vector<Step> path_;
+};
+
+// Template implementations.
+
+template <typename Visit>
+Status JsonReader::ReadObject(Visit visit) {
+  if (Peek() != Kind::kObject) return Error("expected an object");
+  VECTRON_RETURN_IF_ERROR(Enter());
+  scanner_.TryTake('{');
+  scanner_.SkipSpace();
+  if (!scanner_.TryTake('}')) {
+    std::vector<std::string_view> seen;
+    seen.reserve(8);
+    for (;;) {
+      std::string_view raw;
+      VECTRON_RETURN_IF_ERROR(TakeKey(&raw, &seen));
+      path_.back().key = raw;
+      VECTRON_RETURN_IF_ERROR(raw.find('\\') == std::string_view::npos
+                                  ? visit(raw)
+                                  : visit(std::string_view(UnescapeJsonString(raw))));
+      path_.back().key = {};
+      scanner_.SkipSpace();
+      if (scanner_.TryTake('}')) break;
+      if (!scanner_.TryTake(',')) return Error("expected ',' or '}'");
+      scanner_.SkipSpace();
+    }
+  }
+  path_.pop_back();
+  return OkStatus();
+}
+
+template <typename Visit>
+Status JsonReader::ReadArray(Visit visit) {
+  if (Peek() != Kind::kArray) return Error("expected an array");
+  VECTRON_RETURN_IF_ERROR(Enter());
+  scanner_.TryTake('[');
+  scanner_.SkipSpace();
+  if (!scanner_.TryTake(']')) {
+    path_.back().is_index = true;
+    for (;;) {
+      VECTRON_RETURN_IF_ERROR(visit());
+      scanner_.SkipSpace();
+      if (scanner_.TryTake(']')) break;
+      if (!scanner_.TryTake(',')) return Error("expected ',' or ']'");
+      ++path_.back().index;
+    }
+  }
+  path_.pop_back();
+  return OkStatus();
+}
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,36 @@
+#pragma once
+
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "api/rest/dialect/fields.h"
+#include "base/error.h"
+#include "model/data_ops.h"
+#include "model/limits.h"
+
+// Parsers for the bodies of point reads other than searches.
+
+namespace vectron::api::rest {
+
+struct RetrieveRequest {
+  std::vector<PointId> ids;
+  PayloadSelector payload = PayloadSelector::All();
+  VectorSelector vectors;
+};
+StatusOr<RetrieveRequest> ParseRetrieve(std::string_view body, const Limits& limits);
+
+struct ScrollBody {
+  ScrollQuery query;
+  PayloadSelector payload = PayloadSelector::All();
+  VectorSelector vectors;
+};
+StatusOr<ScrollBody> ParseScroll(std::string_view body);
+
+// Parses {"key","limit","filter"}. Counts are always exact.
+StatusOr<AggregationQuery> ParseFacet(std::string_view body);
+
+// Returns the filter, or "" if there is none. "exact" is ignored because counts are always exact.
+StatusOr<std::string> ParseCount(std::string_view body);
+
+}  // namespace vectron::api::rest

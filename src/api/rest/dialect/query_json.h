@@ -1,0 +1,59 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "api/rest/dialect/fields.h"
+#include "base/error.h"
+#include "gateway/query/query_tree.h"
+#include "model/data_ops.h"
+#include "model/limits.h"
+
+namespace vectron::api::rest {
+
+// A query parsed from Qdrant's format.
+struct ParsedQuery {
+  gateway::QueryTree tree;
+  PayloadSelector payload;
+  VectorSelector vectors;
+  // Whether the requested limit exceeded the maximum and was reduced. The request fails only if the
+  // results reach the reduced limit.
+  bool is_limit_clamped = false;
+};
+
+// …/points/query and …/points/query/batch.
+StatusOr<ParsedQuery> ParseQuery(std::string_view body, const Limits& limits);
+StatusOr<std::vector<ParsedQuery>> ParseQueryBatch(std::string_view body, const Limits& limits);
+
+// The legacy endpoints …/points/search, recommend and discover, and their batch forms.
+StatusOr<ParsedQuery> ParseSearch(std::string_view body, const Limits& limits);
+StatusOr<std::vector<ParsedQuery>> ParseSearchBatch(std::string_view body, const Limits& limits);
+StatusOr<ParsedQuery> ParseRecommend(std::string_view body, const Limits& limits);
+StatusOr<std::vector<ParsedQuery>> ParseRecommendBatch(std::string_view body, const Limits& limits);
+StatusOr<ParsedQuery> ParseDiscover(std::string_view body, const Limits& limits);
+StatusOr<std::vector<ParsedQuery>> ParseDiscoverBatch(std::string_view body, const Limits& limits);
+
+// A grouped query. `lookup`, if set, also fetches the points of another collection whose ids are
+// the group values.
+struct ParsedGroups {
+  struct Lookup {
+    std::string collection;
+    PayloadSelector payload = PayloadSelector::All();
+    VectorSelector vectors;
+  };
+  gateway::GroupQuery query;
+  PayloadSelector payload;
+  VectorSelector vectors;
+  std::optional<Lookup> lookup;
+};
+// …/points/query/groups, …/points/search/groups, …/points/recommend/groups.
+StatusOr<ParsedGroups> ParseQueryGroups(std::string_view body, const Limits& limits);
+StatusOr<ParsedGroups> ParseSearchGroups(std::string_view body, const Limits& limits);
+StatusOr<ParsedGroups> ParseRecommendGroups(std::string_view body, const Limits& limits);
+
+// …/points/search/matrix/…: the nearest neighbors of each sampled point within the sample.
+StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body, const Limits& limits);
+
+}  // namespace vectron::api::rest

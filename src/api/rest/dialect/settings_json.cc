@@ -1,0 +1,166 @@
+#include "api/rest/dialect/settings_json.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "api/rest/dialect/fields.h"
+#include "base/json_object.h"
+#include "gateway/strict_mode.h"
+#include "model/validation.h"
+
+namespace vectron::api::rest {
+namespace {
+
+Status ReadVector(JsonReader* json, SettingsPatch::Vector* vector) {
+  if (json->TryNull()) return OkStatus();
+  return json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "hnsw_config") return ReadHnswConfig(json, &vector->index);
+    if (key == "quantization_config") return ReadQuantization(json, &vector->index);
+    if (key == "on_disk") {
+      return json->TryNull() ? OkStatus() : json->ReadBool(&vector->on_disk.emplace());
+    }
+    return key == "memory" ? SkipIgnoredValue(json) : json->UnknownField(key);
+  });
+}
+
+Status ReadParams(JsonReader* json, SettingsPatch* patch) {
+  if (json->TryNull()) return OkStatus();
+  return json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "replication_factor") {
+      if (json->TryNull()) return OkStatus();
+      return ReadUint32(json, 1, kReplicationFactorMax, &patch->replication_factor.emplace());
+    }
+    if (key == "write_consistency_factor") {
+      return ReadUint32(json, 1, kReplicationFactorMax, &patch->write_consistency_factor);
+    }
+    if (IsOneOf(key,
+                {"read_fan_out_factor", "read_fan_out_delay_ms", "on_disk_payload", "payload"})) {
+      return SkipIgnoredValue(json);
+    }
+    return json->UnknownField(key);
+  });
+}
+
+Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) {
+  if (key == "vectors") {
+    if (json->TryNull()) return OkStatus();
+    return json->ReadObject([&](std::string_view name) {
+      return ReadVector(json, &patch->vectors[std::string(name)]);
+    });
+  }
+  if (key == "sparse_vectors") {
+    if (json->TryNull()) return OkStatus();
+    return json->ReadObject([&](std::string_view name) {
+      return ReadSparseVector(json, &patch->idf_weighting[std::string(name)]);
+    });
+  }
+  if (key == "hnsw_config") return ReadHnswConfig(json, &patch->index);
+  if (key == "quantization_config") return ReadQuantization(json, &patch->index);
+  if (key == "params") return ReadParams(json, patch);
+  if (key == "optimizers_config") return SkipIgnoredValue(json);
+  if (key == "metadata") return ReadMetadata(json, &patch->attributes.metadata);
+  if (key == "strict_mode_config") return ReadStrictMode(json, &patch->attributes.strict_mode);
+  return json->UnknownField(key);
+}
+
+template <typename T>
+Status CheckUnchanged(std::string_view setting, const VectorConfig& vector,
+                      const std::optional<T>& requested, const T& current) {
+  if (!requested.has_value() || *requested == current) return OkStatus();
+  return MakeError(
+      Reason::kUnsupported,
+      fmt::format(
+          "changing {} is not supported{}: the collection's index was built with a different value",
+          setting, vector.name.empty() ? "" : fmt::format(" (vector '{}')", vector.name)));
+}
+
+Status CheckIndex(const IndexSettings& index, const VectorConfig& vector) {
+  VECTRON_RETURN_IF_ERROR(CheckUnchanged("hnsw_config.m", vector, index.m, vector.hnsw.m));
+  VECTRON_RETURN_IF_ERROR(CheckUnchanged("hnsw_config.ef_construct", vector, index.ef_construct,
+                                         vector.hnsw.ef_construction));
+  return CheckUnchanged("quantization_config", vector, index.quantization, vector.quantization);
+}
+
+StatusOr<VectorConfig*> Find(const std::string& name, bool is_sparse, CollectionConfig* config) {
+  VECTRON_RETURN_IF_ERROR(FindVectorConfig(*config, name).status());
+  for (VectorConfig& vector : config->vectors) {
+    if (vector.name == name && vector.is_sparse() == is_sparse) return &vector;
+  }
+  return InvalidArgument(
+      fmt::format("vector '{}' is {}", name, is_sparse ? "not sparse" : "sparse"));
+}
+
+}  // namespace
+
+Status ReadMetadata(JsonReader* json, std::string* text) {
+  if (json->TryNull()) return OkStatus();
+  if (json->Peek() != JsonReader::Kind::kObject) return json->Error("expected an object");
+  std::string_view raw;
+  VECTRON_RETURN_IF_ERROR(json->ReadRaw(&raw));
+  *text = raw;
+  return OkStatus();
+}
+
+Status ReadStrictMode(JsonReader* json, std::string* text) {
+  std::string given;
+  VECTRON_RETURN_IF_ERROR(ReadMetadata(json, &given));
+  if (given.empty()) return OkStatus();
+  VECTRON_ASSIGN_OR_RETURN(const gateway::StrictMode mode, gateway::ParseStrictMode(given));
+  *text = gateway::WriteStrictMode(mode);
+  return OkStatus();
+}
+
+StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body) {
+  SettingsPatch patch;
+  VECTRON_RETURN_IF_ERROR(ReadBody(
+      body, [&](JsonReader* json, std::string_view key) { return ReadMember(json, key, &patch); }));
+  return patch;
+}
+
+Status ApplySettingsPatch(const SettingsPatch& patch, cluster::CollectionSettings* settings) {
+  CollectionConfig* const config = &settings->config;
+  for (const auto& [name, change] : patch.vectors) {
+    VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, Find(name, false, config));
+    VECTRON_RETURN_IF_ERROR(CheckIndex(change.index, *vector));
+    if (vector->is_multi()) continue;  // on_disk is ignored for multivectors.
+    VECTRON_RETURN_IF_ERROR(CheckUnchanged("on_disk", *vector, change.on_disk, vector->on_disk));
+  }
+  for (const VectorConfig& vector : config->vectors) {
+    // Collection-wide settings do not apply to a vector that has its own entry in the patch.
+    if (!vector.is_sparse() && !patch.vectors.contains(vector.name)) {
+      VECTRON_RETURN_IF_ERROR(CheckIndex(patch.index, vector));
+    }
+  }
+  for (const auto& [name, idf_weighting] : patch.idf_weighting) {
+    VECTRON_ASSIGN_OR_RETURN(VectorConfig * vector, Find(name, true, config));
+    vector->idf_weighting = idf_weighting.value_or(vector->idf_weighting);
+  }
+  config->replication_factor = patch.replication_factor.value_or(config->replication_factor);
+  VECTRON_RETURN_IF_ERROR(
+      CheckWriteConsistency(patch.write_consistency_factor, config->replication_factor));
+  cluster::CollectionAttributes& attributes = settings->attributes;
+  if (!patch.attributes.metadata.empty()) {
+    VECTRON_ASSIGN_OR_RETURN(attributes.metadata,
+                             MergeJsonObjects(attributes.metadata, patch.attributes.metadata));
+    if (attributes.metadata == "{}") attributes.metadata.clear();
+  }
+  if (!patch.attributes.strict_mode.empty()) {
+    VECTRON_ASSIGN_OR_RETURN(
+        attributes.strict_mode,
+        MergeJsonObjects(attributes.strict_mode, patch.attributes.strict_mode));
+  }
+  return OkStatus();
+}
+
+Status CheckWriteConsistency(uint32_t write_consistency_factor, uint32_t replication_factor) {
+  const uint32_t majority = MajorityOf(replication_factor);
+  if (write_consistency_factor <= majority) return OkStatus();
+  return MakeError(
+      Reason::kUnsupported,
+      fmt::format("write_consistency_factor {} is not supported: a write is acknowledged by a "
+                  "majority, which is {} of {} replicas",
+                  write_consistency_factor, majority, replication_factor));
+}
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,366 @@
+#include "api/rest/dialect/write_json.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "api/rest/dialect/fields.h"
+#include "api/rest/dialect/vector_json.h"
+#include "model/collection.h"
+
+namespace vectron::api::rest {
+namespace {
+
+Status ReadUpdateMode(JsonReader* json, UpdateMode* mode) {
+  if (json->TryNull()) return OkStatus();
+  std::string name;
+  VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
+  if (name == "upsert") {
+    *mode = UpdateMode::kUpsert;
+  } else if (name == "insert_only") {
+    *mode = UpdateMode::kInsertOnly;
+  } else if (name == "update_only") {
+    *mode = UpdateMode::kUpdateOnly;
+  } else {
+    return json->Error("expected 'upsert', 'insert_only' or 'update_only'");
+  }
+  return OkStatus();
+}
+
+Status CheckPointCount(size_t count, const Limits& limits) {
+  if (count <= limits.batch_points_max) return OkStatus();
+  return MakeError(Reason::kLimitExceeded,
+                   fmt::format("more than {} points in one request", limits.batch_points_max));
+}
+
+// Reads a payload: an object, or null for none.
+Status ReadPayload(JsonReader* json, std::string* payload) {
+  if (json->TryNull()) return OkStatus();
+  if (json->Peek() != JsonReader::Kind::kObject) return json->Error("expected an object");
+  std::string_view raw;
+  VECTRON_RETURN_IF_ERROR(json->ReadRaw(&raw));
+  *payload = raw;
+  return OkStatus();
+}
+
+// Returns the size of the previous point's vector, so that the next one is allocated only once.
+size_t SizeHint(const std::vector<Point>& points) {
+  if (points.size() < 2) return 0;
+  const auto& vectors = points[points.size() - 2].vectors;
+  return vectors.empty() ? 0 : std::min<size_t>(vectors[0].values.size(), kDimensionMax);
+}
+
+// Whether to read the whole point or only its id and vectors.
+enum class PointParts { kAll, kVectors };
+
+Status ReadPoint(JsonReader* json, PointParts parts, size_t size_hint, Point* point) {
+  bool has_id = false;
+  bool has_vector = false;
+  VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "id") {
+      has_id = true;
+      return ReadPointId(json, &point->id);
+    }
+    if (key == "vector" || key == "vectors") {
+      if (has_vector) return json->Error("'vector' and 'vectors' cannot be used together");
+      has_vector = true;
+      VECTRON_RETURN_IF_ERROR(ReadVectorsByName(json, size_hint, &point->vectors));
+      if (parts == PointParts::kAll || !point->vectors.empty()) return OkStatus();
+      return json->Invalid("must specify vectors to update for point");
+    }
+    // Clients send whole points even when only the vectors are updated.
+    if (parts == PointParts::kVectors) return SkipIgnoredValue(json);
+    return key == "payload" ? ReadPayload(json, &point->payload) : json->UnknownField(key);
+  }));
+  if (!has_id) return json->Error("'id' is missing");
+  return has_vector ? OkStatus() : json->Error("'vector' is missing");
+}
+
+Status ReadPointList(JsonReader* json, PointParts parts, const Limits& limits,
+                     std::vector<Point>* points) {
+  return json->ReadArray([&]() -> Status {
+    VECTRON_RETURN_IF_ERROR(CheckPointCount(points->size() + 1, limits));
+    Point& point = points->emplace_back();
+    return ReadPoint(json, parts, SizeHint(*points), &point);
+  });
+}
+
+// The parallel arrays of the "batch" format.
+struct Batch {
+  std::vector<PointId> ids;
+  std::vector<std::string> payloads;
+  bool has_payloads = false;
+  bool has_vectors = false;
+  // One column per vector name, each as long as `ids`.
+  std::vector<std::vector<NamedVector>> vectors;
+};
+
+Status ReadColumn(JsonReader* json, std::string_view name, const Limits& limits,
+                  std::vector<NamedVector>* column) {
+  return json->ReadArray([&]() -> Status {
+    VECTRON_RETURN_IF_ERROR(CheckPointCount(column->size() + 1, limits));
+    const size_t hint = column->empty() ? 0 : column->back().values.size();
+    NamedVector& vector = column->emplace_back();
+    vector.name = name;
+    return ReadVector(json, hint, &vector);
+  });
+}
+
+Status ReadBatchMember(JsonReader* json, std::string_view key, const Limits& limits, Batch* batch) {
+  if (key == "ids") return ReadPointIds(json, limits, &batch->ids);
+  if (key == "vectors") {
+    batch->has_vectors = true;
+    if (json->Peek() != JsonReader::Kind::kObject) {
+      return ReadColumn(json, "", limits, &batch->vectors.emplace_back());
+    }
+    return json->ReadObject([&](std::string_view name) -> Status {
+      return ReadColumn(json, name, limits, &batch->vectors.emplace_back());
+    });
+  }
+  if (key == "payloads") {
+    if (json->TryNull()) return OkStatus();
+    batch->has_payloads = true;
+    return json->ReadArray([&]() -> Status {
+      VECTRON_RETURN_IF_ERROR(CheckPointCount(batch->payloads.size() + 1, limits));
+      return ReadPayload(json, &batch->payloads.emplace_back());
+    });
+  }
+  return json->UnknownField(key);
+}
+
+Status ReadBatch(JsonReader* json, const Limits& limits, std::vector<Point>* points) {
+  Batch batch;
+  VECTRON_RETURN_IF_ERROR(json->ReadObject(
+      [&](std::string_view key) { return ReadBatchMember(json, key, limits, &batch); }));
+  const size_t count = batch.ids.size();
+  if (!batch.has_vectors) return json->Error("'vectors' is missing");
+  for (const std::vector<NamedVector>& column : batch.vectors) {
+    if (column.size() == count) continue;
+    const std::string name = column.empty() ? "" : column.front().name;
+    return json->Error(fmt::format("{} vectors{} for {} ids", column.size(),
+                                   name.empty() ? "" : fmt::format(" '{}'", name), count));
+  }
+  if (batch.has_payloads && batch.payloads.size() != count) {
+    return json->Error(fmt::format("{} payloads for {} ids", batch.payloads.size(), count));
+  }
+  points->resize(count);
+  for (size_t i = 0; i < count; ++i) {
+    Point& point = (*points)[i];
+    point.id = std::move(batch.ids[i]);
+    for (std::vector<NamedVector>& column : batch.vectors) {
+      point.vectors.push_back(std::move(column[i]));
+    }
+    if (batch.has_payloads) point.payload = std::move(batch.payloads[i]);
+  }
+  return OkStatus();
+}
+
+// Parses the points that a request selects, either by id ("points") or by "filter".
+class PointSelection {
+ public:
+  PointSelection(JsonReader* json, const Limits& limits) : json_(json), limits_(limits) {}
+
+  // Reads the whole object, calling `visit`(key) for members that are not part of the selection.
+  template <typename Visit>
+  Status Read(Visit visit) {
+    VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
+      if (key == "points") {
+        has_ids_ = !json_->TryNull();
+        return has_ids_ ? ReadPointIds(json_, limits_, &ids) : OkStatus();
+      }
+      if (key == "filter") {
+        has_filter_ = !json_->TryNull();
+        if (has_filter_) VECTRON_RETURN_IF_ERROR(ReadFilter(json_, &filter));
+        // An empty filter matches all points. Use "{}", because "" means that there is no filter.
+        if (has_filter_ && filter.empty()) filter = "{}";
+        return OkStatus();
+      }
+      return key == "shard_key" ? ReadShardKey(json_) : visit(key);
+    }));
+    if (has_ids_ && has_filter_) return json_->Error("either 'points' or 'filter', not both");
+    return has_ids_ || has_filter_ ? OkStatus()
+                                   : json_->Error("either 'points' or 'filter' is required");
+  }
+
+  std::vector<PointId> ids;
+  std::string filter;
+
+ private:
+  JsonReader* const json_;
+  const Limits& limits_;
+  bool has_ids_ = false;
+  bool has_filter_ = false;
+};
+
+struct Operation {
+  std::string_view name;
+  WriteParser read;
+};
+constexpr Operation kOperations[] = {
+    {"upsert", ReadUpsert},
+    {"delete", ReadDelete},
+    {"set_payload", ReadSetPayload},
+    {"overwrite_payload", ReadOverwritePayload},
+    {"delete_payload", ReadDeletePayload},
+    {"clear_payload", ReadClearPayload},
+    {"update_vectors", ReadUpdateVectors},
+    {"delete_vectors", ReadDeleteVectors},
+};
+
+Status ReadOperation(JsonReader* json, const Limits& limits,
+                     std::vector<gateway::WriteRequest>* requests) {
+  const size_t before = requests->size();
+  VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    if (requests->size() > before) return json->Error("expected one operation per object");
+    for (const Operation& operation : kOperations) {
+      if (operation.name != key) continue;
+      VECTRON_ASSIGN_OR_RETURN(gateway::WriteRequest request, operation.read(json, limits));
+      requests->push_back(std::move(request));
+      return OkStatus();
+    }
+    return json->UnknownField(key);
+  }));
+  return requests->size() > before ? OkStatus() : json->Error("an operation is missing");
+}
+
+}  // namespace
+
+StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json, const Limits& limits) {
+  UpsertPoints op;
+  bool has_points = false;
+  VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "points" || key == "batch") {
+      if (has_points) return json->Error("'points' and 'batch' cannot be used together");
+      has_points = true;
+      return key == "points" ? ReadPointList(json, PointParts::kAll, limits, &op.points)
+                             : ReadBatch(json, limits, &op.points);
+    }
+    if (key == "shard_key") return ReadShardKey(json);
+    if (key == "update_filter") return ReadFilter(json, &op.condition);
+    if (key == "update_mode") return ReadUpdateMode(json, &op.mode);
+    return json->UnknownField(key);
+  }));
+  if (!has_points) return json->Error("'points' or 'batch' is missing");
+  return gateway::WriteRequest{std::move(op), {}};
+}
+
+StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json, const Limits& limits) {
+  UpdateVectors op;
+  bool has_points = false;
+  VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "points") {
+      has_points = true;
+      return ReadPointList(json, PointParts::kVectors, limits, &op.points);
+    }
+    if (key == "shard_key") return ReadShardKey(json);
+    return key == "update_filter" ? ReadFilter(json, &op.condition) : json->UnknownField(key);
+  }));
+  if (!has_points) return json->Error("'points' is missing");
+  return gateway::WriteRequest{std::move(op), {}};
+}
+
+StatusOr<gateway::WriteRequest> ReadDelete(JsonReader* json, const Limits& limits) {
+  PointSelection points(json, limits);
+  VECTRON_RETURN_IF_ERROR(
+      points.Read([&](std::string_view key) { return json->UnknownField(key); }));
+  return gateway::WriteRequest{DeletePoints{std::move(points.ids)}, std::move(points.filter)};
+}
+
+StatusOr<gateway::WriteRequest> ReadClearPayload(JsonReader* json, const Limits& limits) {
+  PointSelection points(json, limits);
+  VECTRON_RETURN_IF_ERROR(
+      points.Read([&](std::string_view key) { return json->UnknownField(key); }));
+  return gateway::WriteRequest{ClearPayload{std::move(points.ids)}, std::move(points.filter)};
+}
+
+StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json, const Limits& limits) {
+  DeleteVectors op;
+  PointSelection points(json, limits);
+  VECTRON_RETURN_IF_ERROR(points.Read([&](std::string_view key) -> Status {
+    if (key != "vector" && key != "vectors") return json->UnknownField(key);
+    return json->ReadArray([&]() -> Status {
+      if (op.names.size() >= kVectorNamesMax) return json->Error("too many vector names");
+      return json->ReadString(&op.names.emplace_back());
+    });
+  }));
+  if (op.names.empty()) return json->Invalid("must specify vector names to delete", "vector");
+  op.ids = std::move(points.ids);
+  return gateway::WriteRequest{std::move(op), std::move(points.filter)};
+}
+
+StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json, const Limits& limits) {
+  SetPayload op;
+  PointSelection points(json, limits);
+  VECTRON_RETURN_IF_ERROR(points.Read([&](std::string_view key) -> Status {
+    if (key == "payload") {
+      if (json->Peek() != JsonReader::Kind::kObject) return json->Error("expected an object");
+      return ReadPayload(json, &op.payload);
+    }
+    if (key != "key") return json->UnknownField(key);
+    return json->TryNull() ? OkStatus() : ReadPayloadPath(json, &op.at);
+  }));
+  if (op.payload.empty()) return json->Error("'payload' is missing");
+  op.ids = std::move(points.ids);
+  return gateway::WriteRequest{std::move(op), std::move(points.filter)};
+}
+
+StatusOr<gateway::WriteRequest> ReadOverwritePayload(JsonReader* json, const Limits& limits) {
+  VECTRON_ASSIGN_OR_RETURN(gateway::WriteRequest request, ReadSetPayload(json, limits));
+  auto& set = std::get<SetPayload>(request.op);
+  if (!set.at.steps.empty()) {
+    return json->Unsupported(
+        "'key' is not supported when overwriting payloads: the whole payload is replaced");
+  }
+  OverwritePayload op{std::move(set.ids), std::move(set.payload)};
+  return gateway::WriteRequest{std::move(op), std::move(request.filter)};
+}
+
+StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json, const Limits& limits) {
+  DeletePayloadKeys op;
+  bool has_keys = false;
+  PointSelection points(json, limits);
+  VECTRON_RETURN_IF_ERROR(points.Read([&](std::string_view key) -> Status {
+    if (key != "keys") return json->UnknownField(key);
+    has_keys = true;
+    return ReadPayloadPaths(json, &op.paths);
+  }));
+  if (!has_keys) return json->Error("'keys' is missing");
+  for (PayloadPath& path : op.paths) {
+    if (path.steps.size() == 1) op.keys.push_back(std::move(path.steps.front().key));
+  }
+  std::erase_if(op.paths, [](const PayloadPath& path) { return path.steps.size() == 1; });
+  op.ids = std::move(points.ids);
+  return gateway::WriteRequest{std::move(op), std::move(points.filter)};
+}
+
+StatusOr<gateway::WriteRequest> ParseWrite(std::string_view body, WriteParser read,
+                                           const Limits& limits) {
+  VECTRON_RETURN_IF_ERROR(JsonReader::CheckUtf8(body));
+  JsonReader json(body);
+  VECTRON_ASSIGN_OR_RETURN(gateway::WriteRequest request, read(&json, limits));
+  VECTRON_RETURN_IF_ERROR(json.Finish());
+  return request;
+}
+
+StatusOr<std::vector<gateway::WriteRequest>> ParseOperations(std::string_view body,
+                                                             const Limits& limits) {
+  std::vector<gateway::WriteRequest> requests;
+  bool has_operations = false;
+  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+    if (key != "operations") return json->UnknownField(key);
+    has_operations = true;
+    return json->ReadArray([&]() -> Status {
+      if (requests.size() >= limits.batch_queries_max) {
+        return MakeError(
+            Reason::kLimitExceeded,
+            fmt::format("more than {} operations in one request", limits.batch_queries_max));
+      }
+      return ReadOperation(json, limits, &requests);
+    });
+  }));
+  if (!has_operations) return InvalidArgument("'operations' is missing");
+  return requests;
+}
+
+}  // namespace vectron::api::rest

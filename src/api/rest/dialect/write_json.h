@@ -1,0 +1,45 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "api/rest/dialect/json_reader.h"
+#include "base/error.h"
+#include "gateway/batch_write.h"
+#include "model/data_ops.h"
+#include "model/limits.h"
+
+// Parsers for the bodies of write requests. The gateway checks everything that depends on the
+// collection's settings, such as dimensions, vector names and payload limits.
+
+namespace vectron::api::rest {
+
+// Parses one write from the next JSON object.
+using WriteParser = StatusOr<gateway::WriteRequest> (*)(JsonReader* json, const Limits& limits);
+
+// {"points":[{"id","vector","payload"} ...]} or {"batch":{"ids","vectors","payloads"}}, with
+// "update_mode" and "update_filter".
+StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json, const Limits& limits);
+// {"points":[{"id","vector"} ...]}, with "update_filter".
+StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json, const Limits& limits);
+// This and the following writes select their points with {"points":[ids]} or {"filter":...}.
+StatusOr<gateway::WriteRequest> ReadDelete(JsonReader* json, const Limits& limits);
+// Also reads "vector":[names].
+StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json, const Limits& limits);
+// Also reads "payload":{...}. The optional "key":"a.b" is the path at which to set it.
+StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json, const Limits& limits);
+StatusOr<gateway::WriteRequest> ReadOverwritePayload(JsonReader* json, const Limits& limits);
+// Also reads "keys":["a","b.c" ...].
+StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json, const Limits& limits);
+StatusOr<gateway::WriteRequest> ReadClearPayload(JsonReader* json, const Limits& limits);
+
+// Parses a body that contains a single write.
+StatusOr<gateway::WriteRequest> ParseWrite(std::string_view body, WriteParser read,
+                                           const Limits& limits);
+// Parses {"operations":[{"upsert":{...}},{"delete":{...}} ...]}. Each operation has the same format
+// as the body of its own route.
+StatusOr<std::vector<gateway::WriteRequest>> ParseOperations(std::string_view body,
+                                                             const Limits& limits);
+
+}  // namespace vectron::api::rest

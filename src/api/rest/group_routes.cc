@@ -1,0 +1,124 @@
+#include <absl/container/flat_hash_map.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "api/rest/call_options.h"
+#include "api/rest/dialect/fields.h"
+#include "api/rest/dialect/query_json.h"
+#include "api/rest/rest_api.h"
+#include "api/rest/write_report.h"
+#include "gateway/catalog_snapshot.h"
+#include "gateway/merge.h"
+#include "gateway/query/groups.h"
+#include "model/payload/json_writer.h"
+
+// Routes for queries whose hits are grouped by a payload field.
+
+namespace vectron::api::rest {
+namespace {
+
+struct GroupsResponse {
+  ParsedGroups request;
+  gateway::GroupsReport report;
+  gateway::RecordsReport looked_up;
+};
+
+void SendGroups(const CallPtr& call, const GroupsResponse& response) {
+  absl::flat_hash_map<PointId, const Record*> records;
+  for (const Record& record : response.looked_up.records) records.emplace(record.id, &record);
+  const ParsedGroups& request = response.request;
+  SessionToken session = response.report.token;
+  gateway::MergeSessionToken(response.looked_up.token, &session);
+  AddSessionHeader(call, session);
+  std::string out;
+  JsonWriter json(&out);
+  json.Begin('{').Key("groups").Begin('[');
+  for (const gateway::GroupsReport::Group& group : response.report.groups) {
+    json.Begin('{').Key("id");
+    std::visit([&](const auto& value) { json.Value(value); }, group.value);
+    json.Key("hits").Begin('[');
+    for (const ScoredRecord& hit : group.hits) {
+      const Status status = WriteScoredRecord(hit, request.payload, request.vectors, &json);
+      if (!status.ok()) return call->SendError(status);
+    }
+    json.End(']');
+    const std::optional<PointId> id =
+        request.lookup ? gateway::PointIdOf(group.value) : std::nullopt;
+    const auto found = id.has_value() ? records.find(*id) : records.end();
+    if (found != records.end()) {
+      json.Key("lookup");
+      const Status status =
+          WriteRecord(*found->second, request.lookup->payload, request.lookup->vectors, &json);
+      if (!status.ok()) return call->SendError(status);
+    }
+    json.End('}');
+  }
+  json.End(']').End('}');
+  std::string extra;
+  JsonWriter extra_json(&extra);
+  WriteExplanations(response.report.explanations, &extra_json);
+  call->SendOk(std::move(out), extra);
+}
+
+void LookUpGroups(const RestContext& context, const CallPtr& call,
+                  const gateway::RequestOptions& options, GroupsResponse response) {
+  const ParsedGroups::Lookup& lookup = *response.request.lookup;
+  std::vector<PointId> ids = gateway::PointIdsOf(response.report);
+  if (ids.empty()) return SendGroups(call, response);
+  const std::string collection = lookup.collection;
+  const Select select = MakeSelect(lookup.payload, lookup.vectors);
+  context.gateway->Get(collection, std::move(ids), select, options,
+                       ThenAlways<gateway::RecordsReport>(
+                           call, [call, collection, response = std::move(response)](
+                                     StatusOr<gateway::RecordsReport> report) mutable {
+                             if (ReasonOf(report.status()) == Reason::kCollectionNotFound) {
+                               return call->SendError(MakeError(
+                                   Reason::kCollectionNotFound,
+                                   fmt::format("Not found: Collection {} not found", collection)));
+                             }
+                             if (!report.ok()) return call->SendError(report.status());
+                             response.looked_up = *std::move(report);
+                             SendGroups(call, response);
+                           }));
+}
+
+void Run(const RestContext& context, const CallPtr& call, StatusOr<ParsedGroups> parsed) {
+  VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
+                         ParseCallOptions(*call, kReadParams, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, ParsedGroups request, std::move(parsed));
+  gateway::GroupQuery query = std::move(request.query);
+  if (request.lookup.has_value()) query.lookup_collection = request.lookup->collection;
+  gateway::EnsureSnapshot(gateway::CatalogSnapshot::Pin::kAlways, &options.catalog);
+  const Select select = MakeSelect(request.payload, request.vectors);
+  context.gateway->QueryGroups(
+      call->param(0), std::move(query), select, options,
+      Then<gateway::GroupsReport>(call, [&context, call, options, request = std::move(request)](
+                                            gateway::GroupsReport report) mutable {
+        const bool has_lookup = request.lookup.has_value();
+        GroupsResponse response{std::move(request), std::move(report), {}};
+        has_lookup ? LookUpGroups(context, call, options, std::move(response))
+                   : SendGroups(call, response);
+      }));
+}
+
+}  // namespace
+
+void AddGroupRoutes(const RestContext& context, Router* router) {
+  using Parse = StatusOr<ParsedGroups> (*)(std::string_view, const Limits&);
+  const auto add = [&](const char* pattern, Parse parse) {
+    router->Add("POST", pattern, RouteBody::kJson, [=, &context](const CallPtr& call) {
+      Run(context, call, parse(call->request().body, context.limits));
+    });
+  };
+  add("/collections/{collection_name}/points/query/groups", ParseQueryGroups);
+  add("/collections/{collection_name}/points/search/groups", ParseSearchGroups);
+  add("/collections/{collection_name}/points/recommend/groups", ParseRecommendGroups);
+}
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,58 @@
+#include "api/rest/http/cors.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace vectron::api::rest {
+namespace {
+
+// The response headers that pages may read.
+constexpr std::string_view kExposed =
+    "Access-Control-Expose-Headers: Vectron-Session, Retry-After, Allow\r\n";
+// Number of seconds for which a browser may cache a preflight result.
+constexpr std::string_view kMaxAge = "7200";
+
+}  // namespace
+
+CorsPolicy::CorsPolicy(std::vector<std::string> origins)
+    : origins_(std::move(origins)), allows_all_(origins_ == std::vector<std::string>{"*"}) {}
+
+bool CorsPolicy::Allows(std::string_view origin) const {
+  return !origin.empty() &&
+         (allows_all_ || std::find(origins_.begin(), origins_.end(), origin) != origins_.end());
+}
+
+std::string CorsPolicy::HeaderLines(std::string_view origin) const {
+  if (origins_.empty()) return {};
+  // Browsers do not accept credentials with a wildcard. Only an explicitly listed origin can
+  // therefore act for a user who is logged in at a reverse proxy.
+  if (allows_all_) return fmt::format("Access-Control-Allow-Origin: *\r\n{}", kExposed);
+  // Caches must not reuse a response across origins, or for requests without one.
+  constexpr std::string_view kVary = "Vary: Origin\r\n";
+  if (!Allows(origin)) return std::string(kVary);
+  return fmt::format(
+      "Access-Control-Allow-Origin: {}\r\nAccess-Control-Allow-Credentials: true\r\n{}{}", origin,
+      kExposed, kVary);
+}
+
+std::optional<HttpResponse> CorsPolicy::HandlePreflight(const HttpRequest& request,
+                                                        std::string_view requested_method,
+                                                        std::string_view requested_headers) const {
+  if (request.method != "OPTIONS" || requested_method.empty() || !Allows(request.origin)) {
+    return std::nullopt;
+  }
+  HttpResponse response;
+  response.status = 204;
+  response.headers = {{"Access-Control-Allow-Methods", "GET, HEAD, POST, PUT, PATCH, DELETE"},
+                      {"Access-Control-Max-Age", std::string(kMaxAge)},
+                      {"Vary", "Access-Control-Request-Headers"}};
+  // Allow any header, because unknown ones are ignored.
+  if (!requested_headers.empty()) {
+    response.headers.emplace_back("Access-Control-Allow-Headers", requested_headers);
+  }
+  return response;
+}
+
+}  // namespace vectron::api::rest

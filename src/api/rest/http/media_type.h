@@ -1,0 +1,11 @@
+#pragma once
+
+#include <string_view>
+
+namespace vectron::api::rest {
+
+// Returns true if the Content-Type value denotes JSON in UTF-8: "application/json" or a derived
+// type such as "application/vnd.x+json". Any parameter is allowed except a different charset.
+bool IsJsonContentType(std::string_view content_type);
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,160 @@
+#include "api/rest/http/response.h"
+
+#include <simdjson.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cstdint>
+#include <iterator>
+#include <optional>
+#include <utility>
+
+#include "base/json_object.h"
+#include "model/payload/filter.h"
+
+namespace vectron::api::rest {
+namespace {
+
+// Returns the Retry-After value, rounded up to at least one second. A 429 always has one, and a 503
+// only if the delay is known.
+std::optional<std::string> RetryAfterSeconds(int http_code, const ErrorDetails& details) {
+  if (http_code != 429 && http_code != 503) return std::nullopt;
+  for (const auto& [key, value] : details) {
+    if (key != "retry_after_ms") continue;
+    uint64_t ms = 0;
+    std::from_chars(value.data(), value.data() + value.size(), ms);
+    return std::to_string(std::max<uint64_t>(1, (ms + 999) / 1000));
+  }
+  if (http_code == 429) return "1";
+  return std::nullopt;
+}
+
+int CodeOf(const Status& status, const ErrorDetails& details) {
+  for (const auto& [key, value] : details) {
+    if (key == kInvalidFieldDetail) return 422;
+  }
+  return IsIdSetNotFound(status) ? 404 : HttpCodeOf(status);
+}
+
+// Makes `text` valid UTF-8 for JSON. Messages may quote request headers, which can contain any
+// byte.
+std::string ToUtf8(std::string_view text) {
+  std::string valid(text);
+  if (simdjson::validate_utf8(text.data(), text.size())) return valid;
+  std::replace_if(
+      valid.begin(), valid.end(), [](char c) { return (c & 0x80) != 0; }, '?');
+  return valid;
+}
+
+// Qdrant clients match on the exact text of these messages. An error that has `detail` uses
+// Qdrant's wording.
+struct QdrantMessage {
+  std::string_view detail;
+  std::string_view before;  // Precedes the detail's value.
+  std::string_view after;
+};
+constexpr QdrantMessage kQdrantMessages[] = {
+    {"missing_point", "Not found: No point with id ", " found"},
+    {"unknown_vector", "Wrong input: Not existing vector name error: ", ""},
+};
+
+// Returns the error message. If Qdrant's wording is used, the original is added to `details`.
+std::string MessageOf(const Status& status, ErrorDetails* details) {
+  std::string original(status.message());
+  for (const QdrantMessage& wording : kQdrantMessages) {
+    for (const auto& [detail, value] : *details) {
+      if (detail != wording.detail) continue;
+      std::string message(wording.before);
+      message.append(value).append(wording.after);
+      details->emplace_back("message", std::move(original));
+      return message;
+    }
+  }
+  return original;
+}
+
+void AppendErrorStatus(const Status& status, ErrorDetails details, std::string* out) {
+  out->append("{\"error\":");
+  AppendJsonString(ToUtf8(MessageOf(status, &details)), out);
+  if (const Reason reason = ReasonOf(status); reason != Reason::kNone) {
+    out->append(",\"reason\":");
+    AppendJsonString(ReasonName(reason), out);
+  }
+  if (!details.empty()) {
+    out->append(",\"details\":{");
+    for (const auto& [key, value] : details) {
+      if (out->back() != '{') out->push_back(',');
+      AppendJsonString(key, out);
+      out->push_back(':');
+      AppendJsonString(ToUtf8(value), out);
+    }
+    out->push_back('}');
+  }
+  out->push_back('}');
+}
+
+}  // namespace
+
+HttpResponse MakeOkResponse(std::string result, double seconds, std::string_view extra) {
+  HttpResponse response;
+  response.body.reserve(result.size() + extra.size() + 64);
+  response.body = "{\"result\":";
+  response.body.append(result);
+  response.body.append(",\"status\":\"ok\"");
+  if (!extra.empty()) {
+    response.body.push_back(',');
+    response.body.append(extra);
+  }
+  response.body.append(",\"time\":");
+  AppendJsonNumber(seconds, &response.body);
+  response.body.push_back('}');
+  return response;
+}
+
+HttpResponse MakeErrorResponse(const Status& status, double seconds, std::string_view result) {
+  const ErrorDetails details = DetailsOf(status);
+  HttpResponse response;
+  response.status = CodeOf(status, details);
+  response.body = "{\"result\":";
+  response.body.append(result);
+  response.body.append(",\"status\":");
+  AppendErrorStatus(status, details, &response.body);
+  response.body.append(",\"time\":");
+  AppendJsonNumber(seconds, &response.body);
+  response.body.push_back('}');
+  if (auto seconds_to_wait = RetryAfterSeconds(response.status, details)) {
+    response.headers.emplace_back("Retry-After", *std::move(seconds_to_wait));
+  }
+  return response;
+}
+
+std::string_view HttpStatusText(int status) {
+  struct Text {
+    int status;
+    std::string_view text;
+  };
+  constexpr Text kTexts[] = {
+      {200, "OK"},
+      {204, "No Content"},
+      {400, "Bad Request"},
+      {404, "Not Found"},
+      {405, "Method Not Allowed"},
+      {408, "Request Timeout"},
+      {409, "Conflict"},
+      {413, "Payload Too Large"},
+      {415, "Unsupported Media Type"},
+      {417, "Expectation Failed"},
+      {422, "Unprocessable Entity"},
+      {429, "Too Many Requests"},
+      {431, "Request Header Fields Too Large"},
+      {500, "Internal Server Error"},
+      {503, "Service Unavailable"},
+      {504, "Gateway Timeout"},
+      {507, "Insufficient Storage"},
+  };
+  const auto* found = std::find_if(std::begin(kTexts), std::end(kTexts),
+                                   [&](const Text& text) { return text.status == status; });
+  return found == std::end(kTexts) ? "Unknown" : found->text;
+}
+
+}  // namespace vectron::api::rest

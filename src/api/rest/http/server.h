@@ -1,0 +1,94 @@
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "api/rest/http/cors.h"
+#include "api/rest/http/types.h"
+#include "base/clock.h"
+#include "base/error.h"
+
+namespace vectron::api::rest {
+
+class HttpAcceptor;
+class HttpLoop;
+struct HttpConnectionContext;
+
+struct HttpServerOptions {
+  std::string listen = "127.0.0.1:6333";  // HOST:PORT or [V6]:PORT. Port 0 picks a free port.
+  int thread_count = 0;                   // 0 derives the count from the number of cores.
+
+  size_t connections_max = 4'096;      // Further connections get a 503 and are closed.
+  size_t header_bytes_max = 16 << 10;  // Exceeding it returns 431.
+  size_t body_bytes_max = 64 << 20;    // Exceeding it returns 413.
+  // Limit on the total body size of all requests being read or handled. Exceeding it returns 429.
+  size_t bodies_bytes_max = 512 << 20;
+  // Limit on the total size of responses that clients have not read yet. A response over 64 KiB
+  // that exceeds it is replaced by a 429, unless it is the only one. Errors are always sent,
+  // because they may report the outcome of a write.
+  size_t responses_bytes_max = 512 << 20;
+
+  // An idle connection is closed after this time.
+  std::chrono::milliseconds idle_timeout{75'000};
+  // Time allowed from the first byte of a request to the end of its header. Exceeding it returns
+  // 408.
+  std::chrono::milliseconds header_timeout{10'000};
+  // Time allowed for each megabyte of a request body. Exceeding it returns 408.
+  std::chrono::milliseconds body_timeout{30'000};
+  // The connection is closed if the client reads nothing for this long, or takes longer than this
+  // per megabyte of the response.
+  std::chrono::milliseconds write_timeout{30'000};
+  // How long Stop waits for requests in flight.
+  std::chrono::milliseconds drain_timeout{10'000};
+  // Caps the read and write timeouts once Stop has been called, so that a partial request or an
+  // unread response cannot delay shutdown.
+  std::chrono::milliseconds drain_io_timeout{1'000};
+
+  CorsPolicy cors;
+
+  // Called on a server thread for each response that the server generates itself, without the
+  // handler or in place of the handler's response (204, 400, 408, 413, 417, 429, 431, 503).
+  std::function<void(int status)> on_rejected = [](int) {};
+};
+
+// An HTTP/1.1 server with one event loop per thread. A connection stays on one loop and handles one
+// request at a time, so pipelined requests are processed in order. Exceeding any limit produces a
+// JSON error, and connections are shut down so that the client can still read it. Start and Stop
+// must each be called once, from the same thread.
+class HttpServer {
+ public:
+  HttpServer(HttpServerOptions options, HttpHandler handler, const Clock* clock);
+  // Stops the server if it is still running.
+  ~HttpServer();
+  HttpServer(const HttpServer&) = delete;
+  HttpServer& operator=(const HttpServer&) = delete;
+
+  // Returns UNAVAILABLE if the server cannot listen on the address, and INVALID_ARGUMENT if the
+  // address is malformed.
+  Status Start();
+  // Returns the bound port. Valid after Start.
+  uint16_t port() const { return port_; }
+  size_t connection_count() const;
+
+  // Sends "Connection: close" with every later response, so that clients reconnect elsewhere.
+  void DisableKeepAlive();
+
+  // Stops accepting connections, closes idle ones, waits up to drain_timeout for requests in
+  // flight, closes the remaining connections and joins the threads. Only fully received requests
+  // get that long: a client that sends or reads too slowly for drain_io_timeout is disconnected.
+  // Exchanges may outlive the server.
+  void Stop();
+
+ private:
+  const std::shared_ptr<HttpConnectionContext> context_;
+  std::vector<std::shared_ptr<HttpLoop>> loops_;
+  std::shared_ptr<HttpAcceptor> acceptor_;
+  uint16_t port_ = 0;
+};
+
+}  // namespace vectron::api::rest

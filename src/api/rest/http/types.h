@@ -1,0 +1,71 @@
+#pragma once
+
+#include <absl/functional/any_invocable.h>
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/clock.h"
+
+namespace vectron::api::rest {
+
+struct HttpRequest {
+  std::string method;  // As sent, such as "GET".
+  std::string target;  // Path and query, as sent.
+  std::string content_type;
+  std::string session_token;  // The Vectron-Session header.
+  std::string origin;         // The Origin header.
+  std::string body;
+  TimePoint received_at;  // When the header was fully received.
+};
+
+struct HttpResponse {
+  int status = 200;
+  std::string content_type = "application/json";
+  std::string body;
+  // In addition to those that the server sets.
+  std::vector<std::pair<std::string, std::string>> headers;
+};
+
+// A request that is waiting for its response. It is owned by the code that will respond, and
+// destroying it without responding sends a 500. Thread-safe.
+class HttpExchange {
+ public:
+  virtual ~HttpExchange() = default;
+
+  const HttpRequest& request() const { return request_; }
+
+  // Returns a flag that is set when the client disconnects. The pointer is valid for the lifetime
+  // of the exchange. The flag is not updated while the connection's thread is busy.
+  const std::atomic<bool>* client_gone() const { return &client_gone_; }
+  void MarkClientGone() { client_gone_.store(true, std::memory_order_relaxed); }
+
+  // Runs `task` on the connection's thread, immediately if called on it. Use it to move work off
+  // the thread that delivered a result. The task is dropped if the server has stopped.
+  virtual void Run(absl::AnyInvocable<void()> task) = 0;
+
+  // Sends the response. Does nothing if it was already called or the client has disconnected.
+  virtual void Respond(HttpResponse response) = 0;
+
+ protected:
+  explicit HttpExchange(HttpRequest request) : request_(std::move(request)) {}
+
+ private:
+  const HttpRequest request_;
+  std::atomic<bool> client_gone_{false};
+};
+
+using HttpExchangePtr = std::shared_ptr<HttpExchange>;
+
+// Called on a server thread. Must not block.
+using HttpHandler = std::function<void(HttpExchangePtr)>;
+
+// Returns the reason phrase, such as "OK" for 200, or "Unknown" for a code that is never sent.
+std::string_view HttpStatusText(int status);
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,168 @@
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <simdjson.h>
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "api/rest/dialect/collection_json.h"
+#include "api/rest/dialect/id_set_json.h"
+#include "api/rest/dialect/payload_index_json.h"
+#include "api/rest/dialect/points_json.h"
+#include "api/rest/dialect/query_json.h"
+#include "api/rest/dialect/settings_json.h"
+#include "api/rest/dialect/write_json.h"
+#include "api/rest/rest_api.h"
+#include "api/rest/testing/fake_gateway.h"
+
+// openapi.json is written by hand. These tests check that it matches the code.
+
+namespace vectron::api::rest {
+namespace {
+
+using testing::HasSubstr;
+using testing::Not;
+namespace dom = simdjson::dom;
+
+class OpenApiTest : public testing::Test {
+ protected:
+  void SetUp() override {
+    const std::string_view text = OpenApiJson();
+    ASSERT_EQ(parser_.parse(text.data(), text.size()).get(root_), simdjson::SUCCESS);
+  }
+
+  dom::parser parser_;
+  dom::element root_;
+};
+
+TEST_F(OpenApiTest, ListsExactlyTheSupportedRoutes) {
+  MetricsRegistry registry;
+  FakeGateway gateway;
+  const RestServer server({}, &gateway, &registry, &SystemClock());
+  std::vector<std::string> described;
+  for (const auto& [path, methods] : dom::object(root_["paths"])) {
+    for (const auto& [method, operation] : dom::object(methods)) {
+      std::string upper(method);
+      for (char& c : upper) c = static_cast<char>(std::toupper(c));
+      described.push_back(fmt::format("{} {}", upper, path));
+    }
+  }
+  EXPECT_THAT(described, testing::UnorderedElementsAreArray(server.router().SupportedRoutes()));
+}
+
+TEST_F(OpenApiTest, AllReferencesResolve) {
+  const std::string_view text = OpenApiJson();
+  size_t count = 0;
+  constexpr std::string_view kRef = "\"$ref\": \"#";
+  for (size_t at = text.find(kRef); at != std::string_view::npos; at = text.find(kRef, at + 1)) {
+    const size_t begin = at + kRef.size();
+    const std::string_view pointer = text.substr(begin, text.find('"', begin) - begin);
+    EXPECT_EQ(root_.at_pointer(pointer).error(), simdjson::SUCCESS) << pointer;
+    ++count;
+  }
+  EXPECT_GT(count, 100u);
+}
+
+TEST_F(OpenApiTest, ParsersAcceptAllDocumentedFields) {
+  const Limits limits;
+  const auto message = [&](std::string_view schema, const std::string& body) -> std::string {
+    const auto text = [](const auto& result) { return std::string(result.status().message()); };
+    if (schema == "CreateCollection") return text(ParseCreateCollection("c", body));
+    constexpr std::pair<std::string_view, WriteParser> kWrites[] = {
+        {"PointsList", ReadUpsert},           {"PointsBatch", ReadUpsert},
+        {"UpdateVectors", ReadUpdateVectors}, {"DeleteVectors", ReadDeleteVectors},
+        {"PointIdsList", ReadDelete},         {"SetPayload", ReadSetPayload},
+        {"DeletePayload", ReadDeletePayload}};
+    for (const auto& [name, read] : kWrites) {
+      if (schema == name) return text(ParseWrite(body, read, limits));
+    }
+    if (schema == "UpdateOperations") return text(ParseOperations(body, limits));
+    if (schema == "PointRequest") return text(ParseRetrieve(body, limits));
+    if (schema == "ScrollRequest") return text(ParseScroll(body));
+    if (schema == "CountRequest") return text(ParseCount(body));
+    if (schema == "FacetRequest") return text(ParseFacet(body));
+    if (schema == "OrderBy") return text(ParseScroll(R"({"order_by":)" + body + "}"));
+    if (schema == "QueryRequest") return text(ParseQuery(body, limits));
+    if (schema == "SearchRequest") return text(ParseSearch(body, limits));
+    if (schema == "RecommendRequest") return text(ParseRecommend(body, limits));
+    if (schema == "DiscoverRequest") return text(ParseDiscover(body, limits));
+    if (schema == "QueryGroupsRequest") return text(ParseQueryGroups(body, limits));
+    if (schema == "SearchGroupsRequest") return text(ParseSearchGroups(body, limits));
+    if (schema == "MatrixRequest") return text(ParseMatrix(body, limits));
+    if (schema == "QueryKind") return text(ParseQuery(R"({"query":)" + body + "}", limits));
+    if (schema == "Prefetch") return text(ParseQuery(R"({"prefetch":)" + body + "}", limits));
+    if (schema == "SearchParams") {
+      return text(ParseQuery(R"({"query":[1],"params":)" + body + "}", limits));
+    }
+    if (schema == "UpdateCollection") return text(ParseSettingsPatch(body));
+    if (schema == "StrictModeConfig") {
+      return text(ParseSettingsPatch(R"({"strict_mode_config":)" + body + "}"));
+    }
+    if (schema == "PutIdSet") return text(ParsePutIdSet("s", body));
+    if (schema == "IdSetIds") {
+      return text(ParseIdSetChange("s", ChangeIdSet::Kind::kAdd, body));
+    }
+    if (schema == "ScrollIdSet") return text(ParseIdSetScroll("s", body));
+    if (schema == "CreateFieldIndex") return text(ParseCreateFieldIndex(body));
+    if (schema == "PayloadSchemaParams") {
+      return text(ParseCreateFieldIndex(R"({"field_name":"a","field_schema":)" + body + "}"));
+    }
+    if (schema == "HnswConfig") {
+      return text(ParseCreateCollection("c", R"({"hnsw_config":)" + body + "}"));
+    }
+    if (schema == "VectorParams") {
+      return text(ParseCreateCollection("c", R"({"vectors":{"x":)" + body + "}}"));
+    }
+    // PointStruct
+    return text(ParseWrite(R"({"points":[)" + body + "]}", ReadUpsert, limits));
+  };
+  for (const char* schema : {"CreateCollection",
+                             "PointsList",
+                             "PointsBatch",
+                             "UpdateVectors",
+                             "DeleteVectors",
+                             "UpdateOperations",
+                             "PointIdsList",
+                             "SetPayload",
+                             "DeletePayload",
+                             "PointRequest",
+                             "ScrollRequest",
+                             "CountRequest",
+                             "OrderBy",
+                             "FacetRequest",
+                             "QueryRequest",
+                             "SearchRequest",
+                             "SearchParams",
+                             "UpdateCollection",
+                             "StrictModeConfig",
+                             "PutIdSet",
+                             "IdSetIds",
+                             "ScrollIdSet",
+                             "CreateFieldIndex",
+                             "PayloadSchemaParams",
+                             "HnswConfig",
+                             "VectorParams",
+                             "PointStruct",
+                             "RecommendRequest",
+                             "DiscoverRequest",
+                             "QueryGroupsRequest",
+                             "SearchGroupsRequest",
+                             "MatrixRequest",
+                             "QueryKind",
+                             "Prefetch"}) {
+    auto properties = root_.at_pointer(fmt::format("/components/schemas/{}/properties", schema));
+    ASSERT_EQ(properties.error(), simdjson::SUCCESS) << schema;
+    for (const auto& [name, description] : dom::object(properties.value())) {
+      EXPECT_THAT(message(schema, fmt::format(R"({{"{}":null}})", name)),
+                  Not(HasSubstr("unknown field")))
+          << schema << "." << name;
+    }
+    EXPECT_THAT(message(schema, R"({"no such member":null})"), HasSubstr("unknown field"))
+        << schema;
+  }
+}
+
+}  // namespace
+}  // namespace vectron::api::rest

@@ -1,0 +1,140 @@
+#include <fmt/format.h>
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "api/rest/call_options.h"
+#include "api/rest/dialect/fields.h"
+#include "api/rest/dialect/points_json.h"
+#include "api/rest/rest_api.h"
+#include "api/rest/write_report.h"
+#include "model/payload/json_writer.h"
+#include "model/validation.h"
+
+namespace vectron::api::rest {
+namespace {
+
+void SendRecords(const CallPtr& call, const gateway::RecordsReport& report,
+                 const PayloadSelector& payload, const VectorSelector& vectors) {
+  AddSessionHeader(call, report.token);
+  std::string out;
+  JsonWriter json(&out);
+  json.Begin('[');
+  for (const Record& record : report.records) {
+    const Status status = WriteRecord(record, payload, vectors, &json);
+    if (!status.ok()) return call->SendError(status);
+  }
+  json.End(']');
+  call->SendOk(std::move(out));
+}
+
+void Retrieve(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
+                         ParseCallOptions(*call, kReadParams, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, RetrieveRequest request,
+                         ParseRetrieve(call->request().body, context.limits));
+  if (request.ids.empty()) return SendEmptyList(context, call, options.deadline);
+  const Select select = MakeSelect(request.payload, request.vectors);
+  context.gateway->Get(
+      call->param(0), std::move(request.ids), select, std::move(options),
+      Then<gateway::RecordsReport>(
+          call, [call, payload = std::move(request.payload),
+                 vectors = std::move(request.vectors)](const gateway::RecordsReport& report) {
+            SendRecords(call, report, payload, vectors);
+          }));
+}
+
+void GetPoint(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
+                         ParseCallOptions(*call, kReadParams, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, PointId id, PointIdFromText(call->param(1)));
+  const Select select = MakeSelect(PayloadSelector::All(), VectorSelector::All());
+  context.gateway->Get(
+      call->param(0), {id}, select, std::move(options),
+      Then<gateway::RecordsReport>(call, [call, id](const gateway::RecordsReport& report) {
+        AddSessionHeader(call, report.token);
+        if (report.records.empty()) {
+          return call->SendError(PointNotFound(id));
+        }
+        std::string out;
+        JsonWriter json(&out);
+        const Status status = WriteRecord(report.records.front(), PayloadSelector::All(),
+                                          VectorSelector::All(), &json);
+        status.ok() ? call->SendOk(std::move(out)) : call->SendError(status);
+      }));
+}
+
+void SendPage(const CallPtr& call, const gateway::RecordsReport& report,
+              const ScrollBody& request) {
+  AddSessionHeader(call, report.token);
+  std::string out;
+  JsonWriter json(&out);
+  json.Begin('{').Key("points").Begin('[');
+  for (const Record& record : report.records) {
+    const Status status = WriteRecord(record, request.payload, request.vectors, &json);
+    if (!status.ok()) return call->SendError(status);
+  }
+  json.End(']').Key("next_page_offset");
+  report.next.has_value() ? json.Value(*report.next) : json.Null();
+  json.End('}');
+  call->SendOk(std::move(out));
+}
+
+void Scroll(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
+                         ParseCallOptions(*call, kReadParams, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, ScrollBody request, ParseScroll(call->request().body));
+  const ScrollQuery query = request.query;
+  const Select select = MakeSelect(request.payload, request.vectors);
+  context.gateway->Scroll(
+      call->param(0), query, select, std::move(options),
+      Then<gateway::RecordsReport>(
+          call, [call, request = std::move(request)](const gateway::RecordsReport& report) {
+            SendPage(call, report, request);
+          }));
+}
+
+void Count(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
+                         ParseCallOptions(*call, kReadParams, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, std::string filter, ParseCount(call->request().body));
+  context.gateway->Count(call->param(0), std::move(filter), std::move(options),
+                         Then<uint64_t>(call, [call](uint64_t count) {
+                           call->SendOk(fmt::format("{{\"count\":{}}}", count));
+                         }));
+}
+
+void Facet(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
+                         ParseCallOptions(*call, kReadParams, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, AggregationQuery query, ParseFacet(call->request().body));
+  context.gateway->Aggregate(
+      call->param(0), std::move(query), std::move(options),
+      Then<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
+        AddSessionHeader(call, report.token);
+        std::string out;
+        JsonWriter json(&out);
+        json.Begin('{').Key("hits").Begin('[');
+        for (const auto& [value, count] : report.result.counts) {
+          json.Begin('{').Key("value");
+          std::visit([&json](const auto& one) { json.Value(one); }, value);
+          json.Key("count").Value(count).End('}');
+        }
+        json.End(']').End('}');
+        call->SendOk(std::move(out));
+      }));
+}
+
+}  // namespace
+
+void AddPointRoutes(const RestContext& context, Router* router) {
+  const auto add = RouteAdder(context, router);
+  add("POST", "/collections/{collection_name}/points", RouteBody::kJson, Retrieve);
+  add("GET", "/collections/{collection_name}/points/{id}", RouteBody::kNone, GetPoint);
+  add("POST", "/collections/{collection_name}/points/scroll", RouteBody::kJson, Scroll);
+  add("POST", "/collections/{collection_name}/points/count", RouteBody::kJson, Count);
+  add("POST", "/collections/{collection_name}/facet", RouteBody::kJson, Facet);
+}
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,141 @@
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <iterator>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "api/rest/call_options.h"
+#include "api/rest/dialect/fields.h"
+#include "api/rest/dialect/query_json.h"
+#include "api/rest/rest_api.h"
+#include "api/rest/write_report.h"
+#include "model/payload/json_writer.h"
+#include "model/select.h"
+
+// Routes for all query types. Each route parses its body into a list of query trees and sends them
+// to the gateway in one request.
+
+namespace vectron::api::rest {
+namespace {
+
+// The response format of a route.
+enum class ResponseShape {
+  kPoints,       // query: {"points":[...]}
+  kPointsBatch,  // query/batch: [{"points":[...]}, ...]
+  kList,         // search: [...]
+  kListBatch,    // search/batch: [[...], ...]
+};
+
+// Returns a selection that covers the payloads and vectors requested by all queries.
+Select UnionOfSelects(const std::vector<ParsedQuery>& queries) {
+  Select all;
+  for (const ParsedQuery& query : queries) {
+    all = UnionOf(std::move(all), MakeSelect(query.payload, query.vectors));
+  }
+  return all;
+}
+
+Status WriteHits(const ParsedQuery& query, const std::vector<ScoredRecord>& hits,
+                 ResponseShape shape, const Limits& limits, JsonWriter* json) {
+  if (query.is_limit_clamped && hits.size() >= query.tree.limit) {
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("the query has too many hits: limit + offset must be at most {}",
+                                 limits.k_max));
+  }
+  const bool is_wrapped = shape == ResponseShape::kPoints || shape == ResponseShape::kPointsBatch;
+  if (is_wrapped) json->Begin('{').Key("points");
+  json->Begin('[');
+  for (const ScoredRecord& hit : hits) {
+    VECTRON_RETURN_IF_ERROR(WriteScoredRecord(hit, query.payload, query.vectors, json));
+  }
+  json->End(']');
+  if (is_wrapped) json->End('}');
+  return OkStatus();
+}
+
+// Returns the extra response members that accompany "result".
+std::string WriteExtra(const gateway::SearchReport& report, bool allow_partial) {
+  std::string extra;
+  JsonWriter json(&extra);
+  if (allow_partial) {
+    json.Key("missing_shards").Begin('[');
+    for (const ShardId shard : report.missing_shards) json.Value(shard.value());
+    json.End(']');
+  }
+  WriteExplanations(report.explanations, &json);
+  return extra;
+}
+
+void Run(const RestContext& context, const CallPtr& call, StatusOr<std::vector<ParsedQuery>> parsed,
+         ResponseShape shape) {
+  VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
+                         ParseCallOptions(*call, kSearchParams, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, std::vector<ParsedQuery> queries, std::move(parsed));
+  if (queries.empty()) return SendEmptyList(context, call, options.deadline);
+  std::vector<gateway::QueryTree> trees;
+  trees.reserve(queries.size());
+  for (ParsedQuery& query : queries) {
+    const uint32_t limit = query.tree.limit;
+    trees.push_back(std::exchange(query.tree, {}));
+    query.tree.limit = limit;
+  }
+  const Select select = UnionOfSelects(queries);
+  const bool allow_partial = options.allow_partial;
+  context.gateway->Query(
+      call->param(0), std::move(trees), select, std::move(options),
+      Then<gateway::SearchReport>(call, [call, queries = std::move(queries), shape, allow_partial,
+                                         &context](const gateway::SearchReport& report) {
+        AddSessionHeader(call, report.token);
+        std::string out;
+        JsonWriter json(&out);
+        const bool is_batch =
+            shape == ResponseShape::kPointsBatch || shape == ResponseShape::kListBatch;
+        if (is_batch) json.Begin('[');
+        for (size_t i = 0; i < queries.size() && i < report.results.size(); ++i) {
+          const Status status =
+              WriteHits(queries[i], report.results[i], shape, context.limits, &json);
+          if (!status.ok()) return call->SendError(status);
+        }
+        if (is_batch) json.End(']');
+        call->SendOk(std::move(out), WriteExtra(report, allow_partial));
+      }));
+}
+
+using ParseOne = StatusOr<ParsedQuery> (*)(std::string_view, const Limits&);
+using ParseMany = StatusOr<std::vector<ParsedQuery>> (*)(std::string_view, const Limits&);
+
+}  // namespace
+
+void AddQueryRoutes(const RestContext& context, Router* router) {
+  const auto add_one = [&](const char* pattern, ParseOne parse, ResponseShape shape) {
+    router->Add("POST", pattern, RouteBody::kJson, [=, &context](const CallPtr& call) {
+      auto query = parse(call->request().body, context.limits);
+      if (!query.ok()) return call->SendError(query.status());
+      std::vector<ParsedQuery> queries;
+      queries.push_back(*std::move(query));
+      Run(context, call, std::move(queries), shape);
+    });
+  };
+  const auto add_many = [&](const char* pattern, ParseMany parse, ResponseShape shape) {
+    router->Add("POST", pattern, RouteBody::kJson, [=, &context](const CallPtr& call) {
+      Run(context, call, parse(call->request().body, context.limits), shape);
+    });
+  };
+  add_one("/collections/{collection_name}/points/query", ParseQuery, ResponseShape::kPoints);
+  add_many("/collections/{collection_name}/points/query/batch", ParseQueryBatch,
+           ResponseShape::kPointsBatch);
+  add_one("/collections/{collection_name}/points/search", ParseSearch, ResponseShape::kList);
+  add_many("/collections/{collection_name}/points/search/batch", ParseSearchBatch,
+           ResponseShape::kListBatch);
+  add_one("/collections/{collection_name}/points/recommend", ParseRecommend, ResponseShape::kList);
+  add_many("/collections/{collection_name}/points/recommend/batch", ParseRecommendBatch,
+           ResponseShape::kListBatch);
+  add_one("/collections/{collection_name}/points/discover", ParseDiscover, ResponseShape::kList);
+  add_many("/collections/{collection_name}/points/discover/batch", ParseDiscoverBatch,
+           ResponseShape::kListBatch);
+}
+
+}  // namespace vectron::api::rest

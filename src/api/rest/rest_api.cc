@@ -1,0 +1,54 @@
+#include "api/rest/rest_api.h"
+
+#include <utility>
+
+namespace vectron::api::rest {
+namespace {
+
+HttpServerOptions MakeHttpOptions(const RestOptions& options, Router* router) {
+  HttpServerOptions http = options.http;
+  http.body_bytes_max = options.limits.request_bytes_max;
+  http.connections_max = options.limits.connections_max;
+  http.on_rejected = [router](int status) { router->CountRejected(status); };
+  return http;
+}
+
+}  // namespace
+
+RestServer::RestServer(const RestOptions& options, gateway::Gateway* gateway,
+                       MetricsRegistry* registry, const Clock* clock)
+    : context_{.gateway = gateway,
+               .registry = registry,
+               .clock = clock,
+               .limits = options.limits,
+               .default_timeout = options.default_timeout,
+               .readiness = options.readiness},
+      router_(registry, clock, options.decode_budget),
+      server_(
+          MakeHttpOptions(options, &router_),
+          [this](const HttpExchangePtr& exchange) { router_.Route(exchange); }, clock) {
+  AddServiceRoutes(context_, &router_);
+  AddClusterRoutes(context_, &router_);
+  AddAliasRoutes(context_, &router_);
+  AddCollectionRoutes(context_, &router_);
+  AddPointRoutes(context_, &router_);
+  AddWriteRoutes(context_, &router_);
+  AddQueryRoutes(context_, &router_);
+  AddIdSetRoutes(context_, &router_);
+  AddGroupRoutes(context_, &router_);
+  AddMatrixRoutes(context_, &router_);
+  AddUnsupportedRoutes(&router_);
+}
+
+RestServer::~RestServer() { Stop(); }
+
+Status RestServer::Start() { return server_.Start(); }
+
+uint16_t RestServer::port() const { return server_.port(); }
+
+void RestServer::Stop() {
+  server_.Stop();
+  router_.Stop();
+}
+
+}  // namespace vectron::api::rest

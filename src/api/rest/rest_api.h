@@ -1,0 +1,94 @@
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "api/rest/http/server.h"
+#include "api/rest/router.h"
+#include "base/clock.h"
+#include "base/metrics.h"
+#include "gateway/gateway.h"
+#include "model/limits.h"
+
+namespace vectron::api::rest {
+
+// For /readyz: warnings, one per line, or the reason why the node is not ready. Must not block.
+using ReadinessSource = std::function<StatusOr<std::string>()>;
+
+struct RestOptions {
+  HttpServerOptions http;
+  Limits limits;  // Its request_bytes_max and connections_max override the limits in `http`.
+  std::chrono::milliseconds default_timeout{60'000};  // For requests without a timeout.
+  ReadinessSource readiness = [] { return std::string(); };
+  Budget::Options decode_budget = {};  // Per request; see DecodeScope.
+};
+
+// Dependencies of the route handlers. The pointees must outlive the server.
+struct RestContext {
+  gateway::Gateway* gateway = nullptr;
+  const MetricsRegistry* registry = nullptr;
+  const Clock* clock = nullptr;
+  Limits limits;
+  Duration default_timeout;
+  ReadinessSource readiness = nullptr;
+};
+
+// Returns a function that adds a route whose handler receives `context`. The context must outlive
+// the router.
+inline auto RouteAdder(const RestContext& context, Router* router) {
+  return [&context, router](const char* method, const char* pattern, RouteBody body,
+                            void (*handler)(const RestContext&, const CallPtr&)) {
+    router->Add(method, pattern, body,
+                [&context, handler](const CallPtr& call) { handler(context, call); });
+  };
+}
+
+// Serves a Qdrant-compatible REST API on top of a Gateway. See docs/API.md for the extent of
+// compatibility. Start and Stop must each be called once, from the same thread.
+class RestServer {
+ public:
+  // `gateway`, `registry` and `clock` must outlive the server, as must the components that complete
+  // pending gateway requests. The callbacks of those requests may still run after Stop.
+  RestServer(const RestOptions& options, gateway::Gateway* gateway, MetricsRegistry* registry,
+             const Clock* clock);
+  ~RestServer();
+  RestServer(const RestServer&) = delete;
+  RestServer& operator=(const RestServer&) = delete;
+
+  Status Start();
+  uint16_t port() const;
+  void DisableKeepAlive() { server_.DisableKeepAlive(); }
+  void Stop();
+
+  const Router& router() const { return router_; }
+
+ private:
+  const RestContext context_;
+  Router router_;
+  HttpServer server_;
+};
+
+// Each function registers one group of routes.
+void AddServiceRoutes(const RestContext& context, Router* router);
+void AddClusterRoutes(const RestContext& context, Router* router);
+void AddAliasRoutes(const RestContext& context, Router* router);
+void AddCollectionRoutes(const RestContext& context, Router* router);
+void AddPointRoutes(const RestContext& context, Router* router);
+void AddWriteRoutes(const RestContext& context, Router* router);
+void AddQueryRoutes(const RestContext& context, Router* router);
+void AddIdSetRoutes(const RestContext& context, Router* router);
+void AddGroupRoutes(const RestContext& context, Router* router);
+void AddMatrixRoutes(const RestContext& context, Router* router);
+// Registers the Qdrant routes that Vectron recognizes but does not support.
+void AddUnsupportedRoutes(Router* router);
+
+// Responds with an empty list if the collection in the path exists. Used for reads with an empty
+// list of ids or queries, which clients do send.
+void SendEmptyList(const RestContext& context, const CallPtr& call, Deadline deadline);
+
+// Returns the document served at /openapi.json.
+std::string_view OpenApiJson();
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,164 @@
+#include "api/rest/router.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "api/rest/http/media_type.h"
+#include "api/rest/http/response.h"
+#include "api/rest/http/url.h"
+#include "base/check.h"
+#include "gateway/decode_budget.h"
+
+namespace vectron::api::rest {
+namespace {
+
+bool IsParam(std::string_view segment) { return segment.starts_with('{'); }
+
+// A missing content type is treated as JSON, unless the request has an Origin header. Browsers send
+// requests without a content type from any site without a CORS preflight, which would allow
+// cross-site request forgery.
+Status CheckContentType(const HttpRequest& request) {
+  if (request.content_type.empty() && request.origin.empty()) return OkStatus();
+  if (IsJsonContentType(request.content_type)) return OkStatus();
+  return MakeError(Reason::kUnsupportedMediaType,
+                   fmt::format("the content type is '{}', it must be application/json in UTF-8",
+                               request.content_type));
+}
+
+}  // namespace
+
+struct Router::Entry {
+  std::string method;
+  std::string pattern;
+  std::vector<std::string> segments;
+  RouteBody body = RouteBody::kNone;
+  bool supported = true;
+  RouteHandler handler;
+  std::unique_ptr<RouteMetrics> metrics;
+
+  // Returns the number of literal segments, or -1 if `path` does not match.
+  int Match(const std::vector<std::string>& path) const {
+    if (path.size() != segments.size()) return -1;
+    int literals = 0;
+    for (size_t i = 0; i < path.size(); ++i) {
+      if (IsParam(segments[i])) continue;
+      if (segments[i] != path[i]) return -1;
+      ++literals;
+    }
+    return literals;
+  }
+};
+
+Router::Router(MetricsRegistry* registry, const Clock* clock, Budget::Options decode_budget)
+    : registry_(registry),
+      clock_(clock),
+      decode_budget_(std::move(decode_budget)),
+      unmatched_metrics_(std::make_unique<RouteMetrics>(registry, "other")),
+      codec_(std::make_shared<FairExecutor>(
+          FairExecutor::Options{.name = "rest-codec", .concurrency = UsableCores()})) {}
+
+Router::~Router() = default;
+
+void Router::Add(std::string_view method, std::string_view pattern, RouteBody body,
+                 RouteHandler handler) {
+  auto target = ParseTarget(pattern);
+  VECTRON_CHECK(target.ok());
+  auto entry = std::make_unique<Entry>();
+  entry->method = method;
+  entry->pattern = pattern;
+  entry->segments = std::move(target->segments);
+  entry->body = body;
+  entry->handler = std::move(handler);
+  entry->metrics = std::make_unique<RouteMetrics>(registry_, fmt::format("{} {}", method, pattern));
+  entries_.push_back(std::move(entry));
+}
+
+void Router::AddUnsupported(std::string_view method, std::string_view pattern) {
+  Add(method, pattern, RouteBody::kNone,
+      [name = fmt::format("{} {}", method, pattern)](const CallPtr& call) {
+        call->SendError(MakeError(Reason::kUnsupported, fmt::format("{} is not supported", name)));
+      });
+  entries_.back()->supported = false;
+}
+
+const Router::Entry* Router::Find(std::string_view method, const std::vector<std::string>& segments,
+                                  std::vector<std::string>* allowed) const {
+  const Entry* best = nullptr;
+  int best_literals = -1;
+  for (const auto& entry : entries_) {
+    const int literals = entry->Match(segments);
+    if (literals < 0) continue;
+    if (std::find(allowed->begin(), allowed->end(), entry->method) == allowed->end()) {
+      allowed->push_back(entry->method);
+    }
+    if (entry->method == method && literals > best_literals) {
+      best = entry.get();
+      best_literals = literals;
+    }
+  }
+  return best;
+}
+
+void Router::Reject(const HttpExchangePtr& exchange, HttpResponse response) {
+  CountRejected(response.status);
+  exchange->Respond(std::move(response));
+}
+
+void Router::Route(const HttpExchangePtr& exchange) {
+  const HttpRequest& request = exchange->request();
+  auto target = ParseTarget(request.target);
+  if (!target.ok()) return Reject(exchange, MakeErrorResponse(target.status(), 0));
+
+  const std::string method = request.method == "HEAD" ? "GET" : request.method;
+  std::vector<std::string> allowed;
+  const Entry* entry = Find(method, target->segments, &allowed);
+  if (allowed.empty()) {
+    const Status status = MakeError(
+        Reason::kUnknownRoute, fmt::format("there is no route {} {}", request.method,
+                                           request.target.substr(0, request.target.find('?'))));
+    return Reject(exchange, MakeErrorResponse(status, 0));
+  }
+  if (entry == nullptr) {
+    if (std::count(allowed.begin(), allowed.end(), "GET") > 0) allowed.push_back("HEAD");
+    allowed.push_back("OPTIONS");
+    const std::string list = fmt::format("{}", fmt::join(allowed, ", "));
+    HttpResponse response;
+    if (method == "OPTIONS") {
+      response.status = 204;
+    } else {
+      response = MakeErrorResponse(
+          MakeError(Reason::kMethodNotAllowed,
+                    fmt::format("this path supports {}, not {}", list, request.method)),
+          0);
+    }
+    response.headers.emplace_back("Allow", list);
+    return Reject(exchange, std::move(response));
+  }
+
+  std::vector<std::string> params;
+  for (size_t i = 0; i < entry->segments.size(); ++i) {
+    if (IsParam(entry->segments[i])) params.push_back(std::move(target->segments[i]));
+  }
+  const auto call = std::make_shared<Call>(exchange, std::move(params), std::move(target->query),
+                                           entry->metrics.get(), clock_, codec_);
+  const Status content_type_status =
+      entry->body == RouteBody::kJson ? CheckContentType(request) : OkStatus();
+  if (!content_type_status.ok()) return call->SendError(content_type_status);
+  call->Run(nullptr, [this, call, entry] {
+    const gateway::DecodeScope scope(&decode_budget_);
+    RunCatchingExceptions(call, [&] { entry->handler(call); });
+  });
+}
+
+std::vector<std::string> Router::SupportedRoutes() const {
+  std::vector<std::string> routes;
+  for (const auto& entry : entries_) {
+    if (entry->supported) routes.push_back(fmt::format("{} {}", entry->method, entry->pattern));
+  }
+  return routes;
+}
+
+}  // namespace vectron::api::rest

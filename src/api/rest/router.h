@@ -1,0 +1,63 @@
+#pragma once
+
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "api/rest/call.h"
+#include "api/rest/http/types.h"
+#include "api/rest/rest_metrics.h"
+#include "base/clock.h"
+#include "base/metrics.h"
+
+namespace vectron::api::rest {
+
+enum class RouteBody { kNone, kJson };
+
+// Dispatches requests to route handlers. All routes must be added before the first request. After
+// that the router is read-only and thread-safe.
+class Router {
+ public:
+  // `registry` and `clock` must outlive the router.
+  Router(MetricsRegistry* registry, const Clock* clock, Budget::Options decode_budget);
+  ~Router();
+
+  // Adds a route such as "/collections/{name}/points". A segment in braces matches any segment, and
+  // literal segments take precedence. With kJson, other content types are rejected.
+  void Add(std::string_view method, std::string_view pattern, RouteBody body, RouteHandler handler);
+  // Adds a Qdrant route that is not supported. Requests get an error that names the route.
+  void AddUnsupported(std::string_view method, std::string_view pattern);
+
+  // Dispatches a request. Handles 404, 405 and OPTIONS itself, and serves HEAD with the GET
+  // handler.
+  void Route(const HttpExchangePtr& exchange);
+
+  // Waits for the handlers on codec threads. Call it after the HTTP server has stopped.
+  void Stop() { codec_->Stop(); }
+
+  // Counts a response that the server sent without routing the request.
+  void CountRejected(int status) { unmatched_metrics_->Count(status); }
+
+  // Returns all supported routes, such as "GET /collections/{name}", in registration order.
+  std::vector<std::string> SupportedRoutes() const;
+
+ private:
+  struct Entry;
+
+  // Returns the most specific matching route, or null. `allowed` receives the methods of all routes
+  // that match the path.
+  const Entry* Find(std::string_view method, const std::vector<std::string>& segments,
+                    std::vector<std::string>* allowed) const;
+  void Reject(const HttpExchangePtr& exchange, HttpResponse response);
+
+  MetricsRegistry* const registry_;
+  const Clock* const clock_;
+  const Budget::Options decode_budget_;
+  std::vector<std::unique_ptr<Entry>> entries_;
+  std::unique_ptr<RouteMetrics> unmatched_metrics_;  // Metrics of requests that match no route.
+  // Parses large requests and encodes large responses. Connections bound its queues.
+  const std::shared_ptr<FairExecutor> codec_;
+};
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,79 @@
+#include "api/rest/call_options.h"
+#include "api/rest/rest_api.h"
+#include "base/metrics.h"
+#include "model/payload/json_writer.h"
+
+// Routes for the version, health checks, metrics and the OpenAPI document.
+
+namespace vectron::api::rest {
+namespace {
+
+// The Qdrant API version that is implemented. Clients compare it with their own and warn if the
+// minor versions differ by more than one.
+constexpr std::string_view kQdrantApiVersion = "1.19.0";
+
+void SendText(const CallPtr& call, int status, std::string body, std::string content_type) {
+  call->Send({.status = status, .content_type = std::move(content_type), .body = std::move(body)});
+}
+
+void SendVersion(const CallPtr& call) {
+  HttpResponse response;
+  JsonWriter json(&response.body);
+  json.Begin('{').Key("title").Value("vectron");
+  json.Key("version").Value(kQdrantApiVersion);
+  json.Key("vectron_version").Value(VECTRON_VERSION).End('}');
+  call->Send(std::move(response));
+}
+
+void SendReadiness(const RestContext& context, const CallPtr& call) {
+  const StatusOr<std::string> warnings = context.readiness();
+  if (!warnings.ok()) return call->SendError(warnings.status());
+  SendText(call, 200, warnings->empty() ? "ready" : "ready, but\n" + *warnings, "text/plain");
+}
+
+}  // namespace
+
+void AddServiceRoutes(const RestContext& context, Router* router) {
+  router->Add("GET", "/", RouteBody::kNone, SendVersion);
+  for (const char* path : {"/healthz", "/livez"}) {
+    router->Add("GET", path, RouteBody::kNone, [](const CallPtr& call) {
+      SendText(call, 200, "healthz check passed", "text/plain");
+    });
+  }
+  router->Add("GET", "/readyz", RouteBody::kNone,
+              [&context](const CallPtr& call) { SendReadiness(context, call); });
+  router->Add("GET", "/metrics", RouteBody::kNone, [&context](const CallPtr& call) {
+    SendText(call, 200, RenderMetrics(*context.registry),
+             "text/plain; version=0.0.4; charset=utf-8");
+  });
+  router->Add("GET", "/openapi.json", RouteBody::kNone, [](const CallPtr& call) {
+    SendText(call, 200, std::string(OpenApiJson()), "application/json");
+  });
+}
+
+void AddUnsupportedRoutes(Router* router) {
+  constexpr std::pair<const char*, const char*> kRoutes[] = {
+      {"GET", "/telemetry"},
+      {"GET", "/issues"},
+      {"DELETE", "/issues"},
+      {"GET", "/snapshots"},
+      {"POST", "/snapshots"},
+      {"POST", "/collections/{collection_name}/cluster"},
+      {"GET", "/collections/{collection_name}/snapshots"},
+      {"POST", "/collections/{collection_name}/snapshots"},
+      {"POST", "/collections/{collection_name}/snapshots/upload"},
+      {"PUT", "/collections/{collection_name}/snapshots/recover"},
+      {"GET", "/collections/{collection_name}/shards/{shard_id}/snapshots"},
+      {"POST", "/collections/{collection_name}/shards/{shard_id}/snapshots"},
+      {"GET", "/collections/{collection_name}/optimizations"},
+      {"PUT", "/collections/{collection_name}/vectors/{vector_name}"},
+      {"DELETE", "/collections/{collection_name}/vectors/{vector_name}"},
+      {"POST", "/cluster/recover"},
+      {"DELETE", "/cluster/peer/{peer_id}"},
+      {"PUT", "/collections/{collection_name}/shards"},
+      {"POST", "/collections/{collection_name}/shards/delete"},
+  };
+  for (const auto& [method, pattern] : kRoutes) router->AddUnsupported(method, pattern);
+}
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,102 @@
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "api/rest/testing/rest_fixture.h"
+
+namespace vectron::api::rest {
+namespace {
+
+using testing::HasSubstr;
+using testing::Not;
+
+class SettingsRoutesTest : public RestFixture {
+ protected:
+  void SetUp() override {
+    RestFixture::SetUp();
+    ASSERT_EQ(Result("PUT", "/collections/c",
+                     R"({"vectors":{"a":{"size":2,"distance":"Dot"}},)"
+                     R"("sparse_vectors":{"words":{"modifier":"idf"}}})"),
+              "true");
+  }
+  void Change(const std::string& body) {
+    EXPECT_EQ(Result("PATCH", "/collections/c", body), "true");
+  }
+  std::string PatchError(const std::string& body) { return Error("PATCH", "/collections/c", body); }
+  std::string Info() { return Result("GET", "/collections/c"); }
+};
+
+TEST_F(SettingsRoutesTest, PatchChangesOnlyTheGivenSettings) {
+  EXPECT_THAT(Info(), HasSubstr(R"("words":{"modifier":"idf"})"));
+  Change(R"({"sparse_vectors":{"words":{"index":{"on_disk":true}}}})");
+  EXPECT_THAT(Info(), HasSubstr(R"("words":{"modifier":"idf"})"));
+  Change(R"({"sparse_vectors":{"words":{"modifier":"none"}},"optimizers_config":{"x":1}})");
+  EXPECT_THAT(Info(), HasSubstr(R"("words":{})"));
+  Change(R"({"params":{"replication_factor":3,"on_disk_payload":false}})");
+  EXPECT_THAT(Info(), HasSubstr(R"("replication_factor":3)"));
+  // Repeating the current value of an immutable setting is allowed.
+  Change(R"({"vectors":{"a":{"hnsw_config":{"m":16}}},"hnsw_config":{"ef_construct":200}})");
+}
+
+// Multivectors are always kept in memory, but clients set on_disk for them anyway.
+TEST_F(SettingsRoutesTest, OnDiskIsIgnoredForMultivectors) {
+  EXPECT_EQ(Result("PUT", "/collections/d",
+                   R"({"vectors":{"size":2,"distance":"Dot","on_disk":true,)"
+                   R"("multivector_config":{"comparator":"max_sim"}}})"),
+            "true");
+  EXPECT_EQ(Result("PATCH", "/collections/d", R"({"vectors":{"":{"on_disk":true}}})"), "true");
+}
+
+TEST_F(SettingsRoutesTest, CollectionsHaveAliases) {
+  const auto change = [&](const std::string& action) {
+    return Error("POST", "/collections/aliases", R"({"actions":[)" + action + "]}");
+  };
+  EXPECT_EQ(Result("POST", "/collections/aliases", R"({"actions":[
+                   {"create_alias":{"collection_name":"c","alias_name":"live"}}]})"),
+            "true");
+  const std::string aliases = R"({"aliases":[{"alias_name":"live","collection_name":"c"}]})";
+  EXPECT_EQ(Result("GET", "/aliases"), aliases);
+  EXPECT_EQ(Result("GET", "/collections/c/aliases"), aliases);
+  EXPECT_EQ(Error("GET", "/collections/d/aliases"), "404 there is no collection 'd'");
+  EXPECT_THAT(change(R"({"create_alias":{"alias_name":"x"}})"),
+              HasSubstr("'collection_name' is missing"));
+  EXPECT_THAT(change("{}"), HasSubstr("expected one action"));
+  EXPECT_THAT(change(R"({"drop_alias":{}})"), HasSubstr("unknown field 'drop_alias'"));
+}
+
+TEST_F(SettingsRoutesTest, MetadataIsMergedKeyByKey) {
+  EXPECT_THAT(Info(), Not(HasSubstr("metadata")));
+  Change(R"({"metadata":{"a":1,"b":{"c":null}}})");
+  Change(R"({"metadata":{"a":"x","d":2}})");
+  EXPECT_THAT(Info(), HasSubstr(R"("metadata":{"a":"x","b":{"c":null},"d":2})"));
+  Change(R"({"metadata":{"a":null,"b":null,"d":null}})");
+  EXPECT_THAT(Info(), Not(HasSubstr("metadata")));
+}
+
+TEST_F(SettingsRoutesTest, StrictModeLimitsPersistUntilOverwritten) {
+  Change(R"({"strict_mode_config":{"enabled":true,"max_query_limit":4}})");
+  Change(R"({"strict_mode_config":{"max_query_limit":null,"search_allow_exact":false}})");
+  EXPECT_THAT(Info(), HasSubstr(R"("strict_mode_config":{"enabled":true,"max_query_limit":4,)"
+                                R"("search_allow_exact":false})"));
+}
+
+TEST_F(SettingsRoutesTest, RejectsChangesToImmutableSettings) {
+  EXPECT_THAT(PatchError(R"({"vectors":{"a":{"hnsw_config":{"m":32}}}})"),
+              HasSubstr("400 changing hnsw_config.m is not supported (vector 'a')"));
+  EXPECT_THAT(PatchError(R"({"hnsw_config":{"ef_construct":100}})"),
+              HasSubstr("changing hnsw_config.ef_construct"));
+  EXPECT_THAT(PatchError(R"({"quantization_config":"Disabled"})"),
+              HasSubstr("changing quantization_config"));
+  EXPECT_THAT(PatchError(R"({"vectors":{"a":{"on_disk":true}}})"), HasSubstr("changing on_disk"));
+  EXPECT_THAT(PatchError(R"({"vectors":{"b":{}}})"),
+              HasSubstr("Not existing vector name error: b"));
+  EXPECT_THAT(PatchError(R"({"sparse_vectors":{"a":{"modifier":"idf"}}})"),
+              HasSubstr("not sparse"));
+  EXPECT_THAT(PatchError(R"({"params":{"write_consistency_factor":7}})"), HasSubstr("majority"));
+  EXPECT_THAT(PatchError(R"({"strict_mode_config":{"max_points_count":1}})"),
+              HasSubstr("max_points_count is not supported"));
+  EXPECT_THAT(PatchError(R"({"shard_number":2})"), HasSubstr("unknown field"));
+  EXPECT_EQ(Error("PATCH", "/collections/d", "{}"), "404 there is no collection 'd'");
+}
+
+}  // namespace
+}  // namespace vectron::api::rest

@@ -1,0 +1,117 @@
+#pragma once
+
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "base/mutex.h"
+#include "base/thread_pool.h"
+#include "gateway/gateway.h"
+
+namespace vectron::api::rest {
+
+// An in-memory Gateway for tests, with exact search and the same validation as the real one. Like a
+// real cluster, it invokes callbacks on a separate thread. Responses carry the session token (shard
+// 16, number of writes).
+class FakeGateway final : public gateway::Gateway {
+ public:
+  FakeGateway();
+  ~FakeGateway() override;
+
+  void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                        Callback<cluster::CollectionInfo> done) override;
+  void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
+  void ListCollections(Deadline deadline,
+                       Callback<std::vector<cluster::CollectionInfo>> done) override;
+  void GetCollection(std::string name, Deadline deadline,
+                     Callback<gateway::CollectionReport> done) override;
+  void FindCollection(std::string name, gateway::RequestOptions options,
+                      Callback<cluster::CollectionInfo> done) override;
+  void Write(std::string collection, WriteOp op, gateway::RequestOptions options,
+             Callback<gateway::WriteReport> done) override;
+  void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
+              gateway::RequestOptions options, Callback<gateway::SearchReport> done) override;
+  void Get(std::string collection, std::vector<PointId> ids, Select select,
+           gateway::RequestOptions options, Callback<gateway::RecordsReport> done) override;
+  void Scroll(std::string collection, ScrollQuery query, Select select,
+              gateway::RequestOptions options, Callback<gateway::RecordsReport> done) override;
+  void Count(std::string collection, std::string filter, gateway::RequestOptions options,
+             Callback<uint64_t> done) override;
+  // Supports only id sets.
+  void Aggregate(std::string collection, AggregationQuery query, gateway::RequestOptions options,
+                 Callback<gateway::AggregationReport> done) override;
+  // Uses the real query execution on top of the reads above.
+  void Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
+             gateway::RequestOptions options, Callback<gateway::SearchReport> done) override;
+  void QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
+                   gateway::RequestOptions options, Callback<gateway::GroupsReport> done) override;
+  void QueryMatrix(std::string collection, gateway::MatrixQuery query,
+                   gateway::RequestOptions options, Callback<gateway::Matrix> done) override;
+  void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
+  void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
+                     Callback<uint64_t> done) override;
+  // Not used by the REST API.
+  void VerifyShard(std::string, ShardId, gateway::RequestOptions,
+                   Callback<gateway::VerifyReport> done) override {
+    done(MakeError(Reason::kUnsupported, "the fake gateway has no replicas"));
+  }
+  void CompactShard(std::string, ShardId, gateway::RequestOptions,
+                    Callback<gateway::CompactReport> done) override {
+    done(MakeError(Reason::kUnsupported, "the fake gateway has no replicas"));
+  }
+  NodeId node() const override { return NodeId(1); }
+
+  // Fails all requests with `status` until it is called again with OK.
+  void FailWith(Status status);
+  // Sets extra session token entries to return from Get.
+  void SetExtraGetToken(SessionToken token);
+  // Makes all writes return `report`.
+  void SetWriteReport(gateway::WriteReport report);
+  // Sets the result of ClusterStatus.
+  void SetClusterStatus(cluster::ClusterStatus status);
+  // Hold delays all callbacks until Release is called.
+  void Hold();
+  void Release();
+  // The arguments of the most recent request.
+  gateway::RequestOptions last_options();
+  std::vector<SearchQuery> last_queries();
+
+ private:
+  struct Collection {
+    cluster::CollectionInfo info;
+    std::map<PointId, Point> points;
+    std::map<PointId, uint64_t> versions;
+    std::map<std::string, std::set<PointId>> id_sets;
+  };
+  struct NamedSets;
+
+  // Runs `make` under the lock and passes its StatusOr<T> to `done` on the pool's thread.
+  template <typename T, typename Make>
+  void Respond(Callback<T> done, Make make);
+  StatusOr<Collection*> Find(const std::string& name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  StatusOr<uint64_t> Apply(Collection* collection, const WriteOp& op)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  StatusOr<std::vector<ScoredRecord>> SearchOne(const Collection& collection,
+                                                const SearchQuery& query, const Select& select)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  static StatusOr<uint64_t> ChangeSet(Collection* collection, const ChangeIdSet& change);
+  static Record MakeRecord(const Collection& collection, const Point& point, const Select& select);
+  SessionToken Token() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  Mutex mutex_;
+  CondVar released_;
+  bool held_ ABSL_GUARDED_BY(mutex_) = false;
+  Status failure_ ABSL_GUARDED_BY(mutex_);
+  SessionToken extra_get_token_ ABSL_GUARDED_BY(mutex_);
+  std::optional<gateway::WriteReport> write_report_ ABSL_GUARDED_BY(mutex_);
+  cluster::ClusterStatus cluster_ ABSL_GUARDED_BY(mutex_) = {.cluster_id = "fake"};
+  uint64_t write_count_ ABSL_GUARDED_BY(mutex_) = 0;
+  gateway::RequestOptions last_options_ ABSL_GUARDED_BY(mutex_);
+  std::vector<SearchQuery> last_queries_ ABSL_GUARDED_BY(mutex_);
+  std::map<std::string, Collection> collections_ ABSL_GUARDED_BY(mutex_);
+  ThreadPool pool_;
+};
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,81 @@
+#include "api/rest/write_report.h"
+
+#include <algorithm>
+#include <string>
+
+#include "api/rest/call_options.h"
+#include "model/payload/json_writer.h"
+
+namespace vectron::api::rest {
+namespace {
+
+void WriteIds(std::string_view key, const std::vector<PointId>& ids, JsonWriter* json) {
+  json->Key(key).Begin('[');
+  for (const PointId& id : ids) json->Value(id);
+  json->End(']');
+}
+
+void WriteOperationResult(uint64_t operation, JsonWriter* json) {
+  json->Begin('{').Key("operation_id").Value(operation);
+  json->Key("status").Value("completed").End('}');
+}
+
+uint64_t OperationIdOf(const gateway::WriteReport& report) {
+  uint64_t operation = 0;
+  for (const auto& [shard, index] : report.token.seen) {
+    operation = std::max(operation, index.value());
+  }
+  return operation;
+}
+
+}  // namespace
+
+void AddSessionHeader(const CallPtr& call, const SessionToken& token) {
+  if (!token.seen.empty()) call->AddHeader("Vectron-Session", FormatSessionToken(token));
+}
+
+void SendCompleted(const CallPtr& call, uint64_t operation) {
+  std::string out;
+  JsonWriter json(&out);
+  WriteOperationResult(operation, &json);
+  call->SendOk(std::move(out));
+}
+
+void WriteCompleted(const gateway::WriteReport& report, JsonWriter* json) {
+  WriteOperationResult(OperationIdOf(report), json);
+}
+
+void SendWriteReport(const CallPtr& call, const gateway::WriteReport& report) {
+  AddSessionHeader(call, report.token);
+  if (!report.status.ok()) {
+    // For a write without explicit ids, empty lists would wrongly suggest that nothing was done.
+    if (report.not_done.empty() && report.unknown.empty()) return call->SendError(report.status);
+    std::string out;
+    JsonWriter json(&out);
+    json.Begin('{');
+    WriteIds("done", report.done, &json);
+    WriteIds("not_done", report.not_done, &json);
+    WriteIds("unknown", report.unknown, &json);
+    json.End('}');
+    return call->SendError(report.status, out);
+  }
+  SendCompleted(call, OperationIdOf(report));
+}
+
+void WriteExplanations(const std::vector<gateway::SearchReport::Explanation>& explanations,
+                       JsonWriter* json) {
+  if (explanations.empty()) return;
+  json->Key("explanations").Begin('[');
+  for (const gateway::SearchReport::Explanation& explanation : explanations) {
+    const SearchExplanation& search = explanation.search;
+    json->Begin('{').Key("query").Value(explanation.query);
+    json->Key("shard").Value(explanation.shard.value()).Key("plan").Value(search.plan);
+    json->Key("matching_count").Value(search.matching_count);
+    json->Key("compared_count").Value(search.compared_count).Key("phases_us").Begin('{');
+    for (const auto& [name, microseconds] : search.phases_us) json->Key(name).Value(microseconds);
+    json->End('}').End('}');
+  }
+  json->End(']');
+}
+
+}  // namespace vectron::api::rest

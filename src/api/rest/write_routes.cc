@@ -1,0 +1,67 @@
+#include <string>
+#include <utility>
+
+#include "api/rest/call_options.h"
+#include "api/rest/dialect/write_json.h"
+#include "api/rest/rest_api.h"
+#include "api/rest/write_report.h"
+#include "gateway/batch_write.h"
+
+namespace vectron::api::rest {
+namespace {
+
+void Write(const RestContext& context, WriteParser read, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
+                         ParseCallOptions(*call, kWriteParams, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, gateway::WriteRequest request,
+                         ParseWrite(call->request().body, read, context.limits));
+  gateway::RunWrite(context.gateway, call->param(0), std::move(request), std::move(options),
+                    Then<gateway::WriteReport>(call, [call](const gateway::WriteReport& report) {
+                      SendWriteReport(call, report);
+                    }));
+}
+
+void WriteAll(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
+                         ParseCallOptions(*call, kWriteParams, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, std::vector<gateway::WriteRequest> requests,
+                         ParseOperations(call->request().body, context.limits));
+  gateway::RunWrites(
+      context.gateway, call->param(0), std::move(requests), std::move(options),
+      Then<gateway::BatchReport>(call,
+                                 [call](const gateway::BatchReport& report) {
+                                   AddSessionHeader(call, report.token);
+                                   if (!report.status.ok()) return call->SendError(report.status);
+                                   std::string out;
+                                   JsonWriter json(&out);
+                                   json.Begin('[');
+                                   for (const gateway::WriteReport& done : report.done)
+                                     WriteCompleted(done, &json);
+                                   json.End(']');
+                                   call->SendOk(std::move(out));
+                                 }),
+      [call](Callback<gateway::WriteReport> on_write) {
+        return ThenAlways<gateway::WriteReport>(call, std::move(on_write));
+      });
+}
+
+}  // namespace
+
+void AddWriteRoutes(const RestContext& context, Router* router) {
+  const auto add = [&](const char* method, const char* pattern, WriteParser read) {
+    router->Add(method, pattern, RouteBody::kJson,
+                [&context, read](const CallPtr& call) { Write(context, read, call); });
+  };
+  add("PUT", "/collections/{collection_name}/points", ReadUpsert);
+  add("POST", "/collections/{collection_name}/points/delete", ReadDelete);
+  add("PUT", "/collections/{collection_name}/points/vectors", ReadUpdateVectors);
+  add("POST", "/collections/{collection_name}/points/vectors/delete", ReadDeleteVectors);
+  add("POST", "/collections/{collection_name}/points/payload", ReadSetPayload);
+  add("PUT", "/collections/{collection_name}/points/payload", ReadOverwritePayload);
+  add("POST", "/collections/{collection_name}/points/payload/delete", ReadDeletePayload);
+  add("POST", "/collections/{collection_name}/points/payload/clear", ReadClearPayload);
+  router->Add("POST", "/collections/{collection_name}/points/batch", RouteBody::kJson,
+              [&context](const CallPtr& call) { WriteAll(context, call); });
+}
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,41 @@
+vectron_library(vectron_base
+  SOURCES
+    atomic_file.cc
+    budget.cc
+    cgroup.cc
+    check.cc
+    clock.cc
+    disk_space.cc
+    error.cc
+    fair_executor.cc
+    json_object.cc
+    json_scanner.cc
+    logging.cc
+    memory_limit.cc
+    metrics.cc
+    random.cc
+    texmex.cc
+    thread.cc
+    thread_pool.cc
+    timer_queue.cc
+  DEPS
+    absl::cord absl::flat_hash_map absl::flat_hash_set absl::status absl::statusor absl::strings
+    absl::time
+    fmt::fmt prometheus-cpp::core simdjson::simdjson spdlog::spdlog Threads::Threads vectron_xxhash)
+
+vectron_test(base_test
+  SOURCES
+    atomic_file_test.cc
+    budget_test.cc
+    cgroup_test.cc
+    disk_space_test.cc
+    error_test.cc
+    fair_executor_test.cc
+    json_object_test.cc
+    memory_limit_test.cc
+    retry_window_test.cc
+    texmex_test.cc
+    thread_pool_test.cc
+    thread_test.cc
+    timer_queue_test.cc
+  DEPS vectron_base)

@@ -1,0 +1,34 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/error.h"
+
+namespace vectron {
+
+// Helpers for small files that are replaced atomically: after a crash, a file has either its old or
+// its new content. I/O errors are DISK_FULL or INTERNAL, and include the path.
+
+// Writes and fsyncs a temporary file next to `path`, renames it to `path`, and fsyncs the
+// directory.
+Status WriteFileAtomically(const std::string& path, std::string_view content);
+
+// Returns nullopt if the file does not exist.
+StatusOr<std::optional<std::string>> ReadWholeFile(const std::string& path);
+
+// WrapWithChecksum prefixes `payload` with a header that holds `magic` (8 bytes identifying the
+// file type), the format version, the length and a checksum. UnwrapChecked verifies the header and
+// returns the payload, or fails with CORRUPTION or INCOMPATIBLE_FORMAT. `path` is used in error
+// messages.
+std::string WrapWithChecksum(std::string_view magic, uint32_t format, std::string_view payload);
+StatusOr<std::string_view> UnwrapChecked(std::string_view magic, uint32_t format,
+                                         std::string_view file, const std::string& path);
+
+// Creates the directory and its missing parents, and fsyncs the parent of each so that they survive
+// a power loss.
+Status MakeDirectories(const std::string& path);
+
+}  // namespace vectron

@@ -1,0 +1,110 @@
+#include "base/budget.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace vectron {
+namespace {
+
+// Requests up to this size ignore a full pool, so that large requests cannot lock them out.
+constexpr size_t kSmallRequestBytes = 256 << 10;
+
+}  // namespace
+
+Budget::Budget(Options options) : options_(std::move(options)) {
+  if (options_.pool == nullptr) return;
+  // A request that could never fit in the pool must fail with a non-retryable error. The other half
+  // of the pool is left for its subrequests to the worker in the same process.
+  options_.memory_bytes_max = std::min(options_.memory_bytes_max, options_.pool->bytes_max_ / 2);
+}
+
+Status Budget::Check() const {
+  VECTRON_RETURN_IF_ERROR(CheckWork());
+  if (options_.cancelled != nullptr && options_.cancelled->load(std::memory_order_relaxed)) {
+    return MakeError(Reason::kCancelled, "the client cancelled the request");
+  }
+  if (options_.deadline != kNoDeadline && options_.clock->Now() >= options_.deadline) {
+    return MakeError(Reason::kDeadlineExceeded, "the request's deadline passed");
+  }
+  return OkStatus();
+}
+
+Status Budget::CheckWork() const {
+  if (work_used() <= options_.work_max) return OkStatus();
+  return MakeError(
+      Reason::kLimitExceeded,
+      fmt::format("the request exceeds its work budget ({} units available); simplify it, or "
+                  "split it into requests for fewer points",
+                  options_.work_max));
+}
+
+uint64_t Budget::work_left() const {
+  return options_.work_max - std::min(options_.work_max, work_used());
+}
+
+size_t Budget::memory_bytes_left() const {
+  return options_.memory_bytes_max - std::min(options_.memory_bytes_max, memory_bytes_.load());
+}
+
+Status Budget::Reserve(size_t bytes) {
+  RequestMemoryPool* const pool = options_.pool.get();
+  const size_t own = memory_bytes_ += bytes;
+  const bool fits_pool = pool == nullptr || (pool->used_bytes_ += bytes) <= pool->bytes_max_;
+  const bool fits_budget = own <= options_.memory_bytes_max;
+  if (fits_budget && (fits_pool || own <= kSmallRequestBytes)) return OkStatus();
+  Release(bytes);
+  if (!fits_budget) {
+    return MakeError(
+        Reason::kLimitExceeded,
+        fmt::format("the request exceeds its memory budget ({} bytes available); use smaller "
+                    "batches or limits, or select fewer fields",
+                    options_.memory_bytes_max),
+        {{"budget", "memory"}});
+  }
+  return MakeError(
+      Reason::kOverloaded,
+      fmt::format("requests in flight use all {} bytes of request memory", pool->bytes_max_),
+      {{"retry_after_ms", "100"}});
+}
+
+void Budget::Release(size_t bytes) {
+  memory_bytes_ -= bytes;
+  if (options_.pool != nullptr) options_.pool->used_bytes_ -= bytes;
+}
+
+BudgetScope::BudgetScope(Budget* budget) : budget_(budget), outer_(current_) {
+  current_ = budget == nullptr ? nullptr : this;
+}
+
+BudgetScope::~BudgetScope() {
+  if (budget_ != nullptr) budget_->AddWork(unflushed_work_);
+  current_ = outer_;
+}
+
+bool BudgetScope::Flush() {
+  budget_->AddWork(std::exchange(unflushed_work_, 0));
+  if (status_.ok()) status_ = budget_->Check();
+  return status_.ok();
+}
+
+Status CheckBudget() {
+  BudgetScope* const scope = BudgetScope::current_;
+  return scope == nullptr || scope->Flush() ? OkStatus() : scope->status_;
+}
+
+MemoryCharge::MemoryCharge()
+    : budget_(BudgetScope::current_ == nullptr ? nullptr : BudgetScope::current_->budget_) {}
+
+Status MemoryCharge::Add(size_t bytes) {
+  if (budget_ == nullptr || bytes == 0) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(budget_->Reserve(bytes));
+  bytes_ += bytes;
+  return OkStatus();
+}
+
+void MemoryCharge::Release() {
+  if (const size_t bytes = bytes_.exchange(0); bytes > 0) budget_->Release(bytes);
+}
+
+}  // namespace vectron

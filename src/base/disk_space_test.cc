@@ -1,0 +1,63 @@
+#include "base/disk_space.h"
+
+#include <gtest/gtest.h>
+
+namespace vectron {
+namespace {
+
+constexpr uint64_t kMiB = 1 << 20;
+
+Reason RejectionReason(const DiskSpaceGuard& guard, DiskSpaceUse use) {
+  return ReasonOf(guard.Check(use));
+}
+
+TEST(DiskSpaceGuardTest, RejectsGrowthThenRemovalsButNeverEssentialWrites) {
+  DiskSpaceGuard guard(512 * kMiB, "/data");
+  EXPECT_TRUE(guard.Check(DiskSpaceUse::kGrowth).ok());  // No measurement yet.
+  EXPECT_FALSE(guard.Update(512 * kMiB));
+  EXPECT_TRUE(guard.Check(DiskSpaceUse::kGrowth).ok());
+
+  EXPECT_TRUE(guard.Update(512 * kMiB - 1));
+  EXPECT_EQ(RejectionReason(guard, DiskSpaceUse::kGrowth), Reason::kDiskFull);
+  EXPECT_TRUE(guard.Check(DiskSpaceUse::kRemoval).ok());
+  EXPECT_FALSE(guard.Update(128 * kMiB));
+  EXPECT_TRUE(guard.Check(DiskSpaceUse::kRemoval).ok());
+
+  EXPECT_TRUE(guard.Update(128 * kMiB - 1));
+  EXPECT_EQ(RejectionReason(guard, DiskSpaceUse::kRemoval), Reason::kDiskFull);
+  EXPECT_FALSE(guard.Update(0));
+  EXPECT_TRUE(guard.Check(DiskSpaceUse::kEssential).ok());
+}
+
+TEST(DiskSpaceGuardTest, GrowthResumesWithHysteresis) {
+  DiskSpaceGuard guard(512 * kMiB, "/data");
+  guard.Update(0);
+  EXPECT_TRUE(guard.Update(575 * kMiB));  // Removals resume.
+  EXPECT_TRUE(guard.is_low());
+  EXPECT_EQ(RejectionReason(guard, DiskSpaceUse::kGrowth), Reason::kDiskFull);
+  EXPECT_TRUE(guard.Update(576 * kMiB));
+  EXPECT_FALSE(guard.is_low());
+  EXPECT_TRUE(guard.Check(DiskSpaceUse::kGrowth).ok());
+  EXPECT_FALSE(guard.Update(520 * kMiB));
+  EXPECT_TRUE(guard.Check(DiskSpaceUse::kGrowth).ok());
+}
+
+TEST(DiskSpaceGuardTest, ErrorIncludesDirectorySizesAndFlag) {
+  DiskSpaceGuard guard(512 * kMiB, "/data");
+  guard.Update(100 * kMiB);
+  const std::string growth(guard.Check(DiskSpaceUse::kGrowth).message());
+  for (const char* part : {"100 MiB", "/data", "--disk-reserve-bytes", "576 MiB"}) {
+    EXPECT_NE(growth.find(part), std::string::npos) << part << " in " << growth;
+  }
+  const std::string removal(guard.Check(DiskSpaceUse::kRemoval).message());
+  EXPECT_NE(removal.find("128 MiB"), std::string::npos) << removal;
+}
+
+TEST(DiskSpaceGuardTest, ZeroReserveRejectsNothing) {
+  DiskSpaceGuard guard(0, "/data");
+  EXPECT_FALSE(guard.Update(0));
+  EXPECT_TRUE(guard.Check(DiskSpaceUse::kGrowth).ok());
+}
+
+}  // namespace
+}  // namespace vectron

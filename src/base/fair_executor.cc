@@ -1,0 +1,165 @@
+#include "base/fair_executor.h"
+
+#include <algorithm>
+#include <system_error>
+
+#include "base/logging.h"
+
+namespace vectron {
+namespace {
+
+constexpr std::chrono::milliseconds kAbandonedPollPeriod{25};
+
+}  // namespace
+
+Tenant TenantOf(std::string_view collection) {
+  return std::hash<std::string_view>()(collection) | 1;
+}
+
+FairExecutor::FairExecutor(Options options) : options_(std::move(options)) {
+  MutexLock lock(mutex_);
+  for (int i = 0; i < options_.concurrency; ++i) AddThread();
+}
+
+FairExecutor::~FairExecutor() { Stop(); }
+
+void FairExecutor::AddThread() {
+  threads_.push_back(std::make_unique<Thread>(options_.name + "-" + std::to_string(threads_.size()),
+                                              options_.priority, [this] { Run(); }));
+}
+
+FairExecutor::Slot FairExecutor::TryEnter() {
+  MutexLock lock(mutex_);
+  if (task_count_ + slot_count_ >= options_.concurrency || !waiting_.empty()) return Slot();
+  ++slot_count_;
+  return Slot(this);
+}
+
+void FairExecutor::Leave() {
+  MutexLock lock(mutex_);
+  --slot_count_;
+  if (NeedsThread()) wake_.NotifyOne();
+}
+
+bool FairExecutor::TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandoned) {
+  MutexLock lock(mutex_);
+  if (stopping_) return false;
+  std::list<Queued>& queue = lanes_[tenant].queue;
+  if (queue.size() >= options_.queue_count_max) return false;
+  if (queue.empty()) waiting_.push_back(tenant);
+  queue.push_back({std::move(task), std::move(is_abandoned)});
+  // Notify under the lock, because the owner may destroy the executor once the task has run.
+  if (NeedsThread()) wake_.NotifyOne();
+  return true;
+}
+
+std::optional<Tenant> FairExecutor::NextTenant() const {
+  if (waiting_.empty()) return std::nullopt;
+  if (task_count_ + slot_count_ < options_.concurrency) return waiting_.front();
+  // Slots are held only briefly, so waiting for one cannot starve a tenant.
+  if (slot_count_ > 0) return std::nullopt;
+  const int extra_left = options_.concurrency + options_.extra_thread_count_max - task_count_;
+  for (const Tenant tenant : waiting_) {
+    const int reserved = tenant == kSystemTenant ? 0 : 1;
+    if (extra_left > reserved && lanes_.at(tenant).running_count == 0) return tenant;
+  }
+  return std::nullopt;
+}
+
+bool FairExecutor::NeedsThread() const {
+  return !waiting_.empty() && (!has_poller_ || NextTenant().has_value());
+}
+
+void FairExecutor::Run() {
+  MutexLock lock(mutex_);
+  Tenant tenant = kSystemTenant;
+  while (Task task = Take(&tenant)) {
+    // Keep a spare thread. Submitters do not create it: it would inherit their priority.
+    if (task_count_ == std::ssize(threads_) && options_.extra_thread_count_max > 0) {
+      try {
+        AddThread();
+      } catch (const std::system_error& error) {
+        VECTRON_LOG_WARN("cannot start another {} thread: {}", options_.name, error.what());
+      }
+    }
+    if (NeedsThread()) wake_.NotifyOne();
+    mutex_.Unlock();
+    task();
+    task = nullptr;
+    mutex_.Lock();
+    --task_count_;
+    Lane& lane = lanes_.at(tenant);
+    if (--lane.running_count == 0 && lane.queue.empty()) lanes_.erase(tenant);
+  }
+  wake_.NotifyAll();
+}
+
+FairExecutor::Task FairExecutor::Take(Tenant* tenant) {
+  std::optional<Tenant> next;
+  while (!(next = NextTenant()).has_value()) {
+    if (waiting_.empty() && stopping_) return nullptr;
+    if (waiting_.empty() || has_poller_) {
+      wake_.Wait(mutex_);
+    } else if (const TimePoint now = SystemClock().Now(); now >= next_poll_) {
+      next_poll_ = now + kAbandonedPollPeriod;
+      RunAbandoned();
+    } else {
+      has_poller_ = true;
+      wake_.WaitFor(mutex_, next_poll_ - now);
+      has_poller_ = false;
+    }
+  }
+  *tenant = *next;
+  Lane& lane = lanes_.at(*tenant);
+  Task task = std::move(lane.queue.front().task);
+  lane.queue.pop_front();
+  waiting_.erase(std::find(waiting_.begin(), waiting_.end(), *tenant));
+  if (!lane.queue.empty()) waiting_.push_back(*tenant);
+  ++lane.running_count;
+  ++task_count_;
+  return task;
+}
+
+void FairExecutor::RunAbandoned() {
+  std::list<Queued> abandoned;
+  for (const Tenant tenant : std::exchange(waiting_, {})) {
+    Lane& lane = lanes_.at(tenant);
+    for (auto next = lane.queue.begin(); next != lane.queue.end();) {
+      const auto it = next++;
+      if (it->is_abandoned && it->is_abandoned()) abandoned.splice(abandoned.end(), lane.queue, it);
+    }
+    if (!lane.queue.empty()) {
+      waiting_.push_back(tenant);
+    } else if (lane.running_count == 0) {
+      lanes_.erase(tenant);
+    }
+  }
+  mutex_.Unlock();
+  for (; !abandoned.empty(); abandoned.pop_front()) abandoned.front().task();
+  mutex_.Lock();
+}
+
+void FairExecutor::Stop() {
+  std::vector<std::unique_ptr<Thread>> threads;
+  {
+    MutexLock lock(mutex_);
+    stopping_ = true;
+    threads.swap(threads_);  // Run adds no spare thread once threads_ is empty.
+    wake_.NotifyAll();
+  }
+  for (const auto& thread : threads) thread->Join();
+}
+
+size_t FairExecutor::running_count() const {
+  MutexLock lock(mutex_);
+  return static_cast<size_t>(task_count_ + slot_count_);
+}
+
+size_t FairExecutor::queue_length() const {
+  MutexLock lock(mutex_);
+  size_t length = 0;
+  for (const auto& [tenant, lane] : lanes_) length += lane.queue.size();
+  return length;
+}
+
+}  // namespace vectron

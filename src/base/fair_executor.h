@@ -1,0 +1,120 @@
+#pragma once
+
+#include <absl/functional/any_invocable.h>
+
+#include <cstdint>
+#include <deque>
+#include <list>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/mutex.h"
+#include "base/thread.h"
+
+namespace vectron {
+
+// Identifies the owner of a task, usually a collection.
+using Tenant = uint64_t;
+// The tenant for placement, and for all tasks of an executor that does not distinguish tenants.
+inline constexpr Tenant kSystemTenant = 0;
+// Hashes a collection name to an odd number, so the result is never kSystemTenant. Collections
+// whose hashes collide merely share a queue.
+Tenant TenantOf(std::string_view collection);
+
+// A thread pool in which one tenant's long tasks cannot starve another tenant.
+//
+// Each tenant has its own queue, and the queues are served round robin while fewer than
+// `concurrency` tasks run. Beyond that, a tenant with no running task starts one on an extra
+// thread, and the kernel divides the cores. One extra thread is reserved for kSystemTenant.
+// Extra threads are created on demand. Thread-safe. Tasks must not throw.
+class FairExecutor {
+ public:
+  struct Options {
+    std::string name;
+    int concurrency = 1;
+    size_t queue_count_max = SIZE_MAX;  // per tenant
+    int extra_thread_count_max = 64;
+    ThreadPriority priority = ThreadPriority::kNormal;
+  };
+  using Task = absl::AnyInvocable<void()>;
+  using IsAbandoned = absl::AnyInvocable<bool()>;
+
+  explicit FairExecutor(Options options);
+  // Calls Stop.
+  ~FairExecutor();
+
+  // Permission to run a short task on the caller's thread. It counts towards `concurrency`.
+  class Slot {
+   public:
+    Slot() = default;
+    ~Slot() {
+      if (executor_ != nullptr) executor_->Leave();
+    }
+    Slot(Slot&& other) noexcept : executor_(std::exchange(other.executor_, nullptr)) {}
+
+    explicit operator bool() const { return executor_ != nullptr; }
+
+   private:
+    friend class FairExecutor;
+    explicit Slot(FairExecutor* executor) : executor_(executor) {}
+
+    FairExecutor* executor_ = nullptr;
+  };
+  // Returns an empty Slot if the executor is saturated or tasks are queued.
+  Slot TryEnter();
+
+  // Returns false, leaving `task` with the caller, if the tenant's queue is full or the executor
+  // has stopped. `is_abandoned` is polled under the executor's lock while the task waits. Once it
+  // is true the task runs out of turn, and should do no more than report its timeout.
+  [[nodiscard]] bool TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandoned = nullptr);
+
+  // Runs the queued tasks, then joins the threads. Idempotent; not to be called from a task.
+  void Stop();
+
+  size_t running_count() const;
+  size_t queue_length() const;
+
+ private:
+  struct Queued {
+    Task task;
+    IsAbandoned is_abandoned;
+  };
+  // Exists while its tenant has queued or running tasks.
+  struct Lane {
+    std::list<Queued> queue;
+    int running_count = 0;
+  };
+
+  void Leave();
+  void Run();
+  // Blocks until a task may start. Returns null after Stop, once no tasks are left.
+  Task Take(Tenant* tenant) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // The first waiting tenant that may start a task.
+  std::optional<Tenant> NextTenant() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Releases the lock while the abandoned tasks run.
+  void RunAbandoned() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Whether an idle thread is needed, to start a task or to poll the waiting ones.
+  bool NeedsThread() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void AddThread() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  const Options options_;
+  mutable Mutex mutex_;
+  CondVar wake_;
+  std::map<Tenant, Lane> lanes_ ABSL_GUARDED_BY(mutex_);
+  // Tenants with queued tasks, in serving order.
+  std::deque<Tenant> waiting_ ABSL_GUARDED_BY(mutex_);
+  int task_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Tasks running on the executor's threads.
+  int slot_count_ ABSL_GUARDED_BY(mutex_) = 0;
+  bool has_poller_ ABSL_GUARDED_BY(mutex_) = false;
+  TimePoint next_poll_ ABSL_GUARDED_BY(mutex_);
+  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
+  std::vector<std::unique_ptr<Thread>> threads_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace vectron

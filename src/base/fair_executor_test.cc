@@ -1,0 +1,137 @@
+#include "base/fair_executor.h"
+
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <future>
+
+namespace vectron {
+namespace {
+
+TEST(FairExecutorTest, GrantsSlotsUpToConcurrency) {
+  FairExecutor executor({"test", 2, 4});
+  {
+    const auto first = executor.TryEnter();
+    const auto second = executor.TryEnter();
+    EXPECT_TRUE(first);
+    EXPECT_TRUE(second);
+    EXPECT_FALSE(executor.TryEnter());
+    EXPECT_EQ(executor.running_count(), 2u);
+  }
+  EXPECT_TRUE(executor.TryEnter());
+}
+
+TEST(FairExecutorTest, QueueIsBoundedAndWaitsForSlot) {
+  FairExecutor executor({"test", 1, 2});
+  std::atomic<int> ran{0};
+  auto slot = std::make_unique<FairExecutor::Slot>(executor.TryEnter());
+  EXPECT_TRUE(executor.TrySubmit(1, [&] { ++ran; }));
+  EXPECT_TRUE(executor.TrySubmit(1, [&] { ++ran; }));
+  EXPECT_FALSE(executor.TrySubmit(1, [&] { ++ran; }));
+  EXPECT_EQ(executor.queue_length(), 2u);
+  EXPECT_EQ(ran, 0);
+  slot.reset();
+  executor.Stop();
+  EXPECT_EQ(ran, 2);
+  EXPECT_FALSE(executor.TrySubmit(1, [] {}));
+}
+
+TEST(FairExecutorTest, NeverExceedsConcurrency) {
+  FairExecutor executor({"test", 2, 1000});
+  std::atomic<int> running{0};
+  std::atomic<int> running_max{0};
+  std::atomic<int> done{0};
+  const auto work = [&] {
+    const int now = ++running;
+    int seen = running_max;
+    while (seen < now && !running_max.compare_exchange_weak(seen, now)) {
+    }
+    --running;
+    ++done;
+  };
+  std::vector<std::future<void>> callers;
+  for (int t = 0; t < 4; ++t) {
+    callers.push_back(std::async(std::launch::async, [&] {
+      for (int i = 0; i < 500; ++i) {
+        if (const auto slot = executor.TryEnter()) {
+          work();
+        } else {
+          while (!executor.TrySubmit(1, work)) {
+          }
+        }
+      }
+    }));
+  }
+  for (auto& caller : callers) caller.get();
+  executor.Stop();
+  EXPECT_EQ(done, 2000);
+  EXPECT_LE(running_max, 2);
+}
+
+// One regular thread, one extra and the reserved one. Tasks block until the test ends.
+class SaturatedExecutorTest : public ::testing::Test {
+ protected:
+  ~SaturatedExecutorTest() override { release_.set_value(); }
+
+  std::future<void> SubmitBlocking(Tenant tenant,
+                                   FairExecutor::IsAbandoned is_abandoned = nullptr) {
+    std::promise<void> started;
+    std::future<void> future = started.get_future();
+    EXPECT_TRUE(executor_.TrySubmit(
+        tenant,
+        [started = std::move(started), released = released_]() mutable {
+          started.set_value();
+          released.wait();
+        },
+        std::move(is_abandoned)));
+    return future;
+  }
+  static bool Starts(const std::future<void>& task) {
+    return task.wait_for(std::chrono::seconds(30)) == std::future_status::ready;
+  }
+
+  std::atomic<bool> abandoned_{false};
+  std::promise<void> release_;
+  const std::shared_future<void> released_ = release_.get_future();
+  FairExecutor executor_{{.name = "test", .queue_count_max = 1, .extra_thread_count_max = 2}};
+};
+
+TEST_F(SaturatedExecutorTest, FullQueueDoesNotAffectOtherTenants) {
+  ASSERT_TRUE(Starts(SubmitBlocking(1)));
+  SubmitBlocking(1);
+  EXPECT_FALSE(executor_.TrySubmit(1, [] {}));
+  EXPECT_TRUE(Starts(SubmitBlocking(2)));
+  EXPECT_EQ(executor_.queue_length(), 1u);
+}
+
+TEST_F(SaturatedExecutorTest, LastThreadIsReservedForSystemTenant) {
+  ASSERT_TRUE(Starts(SubmitBlocking(1)));
+  ASSERT_TRUE(Starts(SubmitBlocking(2)));
+  SubmitBlocking(3);
+  EXPECT_TRUE(Starts(SubmitBlocking(kSystemTenant)));
+  EXPECT_EQ(executor_.queue_length(), 1u);
+}
+
+TEST_F(SaturatedExecutorTest, AbandonedTaskRunsOutOfTurn) {
+  ASSERT_TRUE(Starts(SubmitBlocking(1)));
+  const auto task = SubmitBlocking(1, [this] { return abandoned_.load(); });
+  EXPECT_EQ(executor_.queue_length(), 1u);
+  abandoned_ = true;
+  EXPECT_TRUE(Starts(task));
+}
+
+TEST(FairExecutorTest, ServesTenantsRoundRobin) {
+  FairExecutor executor({.name = "test", .extra_thread_count_max = 0});
+  std::vector<Tenant> order;
+  {
+    const auto slot = executor.TryEnter();
+    for (const Tenant tenant : {1, 1, 1, 2, 2, 3}) {
+      ASSERT_TRUE(executor.TrySubmit(tenant, [&order, tenant] { order.push_back(tenant); }));
+    }
+  }
+  executor.Stop();
+  EXPECT_EQ(order, (std::vector<Tenant>{1, 2, 3, 1, 2, 1}));
+}
+
+}  // namespace
+}  // namespace vectron

@@ -1,0 +1,52 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/error.h"
+
+// Payloads are stored as the JSON text of an object. Values keep the client's exact text, so
+// numbers keep their digits. Merging or removing members may change only the whitespace around
+// top-level members.
+//
+// Duplicate keys are preserved in the text, and the last occurrence wins, both when merging and
+// when reading. Keys are compared after unescaping.
+
+namespace vectron {
+
+struct JsonLimits {
+  size_t bytes_max = 1 << 20;
+  size_t depth_max = 64;  // At most 1,000.
+};
+
+// Checks that `text` is a single valid JSON object (RFC 8259, UTF-8) within `limits`. Numbers may
+// have any number of digits but must be finite as a double, and surrogates must be paired. Fails
+// with INVALID_ARGUMENT or LIMIT_EXCEEDED, including the byte offset if known.
+Status ValidateJsonObject(std::string_view text, const JsonLimits& limits);
+
+// The effect of a top-level null member in a patch.
+enum class NullMember {
+  kRemoves,  // Removes the key.
+  kSets,     // Sets the key to null.
+};
+
+// Returns `base` with the top-level members of `patch` merged in. Both must be valid objects; ""
+// counts as {}. Nulls in `base` and nested nulls in `patch` are preserved.
+StatusOr<std::string> MergeJsonObjects(std::string_view base, std::string_view patch,
+                                       NullMember null_member = NullMember::kRemoves);
+
+// Returns the object `base` without the top-level members listed in `keys`.
+StatusOr<std::string> RemoveJsonKeys(std::string_view base, const std::vector<std::string>& keys);
+
+// Returns the object `base` with only the top-level members listed in `keys`.
+StatusOr<std::string> KeepJsonKeys(std::string_view base, const std::vector<std::string>& keys);
+
+// Appends `text` (UTF-8) as a JSON string literal, quotes included.
+void AppendJsonString(std::string_view text, std::string* out);
+
+// Appends the shortest decimal that parses back to `value`, which must be finite.
+void AppendJsonNumber(float value, std::string* out);
+void AppendJsonNumber(double value, std::string* out);
+
+}  // namespace vectron

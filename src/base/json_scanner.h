@@ -1,0 +1,72 @@
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <string_view>
+
+#include "base/error.h"
+
+namespace vectron {
+
+// A single-pass JSON scanner that validates the full RFC 8259 grammar without converting values, so
+// numbers of any length are preserved. (simdjson rejects numbers that do not fit in 64 bits.) The
+// caller must have validated the text as UTF-8. Single use, not thread-safe, and does not own the
+// text.
+//
+// The scanner is stricter than the grammar in two cases that clients could not read back: escaped
+// surrogates must be paired, and numbers must be finite as a double.
+class JsonScanner {
+ public:
+  JsonScanner(std::string_view text, size_t depth_max);
+
+  void SkipSpace() {
+    while (position_ != end_ &&
+           (*position_ == ' ' || *position_ == '\n' || *position_ == '\r' || *position_ == '\t')) {
+      ++position_;
+    }
+  }
+  bool AtEnd() const { return position_ == end_; }
+  size_t offset() const { return static_cast<size_t>(position_ - begin_); }
+
+  // Returns the next byte, or '\0' at the end of the text.
+  char Peek() const { return AtEnd() ? '\0' : *position_; }
+  // Skips `count` bytes that the caller has already inspected.
+  void Advance(size_t count) { position_ += count; }
+  // Consumes `c` if it is the next byte.
+  bool TryTake(char c) {
+    if (position_ == end_ || *position_ != c) return false;
+    ++position_;
+    return true;
+  }
+  // Consumes `c`, or fails with INVALID_ARGUMENT "expected <what>".
+  Status Take(char c, std::string_view what);
+  // Consumes a string literal and sets `*raw` to its contents, without quotes and still escaped.
+  Status TakeString(std::string_view* raw);
+  // Skips one value of any type. `depth` is the number of enclosing containers.
+  Status SkipValue(size_t depth);
+
+  Status Error(std::string_view message) const;
+
+ private:
+  Status SkipObject(size_t depth);
+  Status SkipArray(size_t depth);
+  Status SkipNumber();
+  Status SkipLiteral(std::string_view word);
+  Status SkipEscape();
+  // Consumes the four hex digits after "\u".
+  Status TakeHex4(unsigned* value);
+
+  const char* const begin_;
+  const char* const end_;
+  const char* position_;
+  const size_t depth_max_;
+};
+
+// Returns the JSON path at `offset` in `text`, such as "a.b[3]", or "" for the root. `text` must be
+// valid up to `offset`. Used to locate scanner errors.
+std::string JsonPathTo(std::string_view text, size_t offset);
+
+// Resolves the escapes in `raw`, which must come from TakeString.
+std::string UnescapeJsonString(std::string_view raw);
+
+}  // namespace vectron

@@ -1,0 +1,84 @@
+#include "base/memory_limit.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <malloc.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cinttypes>
+#include <cstdio>
+#include <utility>
+
+namespace vectron {
+namespace {
+
+// The headroom is a fifth of the limit. Small limits need a larger fraction, because some buffers
+// do not shrink with the limit.
+uint64_t HeadroomOf(uint64_t limit_bytes) {
+  return std::clamp(uint64_t{128} << 20, limit_bytes / 5, limit_bytes / 3);
+}
+
+}  // namespace
+
+uint64_t AnonymousMemoryBytes() {
+  // Stays open, so that measuring works when the process is out of file descriptors.
+  static const int statm = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+  char text[128] = {};
+  uint64_t resident_pages = 0;
+  uint64_t file_pages = 0;
+  if (pread(statm, text, sizeof(text) - 1, 0) <= 0 ||
+      std::sscanf(text, "%*s %" SCNu64 " %" SCNu64, &resident_pages, &file_pages) != 2) {
+    return 0;
+  }
+  return (resident_pages - file_pages) * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
+}
+
+void ReleaseFreeHeap() {
+#if defined(__GLIBC__)
+  malloc_trim(0);
+#endif
+}
+
+MemoryLimit::MemoryLimit(uint64_t limit_bytes, std::function<uint64_t()> measure)
+    : limit_bytes_(limit_bytes),
+      full_bytes_(limit_bytes - HeadroomOf(limit_bytes)),
+      critical_bytes_(limit_bytes - HeadroomOf(limit_bytes) / 2),
+      measure_(std::move(measure)) {}
+
+MemoryPressure MemoryLimit::Pressure() const {
+  const uint64_t used = UsedBytes();
+  if (used >= critical_bytes_) return MemoryPressure::kCritical;
+  return used >= full_bytes_ ? MemoryPressure::kFull : MemoryPressure::kNormal;
+}
+
+void MemoryLimit::Cap(size_t* bytes, uint64_t divisor) const {
+  *bytes = std::min<uint64_t>(*bytes, limit_bytes_ / divisor);
+}
+
+Status MemoryLimit::CheckGrowth(uint64_t bytes) const {
+  const uint64_t used = UsedBytes();
+  if (used < full_bytes_ && used + bytes < critical_bytes_) return OkStatus();
+  return MakeError(Reason::kMemoryFull,
+                   fmt::format("{} MiB of memory are in use, too close to --memory-limit-bytes "
+                               "({} MiB) to add data; reads, deletes and drops continue",
+                               used >> 20, limit_bytes_ >> 20));
+}
+
+bool MemoryLimit::Fits(uint64_t bytes) const {
+  return bytes < critical_bytes_ && UsedBytes() + reserved_bytes_ < critical_bytes_ - bytes;
+}
+
+Status MemoryLimit::Reserve(uint64_t bytes) {
+  if (bytes < critical_bytes_) {
+    reserved_bytes_ += bytes;
+    if (Fits(0)) return OkStatus();
+    Unreserve(bytes);
+  }
+  return MakeError(Reason::kMemoryFull,
+                   fmt::format("{} MiB of memory are needed, but {} MiB are in use and "
+                               "--memory-limit-bytes is {} MiB",
+                               bytes >> 20, UsedBytes() >> 20, limit_bytes_ >> 20));
+}
+
+}  // namespace vectron

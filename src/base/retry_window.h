@@ -1,0 +1,54 @@
+#pragma once
+
+#include <algorithm>
+#include <chrono>
+#include <optional>
+#include <string_view>
+#include <utility>
+
+#include "base/clock.h"
+#include "base/error.h"
+
+namespace vectron {
+
+inline constexpr char kRecoveringDetail[] = "recovering";
+
+// Returns the UNAVAILABLE error of a replica that is recovering, for example by replaying its log.
+inline Status Recovering(std::string_view message) {
+  return MakeError(Reason::kUnavailable, message, {{kRecoveringDetail, "true"}});
+}
+
+// Ends the retries of a request that cannot succeed, long before its deadline.
+//
+// Only time between failed attempts counts. An attempt in flight is never interrupted, and a
+// replica that is starting or Recovering() resets the window, so slow requests are limited by their
+// deadline alone. Not thread-safe.
+class RetryWindow {
+ public:
+  // Long enough for failure detection, several elections and a leader transfer.
+  static constexpr std::chrono::seconds kLength{6};
+
+  void RecordFailure(const Status& failure, TimePoint now) {
+    const TimePoint previous = std::exchange(last_failure_, now).value_or(now);
+    used_ += std::min<Duration>(now - previous, kAttemptCostMax);
+    if (ShowsProgress(failure)) used_ = Duration::zero();
+  }
+
+  bool IsExhausted() const { return used_ >= kLength; }
+
+ private:
+  // One slow attempt, or a pause of this process, must not use up the window.
+  static constexpr std::chrono::seconds kAttemptCostMax{3};
+
+  static bool ShowsProgress(const Status& failure) {
+    for (const auto& [key, value] : DetailsOf(failure)) {
+      if (key == kRecoveringDetail) return true;
+    }
+    return ReasonOf(failure) == Reason::kStarting;
+  }
+
+  std::optional<TimePoint> last_failure_;
+  Duration used_ = Duration::zero();
+};
+
+}  // namespace vectron

@@ -1,0 +1,44 @@
+vectron_library(vectron_cli
+  SOURCES
+    admin/admin_command.cc
+    admin/cluster_client.cc
+    admin/cluster_operation.cc
+    admin/cluster_report.cc
+    admin/collection_report.cc
+    admin/compact.cc
+    admin/comparison.cc
+    admin/decommission.cc
+    admin/group_health.cc
+    admin/operation_progress.cc
+    admin/status_line.cc
+    bench/ack_log.cc
+    bench/bench_command.cc
+    bench/dot_block.cc
+    bench/ground_truth.cc
+    bench/ingest.cc
+    bench/latency_histogram.cc
+    bench/load.cc
+    bench/process_stats.cc
+    bench/progress.cc
+    bench/rpc_baseline.cc
+    bench/search.cc
+    bench/verify.cc
+    client.cc
+    exit_codes.cc
+    json_writer.cc
+    serve.cc
+    table.cc
+  DEPS vectron_net vectron_proto_v1 vectron_server
+  PRIVATE_DEPS CLI11::CLI11 vectron_proto_grpc)
+
+add_executable(vectron main.cc)
+target_link_libraries(vectron PRIVATE vectron_cli CLI11::CLI11)
+
+vectron_test(cli_test
+  SOURCES
+    admin/cluster_report_test.cc
+    admin/decommission_test.cc
+    admin/operation_progress_test.cc
+    bench/bench_test.cc
+    table_test.cc
+  DEPS vectron_cli)

@@ -1,0 +1,367 @@
+#include "cli/admin/admin_command.h"
+
+#include <fmt/format.h>
+
+#include <CLI/CLI.hpp>
+#include <charconv>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "cli/admin/cluster_client.h"
+#include "cli/admin/cluster_operation.h"
+#include "cli/admin/cluster_report.h"
+#include "cli/admin/collection_report.h"
+#include "cli/admin/compact.h"
+#include "cli/admin/comparison.h"
+#include "cli/admin/decommission.h"
+#include "cli/exit_codes.h"
+#include "model/collection.h"
+
+namespace vectron::cli {
+namespace {
+
+// Per shard. Generous because the whole shard is read.
+constexpr double kVerifyTimeoutSeconds = 3600;
+
+// The union of all subcommands' arguments; each subcommand uses a subset.
+struct Arguments {
+  AdminOptions options;
+  std::string collection;
+  uint64_t shard = 0;
+  uint64_t node = 0;
+  uint64_t from = 0;
+  uint64_t to = 0;
+  uint32_t factor = 0;
+  bool no_wait = false;
+  bool accept_data_loss = false;
+  DecommissionOptions decommission;
+};
+
+Status RunStatus(const Arguments& arguments) {
+  Client client(arguments.options.server);
+  VECTRON_ASSIGN_OR_RETURN(const auto status, FetchStatus(arguments.options, &client));
+  fmt::print("{}", arguments.options.json ? StatusJson(status) : StatusText(status));
+  return OkStatus();
+}
+
+Status RunReady(const Arguments& arguments) {
+  Client client(arguments.options.server);
+  VECTRON_ASSIGN_OR_RETURN(const bool is_ready, FetchReadiness(arguments.options, &client));
+  if (!is_ready) return MakeError(Reason::kUnavailable, "not ready; GET /readyz gives the reason");
+  fmt::print("{}\n", arguments.options.json ? R"({"ready": true})" : "ready");
+  return OkStatus();
+}
+
+Status RunCollections(const Arguments& arguments) {
+  Client client(arguments.options.server);
+  VECTRON_ASSIGN_OR_RETURN(const auto rows, FetchCollections(arguments.options, &client));
+  fmt::print("{}", arguments.options.json ? CollectionsJson(rows) : CollectionsText(rows));
+  return OkStatus();
+}
+
+Status RunShards(const Arguments& arguments) {
+  Client client(arguments.options.server);
+  VECTRON_ASSIGN_OR_RETURN(const auto status, FetchStatus(arguments.options, &client));
+  VECTRON_ASSIGN_OR_RETURN(const std::string text, arguments.options.json
+                                                       ? ShardsJson(status, arguments.collection)
+                                                       : ShardsText(status, arguments.collection));
+  fmt::print("{}", text);
+  return OkStatus();
+}
+
+Status RunVerify(const Arguments& arguments) {
+  return CompareReplicas(arguments.options, arguments.collection, arguments.shard);
+}
+
+Status RunCompact(const Arguments& arguments) {
+  return CompactCollection(arguments.options, arguments.collection);
+}
+
+ClusterOperation Move(const Arguments& arguments) {
+  ClusterOperation operation;
+  v1::MoveReplica* change = operation.request.mutable_move_replica();
+  change->set_shard_id(arguments.shard);
+  change->set_from_node_id(arguments.from);
+  change->set_to_node_id(arguments.to);
+  operation.description = fmt::format("move the replica of shard {} from node {} to node {}",
+                                      arguments.shard, arguments.from, arguments.to);
+  operation.success_message = fmt::format("Moved the replica of shard {} to node {} from node {}.",
+                                          arguments.shard, arguments.to, arguments.from);
+  return operation;
+}
+
+ClusterOperation TransferLeader(const Arguments& arguments) {
+  ClusterOperation operation;
+  v1::TransferLeadership* change = operation.request.mutable_transfer_leadership();
+  change->set_shard_id(arguments.shard);
+  change->set_to_node_id(arguments.to);
+  operation.description =
+      fmt::format("make node {} the leader of shard {}", arguments.to, arguments.shard);
+  operation.success_message =
+      fmt::format("Node {} is now the leader of shard {}.", arguments.to, arguments.shard);
+  return operation;
+}
+
+ClusterOperation Drain(const Arguments& arguments) {
+  ClusterOperation operation;
+  operation.request.mutable_drain_node()->set_node_id(arguments.node);
+  operation.description = fmt::format("drain node {}", arguments.node);
+  operation.success_message = fmt::format(
+      "Node {} is drained and can be stopped: it has no replicas and will not receive any. Use "
+      "`remove-worker` to remove it permanently, or `undrain` to return it to service.",
+      arguments.node);
+  return operation;
+}
+
+ClusterOperation Undrain(const Arguments& arguments) {
+  ClusterOperation operation;
+  operation.request.mutable_undrain_node()->set_node_id(arguments.node);
+  operation.description = fmt::format("undrain node {}", arguments.node);
+  operation.success_message = fmt::format("Node {} can receive replicas again.", arguments.node);
+  return operation;
+}
+
+ClusterOperation RemoveWorker(const Arguments& arguments) {
+  ClusterOperation operation;
+  operation.request.mutable_remove_node()->set_node_id(arguments.node);
+  operation.description = fmt::format("remove node {}", arguments.node);
+  operation.success_message = fmt::format(
+      "Node {} was permanently removed. It can rejoin only as a new node, with an empty data "
+      "directory.",
+      arguments.node);
+  return operation;
+}
+
+ClusterOperation RecoverShard(const Arguments& arguments) {
+  ClusterOperation operation;
+  v1::RecoverShard* change = operation.request.mutable_recover_shard();
+  change->set_shard_id(arguments.shard);
+  change->set_accept_data_loss(arguments.accept_data_loss);
+  operation.description =
+      fmt::format("recover shard {} from its surviving replica", arguments.shard);
+  operation.success_message = fmt::format(
+      "Shard {} has a leader again. Its other replicas will be recreated if enough workers are "
+      "available.",
+      arguments.shard);
+  return operation;
+}
+
+ClusterOperation AddPlacement(const Arguments& arguments) {
+  ClusterOperation operation;
+  operation.request.mutable_add_placement_member()->set_node_id(arguments.node);
+  operation.description = fmt::format("add node {} to the placement group", arguments.node);
+  operation.success_message =
+      fmt::format("Node {} is now a member of the placement group.", arguments.node);
+  return operation;
+}
+
+ClusterOperation RemovePlacement(const Arguments& arguments) {
+  ClusterOperation operation;
+  operation.request.mutable_remove_placement_member()->set_node_id(arguments.node);
+  operation.description = fmt::format("remove node {} from the placement group", arguments.node);
+  operation.success_message =
+      fmt::format("Node {} is no longer a member of the placement group.", arguments.node);
+  return operation;
+}
+
+ClusterOperation Replication(const Arguments& arguments) {
+  ClusterOperation operation;
+  v1::SetReplicationFactor* change = operation.request.mutable_set_replication_factor();
+  change->set_collection(arguments.collection);
+  change->set_replication_factor(arguments.factor);
+  const char* replicas = arguments.factor == 1 ? "replica" : "replicas";
+  operation.description = fmt::format("change each shard of '{}' to {} {}", arguments.collection,
+                                      arguments.factor, replicas);
+  operation.success_message = fmt::format("Each shard of '{}' now has {} {}.", arguments.collection,
+                                          arguments.factor, replicas);
+  return operation;
+}
+
+class Commands {
+ public:
+  Commands(CLI::App* admin, int* exit_code) : admin_(admin), exit_code_(exit_code) {}
+
+  // Adds a subcommand. The returned arguments live as long as the subcommand.
+  std::pair<CLI::App*, Arguments*> Add(const std::string& name, const std::string& help,
+                                       std::function<Status(const Arguments&)> run,
+                                       double timeout_seconds = AdminOptions().timeout_seconds) {
+    auto arguments = std::make_shared<Arguments>();
+    AdminOptions& options = arguments->options;
+    options.timeout_seconds = timeout_seconds;
+    CLI::App* command = admin_->add_subcommand(name, help);
+    command->add_option("--server", options.server, "gRPC address of any node in the cluster")
+        ->type_name("HOST:PORT")
+        ->capture_default_str();
+    command->add_option("--timeout", options.timeout_seconds, "timeout of each request, in seconds")
+        ->check(CLI::Range(0.001, 3600.0))
+        ->capture_default_str();
+    command->add_flag("--json", options.json, "print the output as JSON");
+    command->callback([arguments, run = std::move(run), exit_code = exit_code_] {
+      const Status status = run(*arguments);
+      if (!status.ok()) *exit_code = ReportError(status);
+      // An unknown collection is a usage error, like an unknown node.
+      if (ReasonOf(status) == Reason::kCollectionNotFound) *exit_code = kExitUsage;
+    });
+    return {command, arguments.get()};
+  }
+
+  // Adds a subcommand whose operation is complete when the server responds.
+  std::pair<CLI::App*, Arguments*> AddImmediate(const std::string& name, const std::string& help,
+                                                ClusterOperation (*make)(const Arguments&)) {
+    return Add(name, help, [make](const Arguments& arguments) {
+      return RunOperation(arguments.options, make(arguments), !arguments.no_wait);
+    });
+  }
+
+  // Adds a subcommand whose operation continues in the background after the server responds.
+  std::pair<CLI::App*, Arguments*> AddLongRunning(const std::string& name, const std::string& help,
+                                                  ClusterOperation (*make)(const Arguments&)) {
+    const auto added = AddImmediate(name, help, make);
+    added.first->add_flag(
+        "--no-wait", added.second->no_wait,
+        "return once the operation is accepted, without waiting for it to finish");
+    return added;
+  }
+
+ private:
+  CLI::App* const admin_;
+  int* const exit_code_;
+};
+
+// CLI11's own validators clamp out-of-range numbers and print bounds with hundreds of digits.
+CLI::Validator IsId() {
+  return CLI::Validator(
+      [](const std::string& text) -> std::string {
+        uint64_t id = 0;
+        const char* end = text.data() + text.size();
+        const auto [rest, error] = std::from_chars(text.data(), end, id);
+        if (error == std::errc() && rest == end && id > 0) return {};
+        return fmt::format("'{}' is not a valid id; expected a positive integer", text);
+      },
+      "");
+}
+
+void Require(CLI::App* command, const std::string& flag, uint64_t* value, const std::string& help) {
+  command->add_option(flag, *value, help)->type_name("N")->required()->check(IsId());
+}
+
+void AddDecommission(Commands* commands) {
+  const auto [command, arguments] = commands->Add(
+      "decommission", "Scale down: drain nodes, then remove them from the cluster",
+      [](const Arguments& given) { return Decommission(given.options, given.decommission); });
+  DecommissionOptions& options = arguments->decommission;
+  CLI::Option* node =
+      command->add_option("--node", options.nodes, "id of a node to decommission; may be repeated")
+          ->type_name("N")
+          ->check(IsId());
+  CLI::Option* statefulset = command
+                                 ->add_option("--statefulset", options.statefulset,
+                                              "decommission the pods of this Kubernetes "
+                                              "StatefulSet whose ordinal is --replicas or higher")
+                                 ->type_name("NAME")
+                                 ->excludes(node);
+  statefulset->needs(
+      command
+          ->add_option("--replicas", options.replicas, "number of pods of the StatefulSet to keep")
+          ->needs(statefulset));
+  command->add_flag("--drain-only", options.drain_only, "drain the nodes but do not remove them");
+}
+
+void AddOperationCommands(Commands* commands) {
+  {
+    const auto [command, arguments] =
+        commands->AddLongRunning("move", "Move a shard replica to another worker", Move);
+    Require(command, "--shard", &arguments->shard, "shard id, as listed by 'vectron admin shards'");
+    Require(command, "--from", &arguments->from, "id of the node that currently hosts the replica");
+    Require(command, "--to", &arguments->to, "id of the node to move the replica to");
+  }
+  {
+    const auto [command, arguments] = commands->AddImmediate(
+        "transfer-leader", "Transfer leadership of a shard to another replica", TransferLeader);
+    Require(command, "--shard", &arguments->shard, "shard id, as listed by 'vectron admin shards'");
+    Require(command, "--to", &arguments->to, "id of the node that should become the leader");
+  }
+  {
+    const auto [command, arguments] = commands->AddLongRunning(
+        "recover-shard",
+        "Recover a shard that permanently lost its quorum from a surviving replica (may lose data)",
+        RecoverShard);
+    Require(command, "--shard", &arguments->shard, "shard id, as listed by 'vectron admin shards'");
+    command->add_flag(
+        "--accept-data-loss", arguments->accept_data_loss,
+        "perform the recovery; without this flag, the command only reports what could be lost");
+  }
+  using Add = std::pair<CLI::App*, Arguments*> (Commands::*)(
+      const std::string&, const std::string&, ClusterOperation (*)(const Arguments&));
+  struct NodeCommand {
+    const char* name;
+    const char* help;
+    Add add;
+    ClusterOperation (*make)(const Arguments&);
+  };
+  for (const NodeCommand& entry : {
+           NodeCommand{"drain", "Move all replicas off a node and stop assigning new ones to it",
+                       &Commands::AddLongRunning, Drain},
+           NodeCommand{"undrain", "Allow a drained node to host replicas again",
+                       &Commands::AddImmediate, Undrain},
+           NodeCommand{"remove-worker",
+                       "Permanently remove a drained or dead node from the cluster",
+                       &Commands::AddImmediate, RemoveWorker},
+           NodeCommand{"add-placement",
+                       "Add a node to the placement group, which stores the cluster metadata",
+                       &Commands::AddLongRunning, AddPlacement},
+           NodeCommand{"remove-placement", "Remove a node from the placement group",
+                       &Commands::AddLongRunning, RemovePlacement},
+       }) {
+    const auto [command, arguments] = (commands->*entry.add)(entry.name, entry.help, entry.make);
+    Require(command, "--node", &arguments->node, "node id, as listed by 'vectron admin status'");
+  }
+  const auto [command, arguments] = commands->AddLongRunning(
+      "replication", "Change the replication factor of a collection", Replication);
+  command->add_option("--collection", arguments->collection, "collection name")->required();
+  command->add_option("--factor", arguments->factor, "number of replicas per shard")
+      ->required()
+      ->check(CLI::Range(1u, kReplicationFactorMax));
+}
+
+}  // namespace
+
+void AddAdminCommand(CLI::App* app, int* exit_code) {
+  CLI::App* admin = app->add_subcommand("admin", "Inspect and manage a running cluster");
+  admin->require_subcommand(1);
+  admin->footer(
+      "Commands that start a long-running operation wait for it and show progress on a "
+      "terminal.\nInterrupting a command does not cancel its operation, and repeating a command is "
+      "safe.");
+  Commands commands(admin, exit_code);
+  commands.Add("status", "Show unhealthy shards, all nodes and the placement group", RunStatus);
+  commands.Add("ready",
+               "Exit with code 0 if the node is ready; intended for container health checks",
+               RunReady);
+  commands.Add("collections", "List collections and their sizes", RunCollections);
+  const auto [shards, arguments] =
+      commands.Add("shards", "List the replicas of every shard, unhealthy shards first", RunShards);
+  shards->add_option("--collection", arguments->collection,
+                     "list only the shards of this collection");
+  const auto [verify, chosen] =
+      commands.Add("verify", "Check that all replicas of each shard have identical contents",
+                   RunVerify, kVerifyTimeoutSeconds);
+  verify->add_option("--collection", chosen->collection,
+                     "verify only the shards of this collection");
+  verify
+      ->add_option("--shard", chosen->shard,
+                   "verify only the shard with this id, as listed by 'vectron admin shards'")
+      ->type_name("N")
+      ->check(IsId());
+  const auto [compact, target] =
+      commands.Add("compact", "Purge a collection's deleted data from the files of all replicas",
+                   RunCompact, kVerifyTimeoutSeconds);
+  compact->add_option("--collection", target->collection, "collection name")->required();
+  AddOperationCommands(&commands);
+  AddDecommission(&commands);
+}
+
+}  // namespace vectron::cli

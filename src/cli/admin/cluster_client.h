@@ -1,0 +1,36 @@
+#pragma once
+
+#include <chrono>
+#include <string>
+#include <vector>
+
+#include "base/error.h"
+#include "cli/client.h"
+#include "vectron/v1/vectron.pb.h"
+
+namespace vectron::cli {
+
+// Options common to all admin commands.
+struct AdminOptions {
+  std::string server = "127.0.0.1:6334";
+  double timeout_seconds = 10;
+  bool json = false;
+
+  std::chrono::milliseconds timeout() const {
+    return std::chrono::milliseconds(static_cast<int64_t>(timeout_seconds * 1000));
+  }
+};
+
+struct CollectionRow {
+  v1::Collection collection;
+  v1::Stats stats;
+};
+
+// These functions wait up to `options.timeout()` to connect, and as long again for each response.
+StatusOr<v1::ClusterStatusResponse> FetchStatus(const AdminOptions& options, Client* client);
+StatusOr<std::vector<CollectionRow>> FetchCollections(const AdminOptions& options, Client* client);
+StatusOr<bool> FetchReadiness(const AdminOptions& options, Client* client);
+Status SendChange(const AdminOptions& options, const v1::ChangeClusterRequest& request,
+                  Client* client, v1::ChangeClusterResponse* response);
+
+}  // namespace vectron::cli

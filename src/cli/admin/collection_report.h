@@ -1,0 +1,18 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "cli/admin/cluster_client.h"
+#include "cli/json_writer.h"
+#include "vectron/v1/vectron.pb.h"
+
+namespace vectron::cli {
+
+std::string CollectionsText(const std::vector<CollectionRow>& rows);
+std::string CollectionsJson(const std::vector<CollectionRow>& rows);
+
+// Writes `stats` as members of the current JSON object.
+void WriteStats(const v1::Stats& stats, JsonWriter* json);
+
+}  // namespace vectron::cli

@@ -1,0 +1,135 @@
+#include "cli/admin/compact.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+
+#include "base/clock.h"
+#include "cli/admin/status_line.h"
+#include "cli/json_writer.h"
+#include "cli/table.h"
+#include "model/collection.h"
+#include "net/grpc/status.h"
+
+namespace vectron::cli {
+namespace {
+
+using Outcomes = std::map<uint64_t, v1::CompactShardResponse>;  // by shard id
+
+// If the request fails as a whole, every replica is reported with its error.
+v1::CompactShardResponse CompactShard(const AdminOptions& options, const v1::GroupStatus& shard,
+                                      Client* client) {
+  v1::CompactShardRequest request;
+  request.set_collection(shard.collection());
+  request.set_shard_id(shard.shard_id());
+  grpc::ClientContext context;
+  SetTimeout(&context, options.timeout());
+  v1::CompactShardResponse response;
+  const Status status =
+      net::FromGrpcStatus(client->stub().CompactShard(&context, request, &response));
+  if (status.ok()) return response;
+  for (const auto& replica : shard.replicas()) {
+    v1::CompactShardResponse::Replica* failed = response.add_replicas();
+    failed->set_node_id(replica.node_id());
+    failed->set_replica_id(replica.replica_id());
+    failed->set_failure(status.ToString(absl::StatusToStringMode::kWithNoExtraData));
+  }
+  return response;
+}
+
+// Retries once, because the gateway may still be reconnecting to a node that has just restarted.
+v1::CompactShardResponse CompactShardWithRetry(const AdminOptions& options,
+                                               const v1::GroupStatus& shard, Client* client) {
+  constexpr std::chrono::seconds kReconnectTime{2};
+  v1::CompactShardResponse response = CompactShard(options, shard, client);
+  const auto is_unavailable = [](const auto& replica) {
+    return replica.failure().starts_with("UNAVAILABLE");
+  };
+  if (std::none_of(response.replicas().begin(), response.replicas().end(), is_unavailable)) {
+    return response;
+  }
+  SleepUntil(SystemClock().Now() + kReconnectTime);
+  return CompactShard(options, shard, client);
+}
+
+// Returns the collection that `name` refers to, resolving it if it is an alias.
+StatusOr<std::string> ResolveAlias(const AdminOptions& options,
+                                   const v1::ClusterStatusResponse& status, const std::string& name,
+                                   Client* client) {
+  for (const v1::GroupStatus& group : status.groups()) {
+    if (group.collection() == name) return name;
+  }
+  v1::GetCollectionRequest request;
+  request.set_name(name);
+  grpc::ClientContext context;
+  SetTimeout(&context, options.timeout());
+  v1::GetCollectionResponse response;
+  VECTRON_RETURN_IF_ERROR(
+      net::FromGrpcStatus(client->stub().GetCollection(&context, request, &response)));
+  return response.collection().config().name();
+}
+
+std::string ToText(const Outcomes& outcomes) {
+  Table table({"SHARD", "NODE", "STORE BYTES", "OUTCOME"});
+  for (const auto& [shard, response] : outcomes) {
+    for (const auto& replica : response.replicas()) {
+      const bool ok = replica.failure().empty();
+      table.Add({std::to_string(shard), std::to_string(replica.node_id()),
+                 ok ? std::to_string(replica.store_bytes()) : "-", ok ? "compacted" : "FAILED"});
+    }
+  }
+  return table.Render();
+}
+
+std::string ToJson(const Outcomes& outcomes) {
+  JsonWriter json;
+  json.BeginArray("replicas");
+  for (const auto& [shard, response] : outcomes) {
+    for (const auto& replica : response.replicas()) {
+      json.BeginElement();
+      json.Field("shard_id", shard);
+      json.Field("node_id", uint64_t{replica.node_id()});
+      json.Field("replica_id", uint64_t{replica.replica_id()});
+      if (replica.failure().empty()) {
+        json.Field("store_bytes", uint64_t{replica.store_bytes()});
+      } else {
+        json.Field("failure", replica.failure());
+      }
+      json.End();
+    }
+  }
+  json.End();
+  return json.Finish();
+}
+
+}  // namespace
+
+Status CompactCollection(const AdminOptions& options, const std::string& collection) {
+  Client client(options.server);
+  AdminOptions quick = options;
+  quick.timeout_seconds = std::min(options.timeout_seconds, AdminOptions().timeout_seconds);
+  VECTRON_ASSIGN_OR_RETURN(const v1::ClusterStatusResponse status, FetchStatus(quick, &client));
+  VECTRON_ASSIGN_OR_RETURN(const std::string name,
+                           ResolveAlias(quick, status, collection, &client));
+  Outcomes outcomes;
+  std::string failures;
+  for (const v1::GroupStatus& group : status.groups()) {
+    if (name.empty() || group.collection() != name) continue;
+    StatusLine line;
+    line.Show(fmt::format("compacting shard {} ({} done)", group.shard_id(), outcomes.size()));
+    const auto& response = outcomes[group.shard_id()] =
+        CompactShardWithRetry(options, group, &client);
+    for (const auto& replica : response.replicas()) {
+      if (replica.failure().empty()) continue;
+      failures += fmt::format("\n  shard {} on node {}: {}", group.shard_id(), replica.node_id(),
+                              replica.failure());
+    }
+  }
+  if (outcomes.empty()) return CollectionNotFound(collection);
+  fmt::print("{}", options.json ? ToJson(outcomes) : ToText(outcomes));
+  if (failures.empty()) return OkStatus();
+  return MakeError(Reason::kUnavailable, "these replicas may still hold deleted data:" + failures);
+}
+
+}  // namespace vectron::cli

@@ -1,0 +1,175 @@
+#include "cli/admin/comparison.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "cli/admin/status_line.h"
+#include "cli/json_writer.h"
+#include "cli/table.h"
+#include "model/collection.h"
+#include "net/grpc/status.h"
+
+namespace vectron::cli {
+namespace {
+
+using VerifiedReplica = v1::VerifyShardResponse::Replica;
+
+enum class Outcome { kEqual, kIncomplete, kDifferent };
+
+// Replicas differ if the hashes of those that responded differ, or if any reports corruption.
+Outcome OutcomeOf(const v1::VerifyShardResponse& response) {
+  if (response.equal()) return Outcome::kEqual;
+  const std::string* hash = nullptr;
+  for (const VerifiedReplica& replica : response.replicas()) {
+    if (!replica.failure().empty()) {
+      if (replica.failure().find(ReasonName(Reason::kCorruption)) != std::string::npos) {
+        return Outcome::kDifferent;
+      }
+      continue;
+    }
+    if (hash != nullptr && *hash != replica.content_hash()) return Outcome::kDifferent;
+    hash = &replica.content_hash();
+  }
+  return Outcome::kIncomplete;
+}
+
+const char* OutcomeName(Outcome outcome) {
+  switch (outcome) {
+    case Outcome::kEqual:
+      return "equal";
+    case Outcome::kIncomplete:
+      return "incomplete";
+    case Outcome::kDifferent:
+      return "DIFFERENT";
+  }
+  return "unknown";
+}
+
+StatusOr<v1::VerifyShardResponse> Compare(const AdminOptions& options,
+                                          const std::string& collection, uint64_t shard,
+                                          Client* client) {
+  v1::VerifyShardRequest request;
+  request.set_collection(collection);
+  request.set_shard_id(shard);
+  grpc::ClientContext context;
+  SetTimeout(&context, options.timeout());
+  v1::VerifyShardResponse response;
+  VECTRON_RETURN_IF_ERROR(
+      net::FromGrpcStatus(client->stub().VerifyShard(&context, request, &response)));
+  return response;
+}
+
+size_t Count(const std::vector<ComparedShard>& shards, Outcome outcome) {
+  return static_cast<size_t>(std::count_if(shards.begin(), shards.end(), [&](const auto& shard) {
+    return OutcomeOf(shard.replicas) == outcome;
+  }));
+}
+
+}  // namespace
+
+Status CompareReplicas(const AdminOptions& options, const std::string& collection, uint64_t shard) {
+  Client client(options.server);
+  AdminOptions quick = options;
+  quick.timeout_seconds = std::min(options.timeout_seconds, AdminOptions().timeout_seconds);
+  VECTRON_ASSIGN_OR_RETURN(const v1::ClusterStatusResponse status, FetchStatus(quick, &client));
+  std::vector<ComparedShard> shards;
+  for (const v1::GroupStatus& group : status.groups()) {
+    if (group.collection().empty()) continue;
+    if (!collection.empty() && group.collection() != collection) continue;
+    if (shard != 0 && group.shard_id() != shard) continue;
+    shards.push_back({group.collection(), group.shard_id(), {}});
+  }
+  if (shards.empty() && shard != 0)
+    return InvalidArgument(fmt::format("shard {} does not exist", shard));
+  if (shards.empty() && !collection.empty()) return CollectionNotFound(collection);
+  {
+    StatusLine line;
+    for (size_t i = 0; i < shards.size(); ++i) {
+      line.Show(fmt::format("verifying shard {} of '{}' ({} of {} remaining)", shards[i].shard,
+                            shards[i].collection, shards.size() - i, shards.size()));
+      auto compared = Compare(options, shards[i].collection, shards[i].shard, &client);
+      // The collection was dropped after the status was fetched.
+      if (ReasonOf(compared.status()) == Reason::kCollectionNotFound) continue;
+      if (compared.ok()) {
+        shards[i].replicas = *std::move(compared);
+      } else {
+        shards[i].failure = compared.status().ToString();
+      }
+    }
+  }
+  std::erase_if(shards, [](const auto& one) {
+    return one.replicas.replicas().empty() && one.failure.empty();
+  });
+  fmt::print("{}", options.json ? ComparisonJson(shards) : ComparisonText(shards));
+  return ComparisonResult(shards);
+}
+
+std::string ComparisonText(const std::vector<ComparedShard>& shards) {
+  Table table({"SHARD", "COLLECTION", "LOG INDEX", "NODE", "POINTS", "CONTENT", "REPLICAS"});
+  std::string failures;
+  for (const ComparedShard& shard : shards) {
+    const char* outcome = OutcomeName(OutcomeOf(shard.replicas));
+    if (!shard.failure.empty()) {
+      failures +=
+          fmt::format("shard {} of '{}': {}\n", shard.shard, shard.collection, shard.failure);
+    }
+    for (const VerifiedReplica& replica : shard.replicas.replicas()) {
+      const bool failed = !replica.failure().empty();
+      table.Add({std::to_string(shard.shard), shard.collection,
+                 std::to_string(shard.replicas.log_index()), std::to_string(replica.node_id()),
+                 failed ? "-" : std::to_string(replica.point_count()),
+                 failed ? "-" : replica.content_hash(), outcome});
+      if (failed) {
+        failures += fmt::format("shard {} of '{}', node {}: {}\n", shard.shard, shard.collection,
+                                replica.node_id(), replica.failure());
+      }
+    }
+  }
+  return table.Render() + failures;
+}
+
+std::string ComparisonJson(const std::vector<ComparedShard>& shards) {
+  JsonWriter json;
+  json.BeginArray("shards");
+  for (const ComparedShard& shard : shards) {
+    json.BeginElement();
+    json.Field("shard_id", shard.shard);
+    json.Field("collection", shard.collection);
+    json.Field("log_index", uint64_t{shard.replicas.log_index()});
+    json.Field("equal", shard.replicas.equal());
+    if (!shard.failure.empty()) json.Field("failure", shard.failure);
+    json.BeginArray("replicas");
+    for (const VerifiedReplica& replica : shard.replicas.replicas()) {
+      json.BeginElement();
+      json.Field("node_id", uint64_t{replica.node_id()});
+      json.Field("replica_id", uint64_t{replica.replica_id()});
+      if (replica.failure().empty()) {
+        json.Field("points", uint64_t{replica.point_count()});
+        json.Field("content_hash", replica.content_hash());
+      } else {
+        json.Field("failure", replica.failure());
+      }
+      json.End();
+    }
+    json.End();
+    json.End();
+  }
+  json.End();
+  return json.Finish();
+}
+
+Status ComparisonResult(const std::vector<ComparedShard>& shards) {
+  if (const size_t count = Count(shards, Outcome::kDifferent); count > 0) {
+    return Corruption(fmt::format("{} of {} shards have replicas that differ or are corrupt", count,
+                                  shards.size()));
+  }
+  if (const size_t count = Count(shards, Outcome::kIncomplete); count > 0) {
+    return MakeError(Reason::kUnavailable,
+                     fmt::format("{} of {} shards have replicas that could not be verified", count,
+                                 shards.size()));
+  }
+  return OkStatus();
+}
+
+}  // namespace vectron::cli

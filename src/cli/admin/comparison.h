@@ -1,0 +1,30 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "base/error.h"
+#include "cli/admin/cluster_client.h"
+#include "vectron/v1/vectron.pb.h"
+
+namespace vectron::cli {
+
+struct ComparedShard {
+  std::string collection;
+  uint64_t shard = 0;
+  v1::VerifyShardResponse replicas;
+  std::string failure = {};  // set if the whole comparison failed
+};
+
+// `vectron admin verify`: compares the replicas of each shard in turn, shows progress on a terminal
+// and prints the results. A non-empty `collection` or non-zero `shard` restricts the selection.
+// Returns CORRUPTION if any replicas differ or are corrupt, and UNAVAILABLE if any could not be
+// compared.
+Status CompareReplicas(const AdminOptions& options, const std::string& collection, uint64_t shard);
+
+std::string ComparisonText(const std::vector<ComparedShard>& shards);
+std::string ComparisonJson(const std::vector<ComparedShard>& shards);
+Status ComparisonResult(const std::vector<ComparedShard>& shards);
+
+}  // namespace vectron::cli

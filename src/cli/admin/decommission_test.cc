@@ -1,0 +1,33 @@
+#include "cli/admin/decommission.h"
+
+#include <gtest/gtest.h>
+
+#include "cli/admin/testing/cluster_builder.h"
+
+namespace vectron::cli {
+namespace {
+
+TEST(DecommissionTest, SelectsPodsByOrdinal) {
+  v1::ClusterStatusResponse status = Cluster({{1, 'm'}});
+  int index = 0;
+  for (const char* address : {"db-0.p:1", "db-10.p:1", "db-2:1", "db-3-4.p:1", "db-1.p:1"}) {
+    status.mutable_workers(index++)->set_internal_address(address);
+  }
+  EXPECT_EQ(*PlanDecommission({{}, "db", 2}, status), (std::set<uint64_t>{2, 3}));
+  status.mutable_workers(1)->set_state(v1::WORKER_STATE_REMOVED);
+  EXPECT_EQ(*PlanDecommission({{}, "db", 2}, status), (std::set<uint64_t>{3}));
+  EXPECT_FALSE(PlanDecommission({{}, "other", 2}, status).ok());
+  EXPECT_FALSE(PlanDecommission({{9}, ""}, status).ok());
+}
+
+TEST(DecommissionTest, RequiresEnoughLiveNodesForEveryReplica) {
+  v1::ClusterStatusResponse status = Cluster({{1, 'm'}});
+  AddShard(16, "c", {{3, 'm'}, {4, 'm'}, {5, 'm'}}, &status);
+  EXPECT_TRUE(PlanDecommission({{4, 5}, ""}, status).ok());
+  EXPECT_FALSE(PlanDecommission({{3, 4, 5}, ""}, status).ok());
+  status.mutable_workers(1)->set_alive(false);
+  EXPECT_FALSE(PlanDecommission({{4, 5}, ""}, status).ok());
+}
+
+}  // namespace
+}  // namespace vectron::cli

@@ -1,0 +1,67 @@
+#include "cli/admin/group_health.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace vectron::cli {
+namespace {
+
+void Add(Condition condition, const std::string& text, Health* health) {
+  health->condition = std::min(health->condition, condition);
+  if (!health->text.empty()) health->text += "; ";
+  health->text += text;
+}
+
+}  // namespace
+
+Health HealthOf(const v1::GroupStatus& group) {
+  Health health;
+  if (!group.has_leader_node_id()) Add(Condition::kNoLeader, "has no leader", &health);
+  uint32_t count = 0;
+  for (const v1::GroupStatus::Replica& replica : group.replicas()) {
+    const uint64_t node = replica.node_id();
+    if (!replica.failure().empty()) {
+      Add(Condition::kDegraded,
+          fmt::format("the replica on node {} cannot serve: {}", node, replica.failure()), &health);
+    } else if (!replica.live()) {
+      Add(Condition::kDegraded, fmt::format("node {} is unreachable", node), &health);
+    }
+    if (replica.state() == v1::MEMBER_STATE_JOINING) {
+      Add(Condition::kChanging, fmt::format("adding a replica on node {}", node), &health);
+    } else if (replica.state() == v1::MEMBER_STATE_LEAVING) {
+      Add(Condition::kChanging, fmt::format("removing the replica on node {}", node), &health);
+    }
+    count += replica.state() == v1::MEMBER_STATE_LEAVING ? 0 : 1;
+  }
+  if (!group.blocked_reason().empty()) {
+    Add(Condition::kWaiting, group.blocked_reason(), &health);
+  } else if (!group.collection().empty() && count != group.replica_count()) {
+    Add(Condition::kChanging, fmt::format("has {} of {} replicas", count, group.replica_count()),
+        &health);
+  }
+  return health;
+}
+
+std::string ConditionName(Condition condition) {
+  switch (condition) {
+    case Condition::kNoLeader:
+      return "no leader";
+    case Condition::kDegraded:
+      return "degraded";
+    case Condition::kWaiting:
+      return "waiting";
+    case Condition::kChanging:
+      return "changing";
+    case Condition::kHealthy:
+      return "healthy";
+  }
+  return "unknown";
+}
+
+std::string NameOf(const v1::GroupStatus& group) {
+  if (group.collection().empty()) return "placement";
+  return fmt::format("shard {} of '{}'", group.shard_id(), group.collection());
+}
+
+}  // namespace vectron::cli

@@ -1,0 +1,29 @@
+#pragma once
+
+#include <string>
+
+#include "vectron/v1/vectron.pb.h"
+
+namespace vectron::cli {
+
+// Ordered from worst to best.
+enum class Condition {
+  kNoLeader,  // cannot accept writes
+  kDegraded,  // a replica has failed or is unreachable
+  kWaiting,   // cannot reach its desired state without intervention
+  kChanging,  // replicas are being added or removed
+  kHealthy,
+};
+
+struct Health {
+  Condition condition = Condition::kHealthy;
+  std::string text;  // description of every problem; empty if healthy
+};
+
+Health HealthOf(const v1::GroupStatus& group);
+
+std::string ConditionName(Condition condition);
+// A name for messages, for example "shard 17 of 'c'".
+std::string NameOf(const v1::GroupStatus& group);
+
+}  // namespace vectron::cli

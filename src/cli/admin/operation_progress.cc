@@ -1,0 +1,167 @@
+#include "cli/admin/operation_progress.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdint>
+
+#include "cli/admin/group_health.h"
+#include "model/collection.h"
+
+namespace vectron::cli {
+namespace {
+
+using Replica = v1::GroupStatus::Replica;
+
+const Replica* ReplicaOn(const v1::GroupStatus& group, uint64_t node) {
+  const auto found =
+      std::find_if(group.replicas().begin(), group.replicas().end(),
+                   [&](const Replica& replica) { return replica.node_id() == node; });
+  return found == group.replicas().end() ? nullptr : &*found;
+}
+
+bool HasOnlyFullMembers(const v1::GroupStatus& group) {
+  return std::all_of(group.replicas().begin(), group.replicas().end(), [](const Replica& replica) {
+    return replica.state() == v1::MEMBER_STATE_MEMBER;
+  });
+}
+
+Status Superseded(const std::string& message) { return MakeError(Reason::kUnavailable, message); }
+
+void Add(const v1::GroupStatus& group, size_t replicas, OperationProgress* progress) {
+  if (replicas == 0) return;
+  progress->replicas_left += replicas;
+  if (!progress->blocked_reason.empty() || group.blocked_reason().empty()) return;
+  progress->blocked_reason = fmt::format("{}: {}", NameOf(group), group.blocked_reason());
+}
+
+StatusOr<const v1::GroupStatus*> FindShard(const v1::ClusterStatusResponse& status,
+                                           uint64_t shard) {
+  for (const v1::GroupStatus& group : status.groups()) {
+    if (!group.collection().empty() && group.shard_id() == shard) return &group;
+  }
+  return Superseded(fmt::format("shard {} no longer exists: its collection was dropped", shard));
+}
+
+StatusOr<OperationProgress> ProgressOf(const v1::MoveReplica& change,
+                                       const v1::ClusterStatusResponse& status) {
+  VECTRON_ASSIGN_OR_RETURN(const v1::GroupStatus* group, FindShard(status, change.shard_id()));
+  const Replica* to = ReplicaOn(*group, change.to_node_id());
+  const bool has_arrived = to != nullptr && to->state() == v1::MEMBER_STATE_MEMBER;
+  OperationProgress progress;
+  if (has_arrived && ReplicaOn(*group, change.from_node_id()) == nullptr) return progress;
+  if (HasOnlyFullMembers(*group) || to == nullptr) {
+    return Superseded(fmt::format(
+        "the move of {} was superseded: node {} failed, or another change was requested",
+        NameOf(*group), change.to_node_id()));
+  }
+  Add(*group, 1, &progress);
+  return progress;
+}
+
+StatusOr<OperationProgress> ProgressOf(const v1::RecoverShard& change,
+                                       const v1::ClusterStatusResponse& status) {
+  VECTRON_ASSIGN_OR_RETURN(const v1::GroupStatus* group, FindShard(status, change.shard_id()));
+  OperationProgress progress;
+  Add(*group, group->has_leader_node_id() ? 0 : 1, &progress);
+  return progress;
+}
+
+StatusOr<OperationProgress> ProgressOf(const v1::DrainNode& change,
+                                       const v1::ClusterStatusResponse& status) {
+  const auto node =
+      std::find_if(status.workers().begin(), status.workers().end(),
+                   [&](const auto& entry) { return entry.node_id() == change.node_id(); });
+  if (node != status.workers().end() && node->state() == v1::WORKER_STATE_UP) {
+    return Superseded(
+        fmt::format("the drain of node {} was cancelled by `undrain`", change.node_id()));
+  }
+  OperationProgress progress;
+  for (const v1::GroupStatus& group : status.groups()) {
+    Add(group, ReplicaOn(group, change.node_id()) == nullptr ? 0 : 1, &progress);
+  }
+  return progress;
+}
+
+StatusOr<OperationProgress> ProgressOf(const v1::SetReplicationFactor& change,
+                                       const v1::ClusterStatusResponse& status) {
+  OperationProgress progress;
+  bool exists = false;
+  for (const v1::GroupStatus& group : status.groups()) {
+    if (group.collection().empty() || group.collection() != change.collection()) continue;
+    exists = true;
+    if (group.replica_count() != change.replication_factor()) {
+      return Superseded(
+          fmt::format("another request changed the replication factor of collection '{}' to {}",
+                      change.collection(), group.replica_count()));
+    }
+    size_t members = 0;
+    size_t leaving = 0;
+    for (const Replica& replica : group.replicas()) {
+      members += replica.state() == v1::MEMBER_STATE_MEMBER ? 1 : 0;
+      leaving += replica.state() == v1::MEMBER_STATE_LEAVING ? 1 : 0;
+    }
+    const size_t desired = group.replica_count();
+    Add(group, std::max(desired, members) - std::min(desired, members) + leaving, &progress);
+  }
+  if (!exists) return CollectionNotFound(change.collection());
+  return progress;
+}
+
+StatusOr<OperationProgress> ProgressOf(const v1::AddPlacementMember& change,
+                                       const v1::GroupStatus& placement) {
+  const Replica* replica = ReplicaOn(placement, change.node_id());
+  if (replica == nullptr || replica->state() == v1::MEMBER_STATE_LEAVING) {
+    return Superseded(
+        fmt::format("node {} was removed from the placement group again: it failed, or its removal "
+                    "was requested",
+                    change.node_id()));
+  }
+  OperationProgress progress;
+  Add(placement, replica->state() == v1::MEMBER_STATE_MEMBER ? 0 : 1, &progress);
+  return progress;
+}
+
+StatusOr<OperationProgress> ProgressOf(const v1::RemovePlacementMember& change,
+                                       const v1::GroupStatus& placement) {
+  OperationProgress progress;
+  const Replica* replica = ReplicaOn(placement, change.node_id());
+  if (replica != nullptr && replica->state() != v1::MEMBER_STATE_LEAVING) {
+    return Superseded(
+        fmt::format("node {} was added to the placement group again", change.node_id()));
+  }
+  Add(placement, replica == nullptr ? 0 : 1, &progress);
+  return progress;
+}
+
+}  // namespace
+
+bool IsLongRunning(const v1::ChangeClusterRequest& change) {
+  return !change.has_transfer_leadership() && !change.has_undrain_node() &&
+         !change.has_remove_node();
+}
+
+StatusOr<OperationProgress> GetOperationProgress(const v1::ChangeClusterRequest& change,
+                                                 const v1::ClusterStatusResponse& status) {
+  if (status.groups_size() == 0) {
+    return MakeError(Reason::kUnsupported, "the server is too old to report operation progress");
+  }
+  switch (change.change_case()) {
+    case v1::ChangeClusterRequest::kMoveReplica:
+      return ProgressOf(change.move_replica(), status);
+    case v1::ChangeClusterRequest::kRecoverShard:
+      return ProgressOf(change.recover_shard(), status);
+    case v1::ChangeClusterRequest::kDrainNode:
+      return ProgressOf(change.drain_node(), status);
+    case v1::ChangeClusterRequest::kSetReplicationFactor:
+      return ProgressOf(change.set_replication_factor(), status);
+    case v1::ChangeClusterRequest::kAddPlacementMember:
+      return ProgressOf(change.add_placement_member(), status.groups(0));
+    case v1::ChangeClusterRequest::kRemovePlacementMember:
+      return ProgressOf(change.remove_placement_member(), status.groups(0));
+    default:
+      return Internal("this change is not a long-running operation");
+  }
+}
+
+}  // namespace vectron::cli

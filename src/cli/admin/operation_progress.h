@@ -1,0 +1,26 @@
+#pragma once
+
+#include <cstddef>
+#include <string>
+
+#include "base/error.h"
+#include "vectron/v1/vectron.pb.h"
+
+namespace vectron::cli {
+
+// The progress of a long-running cluster operation.
+struct OperationProgress {
+  size_t replicas_left = 0;    // replicas still to add, remove or move; 0 when done
+  std::string blocked_reason;  // what the operation is blocked on, if anything
+};
+
+// Whether the change continues in the background after the server responds.
+bool IsLongRunning(const v1::ChangeClusterRequest& change);
+
+// Computes the progress of a long-running change from a `status` fetched after it was accepted.
+// Fails if the change can no longer complete, because another request superseded it or a node
+// failed. Pure.
+StatusOr<OperationProgress> GetOperationProgress(const v1::ChangeClusterRequest& change,
+                                                 const v1::ClusterStatusResponse& status);
+
+}  // namespace vectron::cli

@@ -1,0 +1,43 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <span>
+#include <string>
+
+#include "base/error.h"
+#include "cli/bench/load.h"
+#include "model/collection.h"
+
+namespace vectron::cli {
+
+struct IngestOptions {
+  std::string server;
+  std::string input_path;  // .fvecs or .bvecs; point ids are row numbers
+  uint64_t first_row = 0;
+  uint64_t row_count = 0;  // 0: all from `first_row`
+  uint32_t batch_size = 1000;
+  bool payload = false;          // attach RowPayload() to each point
+  LoadOptions load;              // op_count and duration are ignored; an op is a batch
+  double points_per_second = 0;  // open-loop rate; 0: closed loop
+  // How long a batch is retried, in the same write session, after transient errors such as
+  // UNAVAILABLE and OUTCOME_UNKNOWN. OVERLOADED is always retried for one minute.
+  std::chrono::milliseconds retry{0};
+  std::chrono::milliseconds timeout{60'000};  // per attempt
+
+  bool create = false;  // create the collection, with the file's dimension
+  CollectionConfig collection;
+  bool wait_indexed = false;
+  std::string ack_log_path;  // file for the AckLog; empty: none
+  bool quiet = false;
+};
+
+// Loads the file's rows into the collection and prints the result to stdout as JSON. After
+// printing, returns an error if any row was not acknowledged.
+Status RunIngest(const IngestOptions& options);
+
+// The payload of row `row`: a JSON object with the row number and a checksum of the vector, so that
+// both can be verified when read back.
+std::string RowPayload(uint64_t row, std::span<const float> vector);
+
+}  // namespace vectron::cli

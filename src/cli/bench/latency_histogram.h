@@ -1,0 +1,39 @@
+#pragma once
+
+#include <array>
+#include <chrono>
+#include <cstdint>
+
+#include "base/clock.h"
+
+namespace vectron::cli {
+
+// A fixed-size latency histogram whose buckets are less than 1% wide. As in HdrHistogram, each
+// power of two is split linearly. Not thread-safe: each thread records into its own histogram, and
+// the results are merged.
+class LatencyHistogram {
+ public:
+  void Record(Duration latency);
+  void Merge(const LatencyHistogram& other);
+
+  uint64_t count() const { return count_; }
+  // The smallest duration that is at least as large as `fraction` (0 to 1) of the samples; zero if
+  // there are none.
+  Duration Quantile(double fraction) const;
+  Duration Mean() const;
+  Duration max() const { return max_; }
+
+ private:
+  static constexpr int kSplitBits = 7;  // 128 buckets per power of two
+  static constexpr int kPowers = 64 - kSplitBits;
+
+  static size_t BucketOf(uint64_t ns);
+  static uint64_t UpperBound(size_t bucket);
+
+  std::array<uint64_t, static_cast<size_t>(kPowers + 1) << kSplitBits> counts_{};
+  uint64_t count_ = 0;
+  double total_ns_ = 0;  // may exceed the range of Duration
+  Duration max_{0};
+};
+
+}  // namespace vectron::cli

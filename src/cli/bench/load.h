@@ -1,0 +1,62 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "cli/bench/latency_histogram.h"
+#include "cli/json_writer.h"
+
+namespace vectron::cli {
+
+// Options of the load generator.
+struct LoadOptions {
+  int client_count = 1;       // threads, each with at most one request in flight
+  uint64_t op_count = 0;      // total operations; 0: run for `duration`
+  Duration duration{0};       // time limit; 0: run `op_count` operations
+  double ops_per_second = 0;  // open-loop rate; 0: closed loop
+  bool stop_on_error = false;
+  int server_pid = 0;  // process whose CPU time to measure; 0: none
+};
+
+// Counts of failed operations by error code, with the first message of each.
+struct ErrorCounts {
+  struct Entry {
+    uint64_t count = 0;
+    std::string first_message;
+  };
+  std::map<std::string, Entry> by_code;
+
+  void Add(const Status& status);
+  void Merge(const ErrorCounts& other);
+  uint64_t total() const;
+};
+
+struct LoadResult {
+  // Latencies of successful operations. In an open loop they are measured from the scheduled start
+  // time, which avoids coordinated omission.
+  LatencyHistogram latency;
+  uint64_t ok_count = 0;
+  ErrorCounts errors;
+  Duration elapsed{0};
+  std::optional<Duration> server_cpu;
+  Duration client_cpu{0};
+
+  double OpsPerSecond() const;
+  Status FirstError() const;  // OK if there was none
+};
+
+// Calls `operation(client, index)` once for each index 0, 1, 2, ... from `client_count` threads and
+// measures the calls. `operation` runs concurrently for different clients. Returns INVALID_ARGUMENT
+// if neither a count nor a duration is given.
+StatusOr<LoadResult> RunLoad(const LoadOptions& options,
+                             const std::function<Status(int client, uint64_t index)>& operation);
+
+// Writes the result's members into the innermost object of `json`.
+void WriteLoad(const LoadOptions& options, const LoadResult& result, JsonWriter* json);
+
+}  // namespace vectron::cli

@@ -1,0 +1,20 @@
+#pragma once
+
+#include <string>
+
+#include "base/error.h"
+#include "cli/bench/load.h"
+
+namespace vectron::cli {
+
+struct RpcBaselineOptions {
+  std::string server;
+  LoadOptions load;
+  bool quiet = false;
+};
+
+// Measures the fixed cost of an RPC by calling the server's health check, and prints the result to
+// stdout as JSON.
+Status RunRpcBaseline(const RpcBaselineOptions& options);
+
+}  // namespace vectron::cli

@@ -1,0 +1,38 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "base/error.h"
+#include "cli/bench/load.h"
+
+namespace vectron::cli {
+
+struct SearchOptions {
+  std::string server;
+  std::string collection;
+  std::string query_path;         // .fvecs or .bvecs
+  std::string ground_truth_path;  // .ivecs; empty: recall is not measured
+  uint64_t query_count = 0;       // use only the first N queries; 0: all
+  uint32_t k = 10;
+  uint32_t ef = 0;  // 0: the collection's default
+  bool exact = false;
+  bool with_payload = false;
+  // Without a count or a duration, each query runs once.
+  LoadOptions load;
+  uint64_t warm_up_count = 0;  // unmeasured searches to run first
+  std::chrono::milliseconds timeout{30'000};
+
+  std::vector<uint32_t> ef_sweep;  // measure each of these instead of `ef`
+  double target_recall = 0;        // if set, first find the smallest ef that reaches it
+  std::string dump_path;           // file for each query's ids and scores, as JSON lines
+  bool quiet = false;
+};
+
+// Runs the searches and prints the result to stdout as JSON. Returns an error if a search failed
+// (after printing) or the target recall cannot be reached.
+Status RunSearch(const SearchOptions& options);
+
+}  // namespace vectron::cli

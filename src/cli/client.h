@@ -1,0 +1,36 @@
+#pragma once
+
+#include <grpcpp/grpcpp.h>
+
+#include <chrono>
+#include <memory>
+#include <string>
+
+#include "base/error.h"
+#include "vectron/v1/vectron.grpc.pb.h"
+
+namespace vectron::cli {
+
+// A dedicated connection to a server's public gRPC interface; clients of the same address share
+// nothing. Connects on the first call. Not thread-safe.
+class Client {
+ public:
+  // `server` is HOST:PORT.
+  explicit Client(const std::string& server);
+
+  v1::Vectron::Stub& stub() { return *stub_; }
+  const std::shared_ptr<grpc::Channel>& channel() const { return channel_; }
+
+  // Returns UNAVAILABLE, naming the address, if no connection is established within `timeout`.
+  Status WaitConnected(std::chrono::milliseconds timeout);
+
+ private:
+  const std::string server_;
+  const std::shared_ptr<grpc::Channel> channel_;
+  const std::unique_ptr<v1::Vectron::Stub> stub_;
+};
+
+// Sets the call's deadline to `timeout` from now.
+void SetTimeout(grpc::ClientContext* context, std::chrono::milliseconds timeout);
+
+}  // namespace vectron::cli

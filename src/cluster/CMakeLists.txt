@@ -1,0 +1,47 @@
+vectron_library(vectron_cluster
+  SOURCES
+    peer/convert_placement.cc
+    peer/convert_worker.cc
+    peer/hello.cc
+    peer/peer_channel.cc
+    peer/peer_channels.cc
+    peer/peer_directory.cc
+    peer/peer_identity.cc
+    peer/peer_server.cc
+    peer/placement_client.cc
+    peer/placement_service.cc
+    peer/placement_stub.cc
+    peer/relay_service.cc
+    peer/worker_service.cc
+    peer/worker_stubs.cc
+    raft/delivery.cc
+    raft/handshake.cc
+    raft/incoming_call.cc
+    raft/incoming_streams.cc
+    raft/message_queue.cc
+    raft/peer_link.cc
+    raft/raft_transport.cc
+    raft/snapshot_files.cc
+    raft/snapshot_receiver.cc
+    raft/snapshot_sender.cc
+    raft/stream_messages.cc
+  DEPS vectron_model vectron_net
+  PRIVATE_DEPS vectron_xxhash)
+
+vectron_test(peer_test
+  SOURCES
+    peer/convert_test.cc
+    peer/peer_directory_test.cc
+    peer/peer_server_test.cc
+    peer/placement_client_test.cc
+    peer/wire_test.cc
+    peer/worker_stubs_test.cc
+  DEPS vectron_cluster)
+
+vectron_test(peer_raft_test
+  SOURCES
+    raft/message_queue_test.cc
+    raft/raft_transport_test.cc
+    raft/snapshot_files_test.cc
+    raft/snapshot_transfer_test.cc
+  DEPS vectron_cluster)

@@ -1,0 +1,71 @@
+#include "cluster/peer/hello.h"
+
+#include <absl/strings/escaping.h>
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "cluster/peer/schema_data.h"
+#include "cluster/peer/wire_value.h"
+
+namespace vectron::cluster {
+namespace wire {
+
+// New fields must be appended at the end.
+template <>
+struct Schema<ProcessHello> {
+  using H = ProcessHello;
+  static constexpr auto kFields = FieldsOf<H>(
+      &H::store, &H::version, &H::node, &H::cluster_id, &H::initial_members,
+      &H::initial_member_stores, &H::placement_addresses, &H::roles, &H::initial_member_roles,
+      &H::instance, &H::protocol, &H::address, &H::retired_addresses);
+};
+
+}  // namespace wire
+
+VECTRON_DEFINE_CODEC(ProcessHello);
+
+HelloService::HelloService(ProcessHello hello, const IdentityService* identity,
+                           const PeerDirectory* directory)
+    : ValueService("vectron.internal.Hello"), hello_(std::move(hello)) {
+  AddCall<EmptyRequest, ProcessHello>(
+      "Hello",
+      [this, identity, directory](ValueCall<EmptyRequest, ProcessHello>* call, EmptyRequest) {
+        ProcessHello now;
+        {
+          MutexLock lock(mutex_);
+          now = hello_;
+        }
+        if (identity != nullptr) now.address = identity->Self().address;
+        if (directory != nullptr) {
+          for (const auto& [node, address] : directory->Retired()) {
+            now.retired_addresses.emplace_back(node, address);
+            std::erase(now.placement_addresses, address);
+          }
+        }
+        call->Finish(std::move(now));
+      });
+}
+
+void HelloService::Set(ProcessHello hello) {
+  MutexLock lock(mutex_);
+  hello_ = std::move(hello);
+}
+
+Status HelloService::CheckCaller(const std::string& cluster_id) const {
+  MutexLock lock(mutex_);
+  if (cluster_id.empty() || cluster_id == hello_.cluster_id) return OkStatus();
+  return MakeError(Reason::kUnavailable,
+                   fmt::format("the process at this address belongs to cluster '{}', not to '{}'",
+                               hello_.cluster_id, absl::CHexEscape(cluster_id)));
+}
+
+void FetchHello(PeerChannels* channels, const std::string& address, Deadline deadline,
+                Callback<ProcessHello> done, const ExpectedPeer& expected) {
+  const auto channel = channels->To(address, expected);
+  if (!channel.ok()) return done(channel.status());
+  channels->Call(channel->get(), {.method = "/vectron.internal.Hello/Hello", .deadline = deadline},
+                 EmptyRequest(), std::move(done));
+}
+
+}  // namespace vectron::cluster

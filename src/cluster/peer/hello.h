@@ -1,0 +1,71 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "base/callback.h"
+#include "base/clock.h"
+#include "base/ids.h"
+#include "base/mutex.h"
+#include "cluster/peer/peer_channels.h"
+#include "cluster/peer/peer_directory.h"
+#include "cluster/peer/value_call.h"
+#include "cluster/placement_api.h"
+
+namespace vectron::cluster {
+
+// A node's description of itself, which it serves from the moment it starts.
+struct ProcessHello {
+  StoreId store;
+  std::string version;  // Version of the binary.
+  // Set once the node belongs to a cluster.
+  NodeId node;
+  std::string cluster_id;
+  // The initial members of the cluster: their internal addresses as configured on this node and,
+  // after bootstrap, their store ids in the same order.
+  std::vector<std::string> initial_members;
+  std::vector<StoreId> initial_member_stores;
+  // Addresses of the placement group's members, if known.
+  std::vector<std::string> placement_addresses;
+  // The roles of this node, and those of the initial members in the order above.
+  Roles roles;
+  std::vector<Roles> initial_member_roles;
+  // Random for each process start. Distinguishes two processes with the same store id.
+  uint64_t instance = 0;
+  // The node's kPeerProtocol, or 1 if it did not send the field.
+  uint32_t protocol = 1;
+  // Advertised HOST:PORT; filled in by the service.
+  std::string address;
+  // PeerDirectory::Retired, which nodes that join must adopt; filled in by the service.
+  std::vector<std::pair<NodeId, std::string>> retired_addresses;
+
+  bool operator==(const ProcessHello&) const = default;
+};
+
+// Serves this node's ProcessHello. Thread-safe.
+class HelloService final : public ValueService {
+ public:
+  // `identity` and `directory` are optional and must outlive the service.
+  explicit HelloService(ProcessHello hello, const IdentityService* identity = nullptr,
+                        const PeerDirectory* directory = nullptr);
+
+  // Replaces the description that is served.
+  void Set(ProcessHello hello);
+
+  // Returns UNAVAILABLE, with both cluster ids, for a caller from a different cluster. Such a
+  // caller is looking for a previous owner of this address, and node and shard ids are not unique
+  // across clusters. An empty id is accepted, because a joining node has none yet.
+  Status CheckCaller(const std::string& cluster_id) const;
+
+ private:
+  mutable Mutex mutex_;
+  ProcessHello hello_ ABSL_GUARDED_BY(mutex_);
+};
+
+// Fetches the ProcessHello of the node at `address`. Errors: INVALID_ARGUMENT (malformed address),
+// UNAVAILABLE, DEADLINE_EXCEEDED.
+void FetchHello(PeerChannels* channels, const std::string& address, Deadline deadline,
+                Callback<ProcessHello> done, const ExpectedPeer& expected = {});
+
+}  // namespace vectron::cluster

@@ -1,0 +1,50 @@
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "base/ids.h"
+#include "base/mutex.h"
+#include "cluster/peer/peer_channels.h"
+#include "cluster/peer/peer_directory.h"
+
+namespace vectron::cluster {
+
+// Sends calls to one node, wherever it currently listens. While the direct connection fails, calls
+// go through another node that has proved, by forwarding a probe, that it reaches the target
+// (ADR 51). A dead target therefore costs only probes. Calls are never retried here.
+// Thread-safe; must be owned by a shared_ptr.
+class PeerChannel : public std::enable_shared_from_this<PeerChannel> {
+ public:
+  // `channels` and `directory` must outlive the channel.
+  PeerChannel(PeerChannels* channels, const PeerDirectory* directory, NodeId node)
+      : channels_(*channels), directory_(*directory), node_(node) {}
+
+  // Like PeerChannels::CallBytes. Returns UNAVAILABLE if the node is unknown or was removed.
+  void Call(const PeerCallOptions& options, std::string request, Callback<std::string> done);
+
+ private:
+  using Channel = std::shared_ptr<net::ClientChannel>;
+  struct Route {
+    StoreId store;
+    Channel direct;
+    Channel relay;  // Null if no relay is known to reach the node.
+  };
+
+  StatusOr<Route> CurrentRoute();
+  // Checks the current relay, or looks for one. Rate-limited.
+  void ProbeRelays(const Route& route);
+  void Probe(const Channel& relay, StoreId store);
+
+  PeerChannels& channels_;
+  const PeerDirectory& directory_;
+  const NodeId node_;
+
+  Mutex mutex_;
+  uint64_t version_ ABSL_GUARDED_BY(mutex_) = 0;  // The directory version that `route_` reflects.
+  Route route_ ABSL_GUARDED_BY(mutex_);
+  TimePoint next_probe_ ABSL_GUARDED_BY(mutex_);
+  size_t probe_round_ ABSL_GUARDED_BY(mutex_) = 0;
+};
+
+}  // namespace vectron::cluster

@@ -1,0 +1,139 @@
+#include "cluster/peer/peer_channels.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/check.h"
+#include "base/thread.h"
+#include "net/grpc/status.h"
+
+namespace vectron::cluster {
+namespace {
+
+// Decoding runs at about 1 GB/s, so a larger response would delay other calls.
+constexpr size_t kLargeBytes = 64 << 10;
+// The server's timeout is shortened by up to this margin, so that its more specific error arrives
+// before the local deadline.
+constexpr std::chrono::milliseconds kResponseMarginMax{50};
+
+int ThreadCount(int asked) { return asked > 0 ? asked : std::max(1, UsableCores() / 4); }
+
+Status UnknownOutcome(std::string_view cause) {
+  return MakeError(
+      Reason::kOutcomeUnknown,
+      fmt::format("no valid response; the change may or may not have been applied: {}", cause));
+}
+
+// Converts a call's outcome to a Status. Preserves the reason and details of a server error.
+Status ToStatus(const net::CallEnd& end, const PeerCallOptions& options) {
+  Status status = net::FromGrpcStatus(end.status);
+  if (status.ok() || ReasonOf(status) != Reason::kNone) return status;
+  const std::string& cause = end.status.error_message();
+  if (options.is_change) {
+    return end.maybe_served ? UnknownOutcome(cause) : MakeError(Reason::kUnavailable, cause);
+  }
+  switch (end.status.error_code()) {
+    case grpc::StatusCode::DEADLINE_EXCEEDED:
+      return MakeError(Reason::kDeadlineExceeded, cause);
+    case grpc::StatusCode::CANCELLED:
+      return MakeError(Reason::kCancelled, cause);
+    case grpc::StatusCode::RESOURCE_EXHAUSTED:
+      return MakeError(Reason::kResponseTooLarge, cause);
+    default:
+      return MakeError(Reason::kUnavailable, cause);
+  }
+}
+
+}  // namespace
+
+StatusOr<std::unique_ptr<PeerChannels>> PeerChannels::Start(const Options& options) {
+  std::unique_ptr<PeerChannels> channels(new PeerChannels(options));
+  for (int i = 0; i < ThreadCount(options.thread_count); ++i) {
+    VECTRON_ASSIGN_OR_RETURN(auto loop,
+                             net::ClientLoop::Start({.name = fmt::format("peers-{}", i)}));
+    channels->loops_.push_back(std::move(loop));
+  }
+  return channels;
+}
+
+PeerChannels::PeerChannels(const Options& options)
+    : options_(options),
+      decode_pool_({.name = "peers-large", .thread_count = ThreadCount(options.thread_count)}) {}
+
+PeerChannels::~PeerChannels() { Stop(); }
+
+void PeerChannels::Stop() {
+  for (const auto& loop : loops_) loop->Stop();
+  decode_pool_.Stop();
+}
+
+void PeerChannels::SetCluster(std::string cluster_id) {
+  VECTRON_CHECK(!has_cluster_);
+  cluster_id_ = std::move(cluster_id);
+  PeerIdentity self = identity().Self();
+  self.cluster_id = cluster_id_;
+  identity().SetSelf(std::move(self));
+  has_cluster_.store(true, std::memory_order_release);
+}
+
+StatusOr<std::shared_ptr<net::ClientChannel>> PeerChannels::To(const std::string& address,
+                                                               const ExpectedPeer& expected) {
+  net::ClientChannelOptions options = options_.channel;
+  options.connection.address = address;
+  return options_.identity->MakeChannel(options, expected,
+                                        loops_[next_loop_++ % loops_.size()].get());
+}
+
+StatusOr<std::shared_ptr<net::ClientChannel>> PeerChannels::ToNode(const NodeInfo& node) {
+  const bool is_removed = node.state == NodeState::kRemoved;
+  MutexLock lock(mutex_);
+  if (is_removed || node.addresses.internal.empty()) {
+    channels_.erase({node.node, node.store});
+    return MakeError(Reason::kUnavailable, fmt::format("node {} {}", node.node.value(),
+                                                       is_removed ? "was removed from the cluster"
+                                                                  : "has no known address"));
+  }
+  std::shared_ptr<net::ClientChannel>& channel = channels_[{node.node, node.store}];
+  if (channel == nullptr || channel->address() != node.addresses.internal) {
+    VECTRON_ASSIGN_OR_RETURN(channel, To(node.addresses.internal, {.store = node.store}));
+  }
+  return channel;
+}
+
+void PeerChannels::CallBytes(net::ClientChannel* channel, const PeerCallOptions& options,
+                             std::string request, Callback<std::string> done) {
+  net::ClientCall::Options call{
+      .method = options.method, .deadline = options.deadline, .cancelled = options.cancelled};
+  if (has_cluster_.load(std::memory_order_acquire)) call.cluster_id = cluster_id_;
+  if (options.deadline != kNoDeadline) {
+    const Duration left = options.deadline - SystemClock().Now();
+    if (left <= Duration::zero()) {
+      return done(ToStatus(
+          {{grpc::StatusCode::DEADLINE_EXCEEDED, "the deadline expired before the call started"},
+           /*maybe_served=*/false},
+          options));
+    }
+    call.timeout = left - std::min<Duration>(left / 10, kResponseMarginMax);
+  }
+  channel->Start(std::make_shared<net::UnaryClientCall>(
+      call, std::move(request),
+      [this, options, done = std::move(done)](const net::CallEnd& end,
+                                              std::string response) mutable {
+        if (!end.status.ok()) return done(ToStatus(end, options));
+        if (response.size() <= kLargeBytes) return done(std::move(response));
+        // If the pool's queue is full, run the callback inline instead of failing.
+        auto shared = std::make_shared<std::pair<Callback<std::string>, std::string>>(
+            std::move(done), std::move(response));
+        const auto deliver = [shared] { shared->first(std::move(shared->second)); };
+        if (!decode_pool_.TrySubmit(deliver)) deliver();
+      }));
+}
+
+Status PeerChannels::DecodeFailure(const Status& cause, const PeerCallOptions& options) {
+  const std::string_view message(cause.message().data(), cause.message().size());
+  if (options.is_change) return UnknownOutcome(message);
+  return Internal(fmt::format("cannot decode the response from another node: {}", message));
+}
+
+}  // namespace vectron::cluster

@@ -1,0 +1,110 @@
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/callback.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/mutex.h"
+#include "base/thread_pool.h"
+#include "cluster/peer/convert.h"
+#include "cluster/peer/peer_identity.h"
+#include "cluster/placement_api.h"
+#include "net/grpc/client/client_channel.h"
+#include "net/grpc/client/client_loop.h"
+#include "net/grpc/client/unary_client_call.h"
+
+namespace vectron::cluster {
+
+struct PeerCallOptions {
+  std::string_view method;  // "/package.Service/Method". Must outlive the call.
+  Deadline deadline = kNoDeadline;
+  const std::atomic<bool>* cancelled = nullptr;  // See ReadOptions::cancelled.
+  // True if the call modifies state. A transport failure then yields OUTCOME_UNKNOWN if the server
+  // may have processed the call.
+  bool is_change = false;
+};
+
+// The client for this node's calls to other nodes. Owns the client event loops and one channel per
+// node. Thread-safe.
+class PeerChannels {
+ public:
+  struct Options {
+    int thread_count = 0;  // 0 means one per four cores.
+    net::ClientChannelOptions channel;
+    std::shared_ptr<IdentityService> identity = std::make_shared<IdentityService>();
+  };
+
+  static StatusOr<std::unique_ptr<PeerChannels>> Start(const Options& options);
+  // Calls Stop.
+  ~PeerChannels();
+
+  // Fails all in-flight calls and joins the threads. Idempotent.
+  void Stop();
+
+  // Attaches `cluster_id` to all later calls, so that nodes of other clusters reject them. Call at
+  // most once.
+  void SetCluster(std::string cluster_id);
+
+  IdentityService& identity() { return *options_.identity; }
+
+  // Creates a new channel to HOST:PORT. Returns INVALID_ARGUMENT if the address is malformed.
+  StatusOr<std::shared_ptr<net::ClientChannel>> To(const std::string& address,
+                                                   const ExpectedPeer& expected = {});
+  // Returns the shared direct channel to a node, or UNAVAILABLE if the node was removed or has no
+  // address.
+  StatusOr<std::shared_ptr<net::ClientChannel>> ToNode(const NodeInfo& node);
+
+  // Runs `task` on a loop thread after `delay`. The task must not block. It is dropped if the loop
+  // stops first.
+  void RunAfter(Duration delay, std::function<void()> task) {
+    loops_[0]->PostAfter(delay, std::move(task));
+  }
+
+  // Sends a unary call. `done` runs on one of this object's threads, or inline.
+  template <typename Request, typename Response>
+  void Call(net::ClientChannel* channel, const PeerCallOptions& options, const Request& request,
+            Callback<Response> done) {
+    CallBytes(channel, options, Encode(request), Decoding(options, std::move(done)));
+  }
+  // Like Call, but with a serialized request and response.
+  void CallBytes(net::ClientChannel* channel, const PeerCallOptions& options, std::string request,
+                 Callback<std::string> done);
+
+  // Wraps `done` in a callback that takes a serialized response.
+  template <typename Response>
+  static Callback<std::string> Decoding(const PeerCallOptions& options, Callback<Response> done) {
+    return [done = std::move(done), options](StatusOr<std::string> bytes) mutable {
+      if (!bytes.ok()) return done(bytes.status());
+      StatusOr<Response> response = Decode<Response>(*bytes);
+      done(response.ok() ? std::move(response) : DecodeFailure(response.status(), options));
+    };
+  }
+
+ private:
+  explicit PeerChannels(const Options& options);
+
+  static Status DecodeFailure(const Status& cause, const PeerCallOptions& options);
+
+  const Options options_;
+  std::string cluster_id_;  // Written before `has_cluster_` is set.
+  std::atomic<bool> has_cluster_{false};
+  // Decodes large responses so that they do not delay small ones.
+  ThreadPool decode_pool_;
+  std::vector<std::unique_ptr<net::ClientLoop>> loops_;
+  std::atomic<size_t> next_loop_{0};
+
+  Mutex mutex_;
+  std::map<std::pair<NodeId, StoreId>, std::shared_ptr<net::ClientChannel>> channels_
+      ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace vectron::cluster

@@ -1,0 +1,69 @@
+#include "cluster/peer/peer_directory.h"
+
+#include <gtest/gtest.h>
+
+#include <string>
+
+namespace vectron::cluster {
+namespace {
+
+constexpr NodeId kNode{2};
+constexpr StoreId kStore{7};
+
+NodeInfo At(const std::string& address) {
+  NodeInfo info;
+  info.node = kNode;
+  info.store = kStore;
+  info.addresses.internal = address;
+  return info;
+}
+
+class PeerDirectoryTest : public ::testing::Test {
+ protected:
+  PeerDirectoryTest() { directory_.Update({At("old")}); }
+
+  std::string Address() const { return directory_.Find(kNode)->addresses.internal; }
+
+  PeerDirectory directory_;
+};
+
+TEST_F(PeerDirectoryTest, RelocationLastsUntilMapAddressChanges) {
+  const uint64_t version = directory_.version();
+  EXPECT_TRUE(directory_.Relocate(kNode, kStore, "found"));
+  EXPECT_FALSE(directory_.Relocate(kNode, kStore, "found"));
+  EXPECT_GT(directory_.version(), version);
+  directory_.Update({At("old")});
+  EXPECT_EQ(Address(), "found");
+  directory_.Update({At("")});
+  EXPECT_EQ(Address(), "found");
+  directory_.Update({At("new")});
+  EXPECT_EQ(Address(), "new");
+  directory_.Update({At("old")});
+  EXPECT_EQ(Address(), "old") << "it moved back";
+}
+
+TEST_F(PeerDirectoryTest, RetiredAddressStaysHiddenUntilNodeConfirmsIt) {
+  directory_.Retire({{kNode, "old"}});
+  directory_.Update({At("old")});
+  EXPECT_EQ(Address(), "");
+  EXPECT_TRUE(directory_.Relocate(kNode, kStore, "old"));
+  EXPECT_EQ(Address(), "old");
+}
+
+TEST_F(PeerDirectoryTest, RetiredAddressIsDroppedWhenMapReplacesIt) {
+  directory_.Retire({{kNode, "old"}});
+  directory_.Relocate(kNode, kStore, "new");
+  EXPECT_EQ(Address(), "new");
+  EXPECT_FALSE(directory_.Retired().empty());
+  directory_.Update({At("new")});
+  EXPECT_TRUE(directory_.Retired().empty());
+}
+
+TEST_F(PeerDirectoryTest, RelocateIgnoresUnknownNodeOrStore) {
+  EXPECT_FALSE(directory_.Relocate(kNode, StoreId(8), "found"));
+  EXPECT_FALSE(directory_.Relocate(NodeId(3), kStore, "found"));
+  EXPECT_EQ(Address(), "old");
+}
+
+}  // namespace
+}  // namespace vectron::cluster

@@ -1,0 +1,67 @@
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "base/ids.h"
+#include "base/mutex.h"
+#include "cluster/peer/value_call.h"
+#include "net/grpc/client/client_channel.h"
+#include "net/grpc/client/resolver.h"
+
+namespace vectron::cluster {
+
+struct PeerIdentity {
+  std::string cluster_id;  // Empty until the node has joined a cluster.
+  StoreId store;
+  std::string address;  // Advertised HOST:PORT.
+};
+
+// Constraints on the node that a connection must reach. The default accepts any node.
+struct ExpectedPeer {
+  StoreId store = {};  // 0 accepts any store.
+  // The dialed HOST:PORT must be the node's advertised address, not an alias.
+  bool advertises_address = false;
+  // The peer must belong to this node's cluster, or to any cluster if this node has none yet.
+  bool is_member = false;
+};
+
+// Both sides of the handshake that opens every connection between nodes (ADR 50). The client drops
+// a connection to the wrong node before it carries a request, and both sides learn IP addresses,
+// which makes them independent of DNS. This guards against mistakes, not attackers.
+// Thread-safe; must be owned by a shared_ptr.
+class IdentityService final : public ValueService,
+                              public std::enable_shared_from_this<IdentityService> {
+ public:
+  static constexpr std::string_view kMethod = "/vectron.internal.Identity/Introduce";
+  struct Introduction;
+
+  explicit IdentityService(
+      std::shared_ptr<net::Resolver> resolver = std::make_shared<net::Resolver>());
+
+  PeerIdentity Self() const;
+  void SetSelf(PeerIdentity self);
+  net::Resolver& resolver() { return *resolver_; }
+
+  // Creates a channel that connects only to `expected`. Fails like ClientChannel::Make.
+  StatusOr<std::shared_ptr<net::ClientChannel>> MakeChannel(net::ClientChannelOptions options,
+                                                            const ExpectedPeer& expected,
+                                                            net::ClientLoop* loop);
+
+  // Returns the serialized request for kMethod. `local_ip` is empty if the call is relayed.
+  std::string EncodeIntroduction(const std::string& local_ip);
+  // Records the addresses in a serialized response and returns its sender. `ip` is empty if the
+  // call was relayed.
+  StatusOr<PeerIdentity> ReadIntroduction(std::string_view response, const std::string& ip);
+
+ private:
+  class Handshake;
+
+  void LearnFrom(const Introduction& peer, const std::string& ip);
+
+  const std::shared_ptr<net::Resolver> resolver_;
+  mutable Mutex mutex_;
+  PeerIdentity self_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace vectron::cluster

@@ -1,0 +1,32 @@
+#include "cluster/peer/peer_server.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/thread.h"
+
+namespace vectron::cluster {
+
+StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(const PeerServerOptions& options,
+                                                        ProcessHello hello) {
+  std::unique_ptr<PeerServer> server(new PeerServer(std::move(hello), options));
+  net::GrpcServerOptions grpc;
+  grpc.listen = options.listen;
+  grpc.thread_count = std::max(2, UsableCores() / 4);
+  // High load or slow searches must not delay Raft heartbeats and make a leader look dead.
+  grpc.urgent_services = {&server->raft_};
+  grpc.message_bytes_max = options.message_bytes_max;
+  grpc.keepalive_interval = options.keepalive_interval;
+  grpc.keepalive_timeout = options.keepalive_timeout;
+  std::vector<net::Service*> services = {&server->hello_, &server->worker_, &server->placement_,
+                                         &server->raft_};
+  if (options.relay != nullptr) services.push_back(options.relay);
+  if (options.identity != nullptr) {
+    services.push_back(options.identity);
+    grpc.urgent_services.push_back(options.identity);
+  }
+  VECTRON_ASSIGN_OR_RETURN(server->server_, net::GrpcServer::Start(grpc, services));
+  return server;
+}
+
+}  // namespace vectron::cluster

@@ -1,0 +1,63 @@
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <string>
+
+#include "base/error.h"
+#include "cluster/peer/hello.h"
+#include "cluster/peer/peer_identity.h"
+#include "cluster/peer/placement_service.h"
+#include "cluster/peer/relay_service.h"
+#include "cluster/peer/worker_service.h"
+#include "cluster/raft/raft_service.h"
+#include "net/grpc/grpc_server.h"
+
+namespace vectron::cluster {
+
+struct PeerServerOptions {
+  std::string listen;  // HOST:PORT. Port 0 picks a free port.
+  // Must cover the largest write plus serialization overhead.
+  size_t message_bytes_max = 128 << 20;
+  // A peer that sends nothing for the interval is pinged, and disconnected if it does not respond
+  // within the timeout. This only frees resources. Clients detect failures much sooner.
+  std::chrono::milliseconds keepalive_interval{500};
+  std::chrono::milliseconds keepalive_timeout{5'000};
+  // Optional additional services. They must outlive the server.
+  IdentityService* identity = nullptr;
+  RelayService* relay = nullptr;
+  const PeerDirectory* directory = nullptr;  // Passed to HelloService.
+};
+
+// The gRPC server on a node's internal address, which serves the other nodes of the cluster. Hello
+// is available from the start. Each role is attached when it starts and detached before it stops.
+// Thread-safe.
+class PeerServer {
+ public:
+  // Returns UNAVAILABLE, with the address in the message, if listening fails.
+  static StatusOr<std::unique_ptr<PeerServer>> Start(const PeerServerOptions& options,
+                                                     ProcessHello hello);
+
+  HelloService& hello() { return hello_; }
+  WorkerService& worker() { return worker_; }
+  PlacementService& placement() { return placement_; }
+  RaftService& raft() { return raft_; }
+
+  // HOST:PORT, with the port that was actually bound.
+  const std::string& address() const { return server_->address(); }
+
+  // See GrpcServer::Shutdown. Stop the Raft transport first, or its streams use up all of `grace`.
+  void Shutdown(std::chrono::milliseconds grace) { server_->Shutdown(grace); }
+
+ private:
+  PeerServer(ProcessHello hello, const PeerServerOptions& options)
+      : hello_(std::move(hello), options.identity, options.directory) {}
+
+  HelloService hello_;
+  WorkerService worker_{&hello_};
+  PlacementService placement_{&hello_};
+  RaftService raft_;
+  std::unique_ptr<net::GrpcServer> server_;  // Declared last because it uses the other members.
+};
+
+}  // namespace vectron::cluster

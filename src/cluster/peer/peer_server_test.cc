@@ -1,0 +1,43 @@
+#include "cluster/peer/peer_server.h"
+
+#include <gtest/gtest.h>
+
+#include "base/sync_call.h"
+#include "cluster/peer/testing/any_value.h"
+#include "cluster/peer/testing/channel_options.h"
+
+namespace vectron::cluster {
+namespace {
+
+using std::chrono::seconds;
+using vectron::testing::AnyValue;
+
+TEST(PeerServerTest, ServesHelloBeforeRolesAreAttached) {
+  auto hello = AnyValue<ProcessHello>(1);
+  const auto server = PeerServer::Start({.listen = "127.0.0.1:0"}, hello);
+  ASSERT_TRUE(server.ok()) << server.status();
+  const auto channels = PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
+  ASSERT_TRUE(channels.ok()) << channels.status();
+  const auto ask = [&](const std::string& address) {
+    return SyncCall<ProcessHello>([&](auto done) {
+      FetchHello(channels->get(), address, SystemClock().Now() + seconds(20), std::move(done));
+    });
+  };
+  EXPECT_EQ(*ask((*server)->address()), hello);
+  hello = AnyValue<ProcessHello>(2);
+  (*server)->hello().Set(hello);
+  EXPECT_EQ(*ask((*server)->address()), hello);
+  EXPECT_EQ(ReasonOf(ask("127.0.0.1:1").status()), Reason::kUnavailable);
+  EXPECT_EQ(ReasonOf(ask("nowhere").status()), Reason::kInvalidArgument);
+}
+
+TEST(PeerServerTest, ListenErrorNamesAddress) {
+  const auto first = PeerServer::Start({.listen = "127.0.0.1:0"}, {});
+  ASSERT_TRUE(first.ok());
+  const auto second = PeerServer::Start({.listen = (*first)->address()}, {});
+  EXPECT_EQ(ReasonOf(second.status()), Reason::kUnavailable);
+  EXPECT_NE(second.status().message().find((*first)->address()), std::string::npos);
+}
+
+}  // namespace
+}  // namespace vectron::cluster

@@ -1,0 +1,107 @@
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/mutex.h"
+#include "cluster/peer/attached.h"
+#include "cluster/peer/peer_channels.h"
+#include "cluster/peer/peer_directory.h"
+#include "cluster/placement_api.h"
+
+namespace vectron::cluster {
+
+struct PlacementClientOptions {
+  // Seed addresses (HOST:PORT), used before the first map and when no node in the map responds.
+  std::vector<std::string> addresses;
+  // A read without a response after this long is also sent to another member.
+  std::chrono::milliseconds hedge_after{200};
+  // Delay before the next round after all members have failed.
+  std::chrono::milliseconds retry_delay{20};
+};
+
+// A PlacementApi that finds the placement leader. It tries the members one at a time, starting with
+// the last one that responded to anything but a watch, and follows NOT_LEADER hints. It retries
+// within a RetryWindow, but never retries a change whose outcome is unknown. Thread-safe.
+//
+// The client learns the current members from the maps that it returns, and updates the directory
+// with their nodes.
+class PlacementClient final : public PlacementApi {
+ public:
+  // `channels` and `directory` must outlive the client. All calls must end before it is destroyed.
+  PlacementClient(const PlacementClientOptions& options, PeerChannels* channels,
+                  PeerDirectory* directory);
+  ~PlacementClient() override;
+
+  // Adds seed addresses. See PlacementClientOptions::addresses.
+  void AddAddresses(std::vector<std::string> addresses);
+
+  // Sets the placement member that runs in this process, on node `self`. Passing null detaches it,
+  // and it receives no calls after this returns.
+  void SetLocal(NodeId self, PlacementApi* placement);
+
+  // Sets a cached map, which WatchMap returns to callers without a map until a member responds.
+  void SetCachedMap(ClusterMapPtr map);
+  // Returns the newest map seen so far, or null if there is none.
+  ClusterMapPtr Map();
+
+  void CreateCollection(CollectionSettings settings, Deadline deadline,
+                        Callback<CollectionInfo> done) override;
+  void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
+  void GetMap(Deadline deadline, Callback<ClusterMapPtr> done) override;
+  void WatchMap(uint64_t known_version, Deadline deadline, Callback<ClusterMapPtr> done) override;
+  void ChangeCluster(ClusterChange change, Deadline deadline, Callback<uint64_t> done) override;
+  void Register(RegisterRequest request, Deadline deadline,
+                Callback<RegisterResponse> done) override;
+  void Heartbeat(HeartbeatRequest request, Callback<HeartbeatResponse> done) override;
+  void GetStatus(Deadline deadline, Callback<ClusterStatus> done) override;
+
+ private:
+  template <typename Response>
+  class Request;
+  struct Member;
+  using Members = std::vector<Member>;
+  enum class Kind {
+    kRead,    // Hedged across members.
+    kWatch,   // Retried on one member at a time, because it is a long poll.
+    kChange,  // Retried only if it definitely was not applied.
+  };
+
+  template <typename Response>
+  void Start(Kind kind, Deadline deadline,
+             std::function<void(PlacementApi&, Callback<Response>)> invoke_api,
+             Callback<Response> done);
+  Callback<ClusterMapPtr> ObserveMap(Callback<ClusterMapPtr> done);
+  void OnMap(const ClusterMapPtr& map);
+  void Prefer(const Member& member);
+
+  std::shared_ptr<const Members> CurrentMembers();
+  std::shared_ptr<const Members> MakeMembers() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  Member MemberOf(NodeId node) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  Member MemberAt(const std::string& address) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  const PlacementClientOptions options_;
+  PeerChannels& channels_;
+  PeerDirectory& directory_;
+  Attached<PlacementApi> local_;
+
+  Mutex mutex_;
+  std::vector<std::string> addresses_ ABSL_GUARDED_BY(mutex_);
+  std::optional<NodeId> self_ ABSL_GUARDED_BY(mutex_);  // Set if this node is a member.
+  ClusterMapPtr cached_map_ ABSL_GUARDED_BY(mutex_);    // Null if there is no cached map.
+  ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
+  std::vector<NodeId> nodes_ ABSL_GUARDED_BY(mutex_);  // The members according to the map.
+  std::shared_ptr<const Members> members_ ABSL_GUARDED_BY(mutex_);
+  // The directory version that `members_` was built from.
+  uint64_t directory_version_ ABSL_GUARDED_BY(mutex_) = 0;
+  // The last member that responded to anything but a watch.
+  std::string preferred_ ABSL_GUARDED_BY(mutex_);
+  // Keyed by member name. Cached so that their connections are reused.
+  StringMap<std::shared_ptr<PlacementApi>> stubs_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace vectron::cluster

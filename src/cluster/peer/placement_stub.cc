@@ -1,0 +1,64 @@
+#include "cluster/peer/placement_stub.h"
+
+#include <utility>
+
+namespace vectron::cluster {
+namespace {
+
+constexpr std::chrono::seconds kHeartbeatTimeout{2};
+
+}  // namespace
+
+template <typename Request, typename Response>
+void PlacementStub::Call(std::string_view method, Kind kind, Deadline deadline,
+                         const Request& request, Callback<Response> done) {
+  const PeerCallOptions options{
+      .method = method, .deadline = deadline, .is_change = kind == Kind::kChange};
+  send_(options, Encode(request), PeerChannels::Decoding(options, std::move(done)));
+}
+
+void PlacementStub::CreateCollection(CollectionSettings settings, Deadline deadline,
+                                     Callback<CollectionInfo> done) {
+  Call("/vectron.internal.Placement/CreateCollection", Kind::kChange, deadline, settings,
+       std::move(done));
+}
+
+void PlacementStub::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
+  Call("/vectron.internal.Placement/DropCollection", Kind::kChange, deadline, name,
+       std::move(done));
+}
+
+void PlacementStub::GetMap(Deadline deadline, Callback<ClusterMapPtr> done) {
+  Call("/vectron.internal.Placement/GetMap", Kind::kRead, deadline, EmptyRequest(),
+       std::move(done));
+}
+
+void PlacementStub::WatchMap(uint64_t known_version, Deadline deadline,
+                             Callback<ClusterMapPtr> done) {
+  Call("/vectron.internal.Placement/WatchMap", Kind::kRead, deadline, known_version,
+       std::move(done));
+}
+
+void PlacementStub::ChangeCluster(ClusterChange change, Deadline deadline,
+                                  Callback<uint64_t> done) {
+  Call("/vectron.internal.Placement/ChangeCluster", Kind::kChange, deadline, change,
+       std::move(done));
+}
+
+// Registration is idempotent, so it is treated as a read.
+void PlacementStub::Register(RegisterRequest request, Deadline deadline,
+                             Callback<RegisterResponse> done) {
+  Call("/vectron.internal.Placement/Register", Kind::kRead, deadline, request, std::move(done));
+}
+
+void PlacementStub::Heartbeat(HeartbeatRequest request, Callback<HeartbeatResponse> done) {
+  Call("/vectron.internal.Placement/Heartbeat", Kind::kRead,
+       SystemClock().Now() + kHeartbeatTimeout, request, std::move(done));
+}
+
+void PlacementStub::GetStatus(Deadline deadline, Callback<ClusterStatus> done) {
+  Call("/vectron.internal.Placement/GetStatus", Kind::kRead, deadline, EmptyRequest(),
+       std::move(done));
+}
+
+}  // namespace vectron::cluster

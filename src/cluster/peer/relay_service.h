@@ -1,0 +1,39 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "base/ids.h"
+#include "cluster/peer/peer_channels.h"
+#include "cluster/peer/peer_directory.h"
+#include "cluster/peer/value_call.h"
+
+namespace vectron::cluster {
+
+inline constexpr std::string_view kForwardMethod = "/vectron.internal.Relay/Forward";
+
+// The request of kForwardMethod. The response is a string with the target's serialized response.
+struct ForwardRequest {
+  NodeId node;
+  StoreId store;  // Needed because node ids are not unique across clusters.
+  std::string method;
+  std::string request;  // Serialized.
+  bool is_change = false;
+};
+
+// Forwards unary calls for nodes that cannot reach their target directly (see PeerChannel). A call
+// takes at most one extra hop and keeps its deadline, its cancellation and the distinction between
+// UNAVAILABLE and OUTCOME_UNKNOWN. Thread-safe.
+class RelayService final : public ValueService {
+ public:
+  // `channels` and `directory` must outlive the service.
+  RelayService(PeerChannels* channels, const PeerDirectory* directory);
+
+ private:
+  void Forward(ValueCall<ForwardRequest, std::string>* call, ForwardRequest request);
+
+  PeerChannels& channels_;
+  const PeerDirectory& directory_;
+};
+
+}  // namespace vectron::cluster

@@ -1,0 +1,179 @@
+#pragma once
+
+#include <boost/pfr/core.hpp>
+#include <memory>
+#include <optional>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "base/random.h"
+#include "cluster/peer/wire.h"
+#include "cluster/placement_api.h"
+#include "cluster/worker_api.h"
+
+namespace vectron::testing {
+
+// Fills any plain value with random data. Structs are traversed by reflection, so new structs and
+// fields are covered automatically. Same, below, compares two such values.
+class ValueFiller {
+ public:
+  explicit ValueFiller(uint64_t seed) : random_(seed) {}
+
+  void Fill(bool* value) { *value = random_.Below(2) == 1; }
+  void Fill(float* value) { *value = static_cast<float>(random_.Uniform()) - 0.5f; }
+  void Fill(double* value) { *value = random_.Uniform() - 0.5; }
+  void Fill(std::string* value) {
+    value->resize(random_.Below(2) == 0 ? random_.Below(4) : random_.Below(300));
+    for (char& c : *value) c = static_cast<char>(random_.Next());
+  }
+  void Fill(PointId* id) {
+    *id = random_.Below(2) == 0 ? PointId(AnyNumber())
+                                : PointId(std::string(1 + random_.Below(kPointIdBytesMax), 'i'));
+  }
+  template <typename Tag, typename Rep>
+  void Fill(StrongId<Tag, Rep>* id) {
+    *id = StrongId<Tag, Rep>(static_cast<Rep>(AnyNumber()));
+  }
+  void Fill(Metric* value) { *value = kMetrics[random_.Below(std::size(kMetrics))]; }
+  void Fill(Quantization* value) { FillEnum(value, 1, 2); }
+  void Fill(Consistency* value) { FillEnum(value, 0, 2); }
+  void Fill(cluster::ReplicaState* value) { FillEnum(value, 1, 3); }
+  void Fill(FenceScope* value) { FillEnum(value, 0, 2); }
+  void Fill(cluster::NodeState* value) { FillEnum(value, 1, 3); }
+  void Fill(PayloadPath::Step::Kind* value) { FillEnum(value, 0, 2); }
+  void Fill(PayloadType* value) { FillEnum(value, 1, 8); }
+  void Fill(Tokenizer* value) { FillEnum(value, 1, 4); }
+  void Fill(MemoryPlacement* value) { FillEnum(value, 1, 3); }
+  void Fill(VectorKind* value) { FillEnum(value, 1, 3); }
+  void Fill(UpdateMode* value) { FillEnum(value, 1, 3); }
+  void Fill(ChangeIdSet::Kind* value) { FillEnum(value, 1, 5); }
+  void Fill(ExampleScoring::Kind* value) { FillEnum(value, 1, 4); }
+
+  template <typename T>
+  void Fill(std::optional<T>* value) {
+    if (random_.Below(2) == 0) Fill(&value->emplace(T{}));
+  }
+  template <typename First, typename Second>
+  void Fill(std::pair<First, Second>* value) {
+    Fill(&value->first);
+    Fill(&value->second);
+  }
+  template <typename T>
+  void Fill(std::vector<T>* values) {
+    values->resize(random_.Below(7));
+    for (T& value : *values) Fill(&value);
+  }
+  template <typename... Ts>
+  void Fill(std::variant<Ts...>* value) {
+    const size_t chosen = random_.Below(sizeof...(Ts));
+    size_t index = 0;
+    const auto choose = [&](auto alternative) {
+      if (index++ != chosen) return;
+      Fill(&alternative);
+      *value = std::move(alternative);
+    };
+    (choose(Ts()), ...);
+  }
+  template <typename T>
+  void Fill(std::shared_ptr<const T>* value) {
+    auto created = std::make_shared<T>();
+    Fill(created.get());
+    *value = std::move(created);
+  }
+  template <cluster::wire::StringKeyedMap Map>
+  void Fill(Map* values) {
+    for (size_t i = random_.Below(4); i > 0; --i) Fill(&(*values)["key " + std::to_string(i)]);
+  }
+  void Fill(cluster::SharedQueries* queries) {
+    std::vector<SearchQuery> created;
+    Fill(&created);
+    *queries = std::move(created);
+  }
+  // These fields are not serialized.
+  void Fill(Deadline*) {}
+  void Fill(const std::atomic<bool>**) {}
+  void Fill(cluster::ReadOptions* read) {
+    FillFields(read);
+    read->must_offload = false;
+  }
+
+  template <typename T>
+  void Fill(T* value) {
+    if constexpr (std::is_integral_v<T>) {
+      *value = static_cast<T>(AnyNumber());
+    } else {
+      static_assert(!std::is_enum_v<T>, "add a Fill overload for this enum");
+      FillFields(value);
+    }
+  }
+
+ private:
+  template <typename T>
+  void FillFields(T* value) {
+    boost::pfr::for_each_field(*value, [this](auto& field) { Fill(&field); });
+  }
+  template <typename T>
+  void FillEnum(T* value, uint64_t first, uint64_t last) {
+    *value = static_cast<T>(first + random_.Below(last - first + 1));
+  }
+  // Returns a number with a random bit length.
+  uint64_t AnyNumber() { return random_.Next() >> random_.Below(64); }
+
+  Random random_;
+};
+
+template <typename T>
+T AnyValue(uint64_t seed) {
+  T value{};
+  ValueFiller(seed).Fill(&value);
+  return value;
+}
+
+template <typename T>
+bool Same(const T& a, const T& b);
+template <typename T>
+bool Same(const std::optional<T>& a, const std::optional<T>& b) {
+  return a.has_value() == b.has_value() && (!a.has_value() || Same(*a, *b));
+}
+template <typename T>
+bool Same(const std::vector<T>& a, const std::vector<T>& b) {
+  if (a.size() != b.size()) return false;
+  for (size_t i = 0; i < a.size(); ++i) {
+    if (!Same(a[i], b[i])) return false;
+  }
+  return true;
+}
+template <typename... Ts>
+bool Same(const std::variant<Ts...>& a, const std::variant<Ts...>& b) {
+  return a.index() == b.index() && std::visit(
+                                       [&b](const auto& value) {
+                                         using T = std::decay_t<decltype(value)>;
+                                         return Same(value, std::get<T>(b));
+                                       },
+                                       a);
+}
+template <typename T>
+bool Same(const std::shared_ptr<const T>& a, const std::shared_ptr<const T>& b) {
+  return Same(*a, *b);
+}
+inline bool Same(const cluster::SharedQueries& a, const cluster::SharedQueries& b) {
+  return Same(a.all(), b.all());
+}
+
+template <typename T>
+bool Same(const T& a, const T& b) {
+  if constexpr (std::equality_comparable<T>) {
+    return a == b;
+  } else {
+    bool is_same = true;
+    boost::pfr::for_each_field(a, [&](const auto& field, auto i) {
+      is_same = is_same && Same(field, boost::pfr::get<i.value>(b));
+    });
+    return is_same;
+  }
+}
+
+}  // namespace vectron::testing

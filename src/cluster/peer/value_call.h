@@ -1,0 +1,78 @@
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "cluster/peer/convert.h"
+#include "net/grpc/server_call.h"
+#include "net/grpc/service.h"
+#include "net/grpc/status.h"
+
+namespace vectron::cluster {
+
+// Like UnaryCall, but the request and response are plain structs, serialized by convert.h.
+template <typename Request, typename Response>
+class ValueCall final : public net::CallHandler {
+ public:
+  // The method implementation. It may keep `call` until it calls Finish, from any thread.
+  using Serve = std::function<void(ValueCall* call, Request request)>;
+
+  // `serve` must outlive the call.
+  explicit ValueCall(const Serve* serve) : serve_(*serve) {}
+
+  // True if no other call is waiting for this thread. See CallHandler::OnRead.
+  bool may_run_inline() const { return may_run_inline_; }
+  Deadline deadline() const { return deadline_; }
+  const std::string& cluster_id() const { return call_->cluster_id(); }
+  // Set when the call is cancelled.
+  const std::atomic<bool>& cancelled() const { return cancelled_; }
+
+  void Finish(const StatusOr<Response>& response) {
+    if (!response.ok()) return call_->Finish(net::ToGrpcStatus(response.status()));
+    call_->WriteAndFinish(Encode(*response));
+  }
+
+  void OnStart(net::ServerCall* call) override {
+    call_ = call;
+    deadline_ = call->DeadlineBy(SystemClock());
+    call->Read(&bytes_);
+  }
+  void OnRead(bool ok, bool may_run_inline) override {
+    may_run_inline_ = may_run_inline;
+    if (!ok) return Finish(InvalidArgument("the call has no request message"));
+    StatusOr<Request> request = Decode<Request>(bytes_);
+    bytes_ = std::string();
+    if (!request.ok()) return Finish(request.status());
+    serve_(this, *std::move(request));
+  }
+  void OnCancelled() override { cancelled_.store(true, std::memory_order_relaxed); }
+
+ private:
+  const Serve& serve_;
+  net::ServerCall* call_ = nullptr;
+  bool may_run_inline_ = false;
+  Deadline deadline_ = kNoDeadline;
+  std::atomic<bool> cancelled_{false};
+  std::string bytes_;
+};
+
+// A service whose methods are handled by ValueCall.
+class ValueService : public net::Service {
+ protected:
+  using net::Service::Service;
+
+  template <typename Request, typename Response>
+  void AddCall(std::string_view method,
+               std::function<void(ValueCall<Request, Response>*, Request)> serve) {
+    AddMethod(method, [serve = std::move(serve)] {
+      return std::make_shared<ValueCall<Request, Response>>(&serve);
+    });
+  }
+};
+
+}  // namespace vectron::cluster

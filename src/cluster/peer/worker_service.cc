@@ -1,0 +1,42 @@
+#include "cluster/peer/worker_service.h"
+
+#include <utility>
+
+namespace vectron::cluster {
+
+WorkerService::WorkerService(const HelloService* hello)
+    : ValueService("vectron.internal.Worker"), hello_(*hello) {
+  Add("Write", &WorkerApi::Write);
+  Add("Search", &WorkerApi::Search);
+  Add("Get", &WorkerApi::Get);
+  Add("Scroll", &WorkerApi::Scroll);
+  Add("Count", &WorkerApi::Count);
+  Add("Tally", &WorkerApi::Aggregate);
+  Add("Compact", &WorkerApi::Compact);
+  Add("Mark", &WorkerApi::Mark);
+  Add("Verify", &WorkerApi::Verify);
+}
+
+template <typename Request, typename Response>
+void WorkerService::Add(std::string_view name,
+                        void (WorkerApi::*method)(Request, Callback<Response>)) {
+  using Call = ValueCall<Request, Response>;
+  AddCall<Request, Response>(name, [this, method](Call* call, Request request) {
+    const Status admitted = hello_.CheckCaller(call->cluster_id());
+    if (!admitted.ok()) return call->Finish(admitted);
+    const auto worker = worker_.Enter();
+    if (!worker)
+      return call->Finish(MakeError(Reason::kStarting, "the worker has not started yet"));
+    if constexpr (requires { request.read; }) {
+      request.read.deadline = call->deadline();
+      request.read.cancelled = &call->cancelled();
+      request.read.must_offload = !call->may_run_inline();
+    } else {
+      request.deadline = call->deadline();
+    }
+    ((*worker).*method)(std::move(request),
+                        [call](const StatusOr<Response>& response) { call->Finish(response); });
+  });
+}
+
+}  // namespace vectron::cluster

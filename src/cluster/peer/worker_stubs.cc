@@ -1,0 +1,74 @@
+#include "cluster/peer/worker_stubs.h"
+
+#include <utility>
+
+#include "cluster/peer/peer_channel.h"
+
+namespace vectron::cluster {
+
+class WorkerStubs::Stub final : public WorkerApi {
+ public:
+  Stub(WorkerStubs* stubs, NodeId node)
+      : channel_(std::make_shared<PeerChannel>(&stubs->channels_, &stubs->directory_, node)) {}
+
+  void Write(WriteRequest request, Callback<WriteResult> done) override {
+    Call({.method = "/vectron.internal.Worker/Write",
+          .deadline = request.deadline,
+          .is_change = true},
+         request, std::move(done));
+  }
+  void Search(SearchRequest request, Callback<SearchResponse> done) override {
+    Read("/vectron.internal.Worker/Search", request, std::move(done));
+  }
+  void Get(GetRequest request, Callback<GetResponse> done) override {
+    Read("/vectron.internal.Worker/Get", request, std::move(done));
+  }
+  void Scroll(ScrollRequest request, Callback<ScrollResponse> done) override {
+    Read("/vectron.internal.Worker/Scroll", request, std::move(done));
+  }
+  void Count(CountRequest request, Callback<CountResponse> done) override {
+    Read("/vectron.internal.Worker/Count", request, std::move(done));
+  }
+  void Aggregate(AggregationRequest request, Callback<AggregationResponse> done) override {
+    Read("/vectron.internal.Worker/Tally", request, std::move(done));
+  }
+  void Mark(MarkRequest request, Callback<MarkResult> done) override {
+    Call({.method = "/vectron.internal.Worker/Mark",
+          .deadline = request.deadline,
+          .is_change = true},
+         request, std::move(done));
+  }
+  void Compact(CompactRequest request, Callback<CompactResult> done) override {
+    Read("/vectron.internal.Worker/Compact", request, std::move(done));
+  }
+  void Verify(VerifyRequest request, Callback<ContentHash> done) override {
+    Read("/vectron.internal.Worker/Verify", request, std::move(done));
+  }
+
+ private:
+  template <typename Request, typename Response>
+  void Read(std::string_view method, const Request& request, Callback<Response> done) {
+    Call({.method = method, .deadline = request.read.deadline, .cancelled = request.read.cancelled},
+         request, std::move(done));
+  }
+  template <typename Request, typename Response>
+  void Call(const PeerCallOptions& options, const Request& request, Callback<Response> done) {
+    channel_->Call(options, Encode(request), PeerChannels::Decoding(options, std::move(done)));
+  }
+
+  const std::shared_ptr<PeerChannel> channel_;
+};
+
+WorkerStubs::WorkerStubs(PeerChannels* channels, const PeerDirectory* directory)
+    : channels_(*channels), directory_(*directory) {}
+
+WorkerStubs::~WorkerStubs() = default;
+
+WorkerApi* WorkerStubs::Find(NodeId node) {
+  MutexLock lock(mutex_);
+  std::unique_ptr<Stub>& stub = stubs_[node];
+  if (stub == nullptr) stub = std::make_unique<Stub>(this, node);
+  return stub.get();
+}
+
+}  // namespace vectron::cluster

@@ -1,0 +1,326 @@
+#include "cluster/peer/worker_stubs.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "base/sync_call.h"
+#include "cluster/peer/relay_service.h"
+#include "cluster/peer/testing/any_value.h"
+#include "cluster/peer/testing/channel_options.h"
+#include "cluster/peer/worker_service.h"
+#include "net/grpc/grpc_server.h"
+#include "net/testing/tcp_proxy.h"
+
+namespace vectron::cluster {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+using ::testing::HasSubstr;
+using vectron::testing::AnyValue;
+using vectron::testing::PortOf;
+using vectron::testing::Same;
+using vectron::testing::TcpProxy;
+
+// Returns preset responses and records the last request of each type. If `blocks` is set, a read
+// blocks until it is cancelled and a write blocks until CompleteWrite is called.
+class FakeWorker final : public WorkerApi {
+ public:
+  ~FakeWorker() override {
+    for (const auto& reader : readers_) reader->Join();
+  }
+
+  void Write(WriteRequest request, Callback<WriteResult> done) override {
+    MutexLock lock(mutex_);
+    write = std::move(request);
+    ++write_count_;
+    changed_.NotifyAll();
+    if (!error.ok()) return done(error);
+    blocks ? void(waiting_ = std::move(done)) : done(write_result);
+  }
+  void Search(SearchRequest request, Callback<SearchResponse> done) override {
+    search = request;
+    Respond(request.read, search_response, std::move(done));
+  }
+  void Get(GetRequest request, Callback<GetResponse> done) override {
+    get = request;
+    Respond(request.read, get_response, std::move(done));
+  }
+  void Scroll(ScrollRequest request, Callback<ScrollResponse> done) override {
+    scroll = request;
+    Respond(request.read, scroll_response, std::move(done));
+  }
+  void Count(CountRequest request, Callback<CountResponse> done) override {
+    count = request;
+    Respond(request.read, count_response, std::move(done));
+  }
+  void Aggregate(AggregationRequest request, Callback<AggregationResponse> done) override {
+    aggregation = request;
+    Respond(request.read, aggregation_response, std::move(done));
+  }
+  void Mark(MarkRequest request, Callback<MarkResult> done) override {
+    mark = request;
+    done(mark_result);
+  }
+  void Compact(CompactRequest request, Callback<CompactResult> done) override {
+    compact = request;
+    Respond(request.read, compact_result, std::move(done));
+  }
+  void Verify(VerifyRequest request, Callback<ContentHash> done) override {
+    verify = request;
+    Respond(request.read, content_hash, std::move(done));
+  }
+
+  void WaitForWrite() {
+    MutexLock lock(mutex_);
+    while (write_count_ == 0) changed_.Wait(mutex_);
+  }
+  void CompleteWrite() {
+    MutexLock lock(mutex_);
+    if (waiting_) std::exchange(waiting_, nullptr)(write_result);
+  }
+
+  Status error;
+  std::atomic<bool> blocks = false;
+  std::atomic<int> waiting_count = 0;
+  std::atomic<int> cancelled_count = 0;
+  WriteRequest write;
+  SearchRequest search;
+  GetRequest get;
+  ScrollRequest scroll;
+  CountRequest count;
+  AggregationRequest aggregation;
+  MarkRequest mark;
+  CompactRequest compact;
+  VerifyRequest verify;
+  WriteResult write_result = AnyValue<WriteResult>(1);
+  SearchResponse search_response = AnyValue<SearchResponse>(2);
+  GetResponse get_response = AnyValue<GetResponse>(3);
+  ScrollResponse scroll_response = AnyValue<ScrollResponse>(4);
+  CountResponse count_response = AnyValue<CountResponse>(5);
+  AggregationResponse aggregation_response = AnyValue<AggregationResponse>(6);
+  MarkResult mark_result = AnyValue<MarkResult>(6);
+  CompactResult compact_result = AnyValue<CompactResult>(8);
+  ContentHash content_hash = AnyValue<ContentHash>(7);
+
+ private:
+  template <typename Response>
+  void Respond(const ReadOptions& read, const Response& response, Callback<Response> done) {
+    if (!error.ok()) return done(error);
+    if (!blocks) return done(response);
+    ++waiting_count;
+    // Wait on another thread. A blocked server thread could not receive the cancellation.
+    auto shared = std::make_shared<Callback<Response>>(std::move(done));
+    readers_.push_back(std::make_unique<Thread>(
+        "reader", ThreadPriority::kNormal, [this, cancelled = read.cancelled, shared] {
+          while (!cancelled->load()) SleepUntil(SystemClock().Now() + milliseconds(1));
+          ++cancelled_count;
+          (*shared)(MakeError(Reason::kCancelled, "cancelled"));
+        }));
+  }
+
+  Mutex mutex_;
+  CondVar changed_;
+  int write_count_ ABSL_GUARDED_BY(mutex_) = 0;
+  Callback<WriteResult> waiting_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::unique_ptr<Thread>> readers_;
+};
+
+class WorkerStubsTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    service_.Attach(&worker_);
+    server_ = *net::GrpcServer::Start({.listen = "127.0.0.1:0", .thread_count = 2},
+                                      {&service_, identity_.get()});
+    network_ = std::make_unique<TcpProxy>(PortOf(server_->address()));
+    channels_ = *PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
+    SetAddress(network_->address());
+    stubs_ = std::make_unique<WorkerStubs>(channels_.get(), &directory_);
+    stub_ = stubs_->Find(kNode);
+  }
+  void TearDown() override {
+    channels_->Stop();
+    // Release the pending write, because server shutdown waits for in-flight calls.
+    worker_.blocks = false;
+    worker_.CompleteWrite();
+  }
+  void SetAddress(const std::string& address) {
+    directory_.Set({.node = kNode, .addresses = {.internal = address}});
+  }
+
+  template <typename Request, typename Response>
+  StatusOr<Response> Call(void (WorkerApi::*method)(Request, Callback<Response>), Request request) {
+    return SyncCall<Response>(
+        [&](Callback<Response> done) { (stub_->*method)(std::move(request), std::move(done)); });
+  }
+
+  static constexpr NodeId kNode{5};
+  FakeWorker worker_;
+  HelloService hello_{ProcessHello()};
+  WorkerService service_{&hello_};
+  const std::shared_ptr<IdentityService> identity_ = std::make_shared<IdentityService>();
+  std::unique_ptr<net::GrpcServer> server_;
+  std::unique_ptr<TcpProxy> network_;
+  std::unique_ptr<PeerChannels> channels_;
+  PeerDirectory directory_;
+  std::unique_ptr<WorkerStubs> stubs_;
+  WorkerApi* stub_ = nullptr;
+};
+
+TEST_F(WorkerStubsTest, EveryMethodRoundTrips) {
+  const auto without_local = [](auto request) {
+    if constexpr (requires { request.read; }) {
+      request.read.deadline = kNoDeadline;
+      request.read.cancelled = nullptr;
+      request.read.must_offload = false;
+    } else {
+      request.deadline = kNoDeadline;
+    }
+    return request;
+  };
+  const auto check = [&](auto method, auto request, const auto& arrived, const auto& response) {
+    const auto result = Call(method, request);
+    ASSERT_TRUE(result.ok()) << result.status();
+    EXPECT_TRUE(Same(*result, response));
+    EXPECT_TRUE(Same(without_local(arrived), request));
+  };
+  check(&WorkerApi::Write, AnyValue<WriteRequest>(11), worker_.write, worker_.write_result);
+  check(&WorkerApi::Search, AnyValue<SearchRequest>(12), worker_.search, worker_.search_response);
+  check(&WorkerApi::Get, AnyValue<GetRequest>(13), worker_.get, worker_.get_response);
+  check(&WorkerApi::Scroll, AnyValue<ScrollRequest>(14), worker_.scroll, worker_.scroll_response);
+  check(&WorkerApi::Count, AnyValue<CountRequest>(15), worker_.count, worker_.count_response);
+  check(&WorkerApi::Aggregate, AnyValue<AggregationRequest>(17), worker_.aggregation,
+        worker_.aggregation_response);
+  check(&WorkerApi::Mark, AnyValue<MarkRequest>(16), worker_.mark, worker_.mark_result);
+  check(&WorkerApi::Compact, AnyValue<CompactRequest>(18), worker_.compact, worker_.compact_result);
+  check(&WorkerApi::Verify, AnyValue<VerifyRequest>(17), worker_.verify, worker_.content_hash);
+}
+
+TEST_F(WorkerStubsTest, LargeRequestsAndResponsesRoundTrip) {
+  WriteRequest write;
+  UpsertPoints points;
+  for (uint64_t i = 0; i < 10'000; ++i) {
+    points.points.push_back({PointId(i), {{"", std::vector<float>(256, 0.5f)}}, "{}"});
+  }
+  write.op = points;
+  EXPECT_TRUE(Call(&WorkerApi::Write, write).ok());
+  EXPECT_EQ(std::get<UpsertPoints>(worker_.write.op).points, points.points);
+  for (Point& point : points.points) {
+    worker_.get_response.records.push_back({point.id, 1, std::move(point.vectors), "{}"});
+  }
+  const auto response = Call(&WorkerApi::Get, GetRequest());
+  ASSERT_TRUE(response.ok()) << response.status();
+  EXPECT_TRUE(Same(*response, worker_.get_response));
+}
+
+TEST_F(WorkerStubsTest, ErrorsKeepTheirReasonsAndDetails) {
+  worker_.error = NotLeader(GroupId(17), NodeId(3));
+  EXPECT_EQ(LeaderHint(Call(&WorkerApi::Write, WriteRequest()).status()), NodeId(3));
+  worker_.error = MakeError(Reason::kOverloaded, "later", {{"retry_after_ms", "70"}});
+  const Status status = Call(&WorkerApi::Search, SearchRequest()).status();
+  EXPECT_EQ(status, worker_.error);
+}
+
+TEST_F(WorkerStubsTest, DeadlineIsSentAsRemainingTime) {
+  SearchRequest request;
+  request.read.deadline = SystemClock().Now() + seconds(20);
+  EXPECT_TRUE(Call(&WorkerApi::Search, request).ok());
+  EXPECT_LT(worker_.search.read.deadline, request.read.deadline + seconds(1));
+  EXPECT_GT(worker_.search.read.deadline, request.read.deadline - seconds(10));
+
+  request.read.deadline = SystemClock().Now();
+  EXPECT_EQ(ReasonOf(Call(&WorkerApi::Search, request).status()), Reason::kDeadlineExceeded);
+}
+
+TEST_F(WorkerStubsTest, CancellationReachesWorker) {
+  worker_.blocks = true;
+  std::atomic<bool> cancelled = false;
+  SearchRequest request;
+  request.read.cancelled = &cancelled;
+  Thread canceller("canceller", ThreadPriority::kNormal, [&] {
+    while (worker_.waiting_count == 0) SleepUntil(SystemClock().Now() + milliseconds(1));
+    cancelled = true;
+  });
+  EXPECT_EQ(ReasonOf(Call(&WorkerApi::Search, request).status()), Reason::kCancelled);
+  canceller.Join();
+  request.read.cancelled = nullptr;
+  request.read.deadline = SystemClock().Now() + milliseconds(30);
+  EXPECT_EQ(ReasonOf(Call(&WorkerApi::Search, request).status()), Reason::kDeadlineExceeded);
+  while (worker_.cancelled_count < worker_.waiting_count)
+    SleepUntil(SystemClock().Now() + milliseconds(1));
+}
+
+TEST_F(WorkerStubsTest, WriteWithLostResponseHasUnknownOutcome) {
+  worker_.blocks = true;
+  Thread breaker("breaker", ThreadPriority::kNormal, [&] {
+    worker_.WaitForWrite();
+    network_->Break();
+  });
+  EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, WriteRequest()).status()), Reason::kOutcomeUnknown);
+  breaker.Join();
+  worker_.CompleteWrite();
+
+  WriteRequest request;
+  request.deadline = SystemClock().Now() + milliseconds(30);
+  EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, request).status()), Reason::kOutcomeUnknown);
+}
+
+TEST_F(WorkerStubsTest, UnsentWriteFailsWithUnavailable) {
+  SetAddress("127.0.0.1:1");
+  const Status status = Call(&WorkerApi::Write, WriteRequest()).status();
+  EXPECT_EQ(ReasonOf(status), Reason::kUnavailable);
+  EXPECT_THAT(std::string(status.message()), HasSubstr("127.0.0.1:1"));
+  stub_ = stubs_->Find(NodeId(77));
+  EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, WriteRequest()).status()), Reason::kUnavailable);
+  // The stub picks up the node's new address.
+  stub_ = stubs_->Find(kNode);
+  SetAddress(server_->address());
+  EXPECT_TRUE(Call(&WorkerApi::Write, WriteRequest()).ok());
+}
+
+TEST_F(WorkerStubsTest, WrongNodeAtAddressReceivesNoRequest) {
+  identity_->SetSelf({.store = StoreId(1)});
+  directory_.Set(
+      {.node = kNode, .store = StoreId(2), .addresses = {.internal = server_->address()}});
+  const Status status = Call(&WorkerApi::Write, WriteRequest{.not_after = 7}).status();
+  EXPECT_EQ(ReasonOf(status), Reason::kUnavailable);
+  EXPECT_THAT(std::string(status.message()), HasSubstr("unexpected node"));
+  EXPECT_EQ(worker_.write.not_after, 0u);
+}
+
+TEST_F(WorkerStubsTest, RelayPreservesResponseAndUnknownOutcome) {
+  PeerDirectory relay_directory;
+  relay_directory.Set(*directory_.Find(kNode));
+  const auto relay_channels = *PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
+  RelayService relay(relay_channels.get(), &relay_directory);
+  const auto relay_server = *net::GrpcServer::Start({.listen = "127.0.0.1:0"}, {&relay});
+  directory_.Set(
+      {.node = NodeId(6), .store = StoreId(6), .addresses = {.internal = relay_server->address()}});
+  SetAddress("127.0.0.1:1");
+
+  const Deadline deadline = SystemClock().Now() + seconds(60);
+  StatusOr<GetResponse> response;
+  while (!(response = Call(&WorkerApi::Get, GetRequest())).ok()) {
+    ASSERT_LT(SystemClock().Now(), deadline) << response.status();
+    SleepUntil(SystemClock().Now() + milliseconds(5));
+  }
+  EXPECT_TRUE(Same(*response, worker_.get_response));
+
+  worker_.blocks = true;
+  Thread breaker("breaker", ThreadPriority::kNormal, [&] {
+    worker_.WaitForWrite();
+    network_->Break();
+  });
+  EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, WriteRequest()).status()), Reason::kOutcomeUnknown);
+  breaker.Join();
+}
+
+TEST_F(WorkerStubsTest, ServiceWithoutWorkerReturnsStarting) {
+  service_.Attach(nullptr);
+  EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, WriteRequest()).status()), Reason::kStarting);
+}
+
+}  // namespace
+}  // namespace vectron::cluster

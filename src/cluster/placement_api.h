@@ -1,0 +1,390 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "base/callback.h"
+#include "base/clock.h"
+#include "base/ids.h"
+#include "base/string_map.h"
+#include "model/collection.h"
+#include "model/data_ops.h"
+#include "model/fence.h"
+#include "model/payload/index.h"
+
+namespace vectron::cluster {
+
+// The membership state of a replica in its Raft group. The placement driver sets the desired state.
+// The group's leader applies it and reports its progress in ReplicaReport::conf_version.
+enum class ReplicaState : uint8_t {
+  kMember = 1,   // A voter, as of the last report to the placement driver.
+  kJoining = 2,  // To be added by the leader once the replica exists.
+  kLeaving = 3,  // To be removed. Keeps serving until then.
+};
+
+struct ShardReplica {
+  ReplicaId replica;
+  NodeId node;
+  ReplicaState state = ReplicaState::kMember;
+  // Set by unsafe recovery (RecoverShard): the older replica on the same node whose data this
+  // replica took over when it started as the only member. 0 if there is none.
+  ReplicaId successor_of = {};
+
+  bool operator==(const ShardReplica&) const = default;
+};
+
+struct ShardInfo {
+  ShardId id;
+  CollectionId collection;
+  HashRange range;
+  // `epoch.conf_version` identifies the desired membership, which is `replicas` without the leaving
+  // ones.
+  Epoch epoch;
+  std::vector<ShardReplica> replicas;
+  // The shard's leader commits the fence to its log. All shards of a collection have the same
+  // fence.
+  Fence fence = {};
+
+  bool operator==(const ShardInfo&) const = default;
+};
+
+// Limit per field. Every gateway keeps these fields in memory.
+inline constexpr size_t kCollectionAttributesBytesMax = 64 << 10;
+
+// Collection attributes that do not affect shards. Each is a JSON object or an empty string.
+struct CollectionAttributes {
+  std::string metadata;     // User-defined metadata.
+  std::string strict_mode;  // Request limits. See gateway/strict_mode.h.
+
+  bool operator==(const CollectionAttributes&) const = default;
+};
+
+struct CollectionInfo {
+  CollectionId id;
+  CollectionConfig config;
+  std::vector<ShardInfo> shards;  // Sorted by range. Together they cover the hash space.
+  int64_t created_at_ms = 0;      // Wall-clock time.
+  PayloadSchema payload_schema;
+  CollectionAttributes attributes;
+  std::vector<std::string> aliases = {};  // Alternative names, sorted.
+  // A change is being prepared: requests in this scope must not be resolved from a cached map.
+  FenceScope changing = FenceScope::kNone;
+
+  uint64_t fence_version() const { return shards.front().fence.version(); }
+
+  bool operator==(const CollectionInfo&) const = default;
+};
+
+enum class NodeState : uint8_t { kUp = 1, kDraining = 2, kRemoved = 3 };
+
+// The roles that a node runs.
+struct Roles {
+  bool placement = true;
+  bool worker = true;
+  bool gateway = true;
+
+  bool operator==(const Roles&) const = default;
+};
+
+inline constexpr size_t kAddressBytesMax = 300;  // Limit for each address of a node.
+// A node's advertised addresses, each HOST:PORT. Empty for an interface that it does not serve.
+struct NodeAddresses {
+  std::string internal;
+  std::string http;
+  std::string grpc;
+
+  bool operator==(const NodeAddresses&) const = default;
+};
+
+using Labels = std::vector<std::pair<std::string, std::string>>;
+
+// A cluster node. Its identity is tied to its data directory, so a process restarted with an empty
+// directory is a new node.
+struct NodeInfo {
+  NodeId node;
+  StoreId store;
+  NodeAddresses addresses;
+  Roles roles;
+  NodeState state = NodeState::kUp;
+  Labels labels;
+
+  bool operator==(const NodeInfo&) const = default;
+};
+
+// The membership of the placement driver's own Raft group, managed like that of a shard.
+struct PlacementGroup {
+  uint64_t conf_version = 1;
+  std::vector<ShardReplica> replicas;
+
+  bool operator==(const PlacementGroup&) const = default;
+};
+
+// Marks a replica as permanently removed, so that its node deletes the replica's data. A node never
+// deletes data merely because a replica is missing from the map.
+struct Tombstone {
+  GroupId group;
+  ReplicaId replica;
+  NodeId node;
+
+  auto operator<=>(const Tombstone&) const = default;
+};
+
+// All metadata needed for routing. A map is immutable and is replaced as a whole. Every change
+// increases `version`.
+struct ClusterMap {
+  uint64_t version = 0;
+  std::string cluster_id;
+  StringMap<CollectionInfo> collections;  // Keyed by name.
+  std::vector<NodeInfo> nodes;            // Sorted by node id.
+  PlacementGroup placement;
+  std::vector<Tombstone> tombstones;  // Kept until their nodes confirm the deletion.
+};
+using ClusterMapPtr = std::shared_ptr<const ClusterMap>;
+
+// The status of one replica, as reported by its worker.
+struct ReplicaReport {
+  ShardId shard;
+  ReplicaId replica;
+  bool is_leader = false;
+  Term term;
+  // Set by a leader: the membership version that its group has reached (Epoch::conf_version).
+  uint64_t conf_version = 0;
+  ShardStats stats;
+  // Why the replica cannot serve, or empty if it is healthy. If set, the other status fields are
+  // empty.
+  std::string failure = {};
+  uint64_t fence_version = 0;  // Version of the last applied fence.
+};
+
+struct HeartbeatRequest {
+  NodeId node;
+  // The map version that `replicas` reflects. Replicas with a tombstone in that map no longer serve
+  // requests.
+  uint64_t map_version = 0;
+  std::vector<ReplicaReport> replicas;
+  // The tombstones of that map whose data this node has fully deleted.
+  std::vector<Tombstone> destroyed = {};
+  bool has_resource_alarm = false;  // The disk is full or stalled, or the memory limit is reached.
+};
+
+// Asks a shard's leader to transfer leadership. It has no effect in a different term.
+struct LeaderTransfer {
+  ShardId shard;
+  Term term;
+  ReplicaId to;
+
+  bool operator==(const LeaderTransfer&) const = default;
+};
+
+struct HeartbeatResponse {
+  uint64_t map_version = 0;  // A worker with an older map fetches the new one.
+  std::vector<LeaderTransfer> transfers = {};
+};
+
+// The version of a data directory. The node advances it at every start and periodically, and
+// persists it before reporting it. The placement driver keeps the newest reported generation, so it
+// can distinguish a directory restored from an older copy from one that recovered from a crash.
+struct StoreGeneration {
+  uint64_t number = 0;  // 0 if never advanced.
+  uint64_t mark = 0;    // Random, because a copy of the directory would reach the same `number`.
+  uint64_t previous_mark = 0;  // The random value of generation `number` - 1.
+
+  bool operator==(const StoreGeneration&) const = default;
+};
+
+struct RegisterRequest {
+  StoreId store;  // Identifies the data directory. Registering it again returns the same node id.
+  // The identity stored in the data directory, or 0 and empty on first start. A node from a
+  // different cluster is rejected.
+  NodeId node;
+  std::string cluster_id;
+  NodeAddresses addresses;
+  Roles roles;
+  Labels labels;
+  StoreGeneration generation = {};
+};
+
+struct RegisterResponse {
+  NodeId node;
+  std::string cluster_id;
+};
+
+struct ClusterStatus {
+  std::string cluster_id;
+  uint64_t map_version = 0;
+  std::optional<NodeId> placement_leader;
+  struct Node {
+    NodeInfo info;
+    bool alive = false;
+    std::optional<int64_t> last_heartbeat_ms_ago;
+    std::vector<ReplicaReport> replicas;
+  };
+  std::vector<Node> nodes;
+
+  // The status of one replica of a group. A membership change is in progress while any replica is
+  // not in state kMember.
+  struct Replica {
+    ShardReplica info;
+    bool live = false;  // The node is alive and the replica is not known to have failed.
+    LogIndex applied;   // 0 if unknown.
+    uint64_t lag = 0;   // Entries applied by the leader but not yet by this replica.
+    uint64_t store_bytes = 0;
+    std::string failure;  // Why the replica cannot serve.
+    uint64_t point_count = 0;
+  };
+  struct Group {
+    std::string collection;  // Empty for the placement group.
+    GroupId group;
+    Epoch epoch;
+    uint32_t replica_count = 0;    // Desired number of replicas.
+    std::optional<NodeId> leader;  // nullopt if no leader is known.
+    Term term;
+    std::vector<Replica> replicas;
+    // Why the group cannot reach its desired state. Empty if it only needs time.
+    std::string blocked_reason;
+    HashRange range;  // Set for shards only.
+  };
+  std::vector<Group> groups;  // The placement group first, then shards by collection and range.
+  // Why the placement driver is unavailable. If set, the other fields hold only the local view of
+  // the responding node. Empty if the placement driver produced this status.
+  std::string placement_error = {};
+};
+
+// Creates or replaces the payload index on `field`, or drops it if `index` is nullopt. `field` has
+// the format of PayloadPath::ToString. Errors: COLLECTION_NOT_FOUND, LIMIT_EXCEEDED.
+struct SetPayloadIndex {
+  std::string collection;
+  std::string field;
+  std::optional<PayloadIndex> index;
+
+  bool operator==(const SetPayloadIndex&) const = default;
+};
+
+struct CollectionSettings {
+  CollectionConfig config;
+  CollectionAttributes attributes = {};
+
+  bool operator==(const CollectionSettings&) const = default;
+};
+
+// Updates a collection's settings. Returns INVALID_ARGUMENT for a change to a config field that is
+// fixed at shard creation, and STALE_EPOCH if the current settings no longer equal `from`.
+struct ChangeSettings {
+  CollectionSettings from;
+  CollectionSettings to;
+
+  bool operator==(const ChangeSettings&) const = default;
+};
+
+// One alias operation:
+// - If `collection` is set, points `alias` at that collection.
+// - Otherwise, if `rename_from` is set, renames that alias to `alias`.
+// - Otherwise, deletes `alias`.
+struct AliasChange {
+  std::string alias;
+  std::string collection;
+  std::string rename_from = {};
+
+  bool operator==(const AliasChange&) const = default;
+};
+inline constexpr size_t kAliasesMax = 256;  // Limit per collection and per request.
+
+// Applies the changes in order and atomically. If one is invalid, none takes effect. Errors:
+// COLLECTION_NOT_FOUND, COLLECTION_EXISTS (an alias equals a collection name), INVALID_ARGUMENT,
+// LIMIT_EXCEEDED.
+struct ChangeAliases {
+  std::vector<AliasChange> changes;
+
+  bool operator==(const ChangeAliases&) const = default;
+};
+
+// Admin commands. A command completes once it is committed to the catalog. ClusterStatus shows the
+// cluster's progress in carrying it out.
+struct SetReplicationFactor {
+  std::string collection;
+  uint32_t replication_factor = 1;
+};
+struct MoveReplica {
+  ShardId shard;
+  NodeId from;
+  NodeId to;
+};
+struct TransferLeadership {
+  ShardId shard;
+  NodeId to;
+};
+struct DrainNode {
+  NodeId node;
+};
+struct UndrainNode {
+  NodeId node;
+};
+// Removes a node permanently. Its store can never rejoin the cluster.
+struct RemoveNode {
+  NodeId node;
+};
+// Unsafe recovery for a shard that has permanently lost its quorum. One surviving replica becomes
+// the whole shard. Writes that only the other replicas had are lost, and the data of those replicas
+// is discarded if they return.
+struct RecoverShard {
+  ShardId shard;
+  bool accept_data_loss = false;  // If false, the response only describes the possible data loss.
+};
+struct AddPlacementMember {
+  NodeId node;
+};
+struct RemovePlacementMember {
+  NodeId node;
+};
+// Drops a collection even if a shard cannot commit the fence. Replicas that are cut off rather than
+// lost keep serving gateways on their side until they reach placement. COLLECTION_NOT_FOUND.
+struct ForceDropCollection {
+  std::string name;
+};
+using ClusterChange =
+    std::variant<SetReplicationFactor, MoveReplica, TransferLeadership, DrainNode, UndrainNode,
+                 RemoveNode, AddPlacementMember, RemovePlacementMember, SetPayloadIndex,
+                 RecoverShard, ChangeSettings, ChangeAliases, ForceDropCollection>;
+
+// The placement driver's interface for workers and gateways. placement::Placement implements it in
+// process, and a gRPC stub implements it for remote nodes. Thread-safe.
+//
+// Errors: NOT_LEADER (with a leader hint), UNAVAILABLE, DEADLINE_EXCEEDED, and for changes
+// OUTCOME_UNKNOWN.
+class PlacementApi {
+ public:
+  virtual ~PlacementApi() = default;
+
+  // Completes when every shard of the new collection has a leader. Errors: COLLECTION_EXISTS (the
+  // message states whether the settings match), INVALID_ARGUMENT.
+  virtual void CreateCollection(CollectionSettings settings, Deadline deadline,
+                                Callback<CollectionInfo> done) = 0;
+  // Returns false if the collection does not exist. Like every change that invalidates cached
+  // metadata, it needs a quorum in each shard of the collection, and fails with FenceFailed
+  // otherwise.
+  virtual void DropCollection(std::string name, Deadline deadline, Callback<bool> done) = 0;
+
+  // Linearizable. The map reflects every change acknowledged before the call.
+  virtual void GetMap(Deadline deadline, Callback<ClusterMapPtr> done) = 0;
+  // Long poll. Completes when the map is newer than `known_version`, or at `deadline` with the
+  // current map.
+  virtual void WatchMap(uint64_t known_version, Deadline deadline,
+                        Callback<ClusterMapPtr> done) = 0;
+
+  // Returns the version of the first map that contains the change. Returns INVALID_ARGUMENT, with
+  // an explanation, for a change that would lose data or a quorum.
+  virtual void ChangeCluster(ClusterChange change, Deadline deadline, Callback<uint64_t> done) = 0;
+
+  virtual void Register(RegisterRequest request, Deadline deadline,
+                        Callback<RegisterResponse> done) = 0;
+  virtual void Heartbeat(HeartbeatRequest request, Callback<HeartbeatResponse> done) = 0;
+
+  virtual void GetStatus(Deadline deadline, Callback<ClusterStatus> done) = 0;
+};
+
+}  // namespace vectron::cluster

@@ -1,0 +1,46 @@
+#include "cluster/raft/delivery.h"
+
+#include <utility>
+
+namespace vectron::cluster {
+
+void Delivery::SetReceiver(consensus::TransportReceiver* receiver) {
+  MutexLock lock(mutex_);
+  receiver_ = receiver;
+}
+
+void Delivery::OnStream(NodeId node) {
+  MutexLock lock(mutex_);
+  live_peers_.insert(node);
+}
+
+void Delivery::OnBroken(NodeId node) {
+  MutexLock lock(mutex_);
+  if (live_peers_.erase(node) > 0 && receiver_ != nullptr) receiver_->OnPeerLost(node);
+}
+
+void Delivery::Deliver(NodeId from, std::vector<consensus::GroupMessage> messages) {
+  MutexLock lock(mutex_);
+  live_peers_.insert(from);
+  // Call the receiver even if `messages` is empty, because a fragment of a large message shows that
+  // the peer is alive.
+  if (receiver_ != nullptr) receiver_->OnMessages(from, std::move(messages));
+}
+
+StatusOr<std::string> Delivery::Offer(NodeId from, GroupId group, const std::string& name,
+                                      uint64_t bytes) {
+  MutexLock lock(mutex_);
+  if (receiver_ == nullptr) {
+    return MakeError(Reason::kUnavailable, "this node is not accepting snapshots at the moment");
+  }
+  return receiver_->OnSnapshotOffered(from, group, name, bytes);
+}
+
+bool Delivery::Deliver(NodeId from, consensus::SnapshotTransfer transfer) {
+  MutexLock lock(mutex_);
+  if (receiver_ == nullptr) return false;
+  receiver_->OnSnapshot(from, std::move(transfer));
+  return true;
+}
+
+}  // namespace vectron::cluster

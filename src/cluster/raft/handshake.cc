@@ -1,0 +1,76 @@
+#include "cluster/raft/handshake.h"
+
+#include <fmt/format.h>
+
+namespace vectron::cluster {
+namespace {
+
+constexpr std::chrono::minutes kLogAgainAfter{1};
+
+std::string NameOf(const PeerId& id) {
+  return fmt::format("node {} (store {:016x})", id.node.value(), id.store.value());
+}
+
+}  // namespace
+
+StreamHello HelloTo(const NodeInfo& peer, const ProcessIdentity& self) {
+  return {.cluster_id = self.cluster_id,
+          .from = self.id,
+          .to = {peer.node, peer.store},
+          .address = self.address};
+}
+
+Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
+                  const PeerDirectory& directory) {
+  const std::string caller = NameOf(hello.from);
+  const std::string here = NameOf(self.id);
+  if (hello.protocol != kPeerProtocol) {
+    return MakeError(
+        Reason::kIncompatibleFormat,
+        fmt::format(
+            "{} speaks protocol {}, but {} speaks {}; their Vectron versions are incompatible",
+            caller, hello.protocol, here, kPeerProtocol));
+  }
+  if (hello.cluster_id != self.cluster_id) {
+    return InvalidArgument(fmt::format("{} of cluster '{}' called {} of cluster '{}'", caller,
+                                       hello.cluster_id, here, self.cluster_id));
+  }
+  if (hello.to != self.id) {
+    return InvalidArgument(
+        fmt::format("{} called {}, but found {} there", caller, NameOf(hello.to), here));
+  }
+  if (hello.from.node == NodeId() || hello.from.node == self.id.node) {
+    return InvalidArgument(
+        fmt::format("{} called {} with an invalid or duplicate node id", caller, here));
+  }
+  if (hello.address.size() > kAddressBytesMax) {
+    return InvalidArgument(fmt::format("{} advertises an address of {} bytes, the limit is {}",
+                                       caller, hello.address.size(), kAddressBytesMax));
+  }
+  // Accept an unknown node, because the map that contains it may not have arrived yet.
+  const std::optional<NodeInfo> known = directory.Find(hello.from.node);
+  if (!known.has_value()) return OkStatus();
+  if (known->store != hello.from.store) {
+    return InvalidArgument(fmt::format("{} called {}, which knows the node as {}", caller, here,
+                                       NameOf({known->node, known->store})));
+  }
+  if (known->state == NodeState::kRemoved) {
+    return InvalidArgument(
+        fmt::format("{} called {}, but was removed from the cluster", caller, here));
+  }
+  return OkStatus();
+}
+
+bool IsRefusal(const Status& status) {
+  const Reason reason = ReasonOf(status);
+  return reason == Reason::kInvalidArgument || reason == Reason::kIncompatibleFormat;
+}
+
+bool LogThrottle::ShouldLog(const Status& status, TimePoint now) {
+  if (status == last_ && now - logged_at_ < kLogAgainAfter) return false;
+  last_ = status;
+  logged_at_ = now;
+  return true;
+}
+
+}  // namespace vectron::cluster

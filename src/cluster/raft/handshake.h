@@ -1,0 +1,39 @@
+#pragma once
+
+#include <string>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "cluster/peer/peer_directory.h"
+#include "cluster/raft/stream_messages.h"
+
+namespace vectron::cluster {
+
+// The identity of this node.
+struct ProcessIdentity {
+  std::string cluster_id;
+  PeerId id;
+  std::string address = {};  // The advertised address, or empty if there is none.
+};
+
+StreamHello HelloTo(const NodeInfo& peer, const ProcessIdentity& self);
+
+// Validates the first message of an incoming stream. Returns INCOMPATIBLE_FORMAT for a different
+// protocol version and INVALID_ARGUMENT for any other mismatch. The error names both nodes.
+// Retrying cannot succeed until one of them changes.
+Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
+                  const PeerDirectory& directory);
+bool IsRefusal(const Status& status);
+
+// Rate-limits a repeated log message. Allows a status if it differs from the previous one, and
+// otherwise once a minute. Not thread-safe.
+class LogThrottle {
+ public:
+  bool ShouldLog(const Status& status, TimePoint now);
+
+ private:
+  Status last_;
+  TimePoint logged_at_;
+};
+
+}  // namespace vectron::cluster

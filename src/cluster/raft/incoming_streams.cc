@@ -1,0 +1,128 @@
+#include "cluster/raft/incoming_streams.h"
+
+#include <atomic>
+#include <optional>
+#include <utility>
+
+#include "cluster/peer/convert.h"
+#include "cluster/raft/message_queue.h"
+#include "net/grpc/status.h"
+
+namespace vectron::cluster {
+namespace {
+
+Status TransportNotStarted() {
+  return MakeError(Reason::kStarting, "this node has not started its Raft transport yet");
+}
+
+class IncomingMessages final : public IncomingCall {
+ public:
+  explicit IncomingMessages(Attached<RaftTransport>* transport) : transport_(*transport) {}
+
+ private:
+  void OnMessage(std::string message) override {
+    const auto transport = transport_.Enter();
+    Status status = TransportNotStarted();
+    if (transport) {
+      status = reader_.has_value() ? Take(&*transport, message) : Begin(&*transport, message);
+    }
+    if (status.ok()) return ReadNext();
+    End(net::ToGrpcStatus(status));
+    Leave();
+  }
+  void OnPeerClosed() override {
+    End(grpc::Status::OK);
+    Leave();
+  }
+
+  Status Begin(RaftTransport* transport, std::string_view message) {
+    VECTRON_ASSIGN_OR_RETURN(const StreamHello hello, Decode<StreamHello>(message));
+    VECTRON_RETURN_IF_ERROR(transport->Admit(shared_from_this(), hello));
+    from_ = hello.from.node.value();
+    reader_.emplace(transport->message_bytes_max());
+    Respond(Encode(StreamWelcome()));
+    return OkStatus();
+  }
+  Status Take(RaftTransport* transport, std::string_view message) {
+    VECTRON_ASSIGN_OR_RETURN(MessageFrame frame, Decode<MessageFrame>(message));
+    VECTRON_ASSIGN_OR_RETURN(auto messages, reader_->Take(std::move(frame)));
+    transport->OnMessages(NodeId(from_), std::move(messages));
+    return OkStatus();
+  }
+  void Leave() {
+    const NodeId from(from_.exchange(0));
+    const auto transport = transport_.Enter();
+    if (transport && from != NodeId()) transport->OnBroken(shared_from_this(), from);
+  }
+
+  Attached<RaftTransport>& transport_;
+  std::optional<FrameReader> reader_;  // Set once the stream is accepted.
+  // The sender's node id, or 0 before the stream is accepted and after it ends. Atomic because the
+  // end may be reported on another thread.
+  std::atomic<uint64_t> from_{0};
+};
+
+class IncomingSnapshot final : public IncomingCall {
+ public:
+  explicit IncomingSnapshot(Attached<RaftTransport>* transport) : transport_(*transport) {}
+
+ private:
+  using IncomingTransfer = SnapshotReceiver::IncomingTransfer;
+
+  void OnMessage(std::string message) override {
+    const auto transport = transport_.Enter();
+    if (!transport) return End(net::ToGrpcStatus(TransportNotStarted()));
+    SnapshotReceiver* const receiver = transport->snapshots();
+    if (!is_admitted_) {
+      const StatusOr<SnapshotOffer> offer = Decode<SnapshotOffer>(message);
+      const Status status = offer.ok() ? transport->Check(offer->hello) : offer.status();
+      if (!status.ok()) return End(net::ToGrpcStatus(status));
+      is_admitted_ = true;
+      return Run(receiver, [this, receiver, offer = *offer] { return Begin(receiver, offer); });
+    }
+    Run(receiver,
+        [this, receiver, message = std::move(message)] { return Write(receiver, message); });
+  }
+  void OnPeerClosed() override {
+    End({grpc::StatusCode::ABORTED, "the stream ended before the snapshot was complete"});
+  }
+
+  // Runs `step` on the receiver thread. Ends the stream if the step fails or completes the
+  // snapshot, and otherwise reads the next message.
+  template <typename Step>
+  void Run(SnapshotReceiver* receiver, Step step) {
+    const bool runs = receiver->Run([self = shared_from_this(), this, step = std::move(step)] {
+      const StatusOr<bool> is_complete = step();
+      if (!is_complete.ok()) return End(net::ToGrpcStatus(is_complete.status()));
+      *is_complete ? End(grpc::Status::OK) : ReadNext();
+    });
+    if (!runs)
+      End(net::ToGrpcStatus(MakeError(Reason::kOverloaded, "too many incoming snapshots")));
+  }
+  StatusOr<bool> Begin(SnapshotReceiver* receiver, const SnapshotOffer& offer) {
+    VECTRON_ASSIGN_OR_RETURN(snapshot_, receiver->Begin(offer, this));
+    if (snapshot_ == nullptr) return true;
+    Respond(Encode(SnapshotProgress{snapshot_->writer.received_bytes()}));
+    return false;
+  }
+  StatusOr<bool> Write(SnapshotReceiver* receiver, std::string_view message) {
+    VECTRON_ASSIGN_OR_RETURN(const SnapshotChunk chunk, Decode<SnapshotChunk>(message));
+    return receiver->Write(snapshot_, this, chunk);
+  }
+
+  Attached<RaftTransport>& transport_;
+  bool is_admitted_ = false;
+  std::shared_ptr<IncomingTransfer> snapshot_;  // Accessed only by the receiver thread.
+};
+
+}  // namespace
+
+std::shared_ptr<IncomingCall> MakeIncomingMessages(Attached<RaftTransport>* transport) {
+  return std::make_shared<IncomingMessages>(transport);
+}
+
+std::shared_ptr<IncomingCall> MakeIncomingSnapshot(Attached<RaftTransport>* transport) {
+  return std::make_shared<IncomingSnapshot>(transport);
+}
+
+}  // namespace vectron::cluster

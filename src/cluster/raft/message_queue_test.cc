@@ -1,0 +1,124 @@
+#include "cluster/raft/message_queue.h"
+
+#include <gtest/gtest.h>
+
+#include "base/random.h"
+
+namespace vectron::cluster {
+namespace {
+
+using consensus::GroupMessage;
+
+GroupMessage Message(uint64_t group, size_t bytes, bool is_urgent = false) {
+  return {GroupId(group), std::string(bytes, static_cast<char>('a' + group)), is_urgent};
+}
+
+// Passes all queued frames to `reader` and returns the reassembled messages.
+std::vector<GroupMessage> Drain(MessageQueue* queue, FrameReader* reader) {
+  std::vector<GroupMessage> arrived;
+  MessageFrame frame;
+  while (queue->TakeFrame(&frame)) {
+    StatusOr<std::vector<GroupMessage>> messages = reader->Take(std::exchange(frame, {}));
+    EXPECT_TRUE(messages.ok()) << messages.status();
+    for (GroupMessage& message : *messages) arrived.push_back(std::move(message));
+  }
+  return arrived;
+}
+
+TEST(MessageQueueTest, MessagesOfAnySizeArriveInOrder) {
+  MessageQueue queue({});
+  FrameReader reader(64 << 20);
+  Random random(1);
+  for (int round = 0; round < 20; ++round) {
+    std::vector<GroupMessage> sent;
+    for (uint64_t i = 1; i <= 50; ++i) {
+      const size_t bytes = random.Below(10) == 0 ? random.Below(1 << 20) : random.Below(40'000);
+      sent.push_back(Message(i, bytes));
+    }
+    EXPECT_EQ(queue.Push(sent).dropped_count, 0u);
+    const std::vector<GroupMessage> arrived = Drain(&queue, &reader);
+    ASSERT_EQ(arrived.size(), sent.size());
+    for (size_t i = 0; i < sent.size(); ++i) {
+      EXPECT_EQ(arrived[i].group, sent[i].group);
+      EXPECT_TRUE(arrived[i].bytes == sent[i].bytes);
+    }
+  }
+}
+
+TEST(MessageQueueTest, DropsRetransmissionWhileOriginalIsQueued) {
+  MessageQueue queue({});
+  FrameReader reader(64 << 20);
+  const GroupMessage append = Message(1, 1 << 20);
+  EXPECT_EQ(queue.Push({append, Message(2, 1 << 20), append}).dropped_count, 1u);
+  EXPECT_EQ(Drain(&queue, &reader).size(), 2u);
+  EXPECT_EQ(queue.Push({append}).dropped_count, 0u);
+}
+
+TEST(MessageQueueTest, UrgentMessageOvertakesRestOfLargeMessage) {
+  MessageQueue queue({});
+  FrameReader reader(64 << 20);
+  queue.Push({Message(1, 10 << 20)});
+  MessageFrame frame;
+  ASSERT_TRUE(queue.TakeFrame(&frame));
+  EXPECT_TRUE(reader.Take(std::exchange(frame, {}))->empty());
+  queue.Push({Message(2, 10), Message(3, 10, /*is_urgent=*/true)});
+  ASSERT_TRUE(queue.TakeFrame(&frame));
+  const auto first = reader.Take(std::exchange(frame, {}));
+  ASSERT_EQ(first->size(), 1u);
+  EXPECT_EQ((*first)[0].group, GroupId(3));
+  const auto rest = Drain(&queue, &reader);
+  ASSERT_EQ(rest.size(), 2u);
+  EXPECT_EQ(rest[0].bytes.size(), size_t{10 << 20});
+}
+
+TEST(MessageQueueTest, FullQueueDropsNewMessagesButFavorsSmallOnes) {
+  MessageQueue queue({.bytes_max = 10'000, .count_max = 100});
+  EXPECT_EQ(queue.Push({Message(1, 1 << 20)}).dropped_count, 0u);  // The queue was empty.
+  EXPECT_EQ(queue.Push({Message(2, 5'000)}).dropped_count, 1u);
+  queue.Close();
+  queue.Open();
+  EXPECT_EQ(queue.Push({Message(1, 5'000), Message(2, 5'000), Message(3, 10)}).dropped_count, 1u);
+  FrameReader reader(1 << 20);
+  const auto arrived = Drain(&queue, &reader);
+  ASSERT_EQ(arrived.size(), 2u);
+  EXPECT_EQ(arrived[0].group, GroupId(1));
+  EXPECT_EQ(arrived[1].group, GroupId(3));
+  EXPECT_EQ(queue.Push(std::vector<GroupMessage>(300, Message(1, 0))).dropped_count, 100u);
+  // An oversized message would make the receiver end the stream.
+  MessageQueue narrow({.message_bytes_max = 100});
+  EXPECT_EQ(narrow.Push({Message(1, 101), Message(1, 100)}).dropped_count, 1u);
+}
+
+TEST(MessageQueueTest, PushReportsWhenConsumerMustWake) {
+  MessageQueue queue({});
+  EXPECT_FALSE(queue.Push({Message(1, 1)}).wake_consumer);
+  MessageFrame frame;
+  EXPECT_TRUE(queue.TakeFrame(&frame));
+  EXPECT_FALSE(queue.TakeFrame(&frame));
+  EXPECT_TRUE(queue.Push({Message(1, 1)}).wake_consumer);
+  EXPECT_FALSE(queue.Push({Message(1, 1)}).wake_consumer);
+  queue.Close();
+  EXPECT_EQ(queue.Push({Message(1, 1)}).dropped_count, 1u);
+}
+
+TEST(FrameReaderTest, RejectsInvalidFrames) {
+  const auto reads = [](std::vector<MessageFrame> frames) {
+    FrameReader reader(100);
+    for (MessageFrame& frame : frames) {
+      if (!reader.Take(std::move(frame)).ok()) return false;
+    }
+    return true;
+  };
+  using Part = MessageFrame::Part;
+  EXPECT_TRUE(reads({{{}, Part{GroupId(1), "ab", 2}}, {{}, Part{GroupId(1), "cd", 0}}}));
+  EXPECT_TRUE(reads({{{{consensus::kHostGroup, "x"}}, {}}}));
+  EXPECT_FALSE(reads({{{{GroupId(1), std::string(101, 'x')}}, {}}}));
+  EXPECT_FALSE(reads({{{}, Part{GroupId(1), "ab", 99}}}));
+  EXPECT_FALSE(reads({{{}, Part{GroupId(1), "ab", ~uint64_t{0}}}}));
+  EXPECT_FALSE(reads({{{}, Part{GroupId(1), "", 5}}}));
+  EXPECT_FALSE(reads({{{}, Part{GroupId(1), "ab", 2}}, {{}, Part{GroupId(2), "cd", 0}}}));
+  EXPECT_FALSE(reads({{{}, Part{GroupId(1), "ab", 2}}, {{}, Part{GroupId(1), "cd", 1}}}));
+}
+
+}  // namespace
+}  // namespace vectron::cluster

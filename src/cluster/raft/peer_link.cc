@@ -1,0 +1,181 @@
+#include "cluster/raft/peer_link.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/logging.h"
+#include "cluster/peer/convert.h"
+#include "net/grpc/status.h"
+
+namespace vectron::cluster {
+namespace {
+
+// The backoff is reset only if the stream lasted at least this long.
+constexpr std::chrono::seconds kStableStreamDuration{1};
+// How often the directory is polled for an unknown peer.
+constexpr std::chrono::milliseconds kUnknownDelay{100};
+// An unreachable peer is logged after the delay, and then at intervals.
+constexpr std::chrono::seconds kWarningDelay{2};
+constexpr std::chrono::seconds kWarningInterval{30};
+
+}  // namespace
+
+// Sends the hello message, followed by frames from the link's queue.
+class PeerLink::Stream final : public net::ClientCall {
+ public:
+  Stream(std::shared_ptr<PeerLink> link, const StreamHello& hello)
+      : net::ClientCall(
+            {.method = "/vectron.internal.Raft/Messages", .message_bytes_max = 4 << 10}),
+        link_(std::move(link)),
+        hello_(Encode(hello)) {}
+
+ private:
+  Next TakeNext(std::string* message) override {
+    if (!hello_.empty()) {
+      *message = std::exchange(hello_, {});
+      return Next::kMessage;
+    }
+    MessageFrame frame;
+    if (!link_->queue_.TakeFrame(&frame)) return Next::kNothing;
+    *message = Encode(frame);
+    return Next::kMessage;
+  }
+  void OnMessage(std::string /*message*/) override { link_->OnWelcome(); }
+  void OnEnd(net::CallEnd end) override { link_->OnEnd(end); }
+
+  const std::shared_ptr<PeerLink> link_;
+  std::string hello_;
+};
+
+PeerLink::PeerLink(const ProcessIdentity& self, const PeerLinkOptions& options,
+                   const Environment& environment, NodeId node)
+    : self_(self),
+      options_(options),
+      environment_(environment),
+      node_(node),
+      queue_(options.queue),
+      delay_(options.reconnect_delay),
+      next_warning_(SystemClock().Now() + kWarningDelay) {}
+
+PeerLink::~PeerLink() = default;
+
+void PeerLink::Start() {
+  environment_.loop->Post([self = shared_from_this()] { self->Dial(); });
+}
+
+size_t PeerLink::Send(std::vector<consensus::GroupMessage> messages) {
+  const MessageQueue::Pushed pushed = queue_.Push(std::move(messages));
+  if (!pushed.wake_consumer) return pushed.dropped_count;
+  std::shared_ptr<Stream> stream;
+  {
+    MutexLock lock(mutex_);
+    stream = stream_;
+  }
+  if (stream != nullptr) stream->Resume();
+  return pushed.dropped_count;
+}
+
+void PeerLink::ReconnectNow() {
+  environment_.loop->Post([self = shared_from_this()] {
+    if (!self->dial_scheduled_) return;
+    self->delay_ = self->options_.reconnect_delay;
+    self->Dial();
+  });
+}
+
+void PeerLink::Close() {
+  {
+    MutexLock lock(mutex_);
+    is_closed_ = true;
+  }
+  queue_.Close();
+  environment_.loop->Post([self = shared_from_this()] {
+    if (self->channel_ != nullptr) self->channel_->Close();
+  });
+}
+
+void PeerLink::DialAfter(Duration delay) {
+  dial_scheduled_ = true;
+  environment_.loop->PostAfter(delay, [self = shared_from_this(), dial = ++dial_] {
+    if (self->dial_scheduled_ && self->dial_ == dial) self->Dial();
+  });
+}
+
+void PeerLink::Dial() {
+  dial_scheduled_ = false;
+  const std::optional<NodeInfo> peer = environment_.directory->Find(node_);
+  if (!peer.has_value() || peer->state == NodeState::kRemoved || peer->addresses.internal.empty()) {
+    return DialAfter(kUnknownDelay);
+  }
+  StatusOr<std::shared_ptr<net::ClientChannel>> channel = ChannelTo(*peer);
+  if (!channel.ok()) {
+    if (refusals_.ShouldLog(channel.status(), SystemClock().Now())) {
+      VECTRON_LOG_WARN("node {}: {}", node_.value(), std::string(channel.status().message()));
+    }
+    return DialAfter(options_.refused_delay);
+  }
+  auto stream = std::make_shared<Stream>(shared_from_this(), HelloTo(*peer, self_));
+  {
+    MutexLock lock(mutex_);
+    if (is_closed_) return;
+    stream_ = stream;
+  }
+  queue_.Open();
+  (*channel)->Start(std::move(stream));
+}
+
+StatusOr<std::shared_ptr<net::ClientChannel>> PeerLink::ChannelTo(const NodeInfo& peer) {
+  if (channel_ != nullptr && channel_->address() == peer.addresses.internal) return channel_;
+  net::ClientChannelOptions options;
+  options.connection = {.address = peer.addresses.internal,
+                        .connect_timeout = options_.connect_timeout,
+                        .keepalive_interval = options_.keepalive_interval,
+                        .keepalive_timeout = options_.keepalive_timeout,
+                        .keepalive_without_calls = true,
+                        .is_urgent = true};
+  // Disable fail-fast in the channel, because the link has its own backoff.
+  options.fail_fast_duration = std::chrono::milliseconds(0);
+  VECTRON_ASSIGN_OR_RETURN(channel_, environment_.identity->MakeChannel(
+                                         options, {.store = peer.store}, environment_.loop));
+  return channel_;
+}
+
+void PeerLink::OnWelcome() {
+  is_welcome_ = true;
+  welcome_at_ = SystemClock().Now();
+  environment_.delivery->OnStream(node_);
+  VECTRON_LOG_DEBUG("connected to node {} at {}", node_.value(), channel_->address());
+}
+
+void PeerLink::OnEnd(const net::CallEnd& end) {
+  const TimePoint now = SystemClock().Now();
+  {
+    MutexLock lock(mutex_);
+    stream_ = nullptr;
+    if (is_closed_) return;
+  }
+  queue_.Close();
+  const Status cause = net::FromGrpcStatus(end.status);
+  if (std::exchange(is_welcome_, false)) {
+    environment_.delivery->OnBroken(node_);
+    next_warning_ = now + kWarningDelay;
+    VECTRON_LOG_DEBUG("lost node {}: {}", node_.value(), std::string(cause.message()));
+    if (now - welcome_at_ >= kStableStreamDuration) delay_ = options_.reconnect_delay;
+  }
+  if (IsRefusal(cause)) {
+    if (refusals_.ShouldLog(cause, now)) {
+      VECTRON_LOG_WARN("node {} at {} rejected this node: {}", node_.value(), channel_->address(),
+                       std::string(cause.message()));
+    }
+    channel_ = nullptr;  // The next attempt resolves the address again.
+    return DialAfter(options_.refused_delay);
+  }
+  if (now >= next_warning_) {
+    next_warning_ = now + kWarningInterval;
+    VECTRON_LOG_WARN("cannot reach node {}: {}", node_.value(), std::string(cause.message()));
+  }
+  DialAfter(delay_);
+  delay_ = std::min<Duration>(2 * delay_, options_.reconnect_delay_max);
+}
+
+}  // namespace vectron::cluster

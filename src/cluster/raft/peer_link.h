@@ -1,0 +1,92 @@
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <memory>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/mutex.h"
+#include "cluster/peer/peer_directory.h"
+#include "cluster/peer/peer_identity.h"
+#include "cluster/raft/delivery.h"
+#include "cluster/raft/handshake.h"
+#include "cluster/raft/message_queue.h"
+#include "consensus/transport.h"
+#include "net/grpc/client/client_channel.h"
+#include "net/grpc/client/client_loop.h"
+
+namespace vectron::cluster {
+
+struct PeerLinkOptions {
+  MessageQueue::Limits queue;
+  // The peer is pinged at this interval, and considered lost if it does not respond within the
+  // timeout.
+  std::chrono::milliseconds keepalive_interval{500};
+  std::chrono::milliseconds keepalive_timeout{500};
+  std::chrono::milliseconds connect_timeout{1'000};
+  // The initial and maximum backoff for reconnecting after the stream breaks.
+  std::chrono::milliseconds reconnect_delay{10};
+  std::chrono::milliseconds reconnect_delay_max{1'000};
+  // The delay before reconnecting after the peer has rejected this node.
+  std::chrono::milliseconds refused_delay{5'000};
+};
+
+// The outgoing Raft message stream to one peer. It uses a dedicated connection and reconnects
+// whenever the stream breaks. Thread-safe.
+class PeerLink : public std::enable_shared_from_this<PeerLink> {
+ public:
+  // The pointers are not owned and must outlive the link.
+  struct Environment {
+    net::ClientLoop* loop = nullptr;
+    const PeerDirectory* directory = nullptr;
+    Delivery* delivery = nullptr;
+    IdentityService* identity = nullptr;
+  };
+
+  // Creates a link from `self` to `node`.
+  PeerLink(const ProcessIdentity& self, const PeerLinkOptions& options,
+           const Environment& environment, NodeId node);
+  ~PeerLink();
+
+  // Starts connecting. Call once.
+  void Start();
+  // Queues the messages and returns the number that were dropped.
+  size_t Send(std::vector<consensus::GroupMessage> messages);
+  // Skips any pending backoff. Call this when the peer is likely to be reachable again.
+  void ReconnectNow();
+  // Ends the stream permanently, without reporting the peer as lost.
+  void Close();
+
+ private:
+  class Stream;
+
+  // Loop thread only.
+  void Dial();
+  void DialAfter(Duration delay);
+  void OnWelcome();
+  void OnEnd(const net::CallEnd& end);
+  StatusOr<std::shared_ptr<net::ClientChannel>> ChannelTo(const NodeInfo& peer);
+
+  const ProcessIdentity self_;
+  const PeerLinkOptions options_;
+  const Environment environment_;
+  const NodeId node_;
+  MessageQueue queue_;
+
+  Mutex mutex_;
+  std::shared_ptr<Stream> stream_ ABSL_GUARDED_BY(mutex_);
+  bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
+
+  // Accessed only by the loop thread.
+  std::shared_ptr<net::ClientChannel> channel_;
+  uint64_t dial_ = 0;  // Sequence number of the scheduled dial. Older timers are ignored.
+  bool dial_scheduled_ = false;
+  Duration delay_;
+  bool is_welcome_ = false;
+  TimePoint welcome_at_;
+  TimePoint next_warning_;
+  LogThrottle refusals_;
+};
+
+}  // namespace vectron::cluster

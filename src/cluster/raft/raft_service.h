@@ -1,0 +1,27 @@
+#pragma once
+
+#include "cluster/peer/attached.h"
+#include "cluster/raft/incoming_streams.h"
+#include "cluster/raft/raft_transport.h"
+#include "net/grpc/service.h"
+
+namespace vectron::cluster {
+
+// Accepts the streams on which other nodes send Raft messages and snapshots. Thread-safe.
+class RaftService final : public net::Service {
+ public:
+  RaftService() : net::Service("vectron.internal.Raft") {
+    AddMethod("Messages", [this] { return MakeIncomingMessages(&transport_); });
+    AddMethod("Snapshot", [this] { return MakeIncomingSnapshot(&transport_); });
+  }
+
+  // Routes streams to `transport`. While none is attached, streams fail with a retryable error.
+  // Passing null detaches it, and it receives nothing after this returns. Detach a transport before
+  // stopping it.
+  void Attach(RaftTransport* transport) { transport_.Set(transport); }
+
+ private:
+  Attached<RaftTransport> transport_;
+};
+
+}  // namespace vectron::cluster

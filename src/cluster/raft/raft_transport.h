@@ -1,0 +1,114 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "base/error.h"
+#include "base/metrics.h"
+#include "base/mutex.h"
+#include "base/thread_pool.h"
+#include "cluster/peer/peer_directory.h"
+#include "cluster/peer/peer_identity.h"
+#include "cluster/raft/delivery.h"
+#include "cluster/raft/incoming_call.h"
+#include "cluster/raft/peer_link.h"
+#include "cluster/raft/snapshot_receiver.h"
+#include "cluster/raft/snapshot_sender.h"
+#include "consensus/transport.h"
+#include "net/grpc/client/client_loop.h"
+
+namespace vectron::cluster {
+
+struct RaftTransportOptions {
+  ProcessIdentity self;
+  PeerLinkOptions link;
+  SnapshotSenderOptions send;
+  SnapshotReceiverOptions receive;
+  std::shared_ptr<IdentityService> identity = std::make_shared<IdentityService>();
+};
+
+// Carries the messages of all Raft groups between this node and its peers. There is one stream per
+// peer and direction, shared by all groups, plus one stream per snapshot. RaftService accepts the
+// incoming streams. Thread-safe.
+//
+// The transport connects eagerly to every node that can host replicas, and reconnects soon after a
+// stream breaks. When a restarted peer connects, the transport immediately connects back at the
+// address that the peer advertises. The peer may have moved, and it may be needed for the quorum
+// that commits its new address.
+class RaftTransport final : public consensus::Transport {
+ public:
+  // The pointers are not owned and must outlive the transport.
+  struct Environment {
+    PeerDirectory* directory = nullptr;
+    MetricsRegistry* metrics = nullptr;
+  };
+
+  // Returns INTERNAL if the event loops cannot be started.
+  static StatusOr<std::unique_ptr<RaftTransport>> Start(const RaftTransportOptions& options,
+                                                        const Environment& environment);
+  // Calls Stop.
+  ~RaftTransport() override;
+
+  // Ends all streams, so that peers notice the shutdown. Idempotent.
+  void Stop();
+
+  void SetReceiver(consensus::TransportReceiver* receiver) override;
+  void Send(NodeId to, std::vector<consensus::GroupMessage> messages) override;
+  void SendSnapshot(NodeId to, consensus::SnapshotTransfer transfer,
+                    std::function<void(Status)> done) override;
+
+  // Used by incoming streams -------------------------------------------------------------
+
+  // Validates `hello` and logs a rejection.
+  Status Check(const StreamHello& hello);
+  // Like Check, but also registers the stream so that it is ended when the transport stops.
+  Status Admit(const std::shared_ptr<IncomingCall>& stream, const StreamHello& hello);
+  void OnMessages(NodeId from, std::vector<consensus::GroupMessage> messages);
+  // Called once when an admitted stream ends.
+  void OnBroken(const std::shared_ptr<IncomingCall>& stream, NodeId from);
+
+  SnapshotReceiver* snapshots() const { return snapshots_in_.get(); }
+  size_t message_bytes_max() const { return options_.link.queue.message_bytes_max; }
+
+ private:
+  struct Metrics {
+    explicit Metrics(MetricsRegistry* registry);
+
+    prometheus::Counter& sent;
+    prometheus::Counter& dropped;
+    prometheus::Counter& received;
+  };
+
+  RaftTransport(const RaftTransportOptions& options, const Environment& environment);
+
+  // Returns the link to `node`, creating it if needed. Returns null after Stop.
+  std::shared_ptr<PeerLink> LinkTo(NodeId node);
+  // Periodically connects to nodes added to the directory and disconnects from removed ones.
+  void FollowDirectory();
+  void Disconnect(NodeId node);
+  void CleanUpSnapshots();
+
+  const RaftTransportOptions options_;
+  const Environment environment_;
+  const Metrics metrics_;
+  Delivery delivery_;
+  // Messages and snapshots use separate threads, so that snapshots never delay messages.
+  std::unique_ptr<net::ClientLoop> message_loop_;
+  std::unique_ptr<net::ClientLoop> snapshot_loop_;
+  ThreadPool snapshot_files_;  // Reads the files of outgoing snapshots.
+  std::unique_ptr<SnapshotSender> snapshots_out_;
+  std::unique_ptr<SnapshotReceiver> snapshots_in_;
+
+  Mutex mutex_;
+  bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  std::map<NodeId, std::shared_ptr<PeerLink>> links_ ABSL_GUARDED_BY(mutex_);
+  std::map<std::shared_ptr<IncomingCall>, NodeId> incoming_ ABSL_GUARDED_BY(mutex_);
+  LogThrottle refusals_ ABSL_GUARDED_BY(mutex_);
+
+  // The last directory version processed. Accessed only by the message loop.
+  uint64_t directory_version_ = 0;
+};
+
+}  // namespace vectron::cluster

@@ -1,0 +1,271 @@
+#include "cluster/raft/raft_transport.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+#include "base/sync_call.h"
+#include "cluster/peer/convert.h"
+#include "cluster/raft/testing/test_process.h"
+#include "net/grpc/client/unary_client_call.h"
+#include "net/grpc/status.h"
+#include "net/testing/tcp_proxy.h"
+
+namespace vectron::cluster {
+namespace {
+
+using consensus::GroupMessage;
+using std::chrono::hours;
+using std::chrono::milliseconds;
+using ::testing::HasSubstr;
+using vectron::testing::PortOf;
+using vectron::testing::TcpProxy;
+using vectron::testing::TestProcess;
+
+constexpr NodeId kOne{1};
+constexpr NodeId kTwo{2};
+
+// Two nodes, with a TCP proxy in front of each.
+class RaftTransportTest : public ::testing::Test {
+ protected:
+  // The nodes have each other's addresses but are not started yet.
+  void SetUp() override {
+    one_.directory.Update({one_.Info(), two_.Info(to_two_.address())});
+    two_.directory.Update({one_.Info(to_one_.address()), two_.Info()});
+  }
+  void StartBoth() {
+    one_.Start();
+    two_.Start();
+    one_.Reach(&two_);
+    two_.Reach(&one_);
+  }
+
+  TestProcess one_{1};
+  TestProcess two_{2};
+  TcpProxy to_one_{PortOf(one_.address())};
+  TcpProxy to_two_{PortOf(two_.address())};
+};
+
+TEST_F(RaftTransportTest, MessagesOfAllGroupsArriveInOrder) {
+  StartBoth();
+  const size_t before = two_.receiver.WaitForMessages(kOne, 0).size();
+  std::vector<GroupMessage> sent;
+  for (uint64_t i = 0; i < 200; ++i) {
+    sent.push_back({GroupId(1 + i % 7), std::string(i * i * 5, static_cast<char>(i))});
+    one_.transport->Send(kTwo, {sent.back()});
+  }
+  const auto arrived = two_.receiver.WaitForMessages(kOne, before + sent.size());
+  for (size_t i = 0; i < sent.size(); ++i) {
+    EXPECT_EQ(arrived[before + i].group, sent[i].group);
+    EXPECT_TRUE(arrived[before + i].bytes == sent[i].bytes) << i;
+  }
+}
+
+TEST_F(RaftTransportTest, BatchesMessagesWhileNetworkIsBlocked) {
+  StartBoth();
+  to_two_.Stall();
+  const int calls = two_.receiver.call_count();
+  const size_t before = two_.receiver.WaitForMessages(kOne, 0).size();
+  // Larger than the socket buffers between the nodes.
+  const std::string large(20 << 20, 'x');
+  one_.Send(2, {large});
+  for (int i = 0; i < 1'000; ++i) one_.Send(2, {"small"});
+  to_two_.Unstall();
+  two_.receiver.WaitForMessages(kOne, before + 1'001);
+  EXPECT_LT(two_.receiver.call_count() - calls, 900);
+}
+
+TEST_F(RaftTransportTest, CrashedPeerIsReportedOnceAndReconnectedAfterRestart) {
+  // With this backoff, only the restarted peer's own connection can trigger a reconnect.
+  one_.options.link.reconnect_delay = hours(1);
+  StartBoth();
+  const std::string address = two_.address();
+  two_.Stop();
+  EXPECT_EQ(one_.receiver.WaitForLoss(kTwo), 1);
+  one_.Send(2, {"to nobody"});
+
+  TestProcess again(2, address);
+  again.directory.Update({one_.Info(), again.Info()});
+  again.Start();
+  one_.Reach(&again);
+  again.Reach(&one_);
+  EXPECT_EQ(one_.receiver.loss_count(kTwo), 1);
+}
+
+TEST_F(RaftTransportTest, BrokenStreamInEitherDirectionReportsLoss) {
+  StartBoth();
+  to_two_.Break();
+  one_.receiver.WaitForLoss(kTwo);
+  two_.receiver.WaitForLoss(kOne);
+  one_.Reach(&two_);
+  to_one_.Break();
+  one_.receiver.WaitForLoss(kTwo, 2);
+  two_.receiver.WaitForLoss(kOne, 2);
+  two_.Reach(&one_);
+}
+
+TEST_F(RaftTransportTest, UnresponsivePeerIsReportedLost) {
+  one_.options.link.keepalive_interval = milliseconds(50);
+  one_.options.link.keepalive_timeout = milliseconds(50);
+  StartBoth();
+  to_two_.Stall();
+  one_.receiver.WaitForLoss(kTwo);
+  to_two_.Unstall();
+  one_.Reach(&two_);
+}
+
+// There may be no other node left that could report the new address.
+TEST_F(RaftTransportTest, LearnsPeerAddressFromIncomingStream) {
+  two_.options.self.address = two_.address();
+  one_.directory.Set(two_.Info("127.0.0.1:1"));
+  two_.directory.Set(one_.Info());
+  one_.Start();
+  two_.Start();
+  one_.Reach(&two_);
+  EXPECT_EQ(one_.directory.Find(kTwo)->addresses.internal, two_.address());
+}
+
+TEST_F(RaftTransportTest, RemovedNodeIsDisconnectedAndRejected) {
+  StartBoth();
+  NodeInfo removed = two_.Info();
+  removed.state = NodeState::kRemoved;
+  one_.directory.Set(removed);
+  two_.receiver.WaitForLoss(kOne);
+  const StreamHello hello = HelloTo(one_.Info(), two_.options.self);
+  EXPECT_THAT(std::string(one_.transport->Check(hello).message()),
+              HasSubstr("removed from the cluster"));
+  EXPECT_EQ(one_.receiver.loss_count(kTwo), 0);
+}
+
+// Tests the errors for streams from a node with the wrong identity or version.
+class RefusalTest : public RaftTransportTest {
+ protected:
+  void ExpectRefused(const char* cause) {
+    one_.options.link.refused_delay = hours(1);
+    one_.options.link.reconnect_delay = milliseconds(0);
+    one_.Start();
+    two_.Start();
+    // Check only the direction from node 1 to node 2. The reverse streams are validated separately.
+    const Status status = two_.transport->Check(HelloTo(two_.Info(), one_.options.self));
+    EXPECT_THAT(std::string(status.message()), HasSubstr(cause));
+    EXPECT_TRUE(IsRefusal(status));
+    while (to_two_.connection_count() == 0) one_.Send(2, {"x"});
+    for (int i = 0; i < 20; ++i) {
+      one_.Send(2, {"x"});
+      SleepUntil(SystemClock().Now() + milliseconds(1));
+    }
+    EXPECT_LE(to_two_.connection_count(), 2);
+    EXPECT_TRUE(two_.receiver.WaitForMessages(kOne, 0).empty());
+  }
+};
+
+TEST_F(RefusalTest, RejectsDifferentCluster) {
+  one_.options.self.cluster_id = "other";
+  ExpectRefused(
+      "node 1 (store 0000000000000065) of cluster 'other' called node 2 (store 0000000000000066) "
+      "of "
+      "cluster 'cluster'");
+}
+
+TEST_F(RefusalTest, RejectsStreamAddressedToDifferentStore) {
+  NodeInfo two = two_.Info(to_two_.address());
+  two.store = StoreId(7);
+  one_.directory.Set(two);
+  one_.Start();
+  two_.Start();
+  EXPECT_THAT(
+      std::string(two_.transport->Check(HelloTo(two, one_.options.self)).message()),
+      HasSubstr(
+          "called node 2 (store 0000000000000007), but found node 2 (store 0000000000000066)"));
+}
+
+TEST_F(RefusalTest, RejectsKnownNodeWithNewStoreId) {
+  one_.options.self.id.store = StoreId(8);
+  ExpectRefused("which knows the node as node 1 (store 0000000000000065)");
+}
+
+TEST_F(RefusalTest, RejectsDifferentProtocolVersion) {
+  two_.Start();
+  StreamHello hello = HelloTo(two_.Info(), one_.options.self);
+  for (const uint32_t other : {kPeerProtocol - 1, kPeerProtocol + 1}) {
+    hello.protocol = other;
+    const Status status = two_.transport->Check(hello);
+    EXPECT_THAT(std::string(status.message()),
+                HasSubstr("speaks protocol " + std::to_string(other)));
+    EXPECT_THAT(std::string(status.message()), HasSubstr("node 2 (store 0000000000000066) speaks " +
+                                                         std::to_string(kPeerProtocol)));
+    EXPECT_TRUE(IsRefusal(status));
+  }
+}
+
+TEST_F(RefusalTest, RejectsOversizedAddress) {
+  two_.Start();
+  StreamHello hello = HelloTo(two_.Info(), one_.options.self);
+  hello.address.assign(301, 'x');
+  EXPECT_THAT(std::string(two_.transport->Check(hello).message()), HasSubstr("301 bytes"));
+}
+
+// Sends input that a Vectron node never produces.
+class HostileStreamTest : public RaftTransportTest {
+ protected:
+  // Sends `messages` on a new stream and returns its final status.
+  Status Call(std::string_view method, std::vector<std::string> messages) {
+    class Stream final : public net::ClientCall {
+     public:
+      Stream(std::string_view method, std::vector<std::string> messages,
+             Callback<net::CallEnd> done)
+          : net::ClientCall({.method = method}),
+            messages_(std::move(messages)),
+            done_(std::move(done)) {}
+
+     private:
+      Next TakeNext(std::string* message) override {
+        if (next_ == messages_.size()) return Next::kEnd;
+        *message = messages_[next_++];
+        return Next::kMessage;
+      }
+      void OnMessage(std::string) override {}
+      void OnEnd(net::CallEnd end) override { done_(std::move(end)); }
+
+      const std::vector<std::string> messages_;
+      size_t next_ = 0;
+      Callback<net::CallEnd> done_;
+    };
+    net::ClientChannelOptions options;
+    options.connection.address = two_.address();
+    const auto channel = *net::ClientChannel::Make(options, loop_.get());
+    const StatusOr<net::CallEnd> end = SyncCall<net::CallEnd>([&](Callback<net::CallEnd> done) {
+      channel->Start(std::make_shared<Stream>(method, std::move(messages), std::move(done)));
+    });
+    return end.ok() ? net::FromGrpcStatus(end->status) : end.status();
+  }
+
+  const std::unique_ptr<net::ClientLoop> loop_ = *net::ClientLoop::Start({.name = "hostile"});
+};
+
+TEST_F(HostileStreamTest, EndsStreamWithError) {
+  two_.Start();
+  const std::string hello = Encode(HelloTo(two_.Info(), one_.options.self));
+  const std::string_view kMessages = "/vectron.internal.Raft/Messages";
+  EXPECT_EQ(ReasonOf(Call(kMessages, {"garbage"})), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(Call(kMessages, {hello, "garbage"})), Reason::kInvalidArgument);
+  EXPECT_TRUE(Call(kMessages, {hello, Encode(MessageFrame{{{GroupId(1), "x"}}, {}})}).ok());
+  two_.receiver.WaitForMessages(kOne, 1);
+
+  const std::string_view kSnapshot = "/vectron.internal.Raft/Snapshot";
+  const auto offer = [&](std::vector<SnapshotFile> files) {
+    return Encode(SnapshotOffer{
+        HelloTo(two_.Info(), one_.options.self), 1, "name", {GroupId(1), "x"}, std::move(files)});
+  };
+  EXPECT_EQ(ReasonOf(Call(kSnapshot, {"garbage"})), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(Call(kSnapshot, {offer({{"../../etc/passwd", 1}})})),
+            Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(Call(kSnapshot, {offer({{"a", 1}}), "garbage"})), Reason::kInvalidArgument);
+  EXPECT_FALSE(Call(kSnapshot, {offer({{"a", 1}}), Encode(SnapshotChunk{})}).ok());
+  EXPECT_EQ(two_.receiver.snapshot_count(), 0u);
+}
+
+}  // namespace
+}  // namespace vectron::cluster

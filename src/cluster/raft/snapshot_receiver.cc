@@ -1,0 +1,114 @@
+#include "cluster/raft/snapshot_receiver.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <filesystem>
+
+#include "base/logging.h"
+
+namespace vectron::cluster {
+namespace {
+
+// Number of completed transfers to remember, in case a sender missed the final status and retries.
+constexpr size_t kCompleteMax = 256;
+
+void RemoveSnapshotDir(const std::string& dir) {
+  std::error_code error;
+  std::filesystem::remove_all(dir, error);
+  if (error) VECTRON_LOG_WARN("cannot remove {}: {}", dir, error.message());
+}
+
+}  // namespace
+
+SnapshotReceiver::SnapshotReceiver(const SnapshotReceiverOptions& options, Delivery* delivery)
+    : options_(options),
+      delivery_(*delivery),
+      thread_({.name = "snapshot-write", .priority = ThreadPriority::kBackground}) {}
+
+StatusOr<std::shared_ptr<SnapshotReceiver::IncomingTransfer>> SnapshotReceiver::Begin(
+    const SnapshotOffer& offer, const void* stream) {
+  const TimePoint now = SystemClock().Now();
+  DropIdle(now);
+  const Key key = KeyOf(offer);
+  if (std::find(complete_.begin(), complete_.end(), key) != complete_.end()) return nullptr;
+  auto known = transfers_.find(key);
+  if (known == transfers_.end()) {
+    VECTRON_ASSIGN_OR_RETURN(SnapshotWriter writer, Accept(offer));
+    auto created = std::make_shared<IncomingTransfer>(IncomingTransfer{offer, std::move(writer)});
+    known = transfers_.emplace(key, std::move(created)).first;
+  }
+  const std::shared_ptr<IncomingTransfer>& snapshot = known->second;
+  snapshot->stream = stream;
+  snapshot->used_at = now;
+  return snapshot;
+}
+
+StatusOr<SnapshotWriter> SnapshotReceiver::Accept(const SnapshotOffer& offer) {
+  if (offer.message.group == GroupId()) return InvalidArgument("snapshot offer has no group id");
+  VECTRON_RETURN_IF_ERROR(CheckSnapshotFiles(offer.files));
+  if (transfers_.size() >= options_.concurrent_max) {
+    return MakeError(Reason::kOverloaded,
+                     fmt::format("already receiving {} snapshots", options_.concurrent_max));
+  }
+  VECTRON_ASSIGN_OR_RETURN(const std::string dir,
+                           delivery_.Offer(offer.hello.from.node, offer.message.group, offer.name,
+                                           TotalBytes(offer.files)));
+  // Discard any earlier transfer into the same directory. The sender has abandoned it.
+  std::erase_if(transfers_, [&](const auto& entry) {
+    const std::shared_ptr<IncomingTransfer>& other = entry.second;
+    if (other->writer.dir() != dir) return false;
+    other->stream = nullptr;
+    return true;
+  });
+  RemoveSnapshotDir(dir);
+  SnapshotWriter writer(dir, offer.files);
+  const Status status = writer.Begin();
+  if (status.ok()) return writer;
+  RemoveSnapshotDir(dir);
+  return status;
+}
+
+StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<IncomingTransfer>& snapshot,
+                                       const void* stream, const SnapshotChunk& chunk) {
+  if (snapshot->stream != stream) {
+    return MakeError(Reason::kUnavailable, "another stream has taken over the snapshot transfer");
+  }
+  snapshot->used_at = SystemClock().Now();
+  const Status status = snapshot->writer.Write(chunk);
+  if (ReasonOf(status) == Reason::kInvalidArgument) {
+    return MakeError(Reason::kUnavailable, std::string(status.message()));
+  }
+  const Key key = KeyOf(snapshot->offer);
+  if (!status.ok()) {
+    RemoveSnapshotDir(snapshot->writer.dir());
+    transfers_.erase(key);
+    snapshot->stream = nullptr;
+    return status;
+  }
+  if (!chunk.is_last) return false;
+  const NodeId from = snapshot->offer.hello.from.node;
+  if (!delivery_.Deliver(from,
+                         {snapshot->offer.name, snapshot->offer.message, snapshot->writer.dir()})) {
+    return MakeError(Reason::kUnavailable, "this node is not accepting snapshots at the moment");
+  }
+  transfers_.erase(key);
+  complete_.push_back(key);
+  if (complete_.size() > kCompleteMax) complete_.pop_front();
+  return true;
+}
+
+void SnapshotReceiver::DropIdle(TimePoint now) {
+  for (auto entry = transfers_.begin(); entry != transfers_.end();) {
+    const std::shared_ptr<IncomingTransfer> snapshot = entry->second;
+    if (now - snapshot->used_at < options_.resume_timeout) {
+      ++entry;
+      continue;
+    }
+    snapshot->stream = nullptr;
+    RemoveSnapshotDir(snapshot->writer.dir());
+    entry = transfers_.erase(entry);
+  }
+}
+
+}  // namespace vectron::cluster

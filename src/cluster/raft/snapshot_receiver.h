@@ -1,0 +1,73 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/thread_pool.h"
+#include "cluster/raft/delivery.h"
+#include "cluster/raft/snapshot_files.h"
+#include "cluster/raft/stream_messages.h"
+
+namespace vectron::cluster {
+
+struct SnapshotReceiverOptions {
+  size_t concurrent_max = 4;
+  // How long a partially received snapshot is kept for a new stream to resume it.
+  std::chrono::milliseconds resume_timeout{60'000};
+};
+
+// Writes incoming snapshots to the directories that the host chooses, and hands each one to the
+// host when it is complete. All work happens on one thread. Run is thread-safe, and Begin, Write
+// and DropIdle must be called from tasks passed to it.
+class SnapshotReceiver {
+ public:
+  // `delivery` must outlive the receiver.
+  SnapshotReceiver(const SnapshotReceiverOptions& options, Delivery* delivery);
+
+  // Runs `task` on the receiver thread, in order. Returns false if the queue is full.
+  bool Run(std::function<void()> task) { return thread_.TrySubmit(std::move(task)); }
+  // Runs the queued tasks and stops the thread. Idempotent.
+  void Stop() { thread_.Stop(); }
+
+  // A snapshot that is being received.
+  struct IncomingTransfer {
+    SnapshotOffer offer;
+    SnapshotWriter writer;
+    const void* stream = nullptr;  // The stream that currently owns the transfer.
+    TimePoint used_at;
+  };
+
+  // Starts receiving a snapshot from `stream`, or resumes an interrupted transfer. Returns null if
+  // the snapshot is already complete. Errors: INVALID_ARGUMENT (invalid offer), OVERLOADED (too
+  // many concurrent snapshots), DISK_FULL, INTERNAL, or the host's own rejection.
+  StatusOr<std::shared_ptr<IncomingTransfer>> Begin(const SnapshotOffer& offer, const void* stream);
+  // Writes a chunk. Returns true if it was the last one and the host now has the snapshot. Errors:
+  // UNAVAILABLE (the sender should resend the chunk on a new stream), DISK_FULL, INTERNAL.
+  StatusOr<bool> Write(const std::shared_ptr<IncomingTransfer>& snapshot, const void* stream,
+                       const SnapshotChunk& chunk);
+  // Deletes partial snapshots that have timed out.
+  void DropIdle(TimePoint now);
+
+ private:
+  using Key = std::pair<StoreId, uint64_t>;  // The sender's store id and the transfer id.
+
+  static Key KeyOf(const SnapshotOffer& offer) { return {offer.hello.from.store, offer.transfer}; }
+  // Asks the host for a directory, creates it, and returns a writer for it.
+  StatusOr<SnapshotWriter> Accept(const SnapshotOffer& offer);
+
+  const SnapshotReceiverOptions options_;
+  Delivery& delivery_;
+  std::map<Key, std::shared_ptr<IncomingTransfer>> transfers_;
+  std::deque<Key> complete_;  // The most recently completed transfers.
+  ThreadPool thread_;         // Declared last because it uses the other members.
+};
+
+}  // namespace vectron::cluster

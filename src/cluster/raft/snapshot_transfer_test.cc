@@ -1,0 +1,130 @@
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <filesystem>
+#include <string>
+#include <vector>
+
+#include "base/sync_call.h"
+#include "base/testing/temp_dir.h"
+#include "cluster/raft/testing/test_process.h"
+#include "net/testing/tcp_proxy.h"
+
+namespace vectron::cluster {
+namespace {
+
+namespace fs = std::filesystem;
+
+using std::chrono::milliseconds;
+using ::testing::HasSubstr;
+using vectron::testing::ContentOf;
+using vectron::testing::MakeSnapshot;
+using vectron::testing::PortOf;
+using vectron::testing::TcpProxy;
+using vectron::testing::TempDir;
+using vectron::testing::TestProcess;
+
+class SnapshotTransferTest : public ::testing::Test {
+ protected:
+  void Start() {
+    one_.directory.Update({one_.Info(), two_.Info(network_.address())});
+    two_.directory.Update({one_.Info(), two_.Info()});
+    one_.options.send.retry_delay = milliseconds(1);
+    one_.options.send.chunk_bytes = 10'000;
+    one_.Start();
+    two_.Start();
+  }
+  // Sends the snapshot in `dir` and waits for the result.
+  Status Send(const std::string& dir) {
+    return SyncCall<bool>([&](Callback<bool> done) {
+             auto shared = std::make_shared<Callback<bool>>(std::move(done));
+             one_.transport->SendSnapshot(NodeId(2),
+                                          {fs::path(dir).filename(), {GroupId(17), "message"}, dir},
+                                          [shared](const Status& status) {
+                                            status.ok() ? (*shared)(true) : (*shared)(status);
+                                          });
+           })
+        .status();
+  }
+
+  const TempDir temp_dir_;
+  const std::string dir_ = MakeSnapshot(temp_dir_.path() + "/snapshot", 1'000'000);
+  TestProcess one_{1};
+  TestProcess two_{2};
+  TcpProxy network_{PortOf(two_.address())};
+};
+
+TEST_F(SnapshotTransferTest, TransfersAllFiles) {
+  Start();
+  const Status status = Send(dir_);
+  ASSERT_TRUE(status.ok()) << status;
+  const auto [from, transfer] = two_.receiver.WaitForSnapshot();
+  EXPECT_EQ(from, NodeId(1));
+  EXPECT_EQ(transfer.message.group, GroupId(17));
+  EXPECT_EQ(transfer.message.bytes, "message");
+  EXPECT_EQ(ContentOf(transfer.dir), ContentOf(dir_));
+}
+
+TEST_F(SnapshotTransferTest, ResumesAfterBrokenStream) {
+  Start();
+  network_.BreakAfter(300'000, 3);
+  const Status status = Send(dir_);
+  ASSERT_TRUE(status.ok()) << status;
+  EXPECT_EQ(ContentOf(two_.receiver.WaitForSnapshot().second.dir), ContentOf(dir_));
+  EXPECT_EQ(two_.receiver.snapshot_count(), 1u);
+  EXPECT_GE(network_.connection_count(), 4);
+  // Only the bytes in flight at each break are resent. Restarting from zero would send 1,900,000.
+  EXPECT_LT(network_.sent_bytes(), 1'800'000u);
+}
+
+TEST_F(SnapshotTransferTest, QueuesConcurrentTransfers) {
+  two_.options.receive.concurrent_max = 1;
+  Start();
+  RunInParallel("sender", 5, [&](int i) {
+    const Status status = Send(MakeSnapshot(temp_dir_.path() + "/" + std::to_string(i), 100'000));
+    EXPECT_TRUE(status.ok()) << status;
+  });
+  EXPECT_EQ(two_.receiver.snapshot_count(), 5u);
+}
+
+TEST_F(SnapshotTransferTest, RespectsRateLimit) {
+  one_.options.send.bytes_per_second = 5'000'000;
+  Start();
+  const TimePoint begin = SystemClock().Now();
+  EXPECT_TRUE(Send(dir_).ok());
+  EXPECT_GE(SystemClock().Now() - begin, milliseconds(190));
+}
+
+TEST_F(SnapshotTransferTest, ReportsHostRejectionToSender) {
+  two_.receiver.refusal = MakeError(Reason::kDiskFull, "not enough free space");
+  Start();
+  const Status status = Send(dir_);
+  EXPECT_EQ(ReasonOf(status), Reason::kDiskFull);
+  EXPECT_THAT(std::string(status.message()), HasSubstr("not enough free space"));
+}
+
+TEST_F(SnapshotTransferTest, StalledTransferTimesOut) {
+  one_.options.send.progress_timeout = milliseconds(100);
+  Start();
+  two_.Stop();
+  EXPECT_EQ(ReasonOf(Send(dir_)), Reason::kUnavailable);
+  EXPECT_EQ(ReasonOf(Send(temp_dir_.path() + "/none")), Reason::kInternal);
+}
+
+TEST_F(SnapshotTransferTest, ClearingReceiverCompletesPendingTransfers) {
+  one_.options.send.bytes_per_second = 1'000;
+  Start();
+  std::atomic<int> completed = 0;
+  for (int i = 0; i < 5; ++i) {
+    one_.transport->SendSnapshot(NodeId(2), {"snapshot", {GroupId(17), ""}, dir_},
+                                 [&](const Status& status) {
+                                   EXPECT_FALSE(status.ok());
+                                   ++completed;
+                                 });
+  }
+  one_.transport->SetReceiver(nullptr);
+  EXPECT_EQ(completed, 5);
+}
+
+}  // namespace
+}  // namespace vectron::cluster

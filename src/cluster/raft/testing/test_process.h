@@ -1,0 +1,161 @@
+#pragma once
+
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/metrics.h"
+#include "base/mutex.h"
+#include "base/testing/temp_dir.h"
+#include "cluster/raft/raft_service.h"
+#include "cluster/raft/testing/snapshot_dir.h"
+#include "net/grpc/grpc_server.h"
+
+namespace vectron::testing {
+
+// A TransportReceiver that records everything it receives.
+class RecordingReceiver final : public consensus::TransportReceiver {
+ public:
+  void OnMessages(NodeId from, std::vector<consensus::GroupMessage> messages) override {
+    MutexLock lock(mutex_);
+    if (!messages.empty()) ++call_count_;
+    for (auto& message : messages) messages_[from].push_back(std::move(message));
+    changed_.NotifyAll();
+  }
+  // Returns a path under `dir`, or `refusal` if that is an error.
+  StatusOr<std::string> OnSnapshotOffered(NodeId from, GroupId, const std::string& name,
+                                          uint64_t) override {
+    MutexLock lock(mutex_);
+    if (!refusal.ok()) return refusal;
+    return fmt::format("{}/{}-{}", dir, from.value(), name);
+  }
+  void OnSnapshot(NodeId from, consensus::SnapshotTransfer transfer) override {
+    MutexLock lock(mutex_);
+    snapshots_.emplace_back(from, std::move(transfer));
+    changed_.NotifyAll();
+  }
+  void OnPeerLost(NodeId peer) override {
+    MutexLock lock(mutex_);
+    ++losses_[peer];
+    changed_.NotifyAll();
+  }
+
+  // These methods block until at least `count` events have been recorded, and return the current
+  // state.
+  std::vector<consensus::GroupMessage> WaitForMessages(NodeId from, size_t count) {
+    MutexLock lock(mutex_);
+    while (messages_[from].size() < count) changed_.Wait(mutex_);
+    return messages_[from];
+  }
+  int WaitForLoss(NodeId peer, int count = 1) {
+    MutexLock lock(mutex_);
+    while (losses_[peer] < count) changed_.Wait(mutex_);
+    return losses_[peer];
+  }
+  std::pair<NodeId, consensus::SnapshotTransfer> WaitForSnapshot() {
+    MutexLock lock(mutex_);
+    while (snapshots_.empty()) changed_.Wait(mutex_);
+    return snapshots_.back();
+  }
+  int loss_count(NodeId peer) {
+    MutexLock lock(mutex_);
+    return losses_[peer];
+  }
+  int call_count() {
+    MutexLock lock(mutex_);
+    return call_count_;
+  }
+  size_t snapshot_count() {
+    MutexLock lock(mutex_);
+    return snapshots_.size();
+  }
+
+  // Set these before anything is received.
+  std::string dir;
+  Status refusal;
+
+ private:
+  Mutex mutex_;
+  CondVar changed_;
+  int call_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Number of non-empty OnMessages calls.
+  std::map<NodeId, std::vector<consensus::GroupMessage>> messages_ ABSL_GUARDED_BY(mutex_);
+  std::map<NodeId, int> losses_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::pair<NodeId, consensus::SnapshotTransfer>> snapshots_ ABSL_GUARDED_BY(mutex_);
+};
+
+// The Raft transport of one test node. The constructor binds its port, Start starts the transport,
+// and the destructor stops it.
+class TestProcess {
+ public:
+  explicit TestProcess(uint64_t node, const std::string& listen = "127.0.0.1:0") {
+    options.self = {"cluster", {NodeId(node), StoreId(100 + node)}};
+    receiver.dir = temp_dir_.path();
+    // Effectively disable the keepalive timeout. Tests that need it override this.
+    options.link.keepalive_timeout = std::chrono::minutes(10);
+    auto started = net::GrpcServer::Start({.listen = listen}, {&service_});
+    VECTRON_CHECK_OK(started);
+    server_ = *std::move(started);
+  }
+  ~TestProcess() { Stop(); }
+
+  void Start() {
+    auto started = cluster::RaftTransport::Start(options, {&directory, &metrics_});
+    VECTRON_CHECK_OK(started);
+    transport = *std::move(started);
+    transport->SetReceiver(&receiver);
+    service_.Attach(transport.get());
+  }
+  void Stop() {
+    if (transport == nullptr) return;
+    service_.Attach(nullptr);
+    transport->SetReceiver(nullptr);
+    transport->Stop();
+    server_.reset();
+    transport.reset();
+  }
+  // Returns this node's directory entry. If `address` is set, it replaces the listen address.
+  cluster::NodeInfo Info(const std::string& address = "") const {
+    return {.node = options.self.id.node,
+            .store = options.self.id.store,
+            .addresses = {.internal = address.empty() ? server_->address() : address}};
+  }
+  std::string address() const { return server_->address(); }
+
+  void Send(uint64_t to, std::vector<std::string> texts) {
+    std::vector<consensus::GroupMessage> messages;
+    for (std::string& text : texts) messages.push_back({GroupId(17), std::move(text)});
+    transport->Send(NodeId(to), std::move(messages));
+  }
+  // Sends messages until one arrives at `other`, which shows that the stream is established. None
+  // of them is still in flight on return.
+  void Reach(TestProcess* other) {
+    const NodeId self = options.self.id.node;
+    const uint64_t to = other->options.self.id.node.value();
+    const size_t before = other->receiver.WaitForMessages(self, 0).size();
+    size_t count = before;
+    for (; count == before; count = other->receiver.WaitForMessages(self, 0).size()) {
+      Send(to, {"reach"});
+      SleepUntil(SystemClock().Now() + std::chrono::milliseconds(1));
+    }
+    Send(to, {"reached"});
+    while (other->receiver.WaitForMessages(self, count).back().bytes != "reached") ++count;
+  }
+
+  cluster::RaftTransportOptions options;  // May be modified before Start.
+  cluster::PeerDirectory directory;
+  RecordingReceiver receiver;
+  std::unique_ptr<cluster::RaftTransport> transport;
+
+ private:
+  const TempDir temp_dir_;
+  MetricsRegistry metrics_;
+  cluster::RaftService service_;
+  std::unique_ptr<net::GrpcServer> server_;
+};
+
+}  // namespace vectron::testing

@@ -1,0 +1,213 @@
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/callback.h"
+#include "base/clock.h"
+#include "base/ids.h"
+#include "model/data_ops.h"
+#include "model/fence.h"
+
+namespace vectron::cluster {
+
+// The target shard of a request, and the version of its hash range (Epoch::version) used for
+// routing. Membership changes do not invalidate a route.
+struct ShardRoute {
+  ShardId shard;
+  uint64_t version = 0;
+  CatalogStamp catalog = {};
+};
+
+struct ReadOptions {
+  Consistency consistency = Consistency::kLinearizable;
+  LogIndex min_index;  // Used with Consistency::kSession.
+  Deadline deadline = kNoDeadline;
+  // Optional flag that the caller sets to cancel the read. Must stay valid until the callback runs.
+  const std::atomic<bool>* cancelled = nullptr;
+  // The calling thread has other requests to serve, so an in-process worker must not run the read
+  // on it.
+  bool must_offload = false;
+  // The request's remaining budget. The worker's own limits apply as well.
+  std::optional<uint64_t> work_max = {};
+  std::optional<uint64_t> memory_bytes_max = {};
+};
+
+struct WriteRequest {
+  ShardRoute route;
+  WriteSession session;
+  WriteOp op;
+  Deadline deadline = kNoDeadline;
+  // If nonzero, the write skips points that were modified after this log index or no longer exist.
+  uint64_t not_after = 0;
+};
+
+// An immutable, reference-counted list of search queries. The per-shard requests of a search share
+// it, because there may be many shards and the vectors may be large.
+class SharedQueries {
+ public:
+  SharedQueries() : SharedQueries(std::vector<SearchQuery>()) {}
+  SharedQueries(std::vector<SearchQuery> queries)  // NOLINT(google-explicit-constructor)
+      : queries_(std::make_shared<const std::vector<SearchQuery>>(std::move(queries))) {}
+
+  size_t size() const { return queries_->size(); }
+  bool empty() const { return queries_->empty(); }
+  const SearchQuery& operator[](size_t i) const { return (*queries_)[i]; }
+  const std::vector<SearchQuery>& all() const { return *queries_; }
+  auto begin() const { return queries_->begin(); }
+  auto end() const { return queries_->end(); }
+
+ private:
+  std::shared_ptr<const std::vector<SearchQuery>> queries_;
+};
+
+struct SearchRequest {
+  ShardRoute route;
+  ReadOptions read;
+  SharedQueries queries;
+  Select select;
+  // The ef_search of each named vector, as resolved by the gateway, since the worker's map may lag.
+  // If empty, the worker uses its own values.
+  std::vector<uint32_t> ef_search = {};
+};
+
+// Every read response has these fields:
+// - `read_index`: the result reflects all log entries up to this index.
+// - `seen_index`: the result reflects no entry after this index. Entries in between were applied
+//   during the read and may be visible.
+// - `work_used`: the work that the gateway charges to the request's budget.
+struct SearchResponse {
+  LogIndex read_index;
+  LogIndex seen_index;
+  std::vector<std::vector<ScoredRecord>> results;  // One list per query, best first.
+  // One per query, if any query requested an explanation.
+  std::vector<SearchExplanation> explanations = {};
+  uint64_t work_used = 0;
+};
+
+struct GetRequest {
+  ShardRoute route;
+  ReadOptions read;
+  std::vector<PointId> ids;
+  Select select;
+};
+
+struct GetResponse {
+  LogIndex read_index;
+  LogIndex seen_index;
+  std::vector<Record> records;  // The points that exist, in the order of `ids`.
+  uint64_t work_used = 0;
+};
+
+struct ScrollRequest {
+  ShardRoute route;
+  ReadOptions read;
+  ScrollQuery query;
+  Select select;
+  // A page in id order ends once the MemoryBytes of its records reach this limit.
+  std::optional<uint64_t> page_memory_bytes_max = {};
+};
+
+struct ScrollResponse {
+  LogIndex read_index;
+  LogIndex seen_index;
+  ScrollPage page;
+  uint64_t work_used = 0;
+};
+
+struct CountRequest {
+  ShardRoute route;
+  ReadOptions read;
+  // Same format as in SearchQuery. If set, the response's point_count counts only matching points.
+  std::string filter = {};
+};
+
+struct CountResponse {
+  LogIndex read_index;
+  LogIndex seen_index;
+  ShardStats stats;
+  uint64_t work_used = 0;
+};
+
+struct AggregationRequest {
+  ShardRoute route;
+  ReadOptions read;
+  AggregationQuery query;
+};
+
+struct AggregationResponse {
+  LogIndex read_index;
+  LogIndex seen_index;
+  AggregationResult aggregation;
+  uint64_t work_used = 0;
+};
+
+// Appends a marker entry to the shard's log, which gives replicas a common index to compare at.
+struct MarkRequest {
+  ShardRoute route;
+  Deadline deadline = kNoDeadline;
+};
+
+struct MarkResult {
+  LogIndex index;
+};
+
+struct VerifyRequest {
+  ShardRoute route;
+  ReadOptions read;  // `consistency` is ignored.
+  LogIndex mark;
+};
+
+// An order-independent hash of the ids, versions, vectors and payloads of all points.
+struct ContentHash {
+  uint64_t point_count = 0;
+  uint64_t low = 0;
+  uint64_t high = 0;
+
+  bool operator==(const ContentHash&) const = default;
+};
+
+struct CompactRequest {
+  ShardRoute route;
+  ReadOptions read;  // Only the deadline and the cancellation flag apply.
+  LogIndex mark;
+};
+
+struct CompactResult {
+  uint64_t store_bytes = 0;  // Size after the compaction.
+};
+
+// A worker's interface for gateways. worker::Worker implements it in process, and a gRPC stub
+// implements it for remote nodes. Thread-safe. A method may do the work on the caller's thread and
+// invoke the callback inline.
+//
+// Errors, in addition to those specific to a request: NOT_LEADER (with a leader hint), STALE_EPOCH,
+// SHARD_NOT_FOUND, UNAVAILABLE, OVERLOADED and DEADLINE_EXCEEDED. Reads may also return CANCELLED
+// or RESPONSE_TOO_LARGE, and writes OUTCOME_UNKNOWN.
+class WorkerApi {
+ public:
+  virtual ~WorkerApi() = default;
+
+  virtual void Write(WriteRequest request, Callback<WriteResult> done) = 0;
+  virtual void Search(SearchRequest request, Callback<SearchResponse> done) = 0;
+  virtual void Get(GetRequest request, Callback<GetResponse> done) = 0;
+  virtual void Scroll(ScrollRequest request, Callback<ScrollResponse> done) = 0;
+  virtual void Count(CountRequest request, Callback<CountResponse> done) = 0;
+  virtual void Aggregate(AggregationRequest request, Callback<AggregationResponse> done) = 0;
+
+  // Returns the log index of the marker entry. Leader only.
+  virtual void Mark(MarkRequest request, Callback<MarkResult> done) = 0;
+  // Reads and checks all of the replica's current data, then returns its content hash as of the
+  // marker. Served by any replica, and may take minutes. Returns CORRUPTION if the check fails.
+  virtual void Verify(VerifyRequest request, Callback<ContentHash> done) = 0;
+  // Purges data that was deleted or overwritten before the marker from the replica's files. Served
+  // by any replica, and may take minutes. Returns DISK_FULL if there is not enough free space to
+  // rewrite the live data.
+  virtual void Compact(CompactRequest request, Callback<CompactResult> done) = 0;
+};
+
+}  // namespace vectron::cluster

@@ -1,0 +1,40 @@
+vectron_library(vectron_model
+  SOURCES
+    collection.cc
+    payload/datetime.cc
+    payload/edit.cc
+    payload/filter.cc
+    payload/filter_analysis.cc
+    payload/filter_v1.cc
+    payload/index.cc
+    payload/matches.cc
+    payload/path.cc
+    payload/predicate.cc
+    payload/uuid.cc
+    point.cc
+    select.cc
+    text/analysis_json.cc
+    text/bm25.cc
+    text/ngrams.cc
+    text/stopwords.cc
+    text/text_analyzer.cc
+    text/unicode.cc
+    validation.cc
+  DEPS vectron_base vectron_icu vectron_stemmer)
+
+vectron_test(model_test
+  SOURCES
+    collection_test.cc
+    payload/datetime_test.cc
+    payload/edit_test.cc
+    payload/filter_analysis_test.cc
+    payload/filter_test.cc
+    payload/index_test.cc
+    payload/path_test.cc
+    payload/uuid_test.cc
+    point_test.cc
+    select_test.cc
+    text/bm25_test.cc
+    text/text_analyzer_test.cc
+    validation_test.cc
+  DEPS vectron_model)

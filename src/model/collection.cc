@@ -1,0 +1,170 @@
+#include "model/collection.h"
+
+#include <fmt/format.h>
+#include <simdjson.h>
+
+#include "base/check.h"
+#include "base/string_map.h"
+
+namespace vectron {
+namespace {
+
+// Returns the byte offset of the first character in UTF-8 `text` that would break or reorder a
+// displayed line, or text.size() if there is none. These are control characters (U+0000 to U+001F,
+// U+007F to U+009F), line separators and text direction marks (U+061C, U+200E, U+200F, U+2028 to
+// U+202E, U+2066 to U+2069).
+size_t FindUnprintable(std::string_view text) {
+  const auto byte = [&](size_t i) {
+    return i < text.size() ? static_cast<unsigned char>(text[i]) : 0u;
+  };
+  for (size_t i = 0; i < text.size(); ++i) {
+    const unsigned first = byte(i);
+    const unsigned second = byte(i + 1);
+    const unsigned third = byte(i + 2);
+    if (first < 0x20 || first == 0x7f || (first == 0xc2 && second < 0xa0)) return i;
+    if (first == 0xd8 && second == 0x9c) return i;
+    if (first != 0xe2) continue;
+    if (second == 0x80 && (third == 0x8e || third == 0x8f)) return i;
+    if (second == 0x80 && third >= 0xa8 && third <= 0xae) return i;
+    if (second == 0x81 && third >= 0xa6 && third <= 0xa9) return i;
+  }
+  return text.size();
+}
+
+// Names appear in URLs, messages and tables, but never in file paths. They are compared bytewise,
+// without Unicode normalization. `what` is the subject of the error message.
+Status ValidateName(std::string_view what, std::string_view name) {
+  if (name.empty()) return InvalidArgument(fmt::format("{} must not be empty", what));
+  if (name.size() > kCollectionNameBytesMax) {
+    return MakeError(Reason::kLimitExceeded, fmt::format("{} has {} bytes, the limit is {}", what,
+                                                         name.size(), kCollectionNameBytesMax));
+  }
+  if (!simdjson::validate_utf8(name.data(), name.size())) {
+    return InvalidArgument(fmt::format("{} is not valid UTF-8", what));
+  }
+  if (name == "." || name == "..") {
+    return InvalidArgument(
+        fmt::format("{} must not be '{}', which is not allowed in a URL path", what, name));
+  }
+  if (const size_t slash = name.find_first_of("/\\"); slash != std::string_view::npos) {
+    return InvalidArgument(
+        fmt::format("{} must not contain '{}', which is a URL path separator", what, name[slash]));
+  }
+  if (const size_t offset = FindUnprintable(name); offset != name.size()) {
+    return InvalidArgument(
+        fmt::format("{} must not contain control characters, line separators or text direction "
+                    "marks; found one at byte {}",
+                    what, offset));
+  }
+  return OkStatus();
+}
+
+Status CheckRange(std::string_view field, uint64_t value, uint64_t low, uint64_t high) {
+  if (value >= low && value <= high) return OkStatus();
+  return MakeError(Reason::kLimitExceeded,
+                   fmt::format("{} is {}, it must be {} to {}", field, value, low, high));
+}
+
+Status ValidateSparseConfig(const VectorConfig& config) {
+  if (config.name.empty()) return InvalidArgument("a sparse vector needs a name");
+  if (config.dimension != 0 || config.metric != Metric::kDot || config.on_disk) {
+    return InvalidArgument(fmt::format(
+        "sparse vector '{}' must have no dimension, use the dot metric, and not set on_disk",
+        config.name));
+  }
+  return OkStatus();
+}
+
+Status ValidateVectorConfig(const VectorConfig& config) {
+  if (!config.name.empty()) {
+    VECTRON_RETURN_IF_ERROR(ValidateName("vector name", config.name));
+  }
+  if (config.is_sparse()) return ValidateSparseConfig(config);
+  if (config.idf_weighting) {
+    return InvalidArgument(
+        fmt::format("vector '{}' is dense; IDF weighting requires a sparse vector", config.name));
+  }
+  if (config.is_multi() && config.on_disk) {
+    return InvalidArgument(fmt::format(
+        "vector '{}' is a multivector; on_disk is not supported for multivectors", config.name));
+  }
+  VECTRON_RETURN_IF_ERROR(CheckRange("dimension", config.dimension, 1, kDimensionMax));
+  VECTRON_RETURN_IF_ERROR(CheckRange("hnsw m", config.hnsw.m, 2, 64));
+  VECTRON_RETURN_IF_ERROR(CheckRange("hnsw ef_construction", config.hnsw.ef_construction, 4, 4096));
+  return CheckRange("hnsw ef_search", config.hnsw.ef_search, 1, 65'536);
+}
+
+}  // namespace
+
+std::string_view MetricName(Metric metric) {
+  switch (metric) {
+    case Metric::kL2:
+      return "l2";
+    case Metric::kCosine:
+      return "cosine";
+    case Metric::kDot:
+      return "dot";
+    case Metric::kManhattan:
+      return "manhattan";
+  }
+  return "unknown";
+}
+
+std::string_view QuantizationName(Quantization value) {
+  return value == Quantization::kNone ? "none" : "sq8";
+}
+
+StatusOr<Metric> MetricFromName(std::string_view name) {
+  for (Metric metric : kMetrics) {
+    if (name == MetricName(metric)) return metric;
+  }
+  return InvalidArgument(fmt::format("metric '{}' is not one of l2, cosine, dot, manhattan", name));
+}
+
+StatusOr<Quantization> QuantizationFromName(std::string_view name) {
+  for (Quantization value : {Quantization::kNone, Quantization::kSq8}) {
+    if (name == QuantizationName(value)) return value;
+  }
+  return InvalidArgument(fmt::format("quantization '{}' is not one of none, sq8", name));
+}
+
+Status ValidateCollectionName(std::string_view name) {
+  return ValidateName("collection name", name);
+}
+
+Status CollectionNotFound(std::string_view name) {
+  return MakeError(Reason::kCollectionNotFound, fmt::format("there is no collection '{}'", name));
+}
+
+Status ValidateVectorConfigs(const std::vector<VectorConfig>& vectors) {
+  if (vectors.empty()) return InvalidArgument("a collection needs at least one vector");
+  VECTRON_RETURN_IF_ERROR(CheckRange("the number of vectors", vectors.size(), 1, kVectorNamesMax));
+  StringSet names;
+  for (const VectorConfig& vector : vectors) {
+    VECTRON_RETURN_IF_ERROR(ValidateVectorConfig(vector));
+    if (!names.insert(vector.name).second) {
+      return InvalidArgument(fmt::format("vector name '{}' appears twice", vector.name));
+    }
+  }
+  return OkStatus();
+}
+
+Status ValidateCollectionConfig(const CollectionConfig& config) {
+  VECTRON_RETURN_IF_ERROR(ValidateCollectionName(config.name));
+  VECTRON_RETURN_IF_ERROR(ValidateVectorConfigs(config.vectors));
+  VECTRON_RETURN_IF_ERROR(CheckRange("shard_count", config.shard_count, 0, kShardCountMax));
+  return CheckRange("replication_factor", config.replication_factor, 0, kReplicationFactorMax);
+}
+
+std::vector<HashRange> SplitHashSpace(uint32_t count) {
+  VECTRON_CHECK(count >= 1);
+  std::vector<HashRange> ranges(count);
+  const unsigned __int128 space = static_cast<unsigned __int128>(1) << 64;
+  for (uint32_t i = 0; i < count; ++i) {
+    ranges[i].first = static_cast<uint64_t>(space * i / count);
+    ranges[i].last = static_cast<uint64_t>(space * (i + 1) / count - 1);
+  }
+  return ranges;
+}
+
+}  // namespace vectron

@@ -1,0 +1,116 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/error.h"
+#include "base/ids.h"
+
+namespace vectron {
+
+enum class Metric : uint8_t {
+  kL2 = 1,         // Euclidean distance; a lower score is better.
+  kCosine = 2,     // Cosine similarity; a higher score is better.
+  kDot = 3,        // Inner product; a higher score is better.
+  kManhattan = 4,  // Sum of absolute differences; a lower score is better.
+};
+inline constexpr Metric kMetrics[] = {Metric::kL2, Metric::kCosine, Metric::kDot,
+                                      Metric::kManhattan};
+
+// Returns whether score `a` ranks before score `b`. All search results use this order, with ties
+// broken by point id.
+constexpr bool IsBetterScore(Metric metric, float a, float b) {
+  return metric == Metric::kL2 || metric == Metric::kManhattan ? a < b : a > b;
+}
+
+enum class Quantization : uint8_t {
+  kNone = 1,  // Graph search uses 32-bit floats.
+  kSq8 = 2,   // Graph search uses 8-bit codes, followed by exact rescoring.
+};
+
+std::string_view MetricName(Metric metric);             // "l2", "cosine", "dot", "manhattan"
+std::string_view QuantizationName(Quantization value);  // "none", "sq8"
+// These fail with INVALID_ARGUMENT, listing the accepted values, if `name` is unknown.
+StatusOr<Metric> MetricFromName(std::string_view name);
+StatusOr<Quantization> QuantizationFromName(std::string_view name);
+
+struct HnswConfig {
+  uint32_t m = 16;  // Maximum neighbors per node above layer 0; layer 0 allows 2m.
+  uint32_t ef_construction = 200;
+  uint32_t ef_search = 100;  // Default for searches that do not specify ef.
+
+  bool operator==(const HnswConfig&) const = default;
+};
+
+enum class VectorKind : uint8_t {
+  kDense = 1,   // Exactly `dimension` values.
+  kSparse = 2,  // Values at a subset of 2^32 indices. Searched exactly, by inner product.
+  // One or more dense vectors per point, such as token embeddings. The score is MaxSim: the sum,
+  // over the query's vectors, of the similarity to the point's nearest vector. Searched exactly, by
+  // a full scan.
+  kMulti = 3,
+};
+
+struct VectorConfig {
+  std::string name;        // Empty for the default vector, which is dense.
+  uint32_t dimension = 0;  // 0 for sparse vectors.
+  Metric metric = Metric::kL2;
+  Quantization quantization = Quantization::kSq8;
+  HnswConfig hnsw;
+  VectorKind kind = VectorKind::kDense;
+  // Sparse vectors only. Weights each query value by the inverse document frequency of its index.
+  bool idf_weighting = false;
+  // Dense vectors only. Keeps the values in a memory-mapped file instead of in memory. Not
+  // supported for kMulti.
+  bool on_disk = false;
+
+  bool is_sparse() const { return kind == VectorKind::kSparse; }
+  bool is_multi() const { return kind == VectorKind::kMulti; }
+  bool operator==(const VectorConfig&) const = default;
+};
+
+// The settings that a user specifies when creating a collection.
+struct CollectionConfig {
+  std::string name;
+  std::vector<VectorConfig> vectors;
+  uint32_t shard_count = 0;         // 0 means one shard per worker.
+  uint32_t replication_factor = 0;  // 0 means 3 if the cluster has at least 3 workers, otherwise 1.
+
+  bool operator==(const CollectionConfig&) const = default;
+};
+
+inline constexpr uint32_t kDimensionMax = 65'535;
+inline constexpr size_t kCollectionNameBytesMax = 255;
+inline constexpr size_t kVectorNamesMax = 16;
+inline constexpr uint32_t kShardCountMax = 1024;
+inline constexpr uint32_t kReplicationFactorMax = 7;
+
+// Checks a collection or vector name. A valid name has 1 to 255 bytes of UTF-8, is not "." or "..",
+// and contains no '/', '\', control characters, line separators or text direction marks.
+Status ValidateCollectionName(std::string_view name);
+
+// Checks the number of vectors and their names, dimensions, metrics and HNSW parameters.
+Status ValidateVectorConfigs(const std::vector<VectorConfig>& vectors);
+// Returns a COLLECTION_NOT_FOUND error.
+Status CollectionNotFound(std::string_view name);
+
+// Checks everything in `config` that does not depend on cluster state: the name, the vectors, and
+// the shard and replica counts. The error identifies the invalid field.
+Status ValidateCollectionConfig(const CollectionConfig& config);
+
+// A contiguous range of the 64-bit hash space. Both ends are inclusive, so that the whole space is
+// representable.
+struct HashRange {
+  uint64_t first = 0;
+  uint64_t last = ~uint64_t{0};
+
+  bool Contains(uint64_t hash) const { return first <= hash && hash <= last; }
+  bool operator==(const HashRange&) const = default;
+};
+
+// Splits the hash space into `count` (>= 1) ranges of equal size, in ascending order.
+std::vector<HashRange> SplitHashSpace(uint32_t count);
+
+}  // namespace vectron

@@ -1,0 +1,305 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "base/ids.h"
+#include "model/payload/path.h"
+#include "model/point.h"
+
+// Shard read and write operations, as plain value types. The gateway builds them, the worker
+// validates them again, and the shard executes them.
+
+namespace vectron {
+
+// Write operations. Each is applied atomically within one shard.
+
+enum class UpdateMode : uint8_t {
+  kUpsert = 1,
+  kInsertOnly = 2,  // Existing points are left unchanged.
+  kUpdateOnly = 3,  // Missing points are not created.
+};
+
+// Inserts or replaces points. If an id appears twice, the last occurrence wins.
+struct UpsertPoints {
+  std::vector<Point> points;
+  UpdateMode mode = UpdateMode::kUpsert;
+  // A filter in the format of SearchQuery::filter. Existing points that do not match it are left
+  // unchanged.
+  std::string condition = {};
+};
+// Deletes points. Ids that do not exist are ignored.
+struct DeletePoints {
+  std::vector<PointId> ids;
+};
+// The four payload operations below fail with POINT_NOT_FOUND, and change nothing, if an id does
+// not exist.
+//
+// SetPayload merges the members of `payload` (a JSON object) into each point's payload, or into the
+// nested object at the path `at`. A null member removes its key.
+struct SetPayload {
+  std::vector<PointId> ids;
+  std::string payload;
+  PayloadPath at = {};  // Empty for the top level.
+};
+struct OverwritePayload {
+  std::vector<PointId> ids;
+  std::string payload;
+};
+struct DeletePayloadKeys {
+  std::vector<PointId> ids;
+  std::vector<std::string> keys;        // Top-level keys.
+  std::vector<PayloadPath> paths = {};  // Paths of nested values.
+};
+struct ClearPayload {
+  std::vector<PointId> ids;
+};
+
+// The two vector operations below also fail with POINT_NOT_FOUND if an id does not exist.
+//
+// UpdateVectors sets the given vectors and keeps each point's other vectors and its payload. The
+// entries of `points` must not have payloads.
+struct UpdateVectors {
+  std::vector<Point> points;
+  std::string condition = {};  // See UpsertPoints::condition.
+};
+struct DeleteVectors {
+  std::vector<PointId> ids;
+  std::vector<std::string> names;
+};
+
+inline constexpr size_t kIdSetChangeIdsMax = 1'000'000;
+
+// Modifies a named, stored id set that filters can reference. The ids need not belong to existing
+// points. Each shard stores the part of the set that falls in its hash range.
+struct ChangeIdSet {
+  enum class Kind : uint8_t {
+    kReplace = 1,  // Replaces the set, or creates it.
+    kAdd = 2,      // kAdd and kRemove fail if the set does not exist.
+    kRemove = 3,
+    kTake = 4,    // Renames the set `source`, which must exist, to `name`.
+    kDelete = 5,  // Succeeds even if the set does not exist.
+  };
+  std::string name;
+  Kind kind = Kind::kReplace;
+  std::vector<PointId> ids = {};  // For kReplace, kAdd and kRemove. At most kIdSetChangeIdsMax.
+  std::string source = {};        // For kTake.
+};
+
+using WriteOp =
+    std::variant<UpsertPoints, DeletePoints, SetPayload, OverwritePayload, DeletePayloadKeys,
+                 ClearPayload, UpdateVectors, DeleteVectors, ChangeIdSet>;
+
+struct WriteResult {
+  LogIndex index;  // Index of the write's Raft log entry.
+  // Number of points inserted, replaced, deleted or modified. For an id set, the number of ids
+  // added or removed. For the deletion of an id set, 1 if it existed.
+  uint64_t changed_count = 0;
+};
+
+// The parts of a point that a response includes in addition to its id.
+struct Select {
+  bool payload = false;
+  bool vectors = false;
+  std::vector<std::string> vector_names;  // Used if `vectors` is set. Empty selects all.
+  // Used if `payload` is set: either the only paths needed (see SelectPaths) or the paths not
+  // needed. The response may contain more, so front ends must still apply the client's exact
+  // selection.
+  std::vector<PayloadPath> payload_include = {};
+  std::vector<PayloadPath> payload_exclude = {};
+
+  bool anything() const { return payload || vectors; }
+  bool operator==(const Select&) const = default;
+};
+
+// A dense, sparse or multivector query that stored vectors are compared with.
+struct QueryVector {
+  std::vector<float> values;
+  std::vector<uint32_t> indices = {};  // See NamedVector::indices.
+
+  bool operator==(const QueryVector&) const = default;
+};
+
+// Scores a point by its similarities s(v) to several example vectors. A higher score is better for
+// every metric. For distance metrics, s is the negated distance (the negated squared distance for
+// l2).
+struct ExampleScoring {
+  enum class Kind : uint8_t {
+    // Uses the most similar example: sigmoid(s) if it is positive, otherwise -sigmoid(s).
+    kBestScore = 1,
+    kSumScores = 2,  // The sum of s over the positives minus the sum over the negatives.
+    // Ranks first by the number of pairs whose positive is nearer than their negative, minus the
+    // number of other pairs, and then by the similarity to the query vector.
+    kDiscover = 3,
+    // The sum over all pairs of x / (1 - x), where x = min(0, s(positive) - s(negative)). All
+    // points on the positive side of every pair have the same score.
+    kContext = 4,
+  };
+  Kind kind = Kind::kBestScore;
+  std::vector<QueryVector> positives;
+  // For kDiscover and kContext, paired with `positives` by position.
+  std::vector<QueryVector> negatives;
+};
+
+struct SearchQuery {
+  std::string vector_name;  // Empty for the default vector.
+  std::vector<float> vector;
+  uint32_t k = 10;
+  uint32_t ef = 0;  // 0 uses the collection's ef_search.
+  bool exact = false;
+  // Excludes hits with a worse score. An upper bound for distances, a lower bound for similarities.
+  std::optional<float> score_threshold;
+  // Pagination cursor: the score and id of the last hit of an earlier identical search. Results
+  // continue after that hit. Ties are ordered by id, so equal scores cause neither duplicates nor
+  // gaps.
+  struct Hit {
+    float score = 0;
+    PointId id;
+  };
+  std::optional<Hit> after;
+  // The number of the k hits that earlier pages already returned. The search tries to explore as
+  // far as those searches did, so that it finds the same hits. Cannot be combined with `after`.
+  uint32_t offset = 0;
+  // A filter as JSON text (see model/payload/filter.h), or empty for none. Only matching points
+  // are returned.
+  std::string filter = {};
+  std::vector<uint32_t> indices = {};  // Indices of `vector`, if it is sparse.
+  // If set, points are scored against these examples instead of only against `vector`.
+  std::optional<ExampleScoring> examples = {};
+  bool explain = false;  // Requests a SearchExplanation in the response.
+};
+
+// Describes how a shard executed a search.
+struct SearchExplanation {
+  std::string plan;             // Plan name, such as "scan" or "hnsw".
+  uint64_t matching_count = 0;  // Number of points that match the filter.
+  uint64_t compared_count = 0;  // Number of vectors compared with the query.
+  // Name and duration of each phase, in order.
+  std::vector<std::pair<std::string, uint64_t>> phases_us;
+};
+
+// A sort key: a number, or a time in microseconds since the Unix epoch. uint64_t is used for
+// integers above INT64_MAX.
+using OrderValue = std::variant<int64_t, double, uint64_t>;
+
+// A stored point, restricted to the parts that Select requested.
+struct Record {
+  PointId id;
+  uint64_t version = 0;  // Log index of the point's last write.
+  std::vector<NamedVector> vectors;
+  std::string payload;                         // Empty if there is none.
+  std::optional<OrderValue> order_value = {};  // Set by a scroll with `order_by`.
+};
+
+inline size_t ContentBytes(const NamedVector& vector) {
+  return vector.values.size() * sizeof(float) + vector.indices.size() * sizeof(uint32_t);
+}
+// Returns the size that counts toward Limits::response_bytes_max.
+inline size_t ContentBytes(const Record& record) {
+  size_t bytes = record.payload.size();
+  for (const NamedVector& vector : record.vectors) bytes += ContentBytes(vector);
+  return bytes;
+}
+
+struct ScoredRecord {
+  Record record;
+  float score = 0;  // The user-visible score; see Metric.
+};
+
+// Returns the approximate size in memory, which is charged to the request's budget.
+inline size_t MemoryBytes(const Record& record) {
+  return sizeof(ScoredRecord) + (record.id.is_number() ? 0 : record.id.text().size()) +
+         record.vectors.size() * sizeof(NamedVector) + ContentBytes(record);
+}
+inline size_t MemoryBytes(const ScoredRecord& hit) { return MemoryBytes(hit.record); }
+template <typename T>
+size_t MemoryBytes(const std::vector<T>& items) {
+  size_t bytes = 0;
+  for (const T& item : items) bytes += MemoryBytes(item);
+  return bytes;
+}
+
+// Orders points by the numbers and datetimes in a payload field. A point appears once per value,
+// and not at all if it has no value.
+struct OrderBy {
+  PayloadPath path;
+  bool is_descending = false;
+  std::optional<OrderValue> start_from;  // Inclusive.
+};
+
+// Requests one page of points in id order. The page ends early if it reaches the byte limit.
+struct ScrollQuery {
+  std::optional<PointId> from;  // Inclusive.
+  uint32_t limit = 10;
+  std::string filter = {};  // See SearchQuery::filter.
+  // Alternative orders, which support neither `from` nor a next page. `order_by` sorts by a field
+  // and breaks ties by id. `sample_seed` sorts by a hash of the seed and the id, which yields a
+  // random sample.
+  std::optional<OrderBy> order_by = {};
+  std::optional<uint64_t> sample_seed = {};
+  // If not empty, returns only the ids of the stored id set with this name, instead of points.
+  std::string id_set = {};
+  bool explain = false;  // See SearchQuery::explain.
+};
+
+struct ScrollPage {
+  std::vector<Record> records;
+  std::optional<PointId> next;  // The first id of the next page, if there is one.
+  std::optional<SearchExplanation> explanation = {};
+};
+
+// Aggregations count points per payload field value (a facet) or per sparse vector index.
+struct FieldAggregation {
+  PayloadPath path;     // A field of strings, integers or booleans.
+  uint32_t limit = 10;  // Number of most frequent values to return. 0 returns all.
+  // Count all spellings of a UUID under its canonical form. Set by the gateway.
+  bool merges_uuids = false;
+};
+struct SparseIndexAggregation {
+  std::string vector_name;
+  std::vector<uint32_t> indices;  // In ascending order.
+};
+// Counts the ids in stored id sets.
+struct IdSetAggregation {
+  std::string name;  // Empty selects all sets.
+};
+struct AggregationQuery {
+  std::variant<FieldAggregation, SparseIndexAggregation, IdSetAggregation> spec;
+  std::string filter = {};  // See SearchQuery::filter. Must be empty for an IdSetAggregation.
+};
+// uint64_t is used only for integers above INT64_MAX.
+using AggregationValue = std::variant<std::string, int64_t, bool, uint64_t>;
+struct AggregationResult {
+  // Number of points that match the filter and, for an SparseIndexAggregation, have the vector.
+  uint64_t point_count = 0;
+  // For a FieldAggregation, sorted by descending count and then by value. For an
+  // SparseIndexAggregation, one entry per element of `indices`, in the same order. For an
+  // IdSetAggregation, sorted by set name.
+  std::vector<std::pair<AggregationValue, uint64_t>> counts;
+};
+
+enum class Consistency {
+  kLinearizable,  // Sees every write acknowledged before the read began.
+  kSession,       // Sees at least the writes recorded in the session token.
+  kEventual,      // Reads the current state of any replica, which may be stale.
+};
+
+// The highest log index that a client has observed on each shard.
+struct SessionToken {
+  std::vector<std::pair<ShardId, LogIndex>> seen;
+};
+
+struct ShardStats {
+  uint64_t point_count = 0;
+  uint64_t indexed_vector_count = 0;    // Vectors in the graph, summed over all named vectors.
+  uint64_t unindexed_vector_count = 0;  // Unindexed vectors, which are searched by an exact scan.
+  uint64_t index_bytes = 0;             // In memory.
+  uint64_t store_bytes = 0;             // On disk.
+  LogIndex applied;
+  uint64_t unindexed_payload_count = 0;  // Points not yet added to the payload indexes.
+};
+
+}  // namespace vectron

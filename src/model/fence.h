@@ -1,0 +1,62 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+
+#include "base/error.h"
+
+// Fences keep requests from acting on outdated collection metadata (docs/adr/0048).
+
+namespace vectron {
+
+// How a request's collection was resolved.
+struct CatalogStamp {
+  // Version of the cached cluster map. 0: the gateway has confirmed the resolution during this
+  // request, so no fence applies.
+  uint64_t version = 0;
+  bool via_alias = false;
+};
+
+// The oldest cluster map versions from which a shard accepts requests. Neither ever decreases.
+// Invariant: by_name <= by_alias.
+struct Fence {
+  uint64_t by_name = 0;
+  uint64_t by_alias = 0;
+
+  // The map version that last raised the fence; 0 if none did.
+  uint64_t version() const { return by_alias; }
+
+  bool Admits(const CatalogStamp& stamp) const {
+    return stamp.version == 0 || stamp.version >= (stamp.via_alias ? by_alias : by_name);
+  }
+  void RaiseTo(const Fence& other) {
+    by_name = std::max(by_name, other.by_name);
+    by_alias = std::max(by_alias, other.by_alias);
+  }
+
+  bool operator==(const Fence&) const = default;
+};
+
+// The requests that a metadata change invalidates. Each scope includes the previous one.
+enum class FenceScope : uint8_t { kNone = 0, kAliases = 1, kAll = 2 };
+
+// Returns the STALE_EPOCH error with which a shard rejects a fenced request. For a write this is
+// final: no attempt with that stamp has been or will be applied.
+inline Status Fenced() {
+  return MakeError(Reason::kStaleEpoch, "the request was resolved with outdated metadata",
+                   {{"fence", "rejected"}});
+}
+inline bool IsFenced(const Status& status) {
+  return DetailsOf(status) == ErrorDetails{{"fence", "rejected"}};
+}
+
+// Returns the UNAVAILABLE error with which placement abandons a change because a shard did not
+// commit the fence.
+inline Status FenceFailed(std::string_view message) {
+  return MakeError(Reason::kUnavailable, message, {{"fence", "failed"}});
+}
+inline bool IsFenceFailure(const Status& status) {
+  return DetailsOf(status) == ErrorDetails{{"fence", "failed"}};
+}
+
+}  // namespace vectron

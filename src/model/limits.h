@@ -1,0 +1,35 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+namespace vectron {
+
+// The upper bound for payload_depth_max, needed because nested values are read recursively.
+inline constexpr size_t kPayloadDepthMax = 256;
+
+// Per-request limits, checked by the gateway and again by the worker. An error identifies the
+// exceeded limit. See collection.h for limits on collection settings and point.h for limits on ids.
+struct Limits {
+  size_t batch_points_max = 10'000;    // Points or ids per request.
+  size_t batch_queries_max = 1'024;    // Queries per request.
+  size_t payload_bytes_max = 1 << 20;  // Per point.
+  size_t payload_depth_max = 64;       // Nesting of objects and arrays; at most kPayloadDepthMax.
+  // The size of a request on any interface. Also bounds the total size of the payloads that one
+  // request leaves on the points it modifies.
+  size_t request_bytes_max = 64 << 20;
+  size_t response_bytes_max = 64 << 20;  // Payloads and vectors per response.
+  uint32_t k_max = 16'384;               // The limit plus the offset of a search.
+  uint32_t ef_max = 65'536;
+  size_t connections_max = 4'096;  // Per interface.
+
+  // Budgets (base/budget.h). A shard applies nothing else while it applies a write, so writes
+  // get much less work than reads.
+  uint64_t read_work_max = 100'000'000'000;
+  uint64_t write_work_max = 1'000'000'000;  // Per shard.
+  size_t request_memory_bytes_max = 256 << 20;
+  // Summed over all requests in flight in a process.
+  size_t total_request_memory_bytes_max = 512 << 20;
+};
+
+}  // namespace vectron

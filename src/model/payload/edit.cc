@@ -1,0 +1,363 @@
+#include "model/payload/edit.h"
+
+#include <absl/container/flat_hash_map.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "base/budget.h"
+#include "base/check.h"
+#include "base/json_scanner.h"
+#include "base/string_map.h"
+
+namespace vectron {
+namespace {
+
+using Step = PayloadPath::Step;
+
+// Bounds the scanner's recursion. Stored payloads are never this deep.
+constexpr size_t kDepthMax = 1'000;
+
+// The byte range of a payload's text to replace.
+struct EditRange {
+  size_t begin = 0;
+  size_t end = 0;
+  size_t steps_taken = 0;
+  // If true, the range is empty: the object that ends here lacks the next step's key.
+  bool is_missing_key = false;
+  bool follows_member = false;
+};
+
+// Finds the range that a path refers to in one pass over the text. The last duplicate key wins.
+// Single use.
+class EditRangeFinder {
+ public:
+  EditRangeFinder(std::string_view text, std::span<const Step> steps)
+      : scanner_(text, kDepthMax), steps_(steps) {}
+
+  // Returns nullopt if the path indexes past the end of an array.
+  StatusOr<std::optional<EditRange>> Find() {
+    VECTRON_RETURN_IF_ERROR(ScanValue(0));
+    return range_;
+  }
+
+ private:
+  // Scans the next value, which is reached by the first `taken` steps.
+  Status ScanValue(size_t taken) {
+    scanner_.SkipSpace();
+    if (taken < steps_.size()) {
+      const bool is_key = steps_[taken].kind == Step::Kind::kKey;
+      if (scanner_.Peek() == (is_key ? '{' : '[')) {
+        return is_key ? ScanObject(taken) : ScanArray(taken);
+      }
+    }
+    const size_t begin = scanner_.offset();
+    VECTRON_RETURN_IF_ERROR(scanner_.SkipValue(taken));
+    range_ = EditRange{.begin = begin, .end = scanner_.offset(), .steps_taken = taken};
+    return OkStatus();
+  }
+
+  Status ScanObject(size_t taken) {
+    VECTRON_RETURN_IF_ERROR(scanner_.Take('{', "an object"));
+    scanner_.SkipSpace();
+    const bool is_empty = scanner_.Peek() == '}';
+    bool is_found = false;
+    while (scanner_.Peek() != '}') {
+      std::string_view raw;
+      VECTRON_RETURN_IF_ERROR(scanner_.TakeString(&raw));
+      scanner_.SkipSpace();
+      VECTRON_RETURN_IF_ERROR(scanner_.Take(':', "':'"));
+      const bool matches = UnescapeJsonString(raw) == steps_[taken].key;
+      is_found = is_found || matches;
+      VECTRON_RETURN_IF_ERROR(matches ? ScanValue(taken + 1) : scanner_.SkipValue(taken + 1));
+      scanner_.SkipSpace();
+      if (!scanner_.TryTake(',')) break;
+      scanner_.SkipSpace();
+    }
+    if (!is_found) {
+      range_ = EditRange{.begin = scanner_.offset(),
+                         .end = scanner_.offset(),
+                         .steps_taken = taken,
+                         .is_missing_key = true,
+                         .follows_member = !is_empty};
+    }
+    return scanner_.Take('}', "'}'");
+  }
+
+  Status ScanArray(size_t taken) {
+    VECTRON_RETURN_IF_ERROR(scanner_.Take('[', "an array"));
+    scanner_.SkipSpace();
+    range_.reset();  // Discard the match from an earlier duplicate key.
+    for (uint64_t i = 0; scanner_.Peek() != ']'; ++i) {
+      const bool matches = i == steps_[taken].element;
+      VECTRON_RETURN_IF_ERROR(matches ? ScanValue(taken + 1) : scanner_.SkipValue(taken + 1));
+      scanner_.SkipSpace();
+      if (!scanner_.TryTake(',')) break;
+      scanner_.SkipSpace();
+    }
+    return scanner_.Take(']', "']'");
+  }
+
+  JsonScanner scanner_;
+  const std::span<const Step> steps_;
+  std::optional<EditRange> range_;
+};
+
+// Builds the value for a path that does not exist yet: `innermost` nested in one object per key
+// step. The first array step ends the nesting with an empty array.
+std::string MakeValue(std::span<const Step> steps, std::string_view innermost) {
+  std::string text;
+  size_t objects = 0;
+  for (; objects < steps.size() && steps[objects].kind == Step::Kind::kKey; ++objects) {
+    text.push_back('{');
+    AppendJsonString(steps[objects].key, &text);
+    text.push_back(':');
+  }
+  text.append(objects == steps.size() ? innermost : "[]");
+  text.append(objects, '}');
+  return text;
+}
+
+// Merges a patch into the objects at a path within a value. Single use.
+class Merger {
+ public:
+  Merger(std::string_view patch, NullMember null_member, size_t bytes_max)
+      : patch_(patch), null_member_(null_member), bytes_max_(bytes_max) {}
+
+  // Appends `value` to `out`, with the patch applied at `steps`.
+  Status Append(std::string_view value, std::span<const Step> steps, std::string* out) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + value.size() * work::kParsedByte));
+    const auto every = std::find_if(steps.begin(), steps.end(), [](const Step& step) {
+      return step.kind == Step::Kind::kEveryElement;
+    });
+    const auto array_steps = static_cast<size_t>(every - steps.begin());
+    const bool is_to_array = every != steps.end();
+    VECTRON_ASSIGN_OR_RETURN(const std::optional<EditRange> range,
+                             EditRangeFinder(value, steps.first(array_steps)).Find());
+    if (!range.has_value()) {
+      out->append(value);
+      return CheckSize(*out);
+    }
+    const std::string_view present = value.substr(range->begin, range->end - range->begin);
+    const bool exists =
+        range->steps_taken == array_steps && present.starts_with(is_to_array ? '[' : '{');
+    out->append(value.substr(0, range->begin));
+    if (exists && is_to_array) {
+      VECTRON_RETURN_IF_ERROR(AppendArray(present, steps.subspan(array_steps + 1), out));
+    } else {
+      patched_bytes_ += patch_.size();
+      VECTRON_ASSIGN_OR_RETURN(const std::string merged,
+                               MergeJsonObjects(exists ? present : "", patch_, null_member_));
+      std::string created = MakeValue(steps.subspan(range->steps_taken), merged);
+      if (range->is_missing_key) {
+        // Strip the braces to add a member to the existing object.
+        created = created.substr(1, created.size() - 2);
+        if (range->follows_member) created.insert(0, 1, ',');
+      }
+      out->append(created);
+    }
+    out->append(value.substr(range->end));
+    return CheckSize(*out);
+  }
+
+ private:
+  // Appends `array`, with the patch applied at `steps` in each element.
+  Status AppendArray(std::string_view array, std::span<const Step> steps, std::string* out) {
+    JsonScanner scanner(array, kDepthMax);
+    VECTRON_RETURN_IF_ERROR(scanner.Take('[', "an array"));
+    out->push_back('[');
+    scanner.SkipSpace();
+    while (scanner.Peek() != ']') {
+      const size_t begin = scanner.offset();
+      VECTRON_RETURN_IF_ERROR(scanner.SkipValue(0));
+      VECTRON_RETURN_IF_ERROR(Append(array.substr(begin, scanner.offset() - begin), steps, out));
+      scanner.SkipSpace();
+      if (!scanner.TryTake(',')) break;
+      out->push_back(',');
+      scanner.SkipSpace();
+    }
+    out->push_back(']');
+    return OkStatus();
+  }
+
+  // Also bounds patched_bytes_, because a patch that removes members takes work but produces no
+  // output.
+  Status CheckSize(const std::string& out) const {
+    if (std::max(out.size(), patched_bytes_) <= bytes_max_) return OkStatus();
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("the payload would exceed {} bytes", bytes_max_));
+  }
+
+  const std::string_view patch_;
+  const NullMember null_member_;
+  const size_t bytes_max_;
+  size_t patched_bytes_ = 0;  // Total size of the patches applied so far.
+};
+
+// Copies a payload, keeping or dropping the values at a set of paths. Single use.
+class Pruner {
+ public:
+  enum class Keep { kListed, kOthers };
+
+  Pruner(std::string_view text, Keep keep) : text_(text), scanner_(text, kDepthMax), keep_(keep) {}
+
+  StatusOr<std::string> Prune(std::span<const PayloadPath> paths) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(text_.size() * work::kParsedByte));
+    constexpr uint64_t kTrieNodeWork = 4 * work::kLookup;  // allocates a node and its table
+    TrieNode root;
+    for (const PayloadPath& path : paths) {
+      TrieNode* at = &root;
+      for (const Step& step : path.steps) {
+        VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(kTrieNodeWork + step.key.size()));
+        at = at->Add(step);
+      }
+      at->is_end = true;
+    }
+    scanner_.SkipSpace();
+    VECTRON_RETURN_IF_ERROR(Copy({&root}));
+    return std::move(out_);
+  }
+
+ private:
+  // A node in a trie of all paths. Each member of a large payload may have to be looked up among
+  // thousands of paths.
+  struct TrieNode {
+    StringMap<std::unique_ptr<TrieNode>> keys;
+    absl::flat_hash_map<uint64_t, std::unique_ptr<TrieNode>> elements;
+    std::unique_ptr<TrieNode> every_element;
+    bool is_end = false;
+
+    TrieNode* Add(const Step& step) {
+      std::unique_ptr<TrieNode>& next = step.kind == Step::Kind::kKey       ? keys[step.key]
+                                        : step.kind == Step::Kind::kElement ? elements[step.element]
+                                                                            : every_element;
+      if (next == nullptr) next = std::make_unique<TrieNode>();
+      return next.get();
+    }
+    bool has_children() const {
+      return !keys.empty() || !elements.empty() || every_element != nullptr;
+    }
+  };
+  // The trie nodes that match the current value. There can be several, because an element matches
+  // both "[2]" and "[]".
+  using TrieNodes = std::vector<const TrieNode*>;
+
+  Status Copy(const TrieNodes& nodes) {
+    if (scanner_.Peek() == '{') return CopyObject(nodes);
+    return scanner_.Peek() == '[' ? CopyArray(nodes) : CopyWhole();
+  }
+
+  Status CopyWhole() {
+    const size_t begin = scanner_.offset();
+    VECTRON_RETURN_IF_ERROR(scanner_.SkipValue(0));
+    out_.append(text_.substr(begin, scanner_.offset() - begin));
+    return OkStatus();
+  }
+
+  Status CopyObject(const TrieNodes& nodes) {
+    VECTRON_RETURN_IF_ERROR(scanner_.Take('{', "an object"));
+    out_.push_back('{');
+    scanner_.SkipSpace();
+    while (scanner_.Peek() != '}') {
+      std::string_view raw;
+      VECTRON_RETURN_IF_ERROR(scanner_.TakeString(&raw));
+      scanner_.SkipSpace();
+      VECTRON_RETURN_IF_ERROR(scanner_.Take(':', "':'"));
+      scanner_.SkipSpace();
+      const std::string key = UnescapeJsonString(raw);
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(nodes.size() * (work::kLookup + key.size())));
+      TrieNodes children;
+      bool is_listed = false;
+      for (const TrieNode* node : nodes) {
+        const auto next = node->keys.find(key);
+        if (next != node->keys.end()) is_listed |= Follow(*next->second, &children);
+      }
+      VECTRON_RETURN_IF_ERROR(CopyPart(children, is_listed, raw.data()));
+      scanner_.SkipSpace();
+      if (!scanner_.TryTake(',')) break;
+      scanner_.SkipSpace();
+    }
+    out_.push_back('}');
+    return scanner_.Take('}', "'}'");
+  }
+
+  Status CopyArray(const TrieNodes& nodes) {
+    VECTRON_RETURN_IF_ERROR(scanner_.Take('[', "an array"));
+    out_.push_back('[');
+    scanner_.SkipSpace();
+    for (uint64_t i = 0; scanner_.Peek() != ']'; ++i) {
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(nodes.size() * work::kLookup));
+      TrieNodes children;
+      bool is_listed = false;
+      for (const TrieNode* node : nodes) {
+        if (node->every_element != nullptr) is_listed |= Follow(*node->every_element, &children);
+        const auto next = node->elements.find(i);
+        if (next == node->elements.end()) continue;
+        const bool is_end = Follow(*next->second, &children);
+        // A path that ends in an array index never removes the element.
+        is_listed |= is_end && keep_ == Keep::kListed;
+      }
+      VECTRON_RETURN_IF_ERROR(CopyPart(children, is_listed, nullptr));
+      scanner_.SkipSpace();
+      if (!scanner_.TryTake(',')) break;
+      scanner_.SkipSpace();
+    }
+    out_.push_back(']');
+    return scanner_.Take(']', "']'");
+  }
+
+  // Adds `next` to `children` if it has children. Returns whether a path ends at `next`.
+  static bool Follow(const TrieNode& next, TrieNodes* children) {
+    if (next.has_children()) children->push_back(&next);
+    return next.is_end;
+  }
+
+  // Copies, partially copies or skips the next value. `is_listed` is true if a path ends at the
+  // value, and `children` holds the paths that continue into it. `key` points to the text of the
+  // value's key, or is null for an array element.
+  Status CopyPart(const TrieNodes& children, bool is_listed, const char* key) {
+    const bool is_kept = keep_ == Keep::kListed ? is_listed || !children.empty() : !is_listed;
+    if (!is_kept) return scanner_.SkipValue(0);
+    if (out_.back() != '{' && out_.back() != '[') out_.push_back(',');
+    if (key != nullptr) {
+      // Copy the key with its quotes and the colon.
+      const auto begin = static_cast<size_t>(key - text_.data()) - 1;
+      out_.append(text_.substr(begin, scanner_.offset() - begin));
+    }
+    return is_listed || children.empty() ? CopyWhole() : Copy(children);
+  }
+
+  const std::string_view text_;
+  JsonScanner scanner_;
+  const Keep keep_;
+  std::string out_;
+};
+
+}  // namespace
+
+StatusOr<std::string> MergeIntoPayload(std::string_view payload, const PayloadPath& path,
+                                       std::string_view patch, NullMember null_member,
+                                       size_t bytes_max) {
+  if (path.steps.empty()) return MergeJsonObjects(payload, patch, null_member);
+  std::string merged;
+  VECTRON_RETURN_IF_ERROR(Merger(patch, null_member, bytes_max)
+                              .Append(payload.empty() ? "{}" : payload, path.steps, &merged));
+  return merged;
+}
+
+StatusOr<std::string> RemoveFromPayload(std::string_view payload,
+                                        std::span<const PayloadPath> paths) {
+  return Pruner(payload.empty() ? "{}" : payload, Pruner::Keep::kOthers).Prune(paths);
+}
+
+StatusOr<std::string> SelectFromPayload(std::string_view payload,
+                                        std::span<const PayloadPath> paths) {
+  return Pruner(payload.empty() ? "{}" : payload, Pruner::Keep::kListed).Prune(paths);
+}
+
+}  // namespace vectron

@@ -1,0 +1,226 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <variant>
+#include <vector>
+
+#include "base/error.h"
+#include "model/payload/number.h"
+#include "model/payload/path.h"
+#include "model/point.h"
+
+// Filters on points. A filter is serialized as JSON text in the REST API's format, and parsed where
+// it is evaluated.
+
+namespace vectron {
+
+class TextAnalyzer;
+
+// The semantics of a filter. Conditional writes are evaluated when their Raft log entry is applied,
+// so any change to what matches needs a new version and a new shard command format (ADR 52).
+enum class FilterVersion : uint8_t {
+  kV1 = 1,  // see filter_v1.h; supported by Matches only
+  kV2 = 2,
+  kCurrent = kV2,
+};
+
+template <typename T>
+struct Bounds {
+  std::optional<T> gt;
+  std::optional<T> gte;
+  std::optional<T> lt;
+  std::optional<T> lte;
+
+  bool Contains(T value) const {
+    return (!gt.has_value() || value > *gt) && (!gte.has_value() || value >= *gte) &&
+           (!lt.has_value() || value < *lt) && (!lte.has_value() || value <= *lte);
+  }
+};
+
+// For kAny, matches a value that equals one of the listed values. For kExcept, matches any non-null
+// value, of any type, that equals none of them. Numbers are compared by value, so 2.0 equals 2.
+struct MatchValues {
+  enum class Kind : uint8_t { kAny, kExcept };
+  Kind kind = Kind::kAny;
+  std::vector<std::string> strings;  // `strings` and `integers` are sorted.
+  std::vector<ExactNumber> integers;
+  std::optional<bool> boolean;  // kAny only.
+  // The field has a uuid index: all spellings of a UUID are equal, and `strings` are canonical.
+  bool compares_uuids = false;
+
+  bool HasString(std::string_view text) const;
+  bool HasInteger(ExactNumber value) const {
+    return std::binary_search(integers.begin(), integers.end(), value);
+  }
+};
+
+// A full-text or partial match on the strings of a field.
+struct MatchText {
+  enum class Kind : uint8_t {
+    kAll,     // every token occurs in some string
+    kAny,     // at least one token occurs
+    kPhrase,  // one string has all tokens, adjacent and in order
+    kPrefix,  // kPrefix and kSubstring compare `text` bytewise
+    kSubstring,
+  };
+  Kind kind = Kind::kAll;
+  std::string text;
+
+  // The remaining fields are set only if uses_tokens().
+  // True if `analyzer` comes from a text index, false if it is the default.
+  bool has_index = false;
+  std::shared_ptr<const TextAnalyzer> analyzer;
+  std::vector<std::string> tokens;  // sorted and unique
+  std::vector<std::string> phrase;  // kPhrase: the sequence to find
+
+  bool uses_tokens() const { return kind != Kind::kPrefix && kind != Kind::kSubstring; }
+};
+
+using NumberRange = Bounds<ExactNumber>;
+// Matches date or datetime strings. The bounds are in microseconds since the Unix epoch.
+struct TimeRange {
+  Bounds<int64_t> bounds;
+};
+
+// A location in degrees. Its payload form is {"lat": 52.5, "lon": 13.4}.
+struct GeoPoint {
+  double lat = 0;
+  double lon = 0;
+};
+struct GeoBox {  // may span the 180th meridian
+  GeoPoint top_left;
+  GeoPoint bottom_right;
+};
+struct GeoCircle {
+  GeoPoint center;
+  double radius_m = 0;
+};
+struct GeoPolygon {  // rings are closed
+  std::vector<GeoPoint> exterior;
+  std::vector<std::vector<GeoPoint>> interiors;
+};
+
+// A predicate on a single payload value.
+using ValuePredicate =
+    std::variant<MatchValues, MatchText, NumberRange, TimeRange, GeoBox, GeoCircle, GeoPolygon>;
+
+// Matches if any value at `path` satisfies any of the predicates. Arrays are replaced by their
+// elements. Instead of predicates, a condition may set one of `count`, `is_empty` and `is_null`,
+// which examine an array as a whole. A missing field has no values, is empty, and is not null.
+struct FieldCondition {
+  PayloadPath path;
+  std::vector<ValuePredicate> predicates;
+  std::optional<Bounds<uint64_t>> count;
+  std::optional<bool> is_empty;
+  std::optional<bool> is_null;
+  FilterVersion version = FilterVersion::kCurrent;
+};
+
+struct HasId {
+  std::vector<PointId> ids;  // Sorted.
+};
+// Matches points whose id is in the stored id set with this name. See ChangeIdSet.
+struct HasIdSet {
+  std::string name;
+};
+struct HasVector {
+  std::string name;
+};
+// Matches one of `total` disjoint, stable partitions of roughly equal size. Points are assigned to
+// partitions by the hash of their id.
+struct Slice {
+  uint64_t total = 1;
+  uint64_t index = 0;  // Zero-based.
+
+  bool Has(const PointId& id) const { return id.RingHash() % total == index; }
+};
+
+struct Condition;
+
+// Matches if all of `must` match, none of `must_not`, at least one of `should` (unless it is
+// empty), and at least `min_should_count` of `min_should`.
+struct Filter {
+  std::vector<Condition> must;
+  std::vector<Condition> must_not;
+  std::vector<Condition> should;
+  std::vector<Condition> min_should;
+  uint64_t min_should_count = 0;
+
+  bool empty() const;
+};
+
+// Matches if at least one object in an array matches `filter`.
+struct Nested {
+  PayloadPath path;  // Path to the array's elements.
+  Filter filter;
+};
+
+struct Condition {
+  std::variant<FieldCondition, HasId, HasVector, Slice, Nested, Filter, HasIdSet> body;
+};
+
+inline constexpr size_t kFilterConditionsMax = 4'096;
+inline constexpr size_t kFilterDepthMax = 32;
+inline constexpr size_t kFilterTokensMax = 4'096;  // Per text condition.
+
+// Parses a JSON filter. "" and "null" yield an empty filter. The filter may carry index options
+// (see payload/filter_analysis.h). Fails with LIMIT_EXCEEDED, or with INVALID_ARGUMENT and the
+// location of the error.
+StatusOr<Filter> ParseFilter(std::string_view json,
+                             FilterVersion version = FilterVersion::kCurrent);
+
+// Provides access to the stored id sets that filters reference.
+class IdSets {
+ public:
+  virtual ~IdSets() = default;
+  // Returns whether `id` is in `set`, or IdSetNotFound if the set does not exist.
+  virtual StatusOr<bool> Has(const std::string& set, const PointId& id) const = 0;
+};
+// Returns an INVALID_ARGUMENT error with the set's name attached as a detail.
+Status IdSetNotFound(std::string_view name);
+bool IsIdSetNotFound(const Status& status);
+
+// Calls visit(condition, prefix) for each condition, where `prefix` is the path of the enclosing
+// Nested conditions.
+template <typename Visit>
+void ForEachCondition(const Filter& filter, const std::string& outer, const Visit& visit) {
+  for (const auto* conditions :
+       {&filter.must, &filter.must_not, &filter.should, &filter.min_should}) {
+    for (const Condition& condition : *conditions) {
+      if (const auto* inner = std::get_if<Filter>(&condition.body)) {
+        ForEachCondition(*inner, outer, visit);
+        continue;
+      }
+      visit(condition, outer);
+      if (const auto* nested = std::get_if<Nested>(&condition.body)) {
+        ForEachCondition(nested->filter, outer + nested->path.ToString() + ".", visit);
+      }
+    }
+  }
+}
+
+// Calls visit(name) for each id set that the filter references.
+template <typename Visit>
+void ForEachIdSet(const Filter& filter, const Visit& visit) {
+  ForEachCondition(filter, "", [&](const Condition& condition, const std::string&) {
+    if (const auto* set = std::get_if<HasIdSet>(&condition.body)) visit(set->name);
+  });
+}
+
+// The parts of a point that a filter is evaluated on.
+struct FilterSubject {
+  const PointId* id = nullptr;  // If null, conditions on the id do not match.
+  std::string_view payload;     // Empty if there is none.
+  std::vector<std::string_view> vector_names;
+  const IdSets* id_sets = nullptr;  // If null, filters that reference an id set fail.
+};
+// Returns whether `subject` matches `filter`. Fails with CORRUPTION if the payload is not valid
+// JSON, and propagates errors from `id_sets` and from this thread's budget.
+StatusOr<bool> Matches(const Filter& filter, const FilterSubject& subject);
+
+}  // namespace vectron

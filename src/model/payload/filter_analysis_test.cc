@@ -1,0 +1,133 @@
+#include "model/payload/filter_analysis.h"
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "model/payload/filter.h"
+
+namespace vectron {
+namespace {
+
+using ::testing::HasSubstr;
+
+PayloadIndex TextIndex(TextAnalysis text = {}) {
+  return {.type = PayloadType::kText, .text = std::move(text)};
+}
+
+// Evaluates the filter as a shard does, from its JSON text alone.
+bool Passes(const PayloadSchema& schema, std::string filter, std::string_view payload) {
+  AddIndexOptions(schema, &filter);
+  const auto parsed = ParseFilter(filter);
+  EXPECT_TRUE(parsed.ok()) << parsed.status() << filter;
+  if (!parsed.ok()) return false;
+  const auto matches = Matches(*parsed, {.payload = payload});
+  return matches.value_or(false);
+}
+bool Title(const TextAnalysis& analysis, std::string_view match, std::string_view title) {
+  return Passes({{"title", TextIndex(analysis)}},
+                fmt::format(R"( {{"must":{{"key":"title","match":{{{}}}}}}})", match),
+                fmt::format(R"({{"title":"{}"}})", title));
+}
+
+TEST(FilterAnalysisTest, TextIndexOptionsDetermineTokenization) {
+  const TextAnalysis english{.stopword_languages = {"english"}, .stemmer = "english"};
+  EXPECT_TRUE(Title(english, R"("text":"ROBOTS, dream")", "Robot Dreams"));
+  EXPECT_FALSE(Title(english, R"("text":"robots sleep")", "Robot Dreams"));
+  EXPECT_TRUE(Title(english, R"("text_any":"robots sleep")", "Robot Dreams"));
+  EXPECT_FALSE(Title(english, R"("text_any":"of the")", "The Day of the Hunters"));
+  EXPECT_FALSE(Title(english, R"("text":"the")", "The Day of the Hunters"));
+  EXPECT_TRUE(Title({.tokenizer = Tokenizer::kPrefix}, R"("text":"ROBO")", "Little Lost Robot"));
+  EXPECT_FALSE(Title({}, R"("text":"ROBO")", "Little Lost Robot"));
+}
+
+TEST(FilterAnalysisTest, MultilingualFindsWordsMissingFromTheDictionary) {
+  for (const uint32_t min_len : {1, 2}) {
+    const TextAnalysis analysis{
+        .tokenizer = Tokenizer::kMultilingual, .min_token_len = min_len, .phrase_matching = true};
+    for (const std::string word : {"缓存", "并发", "内存", "线程", "日志", "集群", "算法", "向量",
+                                   "数据库", "服务器", "分布式"}) {
+      for (const char* kind : {"text", "text_any", "phrase"}) {
+        const std::string match = fmt::format(R"("{}":"{}")", kind, word);
+        for (const std::string& text :
+             {word, "我们使用" + word + "来加速", "GPU" + word + "在这里"}) {
+          EXPECT_TRUE(Title(analysis, match, text)) << min_len << match << text;
+        }
+        EXPECT_FALSE(Title(analysis, match, "缓慢的存款")) << min_len << match;
+      }
+    }
+    EXPECT_FALSE(Title(analysis, R"("text":"索引")", "搜索引擎"));
+    EXPECT_TRUE(Title(analysis, R"("text":"缓存的作用")", "缓存的主要作用"));
+    EXPECT_FALSE(Title(analysis, R"("text":"缓存的作用")", "日志的作用"));
+    EXPECT_FALSE(Title(analysis, R"("phrase":"缓存的作用")", "缓存的主要作用"));
+  }
+  EXPECT_TRUE(Title({.tokenizer = Tokenizer::kMultilingual, .min_token_len = 3},
+                    R"("text":"数据库")", "向量数据库"));
+}
+
+TEST(FilterAnalysisTest, PhraseRequiresPhraseMatchingIndex) {
+  const TextAnalysis phrases{.phrase_matching = true};
+  EXPECT_TRUE(Title(phrases, R"("phrase":"Quick, brown")", "a quick brown cat"));
+  EXPECT_FALSE(Title(phrases, R"("phrase":"brown quick")", "a quick brown cat"));
+  EXPECT_TRUE(Title(phrases, R"("phrase":"very very very")", "very very very important"));
+  EXPECT_FALSE(Title(phrases, R"("phrase":"very very very very")", "very very very important"));
+  EXPECT_FALSE(Title(phrases, R"("phrase":"")", "a quick brown cat"));
+
+  std::string filter = R"({"must":[{"key":"title","match":{"phrase":"a b"}}]})";
+  AddIndexOptions({{"title", TextIndex()}}, &filter);
+  const auto refused = ParseFilter(filter);
+  EXPECT_THAT(std::string(refused.status().message()),
+              HasSubstr("filter.must[0]: a phrase needs a text index with phrase_matching"));
+}
+
+TEST(FilterAnalysisTest, NestedFieldsUseTheirOwnIndex) {
+  const PayloadSchema schema = {{"parts[].name", TextIndex()},
+                                {"name", TextIndex({.lowercase = false})}};
+  const std::string filter =
+      R"({"should":[{"nested":{"filter":{"must":[{"key":"name","match":{"text":"MITTE"}}]},"key":"parts"}}]})";
+  EXPECT_TRUE(Passes(schema, filter, R"({"parts":[{"name":"Berlin Mitte"}]})"));
+  EXPECT_FALSE(Passes({{"parts[].name", TextIndex({.lowercase = false})}}, filter,
+                      R"({"parts":[{"name":"Berlin Mitte"}]})"));
+}
+
+TEST(FilterAnalysisTest, AddsOptionsOnlyWhenNeeded) {
+  const PayloadSchema schema = {{"title", TextIndex()}, {"city", {.type = PayloadType::kKeyword}}};
+  for (const std::string filter :
+       {"", "null", "{}", "{", R"({"must":[{"key":"city","match":{"text":"a"}}]})",
+        R"({"must":[{"key":"title","match":{"prefix":"a"}}]})",
+        R"({"must":[{"key":"title","match":{"value":"a"}}]})"}) {
+    std::string changed = filter;
+    AddIndexOptions(schema, &changed);
+    EXPECT_EQ(changed, filter);
+  }
+  // A retried request already has the options.
+  std::string filter = R"({"must":[{"key":"title","match":{"text":"a"}}]})";
+  AddIndexOptions(schema, &filter);
+  EXPECT_THAT(filter, HasSubstr(R"({"text_analysis":{"title":{"tokenizer":"word"}},"must")"));
+  std::string again = filter;
+  AddIndexOptions(schema, &again);
+  EXPECT_EQ(again, filter);
+}
+
+TEST(FilterAnalysisTest, RejectsInvalidTextAnalysis) {
+  const std::pair<const char*, const char*> wrong[] = {
+      {R"({"text_analysis":[]})", "filter.text_analysis: expected an object"},
+      {R"({"text_analysis":{"a":{"tokenizer":"x"}}})",
+       "filter.text_analysis.a: 'x' is not a valid tokenizer"},
+      {R"({"text_analysis":{"a":{"stemmer":{"type":"snowball","language":"x"}}}})", "'x'"},
+      {R"({"must":[{"must":[],"text_analysis":{}}]})", "'text_analysis' is not supported"},
+  };
+  for (const auto& [filter, what] : wrong) {
+    const auto refused = ParseFilter(filter);
+    EXPECT_EQ(refused.status().code(), absl::StatusCode::kInvalidArgument) << filter;
+    EXPECT_THAT(std::string(refused.status().message()), HasSubstr(what));
+  }
+  std::string many;
+  for (size_t i = 0; i <= kFilterTokensMax; ++i) many += fmt::format("{} ", i);
+  EXPECT_FALSE(
+      ParseFilter(fmt::format(R"({{"must":{{"key":"a","match":{{"text_any":"{}"}}}}}})", many))
+          .ok());
+}
+
+}  // namespace
+}  // namespace vectron

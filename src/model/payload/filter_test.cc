@@ -1,0 +1,256 @@
+#include "model/payload/filter.h"
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+namespace vectron {
+namespace {
+
+using ::testing::HasSubstr;
+
+constexpr std::string_view kPayload = R"({
+  "name": "Berlin", "people": 3645000, "area": 891.7, "capital": true, "founded": "1237-10-28",
+  "tags": ["big", "old", "Museum Island"], "counts": [1, 5], "none": null, "empty": [], "mixed": [null, "x"],
+  "at": {"lat": 52.52, "lon": 13.40},
+  "parts": [{"name": "Mitte", "people": 380000, "rivers": ["Spree"]}, {"name": "Pankow", "people": 410000}]
+})";
+
+bool Passes(const std::string& filter, std::string_view payload = kPayload) {
+  const auto parsed = ParseFilter(filter);
+  EXPECT_TRUE(parsed.ok()) << parsed.status();
+  if (!parsed.ok()) return false;
+  const PointId id(7);
+  const auto matches = Matches(*parsed, {&id, payload, {"", "image"}});
+  EXPECT_TRUE(matches.ok()) << matches.status();
+  return matches.value_or(false);
+}
+bool Holds(const std::string& condition) {
+  return Passes(fmt::format(R"({{"must":[{}]}})", condition));
+}
+bool Field(const std::string& key, const std::string& predicate) {
+  return Holds(fmt::format(R"({{"key":"{}",{}}})", key, predicate));
+}
+
+TEST(FilterTest, MatchesEqualValues) {
+  EXPECT_TRUE(Field("name", R"("match":{"value":"Berlin"})"));
+  EXPECT_FALSE(Field("name", R"("match":{"value":"berlin"})"));
+  EXPECT_TRUE(Field("people", R"("match":{"value":3645000})"));
+  EXPECT_FALSE(Field("people", R"("match":{"value":"3645000"})"));
+  EXPECT_FALSE(Field("area", R"("match":{"value":891})"));
+  EXPECT_TRUE(Field("capital", R"("match":{"value":true})"));
+  EXPECT_TRUE(Field("tags", R"("match":{"value":"old"})"));
+  EXPECT_TRUE(Field("counts", R"("match":{"any":[4,5]})"));
+  EXPECT_FALSE(Field("counts", R"("match":{"any":[]})"));
+  EXPECT_TRUE(Field("counts", R"("match":{"except":[1]})"));
+  EXPECT_FALSE(Field("counts", R"("match":{"except":[1,5]})"));
+  EXPECT_TRUE(Field("people", R"("match":{"except":["a"]})"));
+  EXPECT_FALSE(Field("none", R"("match":{"except":["a"]})"));
+  EXPECT_FALSE(Field("missing", R"("match":{"except":["a"]})"));
+}
+
+// JSON allows integers that do not fit in 64 bits.
+TEST(FilterTest, HugeIntegersAreNumbers) {
+  constexpr std::string_view kHuge =
+      R"({"a \" 99999999999999999999":"b","n":[18446744073709551616,-9223372036854775809],"m":9007199254740993})";
+  EXPECT_TRUE(Passes(R"({"must":[{"key":"n","range":{"gt":1e19}}]})", kHuge));
+  EXPECT_TRUE(Passes(R"({"must":[{"key":"n","range":{"lt":-9e18}}]})", kHuge));
+  EXPECT_TRUE(Passes(R"({"must":[{"key":"m","match":{"value":9007199254740993}}]})", kHuge));
+  EXPECT_FALSE(Passes(R"({"must":[{"key":"m","match":{"value":1}}]})", kHuge));
+  // They are also allowed in filters.
+  EXPECT_TRUE(Passes(R"({"must":[{"key":"m","range":{"lt":100000000000000000000}}]})", kHuge));
+  EXPECT_FALSE(Passes(R"({"must":[{"key":"n","range":{"gte":100000000000000000000}}]})", kHuge));
+}
+
+TEST(FilterTest, VersionOneSemanticsAreUnchanged) {
+  const struct {
+    const char* predicate;
+    const char* value;
+    bool v1;
+    bool current;
+    const char* analysis = "";
+  } cases[] = {
+      {R"("range":{"lte":1800000000000000000})", "1800000000000000001", true, false},
+      {R"("range":{"lt":18446744073709551615})", "18446744073709551614", false, true},
+      {R"("match":{"value":2})", "2.0", false, true},
+      {R"("match":{"except":[2]})", "2.0", true, false},
+      {R"("match":{"value":2})", "[1,2]", true, true},
+      {R"("range":{"gt":"2024-01-01"})", R"("2024-03-01t00:00:00z")", false, true},
+      {R"("range":{"gt":"2024-01-01"})", R"("2024-03-01")", true, true},
+      {R"("match":{"text":"good coffee"})", R"("Good cheap coffee")", false, true},
+      {R"("match":{"text_any":"x offe"})", R"("coffee")", true, false},
+      {R"("match":{"text":"red pear"})", R"(["red apple","green pear"])", false, true, R"("a":{})"},
+      {R"("match":{"phrase":"b a"})", R"("B, A")", true, true, R"("a":{"phrase_matching":true})"},
+      {R"("match":{"text":"缓存"})", R"("缓存")", false, true,
+       R"("a":{"tokenizer":"multilingual","min_token_len":2})"},
+  };
+  for (const auto& each : cases) {
+    const std::string filter = fmt::format(R"({{"text_analysis":{{{}}},"must":{{"key":"a",{}}}}})",
+                                           each.analysis, each.predicate);
+    const std::string payload = fmt::format(R"({{"a":{}}})", each.value);
+    EXPECT_EQ(*Matches(*ParseFilter(filter, FilterVersion::kV1), {.payload = payload}), each.v1)
+        << filter;
+    EXPECT_EQ(Passes(filter, payload), each.current) << filter;
+  }
+}
+
+TEST(FilterTest, UnindexedTextMatchesByTokens) {
+  EXPECT_TRUE(Field("tags", R"("match":{"text":"island, OLD"})"));
+  EXPECT_FALSE(Field("tags", R"("match":{"text":"um Is"})"));
+  EXPECT_TRUE(Field("tags", R"("match":{"substring":"um Is"})"));
+  EXPECT_FALSE(Field("tags", R"("match":{"substring":"island"})"));
+  EXPECT_TRUE(Field("tags", R"("match":{"phrase":"museum island"})"));
+  EXPECT_FALSE(Field("tags", R"("match":{"phrase":"old museum"})"));
+  EXPECT_TRUE(Field("tags", R"("match":{"text_any":"nothing island"})"));
+  EXPECT_FALSE(Field("tags", R"("match":{"text_any":"nothing Isl"})"));
+  EXPECT_FALSE(Field("tags", R"("match":{"text_any":" "})"));
+  EXPECT_TRUE(Field("name", R"("match":{"prefix":"Ber"})"));
+  EXPECT_FALSE(Field("people", R"("match":{"text":""})"));
+}
+
+TEST(FilterTest, RangesMatchNumbersAndDatetimes) {
+  EXPECT_TRUE(Field("area", R"("range":{"gt":891,"lte":891.7})"));
+  EXPECT_FALSE(Field("area", R"("range":{"lt":891.7})"));
+  EXPECT_TRUE(Field("counts", R"("range":{"gte":5})"));
+  EXPECT_FALSE(Field("name", R"("range":{"gte":0})"));
+  EXPECT_TRUE(Field("founded", R"("range":{"lt":"1237-10-28T00:00:01Z"})"));
+  EXPECT_FALSE(Field("founded", R"("range":{"gte":"1237-10-28 02:00:00+01:00"})"));
+}
+
+TEST(FilterTest, MatchesGeoConditions) {
+  EXPECT_TRUE(Field("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2300})"));
+  EXPECT_FALSE(Field("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2200})"));
+  EXPECT_TRUE(Field("at", R"("geo_bounding_box":{"top_left":{"lat":60,"lon":170},
+                             // The box spans almost all longitudes.
+                             "bottom_right":{"lat":50,"lon":14}})"));
+  EXPECT_FALSE(Field("at", R"("geo_bounding_box":{"top_left":{"lat":60,"lon":14},
+                              "bottom_right":{"lat":50,"lon":170}})"));
+  const auto polygon = [](const std::string& interiors) {
+    return R"("geo_polygon":{"exterior":{"points":[{"lat":50,"lon":10},{"lat":50,"lon":20},
+              {"lat":55,"lon":15},{"lat":50,"lon":10}]},"interiors":[)" +
+           interiors + "]}";
+  };
+  EXPECT_TRUE(Field("at", polygon("")));
+  EXPECT_FALSE(Field("at", polygon(R"({"points":[{"lat":52,"lon":13},{"lat":52,"lon":14},
+                                      {"lat":53,"lon":13.4},{"lat":52,"lon":13}]})")));
+}
+
+TEST(FilterTest, MissingFieldIsEmptyAndNotNull) {
+  for (const char* key : {"none", "empty", "missing"}) {
+    EXPECT_TRUE(Holds(fmt::format(R"({{"is_empty":{{"key":"{}"}}}})", key))) << key;
+    EXPECT_FALSE(Field(key, R"("is_empty":false)")) << key;
+  }
+  EXPECT_FALSE(Holds(R"({"is_empty":{"key":"mixed"}})"));
+  EXPECT_TRUE(Holds(R"({"is_null":{"key":"none"}})"));
+  EXPECT_TRUE(Holds(R"({"is_null":{"key":"mixed"}})"));
+  EXPECT_FALSE(Holds(R"({"is_null":{"key":"missing"}})"));
+  EXPECT_TRUE(Field("tags", R"("values_count":{"gt":2})"));
+  EXPECT_TRUE(Field("missing", R"("values_count":{"lt":1})"));
+  EXPECT_TRUE(Field("name", R"("values_count":{"gte":1,"lte":1})"));
+}
+
+TEST(FilterTest, NestedConditionsMustMatchSameObject) {
+  const auto nested = [](int people) {
+    return fmt::format(R"({{"nested":{{"key":"parts","filter":{{"must":[
+                           {{"key":"name","match":{{"value":"Mitte"}}}},
+                           {{"key":"people","range":{{"gt":{}}}}}]}}}}}})",
+                       people);
+  };
+  EXPECT_TRUE(Holds(nested(300'000)));
+  EXPECT_FALSE(Holds(nested(400'000)));  // Only the other object has that many.
+  EXPECT_TRUE(Field("parts[].people", R"("range":{"gt":400000})"));
+  EXPECT_TRUE(Field("parts[0].rivers", R"("match":{"value":"Spree"})"));
+  EXPECT_FALSE(Field("parts.people", R"("range":{"gt":0})"));
+}
+
+// A nested object has no id and no vectors, so in "must_not" these conditions would match
+// everything.
+TEST(FilterTest, RejectsPointConditionsInsideNested) {
+  for (const std::string condition :
+       {R"({"has_id":[7]})", R"({"has_vector":"image"})", R"({"slice":{"total":1,"index":0}})",
+        R"({"has_id_set":"s"})", R"({"must":{"has_id":[7]}})"}) {
+    const std::string filter = fmt::format(
+        R"({{"must":{{"nested":{{"key":"parts","filter":{{"must_not":{}}}}}}}}})", condition);
+    EXPECT_THAT(std::string(ParseFilter(filter).status().message()), HasSubstr("applies to points"))
+        << condition;
+  }
+}
+
+TEST(FilterTest, ClausesCombine) {
+  const std::string yes = R"({"has_id":[3,7]})";
+  const std::string no = R"({"has_vector":"text"})";
+  EXPECT_TRUE(Holds(yes));
+  EXPECT_FALSE(Holds(no));
+  EXPECT_TRUE(Holds(R"({"has_vector":"image"})"));
+  EXPECT_TRUE(Passes("{}"));
+  EXPECT_TRUE(Passes("", ""));
+  EXPECT_TRUE(Passes(fmt::format(R"({{"must":{},"must_not":[{}]}})", yes, no)));
+  EXPECT_TRUE(Passes(fmt::format(R"({{"should":[{},{}]}})", yes, no)));
+  EXPECT_FALSE(Passes(fmt::format(R"({{"should":[{0},{0}]}})", no)));
+  const auto at_least = [&](int count) {
+    return Passes(fmt::format(R"({{"min_should":{{"conditions":[{0},{1},{0}],"min_count":{2}}}}})",
+                              yes, no, count));
+  };
+  EXPECT_TRUE(at_least(2));
+  EXPECT_FALSE(at_least(3));
+  EXPECT_TRUE(Holds(fmt::format(R"({{"must_not":[{{"must":[{}]}}]}})", no)));
+}
+
+TEST(FilterTest, SlicesAreDisjoint) {
+  int count = 0;
+  for (int index = 0; index < 5; ++index) {
+    count += Holds(fmt::format(R"({{"slice":{{"total":5,"index":{}}}}})", index)) ? 1 : 0;
+  }
+  EXPECT_EQ(count, 1);
+  const auto error = [](const std::string& slice) {
+    return std::string(
+        ParseFilter(fmt::format(R"({{"must":{{"slice":{}}}}})", slice)).status().message());
+  };
+  EXPECT_THAT(error(R"({"total":4,"index":4})"), HasSubstr("must be less than the 'total' of 4"));
+  EXPECT_THAT(error(R"({"total":0,"index":0})"), HasSubstr("the 'total' is 0"));
+  EXPECT_THAT(error(R"({"total":2})"), HasSubstr("expected a 'total' and an 'index'"));
+}
+
+TEST(FilterTest, ErrorsIncludeLocation) {
+  const auto message = [](const std::string& filter) {
+    return std::string(ParseFilter(filter).status().message());
+  };
+  EXPECT_THAT(message(R"({"must":[{"key":"a"}]})"),
+              HasSubstr("filter.must[0]: At least one field condition"));
+  EXPECT_THAT(message(R"({"must":[{"key":"a","match":{"value":1.5}}]})"),
+              HasSubstr("filter.must[0].match.value: expected a string"));
+  EXPECT_THAT(message(R"({"must":[{"key":"a","match":{"any":[1,true]}}]})"),
+              HasSubstr("filter.must[0].match.any[1]: expected a string"));
+  EXPECT_THAT(message(R"({"must":{"has_id":[1,-1]}})"),
+              HasSubstr("must.has_id[1]: expected an id"));
+  std::string many = R"({"must":{"has_id":[0)";
+  for (int i = 0; i < 1'000'000; ++i) many += ",1";
+  EXPECT_EQ(ReasonOf(ParseFilter(many + "]}}").status()), Reason::kLimitExceeded);
+  EXPECT_THAT(message(R"({"musst":[]})"), HasSubstr("'musst' is not supported"));
+  // These must be rejected instead of matching every point.
+  EXPECT_THAT(message(R"({"must_not":[{"has_id":null}]})"), HasSubstr("'has_id' is null"));
+  EXPECT_THAT(message(R"({"must":[{"key":null,"match":{"except":["x"]}}]})"),
+              HasSubstr("'key' is null"));
+  EXPECT_THAT(message(R"({"min_should":{"conditions":[{"has_id":[1]}]}})"),
+              HasSubstr("'min_count' is missing"));
+  EXPECT_FALSE(ParseFilter(R"({"min_should":{"conditions":[],"min_count":1}})")->empty());
+  EXPECT_THAT(message(R"({"must":[{"nested":{"key":"a"}}]})"),
+              HasSubstr("nested: 'filter' is missing"));
+  // Duplicate keys are ambiguous.
+  EXPECT_THAT(message(R"({"must":[{"has_id":[1]}],"must":[{"has_id":[2]}]})"),
+              HasSubstr("filter: 'must' appears twice"));
+  for (const char* more :
+       {R"("is_null":false)", R"("is_empty":false)", R"("values_count":{"gt":1})"}) {
+    EXPECT_THAT(message(fmt::format(R"({{"must":{{"key":"a","match":{{"value":1}},{}}}}})", more)),
+                HasSubstr("must be separate conditions"));
+  }
+  EXPECT_THAT(message("[]"), HasSubstr("expected an object"));
+  EXPECT_THAT(message("{"), HasSubstr("filter"));
+  EXPECT_THAT(message(R"({"must":{"key":"a..b","is_null":true}})"), HasSubstr("filter.must.key"));
+  std::string deep = R"({"has_id":[1]})";
+  for (int i = 0; i < 40; ++i) deep = fmt::format(R"({{"must":[{}]}})", deep);
+  EXPECT_EQ(ReasonOf(ParseFilter(deep).status()), Reason::kLimitExceeded);
+}
+
+}  // namespace
+}  // namespace vectron

@@ -1,0 +1,91 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/error.h"
+
+// Definitions of payload indexes. Option names match the REST API, and an unset option has its
+// default value.
+
+namespace vectron {
+
+// The numeric values are persisted.
+enum class PayloadType : uint8_t {
+  kKeyword = 1,
+  kInteger = 2,
+  kFloat = 3,
+  kBool = 4,
+  kGeo = 5,
+  kDatetime = 6,
+  kText = 7,
+  kUuid = 8,
+};
+enum class Tokenizer : uint8_t { kWord = 1, kWhitespace = 2, kPrefix = 3, kMultilingual = 4 };
+enum class MemoryPlacement : uint8_t { kCold = 1, kCached = 2, kPinned = 3 };
+
+// Options that control how text is tokenized.
+struct TextAnalysis {
+  Tokenizer tokenizer = Tokenizer::kWord;
+  std::optional<uint32_t> min_token_len;  // In characters. Shorter tokens are dropped.
+  std::optional<uint32_t> max_token_len;
+  std::optional<bool> lowercase;        // Defaults to true.
+  std::optional<bool> ascii_folding;    // Strips accents. Defaults to false.
+  std::optional<bool> phrase_matching;  // Defaults to false.
+  // Tokens to drop: built-in lists by language (such as "english"), and custom words.
+  std::vector<std::string> stopword_languages;
+  std::vector<std::string> stopwords;
+  // The stemming language (such as "english"), or "none".
+  std::optional<std::string> stemmer;
+
+  bool operator==(const TextAnalysis&) const = default;
+};
+
+struct PayloadIndex {
+  PayloadType type = PayloadType::kKeyword;
+  std::optional<bool> prefix;  // kKeyword only. Supports prefix matches. Defaults to false.
+  std::optional<bool> lookup;  // kInteger only. Supports equality matches. Defaults to true.
+  std::optional<bool> range;   // kInteger only. Supports range conditions. Defaults to true.
+  TextAnalysis text;           // kText only.
+  // The remaining options are hints that never affect results. `is_tenant` and `is_principal`
+  // indicate that most requests filter on one value or a range of this field.
+  std::optional<bool> is_tenant;     // kKeyword and kUuid only.
+  std::optional<bool> is_principal;  // kInteger, kFloat and kDatetime only.
+  std::optional<bool> enable_hnsw;
+  std::optional<bool> on_disk;
+  std::optional<MemoryPlacement> memory;
+
+  bool operator==(const PayloadIndex&) const = default;
+};
+
+// The payload indexes of a collection, keyed by PayloadPath::ToString of the field.
+using PayloadSchema = std::map<std::string, PayloadIndex, std::less<>>;
+
+// Per-collection limits. The byte limit covers paths and stop words, which every gateway keeps in
+// memory.
+inline constexpr size_t kPayloadIndexesMax = 256;
+inline constexpr size_t kPayloadSchemaBytesMax = 64 << 10;
+
+std::string_view PayloadTypeName(PayloadType type);  // For example, "keyword".
+std::string_view TokenizerName(Tokenizer tokenizer);
+std::string_view MemoryPlacementName(MemoryPlacement memory);
+// These fail with INVALID_ARGUMENT, listing the accepted values, if `name` is unknown.
+StatusOr<PayloadType> PayloadTypeFromName(std::string_view name);
+StatusOr<Tokenizer> TokenizerFromName(std::string_view name);
+StatusOr<MemoryPlacement> MemoryPlacementFromName(std::string_view name);
+
+// Sorts lists and replaces language codes with names ("en" becomes "english"), so that equivalent
+// definitions compare equal. Returns INVALID_ARGUMENT for an option that the index type does not
+// support, or for an invalid value.
+Status NormalizePayloadIndex(PayloadIndex* index);
+
+// Adds or replaces the index on `field`. Returns LIMIT_EXCEEDED and leaves `schema` unchanged if it
+// would exceed a limit.
+Status PutPayloadIndex(const std::string& field, PayloadIndex index, PayloadSchema* schema);
+
+}  // namespace vectron

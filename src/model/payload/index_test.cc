@@ -1,0 +1,51 @@
+#include "model/payload/index.h"
+
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+namespace vectron {
+namespace {
+
+TEST(PayloadIndexTest, EquivalentDefinitionsNormalizeEqually) {
+  PayloadIndex one{.type = PayloadType::kText};
+  one.text.stopword_languages = {"en", "german", "english"};
+  one.text.stopwords = {"b", "a", "b"};
+  one.text.stemmer = "sv";
+  PayloadIndex other{.type = PayloadType::kText};
+  other.text.stopword_languages = {"de", "english"};
+  other.text.stopwords = {"a", "b"};
+  other.text.stemmer = "swedish";
+  ASSERT_TRUE(NormalizePayloadIndex(&one).ok());
+  ASSERT_TRUE(NormalizePayloadIndex(&other).ok());
+  EXPECT_EQ(one, other);
+}
+
+TEST(PayloadIndexTest, RejectsUnknownEnumValues) {
+  PayloadIndex index{.type = static_cast<PayloadType>(0)};
+  EXPECT_FALSE(NormalizePayloadIndex(&index).ok());
+  index.type = static_cast<PayloadType>(9);
+  EXPECT_FALSE(NormalizePayloadIndex(&index).ok());
+  index = {.type = PayloadType::kText, .memory = static_cast<MemoryPlacement>(4)};
+  EXPECT_FALSE(NormalizePayloadIndex(&index).ok());
+  index = {.type = PayloadType::kText};
+  index.text.tokenizer = static_cast<Tokenizer>(5);
+  EXPECT_FALSE(NormalizePayloadIndex(&index).ok());
+}
+
+TEST(PayloadIndexTest, LimitsIndexCountAndSchemaBytes) {
+  PayloadSchema schema;
+  const PayloadIndex index{.type = PayloadType::kGeo};
+  for (size_t i = 0; i < kPayloadIndexesMax; ++i) {
+    ASSERT_TRUE(PutPayloadIndex(fmt::format("f{}", i), index, &schema).ok());
+  }
+  EXPECT_EQ(ReasonOf(PutPayloadIndex("more", index, &schema)), Reason::kLimitExceeded);
+  EXPECT_TRUE(PutPayloadIndex("f0", {.type = PayloadType::kBool}, &schema).ok());
+  PayloadIndex wordy{.type = PayloadType::kText};
+  wordy.text.stopwords = {std::string(kPayloadSchemaBytesMax, 'x')};
+  EXPECT_EQ(ReasonOf(PutPayloadIndex("f0", wordy, &schema)), Reason::kLimitExceeded);
+  EXPECT_EQ(schema.size(), kPayloadIndexesMax);
+  EXPECT_EQ(schema.at("f0").type, PayloadType::kBool);
+}
+
+}  // namespace
+}  // namespace vectron

@@ -1,0 +1,113 @@
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/budget.h"
+#include "model/payload/filter.h"
+#include "model/payload/filter_v1.h"
+#include "model/payload/parsed_match.h"
+#include "model/payload/predicate.h"
+
+namespace vectron {
+namespace {
+
+// Evaluates conditions on one point, or on one nested object of a payload.
+class Matcher {
+ public:
+  // If evaluation fails, the error is stored in `*failure`.
+  Matcher(const FilterSubject& subject, PayloadValue payload, Status* failure)
+      : subject_(subject), payload_(payload), failure_(*failure) {}
+
+  bool Evaluate(const Filter& filter) {
+    const auto matches = [this](const Condition& condition) { return Evaluate(condition); };
+    if (!std::all_of(filter.must.begin(), filter.must.end(), matches)) return false;
+    if (std::any_of(filter.must_not.begin(), filter.must_not.end(), matches)) return false;
+    if (!filter.should.empty() &&
+        std::none_of(filter.should.begin(), filter.should.end(), matches)) {
+      return false;
+    }
+    const auto count = std::count_if(filter.min_should.begin(), filter.min_should.end(), matches);
+    return static_cast<uint64_t>(count) >= filter.min_should_count;
+  }
+
+ private:
+  bool Evaluate(const Condition& condition) {
+    if (!ChargeWork(work::kLookup)) return false;
+    return std::visit([this](const auto& body) { return EvaluateOne(body); }, condition.body);
+  }
+  bool EvaluateOne(const Filter& filter) { return Evaluate(filter); }
+  bool EvaluateOne(const HasId& condition) {
+    return subject_.id != nullptr &&
+           std::binary_search(condition.ids.begin(), condition.ids.end(), *subject_.id);
+  }
+  bool EvaluateOne(const HasIdSet& condition) {
+    ChargeWork(work::kRecord);
+    StatusOr<bool> has =
+        MakeError(Reason::kUnsupported,
+                  fmt::format("has_id_set \"{}\" is not supported here", condition.name));
+    if (subject_.id_sets != nullptr) has = subject_.id_sets->Has(condition.name, *subject_.id);
+    if (!has.ok()) failure_ = has.status();
+    return has.value_or(false);
+  }
+  bool EvaluateOne(const HasVector& condition) {
+    return std::find(subject_.vector_names.begin(), subject_.vector_names.end(), condition.name) !=
+           subject_.vector_names.end();
+  }
+  bool EvaluateOne(const Slice& slice) { return subject_.id != nullptr && slice.Has(*subject_.id); }
+  bool EvaluateOne(const Nested& nested) {
+    std::vector<PayloadValue> objects;
+    CollectValues(payload_, nested.path, &objects);
+    return std::any_of(objects.begin(), objects.end(), [&](PayloadValue object) {
+      return ChargeWork(work::kStep) && object.is_object() &&
+             Matcher({}, object, &failure_).Evaluate(nested.filter);
+    });
+  }
+  bool EvaluateOne(const FieldCondition& condition) {
+    std::vector<PayloadValue> values;
+    CollectValues(payload_, condition.path, &values);
+    if (condition.count.has_value()) {
+      const auto in_bounds = [&](uint64_t count) { return condition.count->Contains(count); };
+      if (values.empty()) return in_bounds(0);
+      return std::any_of(values.begin(), values.end(),
+                         [&](PayloadValue value) { return in_bounds(CountOf(value)); });
+    }
+    if (condition.is_empty.has_value()) {
+      return *condition.is_empty == std::all_of(values.begin(), values.end(), IsEmptyValue);
+    }
+    if (condition.is_null.has_value()) {
+      return *condition.is_null == std::any_of(values.begin(), values.end(), HasNull);
+    }
+    FlattenArrays(&values);
+    return std::any_of(condition.predicates.begin(), condition.predicates.end(),
+                       [&](const ValuePredicate& predicate) {
+                         if (condition.version != FilterVersion::kV1)
+                           return AnyPasses(predicate, values);
+                         return std::any_of(values.begin(), values.end(), [&](PayloadValue value) {
+                           return filter_v1::Passes(predicate, value);
+                         });
+                       });
+  }
+
+  const FilterSubject& subject_;
+  const PayloadValue payload_;
+  Status& failure_;
+};
+
+}  // namespace
+
+StatusOr<bool> Matches(const Filter& filter, const FilterSubject& subject) {
+  thread_local PayloadParser parser;
+  VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(subject.payload));
+  return MatchesParsed(filter, subject, payload);
+}
+
+StatusOr<bool> MatchesParsed(const Filter& filter, const FilterSubject& subject,
+                             PayloadValue payload) {
+  Status failure;
+  const bool matches = Matcher(subject, payload, &failure).Evaluate(filter);
+  VECTRON_RETURN_IF_ERROR(failure);
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kStep));
+  return matches;
+}
+
+}  // namespace vectron

@@ -1,0 +1,19 @@
+#pragma once
+
+#include <variant>
+
+#include "model/data_ops.h"
+#include "model/payload/number.h"
+
+namespace vectron {
+
+inline ExactNumber ToExactNumber(const OrderValue& value) {
+  return std::visit([](auto number) { return static_cast<ExactNumber>(number); }, value);
+}
+
+// Compares by numeric value, whatever the types are.
+inline bool IsOrderedBefore(const OrderValue& a, const OrderValue& b) {
+  return ToExactNumber(a) < ToExactNumber(b);
+}
+
+}  // namespace vectron

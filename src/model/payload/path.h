@@ -1,0 +1,37 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/error.h"
+
+namespace vectron {
+
+inline constexpr size_t kPayloadPathBytesMax = 1'024;
+
+// A path to values in a payload, such as `country.cities[].population`. Keys are separated by '.',
+// `[3]` selects one array element, and `[]` selects all elements. A key with characters other than
+// letters, digits, '_' and '-' must be double-quoted (`"first name".text`), and cannot contain '"'
+// or '\'.
+struct PayloadPath {
+  struct Step {
+    enum class Kind : uint8_t { kKey, kElement, kEveryElement };
+    Kind kind = Kind::kKey;
+    std::string key;       // For kKey.
+    uint64_t element = 0;  // For kElement.
+
+    bool operator==(const Step&) const = default;
+  };
+  std::vector<Step> steps;  // Not empty. The first step is a key.
+
+  // Fails with LIMIT_EXCEEDED, or with INVALID_ARGUMENT and the byte offset of the error.
+  static StatusOr<PayloadPath> Parse(std::string_view text);
+  // Returns the canonical form, which is the same for equivalent paths.
+  std::string ToString() const;
+
+  bool operator==(const PayloadPath&) const = default;
+};
+
+}  // namespace vectron

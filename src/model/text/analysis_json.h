@@ -1,0 +1,28 @@
+#pragma once
+
+#include <simdjson.h>
+
+#include <string>
+#include <string_view>
+
+#include "base/error.h"
+#include "model/payload/index.h"
+
+// The JSON form of text index options, as used by the REST API:
+//   {"tokenizer":"word","stopwords":"english","stemmer":{"type":"snowball","language":"english"}}
+
+namespace vectron {
+
+// Sets the option `key`. A null value leaves it unchanged. Returns INVALID_ARGUMENT for an unknown
+// option or an invalid value.
+Status SetTextOption(std::string_view key, simdjson::dom::element value, TextAnalysis* text);
+// Like the above, but takes the value as JSON text.
+Status SetTextOption(std::string_view key, std::string_view value, TextAnalysis* text);
+
+// Normalizes and validates the options in the same way as NormalizePayloadIndex.
+Status NormalizeTextAnalysis(TextAnalysis* text);
+
+// Appends the options as JSON members that SetTextOption accepts, without enclosing braces.
+void AppendTextOptions(const TextAnalysis& text, std::string* json);
+
+}  // namespace vectron

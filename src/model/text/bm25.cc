@@ -1,0 +1,162 @@
+#include "model/text/bm25.h"
+
+#include <absl/container/btree_map.h>
+#include <fmt/format.h>
+#include <simdjson.h>
+
+#include <bit>
+#include <cmath>
+#include <cstring>
+#include <string>
+#include <utility>
+
+#include "model/text/analysis_json.h"
+#include "model/text/text_analyzer.h"
+
+namespace vectron {
+namespace {
+
+// A. Appleby's MurmurHash3_x86_32 with seed 0.
+uint32_t Murmur3(std::string_view text) {
+  constexpr uint32_t kFirst = 0xcc9e2d51;
+  constexpr uint32_t kSecond = 0x1b873593;
+  const auto scramble = [](uint32_t block) { return std::rotl(block * kFirst, 15) * kSecond; };
+  uint32_t hash = 0;
+  size_t i = 0;
+  for (; i + 4 <= text.size(); i += 4) {
+    uint32_t block;
+    std::memcpy(&block, text.data() + i, sizeof(block));
+    hash = std::rotl(hash ^ scramble(block), 13) * 5 + 0xe6546b64;
+  }
+  uint32_t tail = 0;
+  for (size_t k = text.size(); k > i; --k) tail = tail << 8 | static_cast<uint8_t>(text[k - 1]);
+  hash ^= scramble(tail) ^ static_cast<uint32_t>(text.size());
+  hash = (hash ^ hash >> 16) * 0x85ebca6b;
+  hash = (hash ^ hash >> 13) * 0xc2b2ae35;
+  return hash ^ hash >> 16;
+}
+
+uint32_t IndexOf(std::string_view token) {
+  const uint32_t hash = Murmur3(token);
+  return hash >> 31 != 0 ? 0 - hash : hash;
+}
+
+// No text repeats a term this often, so a larger `k` is meaningless.
+constexpr double kTermFrequencyMax = 1e9;
+
+Status Validate(const Bm25Options& options) {
+  // The negated comparisons also reject NaN.
+  if (!(options.k >= 0 && options.k <= kTermFrequencyMax)) {
+    return InvalidArgument(
+        fmt::format("BM25 option 'k' must be a number from 0 to {}", kTermFrequencyMax));
+  }
+  if (!(options.b >= 0 && options.b <= 1)) {
+    return InvalidArgument("BM25 option 'b' must be a number from 0 to 1");
+  }
+  if (!(options.avg_len > 0 && std::isfinite(options.avg_len))) {
+    return InvalidArgument("BM25 option 'avg_len' must be a positive number");
+  }
+  return OkStatus();
+}
+
+// Sets the stop words and stemmer of `language`, unless they were given explicitly. Some languages
+// have only one of the two.
+Status UseLanguage(const std::string& language, bool has_stopwords, bool has_stemmer,
+                   TextAnalysis* text) {
+  TextAnalysis stopwords{.stopword_languages = {language}};
+  TextAnalysis stemmer{.stemmer = language};
+  const Status stopwords_exist = NormalizeTextAnalysis(&stopwords);
+  const Status stemmer_exists = NormalizeTextAnalysis(&stemmer);
+  if (!stopwords_exist.ok() && !stemmer_exists.ok()) return stopwords_exist;
+  if (!has_stopwords) {
+    text->stopword_languages.clear();
+    if (stopwords_exist.ok()) text->stopword_languages = stopwords.stopword_languages;
+  }
+  if (!has_stemmer) text->stemmer = stemmer_exists.ok() ? stemmer.stemmer : std::nullopt;
+  return OkStatus();
+}
+
+}  // namespace
+
+StatusOr<Bm25Options> ParseBm25Options(std::string_view json) {
+  Bm25Options options;
+  if (json.empty()) return options;
+  simdjson::dom::parser parser;
+  simdjson::dom::element root;
+  if (const auto error = parser.parse(simdjson::padded_string(json)).get(root)) {
+    return InvalidArgument(fmt::format("BM25 options: {}", simdjson::error_message(error)));
+  }
+  if (root.is_null()) return options;
+  simdjson::dom::object object;
+  if (root.get(object) != simdjson::SUCCESS) {
+    return InvalidArgument("BM25 options: expected an object");
+  }
+  std::string language = "english";
+  bool has_stopwords = false;
+  bool has_stemmer = false;
+  for (const auto member : object) {
+    const std::string_view key = member.key;
+    if (member.value.is_null()) continue;
+    double* const number = key == "k"         ? &options.k
+                           : key == "b"       ? &options.b
+                           : key == "avg_len" ? &options.avg_len
+                                              : nullptr;
+    if (number != nullptr) {
+      if (member.value.get(*number) == simdjson::SUCCESS) continue;
+      return InvalidArgument(fmt::format("BM25 option '{}' must be a number", key));
+    }
+    if (key == "language") {
+      std::string_view text;
+      if (member.value.get(text) != simdjson::SUCCESS) {
+        return InvalidArgument("BM25 option 'language' must be a string");
+      }
+      language = text;
+      continue;
+    }
+    has_stopwords |= key == "stopwords";
+    has_stemmer |= key == "stemmer";
+    const Status status = SetTextOption(key, member.value, &options.text);
+    if (!status.ok()) return Annotate(status, "BM25 options");
+  }
+  if (language == "none") {
+    if (!has_stopwords) options.text.stopword_languages.clear();
+    if (!has_stemmer) options.text.stemmer.reset();
+  } else {
+    VECTRON_RETURN_IF_ERROR(UseLanguage(language, has_stopwords, has_stemmer, &options.text));
+  }
+  VECTRON_RETURN_IF_ERROR(NormalizeTextAnalysis(&options.text));
+  VECTRON_RETURN_IF_ERROR(Validate(options));
+  return options;
+}
+
+StatusOr<Bm25Embedding> EmbedBm25(std::string_view text, const Bm25Options& options,
+                                  Bm25Role role) {
+  VECTRON_RETURN_IF_ERROR(Validate(options));
+  const bool is_query = role == Bm25Role::kQuery;
+  absl::btree_map<uint32_t, uint32_t> counts;
+  size_t len = 0;
+  const auto analyzer = TextAnalyzer::For(options.text);
+  const auto text_role = is_query ? TextAnalyzer::Role::kQuery : TextAnalyzer::Role::kStored;
+  const auto count_token = [&](std::string_view token) { ++counts[IndexOf(token)]; };
+  analyzer->ForEachToken(text, text_role, count_token, TextAnalyzer::Segmentation::kDictionary);
+  for (const auto& [index, count] : counts) len += count;
+  // A minimum length drops the fragments of unknown words, so n-grams must stand in for them. They
+  // do not add to the document's length, which keeps its weights comparable with stored vectors.
+  if (options.text.tokenizer == Tokenizer::kMultilingual && options.text.min_token_len > 1U) {
+    counts.clear();
+    analyzer->ForEachToken(text, text_role, count_token, TextAnalyzer::Segmentation::kWithNgrams);
+  }
+  Bm25Embedding embedding;
+  embedding.indices.reserve(counts.size());
+  embedding.values.reserve(counts.size());
+  const double saturation =
+      options.k * (1 - options.b + options.b * static_cast<double>(len) / options.avg_len);
+  for (const auto& [index, count] : counts) {
+    embedding.indices.push_back(index);
+    embedding.values.push_back(
+        is_query ? 1.0f : static_cast<float>(count * (options.k + 1) / (saturation + count)));
+  }
+  return embedding;
+}
+
+}  // namespace vectron

@@ -1,0 +1,107 @@
+#include "model/text/bm25.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+
+namespace vectron {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+// Returns options without stop words or stemming.
+Bm25Options Plain() { return {.avg_len = 5, .text = {}}; }
+
+Bm25Embedding Embed(std::string_view text, const Bm25Options& options, Bm25Role role) {
+  const auto embedding = EmbedBm25(text, options, role);
+  EXPECT_TRUE(embedding.ok()) << embedding.status();
+  return embedding.value_or(Bm25Embedding());
+}
+uint32_t IndexOf(std::string_view word) {
+  return Embed(word, Plain(), Bm25Role::kQuery).indices.at(0);
+}
+
+// Uses published MurmurHash3 values. Clients negate hashes of 2^31 and above.
+TEST(Bm25Test, IndicesMatchFastembed) {
+  EXPECT_EQ(IndexOf("hello"), 0x248bfa47u);
+  EXPECT_EQ(IndexOf("test"), 0u - 0xba6bd213u);
+  Bm25Options whole = Plain();
+  whole.text = {.tokenizer = Tokenizer::kWhitespace, .lowercase = false};
+  const std::string_view text = "Hello,world!";
+  EXPECT_EQ(Embed(text, whole, Bm25Role::kQuery).indices.size(), 1u);
+}
+
+TEST(Bm25Test, DocumentWeightsSaturateAndDependOnLength) {
+  // "the" occurs twice in a text of average length, so its weight is 2 * 2.2 / (1.2 + 2).
+  const Bm25Embedding found = Embed("the cat sat on the", Plain(), Bm25Role::kDocument);
+  ASSERT_EQ(found.indices.size(), 4u);
+  EXPECT_TRUE(std::is_sorted(found.indices.begin(), found.indices.end()));
+  const auto at = std::find(found.indices.begin(), found.indices.end(), IndexOf("the"));
+  ASSERT_NE(at, found.indices.end());
+  EXPECT_FLOAT_EQ(found.values[at - found.indices.begin()], 1.375f);
+
+  const Bm25Embedding longer =
+      Embed("the cat sat on the mat and the dog did so too", Plain(), Bm25Role::kDocument);
+  const auto cat = std::find(longer.indices.begin(), longer.indices.end(), IndexOf("cat"));
+  ASSERT_NE(cat, longer.indices.end());
+  EXPECT_LT(longer.values[cat - longer.indices.begin()], 1.0f);
+}
+
+TEST(Bm25Test, QueryTermsHaveUnitWeight) {
+  const Bm25Embedding found = Embed("foo bar foo baz bar", Plain(), Bm25Role::kQuery);
+  EXPECT_EQ(found.indices.size(), 3u);
+  EXPECT_THAT(found.values, ElementsAre(1.0f, 1.0f, 1.0f));
+  EXPECT_THAT(Embed("", Plain(), Bm25Role::kQuery).indices, IsEmpty());
+}
+
+TEST(Bm25Test, DefaultsToEnglish) {
+  const auto options = ParseBm25Options("");
+  ASSERT_TRUE(options.ok()) << options.status();
+  EXPECT_EQ(Embed("I should not fear it", *options, Bm25Role::kQuery),
+            Embed("Fears", *options, Bm25Role::kQuery));
+  EXPECT_THAT(Embed("The a an and or but", *options, Bm25Role::kDocument).indices, IsEmpty());
+  EXPECT_EQ(options->text, ParseBm25Options(R"({"language":"en"})")->text);
+}
+
+TEST(Bm25Test, ParsesAndValidatesOptions) {
+  const auto options = ParseBm25Options(
+      R"({"k":2,"b":0.5,"avg_len":20,"language":"german","tokenizer":"whitespace","stemmer":{"type":"none"}})");
+  ASSERT_TRUE(options.ok()) << options.status();
+  EXPECT_EQ(options->k, 2);
+  EXPECT_EQ(options->b, 0.5);
+  EXPECT_EQ(options->avg_len, 20);
+  EXPECT_EQ(options->text, (TextAnalysis{.tokenizer = Tokenizer::kWhitespace,
+                                         .stopword_languages = {"german"},
+                                         .stemmer = "none"}));
+  // Hebrew has stop words but no stemmer. "none" disables both.
+  EXPECT_EQ(ParseBm25Options(R"({"language":"hebrew"})")->text,
+            (TextAnalysis{.stopword_languages = {"hebrew"}}));
+  EXPECT_EQ(ParseBm25Options(R"({"language":"none"})")->text, TextAnalysis());
+
+  const std::pair<const char*, const char*> wrong[] = {
+      {R"({"k":-1})", "'k'"},
+      {R"({"b":1.5})", "'b'"},
+      {R"({"avg_len":0})", "'avg_len'"},
+      {R"({"avg_len":"x"})", "'avg_len'"},
+      {R"({"k1":1})", "'k1'"},
+      {R"({"language":"klingon"})", "klingon"},
+      {R"({"tokenizer":"letters"})", "letters"},
+      {R"({"min_token_len":3,"max_token_len":2})", "max_token_len"},
+      {R"([])", "object"},
+      {R"({)", "BM25"},
+  };
+  for (const auto& [json, what] : wrong) {
+    const auto refused = ParseBm25Options(json);
+    EXPECT_EQ(refused.status().code(), absl::StatusCode::kInvalidArgument) << json;
+    EXPECT_THAT(std::string(refused.status().message()), HasSubstr(what)) << json;
+  }
+  Bm25Options broken;
+  broken.avg_len = 0;
+  EXPECT_FALSE(EmbedBm25("a", broken, Bm25Role::kDocument).ok());
+}
+
+}  // namespace
+}  // namespace vectron

@@ -1,0 +1,83 @@
+#include "model/text/ngrams.h"
+
+#include <absl/strings/str_split.h>
+
+#include <algorithm>
+#include <string>
+
+#include "base/string_map.h"
+#include "model/text/stopwords.h"
+#include "model/text/unicode.h"
+
+namespace vectron {
+namespace {
+
+bool IsFunctionWord(std::string_view word) {
+  static const StringSet kWords = [] {
+    StringSet words;
+    for (const char* language : {"chinese", "japanese"}) {
+      const std::string list(StopwordsOf(language));
+      for (const auto each : absl::StrSplit(list, ' ')) words.insert(std::string(each));
+    }
+    return words;
+  }();
+  return kWords.contains(word);
+}
+
+// Calls visit(run) for each maximal run of segments that satisfy `is_member`.
+template <typename IsMember, typename Visit>
+void ForEachRun(TextSegments segments, const IsMember& is_member, const Visit& visit) {
+  for (auto end = segments.begin(); end != segments.end();) {
+    const auto begin = std::find_if(end, segments.end(), is_member);
+    end = std::find_if_not(begin, segments.end(), is_member);
+    if (begin != end) visit(TextSegments(begin, end));
+  }
+}
+
+// Returns false if the text is too short to have any.
+bool ForEachNgram(std::string_view text, size_t n, VisitNgram visit) {
+  const size_t length = CountCharacters(text);
+  for (size_t end = n; end <= length; ++end) {
+    visit(FirstCharacters(text, n));
+    TakeCharacter(&text);
+  }
+  return length >= n;
+}
+
+bool IsFragment(std::string_view segment, size_t n) {
+  return CountCharacters(FirstCharacters(segment, n)) < n;
+}
+
+}  // namespace
+
+std::string_view JoinSegments(TextSegments segments) {
+  if (segments.empty()) return {};
+  return {segments.front().begin(), segments.back().end()};
+}
+
+void ForEachStoredNgram(TextSegments segments, size_t n, VisitNgram visit) {
+  size_t i = 0;  // the segment in which the n-gram starts
+  ForEachNgram(JoinSegments(segments), n, [&](std::string_view ngram) {
+    while (ngram.begin() >= segments[i].end()) ++i;
+    if (ngram.end() > segments[i].end()) {
+      if (IsFragment(segments[i], n) || IsFragment(segments[i + 1], n)) visit(ngram);
+    } else if (ngram.size() < segments[i].size() && IsIdeographic(ngram)) {
+      visit(ngram);
+    }
+  });
+}
+
+void ForEachQueryNgram(TextSegments segments, size_t n, VisitNgram visit) {
+  const auto is_fragment = [n](std::string_view segment) { return IsFragment(segment, n); };
+  const auto is_content = [](std::string_view segment) { return !IsFunctionWord(segment); };
+  ForEachRun(segments, is_fragment, [&](TextSegments run) {
+    bool has_ngrams = false;
+    ForEachRun(run, is_content, [&](TextSegments part) {
+      has_ngrams |= ForEachNgram(JoinSegments(part), n, visit);
+    });
+    // Nothing else is left to search for, so the function word must be part of the unknown word.
+    if (!has_ngrams && run.size() == segments.size()) ForEachNgram(JoinSegments(run), n, visit);
+  });
+}
+
+}  // namespace vectron

@@ -1,0 +1,74 @@
+#pragma once
+
+#include <absl/functional/function_ref.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/string_map.h"
+#include "model/payload/index.h"
+
+namespace vectron {
+
+// Splits UTF-8 text into tokens according to the options of a text index. Each word goes through
+// ASCII folding, lowercasing, stop word removal and stemming, in this order and if enabled. The
+// length limits apply to the result.
+//
+// A word is a run of letters and digits or, for kWhitespace, a run of non-whitespace characters.
+// kMultilingual also uses ICU's dictionaries to segment scripts that are written without spaces,
+// such as Chinese, Japanese and Thai.
+//
+// Thread-safe.
+class TextAnalyzer {
+ public:
+  // What the tokens are for. Matters only to the kPrefix and kMultilingual tokenizers.
+  enum class Role : uint8_t {
+    kStored,  // every token by which the text can be found, including prefixes and n-grams
+    kQuery,   // the tokens that a query requires
+    // The sequence that phrase matching compares. Scripts without spaces yield single characters,
+    // because their word boundaries depend on context.
+    kPhrase,
+  };
+  // How kMultilingual tokenizes scripts without spaces.
+  enum class Segmentation : uint8_t {
+    kDictionary,  // compatible with stored BM25 vectors and old log entries
+    kWithNgrams,  // also finds words that the dictionary lacks; see ngrams.h
+  };
+  using Visit = absl::FunctionRef<void(std::string_view)>;
+
+  // The maximum token length for kPrefix. Bounds the number of prefixes of a very long word.
+  static constexpr size_t kPrefixLenMax = 64;
+
+  // `analysis` must have been normalized by NormalizePayloadIndex.
+  explicit TextAnalyzer(const TextAnalysis& analysis);
+
+  // Returns an analyzer for `analysis`, which may be shared with other callers.
+  static std::shared_ptr<const TextAnalyzer> For(const TextAnalysis& analysis);
+
+  const TextAnalysis& analysis() const { return analysis_; }
+
+  // Visits the tokens in text order, except for n-grams. A token is valid until `visit` returns.
+  void ForEachToken(std::string_view text, Role role, Visit visit,
+                    Segmentation segmentation = Segmentation::kWithNgrams) const;
+  std::vector<std::string> Tokens(std::string_view text, Role role,
+                                  Segmentation segmentation = Segmentation::kWithNgrams) const;
+
+ private:
+  class Run;  // The state for tokenizing one text.
+
+  // Applies ASCII folding and lowercasing, as needed for the stop word lookup.
+  void NormalizeWord(std::string* word) const;
+
+  const TextAnalysis analysis_;
+  const bool lowercase_;
+  const bool ascii_folding_;
+  const size_t len_min_;
+  const size_t len_max_;
+  StringSet stopwords_;
+};
+
+}  // namespace vectron

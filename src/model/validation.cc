@@ -1,0 +1,417 @@
+#include "model/validation.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cmath>
+#include <cstring>
+#include <limits>
+#include <span>
+
+#include "base/json_object.h"
+#include "model/payload/filter.h"
+
+namespace vectron {
+namespace {
+
+// If |v|^2 is below this bound for every stored vector and query, no distance or inner product
+// overflows: |a - b|^2 <= (|a| + |b|)^2 <= 4 max(|a|^2, |b|^2).
+constexpr float kSquaredNormMax = std::numeric_limits<float>::max() / 4;
+
+// Explicit four-lane SIMD, because the compiler may not reorder a scalar loop of float additions.
+// This sums a batch of 1,000 x 128 values in microseconds.
+using Lanes = float __attribute__((vector_size(16)));
+
+Lanes LoadLanes(const float* values) {
+  Lanes lanes;
+  std::memcpy(&lanes, values, sizeof(lanes));
+  return lanes;
+}
+
+// The result is not finite if any value is NaN or infinite.
+float SquaredNorm(std::span<const float> values) {
+  constexpr size_t kStep = 16;
+  Lanes sums[4] = {};
+  size_t i = 0;
+  for (; i + kStep <= values.size(); i += kStep) {
+    for (size_t j = 0; j < 4; ++j) {
+      const Lanes lanes = LoadLanes(values.data() + i + 4 * j);
+      sums[j] += lanes * lanes;
+    }
+  }
+  const Lanes sum = (sums[0] + sums[1]) + (sums[2] + sums[3]);
+  float total = (sum[0] + sum[1]) + (sum[2] + sum[3]);
+  for (; i < values.size(); ++i) total += values[i] * values[i];
+  return total;
+}
+
+// Compares each component, because the squares of tiny values underflow to zero.
+bool IsZero(std::span<const float> values) {
+  return std::all_of(values.begin(), values.end(), [](float x) { return x == 0; });
+}
+
+Status LimitExceeded(std::string_view what, uint64_t value, uint64_t max) {
+  return MakeError(Reason::kLimitExceeded,
+                   fmt::format("{} is {}, the limit is {}", what, value, max));
+}
+
+// Returns the error for a vector whose squared norm is NaN or too large.
+Status InvalidNormError(std::span<const float> values) {
+  for (size_t i = 0; i < values.size(); ++i) {
+    if (std::isnan(values[i])) return InvalidArgument(fmt::format("component {} is NaN", i));
+    if (std::isinf(values[i])) return InvalidArgument(fmt::format("component {} is infinite", i));
+  }
+  return InvalidArgument(
+      fmt::format("norm is too large: the sum of squared components must be less than {:.2g}",
+                  kSquaredNormMax));
+}
+
+// An empty sparse vector is valid and matches nothing.
+Status ValidateSparse(std::span<const float> values, std::span<const uint32_t> indices) {
+  if (values.size() != indices.size()) {
+    return InvalidArgument(
+        fmt::format("got {} indices but {} values", indices.size(), values.size()));
+  }
+  for (size_t i = 1; i < indices.size(); ++i) {
+    if (indices[i - 1] < indices[i]) continue;
+    return InvalidArgument(indices[i - 1] == indices[i]
+                               ? fmt::format("index {} is given twice", indices[i])
+                               : std::string("indices are not in ascending order"));
+  }
+  return SquaredNorm(values) < kSquaredNormMax ? OkStatus() : InvalidNormError(values);
+}
+
+Status ValidateDense(const VectorConfig& config, std::span<const float> values) {
+  if (values.size() != config.dimension) {
+    return InvalidArgument(
+        fmt::format("dimension {}, expected {}", values.size(), config.dimension));
+  }
+  const float squared_norm = SquaredNorm(values);
+  // The negated comparison also rejects NaN.
+  if (!(squared_norm < kSquaredNormMax)) return InvalidNormError(values);
+  if (config.metric == Metric::kCosine && squared_norm < std::numeric_limits<float>::min() &&
+      IsZero(values)) {
+    return InvalidArgument("a zero vector is not allowed with the cosine metric");
+  }
+  return OkStatus();
+}
+
+// Validates each vector of a multivector as a dense vector.
+Status ValidateMulti(const VectorConfig& config, std::span<const float> values) {
+  if (values.empty()) return InvalidArgument("multivector is empty");
+  for (size_t i = 0; i < values.size(); i += config.dimension) {
+    const auto one = values.subspan(i, std::min<size_t>(config.dimension, values.size() - i));
+    VECTRON_RETURN_IF_ERROR(ValidateDense(config, one));
+  }
+  return OkStatus();
+}
+
+// The caller adds the vector name to error messages.
+Status ValidateValues(const VectorConfig& config, std::span<const float> values,
+                      std::span<const uint32_t> indices) {
+  if (config.is_sparse()) return ValidateSparse(values, indices);
+  if (!indices.empty()) return InvalidArgument("expected a dense vector, got a sparse vector");
+  return config.is_multi() ? ValidateMulti(config, values) : ValidateDense(config, values);
+}
+
+std::string VectorLabel(std::string_view name) {
+  return name.empty() ? "vector" : fmt::format("vector '{}'", name);
+}
+
+std::string VectorNames(const CollectionConfig& config) {
+  std::string names;
+  for (const VectorConfig& vector : config.vectors) {
+    names += fmt::format("{}'{}'", names.empty() ? "" : ", ", vector.name);
+  }
+  return names;
+}
+
+const NamedVector* FindVector(const Point& point, std::string_view name) {
+  for (const NamedVector& vector : point.vectors) {
+    if (vector.name == name) return &vector;
+  }
+  return nullptr;
+}
+
+Status ValidateId(const PointId& id) {
+  return id.is_number() ? OkStatus() : PointId::ValidateText(id.text());
+}
+
+Status ValidateVectorCount(const VectorConfig& config, const NamedVector& vector) {
+  if (!config.is_multi()) return InvalidArgument("expected a single vector, got a multivector");
+  if (vector.values.size() == uint64_t{vector.vector_count} * config.dimension) return OkStatus();
+  return InvalidArgument(fmt::format("dimension {}, expected {}",
+                                     vector.values.size() / vector.vector_count, config.dimension));
+}
+
+// A point may omit vectors. Searches on an omitted vector do not return the point.
+Status ValidateVectors(const CollectionConfig& config, const Point& point) {
+  for (const NamedVector& vector : point.vectors) {
+    VECTRON_ASSIGN_OR_RETURN(const VectorConfig* expected, FindVectorConfig(config, vector.name));
+    if (FindVector(point, vector.name) != &vector) {
+      return InvalidArgument(fmt::format("{} is given twice", VectorLabel(vector.name)));
+    }
+    Status status = ValidateValues(*expected, vector.values, vector.indices);
+    if (status.ok() && vector.vector_count > 0) {
+      status = ValidateVectorCount(*expected, vector);
+    }
+    if (!status.ok()) return Annotate(status, VectorLabel(vector.name));
+  }
+  return OkStatus();
+}
+
+Status ValidatePayload(std::string_view payload, const Limits& limits) {
+  const Status status = ValidateJsonObject(
+      payload, {.bytes_max = limits.payload_bytes_max, .depth_max = limits.payload_depth_max});
+  return status.ok() ? status : Annotate(status, "payload");
+}
+
+Status ValidatePoint(const CollectionConfig& config, const Point& point, const Limits& limits) {
+  VECTRON_RETURN_IF_ERROR(ValidateId(point.id));
+  VECTRON_RETURN_IF_ERROR(ValidateVectors(config, point));
+  return point.payload.empty() ? OkStatus() : ValidatePayload(point.payload, limits);
+}
+
+// Omits an invalid id, which may be too long or unprintable.
+std::string PointLabel(size_t position, const PointId& id) {
+  if (!ValidateId(id).ok()) return fmt::format("point {}", position);
+  return fmt::format("point {} (id {})", position, id.ToString());
+}
+
+Status ValidateCount(std::string_view what, size_t count, size_t count_max) {
+  if (count == 0) return InvalidArgument(fmt::format("the request has no {}", what));
+  if (count <= count_max) return OkStatus();
+  return LimitExceeded(fmt::format("the number of {}", what), count, count_max);
+}
+
+Status ValidateIdsUpTo(size_t count_max, const std::vector<PointId>& ids) {
+  VECTRON_RETURN_IF_ERROR(ValidateCount("ids", ids.size(), count_max));
+  for (size_t i = 0; i < ids.size(); ++i) {
+    Status status = ValidateId(ids[i]);
+    if (!status.ok()) return Annotate(status, PointLabel(i, ids[i]));
+  }
+  return OkStatus();
+}
+
+Status ValidateCondition(std::string_view condition) {
+  const Status status = ParseFilter(condition).status();
+  return status.ok() ? status : Annotate(status, "the condition");
+}
+
+Status Validate(const CollectionConfig& config, const UpsertPoints& op, const Limits& limits) {
+  VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition));
+  VECTRON_RETURN_IF_ERROR(ValidateCount("points", op.points.size(), limits.batch_points_max));
+  for (size_t i = 0; i < op.points.size(); ++i) {
+    Status status = ValidatePoint(config, op.points[i], limits);
+    if (!status.ok()) return Annotate(status, PointLabel(i, op.points[i].id));
+  }
+  return OkStatus();
+}
+
+Status Validate(const CollectionConfig&, const DeletePoints& op, const Limits& limits) {
+  return ValidateIds(op.ids, limits);
+}
+
+// The payload is written to every point, so a small request can cause a large write. The points'
+// existing payloads are known only to the shard, which counts them during apply.
+Status ValidateChange(const std::vector<PointId>& ids, std::string_view payload,
+                      const Limits& limits) {
+  VECTRON_RETURN_IF_ERROR(ValidateIds(ids, limits));
+  VECTRON_RETURN_IF_ERROR(ValidatePayload(payload, limits));
+  const uint64_t written_bytes = uint64_t{ids.size()} * payload.size();
+  if (ids.size() == 1 || written_bytes <= limits.request_bytes_max) return OkStatus();
+  return MakeError(
+      Reason::kLimitExceeded,
+      fmt::format("a payload of {} bytes for {} points would write {} bytes, the limit is {}; "
+                  "change fewer points per request",
+                  payload.size(), ids.size(), written_bytes, limits.request_bytes_max));
+}
+
+Status Validate(const CollectionConfig&, const SetPayload& op, const Limits& limits) {
+  // Each step of the path adds one level of nesting.
+  Limits inner = limits;
+  if (op.at.steps.size() >= limits.payload_depth_max) {
+    return LimitExceeded("the depth of the payload", op.at.steps.size() + 1,
+                         limits.payload_depth_max);
+  }
+  inner.payload_depth_max -= op.at.steps.size();
+  return ValidateChange(op.ids, op.payload, inner);
+}
+
+Status Validate(const CollectionConfig&, const OverwritePayload& op, const Limits& limits) {
+  return ValidateChange(op.ids, op.payload, limits);
+}
+
+Status Validate(const CollectionConfig&, const DeletePayloadKeys& op, const Limits& limits) {
+  VECTRON_RETURN_IF_ERROR(ValidateIds(op.ids, limits));
+  const uint64_t key_count = op.keys.size() + op.paths.size();
+  return ValidateCount("payload keys", key_count, limits.batch_points_max);
+}
+
+Status Validate(const CollectionConfig&, const ClearPayload& op, const Limits& limits) {
+  return ValidateIds(op.ids, limits);
+}
+
+Status Validate(const CollectionConfig& config, const UpdateVectors& op, const Limits& limits) {
+  VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition));
+  VECTRON_RETURN_IF_ERROR(ValidateCount("points", op.points.size(), limits.batch_points_max));
+  for (size_t i = 0; i < op.points.size(); ++i) {
+    const Point& point = op.points[i];
+    Status status = ValidatePoint(config, point, limits);
+    if (status.ok() && point.vectors.empty()) status = InvalidArgument("no vectors to update");
+    if (status.ok() && !point.payload.empty()) {
+      status = InvalidArgument("a vector update must not include a payload");
+    }
+    if (!status.ok()) return Annotate(status, PointLabel(i, point.id));
+  }
+  return OkStatus();
+}
+
+Status Validate(const CollectionConfig& config, const DeleteVectors& op, const Limits& limits) {
+  VECTRON_RETURN_IF_ERROR(ValidateIds(op.ids, limits));
+  VECTRON_RETURN_IF_ERROR(ValidateCount("vector names", op.names.size(), kVectorNamesMax));
+  for (const std::string& name : op.names) {
+    VECTRON_RETURN_IF_ERROR(FindVectorConfig(config, name).status());
+  }
+  return OkStatus();
+}
+
+Status Validate(const CollectionConfig&, const ChangeIdSet& op, const Limits&) {
+  VECTRON_RETURN_IF_ERROR(ValidateIdSetName(op.name));
+  const bool has_ids = op.kind != ChangeIdSet::Kind::kTake && op.kind != ChangeIdSet::Kind::kDelete;
+  if (op.kind == ChangeIdSet::Kind::kTake) {
+    VECTRON_RETURN_IF_ERROR(ValidateIdSetName(op.source));
+    if (op.source == op.name) return InvalidArgument("an id set cannot be renamed to itself");
+  }
+  if (!has_ids && !op.ids.empty())
+    return InvalidArgument("this id set operation does not accept ids");
+  return op.ids.empty() ? OkStatus() : ValidateIdsUpTo(kIdSetChangeIdsMax, op.ids);
+}
+
+Status ValidateExamples(const VectorConfig& config, const ExampleScoring& examples,
+                        const Limits& limits) {
+  const size_t count = examples.positives.size() + examples.negatives.size();
+  const bool is_paired = examples.kind == ExampleScoring::Kind::kDiscover ||
+                         examples.kind == ExampleScoring::Kind::kContext;
+  // Discovery needs no pairs. Without them it is a nearest neighbor search for the target.
+  if (examples.kind != ExampleScoring::Kind::kDiscover) {
+    VECTRON_RETURN_IF_ERROR(ValidateCount("examples", count, limits.batch_queries_max));
+  } else if (count > limits.batch_queries_max) {
+    return LimitExceeded("the number of examples", count, limits.batch_queries_max);
+  }
+  if (is_paired && examples.positives.size() != examples.negatives.size()) {
+    return InvalidArgument("every pair needs a positive and a negative example");
+  }
+  for (const auto* list : {&examples.positives, &examples.negatives}) {
+    for (const QueryVector& example : *list) {
+      const Status status = ValidateValues(config, example.values, example.indices);
+      if (!status.ok()) return Annotate(status, "an example");
+    }
+  }
+  return OkStatus();
+}
+
+// Returns whether `query.vector` is used for scoring.
+bool HasTarget(const SearchQuery& query) {
+  return !query.examples.has_value() || query.examples->kind == ExampleScoring::Kind::kDiscover;
+}
+
+}  // namespace
+
+Status ValidateWrite(const CollectionConfig& config, const WriteOp& op, const Limits& limits) {
+  return std::visit([&](const auto& typed) { return Validate(config, typed, limits); }, op);
+}
+
+Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query,
+                      const Limits& limits) {
+  VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, FindVectorConfig(config, query.vector_name));
+  Status status =
+      HasTarget(query) ? ValidateValues(*vector, query.vector, query.indices) : OkStatus();
+  if (status.ok() && query.examples.has_value()) {
+    status = ValidateExamples(*vector, *query.examples, limits);
+  }
+  if (!status.ok()) return Annotate(status, VectorLabel(query.vector_name));
+  if (query.k == 0) return InvalidArgument("k is 0, it must be at least 1");
+  if (query.k > limits.k_max) return LimitExceeded("k", query.k, limits.k_max);
+  if (query.ef > limits.ef_max) return LimitExceeded("ef", query.ef, limits.ef_max);
+  if (query.score_threshold.has_value() && !std::isfinite(*query.score_threshold)) {
+    return InvalidArgument("score_threshold is not a finite number");
+  }
+  VECTRON_RETURN_IF_ERROR(ParseFilter(query.filter).status());
+  if (!query.after.has_value()) return OkStatus();
+  if (query.offset > 0) return InvalidArgument("offset and after cannot be combined");
+  if (!std::isfinite(query.after->score)) return InvalidArgument("after: the score is not finite");
+  status = ValidateId(query.after->id);
+  return status.ok() ? status : Annotate(status, "after");
+}
+
+Status ValidateSelect(const CollectionConfig& config, const Select& select) {
+  for (const std::string& name : select.vector_names) {
+    VECTRON_RETURN_IF_ERROR(FindVectorConfig(config, name).status());
+  }
+  return OkStatus();
+}
+
+Status ValidateScroll(const ScrollQuery& query) {
+  if (query.limit == 0) return InvalidArgument("limit is 0, it must be at least 1");
+  VECTRON_RETURN_IF_ERROR(ParseFilter(query.filter).status());
+  const bool is_ordered = query.order_by.has_value() || query.sample_seed.has_value();
+  if (!query.id_set.empty() && (is_ordered || !query.filter.empty())) {
+    return InvalidArgument("scrolling an id set does not support ordering or filters");
+  }
+  if (query.order_by.has_value() && query.sample_seed.has_value()) {
+    return InvalidArgument("order_by and random sampling cannot be combined");
+  }
+  if (query.order_by.has_value() && query.order_by->start_from.has_value()) {
+    const auto* const start = std::get_if<double>(&*query.order_by->start_from);
+    if (start != nullptr && !std::isfinite(*start)) {
+      return InvalidArgument("order_by.start_from is not a finite number");
+    }
+  }
+  if (!query.from.has_value()) return OkStatus();
+  if (is_ordered) {
+    return InvalidArgument("a start id cannot be combined with order_by or random sampling");
+  }
+  Status status = ValidateId(*query.from);
+  return status.ok() ? status : Annotate(status, "start id");
+}
+
+Status ValidateAggregation(const CollectionConfig& config, const AggregationQuery& query) {
+  VECTRON_RETURN_IF_ERROR(ParseFilter(query.filter).status());
+  const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec);
+  if (spec == nullptr) return OkStatus();
+  VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, FindVectorConfig(config, spec->vector_name));
+  if (!vector->is_sparse()) {
+    return InvalidArgument(fmt::format("{} is not sparse", VectorLabel(spec->vector_name)));
+  }
+  return OkStatus();
+}
+
+Status ValidateIdSetName(std::string_view name) {
+  return Annotate(ValidateCollectionName(name),
+                  "id set names follow the rules for collection names");
+}
+
+Status ValidateIds(const std::vector<PointId>& ids, const Limits& limits) {
+  return ValidateIdsUpTo(limits.batch_points_max, ids);
+}
+
+Status ValidateFetch(const std::vector<PointId>& ids) { return ValidateIdsUpTo(SIZE_MAX, ids); }
+
+Status PointNotFound(const PointId& id) {
+  return MakeError(Reason::kPointNotFound, fmt::format("there is no point {}", id.ToString()),
+                   {{"missing_point", id.is_number() ? std::to_string(id.number()) : id.text()}});
+}
+
+StatusOr<const VectorConfig*> FindVectorConfig(const CollectionConfig& config,
+                                               std::string_view name) {
+  for (const VectorConfig& vector : config.vectors) {
+    if (vector.name == name) return &vector;
+  }
+  return MakeError(Reason::kInvalidArgument,
+                   fmt::format("collection '{}' has no vector '{}', it has {}", config.name, name,
+                               VectorNames(config)),
+                   {{"unknown_vector", std::string(name)}});
+}
+
+}  // namespace vectron

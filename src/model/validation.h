@@ -1,0 +1,33 @@
+#pragma once
+
+#include "model/collection.h"
+#include "model/data_ops.h"
+#include "model/limits.h"
+
+namespace vectron {
+
+// Request validation. The gateway runs it before sending a request, and the worker runs it again
+// before proposing or searching. Errors are INVALID_ARGUMENT or LIMIT_EXCEEDED, and identify the
+// point ("point 17 (id 42): ...") and the field or limit.
+
+Status ValidateWrite(const CollectionConfig& config, const WriteOp& op, const Limits& limits);
+Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query,
+                      const Limits& limits);
+Status ValidateSelect(const CollectionConfig& config, const Select& select);
+Status ValidateScroll(const ScrollQuery& query);
+Status ValidateAggregation(const CollectionConfig& config, const AggregationQuery& query);
+// Id set names follow the same rules as collection names.
+Status ValidateIdSetName(std::string_view name);
+Status ValidateIds(const std::vector<PointId>& ids, const Limits& limits);
+// Validates the ids of records that a gateway fetches from a worker. Their number is not limited.
+Status ValidateFetch(const std::vector<PointId>& ids);
+
+// Returns a POINT_NOT_FOUND error. The id is attached as a detail, so that front ends can format
+// their own message.
+Status PointNotFound(const PointId& id);
+
+// Returns the vector of `config` with this name, or INVALID_ARGUMENT listing the valid names.
+StatusOr<const VectorConfig*> FindVectorConfig(const CollectionConfig& config,
+                                               std::string_view name);
+
+}  // namespace vectron

@@ -1,0 +1,29 @@
+#pragma once
+
+#include <grpcpp/grpcpp.h>
+
+#include <chrono>
+#include <memory>
+#include <string>
+
+#include "base/clock.h"
+
+namespace vectron::net {
+
+struct ChannelOptions {
+  size_t message_bytes_max = 256 << 20;  // Applies to received messages.
+  std::chrono::milliseconds keepalive_interval{10'000};
+  std::chrono::milliseconds keepalive_timeout{5'000};
+  std::chrono::milliseconds reconnect_backoff_max{1'000};
+  // Use a dedicated connection instead of the one shared by all channels to the address.
+  bool own_connection = false;
+};
+
+// Creates a grpc++ channel to HOST:PORT. It connects on first use and reconnects after failures.
+std::shared_ptr<grpc::Channel> MakeChannel(const std::string& address,
+                                           const ChannelOptions& options = {});
+
+// Sets `deadline` on the context of an outgoing call. Does nothing for kNoDeadline.
+void SetDeadline(Deadline deadline, const Clock& clock, grpc::ClientContext* context);
+
+}  // namespace vectron::net

@@ -1,0 +1,19 @@
+#include "net/grpc/client/client_call.h"
+
+#include "net/grpc/client/client_connection.h"
+
+namespace vectron::net {
+
+void ClientCall::Resume() {
+  if (is_bound_.load(std::memory_order_acquire)) connection_->Resume(this);
+}
+
+std::optional<grpc::Status> ClientCall::CheckExpired(TimePoint now) const {
+  if (options_.cancelled != nullptr && options_.cancelled->load(std::memory_order_relaxed)) {
+    return grpc::Status(grpc::StatusCode::CANCELLED, "cancelled by the caller");
+  }
+  if (now < options_.deadline) return std::nullopt;
+  return grpc::Status(grpc::StatusCode::DEADLINE_EXCEEDED, "no response before the deadline");
+}
+
+}  // namespace vectron::net

@@ -1,0 +1,100 @@
+#pragma once
+
+#include <grpcpp/support/status.h>
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/clock.h"
+#include "net/grpc/grpc_wire.h"
+
+namespace vectron::net {
+
+class ClientConnection;
+
+// The outcome of a client call.
+struct CallEnd {
+  // The server's status, or a transport error.
+  grpc::Status status;
+  // False if the server definitely did not process the call, because it never had the full request.
+  bool maybe_served = true;
+};
+
+// Base class for one outgoing call. The connection pulls request messages from it and delivers
+// response messages to it, both as raw bytes. An object is used for a single call.
+class ClientCall {
+ public:
+  struct Options {
+    std::string_view method;  // "/package.Service/Method". Must outlive the call.
+    Deadline deadline = kNoDeadline;
+    // The value sent to the server as grpc-timeout.
+    std::optional<Duration> timeout = std::nullopt;
+    // Optional flag that the caller sets to cancel the call. Must stay valid until OnEnd.
+    const std::atomic<bool>* cancelled = nullptr;
+    // Maximum size of a response message.
+    size_t message_bytes_max = 256 << 20;
+    std::string_view cluster_id = {};  // This node's cluster id, if any. Must outlive the call.
+  };
+
+  explicit ClientCall(const Options& options)
+      : options_(options), assembler_(options.message_bytes_max) {}
+  virtual ~ClientCall() = default;
+  ClientCall(const ClientCall&) = delete;
+  ClientCall& operator=(const ClientCall&) = delete;
+
+  // Signals that TakeNext has something new to return. May be called from any thread, but not while
+  // holding a lock that TakeNext takes.
+  void Resume();
+
+ protected:
+  enum class Next {
+    kNothing,      // Nothing to send until Resume is called.
+    kMessage,      // A message. More may follow.
+    kLastMessage,  // The final request message.
+    kEnd,          // No message. The previous one was the last.
+  };
+  // Returns the next request message, after the previous one has been sent. Called serially from
+  // any thread with the connection's lock held, so it must not call back into the client.
+  virtual Next TakeNext(std::string* message) = 0;
+
+  // Called on the loop thread for each response message.
+  virtual void OnMessage(std::string message) = 0;
+  // Called exactly once and last, on the loop thread or from within ClientChannel::Start.
+  virtual void OnEnd(CallEnd end) = 0;
+
+ private:
+  friend class ClientChannel;
+  friend class ClientConnection;
+  friend class ClientLoop;
+  friend class ClientSession;
+
+  // Returns true if the call can time out or be cancelled, so that the loop must poll it.
+  bool NeedsPolling() const {
+    return options_.deadline != kNoDeadline || options_.cancelled != nullptr;
+  }
+  // Returns the error if the call was cancelled or is past its deadline.
+  std::optional<grpc::Status> CheckExpired(TimePoint now) const;
+
+  const Options options_;
+
+  // Written once, before `is_bound_` is set.
+  std::shared_ptr<ClientConnection> connection_;
+  std::atomic<bool> is_bound_{false};
+
+  // Accessed by the session, under the connection's lock.
+  int32_t id_ = 0;
+  OutgoingMessage outgoing_;
+  bool is_last_taken_ = false;  // TakeNext has returned the end of the request.
+  bool is_sent_ = false;        // The whole request has been sent.
+  MessageAssembler assembler_;
+  int http_status_ = 0;
+  std::optional<grpc::StatusCode> code_;
+  std::string error_;
+  std::string details_;
+};
+
+}  // namespace vectron::net

@@ -1,0 +1,119 @@
+#pragma once
+
+#include <chrono>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/mutex.h"
+#include "net/grpc/client/client_call.h"
+#include "net/grpc/client/client_connection.h"
+#include "net/grpc/client/resolver.h"
+#include "net/host_port.h"
+
+namespace vectron::net {
+
+class ClientLoop;
+
+// A unary call that a new connection must pass before it carries any other. Thread-safe.
+class ClientHandshake {
+ public:
+  virtual ~ClientHandshake() = default;
+
+  virtual std::string_view method() const = 0;
+  virtual std::string Request(const std::string& local_ip) const = 0;
+  // An error rejects the server at `ip`; the channel then tries the host's other addresses.
+  virtual Status Verify(const std::string& ip, const StatusOr<std::string>& response) const = 0;
+};
+
+struct ClientChannelOptions {
+  ClientConnectionOptions connection;  // Includes the server address.
+  // Calls normally wait for a connection attempt. For `fail_fast_duration` after a failed attempt
+  // they fail immediately instead, while the channel reconnects at intervals of `retry_delay`.
+  std::chrono::milliseconds fail_fast_duration{1'000};
+  std::chrono::milliseconds retry_delay{50};
+  size_t waiting_calls_max = 4'096;
+  std::shared_ptr<Resolver> resolver = std::make_shared<Resolver>();
+  std::shared_ptr<const ClientHandshake> handshake = nullptr;  // If null, any server is accepted.
+};
+
+// Sends calls to one server over a single connection, which is established on demand and again
+// after a failure. A host's addresses are dialed concurrently with staggered starts (RFC 8305,
+// section 5), and the first to pass the handshake wins. Thread-safe.
+class ClientChannel final : public ClientConnection::Owner,
+                            public std::enable_shared_from_this<ClientChannel> {
+ public:
+  // Returns INVALID_ARGUMENT for a malformed address. `loop` must outlive the channel.
+  static StatusOr<std::shared_ptr<ClientChannel>> Make(const ClientChannelOptions& options,
+                                                       ClientLoop* loop);
+
+  // Starts a call. Its OnEnd is always invoked eventually.
+  void Start(std::shared_ptr<ClientCall> call);
+  // Returns false after a failed connect or keepalive, until the next successful connect. In that
+  // state it also starts a reconnect in the background.
+  bool CheckHealth();
+  // Closes the connection, fails its calls, and rejects new calls.
+  void Close();
+
+  const std::string& address() const { return options_.connection.address; }
+
+ private:
+  using Connection = std::shared_ptr<ClientConnection>;
+  struct Attempt {
+    TimePoint lookup_deadline;
+    TimePoint next_dial;
+    std::set<std::string> dialed_ips;
+    std::map<Connection, std::string> pending;  // Maps each pending connection to its IP address.
+    std::vector<std::string> errors;
+  };
+
+  ClientChannel(const ClientChannelOptions& options, HostPort where, ClientLoop* loop);
+
+  // ClientConnection::Owner
+  void OnReady(const Connection& connection) override;
+  void OnClosed(const Connection& connection, const Status& cause) override;
+
+  // Handles a call that `known` (the last connection seen, or null) did not accept. Returns OK if
+  // the call was queued, or if `*is_ready` is set and it can be started again now.
+  Status Enqueue(const std::shared_ptr<ClientCall>& call, const Connection& known, bool* is_ready,
+                 bool* connects);
+
+  void PostConnect();
+
+  // Starts one connection attempt across all addresses of the host. Loop thread only.
+  void Connect();
+  // Dials the next address when it is due, and fails the attempt when none is left.
+  void Advance();
+  void Dial(const std::string& ip);
+  bool IsPending(const Connection& connection) const;
+  void OnVerified(const Connection& connection, const Status& verdict);
+  void RecordDialError(const std::string& ip, std::string_view error);
+  void EndAttempt();
+  void CloseLater(const Connection& connection);
+  void OnFailed(const Status& cause);
+  // Runs periodically while connecting. Fails expired waiting calls and advances the attempt.
+  void SweepWaiting();
+
+  const ClientChannelOptions options_;
+  const HostPort where_;
+  ClientLoop& loop_;
+
+  Mutex mutex_;
+  Connection connection_ ABSL_GUARDED_BY(mutex_);  // The established connection, or null.
+  bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_connecting_ ABSL_GUARDED_BY(mutex_) = false;
+  Status failure_ ABSL_GUARDED_BY(mutex_);  // Result of the last attempt.
+  TimePoint failed_at_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::shared_ptr<ClientCall>> waiting_ ABSL_GUARDED_BY(mutex_);
+
+  // Accessed only by the loop thread.
+  std::optional<Attempt> attempt_;
+  bool sweeps_ = false;
+};
+
+}  // namespace vectron::net

@@ -1,0 +1,446 @@
+#include "net/grpc/client/client_channel.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <deque>
+#include <string>
+#include <vector>
+
+#include "base/sync_call.h"
+#include "net/grpc/client/client_loop.h"
+#include "net/grpc/client/unary_client_call.h"
+#include "net/grpc/grpc_server.h"
+#include "net/testing/tcp_proxy.h"
+
+namespace vectron::net {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+using ::testing::HasSubstr;
+using vectron::testing::PortOf;
+using vectron::testing::TcpProxy;
+
+// Echoes each message. "hold" blocks until the client cancels, and "fail" returns an error.
+class Echo final : public CallHandler {
+ public:
+  // The counters are shared by all calls.
+  Echo(std::atomic<int>* held_count, std::atomic<int>* cancelled_count)
+      : held_count_(*held_count), cancelled_count_(*cancelled_count) {}
+
+  void OnStart(ServerCall* call) override {
+    call_ = call;
+    call_->Read(&message_);
+  }
+  void OnRead(bool ok, bool /*may_run_inline*/) override {
+    if (!ok) return Finish(grpc::Status::OK);
+    if (message_ == "hold") {
+      ++held_count_;
+      return;
+    }
+    if (message_ == "fail") {
+      return Finish(ToGrpcStatus(NotLeader(GroupId(7), NodeId(3))));
+    }
+    call_->Write(std::move(message_));
+  }
+  void OnWritten(bool ok) override {
+    if (!ok) return Finish(grpc::Status::OK);
+    call_->Read(&message_);
+  }
+  void OnCancelled() override {
+    ++cancelled_count_;
+    Finish(grpc::Status::OK);
+  }
+
+ private:
+  void Finish(const grpc::Status& status) {
+    if (!is_finished_.exchange(true)) call_->Finish(status);
+  }
+
+  std::atomic<int>& held_count_;
+  std::atomic<int>& cancelled_count_;
+  ServerCall* call_ = nullptr;
+  std::string message_;
+  std::atomic<bool> is_finished_{false};
+};
+
+class EchoService final : public Service {
+ public:
+  EchoService() : Service("test.Echo") {
+    AddMethod("Echo", [this] { return std::make_shared<Echo>(&held_count_, &cancelled_count_); });
+  }
+
+  std::atomic<int> held_count_{0};
+  std::atomic<int> cancelled_count_{0};
+};
+
+struct CallResult {
+  CallEnd end;
+  std::string response;
+};
+
+class ClientChannelTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    auto loop = ClientLoop::Start({.name = "client"});
+    ASSERT_TRUE(loop.ok()) << loop.status();
+    loop_ = *std::move(loop);
+    StartServer("127.0.0.1:0");
+    address_ = server_->address();
+  }
+
+  void StartServer(const std::string& listen) {
+    auto server = GrpcServer::Start({.listen = listen, .thread_count = 2}, {&echo_});
+    ASSERT_TRUE(server.ok()) << server.status();
+    server_ = *std::move(server);
+  }
+
+  // Uses long timeouts, because a server on a loaded machine can be slow to respond.
+  static ClientChannelOptions LongTimeouts() {
+    ClientChannelOptions options;
+    options.connection.keepalive_timeout = std::chrono::minutes(10);
+    options.connection.connect_timeout = std::chrono::minutes(10);
+    return options;
+  }
+  std::shared_ptr<ClientChannel> MakeChannel(const std::string& address,
+                                             ClientChannelOptions options = LongTimeouts()) {
+    options.connection.address = address;
+    auto channel = ClientChannel::Make(options, loop_.get());
+    EXPECT_TRUE(channel.ok()) << channel.status();
+    return *channel;
+  }
+
+  static CallResult Call(const std::shared_ptr<ClientChannel>& channel, std::string request,
+                         ClientCall::Options options = {}) {
+    if (options.method.empty()) options.method = "/test.Echo/Echo";
+    StatusOr<CallResult> result = SyncCall<CallResult>([&](Callback<CallResult> done) {
+      channel->Start(std::make_shared<UnaryClientCall>(
+          options, std::move(request),
+          [done = std::move(done)](CallEnd end, std::string response) mutable {
+            done(CallResult{std::move(end), std::move(response)});
+          }));
+    });
+    EXPECT_TRUE(result.ok()) << result.status();
+    return result.ok() ? *std::move(result) : CallResult();
+  }
+
+  std::unique_ptr<ClientLoop> loop_;
+  EchoService echo_;
+  std::unique_ptr<GrpcServer> server_;
+  std::string address_;
+};
+
+TEST_F(ClientChannelTest, CompletesSmallAndLargeCallsFromManyThreads) {
+  const auto channel = MakeChannel(address_);
+  RunInParallel("caller", 4, [&](int caller) {
+    for (int i = 0; i < 100; ++i) {
+      const size_t bytes = i % 10 == 0 ? 3'000'000 : static_cast<size_t>(i);
+      const std::string text(bytes, static_cast<char>('a' + caller));
+      const CallResult result = Call(channel, text);
+      ASSERT_TRUE(result.end.status.ok()) << result.end.status.error_message();
+      ASSERT_TRUE(result.response == text);
+    }
+  });
+}
+
+TEST_F(ClientChannelTest, CompletesConcurrentCalls) {
+  const auto channel = MakeChannel(address_);
+  Call(channel, "connects");
+  Mutex mutex;
+  CondVar responded;
+  int count = 0;
+  for (int i = 0; i < 20; ++i) {
+    channel->Start(std::make_shared<UnaryClientCall>(
+        ClientCall::Options{.method = "/test.Echo/Echo"}, std::to_string(i),
+        [&, i](const CallEnd& end, const std::string& response) {
+          EXPECT_TRUE(end.status.ok());
+          EXPECT_EQ(response, std::to_string(i));
+          MutexLock lock(mutex);
+          ++count;
+          responded.NotifyAll();
+        }));
+  }
+  MutexLock lock(mutex);
+  while (count < 20) responded.Wait(mutex);
+}
+
+TEST_F(ClientChannelTest, PropagatesErrorDetails) {
+  const auto channel = MakeChannel(address_);
+  const CallResult result = Call(channel, "fail");
+  EXPECT_EQ(LeaderHint(FromGrpcStatus(result.end.status)), NodeId(3));
+  const CallResult unknown = Call(channel, "x", {.message_bytes_max = 0});
+  EXPECT_THAT(unknown.end.status.error_message(), HasSubstr("1 bytes, the limit is 0"));
+}
+
+TEST_F(ClientChannelTest, ResolvesHostNames) {
+  const auto channel = MakeChannel("localhost:" + std::to_string(PortOf(address_)));
+  EXPECT_EQ(Call(channel, "by name").response, "by name");
+  const CallResult lost = Call(MakeChannel("no-such-host.invalid:1"), "x");
+  EXPECT_THAT(lost.end.status.error_message(), HasSubstr("no-such-host.invalid"));
+  EXPECT_FALSE(lost.end.maybe_served);
+}
+
+TEST_F(ClientChannelTest, PropagatesDeadlineAndCancellationToServer) {
+  const auto channel = MakeChannel(address_);
+  const TimePoint begin = SystemClock().Now();
+  CallResult result = Call(channel, "hold", {.deadline = begin + milliseconds(30)});
+  EXPECT_EQ(result.end.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
+  EXPECT_TRUE(result.end.maybe_served);
+  EXPECT_GE(SystemClock().Now() - begin, milliseconds(30));
+
+  const std::atomic<bool> cancelled{true};
+  result = Call(channel, "hold", {.cancelled = &cancelled});
+  EXPECT_EQ(result.end.status.error_code(), grpc::StatusCode::CANCELLED);
+  while (echo_.cancelled_count_ < echo_.held_count_) Call(channel, "another");
+}
+
+TEST_F(ClientChannelTest, ReportsWhetherCallMayHaveBeenServed) {
+  TcpProxy proxy(PortOf(address_));
+  const auto channel = MakeChannel(proxy.address());
+  Call(channel, "connects");
+  const CallResult broken = [&] {
+    Thread breaker("breaker", ThreadPriority::kNormal, [&] {
+      while (echo_.held_count_ == 0) SleepUntil(SystemClock().Now() + milliseconds(1));
+      proxy.Break();
+    });
+    CallResult result = Call(channel, "hold");
+    breaker.Join();
+    return result;
+  }();
+  EXPECT_EQ(broken.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
+  EXPECT_TRUE(broken.end.maybe_served);
+
+  // The connection breaks before the whole request is sent.
+  Call(channel, "connects");
+  proxy.BreakAfter(1 << 20);
+  const CallResult cut = Call(channel, std::string(32 << 20, 'x'));
+  EXPECT_EQ(cut.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
+  EXPECT_FALSE(cut.end.maybe_served);
+
+  server_.reset();
+  const CallResult refused = Call(MakeChannel(address_), "x");
+  EXPECT_EQ(refused.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
+  EXPECT_THAT(refused.end.status.error_message(), HasSubstr(address_));
+  EXPECT_FALSE(refused.end.maybe_served);
+}
+
+TEST_F(ClientChannelTest, ReconnectsAfterServerRestart) {
+  ClientChannelOptions options = LongTimeouts();
+  options.retry_delay = milliseconds(1);
+  const auto channel = MakeChannel(address_, options);
+  EXPECT_TRUE(Call(channel, "one").end.status.ok());
+  server_.reset();
+  EXPECT_FALSE(Call(channel, "two").end.status.ok());
+  // After a failed connect, calls fail without waiting for the next attempt.
+  EXPECT_FALSE(Call(channel, "three").end.status.ok());
+  StartServer(address_);
+  const TimePoint back = SystemClock().Now();
+  while (!Call(channel, "four").end.status.ok()) {
+    ASSERT_LT(SystemClock().Now() - back, seconds(10));
+  }
+}
+
+TEST_F(ClientChannelTest, DetectsUnresponsiveServer) {
+  TcpProxy proxy(PortOf(address_));
+  ClientChannelOptions options;
+  options.connection.connect_timeout = milliseconds(100);
+  options.connection.keepalive_interval = milliseconds(50);
+  options.connection.keepalive_timeout = milliseconds(50);
+  const auto channel = MakeChannel(proxy.address(), options);
+  EXPECT_TRUE(Call(channel, "one").end.status.ok());
+  proxy.Stall();
+  const CallResult timed_out = Call(channel, "two");
+  EXPECT_THAT(timed_out.end.status.error_message(), HasSubstr("keepalive timed out"));
+  EXPECT_TRUE(timed_out.end.maybe_served);
+  // The next call fails without waiting for a new connection.
+  const CallResult next = Call(channel, "three");
+  EXPECT_THAT(next.end.status.error_message(), HasSubstr("keepalive timed out"));
+  EXPECT_FALSE(next.end.maybe_served);
+  // The server accepts connections but never responds.
+  const CallResult stalled = Call(MakeChannel(proxy.address(), options), "four");
+  EXPECT_THAT(stalled.end.status.error_message(), HasSubstr("timed out while connecting"));
+  EXPECT_FALSE(stalled.end.maybe_served);
+  // A call that waits for a connection still observes its own deadline.
+  const CallResult late =
+      Call(MakeChannel(proxy.address()), "x", {.deadline = SystemClock().Now() + milliseconds(5)});
+  EXPECT_EQ(late.end.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
+
+  proxy.Unstall();
+  const TimePoint back = SystemClock().Now();
+  while (!Call(channel, "five").end.status.ok()) {
+    ASSERT_LT(SystemClock().Now() - back, seconds(20));
+  }
+}
+
+TEST_F(ClientChannelTest, UrgentClientsDoNotQueueBehindOtherCalls) {
+  Mutex mutex;
+  CondVar changed;
+  bool is_busy = false;
+  bool is_over = false;
+  // Blocks the server thread that handles it.
+  class Busy final : public Service {
+   public:
+    explicit Busy(std::function<void()> work) : Service("test.Busy"), work_(std::move(work)) {
+      AddMethod("Work", [this] {
+        work_();
+        return std::make_shared<Echo>(&count_, &count_);
+      });
+    }
+
+   private:
+    const std::function<void()> work_;
+    std::atomic<int> count_{0};
+  };
+  Busy busy([&] {
+    MutexLock lock(mutex);
+    is_busy = true;
+    changed.NotifyAll();
+    while (!is_over) changed.Wait(mutex);
+  });
+  const auto server = *GrpcServer::Start(
+      {.listen = "127.0.0.1:0", .thread_count = 1, .urgent_services = {&echo_}}, {&echo_, &busy});
+  Thread other("other", ThreadPriority::kNormal, [&] {
+    EXPECT_TRUE(
+        Call(MakeChannel(server->address()), "x", {.method = "/test.Busy/Work"}).end.status.ok());
+  });
+  {
+    MutexLock lock(mutex);
+    while (!is_busy) changed.Wait(mutex);
+  }
+  ClientChannelOptions options = LongTimeouts();
+  options.connection.is_urgent = true;
+  const auto urgent = MakeChannel(server->address(), options);
+  EXPECT_EQ(Call(urgent, "now").response, "now");
+  // The urgent thread serves only the urgent services.
+  EXPECT_EQ(Call(urgent, "x", {.method = "/test.Busy/Work"}).end.status.error_code(),
+            grpc::StatusCode::UNIMPLEMENTED);
+  {
+    MutexLock lock(mutex);
+    is_over = true;
+    changed.NotifyAll();
+  }
+  other.Join();
+}
+
+// A streaming call that sends queued messages in order and collects the responses.
+class Stream final : public ClientCall {
+ public:
+  Stream() : ClientCall({.method = "/test.Echo/Echo"}) {}
+
+  void Send(std::string message) {
+    {
+      MutexLock lock(mutex_);
+      queue_.push_back(std::move(message));
+    }
+    Resume();
+  }
+  void End() {
+    {
+      MutexLock lock(mutex_);
+      ends_ = true;
+    }
+    Resume();
+  }
+  std::vector<std::string> WaitFor(size_t count) {
+    MutexLock lock(mutex_);
+    while (received_.size() < count) changed_.Wait(mutex_);
+    return received_;
+  }
+  grpc::Status WaitForEnd() {
+    MutexLock lock(mutex_);
+    while (!end_.has_value()) changed_.Wait(mutex_);
+    return end_->status;
+  }
+
+ private:
+  Next TakeNext(std::string* message) override {
+    MutexLock lock(mutex_);
+    if (queue_.empty()) return ends_ ? Next::kEnd : Next::kNothing;
+    *message = std::move(queue_.front());
+    queue_.pop_front();
+    return Next::kMessage;
+  }
+  void OnMessage(std::string message) override {
+    MutexLock lock(mutex_);
+    received_.push_back(std::move(message));
+    changed_.NotifyAll();
+  }
+  void OnEnd(CallEnd end) override {
+    MutexLock lock(mutex_);
+    end_ = std::move(end);
+    changed_.NotifyAll();
+  }
+
+  Mutex mutex_;
+  CondVar changed_;
+  std::deque<std::string> queue_ ABSL_GUARDED_BY(mutex_);
+  bool ends_ ABSL_GUARDED_BY(mutex_) = false;
+  std::vector<std::string> received_ ABSL_GUARDED_BY(mutex_);
+  std::optional<CallEnd> end_ ABSL_GUARDED_BY(mutex_);
+};
+
+TEST_F(ClientChannelTest, StreamStaysOpenUntilClientEndsIt) {
+  const auto channel = MakeChannel(address_);
+  const auto stream = std::make_shared<Stream>();
+  stream->Send("before it begins");
+  channel->Start(stream);
+  stream->WaitFor(1);
+  std::vector<std::string> sent = {"before it begins"};
+  for (int i = 0; i < 100; ++i) {
+    sent.push_back(std::string(static_cast<size_t>(i) * 1'000, 'x'));
+    stream->Send(sent.back());
+  }
+  EXPECT_TRUE(stream->WaitFor(sent.size()) == sent);
+  stream->End();
+  EXPECT_TRUE(stream->WaitForEnd().ok());
+}
+
+TEST_F(ClientChannelTest, CloseEndsInFlightCalls) {
+  const auto channel = MakeChannel(address_);
+  const auto stream = std::make_shared<Stream>();
+  stream->Send("x");
+  channel->Start(stream);
+  stream->WaitFor(1);
+  channel->Close();
+  EXPECT_FALSE(stream->WaitForEnd().ok());
+  EXPECT_THAT(Call(channel, "x").end.status.error_message(), HasSubstr("closed"));
+}
+
+TEST_F(ClientChannelTest, CanBeClosedWhileConnecting) {
+  for (int i = 0; i < 100; ++i) {
+    const auto channel = MakeChannel(address_);
+    const auto stream = std::make_shared<Stream>();
+    channel->Start(stream);
+    channel->Close();
+    EXPECT_FALSE(stream->WaitForEnd().ok());
+  }
+}
+
+TEST_F(ClientChannelTest, StoppingLoopEndsAllCalls) {
+  const auto channel = MakeChannel(address_);
+  const auto stream = std::make_shared<Stream>();
+  stream->Send("x");
+  channel->Start(stream);
+  stream->WaitFor(1);
+  loop_->Stop();
+  EXPECT_FALSE(stream->WaitForEnd().ok());
+  EXPECT_FALSE(Call(channel, "x").end.status.ok());
+  EXPECT_FALSE(Call(MakeChannel(address_), "x").end.status.ok());
+}
+
+TEST_F(ClientChannelTest, DestroyingChannelClosesConnection) {
+  auto channel = MakeChannel(address_);
+  Call(channel, "x");
+  std::weak_ptr<ClientChannel> gone = channel;
+  channel.reset();
+  // If the connection stayed open, the server's shutdown would wait for it.
+  const TimePoint begin = SystemClock().Now();
+  while (!gone.expired()) ASSERT_LT(SystemClock().Now() - begin, seconds(10));
+  server_->Shutdown(seconds(10));
+  EXPECT_LT(SystemClock().Now() - begin, seconds(5));
+}
+
+}  // namespace
+}  // namespace vectron::net

@@ -1,0 +1,294 @@
+#include "net/grpc/client/client_session.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <utility>
+#include <vector>
+
+#include "base/check.h"
+#include "net/grpc/urgency.h"
+
+namespace vectron::net {
+namespace {
+
+// Flow-control windows for responses, chosen to exceed the bandwidth-delay product.
+constexpr int32_t kStreamWindowBytes = 4 << 20;
+constexpr int32_t kConnectionWindowBytes = 64 << 20;
+// Stream ids cannot be reused, so a connection is retired before it runs out of them.
+constexpr uint32_t kLastStreamId = 0x7ff00000;
+
+}  // namespace
+
+// Callbacks that nghttp2 invokes from within Receive and Send.
+struct ClientSession::Callbacks {
+  static ClientSession& Of(void* session) { return *static_cast<ClientSession*>(session); }
+
+  static int OnHeader(nghttp2_session*, const nghttp2_frame* frame, const uint8_t* name,
+                      size_t name_bytes, const uint8_t* value, size_t value_bytes, uint8_t,
+                      void* self) {
+    Of(self).OnHeader(frame->hd.stream_id, ToView(name, name_bytes), ToView(value, value_bytes));
+    return 0;
+  }
+  static int OnData(nghttp2_session*, uint8_t, int32_t id, const uint8_t* bytes, size_t size,
+                    void* self) {
+    Of(self).OnData(id, ToView(bytes, size));
+    return 0;
+  }
+  static int OnFrame(nghttp2_session*, const nghttp2_frame* frame, void* self) {
+    const nghttp2_frame_hd& head = frame->hd;
+    if (head.type == NGHTTP2_SETTINGS) Of(self).settings_received_ = true;
+    const bool may_end = head.type == NGHTTP2_HEADERS || head.type == NGHTTP2_DATA;
+    if (may_end && (head.flags & NGHTTP2_FLAG_END_STREAM)) Of(self).OnResponseEnd(head.stream_id);
+    return 0;
+  }
+  static int OnStreamClosed(nghttp2_session*, int32_t id, uint32_t error, void* self) {
+    Of(self).OnStreamClosed(id, error);
+    return 0;
+  }
+  static ssize_t ReadRequest(nghttp2_session*, int32_t id, uint8_t* out, size_t bytes_max,
+                             uint32_t* flags, nghttp2_data_source*, void* self) {
+    return Of(self).ReadRequest(id, out, bytes_max, flags);
+  }
+
+  static const nghttp2_session_callbacks* All() {
+    static const nghttp2_session_callbacks* const all = [] {
+      nghttp2_session_callbacks* created = nullptr;
+      VECTRON_CHECK(nghttp2_session_callbacks_new(&created) == 0);
+      nghttp2_session_callbacks_set_on_header_callback(created, OnHeader);
+      nghttp2_session_callbacks_set_on_data_chunk_recv_callback(created, OnData);
+      nghttp2_session_callbacks_set_on_frame_recv_callback(created, OnFrame);
+      nghttp2_session_callbacks_set_on_stream_close_callback(created, OnStreamClosed);
+      return created;
+    }();
+    return all;
+  }
+};
+
+ClientSession::ClientSession(std::string authority, bool is_urgent)
+    : authority_(std::move(authority)) {
+  nghttp2_session* created = nullptr;
+  VECTRON_CHECK(nghttp2_session_client_new(&created, Callbacks::All(), this) == 0);
+  http_.reset(created);
+  const std::array<nghttp2_settings_entry, 6> settings = {{
+      {NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
+      {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, kStreamWindowBytes},
+      {NGHTTP2_SETTINGS_MAX_FRAME_SIZE, kFrameBytesMax},
+      {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, kHeaderListBytesMax},
+      {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
+      {kUrgentSetting, 1},
+  }};
+  const size_t count = settings.size() - (is_urgent ? 0 : 1);
+  VECTRON_CHECK(nghttp2_submit_settings(created, NGHTTP2_FLAG_NONE, settings.data(), count) == 0);
+  VECTRON_CHECK(nghttp2_session_set_local_window_size(created, NGHTTP2_FLAG_NONE, 0,
+                                                      kConnectionWindowBytes) == 0);
+}
+
+ClientSession::~ClientSession() { VECTRON_CHECK(calls_.empty()); }
+
+bool ClientSession::Receive(std::string_view bytes) {
+  if (http_ == nullptr) return true;
+  return nghttp2_session_mem_recv(http_.get(), reinterpret_cast<const uint8_t*>(bytes.data()),
+                                  bytes.size()) >= 0;
+}
+
+void ClientSession::Send(size_t bytes_max, std::string* out) {
+  if (http_ != nullptr && !TakeFrames(http_.get(), bytes_max, out)) is_failed_ = true;
+}
+
+bool ClientSession::AcceptsCalls() const {
+  return http_ != nullptr && nghttp2_session_check_request_allowed(http_.get()) != 0 &&
+         nghttp2_session_get_next_stream_id(http_.get()) < kLastStreamId;
+}
+
+bool ClientSession::IsFinished() const {
+  return http_ == nullptr || is_failed_ || HasEnded(http_.get());
+}
+
+void ClientSession::Ping() {
+  if (http_ != nullptr) nghttp2_submit_ping(http_.get(), NGHTTP2_FLAG_NONE, nullptr);
+}
+
+// Requests -------------------------------------------------------------------
+
+bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
+  if (!AcceptsCalls()) return false;
+  constexpr uint8_t kName = NGHTTP2_NV_FLAG_NO_COPY_NAME;
+  // These values are long-lived too.
+  constexpr uint8_t kKept = kName | NGHTTP2_NV_FLAG_NO_COPY_VALUE;
+  const ClientCall::Options& options = call->options_;
+  absl::InlinedVector<nghttp2_nv, 8> headers = {
+      Header(":method", "POST", kKept),       Header(":scheme", "http", kKept),
+      Header(":path", options.method, kName), Header(":authority", authority_, kKept),
+      Header("te", "trailers", kKept),        Header("content-type", "application/grpc", kKept),
+  };
+  if (!options.cluster_id.empty()) {
+    headers.push_back(Header(kClusterHeader, options.cluster_id, kKept));
+  }
+  std::string timeout;
+  if (options.timeout.has_value()) {
+    timeout = FormatGrpcTimeout(*options.timeout);
+    // The value differs for every call, so keep it out of the HPACK dynamic table.
+    headers.push_back(Header("grpc-timeout", timeout, kName | NGHTTP2_NV_FLAG_NO_INDEX));
+  }
+  const nghttp2_data_provider provider{.source = {.ptr = nullptr},
+                                       .read_callback = Callbacks::ReadRequest};
+  const int32_t id = nghttp2_submit_request(http_.get(), nullptr, headers.data(), headers.size(),
+                                            &provider, nullptr);
+  if (id < 0) return false;
+  call->id_ = id;
+  calls_.emplace(id, call);
+  return true;
+}
+
+void ClientSession::Resume(ClientCall* call) {
+  if (http_ != nullptr && Find(call->id_) == call) {
+    nghttp2_session_resume_data(http_.get(), call->id_);
+  }
+}
+
+ClientCall* ClientSession::Find(int32_t id) const {
+  const auto found = calls_.find(id);
+  return found == calls_.end() ? nullptr : found->second.get();
+}
+
+bool ClientSession::TakeNext(ClientCall* call) {
+  if (call->is_last_taken_) return false;
+  std::string message;
+  const ClientCall::Next next = call->TakeNext(&message);
+  if (next == ClientCall::Next::kNothing) return false;
+  if (next != ClientCall::Next::kMessage) call->is_last_taken_ = true;
+  if (next == ClientCall::Next::kEnd) return false;
+  call->outgoing_.Set(std::move(message));
+  return true;
+}
+
+ssize_t ClientSession::ReadRequest(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags) {
+  ClientCall* const call = Find(id);
+  // The call was aborted and RST_STREAM is queued.
+  if (call == nullptr) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+  size_t bytes = 0;
+  while (bytes < bytes_max && (call->outgoing_.unsent_bytes() > 0 || TakeNext(call))) {
+    bytes += call->outgoing_.Take(reinterpret_cast<char*>(out) + bytes, bytes_max - bytes);
+  }
+  if (call->is_last_taken_ && call->outgoing_.unsent_bytes() == 0) {
+    call->is_sent_ = true;
+    *flags |= NGHTTP2_DATA_FLAG_EOF;
+  } else if (bytes == 0) {
+    return NGHTTP2_ERR_DEFERRED;
+  }
+  return static_cast<ssize_t>(bytes);
+}
+
+// Responses ------------------------------------------------------------------
+
+void ClientSession::OnHeader(int32_t id, std::string_view name, std::string_view value) {
+  ClientCall* const call = Find(id);
+  if (call == nullptr) return;
+  const auto number = [&] {
+    int parsed = -1;
+    std::from_chars(value.data(), value.data() + value.size(), parsed);
+    return parsed;
+  };
+  if (name == ":status") {
+    call->http_status_ = number();
+  } else if (name == "grpc-status") {
+    const int code = number();
+    const bool is_code = code >= 0 && code <= grpc::StatusCode::UNAUTHENTICATED;
+    call->code_ = is_code ? static_cast<grpc::StatusCode>(code) : grpc::StatusCode::UNKNOWN;
+  } else if (name == "grpc-message") {
+    call->error_ = DecodeGrpcMessage(value);
+  } else if (name == "grpc-status-details-bin") {
+    call->details_ = DecodeBinaryHeader(value);
+  }
+}
+
+void ClientSession::OnData(int32_t id, std::string_view bytes) {
+  using State = MessageAssembler::State;
+  const auto found = calls_.find(id);
+  if (found == calls_.end()) return;
+  MessageAssembler& assembler = found->second->assembler_;
+  while (!bytes.empty()) {
+    bytes.remove_prefix(assembler.Feed(bytes));
+    switch (assembler.state()) {
+      case State::kIncomplete:
+        break;
+      case State::kComplete:
+        events_.push_back({found->second, assembler.Take()});
+        break;
+      case State::kTooLarge:
+        return Abort(id, {grpc::StatusCode::RESOURCE_EXHAUSTED,
+                          fmt::format("the response has {} bytes, the limit is {}",
+                                      assembler.message_bytes(),
+                                      found->second->options_.message_bytes_max)});
+      case State::kCompressed:
+        return Abort(
+            id, {grpc::StatusCode::INTERNAL, "the response is compressed, which is not supported"});
+    }
+  }
+}
+
+// Handles END_STREAM from the server. Any unsent part of the request is abandoned.
+void ClientSession::OnResponseEnd(int32_t id) {
+  const ClientCall* const call = Find(id);
+  if (call == nullptr) return;
+  CallEnd end;
+  if (!call->code_.has_value()) {
+    end.status = {
+        grpc::StatusCode::UNAVAILABLE,
+        fmt::format("{} returned HTTP {} without a gRPC status; it is not a Vectron gRPC server",
+                    authority_, call->http_status_)};
+  } else if (*call->code_ != grpc::StatusCode::OK) {
+    end.status = {*call->code_, call->error_, call->details_};
+  } else if (!call->assembler_.is_empty()) {
+    end.status = {grpc::StatusCode::INTERNAL, "the response ends in the middle of a message"};
+  }
+  if (nghttp2_session_get_stream_local_close(http_.get(), id) == 0) {
+    nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR);
+  }
+  End(id, std::move(end));
+}
+
+void ClientSession::OnStreamClosed(int32_t id, uint32_t error) {
+  const ClientCall* const call = Find(id);
+  if (call == nullptr) return;
+  const bool maybe_served = call->is_sent_ && error != NGHTTP2_REFUSED_STREAM;
+  End(id, {{grpc::StatusCode::UNAVAILABLE,
+            fmt::format("{} reset the stream: {}", authority_, nghttp2_http2_strerror(error))},
+           maybe_served});
+}
+
+// Call termination -----------------------------------------------------------
+
+void ClientSession::Abort(int32_t id, grpc::Status cause) {
+  const bool maybe_served = Find(id)->is_sent_;
+  nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
+  End(id, {std::move(cause), maybe_served});
+}
+
+void ClientSession::End(int32_t id, CallEnd end) {
+  const auto found = calls_.find(id);
+  events_.push_back({std::move(found->second), {}, std::move(end)});
+  calls_.erase(found);
+}
+
+void ClientSession::EndOverdue(TimePoint now) {
+  std::vector<std::pair<int32_t, grpc::Status>> expired;
+  for (const auto& [id, call] : calls_) {
+    std::optional<grpc::Status> cause = call->CheckExpired(now);
+    if (cause.has_value()) expired.emplace_back(id, *std::move(cause));
+  }
+  for (auto& [id, cause] : expired) Abort(id, std::move(cause));
+}
+
+void ClientSession::Close(const grpc::Status& cause) {
+  while (!calls_.empty()) {
+    const auto& [id, call] = *calls_.begin();
+    End(id, {cause, call->is_sent_});
+  }
+  http_.reset();
+}
+
+}  // namespace vectron::net

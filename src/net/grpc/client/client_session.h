@@ -1,0 +1,90 @@
+#pragma once
+
+#include <absl/container/flat_hash_map.h>
+#include <absl/container/inlined_vector.h>
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "base/clock.h"
+#include "net/grpc/client/client_call.h"
+#include "net/grpc/http2_common.h"
+
+namespace vectron::net {
+
+// A notification for a ClientCall: either a response message or the end of the call.
+struct ClientEvent {
+  std::shared_ptr<ClientCall> call;
+  std::string message;
+  std::optional<CallEnd> end = std::nullopt;
+};
+using ClientEvents = absl::InlinedVector<ClientEvent, 2>;
+
+// The client side of an HTTP/2 connection that carries gRPC calls, and the counterpart of
+// Http2Session. It does no I/O: the owner passes bytes in and takes bytes out. Notifications for
+// calls are collected as events, which the owner dispatches after it has released its lock. Not
+// thread-safe.
+class ClientSession {
+ public:
+  // `authority` is sent as the :authority header. For `is_urgent`, see ClientConnectionOptions.
+  explicit ClientSession(std::string authority, bool is_urgent = false);
+  // All calls must have ended.
+  ~ClientSession();
+  ClientSession(const ClientSession&) = delete;
+  ClientSession& operator=(const ClientSession&) = delete;
+
+  // Processes bytes from the server. Returns false on a fatal HTTP/2 error.
+  bool Receive(std::string_view bytes);
+  // Appends pending frames until `out` holds `bytes_max` or slightly more.
+  void Send(size_t bytes_max, std::string* out);
+  ClientEvents TakeEvents() {
+    ClientEvents taken = std::move(events_);
+    events_.clear();
+    return taken;
+  }
+
+  // Returns false if the session no longer accepts calls, in which case the caller must use another
+  // connection.
+  bool Start(const std::shared_ptr<ClientCall>& call);
+  // Resumes sending the call's request messages.
+  void Resume(ClientCall* call);
+  // Ends calls that were cancelled or are past their deadline.
+  void EndOverdue(TimePoint now);
+  void Ping();
+  // Called when the connection is gone. Fails all calls.
+  void Close(const grpc::Status& cause);
+
+  // Returns true once the server's SETTINGS frame has arrived.
+  bool settings_received() const { return settings_received_; }
+  bool AcceptsCalls() const;
+  // Returns true if the session has nothing left to receive or send.
+  bool IsFinished() const;
+  bool has_calls() const { return !calls_.empty(); }
+
+ private:
+  struct Callbacks;
+
+  ClientCall* Find(int32_t id) const;
+  void OnHeader(int32_t id, std::string_view name, std::string_view value);
+  void OnData(int32_t id, std::string_view bytes);
+  void OnResponseEnd(int32_t id);
+  void OnStreamClosed(int32_t id, uint32_t error);
+  ssize_t ReadRequest(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
+  // Loads the call's next message into `outgoing_`. Returns false if there is none.
+  static bool TakeNext(ClientCall* call);
+
+  // Aborts the call from the client side with RST_STREAM.
+  void Abort(int32_t id, grpc::Status cause);
+  void End(int32_t id, CallEnd end);
+
+  const std::string authority_;
+  Nghttp2Session http_;
+  bool settings_received_ = false;
+  bool is_failed_ = false;
+  absl::flat_hash_map<int32_t, std::shared_ptr<ClientCall>> calls_;
+  ClientEvents events_;
+};
+
+}  // namespace vectron::net

@@ -1,0 +1,64 @@
+#include "net/grpc/client/resolver.h"
+
+#include "base/detached_thread.h"
+
+namespace vectron::net {
+namespace {
+
+constexpr std::chrono::milliseconds kLookupInterval{250};
+constexpr size_t kLearnedHostsMax = 4'096;
+constexpr size_t kHostBytesMax = 255;
+
+}  // namespace
+
+void Resolver::Refresh(const std::string& host) {
+  if (IsIpAddress(host)) return;
+  MutexLock lock(mutex_);
+  Entry& entry = hosts_[host];
+  if (entry.dns.is_lookup_pending || SystemClock().Now() < entry.next_lookup) return;
+  entry.dns.is_lookup_pending = RunDetached([weak = weak_from_this(), look_up = look_up_, host] {
+    auto ips = look_up(host);
+    if (const auto self = weak.lock()) self->OnLookup(host, std::move(ips));
+  });
+}
+
+void Resolver::OnLookup(const std::string& host, StatusOr<std::vector<std::string>> ips) {
+  MutexLock lock(mutex_);
+  Entry& entry = hosts_[host];
+  entry.next_lookup = SystemClock().Now() + kLookupInterval;
+  entry.dns.is_lookup_pending = false;
+  entry.dns.lookup_status = ips.status();
+  if (ips.ok()) entry.dns.ips = *std::move(ips);
+}
+
+Resolver::Candidates Resolver::Find(const std::string& host) const {
+  if (IsIpAddress(host)) return {.ips = {host}};
+  MutexLock lock(mutex_);
+  const auto found = hosts_.find(host);
+  if (found == hosts_.end()) return {};
+  Candidates candidates = found->second.dns;
+  candidates.ips.insert(candidates.ips.begin(), found->second.observed_ip);
+  candidates.ips.push_back(found->second.reported_ip);
+  std::erase(candidates.ips, "");
+  return candidates;
+}
+
+void Resolver::Learn(const std::string& host, const std::string& ip, Source source) {
+  if (host.size() > kHostBytesMax || ip.size() > kHostBytesMax) return;
+  if (IsIpAddress(host) || !IsIpAddress(ip)) return;
+  MutexLock lock(mutex_);
+  if (hosts_.size() >= kLearnedHostsMax && !hosts_.contains(host)) return;
+  Entry& entry = hosts_[host];
+  (source == Source::kObserved ? entry.observed_ip : entry.reported_ip) = ip;
+}
+
+Resolver::HostIps Resolver::Observed() const {
+  HostIps observed;
+  MutexLock lock(mutex_);
+  for (const auto& [host, entry] : hosts_) {
+    if (!entry.observed_ip.empty()) observed.emplace_back(host, entry.observed_ip);
+  }
+  return observed;
+}
+
+}  // namespace vectron::net

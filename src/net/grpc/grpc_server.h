@@ -1,0 +1,104 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/string_map.h"
+#include "base/thread_pool.h"
+#include "net/grpc/health_service.h"
+#include "net/grpc/reflection_service.h"
+#include "net/grpc/server_call.h"
+#include "net/grpc/service.h"
+
+namespace vectron::net {
+
+class ConnectionAcceptor;
+class ServerLoop;
+
+struct GrpcServerOptions {
+  std::string listen;  // HOST:PORT. Port 0 picks a free port.
+  // Number of event loop threads. 0 means one per four cores.
+  int thread_count = 0;
+  // A subset of the services. Clients that set ClientConnectionOptions::is_urgent are served by a
+  // dedicated high-priority thread that offers only these services. Their requests must be cheap to
+  // handle.
+  std::vector<const Service*> urgent_services = {};
+  // Further connections receive an error and are closed.
+  size_t connections_max = 4'096;
+  std::function<void()> on_connection_refused = [] {};
+  size_t message_bytes_max = 64 << 20;
+  // Limit on buffered request data, either incomplete or not yet read by a handler. Above it, a
+  // call that receives more data fails with OVERLOADED.
+  size_t received_bytes_max = 1 << 30;
+  // Limit on response data that clients have not read yet. Above it, calls fail with OVERLOADED.
+  size_t responses_bytes_max = 512 << 20;
+  int streams_per_connection_max = 1024;
+  // Limit on in-flight calls across all connections. Further calls get REFUSED_STREAM and can be
+  // retried elsewhere.
+  size_t calls_max = 32'768;
+  // A peer that does not acknowledge a ping in time is disconnected, and its calls are cancelled.
+  std::chrono::milliseconds keepalive_interval{30'000};
+  std::chrono::milliseconds keepalive_timeout{10'000};
+  // A connection is closed if it does not finish the handshake in time, or has no calls for
+  // `idle_timeout`.
+  std::chrono::milliseconds handshake_timeout{10'000};
+  std::chrono::milliseconds idle_timeout{3'600'000};
+  // A call is cancelled if its first message has not fully arrived after about this long.
+  std::chrono::milliseconds request_timeout{120'000};
+  // Initial status of the health service.
+  bool serving = true;
+};
+
+// A gRPC server built on nghttp2 (docs/adr/0019). It includes the standard health service (one
+// status for "" and all services) and server reflection. A small number of event loop threads
+// (ServerLoop) serve all calls. Thread-safe.
+class GrpcServer {
+ public:
+  // Starts serving `services`, which must outlive the server. Returns UNAVAILABLE, with the address
+  // in the message, if listening fails.
+  static StatusOr<std::unique_ptr<GrpcServer>> Start(const GrpcServerOptions& options,
+                                                     const std::vector<Service*>& services);
+
+  // Shuts down without a grace period if the server is still running.
+  ~GrpcServer();
+  GrpcServer(const GrpcServer&) = delete;
+  GrpcServer& operator=(const GrpcServer&) = delete;
+
+  // Sets the status that the health service reports.
+  void SetServing(bool serving) { health_.SetServing(serving); }
+
+  // HOST:PORT, with the port that was actually bound.
+  const std::string& address() const;
+
+  // Reports NOT_SERVING, rejects new calls, waits up to `grace` for in-flight calls, and then
+  // cancels them. Returns when all calls have finished and all connections are closed. Idle clients
+  // get one second to close their connections themselves. Idempotent.
+  void Shutdown(std::chrono::milliseconds grace);
+
+ private:
+  GrpcServer(const GrpcServerOptions& options, const std::vector<Service*>& services);
+
+  Status Build(const GrpcServerOptions& options);
+  using Methods = StringMap<const Service::MakeHandler*>;
+  static void AddMethods(const Service& service, Methods* methods);
+
+  HealthService health_;
+  ReflectionService reflection_;
+  Methods methods_;
+  Methods urgent_methods_;
+  ServerCall::Shared calls_;
+  // Decodes and serves large requests so that they do not delay small ones.
+  ThreadPool decode_pool_;
+
+  // Each member depends on the members declared above it.
+  // The last loop serves urgent clients if there are urgent services.
+  std::vector<std::unique_ptr<ServerLoop>> loops_;
+  std::unique_ptr<ConnectionAcceptor> acceptor_;
+  size_t next_loop_ = 0;  // Accessed only by the acceptor thread.
+};
+
+}  // namespace vectron::net

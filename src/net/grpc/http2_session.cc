@@ -1,0 +1,532 @@
+#include "net/grpc/http2_session.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <utility>
+#include <vector>
+
+#include "base/check.h"
+#include "net/grpc/status.h"
+
+namespace vectron::net {
+namespace {
+
+// Flow-control windows, which bound how much a client may send before a handler reads it.
+constexpr int32_t kStreamWindowBytes = 1 << 20;
+constexpr int32_t kConnectionWindowBytes = 16 << 20;
+// Rate limit for RST_STREAM frames: a burst, then a rate per second. A client that exceeds it is
+// disconnected.
+constexpr uint64_t kResetBurst = 10'000;
+constexpr uint64_t kResetRate = 1'000;
+// Maximum number of outbound frames queued for a client that does not read.
+constexpr size_t kQueueMax = 4'096;
+// Requests up to this size are exempt from `received_bytes_max`.
+constexpr size_t kSmallBytes = 64 << 10;
+// nghttp2 cannot send a 64 KiB header block, and clients accept only 8 KiB.
+constexpr size_t kStatusMessageBytesMax = 1'536;
+constexpr size_t kStatusDetailsBytesMax = 6'000;
+
+void SetUp(nghttp2_option* option) {
+  // Flow control is manual. The window reopens as handlers consume data.
+  nghttp2_option_set_no_auto_window_update(option, 1);
+  nghttp2_option_set_no_closed_streams(option, 1);
+  nghttp2_option_set_stream_reset_rate_limit(option, kResetBurst, kResetRate);
+}
+
+}  // namespace
+
+// Callbacks that nghttp2 invokes from within Receive and Send.
+struct Http2Session::Callbacks {
+  static Http2Session& Of(void* session) { return *static_cast<Http2Session*>(session); }
+
+  static int OnBeginHeaders(nghttp2_session*, const nghttp2_frame*, void* self) {
+    Of(self).head_ = {};
+    return 0;
+  }
+  static int OnHeader(nghttp2_session*, const nghttp2_frame*, const uint8_t* name,
+                      size_t name_bytes, const uint8_t* value, size_t value_bytes, uint8_t,
+                      void* self) {
+    Of(self).OnHeader(ToView(name, name_bytes), ToView(value, value_bytes));
+    return 0;
+  }
+  static int OnData(nghttp2_session*, uint8_t, int32_t id, const uint8_t* bytes, size_t size,
+                    void* self) {
+    Of(self).OnData(id, ToView(bytes, size));
+    return 0;
+  }
+  static int OnFrame(nghttp2_session*, const nghttp2_frame* frame, void* self) {
+    const nghttp2_frame_hd& head = frame->hd;
+    if (head.type == NGHTTP2_SETTINGS) Of(self).settings_received_ = true;
+    if (head.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
+      Of(self).OnRequestHeaders(head.stream_id);
+    }
+    const bool may_end = head.type == NGHTTP2_HEADERS || head.type == NGHTTP2_DATA;
+    if (may_end && (head.flags & NGHTTP2_FLAG_END_STREAM)) Of(self).OnInputEnd(head.stream_id);
+    return 0;
+  }
+  static int OnFrameSent(nghttp2_session*, const nghttp2_frame* frame, void* self) {
+    const nghttp2_frame_hd& head = frame->hd;
+    if (head.type == NGHTTP2_HEADERS && (head.flags & NGHTTP2_FLAG_END_STREAM)) {
+      Of(self).OnEndSent(head.stream_id);
+    }
+    return 0;
+  }
+  static int OnFrameNotSent(nghttp2_session*, const nghttp2_frame* frame, int, void* self) {
+    if (frame->hd.type == NGHTTP2_HEADERS) Of(self).OnHeaderLost(frame->hd.stream_id);
+    return 0;
+  }
+  static int OnStreamClosed(nghttp2_session*, int32_t id, uint32_t, void* self) {
+    Of(self).OnStreamClosed(id);
+    return 0;
+  }
+  static ssize_t ReadResponse(nghttp2_session*, int32_t id, uint8_t* out, size_t bytes_max,
+                              uint32_t* flags, nghttp2_data_source*, void* self) {
+    return Of(self).ReadResponse(id, out, bytes_max, flags);
+  }
+
+  static const nghttp2_session_callbacks* All() {
+    static const nghttp2_session_callbacks* const all = [] {
+      nghttp2_session_callbacks* created = nullptr;
+      VECTRON_CHECK(nghttp2_session_callbacks_new(&created) == 0);
+      nghttp2_session_callbacks_set_on_begin_headers_callback(created, OnBeginHeaders);
+      nghttp2_session_callbacks_set_on_header_callback(created, OnHeader);
+      nghttp2_session_callbacks_set_on_data_chunk_recv_callback(created, OnData);
+      nghttp2_session_callbacks_set_on_frame_recv_callback(created, OnFrame);
+      nghttp2_session_callbacks_set_on_frame_send_callback(created, OnFrameSent);
+      nghttp2_session_callbacks_set_on_frame_not_send_callback(created, OnFrameNotSent);
+      nghttp2_session_callbacks_set_on_stream_close_callback(created, OnStreamClosed);
+      return created;
+    }();
+    return all;
+  }
+  static const nghttp2_option* Options() {
+    static const nghttp2_option* const options = [] {
+      nghttp2_option* created = nullptr;
+      VECTRON_CHECK(nghttp2_option_new(&created) == 0);
+      SetUp(created);
+      return created;
+    }();
+    return options;
+  }
+};
+
+Http2Session::Http2Session(const Options& options, std::atomic<size_t>* received_bytes,
+                           Accept accept)
+    : options_(options), received_bytes_(*received_bytes), accept_(std::move(accept)) {
+  nghttp2_session* created = nullptr;
+  VECTRON_CHECK(
+      nghttp2_session_server_new2(&created, Callbacks::All(), this, Callbacks::Options()) == 0);
+  http_.reset(created);
+  const std::array<nghttp2_settings_entry, 5> settings = {{
+      {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, static_cast<uint32_t>(options.streams_max)},
+      {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, kStreamWindowBytes},
+      {NGHTTP2_SETTINGS_MAX_FRAME_SIZE, kFrameBytesMax},
+      {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, kHeaderListBytesMax},
+      // The priority tree costs CPU time, and gRPC does not use priorities.
+      {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
+  }};
+  VECTRON_CHECK(
+      nghttp2_submit_settings(created, NGHTTP2_FLAG_NONE, settings.data(), settings.size()) == 0);
+  VECTRON_CHECK(nghttp2_session_set_local_window_size(created, NGHTTP2_FLAG_NONE, 0,
+                                                      kConnectionWindowBytes) == 0);
+}
+
+Http2Session::~Http2Session() { VECTRON_CHECK(streams_.empty()); }
+
+bool Http2Session::Receive(std::string_view bytes) {
+  if (http_ == nullptr) return true;
+  const ssize_t taken = nghttp2_session_mem_recv(
+      http_.get(), reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size());
+  if (taken >= 0) {
+    preface_bytes_ = std::min<size_t>(preface_bytes_ + bytes.size(), NGHTTP2_CLIENT_MAGIC_LEN);
+    return true;
+  }
+  if (taken == NGHTTP2_ERR_BAD_CLIENT_MAGIC) return false;
+  // nghttp2 handles ordinary protocol errors itself. This one is fatal, such as a flood or an
+  // allocation failure.
+  nghttp2_session_terminate_session(http_.get(), NGHTTP2_ENHANCE_YOUR_CALM);
+  return true;
+}
+
+void Http2Session::Send(size_t bytes_max, std::string* out) {
+  // Hold back the server preface so that a non-HTTP/2 client receives only the HTTP/1.1 error.
+  if (http_ == nullptr || (preface_bytes_ < NGHTTP2_CLIENT_MAGIC_LEN && !may_send_preface_)) return;
+  if (!TakeFrames(http_.get(), bytes_max, out)) is_failed_ = true;
+}
+
+bool Http2Session::IsFinished() const {
+  return http_ == nullptr || is_failed_ || HasEnded(http_.get());
+}
+
+bool Http2Session::IsCongested() const {
+  return http_ != nullptr && nghttp2_session_get_outbound_queue_size(http_.get()) > kQueueMax;
+}
+
+// Requests -------------------------------------------------------------------
+
+void Http2Session::OnHeader(std::string_view name, std::string_view value) {
+  // Header list size as defined by RFC 9113.
+  head_.bytes += name.size() + value.size() + 32;
+  if (head_.bytes > kHeaderListBytesMax) return;
+  if (name == ":path") {
+    head_.path = value;
+  } else if (name == ":method") {
+    head_.verb = value;
+  } else if (name == kClusterHeader) {
+    head_.cluster_id = value;
+  } else if (name == "content-type") {
+    head_.content_type = value;
+  } else if (name == "grpc-timeout") {
+    head_.timeout = value;
+  }
+}
+
+void Http2Session::OnRequestHeaders(int32_t id) {
+  constexpr std::string_view kContentType = "application/grpc";
+  if (goaway_sent_) return RefuseStream(id);
+  if (head_.bytes > kHeaderListBytesMax) return RejectWithHttpStatus(id, "431");
+  if (head_.verb != "POST") return RejectWithHttpStatus(id, "405");
+  const std::string_view type = head_.content_type;
+  const bool is_grpc = type.starts_with(kContentType) &&
+                       (type.size() == kContentType.size() || type[kContentType.size()] == '+' ||
+                        type[kContentType.size()] == ';');
+  if (!is_grpc) return RejectWithHttpStatus(id, "415");
+  if (nghttp2_session_find_stream(http_.get(), id) == nullptr) return;
+  std::optional<Duration> timeout;
+  if (head_.timeout.has_value()) {
+    timeout = ParseGrpcTimeout(*head_.timeout);
+    if (!timeout.has_value() && !IsGrpcTimeout(*head_.timeout)) {
+      return SubmitStatus(id, ToGrpcStatus(InvalidArgument("invalid grpc-timeout header")), false);
+    }
+  }
+  if (timeout == Duration::zero()) {
+    return SubmitStatus(
+        id, {grpc::StatusCode::DEADLINE_EXCEEDED, "the deadline expired before the call started"},
+        false);
+  }
+  Http2Stream* const stream =
+      accept_(id, {std::move(head_.path), timeout, std::move(head_.cluster_id)});
+  if (stream == nullptr) return RefuseStream(id);
+  if (timeout.has_value()) stream->deadline_ = stream->opened_at_ + *timeout;
+  streams_.insert(stream);
+  VECTRON_CHECK(nghttp2_session_set_stream_user_data(http_.get(), id, stream) == 0);
+  Emit(CallEvent::Kind::kAccepted, stream);
+}
+
+// REFUSED_STREAM guarantees that the request was not processed, so the client may retry it.
+void Http2Session::RefuseStream(int32_t id) {
+  nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_REFUSED_STREAM);
+}
+
+// Sends a plain HTTP error. A gRPC client never sends such a request.
+void Http2Session::RejectWithHttpStatus(int32_t id, const char* http_status) {
+  const nghttp2_nv header = Header(":status", http_status);
+  nghttp2_submit_response(http_.get(), id, &header, 1, nullptr);
+}
+
+Http2Stream* Http2Session::Find(int32_t id) const {
+  return static_cast<Http2Stream*>(nghttp2_session_get_stream_user_data(http_.get(), id));
+}
+
+void Http2Session::OnData(int32_t id, std::string_view bytes) {
+  nghttp2_session_consume_connection(http_.get(), bytes.size());
+  Http2Stream* const stream = Find(id);
+  if (stream == nullptr || stream->discards_input_) {
+    nghttp2_session_consume_stream(http_.get(), id, bytes.size());
+    return;
+  }
+  const size_t fed = WantsInput(*stream) && stream->pending().empty() ? Feed(stream, bytes) : 0;
+  stream->pending_.append(bytes.substr(fed));
+  Count(stream);
+  if (received_bytes_.load(std::memory_order_relaxed) > options_.received_bytes_max &&
+      stream->counted_bytes_ > kSmallBytes) {
+    return Fail(stream, MakeError(Reason::kOverloaded,
+                                  fmt::format("buffered requests exceed the limit of {} bytes",
+                                              options_.received_bytes_max)));
+  }
+  Advance(stream);
+}
+
+void Http2Session::OnInputEnd(int32_t id) {
+  Http2Stream* const stream = Find(id);
+  if (stream == nullptr || stream->input_ended_) return;
+  stream->input_ended_ = true;
+  Advance(stream);
+}
+
+size_t Http2Session::Feed(Http2Stream* stream, std::string_view bytes) {
+  const size_t fed = stream->assembler_.Feed(bytes);
+  nghttp2_session_consume_stream(http_.get(), stream->id_, fed);
+  return fed;
+}
+
+void Http2Session::FeedPending(Http2Stream* stream) {
+  if (stream->pending().empty()) return;
+  stream->pending_begin_ += Feed(stream, stream->pending());
+  // Compact only after half of the buffer is consumed, to avoid a move for every small message.
+  if (stream->pending_begin_ < stream->pending_.size() / 2) return;
+  stream->pending_.erase(0, std::exchange(stream->pending_begin_, 0));
+}
+
+void Http2Session::Count(Http2Stream* stream) {
+  const size_t bytes = stream->assembler_.bytes() + stream->pending().size();
+  received_bytes_.fetch_add(bytes - stream->counted_bytes_, std::memory_order_relaxed);
+  stream->counted_bytes_ = bytes;
+}
+
+void Http2Session::Advance(Http2Stream* stream) {
+  using State = MessageAssembler::State;
+  MessageAssembler& assembler = stream->assembler_;
+  if (WantsInput(*stream) && assembler.state() == State::kIncomplete) FeedPending(stream);
+  switch (assembler.state()) {
+    case State::kTooLarge:
+      return Fail(stream,
+                  MakeError(Reason::kRequestTooLarge,
+                            fmt::format("the message has {} bytes, the limit is {}",
+                                        assembler.message_bytes(), options_.message_bytes_max)));
+    case State::kCompressed:
+      return Fail(
+          stream,
+          MakeError(Reason::kUnsupported,
+                    "compressed messages are not supported; disable compression in the client"));
+    case State::kComplete:
+      stream->had_message_ = true;
+      stream->partial_since_ = Http2Stream::kNever;
+      if (stream->read_target_ != nullptr) {
+        *std::exchange(stream->read_target_, nullptr) = assembler.Take();
+        Emit(CallEvent::Kind::kRead, stream);
+      }
+      return Count(stream);
+    case State::kIncomplete:
+      Count(stream);
+      if (!stream->input_ended_ || !stream->pending().empty()) return;
+      if (!assembler.is_empty()) {
+        return Fail(stream, InvalidArgument("the request ends in the middle of a message"));
+      }
+      if (std::exchange(stream->read_target_, nullptr) == nullptr) return;
+      return Emit(CallEvent::Kind::kReadFailed, stream);
+  }
+}
+
+// Input stays buffered until the handler reads it, except for the first message, which every
+// handler reads.
+bool Http2Session::WantsInput(const Http2Stream& stream) {
+  return stream.read_target_ != nullptr || !stream.had_message_;
+}
+
+// The handler sees the end of the input, and `input_error` overrides the status that it returns.
+void Http2Session::Fail(Http2Stream* stream, const Status& input_error) {
+  if (!stream->input_error_.has_value()) stream->input_error_ = ToGrpcStatus(input_error);
+  StopInput(stream);
+}
+
+void Http2Session::StopInput(Http2Stream* stream) {
+  stream->discards_input_ = true;
+  stream->input_ended_ = true;
+  if (stream->is_open_) {
+    nghttp2_session_consume_stream(http_.get(), stream->id_, stream->pending().size());
+  }
+  stream->pending_ = std::string();
+  stream->pending_begin_ = 0;
+  stream->assembler_.Drop();
+  Count(stream);
+  if (std::exchange(stream->read_target_, nullptr) == nullptr) return;
+  Emit(CallEvent::Kind::kReadFailed, stream);
+}
+
+void Http2Session::Read(Http2Stream* stream, std::string* message) {
+  if (!stream->is_open_ || stream->discards_input_) {
+    return Emit(CallEvent::Kind::kReadFailed, stream);
+  }
+  stream->read_target_ = message;
+  Advance(stream);
+}
+
+// Responses ------------------------------------------------------------------
+
+void Http2Session::Write(Http2Stream* stream, std::string message) {
+  if (!stream->is_open_) return Emit(CallEvent::Kind::kWriteFailed, stream);
+  stream->write_pending_ = true;
+  SubmitResponse(stream, std::move(message));
+}
+
+void Http2Session::WriteAndFinish(Http2Stream* stream, std::string message) {
+  if (stream->input_error_.has_value()) return Finish(stream, grpc::Status::OK);
+  if (!stream->is_open_) return;
+  StopInput(stream);
+  stream->is_finishing_ = true;
+  SubmitResponse(stream, std::move(message));
+}
+
+void Http2Session::SubmitResponse(Http2Stream* stream, std::string message) {
+  stream->message_.Set(std::move(message));
+  if (stream->response_started_) {
+    nghttp2_session_resume_data(http_.get(), stream->id_);
+    return;
+  }
+  stream->response_started_ = true;
+  const std::array<nghttp2_nv, 2> headers = {
+      Header(":status", "200"),
+      Header("content-type", "application/grpc"),
+  };
+  nghttp2_data_provider provider{.source = {.ptr = nullptr},
+                                 .read_callback = Callbacks::ReadResponse};
+  nghttp2_submit_response(http_.get(), stream->id_, headers.data(), headers.size(), &provider);
+}
+
+void Http2Session::Finish(Http2Stream* stream, grpc::Status status) {
+  if (!stream->is_open_) return;
+  StopInput(stream);
+  stream->is_finishing_ = true;
+  stream->status_ = stream->input_error_.has_value() ? *stream->input_error_ : std::move(status);
+  if (stream->response_started_) {
+    nghttp2_session_resume_data(http_.get(), stream->id_);
+  } else {
+    SubmitStatus(stream->id_, stream->status_, /*is_trailer=*/false);
+  }
+}
+
+void Http2Session::SubmitStatus(int32_t id, const grpc::Status& status, bool is_trailer) {
+  const std::string code = std::to_string(static_cast<int>(status.error_code()));
+  const std::string message =
+      EncodeGrpcMessage(std::string_view(status.error_message()).substr(0, kStatusMessageBytesMax));
+  std::string details;
+  if (status.error_details().size() <= kStatusDetailsBytesMax) {
+    details = EncodeBinaryHeader(status.error_details());
+  }
+  absl::InlinedVector<nghttp2_nv, 6> headers;
+  if (!is_trailer) {
+    headers.push_back(Header(":status", "200"));
+    headers.push_back(Header("content-type", "application/grpc"));
+  }
+  // The error may be an unsupported compression, so list the accepted encodings.
+  if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
+    headers.push_back(Header("grpc-accept-encoding", "identity"));
+  }
+  headers.push_back(Header("grpc-status", code));
+  if (!message.empty()) headers.push_back(Header("grpc-message", message));
+  if (!details.empty()) headers.push_back(Header("grpc-status-details-bin", details));
+  if (is_trailer) {
+    nghttp2_submit_trailer(http_.get(), id, headers.data(), headers.size());
+  } else {
+    nghttp2_submit_response(http_.get(), id, headers.data(), headers.size(), nullptr);
+  }
+}
+
+ssize_t Http2Session::ReadResponse(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags) {
+  Http2Stream* const stream = Find(id);
+  if (stream == nullptr) {
+    const auto end = pending_trailers_.find(id);
+    // Without a saved status, the stream was aborted in mid-message and RST_STREAM is queued.
+    if (end == pending_trailers_.end()) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+    SubmitEnd(id, end->second, flags);
+    pending_trailers_.erase(end);
+    return 0;
+  }
+  const size_t bytes = stream->message_.Take(reinterpret_cast<char*>(out), bytes_max);
+  if (stream->message_.unsent_bytes() > 0) return static_cast<ssize_t>(bytes);
+  if (stream->write_pending_) {
+    stream->write_pending_ = false;
+    Emit(CallEvent::Kind::kWritten, stream);
+  }
+  if (stream->is_finishing_) {
+    SubmitEnd(id, stream->status_, flags);
+    return static_cast<ssize_t>(bytes);
+  }
+  if (bytes == 0) return NGHTTP2_ERR_DEFERRED;
+  return static_cast<ssize_t>(bytes);
+}
+
+void Http2Session::SubmitEnd(int32_t id, const grpc::Status& status, uint32_t* flags) {
+  *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
+  SubmitStatus(id, status, /*is_trailer=*/true);
+}
+
+void Http2Session::OnHeaderLost(int32_t id) {
+  nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_INTERNAL_ERROR);
+}
+
+void Http2Session::OnEndSent(int32_t id) {
+  Http2Stream* const stream = Find(id);
+  if (stream != nullptr) stream->end_stream_sent_ = true;
+  // Ask the client to stop sending, unless it has already finished (RFC 9113, section 8.1).
+  if (nghttp2_session_get_stream_remote_close(http_.get(), id) == 0) {
+    nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR);
+  }
+}
+
+// Stream termination ---------------------------------------------------------
+
+void Http2Session::OnStreamClosed(int32_t id) {
+  pending_trailers_.erase(id);
+  if (Http2Stream* const stream = Find(id)) Detach(stream);
+}
+
+void Http2Session::Detach(Http2Stream* stream) {
+  stream->is_open_ = false;
+  streams_.erase(stream);
+  StopInput(stream);
+  if (std::exchange(stream->write_pending_, false)) Emit(CallEvent::Kind::kWriteFailed, stream);
+  Emit(stream->end_stream_sent_ ? CallEvent::Kind::kClosed : CallEvent::Kind::kAborted, stream);
+}
+
+void Http2Session::Abort(Http2Stream* stream, const grpc::Status& status) {
+  if (!stream->is_open_) return;
+  const int32_t id = stream->id_;
+  nghttp2_session_set_stream_user_data(http_.get(), id, nullptr);
+  if (!stream->response_started_ && !stream->is_finishing_) {
+    SubmitStatus(id, status, /*is_trailer=*/false);
+  } else if (stream->response_started_ && stream->message_.unsent_bytes() == 0) {
+    pending_trailers_.emplace(id, status);
+    nghttp2_session_resume_data(http_.get(), id);
+  } else {
+    nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
+  }
+  Detach(stream);
+}
+
+bool Http2Session::IsRequestStalled(Http2Stream* stream, TimePoint now, Duration request_timeout) {
+  if (stream->input_ended_) return false;
+  if (!stream->had_message_) return now - stream->opened_at_ >= request_timeout;
+  if (stream->assembler_.is_empty()) return false;
+  if (stream->partial_since_ == Http2Stream::kNever) stream->partial_since_ = now;
+  return now - stream->partial_since_ >= request_timeout;
+}
+
+void Http2Session::AbortTimedOut(TimePoint now, Duration request_timeout) {
+  const auto is_due = [&](const Http2Stream* stream) { return stream->deadline_ <= now; };
+  std::vector<Http2Stream*> late;
+  for (Http2Stream* stream : streams_) {
+    if (is_due(stream) || IsRequestStalled(stream, now, request_timeout)) late.push_back(stream);
+  }
+  if (late.empty()) return;
+  const grpc::Status due(grpc::StatusCode::DEADLINE_EXCEEDED, "deadline exceeded");
+  const grpc::Status stalled(grpc::StatusCode::CANCELLED, "the request took too long to arrive");
+  for (Http2Stream* stream : late) Abort(stream, is_due(stream) ? due : stalled);
+}
+
+void Http2Session::AbortAll(const grpc::Status& status) {
+  const std::vector<Http2Stream*> all(streams_.begin(), streams_.end());
+  for (Http2Stream* stream : all) Abort(stream, status);
+}
+
+void Http2Session::Ping() {
+  if (http_ != nullptr) nghttp2_submit_ping(http_.get(), NGHTTP2_FLAG_NONE, nullptr);
+}
+
+void Http2Session::GoAway() {
+  if (http_ == nullptr || std::exchange(goaway_sent_, true)) return;
+  nghttp2_submit_goaway(http_.get(), NGHTTP2_FLAG_NONE,
+                        nghttp2_session_get_last_proc_stream_id(http_.get()), NGHTTP2_NO_ERROR,
+                        nullptr, 0);
+}
+
+void Http2Session::Close() {
+  const std::vector<Http2Stream*> all(streams_.begin(), streams_.end());
+  for (Http2Stream* stream : all) Detach(stream);
+  http_.reset();
+}
+
+}  // namespace vectron::net

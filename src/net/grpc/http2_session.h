@@ -1,0 +1,222 @@
+#pragma once
+
+#include <absl/container/flat_hash_map.h>
+#include <absl/container/flat_hash_set.h>
+#include <absl/container/inlined_vector.h>
+#include <grpcpp/support/status.h>
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "net/grpc/grpc_wire.h"
+#include "net/grpc/http2_common.h"
+
+namespace vectron::net {
+
+class ServerCall;
+
+// The parsed request headers of a call.
+struct CallHead {
+  std::string method;  // "/package.Service/Method"
+  // The client's timeout, or nullopt if it has none.
+  std::optional<Duration> timeout;
+  std::string cluster_id = {};  // Set if the caller is a cluster node.
+};
+
+// Per-call stream state: buffered request data and unsent response data. Owned by its ServerCall
+// and accessed by the session.
+class Http2Stream {
+ public:
+  Http2Stream(ServerCall* call, int32_t id, size_t message_bytes_max)
+      : call_(call), id_(id), assembler_(message_bytes_max), opened_at_(SystemClock().Now()) {}
+
+ private:
+  friend class Http2Session;
+
+  static constexpr TimePoint kNever = TimePoint::max();
+
+  ServerCall* const call_;
+  const int32_t id_;
+  bool is_open_ = true;  // The stream is still attached to the nghttp2 session.
+
+  // Request state. The first message is assembled eagerly, and later ones only when the handler
+  // reads them. Data that arrives in the meantime stays in pending_ and keeps the stream's
+  // flow-control window closed.
+  MessageAssembler assembler_;
+  std::string pending_;
+  size_t pending_begin_ = 0;  // Offset of the first unconsumed byte.
+  // Bytes in assembler_ and pending_ that are charged to the server-wide total.
+  size_t counted_bytes_ = 0;
+  std::string* read_target_ = nullptr;  // Destination of the pending Read.
+  bool input_ended_ = false;
+  bool discards_input_ = false;
+  bool had_message_ = false;
+  // Time of the first tick that found the current message incomplete.
+  TimePoint partial_since_ = kNever;
+  std::string_view pending() const { return std::string_view(pending_).substr(pending_begin_); }
+
+  // An error in the request stream. It overrides the status that the handler returns.
+  std::optional<grpc::Status> input_error_;
+
+  // Response state.
+  bool response_started_ = false;  // The response headers have been submitted.
+  bool write_pending_ = false;     // A Write is pending.
+  bool is_finishing_ = false;
+  bool end_stream_sent_ = false;  // END_STREAM has been sent.
+  OutgoingMessage message_;
+  grpc::Status status_;
+
+  const TimePoint opened_at_;
+  Deadline deadline_ = kNoDeadline;
+};
+
+// A notification for a ServerCall.
+struct CallEvent {
+  enum class Kind {
+    kAccepted,
+    kRead,
+    kReadFailed,
+    kWritten,
+    kWriteFailed,
+    // Exactly one of these is the last event of a stream.
+    kClosed,
+    kAborted,  // The stream ended before the response was complete.
+  };
+  Kind kind;
+  ServerCall* call;
+};
+using CallEvents = absl::InlinedVector<CallEvent, 4>;
+
+// The server side of an HTTP/2 connection that carries gRPC calls. It does no I/O: the owner passes
+// bytes in and takes bytes out. nghttp2 implements HTTP/2, and this class adds the gRPC layer.
+// Notifications for calls are collected as events, which the owner dispatches after it has released
+// its lock. Not thread-safe.
+class Http2Session {
+ public:
+  struct Options {
+    size_t message_bytes_max = 0;
+    int streams_max = 0;
+    // Limit on buffered request data across all sessions. Above it, a call that receives more data
+    // fails with OVERLOADED, unless its request is small.
+    size_t received_bytes_max = 0;
+  };
+  // Creates the call for a new request and returns its stream. Returns null if there are too many
+  // calls, in which case the client may retry elsewhere.
+  using Accept = std::function<Http2Stream*(int32_t id, CallHead head)>;
+
+  // `received_bytes` is shared by all sessions and is not owned.
+  Http2Session(const Options& options, std::atomic<size_t>* received_bytes, Accept accept);
+  // All streams must have been closed.
+  ~Http2Session();
+  Http2Session(const Http2Session&) = delete;
+  Http2Session& operator=(const Http2Session&) = delete;
+
+  // Processes bytes from the client. Returns false if the client does not use HTTP/2 at all.
+  bool Receive(std::string_view bytes);
+  // Allows the server preface to be sent before the client preface has arrived. The gRPC C++ client
+  // may not send its preface until it next polls the socket, by which time its connect timeout can
+  // have expired.
+  void AllowPreface() { may_send_preface_ = true; }
+  // Appends pending frames until `out` holds `bytes_max` or slightly more.
+  void Send(size_t bytes_max, std::string* out);
+  // Returns true if the session has nothing left to receive or send.
+  bool IsFinished() const;
+  // Returns true if the client triggers responses faster than it reads them. The owner should then
+  // stop receiving.
+  bool IsCongested() const;
+  CallEvents TakeEvents() {
+    CallEvents taken = std::move(events_);
+    events_.clear();
+    return taken;
+  }
+
+  // Stream operations. See the ServerCall methods of the same names.
+  void Read(Http2Stream* stream, std::string* message);
+  void Write(Http2Stream* stream, std::string message);
+  void Finish(Http2Stream* stream, grpc::Status status);
+  void WriteAndFinish(Http2Stream* stream, std::string message);
+
+  // Aborts calls that are past their deadline, and calls whose first message, or a partially
+  // received later message, is still incomplete after the given timeout.
+  void AbortTimedOut(TimePoint now, Duration request_timeout);
+  void AbortAll(const grpc::Status& status);
+  void Ping();
+  // Sends GOAWAY and stops accepting calls. The session ends when its in-flight calls finish.
+  void GoAway();
+  // Called when the connection is gone. Detaches all streams.
+  void Close();
+
+  // Returns true once the client's SETTINGS frame has arrived.
+  bool settings_received() const { return settings_received_; }
+  size_t call_count() const { return streams_.size(); }
+
+ private:
+  struct Callbacks;
+  // The request headers being received. HTTP/2 does not interleave header blocks, so one suffices.
+  struct Head {
+    std::string path;
+    std::string verb;
+    std::string content_type;
+    std::string cluster_id;
+    std::optional<std::string> timeout;
+    size_t bytes = 0;
+  };
+
+  void OnHeader(std::string_view name, std::string_view value);
+  void OnRequestHeaders(int32_t id);
+  void RejectWithHttpStatus(int32_t id, const char* http_status);
+  void RefuseStream(int32_t id);
+  void OnData(int32_t id, std::string_view bytes);
+  void OnInputEnd(int32_t id);
+  void OnStreamClosed(int32_t id);
+  void OnEndSent(int32_t id);
+  // Called when nghttp2 failed to send a HEADERS frame.
+  void OnHeaderLost(int32_t id);
+  ssize_t ReadResponse(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
+
+  Http2Stream* Find(int32_t id) const;
+  // Assembles buffered input into messages and delivers them to the call.
+  void Advance(Http2Stream* stream);
+  static bool WantsInput(const Http2Stream& stream);
+  static bool IsRequestStalled(Http2Stream* stream, TimePoint now, Duration request_timeout);
+  void FeedPending(Http2Stream* stream);
+  // Passes bytes to the assembler and reopens the flow-control window by the amount consumed.
+  size_t Feed(Http2Stream* stream, std::string_view bytes);
+  void Fail(Http2Stream* stream, const Status& input_error);
+  void Count(Http2Stream* stream);
+  void StopInput(Http2Stream* stream);
+  void SubmitResponse(Http2Stream* stream, std::string message);
+  void SubmitStatus(int32_t id, const grpc::Status& status, bool is_trailer);
+  // Submits the trailers after the last message. Called from ReadResponse.
+  void SubmitEnd(int32_t id, const grpc::Status& status, uint32_t* flags);
+  // Aborts the stream. Sends `status`, or RST_STREAM if a message was partially sent.
+  void Abort(Http2Stream* stream, const grpc::Status& status);
+  // Detaches the stream from the nghttp2 session and emits its final event.
+  void Detach(Http2Stream* stream);
+  void Emit(CallEvent::Kind kind, Http2Stream* stream) { events_.push_back({kind, stream->call_}); }
+
+  const Options options_;
+  std::atomic<size_t>& received_bytes_;
+  const Accept accept_;
+  Nghttp2Session http_;
+  size_t preface_bytes_ = 0;  // Bytes of the client preface received so far.
+  bool may_send_preface_ = false;
+  bool settings_received_ = false;
+  bool goaway_sent_ = false;
+  bool is_failed_ = false;
+  Head head_;
+  absl::flat_hash_set<Http2Stream*> streams_;  // Open streams.
+  // The statuses of aborted streams whose trailers have not been sent yet.
+  absl::flat_hash_map<int32_t, grpc::Status> pending_trailers_;
+  CallEvents events_;
+};
+
+}  // namespace vectron::net

@@ -1,0 +1,91 @@
+#include "net/grpc/server_call.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "base/check.h"
+#include "base/error.h"
+#include "net/grpc/http2_connection.h"
+#include "net/grpc/status.h"
+
+namespace vectron::net {
+
+Http2Stream* ServerCall::Make(std::shared_ptr<Http2Connection> connection, int32_t id,
+                              CallHead head, size_t message_bytes_max, Shared* shared) {
+  if (!shared->live.TryEnter(shared->calls_max)) return nullptr;
+  auto* call =
+      new ServerCall(std::move(connection), id, std::move(head), message_bytes_max, shared);
+  return &call->stream_;
+}
+
+ServerCall::ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id, CallHead head,
+                       size_t message_bytes_max, Shared* shared)
+    : shared_(*shared),
+      head_(std::move(head)),
+      connection_(std::move(connection)),
+      stream_(this, id, message_bytes_max) {}
+
+void ServerCall::Serve(std::shared_ptr<CallHandler> handler) {
+  handler_ = std::move(handler);
+  // Hold a reference during OnStart, which may finish the call.
+  Ref();
+  handler_->OnStart(this);
+  Unref();
+}
+
+void ServerCall::Read(std::string* message) {
+  Ref();
+  message_ = message;
+  connection_->Read(&stream_, message);
+}
+
+void ServerCall::Write(std::string message) {
+  Ref();
+  connection_->Write(&stream_, std::move(message));
+}
+
+void ServerCall::Finish(const grpc::Status& status) {
+  VECTRON_CHECK(!finished_.exchange(true));
+  connection_->Finish(&stream_, status);
+  Unref();
+}
+
+void ServerCall::WriteAndFinish(std::string message) {
+  const size_t bytes = message.size();
+  if (!shared_.unread_responses.TryAdd(bytes)) {
+    return Finish(ToGrpcStatus(
+        MakeError(Reason::kOverloaded,
+                  fmt::format("responses not yet read by clients exceed the limit of {} bytes",
+                              shared_.unread_responses.bytes_max()))));
+  }
+  response_bytes_ = bytes;
+  VECTRON_CHECK(!finished_.exchange(true));
+  connection_->WriteAndFinish(&stream_, std::move(message));
+  Unref();
+}
+
+void ServerCall::DeliverRead(bool ok, bool may_run_inline) {
+  handler_->OnRead(ok, may_run_inline);
+  Unref();
+}
+
+void ServerCall::OnWritten(bool ok) {
+  handler_->OnWritten(ok);
+  Unref();
+}
+
+void ServerCall::OnAborted() {
+  handler_->OnCancelled();
+  Unref();
+}
+
+void ServerCall::Unref() {
+  if (ref_count_.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
+  shared_.unread_responses.Remove(response_bytes_);
+  Shared& shared = shared_;
+  delete this;
+  shared.live.Leave();
+}
+
+}  // namespace vectron::net

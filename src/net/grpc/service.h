@@ -1,0 +1,188 @@
+#pragma once
+
+#include <google/protobuf/arena.h>
+#include <grpcpp/support/status.h>
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/string_map.h"
+#include "net/grpc/server_call.h"
+#include "net/grpc/status.h"
+
+namespace vectron::net {
+
+// Returns INTERNAL for a message of 2 GiB or more.
+template <typename Message>
+grpc::Status Encode(const Message& message, std::string* bytes) {
+  if (message.SerializeToString(bytes)) return grpc::Status::OK;
+  return {grpc::StatusCode::INTERNAL, "the response is too large to serialize"};
+}
+
+// A call with one request and one response. Both are allocated in an arena whose first block is
+// embedded in this object. A small call therefore needs one allocation, and a batch of a thousand
+// points is freed in a few steps instead of thousands.
+//
+// The method implementation may keep the pointer until it calls Finish, from any thread.
+template <typename Request, typename Response>
+class UnaryCall final : public CallHandler {
+ public:
+  using Serve = std::function<void(UnaryCall*)>;
+
+  // `serve` must outlive the call.
+  explicit UnaryCall(const Serve* serve)
+      : serve_(*serve), arena_(OptionsWith(first_block_, sizeof(first_block_))) {}
+
+  const Request& request() const { return *request_; }
+  // The response is created on first use.
+  Response* response() {
+    if (response_ == nullptr) {
+      response_ = google::protobuf::Arena::CreateMessage<Response>(&arena_);
+    }
+    return response_;
+  }
+  // True if no other call is waiting for this thread. See CallHandler::OnRead.
+  bool may_run_inline() const { return may_run_inline_; }
+  Deadline DeadlineBy(const Clock& clock) const { return call_->DeadlineBy(clock); }
+  // Set when the call is cancelled.
+  const std::atomic<bool>& cancelled() const { return cancelled_; }
+
+  // Sends the response if `status` is OK, and the error otherwise. Call exactly once.
+  void Finish(const grpc::Status& status) {
+    if (!status.ok()) return call_->Finish(status);
+    std::string bytes;
+    const grpc::Status encoded = Encode(*response(), &bytes);
+    if (!encoded.ok()) return call_->Finish(encoded);
+    FinishWith(std::move(bytes));
+  }
+  // Like Finish, but sends an already serialized Response.
+  void FinishWith(std::string response) { call_->WriteAndFinish(std::move(response)); }
+
+  void OnStart(ServerCall* call) override {
+    call_ = call;
+    call_->Read(&bytes_);
+  }
+
+  void OnRead(bool ok, bool may_run_inline) override {
+    may_run_inline_ = may_run_inline;
+    if (!ok) {
+      return call_->Finish(ToGrpcStatus(InvalidArgument("the call has no request message")));
+    }
+    request_ = google::protobuf::Arena::CreateMessage<Request>(&arena_);
+    const bool is_message = request_->ParseFromString(bytes_);
+    bytes_ = std::string();
+    if (!is_message) {
+      return call_->Finish(ToGrpcStatus(
+          InvalidArgument("the request is not a valid message of this method's request type")));
+    }
+    serve_(this);
+  }
+
+  void OnCancelled() override { cancelled_.store(true, std::memory_order_relaxed); }
+
+ private:
+  static google::protobuf::ArenaOptions OptionsWith(char* block, size_t bytes) {
+    google::protobuf::ArenaOptions options;
+    options.initial_block = block;
+    options.initial_block_size = bytes;
+    options.start_block_size = 16 << 10;
+    options.max_block_size = 256 << 10;
+    return options;
+  }
+
+  const Serve& serve_;
+  ServerCall* call_ = nullptr;
+  bool may_run_inline_ = false;
+  std::atomic<bool> cancelled_{false};
+  std::string bytes_;
+  alignas(16) char first_block_[4096];
+  google::protobuf::Arena arena_;
+  Request* request_ = nullptr;
+  Response* response_ = nullptr;
+};
+
+// A bidirectional streaming call. At most one StartRead and one StartWrite may be pending at a
+// time. Call Finish exactly once, with no write pending. The methods may be called from any thread.
+template <typename Request, typename Response>
+class StreamCall : public CallHandler {
+ public:
+  void OnStart(ServerCall* call) final {
+    call_ = call;
+    OnBegin();
+  }
+  void OnRead(bool ok, bool /*may_run_inline*/) final {
+    malformed_ = ok && !reading_->ParseFromString(bytes_);
+    bytes_ = std::string();
+    OnReadDone(ok && !malformed_);
+  }
+
+ protected:
+  // Called first. Must start a read.
+  virtual void OnBegin() = 0;
+  // `ok` is false if the client finished sending or sent a malformed message.
+  virtual void OnReadDone(bool ok) = 0;
+
+  void StartRead(Request* request) {
+    reading_ = request;
+    call_->Read(&bytes_);
+  }
+  void StartWrite(const Response& response) {
+    std::string bytes;
+    // Streamed responses are bounded far below the serialization limit.
+    const grpc::Status encoded = Encode(response, &bytes);
+    VECTRON_CHECK(encoded.ok());
+    call_->Write(std::move(bytes));
+  }
+  void Finish(const grpc::Status& status) { call_->Finish(status); }
+  Deadline DeadlineBy(const Clock& clock) const { return call_->DeadlineBy(clock); }
+  // True if the last message read was malformed. Valid in OnReadDone and after the last read.
+  bool malformed() const { return malformed_; }
+
+ private:
+  ServerCall* call_ = nullptr;
+  std::string bytes_;
+  Request* reading_ = nullptr;
+  bool malformed_ = false;
+};
+
+// A gRPC service for GrpcServer. Maps method paths ("/package.Service/Method") to handler
+// factories. Subclasses register their methods in their constructors.
+class Service {
+ public:
+  using MakeHandler = std::function<std::shared_ptr<CallHandler>()>;
+
+  virtual ~Service() = default;
+
+  // The fully qualified name, "package.Service".
+  const std::string& name() const { return name_; }
+  const StringMap<MakeHandler>& methods() const { return methods_; }
+
+ protected:
+  explicit Service(std::string name) : name_(std::move(name)) {}
+
+  void AddMethod(std::string_view method, MakeHandler make) {
+    AddMethodOf(name_, method, std::move(make));
+  }
+  // Registers a method under an alternative service name.
+  void AddMethodOf(std::string_view service, std::string_view method, MakeHandler make) {
+    methods_.emplace(std::string("/").append(service).append("/").append(method), std::move(make));
+  }
+  template <typename Request, typename Response>
+  void AddUnary(std::string_view method, std::function<void(UnaryCall<Request, Response>*)> serve) {
+    AddMethod(method, [serve = std::move(serve)] {
+      return std::make_shared<UnaryCall<Request, Response>>(&serve);
+    });
+  }
+
+ private:
+  const std::string name_;
+  StringMap<MakeHandler> methods_;
+};
+
+}  // namespace vectron::net

@@ -1,0 +1,21 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "base/error.h"
+
+namespace vectron::net {
+
+// A parsed address of the form HOST:PORT or [V6]:PORT.
+struct HostPort {
+  std::string host;
+  uint16_t port = 0;
+  std::string display_host;  // The host as written, including any brackets.
+};
+
+// Returns INVALID_ARGUMENT, quoting `text`, if it is malformed.
+StatusOr<HostPort> ParseHostPort(std::string_view text);
+
+}  // namespace vectron::net

@@ -1,0 +1,163 @@
+#pragma once
+
+#include <netinet/in.h>
+#include <poll.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/check.h"
+#include "base/mutex.h"
+#include "base/thread.h"
+#include "net/owned_fd.h"
+#include "net/testing/raw_connection.h"
+
+namespace vectron::testing {
+
+// A loopback TCP proxy for fault injection. It can stall traffic, close all connections, or close
+// them after a given number of bytes. Thread-safe.
+class TcpProxy {
+ public:
+  explicit TcpProxy(uint16_t to_port) : to_port_(to_port) {
+    listener_ = net::OwnedFd(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    sockaddr_in at{};
+    at.sin_family = AF_INET;
+    at.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    socklen_t length = sizeof(at);
+    auto* raw = reinterpret_cast<sockaddr*>(&at);
+    VECTRON_CHECK(bind(listener_.get(), raw, length) == 0 && listen(listener_.get(), 64) == 0);
+    VECTRON_CHECK(getsockname(listener_.get(), raw, &length) == 0);
+    address_ = "127.0.0.1:" + std::to_string(ntohs(at.sin_port));
+    thread_ = std::make_unique<Thread>("proxy", ThreadPriority::kNormal, [this] { Run(); });
+  }
+  ~TcpProxy() {
+    Do([this] { stops_ = true; });
+    thread_->Join();
+  }
+
+  const std::string& address() const { return address_; }
+
+  // Stops forwarding in both directions, on existing and new connections.
+  void Stall() {
+    Do([this] { is_stalled_ = true; });
+  }
+  void Unstall() {
+    Do([this] { is_stalled_ = false; });
+  }
+  // Closes all connections.
+  void Break() {
+    Do([this] { pairs_.clear(); });
+  }
+  // Closes all connections after every `bytes` sent to the server, up to `times` times.
+  void BreakAfter(size_t bytes, int times = 1) {
+    Do([this, bytes, times] {
+      break_after_bytes_ = bytes;
+      bytes_left_ = bytes;
+      breaks_left_ = times;
+    });
+  }
+  // Totals so far: accepted connections and bytes forwarded to the server.
+  int connection_count() const { return connection_count_; }
+  size_t sent_bytes() const { return sent_bytes_; }
+
+ private:
+  struct Pair {
+    net::OwnedFd client;
+    net::OwnedFd server;
+  };
+
+  // Runs `change` on the proxy thread and waits for it to finish.
+  void Do(std::function<void()> change) {
+    MutexLock lock(mutex_);
+    change_ = std::move(change);
+    eventfd_write(wake_.get(), 1);
+    while (change_ != nullptr) done_.Wait(mutex_);
+  }
+
+  void Run() {
+    while (!stops_) {
+      std::vector<pollfd> polled = {{wake_.get(), POLLIN, 0}, {listener_.get(), POLLIN, 0}};
+      if (!is_stalled_) {
+        for (const Pair& pair : pairs_) {
+          polled.push_back({pair.client.get(), POLLIN, 0});
+          polled.push_back({pair.server.get(), POLLIN, 0});
+        }
+      }
+      poll(polled.data(), polled.size(), -1);
+      size_t i = 2;
+      for (auto pair = pairs_.begin(); i < polled.size(); i += 2) {
+        const bool keep_open =
+            (polled[i].revents == 0 || Forward(pair->client, pair->server, true)) &&
+            (polled[i + 1].revents == 0 || Forward(pair->server, pair->client, false));
+        pair = keep_open ? std::next(pair) : pairs_.erase(pair);
+      }
+      if (breaks_) pairs_.clear();
+      breaks_ = false;
+      if (polled[1].revents != 0) Accept();
+      if (polled[0].revents != 0) {
+        eventfd_t ignored = 0;
+        eventfd_read(wake_.get(), &ignored);
+        MutexLock lock(mutex_);
+        if (change_ != nullptr) change_();
+        change_ = nullptr;
+        done_.NotifyAll();
+      }
+    }
+  }
+
+  void Accept() {
+    net::OwnedFd client(accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC));
+    if (!client) return;
+    ++connection_count_;
+    net::OwnedFd server = Connect(to_port_);
+    // If the server is unreachable, the client connection is closed immediately.
+    if (server) pairs_.push_back({std::move(client), std::move(server)});
+  }
+
+  bool Forward(const net::OwnedFd& from, const net::OwnedFd& to, bool is_to_server) {
+    char buffer[16 << 10];
+    ssize_t got = recv(from.get(), buffer, sizeof(buffer), 0);
+    if (got <= 0) return false;
+    if (is_to_server && breaks_left_ > 0) {
+      if (static_cast<size_t>(got) >= bytes_left_) {
+        got = static_cast<ssize_t>(bytes_left_);
+        breaks_ = true;
+        --breaks_left_;
+        bytes_left_ += break_after_bytes_;
+      }
+      bytes_left_ -= static_cast<size_t>(got);
+    }
+    if (is_to_server) sent_bytes_ += static_cast<size_t>(got);
+    return send(to.get(), buffer, static_cast<size_t>(got), MSG_NOSIGNAL) == got;
+  }
+
+  const uint16_t to_port_;
+  net::OwnedFd listener_;
+  const net::OwnedFd wake_{eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
+  std::string address_;
+  std::atomic<int> connection_count_{0};
+  std::atomic<size_t> sent_bytes_{0};
+
+  Mutex mutex_;
+  CondVar done_;
+  std::function<void()> change_ ABSL_GUARDED_BY(mutex_);
+
+  // Accessed only by the proxy thread.
+  std::list<Pair> pairs_;
+  bool is_stalled_ = false;
+  bool stops_ = false;
+  bool breaks_ = false;
+  size_t break_after_bytes_ = 0;
+  size_t bytes_left_ = 0;
+  int breaks_left_ = 0;
+  std::unique_ptr<Thread> thread_;
+};
+
+}  // namespace vectron::testing

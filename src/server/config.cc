@@ -1,0 +1,607 @@
+#include "server/config.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <yaml-cpp/yaml.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cstdlib>
+#include <limits>
+
+#include "placement/labels.h"
+#include "server/web_origin.h"
+
+namespace vectron::server {
+namespace {
+
+StatusOr<uint64_t> ParseInteger(std::string_view text, uint64_t low, uint64_t high) {
+  uint64_t value = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
+  if (error == std::errc::invalid_argument || end != text.data() + text.size()) {
+    return InvalidArgument(fmt::format("'{}' is not a non-negative integer", text));
+  }
+  if (error != std::errc() || value < low || value > high) {
+    return InvalidArgument(
+        fmt::format("{} is out of range; must be between {} and {}", text, low, high));
+  }
+  return value;
+}
+
+// Parses a byte count with an optional KiB, MiB or GiB suffix.
+StatusOr<uint64_t> ParseBytes(std::string_view text, uint64_t low, uint64_t high) {
+  int shift = 0;
+  for (const auto& [suffix, bits] :
+       {std::pair<std::string_view, int>{"KiB", 10}, {"MiB", 20}, {"GiB", 30}}) {
+    if (text.size() > suffix.size() && text.substr(text.size() - suffix.size()) == suffix) {
+      text.remove_suffix(suffix.size());
+      shift = bits;
+    }
+  }
+  VECTRON_ASSIGN_OR_RETURN(const uint64_t value,
+                           ParseInteger(text, 0, std::numeric_limits<uint64_t>::max() >> shift));
+  const uint64_t bytes = value << shift;
+  if (bytes < low || bytes > high) {
+    return InvalidArgument(
+        fmt::format("{} bytes is out of range; must be between {} and {}", bytes, low, high));
+  }
+  return bytes;
+}
+
+std::string ShowBytes(uint64_t bytes) {
+  for (const auto& [suffix, bits] :
+       {std::pair<std::string_view, int>{"GiB", 30}, {"MiB", 20}, {"KiB", 10}}) {
+    if (bytes != 0 && bytes % (uint64_t{1} << bits) == 0) {
+      return fmt::format("{}{}", bytes >> bits, suffix);
+    }
+  }
+  return std::to_string(bytes);
+}
+
+// Splits a comma-separated list and trims the whitespace around each element.
+std::vector<std::string> SplitCommas(std::string_view text) {
+  const auto is_space = [](char c) { return c == ' ' || c == '\t'; };
+  std::vector<std::string> parts;
+  size_t begin = 0;
+  while (begin <= text.size()) {
+    const size_t end = std::min(text.find(',', begin), text.size());
+    std::string_view part = text.substr(begin, end - begin);
+    while (!part.empty() && is_space(part.front())) part.remove_prefix(1);
+    while (!part.empty() && is_space(part.back())) part.remove_suffix(1);
+    parts.emplace_back(part);
+    begin = end + 1;
+  }
+  return parts;
+}
+
+Setting Listen(std::string_view name, std::string_view help, ListenAddress ServeConfig::*field) {
+  return {.name = name,
+          .value_name = "HOST:PORT",
+          .help = help,
+          .parse = [field](std::string_view value, ServeConfig* config) -> Status {
+            VECTRON_ASSIGN_OR_RETURN(config->*field, ParseListenAddress(value));
+            return OkStatus();
+          },
+          .show = [field](const ServeConfig& config) { return (config.*field).ToString(); }};
+}
+
+Setting Count(std::string_view name, std::string_view help, int ServeConfig::*field, int low,
+              int high) {
+  return {.name = name,
+          .value_name = "N",
+          .help = help,
+          .parse = [=](std::string_view value, ServeConfig* config) -> Status {
+            VECTRON_ASSIGN_OR_RETURN(
+                const uint64_t count,
+                ParseInteger(value, static_cast<uint64_t>(low), static_cast<uint64_t>(high)));
+            config->*field = static_cast<int>(count);
+            return OkStatus();
+          },
+          .show = [field](const ServeConfig& config) { return std::to_string(config.*field); }};
+}
+
+template <typename T>
+Setting LimitCount(std::string_view name, std::string_view help, T Limits::*field, uint64_t high) {
+  return {
+      .name = name,
+      .value_name = "N",
+      .help = help,
+      .parse = [=](std::string_view value, ServeConfig* config) -> Status {
+        VECTRON_ASSIGN_OR_RETURN(const uint64_t count, ParseInteger(value, 1, high));
+        config->limits.*field = static_cast<T>(count);
+        return OkStatus();
+      },
+      .show = [field](const ServeConfig& config) { return std::to_string(config.limits.*field); }};
+}
+
+Setting LimitBytes(std::string_view name, std::string_view help, size_t Limits::*field,
+                   uint64_t low, uint64_t high) {
+  return {.name = name,
+          .value_name = "BYTES",
+          .help = help,
+          .parse = [=](std::string_view value, ServeConfig* config) -> Status {
+            VECTRON_ASSIGN_OR_RETURN(config->limits.*field, ParseBytes(value, low, high));
+            return OkStatus();
+          },
+          .show = [field](const ServeConfig& config) { return ShowBytes(config.limits.*field); }};
+}
+
+Setting Addresses(std::string_view name, std::string_view help,
+                  std::vector<std::string> ServeConfig::*field) {
+  return {.name = name,
+          .value_name = "HOST:PORT,...",
+          .help = help,
+          .repeatable = true,
+          .parse = [field](std::string_view value, ServeConfig* config) -> Status {
+            for (const std::string& part : SplitCommas(value)) {
+              VECTRON_ASSIGN_OR_RETURN(const ListenAddress address, ParseListenAddress(part));
+              if (address.port == 0) return InvalidArgument(fmt::format("'{}' has no port", part));
+              (config->*field).push_back(address.ToString());
+            }
+            return OkStatus();
+          },
+          .show =
+              [field](const ServeConfig& config) {
+                return fmt::format("{}", fmt::join(config.*field, ","));
+              }};
+}
+
+constexpr std::pair<std::string_view, bool cluster::Roles::*> kRoles[] = {
+    {"placement", &cluster::Roles::placement},
+    {"worker", &cluster::Roles::worker},
+    {"gateway", &cluster::Roles::gateway}};
+
+Status ParseRoles(std::string_view value, ServeConfig* config) {
+  config->roles = {false, false, false};
+  for (const std::string& role : SplitCommas(value)) {
+    const auto* found = std::find_if(std::begin(kRoles), std::end(kRoles),
+                                     [&](const auto& known) { return known.first == role; });
+    if (found == std::end(kRoles)) {
+      return InvalidArgument(fmt::format("'{}' is not one of placement, worker, gateway", role));
+    }
+    config->roles.*found->second = true;
+  }
+  return OkStatus();
+}
+
+std::string ShowRoles(const ServeConfig& config) {
+  std::vector<std::string_view> roles;
+  for (const auto& [name, runs] : kRoles) {
+    if (config.roles.*runs) roles.push_back(name);
+  }
+  return fmt::format("{}", fmt::join(roles, ","));
+}
+
+Status ParseInternalListen(std::string_view value, ServeConfig* config) {
+  VECTRON_ASSIGN_OR_RETURN(config->internal_listen, ParseListenAddress(value));
+  config->internal_listen_required = true;
+  return OkStatus();
+}
+
+Setting Flag(std::string_view name, std::string_view help, bool ServeConfig::*field) {
+  return {.name = name,
+          .value_name = "",
+          .help = help,
+          .parse = [field](std::string_view value, ServeConfig* config) -> Status {
+            if (value != "true" && value != "false") {
+              return InvalidArgument(fmt::format("'{}' is not true or false", value));
+            }
+            config->*field = value == "true";
+            return OkStatus();
+          },
+          .show = [](const ServeConfig&) { return std::string(); }};
+}
+
+Status ParseLabel(std::string_view value, ServeConfig* config) {
+  const size_t equals = value.find('=');
+  if (equals == std::string_view::npos || equals == 0) {
+    return InvalidArgument(fmt::format("'{}' is not KEY=VALUE", value));
+  }
+  config->labels.emplace_back(value.substr(0, equals), value.substr(equals + 1));
+  return placement::ValidateLabels(config->labels);
+}
+
+std::string ShowLabels(const ServeConfig& config) {
+  std::string text;
+  for (const auto& [key, value] : config.labels) {
+    text += fmt::format("{}{}={}", text.empty() ? "" : ",", key, value);
+  }
+  return text;
+}
+
+Status ParseCorsOrigin(std::string_view value, ServeConfig* config) {
+  std::vector<std::string>& origins = config->cors_origins;
+  if (!origins.empty() && (value == "*" || origins.front() == "*")) {
+    return InvalidArgument("'*' allows all origins and cannot be combined with other origins");
+  }
+  if (value == "*") {
+    origins.emplace_back(value);
+    return OkStatus();
+  }
+  VECTRON_ASSIGN_OR_RETURN(origins.emplace_back(), NormalizeWebOrigin(value));
+  return OkStatus();
+}
+
+std::vector<Setting> ProcessSettings() {
+  return {
+      {.name = "data-dir",
+       .value_name = "DIR",
+       .help = "directory for this node's data; created if it does not exist",
+       .parse = [](std::string_view value, ServeConfig* config) -> Status {
+         if (value.empty()) return InvalidArgument("must not be empty");
+         config->data_dir = value;
+         return OkStatus();
+       },
+       .show = [](const ServeConfig& config) { return config.data_dir; }},
+      Listen("http-listen",
+             "address to listen on for the REST API, metrics and health checks; port 0 picks a "
+             "free port",
+             &ServeConfig::http_listen),
+      Listen("grpc-listen", "address to listen on for the gRPC API; port 0 picks a free port",
+             &ServeConfig::grpc_listen),
+      {.name = "internal-listen",
+       .value_name = "HOST:PORT",
+       .help = "address to listen on for traffic from other nodes of the cluster",
+       .parse = ParseInternalListen,
+       .show = [](const ServeConfig& config) { return config.internal_listen.ToString(); }},
+      {.name = "advertise",
+       .value_name = "HOST:PORT",
+       .help = "internal address that other nodes use to reach this node; defaults to "
+               "--internal-listen",
+       .parse = [](std::string_view value, ServeConfig* config) -> Status {
+         VECTRON_ASSIGN_OR_RETURN(config->advertise, ParseListenAddress(value));
+         return config->advertise.port != 0 ? OkStatus()
+                                            : InvalidArgument("the port must not be 0");
+       },
+       .show = [](const ServeConfig&) { return std::string(); }},
+      Addresses("peers",
+                "internal addresses of the initial members of a new cluster; use the same list on "
+                "every node; a node that is not in the list joins the cluster instead",
+                &ServeConfig::peers),
+      Addresses("join", "internal addresses of one or more nodes of a running cluster to join",
+                &ServeConfig::join),
+      Addresses("discovery",
+                "addresses of load balancers in front of the nodes' internal ports; a starting "
+                "node uses them to learn its peers' IP addresses before they appear in DNS",
+                &ServeConfig::discovery),
+      Flag("rejoin",
+           "if this node was drained and removed from the cluster, erase its data directory and "
+           "join as a new node; requires --peers or --join",
+           &ServeConfig::rejoin),
+      {.name = "cors-origin",
+       .value_name = "ORIGIN",
+       .help = "origin allowed to call the REST API from a browser (CORS), e.g. "
+               "https://app.example, or * for all origins; may be repeated",
+       .repeatable = true,
+       .parse = ParseCorsOrigin,
+       .show =
+           [](const ServeConfig& config) {
+             return fmt::format("{}", fmt::join(config.cors_origins, ","));
+           }},
+      {.name = "roles",
+       .value_name = "LIST",
+       .help = "comma-separated roles of this node: placement (stores cluster metadata), worker "
+               "(hosts shards), gateway (serves clients)",
+       .parse = ParseRoles,
+       .show = ShowRoles},
+      Flag("insecure",
+           "allow listening on non-loopback addresses; connections are neither authenticated nor "
+           "encrypted",
+           &ServeConfig::insecure),
+      {.name = "label",
+       .value_name = "KEY=VALUE",
+       .help = "failure domain of this node, e.g. zone=a; a shard's replicas are placed on nodes "
+               "that share as few labels as possible; may be repeated",
+       .repeatable = true,
+       .parse = ParseLabel,
+       .show = ShowLabels},
+      {.name = "disk-reserve-bytes",
+       .value_name = "BYTES",
+       .help = "disk space to keep free; with less free space, writes that add data are rejected; "
+               "with less than a quarter of it, so are deletions other than dropping a collection",
+       .parse = [](std::string_view value, ServeConfig* config) -> Status {
+         VECTRON_ASSIGN_OR_RETURN(config->disk_reserve_bytes,
+                                  ParseBytes(value, 0, uint64_t{1} << 40));
+         return OkStatus();
+       },
+       .show = [](const ServeConfig& config) { return ShowBytes(config.disk_reserve_bytes); }},
+      {.name = "memory-limit-bytes",
+       .value_name = "BYTES",
+       .help = "memory limit of the process; writes that add data are rejected as usage approaches "
+               "it; auto uses the cgroup limit, or the physical memory if there is none",
+       .parse = [](std::string_view value, ServeConfig* config) -> Status {
+         config->memory_limit_bytes = 0;
+         if (value == "auto") return OkStatus();
+         VECTRON_ASSIGN_OR_RETURN(config->memory_limit_bytes,
+                                  ParseBytes(value, 128 << 20, uint64_t{1} << 50));
+         return OkStatus();
+       },
+       .show =
+           [](const ServeConfig& config) {
+             return config.memory_limit_bytes == 0 ? "auto" : ShowBytes(config.memory_limit_bytes);
+           }},
+      {.name = "log-level",
+       .value_name = "LEVEL",
+       .help = "minimum severity to log: trace, debug, info, warn, error or off",
+       .parse = [](std::string_view value, ServeConfig* config) -> Status {
+         for (std::string_view level : {"trace", "debug", "info", "warn", "error", "off"}) {
+           if (value != level) continue;
+           config->log_level = value;
+           return OkStatus();
+         }
+         return InvalidArgument(
+             fmt::format("'{}' is not one of trace, debug, info, warn, error, off", value));
+       },
+       .show = [](const ServeConfig& config) { return config.log_level; }},
+      Count("drain-seconds",
+            "maximum number of seconds to wait for in-flight requests during shutdown",
+            &ServeConfig::drain_seconds, 0, 3600),
+      Count("shutdown-delay-seconds",
+            "number of seconds to keep serving after SIGTERM while reporting not ready, so that "
+            "load balancers can remove the node",
+            &ServeConfig::shutdown_delay_seconds, 0, 3600),
+      Count("default-replication-factor",
+            "replication factor for collections created without one; set the same value on every "
+            "placement node; 0 uses 3 if the cluster has at least three workers, and 1 otherwise",
+            &ServeConfig::default_replication_factor, 0, kReplicationFactorMax),
+      Count("search-threads", "number of threads that run searches; 0 uses one per CPU core",
+            &ServeConfig::search_threads, 0, 1024),
+      Count("index-threads", "number of threads that build HNSW graphs; 0 uses one per CPU core",
+            &ServeConfig::index_threads, 0, 1024),
+  };
+}
+
+std::vector<Setting> LimitSettings() {
+  return {
+      LimitCount("batch-points-max", "maximum number of points or ids in one request",
+                 &Limits::batch_points_max, 1'000'000),
+      LimitCount("batch-queries-max", "maximum number of queries in one request",
+                 &Limits::batch_queries_max, 65'536),
+      LimitBytes("payload-bytes-max", "maximum payload size of one point",
+                 &Limits::payload_bytes_max, 1, 64 << 20),
+      LimitCount("payload-depth-max", "maximum nesting depth of objects and arrays in a payload",
+                 &Limits::payload_depth_max, kPayloadDepthMax),
+      LimitBytes("request-bytes-max", "maximum size of one request", &Limits::request_bytes_max,
+                 1 << 10, 64 << 20),
+      LimitBytes("response-bytes-max",
+                 "maximum total size of the payloads and vectors in one response",
+                 &Limits::response_bytes_max, 1 << 10, 1 << 30),
+      LimitCount("k-max", "maximum value of limit + offset in a search", &Limits::k_max, 1'000'000),
+      LimitCount("ef-max", "maximum ef (HNSW beam width) of a search", &Limits::ef_max, 1'000'000),
+      LimitCount("read-work-max", "maximum number of work units that one read may consume",
+                 &Limits::read_work_max, INT64_MAX),
+      LimitCount("write-work-max",
+                 "maximum number of work units that one write may consume on one shard",
+                 &Limits::write_work_max, INT64_MAX),
+      LimitBytes("request-memory-bytes-max", "maximum working memory of one request",
+                 &Limits::request_memory_bytes_max, 1 << 20, uint64_t{1} << 40),
+      LimitBytes("total-request-memory-bytes-max",
+                 "maximum total working memory of all in-flight requests",
+                 &Limits::total_request_memory_bytes_max, 2 << 20, uint64_t{1} << 40),
+      LimitCount("connections-max",
+                 "maximum number of open client connections, counted separately for REST and gRPC",
+                 &Limits::connections_max, 1'000'000),
+  };
+}
+
+const Setting* FindSetting(std::string_view name) {
+  for (const Setting& setting : ServeSettings()) {
+    if (setting.name == name) return &setting;
+  }
+  return nullptr;
+}
+
+StatusOr<std::vector<std::string>> FileValue(const Setting& setting, const YAML::Node& node) {
+  std::vector<std::string> values;
+  if (node.IsScalar() && !setting.repeatable) {
+    values.push_back(node.Scalar());
+  } else if (node.IsScalar()) {
+    values = SplitCommas(node.Scalar());
+  } else if (node.IsSequence() && setting.repeatable) {
+    for (const YAML::Node& item : node) {
+      if (!item.IsScalar()) return InvalidArgument("every item must be a single value");
+      values.push_back(item.Scalar());
+    }
+  } else {
+    return InvalidArgument(setting.repeatable ? "must be a value or a list of values"
+                                              : "must be a single value");
+  }
+  return values;
+}
+
+// For a Service called NAME, Kubernetes sets NAME_SERVICE_HOST, NAME_SERVICE_PORT* and NAME_PORT*.
+bool IsServiceLink(const std::string& name, const StringMap<std::string>& environment) {
+  for (const char* suffix : {"_SERVICE_", "_PORT"}) {
+    for (size_t at = name.find(suffix); at != std::string::npos; at = name.find(suffix, at + 1)) {
+      if (environment.contains(name.substr(0, at) + "_SERVICE_HOST")) return true;
+    }
+  }
+  return false;
+}
+
+StatusOr<SettingValues> ReadMapping(const std::string& path, const YAML::Node& root) {
+  SettingValues values;
+  if (root.IsNull()) return values;
+  if (!root.IsMap()) return InvalidArgument(fmt::format("{}: must be a mapping of settings", path));
+  for (const auto& item : root) {
+    const std::string key = item.first.IsScalar() ? item.first.Scalar() : std::string();
+    const std::string location = fmt::format("{}:{}", path, item.first.Mark().line + 1);
+    const Setting* setting = FindSetting(key);
+    if (setting == nullptr) {
+      return InvalidArgument(fmt::format("{}: unknown setting '{}'", location, key));
+    }
+    auto value = FileValue(*setting, item.second);
+    if (!value.ok()) return Annotate(value.status(), fmt::format("{}: {}", location, key));
+    if (!values.emplace(key, *std::move(value)).second) {
+      return InvalidArgument(fmt::format("{}: {} is set more than once", location, key));
+    }
+  }
+  return values;
+}
+
+}  // namespace
+
+std::string ListenAddress::ToString() const {
+  const bool brackets = host.find(':') != std::string::npos;
+  return fmt::format(fmt::runtime(brackets ? "[{}]:{}" : "{}:{}"), host, port);
+}
+
+StatusOr<ListenAddress> ParseListenAddress(std::string_view text) {
+  const size_t colon = text.rfind(':');
+  if (colon == std::string_view::npos) {
+    return InvalidArgument(fmt::format("'{}' is not HOST:PORT", text));
+  }
+  std::string_view host = text.substr(0, colon);
+  if (host.size() >= 2 && host.front() == '[' && host.back() == ']') {
+    host = host.substr(1, host.size() - 2);
+  } else if (host.find(':') != std::string_view::npos) {
+    return InvalidArgument(fmt::format("'{}': an IPv6 host needs brackets, [HOST]:PORT", text));
+  }
+  if (host.empty()) {
+    return InvalidArgument(fmt::format("'{}' has no host; use 0.0.0.0 for all interfaces", text));
+  }
+  const auto port = ParseInteger(text.substr(colon + 1), 0, 65'535);
+  if (!port.ok()) return Annotate(port.status(), fmt::format("'{}': port", text));
+  return ListenAddress{std::string(host), static_cast<uint16_t>(*port)};
+}
+
+bool IsLoopback(const std::string& host) {
+  const bool is_number = host.find_first_not_of("0123456789.") == std::string::npos;
+  return host == "localhost" || host == "::1" || (is_number && host.starts_with("127."));
+}
+
+std::span<const Setting> ServeSettings() {
+  static const std::vector<Setting> settings = [] {
+    std::vector<Setting> all = ProcessSettings();
+    for (Setting& setting : LimitSettings()) all.push_back(std::move(setting));
+    return all;
+  }();
+  return settings;
+}
+
+std::string EnvironmentName(std::string_view setting) {
+  std::string name = "VECTRON_";
+  for (char c : setting) name += c == '-' ? '_' : static_cast<char>(c >= 'a' ? c - 'a' + 'A' : c);
+  return name;
+}
+
+StatusOr<SettingValues> ReadConfigFile(const std::string& path) {
+  try {
+    return ReadMapping(path, YAML::LoadFile(path));
+  } catch (const YAML::BadFile&) {
+    return InvalidArgument(fmt::format("{}: cannot read the configuration file", path));
+  } catch (const YAML::Exception& error) {
+    return InvalidArgument(fmt::format("{}:{}: {}", path, error.mark.line + 1, error.msg));
+  }
+}
+
+EnvironmentSettings ReadEnvironment(const StringMap<std::string>& environment) {
+  EnvironmentSettings result;
+  StringSet known = {"VECTRON_CONFIG"};
+  for (const Setting& setting : ServeSettings()) {
+    const std::string name = EnvironmentName(setting.name);
+    known.insert(name);
+    const auto found = environment.find(name);
+    if (found == environment.end()) continue;
+    result.values[setting.name] =
+        setting.repeatable ? SplitCommas(found->second) : std::vector<std::string>{found->second};
+  }
+  for (const auto& [name, value] : environment) {
+    if (!name.starts_with("VECTRON_") || known.contains(name)) continue;
+    if (!IsServiceLink(name, environment)) result.unknown.push_back(name);
+  }
+  std::sort(result.unknown.begin(), result.unknown.end());
+  return result;
+}
+
+namespace {
+
+// The address at which other nodes reach this node's internal interface.
+const ListenAddress& InternalAddressOf(const ServeConfig& config) {
+  return config.advertise.port != 0 ? config.advertise : config.internal_listen;
+}
+
+// Rejects a wildcard as the advertised address, because other nodes cannot connect to it.
+Status CheckAdvertised(const ServeConfig& config) {
+  if (!config.internal_listen_required) return OkStatus();
+  const ListenAddress& address = InternalAddressOf(config);
+  if (!address.is_wildcard()) return OkStatus();
+  return InvalidArgument(
+      fmt::format("other nodes cannot connect to the wildcard address {}: set --advertise to a "
+                  "HOST:PORT at which they can reach this node",
+                  address.ToString()));
+}
+
+// Validates the constraints that involve more than one setting.
+Status CheckCombinedSettings(ServeConfig* config) {
+  std::vector<std::string>& peers = config->peers;
+  std::sort(peers.begin(), peers.end());
+  if (std::adjacent_find(peers.begin(), peers.end()) != peers.end()) {
+    return InvalidArgument("--peers lists an address twice");
+  }
+  if (!peers.empty() && !config->join.empty()) {
+    return InvalidArgument(
+        "--peers and --join are mutually exclusive: use --peers to bootstrap a cluster, or --join "
+        "to join a running one");
+  }
+  const std::string self = InternalAddressOf(*config).ToString();
+  // Pods share one command line, so a node that is not an initial member treats --peers as --join.
+  if (!peers.empty() && !std::binary_search(peers.begin(), peers.end(), self)) {
+    const bool is_stateful = config->roles.placement || config->roles.worker;
+    if (is_stateful && !config->internal_listen_required && config->advertise.port == 0) {
+      return InvalidArgument(
+          fmt::format("this node's default address {} is not among --peers ({}): set "
+                      "--internal-listen or --advertise",
+                      self, fmt::join(peers, ",")));
+    }
+    config->join.swap(peers);
+  }
+  if (!config->join.empty() || !peers.empty()) config->internal_listen_required = true;
+  if (config->rejoin && config->join.empty() && peers.empty()) {
+    return InvalidArgument("--rejoin needs --peers or --join");
+  }
+  if (config->roles == cluster::Roles{false, false, false}) {
+    return InvalidArgument("--roles must include at least one role");
+  }
+  for (const ListenAddress& address :
+       {config->http_listen, config->grpc_listen, config->internal_listen}) {
+    if (config->insecure || IsLoopback(address.host)) continue;
+    return InvalidArgument(
+        fmt::format("refusing to listen on the non-loopback address {}, because connections are "
+                    "not authenticated: pass --insecure to allow it",
+                    address.ToString()));
+  }
+  return CheckAdvertised(*config);
+}
+
+}  // namespace
+
+StatusOr<ServeConfig> ResolveConfig(const SettingValues& flags, const SettingValues& environment,
+                                    const SettingValues& file, std::string_view file_path) {
+  ServeConfig config;
+  for (const Setting& setting : ServeSettings()) {
+    const std::vector<std::string>* values = nullptr;
+    std::string source;
+    if (const auto flag = flags.find(setting.name); flag != flags.end()) {
+      values = &flag->second;
+      source = fmt::format("--{}", setting.name);
+    } else if (const auto variable = environment.find(setting.name);
+               variable != environment.end()) {
+      values = &variable->second;
+      source = EnvironmentName(setting.name);
+    } else if (const auto entry = file.find(setting.name); entry != file.end()) {
+      values = &entry->second;
+      source = fmt::format("{}: {}", file_path, setting.name);
+    } else {
+      continue;
+    }
+    for (const std::string& value : *values) {
+      const Status status = setting.parse(value, &config);
+      if (!status.ok()) return Annotate(status, source);
+    }
+  }
+  VECTRON_RETURN_IF_ERROR(CheckCombinedSettings(&config));
+  return config;
+}
+
+}  // namespace vectron::server

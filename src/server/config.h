@@ -1,0 +1,106 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/error.h"
+#include "base/string_map.h"
+#include "cluster/placement_api.h"
+#include "model/limits.h"
+
+namespace vectron::server {
+
+struct ListenAddress {
+  std::string host;
+  uint16_t port = 0;  // 0 lets the system choose
+
+  // HOST:PORT, with brackets around an IPv6 host.
+  std::string ToString() const;
+  bool is_wildcard() const { return host == "0.0.0.0" || host == "::"; }
+  bool operator==(const ListenAddress&) const = default;
+};
+
+// Returns INVALID_ARGUMENT unless `text` is HOST:PORT or [IPV6]:PORT.
+StatusOr<ListenAddress> ParseListenAddress(std::string_view text);
+
+// The configuration of `vectron serve`.
+struct ServeConfig {
+  std::string data_dir = "./vectron-data";
+  ListenAddress http_listen{"127.0.0.1", 6333};
+  ListenAddress grpc_listen{"127.0.0.1", 6334};
+  // The address for node-to-node traffic. Failing to bind it is fatal only if
+  // internal_listen_required; a standalone node that uses the default address runs without it.
+  ListenAddress internal_listen{"127.0.0.1", 6335};
+  bool internal_listen_required = false;
+  // The address at which other nodes reach internal_listen. Port 0 means internal_listen itself.
+  ListenAddress advertise;
+  std::vector<std::string> peers;      // initial members including this node, sorted
+  std::vector<std::string> join;       // nodes of a running cluster
+  std::vector<std::string> discovery;  // load balancers in front of the internal ports
+  bool rejoin = false;                 // a drained and removed node restarts as a new node
+  cluster::Roles roles;
+  bool insecure = false;  // allow listening on non-loopback addresses
+  // Normalized origins that may call the REST API from a browser, or a single "*" for all.
+  std::vector<std::string> cors_origins;
+  std::vector<std::pair<std::string, std::string>> labels;
+  std::string log_level = "info";
+  int drain_seconds = 10;              // how long shutdown waits for in-flight requests
+  int shutdown_delay_seconds = 0;      // how long the node keeps serving, unready, after SIGTERM
+  int default_replication_factor = 0;  // 0: derived from the number of workers
+  int search_threads = 0;              // 0: one per core
+  int index_threads = 0;               // 0: one per core
+  uint64_t disk_reserve_bytes = 512ull << 20;
+  uint64_t memory_limit_bytes = 0;  // 0: the cgroup limit or the physical memory
+  Limits limits;
+};
+
+// Whether `host` is reachable only from this machine.
+bool IsLoopback(const std::string& host);
+
+// One setting of `serve`. It can be given as the flag --NAME, the environment variable VECTRON_NAME
+// or the configuration file key NAME.
+struct Setting {
+  std::string_view name;        // lower case with hyphens
+  std::string_view value_name;  // placeholder in --help; empty for a boolean flag
+  std::string_view help;
+  // Whether the setting takes a list: a repeated flag, a comma-separated string or a YAML sequence.
+  bool repeatable = false;
+  // Parses one value into `config`. The caller adds the setting's name to errors.
+  std::function<Status(std::string_view value, ServeConfig* config)> parse;
+  // Formats the value in `config` as a user would write it.
+  std::function<std::string(const ServeConfig& config)> show;
+};
+
+// All settings in --help order, except --config, which selects the configuration file.
+std::span<const Setting> ServeSettings();
+
+// "http-listen" -> "VECTRON_HTTP_LISTEN".
+std::string EnvironmentName(std::string_view setting);
+
+// Values given by the user, by setting name.
+using SettingValues = StringMap<std::vector<std::string>>;
+
+// Reads a YAML mapping from setting names to scalars or sequences of scalars. Returns
+// INVALID_ARGUMENT with the file, line and key for any other content.
+StatusOr<SettingValues> ReadConfigFile(const std::string& path);
+
+// The settings found in VECTRON_* environment variables.
+struct EnvironmentSettings {
+  SettingValues values;
+  // Names that begin with VECTRON_ but are neither a setting nor a Kubernetes service link.
+  std::vector<std::string> unknown;
+};
+EnvironmentSettings ReadEnvironment(const StringMap<std::string>& environment);
+
+// Merges the sources in order of precedence: flags, environment, file, defaults. Returns
+// INVALID_ARGUMENT, naming the setting and its source, for an invalid value, and also for
+// conflicting settings.
+StatusOr<ServeConfig> ResolveConfig(const SettingValues& flags, const SettingValues& environment,
+                                    const SettingValues& file, std::string_view file_path);
+
+}  // namespace vectron::server

@@ -1,0 +1,188 @@
+#include "server/data_dir.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <charconv>
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+#include <string_view>
+#include <vector>
+
+#include "base/atomic_file.h"
+#include "storage/files.h"
+
+namespace vectron::server {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr int kFormatVersion = 1;
+constexpr std::string_view kFormatPrefix = "vectron data, format ";
+
+Status SystemError(const std::string& path, std::string_view what, int error) {
+  const std::string message = fmt::format("{}: {}: {}", path, what, std::strerror(error));
+  if (error == ENOSPC || error == EDQUOT) return MakeError(Reason::kDiskFull, message);
+  return MakeError(Reason::kUnavailable, message);
+}
+
+// Locks `dir`, or returns an error that names the holder. The LOCK file outlives the process; only
+// the flock on it matters.
+StatusOr<int> TakeLock(const std::string& dir) {
+  const std::string path = dir + "/LOCK";
+  const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+  if (fd < 0) return SystemError(path, "cannot open", errno);
+  if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
+    const int error = errno;
+    close(fd);
+    if (error != EWOULDBLOCK) return SystemError(path, "cannot lock", error);
+    const auto holder = ReadWholeFile(path);
+    std::string_view pid = holder.ok() && holder->has_value() ? **holder : std::string_view();
+    while (!pid.empty() && pid.back() == '\n') pid.remove_suffix(1);
+    return absl::AlreadyExistsError(
+        fmt::format("{} is in use by another process, pid {}; stop that process or choose another "
+                    "directory with --data-dir",
+                    dir, pid.empty() ? "unknown" : pid));
+  }
+  // Write before truncating, so that a full disk does not have to allocate a new block. The pid is
+  // informational: the lock is valid even if there is no space to write it.
+  const std::string pid = fmt::format("{}\n", getpid());
+  const bool written = pwrite(fd, pid.data(), pid.size(), 0) >= 0;
+  const bool is_full = !written && (errno == ENOSPC || errno == EDQUOT);
+  if ((!written && !is_full) || ftruncate(fd, written ? static_cast<off_t>(pid.size()) : 0) != 0) {
+    const int error = errno;
+    close(fd);
+    return SystemError(path, "cannot write", error);
+  }
+  return fd;
+}
+
+Status CheckFormat(const std::string& dir) {
+  const std::string path = dir + "/FORMAT";
+  VECTRON_ASSIGN_OR_RETURN(const auto text, ReadWholeFile(path));
+  std::string_view rest = text.has_value() ? *text : std::string_view();
+  int version = 0;
+  if (rest.substr(0, kFormatPrefix.size()) != kFormatPrefix) {
+    return Corruption(fmt::format("{}: does not begin with '{}'", path, kFormatPrefix));
+  }
+  rest.remove_prefix(kFormatPrefix.size());
+  const auto [end, error] = std::from_chars(rest.data(), rest.data() + rest.size(), version);
+  if (error != std::errc() || version < 1 ||
+      std::string_view(end, rest.data() + rest.size() - end) != "\n") {
+    return Corruption(fmt::format("{}: the format version is malformed", path));
+  }
+  if (version > kFormatVersion) {
+    return MakeError(Reason::kIncompatibleFormat,
+                     fmt::format("{}: the data directory has format {}, written by a newer version "
+                                 "of vectron; this version supports formats up to {}",
+                                 path, version, kFormatVersion));
+  }
+  return OkStatus();
+}
+
+// Whether the directory is empty apart from LOCK and lost+found. Unrelated files in a directory
+// without FORMAT are an error.
+StatusOr<bool> IsFresh(const std::string& dir) {
+  std::error_code error;
+  bool has_format = false;
+  std::vector<std::string> known_dirs;
+  std::string unexpected_file;
+  for (fs::directory_iterator it(dir, error), end; !error && it != end; it.increment(error)) {
+    const std::string name = it->path().filename();
+    if (name == "FORMAT") has_format = true;
+    if (name == "placement" || name == "raft" || name == "shards") known_dirs.push_back(name);
+    // A crash may have left FORMAT.* behind.
+    if (name != "LOCK" && name != "lost+found" && name.rfind("FORMAT", 0) != 0)
+      unexpected_file = name;
+  }
+  if (error) return SystemError(dir, "cannot list", error.value());
+  if (has_format) return false;
+  // FORMAT is created first, so it must have been lost. A single familiar name could be a
+  // coincidence.
+  if (known_dirs.size() > 1) {
+    std::sort(known_dirs.begin(), known_dirs.end());
+    return Corruption(fmt::format("{}/FORMAT is missing, but the directory contains {}", dir,
+                                  fmt::join(known_dirs, " and ")));
+  }
+  if (!unexpected_file.empty()) {
+    return InvalidArgument(
+        fmt::format("{} is not a vectron data directory: it contains '{}' but no FORMAT file", dir,
+                    unexpected_file));
+  }
+  return true;
+}
+
+// The first Raft log segment is created before any state machine's directory, and at least one
+// segment exists from then on.
+Status CheckLogExists(const DataDir& dir) {
+  std::error_code error;
+  for (fs::directory_iterator it(dir.raft_path(), error), end; !error && it != end;
+       it.increment(error)) {
+    if (it->path().extension() == ".log") return OkStatus();
+  }
+  if (error && error != std::errc::no_such_file_or_directory) {
+    return SystemError(dir.raft_path(), "cannot list", error.value());
+  }
+  for (const std::string& other : {dir.placement_path(), dir.shards_path()}) {
+    if (!fs::exists(other, error)) continue;
+    return Corruption(
+        fmt::format("{} {}, but {} exists", dir.raft_path(),
+                    fs::exists(dir.raft_path(), error) ? "has no log file" : "is missing", other));
+  }
+  return OkStatus();
+}
+
+}  // namespace
+
+StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path) {
+  VECTRON_RETURN_IF_ERROR(MakeDirectories(path));
+  std::error_code error;
+  const std::string absolute = fs::canonical(path, error);
+  if (error) return SystemError(path, "cannot open the data directory", error.value());
+  VECTRON_ASSIGN_OR_RETURN(const int lock_fd, TakeLock(absolute));
+  std::unique_ptr<DataDir> dir(new DataDir(absolute, lock_fd));
+  VECTRON_ASSIGN_OR_RETURN(const bool fresh, IsFresh(absolute));
+  if (fresh) {
+    VECTRON_RETURN_IF_ERROR(WriteFileAtomically(
+        absolute + "/FORMAT", fmt::format("{}{}\n", kFormatPrefix, kFormatVersion)));
+  }
+  VECTRON_RETURN_IF_ERROR(CheckFormat(absolute));
+  if (fs::exists(absolute + "/ERASE", error)) VECTRON_RETURN_IF_ERROR(dir->Erase());
+  VECTRON_RETURN_IF_ERROR(CheckLogExists(*dir));
+  return dir;
+}
+
+DataDir::~DataDir() { close(lock_fd_); }
+
+Status DataDir::WritePorts(const std::string& json) {
+  return WriteFileAtomically(path_ + "/ports.json", json);
+}
+
+Status DataDir::Erase() {
+  const std::string marker = path_ + "/ERASE";
+  VECTRON_RETURN_IF_ERROR(WriteFileAtomically(marker, ""));
+  std::error_code error;
+  for (fs::directory_iterator it(path_, error), end; !error && it != end; it.increment(error)) {
+    const std::string name = it->path().filename();
+    if (name == "LOCK" || name == "FORMAT" || name == "ERASE" || name == "lost+found") continue;
+    fs::remove_all(it->path(), error);
+    if (error) return SystemError(it->path(), "cannot delete", error.value());
+  }
+  if (error) return SystemError(path_, "cannot list", error.value());
+  VECTRON_RETURN_IF_ERROR(storage::SyncDirectory(path_));
+  if (unlink(marker.c_str()) != 0) return SystemError(marker, "cannot delete", errno);
+  return storage::SyncDirectory(path_);
+}
+
+bool IsDataDirInUse(const Status& status) {
+  return status.code() == absl::StatusCode::kAlreadyExists && ReasonOf(status) == Reason::kNone;
+}
+
+}  // namespace vectron::server

@@ -1,0 +1,53 @@
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "base/error.h"
+
+namespace vectron::server {
+
+// A node's data directory, exclusively locked for the lifetime of this object. Layout:
+//
+//   LOCK        locked while a process uses the directory; contains its pid
+//   FORMAT      format version of the directory
+//   ERASE       present only while Erase is incomplete
+//   identity    node id and cluster id (cluster/identity.h)
+//   ports.json  pid and addresses of the running process; rewritten at every start
+//   raft/       the log shared by all Raft groups
+//   placement/  the placement driver's state
+//   shards/     one directory per replica, with its store and index checkpoints
+//
+// Not thread-safe.
+class DataDir {
+ public:
+  // Creates the directory if it is missing and locks it. Errors: one for which IsDataDirInUse is
+  // true, INCOMPATIBLE_FORMAT, CORRUPTION, or INVALID_ARGUMENT if the directory holds something
+  // other than Vectron data.
+  static StatusOr<std::unique_ptr<DataDir>> Open(const std::string& path);
+  ~DataDir();
+  DataDir(const DataDir&) = delete;
+  DataDir& operator=(const DataDir&) = delete;
+
+  const std::string& path() const { return path_; }
+  std::string raft_path() const { return path_ + "/raft"; }
+  std::string placement_path() const { return path_ + "/placement"; }
+  std::string shards_path() const { return path_ + "/shards"; }
+
+  // Writes `json` to ports.json, atomically.
+  Status WritePorts(const std::string& json);
+
+  // Deletes the node's identity and data. After a crash, the next Open completes the deletion.
+  Status Erase();
+
+ private:
+  DataDir(std::string path, int lock_fd) : path_(std::move(path)), lock_fd_(lock_fd) {}
+
+  const std::string path_;  // absolute
+  const int lock_fd_;
+};
+
+// Whether `status` reports that another process has locked the data directory.
+bool IsDataDirInUse(const Status& status);
+
+}  // namespace vectron::server

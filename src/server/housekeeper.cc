@@ -1,0 +1,162 @@
+#include "server/housekeeper.h"
+
+#include <dirent.h>
+#include <malloc.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <csignal>
+#include <fstream>
+#include <string>
+
+#include "base/logging.h"
+
+namespace vectron::server {
+namespace {
+
+constexpr std::chrono::seconds kInterval{1};
+// Counting open files and free heap blocks is too slow for every round.
+constexpr uint64_t kRoundsPerMetricsUpdate = 5;
+// Trimming less free heap than this is not worth the system calls.
+constexpr size_t kTrimBytesMin = 64 << 20;
+// Trim again only after free heap or resident memory has grown by this much. Free heap alone is not
+// a sufficient signal, because glibc keeps counting released pages as free, even though they may
+// since have been touched again.
+constexpr size_t kGrowthBytesMin = 16 << 20;
+
+prometheus::Gauge& AddGauge(MetricsRegistry* metrics, const std::string& name,
+                            const std::string& help) {
+  return prometheus::BuildGauge().Name(name).Help(help).Register(*metrics).Add({});
+}
+
+double ResidentBytes() {
+  // The second field of statm is the resident set in pages (proc(5)).
+  std::ifstream file("/proc/self/statm");
+  int64_t total = 0;
+  int64_t resident = 0;
+  file >> total >> resident;
+  return static_cast<double>(resident) * static_cast<double>(sysconf(_SC_PAGESIZE));
+}
+
+double OpenFiles() {
+  DIR* dir = opendir("/proc/self/fd");
+  if (dir == nullptr) return 0;
+  int count = -3;  // exclude ".", ".." and the descriptor of `dir`
+  while (readdir(dir) != nullptr) ++count;
+  closedir(dir);
+  return count;
+}
+
+double CpuSeconds() {
+  rusage usage{};
+  getrusage(RUSAGE_SELF, &usage);
+  return static_cast<double>(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
+         static_cast<double>(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) * 1e-6;
+}
+
+}  // namespace
+
+Housekeeper::Housekeeper(const Clock* clock, const MemoryLimit* memory, MetricsRegistry* metrics)
+    : start_(clock->Now()),
+      clock_(clock),
+      memory_(*memory),
+      used_bytes_(
+          AddGauge(metrics, "vectron_memory_used_bytes", "Memory that counts against the limit")),
+      pressure_(AddGauge(metrics, "vectron_memory_pressure",
+                         "0: normal; 1: writes that add data are rejected; 2: critical")),
+      resident_bytes_(AddGauge(metrics, "vectron_process_resident_memory_bytes",
+                               "Resident memory of the process")),
+      cpu_seconds_(prometheus::BuildCounter()
+                       .Name("vectron_process_cpu_seconds_total")
+                       .Help("Total user and system CPU time of the process")
+                       .Register(*metrics)
+                       .Add({})),
+      open_files_(AddGauge(metrics, "vectron_process_open_files", "Open file descriptors")),
+      uptime_seconds_(
+          AddGauge(metrics, "vectron_process_uptime_seconds", "Time since the process started")),
+      thread_("housekeeper", ThreadPriority::kBackground, [this] { Run(); }) {
+  AddGauge(metrics, "vectron_memory_limit_bytes", "The memory limit of the process")
+      .Set(static_cast<double>(memory->limit_bytes()));
+  AddGauge(metrics, "vectron_memory_full_bytes",
+           "Memory usage at which writes that add data are rejected")
+      .Set(static_cast<double>(memory->full_bytes()));
+}
+
+Housekeeper::~Housekeeper() {
+  {
+    MutexLock lock(mutex_);
+    stopping_ = true;
+  }
+  wake_.NotifyAll();
+  thread_.Join();
+}
+
+void Housekeeper::Run() {
+  for (uint64_t round = 0;; ++round) {
+    WatchMemory();
+    if (round % kRoundsPerMetricsUpdate == 0) {
+      UpdateMetrics();
+      TrimHeap();
+    }
+    MutexLock lock(mutex_);
+    if (!stopping_) wake_.WaitFor(mutex_, kInterval);
+    if (stopping_) return;
+  }
+}
+
+void Housekeeper::WatchMemory() {
+  if (memory_.Pressure() != MemoryPressure::kNormal) ReleaseFreeHeap();
+  const MemoryPressure pressure = memory_.Pressure();
+  const uint64_t used = memory_.UsedBytes();
+  const bool is_full = pressure != MemoryPressure::kNormal;
+  if (is_full != (pressure_.Value() > 0)) {
+    VECTRON_LOG_WARN("{} of {} MiB of memory are in use: writes that add data are {}", used >> 20,
+                     memory_.limit_bytes() >> 20, is_full ? "rejected" : "accepted again");
+  }
+  used_bytes_.Set(static_cast<double>(used));
+  pressure_.Set(static_cast<int>(pressure));
+}
+
+void Housekeeper::TrimHeap() {
+#if defined(__GLIBC__)
+  const size_t free_bytes = mallinfo2().fordblks;
+  const double resident = resident_bytes_.Value();
+  trimmed_free_bytes_ = std::min(trimmed_free_bytes_, free_bytes);
+  trimmed_resident_bytes_ = std::min(trimmed_resident_bytes_, resident);
+  if (free_bytes < kTrimBytesMin) return;
+  const bool has_grown = free_bytes >= trimmed_free_bytes_ + kGrowthBytesMin ||
+                         resident >= trimmed_resident_bytes_ + kGrowthBytesMin;
+  if (!has_grown) return;
+  ReleaseFreeHeap();
+  trimmed_free_bytes_ = free_bytes;
+  trimmed_resident_bytes_ = ResidentBytes();
+#endif
+}
+
+void Housekeeper::UpdateMetrics() {
+  resident_bytes_.Set(ResidentBytes());
+  cpu_seconds_.Increment(std::max(0.0, CpuSeconds() - cpu_seconds_.Value()));
+  open_files_.Set(OpenFiles());
+  uptime_seconds_.Set(std::chrono::duration<double>(clock_->Now() - start_).count());
+}
+
+void SetUpProcess() {
+  rlimit files{};
+  if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur < files.rlim_max) {
+    files.rlim_cur = files.rlim_max;
+    setrlimit(RLIMIT_NOFILE, &files);
+  }
+  std::signal(SIGPIPE, SIG_IGN);
+#if defined(__GLIBC__)
+  // Memory moves between threads (a request is read on one and applied on another), so per-thread
+  // arenas would each accumulate free blocks.
+  mallopt(M_ARENA_MAX, std::max(2, UsableCores()));
+  // Pin the mmap threshold. Otherwise glibc raises it to the largest freed block, and vector
+  // batches then fragment the heap.
+  mallopt(M_MMAP_THRESHOLD, 1 << 20);
+  mallopt(M_TRIM_THRESHOLD, 16 << 20);
+#endif
+}
+
+}  // namespace vectron::server

@@ -1,0 +1,54 @@
+#pragma once
+
+#include <atomic>
+#include <memory>
+
+#include "base/clock.h"
+#include "base/memory_limit.h"
+#include "base/metrics.h"
+#include "base/mutex.h"
+#include "base/thread.h"
+
+namespace vectron::server {
+
+// Runs process-wide maintenance on its own thread: updates the vectron_process_* metrics (memory,
+// CPU time, open files) and returns free heap memory to the operating system. A bulk load leaves
+// hundreds of megabytes of free heap, which would otherwise stay resident indefinitely.
+class Housekeeper {
+ public:
+  // The arguments are not owned and must outlive this object.
+  Housekeeper(const Clock* clock, const MemoryLimit* memory, MetricsRegistry* metrics);
+  ~Housekeeper();
+  Housekeeper(const Housekeeper&) = delete;
+  Housekeeper& operator=(const Housekeeper&) = delete;
+
+ private:
+  void Run();
+  void UpdateMetrics();
+  void TrimHeap();
+  void WatchMemory();
+
+  const TimePoint start_;
+  const Clock* const clock_;
+  const MemoryLimit& memory_;
+  prometheus::Gauge& used_bytes_;
+  prometheus::Gauge& pressure_;
+  prometheus::Gauge& resident_bytes_;
+  prometheus::Counter& cpu_seconds_;
+  prometheus::Gauge& open_files_;
+  prometheus::Gauge& uptime_seconds_;
+  // The values at the last heap trim, or the minimum observed since.
+  size_t trimmed_free_bytes_ = 0;
+  double trimmed_resident_bytes_ = 0;
+  Mutex mutex_;
+  CondVar wake_;
+  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
+  Thread thread_;  // declared last because it uses the other members
+};
+
+// Applies process-wide settings: raises the open file limit to the maximum, ignores SIGPIPE, limits
+// the number of malloc arenas and makes malloc release large blocks. Must be called before any
+// other thread starts.
+void SetUpProcess();
+
+}  // namespace vectron::server

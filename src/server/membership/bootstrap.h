@@ -1,0 +1,70 @@
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "base/ids.h"
+#include "cluster/placement_api.h"
+
+namespace vectron::server {
+
+// The identity and address of a node.
+struct Peer {
+  NodeId node;
+  StoreId store;
+  std::string address;        // internal, HOST:PORT
+  cluster::Roles roles = {};  // set only for initial members
+
+  bool operator==(const Peer&) const = default;
+};
+
+// The bootstrap state that a node advertises to the other initial members.
+struct Candidate {
+  std::string address;  // as listed in --peers
+  StoreId store;
+  std::vector<std::string> configured_peers;  // its --peers list
+  // The initial members that the node voted for; empty if it has not voted. A store votes only
+  // once.
+  std::vector<Peer> voted_for;
+  // Whether the node is in a cluster: the one it voted for or, if it has not voted, one that it
+  // joined.
+  bool has_cluster = false;
+  cluster::Roles roles = {};
+
+  bool operator==(const Candidate&) const = default;
+};
+
+// The possible next steps of the bootstrap protocol.
+struct Wait {
+  std::string reason;  // human-readable
+};
+struct BootstrapVote {
+  std::vector<Peer> initial_members;  // must be durable before it is advertised
+};
+struct StartCluster {};  // start the cluster that this node voted for
+struct Join {
+  std::string address;  // a node of the existing cluster
+};
+using NextStep = std::variant<Wait, BootstrapVote, StartCluster, Join>;
+
+// Returns the next step of the bootstrap protocol, by which nodes started with the same --peers
+// list form exactly one cluster despite lost or delayed messages and wiped data directories.
+// `responses` holds the latest state received from each other node, if any. Pure.
+//
+// Once a node has heard from all peers, it votes for the set of stores that it saw. It starts the
+// cluster when all of them have cast the same vote. Each store votes once and the vote must be
+// unanimous, so two clusters cannot share a store. A wiped data directory is a new store: it
+// appears in no vote, and joins the cluster that the others have started.
+//
+// Nodes with the placement role are ordered first, because the first initial members form the
+// placement group.
+NextStep NextBootstrapStep(const Candidate& self,
+                           const std::map<std::string, std::optional<Candidate>>& responses);
+
+// Derives the cluster id from the initial members' store ids, so that all compute the same one.
+std::string ClusterIdOf(const std::vector<Peer>& initial_members);
+
+}  // namespace vectron::server

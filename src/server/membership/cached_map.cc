@@ -1,0 +1,38 @@
+#include "server/membership/cached_map.h"
+
+#include "base/atomic_file.h"
+#include "base/logging.h"
+#include "cluster/peer/convert.h"
+#include "cluster/raft/stream_messages.h"
+
+namespace vectron::server {
+namespace {
+
+constexpr std::string_view kCachedMapMagic = "VTRNLMAP";
+
+std::string CachedMapPath(const std::string& dir) { return dir + "/map"; }
+
+StatusOr<cluster::ClusterMapPtr> Load(const std::string& path) {
+  VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
+  if (!file.has_value()) return cluster::ClusterMapPtr();
+  // The map is stored in its wire format.
+  VECTRON_ASSIGN_OR_RETURN(const std::string_view bytes,
+                           UnwrapChecked(kCachedMapMagic, cluster::kPeerProtocol, *file, path));
+  return cluster::Decode<cluster::ClusterMapPtr>(bytes);
+}
+
+}  // namespace
+
+cluster::ClusterMapPtr LoadCachedMap(const std::string& dir) {
+  StatusOr<cluster::ClusterMapPtr> map = Load(CachedMapPath(dir));
+  if (map.ok()) return *std::move(map);
+  VECTRON_LOG_WARN("ignoring the cached cluster map: {}", map.status().ToString());
+  return nullptr;
+}
+
+Status SaveCachedMap(const std::string& dir, const cluster::ClusterMapPtr& map) {
+  return WriteFileAtomically(CachedMapPath(dir),
+                             WrapWithChecksum(kCachedMapMagic, cluster::kPeerProtocol, cluster::Encode(map)));
+}
+
+}  // namespace vectron::server

@@ -1,0 +1,347 @@
+#include "server/membership/cluster_joiner.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "base/mutex.h"
+#include "base/random.h"
+#include "cluster/raft/stream_messages.h"
+#include "server/version.h"
+
+namespace vectron::server {
+namespace {
+
+constexpr std::chrono::milliseconds kHelloPeriod{100};
+// Longer than the connect timeout, whose error is more informative.
+constexpr std::chrono::milliseconds kHelloTimeout{1500};
+constexpr std::chrono::seconds kRegisterTimeout{5};
+
+Candidate CandidateOf(const std::string& address, const cluster::ProcessHello& hello) {
+  Candidate candidate;
+  candidate.address = address;
+  candidate.store = hello.store;
+  candidate.configured_peers = hello.initial_members;
+  candidate.has_cluster = hello.node != NodeId();
+  candidate.roles = hello.roles;
+  if (hello.initial_member_stores.size() != hello.initial_members.size()) return candidate;
+  for (size_t i = 0; i < hello.initial_members.size(); ++i) {
+    candidate.voted_for.push_back(
+        {NodeId(i + 1), hello.initial_member_stores[i], hello.initial_members[i]});
+    if (i < hello.initial_member_roles.size())
+      candidate.voted_for.back().roles = hello.initial_member_roles[i];
+  }
+  return candidate;
+}
+
+// A random id of this run of the process.
+uint64_t ThisInstance() {
+  static const uint64_t instance = RandomSeed();
+  return instance;
+}
+
+}  // namespace
+
+struct ClusterJoiner::Responses {
+  Mutex mutex;
+  // The latest hello from each probed address; nullopt while the address does not respond.
+  std::map<std::string, std::optional<cluster::ProcessHello>> hellos ABSL_GUARDED_BY(mutex);
+  std::map<std::string, Status> errors ABSL_GUARDED_BY(mutex);            // by address
+  int in_flight_count ABSL_GUARDED_BY(mutex) = 0;                         // hellos in flight
+  cluster::PeerDirectory::NodeAddressMap retired ABSL_GUARDED_BY(mutex);  // union over all hellos
+  bool is_registering ABSL_GUARDED_BY(mutex) = false;
+  std::optional<StatusOr<cluster::RegisterResponse>> registered ABSL_GUARDED_BY(mutex);
+};
+
+ClusterJoiner::ClusterJoiner(Options options, const Environment& environment)
+    : options_(std::move(options)),
+      environment_(environment),
+      responses_(std::make_shared<Responses>()) {}
+
+Status ClusterJoiner::Poll(Identity* identity) {
+  VECTRON_RETURN_IF_ERROR(CheckProtocols(*identity));
+  if (identity->store == StoreId()) return AttachGateway(identity);
+  if (identity->node != NodeId()) return CheckCluster(*identity);
+  if (!options_.join.empty()) return Join(options_.join, identity);
+  if (!options_.peers.empty()) return Bootstrap(identity);
+  identity->initial_members = {{NodeId(1), identity->store, options_.self.addresses.internal}};
+  return FinishBootstrap(identity);
+}
+
+Status ClusterJoiner::Save(const Identity& identity) {
+  // Persist before advertising: a bootstrap vote must never be forgotten.
+  VECTRON_RETURN_IF_ERROR(SaveIdentity(options_.dir, identity));
+  if (environment_.hello != nullptr) {
+    environment_.hello->Set(HelloOf(identity, options_.peers, options_.self.roles));
+  }
+  return OkStatus();
+}
+
+void ClusterJoiner::SendHellos(const std::vector<std::string>& addresses,
+                               const cluster::ExpectedPeer& expected) {
+  const TimePoint now = environment_.clock->Now();
+  if (now < next_hello_) return;
+  next_hello_ = now + kHelloPeriod;
+  for (const std::string& address : addresses) {
+    if (address == options_.self.addresses.internal) continue;
+    {
+      MutexLock lock(responses_->mutex);
+      responses_->hellos.try_emplace(address);
+      ++responses_->in_flight_count;
+    }
+    cluster::FetchHello(
+        environment_.channels, address, now + kHelloTimeout,
+        [responses = responses_, address](StatusOr<cluster::ProcessHello> hello) {
+          MutexLock lock(responses->mutex);
+          --responses->in_flight_count;
+          responses->errors[address] = hello.status();
+          if (hello.ok()) {
+            responses->retired.insert(hello->retired_addresses.begin(),
+                                      hello->retired_addresses.end());
+          }
+          std::optional<cluster::ProcessHello>& response = responses->hellos[address];
+          response = hello.ok() ? std::optional(*std::move(hello)) : std::nullopt;
+        },
+        expected);
+  }
+}
+
+Status ClusterJoiner::CheckCluster(const Identity& identity) {
+  std::vector<std::string> addresses = options_.join.empty() ? options_.peers : options_.join;
+  // Also probe this node's previous address. If the node still runs there, one of the two data
+  // directories is a copy.
+  for (const Peer& peer : identity.last_seen_nodes) {
+    if (peer.node == identity.node) addresses.push_back(peer.address);
+  }
+  if (environment_.channels == nullptr) return OkStatus();
+  if (next_hello_ == TimePoint()) SendHellos(addresses, {});
+  MutexLock lock(responses_->mutex);
+  for (const auto& [address, hello] : responses_->hellos) {
+    if (hello.has_value()) VECTRON_RETURN_IF_ERROR(CheckPeer(address, *hello, identity));
+  }
+  // If no node responds, trust the data directory.
+  if (responses_->in_flight_count == 0) return OkStatus();
+  return MakeError(Reason::kUnavailable, "checking that the peers belong to the same cluster");
+}
+
+Status ClusterJoiner::CheckProtocols(const Identity& identity) const {
+  MutexLock lock(responses_->mutex);
+  for (const auto& [address, hello] : responses_->hellos) {
+    if (!hello.has_value() || hello->protocol == cluster::kPeerProtocol) continue;
+    if (identity.node != NodeId() && hello->cluster_id != identity.cluster_id) continue;
+    return MakeError(
+        Reason::kIncompatibleFormat,
+        fmt::format("incompatible versions: the node at {} runs vectron {} with peer protocol {}, "
+                    "but this node runs vectron {} with peer protocol {}",
+                    address, hello->version, hello->protocol, Version(), cluster::kPeerProtocol));
+  }
+  return OkStatus();
+}
+
+Status ClusterJoiner::CheckPeer(const std::string& address, const cluster::ProcessHello& hello,
+                                const Identity& identity) const {
+  if (hello.store == identity.store && hello.instance != ThisInstance()) {
+    return InvalidArgument(fmt::format(
+        "{} duplicates the data directory of the node running at {}: both are node {} of cluster "
+        "{}. Stop the other process, or start this one with an empty data directory",
+        options_.dir, address, identity.node.value(), identity.cluster_id));
+  }
+  // For a node with peers, a foreign node at one address is just one unreachable peer. Only a
+  // standalone node that is configured to join another cluster is certainly misconfigured.
+  if (identity.initial_members.size() != 1 || identity.known_nodes().size() > 1) return OkStatus();
+  const bool is_named =
+      std::find(options_.peers.begin(), options_.peers.end(), address) != options_.peers.end() ||
+      std::find(options_.join.begin(), options_.join.end(), address) != options_.join.end();
+  if (!is_named || hello.cluster_id.empty() || hello.cluster_id == identity.cluster_id) {
+    return OkStatus();
+  }
+  return InvalidArgument(
+      fmt::format("{} belongs to cluster {}, but the node at {} belongs to cluster {}: use an "
+                  "empty data directory to join that cluster, or omit --join and --peers",
+                  options_.dir, identity.cluster_id, address, hello.cluster_id));
+}
+
+std::vector<Peer> ClusterJoiner::FindPeers(const Identity& identity,
+                                           const cluster::PeerDirectory& directory) {
+  if (environment_.channels == nullptr) return {};
+  std::set<std::string> addresses(options_.peers.begin(), options_.peers.end());
+  addresses.insert(options_.join.begin(), options_.join.end());
+  // A peer that moved may have taken over the previous address of another peer.
+  if (directory.Retired().empty()) {
+    for (const Peer& peer : identity.last_seen_nodes) addresses.insert(peer.address);
+  }
+  SendHellos({addresses.begin(), addresses.end()}, {.is_member = true});
+  std::vector<Peer> peers;
+  MutexLock lock(responses_->mutex);
+  for (const std::string& address : addresses) {
+    const std::optional<cluster::ProcessHello>& hello = responses_->hellos[address];
+    const bool is_other = hello.has_value() && hello->cluster_id == identity.cluster_id &&
+                          hello->node != NodeId() && hello->node != identity.node;
+    // The dialed name may be an alias, or another node's name in stale DNS.
+    if (!is_other || hello->address.empty()) continue;
+    peers.push_back({hello->node, hello->store, hello->address});
+  }
+  return peers;
+}
+
+Status ClusterJoiner::Bootstrap(Identity* identity) {
+  SendHellos(options_.peers, {.advertises_address = true});
+  std::map<std::string, std::optional<Candidate>> others;
+  {
+    MutexLock lock(responses_->mutex);
+    for (const auto& [address, hello] : responses_->hellos) {
+      others[address] =
+          hello.has_value() ? std::optional(CandidateOf(address, *hello)) : std::nullopt;
+    }
+  }
+  const Candidate self{options_.self.addresses.internal, identity->store, options_.peers,
+                       identity->initial_members,        false,           options_.self.roles};
+  const NextStep step = NextBootstrapStep(self, others);
+  if (const auto* vote = std::get_if<BootstrapVote>(&step)) {
+    identity->initial_members = vote->initial_members;
+    VECTRON_RETURN_IF_ERROR(Save(*identity));
+    return MakeError(Reason::kUnavailable,
+                     "waiting for the other initial members to agree on the new cluster");
+  }
+  if (std::holds_alternative<StartCluster>(step)) return FinishBootstrap(identity);
+  if (const auto* join = std::get_if<vectron::server::Join>(&step)) {
+    return Join({join->address}, identity);
+  }
+  return WaitingStatus(std::get<Wait>(step).reason);
+}
+
+Status ClusterJoiner::FinishBootstrap(Identity* identity) {
+  for (const Peer& initial_member : identity->initial_members) {
+    if (initial_member.store == identity->store) identity->node = initial_member.node;
+  }
+  identity->cluster_id = ClusterIdOf(identity->initial_members);
+  return Save(*identity);
+}
+
+Status ClusterJoiner::Join(const std::vector<std::string>& addresses, Identity* identity) {
+  SendHellos(addresses, {.advertises_address = options_.join.empty(), .is_member = true});
+  std::vector<std::string> members;
+  std::optional<StatusOr<cluster::RegisterResponse>> registered;
+  {
+    MutexLock lock(responses_->mutex);
+    for (const auto& [address, hello] : responses_->hellos) {
+      if (!hello.has_value() || hello->node == NodeId()) continue;
+      members.push_back(address);
+      members.insert(members.end(), hello->placement_addresses.begin(),
+                     hello->placement_addresses.end());
+    }
+    registered.swap(responses_->registered);
+    if (!registered.has_value() && responses_->is_registering) {
+      return MakeError(Reason::kUnavailable, "registering with the cluster");
+    }
+    responses_->is_registering = false;
+  }
+  if (!registered.has_value()) {
+    if (members.empty()) {
+      return WaitingStatus(fmt::format("cannot reach a cluster at {} for {} to join",
+                                       fmt::join(addresses, ", "),
+                                       options_.self.addresses.internal));
+    }
+    VECTRON_RETURN_IF_ERROR(AdoptRetiredAddresses());
+    environment_.placement->AddAddresses(std::move(members));
+    Register(identity->store);
+    return MakeError(Reason::kUnavailable, "registering with the cluster");
+  }
+  if (ReasonOf(registered->status()) == Reason::kInvalidArgument) return registered->status();
+  if (!registered->ok()) {
+    return MakeError(Reason::kUnavailable,
+                     fmt::format("failed to register with the cluster: {}",
+                                 std::string(registered->status().message())));
+  }
+  identity->node = (*registered)->node;
+  identity->cluster_id = (*registered)->cluster_id;
+  identity->initial_members.clear();
+  return Save(*identity);
+}
+
+Status ClusterJoiner::AttachGateway(Identity* identity) {
+  SendHellos(options_.join, {.is_member = true});
+  std::map<std::string, std::vector<cluster::ProcessHello>> clusters;
+  size_t count = 0;  // members that responded, plus addresses with a response pending
+  {
+    MutexLock lock(responses_->mutex);
+    for (const auto& [address, hello] : responses_->hellos) {
+      const bool is_member = hello.has_value() && !hello->placement_addresses.empty();
+      if (is_member) clusters[hello->cluster_id].push_back(*hello);
+      count += is_member || !responses_->errors.contains(address) ? 1 : 0;
+    }
+  }
+  // Require a majority, because a node of another cluster may have taken over one of the addresses.
+  for (const auto& [cluster_id, members] : clusters) {
+    if (2 * members.size() <= count) continue;
+    VECTRON_RETURN_IF_ERROR(AdoptRetiredAddresses());
+    identity->cluster_id = cluster_id;
+    environment_.channels->SetCluster(cluster_id);
+    environment_.placement->AddAddresses(members.front().placement_addresses);
+    return OkStatus();
+  }
+  return WaitingStatus(fmt::format(
+      "{} at {}", clusters.size() > 1 ? "found more than one cluster" : "cannot reach a cluster",
+      fmt::join(options_.join, ", ")));
+}
+
+Status ClusterJoiner::WaitingStatus(std::string reason) const {
+  MutexLock lock(responses_->mutex);
+  for (const auto& [address, error] : responses_->errors) {
+    if (!error.ok()) reason += fmt::format("; {}", std::string(error.message()));
+  }
+  return MakeError(Reason::kUnavailable, reason);
+}
+
+Status ClusterJoiner::AdoptRetiredAddresses() {
+  cluster::PeerDirectory::NodeAddressMap retired;
+  {
+    MutexLock lock(responses_->mutex);
+    retired = responses_->retired;
+  }
+  return retired.empty() ? OkStatus() : environment_.retire(retired);
+}
+
+void ClusterJoiner::Register(StoreId store) {
+  {
+    MutexLock lock(responses_->mutex);
+    responses_->is_registering = true;
+  }
+  cluster::RegisterRequest request;
+  request.store = store;
+  request.addresses = options_.self.addresses;
+  request.roles = options_.self.roles;
+  request.labels = options_.self.labels;
+  environment_.placement->Register(std::move(request), environment_.clock->Now() + kRegisterTimeout,
+                                   [responses = responses_](auto response) {
+                                     MutexLock lock(responses->mutex);
+                                     responses->registered = std::move(response);
+                                   });
+}
+
+cluster::ProcessHello HelloOf(const Identity& identity, const std::vector<std::string>& peers,
+                              const cluster::Roles& roles) {
+  cluster::ProcessHello hello;
+  hello.instance = ThisInstance();
+  hello.protocol = cluster::kPeerProtocol;
+  hello.roles = roles;
+  hello.store = identity.store;
+  hello.version = Version();
+  hello.node = identity.node;
+  hello.cluster_id = identity.cluster_id;
+  hello.initial_members = peers;
+  if (!identity.initial_members.empty()) hello.initial_members.clear();
+  for (const Peer& initial_member : identity.initial_members) {
+    hello.initial_members.push_back(initial_member.address);
+    hello.initial_member_stores.push_back(initial_member.store);
+    hello.initial_member_roles.push_back(initial_member.roles);
+  }
+  return hello;
+}
+
+}  // namespace vectron::server

@@ -1,0 +1,86 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "cluster/peer/hello.h"
+#include "cluster/peer/peer_channels.h"
+#include "cluster/peer/placement_client.h"
+#include "cluster/placement_api.h"
+#include "server/membership/bootstrap.h"
+#include "server/membership/identity.h"
+
+namespace vectron::server {
+
+// Makes a new node a member of a cluster: it starts a single-node cluster, bootstraps one with the
+// other initial members (bootstrap.h), or joins a running one. Not thread-safe.
+class ClusterJoiner {
+ public:
+  struct Options {
+    std::string dir;                 // directory of the identity file
+    std::vector<std::string> peers;  // initial members including `self`, sorted
+    // Nodes of a running cluster. If this and `peers` are empty, the node is standalone.
+    std::vector<std::string> join;
+    cluster::NodeInfo self;  // advertised to other nodes
+  };
+  // Not owned; everything must outlive the joiner.
+  struct Environment {
+    const Clock* clock = nullptr;
+    // All null for a node that does not communicate with others.
+    cluster::PeerChannels* channels = nullptr;
+    cluster::PlacementClient* placement = nullptr;
+    cluster::HelloService* hello = nullptr;
+    std::function<Status(const cluster::PeerDirectory::NodeAddressMap&)>
+        retire;  // PeerNetwork::Retire
+  };
+
+  ClusterJoiner(Options options, const Environment& environment);
+
+  // Advances the join without waiting for other nodes. Returns OK once `identity` has a node id and
+  // a cluster id and has been saved. UNAVAILABLE describes what is missing; other errors are fatal.
+  Status Poll(Identity* identity);
+
+  // For a member that cannot reach its peers: returns the peers found so far at the configured or
+  // remembered addresses. Probes those addresses again periodically.
+  std::vector<Peer> FindPeers(const Identity& identity, const cluster::PeerDirectory& directory);
+
+ private:
+  // State shared with the callbacks of asynchronous calls.
+  struct Responses;
+
+  // For a node that already has an identity, checks that the configured addresses do not belong to
+  // another cluster and that no other node runs on a copy of this data directory. Probes only once.
+  Status CheckCluster(const Identity& identity);
+  // Checks that every node that has responded so far uses this node's protocol version.
+  Status CheckProtocols(const Identity& identity) const;
+  Status CheckPeer(const std::string& address, const cluster::ProcessHello& hello,
+                   const Identity& identity) const;
+  Status Bootstrap(Identity* identity);
+  Status FinishBootstrap(Identity* identity);
+  Status Join(const std::vector<std::string>& addresses, Identity* identity);
+  // A stateless gateway only learns the cluster id and the addresses of placement.
+  Status AttachGateway(Identity* identity);
+  // UNAVAILABLE with `reason` and the last error of each unreachable peer.
+  Status WaitingStatus(std::string reason) const;
+  // The catalog of a restored cluster may still contain addresses of the original cluster.
+  Status AdoptRetiredAddresses();
+  void Register(StoreId store);
+  void SendHellos(const std::vector<std::string>& addresses, const cluster::ExpectedPeer& expected);
+  // Persists `identity`, then advertises it in hello responses.
+  Status Save(const Identity& identity);
+
+  const Options options_;
+  const Environment environment_;
+  const std::shared_ptr<Responses> responses_;
+  TimePoint next_hello_;
+};
+
+// Builds the hello message of a node with this identity. `peers` is ClusterJoiner::Options::peers.
+cluster::ProcessHello HelloOf(const Identity& identity, const std::vector<std::string>& peers,
+                              const cluster::Roles& roles);
+
+}  // namespace vectron::server

@@ -1,0 +1,88 @@
+#include "server/membership/generation_file.h"
+
+#include <fmt/format.h>
+
+#include <chrono>
+#include <sstream>
+#include <utility>
+
+#include "base/atomic_file.h"
+#include "base/logging.h"
+#include "base/random.h"
+
+namespace vectron::server {
+namespace {
+
+constexpr std::string_view kGenerationMagic = "VTRNGENR";
+constexpr uint32_t kGenerationFormat = 1;
+// A copy made within this period, with no restart since, cannot be distinguished from the original.
+// Each generation costs one entry in the placement log.
+constexpr std::chrono::minutes kPeriod{5};
+
+}  // namespace
+
+StatusOr<GenerationFile::State> GenerationFile::Load(const std::string& path) {
+  VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
+  // Without a file, there is no generation for placement to acknowledge first.
+  if (!file.has_value()) return State{{}, true};
+  VECTRON_ASSIGN_OR_RETURN(const std::string_view text,
+                           UnwrapChecked(kGenerationMagic, kGenerationFormat, *file, path));
+  State state;
+  std::istringstream words{std::string(text)};
+  words >> state.generation.number >> state.generation.mark >> state.generation.previous_mark >>
+      state.is_acknowledged;
+  if (!words || state.generation.number == 0) return Corruption(path + " is malformed");
+  return state;
+}
+
+StatusOr<std::unique_ptr<GenerationFile>> GenerationFile::Open(const std::string& dir,
+                                                               const Clock* clock) {
+  const std::string path = dir + "/generation";
+  VECTRON_ASSIGN_OR_RETURN(const State state, Load(path));
+  std::unique_ptr<GenerationFile> file(new GenerationFile(path, clock, state));
+  file->RunMaintenance();
+  return file;
+}
+
+cluster::StoreGeneration GenerationFile::Current() const {
+  MutexLock lock(mutex_);
+  return state_.generation;
+}
+
+void GenerationFile::OnAcknowledged(const cluster::StoreGeneration& generation) {
+  MutexLock lock(mutex_);
+  if (state_.generation == generation) state_.is_acknowledged = true;
+}
+
+bool GenerationFile::Save(const State& state) {
+  const cluster::StoreGeneration& generation = state.generation;
+  const Status saved = WriteFileAtomically(
+      path_, WrapWithChecksum(kGenerationMagic, kGenerationFormat,
+                              fmt::format("{} {} {} {:d}\n", generation.number, generation.mark,
+                                          generation.previous_mark, state.is_acknowledged)));
+  if (!saved.ok())
+    VECTRON_LOG_WARN("failed to save the data directory generation: {}", saved.ToString());
+  if (saved.ok()) saved_ = state;
+  return saved.ok();
+}
+
+void GenerationFile::RunMaintenance() {
+  State state;
+  {
+    MutexLock lock(mutex_);
+    state = state_;
+  }
+  const TimePoint now = clock_.Now();
+  if (state.is_acknowledged && now >= next_) {
+    const cluster::StoreGeneration& last = state.generation;
+    state = {{last.number + 1, RandomSeed(), last.mark}, false};
+    if (!Save(state)) return;
+    next_ = now + kPeriod;
+    MutexLock lock(mutex_);
+    state_ = state;
+  } else if (state != saved_) {
+    Save(state);
+  }
+}
+
+}  // namespace vectron::server

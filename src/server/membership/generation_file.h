@@ -1,0 +1,59 @@
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/mutex.h"
+#include "cluster/placement_api.h"
+
+namespace vectron::server {
+
+// Maintains a data directory's generation (cluster::StoreGeneration) in its `generation` file,
+// which lets placement detect a stale copy of the directory. The generation advances at every start
+// and every few minutes, subject to two rules:
+//
+// - It advances only after placement has acknowledged the current one, so placement is never two
+//   generations behind.
+// - It is durable before it is reported, so a crash never leaves an older one than placement has.
+//
+// Thread-safe, except for `RunMaintenance`.
+class GenerationFile {
+ public:
+  // Loads the file and advances the generation if allowed. Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
+  static StatusOr<std::unique_ptr<GenerationFile>> Open(const std::string& dir, const Clock* clock);
+
+  // The durable generation to report to placement.
+  cluster::StoreGeneration Current() const;
+  // Records that placement has acknowledged `generation`. Does not block.
+  void OnAcknowledged(const cluster::StoreGeneration& generation);
+
+  // Saves pending state and advances the generation when it is due. Call periodically from one
+  // thread. A failed write, for example on a full disk, is retried by the next call.
+  void RunMaintenance();
+
+ private:
+  struct State {
+    cluster::StoreGeneration generation;
+    bool is_acknowledged = false;  // by placement
+
+    bool operator==(const State&) const = default;
+  };
+
+  GenerationFile(std::string path, const Clock* clock, const State& state)
+      : path_(std::move(path)), clock_(*clock), saved_(state), state_(state) {}
+
+  static StatusOr<State> Load(const std::string& path);
+  bool Save(const State& state);
+
+  const std::string path_;
+  const Clock& clock_;
+  // Accessed only by `RunMaintenance`.
+  State saved_;
+  TimePoint next_;  // when the next generation is due
+  mutable Mutex mutex_;
+  State state_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace vectron::server

@@ -1,0 +1,68 @@
+#include "server/membership/generation_file.h"
+
+#include <gtest/gtest.h>
+
+#include "base/atomic_file.h"
+#include "base/testing/temp_dir.h"
+
+namespace vectron::server {
+namespace {
+
+class GenerationFileTest : public ::testing::Test {
+ protected:
+  std::unique_ptr<GenerationFile> Open() {
+    auto file = GenerationFile::Open(dir_.path(), &SystemClock());
+    EXPECT_TRUE(file.ok()) << file.status();
+    return file.ok() ? *std::move(file) : nullptr;
+  }
+
+  const vectron::testing::TempDir dir_;
+};
+
+TEST_F(GenerationFileTest, RestartAdvancesGenerationOnlyAfterAcknowledgment) {
+  auto file = Open();
+  const cluster::StoreGeneration first = file->Current();
+  EXPECT_EQ(first.number, 1u);
+  file = Open();
+  EXPECT_EQ(file->Current(), first) << "placement has not acknowledged it";
+  file->OnAcknowledged(first);
+  file->RunMaintenance();
+  const cluster::StoreGeneration second = file->Current();
+  EXPECT_EQ(second.number, 2u) << "the restart still had to be counted";
+  EXPECT_EQ(second.previous_mark, first.mark);
+  EXPECT_NE(second.mark, first.mark);
+  file->OnAcknowledged(first);
+  file->RunMaintenance();
+  EXPECT_EQ(Open()->Current(), second)
+      << "a late acknowledgment of the previous generation is ignored";
+  file->OnAcknowledged(second);
+  file->RunMaintenance();
+  EXPECT_EQ(file->Current(), second) << "the next generation is not due yet";
+  EXPECT_EQ(Open()->Current().number, 3u);
+}
+
+TEST_F(GenerationFileTest, CopyAndOriginalAdvanceToDifferentMarks) {
+  auto file = Open();
+  file->OnAcknowledged(file->Current());
+  file->RunMaintenance();
+  const std::string path = dir_.Join("generation");
+  const std::string copy = **ReadWholeFile(path);
+  const cluster::StoreGeneration original = Open()->Current();
+  ASSERT_TRUE(WriteFileAtomically(path, copy).ok());
+  const cluster::StoreGeneration other = Open()->Current();
+  EXPECT_EQ(other.number, original.number);
+  EXPECT_NE(other.mark, original.mark);
+}
+
+TEST_F(GenerationFileTest, DetectsCorruption) {
+  Open();
+  const std::string path = dir_.Join("generation");
+  std::string bytes = **ReadWholeFile(path);
+  bytes.back() ^= 1;
+  ASSERT_TRUE(WriteFileAtomically(path, bytes).ok());
+  EXPECT_EQ(ReasonOf(GenerationFile::Open(dir_.path(), &SystemClock()).status()),
+            Reason::kCorruption);
+}
+
+}  // namespace
+}  // namespace vectron::server

@@ -1,0 +1,124 @@
+#include "server/membership/identity.h"
+
+#include <fmt/format.h>
+
+#include <filesystem>
+#include <sstream>
+#include <system_error>
+
+#include "base/atomic_file.h"
+#include "base/random.h"
+
+namespace vectron::server {
+namespace {
+
+constexpr std::string_view kMagic = "VTRNNODE";
+constexpr uint32_t kFormat = 1;
+
+std::string PathIn(const std::string& dir) { return dir + "/identity"; }
+
+// One line per entry: a keyword followed by its values.
+std::string Encode(const Identity& identity) {
+  std::string text = fmt::format("store {:x}\n", identity.store.value());
+  if (identity.node != NodeId()) text += fmt::format("node {}\n", identity.node.value());
+  if (!identity.cluster_id.empty()) text += fmt::format("cluster {}\n", identity.cluster_id);
+  const auto add = [&](std::string_view keyword, const std::vector<Peer>& peers) {
+    for (const Peer& peer : peers) {
+      text += fmt::format("{} {} {:x} {}\n", keyword, peer.node.value(), peer.store.value(),
+                          peer.address);
+    }
+  };
+  add("founder", identity.initial_members);
+  for (const Peer& initial_member : identity.initial_members) {
+    if (initial_member.roles == cluster::Roles()) continue;
+    text += fmt::format("roles {} {} {} {}\n", initial_member.node.value(),
+                        int{initial_member.roles.placement}, int{initial_member.roles.worker},
+                        int{initial_member.roles.gateway});
+  }
+  if (identity.is_bootstrapped) text += "founded\n";
+  if (identity.placement_replica != ReplicaId()) {
+    text += fmt::format("placement {}\n", identity.placement_replica.value());
+  }
+  add("neighbour", identity.last_seen_nodes);
+  return text;
+}
+
+StatusOr<Identity> Decode(std::string_view text, const std::string& path) {
+  Identity identity;
+  std::istringstream lines{std::string(text)};
+  std::string keyword;
+  while (lines >> keyword) {
+    uint64_t node = 0;
+    uint64_t store = 0;
+    if (keyword == "store") {
+      lines >> std::hex >> store >> std::dec;
+      identity.store = StoreId(store);
+    } else if (keyword == "node") {
+      lines >> node;
+      identity.node = NodeId(node);
+    } else if (keyword == "cluster") {
+      lines >> identity.cluster_id;
+    } else if (keyword == "founder" || keyword == "neighbour") {
+      Peer& peer = (keyword == "founder" ? identity.initial_members : identity.last_seen_nodes)
+                       .emplace_back();
+      lines >> node >> std::hex >> store >> std::dec >> peer.address;
+      peer.node = NodeId(node);
+      peer.store = StoreId(store);
+    } else if (keyword == "roles") {
+      cluster::Roles roles;
+      lines >> node >> roles.placement >> roles.worker >> roles.gateway;
+      for (Peer& initial_member : identity.initial_members) {
+        if (initial_member.node == NodeId(node)) initial_member.roles = roles;
+      }
+    } else if (keyword == "founded") {
+      identity.is_bootstrapped = true;
+    } else if (keyword == "placement") {
+      lines >> node;
+      identity.placement_replica = ReplicaId(node);
+    } else {
+      lines.setstate(std::ios::failbit);
+    }
+    if (!lines) return Corruption(fmt::format("{}: '{}' is malformed", path, keyword));
+  }
+  if (identity.store == StoreId()) return Corruption(fmt::format("{} has no store id", path));
+  return identity;
+}
+
+}  // namespace
+
+bool HasIdentity(const std::string& dir) {
+  std::error_code error;
+  return std::filesystem::exists(PathIn(dir), error);
+}
+
+StatusOr<Identity> LoadIdentity(const std::string& dir) {
+  const std::string path = PathIn(dir);
+  VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
+  if (file.has_value()) {
+    VECTRON_ASSIGN_OR_RETURN(const std::string_view text,
+                             UnwrapChecked(kMagic, kFormat, *file, path));
+    return Decode(text, path);
+  }
+  Identity identity;
+  identity.store = StoreId(RandomSeed() | 1);  // never 0, which means no store
+  VECTRON_RETURN_IF_ERROR(SaveIdentity(dir, identity));
+  return identity;
+}
+
+Status SaveIdentity(const std::string& dir, const Identity& identity) {
+  return WriteFileAtomically(PathIn(dir), WrapWithChecksum(kMagic, kFormat, Encode(identity)));
+}
+
+std::vector<cluster::NodeInfo> NodesOf(const std::vector<Peer>& peers) {
+  std::vector<cluster::NodeInfo> nodes;
+  for (const Peer& peer : peers) {
+    cluster::NodeInfo& info = nodes.emplace_back();
+    info.node = peer.node;
+    info.store = peer.store;
+    info.addresses.internal = peer.address;
+    info.roles = peer.roles;
+  }
+  return nodes;
+}
+
+}  // namespace vectron::server

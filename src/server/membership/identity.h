@@ -1,0 +1,47 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "base/error.h"
+#include "base/ids.h"
+#include "cluster/placement_api.h"
+#include "server/membership/bootstrap.h"
+
+namespace vectron::server {
+
+// The identity of a node, stored in the data directory's `identity` file from its first start.
+struct Identity {
+  StoreId store;  // random; 0 for a stateless gateway, whose identity is never saved
+  // The node id and cluster id; 0 and empty until the node belongs to a cluster.
+  NodeId node;
+  std::string cluster_id;
+  // The initial members that this node voted for; empty if it joined an existing cluster.
+  std::vector<Peer> initial_members;
+
+  // Whether the one-time bootstrap of the placement group is done. It is never repeated, even if
+  // data is lost later.
+  bool is_bootstrapped = false;
+  // This node's replica in the placement group, or 0 if it has none.
+  ReplicaId placement_replica;
+  // The cluster's nodes as of the last map, used to find them again after a restart.
+  std::vector<Peer> last_seen_nodes;
+
+  const std::vector<Peer>& known_nodes() const {
+    return last_seen_nodes.empty() ? initial_members : last_seen_nodes;
+  }
+
+  bool operator==(const Identity&) const = default;
+};
+
+bool HasIdentity(const std::string& dir);
+// Reads the identity file, or creates it with a new store id. Errors: CORRUPTION,
+// INCOMPATIBLE_FORMAT.
+StatusOr<Identity> LoadIdentity(const std::string& dir);
+// Atomic and durable.
+Status SaveIdentity(const std::string& dir, const Identity& identity);
+
+// Converts peers to cluster map entries. Fields that Peer lacks keep their defaults.
+std::vector<cluster::NodeInfo> NodesOf(const std::vector<Peer>& peers);
+
+}  // namespace vectron::server

@@ -1,0 +1,47 @@
+#include "server/membership/identity.h"
+
+#include <gtest/gtest.h>
+
+#include "base/atomic_file.h"
+#include "base/testing/temp_dir.h"
+
+namespace vectron::server {
+namespace {
+
+TEST(IdentityTest, StoreIdIsStableAndUniquePerDirectory) {
+  const vectron::testing::TempDir dir;
+  const auto first = LoadIdentity(dir.path());
+  ASSERT_TRUE(first.ok()) << first.status();
+  EXPECT_NE(first->store, StoreId());
+  EXPECT_EQ(first->node, NodeId());
+  EXPECT_EQ(*LoadIdentity(dir.path()), *first);
+  const vectron::testing::TempDir other;
+  EXPECT_NE(LoadIdentity(other.path())->store, first->store);
+}
+
+TEST(IdentityTest, AllFieldsRoundTrip) {
+  const vectron::testing::TempDir dir;
+  Identity identity = *LoadIdentity(dir.path());
+  identity.node = NodeId(3);
+  identity.cluster_id = "c1";
+  identity.initial_members = {{NodeId(1), StoreId(~uint64_t{0}), "[::1]:6335"},
+                              {NodeId(3), StoreId(5), "b:1", {false, true, false}}};
+  identity.is_bootstrapped = true;
+  identity.placement_replica = ReplicaId(2);
+  identity.last_seen_nodes = {{NodeId(9), StoreId(7), "c:1"}};
+  ASSERT_TRUE(SaveIdentity(dir.path(), identity).ok());
+  EXPECT_EQ(*LoadIdentity(dir.path()), identity);
+}
+
+TEST(IdentityTest, DetectsCorruption) {
+  const vectron::testing::TempDir dir;
+  ASSERT_TRUE(LoadIdentity(dir.path()).ok());
+  const std::string path = dir.path() + "/identity";
+  std::string bytes = **ReadWholeFile(path);
+  bytes.back() ^= 1;
+  ASSERT_TRUE(WriteFileAtomically(path, bytes).ok());
+  EXPECT_EQ(ReasonOf(LoadIdentity(dir.path()).status()), Reason::kCorruption);
+}
+
+}  // namespace
+}  // namespace vectron::server

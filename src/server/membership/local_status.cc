@@ -1,0 +1,165 @@
+#include "server/membership/local_status.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+#include <vector>
+
+namespace vectron::server {
+namespace {
+
+using std::chrono::duration_cast;
+
+// The node's internal HOST:PORT, or empty if it is not in the map.
+std::string AddressOf(NodeId node, const cluster::ClusterMap* map) {
+  if (map == nullptr) return {};
+  const auto found =
+      std::find_if(map->nodes.begin(), map->nodes.end(),
+                   [node](const cluster::NodeInfo& info) { return info.node == node; });
+  return found == map->nodes.end() ? std::string() : found->addresses.internal;
+}
+
+}  // namespace
+
+void LocalStatus::OnMap(cluster::ClusterMapPtr map) {
+  MutexLock lock(mutex_);
+  map_ = std::move(map);
+}
+
+cluster::ClusterMapPtr LocalStatus::Map() const {
+  MutexLock lock(mutex_);
+  return map_;
+}
+
+StatusOr<consensus::GroupStatus> LocalStatus::LocalGroup(GroupId id) const {
+  if (host_ == nullptr) return absl::NotFoundError("this process hosts no replicas");
+  return host_->GetStatus(id);
+}
+
+LocalStatus::UnreachableMap LocalStatus::UnreachableNodes() const {
+  UnreachableMap unreachable;
+  if (host_ == nullptr) return unreachable;
+  const TimePoint now = clock_.Now();
+  for (const consensus::UnreachablePeer& peer : host_->UnreachablePeers()) {
+    unreachable.emplace(peer.node, now - peer.since);
+  }
+  return unreachable;
+}
+
+std::string LocalStatus::PlacementError() const {
+  const cluster::ClusterMapPtr map = Map();
+  return PlacementError(map.get(), UnreachableNodes());
+}
+
+std::string LocalStatus::PlacementError(const cluster::ClusterMap* map,
+                                        const UnreachableMap& unreachable) const {
+  // A placement member gets the membership from its Raft log, even before it has a map.
+  std::vector<NodeId> members;
+  const auto group = LocalGroup(kPlacementGroup);
+  if (group.ok()) {
+    for (const consensus::Member& member : group->members) {
+      if (!member.learner) members.push_back(member.node);
+    }
+  } else if (map != nullptr) {
+    for (const cluster::ShardReplica& replica : map->placement.replicas) {
+      if (replica.state != cluster::ReplicaState::kJoining) members.push_back(replica.node);
+    }
+  }
+  std::string unreachable_list;
+  size_t unreachable_count = 0;
+  for (const NodeId member : members) {
+    const auto found = unreachable.find(member);
+    if (found == unreachable.end()) continue;
+    ++unreachable_count;
+    const std::string address = AddressOf(member, map);
+    unreachable_list +=
+        fmt::format("{}node {}{} for {} s", unreachable_list.empty() ? "" : ", ", member.value(),
+                    address.empty() ? "" : fmt::format(" ({})", address),
+                    duration_cast<std::chrono::seconds>(found->second).count());
+  }
+  if (members.empty() || 2 * (members.size() - unreachable_count) > members.size()) return {};
+  return fmt::format(
+      "the placement group (cluster metadata) has no quorum: {} of its {} members are unreachable: "
+      "{}. Restart them with their data directories; if most nodes of the cluster have new "
+      "addresses, start each node with all of the new addresses in --peers",
+      unreachable_count, members.size(), unreachable_list);
+}
+
+cluster::ClusterStatus::Group LocalStatus::DescribeGroup(
+    GroupId id, const std::vector<cluster::ShardReplica>& replicas,
+    const std::vector<cluster::ReplicaReport>& own_replicas,
+    const UnreachableMap& unreachable) const {
+  cluster::ClusterStatus::Group out;
+  out.group = id;
+  const auto own = LocalGroup(id);
+  const auto report = std::find_if(
+      own_replicas.begin(), own_replicas.end(),
+      [id](const cluster::ReplicaReport& known) { return GroupOf(known.shard) == id; });
+  if (own.ok()) out.term = own->term;
+  if (own.ok() && own->leader.has_value() && !unreachable.contains(own->leader->node)) {
+    out.leader = own->leader->node;
+  }
+  size_t voters = 0;
+  size_t live = 0;
+  for (const cluster::ShardReplica& info : replicas) {
+    cluster::ClusterStatus::Replica& replica = out.replicas.emplace_back();
+    replica.info = info;
+    replica.live = !unreachable.contains(info.node);
+    if (info.node == self_ && own.ok()) replica.applied = own->applied;
+    if (info.node == self_ && report != own_replicas.end()) {
+      replica.point_count = report->stats.point_count;
+      replica.store_bytes = report->stats.store_bytes;
+    }
+    if (info.state == cluster::ReplicaState::kJoining) continue;
+    ++voters;
+    live += replica.live ? 1 : 0;
+  }
+  if (2 * live <= voters) {
+    out.blocked_reason = fmt::format("no quorum: only {} of {} members are alive", live, voters);
+  }
+  return out;
+}
+
+cluster::ClusterStatus LocalStatus::Describe(std::vector<cluster::ReplicaReport> own) const {
+  cluster::ClusterStatus status;
+  const cluster::ClusterMapPtr map = Map();
+  const UnreachableMap unreachable = UnreachableNodes();
+  status.placement_error = PlacementError(map.get(), unreachable);
+  if (map == nullptr) return status;
+  status.cluster_id = map->cluster_id;
+  status.map_version = map->version;
+  for (const cluster::NodeInfo& info : map->nodes) {
+    cluster::ClusterStatus::Node& node = status.nodes.emplace_back();
+    node.info = info;
+    const auto found = unreachable.find(info.node);
+    node.alive = info.state != cluster::NodeState::kRemoved && found == unreachable.end();
+    if (found != unreachable.end()) {
+      node.last_heartbeat_ms_ago = duration_cast<std::chrono::milliseconds>(found->second).count();
+    }
+    if (info.node == self_) node.replicas = own;
+  }
+  cluster::ClusterStatus::Group& placement = status.groups.emplace_back(
+      DescribeGroup(kPlacementGroup, map->placement.replicas, own, unreachable));
+  placement.epoch.conf_version = map->placement.conf_version;
+  placement.replica_count = static_cast<uint32_t>(map->placement.replicas.size());
+  status.placement_leader = placement.leader;
+  std::vector<const cluster::CollectionInfo*> collections;
+  for (const auto& [name, collection] : map->collections) collections.push_back(&collection);
+  std::sort(collections.begin(), collections.end(),
+            [](const auto* a, const auto* b) { return a->config.name < b->config.name; });
+  for (const cluster::CollectionInfo* collection : collections) {
+    for (const cluster::ShardInfo& shard : collection->shards) {
+      cluster::ClusterStatus::Group& group = status.groups.emplace_back(
+          DescribeGroup(GroupOf(shard.id), shard.replicas, own, unreachable));
+      group.collection = collection->config.name;
+      group.epoch = shard.epoch;
+      group.range = shard.range;
+      group.replica_count = collection->config.replication_factor;
+    }
+  }
+  return status;
+}
+
+}  // namespace vectron::server

@@ -1,0 +1,54 @@
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/ids.h"
+#include "base/mutex.h"
+#include "cluster/placement_api.h"
+#include "consensus/host.h"
+
+namespace vectron::server {
+
+// The cluster status as seen by this node alone, derived from its latest map, its local Raft groups
+// and its failure detector. Used when placement is unreachable. Thread-safe.
+class LocalStatus {
+ public:
+  // `clock` and `host` must outlive this object. `host` is null for a stateless gateway, which has
+  // only the map.
+  LocalStatus(NodeId self, const Clock* clock, const consensus::Host* host)
+      : self_(self), clock_(*clock), host_(host) {}
+
+  void OnMap(cluster::ClusterMapPtr map);
+  cluster::ClusterMapPtr Map() const;  // null until the first map arrives
+
+  // If placement has no quorum, returns a message that lists its unreachable members and how long
+  // each has been unreachable. Otherwise returns an empty string.
+  std::string PlacementError() const;
+
+  // Returns the status in the same form as placement does. `own` describes the local replicas;
+  // remote replicas have liveness but no statistics.
+  cluster::ClusterStatus Describe(std::vector<cluster::ReplicaReport> own) const;
+
+ private:
+  using UnreachableMap = std::map<NodeId, Duration>;  // time unreachable, by node
+
+  UnreachableMap UnreachableNodes() const;
+  StatusOr<consensus::GroupStatus> LocalGroup(GroupId id) const;
+  std::string PlacementError(const cluster::ClusterMap* map,
+                             const UnreachableMap& unreachable) const;
+  cluster::ClusterStatus::Group DescribeGroup(GroupId id,
+                                              const std::vector<cluster::ShardReplica>& replicas,
+                                              const std::vector<cluster::ReplicaReport>& own,
+                                              const UnreachableMap& unreachable) const;
+
+  const NodeId self_;
+  const Clock& clock_;
+  const consensus::Host* const host_;
+  mutable Mutex mutex_;
+  cluster::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);  // null until the first map arrives
+};
+
+}  // namespace vectron::server

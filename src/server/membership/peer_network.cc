@@ -1,0 +1,133 @@
+#include "server/membership/peer_network.h"
+
+#include <utility>
+
+#include "base/logging.h"
+#include "server/membership/cluster_joiner.h"
+
+namespace vectron::server {
+namespace {
+
+// A peer with calls in flight is pinged after this interval without traffic. If the ping times out,
+// the calls fail over to other replicas. The total is about as long as an election takes.
+constexpr std::chrono::milliseconds kPeerKeepaliveInterval{150};
+constexpr std::chrono::milliseconds kPeerKeepaliveTimeout{350};
+
+}  // namespace
+
+PeerNetwork::~PeerNetwork() { Stop(); }
+
+StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& config,
+                                                          const Identity& identity) {
+  std::unique_ptr<PeerNetwork> network(new PeerNetwork(config));
+  // A stateless gateway has no data directory and receives no internal calls.
+  const bool is_stateless = identity.store == StoreId();
+  if (!is_stateless) {
+    VECTRON_ASSIGN_OR_RETURN(network->saved_, LoadAddresses(config.data_dir));
+  }
+  for (const auto& [host, ip] : network->saved_.ips) {
+    network->identity_->resolver().Learn(host, ip, net::Resolver::Source::kObserved);
+  }
+  cluster::PeerChannels::Options channels;
+  channels.identity = network->identity_;
+  channels.channel.connection.keepalive_interval = kPeerKeepaliveInterval;
+  channels.channel.connection.keepalive_timeout = kPeerKeepaliveTimeout;
+  VECTRON_ASSIGN_OR_RETURN(network->channels_, cluster::PeerChannels::Start(channels));
+  cluster::PlacementClientOptions placement;
+  placement.addresses = config.join;
+  placement.addresses.insert(placement.addresses.end(), config.peers.begin(), config.peers.end());
+  network->placement_ = std::make_unique<cluster::PlacementClient>(
+      placement, network->channels_.get(), &network->directory_);
+  network->workers_ =
+      std::make_unique<cluster::WorkerStubs>(network->channels_.get(), &network->directory_);
+  if (!is_stateless) VECTRON_RETURN_IF_ERROR(network->Listen(identity));
+  // This must happen before the node presents itself as a member that others can join.
+  VECTRON_RETURN_IF_ERROR(network->RetireOldAddresses(identity));
+  network->identity_->SetSelf({identity.cluster_id, identity.store, network->internal_address()});
+  return network;
+}
+
+Status PeerNetwork::Listen(const Identity& identity) {
+  cluster::PeerServerOptions options;
+  options.listen = config_.internal_listen.ToString();
+  relay_ = std::make_unique<cluster::RelayService>(channels_.get(), &directory_);
+  options.directory = &directory_;
+  options.relay = relay_.get();
+  options.identity = identity_.get();
+  auto server =
+      cluster::PeerServer::Start(options, HelloOf(identity, config_.peers, config_.roles));
+  if (!server.ok() && config_.internal_listen_required) return server.status();
+  if (!server.ok()) {
+    VECTRON_LOG_INFO(
+        "{}: other nodes cannot join this node unless --internal-listen is set to a free address",
+        std::string(server.status().message()));
+    return OkStatus();
+  }
+  server_ = *std::move(server);
+  return OkStatus();
+}
+
+Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* metrics) {
+  channels_->SetCluster(identity.cluster_id);
+  cluster::RaftTransportOptions options;
+  options.identity = identity_;
+  options.self = {identity.cluster_id, {identity.node, identity.store}, internal_address()};
+  // Use the remembered addresses until a map arrives.
+  directory_.Update(NodesOf(identity.known_nodes()));
+  // Another node may now be at this node's previous address, and must be treated as a remote peer.
+  directory_.Relocate(identity.node, identity.store, internal_address());
+  VECTRON_ASSIGN_OR_RETURN(transport_,
+                           cluster::RaftTransport::Start(options, {&directory_, metrics}));
+  if (server_ != nullptr) server_->raft().Attach(transport_.get());
+  return OkStatus();
+}
+
+Status PeerNetwork::RetireOldAddresses(const Identity& identity) {
+  const auto retired = AddressesToRetire(identity, internal_address(),
+                                         config_.join.empty() ? config_.peers : config_.join);
+  directory_.Retire(saved_.retired);
+  if (retired.empty()) return OkStatus();
+  VECTRON_LOG_WARN(
+      "this node and all its seeds have new addresses: assuming that the cluster was moved or "
+      "restored, and not contacting the previous addresses");
+  return Retire(retired);
+}
+
+Status PeerNetwork::Retire(const cluster::PeerDirectory::NodeAddressMap& addresses) {
+  directory_.Retire(addresses);
+  return HasIdentity(config_.data_dir) ? PersistAddresses() : OkStatus();
+}
+
+Status PeerNetwork::PersistAddresses() {
+  SavedAddresses current{identity_->resolver().Observed(), directory_.Retired()};
+  if (current == saved_) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(SaveAddresses(config_.data_dir, current));
+  saved_ = std::move(current);
+  return OkStatus();
+}
+
+void PeerNetwork::Relocate(const Peer& peer) {
+  if (!directory_.Relocate(peer.node, peer.store, peer.address)) return;
+  VECTRON_LOG_INFO("node {} moved to {}", peer.node.value(), peer.address);
+}
+
+std::string PeerNetwork::internal_address() const {
+  if (server_ == nullptr) return "";
+  if (config_.advertise.port != 0) return config_.advertise.ToString();
+  return server_->address();
+}
+
+void PeerNetwork::StopServing(std::chrono::milliseconds grace) {
+  if (server_ == nullptr) return;
+  server_->raft().Attach(nullptr);
+  if (transport_ != nullptr) transport_->Stop();
+  server_->Shutdown(grace);
+}
+
+void PeerNetwork::Stop() {
+  StopServing(std::chrono::milliseconds::zero());
+  if (transport_ != nullptr) transport_->Stop();
+  if (channels_ != nullptr) channels_->Stop();
+}
+
+}  // namespace vectron::server

@@ -1,0 +1,75 @@
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <string>
+
+#include "base/error.h"
+#include "base/metrics.h"
+#include "cluster/peer/peer_channels.h"
+#include "cluster/peer/peer_directory.h"
+#include "cluster/peer/peer_server.h"
+#include "cluster/peer/placement_client.h"
+#include "cluster/peer/worker_stubs.h"
+#include "cluster/raft/raft_transport.h"
+#include "server/config.h"
+#include "server/membership/address_file.h"
+#include "server/membership/identity.h"
+
+namespace vectron::server {
+
+// Owns this node's inbound and outbound connections to the other nodes. A standalone node has one
+// too, so that others can join it. Started and stopped by one thread.
+class PeerNetwork {
+ public:
+  // Listens on the internal address and starts responding to hellos. If the address is in use,
+  // returns UNAVAILABLE when ServeConfig::internal_listen_required is set; otherwise runs without a
+  // listener, and no node can join this one.
+  static StatusOr<std::unique_ptr<PeerNetwork>> Start(const ServeConfig& config,
+                                                      const Identity& identity);
+  ~PeerNetwork();
+
+  // Starts the Raft transport. `identity` must have a node id.
+  Status StartTransport(const Identity& identity, MetricsRegistry* metrics);
+
+  // Records that `peer` responded at its address, overriding the cluster map.
+  void Relocate(const Peer& peer);
+
+  // Saves what was learned about peers' addresses, if it has changed. DISK_FULL, INTERNAL.
+  Status PersistAddresses();
+  // PeerDirectory::Retire, durably unless this is a stateless gateway.
+  Status Retire(const cluster::PeerDirectory::NodeAddressMap& addresses);
+  const cluster::PeerDirectory& directory() const { return directory_; }
+
+  // The address at which other nodes reach this one; empty if there is no listener.
+  std::string internal_address() const;
+  cluster::PeerServer* server() { return server_.get(); }  // null if there is no listener
+  cluster::PeerChannels* channels() { return channels_.get(); }
+  cluster::PlacementClient* placement() { return placement_.get(); }
+  cluster::RaftTransport* transport() { return transport_.get(); }
+  cluster::WorkerStubs* workers() { return workers_.get(); }
+
+  // StopServing ends inbound calls; Stop ends those and then outbound calls. Both are idempotent.
+  void StopServing(std::chrono::milliseconds grace);
+  void Stop();
+
+ private:
+  explicit PeerNetwork(const ServeConfig& config) : config_(config) {}
+
+  Status Listen(const Identity& identity);
+  Status RetireOldAddresses(const Identity& identity);
+
+  const ServeConfig config_;
+  const std::shared_ptr<cluster::IdentityService> identity_ =
+      std::make_shared<cluster::IdentityService>();
+  SavedAddresses saved_;
+  cluster::PeerDirectory directory_;
+  std::unique_ptr<cluster::PeerChannels> channels_;
+  std::unique_ptr<cluster::PlacementClient> placement_;
+  std::unique_ptr<cluster::WorkerStubs> workers_;
+  std::unique_ptr<cluster::RelayService> relay_;
+  std::unique_ptr<cluster::PeerServer> server_;
+  std::unique_ptr<cluster::RaftTransport> transport_;
+};
+
+}  // namespace vectron::server

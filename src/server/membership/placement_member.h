@@ -1,0 +1,75 @@
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/error.h"
+#include "base/mutex.h"
+#include "base/thread.h"
+#include "cluster/peer/peer_server.h"
+#include "cluster/peer/placement_client.h"
+#include "consensus/host.h"
+#include "placement/placement.h"
+#include "server/membership/identity.h"
+
+namespace vectron::server {
+
+// Runs this node's member of the placement group, if it has one. The first initial members get one
+// at bootstrap; afterwards this class follows the cluster map, starting or destroying the member at
+// runtime. It also saves the other nodes' addresses for the next start.
+//
+// Start and Stop must be called from one thread. The other methods are thread-safe and do not
+// block.
+class PlacementMember {
+ public:
+  struct Options {
+    std::string data_dir;                   // directory of the identity file
+    placement::PlacementOptions placement;  // the membership fields are filled in by this class
+  };
+  // Not owned; everything must outlive this object.
+  struct Environment {
+    placement::PlacementEnvironment placement;
+    cluster::PlacementClient* client = nullptr;  // used by all local components
+    cluster::PeerServer* server = nullptr;       // null if there is no internal listener
+  };
+
+  // `identity` must have a node id.
+  PlacementMember(Options options, const Environment& environment, Identity identity);
+  ~PlacementMember();
+
+  // Resumes the existing member, or creates one if this node bootstraps the placement group.
+  // Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
+  Status Start();
+  // Stops the member gracefully. Idempotent.
+  void Stop();
+
+  // Call with each new cluster map.
+  void OnMap(cluster::ClusterMapPtr map);
+  // The latest map's tombstones for placement members on this node whose data has been deleted.
+  std::vector<cluster::Tombstone> Destroyed() const;
+
+ private:
+  Status StartMember(ReplicaId replica, std::vector<cluster::NodeInfo> initial_members);
+  void StopMember();
+  void Run();
+  void ApplyMap(const cluster::ClusterMap& map);
+  void Leave(const cluster::Tombstone& tombstone);
+  void RecordNodes(const cluster::ClusterMap& map);
+
+  const Options options_;
+  const Environment environment_;
+
+  mutable Mutex mutex_;
+  CondVar changed_;
+  bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  cluster::ClusterMapPtr newest_ ABSL_GUARDED_BY(mutex_);  // null once applied
+  std::vector<cluster::Tombstone> destroyed_ ABSL_GUARDED_BY(mutex_);
+
+  // Accessed only by `thread_` while it runs.
+  Identity identity_;
+  std::unique_ptr<placement::Placement> member_;
+  std::unique_ptr<Thread> thread_;
+};
+
+}  // namespace vectron::server

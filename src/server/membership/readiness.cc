@@ -1,0 +1,215 @@
+#include "server/membership/readiness.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "placement/scheduler.h"
+
+namespace vectron::server {
+namespace {
+
+using Group = cluster::ClusterStatus::Group;
+using Replica = cluster::ClusterStatus::Replica;
+
+// Longer than placement needs to detect a dead worker. Until then, a node cannot distinguish a
+// shard's failure from its own.
+constexpr std::chrono::seconds kProbeFailureGrace{8};
+// A group with a live quorum that elects no leader in this time counts as unavailable.
+constexpr std::chrono::seconds kLeaderlessMax{30};
+constexpr size_t kServingProbesMax = 32;
+
+Status NotReady(const std::string& reason) { return MakeError(Reason::kUnavailable, reason); }
+
+std::string NameOf(GroupId group) {
+  return group == kPlacementGroup ? "placement" : fmt::format("shard {}", group.value());
+}
+
+bool IsVoter(const Replica& replica) {
+  return replica.info.state != cluster::ReplicaState::kJoining;
+}
+
+// A summary of a group's voters from one node's perspective.
+struct Voters {
+  size_t count = 0;
+  size_t live_count = 0;
+  bool includes_self = false;
+
+  bool has_quorum() const { return 2 * live_count > count; }
+};
+
+Voters VotersOf(const Group& group, NodeId self) {
+  Voters voters;
+  for (const Replica& replica : group.replicas) {
+    if (!IsVoter(replica)) continue;
+    ++voters.count;
+    voters.live_count += replica.live ? 1 : 0;
+    voters.includes_self |= replica.info.node == self;
+  }
+  return voters;
+}
+
+// Whether a voter's node was removed, or its address was taken over, as by a wiped node.
+bool HasReplacedVoter(const Group& group, const cluster::ClusterStatus& status) {
+  for (const cluster::ClusterStatus::Node& node : status.nodes) {
+    const bool is_replaced = node.info.state == cluster::NodeState::kRemoved ||
+                             (!node.alive && node.info.addresses.internal.empty());
+    if (is_replaced && VotersOf(group, node.info.node).includes_self) return true;
+  }
+  return false;
+}
+
+// Whether the group lacks a replica that `self`, which is not a voter, could host.
+bool NeedsRepair(const Group& group, const cluster::ClusterStatus& status, NodeId self) {
+  size_t eligible_count = 0;
+  bool is_eligible = false;
+  for (const cluster::ClusterStatus::Node& node : status.nodes) {
+    const cluster::Roles& roles = node.info.roles;
+    const bool has_role = group.group == kPlacementGroup ? roles.placement : roles.worker;
+    if (!has_role || node.info.state != cluster::NodeState::kUp) continue;
+    is_eligible |= node.info.node == self;
+    eligible_count += node.alive ? 1 : 0;
+  }
+  const size_t target = placement::AchievableSize(group.replica_count, eligible_count);
+  return is_eligible && (VotersOf(group, self).count < target || HasReplacedVoter(group, status));
+}
+
+// Explains why no shard responded to this node; OK if no other node would do better.
+Status Diagnose(const cluster::ClusterStatus& status, const cluster::Roles& roles,
+                const Status& failure) {
+  bool has_shards = false;
+  for (const Group& group : status.groups) {
+    if (group.group == kPlacementGroup) continue;
+    has_shards = true;
+    if (!group.leader.has_value()) continue;
+    return NotReady(
+        fmt::format("no shard is reachable from this node: {}", std::string(failure.message())));
+  }
+  const bool has_worker =
+      std::any_of(status.nodes.begin(), status.nodes.end(),
+                  [](const auto& node) { return node.alive && node.info.roles.worker; });
+  // A placement node is ready before the first worker, which needs it in order to join.
+  const bool needs_worker = roles.gateway && (has_shards || !roles.placement);
+  return needs_worker && !has_worker ? NotReady("no worker is alive") : OkStatus();
+}
+
+std::string Warnings(const cluster::ClusterStatus& local) {
+  std::string text;
+  if (!local.placement_error.empty()) {
+    text = fmt::format("collections cannot be created or changed: {}\n", local.placement_error);
+  }
+  for (const Group& group : local.groups) {
+    if (group.group == kPlacementGroup || group.blocked_reason.empty()) continue;
+    text += fmt::format("{} cannot serve: {}\n", NameOf(group.group), group.blocked_reason);
+  }
+  return text;
+}
+
+}  // namespace
+
+ReadinessChecker::ReadinessChecker(NodeId self, cluster::Roles roles, Environment environment)
+    : self_(self), roles_(roles), environment_(std::move(environment)) {}
+
+StatusOr<std::string> ReadinessChecker::Check() {
+  const cluster::ClusterStatus local = environment_.local_status();
+  if (local.groups.empty()) return NotReady("the cluster map has not arrived yet");
+  const bool has_quorum =
+      std::any_of(local.groups.begin(), local.groups.end(),
+                  [this](const Group& group) { return VotersOf(group, self_).has_quorum(); });
+  if (!has_quorum && !local.placement_error.empty()) return NotReady(local.placement_error);
+  VECTRON_RETURN_IF_ERROR(CheckRecovered(local));
+
+  const Status serving = CheckServing(local);
+  const TimePoint now = environment_.clock->Now();
+  if (serving.ok()) last_served_ = now;
+  if (!last_served_.has_value() || now - *last_served_ > kProbeFailureGrace) return serving;
+  was_ready_ = true;
+  return Warnings(local);
+}
+
+Status ReadinessChecker::CheckRecovered(const cluster::ClusterStatus& local) {
+  if (self_ == NodeId() || (recovering_.has_value() && recovering_->empty())) return OkStatus();
+  const cluster::ClusterStatus status =
+      local.placement_error.empty() ? environment_.placement_status().value_or(local) : local;
+  const TimePoint now = environment_.clock->Now();
+  std::map<GroupId, TimePoint> recovering;
+  std::vector<std::string> reasons;
+  std::vector<Probe> probes;
+  for (const Group& group : status.groups) {
+    if (recovering_.has_value() && !recovering_->contains(group.group)) continue;
+    const Voters voters = VotersOf(group, self_);
+    // A sole voter replays its log before the node starts serving.
+    if (voters.includes_self ? voters.count == 1 : !NeedsRepair(group, status, self_)) continue;
+    const bool has_leader = group.leader.has_value();
+    const TimePoint last_led =
+        has_leader || !recovering_.has_value() ? now : recovering_->at(group.group);
+    recovering[group.group] = last_led;
+    if (was_ready_ && !has_leader) continue;
+    if (voters.includes_self) {
+      if (!voters.has_quorum() || now - last_led > kLeaderlessMax) continue;
+      probes.push_back({group.group, self_, group.epoch.version});
+    } else if (voters.has_quorum()) {
+      reasons.push_back(fmt::format("{} is being re-replicated", NameOf(group.group)));
+    } else if (status.nodes.back().info.node == self_ && HasReplacedVoter(group, status)) {
+      // Stops a rolling replacement before it destroys more. Only the newest node is held back.
+      reasons.push_back(
+          fmt::format("{} has lost its quorum and cannot be re-replicated: see `vectron admin "
+                      "status`",
+                      NameOf(group.group)));
+    }
+  }
+  const std::vector<Status> results = environment_.probe(probes);
+  for (size_t i = 0; i < probes.size(); ++i) {
+    if (results[i].ok()) {
+      recovering.erase(probes[i].group);
+    } else {
+      reasons.push_back(fmt::format("the replica of {} has not caught up: {}",
+                                    NameOf(probes[i].group), std::string(results[i].message())));
+    }
+  }
+  recovering_ = std::move(recovering);
+  if (reasons.empty()) return OkStatus();
+  return NotReady(fmt::format("recovering, {} of {} groups left; {}", reasons.size(),
+                              status.groups.size(), reasons.front()));
+}
+
+Status ReadinessChecker::CheckServing(const cluster::ClusterStatus& local) {
+  const Status probed = ProbeShards(local);
+  if (probed.ok()) return probed;
+  const StatusOr<cluster::ClusterStatus> status = environment_.placement_status();
+  if (status.ok()) return Diagnose(*status, roles_, probed);
+  return NotReady(fmt::format("neither a shard nor placement is reachable: {}",
+                              std::string(status.status().message())));
+}
+
+Status ReadinessChecker::ProbeShards(const cluster::ClusterStatus& status) {
+  // In a healthy cluster this one read is the whole cost of a check.
+  if (last_good_probe_.has_value() && environment_.probe({*last_good_probe_}).front().ok()) {
+    return OkStatus();
+  }
+  last_good_probe_.reset();
+  std::vector<Probe> probes;
+  for (const Group& group : status.groups) {
+    if (group.group == kPlacementGroup || !VotersOf(group, self_).has_quorum()) continue;
+    for (const Replica& replica : group.replicas) {
+      if (!replica.live || !IsVoter(replica)) continue;
+      probes.push_back({group.group, replica.info.node, group.epoch.version});
+    }
+  }
+  if (probes.empty()) return NotReady("no shard has a quorum");
+  // Successive checks cover all replicas.
+  const auto first = static_cast<ptrdiff_t>(next_probe_ % probes.size());
+  std::rotate(probes.begin(), probes.begin() + first, probes.end());
+  probes.resize(std::min(probes.size(), kServingProbesMax));
+  next_probe_ += probes.size();
+  const std::vector<Status> results = environment_.probe(probes);
+  for (size_t i = 0; i < probes.size(); ++i) {
+    const bool is_better = !last_good_probe_.has_value() || probes[i].node == self_;
+    if (results[i].ok() && is_better) last_good_probe_ = probes[i];
+  }
+  return last_good_probe_.has_value() ? OkStatus() : results.back();
+}
+
+}  // namespace vectron::server

@@ -1,0 +1,484 @@
+#include "server/node.h"
+
+#include <fmt/format.h>
+#include <grpcpp/grpcpp.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <future>
+
+#include "api/grpc/grpc_service.h"
+#include "api/rest/rest_api.h"
+#include "base/cgroup.h"
+#include "base/logging.h"
+#include "base/random.h"
+#include "base/sync_call.h"
+#include "base/thread.h"
+#include "cluster/peer/hello.h"
+#include "consensus/host.h"
+#include "gateway/gateway.h"
+#include "gateway/starting_gateway.h"
+#include "net/grpc/grpc_server.h"
+#include "net/grpc/service.h"
+#include "server/membership/cached_map.h"
+#include "server/membership/cluster_joiner.h"
+#include "server/membership/generation_file.h"
+#include "server/membership/local_status.h"
+#include "server/membership/peer_network.h"
+#include "server/membership/placement_member.h"
+#include "worker/worker.h"
+
+namespace vectron::server {
+namespace {
+
+// Longer than a placement election or a simultaneous restart of all placement members.
+constexpr std::chrono::seconds kCachedMapFallbackDelay{10};
+constexpr std::chrono::seconds kProbeTimeout{1};
+constexpr std::chrono::milliseconds kDiscoveryPeriod{250};
+constexpr std::chrono::seconds kPlacementTimeout{2};
+
+// Each cache, and each queue of requests or entries, gets at most 1/N of the memory limit.
+constexpr uint64_t kCacheDivisor = 16;
+constexpr uint64_t kQueueDivisor = 32;
+constexpr uint64_t kRequestMemoryDivisor = 8;
+
+uint64_t MemoryLimitOf(const ServeConfig& config) {
+  if (config.memory_limit_bytes != 0) return config.memory_limit_bytes;
+  const auto machine_bytes = static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE));
+  return std::min(machine_bytes, ReadCgroupLimits().memory_bytes.value_or(machine_bytes));
+}
+
+// A request is parsed before it can be rejected, so the largest one must fit into the headroom.
+ServeConfig FitToMemory(ServeConfig config, const MemoryLimit& memory) {
+  memory.Cap(&config.limits.request_bytes_max, kQueueDivisor);
+  memory.Cap(&config.limits.response_bytes_max, kQueueDivisor);
+  memory.Cap(&config.limits.total_request_memory_bytes_max, kRequestMemoryDivisor);
+  VECTRON_LOG_INFO("memory limit {} MiB: data is accepted up to {} MiB, requests up to {} bytes",
+                   memory.limit_bytes() >> 20, memory.full_bytes() >> 20,
+                   config.limits.request_bytes_max);
+  return config;
+}
+
+consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& dir, NodeId self,
+                                     const MemoryLimit& memory) {
+  consensus::HostOptions options;
+  options.self = self;
+  options.dir = dir.raft_path();
+  // At least two, so that one busy shard does not block the rest of its collection.
+  options.apply_thread_count = std::max(2, UsableCores());
+  options.disk_reserve_bytes = config.disk_reserve_bytes;
+  memory.Cap(&options.inflight_bytes_max, kQueueDivisor);
+  memory.Cap(&options.backlog_bytes_max, kQueueDivisor);
+  memory.Cap(&options.log_cache_bytes, kQueueDivisor);
+  options.seed = RandomSeed();
+  return options;
+}
+
+PlacementMember::Options MemberOptionsOf(const ServeConfig& config, const DataDir& dir,
+                                         const FileBudget& files) {
+  PlacementMember::Options options;
+  options.data_dir = dir.path();
+  options.placement.dir = dir.placement_path();
+  options.placement.replicas_per_worker_max = files.shard_count_max;
+  options.placement.default_replication_factor =
+      static_cast<uint32_t>(config.default_replication_factor);
+  options.placement.seed = RandomSeed();
+  return options;
+}
+
+worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& dir,
+                                      const FileBudget& files, const MemoryLimit& memory) {
+  worker::WorkerOptions options;
+  options.dir = dir.shards_path();
+  options.disk_reserve_bytes = config.disk_reserve_bytes;
+  options.limits = config.limits;
+  options.store_open_files_max = files.store_open_files_max;
+  options.search_concurrency = config.search_threads;
+  options.index_thread_count = config.index_threads;
+  memory.Cap(&options.block_cache_bytes, kCacheDivisor);
+  memory.Cap(&options.write_buffer_bytes, kCacheDivisor);
+  memory.Cap(&options.delayed_write_bytes_max, kQueueDivisor);
+  return options;
+}
+
+// Whether the error may go away with time or through the action of other nodes.
+bool IsTransientError(const Status& status) {
+  const Reason reason = ReasonOf(status);
+  return !status.ok() && reason != Reason::kCorruption && reason != Reason::kIncompatibleFormat &&
+         reason != Reason::kInvalidArgument;
+}
+
+// The HOST:PORT to publish to clients. A wildcard host is replaced by the advertised host.
+std::string ClientAddress(const std::string& bound, const ServeConfig& config) {
+  StatusOr<ListenAddress> address = ParseListenAddress(bound);
+  if (!address.ok() || !address->is_wildcard()) return bound;
+  address->host = config.advertise.port != 0 ? config.advertise.host : config.internal_listen.host;
+  return address->ToString();
+}
+
+StatusOr<cluster::ClusterMapPtr> FetchMap(cluster::PlacementApi* placement) {
+  return SyncCall<cluster::ClusterMapPtr>([placement](auto done) {
+    placement->GetMap(SystemClock().Now() + kPlacementTimeout, std::move(done));
+  });
+}
+
+}  // namespace
+
+bool IsStatelessGateway(const ServeConfig& config) {
+  // A gateway that is an initial member or is already registered remains a node in the catalog.
+  return !config.roles.placement && !config.roles.worker && !config.join.empty() &&
+         !HasIdentity(config.data_dir);
+}
+
+Node::Node(const ServeConfig& config, const DataDir* dir)
+    : memory_(MemoryLimitOf(config)),
+      config_(FitToMemory(config, memory_)),
+      dir_(dir),
+      is_stateless_(IsStatelessGateway(config)),
+      files_(FileBudget::Of(OpenFilesMax(), config.limits.connections_max)),
+      metrics_(std::make_unique<MetricsRegistry>()),
+      housekeeper_(std::make_unique<Housekeeper>(&SystemClock(), &memory_, metrics_.get())),
+      frontend_(std::make_unique<gateway::StartingGateway>()),
+      ready_gauge_(prometheus::BuildGauge()
+                       .Name("vectron_ready")
+                       .Help("1 while /readyz reports ready")
+                       .Register(*metrics_)
+                       .Add({})) {}
+
+Node::~Node() = default;
+
+StatusOr<std::unique_ptr<Node>> Node::Listen(const ServeConfig& config, const DataDir* dir) {
+  std::unique_ptr<Node> node(new Node(config, dir));
+  if (!node->is_stateless_) {
+    VECTRON_ASSIGN_OR_RETURN(node->identity_, LoadIdentity(dir->path()));
+  }
+  VECTRON_RETURN_IF_ERROR(node->ListenAll());
+  VECTRON_ASSIGN_OR_RETURN(node->network_, PeerNetwork::Start(config, node->identity_));
+  return node;
+}
+
+cluster::NodeInfo Node::Self() const {
+  cluster::NodeInfo self;
+  self.node = identity_.node;
+  self.store = identity_.store;
+  self.addresses = {network_->internal_address(), ClientAddress(http_address(), config_),
+                    ClientAddress(grpc_address(), config_)};
+  self.roles = config_.roles;
+  self.labels = config_.labels;
+  return self;
+}
+
+void Node::DiscoverPeers() {
+  const TimePoint now = SystemClock().Now();
+  if (now < next_discovery_) return;
+  next_discovery_ = now + kDiscoveryPeriod;
+  for (const std::string& address : config_.discovery) {
+    cluster::FetchHello(network_->channels(), address, now + kProbeTimeout, [](const auto&) {});
+  }
+}
+
+Status Node::PollJoin() {
+  DiscoverPeers();
+  if (joiner_ == nullptr) {
+    cluster::PeerServer* server = network_->server();
+    joiner_ = std::make_unique<ClusterJoiner>(
+        ClusterJoiner::Options{is_stateless_ ? "" : dir_->path(), config_.peers, config_.join,
+                               Self()},
+        ClusterJoiner::Environment{&SystemClock(), network_->channels(), network_->placement(),
+                                   server == nullptr ? nullptr : &server->hello(),
+                                   std::bind_front(&PeerNetwork::Retire, network_.get())});
+  }
+  Status status = joiner_->Poll(&identity_);
+  if (!status.ok()) frontend_->SetProgress(std::string(status.message()));
+  return status;
+}
+
+Status Node::Open() {
+  const Clock* clock = &SystemClock();
+  opened_ = clock->Now();
+  if (is_stateless_) {
+    local_status_ = std::make_unique<LocalStatus>(NodeId(), clock, nullptr);
+    return OkStatus();
+  }
+  VECTRON_ASSIGN_OR_RETURN(generation_, GenerationFile::Open(dir_->path(), clock));
+  cached_map_ = LoadCachedMap(dir_->path());
+  VECTRON_RETURN_IF_ERROR(network_->StartTransport(identity_, metrics_.get()));
+  VECTRON_ASSIGN_OR_RETURN(
+      host_, consensus::Host::Open(HostOptionsOf(config_, *dir_, identity_.node, memory_),
+                                   {.clock = clock,
+                                    .transport = network_->transport(),
+                                    .metrics = metrics_.get(),
+                                    .memory = &memory_}));
+  local_status_ = std::make_unique<LocalStatus>(identity_.node, clock, host_.get());
+  placement_ = std::make_unique<PlacementMember>(
+      MemberOptionsOf(config_, *dir_, files_),
+      PlacementMember::Environment{
+          {clock, host_.get(), metrics_.get(),
+           [channels = network_->channels()](const auto& address, Deadline deadline, auto done) {
+             cluster::FetchHello(
+                 channels, address, deadline,
+                 [done = std::move(done)](StatusOr<cluster::ProcessHello> hello) mutable {
+                   if (!hello.ok()) return done(hello.status());
+                   done(hello->store);
+                 });
+           }},
+          network_->placement(),
+          network_->server()},
+      identity_);
+  VECTRON_RETURN_IF_ERROR(placement_->Start());
+  worker::WorkerOptions options = WorkerOptionsOf(config_, *dir_, files_, memory_);
+  const cluster::NodeInfo self = Self();
+  options.node = self.node;
+  options.store = self.store;
+  options.cluster_id = identity_.cluster_id;
+  options.addresses = self.addresses;
+  options.roles = self.roles;
+  options.labels = self.labels;
+  const auto on_map = [this](const cluster::ClusterMapPtr& map) {
+    local_status_->OnMap(map);
+    placement_->OnMap(map);
+  };
+  VECTRON_ASSIGN_OR_RETURN(
+      worker_, worker::Worker::Start(
+                   options, {.clock = clock,
+                             .host = host_.get(),
+                             .placement = network_->placement(),
+                             .metrics = metrics_.get(),
+                             .request_memory = request_memory_,
+                             .on_map = on_map,
+                             .destroyed = [this] { return placement_->Destroyed(); },
+                             .generation = [this] { return generation_->Current(); },
+                             .on_generation =
+                                 [this](const auto& known) { generation_->OnAcknowledged(known); },
+                             .memory = &memory_}));
+  if (network_->server() != nullptr) network_->server()->worker().Attach(worker_.get());
+  return OkStatus();
+}
+
+void Node::MaybeResumeFromCachedMap() {
+  const bool has_reached_placement = local_status_->Map() != nullptr || worker_->Membership().ok();
+  if (has_reached_placement || cached_map_ == nullptr ||
+      cached_map_->cluster_id != identity_.cluster_id ||
+      SystemClock().Now() < opened_ + kCachedMapFallbackDelay) {
+    return;
+  }
+  VECTRON_LOG_WARN(
+      "placement is unreachable: starting shards from the cached cluster map, version {}",
+      cached_map_->version);
+  local_status_->OnMap(cached_map_);
+  network_->placement()->SetCachedMap(cached_map_);
+  worker_->Resume(cached_map_);
+}
+
+Status Node::RunMaintenance() {
+  if (is_stateless_) {
+    local_status_->OnMap(network_->placement()->Map());  // kept current by the gateway's watch
+    return OkStatus();
+  }
+  generation_->RunMaintenance();
+  network_->PersistAddresses().IgnoreError();  // retried by the next call
+  const cluster::ClusterMapPtr map = local_status_->Map();
+  // A single-node cluster needs no cached map, because placement is local.
+  const bool is_new_map =
+      map != nullptr && (cached_map_ == nullptr || map->version != cached_map_->version);
+  if (is_new_map && map->nodes.size() > 1) {
+    const Status saved = SaveCachedMap(dir_->path(), map);
+    if (!saved.ok())
+      VECTRON_LOG_WARN("failed to save the cached cluster map: {}", saved.ToString());
+    if (saved.ok()) cached_map_ = map;
+  }
+  Status membership = worker_->Membership();
+  return ReasonOf(membership) == Reason::kInvalidArgument ? membership : OkStatus();
+}
+
+Status Node::PollStartup() {
+  DiscoverPeers();
+  Status status = is_stateless_ ? FetchMap(network_->placement()).status() : worker_->Settled();
+  if (!is_stateless_ && IsTransientError(status)) {
+    MaybeResumeFromCachedMap();
+    // Report the more specific cause if it is known.
+    const std::string placement_problem = local_status_->PlacementError();
+    if (!placement_problem.empty()) status = MakeError(Reason::kUnavailable, placement_problem);
+    // All peers may have changed their addresses since the last run.
+    for (const Peer& peer : joiner_->FindPeers(identity_, network_->directory()))
+      network_->Relocate(peer);
+  }
+  if (!status.ok()) frontend_->SetProgress(std::string(status.message()));
+  return status;
+}
+
+bool Node::IsDecommissioned() {
+  if (is_stateless_ || !host_->LocalReplicas().empty()) return false;
+  const StatusOr<cluster::ClusterMapPtr> map = FetchMap(network_->placement());
+  return map.ok() &&
+         std::any_of((*map)->nodes.begin(), (*map)->nodes.end(), [this](const auto& node) {
+           return node.store == identity_.store && node.state == cluster::NodeState::kRemoved;
+         });
+}
+
+void Node::Serve() {
+  gateway_ = gateway::MakeGateway({
+      .placement = network_->placement(),
+      .clock = &SystemClock(),
+      .metrics = metrics_.get(),
+      .node = identity_.node,
+      .find_worker = [this](NodeId node) -> cluster::WorkerApi* {
+        return node == identity_.node ? worker_.get() : network_->workers()->Find(node);
+      },
+      .local_status =
+          [this] {
+            return local_status_->Describe(is_stateless_ ? std::vector<cluster::ReplicaReport>()
+                                                         : worker_->Replicas());
+          },
+      .seed = RandomSeed(),
+      .limits = config_.limits,
+      .request_memory = request_memory_,
+  });
+  frontend_->Open(gateway_.get());
+  const auto placement_status = [this] {
+    return SyncCall<cluster::ClusterStatus>([this](auto done) {
+      network_->placement()->GetStatus(SystemClock().Now() + kPlacementTimeout, std::move(done));
+    });
+  };
+  readiness_checker_ = std::make_unique<ReadinessChecker>(
+      identity_.node, config_.roles,
+      ReadinessChecker::Environment{&SystemClock(), [this] { return local_status_->Describe({}); },
+                                    placement_status,
+                                    [this](const auto& probes) { return ProbeReplicas(probes); }});
+}
+
+std::vector<Status> Node::ProbeReplicas(const std::vector<ReadinessChecker::Probe>& probes) {
+  const Deadline deadline = SystemClock().Now() + kProbeTimeout;
+  const auto promises = std::make_shared<std::vector<std::promise<Status>>>(probes.size());
+  std::vector<std::future<Status>> pending;
+  for (const ReadinessChecker::Probe& probe : probes) {
+    const std::shared_ptr<std::promise<Status>> result(promises, &(*promises)[pending.size()]);
+    pending.push_back(result->get_future());
+    if (probe.node == identity_.node) {
+      host_->ReadIndex(probe.group, deadline, [result](const StatusOr<LogIndex>& index) {
+        result->set_value(index.status());
+      });
+    } else {
+      cluster::CountRequest request;
+      request.route.shard = ShardId(probe.group.value());
+      request.route.version = probe.range_version;
+      request.read.deadline = deadline;
+      network_->workers()
+          ->Find(probe.node)
+          ->Count(std::move(request), [result](const auto& response) {
+            // An overloaded worker is reachable, and other gateways would do no better.
+            const bool is_busy = ReasonOf(response.status()) == Reason::kOverloaded;
+            result->set_value(is_busy ? OkStatus() : response.status());
+          });
+    }
+  }
+  std::vector<Status> results;
+  for (std::future<Status>& result : pending) {
+    const bool is_done =
+        result.wait_for(deadline - SystemClock().Now()) == std::future_status::ready;
+    results.push_back(is_done ? result.get() : MakeError(Reason::kDeadlineExceeded, "timed out"));
+  }
+  return results;
+}
+
+Status Node::UpdateReadiness() {
+  StatusOr<std::string> readiness = readiness_checker_->Check();
+  if (readiness.ok() && !is_stateless_) {
+    const Status replicas = worker_->Ready();
+    if (!replicas.ok()) *readiness += std::string(replicas.message()) + "\n";
+  }
+  PublishReadiness(readiness);
+  if (!readiness.ok()) DiscoverPeers();
+  return readiness.status();
+}
+
+void Node::AnnounceShutdown() {
+  rest_server_->DisableKeepAlive();
+  PublishReadiness(MakeError(Reason::kShuttingDown, "the node is shutting down"));
+}
+
+void Node::PublishReadiness(StatusOr<std::string> readiness) {
+  grpc_server_->SetServing(readiness.ok());
+  ready_gauge_.Set(readiness.ok() ? 1 : 0);
+  MutexLock lock(mutex_);
+  readiness_ = std::move(readiness);
+}
+
+StatusOr<std::string> Node::Readiness() const {
+  MutexLock lock(mutex_);
+  if (readiness_.has_value()) return *readiness_;
+  return frontend_->Starting();
+}
+
+Status Node::ListenAll() {
+  if (files_.connections_max < config_.limits.connections_max ||
+      files_.shard_count_max < placement::PlacementOptions().replicas_per_worker_max) {
+    VECTRON_LOG_WARN(
+        "this process may only have {} files open, which limits it to {} connections per interface "
+        "and {} shards; raise the limit with ulimit -n",
+        OpenFilesMax(), files_.connections_max, files_.shard_count_max);
+  }
+  const Budget::Options decode_budget{.memory_bytes_max = config_.limits.request_memory_bytes_max,
+                                      .pool = request_memory_};
+  grpc_service_ = api::MakeGrpcService({.gateway = frontend_.get(),
+                                        .clock = &SystemClock(),
+                                        .limits = config_.limits,
+                                        .decode_budget = decode_budget});
+  net::GrpcServerOptions grpc_options;
+  grpc_options.listen = config_.grpc_listen.ToString();
+  grpc_options.message_bytes_max = config_.limits.request_bytes_max;
+  grpc_options.connections_max = files_.connections_max;
+  memory_.Cap(&grpc_options.received_bytes_max, kQueueDivisor);
+  memory_.Cap(&grpc_options.responses_bytes_max, kQueueDivisor);
+  prometheus::Counter& refused =
+      prometheus::BuildCounter()
+          .Name("vectron_grpc_connections_refused_total")
+          .Help("gRPC connections rejected because --connections-max was reached")
+          .Register(*metrics_)
+          .Add({});
+  grpc_options.serving = false;
+  grpc_options.on_connection_refused = [&refused] { refused.Increment(); };
+  VECTRON_ASSIGN_OR_RETURN(grpc_server_,
+                           net::GrpcServer::Start(grpc_options, {grpc_service_.get()}));
+  api::rest::RestOptions rest_options;
+  rest_options.http.listen = config_.http_listen.ToString();
+  rest_options.http.cors = api::rest::CorsPolicy(config_.cors_origins);
+  rest_options.http.drain_timeout = std::chrono::seconds(config_.drain_seconds);
+  rest_options.readiness = [this] { return Readiness(); };
+  memory_.Cap(&rest_options.http.bodies_bytes_max, kQueueDivisor);
+  memory_.Cap(&rest_options.http.responses_bytes_max, kQueueDivisor);
+  rest_options.decode_budget = decode_budget;
+  rest_options.limits = config_.limits;
+  rest_options.limits.connections_max = files_.connections_max;
+  rest_server_ = std::make_unique<api::rest::RestServer>(rest_options, frontend_.get(),
+                                                         metrics_.get(), &SystemClock());
+  return rest_server_->Start();
+}
+
+std::string Node::http_address() const {
+  return ListenAddress{config_.http_listen.host, rest_server_->port()}.ToString();
+}
+
+std::string Node::grpc_address() const { return grpc_server_->address(); }
+
+std::string Node::internal_address() const { return network_->internal_address(); }
+
+void Node::Stop(std::chrono::milliseconds grace) {
+  if (stopped_) return;
+  stopped_ = true;
+  const Deadline deadline = SystemClock().Now() + grace;
+  {
+    // Stop both servers concurrently; in sequence they could take twice the grace period.
+    Thread grpc_stop("grpc-stop", ThreadPriority::kNormal, [this, grace] {
+      if (grpc_server_ != nullptr) grpc_server_->Shutdown(grace);
+    });
+    if (rest_server_ != nullptr) rest_server_->Stop();
+    grpc_stop.Join();
+  }
+  if (worker_ != nullptr) worker_->Stop(deadline);
+  if (placement_ != nullptr) placement_->Stop();
+  if (host_ != nullptr) host_->Stop();
+  if (network_ != nullptr) network_->Stop();
+}
+
+}  // namespace vectron::server

@@ -1,0 +1,161 @@
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <string>
+
+#include "base/budget.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/memory_limit.h"
+#include "base/metrics.h"
+#include "base/mutex.h"
+#include "cluster/placement_api.h"
+#include "server/config.h"
+#include "server/data_dir.h"
+#include "server/file_budget.h"
+#include "server/housekeeper.h"
+#include "server/membership/identity.h"
+#include "server/membership/readiness.h"
+
+namespace vectron::consensus {
+class Host;
+}
+namespace vectron::gateway {
+class Gateway;
+class StartingGateway;
+}  // namespace vectron::gateway
+namespace vectron::api::rest {
+class RestServer;
+}
+namespace vectron::net {
+class GrpcServer;
+class Service;
+}  // namespace vectron::net
+namespace vectron::worker {
+class Worker;
+}
+
+namespace vectron::server {
+
+class ClusterJoiner;
+class GenerationFile;
+class LocalStatus;
+class PeerNetwork;
+class PlacementMember;
+
+// Whether the process is only a gateway to a running cluster. It then needs no data directory and
+// no internal port, and the catalog never learns of it (ADR 47).
+bool IsStatelessGateway(const ServeConfig& config);
+
+// One server process. Owns the components of all roles and starts and stops them in this order:
+//
+// 1. Listen opens the gRPC, REST and internal ports. Clients get a "starting" error.
+// 2. `PollJoin` bootstraps or joins a cluster to obtain a node id (cluster/cluster_joiner.h).
+// 3. Open starts the Raft host, the local placement member (if any) and the worker.
+// 4. Serve starts the gateway, after `PollStartup` has succeeded.
+// 5. Stop closes the ports, then stops each component, waiting for its in-flight work.
+//
+// Not thread-safe: one thread starts, monitors and stops the node.
+class Node {
+ public:
+  // Opens the listening ports. `dir` must outlive the node; it may be null for a stateless gateway.
+  // Returns UNAVAILABLE, naming the address, if a port is in use, and CORRUPTION or
+  // INCOMPATIBLE_FORMAT if the directory's identity cannot be loaded.
+  static StatusOr<std::unique_ptr<Node>> Listen(const ServeConfig& config, const DataDir* dir);
+
+  // Unless Stop was called, this is equivalent to a crash: nothing is flushed.
+  ~Node();
+  Node(const Node&) = delete;
+  Node& operator=(const Node&) = delete;
+
+  // Call repeatedly until it returns OK. UNAVAILABLE describes what the node is waiting for, and is
+  // also reported to clients. Other errors are fatal.
+  Status PollJoin();
+
+  // Opens the data and starts the Raft groups. Errors: CORRUPTION (with the location),
+  // INCOMPATIBLE_FORMAT.
+  Status Open();
+
+  // Call repeatedly after Open. Returns OK once this node has done its part to bring its shards
+  // back into service (Worker::Settled). Otherwise the error describes what is missing, and is also
+  // reported to clients.
+  Status PollStartup();
+
+  // Whether the node was removed from the cluster and holds no replicas. Call after `PollStartup`
+  // has failed.
+  bool IsDecommissioned();
+
+  // Starts serving requests. Call after `PollStartup` has succeeded.
+  void Serve();
+
+  // Call about once per second while serving. Returns INVALID_ARGUMENT, with the reason, if the
+  // cluster no longer accepts this node.
+  Status RunMaintenance();
+
+  // Re-evaluates and publishes readiness; returns why the node is not ready. Blocks for a few
+  // seconds at most, when peers do not respond.
+  Status UpdateReadiness();
+
+  // Reports not ready and asks HTTP clients to reconnect, but keeps serving until Stop.
+  void AnnounceShutdown();
+
+  // HOST:PORT, with the ports that were actually bound.
+  std::string http_address() const;
+  std::string grpc_address() const;
+  std::string internal_address() const;  // empty if there is no internal listener
+  const Identity& identity() const { return identity_; }
+
+  // Stops accepting requests, gives in-flight ones `grace` to finish, and flushes all state so that
+  // the next start is fast. Idempotent.
+  void Stop(std::chrono::milliseconds grace);
+
+ private:
+  Node(const ServeConfig& config, const DataDir* dir);
+
+  Status ListenAll();
+  cluster::NodeInfo Self() const;
+  // Starts the shards from the cached cluster map if placement has been unreachable for too long.
+  void MaybeResumeFromCachedMap();
+  // Sends a hello to each --discovery address, at most a few times per second. The handshake
+  // exchanges known addresses.
+  void DiscoverPeers();
+  std::vector<Status> ProbeReplicas(const std::vector<ReadinessChecker::Probe>& probes);
+  void PublishReadiness(StatusOr<std::string> readiness);
+  StatusOr<std::string> Readiness() const;  // thread-safe
+
+  MemoryLimit memory_;
+  const ServeConfig config_;  // with request limits that fit memory_
+  const DataDir* const dir_;
+  const bool is_stateless_;
+  const FileBudget files_;
+  const std::shared_ptr<RequestMemoryPool> request_memory_ =
+      std::make_shared<RequestMemoryPool>(config_.limits.total_request_memory_bytes_max);
+  Identity identity_;
+  // Declared in construction order and destroyed in reverse, so that a callee outlives the callers
+  // that wait for its responses.
+  const std::unique_ptr<MetricsRegistry> metrics_;
+  const std::unique_ptr<Housekeeper> housekeeper_;
+  std::unique_ptr<PeerNetwork> network_;
+  std::unique_ptr<ClusterJoiner> joiner_;
+  std::unique_ptr<GenerationFile> generation_;
+  cluster::ClusterMapPtr cached_map_;  // the map saved on disk, or null
+  TimePoint opened_;
+  TimePoint next_discovery_;
+  std::unique_ptr<consensus::Host> host_;
+  std::unique_ptr<LocalStatus> local_status_;
+  std::unique_ptr<PlacementMember> placement_;
+  std::unique_ptr<worker::Worker> worker_;
+  std::unique_ptr<gateway::Gateway> gateway_;
+  const std::unique_ptr<gateway::StartingGateway> frontend_;  // called by REST and gRPC
+  std::unique_ptr<ReadinessChecker> readiness_checker_;
+  prometheus::Gauge& ready_gauge_;
+  mutable Mutex mutex_;
+  std::optional<StatusOr<std::string>> readiness_ ABSL_GUARDED_BY(mutex_);  // unset while starting
+  std::unique_ptr<net::Service> grpc_service_;
+  std::unique_ptr<net::GrpcServer> grpc_server_;
+  std::unique_ptr<api::rest::RestServer> rest_server_;
+  bool stopped_ = false;
+};
+
+}  // namespace vectron::server

@@ -1,0 +1,17 @@
+#pragma once
+
+#include <string_view>
+
+namespace vectron::server {
+
+// The release version, for example "0.1.0".
+std::string_view Version();
+// The git revision, with "-dirty" if there were local changes, or "unknown" if built outside a git
+// checkout.
+std::string_view Revision();
+// Compiler and build type.
+std::string_view BuildDescription();
+// The widest SIMD instruction set that both this CPU and the distance kernels support.
+std::string_view CpuInstructions();
+
+}  // namespace vectron::server

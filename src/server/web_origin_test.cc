@@ -1,0 +1,30 @@
+#include "server/web_origin.h"
+
+#include <gtest/gtest.h>
+
+namespace vectron::server {
+namespace {
+
+TEST(WebOriginTest, NormalizesToBrowserForm) {
+  const auto normal = [](std::string_view text) { return *NormalizeWebOrigin(text); };
+  EXPECT_EQ(normal("https://app.example"), "https://app.example");
+  EXPECT_EQ(normal("HTTPS://App.Example:443"), "https://app.example");
+  EXPECT_EQ(normal("http://localhost:80"), "http://localhost");
+  EXPECT_EQ(normal("http://localhost:443"), "http://localhost:443");
+  EXPECT_EQ(normal("http://[::1]"), "http://[::1]");
+  EXPECT_EQ(normal("http://[::1]:3000"), "http://[::1]:3000");
+  EXPECT_EQ(normal("chrome-extension://abcdef"), "chrome-extension://abcdef");
+}
+
+TEST(WebOriginTest, RejectsMalformedOrigins) {
+  for (const char* text :
+       {"", "*", "null", "app.example", "://app.example", "https://", "https://app.example/",
+        "https://app.example/x", "https://user@app.example", "https://app.example:x",
+        "https://app.example:", "https://app.example:70000", "https://*.example", "https://a b",
+        "https://k\xc3\xa4se.example", "http://[::1", "http://[]", "ht tp://a"}) {
+    EXPECT_EQ(ReasonOf(NormalizeWebOrigin(text).status()), Reason::kInvalidArgument) << text;
+  }
+}
+
+}  // namespace
+}  // namespace vectron::server
