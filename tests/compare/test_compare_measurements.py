@@ -173,6 +173,10 @@ def test_full_plan_alternates_systems_and_uses_true_sizes():
     groups = plan.plan(
         plan.PROFILES["full"], 7000, systems, plan.EXPERIMENTS, plan.TOPOLOGIES, plan.TOPOLOGIES
     )
+    # Only Vectron needs a second cluster for its faults.
+    (fault_group,) = [group for group in groups if group[0].experiment == "faults"]
+    assert fault_group[0].system == "vectron"
+    groups.remove(fault_group)
     assert [group[0].system for group in groups] == systems * (len(groups) // 2)
     cells = [cell for group in groups for cell in group if cell.system == "milvus"]
     assert len({cell.key for cell in cells}) == len(cells) == 18 + 2 + 11 + 1

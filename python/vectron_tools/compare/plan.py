@@ -48,7 +48,7 @@ _FULL = Profile(
 PROFILES = {
     "small": Profile(),
     "interim": replace(
-        _FULL, grid_size=200_000, cluster_size=200_000, cluster_rate_seconds=10, stable_seconds=10
+        _FULL, grid_size=200_000, cluster_size=200_000, cluster_rate_seconds=10, stable_seconds=5
     ),
     "full": _FULL,
 }
@@ -93,12 +93,18 @@ def plan(profile, vector_count, systems, experiments, topologies, grid_topologie
         yield [Cell("operations", system)]
         yield [cell(name, "single", profile.size) for name in ("ingestion", "search")]
         baseline = cell("faults", "cluster", profile.fault_size)
-        yield [baseline] + [
+        faults = [baseline] + [
             replace(baseline, fault=fault, repetition=number + 1)
             for number in range(profile.repetitions)
             for fault in FAULTS
         ]
-        yield [cell(name, "cluster", profile.cluster_size) for name in ("ingestion", "search")]
+        cluster = [cell(name, "cluster", profile.cluster_size) for name in ("ingestion", "search")]
+        # Loading takes minutes, so faults reuse the searched cluster where they can. Vectron's
+        # faults need a cluster with separate roles.
+        if system != "vectron" and baseline.size == cluster[0].size:
+            yield from (cluster + faults, [])
+        else:
+            yield from (cluster, faults)
         for topology, load in itertools.product(grid_topologies, GRID):
             yield [cell("ingestion", topology, profile.grid_size, *load)]
 

@@ -132,6 +132,7 @@ class Runner:
         if cell.experiment == "search":
             result = search.measure(self._deployment, self._driver, self._data, cell, self._profile)
         elif cell.experiment == "faults":
+            self._schema_driver = self._schema_driver or self._create_collection(cell)
             result = faults.measure(
                 self._deployment, self._driver, self._schema_driver, self._data, cell, self._profile
             )
@@ -139,20 +140,17 @@ class Runner:
 
     def _deploy(self, cell):
         self._deployment = self._deployment_for(cell)
-        driver_class = drivers.find(cell.system)
         self._cleanup.callback(self._deployment.close)
         self._deployment.start()
-        if cell.experiment == "faults":
-            self._schema_driver = self._create_collection(driver_class, cell)
-        self._driver = self._create_collection(driver_class, cell)
+        self._driver = self._create_collection(cell)
 
-    def _create_collection(self, driver_class, cell):
+    def _create_collection(self, cell):
         options = drivers.Options(
             dimension=self._data.dimension,
             replicas=3 if cell.topology == "cluster" else 1,
             quantized=cell.system in self._quantized,
         )
-        driver = driver_class(self._deployment.nodes("client"), options)
+        driver = drivers.find(cell.system)(self._deployment.nodes("client"), options)
         self._cleanup.callback(driver.close)
         wait_for("all nodes to join", driver.is_formed)
         driver.create_collection()
@@ -161,7 +159,7 @@ class Runner:
         return driver
 
     def _tear_down(self):
-        self._deployment = self._driver = None
+        self._deployment = self._driver = self._schema_driver = None
         try:
             self._cleanup.close()
         except CompareError as error:

@@ -98,4 +98,5 @@ def measure(deployment, driver, data, cell, profile):
         name: {"closed_loop": throughput(ef), "open_loop": [fixed_rate(ef, rate) for rate in RATES]}
         for name, ef in efs.items()
     }
+    driver.set_ef(None)
     return {"curve": curve, "settings": settings, "unreached": unreached}
