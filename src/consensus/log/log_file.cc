@@ -119,7 +119,7 @@ class PosixFileSystem : public LogFileSystem {
   }
 
   Status Remove(const std::string& path) override {
-    return unlink(path.c_str()) == 0 ? OkStatus() : FromErrno("removing", path);
+    return unlink(path.c_str()) == 0 || errno == ENOENT ? OkStatus() : FromErrno("removing", path);
   }
 
   Status Rename(const std::string& from, const std::string& to) override {

@@ -247,10 +247,10 @@ Status LogStore::Write(const LogBatch& batch) {
       if (status.ok()) status = AdvanceWatermarkToSegment();
       if (!status.ok() && ReasonOf(status) != Reason::kDiskFull) return failed_ = status;
       if (!status.ok()) break;
-      DeleteDeadSegments();
+      DeleteDeadSegments().IgnoreError();
     }
   } else if (batch.must_sync()) {
-    DeleteDeadSegments();
+    DeleteDeadSegments().IgnoreError();
   }
   return OkStatus();
 }
@@ -270,6 +270,7 @@ StatusOr<bool> LogStore::PurgeStep(uint64_t last) {
     MutexLock lock(mutex_);
     if (segments_.begin()->first <= last) return false;
   }
+  VECTRON_RETURN_IF_ERROR(DeleteDeadSegments());  // Write ignores a failed deletion.
   VECTRON_RETURN_IF_ERROR(file_system_->SyncDir(options_.dir));
   return true;
 }
@@ -492,20 +493,28 @@ Status LogStore::CopyOldest(LogBatch* batch, uint64_t bytes_max) const {
   return OkStatus();
 }
 
-void LogStore::DeleteDeadSegments() {
+Status LogStore::DeleteDeadSegments() {
   // Delete only from the front, so that the remaining records form a contiguous suffix for replay.
+  bool has_new = false;
   while (true) {
-    uint64_t id = 0;
-    {
-      MutexLock lock(mutex_);
-      if (segments_.size() < 2 || segments_.begin()->second.live_chunks > 0) return;
-      id = segments_.begin()->first;
-      segments_.erase(segments_.begin());
-    }
-    // If this fails, the file is deleted after the next restart.
-    file_system_->Remove(PathOf(id)).IgnoreError();
-    file_system_->Remove(DroppedPathOf(id)).IgnoreError();  // This file rarely exists.
+    MutexLock lock(mutex_);
+    if (segments_.size() < 2 || segments_.begin()->second.live_chunks > 0) break;
+    dead_segments_.push_back(segments_.begin()->first);
+    segments_.erase(segments_.begin());
+    has_new = true;
   }
+  while (!dead_segments_.empty()) {
+    const uint64_t id = dead_segments_.front();
+    Status removed = file_system_->Remove(PathOf(id));
+    if (!removed.ok()) {
+      // Warn once per segment, not on every retry.
+      if (has_new) VECTRON_LOG_WARN("raft log: {}", std::string(removed.message()));
+      return removed;
+    }
+    file_system_->Remove(DroppedPathOf(id)).IgnoreError();  // This file rarely exists.
+    dead_segments_.pop_front();
+  }
+  return OkStatus();
 }
 
 StatusOr<std::string> LogStore::ReadChunk(GroupId group, const Chunk& chunk,

@@ -205,7 +205,8 @@ class LogStore {
   bool IsOldestWorthCopying() const;
   // Copies the oldest segment's live entries into `batch`, stopping once it holds `bytes_max`.
   Status CopyOldest(LogBatch* batch, uint64_t bytes_max = UINT64_MAX) const;
-  void DeleteDeadSegments();
+  // Stops at the first file that cannot be deleted. The next call retries it.
+  Status DeleteDeadSegments();
   StatusOr<std::string> ReadChunk(GroupId group, const Chunk& chunk, const LogFile& file) const;
 
   const Options options_;
@@ -217,6 +218,7 @@ class LogStore {
   uint32_t unsynced_count_ = 0;  // Records written since the last sync.
   std::shared_ptr<LogFile> current_;
   std::optional<LogPosition> watermark_;
+  std::deque<uint64_t> dead_segments_;  // No longer in segments_, but still on disk.
   Status failed_;
   std::string whitened_;  // Scratch buffer for AppendWhitened.
 

@@ -240,6 +240,26 @@ TEST_F(LogStoreTest, DeadSegmentsAreDeletedAndBytesAreWrittenOnce) {
   EXPECT_LT(store_->bytes_written(), 500 * 10'000 * 1.02);
 }
 
+TEST_F(LogStoreTest, FailedSegmentDeletionLeavesNoGapAndIsRetried) {
+  options_.segment_bytes = 100'000;
+  Open();
+  const std::string data(10'000, 'x');
+  for (uint64_t i = 1; i <= 50; ++i) Append(kA, i, 1, {data});
+  disk_.FailRemoval(Segments().front());
+  LogBatch batch;
+  batch.Truncate(kA, LogIndex(50), Term(1));
+  Write(std::move(batch));
+  // A purge must not report success while the truncated entries are still on disk.
+  EXPECT_FALSE(store_->PurgeStep(store_->newest_segment()).ok());
+  ASSERT_NO_FATAL_FAILURE(Open());
+  EXPECT_GT(Segments().size(), store_->segment_count());
+
+  disk_.FailRemoval("");
+  Append(kA, 51, 1, {"a"});
+  EXPECT_EQ(Segments().size(), store_->segment_count());
+  EXPECT_EQ(Read(kA, 51, 51), "a");
+}
+
 TEST_F(LogStoreTest, IdleLogShrinksImmediatelyAfterTruncation) {
   options_.segment_bytes = 100'000;
   Open();

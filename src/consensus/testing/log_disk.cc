@@ -80,6 +80,7 @@ StatusOr<std::shared_ptr<consensus::LogFile>> LogDisk::Open(const std::string& p
 Status LogDisk::Remove(const std::string& path) {
   MutexLock lock(state_->mutex);
   VECTRON_RETURN_IF_ERROR(state_->CountChange());
+  if (path == state_->unremovable_path) return Internal("the disk failed");
   const auto it = state_->files.find(path);
   if (it == state_->files.end()) return Internal("no such file");
   if (state_->free_bytes != UINT64_MAX) {
@@ -153,6 +154,11 @@ void LogDisk::FailSyncs(bool fail, Reason reason) {
 void LogDisk::FailTruncations(bool fail) {
   MutexLock lock(state_->mutex);
   state_->fail_truncations = fail;
+}
+
+void LogDisk::FailRemoval(const std::string& path) {
+  MutexLock lock(state_->mutex);
+  state_->unremovable_path = path;
 }
 
 void LogDisk::FailAfter(uint64_t changes) {

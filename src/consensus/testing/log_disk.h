@@ -32,6 +32,8 @@ class LogDisk : public consensus::LogFileSystem {
   void SetFreeBytes(uint64_t bytes);
   void FailSyncs(bool fail, Reason reason = Reason::kInternal);
   void FailTruncations(bool fail);
+  // Makes Remove fail for `path` only. An empty path clears the fault.
+  void FailRemoval(const std::string& path);
   // Makes every mutating call fail after `changes` more have succeeded.
   void FailAfter(uint64_t changes);
   // Returns the disk as it would be after a power loss that preserves the first `keep_percent` of
@@ -73,6 +75,7 @@ class LogDisk : public consensus::LogFileSystem {
     uint64_t free_bytes ABSL_GUARDED_BY(mutex) = UINT64_MAX;
     Status sync_error ABSL_GUARDED_BY(mutex);
     bool fail_truncations ABSL_GUARDED_BY(mutex) = false;
+    std::string unremovable_path ABSL_GUARDED_BY(mutex);
     uint64_t changes_left ABSL_GUARDED_BY(mutex) = UINT64_MAX;
 
     // Called by every mutating operation. Implements FailAfter.
