@@ -30,10 +30,14 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
         to_(to),
         snapshot_(std::move(snapshot)),
         done_(std::move(done)),
-        progressed_at_(SystemClock().Now()),
         delay_(options_.retry_delay) {}
 
   void Start() {
+    {
+      // Time spent in the sender's queue does not count towards the progress timeout.
+      MutexLock lock(mutex_);
+      progressed_at_ = SystemClock().Now();
+    }
     const bool runs = environment_.files->TrySubmit([self = shared_from_this()] {
       StatusOr<std::vector<SnapshotFile>> files = ListSnapshot(self->snapshot_.dir);
       if (!files.ok()) return self->End(files.status());

@@ -111,6 +111,20 @@ TEST_F(SnapshotTransferTest, StalledTransferTimesOut) {
   EXPECT_EQ(ReasonOf(Send(temp_dir_.path() + "/none")), Reason::kInternal);
 }
 
+TEST_F(SnapshotTransferTest, TimeInQueueDoesNotCountAsStall) {
+  one_.options.send.concurrent_max = 1;
+  one_.options.send.progress_timeout = milliseconds(2'000);
+  Start();
+  const std::string queued = MakeSnapshot(temp_dir_.path() + "/queued", 100'000);
+  // Node 3 does not exist, so this transfer blocks the queue for the whole progress timeout.
+  one_.transport->SendSnapshot(
+      NodeId(3), {"snapshot", {GroupId(17), ""}, dir_}, [](const Status& stalled) {
+        EXPECT_THAT(std::string(stalled.message()), HasSubstr("made no progress"));
+      });
+  const Status status = Send(queued);
+  EXPECT_TRUE(status.ok()) << status;
+}
+
 TEST_F(SnapshotTransferTest, ClearingReceiverCompletesPendingTransfers) {
   one_.options.send.bytes_per_second = 1'000;
   Start();
