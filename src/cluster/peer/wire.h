@@ -234,6 +234,8 @@ class Reader {
   // Bounds the memory for decoded elements, which can be much larger than their encoding.
   static constexpr size_t kElementBytesMax = 1 << 30;
   static constexpr size_t kCountHintMax = 1 << 16;
+  // Bounds the memory that all size hints of a message reserve. Further hints are ignored.
+  static constexpr size_t kHintedBytesMax = 64 << 20;
 
   struct Field {
     uint32_t number = 0;
@@ -382,7 +384,11 @@ class Reader {
   bool GetCount(std::vector<T>* values) {
     uint32_t count = 0;
     if (!Raw(&count, sizeof(count))) return false;
-    values->reserve(values->size() + std::min<size_t>(count, kCountHintMax));
+    const size_t capacity = values->size() + std::min<size_t>(count, kCountHintMax);
+    if (capacity * sizeof(T) <= kHintedBytesMax - hinted_bytes_) {
+      hinted_bytes_ += capacity * sizeof(T);
+      values->reserve(capacity);
+    }
     return true;
   }
 
@@ -459,6 +465,7 @@ class Reader {
   const char* const end_;
   int depth_ = 0;
   size_t element_bytes_ = 0;
+  size_t hinted_bytes_ = 0;
 };
 
 }  // namespace vectron::cluster::wire

@@ -110,6 +110,18 @@ TEST(WireTest, SizeHintDoesNotCauseLargeAllocation) {
   EXPECT_LE(values.capacity(), 1u << 16);
 }
 
+TEST(WireTest, SizeHintsOfOneMessageShareALimit) {
+  // Each Inner holds nothing but a size hint that claims a billion strings.
+  std::string bytes;
+  for (int i = 0; i < 200; ++i) bytes += "\x0b\x0d\xff\xff\xff\x3f\x0c";
+  std::vector<Inner> values;
+  ASSERT_TRUE(Read(bytes, &values));
+  ASSERT_EQ(values.size(), 200u);
+  size_t reserved_bytes = 0;
+  for (const Inner& inner : values) reserved_bytes += inner.texts.capacity() * sizeof(std::string);
+  EXPECT_LE(reserved_bytes, size_t{64} << 20);
+}
+
 TEST(WireTest, ValidatesPointIds) {
   PointId id;
   EXPECT_TRUE(Read(Write(PointId(std::string("text"))), &id));
