@@ -35,8 +35,10 @@ class GrpcServiceTest : public ::testing::Test {
     gateway::GatewayOptions options = cluster_.OptionsFor(SystemClock());
     options.limits = limits;
     gateway_ = gateway::MakeGateway(std::move(options));
-    service_ =
-        MakeGrpcService({.gateway = gateway_.get(), .clock = &SystemClock(), .limits = limits});
+    service_ = MakeGrpcService({.gateway = gateway_.get(),
+                                .clock = &SystemClock(),
+                                .limits = limits,
+                                .decode_budget = decode_budget_});
     auto server = net::GrpcServer::Start(
         {.listen = "127.0.0.1:0", .message_bytes_max = limits.request_bytes_max}, {service_.get()});
     ASSERT_TRUE(server.ok()) << server.status();
@@ -108,6 +110,7 @@ class GrpcServiceTest : public ::testing::Test {
     return CallStatus<v1::SearchResponse>(&v1::Vectron::Stub::Search, request);
   }
 
+  Budget::Options decode_budget_;  // Read by SetUp.
   gateway::FakeCluster cluster_{3};
   std::unique_ptr<gateway::Gateway> gateway_;
   std::unique_ptr<net::Service> service_;
@@ -672,6 +675,33 @@ TEST_F(GrpcServiceTest, CancelledStreamCompletesInFlightWrites) {
   EXPECT_EQ(stream->Finish().error_code(), grpc::StatusCode::CANCELLED);
   cluster_.ReleaseWrites();
   EXPECT_EQ(cluster_.IdsOn(cluster_.Info("c").shards[0].id).size(), 10u);
+}
+
+class GrpcDecodeBudgetTest : public GrpcServiceTest {
+ protected:
+  GrpcDecodeBudgetTest() { decode_budget_.memory_bytes_max = 1 << 10; }
+};
+
+TEST_F(GrpcDecodeBudgetTest, AppliesToEachStreamedMessage) {
+  Create(1);
+  grpc::ClientContext context;
+  auto stream = stub_->StoreVectors(&context);
+  v1::StoreVectorsRequest message;
+  message.set_collection("c");
+  v1::StoreVectorsResponse ack;
+
+  *message.mutable_points() = Store(0, 10'000).points();
+  ASSERT_TRUE(stream->Write(message));
+  ASSERT_TRUE(stream->Read(&ack));
+  EXPECT_EQ(ack.error().reason(), "LIMIT_EXCEEDED");
+  EXPECT_THAT(ack.error().message(), HasSubstr("memory budget"));
+
+  *message.mutable_points() = Store(0, 1).points();
+  ASSERT_TRUE(stream->Write(message));
+  ASSERT_TRUE(stream->Read(&ack));
+  EXPECT_EQ(ack.changed_count(), 1u);
+  ASSERT_TRUE(stream->WritesDone());
+  EXPECT_TRUE(stream->Finish().ok());
 }
 
 TEST_F(GrpcServiceTest, StreamRejectsMissingCollectionName) {

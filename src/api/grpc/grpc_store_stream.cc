@@ -7,6 +7,7 @@
 
 #include "api/grpc/grpc_convert.h"
 #include "base/mutex.h"
+#include "gateway/decode_budget.h"
 #include "net/grpc/service.h"
 #include "net/grpc/status.h"
 #include "vectron/v1/vectron.pb.h"
@@ -92,8 +93,13 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
   }
 
  private:
+  StatusOr<UpsertPoints> DecodeMessage(const v1::StoreVectorsRequest& message) const {
+    const gateway::DecodeScope scope(&options_.decode_budget);
+    return ToUpsertPoints(message);
+  }
+
   void Write(std::unique_ptr<Batch> batch) {
-    StatusOr<UpsertPoints> op = ToUpsertPoints(batch->request);
+    StatusOr<UpsertPoints> op = DecodeMessage(batch->request);
     if (!op.ok()) return OnStored(std::move(batch), op.status());
     gateway::RequestOptions request{.deadline = deadline_,
                                     .write_session = ToWriteSession(batch->request.session())};
