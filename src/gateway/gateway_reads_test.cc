@@ -91,6 +91,18 @@ TEST_F(GatewayReadsTest, PartialSearchListsMissingShards) {
   EXPECT_EQ(ReasonOf(Search({{.vector = {1, 1}}}, {}, options).status()), Reason::kUnavailable);
 }
 
+TEST_F(GatewayReadsTest, PartialSearchSkipsShardWithIncompatibleFormat) {
+  const cluster::CollectionInfo info = Create(Config(3));
+  ASSERT_TRUE(Write(Line(0, 60))->status.ok());
+  const ShardId unreadable = info.shards[1].id;
+  cluster_.Inject(unreadable, {MakeError(Reason::kIncompatibleFormat, "newer format")}, 1000);
+  RequestOptions options = Within(milliseconds(2000));
+  options.allow_partial = true;
+  const auto report = Search({{.vector = {1, 1}, .k = 60}}, {.payload = true}, options);
+  ASSERT_TRUE(report.ok()) << report.status();
+  EXPECT_THAT(report->missing_shards, ElementsAre(unreadable));
+}
+
 TEST_F(GatewayReadsTest, EnforcesResponseSizeLimitAcrossShards) {
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
   options.limits.response_bytes_max = 10 * 2 * sizeof(float);
@@ -252,7 +264,8 @@ TEST_F(GatewayReadsTest, DoesNotRestartAfterPersistentFetchError) {
   const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
   for (const Reason reason : {Reason::kLimitExceeded, Reason::kInvalidArgument, Reason::kInternal,
-                              Reason::kOverloaded, Reason::kCorruption}) {
+                              Reason::kOverloaded, Reason::kCorruption,
+                              Reason::kIncompatibleFormat}) {
     const auto fail_fetch = [&] {
       cluster_.AfterRead(info.shards.back().id, [&] {
         cluster_.Inject(info.shards.back().id, {MakeError(reason, "refused")});

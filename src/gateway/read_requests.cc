@@ -42,9 +42,8 @@ void Fetch(Core& core, FetchTarget found, const Select& select, RequestOptions o
 // by the request itself would only recur.
 bool ShouldRestartRead(const Status& status, const RequestOptions& options, const Clock& clock) {
   if (!IsShardFailure(status) || clock.Now() >= options.deadline) return false;
-  const Reason reason = ReasonOf(status);
   // The shard would fail again, so a restart helps only if the shard may be skipped.
-  const bool is_persistent = reason == Reason::kOverloaded || reason == Reason::kCorruption;
+  const bool is_persistent = ReasonOf(status) == Reason::kOverloaded || IsDataCorruption(status);
   return !is_persistent || options.allow_partial;
 }
 

@@ -58,6 +58,7 @@ bool IsShardFailure(const Status& status) {
     case Reason::kOverloaded:
     case Reason::kDeadlineExceeded:
     case Reason::kCorruption:
+    case Reason::kIncompatibleFormat:
       return true;
     case Reason::kNone:
       return status.code() == absl::StatusCode::kUnavailable ||
