@@ -28,6 +28,7 @@ void Call::Run(const MemoryCharge* report, FairExecutor::Task step) {
       ReleaseFreeHeap();
     };
   }
+  // The queue is unbounded, so this fails only after the server has stopped.
   (void)codec_->TrySubmit(TenantOf(params_.empty() ? "" : params_.front()), std::move(step));
 }
 
