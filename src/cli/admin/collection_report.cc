@@ -15,6 +15,8 @@ std::string MetricText(v1::Metric metric) {
       return "cosine";
     case v1::METRIC_DOT:
       return "dot";
+    case v1::METRIC_MANHATTAN:
+      return "manhattan";
     default:
       return "unknown";
   }

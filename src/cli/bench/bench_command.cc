@@ -96,7 +96,7 @@ void AddIngest(CLI::App* bench, int* exit_code) {
                     "stop at the first failed batch");
   command->add_flag("--create", options.create,
                     "create the collection first, using the settings below");
-  command->add_option("--metric", flags->metric, "distance metric: l2, cosine or dot")
+  command->add_option("--metric", flags->metric, "distance metric: l2, cosine, dot or manhattan")
       ->capture_default_str();
   command->add_option("--quantization", flags->quantization, "vector quantization: sq8 or none")
       ->capture_default_str();
@@ -266,7 +266,7 @@ void AddGroundTruth(CLI::App* bench, int* exit_code) {
       ->add_option("--out", flags->options.out_path,
                    "output file for the neighbors' row numbers (.ivecs)")
       ->required();
-  command->add_option("--metric", flags->metric, "distance metric: l2, cosine or dot")
+  command->add_option("--metric", flags->metric, "distance metric: l2, cosine, dot or manhattan")
       ->capture_default_str();
   command->add_option("--k", flags->options.k, "number of nearest neighbors per query")
       ->capture_default_str();

@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cmath>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
@@ -90,14 +91,16 @@ std::vector<int32_t> Naive(const std::vector<std::vector<float>>& base,
                            const std::vector<float>& query, Metric metric, size_t k) {
   std::vector<std::pair<double, int32_t>> all;
   for (size_t row = 0; row < base.size(); ++row) {
-    double squared = 0, dot = 0, norm = 0;
+    double squared = 0, absolute = 0, dot = 0, norm = 0;
     for (size_t i = 0; i < query.size(); ++i) {
       const double a = query[i], b = base[row][i];
       squared += (a - b) * (a - b);
+      absolute += std::abs(a - b);
       dot += a * b;
       norm += b * b;
     }
     const double distance = metric == Metric::kL2    ? squared
+ : metric == Metric::kManhattan ? absolute
                             : metric == Metric::kDot ? -dot
                                                      : -dot / std::sqrt(norm);
     all.emplace_back(distance, static_cast<int32_t>(row));
@@ -114,7 +117,7 @@ TEST_F(GroundTruthTest, MatchesReferenceForEveryMetricAndOddSizes) {
   for (int values : {3, 1'000'000}) {
     const auto base = RandomRows(517, 37, 1, values);
     const auto queries = RandomRows(67, 37, 2, values);
-    for (Metric metric : {Metric::kL2, Metric::kCosine, Metric::kDot}) {
+    for (Metric metric : {Metric::kL2, Metric::kCosine, Metric::kDot, Metric::kManhattan}) {
       GroundTruthOptions options{.base_path = WriteFloats("b.fvecs", base),
                                  .query_path = WriteFloats("q.fvecs", queries),
                                  .out_path = temp_.Join("t.ivecs"),

@@ -81,21 +81,24 @@ double DistanceOf(Metric metric, double dot, double query_square, double base_sq
 
 double ExactDistance(Metric metric, std::span<const float> query, std::span<const float> base) {
   double squared = 0;
+  double absolute = 0;
   double dot = 0;
   double base_square = 0;
   for (size_t i = 0; i < query.size(); ++i) {
     const double difference = static_cast<double>(query[i]) - base[i];
     squared += difference * difference;
+    absolute += std::abs(difference);
     dot += static_cast<double>(query[i]) * base[i];
     base_square += static_cast<double>(base[i]) * base[i];
   }
+  if (metric == Metric::kManhattan) return absolute;
   return metric == Metric::kL2 ? squared : DistanceOf(metric, dot, 0, base_square);
 }
 
 // Finds the exact neighbors of one block of queries at a time. Distances are first computed in
 // single precision, which may misorder close candidates; the best k plus a margin are then rescored
 // in double precision. If the margin is within the single-precision error bound, the query falls
-// back to a full scan in double precision.
+// back to a full scan in double precision. Manhattan distance always uses the full scan.
 class BlockSearcher {
  public:
   BlockSearcher(const VectorFile& base, const VectorFile& queries, Metric metric, size_t k)
@@ -110,6 +113,13 @@ class BlockSearcher {
   void Search(size_t first_query, std::vector<std::vector<int32_t>>* results) {
     query_block_.Read(queries_, first_query, kQueryBlock);
     candidates_.assign(query_block_.count, {});
+    if (metric_ == Metric::kManhattan) {
+      for (size_t i = 0; i < query_block_.count; ++i) {
+        ScanAll(i);
+        (*results)[first_query + i] = NearestRows(i);
+      }
+      return;
+    }
     double base_square_max = 0;
     for (size_t first = 0; first < base_.count(); first += kBaseBlock) {
       base_block_.Read(base_, first, kBaseBlock);
@@ -161,8 +171,13 @@ class BlockSearcher {
       const double error = ErrorBound(query_block_.squares[i], base_square_max);
       if (candidates[k_ - 1].distance + error >= worst_kept) ScanAll(i);
     }
+    return NearestRows(i);
+  }
+
+  // Requires that the first k candidates of query `i` are sorted.
+  std::vector<int32_t> NearestRows(size_t i) const {
     std::vector<int32_t> rows;
-    for (size_t j = 0; j < k_; ++j) rows.push_back(candidates[j].row);
+    for (size_t j = 0; j < k_; ++j) rows.push_back(candidates_[i][j].row);
     return rows;
   }
 
@@ -194,6 +209,8 @@ class BlockSearcher {
     }
     std::partial_sort(candidates.begin(), candidates.begin() + static_cast<ptrdiff_t>(k_),
                       candidates.end());
+    candidates.resize(k_);
+    candidates.shrink_to_fit();
   }
 
   const VectorFile& base_;

@@ -214,7 +214,7 @@ v1::Metric ToProto(Metric metric) {
     case Metric::kDot:
       return v1::METRIC_DOT;
     case Metric::kManhattan:
-      break;  // not supported by the benchmark
+      return v1::METRIC_MANHATTAN;
   }
   return v1::METRIC_UNSPECIFIED;
 }
