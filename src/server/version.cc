@@ -1,5 +1,6 @@
 #include "server/version.h"
 
+#include "index/kernels/kernels.h"
 #include "vectron_revision.h"
 
 namespace vectron::server {
@@ -16,15 +17,6 @@ std::string_view BuildDescription() {
 #endif
 }
 
-std::string_view CpuInstructions() {
-#if defined(__x86_64__)
-  if (__builtin_cpu_supports("avx512f") && __builtin_cpu_supports("avx512bw") &&
-      __builtin_cpu_supports("avx512vnni")) {
-    return "AVX-512 VNNI";
-  }
-  if (__builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma")) return "AVX2";
-#endif
-  return "scalar";
-}
+std::string_view CpuInstructions() { return index::BestKernels().name; }
 
 }  // namespace vectron::server

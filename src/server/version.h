@@ -11,7 +11,7 @@ std::string_view Version();
 std::string_view Revision();
 // Compiler and build type.
 std::string_view BuildDescription();
-// The widest SIMD instruction set that both this CPU and the distance kernels support.
+// The instruction set of the distance kernels in use, for example "avx2" or "neon".
 std::string_view CpuInstructions();
 
 }  // namespace vectron::server

@@ -214,6 +214,11 @@ def test_version_says_what_was_built(run):
     assert as_json["version"] in text.stdout and as_json["vector_instructions"]
 
 
+def test_version_reports_the_kernels_in_use(run):
+    done = run("version", "--json", env={"VECTRON_ISA": "scalar"})
+    assert json.loads(done.stdout)["vector_instructions"] == "scalar"
+
+
 def test_verify_notices_what_is_missing_or_never_sent(server, vectors, tmp_path):
     log = tmp_path / "acks"
     server.bench("ingest", "--create", "--input", vectors.base, "--rows", 1000, "--payload",
