@@ -31,11 +31,14 @@ StatusOr<T> SyncCall(Call&& call, Duration timeout = std::chrono::seconds(30)) {
     shared->result = std::move(result);
     shared->completed.NotifyAll();
   }));
+  const Deadline deadline = SystemClock().Now() + timeout;
   MutexLock lock(shared->mutex);
   while (!shared->result.has_value()) {
-    if (!shared->completed.WaitFor(shared->mutex, timeout) && !shared->result.has_value()) {
+    const Duration remaining = deadline - SystemClock().Now();
+    if (remaining <= Duration::zero()) {
       return MakeError(Reason::kDeadlineExceeded, "timed out waiting for a response");
     }
+    shared->completed.WaitFor(shared->mutex, remaining);
   }
   return *std::move(shared->result);
 }
