@@ -132,6 +132,8 @@ Status ValidateCollectionName(std::string_view name) {
   return ValidateName("collection name", name);
 }
 
+Status ValidateIdSetName(std::string_view name) { return ValidateName("id set name", name); }
+
 Status CollectionNotFound(std::string_view name) {
   return MakeError(Reason::kCollectionNotFound, fmt::format("there is no collection '{}'", name));
 }

@@ -90,6 +90,8 @@ inline constexpr uint32_t kReplicationFactorMax = 7;
 // Checks a collection or vector name. A valid name has 1 to 255 bytes of UTF-8, is not "." or "..",
 // and contains no '/', '\', control characters, line separators or text direction marks.
 Status ValidateCollectionName(std::string_view name);
+// Id set names follow the same rules as collection names.
+Status ValidateIdSetName(std::string_view name);
 
 // Checks the number of vectors and their names, dimensions, metrics and HNSW parameters.
 Status ValidateVectorConfigs(const std::vector<VectorConfig>& vectors);

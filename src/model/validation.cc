@@ -387,11 +387,6 @@ Status ValidateAggregation(const CollectionConfig& config, const AggregationQuer
   return OkStatus();
 }
 
-Status ValidateIdSetName(std::string_view name) {
-  return Annotate(ValidateCollectionName(name),
-                  "id set names follow the rules for collection names");
-}
-
 Status ValidateIds(const std::vector<PointId>& ids, const Limits& limits) {
   return ValidateIdsUpTo(limits.batch_points_max, ids);
 }

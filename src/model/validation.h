@@ -16,8 +16,6 @@ Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query,
 Status ValidateSelect(const CollectionConfig& config, const Select& select);
 Status ValidateScroll(const ScrollQuery& query);
 Status ValidateAggregation(const CollectionConfig& config, const AggregationQuery& query);
-// Id set names follow the same rules as collection names.
-Status ValidateIdSetName(std::string_view name);
 Status ValidateIds(const std::vector<PointId>& ids, const Limits& limits);
 // Validates the ids of records that a gateway fetches from a worker. Their number is not limited.
 Status ValidateFetch(const std::vector<PointId>& ids);

@@ -65,7 +65,7 @@ TEST_F(IdSetRoutesTest, RejectsInvalidRequests) {
   EXPECT_THAT(Error("PUT", set, R"({"ids":["x"]})"), HasSubstr("ids[0]"));
   EXPECT_EQ(Error("POST", set + "/remove", "{}"), "400 'ids' is missing");
   EXPECT_THAT(Error("PUT", "/collections/c/id-sets/a%2Fb", R"({"ids":[]})"),
-              HasSubstr("id set names follow the rules for collection names"));
+              HasSubstr("id set name must not contain '/'"));
   EXPECT_THAT(
       Error(
           "POST", "/collections/c/points/count",
