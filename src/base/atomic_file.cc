@@ -149,9 +149,12 @@ StatusOr<std::string_view> UnwrapChecked(std::string_view magic, uint32_t format
                      fmt::format("{} has format {}, but this version reads format {}", path,
                                  stored_format, format));
   }
+  if (ReadAt<uint32_t>(file, kMagicBytes + 4) != 0) {
+    return Corruption(fmt::format("{} has a nonzero reserved field in its header", path));
+  }
   const std::string_view payload = file.substr(kHeaderBytes);
   const auto length = ReadAt<uint64_t>(file, kMagicBytes + 8);
-  if (length != payload.size() || ReadAt<uint32_t>(file, kMagicBytes + 4) != 0) {
+  if (length != payload.size()) {
     return Corruption(fmt::format("{} has {} bytes of data, but its header specifies {}", path,
                                   payload.size(), length));
   }

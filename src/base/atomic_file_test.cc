@@ -57,6 +57,14 @@ TEST_F(AtomicFileTest, WriteErrorIncludesPath) {
   EXPECT_NE(status.ToString().find("/missing/value"), std::string::npos);
 }
 
+TEST_F(AtomicFileTest, ReportsNonzeroReservedField) {
+  std::string file = WrapWithChecksum(kMagic, 3, "payload");
+  file[kMagic.size() + 4] = 1;
+  const Status status = UnwrapChecked(kMagic, 3, file, "f").status();
+  EXPECT_EQ(ReasonOf(status), Reason::kCorruption);
+  EXPECT_NE(status.ToString().find("reserved field"), std::string::npos) << status;
+}
+
 TEST_F(AtomicFileTest, DetectsCorruptionOfAnyByte) {
   const std::string file = WrapWithChecksum(kMagic, 3, "payload");
   EXPECT_EQ(UnwrapChecked(kMagic, 3, file, "f").value(), "payload");
