@@ -20,7 +20,7 @@ class RoundTripTest : public ::testing::Test {};
 
 using Types = ::testing::Types<WriteRequest, WriteResult, SearchRequest, SearchResponse, GetRequest,
                                GetResponse, ScrollRequest, ScrollResponse, CountRequest,
-                               CountResponse, MarkRequest, MarkResult, VerifyRequest, ContentHash,
+                               CountResponse, AggregationRequest, AggregationResponse, MarkRequest, MarkResult, CompactRequest, CompactResult, VerifyRequest, ContentHash,
                                CollectionSettings, CollectionInfo, ClusterMapPtr, ClusterChange,
                                RegisterRequest, RegisterResponse, HeartbeatRequest,
                                HeartbeatResponse, ClusterStatus, std::string, uint64_t, bool>;
