@@ -561,12 +561,12 @@ void RequestHandler::Aggregate(cluster::AggregationRequest request,
                            const HostedShard& hosted, const cluster::AggregationRequest& r,
                            LogIndex index) -> StatusOr<cluster::AggregationResponse> {
     const shard::Shard& shard = *hosted.shard;
-    VECTRON_ASSIGN_OR_RETURN(AggregationResult tally,
+    VECTRON_ASSIGN_OR_RETURN(AggregationResult aggregation,
                              shard.Aggregate(r.query, {.bytes_max = bytes_max}));
-    return cluster::AggregationResponse{index, shard.SeenIndex(), std::move(tally)};
+    return cluster::AggregationResponse{index, shard.SeenIndex(), std::move(aggregation)};
   };
   Read<cluster::AggregationRequest, cluster::AggregationResponse>(
-      Operation::kTally, std::move(request), std::move(done), validate, execute);
+      Operation::kAggregate, std::move(request), std::move(done), validate, execute);
 }
 
 }  // namespace vectron::worker

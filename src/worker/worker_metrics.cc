@@ -17,8 +17,8 @@ const char* NameOf(Operation operation) {
       return "scroll";
     case Operation::kCount:
       return "count";
-    case Operation::kTally:
-      return "tally";
+    case Operation::kAggregate:
+      return "aggregate";
     case Operation::kMark:
       return "mark";
     case Operation::kCompact:

@@ -23,7 +23,7 @@ enum class Operation : size_t {
   kGet,
   kScroll,
   kCount,
-  kTally,
+  kAggregate,
   kMark,
   kVerify,
   kCompact

@@ -595,6 +595,11 @@ TEST_F(WorkerTest, MetricsCountRequestsAndPoints) {
   ASSERT_TRUE(Upsert(16, {MakePoint(1), MakePoint(2)}).ok());
   ASSERT_TRUE(Search(16, {0, 0, 0, 0}).ok());
   EXPECT_FALSE(Search(16, {0, 0}).ok());
+  cluster::AggregationRequest misrouted;
+  misrouted.route = RouteTo(17);
+  const auto aggregated = SyncCall<cluster::AggregationResponse>(
+      [&](auto done) { worker_->Aggregate(std::move(misrouted), std::move(done)); });
+  EXPECT_EQ(ReasonOf(aggregated.status()), Reason::kShardNotFound);
   ASSERT_TRUE(WaitUntil([&] {
     return RenderMetrics(metrics_).find("\nvectron_points 2\n") != std::string::npos;
   })) << RenderMetrics(metrics_);
@@ -603,6 +608,7 @@ TEST_F(WorkerTest, MetricsCountRequestsAndPoints) {
        {"vectron_worker_requests_total{operation=\"write\",outcome=\"OK\"} 1\n",
         "vectron_worker_requests_total{operation=\"search\",outcome=\"OK\"} 1\n",
         "vectron_worker_request_seconds_count{operation=\"search\"} 2\n",
+        "vectron_worker_request_seconds_count{operation=\"aggregate\"} 1\n",
         "vectron_worker_shards_serving 1\n", "vectron_worker_shards_leading 1\n"}) {
     EXPECT_NE(text.find(line), std::string::npos) << line << text;
   }

@@ -388,11 +388,11 @@ StatusOr<OrderBy> ToOrderBy(const v1::OrderBy& message) {
 }
 
 StatusOr<AggregationQuery> ToFacetQuery(const v1::FacetRequest& request) {
-  FieldAggregation tally;
-  VECTRON_ASSIGN_OR_RETURN(tally.path, ToPath(request.path()));
-  if (request.limit() != 0) tally.limit = request.limit();
+  FieldAggregation facet;
+  VECTRON_ASSIGN_OR_RETURN(facet.path, ToPath(request.path()));
+  if (request.limit() != 0) facet.limit = request.limit();
   VECTRON_ASSIGN_OR_RETURN(std::string filter, ToFilter(request.filter()));
-  return AggregationQuery{std::move(tally), std::move(filter)};
+  return AggregationQuery{std::move(facet), std::move(filter)};
 }
 
 void FillFacets(const gateway::AggregationReport& report, v1::FacetResponse* out) {

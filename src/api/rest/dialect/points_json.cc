@@ -48,17 +48,17 @@ StatusOr<ScrollBody> ParseScroll(std::string_view body) {
 
 StatusOr<AggregationQuery> ParseFacet(std::string_view body) {
   AggregationQuery query;
-  FieldAggregation tally;
+  FieldAggregation facet;
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key == "key") return ReadPayloadPath(json, &tally.path);
-    if (key == "limit") return ReadUint32(json, 1, UINT32_MAX, &tally.limit);
+    if (key == "key") return ReadPayloadPath(json, &facet.path);
+    if (key == "limit") return ReadUint32(json, 1, UINT32_MAX, &facet.limit);
     if (key == "filter") return ReadFilter(json, &query.filter);
     if (key == "exact") return SkipIgnoredValue(json);
     if (key == "shard_key") return ReadShardKey(json);
     return json->UnknownField(key);
   }));
-  if (tally.path.steps.empty()) return InvalidArgument("'key' is missing");
-  query.spec = std::move(tally);
+  if (facet.path.steps.empty()) return InvalidArgument("'key' is missing");
+  query.spec = std::move(facet);
   return query;
 }
 
