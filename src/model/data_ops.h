@@ -174,7 +174,7 @@ struct SearchQuery {
 
 // Describes how a shard executed a search.
 struct SearchExplanation {
-  std::string plan;             // Plan name, such as "scan" or "hnsw".
+  std::string plan;             // Plan name in snake_case, such as "hnsw" or "order_by_id".
   uint64_t matching_count = 0;  // Number of points that match the filter.
   uint64_t compared_count = 0;  // Number of vectors compared with the query.
   // Name and duration of each phase, in order.

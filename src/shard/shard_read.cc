@@ -325,7 +325,7 @@ StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& selec
   SearchExplanation explanation;
   Explainer explainer(*environment_.clock, query.explain ? &explanation : nullptr);
   const auto by_ids = [&](const State& state, const FilterContext* filter_context) {
-    explainer.SetPlan("order by id");
+    explainer.SetPlan("order_by_id");
     if (filter_context != nullptr)
       return ScrollFiltered(state, query, *filter_context, select, limits, &explainer);
     explainer.SetMatching(state.point_count.load(std::memory_order_relaxed));

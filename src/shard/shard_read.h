@@ -87,7 +87,7 @@ class Shard::Explainer {
   void SetMatching(uint64_t count) {
     if (explanation_ == nullptr) return;
     explanation_->matching_count = count;
-    if (count == 0) explanation_->plan = "nothing matches";
+    if (count == 0) explanation_->plan = "no_matches";
   }
 
  private:

@@ -118,6 +118,16 @@ def test_every_shard_explains_every_query(ask, query):
         assert all(one["plan"] and one["phases_us"] for one in explanations)
 
 
+@pytest.mark.parametrize("query, plan", [
+    ({}, "order_by_id"),
+    (KINDS["order"], "order_by_field"),
+    (DENSE | {"filter": {"must": [{"key": "group", "match": {"value": -1}}]}}, "no_matches"),
+])
+def test_explain_names_the_plan(ask, query, plan):
+    explanations = ask("points/query", query | {"explain": True})["explanations"]
+    assert {one["plan"] for one in explanations} == {plan}
+
+
 def test_grpc_answers_as_rest_does(ask, db, v1):
     dense = {"nearest": {"vector": {"vector": {"values": DENSE["query"]}}},
              "vector_name": "dense", "limit": 20}
