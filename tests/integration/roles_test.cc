@@ -121,11 +121,14 @@ class RolesTest : public ::testing::Test {
       placement_->DropCollection(name, DeadlineAfter(seconds(20)), std::move(done));
     });
   }
-  cluster::CollectionInfo Lookup(const std::string& name) {
+  cluster::ClusterMapPtr CurrentMap() {
     auto map = SyncCall<cluster::ClusterMapPtr>(
         [&](auto done) { placement_->GetMap(DeadlineAfter(seconds(20)), std::move(done)); });
     EXPECT_TRUE(map.ok()) << map.status();
-    return (*map)->collections.at(name);
+    return *map;
+  }
+  cluster::CollectionInfo Lookup(const std::string& name) {
+    return CurrentMap()->collections.at(name);
   }
 
   static cluster::ShardRoute RouteOf(const cluster::CollectionInfo& info, const PointId& id) {
@@ -134,9 +137,10 @@ class RolesTest : public ::testing::Test {
     }
     return {};
   }
-  StatusOr<WriteResult> Store(const cluster::CollectionInfo& info, uint64_t id) {
+  StatusOr<WriteResult> Store(const cluster::CollectionInfo& info, uint64_t id, CatalogStamp stamp = {}) {
     cluster::WriteRequest request{
         RouteOf(info, PointId(id)), {}, UpsertPoints{{PointOf(id)}}, DeadlineAfter(seconds(20))};
+    request.route.catalog = stamp;
     return SyncCall<WriteResult>(
         [&](auto done) { worker_->Write(std::move(request), std::move(done)); });
   }
@@ -170,12 +174,15 @@ class RolesTest : public ::testing::Test {
     if (!response.ok() || response->records.empty()) return std::nullopt;
     return response->records[0];
   }
+  StatusOr<cluster::CountResponse> Count(const cluster::ShardInfo& shard, CatalogStamp stamp = {}) {
+    return SyncCall<cluster::CountResponse>([&](auto done) {
+      worker_->Count({{shard.id, shard.epoch.version, stamp}, {}}, std::move(done));
+    });
+  }
   uint64_t CountAll(const cluster::CollectionInfo& info) {
     uint64_t count = 0;
     for (const cluster::ShardInfo& shard : info.shards) {
-      auto response = SyncCall<cluster::CountResponse>([&](auto done) {
-        worker_->Count({{shard.id, shard.epoch.version}, {}}, std::move(done));
-      });
+      const auto response = Count(shard);
       EXPECT_TRUE(response.ok()) << response.status();
       if (response.ok()) count += response->stats.point_count;
     }
@@ -187,6 +194,14 @@ class RolesTest : public ::testing::Test {
       count += item.is_directory() ? 1 : 0;
     }
     return count;
+  }
+  // The worker removes the shards of a dropped collection after the drop has been acknowledged.
+  void WaitForShardDirectories(size_t count) const {
+    const Deadline deadline = DeadlineAfter(seconds(20));
+    while (ShardDirectories() != count && SystemClock().Now() < deadline) {
+      SleepUntil(DeadlineAfter(milliseconds(5)));
+    }
+    ASSERT_EQ(ShardDirectories(), count);
   }
 
   testing::TempDir temp_;
@@ -217,7 +232,17 @@ TEST_F(RolesTest, CreateWriteSearchRestartDrop) {
       ASSERT_EQ(record->payload, PointOf(id).payload);
     }
   }
+
+  const CatalogStamp stamp{.version = CurrentMap()->version};
+  ASSERT_TRUE(Store(*info, 1, stamp).ok());
+  for (const cluster::ShardInfo& shard : info->shards) ASSERT_TRUE(Count(shard, stamp).ok());
   EXPECT_TRUE(*Drop("a"));
+  // Every shard has committed the fence (ADR 48), so requests that were resolved before the drop
+  // fail. The error depends on how far the removal of the shard has progressed.
+  EXPECT_FALSE(Store(*info, 1, stamp).ok());
+  for (const cluster::ShardInfo& shard : info->shards) EXPECT_FALSE(Count(shard, stamp).ok());
+
+  ASSERT_NO_FATAL_FAILURE(WaitForShardDirectories(0));
   EXPECT_EQ(ReasonOf(Nearest(*info, 1).status()), Reason::kShardNotFound);
   EXPECT_EQ(ReasonOf(Store(*info, 1).status()), Reason::kShardNotFound);
 }
@@ -305,13 +330,7 @@ TEST_F(RolesTest, CreateAndDropSurviveCrashes) {
   }
   size_t shards = 0;
   for (const auto& [name, id] : expected) shards += Lookup(name).shards.size();
-  Mutex mutex;
-  CondVar never;
-  MutexLock lock(mutex);
-  for (int i = 0; i < 2000 && ShardDirectories() != shards; ++i) {
-    never.WaitFor(mutex, milliseconds(5));
-  }
-  EXPECT_EQ(ShardDirectories(), shards);
+  WaitForShardDirectories(shards);
 }
 
 // Each client searches after its write is acknowledged and must see that write.
