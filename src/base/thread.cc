@@ -1,5 +1,6 @@
 #include "base/thread.h"
 
+#include <fmt/format.h>
 #include <pthread.h>
 #include <sched.h>
 #include <sys/resource.h>
@@ -7,8 +8,10 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cmath>
 #include <memory>
+#include <system_error>
 #include <vector>
 
 #include "base/cgroup.h"
@@ -22,18 +25,39 @@ namespace {
 // blocks all others. Niceness 19 caused stalls of seconds on a busy machine.
 constexpr int kBackgroundNiceness = 10;
 
-// Ignores failures. An unprivileged process simply runs at normal priority.
+std::atomic<bool> is_realtime_enabled{false};
+
+// Switches the calling thread to the lowest SCHED_FIFO priority. Returns 0 or an errno value.
+int UseFifoScheduling() {
+  sched_param param{};
+  param.sched_priority = 1;
+  return pthread_setschedparam(pthread_self(), SCHED_FIFO, &param);
+}
+
+// On failure, the thread keeps its priority.
 void ApplyPriority(ThreadPriority priority) {
-  if (priority == ThreadPriority::kRealtime) {
-    sched_param param{};
-    param.sched_priority = 1;
-    pthread_setschedparam(pthread_self(), SCHED_FIFO, &param);
+  if (priority == ThreadPriority::kLatencyCritical) {
+    if (is_realtime_enabled.load()) UseFifoScheduling();
   } else if (priority == ThreadPriority::kBackground) {
     setpriority(PRIO_PROCESS, static_cast<id_t>(syscall(SYS_gettid)), kBackgroundNiceness);
   }
 }
 
 }  // namespace
+
+Status EnableRealtimePriority() {
+  // Probe on another thread, because the caller's later threads would inherit its policy.
+  int error = 0;
+  std::thread([&error] { error = UseFifoScheduling(); }).join();
+  if (error != 0) {
+    return InvalidArgument(
+        fmt::format("cannot use SCHED_FIFO ({}); the process needs CAP_SYS_NICE or an "
+                    "RLIMIT_RTPRIO of at least 1",
+                    std::generic_category().message(error)));
+  }
+  is_realtime_enabled.store(true);
+  return OkStatus();
+}
 
 Thread::Thread(const std::string& name, ThreadPriority priority, std::function<void()> body)
     : thread_([name = name.substr(0, 15), priority, body = std::move(body)]() noexcept {

@@ -4,13 +4,20 @@
 #include <string>
 #include <thread>
 
+#include "base/error.h"
+
 namespace vectron {
 
 enum class ThreadPriority {
-  kRealtime,  // SCHED_FIFO if permitted, otherwise kNormal. For log and heartbeat threads.
+  // For Raft and peer threads. Same as kNormal unless EnableRealtimePriority was called.
+  kLatencyCritical,
   kNormal,
   kBackground,  // Low priority, for graph construction, compaction and checkpoints.
 };
+
+// Makes kLatencyCritical threads that start afterwards use SCHED_FIFO. Returns INVALID_ARGUMENT and
+// changes nothing if the process is not permitted to use that policy.
+Status EnableRealtimePriority();
 
 // A named thread that must be joined before it is destroyed. If `body` throws, the process
 // terminates.

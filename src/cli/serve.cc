@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "base/logging.h"
+#include "base/thread.h"
 #include "cli/exit_codes.h"
 #include "cli/json_writer.h"
 #include "server/config.h"
@@ -220,6 +221,10 @@ Status Serve(const server::ServeConfig& config) {
   VECTRON_RETURN_IF_ERROR(CheckRoles(config));
   server::SetUpProcess();
   StopSignals signals;
+  if (config.realtime_priority) {
+    const Status enabled = EnableRealtimePriority();
+    if (!enabled.ok()) return Annotate(enabled, "--realtime-priority");
+  }
   // A stateless gateway uses a directory only if it is given one, for ports.json.
   std::unique_ptr<server::DataDir> dir;
   if (!server::IsStatelessGateway(config) || config.data_dir != server::ServeConfig().data_dir) {

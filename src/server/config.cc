@@ -348,6 +348,9 @@ std::vector<Setting> ProcessSettings() {
             &ServeConfig::search_threads, 0, 1024),
       Count("index-threads", "number of threads that build HNSW graphs; 0 uses one per CPU core",
             &ServeConfig::index_threads, 0, 1024),
+      Flag("realtime-priority",
+           "use SCHED_FIFO for Raft and peer threads; needs CAP_SYS_NICE or RLIMIT_RTPRIO",
+           &ServeConfig::realtime_priority),
   };
 }
 

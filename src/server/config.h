@@ -54,6 +54,7 @@ struct ServeConfig {
   int default_replication_factor = 0;  // 0: derived from the number of workers
   int search_threads = 0;              // 0: one per core
   int index_threads = 0;               // 0: one per core
+  bool realtime_priority = false;      // SCHED_FIFO for Raft and peer threads
   uint64_t disk_reserve_bytes = 512ull << 20;
   uint64_t memory_limit_bytes = 0;  // 0: the cgroup limit or the physical memory
   Limits limits;

@@ -40,7 +40,7 @@ StatusOr<std::unique_ptr<RaftTransport>> RaftTransport::Start(const RaftTranspor
   std::unique_ptr<RaftTransport> transport(new RaftTransport(options, environment));
   VECTRON_ASSIGN_OR_RETURN(
       transport->message_loop_,
-      net::ClientLoop::Start({.name = "raft-peers", .priority = ThreadPriority::kRealtime}));
+      net::ClientLoop::Start({.name = "raft-peers", .priority = ThreadPriority::kLatencyCritical}));
   VECTRON_ASSIGN_OR_RETURN(transport->snapshot_loop_,
                            net::ClientLoop::Start({.name = "snapshots"}));
   transport->snapshots_in_ =

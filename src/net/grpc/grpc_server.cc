@@ -89,7 +89,7 @@ Status GrpcServer::Build(const GrpcServerOptions& options) {
   if (!options.urgent_services.empty()) {
     environment.methods = &urgent_methods_;
     loops_.push_back(
-        std::make_unique<ServerLoop>("grpc-urgent", environment, ThreadPriority::kRealtime));
+        std::make_unique<ServerLoop>("grpc-urgent", environment, ThreadPriority::kLatencyCritical));
     VECTRON_RETURN_IF_ERROR(loops_.back()->Start());
   }
   health_.SetServing(options.serving);
