@@ -41,6 +41,7 @@ class LogFileSystem {
   virtual StatusOr<std::vector<std::string>> List(const std::string& dir) = 0;
   // Opens a file for appending and creates it if needed.
   virtual StatusOr<std::shared_ptr<LogFile>> Open(const std::string& path) = 0;
+  // Succeeds if the file does not exist.
   virtual Status Remove(const std::string& path) = 0;
   // Renames a file within one directory, replacing `to`. Durable after SyncDir.
   virtual Status Rename(const std::string& from, const std::string& to) = 0;

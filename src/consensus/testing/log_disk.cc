@@ -82,7 +82,7 @@ Status LogDisk::Remove(const std::string& path) {
   VECTRON_RETURN_IF_ERROR(state_->CountChange());
   if (path == state_->unremovable_path) return Internal("the disk failed");
   const auto it = state_->files.find(path);
-  if (it == state_->files.end()) return Internal("no such file");
+  if (it == state_->files.end()) return OkStatus();
   if (state_->free_bytes != UINT64_MAX) {
     state_->free_bytes += it->second->bytes.size() + it->second->allocated_bytes;
   }
