@@ -263,9 +263,9 @@ TEST_F(GatewayReadsTest, PartialSearchSkipsShardThatFailsDuringFetch) {
 TEST_F(GatewayReadsTest, DoesNotRestartAfterPersistentFetchError) {
   const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
-  for (const Reason reason : {Reason::kLimitExceeded, Reason::kInvalidArgument, Reason::kInternal,
-                              Reason::kOverloaded, Reason::kCorruption,
-                              Reason::kIncompatibleFormat}) {
+  for (const Reason reason :
+       {Reason::kLimitExceeded, Reason::kInvalidArgument, Reason::kInternal, Reason::kOverloaded,
+        Reason::kCorruption, Reason::kIncompatibleFormat}) {
     const auto fail_fetch = [&] {
       cluster_.AfterRead(info.shards.back().id, [&] {
         cluster_.Inject(info.shards.back().id, {MakeError(reason, "refused")});

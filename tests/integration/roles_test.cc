@@ -137,7 +137,8 @@ class RolesTest : public ::testing::Test {
     }
     return {};
   }
-  StatusOr<WriteResult> Store(const cluster::CollectionInfo& info, uint64_t id, CatalogStamp stamp = {}) {
+  StatusOr<WriteResult> Store(const cluster::CollectionInfo& info, uint64_t id,
+                              CatalogStamp stamp = {}) {
     cluster::WriteRequest request{
         RouteOf(info, PointId(id)), {}, UpsertPoints{{PointOf(id)}}, DeadlineAfter(seconds(20))};
     request.route.catalog = stamp;

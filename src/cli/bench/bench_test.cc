@@ -99,10 +99,10 @@ std::vector<int32_t> Naive(const std::vector<std::vector<float>>& base,
       dot += a * b;
       norm += b * b;
     }
-    const double distance = metric == Metric::kL2    ? squared
- : metric == Metric::kManhattan ? absolute
-                            : metric == Metric::kDot ? -dot
-                                                     : -dot / std::sqrt(norm);
+    const double distance = metric == Metric::kL2          ? squared
+                            : metric == Metric::kManhattan ? absolute
+                            : metric == Metric::kDot       ? -dot
+                                                           : -dot / std::sqrt(norm);
     all.emplace_back(distance, static_cast<int32_t>(row));
   }
   std::sort(all.begin(), all.end());

@@ -20,9 +20,10 @@ class RoundTripTest : public ::testing::Test {};
 
 using Types = ::testing::Types<WriteRequest, WriteResult, SearchRequest, SearchResponse, GetRequest,
                                GetResponse, ScrollRequest, ScrollResponse, CountRequest,
-                               CountResponse, AggregationRequest, AggregationResponse, MarkRequest, MarkResult, CompactRequest, CompactResult, VerifyRequest, ContentHash,
-                               CollectionSettings, CollectionInfo, ClusterMapPtr, ClusterChange,
-                               RegisterRequest, RegisterResponse, HeartbeatRequest,
+                               CountResponse, AggregationRequest, AggregationResponse, MarkRequest,
+                               MarkResult, CompactRequest, CompactResult, VerifyRequest,
+                               ContentHash, CollectionSettings, CollectionInfo, ClusterMapPtr,
+                               ClusterChange, RegisterRequest, RegisterResponse, HeartbeatRequest,
                                HeartbeatResponse, ClusterStatus, std::string, uint64_t, bool>;
 TYPED_TEST_SUITE(RoundTripTest, Types);
 

@@ -34,7 +34,8 @@ LogWriter::LogWriter(LogStore* store, const Clock* clock, MetricsRegistry* metri
                   .Add({});
   }
   if (has_thread) {
-    thread_ = std::make_unique<Thread>("raft-log", ThreadPriority::kLatencyCritical, [this] { Run(); });
+    thread_ =
+        std::make_unique<Thread>("raft-log", ThreadPriority::kLatencyCritical, [this] { Run(); });
   }
 }
 
