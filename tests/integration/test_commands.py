@@ -106,8 +106,8 @@ def test_ingest_tells_why_the_server_refuses(loaded, vectors, tmp_path):
 
 @pytest.mark.parametrize("content, message", [
     (b"", "no record"),
-    (b"\x02\0\0\0" + bytes(7), "torn"),
-    (b"\x01\0\0\0" + bytes(4) + b"\x02\0\0\0" + bytes(8), "torn|components"),
+    (b"\x02\0\0\0" + bytes(7), "truncated"),
+    (b"\x01\0\0\0" + bytes(4) + b"\x02\0\0\0" + bytes(8), "truncated|components"),
 ])
 def test_bad_input_files_are_refused_before_anything_is_sent(run, tmp_path, content, message):
     path = tmp_path / "bad.fvecs"
