@@ -199,7 +199,7 @@ def test_a_directory_of_something_else_is_left_alone(make_server, tmp_path):
 @pytest.mark.parametrize("args, named", [
     (["--no-such-flag"], "--no-such-flag"),
     (["--k-max", "many"], "--k-max"),
-    (["--peers", "10.0.0.1:6335"], "--peers"),
+    (["--peers", "127.0.0.1:1"], "--peers"),
     (["--join", "nowhere"], "--join"),
     (["--roles", "king"], "--roles"),
     (["--http-listen", "0.0.0.0:6333"], "--insecure"),
