@@ -5,8 +5,8 @@ import os
 import signal
 
 import workload
-from test_formation import get, put
-from test_majority_lost import wait_for
+from test_bootstrap import get, put
+from test_quorum_loss import wait_for
 
 POINTS = f"/collections/{workload.COLLECTION}/points"
 

@@ -4,7 +4,7 @@ import concurrent.futures
 
 import metadata_workload
 import workload
-from test_majority_lost import wait_for
+from test_quorum_loss import wait_for
 
 PLACEMENT, WORKER = ["--roles", "placement,gateway"], ["--roles", "worker,gateway"]
 VECTORS = {"vectors": {"size": 1, "distance": "Dot"}}

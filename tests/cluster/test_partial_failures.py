@@ -7,7 +7,7 @@ import time
 
 import pytest
 import workload
-from test_formation import get, put
+from test_bootstrap import get, put
 
 from vectron_tools import local_cluster
 

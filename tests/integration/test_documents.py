@@ -25,7 +25,7 @@ DOCUMENTS = ["README.md", "docs/API.md", "docs/OPERATIONS.md"]
 NOT_RUN = {
     "make demo": "make test is what runs this; the demo has a test of its own, test_demo.py",
     "examples/package-search/run": "test_package_search.py runs it, with fewer packages",
-    "vectron admin recover-shard": "tests/cluster/test_majority_lost.py gives these orders",
+    "vectron admin recover-shard": "tests/cluster/test_quorum_loss.py gives these orders",
 }
 
 

@@ -8,7 +8,7 @@ import statistics
 import time
 
 from vectron_tools import BUILD_DIR, cluster_load, local_cluster
-from vectron_tools.bench.figures import BenchFailed, report, say
+from vectron_tools.bench.reporting import BenchFailed, report, say
 
 COLLECTION = "bench"
 DIMENSION = 64

@@ -5,7 +5,7 @@ import threading
 import time
 
 from vectron_tools import texmex
-from vectron_tools.bench.figures import BenchFailed, say
+from vectron_tools.bench.reporting import BenchFailed, say
 from vectron_tools.bench.rest import Connection, store_points
 
 POINTS = "/collections/points"

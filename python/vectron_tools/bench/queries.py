@@ -9,7 +9,7 @@ import sys
 
 from vectron_tools import BUILD_DIR, vectron_process
 from vectron_tools.bench import fields
-from vectron_tools.bench.figures import report, say
+from vectron_tools.bench.reporting import report, say
 from vectron_tools.bench.rest import Connection, encode, store_points
 from vectron_tools.bench.texts import Texts, passes, recall
 

@@ -5,7 +5,7 @@ import http.client
 import json
 import time
 
-from vectron_tools.bench.figures import BenchFailed
+from vectron_tools.bench.reporting import BenchFailed
 
 # A thread's time is counted when it goes to sleep, which is a moment after its answer.
 SETTLE_SECONDS = .0003

@@ -16,7 +16,7 @@ import threading
 import time
 
 from vectron_tools import BUILD_DIR, texmex, vectron_process
-from vectron_tools.bench.figures import BenchFailed, report, say
+from vectron_tools.bench.reporting import BenchFailed, report, say
 
 COLLECTION = "bench"
 K = 10

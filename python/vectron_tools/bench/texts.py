@@ -4,7 +4,7 @@ reads them: see bench/README.md for the files."""
 import json
 
 from vectron_tools import texmex
-from vectron_tools.bench.figures import BenchFailed
+from vectron_tools.bench.reporting import BenchFailed
 
 # Scores in the file are rounded.
 SAME_SCORE = 2e-6

@@ -7,7 +7,7 @@ import time
 
 from vectron_tools import local_cluster
 import pytest
-from test_formation import get, put
+from test_bootstrap import get, put
 
 
 def test_all_processes_move_to_new_addresses_at_once(cluster, make_collection):

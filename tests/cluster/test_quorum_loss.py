@@ -3,7 +3,7 @@
 import time
 
 import workload
-from test_formation import get, put
+from test_bootstrap import get, put
 
 
 def wait_for(condition, timeout_s=30):
