@@ -1,7 +1,8 @@
-"""Find a Debian package by saying what it should do.
+"""Searches Debian packages by description.
 
-The texts are this machine's package lists. Each is stored twice: as an embedding, which knows what
-is meant, and as words, which know what is said. A search asks both and fuses the answers.
+The data comes from this machine's apt package lists. Each description is stored as a dense
+embedding, for semantic search, and as a BM25 sparse vector, for keyword search. A query runs both
+searches and merges the results with reciprocal rank fusion.
 """
 
 import argparse
@@ -40,7 +41,7 @@ class Embedder:
 
 
 def read_packages(count):
-    """Those first that are described best, by their tags: mostly programs that many use."""
+    """Returns `count` packages (0: all). Those with the most tags come first."""
     lists = subprocess.run(["apt-cache", "dumpavail"], check=True, capture_output=True, text=True)
     packages = {}
     for stanza in lists.stdout.split("\n\n"):
@@ -57,12 +58,12 @@ def read_packages(count):
     return ordered[:count] if count else ordered
 
 
-def words(text):
+def bm25_document(text):
     return models.Document(text=text, model="qdrant/bm25")
 
 
-def fill(client, embed, count):
-    """Goes on where an earlier run ended: the ids are the packages' places."""
+def upload(client, embed, count):
+    """Uploads the packages, resuming an earlier run. A package's id is its list position."""
     if not client.collection_exists(COLLECTION):
         client.create_collection(
             COLLECTION,
@@ -72,22 +73,22 @@ def fill(client, embed, count):
     if count and stored >= count:
         return
     packages = read_packages(count)
-    for first in tqdm(range(stored, len(packages), 64), unit="batch", desc="storing"):
+    for first in tqdm(range(stored, len(packages), 64), unit="batch", desc="uploading"):
         batch = packages[first:first + 64]
         texts = [f"{p['name']}: {p['summary']}" for p in batch]
         client.upsert(COLLECTION, [
             models.PointStruct(id=first + i, payload=package,
-                               vector={"meaning": vector, "words": words(text)})
+                               vector={"meaning": vector, "words": bm25_document(text)})
             for i, (package, text, vector) in enumerate(zip(batch, texts, embed(texts)))])
 
 
 def search(client, embed, text, section="", limit=10):
-    only = [models.FieldCondition(key="section", match=models.MatchValue(value=section))]
+    conditions = [models.FieldCondition(key="section", match=models.MatchValue(value=section))]
     found = client.query_points(
         COLLECTION, limit=limit, query=models.FusionQuery(fusion=models.Fusion.RRF),
-        query_filter=models.Filter(must=only) if section else None,
+        query_filter=models.Filter(must=conditions) if section else None,
         prefetch=[models.Prefetch(query=embed([text])[0], using="meaning", limit=50),
-                  models.Prefetch(query=words(text), using="words", limit=50)])
+                  models.Prefetch(query=bm25_document(text), using="words", limit=50)])
     return [hit.payload for hit in found.points]
 
 
@@ -96,20 +97,20 @@ def serve(client, embed, port):
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
-            self.answer(page, "text/html; charset=utf-8")
+            self.respond(page, "text/html; charset=utf-8")
 
         def do_POST(self):
-            asked = json.loads(self.rfile.read(min(int(self.headers["Content-Length"]), 10_000)))
+            query = json.loads(self.rfile.read(min(int(self.headers["Content-Length"]), 10_000)))
             if self.path == "/sections":
                 hits = client.facet(COLLECTION, "section", limit=100).hits
-                answer = sorted(hit.value for hit in hits)
+                result = sorted(hit.value for hit in hits)
             else:
-                answer = search(client, embed, asked["text"], asked["section"])
-            self.answer(json.dumps(answer).encode(), "application/json")
+                result = search(client, embed, query["text"], query["section"])
+            self.respond(json.dumps(result).encode(), "application/json")
 
-        def answer(self, body, kind):
+        def respond(self, body, content_type):
             self.send_response(200)
-            self.send_header("Content-Type", kind)
+            self.send_header("Content-Type", content_type)
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
             self.wfile.write(body)
@@ -119,23 +120,23 @@ def serve(client, embed, port):
 
     try:
         server = ThreadingHTTPServer(("127.0.0.1", port), Handler)
-    except OSError as problem:
-        raise SystemExit(f"port {port}: {problem.strerror}; --port takes another") from None
-    print(f"search at http://127.0.0.1:{server.server_port}/ (end with Ctrl-C)", flush=True)
+    except OSError as error:
+        raise SystemExit(f"port {port}: {error.strerror}; choose another with --port") from None
+    print(f"search at http://127.0.0.1:{server.server_port}/ (press Ctrl-C to stop)", flush=True)
     server.serve_forever()
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--url", default="http://127.0.0.1:6333", help="of Vectron")
-    parser.add_argument("--count", type=int, default=3000, help="packages to store; 0: all")
-    parser.add_argument("--port", type=int, default=8080, help="of the page")
-    parser.add_argument("--section", default="", help="only packages of this section")
-    parser.add_argument("text", nargs="*", help="what to search for; nothing: serve the page")
+    parser.add_argument("--url", default="http://127.0.0.1:6333", help="Vectron's REST URL")
+    parser.add_argument("--count", type=int, default=3000, help="packages to upload (0: all)")
+    parser.add_argument("--port", type=int, default=8080, help="port of the search page")
+    parser.add_argument("--section", default="", help="search only this Debian section")
+    parser.add_argument("text", nargs="*", help="search query; omit it to serve the search page")
     args = parser.parse_args()
     client = QdrantClient(url=args.url, cloud_inference=True, timeout=60)
     embed = Embedder()
-    fill(client, embed, args.count)
+    upload(client, embed, args.count)
     if not args.text:
         return serve(client, embed, args.port)
     for package in search(client, embed, " ".join(args.text), args.section):

@@ -1,7 +1,4 @@
-"""A steady load of writes and searches on a cluster, and when each request was answered.
-
-Only what Python itself brings is used.
-"""
+"""Generates a steady load of writes and searches on a cluster and records each request."""
 
 import http.client
 import json
@@ -13,13 +10,13 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Request:
-    """One that is over. Times are of time.monotonic()."""
+    """A finished request. Times come from time.monotonic()."""
 
     kind: str  # "write" or "search"
     begin: float
     end: float
-    node: int  # of the cluster's, in their order
-    error: str  # empty: it was answered
+    node: int  # index into Load.nodes
+    error: str  # empty on success
 
     @property
     def seconds(self):
@@ -27,29 +24,29 @@ class Request:
 
 
 class Load:
-    """Clients with a pace, each of which keeps to one process until that is gone, then asks the
-    next. A request that found no process is asked again, as any client would, and counts from its
-    first attempt.
+    """Rate-limited clients that each use one node and fail over to the next when it is down.
 
-    `make_write(number)` and `make_search(rng)` give (method, path, body); `check_search(answer)`
-    says what is wrong with an answer, or nothing.
+    A request that cannot reach a node is retried, and its latency counts from the first attempt.
+
+    `make_write(number)` and `make_search(rng)` return (method, path, body).
+    `check_search(response)` returns an error message, or "" if the response is correct.
     """
 
-    def __init__(self, nodes, make_write, make_search, check_search=lambda answer: "",
+    def __init__(self, nodes, make_write, make_search, check_search=lambda response: "",
                  writes_per_second=50, searches_per_second=200, clients=8):
         self.nodes = nodes
         self.requests = []
-        self.failures = []  # Requests of processes that were there
+        self.failures = []  # requests that returned an error or reached no node
         self.wrong = []
         self.written = 0
         self._make = {"write": make_write, "search": make_search}
         self._check_search = check_search
         self._lock = threading.Lock()
         self._stop = threading.Event()
-        paces = ([("write", writes_per_second / (clients // 2))] * (clients // 2) +
+        rates = ([("write", writes_per_second / (clients // 2))] * (clients // 2) +
                  [("search", searches_per_second / (clients // 2))] * (clients // 2))
-        self._threads = [threading.Thread(target=self._run, args=(number, *pace), daemon=True)
-                         for number, pace in enumerate(paces)]
+        self._threads = [threading.Thread(target=self._run, args=(number, *rate), daemon=True)
+                         for number, rate in enumerate(rates)]
 
     def start(self):
         for thread in self._threads:
@@ -64,51 +61,53 @@ class Load:
         return self
 
     def gap(self, kind, begin, end):
-        """The longest time within these moments in which no request of the kind was answered."""
+        """Returns the longest interval in [begin, end] without a successful `kind` request."""
         with self._lock:
-            moments = sorted(request.end for request in self.requests
+            times = sorted(request.end for request in self.requests
                              if request.kind == kind and not request.error
                              and begin <= request.end <= end)
-        moments = [begin, *moments, end]
-        return max(after - before for before, after in zip(moments, moments[1:]))
+        times = [begin, *times, end]
+        return max(after - before for before, after in zip(times, times[1:]))
 
     def longest(self, kind, begin, end, without=None):
-        """The longest that a request took which was under way between these moments. `without`: a
-        process whose answers do not count, as it hung."""
+        """Returns the highest latency among requests in flight during [begin, end].
+
+        Requests served by the node `without`, such as a paused one, are ignored.
+        """
         with self._lock:
             return max((request.seconds for request in self.requests if request.kind == kind
                         and request.end >= begin and request.begin <= end
                         and (without is None or self.nodes[request.node] is not without)),
                        default=0.0)
 
-    # A client ---------------------------------------------------------------
+    # Client threads -----------------------------------------------------------
 
-    def _run(self, number, kind, pace):
+    def _run(self, number, kind, rate):
         rng = random.Random(number)
         node = number % len(self.nodes)
         connection = None
         due = time.monotonic()
         while not self._stop.wait(max(0.0, due - time.monotonic())):
-            due = max(due + rng.expovariate(pace), time.monotonic() - 1)
+            due = max(due + rng.expovariate(rate), time.monotonic() - 1)
             if kind == "write":
                 with self._lock:
                     self.written += 1
-                    asked = self._make[kind](self.written - 1)
+                    arguments = self._make[kind](self.written - 1)
             else:
-                asked = self._make[kind](rng)
+                arguments = self._make[kind](rng)
             begin = time.monotonic()
             while True:
                 if connection is None:
                     connection = http.client.HTTPConnection(
                         "127.0.0.1", self.nodes[node].http_port, timeout=30)
-                error, is_gone = self._ask(connection, kind, asked)
-                if not is_gone:
+                error, is_down = self._send(connection, kind, arguments)
+                if not is_down:
                     break
                 connection.close()
                 connection = None
                 node = (node + 1) % len(self.nodes)
                 if time.monotonic() - begin > 30:
-                    error = "no process answers"
+                    error = "no node is reachable"
                     break
             request = Request(kind, begin, time.monotonic(), node, error)
             with self._lock:
@@ -116,9 +115,9 @@ class Load:
                 if error:
                     self.failures.append(request)
 
-    def _ask(self, connection, kind, asked):
-        """(what went wrong, whether the process is gone)"""
-        method, path, body = asked
+    def _send(self, connection, kind, arguments):
+        """Returns (error message, whether the node is down)."""
+        method, path, body = arguments
         try:
             connection.request(method, path, json.dumps(body), {"Content-Type": "application/json"})
             response = connection.getresponse()
@@ -126,7 +125,7 @@ class Load:
         except (OSError, http.client.HTTPException) as error:
             return repr(error), True
         if response.status == 503 and b"SHUTTING_DOWN" in text:
-            return "it is shutting down", True
+            return "the node is shutting down", True
         if response.status != 200:
             return f"{response.status} {text[:300]!r}", False
         if kind == "search":

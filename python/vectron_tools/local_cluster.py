@@ -1,7 +1,4 @@
-"""Several vectron processes on this machine as one cluster: for tests, the demo and benchmarks.
-
-Only what Python itself brings is used.
-"""
+"""Runs a Vectron cluster as local processes, for tests, the demo and benchmarks."""
 
 import contextlib
 import json
@@ -19,20 +16,20 @@ STATE_FILE = "cluster.json"
 
 
 class _Process:
-    """A process that another program started, known by its pid and its data directory."""
+    """A Popen-like handle for a server that another program started."""
 
     def __init__(self, pid, data_dir):
         self.pid = pid
         self._data_dir = str(data_dir)
 
     def poll(self):
-        """None while it runs; its exit code is not ours to know."""
+        """Returns None while the process runs, then 0: only its parent can see the exit code."""
         try:
             command = pathlib.Path(f"/proc/{self.pid}/cmdline").read_bytes().split(b"\0")
             state = pathlib.Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()[0]
         except (FileNotFoundError, ProcessLookupError):
             return 0
-        # Another one may have the pid by now.
+        # The pid may have been reused, so check the command line too.
         return None if state != "Z" and self._data_dir.encode() in command else 0
 
     def send_signal(self, number):
@@ -49,7 +46,7 @@ class _Process:
 
 
 def free_ports(count):
-    """Ports that nobody has at the moment."""
+    """Returns ports that are currently unused."""
     sockets = [socket.socket() for _ in range(count)]
     try:
         for each in sockets:
@@ -61,14 +58,14 @@ def free_ports(count):
 
 
 class Node(vectron_process.Server):
-    """One process of a cluster, on the same ports whenever it runs."""
+    """A cluster node that keeps its ports across restarts."""
 
-    def __init__(self, binary, folder, name, ports, args=(), env=None, **place):
+    def __init__(self, binary, directory, name, ports, args=(), env=None, **options):
         self.name = name
         self.fixed_ports = ports
         self.cluster_args = list(args)
-        super().__init__(binary, pathlib.Path(folder) / name, pathlib.Path(folder) / f"{name}.log",
-                         [], env, **place)
+        super().__init__(binary, pathlib.Path(directory) / name, pathlib.Path(directory) / f"{name}.log",
+                         [], env, **options)
         self.args = ["--http-listen", f"{self.host}:{ports['http']}",
                      "--grpc-listen", f"{self.host}:{ports['grpc']}",
                      "--internal-listen", self.internal_address, *self.cluster_args]
@@ -88,36 +85,38 @@ class Node(vectron_process.Server):
         self.process.send_signal(signal.SIGCONT)
 
     def wipe(self):
-        """Ends it and deletes all that it has."""
+        """Kills the node and deletes its data directory."""
         self.kill9()
         shutil.rmtree(self.data_dir, ignore_errors=True)
 
 
 class Cluster:
-    """Processes node-1, node-2 ... with their folders below `folder`. What one program began,
-    another can go on with: the folder remembers it."""
+    """Nodes node-1, node-2, ... with their data directories under `directory`.
 
-    def __init__(self, binary, folder, extra_args=(), env=None, own_args=()):
+    The state is saved there too, so another program can take over a running cluster.
+    """
+
+    def __init__(self, binary, directory, extra_args=(), env=None, node_args=()):
         self.binary = pathlib.Path(binary).resolve()
-        self.folder = pathlib.Path(folder).resolve()
+        self.directory = pathlib.Path(directory).resolve()
         self.extra_args = list(extra_args)
-        self.own_args = list(own_args)  # a list for each of the first processes
+        self.node_args = list(node_args)  # extra flags for each of the first nodes
         self.env = env
         self.nodes = []
         self._load()
 
-    # The whole --------------------------------------------------------------
+    # Lifecycle ----------------------------------------------------------------
 
     def up(self, node_count=3, timeout_s=60):
-        """Makes the cluster, or starts again what does not run of it; waits until all are ready."""
-        self.folder.mkdir(parents=True, exist_ok=True)
+        """Creates the cluster or restarts its stopped nodes, and waits until they are ready."""
+        self.directory.mkdir(parents=True, exist_ok=True)
         if not self.nodes:
-            free = iter(free_ports(3 * node_count))  # all at once, so that none comes twice
+            free = iter(free_ports(3 * node_count))  # allocated together to avoid duplicates
             ports = [dict(zip(("http", "grpc", "internal"), free)) for _ in range(node_count)]
             peers = ",".join(f"127.0.0.1:{each['internal']}" for each in ports)
-            founding = ["--peers", peers] if node_count > 1 else []
+            bootstrap_args = ["--peers", peers] if node_count > 1 else []
             for each in ports:
-                self._append(each, founding)
+                self._append(each, bootstrap_args)
         started = [node for node in self.nodes if not node.is_running]
         for node in started:
             node.spawn()
@@ -127,7 +126,7 @@ class Cluster:
         return self
 
     def add(self, timeout_s=60, args=()):
-        """One more process, which joins; returns it."""
+        """Joins a new node to the cluster and returns it."""
         members = ",".join(node.internal_address for node in self.nodes)
         ports = dict(zip(("http", "grpc", "internal"), free_ports(3)))
         node = self._append(ports, ["--join", members, *args])
@@ -137,17 +136,17 @@ class Cluster:
         return node
 
     def wipe(self, node):
-        """The process loses all it has, and comes back as a new one."""
+        """Deletes the node's data and restarts it as a new node."""
         node.wipe()
         others = ",".join(other.internal_address for other in self.nodes if other is not node)
         if others and not {"--peers", "--join"} & set(node.cluster_args):
-            # It began alone, and would begin another cluster.
+            # It was started as a single node, and without --join would bootstrap a new cluster.
             node.cluster_args += ["--join", others]
             node.args += ["--join", others]
         self.up()
 
     def down(self, timeout_s=60):
-        """Stops all in order, side by side; their data stay."""
+        """Stops all nodes gracefully and in parallel, keeping their data."""
         running = [node for node in self.nodes if node.is_running]
         for node in running:
             node.resume()
@@ -156,40 +155,40 @@ class Cluster:
             node.wait_exit(timeout_s)
 
     def delete(self):
-        """Whatever state it is in: nothing of it stays."""
+        """Kills all nodes and deletes their data and logs."""
         for node in self.nodes:
             if node.process is not None:
                 node.kill9()
             shutil.rmtree(node.data_dir, ignore_errors=True)
-            (self.folder / f"{node.name}.log").unlink(missing_ok=True)
+            (self.directory / f"{node.name}.log").unlink(missing_ok=True)
         self.nodes = []
-        (self.folder / STATE_FILE).unlink(missing_ok=True)
-        with contextlib.suppress(OSError):  # it stays where others have files in it
-            self.folder.rmdir()
+        (self.directory / STATE_FILE).unlink(missing_ok=True)
+        with contextlib.suppress(OSError):  # keep the directory if it has other files
+            self.directory.rmdir()
 
     @property
     def running(self):
         return [node for node in self.nodes if node.is_running]
 
-    # What it says of itself -------------------------------------------------
+    # Cluster status -----------------------------------------------------------
 
     def shards(self):
         return self.running[0].admin("shards")["shards"]
 
     def node_of(self, node_id):
-        """The process that the cluster knows by this number."""
+        """Returns the node with this node id."""
         workers = self.running[0].admin("status")["workers"]
         address = next(worker["internal_address"] for worker in workers
                        if worker["node_id"] == node_id)
         return next(node for node in self.nodes if node.internal_address == address)
 
-    def leader_of_most(self):
-        """The process that leads the most shards."""
+    def busiest_leader(self):
+        """Returns the node that leads the most shards."""
         return self.node_of(statistics.mode(
             shard["leader_node_id"] for shard in self.shards() if "leader_node_id" in shard))
 
-    def wait_whole(self, replica_count=3, timeout_s=60):
-        """Until every shard has so many replicas, and nothing is wrong with any."""
+    def wait_healthy(self, replica_count=3, timeout_s=60):
+        """Waits until every shard is healthy and has `replica_count` replicas."""
         deadline = time.monotonic() + timeout_s
         while True:
             shards = self.shards()
@@ -198,12 +197,14 @@ class Cluster:
                     for shard in shards):
                 return
             if time.monotonic() > deadline:
-                raise vectron_process.ServerFailed(f"not whole after {timeout_s} s: {shards}")
+                raise vectron_process.ServerFailed(f"not healthy after {timeout_s} s: {shards}")
             time.sleep(0.1)
 
     def check_replicas(self, timeout_s=30):
-        """Fails unless all replicas of every shard hold the same. Who was cut off may need a moment to
-        find the others again."""
+        """Raises unless all replicas of every shard are equal.
+
+        Retries incomplete comparisons, because a node may still be reconnecting after a partition.
+        """
         deadline = time.monotonic() + timeout_s
         while True:
             compared = self.running[0].client("admin", "verify", check=False)
@@ -213,28 +214,28 @@ class Cluster:
                 raise vectron_process.ServerFailed(compared.stdout + compared.stderr)
             time.sleep(0.5)
 
-    # What the folder remembers ------------------------------------------------
+    # Saved state --------------------------------------------------------------
 
     def _append(self, ports, args):
-        own_args = self.own_args[len(self.nodes)] if len(self.nodes) < len(self.own_args) else []
-        node = Node(self.binary, self.folder, f"node-{len(self.nodes) + 1}", ports,
-                    [*args, *self.extra_args, *own_args], self.env)
+        node_args = self.node_args[len(self.nodes)] if len(self.nodes) < len(self.node_args) else []
+        node = Node(self.binary, self.directory, f"node-{len(self.nodes) + 1}", ports,
+                    [*args, *self.extra_args, *node_args], self.env)
         self.nodes.append(node)
         return node
 
     def _save(self):
         state = [{"ports": node.fixed_ports, "args": node.cluster_args,
                   "pid": node.process.pid if node.is_running else None} for node in self.nodes]
-        path = self.folder / STATE_FILE
+        path = self.directory / STATE_FILE
         path.with_suffix(".new").write_text(json.dumps(state, indent=2))
         path.with_suffix(".new").rename(path)
 
     def _load(self):
-        path = self.folder / STATE_FILE
+        path = self.directory / STATE_FILE
         if not path.exists():
             return
         for entry in json.loads(path.read_text()):
-            node = Node(self.binary, self.folder, f"node-{len(self.nodes) + 1}", entry["ports"],
+            node = Node(self.binary, self.directory, f"node-{len(self.nodes) + 1}", entry["ports"],
                         entry["args"], self.env)
             if entry["pid"] is not None:
                 process = _Process(entry["pid"], node.data_dir)
@@ -245,15 +246,14 @@ class Cluster:
 
 
 @contextlib.contextmanager
-def temporary(binary, folder, say, node_count=3):
-    """A cluster that is up, of which nothing stays; where it ends badly, `say` gets the ends of its
-    logs."""
-    cluster = Cluster(binary, folder)
+def temporary(binary, directory, say, node_count=3):
+    """Yields a running cluster and deletes it afterwards. On error, passes log tails to `say`."""
+    cluster = Cluster(binary, directory)
     try:
         yield cluster.up(node_count)
     except Exception:
         for node in cluster.nodes:
-            say(f"\nThe end of {node.name}'s log:\n{node.log_tail()}")
+            say(f"\nLast lines of the log of {node.name}:\n{node.log_tail()}")
         raise
     finally:
         cluster.delete()

@@ -1,14 +1,13 @@
-"""A cluster of vectron processes on this machine, each with a folder and ports of its own.
+"""Manages a Vectron cluster on this machine. Each node has its own directory and ports.
 
-    scripts/local-cluster up [--nodes 3]     makes it, or starts what does not run
-    scripts/local-cluster status             who runs where, and what the cluster says of itself
-    scripts/local-cluster kill N             kill -9; `up` starts it again
-    scripts/local-cluster pause N | resume N SIGSTOP and SIGCONT
-    scripts/local-cluster wipe N             kill -9, delete its data, start it as a new process
-    scripts/local-cluster add                one more process joins
-    scripts/local-cluster down [--delete]    stops all in order; --delete: and deletes the data
-
---folder says where it is (build/cluster), --binary which program it runs.
+    scripts/local-cluster up [--nodes 3]    create the cluster, or restart stopped nodes
+    scripts/local-cluster status            list the nodes and show the cluster's status
+    scripts/local-cluster kill N            send SIGKILL to node N; `up` restarts it
+    scripts/local-cluster pause N           send SIGSTOP to node N
+    scripts/local-cluster resume N          send SIGCONT to node N
+    scripts/local-cluster wipe N            delete node N's data and restart it as a new node
+    scripts/local-cluster add               add a node
+    scripts/local-cluster down [--delete]   stop all nodes gracefully
 """
 
 import argparse
@@ -23,11 +22,11 @@ def parse_arguments():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("command", choices=["up", "status", "kill", "pause", "resume", "wipe", "add",
                                             "down"])
-    parser.add_argument("node", nargs="?", type=int, help="its number, from 1")
-    parser.add_argument("--nodes", type=int, default=3, help="how many `up` makes")
-    parser.add_argument("--delete", action="store_true", help="with `down`: the data too")
-    parser.add_argument("--folder", default=BUILD_DIR / "cluster")
-    parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
+    parser.add_argument("node", nargs="?", type=int, help="node number, starting at 1")
+    parser.add_argument("--nodes", type=int, default=3, help="number of nodes that `up` creates")
+    parser.add_argument("--delete", action="store_true", help="with `down`: also delete the data")
+    parser.add_argument("--folder", dest="directory", default=BUILD_DIR / "cluster", help="directory for the cluster's data and logs (default: build/cluster)")
+    parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron", help="path of the vectron binary")
     arguments = parser.parse_args()
     if (arguments.command in ("kill", "pause", "resume", "wipe")) != (arguments.node is not None):
         parser.error(f"{arguments.command} {'takes no' if arguments.node is not None else 'needs a'}"
@@ -37,34 +36,34 @@ def parse_arguments():
 
 def describe(cluster):
     for node in cluster.nodes:
-        state = f"pid {node.pid}" if node.is_running else "does not run"
+        state = f"pid {node.pid}" if node.is_running else "stopped"
         ports = node.fixed_ports
         print(f"{node.name:8} {state:14} REST http://127.0.0.1:{ports['http']}  "
               f"gRPC 127.0.0.1:{ports['grpc']}  data {node.data_dir}")
 
 
 def show_status(cluster):
-    """As the first process has it that answers: one may be paused."""
+    """Prints the status from the first node that responds; others may be paused."""
     for node in cluster.running:
         address = f"127.0.0.1:{node.fixed_ports['grpc']}"
         command = [cluster.binary, "admin", "status", "--server", address, "--timeout", "4"]
         if subprocess.run(command, check=False).returncode == 0:
             return
-    sys.exit("no process answers")
+    sys.exit("no node is responding")
 
 
 def main():
     arguments = parse_arguments()
-    cluster = local_cluster.Cluster(arguments.binary, arguments.folder)
+    cluster = local_cluster.Cluster(arguments.binary, arguments.directory)
     if arguments.command != "up" and not cluster.nodes:
-        sys.exit(f"there is no cluster in {cluster.folder}: begin with `up`")
+        sys.exit(f"there is no cluster in {cluster.directory}; create one with `up`")
     node = None
     if arguments.node is not None:
         if not 1 <= arguments.node <= len(cluster.nodes):
-            sys.exit(f"there are nodes 1 to {len(cluster.nodes)}")
+            sys.exit(f"the node number must be between 1 and {len(cluster.nodes)}")
         node = cluster.nodes[arguments.node - 1]
         if not node.is_running and arguments.command != "wipe":
-            sys.exit(f"{node.name} does not run")
+            sys.exit(f"{node.name} is not running")
     if arguments.command == "up":
         cluster.up(arguments.nodes)
     elif arguments.command == "kill":

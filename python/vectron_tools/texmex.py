@@ -1,4 +1,4 @@
-"""Data sets as the demo and the benchmark use them: TEXMEX files and Fashion-MNIST."""
+"""Reads and writes the data sets of the demo and the benchmarks: TEXMEX files, Fashion-MNIST."""
 
 import gzip
 import os
@@ -11,11 +11,11 @@ FASHION_LABELS = ["T-shirt", "Trouser", "Pullover", "Dress", "Coat", "Sandal", "
 
 
 class DataError(Exception):
-    """A data set is not there or not what it should be."""
+    """A data set is missing or malformed."""
 
 
 class DataSet:
-    """Paths of base vectors, queries and (perhaps) true neighbours."""
+    """Paths of the base vectors, the queries and, optionally, the ground truth."""
 
     def __init__(self, name, base, queries, groundtruth=None, base_labels=None, query_labels=None):
         self.name = name
@@ -26,25 +26,25 @@ class DataSet:
         self.query_labels = query_labels
 
 
-def find_texmex(folder):
-    """The set in `folder`, under any of the names that the TEXMEX sets go by."""
-    folder = pathlib.Path(folder)
-    if not folder.is_dir():
-        raise DataError(f"{folder} is not a folder")
+def find_texmex(directory):
+    """Finds a data set's files in `directory` by the usual TEXMEX naming conventions."""
+    directory = pathlib.Path(directory)
+    if not directory.is_dir():
+        raise DataError(f"{directory} is not a directory")
 
-    def only(kind, stems, suffixes):
+    def first_match(kind, stems, suffixes):
         found = [path for stem in stems for suffix in suffixes
-                 for path in sorted(folder.glob(f"{stem}{suffix}"))]
+                 for path in sorted(directory.glob(f"{stem}{suffix}"))]
         return found[0] if found else None
 
-    base = only("base", ["base", "*_base"], [".bvecs", ".fvecs"])
-    queries = only("query", ["query", "*_query"], [".bvecs", ".fvecs"])
-    truth = only("groundtruth", ["groundtruth", "*_groundtruth"], [".ivecs"])
+    base = first_match("base", ["base", "*_base"], [".bvecs", ".fvecs"])
+    queries = first_match("query", ["query", "*_query"], [".bvecs", ".fvecs"])
+    truth = first_match("groundtruth", ["groundtruth", "*_groundtruth"], [".ivecs"])
     if base is None or queries is None:
         missing = "base" if base is None else "query"
-        raise DataError(f"{folder}: no {missing}.bvecs, {missing}.fvecs, *_{missing}.bvecs or "
+        raise DataError(f"{directory}: no {missing}.bvecs, {missing}.fvecs, *_{missing}.bvecs or "
                         f"*_{missing}.fvecs")
-    return DataSet(folder.resolve().name, base, queries, truth)
+    return DataSet(directory.resolve().name, base, queries, truth)
 
 
 def read_idx(path, dimensions):
@@ -59,7 +59,7 @@ def read_idx(path, dimensions):
     for extent in shape:
         size *= extent
     if len(body) != size:
-        raise DataError(f"{path}: {len(body)} bytes where {shape} needs {size}")
+        raise DataError(f"{path}: {len(body)} bytes, expected {size} for shape {shape}")
     return shape, body
 
 
@@ -77,28 +77,28 @@ def _write_bvecs(path, count, dimension, body):
             file.write(header + body[row * dimension:(row + 1) * dimension])
 
 
-def fashion_mnist(folder):
-    """Debian's Fashion-MNIST, converted to .bvecs files in `folder`."""
+def fashion_mnist(directory):
+    """Converts Debian's Fashion-MNIST to .bvecs files in `directory`."""
     paths = {name: FASHION_MNIST_DIR / f"{name}-ubyte.gz"
              for name in ("train-images-idx3", "train-labels-idx1", "t10k-images-idx3",
                           "t10k-labels-idx1")}
     for path in paths.values():
         if not path.exists():
             raise DataError(f"{path} is missing: apt-get install dataset-fashion-mnist")
-    folder = pathlib.Path(folder)
+    directory = pathlib.Path(directory)
     labels = {}
     for kind, name in (("train", "base"), ("t10k", "query")):
         (count, rows, columns), pixels = read_idx(paths[f"{kind}-images-idx3"], 3)
         (label_count,), labels[name] = read_idx(paths[f"{kind}-labels-idx1"], 1)
         if label_count != count:
             raise DataError(f"{FASHION_MNIST_DIR}: {count} images, {label_count} labels")
-        _write_bvecs(folder / f"{name}.bvecs", count, rows * columns, pixels)
-    return DataSet("Fashion-MNIST", folder / "base.bvecs", folder / "query.bvecs", None,
+        _write_bvecs(directory / f"{name}.bvecs", count, rows * columns, pixels)
+    return DataSet("Fashion-MNIST", directory / "base.bvecs", directory / "query.bvecs", None,
                    labels["base"], labels["query"])
 
 
 class VectorReader:
-    """Random access to the rows of a .bvecs or .fvecs file, from several threads too."""
+    """Thread-safe random access to the rows of a .bvecs or .fvecs file."""
 
     def __init__(self, path):
         self.path = pathlib.Path(path)

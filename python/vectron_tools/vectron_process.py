@@ -1,7 +1,4 @@
-"""Runs a vectron server as a child process, for the demo, the benchmark and the tests.
-
-Only what Python itself brings is used.
-"""
+"""Runs a Vectron server as a child process, for the demo, the benchmarks and the tests."""
 
 import json
 import os
@@ -14,20 +11,19 @@ import urllib.request
 
 
 class ServerFailed(Exception):
-    """The server did not start or stop as it should; the message has its output."""
+    """The server failed to start, stop or run a command. The message includes its output."""
 
 
-def environment(more=None):
-    """The caller's, with `more`; what its shell says about vectron is not meant for our processes."""
-    return {k: v for k, v in os.environ.items() if not k.startswith("VECTRON_")} | dict(more or {})
+def environment(extra=None):
+    """Returns this process's environment without VECTRON_* settings, plus `extra`."""
+    return {k: v for k, v in os.environ.items() if not k.startswith("VECTRON_")} | dict(extra or {})
 
 
 class Server:
-    """One `vectron serve` on free ports of `host`, stopped by its pid only. `launcher` is a command
-    that becomes the one behind it, such as `ip netns exec`.
+    """One `vectron serve` process on free ports of `host`.
 
-    `data_dir` stays where it is when the server ends. Output goes to `log_path`,
-    appended to over restarts.
+    `launcher` is a command prefix that execs the server, such as `ip netns exec NAME`. `data_dir`
+    is kept when the server exits. Output is appended to `log_path` across restarts.
     """
 
     def __init__(self, binary, data_dir, log_path, args=(), env=None, host="127.0.0.1",
@@ -42,7 +38,7 @@ class Server:
         self.process = None
         self.ports = {}
 
-    # What is running -------------------------------------------------------
+    # Process and addresses ----------------------------------------------------
 
     @property
     def pid(self):
@@ -72,14 +68,14 @@ class Server:
     def spawn(self):
         """Starts the process without waiting for it to be ready."""
         if self.process is not None and self.process.poll() is None:
-            raise ServerFailed(f"pid {self.process.pid} still runs")
+            raise ServerFailed(f"pid {self.process.pid} is still running")
         env = environment(self.env)
         command = [*self.launcher, str(self.binary), "serve", "--data-dir", str(self.data_dir),
                    "--http-listen", f"{self.host}:0", "--grpc-listen", f"{self.host}:0", *self.args]
         with open(self.log_path, "ab") as log:
-            # A group of its own: Ctrl-C in a terminal reaches the caller, who stops
-            # the server in order. Not by setsid: Linux would give each server an equal share
-            # (autogroup), and one's background threads would go before another's requests.
+            # A separate process group sends Ctrl-C only to the caller, which then stops the server
+            # gracefully. Avoid setsid: Linux autogroups would give each server an equal CPU share,
+            # so one server's background threads could delay another's requests.
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log,
                                             stderr=log, env=env, process_group=0)  # Python 3.11
 
@@ -105,10 +101,10 @@ class Server:
         raise ServerFailed(f"no ports after {timeout_s} s:\n{self.log_tail()}")
 
     def wait_ready(self, timeout_s=60):
-        """Waits until /readyz answers 200."""
+        """Waits until /readyz returns 200."""
         deadline = time.monotonic() + timeout_s
         self.wait_ports(timeout_s)
-        problem = "never answered"
+        last_error = "no response"
         while time.monotonic() < deadline:
             self._check_alive()
             try:
@@ -116,27 +112,27 @@ class Server:
                     if response.status == 200:
                         return
             except urllib.error.HTTPError as error:
-                problem = f"{error.code} {error.read()[:300]!r}"
+                last_error = f"{error.code} {error.read()[:300]!r}"
             except OSError as error:
-                problem = str(error)
+                last_error = str(error)
             time.sleep(0.02)
-        raise ServerFailed(f"not ready after {timeout_s} s: {problem}\n{self.log_tail()}")
+        raise ServerFailed(f"not ready after {timeout_s} s: {last_error}\n{self.log_tail()}")
 
     def wait_exit(self, timeout_s=60):
-        """Returns the exit code of a process that ends by itself."""
+        """Waits for the process to exit and returns its exit code."""
         try:
             return self.process.wait(timeout_s)
         except subprocess.TimeoutExpired:
-            raise ServerFailed(f"still runs after {timeout_s} s:\n{self.log_tail()}") from None
+            raise ServerFailed(f"the server is still running after {timeout_s} s:\n{self.log_tail()}") from None
 
     def kill9(self):
-        """The process gets no chance to do anything more."""
+        """Sends SIGKILL and waits for the process to exit."""
         if self.process is not None and self.process.poll() is None:
             self.process.send_signal(signal.SIGKILL)
             self.process.wait(30)
 
     def stop(self, timeout_s=60):
-        """SIGTERM, and what the process says to that: its exit code."""
+        """Sends SIGTERM and returns the exit code."""
         if self.process is None:
             return None
         if self.process.poll() is None:
@@ -148,7 +144,7 @@ class Server:
         return self.start(timeout_s)
 
     def close(self):
-        """Whatever state it is in, it does not run afterwards."""
+        """Stops the server, with SIGKILL if it does not exit in time."""
         try:
             if self.process is not None and self.process.poll() is None:
                 self.process.send_signal(signal.SIGTERM)
@@ -158,7 +154,7 @@ class Server:
         finally:
             self.kill9()
 
-    # Talking to it ---------------------------------------------------------
+    # Requests -----------------------------------------------------------------
 
     def http(self, method, path, body=None, timeout_s=60):
         """(status, decoded JSON or text) of one REST request."""
@@ -184,24 +180,24 @@ class Server:
         return done
 
     def bench(self, *args, **kwargs):
-        """The JSON result of `vectron bench ARGS`."""
+        """Returns the JSON output of `vectron bench ARGS`."""
         return json.loads(self.client("bench", *args, **kwargs).stdout)
 
     def admin(self, *args, **kwargs):
-        """The JSON answer of `vectron admin ARGS`."""
+        """Returns the JSON output of `vectron admin ARGS`."""
         return json.loads(self.client("admin", *args, "--json", **kwargs).stdout)
 
-    # The process from outside ----------------------------------------------
+    # Resource usage -----------------------------------------------------------
 
     def memory_bytes(self, field="VmRSS"):
-        """VmRSS: resident now; VmHWM: its peak."""
+        """Returns a field of /proc/PID/status, such as VmRSS (resident) or VmHWM (peak)."""
         for line in (pathlib.Path("/proc") / str(self.pid) / "status").read_text().splitlines():
             if line.startswith(field + ":"):
                 return int(line.split()[1]) * 1024
         raise ServerFailed(f"no {field} of pid {self.pid}")
 
     def written_bytes(self):
-        """What the process caused to be written to disk."""
+        """Returns the number of bytes that the process has written to storage."""
         for line in (pathlib.Path("/proc") / str(self.pid) / "io").read_text().splitlines():
             if line.startswith("write_bytes:"):
                 return int(line.split()[1])

@@ -1,4 +1,4 @@
-"""What bench/queries.sh runs: see there, and bench/README.md for what the figures mean."""
+"""Filter, BM25 and hybrid search benchmark behind bench/queries.sh; see bench/README.md."""
 
 import argparse
 import collections
@@ -21,11 +21,11 @@ QUERY = TEXTS + "/points/query"
 
 
 class Bench:
-    """One run."""
+    """One run of the benchmark."""
 
-    def __init__(self, arguments, folder):
+    def __init__(self, arguments, directory):
         self.arguments = arguments
-        self.folder = folder
+        self.directory = directory
         self.texts = Texts(arguments.texts)
         if arguments.quick:
             del self.texts.queries[100:]
@@ -33,19 +33,19 @@ class Bench:
 
     def run(self):
         if "fields" in self.arguments.only:
-            self.result["fields"] = fields.Fields(
+            self.result["fields"] = fields.PayloadIndexBench(
                 self.arguments.vectors, self.arguments.count, .5 if self.arguments.quick else 5,
-                lambda name: self.server(self.folder, name)).run()
-        of_texts = [part for part in self.arguments.only if part != "fields"]
-        if of_texts:
-            self.measure_texts(of_texts)
+                lambda name: self.server(self.directory, name)).run()
+        text_parts = [part for part in self.arguments.only if part != "fields"]
+        if text_parts:
+            self.measure_texts(text_parts)
         return self.result
 
-    def server(self, folder, name):
-        return vectron_process.Server(self.arguments.binary, folder / name, folder / f"{name}.log")
+    def server(self, directory, name):
+        return vectron_process.Server(self.arguments.binary, directory / name, directory / f"{name}.log")
 
     def measure_texts(self, parts):
-        server = self.server(self.arguments.keep or self.folder, "texts")
+        server = self.server(self.arguments.keep or self.directory, "texts")
         try:
             server.start(timeout_s=600)
             self.store_texts(server)
@@ -60,19 +60,19 @@ class Bench:
             server.close()
 
     def store_texts(self, server):
-        """Each text by its meaning and by its words, unless an earlier run has left them."""
+        """Stores a dense and a BM25 vector for each text, unless an earlier run already did."""
         client = Connection(server)
         base, payloads = self.texts.base, self.texts.payloads
-        if client.ask("GET", TEXTS + "/exists")["result"]["exists"]:
-            if client.ask("GET", TEXTS)["result"]["points_count"] == base.count:
+        if client.call("GET", TEXTS + "/exists")["result"]["exists"]:
+            if client.call("GET", TEXTS)["result"]["points_count"] == base.count:
                 return
-            client.ask("DELETE", TEXTS)
+            client.call("DELETE", TEXTS)
         say(f"storing {base.count:,} texts")
-        client.ask("PUT", TEXTS, {
+        client.call("PUT", TEXTS, {
             "vectors": {"meaning": {"size": base.dimension, "distance": "Cosine"}},
             "sparse_vectors": {"words": {"modifier": "idf"}}, "shard_number": 1})
-        for field, kind in self.fields_of_filters().items():
-            client.ask("PUT", TEXTS + "/index", {"field_name": field, "field_schema": kind})
+        for field, kind in self.filtered_fields().items():
+            client.call("PUT", TEXTS + "/index", {"field_name": field, "field_schema": kind})
 
         def point(row):
             return {"id": row, "payload": payloads[row], "vector": {
@@ -81,7 +81,7 @@ class Bench:
 
         store_points(server, TEXTS, base.count, BATCH, point)
 
-    def fields_of_filters(self):
+    def filtered_fields(self):
         kinds = {}
 
         def visit(condition):
@@ -95,46 +95,46 @@ class Bench:
             visit(query["filter"])
         return kinds
 
-    # Words -------------------------------------------------------------------
+    # BM25 and hybrid search ---------------------------------------------------
 
     def words(self, client):
-        """Texts by their words alone, by their meaning alone, and by both, in turns."""
-        asked = {"meaning": [], "words": [], "both": []}
+        """Measures dense, BM25 and hybrid searches, interleaved."""
+        requests = {"meaning": [], "words": [], "both": []}
         for query in self.texts.queries:
             meaning = {"query": query["vector"], "using": "meaning", "limit": K}
             words = {"query": {"text": query["text"], "model": "qdrant/bm25"}, "using": "words",
                      "limit": K}
             both = {"prefetch": [meaning, words], "query": {"fusion": "rrf"}, "limit": K}
             for kind, body in (("meaning", meaning), ("words", words), ("both", both)):
-                asked[kind].append((encode(body), []))
+                requests[kind].append((encode(body), []))
         for number in range(self.arguments.rounds + 1):
-            for of_a_text in zip(*asked.values()):
-                for body, costs in of_a_text:
+            for variants in zip(*requests.values()):
+                for body, costs in variants:
                     cost_us = client.cost_us(QUERY, body)
-                    if number:  # the first time all is cold
+                    if number:  # round 0 warms the caches
                         costs.append(cost_us)
-        least = {kind: [min(costs) for _, costs in bodies] for kind, bodies in asked.items()}
-        return {kind + "_us": statistics.median(costs) for kind, costs in least.items()} | {
-            "words_worst_us": max(least["words"]),
+        minimum = {kind: [min(costs) for _, costs in bodies] for kind, bodies in requests.items()}
+        return {kind + "_us": statistics.median(costs) for kind, costs in minimum.items()} | {
+            "words_worst_us": max(minimum["words"]),
             "both_factor": statistics.median(
-                both / meaning for both, meaning in zip(least["both"], least["meaning"]))}
+                both / meaning for both, meaning in zip(minimum["both"], minimum["meaning"]))}
 
     # Filters ----------------------------------------------------------------
 
     def filters(self, client):
-        """Every query with its filter and without, in turns."""
+        """Measures every query with and without its filter, interleaved."""
         queries = self.texts.queries
         bodies = [{"query": query["vector"], "using": "meaning", "limit": K} for query in queries]
         plain = [encode(body) for body in bodies]
         filtered = [encode(body | {"filter": query["filter"]})
                     for body, query in zip(bodies, queries)]
-        # First what they find. That also reads the fields, which is done once.
+        # Check the results first. This also loads the payload indexes, a one-time cost.
         measured = [self.check(client, body, query) for body, query in zip(bodies, queries)]
         for _ in range(self.arguments.rounds):
             for row, costs in enumerate(measured):
                 costs["plain"].append(client.cost_us(QUERY, plain[row]))
                 costs["filtered"].append(client.cost_us(QUERY, filtered[row]))
-        # What else the server did at that moment is not the search's: the least counts.
+        # Use the minimum over the rounds, to exclude the server's background work.
         plain_us = statistics.median(min(costs["plain"]) for costs in measured)
         by_filter = collections.defaultdict(list)
         for costs, query in zip(measured, queries):
@@ -157,9 +157,9 @@ class Bench:
             "forbidden": sum(costs["forbidden"] for costs in measured), "each": measured}
 
     def check(self, client, body, query):
-        """What a filtered query finds, and by which plan."""
-        answer = client.ask("POST", QUERY, body | {"filter": query["filter"], "explain": True})
-        points, (explained, *_) = answer["result"]["points"], answer["explanations"]
+        """Returns the recall and the plan of a filtered query."""
+        response = client.call("POST", QUERY, body | {"filter": query["filter"], "explain": True})
+        points, (explained, *_) = response["result"]["points"], response["explanations"]
         return {"recall": recall(query, points), "matches": query["matches"],
                 "plan": explained["plan"], "compared": explained["compared_count"],
                 "forbidden": sum(not passes(self.texts.payloads[point["id"]], query["filter"])
@@ -177,52 +177,52 @@ class Bench:
                 for plan, group in plans.items()}
 
 
-def rows_of(result):
-    """(what, measured, goal, whether it was met; None: it is only told)"""
+def table_rows(result):
+    """Returns the table rows; see reporting.report."""
     rows = []
 
-    def row(what, text, goal="", met=None):
-        rows.append((what, text, goal, met))
+    def row(label, text, goal="", met=None):
+        rows.append((label, text, goal, met))
 
     if "filters" in result:
         found = result["filters"]
         row("search without a filter, server CPU", f"{found['plain_us']:.0f} us")
-        row("the same with a filter: median", f"{found['factor_median']:.2f}x", "1.2x",
+        row("with a filter: median", f"{found['factor_median']:.2f}x", "1.2x",
             found["factor_median"] <= 1.2)
-        row("the same: worst filter", f"{found['factor_worst_filter']:.2f}x", "4x",
+        row("with a filter: worst filter", f"{found['factor_worst_filter']:.2f}x", "4x",
             found["factor_worst_filter"] <= 4)
         for plan, group in found["by_plan"].items():
             row(f"  {plan}: {group['queries']} queries", f"median {group['factor_median']:.2f}x, max "
                 f"{group['factor_max']:.2f}x, recall {group['recall']:.4f}")
         row(f"recall@{K}, all queries", f"{found['recall']:.4f}", "0.97", found["recall"] >= .97)
-        row("queries with a recall under .5", f"{found['recall_under_half']} of {found['queries']}",
+        row("queries with recall below 0.5", f"{found['recall_under_half']} of {found['queries']}",
             "3 of 1,000", found["recall_under_half"] * 1000 <= 3 * found["queries"])
-        row("points that a filter forbids", f"{found['forbidden']}", "0", found["forbidden"] == 0)
+        row("results that violate their filter", f"{found['forbidden']}", "0", found["forbidden"] == 0)
     if "words" in result:
         found = result["words"]
         row("BM25 over descriptions, top 10, server CPU", f"median {found['words_us']:.0f} us, worst "
             f"{found['words_worst_us']:.0f} us", "500 us", found["words_us"] <= 500)
-        row("by meaning and BM25, with RRF, against meaning alone", f"{found['both_factor']:.2f}x", "3x",
+        row("hybrid search (RRF) relative to dense search", f"{found['both_factor']:.2f}x", "3x",
             found["both_factor"] <= 3)
     if "fields" in result:
-        rows += fields.rows_of(result["fields"])
+        rows += fields.table_rows(result["fields"])
     return rows
 
 
 def parse_arguments():
     parser = argparse.ArgumentParser(
-        prog="bench/queries.sh", description="Measure what filters, words and fusion cost a search.")
-    parser.add_argument("texts", type=pathlib.Path, help="vectors, payloads.jsonl, queries.jsonl")
-    parser.add_argument("--vectors", type=pathlib.Path, metavar="FOLDER",
-                        help="a TEXMEX set, to store with fields and without")
-    parser.add_argument("--count", type=int, default=0, help="so many of --vectors; 0: all")
+        prog="bench/queries.sh", description="Measure the cost of filtered, BM25 and hybrid search.")
+    parser.add_argument("texts", type=pathlib.Path, help="directory with vectors, payloads.jsonl and queries.jsonl")
+    parser.add_argument("--vectors", type=pathlib.Path, metavar="DIRECTORY",
+                        help="TEXMEX data set for the payload index benchmark (fields)")
+    parser.add_argument("--count", type=int, default=0, help="rows of --vectors to use (0: all)")
     parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
     parser.add_argument("--only", type=lambda text: text.split(","),
-                        help=f"parts of {','.join(PARTS)}; without --vectors there are no fields")
-    parser.add_argument("--keep", type=pathlib.Path, metavar="FOLDER",
-                        help="leave the stored texts there, and take them from there the next time")
-    parser.add_argument("--rounds", type=int, default=5, help="how often each search is repeated")
-    parser.add_argument("--quick", action="store_true", help="few queries, to see that it works")
+                        help=f"subset of {','.join(PARTS)}; fields requires --vectors")
+    parser.add_argument("--keep", type=pathlib.Path, metavar="DIRECTORY",
+                        help="keep the server's data here and reuse it in later runs")
+    parser.add_argument("--rounds", type=int, default=5, help="repetitions of each search")
+    parser.add_argument("--quick", action="store_true", help="smoke test with few queries")
     parser.add_argument("--out", type=pathlib.Path,
                         default=BUILD_DIR / "bench" / "queries.json")
     arguments = parser.parse_args()
@@ -231,7 +231,7 @@ def parse_arguments():
     if set(arguments.only) - set(PARTS):
         parser.error(f"--only takes {', '.join(PARTS)}")
     if "fields" in arguments.only and not arguments.vectors:
-        parser.error("fields need --vectors")
+        parser.error("fields requires --vectors")
     if arguments.keep:
         arguments.keep.mkdir(parents=True, exist_ok=True)
     return arguments
@@ -239,7 +239,7 @@ def parse_arguments():
 
 def main():
     arguments = parse_arguments()
-    report("queries", arguments.out, lambda folder: Bench(arguments, folder).run(), rows_of)
+    report("queries", arguments.out, lambda directory: Bench(arguments, directory).run(), table_rows)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""What the measuring scripts have in common: a folder for the time of the run, a table, a file."""
+"""Runs a benchmark in a temporary directory and reports the results as a table and as JSON."""
 
 import json
 import pathlib
@@ -12,23 +12,23 @@ from vectron_tools import texmex, vectron_process
 
 
 class BenchFailed(Exception):
-    """A measurement is not to be had, or something that was stored is not there."""
+    """A measurement could not be taken, or the server lost data."""
 
 
 def say(text):
     print(text, file=sys.stderr, flush=True)
 
 
-def report(name, out, measure, rows_of):
-    """Prints what `measure(folder)` found as a table, and writes all of it to `out`.
+def report(name, out, measure, table_rows):
+    """Runs `measure(directory)`, prints a table and writes the full result to `out`.
 
-    `rows_of(result)` gives the table's rows: (what, measured, target, whether it was met; None: it
-    is only told). Returns them; exits if there is nothing to tell.
+    `table_rows(result)` returns rows of (label, measured value, target, target met). The last item
+    is None for a row without a target. Returns the rows, or exits if the measurement fails.
     """
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    folder = pathlib.Path(tempfile.mkdtemp(prefix="vectron-bench-"))
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="vectron-bench-"))
     try:
-        result = measure(folder)
+        result = measure(directory)
     except KeyboardInterrupt:
         say(f"{name}: interrupted")
         sys.exit(130)
@@ -37,20 +37,20 @@ def report(name, out, measure, rows_of):
         say(f"{name}: failed: {error}")
         sys.exit(1)
     finally:
-        shutil.rmtree(folder, ignore_errors=True)
-    rows = rows_of(result)
-    result["table"] = [{"what": what, "measured": value, "target": target, "met": met}
-                       for what, value, target, met in rows]
+        shutil.rmtree(directory, ignore_errors=True)
+    rows = table_rows(result)
+    result["table"] = [{"what": label, "measured": value, "target": target, "met": met}
+                       for label, value, target, met in rows]
     out.parent.mkdir(parents=True, exist_ok=True)
     out.write_text(json.dumps(result, indent=2) + "\n")
     print_table(rows)
-    print(f"\nAll figures: {out}")
+    print(f"\nFull results: {out}")
     return rows
 
 
 def print_table(rows):
-    cells = [(what, value, target, "" if met is None else "met" if met else "MISSED")
-             for what, value, target, met in rows]
+    cells = [(label, value, target, "" if met is None else "met" if met else "MISSED")
+             for label, value, target, met in rows]
     widths = [max(len(row[i]) for row in cells) for i in range(4)]
     for row in cells:
         print("  ".join(cell.ljust(width) for cell, width in zip(row, widths)).rstrip())

@@ -1,4 +1,4 @@
-"""A client of the REST interface for measurements."""
+"""A REST client for benchmarks."""
 
 import concurrent.futures
 import http.client
@@ -7,42 +7,44 @@ import time
 
 from vectron_tools.bench.reporting import BenchFailed
 
-# A thread's time is counted when it goes to sleep, which is a moment after its answer.
+# The kernel accounts a thread's CPU time when it sleeps, which is shortly after it has responded.
 SETTLE_SECONDS = .0003
 
 
 class Connection:
-    """One connection, which also tells what a request costs the server. It is closed when nothing
-    was asked for a minute."""
+    """A keep-alive connection that can also measure the server CPU time of a request.
+
+    The server closes it after a minute of inactivity.
+    """
 
     def __init__(self, server):
         self._http = http.client.HTTPConnection(server.host, server.http_port, timeout=600)
-        # The clock of another process, as clock_getcpuclockid() has it.
+        # The server's CPU-time clock id, encoded as clock_getcpuclockid() does.
         self._clock = (~server.pid << 3) | 2
 
-    def ask(self, method, path, body=None):
-        """The answer, whose `result` is what was asked for."""
+    def call(self, method, path, body=None):
+        """Sends a request and returns the decoded response body."""
         return json.loads(self._send(method, path, None if body is None else encode(body)))
 
     def cost_us(self, path, encoded):
-        """What a POST takes of the server's processors."""
+        """Returns the server CPU time of one POST request, in microseconds."""
         begin = time.clock_gettime_ns(self._clock)
         self._send("POST", path, encoded)
         time.sleep(SETTLE_SECONDS)
         return (time.clock_gettime_ns(self._clock) - begin) / 1000
 
     def wait_green(self, collection):
-        """Until all its vectors are linked."""
-        while self.ask("GET", collection)["result"]["status"] != "green":
+        """Waits until all vectors of the collection are indexed."""
+        while self.call("GET", collection)["result"]["status"] != "green":
             time.sleep(.5)
 
     def _send(self, method, path, data):
         self._http.request(method, path, data, {"Content-Type": "application/json"})
         response = self._http.getresponse()
-        answer = response.read()
+        response_body = response.read()
         if response.status != 200:
-            raise BenchFailed(f"{method} {path}: {response.status} {answer[:500].decode()}")
-        return answer
+            raise BenchFailed(f"{method} {path}: {response.status} {response_body[:500].decode()}")
+        return response_body
 
 
 def encode(body):
@@ -50,10 +52,10 @@ def encode(body):
 
 
 def store_points(server, collection, count, batch, point):
-    """The points that `point(row)` makes, by four clients."""
+    """Uploads `point(row)` for `count` rows, using four concurrent clients."""
     def store(first):
         rows = range(first, min(first + batch, count))
-        Connection(server).ask("PUT", collection + "/points", {"points": [point(row) for row in rows]})
+        Connection(server).call("PUT", collection + "/points", {"points": [point(row) for row in rows]})
 
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         list(pool.map(store, range(0, count, batch)))

@@ -1,4 +1,4 @@
-"""What bench/standalone.sh runs: see there, and docs for what the figures mean."""
+"""Single-node benchmark behind bench/standalone.sh; see bench/README.md."""
 
 import argparse
 import bisect
@@ -24,17 +24,17 @@ M = 16
 EF_CONSTRUCTION = 200
 TARGET_RECALL = 0.95
 EF_MAX = 100_000
-# What the database may add to an RPC that only searches.
-SEARCH_MORE_US = 15
-# Server CPU of a search, by hnswlib's for one in process with the same recall: 0.12 ms where that
-# takes 0.17, as a machine may be half as fast as another.
+# Target for the CPU time that the database adds to an RPC that only searches an index.
+SEARCH_OVERHEAD_US = 15
+# Target for server CPU time per search, relative to in-process hnswlib at the same recall. A ratio,
+# because absolute times depend on the machine.
 SEARCH_FACTOR = 0.7
 COST_ROUNDS = 15
 COST_SECONDS = 2
 
 
 def run_tool(*command, timeout_s=7200):
-    """The JSON that a program of ours prints."""
+    """Runs a command and returns its JSON output."""
     done = subprocess.run([str(part) for part in command], stdout=subprocess.PIPE, text=True,
                           timeout=timeout_s, check=False)
     if done.returncode != 0:
@@ -43,8 +43,10 @@ def run_tool(*command, timeout_s=7200):
 
 
 class InProcess:
-    """An index in a process of its own, ours or hnswlib's, which searches when it is told to; ours
-    over gRPC too."""
+    """A Vectron or hnswlib index in an inprocess_search child process, controlled over stdin.
+
+    The Vectron index can also be searched over gRPC.
+    """
 
     def __init__(self, arguments, contender, data):
         self.binary = arguments.binary
@@ -55,26 +57,26 @@ class InProcess:
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.pid = self.process.pid
         try:
-            self.build = self._answer()
+            self.build = self._read_result()
         except BaseException:
             self.process.kill()
             self.process.wait()
             raise
 
-    def _answer(self):
+    def _read_result(self):
         line = self.process.stdout.readline()
         if not line:
             raise BenchFailed(f"inprocess_search exited with {self.process.wait(60)}")
         return json.loads(line)
 
     def search(self, ef, count, pause_us=0):
-        with contextlib.suppress(BrokenPipeError):  # _answer says so
+        with contextlib.suppress(BrokenPipeError):  # _read_result reports the exit
             self.process.stdin.write(f"{ef} {count} {pause_us}\n")
             self.process.stdin.flush()
-        return self._answer()
+        return self._read_result()
 
-    def least_ef(self, queries):
-        """The smallest that reaches the recall over all queries."""
+    def smallest_ef(self, queries):
+        """Returns the smallest ef that reaches TARGET_RECALL over all queries."""
         def reaches(ef):
             return self.search(ef, queries)["recall"] >= TARGET_RECALL
 
@@ -96,14 +98,14 @@ class InProcess:
 
 
 class Bench:
-    """One run: the measurements share a server and what they found so far."""
+    """One run of the benchmark. The measurements share a server and their results."""
 
-    def __init__(self, arguments, folder):
+    def __init__(self, arguments, directory):
         self.arguments = arguments
-        self.folder = folder
-        self.data = texmex.find_texmex(arguments.folder)
+        self.directory = directory
+        self.data = texmex.find_texmex(arguments.directory)
         if self.data.groundtruth is None:
-            raise BenchFailed(f"{arguments.folder} has no ground truth")
+            raise BenchFailed(f"{arguments.directory} has no ground truth")
         reader = texmex.VectorReader(self.data.base)
         self.points, self.dimension = reader.count, reader.dimension
         reader.close()
@@ -119,18 +121,18 @@ class Bench:
         }
 
     def server(self, name):
-        return vectron_process.Server(self.arguments.binary, self.folder / name,
-                                      self.folder / f"{name}.log")
+        return vectron_process.Server(self.arguments.binary, self.directory / name,
+                                      self.directory / f"{name}.log")
 
     # Building --------------------------------------------------------------
 
     def hnswlib(self):
-        """The yardstick: it stays, to search in turn with the server."""
+        """Starts the baseline, which stays alive so that its searches can be interleaved."""
         say("hnswlib: building the same index in memory, 2 threads")
         return InProcess(self.arguments, "hnswlib", self.data)
 
     def ingest(self, server):
-        say("vectron: storing, 8 clients x 1,000 points")
+        say("vectron: ingesting, 8 clients x 1,000 points")
         before = server.written_bytes()
         result = server.bench("ingest", "--create", "--collection", COLLECTION, "--input",
                               self.data.base, "--shards", 1, "--clients", 8, "--batch", 1000,
@@ -171,7 +173,7 @@ class Bench:
                 server, "--ef", ef, "--clients", clients, "--duration", self.run_seconds,
                 "--warm-up", 500, "--server-pid", server.pid)
         for rate in (100, 500, 1000):
-            say(f"open loop, {rate} searches a second, ef {ef}")
+            say(f"open loop, {rate} searches per second, ef {ef}")
             result["open"][rate] = self.search(
                 server, "--ef", ef, "--clients", 32, "--rate", rate, "--duration",
                 self.run_seconds, "--warm-up", 200, "--server-pid", server.pid)
@@ -183,48 +185,49 @@ class Bench:
                             "--server-pid", server.pid, timeout_s=600)
 
     def costs(self, server, ef, hnswlib):
-        """Server CPU of a search with 1 client beside that of the same search in process and of
-        an empty RPC, and with 8 clients beside hnswlib's in process with the same recall. The
-        machine's speed changes from minute to minute: they take turns.
+        """Measures server CPU time per search against several baselines.
 
-        Who searches, or is called, without a pause finds the caches and the processors on both
-        sides awake; who has to wait for the client does not. So both are measured a second time
-        with the pauses that the server has: before a search in process, and between RPCs.
+        With 1 client, the baselines are the same search in process, an empty RPC, and an RPC that
+        only searches the index, which is a lower bound for any server. With 8 clients, the baseline
+        is in-process hnswlib at the same recall. The measurements are interleaved because the
+        machine's speed drifts.
 
-        What no server can do without is told by a third measurement: the process that searches
-        answers RPCs too, with the search alone."""
+        Back-to-back operations benefit from warm caches and busy CPUs, unlike a server that waits
+        for its client. The in-process search and the empty RPC are therefore also measured with the
+        pauses that the server sees ("paced").
+        """
         rounds, seconds = (1, 1) if self.arguments.quick else (COST_ROUNDS, COST_SECONDS)
         say(f"hnswlib: looking for the smallest ef with recall@{K} >= {TARGET_RECALL}")
-        hnswlib_ef = hnswlib.least_ef(self.queries)
+        hnswlib_ef = hnswlib.smallest_ef(self.queries)
         say("building the same index in process")
-        inside = InProcess(self.arguments, "vectron", self.data)
-        result = {"build": inside.build, "hnswlib_ef": hnswlib_ef, "rounds": []}
+        in_process = InProcess(self.arguments, "vectron", self.data)
+        result = {"build": in_process.build, "hnswlib_ef": hnswlib_ef, "rounds": []}
         try:
             for number in range(1, rounds + 1):
                 say(f"cost of a search, round {number} of {rounds}")
                 result["rounds"].append(
-                    self.cost_round(server, ef, inside, seconds) |
+                    self.cost_round(server, ef, in_process, seconds) |
                     self.busy_round(server, ef, hnswlib, hnswlib_ef, seconds))
         finally:
-            inside.close()
-        turns = result["rounds"]
-        for key in turns[0]:
-            result[key] = statistics.median(turn[key] for turn in turns)
-        # Of each turn by itself: the medians of the parts need not add up.
-        for name, of_turn in (
-                ("more", lambda turn: turn["search"] - turn["empty_rpc"] - turn["in_process"]),
-                ("more_paced", lambda turn: turn["search"] - turn["empty_rpc_paced"] -
-                 turn["in_process_paced"]),
-                ("more_database", lambda turn: turn["search"] - turn["bare_search"]),
-                ("by_hnswlib", lambda turn: turn["busy_search"] / turn["hnswlib"])):
-            values = [of_turn(turn) for turn in turns]
+            in_process.close()
+        samples = result["rounds"]
+        for key in samples[0]:
+            result[key] = statistics.median(sample[key] for sample in samples)
+        # Derive these per round, because the medians of the parts need not add up.
+        for name, derive in (
+                ("more", lambda sample: sample["search"] - sample["empty_rpc"] - sample["in_process"]),
+                ("more_paced", lambda sample: sample["search"] - sample["empty_rpc_paced"] -
+                 sample["in_process_paced"]),
+                ("more_database", lambda sample: sample["search"] - sample["bare_search"]),
+                ("by_hnswlib", lambda sample: sample["busy_search"] / sample["hnswlib"])):
+            values = [derive(sample) for sample in samples]
             result[name] = statistics.median(values)
             result[name + "_spread"] = (
                 statistics.quantiles(values)[::2] if len(values) > 1 else values * 2)
         return result
 
-    def cost_round(self, server, ef, inside, seconds):
-        """Microseconds of the processor, with 1 client."""
+    def cost_round(self, server, ef, in_process, seconds):
+        """Returns CPU microseconds per operation with 1 client."""
         search = self.search(server, "--ef", ef, "--clients", 1, "--duration", seconds,
                              "--warm-up", 500, "--server-pid", server.pid)
         # Between searches the server waits for the client.
@@ -232,21 +235,21 @@ class Bench:
         empty = self.empty_rpc(server, 0, seconds)
         empty_paced = self.empty_rpc(server, 1e6 / (pause_us + empty["server_cpu_us_per_op"]),
                                      seconds)
-        bare = self.search(inside, "--ef", ef, "--clients", 1, "--duration", seconds,
-                           "--warm-up", 500, "--server-pid", inside.pid)
+        bare = self.search(in_process, "--ef", ef, "--clients", 1, "--duration", seconds,
+                           "--warm-up", 500, "--server-pid", in_process.pid)
         return {
             "search": search["server_cpu_us_per_op"],
             "per_second": search["per_second"],
             "empty_rpc": empty["server_cpu_us_per_op"],
             "empty_rpc_paced": empty_paced["server_cpu_us_per_op"],
             "bare_search": bare["server_cpu_us_per_op"],
-            "in_process": inside.search(ef, int(seconds * 4000))["cpu_us_per_query"],
+            "in_process": in_process.search(ef, int(seconds * 4000))["cpu_us_per_query"],
             "in_process_paced":
-                inside.search(ef, int(seconds * 2000), pause_us)["cpu_us_per_query"],
+                in_process.search(ef, int(seconds * 2000), pause_us)["cpu_us_per_query"],
         }
 
     def busy_round(self, server, ef, hnswlib, hnswlib_ef, seconds):
-        """Microseconds of the processor: with 8 clients, and of hnswlib without any."""
+        """Returns CPU microseconds per search for the server with 8 clients and for hnswlib."""
         search = self.search(server, "--ef", ef, "--clients", 8, "--duration", seconds,
                              "--warm-up", 500, "--server-pid", server.pid)
         return {
@@ -254,10 +257,10 @@ class Bench:
             "hnswlib": hnswlib.search(hnswlib_ef, int(seconds * 2000))["cpu_us_per_query"],
         }
 
-    # Crashing --------------------------------------------------------------
+    # Crash recovery -----------------------------------------------------------
 
     def restart(self, server, stop):
-        """Seconds from the process's start to its first correct answer."""
+        """Returns the seconds from process start to the first correct search result."""
         reader = texmex.VectorReader(self.data.queries)
         query = {"query": reader.row(0), "limit": K, "params": {"exact": True}}
         reader.close()
@@ -274,15 +277,15 @@ class Bench:
             if status == 200 and body["result"] == expected["result"]:
                 return time.monotonic() - start
             if time.monotonic() - start > 600:
-                raise BenchFailed(f"no correct answer 600 s after the restart: {status} {body}")
+                raise BenchFailed(f"no correct response 600 s after the restart: {status} {body}")
             time.sleep(0.005)
 
     def kills(self, count):
-        """kill -9 at random moments of an ingestion; everything is checked after each."""
+        """Kills the server at random times during ingestion and verifies the data each time."""
         seed = self.arguments.seed
         rng = random.Random(seed)
         rows = min(self.points // count, 25_000)
-        log = self.folder / "acks"
+        log = self.directory / "acks"
         log.write_text("")
         server = self.server("kills")
         outcomes = []
@@ -305,7 +308,7 @@ class Bench:
                 elapsed = time.monotonic() - begin
                 timer.join()
                 interrupted = done.returncode != 0
-                # Aim within the time that this much takes.
+                # Adapt the delay so that the next kill is likely to interrupt the ingestion.
                 seconds = max(seconds, 0.9 * elapsed) if interrupted else 0.9 * elapsed
                 server.kill9()
                 restart = time.monotonic()
@@ -315,8 +318,8 @@ class Bench:
                                        self.data.base, "--ack-log", log, "--payload", "--searches",
                                        50, "--seed", number, "--quiet", timeout_s=3600)
                 say(f"kill {number} of {count}: {checked['acknowledged']:,} acknowledged points "
-                    f"there, {checked['unacknowledged_present']:,} others that were sent; restart "
-                    f"{restart:.2f} s{'' if interrupted else ' (after the last answer)'}")
+                    f"intact, {checked['unacknowledged_present']:,} unacknowledged; restart "
+                    f"{restart:.2f} s{'' if interrupted else ' (ingestion had finished)'}")
                 outcomes.append({"interrupted": interrupted, "restart_s": restart, **checked})
                 first = end
                 if first >= self.points:
@@ -339,33 +342,33 @@ class Bench:
             result["search"] = self.searches(server)
             result["costs"] = self.costs(server, result["search"]["ef"], hnswlib)
             hnswlib.close()
-            say("kill -9, then start again")
+            say("kill -9, then restart")
             result["restart_after_kill_s"] = self.restart(server, server.kill9)
-            say("SIGTERM, then start again")
+            say("SIGTERM, then restart")
             result["restart_after_stop_s"] = self.restart(server, server.stop)
             result["resident_after_restart_bytes"] = server.memory_bytes("VmRSS")
             server.stop()
         finally:
             server.close()
             hnswlib.close()
-        shutil.rmtree(self.folder / "server", ignore_errors=True)
+        shutil.rmtree(self.directory / "server", ignore_errors=True)
         if self.arguments.kills:
             result["kills"] = self.kills(self.arguments.kills)
         return result
 
 
-def rows_of(result):
-    """(what, measured, target, met or None) of everything that is reported."""
+def table_rows(result):
+    """Returns the table rows; see reporting.report."""
     ingest, search, hnswlib = result["ingest"], result["search"], result["hnswlib"]
     costs = result["costs"]
     acked, indexed = (ingest[key] / hnswlib["seconds"] for key in ("acked_s", "indexed_s"))
     gb = 1e9
 
-    def row(what, value, target=None, met=None):
-        return (what, value, target or "", met)
+    def row(label, value, target=None, met=None):
+        return (label, value, target or "", met)
 
-    def measured(what, value, limit, text):
-        return row(what, text, f"<= {limit[0]:g} {limit[1]}", value <= limit[0])
+    def measured(label, value, limit, text):
+        return row(label, text, f"<= {limit[0]:g} {limit[1]}", value <= limit[0])
 
     rows = [
         row("hnswlib, 2 threads", f"{hnswlib['seconds']:.1f} s"),
@@ -385,24 +388,24 @@ def rows_of(result):
 
     def difference(name):
         low, high = costs[name + "_spread"]
-        return f"{costs[name]:.1f} us more (half of the turns: {low:.0f} to {high:.0f})"
+        return f"{costs[name]:.1f} us more (interquartile range: {low:.0f} to {high:.0f})"
 
     low, high = costs["by_hnswlib_spread"]
     peak = ingest["resident_peak_bytes"] / ingest["resident_settled_bytes"]
     rows += [
-        measured("server CPU a search, 8 clients", costs["by_hnswlib"], (SEARCH_FACTOR, "x"),
+        measured("server CPU per search, 8 clients", costs["by_hnswlib"], (SEARCH_FACTOR, "x"),
                  f"{costs['busy_search']:.1f} us = {costs['by_hnswlib']:.2f} x hnswlib in process "
                  f"({low:.2f} to {high:.2f})"),
-        # The rest is no server's to save: docs/adr/0024.
-        measured("server CPU a search, 1 client", costs["more_database"],
-                 (SEARCH_MORE_US, "us more"),
-                 f"{costs['search']:.1f} us; an RPC that only searches {costs['bare_search']:.1f}: "
+        # No server can avoid the remaining overhead; see docs/adr/0024.
+        measured("server CPU per search, 1 client", costs["more_database"],
+                 (SEARCH_OVERHEAD_US, "us more"),
+                 f"{costs['search']:.1f} us; search-only RPC {costs['bare_search']:.1f}: "
                  f"{difference('more_database')}"),
-        *(row(what, f"in process {costs['in_process' + suffix]:.1f}, empty RPC "
+        *(row(label, f"in process {costs['in_process' + suffix]:.1f}, empty RPC "
               f"{costs['empty_rpc' + suffix]:.1f}: {difference('more' + suffix)}")
-          for suffix, what in (("", "  beside the search and an RPC"),
-                               ("_paced", "  beside both with its pauses"))),
-        row("written to disk", f"{ingest['written_per_vector_byte']:.2f} bytes a byte of vector"),
+          for suffix, label in (("", "  vs. in-process search + empty RPC"),
+                               ("_paced", "  vs. both, paced like the server"))),
+        row("written to disk", f"{ingest['written_per_vector_byte']:.2f} bytes per vector byte"),
         measured("memory, settled", ingest["resident_settled_bytes"] / gb, (0.9, "GB"),
                  f"{ingest['resident_settled_bytes'] / gb:.3f} GB"),
         measured("memory, peak", peak, (1.3, "x"),
@@ -416,19 +419,19 @@ def rows_of(result):
         kills = result["kills"]
         rows.append(row("kill -9 while ingesting",
                         f"{kills['count']} times, {kills['acknowledged']:,} acknowledged points, "
-                        "none lost or altered, none made up", "", True))
+                        "none lost, altered or unexpected", "", True))
     return rows
 
 
 def parse_arguments():
     parser = argparse.ArgumentParser(prog="bench/standalone.sh",
-                                     description="Measure one process of Vectron.")
-    parser.add_argument("folder", help="a data set in TEXMEX format")
+                                     description="Benchmark a single Vectron node.")
+    parser.add_argument("directory", help="a data set in TEXMEX format")
     parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
-    parser.add_argument("--kills", type=int, default=20, help="kill -9 so often; 0: not at all")
-    parser.add_argument("--seed", type=int, default=1, help="of the moments of the kills")
+    parser.add_argument("--kills", type=int, default=20, help="number of kill -9 runs (0: none)")
+    parser.add_argument("--seed", type=int, default=1, help="random seed for the kill times")
     parser.add_argument("--quick", action="store_true",
-                        help="short runs, to see that it works: targets are not judged")
+                        help="smoke test with short runs; missed targets do not fail it")
     parser.add_argument("--out", type=pathlib.Path,
                         default=BUILD_DIR / "bench" / "standalone.json")
     return parser.parse_args()
@@ -436,9 +439,9 @@ def parse_arguments():
 
 def main():
     arguments = parse_arguments()
-    rows = report("standalone", arguments.out, lambda folder: Bench(arguments, folder).run(),
-                  rows_of)
-    missed = [what for what, _, _, met in rows if met is False]
+    rows = report("standalone", arguments.out, lambda directory: Bench(arguments, directory).run(),
+                  table_rows)
+    missed = [label for label, _, _, met in rows if met is False]
     return 1 if missed and not arguments.quick else 0
 
 

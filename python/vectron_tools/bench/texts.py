@@ -1,5 +1,4 @@
-"""Texts with payloads, and queries with filters and their exact answers, as bench/queries.sh
-reads them: see bench/README.md for the files."""
+"""Reads the data set of bench/queries.sh; bench/README.md describes its files."""
 
 import json
 
@@ -7,14 +6,14 @@ from vectron_tools import texmex
 from vectron_tools.bench.reporting import BenchFailed
 
 # Scores in the file are rounded.
-SAME_SCORE = 2e-6
+SCORE_TOLERANCE = 2e-6
 
 
 class Texts:
-    """A folder of base and query vectors, payloads.jsonl and queries.jsonl, all row by row."""
+    """Base vectors with payloads, and query vectors with filters and exact results."""
 
-    def __init__(self, folder):
-        data = texmex.find_texmex(folder)
+    def __init__(self, directory):
+        data = texmex.find_texmex(directory)
         self.name = data.name
         self.base = texmex.VectorReader(data.base)
         with open(data.base.with_name("payloads.jsonl"), encoding="utf-8") as file:
@@ -23,34 +22,34 @@ class Texts:
             self.queries = [json.loads(line) for line in file]
         reader = texmex.VectorReader(data.queries)
         if (len(self.payloads), len(self.queries)) != (self.base.count, reader.count):
-            raise BenchFailed(f"{folder}: as many payloads and queries are wanted as vectors")
+            raise BenchFailed(f"{directory}: the numbers of payloads and queries must match the vectors")
         for row, query in enumerate(self.queries):
             query["vector"] = reader.row(row)
         reader.close()
 
 
 def recall(query, points):
-    """Of the exact nearest, the share that is among `points`; who is as near as the last is right."""
+    """Returns the recall of `points`. A point that ties with the last neighbor counts as a hit."""
     nearest, scores = set(query["nearest"]), query["scores"]
-    right = sum(point["id"] in nearest or point["score"] >= scores[-1] - SAME_SCORE
+    hits = sum(point["id"] in nearest or point["score"] >= scores[-1] - SCORE_TOLERANCE
                 for point in points)
-    return min(right, len(scores)) / len(scores)
+    return min(hits, len(scores)) / len(scores)
 
 
 def passes(payload, filter_):
-    """Whether the payload meets a filter of queries.jsonl, told without the server."""
+    """Evaluates a filter from queries.jsonl locally, independently of the server."""
     if "key" in filter_:
-        return _meets(payload.get(filter_["key"]), filter_)
+        return _matches(payload.get(filter_["key"]), filter_)
     unknown = set(filter_) - {"must", "should", "must_not"}
     if unknown:
-        raise BenchFailed(f"a filter with {', '.join(sorted(unknown))}")
+        raise BenchFailed(f"unsupported filter clauses: {', '.join(sorted(unknown))}")
     should = filter_.get("should", [])
     return (all(passes(payload, condition) for condition in filter_.get("must", [])) and
             (not should or any(passes(payload, condition) for condition in should)) and
             not any(passes(payload, condition) for condition in filter_.get("must_not", [])))
 
 
-def _meets(found, condition):
+def _matches(found, condition):
     values = found if isinstance(found, list) else [] if found is None else [found]
     if "match" in condition:
         match = condition["match"]

@@ -1,13 +1,14 @@
-"""Puts real data through the whole database and shows what came of it.
+"""Runs Vectron end to end on a real data set and reports the results.
 
-    scripts/demo [--data FOLDER] [--binary build/release/vectron] [--out build/demo]
+    scripts/demo [--data DIRECTORY] [--binary build/release/vectron] [--out build/demo]
 
-Starts `vectron serve` on a fresh temporary data directory and free ports, stores
-the data set (Fashion-MNIST; or a TEXMEX set, --data), searches for its queries,
-kills the server with -9 and shows that a new one has every point and gives the
-same answers. Then the same on three processes with three replicas, one of which is
-killed under load. Prints a table and writes OUT/report.html. What it started is stopped
-whatever happens; the exit code is not 0 when anything was wrong.
+Starts `vectron serve` on free ports with a temporary data directory, ingests the data set and
+measures search recall and speed. It then kills the server with SIGKILL and verifies that the
+restarted server has every point and returns the same results. Finally it loads the data into a
+three-node cluster and kills one node under load.
+
+Prints a table and writes OUT/report.html. Always stops the servers that it started, and exits with
+a nonzero status if any check fails.
 """
 
 import argparse
@@ -27,12 +28,12 @@ from vectron_tools.demo import report as demo_report
 COLLECTION = "demo"
 K = 10
 TARGET_RECALL = 0.95
-SAMPLE_QUERIES = 200  # answered exactly before the crash and after it
+SAMPLE_QUERIES = 200  # exact searches compared before and after the crash
 SPEED_RUN_SECONDS = 5
 
 
 class DemoFailed(Exception):
-    """Something that the demo shows is not so."""
+    """A check of the demo failed."""
 
 
 def say(text):
@@ -41,43 +42,43 @@ def say(text):
 
 def parse_arguments():
     parser = argparse.ArgumentParser(prog="demo", description=__doc__.split("\n\n")[0])
-    parser.add_argument("--data", help="folder with a TEXMEX set (default: Fashion-MNIST)")
-    parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
-    parser.add_argument("--out", default=BUILD_DIR / "demo", type=pathlib.Path)
-    parser.add_argument("--keep", action="store_true", help="leave the temporary folder in place")
+    parser.add_argument("--data", help="directory with a TEXMEX data set (default: Fashion-MNIST)")
+    parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron", help="path of the vectron binary")
+    parser.add_argument("--out", default=BUILD_DIR / "demo", type=pathlib.Path, help="directory for report.html")
+    parser.add_argument("--keep", action="store_true", help="keep the temporary directory")
     return parser.parse_args()
 
 
-def load_data_set(arguments, folder):
+def load_data_set(arguments, directory):
     if arguments.data:
         data = texmex.find_texmex(arguments.data)
     else:
-        data = texmex.fashion_mnist(folder)
+        data = texmex.fashion_mnist(directory)
     say(f"Data: {data.name}, base {data.base}, queries {data.queries}")
     if data.groundtruth is None:
-        data.groundtruth = folder / "groundtruth.ivecs"
-        say("Computing the exact neighbours of every query, to measure recall against")
+        data.groundtruth = directory / "groundtruth.ivecs"
+        say("Computing the ground truth: the exact nearest neighbors of every query")
         subprocess.run([str(arguments.binary), "bench", "groundtruth", "--base", str(data.base),
                         "--queries", str(data.queries), "--k", str(K), "--out",
                         str(data.groundtruth)], check=True, timeout=3600, stdout=subprocess.DEVNULL)
     return data
 
 
-def ingest(server, data, folder):
-    say("\nStoring every vector: 8 clients, 1,000 points a request, each answered when it is on disk")
+def ingest(server, data, directory):
+    say("\nIngesting: 8 clients, 1,000 points per request, acknowledged once on disk")
     return server.bench("ingest", "--create", "--collection", COLLECTION, "--input", data.base,
                         "--payload", "--shards", 1, "--clients", 8, "--batch", 1000,
-                        "--wait-indexed", "--ack-log", folder / "acks", timeout_s=7200,
+                        "--wait-indexed", "--ack-log", directory / "acks", timeout_s=7200,
                         progress=True)
 
 
-def search(server, data, folder):
-    """Finds ef, keeps the answers of all queries, measures speed."""
-    say(f"\nSearching for every query; looking for the smallest ef with recall@{K} >= "
+def search(server, data, directory):
+    """Finds the ef for the target recall, saves the search results and measures speed."""
+    say(f"\nSearching: finding the smallest ef with recall@{K} >= "
         f"{TARGET_RECALL}")
     common = ["search", "--collection", COLLECTION, "--queries", data.queries, "--k", K]
     found = server.bench(*common, "--groundtruth", data.groundtruth, "--target-recall",
-                         TARGET_RECALL, "--clients", 2, "--dump", folder / "answers.jsonl",
+                         TARGET_RECALL, "--clients", 2, "--dump", directory / "results.jsonl",
                          timeout_s=3600, progress=True)["runs"][0]
     runs = {}
     for clients in (1, 8):
@@ -87,16 +88,16 @@ def search(server, data, folder):
     return found, runs
 
 
-def exact_answers(server, data, count, path):
-    """The exact neighbours of the first queries, as the server tells them."""
+def exact_results(server, data, count, path):
+    """Runs exact searches for the first `count` queries and returns the results as text."""
     server.bench("search", "--collection", COLLECTION, "--queries", data.queries, "--k", K,
                  "--exact", "--query-count", count, "--dump", path, "--quiet",
                  timeout_s=1800)
     return path.read_text()
 
 
-def rest_answer(server, vector):
-    """(ids, scores) of one exact search over REST; None while it does not answer."""
+def rest_search(server, vector):
+    """Returns the (id, score) pairs of one exact REST search, or None if it fails."""
     try:
         status, body = server.http("POST", f"/collections/{COLLECTION}/points/query",
                                    {"query": vector, "limit": K, "params": {"exact": True}},
@@ -108,34 +109,34 @@ def rest_answer(server, vector):
     return [(point["id"], point["score"]) for point in body["result"]["points"]]
 
 
-def crash_and_restart(server, data, folder):
-    """Kills the server, starts it again, and checks all that it has."""
+def crash_and_restart(server, data, directory):
+    """Kills the server, restarts it and verifies all data."""
     reader = texmex.VectorReader(data.queries)
     sample_count = min(SAMPLE_QUERIES, reader.count)
     probe = reader.row(0)
     reader.close()
-    say(f"\nAsking for the exact neighbours of {sample_count} queries, then kill -9 {server.pid}")
-    before = exact_answers(server, data, sample_count, folder / "exact-before.jsonl")
-    expected = rest_answer(server, probe)
+    say(f"\nCrash test: running {sample_count} exact searches, then kill -9 {server.pid}")
+    before = exact_results(server, data, sample_count, directory / "exact-before.jsonl")
+    expected = rest_search(server, probe)
     if not expected:
-        raise DemoFailed("the REST interface does not answer")
+        raise DemoFailed("the REST search failed")
     server.kill9()
     start = time.monotonic()
     server.spawn()
     server.wait_ports(120)
-    while rest_answer(server, probe) != expected:
-        server.wait_ports(1)  # says so if it died
+    while rest_search(server, probe) != expected:
+        server.wait_ports(1)  # raises if the server has exited
         if time.monotonic() - start > 120:
-            raise DemoFailed("no correct answer 120 s after the restart")
+            raise DemoFailed("no correct search result 120 s after the restart")
         time.sleep(0.01)
     restart_s = time.monotonic() - start
-    say(f"Started again: the first correct answer came after {restart_s:.2f} s. Checking every point")
+    say(f"Restarted: first correct search after {restart_s:.2f} s. Verifying every point")
     checked = server.bench("verify", "--collection", COLLECTION, "--input", data.base, "--ack-log",
-                           folder / "acks", "--payload", timeout_s=3600, progress=True)
-    after = exact_answers(server, data, sample_count, folder / "exact-after.jsonl")
+                           directory / "acks", "--payload", timeout_s=3600, progress=True)
+    after = exact_results(server, data, sample_count, directory / "exact-after.jsonl")
     if after != before:
-        raise DemoFailed("the answers after the restart differ from those before")
-    return {"restart_s": restart_s, "points": checked["points"], "same_answers": sample_count}
+        raise DemoFailed("search results changed after the restart")
+    return {"restart_s": restart_s, "points": checked["points"], "identical_searches": sample_count}
 
 
 def table(data, ingested, found, runs, restart):
@@ -144,7 +145,7 @@ def table(data, ingested, found, runs, restart):
     rows = [
         ("data set", data.name),
         ("points", f"{points:,} x {ingested['dimension']}"),
-        ("stored (acknowledged, durable)", f"{acked_s:.2f} s, {points / acked_s:,.0f} points/s"),
+        ("ingested (acknowledged, durable)", f"{acked_s:.2f} s, {points / acked_s:,.0f} points/s"),
         ("indexed", f"{indexed_s:.2f} s, {points / indexed_s:,.0f} points/s"),
         (f"recall@{K} against exact search", f"{found[f'recall_at_{K}']:.4f} at ef {found['ef']}"),
     ]
@@ -155,8 +156,8 @@ def table(data, ingested, found, runs, restart):
                      f"p99 {latency['p99']:.2f} ms"))
     rows += [
         ("kill -9 to first correct search", f"{restart['restart_s']:.2f} s"),
-        ("points after kill -9", f"{restart['points']:,}, vectors and payloads bit for bit"),
-        ("answers after kill -9", f"the same for {restart['same_answers']} exact searches"),
+        ("points after kill -9", f"{restart['points']:,}, vectors and payloads unchanged"),
+        ("results after kill -9", f"identical for {restart['identical_searches']} exact searches"),
     ]
     return rows
 
@@ -170,45 +171,45 @@ def print_table(rows):
     say(line)
 
 
-def run(arguments, folder):
-    data = load_data_set(arguments, folder)
-    server = vectron_process.Server(arguments.binary, folder / "data", folder / "server.log")
+def run(arguments, directory):
+    data = load_data_set(arguments, directory)
+    server = vectron_process.Server(arguments.binary, directory / "data", directory / "server.log")
     try:
         server.start()
         say(f"Started vectron serve, pid {server.pid}: REST on {server.http_url}, gRPC on "
             f"{server.grpc_address}")
-        ingested = ingest(server, data, folder)
-        found, runs = search(server, data, folder)
-        restart = crash_and_restart(server, data, folder)
+        ingested = ingest(server, data, directory)
+        found, runs = search(server, data, directory)
+        restart = crash_and_restart(server, data, directory)
         rows = table(data, ingested, found, runs, restart)
         code = server.stop()
         if code != 0:
             raise DemoFailed(f"the server exited with {code} after SIGTERM")
     except Exception:
-        say(f"\nThe end of the server's log:\n{server.log_tail()}\n")
+        say(f"\nLast lines of the server log:\n{server.log_tail()}\n")
         raise
     finally:
         server.close()
-    cluster = demo_cluster.run(arguments.binary, folder, data, say)
+    cluster = demo_cluster.run(arguments.binary, directory, data, say)
     rows += cluster.rows()
-    answers = [json.loads(line) for line in (folder / "answers.jsonl").read_text().splitlines()]
+    results = [json.loads(line) for line in (directory / "results.jsonl").read_text().splitlines()]
     arguments.out.mkdir(parents=True, exist_ok=True)
     report = arguments.out / "report.html"
-    report.write_text(demo_report.render(data, rows, answers, K, demo_cluster.picture(cluster)), encoding="utf-8")
+    report.write_text(demo_report.render(data, rows, results, K, demo_cluster.failover_chart(cluster)), encoding="utf-8")
     print_table(rows)
-    say(f"\nPictures of queries and what was found: {report}")
+    say(f"\nReport with example search results: {report}")
 
 
 def main():
     arguments = parse_arguments()
     if not pathlib.Path(arguments.binary).exists():
-        say(f"demo: {arguments.binary} is missing: make build")
+        say(f"demo: {arguments.binary} is missing; run `make build`")
         return 2
-    # A terminated demo must stop its server as an interrupted one does.
+    # Exit through the `finally` blocks on SIGTERM too, so that the servers are stopped.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    folder = pathlib.Path(tempfile.mkdtemp(prefix="vectron-demo-"))
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="vectron-demo-"))
     try:
-        run(arguments, folder)
+        run(arguments, directory)
         return 0
     except KeyboardInterrupt:
         say("demo: interrupted")
@@ -219,9 +220,9 @@ def main():
         return 1
     finally:
         if arguments.keep:
-            say(f"Left in place: {folder}")
+            say(f"Kept the temporary directory: {directory}")
         else:
-            shutil.rmtree(folder, ignore_errors=True)
+            shutil.rmtree(directory, ignore_errors=True)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The demo's second part: the same data on three processes, one of which is killed under load."""
+"""Second part of the demo: a three-node cluster that loses one node under load."""
 
 import array
 import contextlib
@@ -9,18 +9,18 @@ from dataclasses import dataclass
 from vectron_tools import cluster_load, local_cluster, texmex
 
 COLLECTION = "demo"
-# Stored one by one while a process is killed; the rest before.
+# Rows written one at a time during the failover. The others are ingested beforehand.
 ROWS_UNDER_LOAD = 3_000
-QUIET_SECONDS = 3  # of load before the kill, and after it
+LOAD_SECONDS = 3  # duration of the load before the kill, and again after it
 
 
 class ClusterFailed(Exception):
-    """Something was lost, or answered wrongly."""
+    """The cluster lost data or returned an incorrect result."""
 
 
 @dataclass
 class Outcome:
-    """What the table and the picture show. Times are seconds from the kill."""
+    """Results of the failover test, for the table and the chart."""
 
     points: int
     stored_s: float
@@ -29,109 +29,109 @@ class Outcome:
     slowest_write_s: float
     slowest_search_s: float
     failed: int
-    answered: list  # (seconds, "write" or "search"), of every request that was answered
+    successes: list  # (seconds since the kill, "write" or "search") per successful request
 
     def rows(self):
         return [
-            ("three processes, three replicas",
-             f"{self.points:,} points stored in {self.stored_s:.2f} s"),
-            ("kill -9 under load: longest time without a write",
-             f"{self.write_gap_s * 1000:.0f} ms; the slowest took "
+            ("cluster of 3 nodes, 3 replicas",
+             f"{self.points:,} points ingested in {self.stored_s:.2f} s"),
+            ("failover: longest gap between writes",
+             f"{self.write_gap_s * 1000:.0f} ms; slowest request "
              f"{self.slowest_write_s * 1000:.0f} ms"),
-            ("longest time without a search",
-             f"{self.search_gap_s * 1000:.0f} ms; the slowest took "
+            ("failover: longest gap between searches",
+             f"{self.search_gap_s * 1000:.0f} ms; slowest request "
              f"{self.slowest_search_s * 1000:.0f} ms"),
-            ("requests that failed", f"{self.failed}"),
-            ("points lost, wrong answers", "0, 0"),
+            ("failover: failed requests", f"{self.failed}"),
+            ("failover: lost points, incorrect results", "0, 0"),
         ]
 
 
-def run(binary, folder, data, say):
-    """Stores, kills, checks; the Outcome. ClusterFailed names what was wrong."""
+def run(binary, directory, data, say):
+    """Runs the failover test and returns its Outcome. Raises ClusterFailed if a check fails."""
     reader = texmex.VectorReader(data.base)
-    before = max(reader.count - ROWS_UNDER_LOAD, reader.count // 2)
+    preloaded = max(reader.count - ROWS_UNDER_LOAD, reader.count // 2)
     with (contextlib.closing(reader),
-          local_cluster.temporary(binary, folder / "cluster", say) as cluster):
-        say("\nThree processes are one database now: "
+          local_cluster.temporary(binary, directory / "cluster", say) as cluster):
+        say("\nStarted a three-node cluster: "
             + ", ".join(node.http_url for node in cluster.nodes))
         stored = cluster.nodes[0].bench(
             "ingest", "--create", "--collection", COLLECTION, "--input", data.base, "--rows",
-            before, "--shards", 6, "--clients", 8, "--batch", 500, timeout_s=7200, progress=True)
-        outcome = kill_under_load(cluster, reader, before, stored["acked_seconds"], say)
+            preloaded, "--shards", 6, "--clients", 8, "--batch", 500, timeout_s=7200, progress=True)
+        outcome = kill_under_load(cluster, reader, preloaded, stored["acked_seconds"], say)
         cluster.down()
         return outcome
 
 
-def kill_under_load(cluster, reader, before, stored_s, say):
+def kill_under_load(cluster, reader, preloaded, stored_s, say):
     def write(number):
-        row = before + number % (reader.count - before)
+        row = preloaded + number % (reader.count - preloaded)
         return ("PUT", f"/collections/{COLLECTION}/points?wait=true",
                 {"points": [{"id": row, "vector": reader.row(row)}]})
 
-    # A stored image's nearest is itself, or one that is equal.
+    # The query is a stored vector, so the best hit must be at distance 0.
     def search(rng):
         return ("POST", f"/collections/{COLLECTION}/points/query",
-                {"query": reader.row(rng.randrange(before)), "limit": 10})
+                {"query": reader.row(rng.randrange(preloaded)), "limit": 10})
 
-    def check(answer):
-        hits = answer["result"]["points"]
+    def check(response):
+        hits = response["result"]["points"]
         if hits and hits[0]["score"] == 0 and len(hits) == 10:
             return ""
-        return f"a stored image was not found: {hits[:3]}"
+        return f"a stored vector was not found: {hits[:3]}"
 
-    victim = cluster.leader_of_most()
+    victim = cluster.busiest_leader()
     load = cluster_load.Load(cluster.nodes, write, search, check).start()
-    time.sleep(QUIET_SECONDS)
-    say(f"Under load: kill -9 {victim.pid}, the process that leads most shards")
+    time.sleep(LOAD_SECONDS)
+    say(f"Failover test: kill -9 {victim.pid}, the node that leads the most shards, under load")
     killed = time.monotonic()
     victim.kill9()
-    time.sleep(QUIET_SECONDS)
+    time.sleep(LOAD_SECONDS)
     load.stop()
     if load.wrong:
-        raise ClusterFailed(f"{len(load.wrong)} wrong answers: {load.wrong[0]}")
-    span = (killed - 0.5, killed + QUIET_SECONDS)
-    say("Starting it again, and asking it for every point")
+        raise ClusterFailed(f"{len(load.wrong)} incorrect results: {load.wrong[0]}")
+    span = (killed - 0.5, killed + LOAD_SECONDS)
+    say("Restarting the node and reading every point through it")
     victim.start()
-    points = check_points(victim, reader, before, load.written)
+    points = check_points(victim, reader, preloaded, load.written)
     return Outcome(
         points=points, stored_s=stored_s, write_gap_s=load.gap("write", *span),
         search_gap_s=load.gap("search", *span), slowest_write_s=load.longest("write", *span),
         slowest_search_s=load.longest("search", *span), failed=len(load.failures),
-        answered=[(request.end - killed, request.kind) for request in load.requests
+        successes=[(request.end - killed, request.kind) for request in load.requests
                   if not request.error])
 
 
-def check_points(node, reader, before, written):
-    """That every row which was stored is there, as it was; how many there are."""
-    count = min(before + written, reader.count)
+def check_points(node, reader, preloaded, written):
+    """Verifies that every written point is present and unchanged. Returns their number."""
+    count = min(preloaded + written, reader.count)
     for first in range(0, count, 500):
         ids = list(range(first, min(first + 500, count)))
-        status, answer = node.http("POST", f"/collections/{COLLECTION}/points",
+        status, response = node.http("POST", f"/collections/{COLLECTION}/points",
                                    {"ids": ids, "with_vector": True, "with_payload": False})
         if status != 200:
-            raise ClusterFailed(f"reading points: {status} {answer}")
-        found = {point["id"]: point["vector"] for point in answer["result"]}
+            raise ClusterFailed(f"reading points: {status} {response}")
+        found = {point["id"]: point["vector"] for point in response["result"]}
         for row in ids:
             if row not in found:
-                raise ClusterFailed(f"point {row} is lost")
+                raise ClusterFailed(f"point {row} is missing")
             if array.array("f", found[row]) != array.array("f", reader.row(row)):
-                raise ClusterFailed(f"point {row} has another vector")
+                raise ClusterFailed(f"the vector of point {row} has changed")
     return count
 
 
-def picture(outcome, width=900, height=160):
-    """Answered requests in each tenth of a second around the kill, as SVG."""
+def failover_chart(outcome, width=900, height=160):
+    """Returns an SVG chart of successful requests per 100 ms around the kill."""
     first, last = -20, 25  # tenths of a second
     step = width / (last - first)
     parts = []
-    for kind, label, colour, floor in (("search", "searches", "var(--accent)", 70),
+    for kind, label, color, floor in (("search", "searches", "var(--accent)", 70),
                                        ("write", "writes", "var(--right)", 140)):
-        tenths = [math.floor(seconds * 10) for seconds, each in outcome.answered if each == kind]
+        tenths = [math.floor(seconds * 10) for seconds, each in outcome.successes if each == kind]
         counts = [tenths.count(tenth) for tenth in range(first, last)]
-        for place, count in enumerate(counts):
-            tall = 52 * count / max(*counts, 1)
-            parts.append(f'<rect x="{place * step + 1:.1f}" y="{floor - tall:.1f}" '
-                         f'width="{step - 2:.1f}" height="{tall:.1f}" fill="{colour}">'
+        for index, count in enumerate(counts):
+            bar_height = 52 * count / max(*counts, 1)
+            parts.append(f'<rect x="{index * step + 1:.1f}" y="{floor - bar_height:.1f}" '
+                         f'width="{step - 2:.1f}" height="{bar_height:.1f}" fill="{color}">'
                          f'<title>{count} {label}</title></rect>')
         parts.append(f'<text x="2" y="{floor - 56}" fill="currentColor">{label}</text>')
     kill = -first * step
@@ -141,5 +141,5 @@ def picture(outcome, width=900, height=160):
         parts.append(f'<text x="{(second * 10 - first) * step + 2}" y="{height - 4}" '
                      f'fill="currentColor">{second} s</text>')
     return (f'<svg viewBox="0 0 {width} {height}" width="100%" role="img" font-size="12" '
-            f'aria-label="Requests answered in each tenth of a second around the kill">'
+            f'aria-label="Successful requests per 100 ms around the kill">'
             f'{"".join(parts)}</svg>')

@@ -1,5 +1,4 @@
-"""The demo's report: queries beside their nearest neighbours, as pictures, in one
-HTML file that needs nothing else."""
+"""Renders the demo's self-contained HTML report, with images of queries and their neighbors."""
 
 import base64
 import html
@@ -13,7 +12,7 @@ QUERIES_SHOWN = 60
 
 
 def png(width, height, pixels):
-    """A grey picture, 8 bits a pixel, as the bytes of a PNG file (RFC 2083)."""
+    """Encodes 8-bit grayscale pixels as a PNG file (RFC 2083)."""
     if len(pixels) != width * height:
         raise ValueError(f"{len(pixels)} pixels for {width} x {height}")
 
@@ -22,15 +21,14 @@ def png(width, height, pixels):
                 struct.pack(">I", zlib.crc32(kind + body)))
 
     header = struct.pack(">IIBBBBB", width, height, 8, 0, 0, 0, 0)
-    # Each row begins with the number of its filter; 0 is none.
+    # Each row starts with its filter type; 0 means none.
     rows = b"".join(b"\0" + bytes(pixels[row * width:(row + 1) * width]) for row in range(height))
     return (b"\x89PNG\r\n\x1a\n" + chunk(b"IHDR", header) + chunk(b"IDAT", zlib.compress(rows, 9)) +
             chunk(b"IEND", b""))
 
 
-def picture_shape(dimension):
-    """Width and height for a vector: its images' own where it is square, else the
-    widest rectangle that wastes nothing."""
+def image_shape(dimension):
+    """Returns the (width, height) closest to a square that has exactly `dimension` pixels."""
     root = math.isqrt(dimension)
     for height in range(root, 0, -1):
         if dimension % height == 0:
@@ -46,15 +44,15 @@ def to_pixels(values):
     return bytes(round((value - low) * scale) for value in values)
 
 
-def picture(values, alt, scale):
-    width, height = picture_shape(len(values))
+def image_tag(values, alt, scale):
+    width, height = image_shape(len(values))
     data = base64.b64encode(png(width, height, to_pixels(values))).decode()
     return (f'<img src="data:image/png;base64,{data}" width="{width * scale}" '
             f'height="{height * scale}" alt="{html.escape(alt)}">')
 
 
-class Judge:
-    """Says of each neighbour whether it is right, and in which words."""
+class Grader:
+    """Marks each neighbor as a match or a mismatch, by class label or by ground truth."""
 
     def __init__(self, data, k):
         self.data = data
@@ -63,15 +61,15 @@ class Judge:
 
     def rule(self):
         if self.by_label:
-            return "A neighbour is right when it shows the same kind of thing as the query."
-        return f"A neighbour is right when it is one of the {self.k} that exact search finds."
+            return "A neighbor is a match if it has the same class label as the query."
+        return f"A neighbor is a match if it is among the top {self.k} of an exact search."
 
     def query_name(self, query):
         if self.by_label:
             return texmex.FASHION_LABELS[self.data.query_labels[query]]
         return f"query {query}"
 
-    def judge(self, query, ids):
+    def grade(self, query, ids):
         if self.by_label:
             wanted = self.data.query_labels[query]
             return [(self.data.base_labels[i] == wanted,
@@ -80,13 +78,13 @@ class Judge:
         return [(i in truth, f"row {i}") for i in ids]
 
 
-def choose_queries(data, answers):
-    """Queries spread over the file; with labels, in turn over the kinds."""
+def choose_queries(data, results):
+    """Samples queries evenly across the file, or across the classes if there are labels."""
     if data.query_labels is None:
-        step = max(1, len(answers) // QUERIES_SHOWN)
-        return list(range(0, len(answers), step))[:QUERIES_SHOWN]
+        step = max(1, len(results) // QUERIES_SHOWN)
+        return list(range(0, len(results), step))[:QUERIES_SHOWN]
     by_label = {}
-    for query in range(len(answers)):
+    for query in range(len(results)):
         by_label.setdefault(data.query_labels[query], []).append(query)
     chosen = []
     while len(chosen) < QUERIES_SHOWN and any(by_label.values()):
@@ -96,19 +94,19 @@ def choose_queries(data, answers):
     return chosen
 
 
-def render_query(query, answer, judge, queries, base, scale):
-    name = judge.query_name(query)
+def render_query(query, result, grader, queries, base, scale):
+    name = grader.query_name(query)
     cells = []
-    for rank, (found, score, (right, label)) in enumerate(
-            zip(answer["ids"], answer["scores"], judge.judge(query, answer["ids"])), 1):
-        kind, mark, word = ("right", "✓", "right") if right else ("wrong", "✗", "wrong")
-        alt = f"neighbour {rank}: {label}, {word}"
-        cells.append(f'<li class="{kind}">{picture(base.row(found), alt, scale)}'
+    for rank, (found, score, (is_match, label)) in enumerate(
+            zip(result["ids"], result["scores"], grader.grade(query, result["ids"])), 1):
+        kind, mark, word = ("right", "✓", "match") if is_match else ("wrong", "✗", "mismatch")
+        alt = f"neighbor {rank}: {label}, {word}"
+        cells.append(f'<li class="{kind}">{image_tag(base.row(found), alt, scale)}'
                      f'<span><b aria-hidden="true">{mark}</b> {html.escape(label)}</span>'
                      f'<small title="distance">{score:,.0f}</small></li>')
-    title = f"{name}, number {query}" if judge.by_label else name
+    title = f"{name}, query {query}" if grader.by_label else name
     return (f'<section aria-label="{html.escape(title)}"><figure>'
-            f'{picture(queries.row(query), "query: " + name, scale)}'
+            f'{image_tag(queries.row(query), "query: " + name, scale)}'
             f'<figcaption>{html.escape(name)}<small>query {query}</small></figcaption></figure>'
             f'<ol>{"".join(cells)}</ol></section>')
 
@@ -148,23 +146,26 @@ img { display: block; image-rendering: pixelated; border-radius: .25rem; backgro
 """
 
 
-def render(data, rows, answers, k, failover):
-    """The whole page. `rows` is the demo's table, `answers` what each query found, `failover` the
-    picture of requests while a process was killed."""
-    judge = Judge(data, k)
+def render(data, rows, results, k, failover):
+    """Returns the HTML page.
+
+    `rows` is the results table, `results` has the hits of each query, and `failover` is an SVG
+    chart.
+    """
+    grader = Grader(data, k)
     queries, base = texmex.VectorReader(data.queries), texmex.VectorReader(data.base)
-    scale = max(1, 84 // picture_shape(base.dimension)[0])
-    chosen = choose_queries(data, answers)
-    right = total = 0
+    scale = max(1, 84 // image_shape(base.dimension)[0])
+    chosen = choose_queries(data, results)
+    matches = total = 0
     for query in chosen:
-        verdicts = judge.judge(query, answers[query]["ids"])
-        right += sum(verdict for verdict, _ in verdicts)
+        verdicts = grader.grade(query, results[query]["ids"])
+        matches += sum(verdict for verdict, _ in verdicts)
         total += len(verdicts)
-    sections = "".join(render_query(query, answers[query], judge, queries, base, scale)
+    sections = "".join(render_query(query, results[query], grader, queries, base, scale)
                        for query in chosen)
     queries.close()
     base.close()
-    facts = "".join(f'<tr><th scope="row">{html.escape(name)}</th><td>{html.escape(value)}</td></tr>'
+    table_html = "".join(f'<tr><th scope="row">{html.escape(name)}</th><td>{html.escape(value)}</td></tr>'
                     for name, value in rows)
     title = f"Vectron on {data.name}"
     return f"""<!DOCTYPE html>
@@ -178,16 +179,16 @@ def render(data, rows, answers, k, failover):
 <body>
 <main>
 <h1>{html.escape(title)}</h1>
-<p>Measured by <code>make demo</code> on this machine, through the whole database: network, Raft log,
-store and index.</p>
-<table><caption hidden>Results</caption><tbody>{facts}</tbody></table>
-<h2>Three processes, one of them killed</h2>
-<p>Requests that were answered in each tenth of a second, before and after one of three processes was
-killed with -9. It led the most shards.</p>
+<p>Measured by <code>make demo</code> on this machine. All figures are end to end: they include the
+network, the Raft log, storage and the index.</p>
+<table><caption hidden>Results</caption><tbody>{table_html}</tbody></table>
+<h2>Failover in a three-node cluster</h2>
+<p>Successful requests per 100 ms, before and after the node that led the most shards was killed
+with <code>kill -9</code>.</p>
 {failover}
-<h2>{len(chosen)} queries and their {k} nearest neighbours</h2>
-<p>{html.escape(judge.rule())} {right} of the {total} below are. The number under a neighbour is its
-distance.</p>
+<h2>{len(chosen)} queries and their {k} nearest neighbors</h2>
+<p>{html.escape(grader.rule())} Matches below: {matches} of {total}. The number under each neighbor is
+its distance from the query.</p>
 {sections}
 </main>
 </body>
