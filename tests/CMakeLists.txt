@@ -1,9 +1,9 @@
-# Style as tests: `ctest -L style`. The whole-process tests are pytest's.
+# Style checks, run with `ctest -L style`. The integration tests are run by pytest.
 add_test(NAME style_layers COMMAND "${CMAKE_SOURCE_DIR}/scripts/check-style" "${CMAKE_SOURCE_DIR}")
 add_test(NAME style_format COMMAND "${CMAKE_SOURCE_DIR}/scripts/check-format")
 add_test(NAME style_clang COMMAND "${CMAKE_SOURCE_DIR}/scripts/lint-clang")
 set_tests_properties(style_layers style_format style_clang PROPERTIES LABELS style TIMEOUT 1800)
-# It uses all cores by itself.
+# It runs its own jobs in parallel.
 set_tests_properties(style_clang PROPERTIES PROCESSORS 2)
 
 # Everything below the gateway, in one process.
@@ -12,7 +12,7 @@ vectron_test(roles_test
   DEPS vectron_placement vectron_worker vectron_storage_testing
   TIMEOUT 300)
 
-# Whether what clients saw could have happened one thing after the other.
+# Checks a recorded client history for linearizability.
 if(VECTRON_BUILD_TESTS)
   add_executable(check_history history/check_history.cc)
   target_link_libraries(check_history PRIVATE vectron_consensus_testing)

@@ -1,11 +1,13 @@
-"""What the whole-process tests share: a server in a temporary directory, small data.
+"""Shared fixtures: servers in temporary directories, a small data set and gRPC stubs.
 
-VECTRON_BINARY names the program under test; without it, the newest build is taken.
+VECTRON_BINARY selects the binary under test. The default is the most recent build.
 """
 
+import importlib.util
 import os
 import pathlib
 import random
+import subprocess
 import sys
 
 import pytest
@@ -15,11 +17,11 @@ from vectron_tools import ROOT, texmex, vectron_process
 
 @pytest.fixture(scope="session")
 def binary():
-    """The path of the vectron program."""
-    named = os.environ.get("VECTRON_BINARY")
-    if named:
-        path = pathlib.Path(named).resolve()
-        assert path.exists(), f"VECTRON_BINARY={named} does not exist"
+    """The path of the vectron binary."""
+    override = os.environ.get("VECTRON_BINARY")
+    if override:
+        path = pathlib.Path(override).resolve()
+        assert path.exists(), f"VECTRON_BINARY={override} does not exist"
         return path
     built = [ROOT / "build" / preset / "vectron" for preset in ("debug", "release")]
     built = [path for path in built if path.exists()]
@@ -29,8 +31,7 @@ def binary():
 
 @pytest.fixture(scope="session")
 def run(binary):
-    """Runs `vectron ARGS` to its end; returns the CompletedProcess."""
-    import subprocess
+    """run(*args) runs `vectron ARGS` to completion and returns the CompletedProcess."""
 
     def call(*args, env=None, timeout_s=60, cwd=None):
         return subprocess.run([str(binary), *map(str, args)],
@@ -42,10 +43,9 @@ def run(binary):
 
 @pytest.fixture
 def make_server(binary, tmp_path):
-    """make_server(*flags, name=..., env=...) -> a vectron_process.Server, not started.
+    """make_server(*flags, name=..., env=...) -> a vectron_process.Server, not yet started.
 
-    Servers of the same name have the same data directory. All are stopped, by
-    their pids, when the test ends.
+    Servers with the same name share a data directory. All are stopped when the test ends.
     """
     servers = []
 
@@ -62,38 +62,38 @@ def make_server(binary, tmp_path):
 
 @pytest.fixture
 def server(make_server):
-    """A running server of the test's own."""
+    """A running server for one test."""
     return make_server().start()
 
 
 @pytest.fixture(scope="module")
 def shared_server(binary, tmp_path_factory):
-    """A running server that the tests of one file share: use collections of your own."""
-    folder = tmp_path_factory.mktemp("shared")
-    server = vectron_process.Server(binary, folder / "data", folder / "server.log").start()
+    """A running server shared by a test module. Tests must use distinct collections."""
+    directory = tmp_path_factory.mktemp("shared")
+    server = vectron_process.Server(binary, directory / "data", directory / "server.log").start()
     yield server
     server.close()
 
 
 def clustered_rows(count, dimension, seed):
-    """Vectors around a few centres, as real data are, and no two alike."""
+    """Returns distinct vectors that are clustered like real data."""
     rng = random.Random(seed)
-    centres = [[rng.uniform(0, 200) for _ in range(dimension)] for _ in range(32)]
+    centers = [[rng.uniform(0, 200) for _ in range(dimension)] for _ in range(32)]
     rows = []
     for _ in range(count):
-        centre = rng.choice(centres)
-        rows.append([x + rng.gauss(0, 20) for x in centre])
+        center = rng.choice(centers)
+        rows.append([x + rng.gauss(0, 20) for x in center])
     return rows
 
 
 class Vectors:
-    """A small data set: files, and the rows as lists."""
+    """A small data set, available as TEXMEX files and as lists."""
 
-    def __init__(self, folder, count, query_count, dimension):
+    def __init__(self, directory, count, query_count, dimension):
         self.dimension = dimension
         self.rows = clustered_rows(count, dimension, 1)
-        self.base = texmex.write_fvecs(folder / "base.fvecs", self.rows)
-        self.queries = texmex.write_fvecs(folder / "query.fvecs", clustered_rows(query_count, dimension, 1))
+        self.base = texmex.write_fvecs(directory / "base.fvecs", self.rows)
+        self.queries = texmex.write_fvecs(directory / "query.fvecs", clustered_rows(query_count, dimension, 1))
 
 
 @pytest.fixture(scope="session")
@@ -101,24 +101,26 @@ def vectors(tmp_path_factory):
     return Vectors(tmp_path_factory.mktemp("vectors"), 6000, 100, 32)
 
 
-class GrpcApi:
-    """vectron.v1 as Python: the messages, and stubs for servers."""
+def import_file(path):
+    """Imports a module that is not on sys.path, and registers it under its file name."""
+    spec = importlib.util.spec_from_file_location(path.stem, path)
+    module = sys.modules[spec.name] = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
 
-    def __init__(self, folder):
+
+class GrpcApi:
+    """Python messages and stubs generated from vectron.proto."""
+
+    def __init__(self, directory):
         from grpc_tools import protoc
 
         source = ROOT / "proto" / "vectron" / "v1" / "vectron.proto"
-        arguments = ["protoc", f"-I{source.parent}", f"--python_out={folder}",
-                     f"--grpc_python_out={folder}", str(source)]
+        arguments = ["protoc", f"-I{source.parent}", f"--python_out={directory}",
+                     f"--grpc_python_out={directory}", str(source)]
         assert protoc.main(arguments) == 0
-        sys.path.insert(0, str(folder))
-        try:
-            import vectron_pb2
-            import vectron_pb2_grpc
-        finally:
-            sys.path.remove(str(folder))
-        self.messages = vectron_pb2
-        self._stubs = vectron_pb2_grpc
+        self.messages = import_file(directory / "vectron_pb2.py")
+        self._stubs = import_file(directory / "vectron_pb2_grpc.py")
 
     def stub(self, channel):
         return self._stubs.VectronStub(channel)

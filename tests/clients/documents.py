@@ -1,11 +1,11 @@
-"""What the tests of frameworks store, and embeddings that need no model."""
+"""Sample documents for the framework tests, and embeddings that need no model."""
 
 import math
 import re
 
 DIMENSION = 256
 
-# (text, group, year): two that say nearly the same, and others.
+# (text, group, year). The first two are near duplicates.
 DOCUMENTS = [
     ("resize many photos at once", "graphics", 2021),
     ("resize many photos at once quickly", "graphics", 2022),
@@ -15,28 +15,28 @@ DOCUMENTS = [
     ("edit text in a terminal", "editors", 2020),
     ("edit music in a terminal", "sound", 2020),
 ]
-# More than the frameworks send in one request; no word of them is in the others.
-FILLING = [(f"filling number{i}", "filling", 1800 + i) for i in range(120)]
-_numbers = {}
+# More documents than the frameworks send in one request. They share no word with DOCUMENTS.
+FILLER = [(f"filling number{i}", "filling", 1800 + i) for i in range(120)]
+_word_ids = {}
 
 
 def count_words(text):
-    """How often each word stands in the text, by the word's number: each has its own."""
+    """Returns word counts, keyed by a unique id for each word."""
     counts = {}
     for word in re.findall(r"\w+", text.lower()):
-        number = _numbers.setdefault(word, len(_numbers))
-        counts[number] = counts.get(number, 0.0) + 1
+        word_id = _word_ids.setdefault(word, len(_word_ids))
+        counts[word_id] = counts.get(word_id, 0.0) + 1
     return counts
 
 
 def dense(text):
-    """Those counts as a vector of length 1."""
+    """Returns the word counts as a unit vector."""
     counts = count_words(text)
     length = math.sqrt(sum(count * count for count in counts.values()))
-    return [counts.get(number, 0.0) / length for number in range(DIMENSION)]
+    return [counts.get(word_id, 0.0) / length for word_id in range(DIMENSION)]
 
 
 def sparse(text):
-    """(indices, values)"""
+    """Returns the word counts as (indices, values)."""
     counts = count_words(text)
     return list(counts), list(counts.values())

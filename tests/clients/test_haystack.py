@@ -1,11 +1,11 @@
-"""The unmodified qdrant-haystack from PyPI."""
+"""Tests the unmodified qdrant-haystack package from PyPI."""
 
 import os
 
 import documents
 import pytest
 
-os.environ["HAYSTACK_TELEMETRY_ENABLED"] = "False"  # read by the import
+os.environ["HAYSTACK_TELEMETRY_ENABLED"] = "False"  # read at import time
 
 from haystack import Document  # noqa: E402
 from haystack.dataclasses import SparseEmbedding  # noqa: E402
@@ -27,7 +27,7 @@ def document(text, group, year):
 
 
 def open_store(server, name):
-    """An empty store; it makes its collection itself."""
+    """Returns an empty store, which creates its own collection."""
     return QdrantDocumentStore(
         url=server.http_url, index=name, embedding_dim=documents.DIMENSION, progress_bar=False,
         use_sparse_embeddings=True, sparse_idf=True, recreate_index=True,
@@ -36,12 +36,12 @@ def open_store(server, name):
 
 @pytest.fixture(scope="module")
 def store(shared_server):
-    """A store of all documents, which tests leave as it was."""
-    made = open_store(shared_server, "haystack")
-    everything = documents.DOCUMENTS + documents.FILLING
-    assert made.write_documents([document(*one) for one in everything]) == len(everything)
-    yield made
-    made.close()
+    """A store with all documents. Tests must not change its contents."""
+    created = open_store(shared_server, "haystack")
+    everything = documents.DOCUMENTS + documents.FILLER
+    assert created.write_documents([document(*one) for one in everything]) == len(everything)
+    yield created
+    created.close()
 
 
 def where(field, operator, value):
@@ -69,7 +69,7 @@ def test_search(store):
     assert {one.meta["group"] for one in found} == {"sound"}
 
 
-def test_search_by_words(store):
+def test_sparse_search(store):
     found = QdrantSparseEmbeddingRetriever(store, top_k=1).run(sparse("a microphone"))["documents"]
     assert texts_of(found) == ["record music from a microphone"]
 
@@ -103,13 +103,13 @@ def test_filters(store, filters, count):
     assert len(store.filter_documents(filters)) == count
 
 
-def test_documents_are_there_once(store):
+def test_duplicate_policies(store):
     one = document(*documents.DOCUMENTS[0])
     with pytest.raises(DuplicateDocumentError):
         store.write_documents([one], DuplicatePolicy.FAIL)
     assert store.write_documents([one], DuplicatePolicy.SKIP) == 0
     assert store.write_documents([one], DuplicatePolicy.OVERWRITE) == 1
-    assert store.count_documents() == len(documents.DOCUMENTS + documents.FILLING)
+    assert store.count_documents() == len(documents.DOCUMENTS + documents.FILLER)
 
 
 def test_update_and_delete(shared_server):
@@ -127,7 +127,7 @@ def test_update_and_delete(shared_server):
     store.close()
 
 
-def test_what_there_is(store):
+def test_metadata_introspection(store):
     assert store.get_metadata_field_min_max("year") == {"min": 1800, "max": 2023}
     assert store.get_metadata_fields_info()["group"]["type"] == "keyword"
     values, total = store.get_metadata_field_unique_values("group")[:2]

@@ -1,4 +1,4 @@
-"""The unmodified @qdrant/js-client-rest from npm, run by node."""
+"""Tests the unmodified @qdrant/js-client-rest package from npm under Node.js."""
 
 import os
 import pathlib
@@ -12,22 +12,22 @@ SOURCES = pathlib.Path(__file__).parent / "js"
 
 
 @pytest.fixture(scope="session")
-def js_folder(tmp_path_factory):
-    """The script with its package installed beside it, outside the checkout."""
+def js_directory(tmp_path_factory):
+    """A temporary directory with the test script and its npm dependencies."""
     for program in ("node", "npm"):
         assert shutil.which(program), f"{program} is missing: scripts/install-deps test"
-    folder = tmp_path_factory.mktemp("js")
+    directory = tmp_path_factory.mktemp("js")
     for name in ("package.json", "client_test.mjs"):
-        shutil.copy(SOURCES / name, folder)
+        shutil.copy(SOURCES / name, directory)
     subprocess.run(["npm", "install", "--package-lock=false", "--no-audit", "--no-fund"],
-                   cwd=folder, check=True, timeout=300, capture_output=True)
-    return folder
+                   cwd=directory, check=True, timeout=300, capture_output=True)
+    return directory
 
 
-def test_js_client(js_folder, shared_server):
-    done = subprocess.run(["node", "--test", "client_test.mjs"], cwd=js_folder, timeout=300,
+def test_js_client(js_directory, shared_server):
+    done = subprocess.run(["node", "--test", "client_test.mjs"], cwd=js_directory, timeout=300,
                           env={**os.environ, "VECTRON_URL": shared_server.http_url},
                           capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
-    # Not zero tests, either: node says so in TAP or in its own format.
+    # Make sure that the tests ran. The pattern matches both TAP and Node's spec format.
     assert re.search(r"^\W+ pass 4$", done.stdout, re.MULTILINE), done.stdout

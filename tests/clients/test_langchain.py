@@ -1,4 +1,4 @@
-"""The unmodified langchain-qdrant from PyPI."""
+"""Tests the unmodified langchain-qdrant package from PyPI."""
 
 import uuid
 
@@ -30,17 +30,17 @@ class Sparse(SparseEmbeddings):
 
 @pytest.fixture(scope="module", params=list(RetrievalMode), ids=lambda mode: mode.value)
 def store(request, shared_server):
-    """A store of all documents in each mode; it makes its collection itself."""
-    texts, groups, years = zip(*documents.DOCUMENTS, *documents.FILLING)
-    made = QdrantVectorStore.from_texts(
+    """A store with all documents, in each retrieval mode. It creates its own collection."""
+    texts, groups, years = zip(*documents.DOCUMENTS, *documents.FILLER)
+    created = QdrantVectorStore.from_texts(
         list(texts), Dense(), [{"group": g, "year": y} for g, y in zip(groups, years)],
         collection_name=f"langchain-{request.param.value}", url=shared_server.http_url,
         retrieval_mode=request.param, sparse_embedding=Sparse(), force_recreate=True)
-    yield made
-    made.client.delete_collection(made.collection_name)
+    yield created
+    created.client.delete_collection(created.collection_name)
 
 
-def only(**wanted):
+def metadata_filter(**wanted):
     return models.Filter(must=[
         models.FieldCondition(key=f"metadata.{key}", match=models.MatchValue(value=value))
         for key, value in wanted.items()])
@@ -61,7 +61,7 @@ def test_search(store):
 
 
 def test_search_with_a_filter(store):
-    found = store.similarity_search("resize many photos at once", k=10, filter=only(group="sound"))
+    found = store.similarity_search("resize many photos at once", k=10, filter=metadata_filter(group="sound"))
     assert texts_of(found)[0] == "play music and resize its window"
     assert {document.metadata["group"] for document in found} == {"sound"}
     since = models.Filter(must=[
@@ -70,7 +70,7 @@ def test_search_with_a_filter(store):
     assert set(texts_of(found)) == {"crop photos by hand", "record music from a microphone"}
 
 
-def test_mmr_leaves_out_what_says_the_same(store):
+def test_mmr_skips_near_duplicates(store):
     if store.retrieval_mode == RetrievalMode.SPARSE:
         with pytest.raises(Exception, match="[Vv]ector"):
             store.max_marginal_relevance_search("photos", k=2)
@@ -79,7 +79,7 @@ def test_mmr_leaves_out_what_says_the_same(store):
     assert texts_of(store.max_marginal_relevance_search(query, k=2, lambda_mult=0))[1] == (
         "resize many photos at once quickly")
     retriever = store.as_retriever(search_type="mmr", search_kwargs={
-        "k": 2, "fetch_k": 5, "lambda_mult": .9, "filter": only(group="graphics")})
+        "k": 2, "fetch_k": 5, "lambda_mult": .9, "filter": metadata_filter(group="graphics")})
     assert texts_of(retriever.invoke(query)) == [query, "crop photos by hand"]
 
 
@@ -97,8 +97,8 @@ def test_add_get_replace_and_delete(store):
     assert store.delete([other]) is True
 
 
-def test_a_collection_that_is_there_is_opened(store, shared_server):
-    again = QdrantVectorStore.from_existing_collection(
+def test_opens_an_existing_collection(store, shared_server):
+    reopened = QdrantVectorStore.from_existing_collection(
         store.collection_name, Dense(), url=shared_server.http_url,
         retrieval_mode=store.retrieval_mode, sparse_embedding=Sparse())
-    assert texts_of(again.similarity_search("edit text", k=1)) == ["edit text in a terminal"]
+    assert texts_of(reopened.similarity_search("edit text", k=1)) == ["edit text in a terminal"]

@@ -1,4 +1,4 @@
-"""The unmodified llama-index-vector-stores-qdrant from PyPI."""
+"""Tests the unmodified llama-index-vector-stores-qdrant package from PyPI."""
 
 import asyncio
 
@@ -18,29 +18,29 @@ def sparse(texts):
 
 
 def node(text, group, year):
-    made = TextNode(text=text, metadata={"group": group, "year": year},
+    created = TextNode(text=text, metadata={"group": group, "year": year},
                     embedding=documents.dense(text), excluded_embed_metadata_keys=["group", "year"])
-    made.relationships[NodeRelationship.SOURCE] = RelatedNodeInfo(node_id=f"file of {group}")
-    return made
+    created.relationships[NodeRelationship.SOURCE] = RelatedNodeInfo(node_id=f"file of {group}")
+    return created
 
 
 @pytest.fixture(scope="module", params=[False, True], ids=["dense", "hybrid"])
 def store(request, shared_server):
-    """A store of all documents; it makes its collection and an index over `doc_id` itself."""
+    """A store with all documents. It creates its own collection and `doc_id` index."""
     client = QdrantClient(url=shared_server.http_url, timeout=60)
-    made = QdrantVectorStore(
+    created = QdrantVectorStore(
         "llama", client=client, aclient=AsyncQdrantClient(url=shared_server.http_url, timeout=60),
         enable_hybrid=request.param, sparse_doc_fn=sparse, sparse_query_fn=sparse,
         payload_indexes=[{"field_name": "group", "field_schema": models.PayloadSchemaType.KEYWORD}])
-    made.add([node(*document) for document in documents.DOCUMENTS + documents.FILLING])
-    yield made
-    made.clear()
+    created.add([node(*document) for document in documents.DOCUMENTS + documents.FILLER])
+    yield created
+    created.clear()
     client.close()
 
 
-def ask(text, limit=10, mode=VectorStoreQueryMode.DEFAULT, **more):
+def make_query(text, limit=10, mode=VectorStoreQueryMode.DEFAULT, **options):
     return VectorStoreQuery(query_embedding=documents.dense(text), query_str=text,
-                            similarity_top_k=limit, mode=mode, **more)
+                            similarity_top_k=limit, mode=mode, **options)
 
 
 def where(*conditions):
@@ -54,7 +54,7 @@ def texts_of(nodes):
 
 
 def test_search(store):
-    found = store.query(ask("resize many photos at once", limit=2))
+    found = store.query(make_query("resize many photos at once", limit=2))
     assert texts_of(found.nodes) == [
         "resize many photos at once", "resize many photos at once quickly"]
     assert found.similarities[0] == pytest.approx(1)
@@ -74,26 +74,26 @@ def test_search(store):
      {"resize many photos at once quickly"}),
 ])
 def test_filters(store, conditions, texts):
-    found = store.query(ask("resize music", filters=where(*conditions)))
+    found = store.query(make_query("resize music", filters=where(*conditions)))
     assert set(texts_of(found.nodes)) == texts
     assert set(texts_of(store.get_nodes(filters=where(*conditions)))) == texts
 
 
-def test_search_in_named_nodes_and_documents(store):
-    nodes = store.query(ask("music", limit=3)).nodes
+def test_search_restricted_to_node_and_document_ids(store):
+    nodes = store.query(make_query("music", limit=3)).nodes
     ids = [one.node_id for one in nodes[:2]]
-    assert set(store.query(ask("photos", node_ids=ids)).ids) == set(ids)
-    found = store.query(ask("photos", doc_ids=["file of editors"]))
+    assert set(store.query(make_query("photos", node_ids=ids)).ids) == set(ids)
+    found = store.query(make_query("photos", doc_ids=["file of editors"]))
     assert texts_of(found.nodes) == ["edit text in a terminal"]
 
 
 def test_hybrid_search(store):
     if not store.enable_hybrid:
         with pytest.raises(ValueError, match="not enabled"):
-            store.query(ask("photos", mode=VectorStoreQueryMode.HYBRID))
+            store.query(make_query("photos", mode=VectorStoreQueryMode.HYBRID))
         return
     for mode in (VectorStoreQueryMode.HYBRID, VectorStoreQueryMode.SPARSE):
-        found = store.query(ask("record with a microphone", limit=2, mode=mode, sparse_top_k=5,
+        found = store.query(make_query("record with a microphone", limit=2, mode=mode, sparse_top_k=5,
                                 filters=where(("year", FilterOperator.GTE, 2000))))
         assert texts_of(found.nodes)[0] == "record music from a microphone"
         assert "filling" not in {one.metadata["group"] for one in found.nodes}
@@ -108,15 +108,15 @@ def test_delete(store):
     assert set(texts_of(store.get_nodes(filters=animals))) == set(texts_of(others))
     store.delete_nodes(filters=where(("year", FilterOperator.EQ, 1991)))
     assert set(texts_of(store.get_nodes(filters=animals))) == {"a quagga", "a kiang"}
-    store.delete("file of animals")  # of a whole document, as an index's delete_ref_doc has it
+    store.delete("file of animals")  # deletes a whole document, like delete_ref_doc
     assert store.get_nodes(filters=animals) == []
-    assert len(store.get_nodes()) == len(documents.DOCUMENTS + documents.FILLING)
+    assert len(store.get_nodes()) == len(documents.DOCUMENTS + documents.FILLER)
 
 
-def test_without_waiting(store):
+def test_async_api(store):
     async def run():
         (added,) = await store.async_add([node("a zebra", "animals", 2000)])
-        found = await store.aquery(ask("zebra", limit=1))
+        found = await store.aquery(make_query("zebra", limit=1))
         await store.adelete("file of animals")
         return added, found.ids, await store.aget_nodes([added])
 

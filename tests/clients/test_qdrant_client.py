@@ -1,4 +1,4 @@
-"""The unmodified qdrant-client from PyPI, over REST."""
+"""Tests the unmodified qdrant-client package from PyPI over REST."""
 
 import math
 import uuid
@@ -30,23 +30,23 @@ def rows():
 
 @pytest.fixture
 def make_collection(client, request):
-    """make_collection(vectors, **settings) -> its name; dropped when the test ends."""
-    made = []
+    """make_collection(vectors, **settings) -> its name. It is dropped when the test ends."""
+    created = []
 
     def make(vectors, **settings):
-        name = f"{request.node.originalname}-{len(made)}"
+        name = f"{request.node.originalname}-{len(created)}"
         assert client.create_collection(name, vectors_config=vectors, **settings)
-        made.append(name)
+        created.append(name)
         return name
 
     yield make
-    for name in made:
+    for name in created:
         client.delete_collection(name)
 
 
 @pytest.fixture
 def filled(client, make_collection, rows):
-    """A collection of all rows by Euclidean distance, ids 0 .. COUNT-1."""
+    """A Euclidean collection of all rows, with ids 0 to COUNT - 1."""
     name = make_collection(models.VectorParams(size=DIMENSION, distance=models.Distance.EUCLID))
     client.upsert(name, points=[
         models.PointStruct(id=i, vector=row.tolist(), payload={"row": i, "even": i % 2 == 0})
@@ -88,7 +88,7 @@ def test_collections(client, make_collection):
 
 
 @pytest.mark.parametrize("name", ["my docs", "a+b", "käse", "東京", "50% ?#&=;:@[x]", ".hidden"])
-def test_names_may_have_any_characters_that_a_url_can_carry(client, name):
+def test_names_may_contain_special_characters(client, name):
     params = models.VectorParams(size=2, distance=models.Distance.DOT)
     assert client.create_collection(name, vectors_config={name: params})
     try:
@@ -99,28 +99,28 @@ def test_names_may_have_any_characters_that_a_url_can_carry(client, name):
         assert hit.vector == {name: [1, 2]}
         with pytest.raises(UnexpectedResponse) as exists:
             client.create_collection(name, vectors_config={name: params})
-        assert "already exists" in str(exists.value)  # what LlamaIndex looks for
+        assert "already exists" in str(exists.value)  # LlamaIndex matches this text
     finally:
         assert client.delete_collection(name)
 
 
-def test_aliases_move_from_one_collection_to_another(client, make_collection):
+def test_alias_can_be_switched(client, make_collection):
     parameters = models.VectorParams(size=2, distance=models.Distance.DOT)
     old, new = make_collection(parameters), make_collection(parameters)
     client.upsert(old, [models.PointStruct(id=1, vector=[1, 0])])
     client.upsert(new, [models.PointStruct(id=2, vector=[1, 0])])
 
-    def give(collection):
+    def create_alias(collection):
         return models.CreateAliasOperation(
             create_alias=models.CreateAlias(collection_name=collection, alias_name="live"))
 
     def found():
         return [point.id for point in client.query_points("live", query=[1, 0]).points]
 
-    assert client.update_collection_aliases([give(old)])
+    assert client.update_collection_aliases([create_alias(old)])
     assert found() == [1]
     assert client.update_collection_aliases([
-        models.DeleteAliasOperation(delete_alias=models.DeleteAlias(alias_name="live")), give(new)])
+        models.DeleteAliasOperation(delete_alias=models.DeleteAlias(alias_name="live")), create_alias(new)])
     assert found() == [2]
     client.create_payload_index("live", "n", models.PayloadSchemaType.INTEGER)
     assert "n" in client.get_collection(new).payload_schema
@@ -131,7 +131,7 @@ def test_aliases_move_from_one_collection_to_another(client, make_collection):
         found()
 
 
-def test_payload_indexes_are_remembered(client, filled):
+def test_payload_indexes_are_listed_in_the_schema(client, filled):
     def schema():
         return client.get_collection(filled).payload_schema
 
@@ -189,11 +189,11 @@ def test_filters(client, make_collection):
     client.delete(name, points_selector=models.Filter(must=[tenant]))
     assert found(models.Filter(must=[small])) == [2, 4, 6]
     assert client.count(name).count == 50
-    code, text = refused(client.count, name, models.Filter(must=[field("size")]))
+    code, text = expect_error(client.count, name, models.Filter(must=[field("size")]))
     assert code == 422 and "filter.must[0]: At least one field condition" in text
 
 
-def test_texts_are_read_as_their_index_says(client, make_collection):
+def test_text_matching_follows_the_index_settings(client, make_collection):
     name = make_collection(models.VectorParams(size=2, distance=models.Distance.DOT))
     titles = ["Little Lost Robot", "Robot Dreams", "The Last Question", "Pâté de Foie Gras",
               "本日の日付は", "Dreaming Is a Private Thing"]
@@ -212,7 +212,7 @@ def test_texts_are_read_as_their_index_says(client, make_collection):
     assert found(models.MatchText(text="the ROBOTS")) == [0, 1]
     assert found(models.MatchTextAny(text_any="of the dream questions")) == [1, 2, 5]
     assert found(models.MatchText(text="the")) == []
-    code, text = refused(found, models.MatchPhrase(phrase="lost robot"))
+    code, text = expect_error(found, models.MatchPhrase(phrase="lost robot"))
     assert code == 400 and "phrase_matching" in text
     index(phrase_matching=True, ascii_folding=True, tokenizer="multilingual")
     assert found(models.MatchPhrase(phrase="lost robot")) == [0]
@@ -225,7 +225,7 @@ def test_texts_are_read_as_their_index_says(client, make_collection):
     assert client.count(name).count == 4
 
 
-def test_what_was_stored_comes_back(client, filled, rows):
+def test_points_round_trip(client, filled, rows):
     payload = {"text": "naïve \"quotes\" \n", "nested": {"a": [1, 2.5, None, True]}, "empty": {}}
     name = uuid.uuid4()
     result = client.upsert(filled, points=[
@@ -288,19 +288,19 @@ def test_pages_and_thresholds(client, filled, rows):
     assert [hit.id for hit in near] == ids[:4].tolist()
 
 
-def test_query_by_id_leaves_the_point_out(client, filled, rows):
+def test_query_by_id_excludes_the_point(client, filled, rows):
     ids, _ = nearest(rows, rows[42], 6)
     hits = client.query_points(filled, query=42, limit=5).points
     assert [hit.id for hit in hits] == ids[1:].tolist()
 
 
 def test_query_batch(client, filled, rows):
-    answers = client.query_batch_points(filled, requests=[
+    responses = client.query_batch_points(filled, requests=[
         models.QueryRequest(query=rows[i].tolist(), limit=3, with_payload=i == 1)
         for i in range(4)])
-    for i, answer in enumerate(answers):
-        assert [hit.id for hit in answer.points] == nearest(rows, rows[i], 3)[0].tolist()
-        assert (answer.points[0].payload is not None) == (i == 1)
+    for i, response in enumerate(responses):
+        assert [hit.id for hit in response.points] == nearest(rows, rows[i], 3)[0].tolist()
+        assert (response.points[0].payload is not None) == (i == 1)
 
 
 def test_cosine_scores_are_similarities(client, make_collection):
@@ -310,7 +310,7 @@ def test_cosine_scores_are_similarities(client, make_collection):
     hits = client.query_points(name, query=[0.0, 1.0], with_vectors=True).points
     assert [hit.id for hit in hits] == [2, 1]
     assert [hit.score for hit in hits] == pytest.approx([1.0, 0.8], abs=1e-6)
-    # As they were given, where Qdrant gives them normalised.
+    # Vectors are returned as stored, whereas Qdrant normalizes them.
     assert [hit.vector for hit in hits] == [[0.0, 2.0], [3.0, 4.0]]
 
 
@@ -381,7 +381,7 @@ def test_consistency_and_ordering_are_accepted(client, filled, rows):
         assert client.retrieve(filled, ids=[1], consistency=level)[0].payload == {}
 
 
-def test_asking_for_nothing_answers_nothing(client, filled, rows):
+def test_empty_requests_return_empty_results(client, filled, rows):
     assert client.retrieve(filled, ids=[]) == []
     assert client.query_batch_points(filled, requests=[]) == []
     assert client.query_points(filled, query=rows[0].tolist(), limit=3, offset=COUNT).points == []
@@ -389,7 +389,7 @@ def test_asking_for_nothing_answers_nothing(client, filled, rows):
     assert client.delete(filled, points_selector=[999_998]).status == models.UpdateStatus.COMPLETED
     for call in (lambda: client.retrieve("nowhere", ids=[]),
                  lambda: client.query_batch_points("nowhere", requests=[])):
-        code, text = refused(call)
+        code, text = expect_error(call)
         assert code == 404 and "COLLECTION_NOT_FOUND" in text
 
 
@@ -410,8 +410,8 @@ def test_selectors(client, filled):
     assert len(vector(True)) == len(vector([""])) == DIMENSION
 
 
-def test_what_clients_leave_to_the_server(client, filled, rows):
-    """Small forms of requests that mean the same as the long ones."""
+def test_request_defaults(client, filled, rows):
+    """Omitted options behave like their explicit defaults."""
     query = rows[9].tolist()
     ids = [hit.id for hit in client.query_points(filled, query=query).points]
     assert ids == nearest(rows, rows[9], 10)[0].tolist()
@@ -426,33 +426,33 @@ def test_what_clients_leave_to_the_server(client, filled, rows):
     assert client.retrieve(filled, ids=[COUNT])[0].payload == {}
 
 
-def refused(call, *args, **kwargs):
-    """The (code, text) of the answer to a call that must fail."""
+def expect_error(call, *args, **kwargs):
+    """Returns the (status code, body) of a call that must fail."""
     with pytest.raises(UnexpectedResponse) as error:
         call(*args, **kwargs)
     return error.value.status_code, error.value.content.decode()
 
 
-def test_what_is_not_supported_is_refused_by_name(client, filled, make_collection):
-    code, text = refused(make_collection, models.VectorParams(
+def test_unsupported_features_are_named_in_the_error(client, filled, make_collection):
+    code, text = expect_error(make_collection, models.VectorParams(
         size=2, distance=models.Distance.DOT, datatype=models.Datatype.FLOAT16))
     assert code == 400 and "float32" in text
-    code, text = refused(client.create_snapshot, filled)
+    code, text = expect_error(client.create_snapshot, filled)
     assert code == 400 and "/snapshots is not supported" in text
 
 
-def test_errors_say_what_is_wrong(client, filled):
-    code, text = refused(client.query_points, filled, query=[1.0, 2.0])
+def test_errors_describe_the_problem(client, filled):
+    code, text = expect_error(client.query_points, filled, query=[1.0, 2.0])
     assert code == 400 and "2" in text and str(DIMENSION) in text
-    code, text = refused(client.upsert, filled, points=[
+    code, text = expect_error(client.upsert, filled, points=[
         models.PointStruct(id=1, vector=[0.0] * DIMENSION),
         models.PointStruct(id=77, vector=[0.0] * (DIMENSION + 1))])
     assert code == 400 and "77" in text
-    code, text = refused(client.upsert, filled, points=[
+    code, text = expect_error(client.upsert, filled, points=[
         models.PointStruct(id="not-a-uuid", vector=[0.0] * DIMENSION)])
     assert code == 400 and "UUID" in text
-    # More than there may be, and fewer points than that.
+    # A limit above the maximum is accepted if the collection has fewer points than the maximum.
     assert len(client.query_points(filled, query=[0.0] * DIMENSION, limit=1_000_000).points) == COUNT
-    code, text = refused(client.query_points, "nowhere", query=[0.0])
+    code, text = expect_error(client.query_points, "nowhere", query=[0.0])
     assert code == 404 and "nowhere" in text
     assert client.count(filled).count == COUNT

@@ -265,7 +265,7 @@ def run_round(cluster, ledger, fault, rng, checker):
             time.sleep(2)
     finally:
         load.stop()
-        (cluster.folder / "history.jsonl").write_text("\n".join(load.lines))
+        (cluster.directory / "history.jsonl").write_text("\n".join(load.lines))
 
     assert load.writes, f"no write succeeded: {load.failures[-3:]}"
     load.check(checker)
@@ -302,10 +302,10 @@ def main():
 
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up as for Ctrl-C
     rng = random.Random(args.seed)
-    folder = tempfile.mkdtemp(prefix=f"chaos-{args.seed}-", dir=args.build)
-    print(f"seed {args.seed}; logs and the last history are in {folder}", flush=True)
+    directory = tempfile.mkdtemp(prefix=f"chaos-{args.seed}-", dir=args.build)
+    print(f"seed {args.seed}; logs and the last history are in {directory}", flush=True)
     try:
-        cluster = fault_cluster.FaultCluster(args.build / "vectron", folder, args.nodes,
+        cluster = fault_cluster.FaultCluster(args.build / "vectron", directory, args.nodes,
                                              ["--memory-limit-bytes", str(MEMORY_LIMIT_BYTES)])
     except fault_cluster.NotPermitted as reason:
         sys.exit(f"chaos needs root to create namespaces and mounts: {reason}")

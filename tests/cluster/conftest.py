@@ -1,4 +1,4 @@
-"""Several processes as one cluster, and clients that write down what they see."""
+"""Fixtures for multi-node tests."""
 
 import contextlib
 import pathlib
@@ -12,14 +12,14 @@ from vectron_tools import local_cluster
 
 @pytest.fixture
 def make_cluster(binary, tmp_path):
-    """make_cluster(node_count, *args, name=...) -> a local_cluster.Cluster that is up.
+    """make_cluster(node_count, *args, name=...) -> a running local_cluster.Cluster.
 
-    Whatever state it is in, nothing of it runs when the test ends.
+    The cluster is killed and deleted when the test ends.
     """
     clusters = []
 
-    def make(node_count=3, *args, name="cluster", own_args=()):
-        cluster = local_cluster.Cluster(binary, tmp_path / name, args, own_args=own_args)
+    def make(node_count=3, *args, name="cluster", node_args=()):
+        cluster = local_cluster.Cluster(binary, tmp_path / name, args, node_args=node_args)
         clusters.append(cluster)
         return cluster.up(node_count)
 
@@ -51,7 +51,7 @@ def make_fault_cluster(binary, tmp_path):
 
 @pytest.fixture(scope="session")
 def check_history(binary):
-    """The program that finds out whether a history can be explained."""
+    """The path of the linearizability checker."""
     program = pathlib.Path(binary).parent / "tests" / "check_history"
     if not program.exists():
         pytest.skip(f"{program} is not built")
@@ -60,12 +60,12 @@ def check_history(binary):
 
 @pytest.fixture
 def make_collection():
-    """make_collection(node, **settings): the one that a workload uses."""
+    """make_collection(node, **settings) creates the collection that a Workload uses."""
 
     def make(node, shards=2, **settings):
         body = {"vectors": {"size": workload.DIMENSION, "distance": "Euclid"},
                 "shard_number": shards, **settings}
-        status, answer = node.http("PUT", f"/collections/{workload.COLLECTION}", body)
-        assert status == 200, answer
+        status, response = node.http("PUT", f"/collections/{workload.COLLECTION}", body)
+        assert status == 200, response
 
     return make

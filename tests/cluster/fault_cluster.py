@@ -20,12 +20,12 @@ class NotPermitted(Exception):
 class Node(local_cluster.Node):
     """A node on host `number` of a Network, which peers know by its DNS name."""
 
-    def __init__(self, binary, folder, name, network, number, args):
+    def __init__(self, binary, directory, name, network, number, args):
         self.number = number
         self._address = f"{network.name(number)}:{PORTS['internal']}"
         args = ["--insecure", "--internal-listen", f"0.0.0.0:{PORTS['internal']}",
                 "--advertise", self._address, *args]
-        super().__init__(binary, folder, name, PORTS, args, **network.place(number))
+        super().__init__(binary, directory, name, PORTS, args, **network.server_options(number))
 
     @property
     def internal_address(self):
@@ -35,26 +35,26 @@ class Node(local_cluster.Node):
 class FaultCluster(local_cluster.Cluster):
     """A context manager; `up` starts the nodes. Every fault lasts until `heal`.
 
-    Clients always reach every running node at the same address. `own_args` has extra flags for each
-    node. Nodes can also be killed, paused and wiped, as in any local cluster.
+    Clients always reach every running node at the same address. `node_args` has extra flags for
+    each node. Nodes can also be killed, paused and wiped, as in any local cluster.
     """
 
     DNS_FAULTS = NameServer.FAULTS
 
-    def __init__(self, binary, folder, node_count=3, args=(), own_args=()):
-        super().__init__(binary, folder, args, own_args=own_args)
-        self.folder.mkdir(parents=True, exist_ok=True)
+    def __init__(self, binary, directory, node_count=3, args=(), node_args=()):
+        super().__init__(binary, directory, args, node_args=node_args)
+        self.directory.mkdir(parents=True, exist_ok=True)
         self._copy_hosts = []
         self._faults = contextlib.ExitStack()
         self._cleanup = contextlib.ExitStack()
         try:
-            self._network = Network(self.folder)
+            self._network = Network(self.directory)
             self._cleanup.callback(self._network.close)
             hosts = [self._network.add_host() for _ in range(node_count)]
             peers = self._peer_list(hosts)
             for host in hosts:
-                own = own_args[host] if host < len(own_args) else []
-                self._add_node(host, ["--peers", peers, *own])
+                flags = node_args[host] if host < len(node_args) else []
+                self._add_node(host, ["--peers", peers, *flags])
         except (OSError, subprocess.CalledProcessError) as error:
             self._cleanup.close()
             raise NotPermitted(f"{error} {getattr(error, 'stderr', '')}") from error
@@ -111,7 +111,7 @@ class FaultCluster(local_cluster.Cluster):
         node.kill9()
         # Other client ports keep a running workload away from it.
         ports = ["--http-listen", f"{node.host}:0", "--grpc-listen", f"{node.host}:0"]
-        foreign = Node(self.binary, self.folder, f"foreign-{node.name}", self._network,
+        foreign = Node(self.binary, self.directory, f"foreign-{node.name}", self._network,
                        node.number, ports)
         self._faults.callback(foreign.wipe)
         return foreign.start()
@@ -123,7 +123,7 @@ class FaultCluster(local_cluster.Cluster):
         hosts = self._copy_hosts[:len(nodes)]
         copies = []
         for node, host in zip(nodes, hosts):
-            copy = Node(self.binary, self.folder, f"copy-{node.name}", self._network, host,
+            copy = Node(self.binary, self.directory, f"copy-{node.name}", self._network, host,
                         ["--peers", self._peer_list(hosts)])
             shutil.copytree(node.data_dir, copy.data_dir)
             copy.spawn()
@@ -150,7 +150,7 @@ class FaultCluster(local_cluster.Cluster):
         return self._add_node(self._network.add_host(), args)
 
     def _add_node(self, host, args):
-        node = Node(self.binary, self.folder, f"node-{host + 1}", self._network, host,
+        node = Node(self.binary, self.directory, f"node-{host + 1}", self._network, host,
                     [*args, *self.extra_args])
         node.data_dir.mkdir()
         run(["mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "tmpfs", node.data_dir])

@@ -59,9 +59,9 @@ class MetadataWorkload:
     # Writers ----------------------------------------------------------------
 
     def _recreate(self, node, _):
-        self._changed(RECREATED, None, self._ask(node, "DELETE", f"/collections/{RECREATED}"))
+        self._record_write(RECREATED, None, self._send(node, "DELETE", f"/collections/{RECREATED}"))
         value = next(self._values)
-        self._changed(RECREATED, value, self._create(node, RECREATED, value))
+        self._record_write(RECREATED, value, self._create(node, RECREATED, value))
 
     def _switch_alias(self, node, _):
         value = next(self._values)
@@ -70,80 +70,80 @@ class MetadataWorkload:
         if self._create(node, name, value).status != 200:
             return
         action = {"create_alias": {"alias_name": ALIAS, "collection_name": name}}
-        switched = self._ask(node, "POST", "/collections/aliases", {"actions": [action]})
-        self._changed(ALIAS, value, switched)
+        switched = self._send(node, "POST", "/collections/aliases", {"actions": [action]})
+        self._record_write(ALIAS, value, switched)
         if switched.status != 200:
             self._targets[name] = True
             return
         # The previous target stays, so that a stale gateway could still use it.
         for old, is_in_doubt in list(self._targets.items())[:-2]:
-            dropped = self._ask(node, "DELETE", f"/collections/{old}")
+            dropped = self._send(node, "DELETE", f"/collections/{old}")
             if is_in_doubt:  # the alias may have moved there late, and is dropped with it
-                self._changed(ALIAS, None, dropped._replace(status=None))
+                self._record_write(ALIAS, None, dropped._replace(status=None))
             if dropped.status == 200:
                 del self._targets[old]
 
     def _set_strict_mode(self, node, _):
         value = next(self._values)
-        response = self._ask(node, "PATCH", f"/collections/{SETTINGS}",
+        response = self._send(node, "PATCH", f"/collections/{SETTINGS}",
                              {"strict_mode_config": {"enabled": True, "max_query_limit": value}})
-        self._changed("strict_mode", value, response)
+        self._record_write("strict_mode", value, response)
         if response.status == 404:
             self._create(node, SETTINGS, value)
 
     def _set_index(self, node, _):
         value = next(self._values)
         body = {"field_name": "text", "field_schema": {"type": "text", "max_token_len": value}}
-        self._changed("index", value, self._ask(node, "PUT", f"/collections/{SETTINGS}/index", body))
+        self._record_write("index", value, self._send(node, "PUT", f"/collections/{SETTINGS}/index", body))
 
     def _create(self, node, name, value):
-        return self._ask(node, "PUT", f"/collections/{name}",
+        return self._send(node, "PUT", f"/collections/{name}",
                          {"vectors": {str(value): {"size": 1, "distance": "Dot"}}, "shard_number": 2})
 
     # Observers --------------------------------------------------------------
 
     def _describe(self, node, rng):
         name = rng.choice([RECREATED, ALIAS])
-        response = self._ask(node, "GET", f"/collections/{name}")
+        response = self._send(node, "GET", f"/collections/{name}")
         if response.status == 200:
             (self._last_seen[node.name, name],) = response.body["result"]["config"]["params"]["vectors"]
-        self._served(name, self._last_seen.get((node.name, name)), response)
+        self._record_served(name, self._last_seen.get((node.name, name)), response)
 
     def _query(self, node, rng):
         name, vector = self._guess(node, rng)
         stage = {"query": [1], "using": vector}
-        self._served(name, vector, self._ask(node, "POST", f"/collections/{name}/points/query",
+        self._record_served(name, vector, self._send(node, "POST", f"/collections/{name}/points/query",
                                              {**stage, "prefetch": [stage]}))
 
     def _write_batch(self, node, rng):
         name, vector = self._guess(node, rng)
         upsert = {"upsert": {"points": [{"id": i, "vector": {vector: [1]}} for i in range(8)]}}
-        response = self._ask(node, "POST", f"/collections/{name}/points/batch",
+        response = self._send(node, "POST", f"/collections/{name}/points/batch",
                              {"operations": [upsert, upsert]})
         if response.status == 400 and "operations[1]" in response.body["status"]["error"]:
             self._wrong.append(("a batch saw two collections", response))
-        self._served(name, vector, response)
+        self._record_served(name, vector, response)
 
     def _list_aliases(self, node, _):
-        response = self._ask(node, "GET", "/aliases")
+        response = self._send(node, "GET", "/aliases")
         if response.status == 200:
             values = {alias["alias_name"]: alias["collection_name"].rpartition("_")[2]
                       for alias in response.body["result"]["aliases"]}
-            self._saw(ALIAS, values.get(ALIAS), response)
+            self._record_read(ALIAS, values.get(ALIAS), response)
 
     def _read_settings(self, node, _):
-        response = self._ask(node, "GET", f"/collections/{SETTINGS}")
+        response = self._send(node, "GET", f"/collections/{SETTINGS}")
         if response.status == 200:
             info = response.body["result"]
             strict_mode = info["config"].get("strict_mode_config") or {}
-            self._saw("strict_mode", strict_mode.get("max_query_limit"), response)
+            self._record_read("strict_mode", strict_mode.get("max_query_limit"), response)
             index = info["payload_schema"].get("text")
-            self._saw("index", index and index["params"]["max_token_len"], response)
+            self._record_read("index", index and index["params"]["max_token_len"], response)
 
     def _exceed_limit(self, node, _):
-        response = self._ask(node, "POST", f"/collections/{SETTINGS}/points/scroll", {"limit": 10**6})
+        response = self._send(node, "POST", f"/collections/{SETTINGS}/points/scroll", {"limit": 10**6})
         if limit := re.search(r"Limit exceeded \d+ > (\d+)", str(response.body)):
-            self._saw("strict_mode", limit[1], response)
+            self._record_read("strict_mode", limit[1], response)
 
     def _guess(self, node, rng):
         name = rng.choice([RECREATED, ALIAS])
@@ -151,9 +151,9 @@ class MetadataWorkload:
 
     # The history ------------------------------------------------------------
 
-    def _ask(self, node, method, path, body=None):
+    def _send(self, node, method, path, body=None):
         begin = time.monotonic_ns()
-        status = answer = None
+        status = response_body = None
         connection = http.client.HTTPConnection(node.host, node.fixed_ports["http"],
                                                 timeout=2 * TIMEOUT_S)
         with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
@@ -161,11 +161,12 @@ class MetadataWorkload:
                 connection.request(method, f"{path}?timeout={TIMEOUT_S}", body and json.dumps(body),
                                    {"Content-Type": "application/json"})
                 response = connection.getresponse()
-                status, answer = response.status, json.loads(response.read())
-        return Response(status, answer, begin, time.monotonic_ns())
+                status, response_body = response.status, json.loads(response.read())
+        return Response(status, response_body, begin, time.monotonic_ns())
 
-    def _changed(self, register, value, response):
-        # These promise that nothing was changed, and the checker holds them to it.
+    def _record_write(self, register, value, response):
+        # These codes guarantee that nothing changed. No write is recorded, so the checker verifies
+        # that.
         if response.status in (404, 409, 503):
             return
         is_done = response.status == 200
@@ -173,10 +174,10 @@ class MetadataWorkload:
         self._record({"point": REGISTERS[register], **({"write": value} if value else {"delete": True}),
                       "begin": response.begin, "end": response.end if is_done else None})
 
-    def _served(self, name, vector, response):
+    def _record_served(self, name, vector, response):
         if response.status in (200, 404):
-            self._saw(name, vector if response.status == 200 else None, response)
+            self._record_read(name, vector if response.status == 200 else None, response)
 
-    def _saw(self, register, value, response):
+    def _record_read(self, register, value, response):
         self._record({"point": REGISTERS[register], "read": value and int(value),
                       "begin": response.begin, "end": response.end})

@@ -21,12 +21,12 @@ def run(command):
 
 
 class Network:
-    """Keeps its resolv.conf in `folder`. `close` removes everything that was created."""
+    """Keeps its resolv.conf in `directory`. `close` removes everything that was created."""
 
-    def __init__(self, folder):
+    def __init__(self, directory):
         self._peer_ips = []
         self._throttled = set()
-        self._resolv_conf = folder / "resolv.conf"
+        self._resolv_conf = directory / "resolv.conf"
         self._subnet = self._create_bridge()
         self._bridge = f"vtbr{self._subnet}"
         with contextlib.ExitStack() as cleanup:
@@ -60,7 +60,7 @@ class Network:
     def name(self, host):
         return f"host-{host}.test"
 
-    def place(self, host):
+    def server_options(self, host):
         """The keywords that make a vectron_process.Server run on this host."""
         # `ip netns exec` also creates a mount namespace, so only the server sees this mount.
         script = 'mount --bind "$0" /etc/resolv.conf && exec "$@"'

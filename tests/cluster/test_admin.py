@@ -1,4 +1,4 @@
-"""What operators ask of a cluster of processes, and what becomes of it."""
+"""Tests `vectron admin` commands on a multi-node cluster."""
 
 import subprocess
 import time
@@ -8,7 +8,7 @@ def admin(cluster, *args, check=True):
     return cluster.running[0].client("admin", *args, check=check, timeout_s=120)
 
 
-def test_replicas_follow_orders(cluster):
+def test_admin_commands_change_replicas_leaders_and_membership(cluster):
     node = cluster.nodes[0]
     assert node.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"},
                                                "shard_number": 2, "replication_factor": 1})[0] == 200
@@ -20,21 +20,21 @@ def test_replicas_follow_orders(cluster):
     first = cluster.shards()[0]
     follower = next(r["node_id"] for r in first["replicas"] if not r["leader"])
     admin(cluster, "transfer-leader", "--shard", first["shard_id"], "--to", follower)
-    led = {shard["shard_id"]: shard["leader_node_id"] for shard in cluster.shards()}
-    assert led[first["shard_id"]] == follower
+    leaders = {shard["shard_id"]: shard["leader_node_id"] for shard in cluster.shards()}
+    assert leaders[first["shard_id"]] == follower
 
     compared = admin(cluster, "verify", "--collection", "c").stdout
     assert compared.count("equal") == 6 and "DIFFERENT" not in compared
-    refused = admin(cluster, "verify", "--shard", 999, check=False)
-    assert refused.returncode == 2 and "shard 999 does not exist" in refused.stderr
+    rejected = admin(cluster, "verify", "--shard", 999, check=False)
+    assert rejected.returncode == 2 and "shard 999 does not exist" in rejected.stderr
 
-    # A fourth process takes the place of the third.
+    # Replace the third node with a fourth.
     cluster.add()
     status = cluster.running[0].admin("status")
     third = next(w["node_id"] for w in status["workers"]
                  if w["internal_address"] == cluster.nodes[2].internal_address)
-    refused = admin(cluster, "remove-worker", "--node", third, check=False)
-    assert refused.returncode == 2 and "drain it first" in refused.stderr
+    rejected = admin(cluster, "remove-worker", "--node", third, check=False)
+    assert rejected.returncode == 2 and "drain it first" in rejected.stderr
     admin(cluster, "drain", "--node", third)
     assert all(third not in [r["node_id"] for r in shard["replicas"]] for shard in cluster.shards())
     cluster.nodes[2].stop()
@@ -49,7 +49,7 @@ def test_replicas_follow_orders(cluster):
     assert len(body["local_shards"]) == 2 and len(body["remote_shards"]) == 4
 
 
-def test_what_cannot_be_compared_holds_up_nobody(cluster):
+def test_abandoned_verify_does_not_block_shutdown(cluster):
     node = cluster.nodes[0]
     assert node.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"},
                                                "shard_number": 3, "replication_factor": 1})[0] == 200
@@ -57,11 +57,11 @@ def test_what_cannot_be_compared_holds_up_nobody(cluster):
                   if other is not node and other in
                   [cluster.node_of(shard["leader_node_id"]) for shard in cluster.shards()])
     holder.kill9()
-    asking = subprocess.Popen([node.binary, "admin", "verify", "--server", node.grpc_address],
+    verify = subprocess.Popen([node.binary, "admin", "verify", "--server", node.grpc_address],
                               stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     time.sleep(1)
-    asking.kill()
-    asking.wait()
+    verify.kill()
+    verify.wait()
     begin = time.monotonic()
     assert node.stop() == 0
     assert time.monotonic() - begin < 15

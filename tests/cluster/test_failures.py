@@ -1,7 +1,6 @@
-"""Processes of a cluster die, hang and lose their disks, while clients go on.
+"""Nodes crash, hang and lose their disks under client load.
 
-Whatever happens: what was acknowledged is there, what was deleted stays away, and every answer can
-be explained by some order of all that was asked.
+Acknowledged writes and deletes must persist, and the client history must be linearizable.
 """
 
 import contextlib
@@ -25,7 +24,7 @@ def under_load(cluster):
 
 @pytest.fixture
 def busy(cluster, make_collection):
-    """A cluster under load, and its clients."""
+    """A cluster under load, as (cluster, workload)."""
     make_collection(cluster.nodes[0])
     with under_load(cluster) as load:
         yield cluster, load
@@ -36,36 +35,36 @@ def run_and_check(cluster, load, check_history):
     load.stop()
     assert len(load.writes) > 50, load.failures[-5:]
     load.check(check_history)
-    cluster.wait_whole()
+    cluster.wait_healthy()
     cluster.check_replicas()
 
 
-def left_behind(cluster):
-    """Processes that a killed one of the cluster began, and that still run."""
+def orphaned_processes(cluster):
+    """Returns the pids of orphaned child processes of killed nodes."""
     present = {node.pid for node in cluster.nodes}
-    left = []
+    orphans = []
     for process in pathlib.Path("/proc").glob("[0-9]*"):
         try:
-            is_ours = str(cluster.folder).encode() in (process / "cmdline").read_bytes()
+            is_ours = str(cluster.directory).encode() in (process / "cmdline").read_bytes()
             parent = int((process / "stat").read_text().rpartition(")")[2].split()[1])
         except OSError:
-            continue  # it has just ended
+            continue  # the process has just exited
         if is_ours and int(process.name) not in present and parent not in present:
-            left.append(process.name)
-    return left
+            orphans.append(process.name)
+    return orphans
 
 
-def test_each_process_is_killed_once(busy, check_history):
+def test_each_node_is_killed_once(busy, check_history):
     cluster, load = busy
     for node in list(cluster.nodes):
         node.kill9()
         time.sleep(1)
         node.start()
     run_and_check(cluster, load, check_history)
-    assert not left_behind(cluster)
+    assert not orphaned_processes(cluster)
 
 
-def test_a_process_that_hangs_for_longer_than_an_election(busy, check_history):
+def test_node_pauses_longer_than_the_election_timeout(busy, check_history):
     cluster, load = busy
     for node in list(cluster.nodes):
         node.pause()
@@ -75,7 +74,7 @@ def test_a_process_that_hangs_for_longer_than_an_election(busy, check_history):
     run_and_check(cluster, load, check_history)
 
 
-def test_a_process_that_lost_its_disk_comes_back(busy, check_history):
+def test_node_rejoins_after_losing_its_disk(busy, check_history):
     cluster, load = busy
     cluster.nodes[1].wipe()
     time.sleep(0.5)
@@ -83,7 +82,7 @@ def test_a_process_that_lost_its_disk_comes_back(busy, check_history):
     run_and_check(cluster, load, check_history)
 
 
-def test_all_processes_die_at_once(busy, check_history):
+def test_all_nodes_crash_at_once(busy, check_history):
     cluster, load = busy
     for _ in range(2):
         for node in cluster.nodes:
@@ -93,10 +92,10 @@ def test_all_processes_die_at_once(busy, check_history):
     run_and_check(cluster, load, check_history)
 
 
-def test_nobody_notices_that_processes_are_stopped_in_turn(busy, check_history):
+def test_rolling_restart_fails_no_requests_on_other_nodes(busy, check_history):
     cluster, load = busy
     for number, node in enumerate(list(cluster.nodes)):
-        # Its own clients lose their connections: the others must not lose anything.
+        # Only the clients connected to the restarting node may see errors.
         begin = time.monotonic_ns()
         assert node.stop() == 0
         node.start()
@@ -108,7 +107,7 @@ def test_nobody_notices_that_processes_are_stopped_in_turn(busy, check_history):
     run_and_check(cluster, load, check_history)
 
 
-def test_the_network_is_cut_and_healed(make_fault_cluster, make_collection, check_history):
+def test_network_partitions(make_fault_cluster, make_collection, check_history):
     cluster = make_fault_cluster()
     make_collection(cluster.nodes[0])
     with under_load(cluster) as load:
@@ -117,7 +116,7 @@ def test_the_network_is_cut_and_healed(make_fault_cluster, make_collection, chec
             time.sleep(1.5)
             cluster.heal()
             time.sleep(0.5)
-        # Two do not hear of each other, but both of the third.
+        # Partial partition: two nodes cannot reach each other, but both reach the third.
         for one, other in itertools.combinations(cluster.nodes, 2):
             cluster.cut_link(one, other)
             time.sleep(1.5)

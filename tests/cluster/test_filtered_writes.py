@@ -1,5 +1,7 @@
-"""Writes to the points that pass a filter, while processes are killed: what was acknowledged is done
-to every point that it was meant for, and replicas stay equal."""
+"""Writes by filter while nodes are killed.
+
+An acknowledged write must apply to every matching point, and the replicas must stay equal.
+"""
 
 import http.client
 import json
@@ -7,12 +9,12 @@ import threading
 import time
 
 GROUPS = 3
-POINTS = 1200  # in each group, on all shards: more than one page of a write by a filter
+POINTS = 1200  # per group, across all shards; more than one page of a write by filter
 COLLECTION = "/collections/groups"
 
 
-class Owner(threading.Thread):
-    """The only one who writes to its group: after each answer it knows what must be there."""
+class GroupWriter(threading.Thread):
+    """The only writer of one group of points, so it knows the exact state after each write."""
 
     def __init__(self, nodes, group, stop):
         super().__init__(daemon=True)
@@ -21,18 +23,18 @@ class Owner(threading.Thread):
         self.stop = stop
         self.acknowledged = 0
         self.interrupted = 0
-        self.problem = None
+        self.error = None
         self._value = 0
 
     def run(self):
         try:
             while not self.stop.is_set():
                 self.cycle()
-        except Exception as problem:  # told by whoever joins
-            self.problem = problem
+        except Exception as error:  # re-raised by the thread that joins this one
+            self.error = error
 
     def cycle(self):
-        """All points of the group are stored, changed, half of them deleted, then the others."""
+        """Stores the group's points, updates them twice, and deletes them in two halves."""
         first = self.group * POINTS
         self.write("PUT", "/points", {"points": [
             {"id": first + i, "vector": [i, self.group], "payload": {
@@ -49,20 +51,20 @@ class Owner(threading.Thread):
         self.write("POST", "/points/delete", {"filter": self.where()})
         self.expect(0)
 
-    def where(self, **more):
+    def where(self, **conditions):
         return {"must": [{"key": key, "match": {"value": value}}
-                         for key, value in ({"group": self.group} | more).items()]}
+                         for key, value in ({"group": self.group} | conditions).items()]}
 
     def write(self, method, path, body):
-        """Until it is acknowledged: what is half done after an error is done by the next attempt."""
-        self.ask(method, path, body)
+        """Retries until acknowledged. A retry completes a partially applied write."""
+        self.call(method, path, body)
         self.acknowledged += 1
 
-    def expect(self, count, **more):
-        found = self.ask("POST", "/points/count", {"filter": self.where(**more)})["count"]
-        assert found == count, f"{found} of {count} with {more} after {self.acknowledged} writes"
+    def expect(self, count, **conditions):
+        found = self.call("POST", "/points/count", {"filter": self.where(**conditions)})["count"]
+        assert found == count, f"{found} of {count} with {conditions} after {self.acknowledged} writes"
 
-    def ask(self, method, path, body):
+    def call(self, method, path, body):
         deadline = time.monotonic() + 60
         number = self.group
         while True:
@@ -72,44 +74,44 @@ class Owner(threading.Thread):
                 connection.request(method, COLLECTION + path, json.dumps(body),
                                    {"Content-Type": "application/json"})
                 response = connection.getresponse()
-                answer = json.loads(response.read())
+                response_body = json.loads(response.read())
                 if response.status == 200:
-                    return answer["result"]
-                problem = answer
-                assert response.status >= 429, answer
+                    return response_body["result"]
+                last_error = response_body
+                assert response.status >= 429, response_body
             except (OSError, http.client.HTTPException) as error:
-                problem = error
+                last_error = error
             finally:
                 connection.close()
-            assert time.monotonic() < deadline, problem
+            assert time.monotonic() < deadline, last_error
             self.interrupted += 1
-            # What its process had already sent to others has arrived by then.
+            # Let the requests that the failed node had already forwarded arrive.
             time.sleep(.3)
             number += 1
 
 
-def run_owners(cluster, kills):
-    """`kills()` does its worst while they write."""
+def run_writers(cluster, kills):
+    """Runs the writers while `kills()` kills and restarts nodes."""
     node = cluster.nodes[0]
-    status, answer = node.http("PUT", COLLECTION, {
+    status, response = node.http("PUT", COLLECTION, {
         "vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 4})
-    assert status == 200, answer
+    assert status == 200, response
     stop = threading.Event()
-    owners = [Owner(cluster.nodes, group, stop) for group in range(GROUPS)]
-    for owner in owners:
-        owner.start()
+    writers = [GroupWriter(cluster.nodes, group, stop) for group in range(GROUPS)]
+    for writer in writers:
+        writer.start()
     kills()
     stop.set()
-    for owner in owners:
-        owner.join(90)
-        assert not owner.is_alive(), "a client hangs"
-        if owner.problem:
-            raise owner.problem
-    assert sum(owner.acknowledged for owner in owners) >= 5 * GROUPS
-    assert sum(owner.interrupted for owner in owners) > 0
+    for writer in writers:
+        writer.join(90)
+        assert not writer.is_alive(), "a client is stuck"
+        if writer.error:
+            raise writer.error
+    assert sum(writer.acknowledged for writer in writers) >= 5 * GROUPS
+    assert sum(writer.interrupted for writer in writers) > 0
 
 
-def test_each_of_three_processes_is_killed(cluster):
+def test_each_of_three_nodes_is_killed(cluster):
     def kills():
         for node in list(cluster.nodes):
             time.sleep(.7)
@@ -117,18 +119,18 @@ def test_each_of_three_processes_is_killed(cluster):
             time.sleep(.7)
             node.start()
 
-    run_owners(cluster, kills)
-    cluster.wait_whole()
+    run_writers(cluster, kills)
+    cluster.wait_healthy()
     cluster.check_replicas()
 
 
-def test_one_process_alone_is_killed_again_and_again(make_cluster):
+def test_single_node_is_killed_repeatedly(make_cluster):
     cluster = make_cluster(1)
 
     def kills():
-        for moment in (.5, .73, .31, .97):
-            time.sleep(moment)
+        for delay_s in (.5, .73, .31, .97):
+            time.sleep(delay_s)
             cluster.nodes[0].kill9()
             cluster.nodes[0].start()
 
-    run_owners(cluster, kills)
+    run_writers(cluster, kills)

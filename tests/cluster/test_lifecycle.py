@@ -38,7 +38,7 @@ def test_every_disk_can_be_replaced_as_soon_as_the_previous_node_is_ready(
 def test_a_node_restarts_and_is_ready_while_a_shard_is_unavailable(cluster, make_collection):
     first, second, third = cluster.nodes
     make_collection(first, shards=3, replication_factor=2)
-    cluster.wait_whole(replica_count=2)
+    cluster.wait_healthy(replica_count=2)
     third.kill9()
     second.restart()
     wait_for(lambda: is_ready(first) and is_ready(second))
@@ -50,14 +50,14 @@ def test_a_decommissioned_node_returns_only_with_rejoin(cluster, make_collection
     make_collection(first)
     put(first, 1, 11)
     old_id = node_id(cluster.nodes[2])
-    refused = first.client("admin", "decommission", "--node", old_id, check=False)
-    assert refused.returncode == 2 and "only 2 would remain" in refused.stderr, refused.stderr
+    rejected = first.client("admin", "decommission", "--node", old_id, check=False)
+    assert rejected.returncode == 2 and "only 2 would remain" in rejected.stderr, rejected.stderr
 
     leaving = cluster.nodes[2]
     cluster.add()
     first.client("admin", "decommission", "--node", old_id, timeout_s=120)
     assert leaving.wait_exit() == 4
-    cluster.wait_whole()
+    cluster.wait_healthy()
     leaving.spawn()
     assert leaving.wait_exit() == 4
     leaving.args.append("--rejoin")
@@ -73,7 +73,7 @@ def test_a_node_that_is_not_among_its_peers_joins_them(make_cluster, make_server
     assert [node["node_id"] for node in first.admin("status")["workers"]] == [1, node_id(second)]
 
 
-def test_a_gateway_leaves_nothing_behind_and_is_unready_without_its_cluster(
+def test_gateway_is_stateless_and_unready_without_its_cluster(
         make_cluster, make_server, make_collection):
     node = make_cluster(1).nodes[0]
     gateway = make_server("--roles", "gateway", "--join", node.internal_address).start()
@@ -97,7 +97,7 @@ def test_a_collection_created_while_workers_join_gets_all_replicas(make_cluster,
     make_collection(cluster.nodes[0])
     cluster.add()
     cluster.add()
-    cluster.wait_whole(replica_count=3)
+    cluster.wait_healthy(replica_count=3)
 
 
 def test_a_terminating_node_is_unready_but_keeps_serving(make_server, make_collection):
@@ -121,7 +121,7 @@ def test_a_terminating_node_is_unready_but_keeps_serving(make_server, make_colle
     assert server.stop() == 128 + signal.SIGTERM
 
 
-def test_an_unreachable_founder_is_reported_with_the_cause(make_server):
+def test_unreachable_initial_member_is_reported_with_the_cause(make_server):
     server = make_server("--internal-listen", "127.0.0.1:0", "--advertise", "127.0.0.1:1",
                          "--peers", "127.0.0.1:1,127.0.0.1:2")
     server.spawn()

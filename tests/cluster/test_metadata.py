@@ -11,9 +11,9 @@ VECTORS = {"vectors": {"size": 1, "distance": "Dot"}}
 
 
 def ok(node, *request):
-    status, answer = node.http(*request)
-    assert status == 200, answer
-    return answer["result"]
+    status, response = node.http(*request)
+    assert status == 200, response
+    return response["result"]
 
 
 def upsert(node, name, point):
@@ -62,7 +62,7 @@ def test_concurrent_changes_of_one_collection_all_take_effect(cluster):
 
 
 def test_partitions_from_placement(make_fault_cluster):
-    cluster = make_fault_cluster(4, own_args=[PLACEMENT, WORKER, WORKER, WORKER])
+    cluster = make_fault_cluster(4, node_args=[PLACEMENT, WORKER, WORKER, WORKER])
     first, worker, _, gateway = cluster.nodes
     for name in ("blue", "green"):
         ok(first, "PUT", f"/collections/{name}", {**VECTORS, "shard_number": 1})
@@ -82,8 +82,8 @@ def test_partitions_from_placement(make_fault_cluster):
     assert ok(worker, "POST", "/collections/blue/points/count", {})["count"] == 1
 
     # A shard that is cut off keeps serving, so it cannot be dropped without force.
-    status, answer = first.http("DELETE", "/collections/blue?timeout=3")
-    assert status == 503 and "force=true" in answer["status"]["error"], answer
+    status, response = first.http("DELETE", "/collections/blue?timeout=3")
+    assert status == 503 and "force=true" in response["status"]["error"], response
     wait_for(lambda: upsert(worker, "blue", 3) == 200)
     assert ok(first, "DELETE", "/collections/green?force=true") is True
     assert ok(first, "DELETE", "/collections/green?force=true") is False

@@ -1,4 +1,4 @@
-"""Processes get other addresses, other programs, and data directories that are not theirs."""
+"""Nodes change addresses or versions, or start from copied or outdated data directories."""
 
 import concurrent.futures
 import shutil
@@ -10,10 +10,10 @@ import pytest
 from test_bootstrap import get, put
 
 
-def test_all_processes_move_to_new_addresses_at_once(cluster, make_collection):
+def test_all_nodes_change_addresses_at_once(cluster, make_collection):
     make_collection(cluster.nodes[0])
     put(cluster.nodes[0], 1, 11)
-    cluster.wait_whole()
+    cluster.wait_healthy()
     cluster.down()
     old = [node.internal_address for node in cluster.nodes]
     ports = local_cluster.free_ports(3)
@@ -24,26 +24,26 @@ def test_all_processes_move_to_new_addresses_at_once(cluster, make_collection):
     cluster.up()
     assert [get(node, 1) for node in cluster.nodes] == [11] * 3
     put(cluster.nodes[2], 1, 12)
-    cluster.wait_whole()
+    cluster.wait_healthy()
     known = [node["internal_address"] for node in cluster.nodes[0].admin("status")["workers"]]
     assert sorted(known) == sorted(moved.values())
 
 
 def swap_internal_addresses(one, other):
-    """Each of two processes that do not run gets the other's address."""
+    """Swaps the internal addresses of two stopped nodes."""
     one.fixed_ports["internal"], other.fixed_ports["internal"] = (
         other.fixed_ports["internal"], one.fixed_ports["internal"])
     for node in (one, other):
         node.args[node.args.index("--internal-listen") + 1] = node.internal_address
 
 
-@pytest.mark.parametrize("is_everybody_down", [True, False])
-def test_two_processes_swap_their_addresses(cluster, make_collection, is_everybody_down):
+@pytest.mark.parametrize("stop_all", [True, False])
+def test_two_nodes_swap_addresses(cluster, make_collection, stop_all):
     make_collection(cluster.nodes[0])
     put(cluster.nodes[0], 1, 11)
-    cluster.wait_whole()
+    cluster.wait_healthy()
     first, second, third = cluster.nodes
-    stopped = cluster.nodes if is_everybody_down else [first, second]
+    stopped = cluster.nodes if stop_all else [first, second]
     for node in stopped:
         node.process.send_signal(signal.SIGTERM)
     for node in stopped:
@@ -52,39 +52,39 @@ def test_two_processes_swap_their_addresses(cluster, make_collection, is_everybo
     cluster.up()
     assert [get(node, 1) for node in cluster.nodes] == [11] * 3
     put(first, 1, 12)
-    cluster.wait_whole()
-    # Whoever is alone with any other finds it.
+    cluster.wait_healthy()
+    # The two swapped nodes must reach each other to form a quorum.
     third.kill9()
     put(second, 1, 13)
     assert [get(node, 1) for node in (first, second)] == [13] * 2
 
 
-def test_a_copied_directory_does_not_run_beside_its_original(cluster, run, tmp_path):
+def test_copied_data_directory_is_rejected_while_the_original_runs(cluster, run, tmp_path):
     original = cluster.nodes[1]
     assert original.stop() == 0
     shutil.copytree(original.data_dir, tmp_path / "copy")
     original.start()
-    listen = [part for what in ("http", "grpc", "internal") for part in (f"--{what}-listen",
+    listen = [part for interface in ("http", "grpc", "internal") for part in (f"--{interface}-listen",
                                                                          "127.0.0.1:0")]
     for flags in ([], ["--join", cluster.nodes[0].internal_address]):
-        refused = run("serve", "--data-dir", tmp_path / "copy", *listen, *flags)
-        assert refused.returncode == 2, refused.stderr
+        rejected = run("serve", "--data-dir", tmp_path / "copy", *listen, *flags)
+        assert rejected.returncode == 2, rejected.stderr
         assert "duplicates the data directory of the node running at " + original.internal_address \
-            in refused.stderr
+            in rejected.stderr
     assert original.http("GET", "/readyz")[0] == 200
 
 
-def test_a_directory_is_not_replaced_by_an_older_copy(cluster, make_collection, tmp_path):
+def test_outdated_copy_of_a_data_directory_is_rejected(cluster, make_collection, tmp_path):
     first, _, victim = cluster.nodes
     make_collection(first)
     put(first, 1, 11)
-    cluster.wait_whole()
+    cluster.wait_healthy()
     assert victim.stop() == 0
     shutil.copytree(victim.data_dir, tmp_path / "copy")
     victim.start()
     put(first, 1, 12)
     victim.kill9()
-    victim.start()  # a crash is no reason
+    victim.start()  # a crash alone does not prevent a restart
     victim.kill9()
     shutil.rmtree(victim.data_dir)
     shutil.copytree(tmp_path / "copy", victim.data_dir)
@@ -97,7 +97,7 @@ def test_a_directory_is_not_replaced_by_an_older_copy(cluster, make_collection, 
     assert get(victim, 1) == 12
 
 
-def test_a_process_that_hung_while_it_was_removed_ends(cluster):
+def test_node_removed_while_paused_exits(cluster):
     first, _, victim = cluster.nodes
     node = next(worker["node_id"] for worker in first.admin("status")["workers"]
                 if worker["internal_address"] == victim.internal_address)
@@ -111,7 +111,7 @@ def test_a_process_that_hung_while_it_was_removed_ends(cluster):
     assert "was permanently removed from this cluster" in victim.log_tail()
 
 
-def test_a_build_of_another_patch_version_takes_over_one_by_one(cluster, make_collection, binary,
+def test_rolling_upgrade_to_another_patch_version(cluster, make_collection, binary,
                                                                 tmp_path):
     version = cluster.nodes[0].http("GET", "/")[1]["vectron_version"]
     head, _, patch = version.rpartition(".")
@@ -128,28 +128,28 @@ def test_a_build_of_another_patch_version_takes_over_one_by_one(cluster, make_co
         assert node.http("GET", "/")[1]["vectron_version"] == other
         put(node, number, number)
         assert [get(each, number) for each in cluster.nodes] == [number] * 3
-    cluster.wait_whole()
+    cluster.wait_healthy()
 
 
 @pytest.mark.parametrize("protocol", [1, 127])
-def test_a_process_of_another_protocol_is_refused_by_name(run, tmp_path, protocol):
+def test_incompatible_peer_protocol_is_rejected(run, tmp_path, protocol):
     grpc = pytest.importorskip("grpc")
-    # A ProcessHello as cluster/peer/wire.h writes it: its store, its version, its protocol.
+    # A ProcessHello, encoded as in cluster/peer/wire.h: store id, version and protocol.
     hello = b"\x0b" + b"\x08\x07" + b"\x12\x059.8.7" + bytes([0x58, protocol]) + b"\x0c"
 
-    class Other(grpc.GenericRpcHandler):
+    class IncompatiblePeer(grpc.GenericRpcHandler):
         def service(self, details):
             return grpc.unary_unary_rpc_method_handler(lambda request, context: hello)
 
-    server = grpc.server(concurrent.futures.ThreadPoolExecutor(1), handlers=[Other()])
+    server = grpc.server(concurrent.futures.ThreadPoolExecutor(1), handlers=[IncompatiblePeer()])
     port = server.add_insecure_port("127.0.0.1:0")
     server.start()
     try:
-        refused = run("serve", "--data-dir", tmp_path / "data", "--http-listen", "127.0.0.1:0",
+        rejected = run("serve", "--data-dir", tmp_path / "data", "--http-listen", "127.0.0.1:0",
                       "--grpc-listen", "127.0.0.1:0", "--internal-listen", "127.0.0.1:0",
                       "--join", f"127.0.0.1:{port}")
     finally:
         server.stop(None)
-    assert refused.returncode != 0
-    assert f"vectron 9.8.7 with peer protocol {protocol}" in refused.stderr, refused.stderr
-    assert "this node runs vectron " in refused.stderr
+    assert rejected.returncode != 0
+    assert f"vectron 9.8.7 with peer protocol {protocol}" in rejected.stderr, rejected.stderr
+    assert "this node runs vectron " in rejected.stderr

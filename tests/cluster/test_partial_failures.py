@@ -53,7 +53,7 @@ def faulty(make_fault_cluster, make_collection):
     """Three nodes, each leading one shard."""
     cluster = make_fault_cluster()
     make_collection(cluster.nodes[0], shards=3)
-    cluster.wait_whole()
+    cluster.wait_healthy()
     assert_serving(cluster.nodes)
     return cluster
 
@@ -152,12 +152,12 @@ def test_a_member_restarts_beside_a_foreign_node(faulty):
 def test_a_restored_copy_never_contacts_the_original(cluster, make_collection, tmp_path):
     make_collection(cluster.nodes[0])
     put(cluster.nodes[0], 1, "backup")
-    cluster.wait_whole()
+    cluster.wait_healthy()
     cluster.down()
     # Only two nodes are restored, so the copy's catalog keeps the third one's address.
     copy = local_cluster.Cluster(cluster.binary, tmp_path / "copy")
     for node in cluster.nodes[:2]:
-        shutil.copytree(node.data_dir, copy.folder / node.name)
+        shutil.copytree(node.data_dir, copy.directory / node.name)
     try:
         copy.up(2)
         put(copy.nodes[0], 1, "copy")
@@ -175,7 +175,7 @@ def test_a_restored_copy_never_contacts_the_original(cluster, make_collection, t
 
 
 def test_requests_without_a_quorum_fail_long_before_their_timeout(faulty):
-    node = faulty.leader_of_most()
+    node = faulty.busiest_leader()
     faulty.isolate(node)
     requests = [("PUT", COLLECTION + "/points", batch("lost")),
                 ("GET", COLLECTION + "/points/1", None),
@@ -192,8 +192,8 @@ def test_a_write_that_outlasts_the_retry_window_on_a_slow_link_succeeds(make_fau
                                                                         make_collection):
     cluster = make_fault_cluster()
     make_collection(cluster.nodes[0], shards=1)
-    cluster.wait_whole()
-    leader = cluster.leader_of_most()
+    cluster.wait_healthy()
+    leader = cluster.busiest_leader()
     gateway = next(node for node in cluster.nodes if node is not leader)
     for node in cluster.nodes:
         cluster.slow_link(node, mbit_per_s=20)

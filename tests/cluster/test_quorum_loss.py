@@ -1,4 +1,4 @@
-"""Most of a shard's, or of placement's, processes are gone."""
+"""A shard or the placement group loses its quorum."""
 
 import time
 
@@ -14,8 +14,8 @@ def wait_for(condition, timeout_s=30):
 
 
 def test_a_shard_is_recovered_from_its_last_replica(make_cluster, make_collection):
-    # Placement is on the first process alone, and outlives the others.
-    cluster = make_cluster(4, own_args=[["--roles", "placement,gateway"],
+    # Only the first node runs placement, so the placement group survives the other nodes.
+    cluster = make_cluster(4, node_args=[["--roles", "placement,gateway"],
                                         *[["--roles", "worker,gateway"]] * 3])
     first, survivor, *others = cluster.nodes
     status = first.admin("status")
@@ -24,24 +24,24 @@ def test_a_shard_is_recovered_from_its_last_replica(make_cluster, make_collectio
     make_collection(first, shards=1)
     for point in range(1, 31):
         put(first, point, point)
-    cluster.wait_whole()
+    cluster.wait_healthy()
     shard = cluster.shards()[0]["shard_id"]
 
     def recover(*flags):
         return first.client("admin", "recover-shard", "--shard", shard, *flags, check=False)
 
-    refused = recover("--accept-data-loss")
-    assert refused.returncode == 2 and "nothing to recover" in refused.stderr, refused.stderr
+    rejected = recover("--accept-data-loss")
+    assert rejected.returncode == 2 and "nothing to recover" in rejected.stderr, rejected.stderr
     for node in others:
         node.kill9()
-    # This one may be done once the shard goes on: nobody was told that it is not.
-    code, answer = first.http("PUT", f"/collections/{workload.COLLECTION}/points?wait=true&timeout=1",
+    # The outcome of this write is unknown, so it may still be applied after the recovery.
+    code, response = first.http("PUT", f"/collections/{workload.COLLECTION}/points?wait=true&timeout=1",
                               {"points": [{"id": 99, "vector": [1, 2, 3, 4]}]})
-    assert code >= 500 and f"shard {shard}" in answer["status"]["error"], answer
-    code, answer = first.http("GET", f"/collections/{workload.COLLECTION}/points/1?timeout=1")
-    assert code >= 500 and f"shard {shard}" in answer["status"]["error"], answer
+    assert code >= 500 and f"shard {shard}" in response["status"]["error"], response
+    code, response = first.http("GET", f"/collections/{workload.COLLECTION}/points/1?timeout=1")
+    assert code >= 500 and f"shard {shard}" in response["status"]["error"], response
 
-    # The others count as dead after a few seconds.
+    # The killed nodes are considered dead after a few seconds.
     wait_for(lambda: "--accept-data-loss" in recover().stderr)
     warned = recover()
     assert warned.returncode == 2 and "1 of 3 replicas" in warned.stderr
@@ -50,17 +50,17 @@ def test_a_shard_is_recovered_from_its_last_replica(make_cluster, make_collectio
     assert [get(first, point) for point in range(1, 31)] == list(range(1, 31))
     put(survivor, 1, 111)
 
-    # What the dead had is of an older membership: they come back and get it anew.
+    # The killed nodes hold replicas of an old membership, which are rebuilt after they restart.
     for node in others:
         node.start()
     put(first, 2, 222)
-    cluster.wait_whole()
+    cluster.wait_healthy()
     assert first.client("admin", "verify").stdout.count("equal") == 3
     survivor.kill9()
     assert [get(first, point) for point in (1, 2, 3)] == [111, 222, 3]
 
 
-def test_the_last_of_three_tells_what_is_missing(cluster, make_collection):
+def test_last_surviving_node_reports_the_lost_quorum(cluster, make_collection):
     make_collection(cluster.nodes[0])
     survivor, *others = cluster.nodes
     for node in others:
@@ -68,21 +68,21 @@ def test_the_last_of_three_tells_what_is_missing(cluster, make_collection):
     wait_for(lambda: "no quorum" in str(survivor.http("GET", "/readyz")))
     addresses = [node.internal_address for node in others]
     begin = time.monotonic()
-    code, answer = survivor.http("GET", "/readyz")
-    text = answer["status"]["error"]
+    code, response = survivor.http("GET", "/readyz")
+    text = response["status"]["error"]
     assert code == 503 and "no quorum" in text and all(a in text for a in addresses), text
-    code, answer = survivor.http("GET", "/cluster")
-    assert code == 200 and len(answer["result"]["peers"]) == 3
-    thread = answer["result"]["consensus_thread_status"]
+    code, response = survivor.http("GET", "/cluster")
+    assert code == 200 and len(response["result"]["peers"]) == 3
+    thread = response["result"]["consensus_thread_status"]
     assert thread["consensus_thread_status"] == "stopped_with_err" and "no quorum" in thread["err"]
-    assert time.monotonic() - begin < 2, "it waits for nobody"
-    told = survivor.client("admin", "status").stdout
-    assert "no quorum: 2 of its 3 members are unreachable" in told, told
+    assert time.monotonic() - begin < 2, "status requests must not wait for the dead nodes"
+    output = survivor.client("admin", "status").stdout
+    assert "no quorum: 2 of its 3 members are unreachable" in output, output
     status = survivor.admin("status")
     assert sorted(node["alive"] for node in status["workers"]) == [False, False, True]
     assert all(shard["condition"] == "no leader" for shard in status["shards"])
 
-    # A start does not get to the end, and says why.
+    # After a restart the node stays unready and reports why.
     survivor.kill9()
     survivor.spawn()
     survivor.wait_ports()
@@ -92,20 +92,20 @@ def test_the_last_of_three_tells_what_is_missing(cluster, make_collection):
     survivor.wait_ready()
 
 
-def test_shards_go_on_without_placement_whoever_starts_again(make_cluster, make_collection):
-    cluster = make_cluster(4, own_args=[["--roles", "placement,gateway"],
+def test_shards_serve_without_placement_even_after_worker_restarts(make_cluster, make_collection):
+    cluster = make_cluster(4, node_args=[["--roles", "placement,gateway"],
                                         *[["--roles", "worker,gateway"]] * 3])
     placement, *workers = cluster.nodes
     make_collection(placement)
     put(workers[0], 1, 11)
-    cluster.wait_whole()
-    time.sleep(2)  # until the map is kept
+    cluster.wait_healthy()
+    time.sleep(2)  # let the workers cache the cluster map on disk
     placement.kill9()
     for worker in workers[:2]:
         worker.kill9()
         worker.spawn()
     for worker in workers[:2]:
-        worker.wait_ready()  # each waits for placement for ten seconds
+        worker.wait_ready()  # each first waits ten seconds for placement
     workers[2].kill9()
     put(workers[0], 1, 12)
     assert [get(worker, 1) for worker in workers[:2]] == [12, 12]
@@ -116,16 +116,16 @@ def test_shards_go_on_without_placement_whoever_starts_again(make_cluster, make_
     assert local["state"] == "Active"
     placement.start()
     workers[2].start()
-    cluster.wait_whole()
+    cluster.wait_healthy()
 
 
-def test_nothing_is_created_while_all_workers_are_drained(cluster):
+def test_collection_creation_fails_while_all_workers_are_draining(cluster):
     node = cluster.nodes[0]
     for worker in node.admin("status")["workers"]:
         node.client("admin", "drain", "--no-wait", "--node", worker["node_id"])
     begin = time.monotonic()
-    code, answer = node.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}})
-    assert code == 400 and "are draining" in answer["status"]["error"], answer
+    code, response = node.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}})
+    assert code == 400 and "are draining" in response["status"]["error"], response
     assert time.monotonic() - begin < 5
     node.client("admin", "undrain", "--node", 1)
     assert node.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}})[0] == 200

@@ -132,14 +132,14 @@ def test_a_full_node_serves_restarts_and_accepts_writes_after_deletes(make_serve
     node.start()
     assert call(node, "POST", "big/points/count", {})["count"] == count
 
-    # Scattered deletes make room for another collection, too.
+    # Scattered deletes also free memory for another collection.
     delete(node, (i for i in range(count) if i % 4))
     for batch in range(count // BATCH // 2):
         wait_for(lambda batch=batch: upsert(node, batch, "other")[0] == 200)
     assert_stayed_within_limit(node)
 
 
-def test_sparse_vectors_with_ever_new_indices_stay_within_the_limit(make_server):
+def test_sparse_vectors_with_unique_indices_stay_within_the_limit(make_server):
     node = make_server(*LIMIT_ARGS).start()
     call(node, "PUT", "c", {"sparse_vectors": {"s": {}}})
     statuses = []
@@ -153,10 +153,10 @@ def test_sparse_vectors_with_ever_new_indices_stay_within_the_limit(make_server)
 
 
 def test_a_follower_with_less_memory_than_its_leader_stays_within_it(make_cluster):
-    cluster = make_cluster(own_args=[[], [], LIMIT_ARGS])
+    cluster = make_cluster(node_args=[[], [], LIMIT_ARGS])
     node, _, small = cluster.nodes
     create(node, "big")
-    cluster.wait_whole()
+    cluster.wait_healthy()
     shard = cluster.shards()[0]
     ids = {cluster.node_of(r["node_id"]): r["node_id"] for r in shard["replicas"]}
     node.client("admin", "transfer-leader", "--shard", shard["shard_id"], "--to", ids[node])
@@ -224,7 +224,7 @@ def test_compact_erases_payloads_everywhere_or_names_the_missing_replica(cluster
     assert failed.stderr.count(f"on node {absent_id}:") == 2, failed.stderr
 
     absent.start()
-    cluster.wait_whole()
+    cluster.wait_healthy()
     assert len(node.admin("compact", "--collection", "c")["replicas"]) == 6
     for each in cluster.nodes:
         each.kill9()

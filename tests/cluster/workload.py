@@ -1,6 +1,6 @@
-"""Clients that write, delete, read and search a few points of a cluster, and remember it.
+"""Clients that write, delete, read and search a few points and record the history.
 
-What they remember is a history for build/<preset>/tests/check_history (consensus/testing/history.h).
+build/<preset>/tests/check_history checks the history; see consensus/testing/history.h.
 """
 
 import http.client
@@ -18,25 +18,27 @@ DIMENSION = 4
 
 
 class Workload:
-    """Runs from `start` to `stop`. Every client has a node of its own and keeps to it; `nodes` are
-    vectron_process.Servers. A request that has no answer after `patience_s` counts as lost.
-    With `metadata`, a MetadataWorkload runs too and adds to the same history."""
+    """Runs clients from `start` until `stop`. Each client always uses the same one of `nodes`.
 
-    def __init__(self, nodes, clients=6, seed=1, patience_s=30, metadata=False):
+    A request without a response after `timeout_s` has an unknown outcome. With `metadata`, a
+    MetadataWorkload also runs and adds to the same history.
+    """
+
+    def __init__(self, nodes, clients=6, seed=1, timeout_s=30, metadata=False):
         self.nodes = nodes
         self.clients = clients
         self.seed = seed
-        self.patience_s = patience_s
+        self.timeout_s = timeout_s
         self.lines = []
-        self.writes = []  # (begin, end) of those that were acknowledged
-        self.failures = []  # (time, client, what)
-        self.wrong = []  # answers with a point twice, or one that nobody wrote
+        self.writes = []  # (begin, end) of each acknowledged write
+        self.failures = []  # (time, client, error)
+        self.wrong = []  # responses with duplicate or unknown points
         self._lock = threading.Lock()
         self._next_value = 1
         self._stop = threading.Event()
         self._threads = []
-        self._client = threading.local()  # whose thread runs
-        self.metadata = (MetadataWorkload(nodes, seed, self._remember, self.wrong, self._stop)
+        self._client = threading.local()  # the current thread's client number
+        self.metadata = (MetadataWorkload(nodes, seed, self._record, self.wrong, self._stop)
                          if metadata else None)
 
     def start(self):
@@ -51,19 +53,19 @@ class Workload:
     def stop(self):
         self._stop.set()
         for thread in self._threads:
-            thread.join(self.patience_s + 10)
-            assert not thread.is_alive(), "a client hangs"
+            thread.join(self.timeout_s + 10)
+            assert not thread.is_alive(), "a client is stuck"
         return self
 
     def check(self, program):
-        """Fails unless all that was seen can be explained."""
+        """Fails unless the history is linearizable."""
         assert not self.wrong, self.wrong[:3]
         done = subprocess.run([program], input="\n".join(self.lines), text=True,
                               capture_output=True, timeout=300, check=False)
         assert done.returncode == 0, done.stdout[-5000:] + done.stderr
         return done.stdout
 
-    # A client ---------------------------------------------------------------
+    # Client threads -----------------------------------------------------------
 
     def _run(self, number):
         self._client.number = number
@@ -73,7 +75,7 @@ class Workload:
         while not self._stop.is_set():
             if connection is None:
                 connection = http.client.HTTPConnection(node.host, node.fixed_ports["http"],
-                                                        timeout=self.patience_s)
+                                                        timeout=self.timeout_s)
             try:
                 self._operate(rng, connection)
             except (OSError, http.client.HTTPException) as error:
@@ -85,13 +87,13 @@ class Workload:
 
     def _operate(self, rng, connection):
         point = rng.choice(POINTS)
-        dice = rng.random()
-        if dice < 0.45:
+        roll = rng.random()
+        if roll < 0.45:
             self._write(connection, point)
-        elif dice < 0.55:
+        elif roll < 0.55:
             self._change(connection, {"point": point, "delete": True}, "POST",
                          "/points/delete?wait=true", {"points": [point]})
-        elif dice < 0.8:
+        elif roll < 0.8:
             self._read(connection, point)
         else:
             self._search(connection)
@@ -106,13 +108,13 @@ class Workload:
 
     def _change(self, connection, entry, method, path, body):
         entry["begin"] = time.monotonic_ns()
-        entry["end"] = None  # unless an answer comes that it was done
+        entry["end"] = None  # unknown outcome until acknowledged
         try:
-            status, answer = self._ask(connection, method, path, body)
+            status, response = self._send(connection, method, path, body)
             if status == 200:
                 entry["end"] = time.monotonic_ns()
             else:
-                self._fail(f"{method} {path}: {status} {answer}")
+                self._fail(f"{method} {path}: {status} {response}")
         finally:
             with self._lock:
                 self.lines.append(json.dumps(entry))
@@ -121,15 +123,15 @@ class Workload:
 
     def _read(self, connection, point):
         begin = time.monotonic_ns()
-        status, body = self._ask(connection, "GET", f"/points/{point}")
+        status, body = self._send(connection, "GET", f"/points/{point}")
         if status not in (200, 404):
             return self._fail(f"GET: {status} {body}")
         value = body["result"]["payload"]["value"] if status == 200 else None
-        self._remember({"point": point, "read": value, "begin": begin, "end": time.monotonic_ns()})
+        self._record({"point": point, "read": value, "begin": begin, "end": time.monotonic_ns()})
 
     def _search(self, connection):
         begin = time.monotonic_ns()
-        status, body = self._ask(connection, "POST", "/points/query",
+        status, body = self._send(connection, "POST", "/points/query",
                                  {"query": [1, 1, 1, 1], "limit": 2 * len(POINTS),
                                   "with_payload": True})
         if status != 200:
@@ -137,17 +139,17 @@ class Workload:
         found = {str(hit["id"]): hit["payload"]["value"] for hit in body["result"]["points"]}
         if len(found) < len(body["result"]["points"]) or not set(map(int, found)) <= set(POINTS):
             self.wrong.append(body)
-        self._remember({"search": found, "points": POINTS, "begin": begin,
+        self._record({"search": found, "points": POINTS, "begin": begin,
                         "end": time.monotonic_ns()})
 
-    def _ask(self, connection, method, path, body=None):
+    def _send(self, connection, method, path, body=None):
         connection.request(method, f"/collections/{COLLECTION}{path}",
                            body=None if body is None else json.dumps(body),
                            headers={"Content-Type": "application/json"})
         response = connection.getresponse()
         return response.status, json.loads(response.read())
 
-    def _remember(self, entry):
+    def _record(self, entry):
         with self._lock:
             self.lines.append(json.dumps(entry))
 

@@ -73,8 +73,8 @@ def test_systemd_unit_is_valid_and_hardened(binary, tmp_path):
 def test_image_files_include_every_library(binary, tmp_path):
     check(DEPLOY / "stage-rootfs", binary, tmp_path)
     root = tmp_path / "system"
-    folders = ":".join({str(path.parent) for path in root.rglob("*.so*")})
-    listing = check(next(root.rglob("ld-linux*")), "--library-path", folders, "--list",
+    directories = ":".join({str(path.parent) for path in root.rglob("*.so*")})
+    listing = check(next(root.rglob("ld-linux*")), "--library-path", directories, "--list",
                     root / "usr/bin/vectron")
     libraries = re.findall(r"=> (\S+)", listing)
     assert libraries and all(path.startswith(str(root)) for path in libraries), listing

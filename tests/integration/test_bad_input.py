@@ -1,5 +1,7 @@
-"""Bad requests over REST against a real server: each gets an error that says what is wrong,
-and changes nothing. (Over gRPC: test_bad_input_grpc.py.)"""
+"""Invalid REST requests get a descriptive error and change nothing.
+
+test_bad_input_grpc.py covers gRPC.
+"""
 
 import http.client
 import json
@@ -11,7 +13,7 @@ POINT = {"id": 1, "vector": [1, 2, 3, 4]}
 
 @pytest.fixture(scope="module")
 def points(shared_server):
-    """The path of a collection of two points that nothing may change."""
+    """The path of a collection with two points, which no test may change."""
     path = "/collections/bad_input"
     settings = {"vectors": {"size": 4, "distance": "Euclid"}}
     assert shared_server.http("PUT", path, settings)[0] == 200
@@ -36,8 +38,8 @@ CASES = {
     "empty batch": (put(), ["point"]),
     "negative id": (put({"id": -1, "vector": [1, 2, 3, 4]}), ["id"]),
     "fractional id": (put({"id": 1.5, "vector": [1, 2, 3, 4]}), ["id"]),
-    "text that is no UUID": (put({"id": "seven", "vector": [1, 2, 3, 4]}), ["id"]),
-    "payload that is no object": (put({**POINT, "payload": [1]}), ["payload"]),
+    "string id that is not a UUID": (put({"id": "seven", "vector": [1, 2, 3, 4]}), ["id"]),
+    "non-object payload": (put({**POINT, "payload": [1]}), ["payload"]),
     "unknown field": (put({**POINT, "pay_load": {}}), ["pay_load"]),
     "unknown field of a query": (query(limits=3), ["limits"]),
     "k of 0": (query(limit=0), ["k is 0", "limit"]),
@@ -46,34 +48,34 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_is_refused_by_name_and_changes_nothing(shared_server, points, case):
-    (method, path, body), named = CASES[case]
-    code, answer = shared_server.http(method, points + path, body)
-    assert code in (400, 422), answer
-    message = answer["status"]["error"]
-    assert any(text in message for text in named), message
+def test_invalid_request_is_rejected_and_changes_nothing(shared_server, points, case):
+    (method, path, body), fragments = CASES[case]
+    code, response = shared_server.http(method, points + path, body)
+    assert code in (400, 422), response
+    message = response["status"]["error"]
+    assert any(text in message for text in fragments), message
     _, found = shared_server.http("POST", points + "/scroll", {"with_vector": True})
     assert [(p["id"], p["vector"]) for p in found["result"]["points"]] == [
         (1, [1, 2, 3, 4]), (2, [4, 3, 2, 1])]
 
 
 @pytest.mark.parametrize("name", ["..%2Fx", "x" * 256])
-def test_bad_collection_names_are_refused(shared_server, name):
+def test_invalid_collection_names_are_rejected(shared_server, name):
     settings = {"vectors": {"size": 4, "distance": "Euclid"}}
-    code, answer = shared_server.http("PUT", f"/collections/{name}", settings)
-    assert code == 400 and "name" in answer["status"]["error"], answer
+    code, response = shared_server.http("PUT", f"/collections/{name}", settings)
+    assert code == 400 and "name" in response["status"]["error"], response
 
 
-def test_an_unknown_collection_is_named(shared_server):
-    code, answer = shared_server.http("POST", "/collections/nowhere/points/query",
+def test_error_names_the_unknown_collection(shared_server):
+    code, response = shared_server.http("POST", "/collections/nowhere/points/query",
                                       {"query": [1, 2, 3, 4]})
-    assert code == 404 and "nowhere" in answer["status"]["error"], answer
+    assert code == 404 and "nowhere" in response["status"]["error"], response
 
 
-def test_an_existing_collection_is_not_made_again_with_other_settings(shared_server, points):
-    code, answer = shared_server.http("PUT", points.removesuffix("/points"),
+def test_recreating_a_collection_with_other_settings_conflicts(shared_server, points):
+    code, response = shared_server.http("PUT", points.removesuffix("/points"),
                                       {"vectors": {"size": 5, "distance": "Euclid"}})
-    assert code == 409 and "bad_input" in answer["status"]["error"], answer
+    assert code == 409 and "bad_input" in response["status"]["error"], response
 
 
 @pytest.mark.parametrize("payload, path", [
@@ -81,18 +83,18 @@ def test_an_existing_collection_is_not_made_again_with_other_settings(shared_ser
     ('{"a":' + "9" * 400 + "}", "points[0].payload.a: a number too large"),
     (r'{"a":{"b":"\ud800"}}', "points[0].payload.a.b: unpaired surrogate"),
 ])
-def test_what_a_payload_cannot_hold_is_named_by_its_path(shared_server, points, payload, path):
+def test_invalid_payload_value_is_reported_with_its_path(shared_server, points, payload, path):
     connection = http.client.HTTPConnection("127.0.0.1", shared_server.http_port, timeout=20)
     connection.request("PUT", points,
                        '{"points":[{"id":7,"vector":[1,2,3,4],"payload":%s}]}' % payload,
                        {"Content-Type": "application/json"})
     response = connection.getresponse()
-    answer = json.loads(response.read())
+    response_body = json.loads(response.read())
     connection.close()
-    assert response.status == 400 and path in answer["status"]["error"], answer
+    assert response.status == 400 and path in response_body["status"]["error"], response_body
 
 
-def test_the_depth_of_payloads_is_what_the_flag_says(make_server, run, tmp_path):
+def test_payload_depth_limit_is_configurable(make_server, run, tmp_path):
     def nested(depth):
         value = 1
         for _ in range(depth - 1):
@@ -102,15 +104,15 @@ def test_the_depth_of_payloads_is_what_the_flag_says(make_server, run, tmp_path)
     server = make_server("--payload-depth-max", "256").start()
     server.http("PUT", "/collections/c", {"vectors": {"size": 1, "distance": "Euclid"}})
     assert server.http("PUT", "/collections/c/points", nested(256))[0] == 200
-    code, answer = server.http("PUT", "/collections/c/points", nested(257))
-    assert code == 400 and answer["status"]["reason"] == "LIMIT_EXCEEDED", answer
-    code, answer = server.http("GET", "/collections/c/points/1")
-    assert code == 200 and answer["result"]["payload"] == nested(256)["points"][0]["payload"]
+    code, response = server.http("PUT", "/collections/c/points", nested(257))
+    assert code == 400 and response["status"]["reason"] == "LIMIT_EXCEEDED", response
+    code, response = server.http("GET", "/collections/c/points/1")
+    assert code == 200 and response["result"]["payload"] == nested(256)["points"][0]["payload"]
     done = run("serve", "--data-dir", tmp_path / "other", "--payload-depth-max", "257")
     assert done.returncode == 2 and "256" in done.stderr
 
 
-def test_an_answer_that_would_be_too_large_is_refused_and_a_scroll_goes_by_pages(make_server):
+def test_oversized_response_is_rejected_but_scroll_paginates(make_server):
     server = make_server("--response-bytes-max", "16KiB").start()
     path = "/collections/c"
     server.http("PUT", path, {"vectors": {"size": 2, "distance": "Euclid"}})
@@ -118,15 +120,15 @@ def test_an_answer_that_would_be_too_large_is_refused_and_a_scroll_goes_by_pages
     assert server.http("PUT", path + "/points", {"points": stored})[0] == 200
     seen, offset = [], 0
     while offset is not None:
-        code, answer = server.http("POST", path + "/points/scroll", {"limit": 20, "offset": offset})
-        assert code == 200, answer
-        assert 1 <= len(answer["result"]["points"]) <= 4
-        seen += [point["id"] for point in answer["result"]["points"]]
-        offset = answer["result"]["next_page_offset"]
+        code, response = server.http("POST", path + "/points/scroll", {"limit": 20, "offset": offset})
+        assert code == 200, response
+        assert 1 <= len(response["result"]["points"]) <= 4
+        seen += [point["id"] for point in response["result"]["points"]]
+        offset = response["result"]["next_page_offset"]
     assert seen == list(range(20))
     for route, body in [("", {"ids": seen, "with_payload": True}),
                         ("/query", {"query": [1, 1], "limit": 20, "with_payload": True})]:
-        code, answer = server.http("POST", path + "/points" + route, body)
-        assert code == 400 and "16384 bytes" in answer["status"]["error"], answer
+        code, response = server.http("POST", path + "/points" + route, body)
+        assert code == 400 and "16384 bytes" in response["status"]["error"], response
         body["with_payload"] = False
         assert server.http("POST", path + "/points" + route, body)[0] == 200

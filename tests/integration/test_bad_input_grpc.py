@@ -1,5 +1,7 @@
-"""Bad requests over gRPC against a real server: each gets an error that says what is wrong, for
-people and for machines, and changes nothing. (Over REST: test_bad_input.py.)"""
+"""Invalid gRPC requests get a descriptive error with a reason code and change nothing.
+
+test_bad_input.py covers REST.
+"""
 
 import math
 import socket
@@ -35,7 +37,7 @@ def v1(grpc_api):
 
 @pytest.fixture(scope="module")
 def collection(stub, v1):
-    """A collection of two points that nothing may change."""
+    """A collection with two points, which no test may change."""
     config = v1.CollectionConfig(name="bad_grpc", vectors=[
         v1.VectorConfig(dimension=4, metric=v1.METRIC_L2)])
     stub.CreateCollection(v1.CreateCollectionRequest(config=config), timeout=30)
@@ -48,8 +50,8 @@ def point(v1, number, vector, **fields):
     return v1.Point(id=v1.PointId(number=number), vector=vector, **fields)
 
 
-def refused(call, *args):
-    """(code, reason, message) of a call that must fail."""
+def expect_error(call, *args):
+    """Returns the (code, reason, message) of a call that must fail."""
     with pytest.raises(grpc.RpcError) as raised:
         call(*args, timeout=30)
     error = raised.value
@@ -65,7 +67,7 @@ def refused(call, *args):
 
 NESTED = '{"a":' + "[" * 100 + "]" * 100 + "}"
 
-# What is wrong -> (the points after a good one, the reason, what the message names).
+# case -> (factory of the invalid point, expected reason, expected message fragments)
 POINTS = {
     "wrong dimension": (lambda v1: point(v1, 7, [1, 2]), "INVALID_ARGUMENT",
                         ["point 1 (id 7)", "dimension 2, expected 4"]),
@@ -73,7 +75,7 @@ POINTS = {
             ["point 1 (id 7)", "component 2 is NaN"]),
     "infinity": (lambda v1: point(v1, 7, [1, 2, 3, -math.inf]), "INVALID_ARGUMENT",
                  ["point 1 (id 7)", "component 3 is infinite"]),
-    "too long a vector": (lambda v1: point(v1, 7, [3e38, 0, 0, 0]), "INVALID_ARGUMENT",
+    "an oversized norm": (lambda v1: point(v1, 7, [3e38, 0, 0, 0]), "INVALID_ARGUMENT",
                           ["point 1 (id 7)", "8.5e+37"]),
     "no id": (lambda v1: v1.Point(vector=[1, 2, 3, 4]), "INVALID_ARGUMENT",
               ["point 1", "id is missing"]),
@@ -83,9 +85,9 @@ POINTS = {
                   "LIMIT_EXCEEDED", ["point 1", "512"]),
     "an unknown vector": (lambda v1: point(v1, 7, [1, 2, 3, 4], vectors=[
         v1.NamedVector(name="other", values=[1])]), "INVALID_ARGUMENT", ["id 7", "'other'"]),
-    "a payload that is no object": (lambda v1: point(v1, 7, [1, 2, 3, 4], payload="[1]"),
+    "a non-object payload": (lambda v1: point(v1, 7, [1, 2, 3, 4], payload="[1]"),
                                     "INVALID_ARGUMENT", ["point 1 (id 7): payload"]),
-    "a payload that is no JSON": (lambda v1: point(v1, 7, [1, 2, 3, 4], payload='{"a":{"b":nope}}'),
+    "a non-JSON payload": (lambda v1: point(v1, 7, [1, 2, 3, 4], payload='{"a":{"b":nope}}'),
                                   "INVALID_ARGUMENT", ["payload: a.b: expected a value"]),
     "a number beyond a double": (lambda v1: point(v1, 7, [1, 2, 3, 4], payload='{"a":[0,1e400]}'),
                                  "INVALID_ARGUMENT", ["payload: a[1]: a number too large"]),
@@ -100,38 +102,38 @@ POINTS = {
 
 
 @pytest.mark.parametrize("case", POINTS)
-def test_a_bad_point_is_named_and_nothing_of_its_batch_is_stored(stub, v1, collection, case):
-    make, reason, named = POINTS[case]
+def test_invalid_point_is_identified_and_rejects_its_batch(stub, v1, collection, case):
+    make, reason, expected = POINTS[case]
     request = v1.StoreVectorRequest(collection=collection,
                                     points=[point(v1, 9, [9, 9, 9, 9]), make(v1)])
-    code, said, message = refused(stub.StoreVector, request)
-    assert (code, said) == ("INVALID_ARGUMENT", reason), message
-    assert all(text in message for text in named), message
-    unchanged(stub, v1, collection)
+    code, actual_reason, message = expect_error(stub.StoreVector, request)
+    assert (code, actual_reason) == ("INVALID_ARGUMENT", reason), message
+    assert all(text in message for text in expected), message
+    assert_unchanged(stub, v1, collection)
 
 
-def unchanged(stub, v1, collection):
+def assert_unchanged(stub, v1, collection):
     page = stub.Scroll(v1.ScrollRequest(collection=collection, limit=10,
                                         select=v1.Select(vectors=True)), timeout=30)
     assert [(p.id.number, list(p.vector)) for p in page.points] == [
         (1, [1, 2, 3, 4]), (2, [4, 3, 2, 1])]
 
 
-def test_a_batch_that_is_empty_or_too_large_is_refused(stub, v1, collection):
+def test_empty_or_oversized_batch_is_rejected(stub, v1, collection):
     for call, request in [
             (stub.StoreVector, v1.StoreVectorRequest(collection=collection)),
             (stub.DeleteVectors, v1.DeleteVectorsRequest(collection=collection)),
             (stub.GetVectors, v1.GetVectorsRequest(collection=collection))]:
-        code, reason, message = refused(call, request)
+        code, reason, message = expect_error(call, request)
         assert (code, reason) == ("INVALID_ARGUMENT", "INVALID_ARGUMENT") and "has no" in message
     many = v1.StoreVectorRequest(collection=collection,
                                  points=[point(v1, i, [1, 2, 3, 4]) for i in range(10_001)])
-    code, reason, message = refused(stub.StoreVector, many)
+    code, reason, message = expect_error(stub.StoreVector, many)
     assert (code, reason) == ("INVALID_ARGUMENT", "LIMIT_EXCEEDED") and "10000" in message
-    unchanged(stub, v1, collection)
+    assert_unchanged(stub, v1, collection)
 
 
-def test_of_equal_ids_in_a_batch_the_last_counts(stub, v1):
+def test_last_duplicate_id_in_a_batch_wins(stub, v1):
     config = v1.CollectionConfig(name="twice", vectors=[
         v1.VectorConfig(dimension=1, metric=v1.METRIC_L2)])
     stub.CreateCollection(v1.CreateCollectionRequest(config=config), timeout=30)
@@ -143,7 +145,7 @@ def test_of_equal_ids_in_a_batch_the_last_counts(stub, v1):
     assert stub.Count(v1.CountRequest(collection="twice"), timeout=30).count == 2
 
 
-# Fields of the query -> (reason, what the message names).
+# case -> (query fields, expected reason, expected message fragment)
 QUERIES = {
     "wrong dimension": ({"vector": [1, 2]}, "INVALID_ARGUMENT", "dimension 2, expected 4"),
     "NaN": ({"vector": [1, 2, 3, math.nan]}, "INVALID_ARGUMENT", "component 3 is NaN"),
@@ -152,103 +154,103 @@ QUERIES = {
     "k too large": ({"k": 16_385}, "LIMIT_EXCEEDED", "k is 16385, the limit is 16384"),
     "ef out of range": ({"ef": 65_537}, "LIMIT_EXCEEDED", "ef is 65537, the limit is 65536"),
     "an unknown vector": ({"vector_name": "other"}, "INVALID_ARGUMENT", "'other'"),
-    "a threshold that is none": ({"score_threshold": math.nan}, "INVALID_ARGUMENT", "threshold"),
+    "a NaN threshold": ({"score_threshold": math.nan}, "INVALID_ARGUMENT", "threshold"),
 }
 
 
 @pytest.mark.parametrize("case", QUERIES)
-def test_a_bad_query_is_refused_by_name(stub, v1, collection, case):
-    fields, reason, named = QUERIES[case]
+def test_invalid_query_is_rejected(stub, v1, collection, case):
+    fields, reason, expected = QUERIES[case]
     query = v1.Query(**{"vector": [1, 2, 3, 4], "k": 3, **fields})
-    code, said, message = refused(stub.Search,
+    code, actual_reason, message = expect_error(stub.Search,
                                   v1.SearchRequest(collection=collection, queries=[query]))
-    assert (code, said) == ("INVALID_ARGUMENT", reason), message
-    assert named in message
+    assert (code, actual_reason) == ("INVALID_ARGUMENT", reason), message
+    assert expected in message
 
 
-def test_examples_are_checked_before_they_are_put_together(stub, v1):
+def test_recommend_examples_are_validated_before_averaging(stub, v1):
     config = v1.CollectionConfig(name="sparse_grpc", vectors=[
         v1.VectorConfig(name="words", kind=v1.VECTOR_KIND_SPARSE)])
     stub.CreateCollection(v1.CreateCollectionRequest(config=config), timeout=30)
     example = v1.VectorInput(vector={"values": [1], "indices": [1, 2, 3]})
     query = v1.QueryTree(vector_name="words", recommend=v1.RecommendQuery(positive=[example]))
-    code, reason, message = refused(stub.QueryPoints, v1.QueryPointsRequest(
+    code, reason, message = expect_error(stub.QueryPoints, v1.QueryPointsRequest(
         collection="sparse_grpc", queries=[query]))
     assert (code, reason) == ("INVALID_ARGUMENT", "INVALID_ARGUMENT")
     assert "3 indices and 1 values" in message
 
 
 @pytest.mark.parametrize("name", ["../x", "", "x" * 256, "..", "a\\b", "a\nb", "\u202eb"])
-def test_bad_collection_names_are_refused(stub, v1, name):
+def test_invalid_collection_names_are_rejected(stub, v1, name):
     config = v1.CollectionConfig(name=name, vectors=[
         v1.VectorConfig(dimension=4, metric=v1.METRIC_L2)])
-    code, reason, message = refused(stub.CreateCollection,
+    code, reason, message = expect_error(stub.CreateCollection,
                                     v1.CreateCollectionRequest(config=config))
     assert code == "INVALID_ARGUMENT" and reason in ("INVALID_ARGUMENT", "LIMIT_EXCEEDED")
     assert "name" in message
 
 
-def test_unknown_collections_and_existing_ones_are_told_apart(stub, v1, collection):
+def test_missing_and_existing_collections_have_distinct_errors(stub, v1, collection):
     for call, request in [
             (stub.StoreVector, v1.StoreVectorRequest(collection="nowhere",
                                                      points=[point(v1, 1, [1])])),
             (stub.Search, v1.SearchRequest(collection="nowhere",
                                            queries=[v1.Query(vector=[1], k=1)])),
             (stub.GetCollection, v1.GetCollectionRequest(name="nowhere"))]:
-        code, reason, message = refused(call, request)
+        code, reason, message = expect_error(call, request)
         assert (code, reason) == ("NOT_FOUND", "COLLECTION_NOT_FOUND") and "nowhere" in message
     config = v1.CollectionConfig(name=collection, vectors=[
         v1.VectorConfig(dimension=5, metric=v1.METRIC_L2)])
-    code, reason, message = refused(stub.CreateCollection,
+    code, reason, message = expect_error(stub.CreateCollection,
                                     v1.CreateCollectionRequest(config=config))
     assert (code, reason) == ("ALREADY_EXISTS", "COLLECTION_EXISTS") and collection in message
 
 
-def test_write_sessions_are_checked_and_forgotten_writes_end_at_once(stub, v1, collection):
+def test_write_sessions_are_validated_and_forgotten_writes_fail_fast(stub, v1, collection):
     def store(**session):
         return v1.DeleteVectorsRequest(collection=collection, ids=[v1.PointId(number=99)],
                                        session=v1.WriteSession(**session))
 
-    for bad, named in [({"sequence": 1}, "id is 0"), ({"session": 5}, "sequence is 0"),
+    for bad, expected in [({"sequence": 1}, "id is 0"), ({"session": 5}, "sequence is 0"),
                        ({"session": 5, "sequence": 1, "acked_below": 2}, "acked_below is 2")]:
-        code, reason, message = refused(stub.DeleteVectors, store(**bad))
-        assert (code, reason) == ("INVALID_ARGUMENT", "INVALID_ARGUMENT") and named in message
+        code, reason, message = expect_error(stub.DeleteVectors, store(**bad))
+        assert (code, reason) == ("INVALID_ARGUMENT", "INVALID_ARGUMENT") and expected in message
     stub.DeleteVectors(store(session=5, sequence=9, acked_below=9), timeout=30)
     begin = time.monotonic()
-    code, reason, message = refused(stub.DeleteVectors, store(session=5, sequence=8, acked_below=8))
+    code, reason, message = expect_error(stub.DeleteVectors, store(session=5, sequence=8, acked_below=8))
     assert (code, reason) == ("FAILED_PRECONDITION", "OUTCOME_FORGOTTEN"), message
     assert "write 8" in message and time.monotonic() - begin < 5
 
 
-def test_what_is_no_request_of_ours_is_refused(channel):
-    code, reason, message = refused(channel.unary_unary("/vectron.v1.Vectron/Guess"), b"")
+def test_unknown_method_and_malformed_message_are_rejected(channel):
+    code, reason, message = expect_error(channel.unary_unary("/vectron.v1.Vectron/Guess"), b"")
     assert (code, reason) == ("UNIMPLEMENTED", "UNKNOWN_ROUTE") and "Guess" in message
-    code, reason, _ = refused(channel.unary_unary("/vectron.v1.Vectron/Search"), b"\xff\xff\xff")
+    code, reason, _ = expect_error(channel.unary_unary("/vectron.v1.Vectron/Search"), b"\xff\xff\xff")
     assert (code, reason) == ("INVALID_ARGUMENT", "INVALID_ARGUMENT")
 
 
-def test_a_stream_ends_with_an_error_at_what_is_no_message(channel, stub, v1, collection):
+def test_malformed_message_ends_a_stream_with_an_error(channel, stub, v1, collection):
     first = v1.StoreVectorsRequest(collection=collection, points=[point(v1, 9, [1, 2])])
     call = channel.stream_stream("/vectron.v1.Vectron/StoreVectors")(
         iter([first.SerializeToString(), b"\xff\xff\xff"]), timeout=30)
-    answers = []
+    responses = []
     with pytest.raises(grpc.RpcError) as raised:
-        for answer in call:
-            answers.append(v1.StoreVectorsResponse.FromString(answer))
+        for response in call:
+            responses.append(v1.StoreVectorsResponse.FromString(response))
     assert raised.value.code() == grpc.StatusCode.INVALID_ARGUMENT
-    assert [answer.error.reason for answer in answers] == ["INVALID_ARGUMENT"]
-    unchanged(stub, v1, collection)
+    assert [response.error.reason for response in responses] == ["INVALID_ARGUMENT"]
+    assert_unchanged(stub, v1, collection)
 
 
-def test_a_request_over_the_limit_is_refused_and_the_connection_goes_on(stub, v1, collection):
+def test_oversized_request_is_rejected_and_the_connection_survives(stub, v1, collection):
     large = v1.StoreVectorRequest(collection=collection, points=[
         point(v1, i, [1, 2, 3, 4], payload='{"a":"' + "x" * 1_000_000 + '"}') for i in range(70)])
-    code, reason, message = refused(stub.StoreVector, large)
+    code, reason, message = expect_error(stub.StoreVector, large)
     assert (code, reason) == ("RESOURCE_EXHAUSTED", "REQUEST_TOO_LARGE") and str(64 << 20) in message
-    unchanged(stub, v1, collection)
+    assert_unchanged(stub, v1, collection)
 
 
-def test_one_connection_too_many_is_told_so(make_server, grpc_api):
+def test_connection_over_the_limit_gets_an_error(make_server, grpc_api):
     server = make_server("--connections-max", "2").start()
     request = grpc_api.messages.ListCollectionsRequest()
     channels = [grpc.insecure_channel(server.grpc_address, options=[OWN_CONNECTION])
@@ -257,7 +259,7 @@ def test_one_connection_too_many_is_told_so(make_server, grpc_api):
         stubs = [grpc_api.stub(each) for each in channels]
         for each in stubs[:2]:
             each.ListCollections(request, timeout=30)
-        code, reason, message = refused(stubs[2].ListCollections, request)
+        code, reason, message = expect_error(stubs[2].ListCollections, request)
         assert (code, reason) == ("UNAVAILABLE", "TOO_MANY_CONNECTIONS"), message
         stubs[0].ListCollections(request, timeout=30)
     finally:
@@ -266,7 +268,7 @@ def test_one_connection_too_many_is_told_so(make_server, grpc_api):
 
 
 class RawCall:
-    """A gRPC call byte by byte: what no gRPC library lets one send."""
+    """A gRPC call over raw HTTP/2, for sending data that a gRPC library would not send."""
 
     def __init__(self, server, method):
         self.sock = socket.create_connection(("127.0.0.1", server.grpc_port), timeout=20)
@@ -285,7 +287,7 @@ class RawCall:
         self.flush()
 
     def status(self):
-        """grpc-status, once the server has ended the call; None if the connection ended first."""
+        """Waits for the grpc-status trailer. Returns None if the connection closes first."""
         while True:
             data = self.sock.recv(65536)
             if not data:
@@ -308,10 +310,10 @@ def framed(message):
     return struct.pack(">BI", 0, len(data)) + data
 
 
-def test_half_a_request_harms_nobody(shared_server, stub, v1, collection):
+def test_truncated_request_changes_nothing(shared_server, stub, v1, collection):
     request = framed(v1.StoreVectorRequest(collection=collection,
                                            points=[point(v1, 9, [9, 9, 9, 9])]))
-    # It ends in the middle, or the client goes.
+    # The stream ends in mid-message, the client disconnects, or there is no message at all.
     with RawCall(shared_server, "StoreVector") as call:
         call.send(request[:-3], end=True)
         assert call.status() not in (None, grpc.StatusCode.OK.value[0])
@@ -320,10 +322,10 @@ def test_half_a_request_harms_nobody(shared_server, stub, v1, collection):
     with RawCall(shared_server, "StoreVector") as call:
         call.send(b"", end=True)
         assert call.status() == grpc.StatusCode.INVALID_ARGUMENT.value[0]
-    unchanged(stub, v1, collection)
+    assert_unchanged(stub, v1, collection)
 
 
-def test_slow_clients_are_served_and_hold_up_nobody(shared_server, stub, v1, collection):
+def test_slow_clients_are_served_without_blocking_others(shared_server, stub, v1, collection):
     request = framed(v1.CountRequest(collection=collection))
     slow = [RawCall(shared_server, "Count") for _ in range(16)]
     try:

@@ -1,4 +1,4 @@
-"""bench/queries.sh, on a few texts made up here."""
+"""Runs bench/queries.sh on a small synthetic data set."""
 
 import json
 import math
@@ -21,19 +21,19 @@ def cosine(a, b):
     return sum(x * y for x, y in zip(a, b)) / math.hypot(*a) / math.hypot(*b)
 
 
-def make_texts(folder):
+def make_texts(directory):
     rng = random.Random(1)
 
     def vectors(count):
         return [[rng.gauss(0, 1) for _ in range(DIMENSION)] for _ in range(count)]
 
-    base, asked = vectors(400), vectors(12)
+    base, query_vectors = vectors(400), vectors(12)
     payloads = [{"section": rng.choice(WORDS), "size": row, "tags": rng.sample(WORDS, 2),
                  "description": " ".join(rng.choices(WORDS, k=5))} for row in range(len(base))]
     queries = []
-    for number, vector in enumerate(asked):
+    for number, vector in enumerate(query_vectors):
         word = WORDS[number % len(WORDS)]
-        # Without `size`, and with it.
+        # The `size` condition excludes points in every other query only.
         bound = 200 if number % 2 else 0
         matching = [row for row, payload in enumerate(payloads)
                     if payload["size"] >= bound and word in payload["tags"]]
@@ -43,13 +43,13 @@ def make_texts(folder):
             "scores": [cosine(base[row], vector) for row in nearest],
             "filter": {"must": [{"key": "tags", "match": {"value": word}},
                                 {"key": "size", "range": {"gte": bound}}]}})
-    texmex.write_fvecs(folder / "base.fvecs", base)
-    texmex.write_fvecs(folder / "query.fvecs", asked)
-    write_lines(folder / "payloads.jsonl", payloads)
-    write_lines(folder / "queries.jsonl", queries)
+    texmex.write_fvecs(directory / "base.fvecs", base)
+    texmex.write_fvecs(directory / "query.fvecs", query_vectors)
+    write_lines(directory / "payloads.jsonl", payloads)
+    write_lines(directory / "queries.jsonl", queries)
 
 
-def test_queries_are_measured_and_right(binary, tmp_path):
+def test_benchmark_runs_and_finds_the_exact_results(binary, tmp_path):
     make_texts(tmp_path)
     out = tmp_path / "queries.json"
     done = subprocess.run([ROOT / "bench" / "queries.sh", tmp_path, "--vectors", tmp_path, "--quick",

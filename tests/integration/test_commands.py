@@ -1,4 +1,4 @@
-"""The other commands: bench, admin, version, against a real server."""
+"""Tests the `bench`, `admin` and `version` commands against a real server."""
 
 import json
 import re
@@ -12,9 +12,8 @@ from vectron_tools import vectron_process
 
 @pytest.fixture(scope="module")
 def loaded(shared_server, vectors, tmp_path_factory):
-    """A server with the small data set in collection `small`, and its exact neighbours."""
+    """(server with the collection `small`, ground truth file, result of the ingestion)."""
     truth = tmp_path_factory.mktemp("truth") / "truth.ivecs"
-    import subprocess
     subprocess.run([str(shared_server.binary), "bench", "groundtruth", "--base", vectors.base,
                     "--queries", vectors.queries, "--k", "10", "--out", truth, "--quiet"],
                    check=True, timeout=120)
@@ -24,7 +23,7 @@ def loaded(shared_server, vectors, tmp_path_factory):
     return shared_server, truth, result
 
 
-def test_a_command_that_does_not_exist_is_named(run):
+def test_unknown_command_is_reported(run):
     for arguments in (["foo"], ["foo", "--help"]):
         done = run(*arguments)
         assert done.returncode == 2 and "'foo'" in done.stderr and "serve" in done.stderr, done
@@ -32,7 +31,7 @@ def test_a_command_that_does_not_exist_is_named(run):
     assert run().returncode == 2
 
 
-def test_ingest_reports_what_it_did(loaded, vectors):
+def test_ingest_reports_counts_and_latency(loaded, vectors):
     _, _, result = loaded
     assert result["points"] == result["acked_points"] == result["point_count"] == len(vectors.rows)
     assert result["dimension"] == vectors.dimension
@@ -71,7 +70,7 @@ def test_bench_and_admin_support_manhattan_distance(run, server, vectors, tmp_pa
     assert result["runs"][0]["recall_at_10"] >= 0.99
 
 
-def test_search_offers_an_open_loop(loaded, vectors):
+def test_search_supports_open_loop_load(loaded, vectors):
     server, _, _ = loaded
     run = server.bench("search", "--collection", "small", "--queries", vectors.queries, "--rate", 200,
                        "--duration", 1, "--clients", 8, "--quiet")["runs"][0]
@@ -90,7 +89,7 @@ def test_search_counts_errors_by_code_and_fails(loaded, vectors):
     assert "nowhere" in done.stderr
 
 
-def test_ingest_tells_why_the_server_refuses(loaded, vectors, tmp_path):
+def test_ingest_reports_server_errors(loaded, vectors, tmp_path):
     server, _, _ = loaded
     done = server.client("bench", "ingest", "--create", "--collection", "small", "--input",
                          vectors.base, "--quiet", check=False)
@@ -109,7 +108,7 @@ def test_ingest_tells_why_the_server_refuses(loaded, vectors, tmp_path):
     (b"\x02\0\0\0" + bytes(7), "truncated"),
     (b"\x01\0\0\0" + bytes(4) + b"\x02\0\0\0" + bytes(8), "truncated|components"),
 ])
-def test_bad_input_files_are_refused_before_anything_is_sent(run, tmp_path, content, message):
+def test_malformed_input_files_are_rejected_before_sending(run, tmp_path, content, message):
     path = tmp_path / "bad.fvecs"
     path.write_bytes(content)
     done = run("bench", "ingest", "--input", path)
@@ -117,7 +116,7 @@ def test_bad_input_files_are_refused_before_anything_is_sent(run, tmp_path, cont
     assert str(path) in done.stderr and re.search(message, done.stderr)
 
 
-def test_the_empty_rpc_is_measured(loaded):
+def test_rpc_measures_an_empty_call(loaded):
     server, _, _ = loaded
     result = server.bench("rpc", "--count", 500, "--server-pid", server.pid)
     assert result["ok"] == 500 and result["failed"] == 0
@@ -158,17 +157,17 @@ def test_admin_shows_every_replica_of_a_shard(loaded, vectors):
     unknown = server.client("admin", "shards", "--collection", "nowhere", check=False)
     assert unknown.returncode == 2 and "nowhere" in unknown.stderr
 
-    # Over REST, as Qdrant has it.
+    # The Qdrant-compatible REST endpoints.
     cluster = server.http("GET", "/cluster")[1]["result"]
-    # Whether others could join it depends on who else has its internal port.
+    # Clustering is disabled if another process already has the default internal port.
     assert cluster == {"status": "disabled"} or list(cluster["peers"]) == [str(cluster["peer_id"])]
     local = server.http("GET", "/collections/small/cluster")[1]["result"]["local_shards"]
     assert [shard["state"] for shard in local] == ["Active", "Active"]
 
 
-def test_orders_that_cannot_be_are_refused(loaded):
+def test_invalid_admin_commands_are_rejected(loaded):
     server, _, _ = loaded
-    for order, message in [
+    for arguments, message in [
             (["drain", "--node", 9], "node 9 does not exist"),
             (["move", "--shard", 99, "--from", 1, "--to", 2], "shard 99 does not exist"),
             (["move", "--shard", 16, "--from", 1, "--to", 1], "both"),
@@ -179,13 +178,13 @@ def test_orders_that_cannot_be_are_refused(loaded):
             (["drain", "--node", 10 ** 24], "is not a valid id"),
             (["drain"], "--node"),
             (["bogus"], "unknown command 'bogus'; available commands: status")]:
-        done = server.client("admin", *order, check=False)
+        done = server.client("admin", *arguments, check=False)
         assert done.returncode == 2 and message in done.stderr, done
 
 
-def test_whoever_stops_waiting_is_told_that_the_cluster_goes_on(server):
+def test_interrupted_drain_continues_in_the_background(server):
     server.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}})
-    # Nobody else can take what it has.
+    # The drain cannot finish, because no other node can take the replicas.
     command = [str(server.binary), "admin", "drain", "--node", "1", "--server", server.grpc_address]
     drain = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     assert "cannot move its replica off node 1" in drain.stderr.readline()
@@ -197,17 +196,17 @@ def test_whoever_stops_waiting_is_told_that_the_cluster_goes_on(server):
     assert status["shards"][0]["condition"] == "waiting"
     server.client("admin", "undrain", "--node", 1)
     assert json.loads(server.client("admin", "status", "--json").stdout)["workers"][0]["state"] == "up"
-    begun = server.client("admin", "replication", "--collection", "c", "--factor", 3, "--no-wait")
-    assert "Operation started" in begun.stdout
+    started = server.client("admin", "replication", "--collection", "c", "--factor", 3, "--no-wait")
+    assert "Operation started" in started.stdout
     assert "2 more workers are needed" in server.client("admin", "status").stdout
 
 
-def test_clients_say_when_nobody_answers(run):
+def test_admin_reports_an_unreachable_server(run):
     done = run("admin", "status", "--server", "127.0.0.1:1", "--timeout", "0.5")
     assert done.returncode == 1 and "127.0.0.1:1" in done.stderr
 
 
-def test_version_says_what_was_built(run):
+def test_version_describes_the_build(run):
     text = run("version")
     assert text.returncode == 0 and re.match(r"vectron \d+\.\d+\.\d+\nrevision \S+\n", text.stdout)
     as_json = json.loads(run("version", "--json").stdout)
@@ -219,14 +218,14 @@ def test_version_reports_the_kernels_in_use(run):
     assert json.loads(done.stdout)["vector_instructions"] == "scalar"
 
 
-def test_verify_notices_what_is_missing_or_never_sent(server, vectors, tmp_path):
+def test_verify_detects_missing_changed_and_unexpected_points(server, vectors, tmp_path):
     log = tmp_path / "acks"
     server.bench("ingest", "--create", "--input", vectors.base, "--rows", 1000, "--payload",
                  "--ack-log", log, "--quiet")
     verify = ["verify", "--input", vectors.base, "--ack-log", log, "--payload", "--quiet"]
     assert server.bench(*verify)["ok"] is True
 
-    # A point that nobody sent; one that is gone; one with another payload.
+    # Add an unexpected point, delete one, and change the payload of another.
     row = {"vector": vectors.rows[0]}
     points = "/collections/bench/points"
     assert server.http("PUT", points, {"points": [row | {"id": 5000}]})[0] == 200
@@ -239,8 +238,8 @@ def test_verify_notices_what_is_missing_or_never_sent(server, vectors, tmp_path)
         False, 1, 1, 1)
 
 
-def test_a_server_that_dies_while_starting_is_reported(make_server, tmp_path):
+def test_startup_failure_is_reported(make_server, tmp_path):
     server = make_server("--data-dir", str(tmp_path / "a-file" / "data"))
-    (tmp_path / "a-file").write_text("not a folder")
+    (tmp_path / "a-file").write_text("not a directory")
     with pytest.raises(vectron_process.ServerFailed, match="a-file"):
         server.start()

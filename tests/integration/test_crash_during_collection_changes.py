@@ -1,5 +1,7 @@
-"""kill -9 and SIGTERM while several clients make collections, fill them and drop them: after each
-start what was acknowledged holds, and every search of a client finds what it has just stored."""
+"""Sends SIGKILL and SIGTERM while clients create, fill and drop collections.
+
+Acknowledged changes must survive each restart, and clients must read their own writes.
+"""
 
 import http.client
 import random
@@ -11,14 +13,14 @@ ROUNDS = 6
 
 
 class Client(threading.Thread):
-    """Makes, fills and drops one collection again and again until the server has gone."""
+    """Repeatedly drops, creates and fills one collection until the server is gone."""
 
     def __init__(self, server, number, seed):
         super().__init__()
         self.server = server
-        self.name_of_collection = f"c{number}"
+        self.collection = f"c{number}"
         self.random = random.Random(seed)
-        self.there = None  # None: the last change was not answered
+        self.exists = None  # None: the outcome of the last change is unknown
         self.acknowledged = 0
         self.wrong = []
 
@@ -27,33 +29,33 @@ class Client(threading.Thread):
             while True:
                 self.cycle()
         except (OSError, http.client.HTTPException):
-            pass  # the server has gone
+            pass  # the server is gone
 
-    def ask(self, method, path, body=None):
-        code, answer = self.server.http(method, f"/collections/{self.name_of_collection}{path}",
+    def call(self, method, path, body=None):
+        code, response = self.server.http(method, f"/collections/{self.collection}{path}",
                                         body)
-        # 503: SIGTERM was there first.
+        # 503 means that the server is shutting down.
         if code not in (200, 503):
-            self.wrong.append((method, path, code, answer))
+            self.wrong.append((method, path, code, response))
         if code != 200:
             raise ConnectionError
-        return answer
+        return response
 
     def cycle(self):
-        self.there = None
-        self.ask("DELETE", "")
-        self.there = False
+        self.exists = None
+        self.call("DELETE", "")
+        self.exists = False
         self.acknowledged = 0
-        self.there = None
-        self.ask("PUT", "", {"vectors": {"size": 4, "distance": "Euclid"},
+        self.exists = None
+        self.call("PUT", "", {"vectors": {"size": 4, "distance": "Euclid"},
                              "shard_number": self.random.randint(1, 3)})
-        self.there = True
+        self.exists = True
         for i in range(self.random.randint(1, 30)):
             points = [{"id": 10 * i + j, "vector": [i, j, 0, 1], "payload": {"i": i}}
                       for j in range(10)]
-            self.ask("PUT", "/points?wait=true", {"points": points})
+            self.call("PUT", "/points?wait=true", {"points": points})
             self.acknowledged += len(points)
-            found = self.ask("POST", "/points/query",
+            found = self.call("POST", "/points/query",
                              {"query": [i, 3, 0, 1], "limit": 3, "with_payload": True})
             best = found["result"]["points"][0]
             if best["id"] != 10 * i + 3 or best["payload"] != {"i": i}:
@@ -65,24 +67,24 @@ def check(server, clients):
     names = {collection["name"] for collection in listed["result"]["collections"]}
     for client in clients:
         assert client.wrong == []
-        if client.there is None:
+        if client.exists is None:
             continue
-        assert (client.name_of_collection in names) == client.there
-        if client.there:
+        assert (client.collection in names) == client.exists
+        if client.exists:
             code, body = server.http(
-                "POST", f"/collections/{client.name_of_collection}/points/count", {"exact": True})
+                "POST", f"/collections/{client.collection}/points/count", {"exact": True})
             assert code == 200, body
             assert body["result"]["count"] >= client.acknowledged
 
 
-def test_acknowledged_changes_hold(server):
-    seconds = random.Random(1)
-    answered = 0
+def test_acknowledged_changes_survive_restarts(server):
+    rng = random.Random(1)
+    acknowledged = 0
     for number in range(ROUNDS):
         clients = [Client(server, i, 10 * number + i) for i in range(CLIENTS)]
         for client in clients:
             client.start()
-        time.sleep(seconds.uniform(0.5, 2.0))
+        time.sleep(rng.uniform(0.5, 2.0))
         if number % 3 == 2:
             assert server.stop() == 0
         else:
@@ -90,7 +92,7 @@ def test_acknowledged_changes_hold(server):
         for client in clients:
             client.join(60)
             assert not client.is_alive()
-        answered += sum(client.acknowledged for client in clients)
+        acknowledged += sum(client.acknowledged for client in clients)
         server.start()
         check(server, clients)
-    assert answered > 0
+    assert acknowledged > 0

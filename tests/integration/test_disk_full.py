@@ -1,5 +1,8 @@
-"""A disk that runs full: writes are refused by name, reads go on, room can be made, and all
-resumes by itself; also over a restart, and with no byte left at all."""
+"""Behavior on a full disk.
+
+Writes are rejected with a clear error, reads continue, space can be freed, and writes then resume
+automatically. This also holds across restarts and with no free space at all.
+"""
 
 import os
 import shutil
@@ -15,49 +18,49 @@ DIMENSION = 32
 
 @pytest.fixture
 def small_disk(tmp_path):
-    """A file system of its own, with 256 MiB."""
-    folder = tmp_path / "disk"
-    folder.mkdir()
-    mount = ["mount", "-t", "tmpfs", "-o", "size=256m", "vectron-test", str(folder)]
+    """A dedicated 256 MiB file system."""
+    directory = tmp_path / "disk"
+    directory.mkdir()
+    mount = ["mount", "-t", "tmpfs", "-o", "size=256m", "vectron-test", str(directory)]
     if shutil.which("mount") is None:
-        pytest.skip("there is no mount program to make a small file system with")
+        pytest.skip("mount is not installed")
     done = subprocess.run(mount, capture_output=True, text=True, check=False)
     if done.returncode != 0:
-        pytest.skip(f"a small file system cannot be mounted here (root is needed): {done.stderr}")
-    yield folder
-    subprocess.run(["umount", "--lazy", str(folder)], check=True)
+        pytest.skip(f"cannot mount a tmpfs (needs root): {done.stderr}")
+    yield directory
+    subprocess.run(["umount", "--lazy", str(directory)], check=True)
 
 
-def free_bytes(folder):
-    room = os.statvfs(folder)
-    return room.f_bavail * room.f_frsize
+def free_bytes(directory):
+    stats = os.statvfs(directory)
+    return stats.f_bavail * stats.f_frsize
 
 
 class Ballast:
-    """Somebody else's file, which takes the room."""
+    """A file outside the data directory that consumes disk space."""
 
-    def __init__(self, folder):
-        self.folder = folder
-        self.path = folder / "ballast"
+    def __init__(self, directory):
+        self.directory = directory
+        self.path = directory / "ballast"
 
-    def leave(self, wanted_bytes):
-        """Grows or shrinks it until about so much is free."""
+    def leave_free(self, wanted_bytes):
+        """Resizes the file until about `wanted_bytes` are free."""
         with open(self.path, "ab") as file:
             for _ in range(20):
-                surplus = free_bytes(self.folder) - wanted_bytes
+                surplus = free_bytes(self.directory) - wanted_bytes
                 size = max(0, file.seek(0, os.SEEK_END) + surplus)
                 if surplus < 0:
                     os.truncate(self.path, size)
                 try:
                     os.posix_fallocate(file.fileno(), 0, max(size, 1))
                 except OSError:
-                    pass  # somebody was quicker: again
-        assert abs(free_bytes(self.folder) - wanted_bytes) < MIB, free_bytes(self.folder)
+                    pass  # the server used some space in the meantime; retry
+        assert abs(free_bytes(self.directory) - wanted_bytes) < MIB, free_bytes(self.directory)
 
-    def take_all(self):
-        """Not one byte is left, whatever the server gives up meanwhile."""
+    def fill_disk(self):
+        """Fills the disk completely, including space that the server frees meanwhile."""
         deadline = time.monotonic() + 10
-        # Without a buffer, which the end of the block would try to write once more.
+        # Unbuffered, so that closing the file does not retry the failed write.
         with open(self.path, "ab", buffering=0) as file:
             while time.monotonic() < deadline:
                 try:
@@ -68,7 +71,7 @@ class Ballast:
 
 
 class Model:
-    """What was acknowledged, and whether the server has just that."""
+    """Tracks the acknowledged writes and checks that the server has exactly those."""
 
     def __init__(self, server):
         self.server = server
@@ -139,13 +142,13 @@ def full_server(small_disk, make_server):
     return server, model, Ballast(small_disk)
 
 
-def test_what_grows_is_refused_first_and_what_makes_room_goes_on(full_server):
+def test_growth_is_rejected_before_deletes_and_drops(full_server):
     server, model, ballast = full_server
-    ballast.leave(RESERVE - 8 * MIB)
+    ballast.leave_free(RESERVE - 8 * MIB)
     body = eventually(model.write, 507)
-    said = body["status"]["error"]
+    message = body["status"]["error"]
     for part in ("--disk-reserve-bytes", str(server.data_dir), "72 MiB", "deletes"):
-        assert part in said, said
+        assert part in message, message
     assert body["status"]["reason"] == "DISK_FULL"
     for path in ("payload", "payload?wait=true"):
         code, body = server.http("POST", f"/collections/c/points/{path}",
@@ -153,34 +156,34 @@ def test_what_grows_is_refused_first_and_what_makes_room_goes_on(full_server):
         assert code == 507, body
     code, body = model.create("more")
     assert code == 507 and "--disk-reserve-bytes" in body["status"]["error"], body
-    # Its refusal left nothing behind.
+    # The rejected request created nothing.
     assert server.http("GET", "/collections/more")[0] == 404
     assert model.delete(1)[0] == 200
     model.check()
 
-    # Below a quarter, points cannot be deleted either; a collection can.
-    ballast.leave(RESERVE // 4 - 2 * MIB)
+    # Below a quarter of the reserve, point deletes are rejected too, but drops still work.
+    ballast.leave_free(RESERVE // 4 - 2 * MIB)
     body = eventually(lambda: model.delete(max(model.points)), 507)
     assert "16 MiB" in body["status"]["error"], body
     assert server.http("DELETE", "/collections/other")[0] == 200
     model.check()
     assert server.http("GET", "/readyz")[0] == 200
 
-    # Writes resume once there is an eighth more than the reserve.
-    ballast.leave(RESERVE + 2 * MIB)
+    # Writes resume when free space exceeds the reserve by an eighth.
+    ballast.leave_free(RESERVE + 2 * MIB)
     time.sleep(2)
     assert model.write()[0] == 507
-    ballast.leave(RESERVE + 12 * MIB)
+    ballast.leave_free(RESERVE + 12 * MIB)
     eventually(model.write, 200)
     model.check()
 
 
-@pytest.mark.parametrize("room", [RESERVE // 2, RESERVE // 8, 0])
-def test_a_restart_on_a_full_disk_serves_reads(full_server, room):
+@pytest.mark.parametrize("available_bytes", [RESERVE // 2, RESERVE // 8, 0])
+def test_a_restart_on_a_full_disk_serves_reads(full_server, available_bytes):
     server, model, ballast = full_server
     for stop in (server.kill9, server.stop):
         model.write()
-        ballast.leave(room) if room > 0 else ballast.take_all()
+        ballast.leave_free(available_bytes) if available_bytes > 0 else ballast.fill_disk()
         eventually(model.write, 507)
         stop()
         server.start(30)
@@ -192,15 +195,15 @@ def test_a_restart_on_a_full_disk_serves_reads(full_server, room):
         model.check()
 
 
-def test_without_a_byte_left_nothing_is_lost_and_a_collection_can_be_dropped(full_server):
+def test_completely_full_disk_loses_nothing_and_allows_drops(full_server):
     server, model, ballast = full_server
-    ballast.take_all()
-    assert free_bytes(ballast.folder) < MIB
+    ballast.fill_disk()
+    assert free_bytes(ballast.directory) < MIB
     eventually(model.write, 507)
     model.check()
-    ballast.take_all()
+    ballast.fill_disk()
     assert server.http("DELETE", "/collections/other")[0] == 200
-    ballast.take_all()
+    ballast.fill_disk()
     server.kill9()
     server.start(30)
     model.check()
@@ -213,22 +216,22 @@ def test_without_a_byte_left_nothing_is_lost_and_a_collection_can_be_dropped(ful
     model.check()
 
 
-def test_writes_that_run_into_the_end_of_the_disk_are_not_lost(small_disk, make_server):
-    """No reserve: what the log and the stores write finds no room, under way."""
+def test_running_out_of_space_mid_write_loses_nothing(small_disk, make_server):
+    """Without a reserve, the log and the stores run out of space during a write."""
     server = make_server("--disk-reserve-bytes", "0", data_dir=small_disk / "data").start()
     model = Model(server)
     assert model.create()[0] == 200
     assert model.write()[0] == 200
     ballast = Ballast(small_disk)
-    ballast.leave(2 * MIB)
-    refused = None
+    ballast.leave_free(2 * MIB)
+    rejected = None
     for _ in range(200):
         code, body = model.server.http("PUT", "/collections/c/points?timeout=2", {"points": [
             {"id": 10**6, "vector": model.vector(10**6), "payload": {"pad": "x" * 100_000}}]})
         if code != 200:
-            refused = (code, body)
+            rejected = (code, body)
             break
-    assert refused is not None and refused[0] in (504, 507), refused
+    assert rejected is not None and rejected[0] in (504, 507), rejected
     assert server.http("POST", "/collections/c/points/count", {})[0] == 200
     ballast.path.unlink()
     eventually(model.write, 200)
@@ -241,9 +244,9 @@ def test_writes_that_run_into_the_end_of_the_disk_are_not_lost(small_disk, make_
     model.check()
 
 
-def test_a_new_database_on_a_full_disk_comes_up_and_says_why_it_takes_nothing(small_disk,
+def test_new_server_starts_on_a_full_disk_and_explains_rejections(small_disk,
                                                                               make_server):
-    Ballast(small_disk).leave(RESERVE - 16 * MIB)
+    Ballast(small_disk).leave_free(RESERVE - 16 * MIB)
     server = make_server("--disk-reserve-bytes", "64MiB", data_dir=small_disk / "data").start(30)
     code, body = Model(server).create()
     assert code == 507 and "--disk-reserve-bytes" in body["status"]["error"], body

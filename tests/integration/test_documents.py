@@ -1,6 +1,6 @@
-"""Every example in the documents is carried out as a reader would paste it.
+"""Runs every example in the documentation as a reader would paste it.
 
-A new one is run by the test of its document, in its place. Only what NOT_RUN names is left out.
+New examples are picked up automatically. Only those listed in NOT_RUN are skipped.
 """
 
 import json
@@ -21,27 +21,27 @@ from vectron_tools import vectron_process
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 DOCUMENTS = ["README.md", "docs/API.md", "docs/OPERATIONS.md"]
 
-# The beginning of an example, and why it is not run here.
+# Prefix of an example -> why it is not run here.
 NOT_RUN = {
-    "make demo": "make test is what runs this; the demo has a test of its own, test_demo.py",
+    "make demo": "test_demo.py covers it",
     "examples/package-search/run": "test_package_search.py runs it, with fewer packages",
-    "vectron admin recover-shard": "tests/cluster/test_quorum_loss.py gives these orders",
+    "vectron admin recover-shard": "tests/cluster/test_quorum_loss.py runs these commands",
 }
 
 
 class Example:
     def __init__(self, document, line, language, text):
-        self.place = f"{document}:{line}"
+        self.location = f"{document}:{line}"
         self.text = text
         self.language = language or ("python" if re.match("from |import ", text) else "sh")
 
     @property
-    def left_out(self):
+    def skipped_prefix(self):
         return next((start for start in NOT_RUN if self.text.startswith(start)), None)
 
 
 def read_examples(document):
-    """Fenced blocks, and those indented by four spaces, in the order in which they stand."""
+    """Returns the fenced and the indented code blocks, in document order."""
     lines = (ROOT / document).read_text(encoding="utf-8").splitlines()
     examples, number = [], 0
     while number < len(lines):
@@ -67,54 +67,56 @@ def read_examples(document):
 
 
 class Shell:
-    """A folder that looks like a checkout with a release build, and processes that run in it.
-    `server` is whom `vectron admin` asks if the example does not say."""
+    """A directory that imitates a checkout with a release build, and the processes run in it.
 
-    def __init__(self, folder, binary, env=()):
-        self.folder = folder
+    `server` is the address that `vectron admin` connects to.
+    """
+
+    def __init__(self, directory, binary, env=()):
+        self.directory = directory
         self.server = "127.0.0.1:6334"
         self.serving = []
         self.env = vectron_process.environment(env)
-        self.env["PATH"] = f"{folder}/bin:{os.environ['PATH']}"
+        self.env["PATH"] = f"{directory}/bin:{os.environ['PATH']}"
         self._program("bin/vectron", '[[ $1 == admin ]] && set -- "$@" --server "$SERVER"\n'
                       f'exec {shlex.quote(str(binary))} "$@"')
-        self._program("build/release/vectron", f'exec {folder}/bin/vectron "$@"')
+        self._program("build/release/vectron", f'exec {directory}/bin/vectron "$@"')
         self._program("bin/python", f'exec {shlex.quote(sys.executable)} "$@"')
-        # By itself it is content with any answer.
+        # By default, curl succeeds on HTTP errors.
         curl = shutil.which("curl")
         assert curl, "curl is missing: scripts/install-deps test"
         self._program("bin/curl", f'exec {curl} --silent --show-error --fail-with-body "$@"')
         self._program("scripts/local-cluster", f"exec {ROOT}/scripts/local-cluster --folder "
-                      f'{folder}/cluster --binary {shlex.quote(str(binary))} "$@"')
-        (folder / "proto").symlink_to(ROOT / "proto")
+                      f'{directory}/cluster --binary {shlex.quote(str(binary))} "$@"')
+        (directory / "proto").symlink_to(ROOT / "proto")
 
     def _program(self, name, text):
-        path = self.folder / name
+        path = self.directory / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(f"#!/bin/bash\n{text}\n")
         path.chmod(0o755)
 
     def run(self, example, text):
-        """What it prints; fails if any command of it does."""
+        """Returns the example's output. Fails if any of its commands fails."""
         command = [sys.executable, "-c", text] if example.language == "python" else [
             "bash", "-euo", "pipefail", "-c", text]
-        done = subprocess.run(command, cwd=self.folder, env=self.env | {"SERVER": self.server},
+        done = subprocess.run(command, cwd=self.directory, env=self.env | {"SERVER": self.server},
                               capture_output=True, text=True, timeout=120, check=False)
-        assert done.returncode == 0, f"{example.place}:\n{text}\n{done.stdout}{done.stderr}"
+        assert done.returncode == 0, f"{example.location}:\n{text}\n{done.stdout}{done.stderr}"
         return done.stdout
 
     def serve(self, *texts):
-        """Processes that go on until the end of the test; returns when all are ready."""
-        begun = []
+        """Starts servers that run until the test ends, and waits until all are ready."""
+        started = []
         for text in texts:
-            log = self.folder / f"serving-{len(self.serving)}.log"
+            log = self.directory / f"serving-{len(self.serving)}.log"
             with open(log, "wb") as output:
-                process = subprocess.Popen(["bash", "-c", f"exec {text}"], cwd=self.folder,
+                process = subprocess.Popen(["bash", "-c", f"exec {text}"], cwd=self.directory,
                                            env=self.env, stdout=output, stderr=output)
             self.serving.append(process)
-            begun.append((process, log, text))
+            started.append((process, log, text))
         deadline = time.monotonic() + 60
-        for process, log, text in begun:
+        for process, log, text in started:
             while " is ready, pid" not in log.read_text(errors="replace"):
                 assert process.poll() is None and time.monotonic() < deadline, (
                     f"{text}\n{log.read_text(errors='replace')}")
@@ -144,13 +146,13 @@ def make_shell(binary, tmp_path):
         shell.close()
 
 
-def test_what_is_left_out_is_in_the_documents():
+def test_every_skipped_example_exists():
     examples = [example for document in DOCUMENTS for example in read_examples(document)]
-    assert {example.left_out for example in examples} - {None} == set(NOT_RUN)
+    assert {example.skipped_prefix for example in examples} - {None} == set(NOT_RUN)
 
 
 def test_readme(make_shell):
-    """In the order in which they stand: the first starts the server that the others talk to."""
+    """Runs the examples in order. The first starts the server that the others use."""
     http, grpc, internal = (f"127.0.0.1:{port}" for port in local_cluster.free_ports(3))
     shell = make_shell({"VECTRON_HTTP_LISTEN": http, "VECTRON_GRPC_LISTEN": grpc,
                         "VECTRON_INTERNAL_LISTEN": internal})
@@ -158,27 +160,27 @@ def test_readme(make_shell):
     printed = ""
     for example in read_examples("README.md"):
         text = example.text.replace("127.0.0.1:6333", http).replace("127.0.0.1:6334", grpc)
-        if example.left_out:
+        if example.skipped_prefix:
             continue
         if " serve " in text:
             shell.serve(text)
         else:
             printed += shell.run(example, text)
-    assert '"name":"Berlin"' in printed.replace(" ", "")  # the nearer one, by curl
-    assert "'title': 'one'" in printed  # by Python
+    assert '"name":"Berlin"' in printed.replace(" ", "")  # the nearest point, from curl
+    assert "'title': 'one'" in printed  # from the Python example
 
 
 def test_api(make_shell, server):
-    """Those in JSON are queries, to a collection that has the vectors they name."""
+    """JSON examples are queries, sent to a collection that has the vectors they name."""
     shell = make_shell()
-    status, answer = server.http("PUT", "/collections/queried", {
+    status, response = server.http("PUT", "/collections/queried", {
         "vectors": {"size": 4, "distance": "Cosine"}, "sparse_vectors": {"words": {}}})
-    assert status == 200, answer
+    assert status == 200, response
     for example in read_examples("docs/API.md"):
         if example.language == "json":
-            status, answer = server.http("POST", "/collections/queried/points/query",
+            status, response = server.http("POST", "/collections/queried/points/query",
                                          json.loads(example.text))
-            assert status == 200, f"{example.place}: {answer}"
+            assert status == 200, f"{example.location}: {response}"
         else:
             printed = shell.run(example, example.text.replace(
                 "localhost:6333", f"{server.host}:{server.http_port}"))
@@ -186,7 +188,7 @@ def test_api(make_shell, server):
 
 
 def test_operations(make_shell):
-    """Three machines begin, a fourth joins and is taken out again."""
+    """Three nodes bootstrap a cluster, then a fourth joins and is removed."""
     ports = iter(local_cluster.free_ports(12))
     addresses = {f"10.0.0.{machine}:{port}": f"127.0.0.1:{next(ports)}"
                  for machine in range(1, 5) for port in (6333, 6334, 6335)}
@@ -194,14 +196,14 @@ def test_operations(make_shell):
     shell.server = addresses["10.0.0.1:6334"]
 
     def on_machine(number, text):
-        """The same command, but for the addresses it listens on."""
+        """Adapts the command's addresses and data directory for machine `number`."""
         listen, peers, others = text.partition("--peers")
         text = listen.replace("10.0.0.1", f"10.0.0.{number}") + peers + others
-        text = text.replace("/var/lib/vectron", f"{shell.folder}/machine-{number}")
+        text = text.replace("/var/lib/vectron", f"{shell.directory}/machine-{number}")
         return re.sub(r"10\.0\.0\.\d:\d+", lambda found: addresses[found[0]], text)
 
     for example in read_examples("docs/OPERATIONS.md"):
-        if example.left_out:
+        if example.skipped_prefix:
             continue
         if "--peers" in example.text:
             shell.serve(*(on_machine(number, example.text) for number in (1, 2, 3)))
@@ -215,7 +217,7 @@ def test_operations(make_shell):
                     shell.serving[3].terminate()
                     assert shell.serving[3].wait(60) == 0
                 shell.run(example, line.replace("--node N", "--node 4"))
-    status = json.loads(subprocess.run([shell.folder / "bin/vectron", "admin", "status", "--json"],
+    status = json.loads(subprocess.run([shell.directory / "bin/vectron", "admin", "status", "--json"],
                                        env=shell.env | {"SERVER": shell.server}, check=True,
                                        capture_output=True).stdout)
     states = {worker["node_id"]: worker["state"] for worker in status["workers"]}

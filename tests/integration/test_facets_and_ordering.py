@@ -1,4 +1,4 @@
-"""What is asked of the values of a field has the same answer on any number of shards."""
+"""Facets, ordering and slices give the same results for any shard count."""
 
 import random
 
@@ -9,18 +9,18 @@ COUNT = 400
 
 
 def store(server, shards):
-    """A collection of random payloads, the same for any `shards`; returns its path."""
+    """Creates a collection of random payloads, the same for any `shards`, and returns its path."""
     path = f"/collections/values_{shards}"
     settings = {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": shards}
     assert server.http("PUT", path, settings)[0] == 200
-    chance = random.Random(1)
+    rng = random.Random(1)
     points = []
     for number in range(COUNT):
         payload = {
-            "colour": chance.choice(["red", "green", "blue", ["red", "blue"], None]),
-            "price": chance.choice([chance.randrange(20), chance.randrange(40) / 2]),
-            "day": f"2024-02-{chance.randrange(1, 29):02}",
-            "sizes": [chance.randrange(5), chance.randrange(5)],
+            "colour": rng.choice(["red", "green", "blue", ["red", "blue"], None]),
+            "price": rng.choice([rng.randrange(20), rng.randrange(40) / 2]),
+            "day": f"2024-02-{rng.randrange(1, 29):02}",
+            "sizes": [rng.randrange(5), rng.randrange(5)],
         }
         points.append({"id": number, "vector": [number, 1], "payload": payload})
     assert server.http("PUT", path + "/points", {"points": points})[0] == 200
@@ -32,28 +32,28 @@ def paths(shared_server):
     return [store(shared_server, shards) for shards in SHARDS]
 
 
-def answers(server, paths, route, body):
+def query_all(server, paths, route, body):
     found = []
     for path in paths:
-        code, answer = server.http("POST", path + route, body)
-        assert code == 200, answer
-        found.append(answer["result"])
+        code, response = server.http("POST", path + route, body)
+        assert code == 200, response
+        found.append(response["result"])
     return found
 
 
-SOME = {"must": [{"key": "colour", "match": {"value": "red"}}]}
+RED_FILTER = {"must": [{"key": "colour", "match": {"value": "red"}}]}
 
 
 @pytest.mark.parametrize("body", [
     {"key": "colour"},
     {"key": "colour", "filter": {"must_not": [{"has_id": [1, 2, 3]}]}},
     {"key": "sizes", "limit": 3},
-    {"key": "sizes[]", "limit": 3, "filter": SOME},
+    {"key": "sizes[]", "limit": 3, "filter": RED_FILTER},
     {"key": "day", "limit": 100},
     {"key": "nothing"},
 ])
 def test_facets(shared_server, paths, body):
-    one, *others = answers(shared_server, paths, "/facet", body)
+    one, *others = query_all(shared_server, paths, "/facet", body)
     assert others == [one, one]
     counts = [hit["count"] for hit in one["hits"]]
     assert counts == sorted(counts, reverse=True)
@@ -62,14 +62,14 @@ def test_facets(shared_server, paths, body):
 
 @pytest.mark.parametrize("body", [
     {"order_by": "price"},
-    {"order_by": {"key": "price", "direction": "desc"}, "filter": SOME, "with_vector": True},
+    {"order_by": {"key": "price", "direction": "desc"}, "filter": RED_FILTER, "with_vector": True},
     {"order_by": {"key": "price", "start_from": 7.5}, "limit": 50},
     {"order_by": {"key": "day", "direction": "desc", "start_from": "2024-02-14T00:00:00Z"}},
     {"order_by": "sizes", "limit": 2 * COUNT},
     {"order_by": "colour"},
 ])
-def test_orders(shared_server, paths, body):
-    one, *others = answers(shared_server, paths, "/points/scroll", body)
+def test_order_by(shared_server, paths, body):
+    one, *others = query_all(shared_server, paths, "/points/scroll", body)
     assert others == [one, one]
     assert one["next_page_offset"] is None
     assert all(point["payload"]["price"] is not None for point in one["points"])
@@ -78,7 +78,7 @@ def test_orders(shared_server, paths, body):
     values = [point["order_value"] for point in one["points"]]
     assert values == sorted(values, reverse=is_descending)
     if order == "sizes":
-        # Once for each size that a point has; some have twice the same.
+        # A point appears once for each of its distinct sizes.
         sizes = {point["id"]: set(point["payload"]["sizes"]) for point in one["points"]}
         assert len(sizes) == COUNT
         assert len(values) == sum(map(len, sizes.values()))
@@ -89,7 +89,7 @@ def test_orders(shared_server, paths, body):
 
 
 def test_slices(shared_server, paths):
-    parts = [answers(shared_server, paths, "/points/scroll", {
+    parts = [query_all(shared_server, paths, "/points/scroll", {
         "limit": COUNT, "filter": {"must": [{"slice": {"total": 5, "index": index}}]}})
         for index in range(5)]
     assert all(others == [one, one] for one, *others in parts)

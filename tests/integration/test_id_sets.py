@@ -1,4 +1,4 @@
-"""Filters by stored sets of ids, on several shards and through a crash."""
+"""Filtering by stored id sets, on several shards and across a crash."""
 
 import grpc
 
@@ -6,8 +6,8 @@ COUNT = 2000
 SETS = "/collections/docs/id-sets"
 
 
-def ok(answer):
-    status, body = answer
+def ok(response):
+    status, body = response
     assert status == 200, body
     return body["result"]
 
@@ -19,20 +19,20 @@ def make_points(server):
     ok(server.http("PUT", "/collections/docs/points", {"points": points}))
 
 
-def nearest(server, condition, **more):
+def nearest(server, condition, **options):
     found = ok(server.http("POST", "/collections/docs/points/query",
-                           {"query": [0, 0], "limit": 3, "filter": condition, **more}))
+                           {"query": [0, 0], "limit": 3, "filter": condition, **options}))
     return [point["id"] for point in found["points"]]
 
 
-def test_a_permission_list_holds_on_every_shard_and_after_a_crash(server):
+def test_id_set_filter_applies_on_every_shard_and_after_a_crash(server):
     make_points(server)
     allowed = {"must": [{"has_id_set": "team a"}]}
     status, body = server.http("POST", "/collections/docs/points/query",
                                {"query": [0, 0], "filter": {"must_not": [{"has_id_set": "team a"}]}})
     assert (status, body["status"]["reason"]) == (404, "INVALID_ARGUMENT")
 
-    # In pages, and then at once.
+    # Build a new set in pages, then swap it in with a rename.
     ok(server.http("PUT", f"{SETS}/team%20a", {"ids": [1, 2, 3]}))
     ok(server.http("PUT", f"{SETS}/next", {"ids": list(range(500, 1000))}))
     assert ok(server.http("POST", f"{SETS}/next/add", {"ids": list(range(990, 3000))})) == {
@@ -77,9 +77,9 @@ def test_writes_by_a_filter_over_grpc(server, grpc_api):
         old = m.Filter(must=[m.Condition(has_id_set="old")])
         even = m.Filter(must=[m.Condition(field=m.FieldCondition(
             path="even", any_of=m.ValueList(boolean=True)))])
-        answer = stub.SetPayload(m.SetPayloadRequest(collection="docs", filter=old,
+        response = stub.SetPayload(m.SetPayloadRequest(collection="docs", filter=old,
                                                      payload='{"old": true}'))
-        assert answer.changed_count == COUNT / 4
+        assert response.changed_count == COUNT / 4
         assert stub.DeleteVectors(m.DeleteVectorsRequest(
             collection="docs", filter=even)).changed_count == COUNT / 2
         assert stub.Count(m.CountRequest(collection="docs")).count == COUNT / 2

@@ -1,9 +1,9 @@
-"""Ids that one interface stores and the other one reads."""
+"""Ids written over gRPC are readable over REST."""
 
 import grpc
 
 
-def test_points_stored_over_grpc_are_reached_over_rest(grpc_api, shared_server):
+def test_points_stored_over_grpc_are_accessible_over_rest(grpc_api, shared_server):
     v1 = grpc_api.messages
     uuids = [f"AAAAAAAA-0000-4000-8000-00000000000{i}" for i in range(6)]
     others = [f"doc-{i}" for i in range(1, 4)]
@@ -18,11 +18,11 @@ def test_points_stored_over_grpc_are_reached_over_rest(grpc_api, shared_server):
     def scroll(limit):
         ids, offset = [], None
         while True:
-            code, answer = shared_server.http("POST", "/collections/ids/points/scroll",
+            code, response = shared_server.http("POST", "/collections/ids/points/scroll",
                                               {"limit": limit, "offset": offset})
-            assert code == 200, answer
-            ids += [point["id"] for point in answer["result"]["points"]]
-            offset = answer["result"]["next_page_offset"]
+            assert code == 200, response
+            ids += [point["id"] for point in response["result"]["points"]]
+            offset = response["result"]["next_page_offset"]
             if offset is None:
                 return ids
 
@@ -30,9 +30,9 @@ def test_points_stored_over_grpc_are_reached_over_rest(grpc_api, shared_server):
     assert scroll(2) == expected
     assert scroll(1) == expected
     for text in (uuids[0], uuids[0].lower(), uuids[0].replace("-", "")):
-        code, answer = shared_server.http("GET", f"/collections/ids/points/{text}")
-        assert code == 200 and answer["result"]["id"] == expected[0], answer
-    code, answer = shared_server.http("POST", "/collections/ids/points/delete",
+        code, response = shared_server.http("GET", f"/collections/ids/points/{text}")
+        assert code == 200 and response["result"]["id"] == expected[0], response
+    code, response = shared_server.http("POST", "/collections/ids/points/delete",
                                       {"points": [uuids[0]]})
-    assert code == 200, answer
+    assert code == 200, response
     assert scroll(10) == expected[1:]

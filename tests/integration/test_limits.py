@@ -1,4 +1,4 @@
-"""Requests that are too large, too slow or too many, against a real server."""
+"""Requests that are too large, too slow or too numerous."""
 
 import json
 import socket
@@ -36,12 +36,12 @@ def create(server, name, dimension=4):
     assert code == 200, body
 
 
-def alive(server):
+def assert_alive(server):
     assert server.http("GET", "/collections")[0] == 200
 
 
-def connect_to_stay(server):
-    """A connection that was answered. The last one of who asked before may take a moment to go."""
+def connect_accepted(server):
+    """Returns an accepted connection. Retries, as a previous one may still hold a slot."""
     deadline = time.monotonic() + 10
     while True:
         sock = connect(server)
@@ -65,14 +65,14 @@ def test_a_rest_request_over_the_limit_gets_413(make_server):
         try:
             sock.sendall(body)
         except OSError:
-            pass  # it may hang up on the rest
-        code, answer = read_response(sock)
-    assert code == 413, answer
-    assert b"65536" in answer
-    alive(server)
+            pass  # the server may close the connection early
+        code, response = read_response(sock)
+    assert code == 413, response
+    assert b"65536" in response
+    assert_alive(server)
 
 
-def test_a_grpc_request_over_the_limit_is_refused(make_server, vectors):
+def test_a_grpc_request_over_the_limit_is_rejected(make_server, vectors):
     server = make_server("--request-bytes-max", "64KiB").start()
     done = server.client("bench", "ingest", "--create", "--input", vectors.base, "--batch", 2000,
                          "--rows", 2000, "--quiet", check=False)
@@ -80,16 +80,16 @@ def test_a_grpc_request_over_the_limit_is_refused(make_server, vectors):
     errors = json.loads(done.stdout)["batches"]["errors"]
     assert list(errors) == ["REQUEST_TOO_LARGE"], errors
     assert "65536" in errors["REQUEST_TOO_LARGE"]["first_message"]
-    # A smaller one goes through.
+    # A smaller request succeeds.
     server.bench("ingest", "--input", vectors.base, "--batch", 100, "--rows", 200, "--quiet")
 
 
-def test_too_many_connections_are_refused_and_room_is_made_again(make_server):
+def test_rest_connection_limit_is_enforced_and_slots_are_freed(make_server):
     server = make_server("--connections-max", "8").start()
     held = []
     try:
         for _ in range(8):
-            held.append(connect_to_stay(server))
+            held.append(connect_accepted(server))
         with connect(server) as extra:
             try:
                 extra.sendall(b"GET /livez HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -97,7 +97,7 @@ def test_too_many_connections_are_refused_and_room_is_made_again(make_server):
             except OSError:
                 code = None
             assert code in (None, 503)
-        # Those that are open go on.
+        # Existing connections keep working.
         held[0].sendall(b"GET /livez HTTP/1.1\r\nHost: x\r\n\r\n")
         assert read_response(held[0])[0] == 200
     finally:
@@ -106,32 +106,32 @@ def test_too_many_connections_are_refused_and_room_is_made_again(make_server):
     deadline = time.monotonic() + 10
     while True:
         try:
-            alive(server)
+            assert_alive(server)
             return
         except (OSError, AssertionError):
             assert time.monotonic() < deadline
             time.sleep(0.1)
 
 
-def test_half_a_request_harms_nobody(shared_server):
+def test_truncated_request_does_not_affect_the_server(shared_server):
     with connect(shared_server) as sock:
         sock.sendall(b"PUT /collections/c HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
                      b"Content-Length: 100\r\n\r\n{\"vec")
-    alive(shared_server)
+    assert_alive(shared_server)
     with connect(shared_server) as sock:
         sock.sendall(b"GET /collec")
-    alive(shared_server)
+    assert_alive(shared_server)
 
 
-def test_slow_clients_do_not_hold_up_others(shared_server):
-    """Many clients that send a byte now and then; a quick one among them is served."""
+def test_slow_clients_do_not_block_others(shared_server):
+    """A normal client is served while many others send one byte at a time."""
     slow = [connect(shared_server) for _ in range(32)]
     try:
         for round_number in range(5):
             for sock in slow:
                 sock.sendall(b"GET /collections HTTP/1.1"[round_number:round_number + 1])
             start = time.monotonic()
-            alive(shared_server)
+            assert_alive(shared_server)
             assert time.monotonic() - start < 2
     finally:
         for sock in slow:
@@ -140,29 +140,29 @@ def test_slow_clients_do_not_hold_up_others(shared_server):
 
 @pytest.mark.parametrize("garbage", [b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", b"\0" * 64,
                                      b"GET\r\n\r\n", b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"])
-def test_garbage_is_answered_or_hung_up_on(shared_server, garbage):
+def test_garbage_gets_a_response_or_a_disconnect(shared_server, garbage):
     for port in (shared_server.http_port, shared_server.grpc_port):
         with socket.create_connection(("127.0.0.1", port), timeout=20) as sock:
             sock.sendall(garbage)
             sock.shutdown(socket.SHUT_WR)
             while sock.recv(65536):
                 pass
-    alive(shared_server)
+    assert_alive(shared_server)
 
 
-def test_too_many_grpc_connections_are_refused_and_room_is_made_again(make_server):
+def test_grpc_connection_limit_is_enforced_and_slots_are_freed(make_server):
     server = make_server("--connections-max", "4").start()
     done = server.client("bench", "rpc", "--clients", 8, "--count", 100, check=False)
     assert done.returncode == 1
     errors = json.loads(done.stdout)["errors"]
     assert list(errors) == ["TOO_MANY_CONNECTIONS"], errors
     assert errors["TOO_MANY_CONNECTIONS"]["first_message"] == "too many connections, the limit is 4"
-    # Those clients have gone.
+    # Those clients have disconnected, so their slots are free again.
     server.client("bench", "rpc", "--clients", 4, "--count", 100)
     _, metrics = server.http("GET", "/metrics")
-    refused = next(line for line in metrics.splitlines()
+    rejected = next(line for line in metrics.splitlines()
                    if line.startswith("vectron_grpc_connections_refused_total"))
-    assert float(refused.split()[1]) >= 4
+    assert float(rejected.split()[1]) >= 4
 
 
 def test_payloads_are_bounded_by_the_setting(make_server):
@@ -171,8 +171,8 @@ def test_payloads_are_bounded_by_the_setting(make_server):
     large = "x" * (2 << 20)
 
     def change(method, path, **body):
-        code, answer = server.http(method, f"/collections/c/points{path}", {"points": [1], **body})
-        return code, str(answer)
+        code, response = server.http(method, f"/collections/c/points{path}", {"points": [1], **body})
+        return code, str(response)
 
     def upsert(payload):
         return server.http("PUT", "/collections/c/points?wait=true", {
@@ -185,16 +185,16 @@ def test_payloads_are_bounded_by_the_setting(make_server):
     assert change("POST", "/payload/delete", keys=["b"])[0] == 200
     server.stop()
 
-    # A smaller setting: what is there may shrink, and nothing grows.
+    # With a lower limit, an existing payload may shrink but not grow.
     server = make_server("--payload-bytes-max", "1000").start()
     assert change("POST", "/payload", payload={"b": "x" * 10})[0] == 400
     assert change("POST", "/payload", payload={"a": "x" * 500})[0] == 200
-    code, answer = change("POST", "/payload", payload={"b": "x" * 600})
-    assert code == 400 and "limit is 1000" in answer
+    code, response = change("POST", "/payload", payload={"b": "x" * 600})
+    assert code == 400 and "limit is 1000" in response
     assert change("POST", "/payload", payload={"b": "x" * 300})[0] == 200
 
 
-def test_answers_that_nobody_reads_are_bounded_together(make_server):
+def test_unread_responses_share_a_memory_limit(make_server):
     server = make_server().start()
     create(server, "c")
     text = "x" * 1_000_000
@@ -215,8 +215,8 @@ def test_answers_that_nobody_reads_are_bounded_together(make_server):
             codes.append(sock.recv(12, socket.MSG_PEEK)[9:12])
         assert set(codes) == {b"200", b"429"} and codes.count(b"200") <= 17, codes
         assert server.memory_bytes() < 900 << 20
-        alive(server)
-        # Nor do they hold up a stop.
+        assert_alive(server)
+        # Unread responses do not delay shutdown either.
         start = time.monotonic()
         server.stop()
         assert time.monotonic() - start < 6

@@ -1,13 +1,17 @@
-"""Damage at the end of the raft log, behind which nothing shows what is missing: the start
-refuses with exit code 4, names the file and leaves it as it is."""
+"""Corruption at the end of the Raft log, where no later record reveals the loss.
+
+Startup must fail with exit code 4, name the file and leave it unchanged.
+"""
 
 import shutil
 
 import pytest
 
+from vectron_tools import vectron_process
+
 COLLECTION = {"vectors": {"size": 2, "distance": "Dot"}}
 POINT_BYTES = 900_000
-# A segment has 64 MiB.
+# A segment holds 64 MiB.
 FIRST_COUNT = 80
 
 
@@ -37,29 +41,27 @@ def zero_all(path):
     path.write_bytes(bytes(size))
 
 
-def cut(size):
-    def damage(path):
+def truncate_to(size):
+    def corruption(path):
         with open(path, "r+b") as file:
             file.truncate(size)
-    return damage
+    return corruption
 
 
-DAMAGES = {
+CORRUPTIONS = {
     "zeros at its start": zero_start,
     "only zeros": zero_all,
-    "empty": cut(0),
-    "60 bytes": cut(60),
-    "gone": lambda path: path.unlink(),
+    "empty": truncate_to(0),
+    "60 bytes": truncate_to(60),
+    "deleted": lambda path: path.unlink(),
 }
 
 
 @pytest.fixture(scope="module")
 def two_segments(binary, tmp_path_factory):
-    """A data directory after kill -9, the log's second segment holding acknowledged writes."""
-    from vectron_tools import vectron_process
-
-    folder = tmp_path_factory.mktemp("two")
-    server = vectron_process.Server(binary, folder / "data", folder / "log").start()
+    """A data directory after kill -9, with acknowledged writes in the log's second segment."""
+    directory = tmp_path_factory.mktemp("two")
+    server = vectron_process.Server(binary, directory / "data", directory / "log").start()
     code, body = server.http("PUT", "/collections/c", COLLECTION)
     assert code == 200, body
     point = 0
@@ -71,67 +73,67 @@ def two_segments(binary, tmp_path_factory):
     return server.data_dir, point
 
 
-def opened_copy(make_server, two_segments):
+def server_on_copy(make_server, two_segments):
     data, points = two_segments
     server = make_server()
     shutil.copytree(data, server.data_dir)
     return server, points
 
 
-def refuses(server, path):
+def assert_startup_fails(server, path):
     for _ in range(2):
         before = len(server.log())
         content = path.read_bytes() if path.exists() else None
         server.spawn()
         assert server.wait_exit(60) == 4, server.log()[before:]
-        said = server.log()[before:]
-        assert "vectron: " in said and str(path) in said, said
+        output = server.log()[before:]
+        assert "vectron: " in output and str(path) in output, output
         assert (path.read_bytes() if path.exists() else None) == content
 
 
-@pytest.mark.parametrize("damage", DAMAGES)
-def test_a_damaged_last_segment_is_refused(make_server, two_segments, damage):
-    server, points = opened_copy(make_server, two_segments)
+@pytest.mark.parametrize("corruption", CORRUPTIONS)
+def test_corrupt_last_segment_prevents_startup(make_server, two_segments, corruption):
+    server, points = server_on_copy(make_server, two_segments)
     last = segments(server.data_dir)[-1]
     intact = last.read_bytes()
-    DAMAGES[damage](last)
-    refuses(server, last)
+    CORRUPTIONS[corruption](last)
+    assert_startup_fails(server, last)
     last.write_bytes(intact)
     server.start()
     assert count(server) == points
 
 
-@pytest.mark.parametrize("damage", [*DAMAGES, "half", "all but a byte"])
-def test_after_a_stop_its_end_is_known(make_server, two_segments, damage):
-    server, points = opened_copy(make_server, two_segments)
+@pytest.mark.parametrize("corruption", [*CORRUPTIONS, "half", "all but a byte"])
+def test_any_truncation_is_detected_after_a_clean_shutdown(make_server, two_segments, corruption):
+    server, points = server_on_copy(make_server, two_segments)
     server.start()
     assert server.stop() == 0
     last = segments(server.data_dir)[-1]
     intact = last.read_bytes()
     size = len(intact)
-    {**DAMAGES, "half": cut(size // 2), "all but a byte": cut(size - 1)}[damage](last)
-    refuses(server, last)
+    {**CORRUPTIONS, "half": truncate_to(size // 2), "all but a byte": truncate_to(size - 1)}[corruption](last)
+    assert_startup_fails(server, last)
     last.write_bytes(intact)
     server.start()
     assert count(server) == points
 
 
-def test_a_tail_that_is_dropped_is_reported_and_kept(make_server, two_segments):
-    server, points = opened_copy(make_server, two_segments)
+def test_torn_tail_is_dropped_reported_and_saved(make_server, two_segments):
+    server, points = server_on_copy(make_server, two_segments)
     last = segments(server.data_dir)[-1]
     size = last.stat().st_size
-    cut(size - 1000)(last)
+    truncate_to(size - 1000)(last)
     server.start()
-    # What was cut is the end of the last record, or of all that were only commits.
+    # The truncation hits either the last write or only the commit records after it.
     assert points - 1 <= count(server) <= points
-    said = server.log()
+    output = server.log()
     copy = last.with_name(last.name + ".dropped")
-    assert "unless the file was modified afterwards" in said and str(copy) in said, said
-    assert f"Dropping {copy.stat().st_size} bytes" in said, said
+    assert "unless the file was modified afterwards" in output and str(copy) in output, output
+    assert f"Dropping {copy.stat().st_size} bytes" in output, output
 
 
-def test_a_log_without_its_note_is_refused(make_server, two_segments):
-    server, _ = opened_copy(make_server, two_segments)
-    note = server.data_dir / "raft" / "SYNCED"
-    note.unlink()
-    refuses(server, note)
+def test_missing_durable_watermark_prevents_startup(make_server, two_segments):
+    server, _ = server_on_copy(make_server, two_segments)
+    watermark = server.data_dir / "raft" / "SYNCED"
+    watermark.unlink()
+    assert_startup_fails(server, watermark)

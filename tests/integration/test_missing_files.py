@@ -1,5 +1,7 @@
-"""Files that are missing: the start refuses, with exit code 4, and says what is missing; but not
-those that a crash may not have made yet, or have deleted already."""
+"""Startup fails with exit code 4 and names the path when a required file is missing.
+
+Files left half created or half deleted by a crash must not prevent startup.
+"""
 
 import random
 import shutil
@@ -43,7 +45,7 @@ def store_dir(data):
     return only((shard_dir(data)).glob("state-*/store"))
 
 
-# What is removed, and what the error has to name. Paths below the data directory.
+# case -> function of the data directory that returns (path to remove, path in the error)
 CASES = {
     "the manifest of a store": lambda data: (only(store_dir(data).glob("MANIFEST-*")),) * 2,
     "the store's CURRENT": lambda data: (store_dir(data) / "CURRENT",) * 2,
@@ -56,44 +58,44 @@ CASES = {
     "the raft log": lambda data: (data / "raft",) * 2,
     "the files of the raft log": lambda data: (only((data / "raft").glob("*.log")), data / "raft"),
     "the format": lambda data: (data / "FORMAT",) * 2,
-    "the catalogue": lambda data: (data / "placement",) * 2,
+    "the catalog": lambda data: (data / "placement",) * 2,
 }
 
 
 @pytest.mark.parametrize("stop", ["stop", "kill9"])
 @pytest.mark.parametrize("case", CASES)
-def test_what_is_missing_is_refused_and_named(server, case, stop):
+def test_missing_file_prevents_startup(server, case, stop):
     fill(server)
-    # So that the store has files, whatever way it stops.
+    # A clean shutdown flushes the store, so it has table files even in the kill9 case.
     assert server.stop() == 0
     server.start()
     getattr(server, stop)()
-    path, named = CASES[case](server.data_dir)
-    aside = path.with_name(path.name + ".aside")
-    if path.parent.name == "shards":  # what is no shard is refused there
-        aside = server.data_dir.with_name("aside")
-    shutil.move(path, aside)
-    for _ in range(2):  # refusing changes nothing
+    path, reported = CASES[case](server.data_dir)
+    moved = path.with_name(path.name + ".aside")
+    if path.parent.name == "shards":  # unexpected entries in shards/ are an error too
+        moved = server.data_dir.with_name("aside")
+    shutil.move(path, moved)
+    for _ in range(2):  # a failed startup changes nothing
         before = len(server.log())
         server.spawn()
         assert server.wait_exit(30) == 4, server.log()[before:]
-        said = server.log()[before:]
-        assert "vectron: " in said and str(named) in said, said
+        output = server.log()[before:]
+        assert "vectron: " in output and str(reported) in output, output
     if path.exists():
         shutil.rmtree(path)
-    shutil.move(aside, path)
+    shutil.move(moved, path)
     server.start()
     assert count(server) == 300
 
 
-def test_a_crash_while_collections_come_and_go_leaves_none_half(server):
-    """kill -9 at random moments of creating and dropping."""
+def test_crash_during_create_and_drop_leaves_no_partial_collection(server):
+    """Kills the server at random times while collections are created and dropped."""
     fill(server, "kept", 50)
     rng = random.Random(20240611)
     for round_number in range(8):
         stop = threading.Event()
 
-        def churn(worker):
+        def churn(worker, stop=stop, round_number=round_number):
             i = 0
             while not stop.is_set():
                 name = f"c{worker}-{round_number}-{i}"

@@ -1,4 +1,4 @@
-"""A process that may open few files: says so, refuses what it could not do, never hangs."""
+"""Under a low open-file limit, the server warns, rejects excess collections and never hangs."""
 
 import os
 import pathlib
@@ -11,7 +11,7 @@ COLLECTION = {"vectors": {"size": 8, "distance": "Dot"}}
 
 @pytest.fixture
 def limited(binary, make_server, tmp_path):
-    """limited(N) -> a server that may have N files open, not started."""
+    """limited(N) -> a server, not yet started, that may have N open files."""
 
     def make(count, *args):
         script = tmp_path / "limited"
@@ -29,27 +29,27 @@ def open_files(server):
     return len(os.listdir(f"/proc/{server.pid}/fd"))
 
 
-def test_collections_are_refused_before_files_run_out(limited):
+def test_collections_are_rejected_before_file_descriptors_run_out(limited):
     server = limited(256).start()
     assert "256 files open" in server.log()
-    refused = None
+    rejected = None
     names = []
     for i in range(100):
         code, body = server.http("PUT", f"/collections/k{i}", COLLECTION, timeout_s=20)
         if code != 200:
-            refused = code, body
+            rejected = code, body
             break
         names.append(f"k{i}")
-    assert refused is not None and refused[0] == 507, refused
-    assert refused[1]["status"]["reason"] == "TOO_MANY_SHARDS"
-    assert "files" in refused[1]["status"]["error"]
+    assert rejected is not None and rejected[0] == 507, rejected
+    assert rejected[1]["status"]["reason"] == "TOO_MANY_SHARDS"
+    assert "files" in rejected[1]["status"]["error"]
     assert len(names) >= 3
     for name in names:
         code, body = server.http("PUT", f"/collections/{name}/points",
                                  {"points": [{"id": 1, "vector": [1.0] * 8}]})
         assert code == 200, body
 
-    # As many connections as were promised, with all collections in use.
+    # Descriptors remain for client connections while all collections are in use.
     held = []
     try:
         for _ in range(20):
@@ -59,7 +59,7 @@ def test_collections_are_refused_before_files_run_out(limited):
         for sock in held:
             sock.close()
 
-    # A limit is counted, so a drop makes room for another one.
+    # Dropping a collection frees capacity for another.
     assert server.http("DELETE", f"/collections/{names[0]}")[0] == 200
     code, body = server.http("PUT", "/collections/again", COLLECTION)
     assert code == 200, body

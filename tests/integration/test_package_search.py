@@ -1,4 +1,4 @@
-"""examples/package-search as a user has it: its own environment, a real model, the page."""
+"""Runs examples/package-search as a user would, with its own environment and a real model."""
 
 import json
 import os
@@ -20,18 +20,20 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 
 @pytest.fixture
 def start(binary):
-    """start(*arguments) -> the example's process. What it installs stays for the next run of the
-    tests; what it stores does not."""
-    folder = ROOT / "build" / "package-search-test"
-    shutil.rmtree(folder / "data", ignore_errors=True)
-    environment = os.environ | {"VECTRON_BINARY": str(binary), "PACKAGE_SEARCH_FOLDER": str(folder)}
+    """start(*arguments) -> the example's process.
+
+    Its dependencies are kept between test runs, but its data is not.
+    """
+    directory = ROOT / "build" / "package-search-test"
+    shutil.rmtree(directory / "data", ignore_errors=True)
+    environment = os.environ | {"VECTRON_BINARY": str(binary), "PACKAGE_SEARCH_FOLDER": str(directory)}
     started = []
 
     def run(*arguments):
         started.append(subprocess.Popen(
             [ROOT / "examples" / "package-search" / "run", "--count", "100", *arguments],
             env=environment, stdout=subprocess.PIPE, text=True, start_new_session=True,
-            # Whoever runs the tests in the background has Ctrl-C ignored, and so would this.
+            # Background jobs ignore SIGINT, and the child would inherit that.
             preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)))
         return started[-1]
 
@@ -42,7 +44,7 @@ def start(binary):
             process.wait(60)
 
 
-def ask(url, body=None):
+def fetch(url, body=None):
     data = None if body is None else json.dumps(body).encode()
     with urllib.request.urlopen(urllib.request.Request(url, data), timeout=60) as response:
         return response.read().decode()
@@ -54,14 +56,14 @@ def test_the_page_and_the_command_find_packages(start):
         address = re.match(r"search at (\S+)", line)
         if address:
             break
-    assert address, f"it ended with {page.wait(60)}"
-    assert "<form>" in ask(address[1])
-    sections = json.loads(ask(address[1] + "sections", {}))
-    found = json.loads(ask(address[1] + "search", {"text": "edit text", "section": ""}))
+    assert address, f"the example exited with {page.wait(60)}"
+    assert "<form>" in fetch(address[1])
+    sections = json.loads(fetch(address[1] + "sections", {}))
+    found = json.loads(fetch(address[1] + "search", {"text": "edit text", "section": ""}))
     assert len(found) == 10 and all(package["summary"] for package in found)
     section = found[0]["section"]
     assert section in sections
-    found = json.loads(ask(address[1] + "search", {"text": "edit text", "section": section}))
+    found = json.loads(fetch(address[1] + "search", {"text": "edit text", "section": section}))
     assert {package["section"] for package in found} == {section}
 
     os.killpg(page.pid, signal.SIGINT)  # Ctrl-C

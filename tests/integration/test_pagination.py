@@ -1,4 +1,4 @@
-"""Pages of a search that goes on behind the last hit that was shown."""
+"""Search pagination with `after`, which continues from the last hit of the previous page."""
 
 import itertools
 
@@ -7,9 +7,8 @@ import pytest
 
 
 @pytest.fixture(scope="module")
-def found(shared_server):
-    """The path of a collection of 600 points, many of them as far from (0, 0) as others, and all of
-    them in the order in which a search from there has them."""
+def collection(shared_server):
+    """(path of 600 points with many tied distances, their ids by distance from the origin)."""
     path = "/collections/pages"
     settings = {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 3}
     assert shared_server.http("PUT", path, settings)[0] == 200
@@ -19,16 +18,16 @@ def found(shared_server):
     return path + "/points", sorted(squares, key=lambda i: (squares[i], i))
 
 
-def test_pages_have_everything_once(shared_server, found):
-    path, expected = found
+def test_pages_return_every_point_once(shared_server, collection):
+    path, expected = collection
     for route, field in (("/query", "query"), ("/search", "vector")):
         ids, after = [], None
         for page in itertools.count():
-            # What an answer holds beside the hits makes no difference.
+            # Selecting payloads does not affect pagination.
             body = {field: [0, 0], "limit": 70, "after": after, "with_payload": page % 2 == 0}
-            code, answer = shared_server.http("POST", path + route, body)
-            assert code == 200, answer
-            hits = answer["result"]["points"] if route == "/query" else answer["result"]
+            code, response = shared_server.http("POST", path + route, body)
+            assert code == 200, response
+            hits = response["result"]["points"] if route == "/query" else response["result"]
             ids += [hit["id"] for hit in hits]
             if len(hits) < 70:
                 break
@@ -36,24 +35,24 @@ def test_pages_have_everything_once(shared_server, found):
         assert ids == expected
 
 
-def test_grpc_goes_on_where_rest_ended(shared_server, grpc_api, found):
-    path, expected = found
-    _, answer = shared_server.http("POST", path + "/query", {"query": [0, 0], "limit": 100})
-    last = answer["result"]["points"][-1]
+def test_grpc_continues_from_a_rest_page(shared_server, grpc_api, collection):
+    path, expected = collection
+    _, response = shared_server.http("POST", path + "/query", {"query": [0, 0], "limit": 100})
+    last = response["result"]["points"][-1]
     v1 = grpc_api.messages
     after = v1.Query.After(score=last["score"], id=v1.PointId(number=last["id"]))
     with grpc.insecure_channel(shared_server.grpc_address) as channel:
-        answer = grpc_api.stub(channel).Search(v1.SearchRequest(collection="pages", queries=[
+        response = grpc_api.stub(channel).Search(v1.SearchRequest(collection="pages", queries=[
             v1.Query(vector=[0, 0], k=50, after=after)]), timeout=30)
-    assert [hit.id.number for hit in answer.results[0].points] == expected[100:150]
+    assert [hit.id.number for hit in response.results[0].points] == expected[100:150]
 
 
-@pytest.mark.parametrize("fields, named", [
+@pytest.mark.parametrize("fields, fragment", [
     ({"after": {"score": 1}}, "'id'"),
     ({"after": {"score": "1", "id": 1}}, "after.score"),
     ({"after": {"score": 1, "id": ""}}, "after.id"),
     ({"after": {"score": 1, "id": 1}, "offset": 10}, "offset"),
 ])
-def test_what_is_no_hit_is_refused(shared_server, found, fields, named):
-    code, answer = shared_server.http("POST", found[0] + "/query", {"query": [0, 0], **fields})
-    assert code == 400 and named in answer["status"]["error"], answer
+def test_invalid_after_is_rejected(shared_server, collection, fields, fragment):
+    code, response = shared_server.http("POST", collection[0] + "/query", {"query": [0, 0], **fields})
+    assert code == 400 and fragment in response["status"]["error"], response

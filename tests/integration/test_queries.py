@@ -1,4 +1,4 @@
-"""Every kind of query on real shards: the same from any number of them, and by either interface."""
+"""Every query type gives the same results for any shard count, over REST and gRPC."""
 
 import json
 import random
@@ -43,10 +43,10 @@ def db(shared_server, grpc_api):
     with grpc.insecure_channel(shared_server.grpc_address) as channel:
         stub = grpc_api.stub(channel)
         for count in SHARD_COUNTS:
-            status, answer = shared_server.http("PUT", f"/collections/c{count}", {
+            status, response = shared_server.http("PUT", f"/collections/c{count}", {
                 "vectors": {"dense": {"size": 3, "distance": "Dot"}}, "shard_number": count,
                 "sparse_vectors": {"words": {"modifier": "idf"}}})
-            assert status == 200, answer
+            assert status == 200, response
             stub.StoreVector(
                 grpc_api.messages.StoreVectorRequest(collection=f"c{count}", points=points))
         yield stub
@@ -58,11 +58,11 @@ def v1(grpc_api):
 
 
 @pytest.fixture
-def ask(shared_server, db):
+def rest(shared_server, db):
     def post(route, body, shards=4, status=200):
-        got, answer = shared_server.http("POST", f"/collections/c{shards}/{route}", body)
-        assert got == status, answer
-        return answer
+        got, response = shared_server.http("POST", f"/collections/c{shards}/{route}", body)
+        assert got == status, response
+        return response
 
     return post
 
@@ -76,17 +76,17 @@ def grpc_scores(hits):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_hits_and_groups_are_the_same_from_any_number_of_shards(ask, kind):
-    def answer(shards):
-        hits = ask("points/query", KINDS[kind], shards)["result"]["points"]
-        groups = ask("points/query/groups", KINDS[kind] | {"group_by": "group", "limit": 4},
+def test_hits_and_groups_are_the_same_from_any_number_of_shards(rest, kind):
+    def results(shards):
+        hits = rest("points/query", KINDS[kind], shards)["result"]["points"]
+        groups = rest("points/query/groups", KINDS[kind] | {"group_by": "group", "limit": 4},
                      shards)["result"]["groups"]
         assert hits and len(groups) == 4
         if "prefetch" not in KINDS[kind]:  # otherwise there may be too few candidates
             assert [len({hit["id"] for hit in group["hits"]}) for group in groups] == [3] * 4
         return scores(hits), [(group["id"], scores(group["hits"])) for group in groups]
 
-    assert answer(1) == answer(4) == answer(16)
+    assert results(1) == results(4) == results(16)
 
 
 def test_facets_are_the_same_from_any_number_of_shards(db, v1):
@@ -98,22 +98,22 @@ def test_facets_are_the_same_from_any_number_of_shards(db, v1):
 
 @pytest.mark.parametrize("prefetch_limit", [1, 20, 200])
 @pytest.mark.parametrize("kind", ["rrf", "dbsf", "rescore", "formula", "order"])
-def test_groups_over_prefetches_follow_the_ungrouped_ranking(ask, kind, prefetch_limit):
+def test_groups_over_prefetches_follow_the_ungrouped_ranking(rest, kind, prefetch_limit):
     query = KINDS[kind] | {"prefetch": [one | {"limit": prefetch_limit} for one in (DENSE, TEXT)]}
     ranking = {}
-    for hit in ask("points/query", query | {"limit": 1000})["result"]["points"]:
+    for hit in rest("points/query", query | {"limit": 1000})["result"]["points"]:
         ranking.setdefault(hit["id"] % 13, {}).setdefault(hit["id"], hit)
     for limit, size in (1, 1), (2, 15), (20, 3):
-        groups = ask("points/query/groups",
+        groups = rest("points/query/groups",
                      query | {"group_by": "group", "limit": limit, "group_size": size})
         assert [(group["id"], scores(group["hits"])) for group in groups["result"]["groups"]] == [
             (value, scores(hits.values())[:size]) for value, hits in ranking.items()][:limit]
 
 
 @pytest.mark.parametrize("query", [*KINDS.values(), {"query": {"sample": "random"}}])
-def test_every_shard_explains_every_query(ask, query):
-    for route, more in (("points/query", {}), ("points/query/groups", {"group_by": "group"})):
-        explanations = ask(route, query | more | {"explain": True})["explanations"]
+def test_every_shard_explains_every_query(rest, query):
+    for route, options in (("points/query", {}), ("points/query/groups", {"group_by": "group"})):
+        explanations = rest(route, query | options | {"explain": True})["explanations"]
         assert len({one["shard"] for one in explanations}) == 4
         assert all(one["plan"] and one["phases_us"] for one in explanations)
 
@@ -123,12 +123,12 @@ def test_every_shard_explains_every_query(ask, query):
     (KINDS["order"], "order_by_field"),
     (DENSE | {"filter": {"must": [{"key": "group", "match": {"value": -1}}]}}, "no_matches"),
 ])
-def test_explain_names_the_plan(ask, query, plan):
-    explanations = ask("points/query", query | {"explain": True})["explanations"]
+def test_explain_names_the_plan(rest, query, plan):
+    explanations = rest("points/query", query | {"explain": True})["explanations"]
     assert {one["plan"] for one in explanations} == {plan}
 
 
-def test_grpc_answers_as_rest_does(ask, db, v1):
+def test_grpc_results_match_rest(rest, db, v1):
     dense = {"nearest": {"vector": {"vector": {"values": DENSE["query"]}}},
              "vector_name": "dense", "limit": 20}
     text = {"nearest": {"vector": {"bm25": {"text": "red cats"}}}, "vector_name": "words",
@@ -139,24 +139,24 @@ def test_grpc_answers_as_rest_does(ask, db, v1):
              "feedback": {"feedback": {"target": {"id": {"number": 3}}, "examples": examples},
                           "vector_name": "dense", "limit": 20},
              "order": {"order_by": {"path": "several"}, "explain": True}}
-    answer = db.QueryPoints(v1.QueryPointsRequest(collection="c4", queries=trees.values()))
-    for kind, result in zip(trees, answer.results, strict=True):
-        expected = ask("points/query", KINDS[kind])["result"]["points"]
+    response = db.QueryPoints(v1.QueryPointsRequest(collection="c4", queries=trees.values()))
+    for kind, result in zip(trees, response.results, strict=True):
+        expected = rest("points/query", KINDS[kind])["result"]["points"]
         assert grpc_scores(result.points) == scores(expected), kind
-    assert [hit.order_value.integer for hit in answer.results[3].points[:4]] == [0, 1, 1, 2]
-    assert {one.query for one in answer.explanations} == {3}
-    assert sum(one.matching_count for one in answer.explanations) == 200
+    assert [hit.order_value.integer for hit in response.results[3].points[:4]] == [0, 1, 1, 2]
+    assert {one.query for one in response.explanations} == {3}
+    assert sum(one.matching_count for one in response.explanations) == 200
 
 
-def test_a_plain_search_over_grpc_weighs_by_idf(ask, db, v1):
-    words = ask("points", {"ids": [0], "with_vector": True})["result"][0]["vector"]["words"]
+def test_plain_search_over_grpc_applies_idf(rest, db, v1):
+    words = rest("points", {"ids": [0], "with_vector": True})["result"][0]["vector"]["words"]
     found = db.Search(v1.SearchRequest(collection="c4", queries=[
         {"vector": words["values"], "indices": words["indices"], "vector_name": "words", "k": 20}]))
-    expected = ask("points/query", TEXT | {"query": words})["result"]["points"]
+    expected = rest("points/query", TEXT | {"query": words})["result"]["points"]
     assert grpc_scores(found.results[0].points) == scores(expected)
 
 
-def test_groups_over_grpc_look_points_up_and_show_parts_of_payloads(db, v1):
+def test_groups_over_grpc_support_lookup_and_payload_selection(db, v1):
     groups = db.QueryGroups(v1.QueryGroupsRequest(
         collection="c4", group_by="group", select={"payload": True, "payload_include": ["group"]},
         query={"nearest": {"vector": {"id": {"number": 7}}}, "vector_name": "dense",
@@ -170,54 +170,54 @@ def test_groups_over_grpc_look_points_up_and_show_parts_of_payloads(db, v1):
         assert json.loads(group.lookup.payload) == {"n": value}
 
 
-def test_the_matrix_over_grpc_is_that_of_rest(ask, db, v1):
+def test_distance_matrix_over_grpc_matches_rest(rest, db, v1):
     rows = db.DistanceMatrix(
         v1.DistanceMatrixRequest(collection="c4", vector_name="dense", sample_count=200)).rows
-    pairs = ask("points/search/matrix/pairs", {"using": "dense", "sample": 200})["result"]["pairs"]
+    pairs = rest("points/search/matrix/pairs", {"using": "dense", "sample": 200})["result"]["pairs"]
     assert len(pairs) == 600
     assert [(row.id.number, hit.id.number) for row in rows for hit in row.nearest] == [
         (pair["a"], pair["b"]) for pair in pairs]
 
 
-def test_a_batch_over_grpc_goes_in_order_and_ends_at_the_first_error(db, v1):
+def test_write_batch_over_grpc_runs_in_order_and_stops_at_the_first_error(db, v1):
     point = {"number": 1000}
     store = {"store": {"points": [{"id": point}]}}
     mark = {"set_payload": {"ids": [point], "payload": '{"marked": 1}'}}
     marked = {"must": [{"field": {"path": "marked", "is_empty": False}}]}
-    answer = db.WriteBatch(v1.WriteBatchRequest(collection="c4", operations=[
+    response = db.WriteBatch(v1.WriteBatchRequest(collection="c4", operations=[
         store, mark, {"delete_points": {"filter": marked}}, mark, store]))
-    assert list(answer.changed_counts) == [1, 1, 1]
-    assert answer.error.reason == "POINT_NOT_FOUND" and "operations[3]" in answer.error.message
+    assert list(response.changed_counts) == [1, 1, 1]
+    assert response.error.reason == "POINT_NOT_FOUND" and "operations[3]" in response.error.message
     for wrong in ({}, {"delete_points": {"filter": {"min_should": marked["must"]}}}):
         with pytest.raises(grpc.RpcError, match=r"operations\[1\]"):
             db.WriteBatch(v1.WriteBatchRequest(collection="c4", operations=[store, wrong]))
     assert db.Count(v1.CountRequest(collection="c4")).count == 200
 
 
-def test_what_would_hold_the_server_up_is_refused(ask):
-    def refusal(route, body):
-        return ask(route, body, status=400)["status"]["error"]
+def test_overly_complex_filters_are_rejected(rest):
+    def error_of(route, body):
+        return rest(route, body, status=400)["status"]["error"]
 
     many = {"should": [{"key": "n", "match": {"value": n}} for n in range(3000)]}
-    assert "too many members" in refusal(
+    assert "too many members" in error_of(
         "points/count", {"filter": {"text_analysis": {str(n): {} for n in range(60_000)}}})
-    assert "values and tokens" in refusal("points/count", {"filter": {
+    assert "values and tokens" in error_of("points/count", {"filter": {
         "should": [{"key": "n", "match": {"text": "a " * 4000}}] * 251}})
-    # The same filter on all parts counts once.
+    # A filter shared by a query and its prefetches counts once.
     same = {"filter": many}
-    assert ask("points/query", KINDS["rrf"] | same | {"prefetch": [DENSE | same, TEXT | same],
+    assert rest("points/query", KINDS["rrf"] | same | {"prefetch": [DENSE | same, TEXT | same],
                                                       "with_payload": True})["result"]["points"]
 
 
-def test_strict_mode_holds_a_matrix_to_what_was_asked_and_not_to_its_parts(shared_server, ask):
+def test_strict_mode_limits_a_matrix_request_but_not_its_internal_searches(shared_server, rest):
     def set_mode(**mode):
         assert shared_server.http("PATCH", "/collections/c4", {"strict_mode_config": mode})[0] == 200
 
     matrix = {"sample": 10, "limit": 2, "using": "dense"}
     set_mode(enabled=True, max_query_limit=20, search_allow_exact=False, search_max_batchsize=1)
     try:
-        assert len(ask("points/search/matrix/pairs", matrix)["result"]["pairs"]) == 20
-        refusal = ask("points/search/matrix/pairs", matrix | {"limit": 3}, status=400)
-        assert "30 > 20" in refusal["status"]["error"]
+        assert len(rest("points/search/matrix/pairs", matrix)["result"]["pairs"]) == 20
+        rejected = rest("points/search/matrix/pairs", matrix | {"limit": 3}, status=400)
+        assert "30 > 20" in rejected["status"]["error"]
     finally:
         set_mode(enabled=False)

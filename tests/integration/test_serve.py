@@ -1,4 +1,4 @@
-"""`vectron serve` as a process: how it starts, refuses to start, and stops."""
+"""Startup, startup errors and shutdown of `vectron serve`."""
 
 import contextlib
 import json
@@ -13,7 +13,7 @@ import grpc
 import pytest
 
 
-def test_says_what_it_opened_and_how_to_stop_it(server):
+def test_banner_shows_addresses_and_how_to_stop(server):
     text = server.log()
     for part in (str(server.data_dir), server.http_url, server.grpc_address, f"{server.pid}"):
         assert part in text, text
@@ -29,7 +29,7 @@ def test_ports_file_names_process_and_addresses(server):
 
 
 def test_listens_on_loopback_only(server):
-    """Nothing is reachable from other machines unless the user says so."""
+    """By default, no port is reachable from other machines."""
     inodes = set()
     for path in open_files(server.pid):
         if path.startswith("socket:["):
@@ -42,7 +42,7 @@ def test_listens_on_loopback_only(server):
                 if fields[3] == "0A" and fields[9] in inodes:
                     listening.append(fields[1].partition(":")[0])
     assert listening, "the server listens on nothing"
-    # 127.0.0.1, as such and as IPv6 tells it (gRPC's sockets speak both).
+    # 127.0.0.1, in IPv4 and IPv4-mapped IPv6 form.
     assert set(listening) <= {"0100007F", "0000000000000000FFFF00000100007F"}, listening
 
 
@@ -55,7 +55,7 @@ def open_files(pid):
 
 
 def begin_request(sock):
-    """A request whose body never comes; the server waits for it when this returns."""
+    """Starts a request whose body never completes. Returns once the server is waiting for it."""
     sock.sendall(b"PUT /collections/x HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
                  b"Content-Length: 1000\r\nExpect: 100-continue\r\n\r\n")
     assert sock.recv(1024).startswith(b"HTTP/1.1 100 ")
@@ -64,7 +64,7 @@ def begin_request(sock):
 
 @contextlib.contextmanager
 def endless_stream(server):
-    """A gRPC request that is under way until the block ends."""
+    """Keeps a gRPC request in flight until the block ends."""
     ended = threading.Event()
 
     def requests():
@@ -73,7 +73,7 @@ def endless_stream(server):
 
     with grpc.insecure_channel(server.grpc_address) as channel:
         stream = channel.stream_stream("/vectron.v1.Vectron/StoreVectors")(requests())
-        assert next(stream)  # that its first message is refused
+        assert next(stream)  # the error response to the empty message
         assert stream.is_active()
         try:
             yield
@@ -89,17 +89,17 @@ def wait_until(condition, timeout_s=20):
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_a_signal_stops_it_in_order(server, number):
+def test_signal_stops_the_server_gracefully(server, number):
     server.process.send_signal(number)
     assert server.wait_exit(30) == 0
-    # What it had is there again.
+    # The data directory can be reopened.
     server.start()
     assert server.http("GET", "/collections")[0] == 200
 
 
-def test_a_second_signal_ends_it_at_once(make_server):
+def test_second_signal_exits_immediately(make_server):
     server = make_server("--drain-seconds", "60").start()
-    # A request under way: draining would take the whole minute.
+    # With a request in flight, draining would take the full minute.
     with endless_stream(server):
         server.process.send_signal(signal.SIGTERM)
         wait_until(lambda: "Stopping" in server.log())
@@ -122,7 +122,7 @@ def test_both_interfaces_drain_within_one_deadline(make_server):
 
 @pytest.mark.parametrize("half", [b"GET / HT", b"PUT /collections/x HTTP/1.1\r\nHost: x\r\n"
                                   b"Content-Length: 9\r\n\r\n{", None])
-def test_half_a_rest_request_does_not_hold_up_a_stop(server, half):
+def test_incomplete_rest_request_does_not_delay_shutdown(server, half):
     with socket.create_connection(("127.0.0.1", server.http_port), timeout=10) as sock:
         if half is None:
             begin_request(sock)
@@ -134,29 +134,29 @@ def test_half_a_rest_request_does_not_hold_up_a_stop(server, half):
         assert time.monotonic() - start < 5
 
 
-def test_a_second_process_is_told_who_has_the_directory(server, make_server):
+def test_second_process_reports_the_owner_of_the_data_directory(server, make_server):
     second = make_server()
     second.spawn()
     assert second.wait_exit(30) == 3
     assert f"pid {server.pid}" in second.log()
-    # The first is none the worse for it.
+    # The first server is unaffected.
     assert server.http("GET", "/collections")[0] == 200
 
 
 @pytest.mark.parametrize("flag", ["--http-listen", "--grpc-listen"])
-def test_a_busy_port_is_named(make_server, flag):
+def test_port_in_use_is_reported(make_server, flag):
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         server = make_server(flag, address)
-        # The later flag wins over the one that make_server gives.
+        # The later flag overrides the one from make_server.
         server.spawn()
         assert server.wait_exit(30) == 1
         assert address in server.log()
 
 
-def test_newer_format_is_refused(server, make_server):
+def test_newer_format_is_rejected(server, make_server):
     assert server.stop() == 0
     (server.data_dir / "FORMAT").write_text("vectron data, format 999\n")
     server.spawn()
@@ -164,15 +164,15 @@ def test_newer_format_is_refused(server, make_server):
     assert "format 999" in server.log() and "newer" in server.log()
 
 
-def test_shards_of_another_database_are_refused_and_left_alone(server, make_server, tmp_path):
+def test_shards_of_another_cluster_are_rejected_and_left_untouched(server, make_server, tmp_path):
     other = make_server(name="other", data_dir=tmp_path / "other")
     other.start()
     for each in (server, other):
         assert each.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}})[0] == 200
         assert each.stop() == 0
     shards = server.data_dir / "shards"
-    aside = tmp_path / "aside"
-    shutil.move(shards, aside)
+    backup = tmp_path / "aside"
+    shutil.move(shards, backup)
     shutil.copytree(other.data_dir / "shards", shards)
     files = sorted(path.name for path in shards.rglob("*"))
     server.spawn()
@@ -180,23 +180,23 @@ def test_shards_of_another_database_are_refused_and_left_alone(server, make_serv
     assert "belongs to cluster" in server.log()
     assert sorted(path.name for path in shards.rglob("*")) == files
     shutil.rmtree(shards)
-    shutil.move(aside, shards)
+    shutil.move(backup, shards)
     server.start()
     assert server.http("GET", "/collections/c")[0] == 200
 
 
-def test_a_directory_of_something_else_is_left_alone(make_server, tmp_path):
-    folder = tmp_path / "precious"
-    folder.mkdir()
-    (folder / "thesis.tex").write_text("x")
-    server = make_server(data_dir=folder)
+def test_unrelated_directory_is_left_untouched(make_server, tmp_path):
+    directory = tmp_path / "precious"
+    directory.mkdir()
+    (directory / "thesis.tex").write_text("x")
+    server = make_server(data_dir=directory)
     server.spawn()
     assert server.wait_exit(30) == 2
     assert "thesis.tex" in server.log()
-    assert {path.name for path in folder.iterdir()} <= {"thesis.tex", "LOCK"}
+    assert {path.name for path in directory.iterdir()} <= {"thesis.tex", "LOCK"}
 
 
-@pytest.mark.parametrize("args, named", [
+@pytest.mark.parametrize("args, flag", [
     (["--no-such-flag"], "--no-such-flag"),
     (["--k-max", "many"], "--k-max"),
     (["--peers", "127.0.0.1:1"], "--peers"),
@@ -206,14 +206,14 @@ def test_a_directory_of_something_else_is_left_alone(make_server, tmp_path):
     (["--log-level", "loud"], "--log-level"),
     (["--http-listen", "6333"], "--http-listen"),
 ])
-def test_bad_flags_are_refused_by_name(run, tmp_path, args, named):
+def test_invalid_flags_are_named_in_the_error(run, tmp_path, args, flag):
     done = run("serve", "--data-dir", tmp_path / "data", *args)
     assert done.returncode == 2
-    assert named in done.stderr
+    assert flag in done.stderr
     assert not (tmp_path / "data").exists()
 
 
-def test_settings_come_from_file_and_variables_too(run, make_server, tmp_path):
+def test_settings_come_from_the_config_file_and_the_environment(run, make_server, tmp_path):
     config = tmp_path / "vectron.yaml"
     config.write_text("k-max: 7\nef-max: many\n")
     done = run("serve", "--config", config, "--data-dir", tmp_path / "data")
@@ -237,14 +237,14 @@ def create(server, name, dimension):
     assert code == 200, body
 
 
-def test_metrics_that_only_grow_are_counters(server):
-    def kinds_shown():
+def test_total_metrics_are_counters(server):
+    def metric_types():
         text = server.http("GET", "/metrics")[1]
         return dict(line.split()[2:4] for line in text.splitlines() if line.startswith("# TYPE "))
 
-    # The worker's come within seconds.
-    wait_until(lambda: "vectron_store_stall_seconds_total" in kinds_shown())
-    kinds = kinds_shown()
+    # The worker's metrics appear after a few seconds.
+    wait_until(lambda: "vectron_store_stall_seconds_total" in metric_types())
+    kinds = metric_types()
     for name in ("process_cpu_seconds", "store_flush_written_bytes", "store_stall_seconds"):
         assert kinds[f"vectron_{name}_total"] == "counter", kinds
     assert not [name for name, kind in kinds.items()

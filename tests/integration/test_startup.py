@@ -1,4 +1,4 @@
-"""What a process answers while it starts, and how its start is seen from outside."""
+"""How the server responds while it is starting."""
 
 import fcntl
 import http.client
@@ -21,16 +21,15 @@ def request(port, method, path, body=None, headers=()):
 
 
 def health(channel):
-    """The answer of grpc.health.v1.Health/Check for the whole server: 1 serving, 2 not."""
-    answer = channel.unary_unary("/grpc.health.v1.Health/Check")(b"", timeout=10)
-    return answer[1] if answer else 0
+    """Returns the gRPC health status of the whole server: 1 is SERVING, 2 is NOT_SERVING."""
+    response = channel.unary_unary("/grpc.health.v1.Health/Check")(b"", timeout=10)
+    return response[1] if response else 0
 
 
-def test_a_process_that_starts_listens_at_once_and_says_so(server, vectors):
+def test_starting_server_listens_immediately_and_reports_starting(server, vectors):
     server.bench("ingest", "--create", "--input", vectors.base, "--quiet")
     server.kill9()
-    # Somebody else has the store of a shard, so that the start is not over before we look: it
-    # tries again now and then.
+    # Hold the lock of a shard's store to keep the server in startup. It retries periodically.
     with open(next((server.data_dir / "shards").rglob("LOCK")), "r+b") as lock, \
             grpc.insecure_channel(server.grpc_address) as channel:
         fcntl.lockf(lock, fcntl.LOCK_EX)
@@ -49,7 +48,7 @@ def test_a_process_that_starts_listens_at_once_and_says_so(server, vectors):
             code, headers, text = request(server.http_port, method, path, body)
             assert code == 503 and '"reason":"STARTING"' in text and "starting" in text, text
             assert headers["Retry-After"] == "1"
-        # A page may ask, and read the answers, already now.
+        # CORS already works during startup.
         page = {"Origin": "https://app.example"}
         code, headers, _ = request(server.http_port, "OPTIONS", "/collections/bench/points",
                                    headers={**page, "Access-Control-Request-Method": "PUT"})
@@ -57,21 +56,20 @@ def test_a_process_that_starts_listens_at_once_and_says_so(server, vectors):
         code, headers, _ = request(server.http_port, "GET", "/collections", headers=page)
         assert code == 503 and headers["Access-Control-Allow-Origin"] == "https://app.example"
         assert health(channel) == 2
-        with pytest.raises(grpc.RpcError) as refused:
+        with pytest.raises(grpc.RpcError) as rejected:
             channel.unary_unary("/vectron.v1.Vectron/ListCollections")(b"", timeout=10)
-        assert refused.value.code() == grpc.StatusCode.UNAVAILABLE
-        assert b"STARTING" in dict(refused.value.trailing_metadata())["grpc-status-details-bin"]
+        assert rejected.value.code() == grpc.StatusCode.UNAVAILABLE
+        assert b"STARTING" in dict(rejected.value.trailing_metadata())["grpc-status-details-bin"]
         fcntl.lockf(lock, fcntl.LOCK_UN)
         server.wait_ready()
         assert health(channel) == 1
-    code, answer = server.http("POST", "/collections/bench/points/query",
+    code, response = server.http("POST", "/collections/bench/points/query",
                                {"query": vectors.rows[7], "limit": 1})
-    assert code == 200 and answer["result"]["points"][0]["id"] == 7
+    assert code == 200 and response["result"]["points"][0]["id"] == 7
 
 
-def test_a_start_that_fails_frees_its_ports(server):
-    """A damaged log ends the start; the process tells why, and does not stay as a zombie that
-    answers for ever that it is starting."""
+def test_failed_startup_releases_its_ports(server):
+    """With a corrupt log, the server reports the error and exits instead of staying unready."""
     assert server.stop() == 0
     segment = next((server.data_dir / "raft").rglob("*.log"))
     data = bytearray(segment.read_bytes())

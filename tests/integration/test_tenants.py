@@ -1,5 +1,8 @@
-"""Points of several tenants in one collection, which come, go and change hands all the time: who
-asks by tenant never sees another one's, neither as a hit nor in what comes with it."""
+"""Tenant isolation in a shared collection under concurrent writes.
+
+Points are constantly added, deleted and moved between tenants. A request that filters by tenant
+must never return another tenant's points or payloads.
+"""
 
 import http.client
 import json
@@ -9,31 +12,31 @@ import time
 
 TENANTS = ["ada", "bob", "cleo", "dan"]
 DIMENSION = 8
-POINTS_A_WRITER = 200
+POINTS_PER_WRITER = 200
 WRITERS = 3
 SECONDS = 6
 COLLECTION = "/collections/shared"
 
 
-def only(tenant, **more):
-    conditions = [{"key": key, "match": {"value": value}} for key, value in more.items()]
+def tenant_filter(tenant, **fields):
+    conditions = [{"key": key, "match": {"value": value}} for key, value in fields.items()]
     return {"must": [{"key": "tenant", "match": {"value": tenant}}, *conditions]}
 
 
 def payload(tenant, writer):
-    """`secret` is what nobody else may see; it changes together with `tenant`."""
+    """Other tenants must never see `secret`, which is always written together with `tenant`."""
     return {"tenant": tenant, "secret": f"of {tenant}", "writer": writer}
 
 
 class Client(threading.Thread):
-    """Does one thing after the other until the time is over."""
+    """Calls `step` repeatedly until stopped."""
 
     def __init__(self, server, number, stop):
         super().__init__(daemon=True)
         self.random = random.Random(number)
         self.stop = stop
         self.count = 0
-        self.problem = None
+        self.error = None
         self._connection = http.client.HTTPConnection(server.host, server.http_port, timeout=60)
 
     def run(self):
@@ -41,81 +44,81 @@ class Client(threading.Thread):
             while not self.stop.is_set():
                 self.step()
                 self.count += 1
-        except Exception as problem:  # told by whoever joins
-            self.problem = problem
+        except Exception as error:  # re-raised by the thread that joins this one
+            self.error = error
             self.stop.set()
 
-    def ask(self, method, path, body):
+    def call(self, method, path, body):
         self._connection.request(method, COLLECTION + path, json.dumps(body),
                                  {"Content-Type": "application/json"})
         response = self._connection.getresponse()
-        answer = json.loads(response.read())
-        assert response.status == 200, (path, body, answer)
-        return answer["result"]
+        response_body = json.loads(response.read())
+        assert response.status == 200, (path, body, response_body)
+        return response_body["result"]
 
     def vector(self):
         return [self.random.gauss(0, 1) for _ in range(DIMENSION)]
 
 
 class Writer(Client):
-    """Has points of its own, so that it knows at the end whose they are."""
+    """Writes to its own id range, so it knows the final tenant of each point."""
 
     def __init__(self, server, number, stop):
         super().__init__(server, number, stop)
         self.number = number
-        self.tenants = {}  # of each point that is there
+        self.tenants = {}  # id -> tenant, for existing points
 
     def step(self):
-        self.random.choice([self.store, self.store, self.store, self.give, self.give_all,
+        self.random.choice([self.store, self.store, self.store, self.reassign, self.reassign_all,
                             self.delete, self.delete_all])()
 
     def some_ids(self):
-        ids = range(self.number * POINTS_A_WRITER, (self.number + 1) * POINTS_A_WRITER)
+        ids = range(self.number * POINTS_PER_WRITER, (self.number + 1) * POINTS_PER_WRITER)
         return self.random.sample(ids, 40)
 
     def store(self):
-        """New points, and old ones with another vector and perhaps another tenant."""
+        """Inserts points, or overwrites them with a new vector and a random tenant."""
         owners = {number: self.random.choice(TENANTS) for number in self.some_ids()}
-        self.ask("PUT", "/points", {"points": [
+        self.call("PUT", "/points", {"points": [
             {"id": number, "vector": self.vector(), "payload": payload(owner, self.number)}
             for number, owner in owners.items()]})
         self.tenants.update(owners)
 
-    def give(self):
+    def reassign(self):
         ids = [number for number in self.some_ids() if number in self.tenants]
         owner = self.random.choice(TENANTS)
         if ids:
-            self.ask("POST", "/points/payload",
+            self.call("POST", "/points/payload",
                      {"payload": payload(owner, self.number), "points": ids})
             self.tenants.update(dict.fromkeys(ids, owner))
 
-    def give_all(self):
-        """All of one tenant to another."""
+    def reassign_all(self):
+        """Moves all of this writer's points from one tenant to another."""
         old, new = self.random.sample(TENANTS, 2)
-        self.ask("POST", "/points/payload", {"payload": payload(new, self.number),
-                                             "filter": only(old, writer=self.number)})
+        self.call("POST", "/points/payload", {"payload": payload(new, self.number),
+                                             "filter": tenant_filter(old, writer=self.number)})
         self.tenants = {number: new if owner == old else owner
                         for number, owner in self.tenants.items()}
 
     def delete(self):
         ids = self.some_ids()
-        self.ask("POST", "/points/delete", {"points": ids})
+        self.call("POST", "/points/delete", {"points": ids})
         for number in ids:
             self.tenants.pop(number, None)
 
     def delete_all(self):
         gone = self.random.choice(TENANTS)
-        self.ask("POST", "/points/delete", {"filter": only(gone, writer=self.number)})
+        self.call("POST", "/points/delete", {"filter": tenant_filter(gone, writer=self.number)})
         self.tenants = {n: owner for n, owner in self.tenants.items() if owner != gone}
 
 
 class Reader(Client):
-    """Asks for one tenant's points in every way there is."""
+    """Reads one tenant's points through every kind of read request."""
 
     def step(self):
         tenant = self.random.choice(TENANTS)
         for read in (self.search, self.fuse, self.scroll, self.count_others, self.facet, self.groups):
-            read(tenant, only(tenant))
+            read(tenant, tenant_filter(tenant))
 
     def check(self, tenant, points):
         for point in points:
@@ -124,12 +127,12 @@ class Reader(Client):
 
     def search(self, tenant, condition):
         for limit in (5, 500):
-            self.check(tenant, self.ask("POST", "/points/query", {
+            self.check(tenant, self.call("POST", "/points/query", {
                 "query": self.vector(), "limit": limit, "filter": condition,
                 "with_payload": True})["points"])
 
     def fuse(self, tenant, condition):
-        self.check(tenant, self.ask("POST", "/points/query", {
+        self.check(tenant, self.call("POST", "/points/query", {
             "prefetch": [{"query": self.vector(), "limit": 50}, {"query": self.vector()}],
             "query": {"fusion": "rrf"}, "limit": 50, "filter": condition,
             "with_payload": True})["points"])
@@ -137,23 +140,23 @@ class Reader(Client):
     def scroll(self, tenant, condition):
         body = {"limit": 30, "filter": condition, "with_payload": True}
         while body:
-            page = self.ask("POST", "/points/scroll", body)
+            page = self.call("POST", "/points/scroll", body)
             self.check(tenant, page["points"])
             body = page["next_page_offset"] and body | {"offset": page["next_page_offset"]}
-        self.check(tenant, self.ask("POST", "/points/scroll", {
+        self.check(tenant, self.call("POST", "/points/scroll", {
             "limit": 30, "filter": condition, "order_by": "writer", "with_payload": True})["points"])
 
     def count_others(self, tenant, condition):
         mine = {"key": "secret", "match": {"value": f"of {tenant}"}}
-        assert self.ask("POST", "/points/count",
+        assert self.call("POST", "/points/count",
                         {"filter": condition | {"must_not": [mine]}})["count"] == 0
 
     def facet(self, tenant, condition):
-        hits = self.ask("POST", "/facet", {"key": "secret", "filter": condition})["hits"]
+        hits = self.call("POST", "/facet", {"key": "secret", "filter": condition})["hits"]
         assert {hit["value"] for hit in hits} <= {f"of {tenant}"}, hits
 
     def groups(self, tenant, condition):
-        groups = self.ask("POST", "/points/query/groups", {
+        groups = self.call("POST", "/points/query/groups", {
             "query": self.vector(), "group_by": "secret", "group_size": 5, "limit": 4,
             "filter": condition, "with_payload": True})["groups"]
         assert {group["id"] for group in groups} <= {f"of {tenant}"}, groups
@@ -161,13 +164,13 @@ class Reader(Client):
             self.check(tenant, group["hits"])
 
 
-def test_nobody_sees_what_is_another_tenants(server):
-    code, answer = server.http("PUT", COLLECTION, {
+def test_tenants_never_see_each_others_data(server):
+    code, response = server.http("PUT", COLLECTION, {
         "vectors": {"size": DIMENSION, "distance": "Cosine"}, "shard_number": 3})
-    assert code == 200, answer
-    code, answer = server.http("PUT", COLLECTION + "/index", {
+    assert code == 200, response
+    code, response = server.http("PUT", COLLECTION + "/index", {
         "field_name": "tenant", "field_schema": {"type": "keyword", "is_tenant": True}})
-    assert code == 200, answer
+    assert code == 200, response
     stop = threading.Event()
     writers = [Writer(server, number, stop) for number in range(WRITERS)]
     readers = [Reader(server, WRITERS + number, stop) for number in range(3)]
@@ -177,15 +180,15 @@ def test_nobody_sees_what_is_another_tenants(server):
     stop.set()
     for client in writers + readers:
         client.join(60)
-        assert not client.is_alive(), "a client hangs"
-        if client.problem:
-            raise client.problem
-        assert client.count >= 5, "too little was done to say anything"
+        assert not client.is_alive(), "a client is stuck"
+        if client.error:
+            raise client.error
+        assert client.count >= 5, "too few operations for a meaningful test"
 
-    # Where all is quiet, every point is whose its writer says.
+    # After the writes have stopped, every point has the tenant that its writer expects.
     expected = {number: owner for writer in writers for number, owner in writer.tenants.items()}
     for tenant in TENANTS:
-        _, answer = server.http("POST", COLLECTION + "/points/scroll",
-                                {"limit": 10_000, "filter": only(tenant)})
-        assert {point["id"] for point in answer["result"]["points"]} == {
+        _, response = server.http("POST", COLLECTION + "/points/scroll",
+                                {"limit": 10_000, "filter": tenant_filter(tenant)})
+        assert {point["id"] for point in response["result"]["points"]} == {
             number for number, owner in expected.items() if owner == tenant}

@@ -1,4 +1,4 @@
-"""The style check finds what it is there to find."""
+"""scripts/check-style detects each kind of violation."""
 
 import pathlib
 import subprocess

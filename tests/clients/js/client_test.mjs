@@ -1,4 +1,4 @@
-// The unmodified client against the server at VECTRON_URL; run by node --test.
+// Tests the unmodified Qdrant client against the server at VECTRON_URL. Run with node --test.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { QdrantClient } from '@qdrant/js-client-rest';
@@ -85,6 +85,6 @@ test('errors', async () => {
     (error) => error.status === 422 && /field condition/.test(error.data.status.error));
 });
 
-test('the client knows the version', () => {
+test('the client accepts the server version', () => {
   assert.deepEqual(warnings, []);
 });
