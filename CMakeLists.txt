@@ -14,8 +14,8 @@ include(VectronTargets)
 
 enable_testing()
 
-# What must exist before a source can be read by a tool: targets that generate
-# headers add themselves as dependencies.
+# Builds the generated headers that analysis tools need. Targets that generate headers add
+# themselves as dependencies.
 add_custom_target(generated_sources)
 
 add_subdirectory(proto)

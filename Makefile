@@ -1,4 +1,4 @@
-# What people type. The build itself is CMake's: see CMakePresets.json.
+# Entry points for common tasks. CMake does the build; see CMakePresets.json.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
@@ -8,15 +8,15 @@ JOBS ?= $(shell nproc)
 VENV := build/venv
 IMAGE ?= localhost/vectron:$(shell sed -n 's/^appVersion: //p' deploy/helm/vectron/Chart.yaml)
 
-help: ## what there is
+help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-build: ## a release build: build/release/vectron
+build: ## build the release binary, build/release/vectron
 	@scripts/install-deps build
 	@cmake --preset release $(QUIET)
 	@ninja -C build/release -j $(JOBS) vectron
 
-test: ## install what is missing, build with assertions, run every test (clang's analysis: lint)
+test: ## install dependencies, build with assertions and run the tests (clang-tidy: see lint)
 	@scripts/install-deps build test lint
 	@cmake --preset debug $(QUIET)
 	@ninja -C build/debug -j $(JOBS)
@@ -24,34 +24,34 @@ test: ## install what is missing, build with assertions, run every test (clang's
 	@ctest --preset debug -j $(JOBS) -E style_clang
 	@VECTRON_BINARY=$(CURDIR)/build/debug/vectron $(VENV)/bin/python -m pytest tests
 
-demo: ## real data through the whole database; DATA=<folder> for a TEXMEX set
+demo: ## run the end-to-end demo; DATA=<directory> selects a TEXMEX data set
 	@scripts/install-deps build demo
 	@$(MAKE) --no-print-directory build
 	@scripts/demo $(if $(DATA),--data "$(DATA)")
 
-image: $(if $(VECTRON_BINARY),,build) ## build/vectron-image.tar; VECTRON_BINARY=<file> packs that binary
+image: $(if $(VECTRON_BINARY),,build) ## build the container image build/vectron-image.tar; VECTRON_BINARY=<file> skips the compile
 	@scripts/install-deps image
 	@deploy/build-image "$(or $(VECTRON_BINARY),build/release/vectron)" build/vectron-image.tar "$(IMAGE)"
 
-test-kubernetes: ## the Helm chart under load; CONTEXT=<name> IMAGE=<name:tag> for your own cluster
+test-kubernetes: ## test the Helm chart under load; CONTEXT=<name> IMAGE=<name:tag> for your own cluster
 	@$(if $(CONTEXT),,scripts/local-kubernetes check && $(MAKE) --no-print-directory image)
 	@scripts/install-deps example
 	@scripts/test-environment $(VENV)
 	@VECTRON_KUBE_CONTEXT="$(CONTEXT)" VECTRON_IMAGE="$(IMAGE)" PYTHON=$(VENV)/bin/python scripts/test-kubernetes
 
-lint: ## formatting, layers, clang-tidy and thread-safety analysis
+lint: ## check C++ formatting and layering, and run clang-tidy and thread-safety analysis
 	@scripts/install-deps build lint
 	@cmake --preset debug $(QUIET)
 	@ctest --preset debug -L style
 
-asan tsan: ## unit tests under a sanitizer
+asan tsan: ## run the unit tests under a sanitizer
 	@scripts/install-deps build test lint
 	@cmake --preset $@ $(QUIET)
 	@ninja -C build/$@ -j $(JOBS)
 	@ctest --preset $@ -LE style -j 1
 
 .PHONY: chaos
-chaos: ## random faults on a real cluster, histories checked (root); MINUTES=5 SEED=<n> NODES=3
+chaos: ## inject random faults into a cluster and check linearizability (needs root); MINUTES=5 SEED=<n> NODES=3
 	@scripts/install-deps build test
 	@cmake --preset debug $(QUIET)
 	@ninja -C build/debug -j $(JOBS) vectron check_history
@@ -59,11 +59,11 @@ chaos: ## random faults on a real cluster, histories checked (root); MINUTES=5 S
 	@PYTHONPATH=python $(VENV)/bin/python tests/cluster/chaos.py $(if $(SEED),--seed $(SEED)) \
 		$(if $(MINUTES),--minutes $(MINUTES)) $(if $(NODES),--nodes $(NODES))
 
-neon: ## the kernels for 64-bit ARM, tested under an emulator
+neon: ## test the ARM64 distance kernels under an emulator
 	@scripts/install-deps neon
 	@scripts/check-neon
 
-bench: ## bench/standalone.sh on DATA=<folder> (a TEXMEX set)
+bench: ## run the single-node benchmark on the TEXMEX data set in DATA=<directory>
 	@$(MAKE) --no-print-directory build
 	@ninja -C build/release -j $(JOBS)
 	@bench/standalone.sh "$(DATA)"
@@ -84,8 +84,10 @@ compare-publish: ## copy the last comparison, or RESULTS=<results.json>, into th
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
 	@$(COMPARE_RUN) compare.report $(RESULTS)
 
-format: ## rewrite the sources as .clang-format says
+format: ## format the C++ sources with clang-format and the Python sources with ruff
 	@git ls-files '*.cc' '*.h' | xargs clang-format-14 -i
+	@scripts/test-environment $(VENV)
+	@$(VENV)/bin/ruff format --quiet
 
 clean: ## remove build/
 	@rm -rf build

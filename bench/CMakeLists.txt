@@ -1,16 +1,16 @@
-# What measures, beside `vectron bench` (src/cli), which measures a server.
+# Component benchmarks. `vectron bench` (src/cli) benchmarks a running server.
 
-# What the programs for the index alone share.
+# Code shared by the index benchmarks.
 add_library(bench_common STATIC data_set.cc stopwatch.cc
   "${CMAKE_SOURCE_DIR}/src/index/testing/synthetic_datasets.cc")
 target_include_directories(bench_common PUBLIC "${CMAKE_CURRENT_SOURCE_DIR}")
 target_link_libraries(bench_common PUBLIC vectron_model vectron_index)
 
-# Filtered search: what each plan costs and finds.
+# Cost and recall of each filtered search plan.
 add_executable(filter_bench filter_bench.cc filter_sets.cc)
 target_link_libraries(filter_bench PRIVATE bench_common CLI11::CLI11 roaring::roaring)
 
-# The yardsticks: hnswlib chooses its instruction set when it is compiled.
+# Benchmarks that use hnswlib as a baseline. It selects its instruction set at compile time.
 find_path(HNSWLIB_INCLUDE_DIR hnswlib/hnswlib.h)
 if(HNSWLIB_INCLUDE_DIR)
   add_library(bench_hnswlib STATIC hnswlib_index.cc)
@@ -24,15 +24,15 @@ if(HNSWLIB_INCLUDE_DIR)
   add_executable(index_bench index_bench.cc index_report.cc on_disk.cc)
   target_link_libraries(index_bench PRIVATE bench_contender CLI11::CLI11)
 
-  # The index while it changes.
+  # Search during concurrent index updates.
   add_executable(churn_bench churn_bench.cc concurrent_searcher.cc)
   target_link_libraries(churn_bench PRIVATE bench_hnswlib CLI11::CLI11)
 
-  # Either in process: what a search costs without a server around it.
+  # Cost of a search in either index, without a server.
   add_executable(inprocess_search inprocess_search.cc search_service.cc)
   target_link_libraries(inprocess_search PRIVATE bench_contender vectron_net vectron_proto_v1)
 endif()
 
-# What a call between two processes costs them.
+# Cost of an RPC between two nodes.
 add_executable(peer_bench peer_bench.cc)
 target_link_libraries(peer_bench PRIVATE vectron_cluster CLI11::CLI11)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Measures what users of three processes notice when one of them fails, and what idle shards cost:
-# prints a table, writes build/bench/cluster.json.
+# Measures request latency while a node of a three-node cluster fails, and the cost of idle shards.
+# Prints a table and writes build/bench/cluster.json.
 #
 #   bench/cluster.sh [--quick] [--kills N] [--binary build/release/vectron]
 set -euo pipefail

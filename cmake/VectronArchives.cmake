@@ -1,16 +1,16 @@
-# Links the distribution's libraries from their archives, where it has them (docs/adr/0017).
-# One file is easier to carry, and a request comes to its code by direct calls. ThreadSanitizer's
-# suppressions name libraries: with a sanitizer they stay shared.
+# Links system libraries statically where a static archive is installed (docs/adr/0017). This makes
+# the binary easier to deploy and avoids indirect calls. Sanitizer builds keep shared libraries,
+# because ThreadSanitizer's suppressions refer to them by name.
 if(VECTRON_SANITIZE)
   set(VECTRON_ARCHIVES_DEFAULT OFF)
 else()
   set(VECTRON_ARCHIVES_DEFAULT ON)
 endif()
-option(VECTRON_ARCHIVES "Link libraries from their archives where there are any"
+option(VECTRON_ARCHIVES "Link libraries statically where an archive is available"
        ${VECTRON_ARCHIVES_DEFAULT})
 
-# Sets `result` to the archive beside a shared library; to `library` if there is none, or none is
-# wanted.
+# Sets `result` to the static archive next to a shared library, or to `library` itself if there is
+# no archive or VECTRON_ARCHIVES is off.
 function(vectron_archive_of library result)
   set(${result} "${library}" PARENT_SCOPE)
   if(NOT VECTRON_ARCHIVES OR NOT "${library}" MATCHES "^(/.*)\\.so[.0-9]*$")
@@ -22,7 +22,7 @@ function(vectron_archive_of library result)
   endif()
 endfunction()
 
-# Every imported target of this folder that has an archive, and what it asks for by path.
+# Switches this directory's imported targets, and their dependencies given by path, to archives.
 function(vectron_use_archives)
   get_property(targets DIRECTORY PROPERTY IMPORTED_TARGETS)
   foreach(target IN LISTS targets)

@@ -28,7 +28,7 @@ else()
   set(VECTRON_ROCKSDB RocksDB::rocksdb-shared)
 endif()
 
-# Those that come without a package of CMake's: vectron_<name>.
+# Libraries without a CMake package. Each becomes the target vectron_<name>.
 foreach(name nghttp2 stemmer xxhash)
   string(TOUPPER ${name}_LIBRARY library)
   find_library(${library} ${name} REQUIRED)

@@ -29,8 +29,8 @@ function(vectron_add_sources target)
 endfunction()
 
 # vectron_library(<name> SOURCES a.cc ... DEPS x ... [PRIVATE_DEPS y ...])
-#   One library a folder; DEPS are the only edges by which folders may use each
-#   other (scripts/check-style holds the includes to the same table).
+#   One library per directory. A directory may use only the libraries that it lists;
+#   scripts/check-style enforces the same layering for includes.
 function(vectron_library name)
   cmake_parse_arguments(ARG "" "" "SOURCES;DEPS;PRIVATE_DEPS" ${ARGN})
   add_library(${name} STATIC)
@@ -40,9 +40,9 @@ endfunction()
 
 # vectron_test(<name> SOURCES a_test.cc ... DEPS x ... [SHARDS n] [TIMEOUT s] [LABELS l ...]
 #              [ONE_THREAD])
-#   One GoogleTest program, one ctest entry; with SHARDS n entries, each a part of its tests, which
-#   may run side by side. ONE_THREAD: no test has a second thread, so the thread sanitizer, under
-#   which it would take some 40 times as long, could find nothing: it is left out there.
+#   A GoogleTest binary with one ctest entry, or with n entries that split its tests and can run in
+#   parallel. ONE_THREAD marks single-threaded tests. They are skipped under ThreadSanitizer, which
+#   slows them down greatly and cannot find anything in them.
 function(vectron_test name)
   cmake_parse_arguments(ARG "ONE_THREAD" "TIMEOUT;SHARDS" "SOURCES;DEPS;LABELS" ${ARGN})
   if(NOT VECTRON_BUILD_TESTS OR (ARG_ONE_THREAD AND VECTRON_SANITIZE MATCHES "thread"))
@@ -52,7 +52,7 @@ function(vectron_test name)
     set(ARG_TIMEOUT 120)
   endif()
   if(VECTRON_SANITIZE)
-    math(EXPR ARG_TIMEOUT "${ARG_TIMEOUT} * 5")  # about as much slower
+    math(EXPR ARG_TIMEOUT "${ARG_TIMEOUT} * 5")  # allow for the sanitizer's slowdown
   endif()
   add_executable(${name})
   vectron_add_sources(${name} ${ARG_SOURCES})

@@ -1,4 +1,4 @@
-# They have one thread each.
+# The fuzz targets are single-threaded, so ThreadSanitizer has nothing to check.
 if(VECTRON_SANITIZE MATCHES "thread")
   return()
 endif()

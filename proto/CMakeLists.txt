@@ -1,7 +1,7 @@
 # vectron_proto(<name> PROTOS a.proto ... [GRPC] [DEPS x ...])
-#   A library of the C++ that protoc makes of .proto files, which are named by
-#   their path from this folder; GRPC adds their services. The code is made in the
-#   build tree and compiled without our warnings. Includes have the same path:
+#   A library of the C++ code that protoc generates from PROTOS, which are relative to this
+#   directory. GRPC also generates the services. The code is written to the build tree and compiled
+#   without Vectron's warning flags. Include paths mirror the .proto paths:
 #   "vectron/v1/vectron.pb.h", "vectron/v1/vectron.grpc.pb.h".
 set(VECTRON_PROTO_OUT "${CMAKE_CURRENT_BINARY_DIR}/generated")
 file(MAKE_DIRECTORY "${VECTRON_PROTO_OUT}")
@@ -24,7 +24,7 @@ function(vectron_proto name)
       OUTPUT ${outputs}
       COMMAND protobuf::protoc "--proto_path=${CMAKE_CURRENT_SOURCE_DIR}" ${arguments}
               "${CMAKE_CURRENT_SOURCE_DIR}/${proto}"
-      # The whole set: a .proto may import any other of its library or below it.
+      # Depend on all of them, because they may import each other.
       DEPENDS ${ARG_PROTOS} protobuf::protoc
       COMMENT "protoc ${proto}"
       VERBATIM)
@@ -40,14 +40,14 @@ function(vectron_proto name)
   endif()
 endfunction()
 
-# google.rpc's error model: what travels in grpc-status-details-bin.
+# The google.rpc error model, sent in the grpc-status-details-bin trailer.
 vectron_proto(vectron_proto_status PROTOS google/rpc/error_details.proto)
-# The public interface.
+# The public API.
 vectron_proto(vectron_proto_v1 GRPC PROTOS vectron/v1/vectron.proto)
-# What processes of ours store and tell each other.
+# Internal messages that nodes persist and exchange.
 vectron_proto(vectron_proto_internal PROTOS vectron/internal/payload_index.proto
                                             vectron/internal/placement.proto
                                             vectron/internal/shard.proto)
-# Protocols of gRPC's own that our server speaks.
+# Standard gRPC services that the server implements.
 vectron_proto(vectron_proto_grpc PROTOS grpc/health/v1/health.proto
                                         grpc/reflection/v1/reflection.proto)
