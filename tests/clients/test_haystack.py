@@ -12,7 +12,10 @@ from haystack.dataclasses import SparseEmbedding  # noqa: E402
 from haystack.document_stores.errors import DuplicateDocumentError  # noqa: E402
 from haystack.document_stores.types import DuplicatePolicy  # noqa: E402
 from haystack_integrations.components.retrievers.qdrant import (  # noqa: E402
-    QdrantEmbeddingRetriever, QdrantHybridRetriever, QdrantSparseEmbeddingRetriever)
+    QdrantEmbeddingRetriever,
+    QdrantHybridRetriever,
+    QdrantSparseEmbeddingRetriever,
+)
 from haystack_integrations.document_stores.qdrant import QdrantDocumentStore  # noqa: E402
 
 

@@ -5,9 +5,10 @@ import shutil
 import signal
 import time
 
-from vectron_tools import local_cluster
 import pytest
 from test_bootstrap import get, put
+
+from vectron_tools import local_cluster
 
 
 def test_all_nodes_change_addresses_at_once(cluster, make_collection):

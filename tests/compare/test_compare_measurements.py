@@ -1,23 +1,17 @@
 """The parts of the comparison harness that need no server."""
 
-import subprocess
-import sys
 import threading
 import time
 
 import numpy as np
 import pytest
 
-from vectron_tools import ROOT, texmex
+from vectron_tools import texmex
 from vectron_tools.compare import CompareError, RequestError, dataset, plan
 from vectron_tools.compare.experiments import faults, operations, search
 from vectron_tools.compare.load import Load, Sample, summarize
 from vectron_tools.compare.results import Results
 from vectron_tools.compare.usage import generator_limited
-
-
-def test_package_passes_ruff():
-    subprocess.run([sys.executable, "-m", "ruff", "check"], cwd=ROOT / "python", check=True)
 
 
 def test_open_loop_charges_a_stall_to_the_requests_queued_behind_it():

@@ -75,7 +75,7 @@ class Generator(random.Random):
     def _datetime(self):
         zone = datetime.timezone(datetime.timedelta(hours=self.choice([0, 0, 9, -3.5])))
         time = datetime.datetime(self.choice([1969, 2024]), 3, self.randint(1, 2),
-                                 microsecond=self.randrange(3), tzinfo=datetime.timezone.utc)
+                                 microsecond=self.randrange(3), tzinfo=datetime.UTC)
         return time.astimezone(zone).strftime("%Y-%m-%d" + self.choice([
             "", " %H:%M", "T%H:%M", " %H:%M:%S", "T%H:%M:%S.%f", "T%H:%M:%S.%f%z", " %H:%M:%S %z",
             "t%H:%M:%Sz", "T%H:%M:%S.%f999Z", " %H:%M:%S UTC", "T%H:%M:%S+01", "T%H:%M:%S-01:30"]))

@@ -86,7 +86,7 @@ def test_recreating_a_collection_with_other_settings_conflicts(shared_server, po
 def test_invalid_payload_value_is_reported_with_its_path(shared_server, points, payload, path):
     connection = http.client.HTTPConnection("127.0.0.1", shared_server.http_port, timeout=20)
     connection.request("PUT", points,
-                       '{"points":[{"id":7,"vector":[1,2,3,4],"payload":%s}]}' % payload,
+                       '{"points":[{"id":7,"vector":[1,2,3,4],"payload":' + payload + "}]}",
                        {"Content-Type": "application/json"})
     response = connection.getresponse()
     response_body = json.loads(response.read())

@@ -15,8 +15,7 @@ import time
 
 import pytest
 
-from vectron_tools import local_cluster
-from vectron_tools import vectron_process
+from vectron_tools import local_cluster, vectron_process
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 DOCUMENTS = ["README.md", "docs/API.md", "docs/OPERATIONS.md"]

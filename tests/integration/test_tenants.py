@@ -8,7 +8,6 @@ import http.client
 import json
 import random
 import threading
-import time
 
 TENANTS = ["ada", "bob", "cleo", "dan"]
 DIMENSION = 8
