@@ -25,7 +25,7 @@ Response = collections.namedtuple("Response", "status body begin end")  # status
 
 
 class MetadataWorkload:
-    """`record(entry)` takes history entries and `wrong` impossible responses; `stop` is an Event."""
+    """Passes history entries to `record` and invalid responses to `wrong`, until `stop` is set."""
 
     def __init__(self, nodes, seed, record, wrong, stop):
         self.changes = collections.Counter()  # acknowledged, by register

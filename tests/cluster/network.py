@@ -1,7 +1,7 @@
 """A private network for a test cluster: one namespace per host, joined by a bridge. Needs root.
 
-Hosts are numbered from 0. Each has a fixed client IP, which faults leave alone, and a peer IP, which
-has a DNS name and can change. Both ranges are reserved for network tests (RFC 2544).
+Hosts are numbered from 0. Each has a fixed client IP, which faults leave alone, and a peer IP,
+which has a DNS name and can change. Both ranges are reserved for network tests (RFC 2544).
 """
 
 import contextlib

@@ -187,8 +187,8 @@ network, the Raft log, storage and the index.</p>
 with <code>kill -9</code>.</p>
 {failover}
 <h2>{len(chosen)} queries and their {k} nearest neighbors</h2>
-<p>{html.escape(grader.rule())} Matches below: {matches} of {total}. The number under each neighbor is
-its distance from the query.</p>
+<p>{html.escape(grader.rule())} Matches below: {matches} of {total}.
+The number under each neighbor is its distance from the query.</p>
 {sections}
 </main>
 </body>
