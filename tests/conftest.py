@@ -34,9 +34,15 @@ def run(binary):
     """run(*args) runs `vectron ARGS` to completion and returns the CompletedProcess."""
 
     def call(*args, env=None, timeout_s=60, cwd=None):
-        return subprocess.run([str(binary), *map(str, args)],
-                              env=vectron_process.environment(env), cwd=cwd, timeout=timeout_s,
-                              capture_output=True, text=True, check=False)
+        return subprocess.run(
+            [str(binary), *map(str, args)],
+            env=vectron_process.environment(env),
+            cwd=cwd,
+            timeout=timeout_s,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
 
     return call
 
@@ -50,8 +56,9 @@ def make_server(binary, tmp_path):
     servers = []
 
     def make(*args, name="server", env=None, data_dir=None):
-        server = vectron_process.Server(binary, data_dir or tmp_path / name,
-                                        tmp_path / f"{name}.log", args, env)
+        server = vectron_process.Server(
+            binary, data_dir or tmp_path / name, tmp_path / f"{name}.log", args, env
+        )
         servers.append(server)
         return server
 
@@ -93,7 +100,9 @@ class Vectors:
         self.dimension = dimension
         self.rows = clustered_rows(count, dimension, 1)
         self.base = texmex.write_fvecs(directory / "base.fvecs", self.rows)
-        self.queries = texmex.write_fvecs(directory / "query.fvecs", clustered_rows(query_count, dimension, 1))
+        self.queries = texmex.write_fvecs(
+            directory / "query.fvecs", clustered_rows(query_count, dimension, 1)
+        )
 
 
 @pytest.fixture(scope="session")
@@ -116,8 +125,13 @@ class GrpcApi:
         from grpc_tools import protoc
 
         source = ROOT / "proto" / "vectron" / "v1" / "vectron.proto"
-        arguments = ["protoc", f"-I{source.parent}", f"--python_out={directory}",
-                     f"--grpc_python_out={directory}", str(source)]
+        arguments = [
+            "protoc",
+            f"-I{source.parent}",
+            f"--python_out={directory}",
+            f"--grpc_python_out={directory}",
+            str(source),
+        ]
         assert protoc.main(arguments) == 0
         self.messages = import_file(directory / "vectron_pb2.py")
         self._stubs = import_file(directory / "vectron_pb2_grpc.py")

@@ -28,14 +28,16 @@ class Embedder:
         self.tokenizer.enable_truncation(128)
         self.tokenizer.enable_padding()
         self.session = onnxruntime.InferenceSession(
-            hf_hub_download(MODEL, "onnx/model_quantized.onnx"))
+            hf_hub_download(MODEL, "onnx/model_quantized.onnx")
+        )
 
     def __call__(self, texts):
         encoded = self.tokenizer.encode_batch(texts)
         mask = np.array([e.attention_mask for e in encoded], dtype=np.int64)
         ids = np.array([e.ids for e in encoded], dtype=np.int64)
-        tokens = self.session.run(None, {"input_ids": ids, "attention_mask": mask,
-                                         "token_type_ids": np.zeros_like(ids)})[0]
+        tokens = self.session.run(
+            None, {"input_ids": ids, "attention_mask": mask, "token_type_ids": np.zeros_like(ids)}
+        )[0]
         means = (tokens * mask[..., None]).sum(axis=1) / mask.sum(axis=1, keepdims=True)
         return (means / np.linalg.norm(means, axis=1, keepdims=True)).tolist()
 
@@ -51,9 +53,12 @@ def read_packages(count):
             continue
         tags = [tag.strip() for tag in fields.get("Tag", "").split(",") if tag.strip()]
         packages[fields["Package"]] = {
-            "name": fields["Package"], "summary": fields["Description"], "tags": tags,
+            "name": fields["Package"],
+            "summary": fields["Description"],
+            "tags": tags,
             "section": fields.get("Section", "misc").split("/")[-1],
-            "installed_kib": int(fields.get("Installed-Size", 0))}
+            "installed_kib": int(fields.get("Installed-Size", 0)),
+        }
     ordered = sorted(packages.values(), key=lambda package: -len(package["tags"]))
     return ordered[:count] if count else ordered
 
@@ -67,28 +72,45 @@ def upload(client, embed, count):
     if not client.collection_exists(COLLECTION):
         client.create_collection(
             COLLECTION,
-            vectors_config={"meaning": models.VectorParams(size=384, distance=models.Distance.COSINE)},
-            sparse_vectors_config={"words": models.SparseVectorParams(modifier=models.Modifier.IDF)})
+            vectors_config={
+                "meaning": models.VectorParams(size=384, distance=models.Distance.COSINE)
+            },
+            sparse_vectors_config={
+                "words": models.SparseVectorParams(modifier=models.Modifier.IDF)
+            },
+        )
     stored = client.count(COLLECTION).count
     if count and stored >= count:
         return
     packages = read_packages(count)
     for first in tqdm(range(stored, len(packages), 64), unit="batch", desc="uploading"):
-        batch = packages[first:first + 64]
+        batch = packages[first : first + 64]
         texts = [f"{p['name']}: {p['summary']}" for p in batch]
-        client.upsert(COLLECTION, [
-            models.PointStruct(id=first + i, payload=package,
-                               vector={"meaning": vector, "words": bm25_document(text)})
-            for i, (package, text, vector) in enumerate(zip(batch, texts, embed(texts)))])
+        client.upsert(
+            COLLECTION,
+            [
+                models.PointStruct(
+                    id=first + i,
+                    payload=package,
+                    vector={"meaning": vector, "words": bm25_document(text)},
+                )
+                for i, (package, text, vector) in enumerate(zip(batch, texts, embed(texts)))
+            ],
+        )
 
 
 def search(client, embed, text, section="", limit=10):
     conditions = [models.FieldCondition(key="section", match=models.MatchValue(value=section))]
     found = client.query_points(
-        COLLECTION, limit=limit, query=models.FusionQuery(fusion=models.Fusion.RRF),
+        COLLECTION,
+        limit=limit,
+        query=models.FusionQuery(fusion=models.Fusion.RRF),
         query_filter=models.Filter(must=conditions) if section else None,
-        prefetch=[models.Prefetch(query=embed([text])[0], using="meaning", limit=50),
-                  models.Prefetch(query=bm25_document(text), using="words", limit=50)])
+        prefetch=[
+            models.Prefetch(query=embed([text])[0], using="meaning", limit=50),
+            models.Prefetch(query=bm25_document(text), using="words", limit=50),
+        ],
+    )
     return [hit.payload for hit in found.points]
 
 

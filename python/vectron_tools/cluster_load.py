@@ -32,8 +32,16 @@ class Load:
     `check_search(response)` returns an error message, or "" if the response is correct.
     """
 
-    def __init__(self, nodes, make_write, make_search, check_search=lambda response: "",
-                 writes_per_second=50, searches_per_second=200, clients=8):
+    def __init__(
+        self,
+        nodes,
+        make_write,
+        make_search,
+        check_search=lambda response: "",
+        writes_per_second=50,
+        searches_per_second=200,
+        clients=8,
+    ):
         self.nodes = nodes
         self.requests = []
         self.failures = []  # requests that returned an error or reached no node
@@ -43,10 +51,13 @@ class Load:
         self._check_search = check_search
         self._lock = threading.Lock()
         self._stop = threading.Event()
-        rates = ([("write", writes_per_second / (clients // 2))] * (clients // 2) +
-                 [("search", searches_per_second / (clients // 2))] * (clients // 2))
-        self._threads = [threading.Thread(target=self._run, args=(number, *rate), daemon=True)
-                         for number, rate in enumerate(rates)]
+        rates = [("write", writes_per_second / (clients // 2))] * (clients // 2) + [
+            ("search", searches_per_second / (clients // 2))
+        ] * (clients // 2)
+        self._threads = [
+            threading.Thread(target=self._run, args=(number, *rate), daemon=True)
+            for number, rate in enumerate(rates)
+        ]
 
     def start(self):
         for thread in self._threads:
@@ -63,9 +74,11 @@ class Load:
     def gap(self, kind, begin, end):
         """Returns the longest interval in [begin, end] without a successful `kind` request."""
         with self._lock:
-            times = sorted(request.end for request in self.requests
-                             if request.kind == kind and not request.error
-                             and begin <= request.end <= end)
+            times = sorted(
+                request.end
+                for request in self.requests
+                if request.kind == kind and not request.error and begin <= request.end <= end
+            )
         times = [begin, *times, end]
         return max(after - before for before, after in zip(times, times[1:]))
 
@@ -75,10 +88,17 @@ class Load:
         Requests served by the node `without`, such as a paused one, are ignored.
         """
         with self._lock:
-            return max((request.seconds for request in self.requests if request.kind == kind
-                        and request.end >= begin and request.begin <= end
-                        and (without is None or self.nodes[request.node] is not without)),
-                       default=0.0)
+            return max(
+                (
+                    request.seconds
+                    for request in self.requests
+                    if request.kind == kind
+                    and request.end >= begin
+                    and request.begin <= end
+                    and (without is None or self.nodes[request.node] is not without)
+                ),
+                default=0.0,
+            )
 
     # Client threads -----------------------------------------------------------
 
@@ -99,7 +119,8 @@ class Load:
             while True:
                 if connection is None:
                     connection = http.client.HTTPConnection(
-                        "127.0.0.1", self.nodes[node].http_port, timeout=30)
+                        "127.0.0.1", self.nodes[node].http_port, timeout=30
+                    )
                 error, is_down = self._send(connection, kind, arguments)
                 if not is_down:
                     break

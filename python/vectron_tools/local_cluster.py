@@ -64,11 +64,23 @@ class Node(vectron_process.Server):
         self.name = name
         self.fixed_ports = ports
         self.cluster_args = list(args)
-        super().__init__(binary, pathlib.Path(directory) / name, pathlib.Path(directory) / f"{name}.log",
-                         [], env, **options)
-        self.args = ["--http-listen", f"{self.host}:{ports['http']}",
-                     "--grpc-listen", f"{self.host}:{ports['grpc']}",
-                     "--internal-listen", self.internal_address, *self.cluster_args]
+        super().__init__(
+            binary,
+            pathlib.Path(directory) / name,
+            pathlib.Path(directory) / f"{name}.log",
+            [],
+            env,
+            **options,
+        )
+        self.args = [
+            "--http-listen",
+            f"{self.host}:{ports['http']}",
+            "--grpc-listen",
+            f"{self.host}:{ports['grpc']}",
+            "--internal-listen",
+            self.internal_address,
+            *self.cluster_args,
+        ]
 
     @property
     def internal_address(self):
@@ -178,14 +190,18 @@ class Cluster:
     def node_of(self, node_id):
         """Returns the node with this node id."""
         workers = self.running[0].admin("status")["workers"]
-        address = next(worker["internal_address"] for worker in workers
-                       if worker["node_id"] == node_id)
+        address = next(
+            worker["internal_address"] for worker in workers if worker["node_id"] == node_id
+        )
         return next(node for node in self.nodes if node.internal_address == address)
 
     def busiest_leader(self):
         """Returns the node that leads the most shards."""
-        return self.node_of(statistics.mode(
-            shard["leader_node_id"] for shard in self.shards() if "leader_node_id" in shard))
+        return self.node_of(
+            statistics.mode(
+                shard["leader_node_id"] for shard in self.shards() if "leader_node_id" in shard
+            )
+        )
 
     def wait_healthy(self, replica_count=3, timeout_s=60):
         """Waits until every shard is healthy and has `replica_count` replicas."""
@@ -193,8 +209,9 @@ class Cluster:
         while True:
             shards = self.shards()
             if shards and all(
-                    shard["condition"] == "healthy" and len(shard["replicas"]) == replica_count
-                    for shard in shards):
+                shard["condition"] == "healthy" and len(shard["replicas"]) == replica_count
+                for shard in shards
+            ):
                 return
             if time.monotonic() > deadline:
                 raise vectron_process.ServerFailed(f"not healthy after {timeout_s} s: {shards}")
@@ -218,14 +235,26 @@ class Cluster:
 
     def _append(self, ports, args):
         node_args = self.node_args[len(self.nodes)] if len(self.nodes) < len(self.node_args) else []
-        node = Node(self.binary, self.directory, f"node-{len(self.nodes) + 1}", ports,
-                    [*args, *self.extra_args, *node_args], self.env)
+        node = Node(
+            self.binary,
+            self.directory,
+            f"node-{len(self.nodes) + 1}",
+            ports,
+            [*args, *self.extra_args, *node_args],
+            self.env,
+        )
         self.nodes.append(node)
         return node
 
     def _save(self):
-        state = [{"ports": node.fixed_ports, "args": node.cluster_args,
-                  "pid": node.process.pid if node.is_running else None} for node in self.nodes]
+        state = [
+            {
+                "ports": node.fixed_ports,
+                "args": node.cluster_args,
+                "pid": node.process.pid if node.is_running else None,
+            }
+            for node in self.nodes
+        ]
         path = self.directory / STATE_FILE
         path.with_suffix(".new").write_text(json.dumps(state, indent=2))
         path.with_suffix(".new").rename(path)
@@ -235,8 +264,14 @@ class Cluster:
         if not path.exists():
             return
         for entry in json.loads(path.read_text()):
-            node = Node(self.binary, self.directory, f"node-{len(self.nodes) + 1}", entry["ports"],
-                        entry["args"], self.env)
+            node = Node(
+                self.binary,
+                self.directory,
+                f"node-{len(self.nodes) + 1}",
+                entry["ports"],
+                entry["args"],
+                self.env,
+            )
             if entry["pid"] is not None:
                 process = _Process(entry["pid"], node.data_dir)
                 if process.poll() is None:

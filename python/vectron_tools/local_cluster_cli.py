@@ -1,13 +1,13 @@
 """Manages a Vectron cluster on this machine. Each node has its own directory and ports.
 
-    scripts/local-cluster up [--nodes 3]    create the cluster, or restart stopped nodes
-    scripts/local-cluster status            list the nodes and show the cluster's status
-    scripts/local-cluster kill N            send SIGKILL to node N; `up` restarts it
-    scripts/local-cluster pause N           send SIGSTOP to node N
-    scripts/local-cluster resume N          send SIGCONT to node N
-    scripts/local-cluster wipe N            delete node N's data and restart it as a new node
-    scripts/local-cluster add               add a node
-    scripts/local-cluster down [--delete]   stop all nodes gracefully
+scripts/local-cluster up [--nodes 3]    create the cluster, or restart stopped nodes
+scripts/local-cluster status            list the nodes and show the cluster's status
+scripts/local-cluster kill N            send SIGKILL to node N; `up` restarts it
+scripts/local-cluster pause N           send SIGSTOP to node N
+scripts/local-cluster resume N          send SIGCONT to node N
+scripts/local-cluster wipe N            delete node N's data and restart it as a new node
+scripts/local-cluster add               add a node
+scripts/local-cluster down [--delete]   stop all nodes gracefully
 """
 
 import argparse
@@ -18,19 +18,31 @@ from vectron_tools import BUILD_DIR, local_cluster, vectron_process
 
 
 def parse_arguments():
-    parser = argparse.ArgumentParser(prog="local-cluster", description=__doc__,
-                                     formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("command", choices=["up", "status", "kill", "pause", "resume", "wipe", "add",
-                                            "down"])
+    parser = argparse.ArgumentParser(
+        prog="local-cluster",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument(
+        "command", choices=["up", "status", "kill", "pause", "resume", "wipe", "add", "down"]
+    )
     parser.add_argument("node", nargs="?", type=int, help="node number, starting at 1")
     parser.add_argument("--nodes", type=int, default=3, help="number of nodes that `up` creates")
     parser.add_argument("--delete", action="store_true", help="with `down`: also delete the data")
-    parser.add_argument("--folder", dest="directory", default=BUILD_DIR / "cluster", help="directory for the cluster's data and logs (default: build/cluster)")
-    parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron", help="path of the vectron binary")
+    parser.add_argument(
+        "--folder",
+        dest="directory",
+        default=BUILD_DIR / "cluster",
+        help="directory for the cluster's data and logs (default: build/cluster)",
+    )
+    parser.add_argument(
+        "--binary", default=BUILD_DIR / "release" / "vectron", help="path of the vectron binary"
+    )
     arguments = parser.parse_args()
     if (arguments.command in ("kill", "pause", "resume", "wipe")) != (arguments.node is not None):
-        parser.error(f"{arguments.command} {'takes no' if arguments.node is not None else 'needs a'}"
-                     " node")
+        parser.error(
+            f"{arguments.command} {'takes no' if arguments.node is not None else 'needs a'} node"
+        )
     return arguments
 
 
@@ -38,8 +50,10 @@ def describe(cluster):
     for node in cluster.nodes:
         state = f"pid {node.pid}" if node.is_running else "stopped"
         ports = node.fixed_ports
-        print(f"{node.name:8} {state:14} REST http://127.0.0.1:{ports['http']}  "
-              f"gRPC 127.0.0.1:{ports['grpc']}  data {node.data_dir}")
+        print(
+            f"{node.name:8} {state:14} REST http://127.0.0.1:{ports['http']}  "
+            f"gRPC 127.0.0.1:{ports['grpc']}  data {node.data_dir}"
+        )
 
 
 def show_status(cluster):

@@ -6,8 +6,18 @@ import pathlib
 import struct
 
 FASHION_MNIST_DIR = pathlib.Path("/usr/share/datasets/fashion-mnist")
-FASHION_LABELS = ["T-shirt", "Trouser", "Pullover", "Dress", "Coat", "Sandal", "Shirt", "Sneaker",
-                  "Bag", "Ankle boot"]
+FASHION_LABELS = [
+    "T-shirt",
+    "Trouser",
+    "Pullover",
+    "Dress",
+    "Coat",
+    "Sandal",
+    "Shirt",
+    "Sneaker",
+    "Bag",
+    "Ankle boot",
+]
 
 
 class DataError(Exception):
@@ -33,8 +43,12 @@ def find_texmex(directory):
         raise DataError(f"{directory} is not a directory")
 
     def first_match(kind, stems, suffixes):
-        found = [path for stem in stems for suffix in suffixes
-                 for path in sorted(directory.glob(f"{stem}{suffix}"))]
+        found = [
+            path
+            for stem in stems
+            for suffix in suffixes
+            for path in sorted(directory.glob(f"{stem}{suffix}"))
+        ]
         return found[0] if found else None
 
     base = first_match("base", ["base", "*_base"], [".bvecs", ".fvecs"])
@@ -42,8 +56,10 @@ def find_texmex(directory):
     truth = first_match("groundtruth", ["groundtruth", "*_groundtruth"], [".ivecs"])
     if base is None or queries is None:
         missing = "base" if base is None else "query"
-        raise DataError(f"{directory}: no {missing}.bvecs, {missing}.fvecs, *_{missing}.bvecs or "
-                        f"*_{missing}.fvecs")
+        raise DataError(
+            f"{directory}: no {missing}.bvecs, {missing}.fvecs, *_{missing}.bvecs or "
+            f"*_{missing}.fvecs"
+        )
     return DataSet(directory.resolve().name, base, queries, truth)
 
 
@@ -54,7 +70,7 @@ def read_idx(path, dimensions):
     if data[:4] != bytes([0, 0, 8, dimensions]):
         raise DataError(f"{path}: not an IDX file of bytes in {dimensions} dimensions")
     shape = struct.unpack_from(f">{dimensions}i", data, 4)
-    body = data[4 + 4 * dimensions:]
+    body = data[4 + 4 * dimensions :]
     size = 1
     for extent in shape:
         size *= extent
@@ -74,14 +90,20 @@ def _write_bvecs(path, count, dimension, body):
     header = struct.pack("<i", dimension)
     with open(path, "wb") as file:
         for row in range(count):
-            file.write(header + body[row * dimension:(row + 1) * dimension])
+            file.write(header + body[row * dimension : (row + 1) * dimension])
 
 
 def fashion_mnist(directory):
     """Converts Debian's Fashion-MNIST to .bvecs files in `directory`."""
-    paths = {name: FASHION_MNIST_DIR / f"{name}-ubyte.gz"
-             for name in ("train-images-idx3", "train-labels-idx1", "t10k-images-idx3",
-                          "t10k-labels-idx1")}
+    paths = {
+        name: FASHION_MNIST_DIR / f"{name}-ubyte.gz"
+        for name in (
+            "train-images-idx3",
+            "train-labels-idx1",
+            "t10k-images-idx3",
+            "t10k-labels-idx1",
+        )
+    }
     for path in paths.values():
         if not path.exists():
             raise DataError(f"{path} is missing: apt-get install dataset-fashion-mnist")
@@ -93,8 +115,14 @@ def fashion_mnist(directory):
         if label_count != count:
             raise DataError(f"{FASHION_MNIST_DIR}: {count} images, {label_count} labels")
         _write_bvecs(directory / f"{name}.bvecs", count, rows * columns, pixels)
-    return DataSet("Fashion-MNIST", directory / "base.bvecs", directory / "query.bvecs", None,
-                   labels["base"], labels["query"])
+    return DataSet(
+        "Fashion-MNIST",
+        directory / "base.bvecs",
+        directory / "query.bvecs",
+        None,
+        labels["base"],
+        labels["query"],
+    )
 
 
 class VectorReader:

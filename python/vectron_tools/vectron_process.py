@@ -26,8 +26,9 @@ class Server:
     is kept when the server exits. Output is appended to `log_path` across restarts.
     """
 
-    def __init__(self, binary, data_dir, log_path, args=(), env=None, host="127.0.0.1",
-                 launcher=()):
+    def __init__(
+        self, binary, data_dir, log_path, args=(), env=None, host="127.0.0.1", launcher=()
+    ):
         self.binary = pathlib.Path(binary)
         self.data_dir = pathlib.Path(data_dir)
         self.log_path = pathlib.Path(log_path)
@@ -70,14 +71,25 @@ class Server:
         if self.process is not None and self.process.poll() is None:
             raise ServerFailed(f"pid {self.process.pid} is still running")
         env = environment(self.env)
-        command = [*self.launcher, str(self.binary), "serve", "--data-dir", str(self.data_dir),
-                   "--http-listen", f"{self.host}:0", "--grpc-listen", f"{self.host}:0", *self.args]
+        command = [
+            *self.launcher,
+            str(self.binary),
+            "serve",
+            "--data-dir",
+            str(self.data_dir),
+            "--http-listen",
+            f"{self.host}:0",
+            "--grpc-listen",
+            f"{self.host}:0",
+            *self.args,
+        ]
         with open(self.log_path, "ab") as log:
             # A separate process group sends Ctrl-C only to the caller, which then stops the server
             # gracefully. Avoid setsid: Linux autogroups would give each server an equal CPU share,
             # so one server's background threads could delay another's requests.
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=log, env=env, process_group=0)  # Python 3.11
+            self.process = subprocess.Popen(
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env, process_group=0
+            )  # Python 3.11
 
     def start(self, timeout_s=60):
         self.spawn()
@@ -123,7 +135,9 @@ class Server:
         try:
             return self.process.wait(timeout_s)
         except subprocess.TimeoutExpired:
-            raise ServerFailed(f"the server is still running after {timeout_s} s:\n{self.log_tail()}") from None
+            raise ServerFailed(
+                f"the server is still running after {timeout_s} s:\n{self.log_tail()}"
+            ) from None
 
     def kill9(self):
         """Sends SIGKILL and waits for the process to exit."""
@@ -159,8 +173,12 @@ class Server:
     def http(self, method, path, body=None, timeout_s=60):
         """(status, decoded JSON or text) of one REST request."""
         data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(self.http_url + path, data=data, method=method,
-                                         headers={"Content-Type": "application/json"})
+        request = urllib.request.Request(
+            self.http_url + path,
+            data=data,
+            method=method,
+            headers={"Content-Type": "application/json"},
+        )
         try:
             with urllib.request.urlopen(request, timeout=timeout_s) as response:
                 return response.status, _decode(response)
@@ -171,12 +189,19 @@ class Server:
     def client(self, *args, timeout_s=600, check=True, progress=False):
         """Runs `vectron ARGS --server <this one>` and returns the CompletedProcess."""
         command = [str(self.binary), *map(str, args), "--server", self.grpc_address]
-        done = subprocess.run(command, stdout=subprocess.PIPE,
-                              stderr=None if progress else subprocess.PIPE, text=True,
-                              timeout=timeout_s, check=False)
+        done = subprocess.run(
+            command,
+            stdout=subprocess.PIPE,
+            stderr=None if progress else subprocess.PIPE,
+            text=True,
+            timeout=timeout_s,
+            check=False,
+        )
         if check and done.returncode != 0:
-            raise ServerFailed(f"{' '.join(command)}\nexited with {done.returncode}:\n"
-                               f"{done.stdout}{done.stderr or ''}")
+            raise ServerFailed(
+                f"{' '.join(command)}\nexited with {done.returncode}:\n"
+                f"{done.stdout}{done.stderr or ''}"
+            )
         return done
 
     def bench(self, *args, **kwargs):

@@ -25,16 +25,26 @@ def sparse(text):
 
 
 def document(text, group, year):
-    return Document(content=text, meta={"group": group, "year": year},
-                    embedding=documents.dense(text), sparse_embedding=sparse(text))
+    return Document(
+        content=text,
+        meta={"group": group, "year": year},
+        embedding=documents.dense(text),
+        sparse_embedding=sparse(text),
+    )
 
 
 def open_store(server, name):
     """Returns an empty store, which creates its own collection."""
     return QdrantDocumentStore(
-        url=server.http_url, index=name, embedding_dim=documents.DIMENSION, progress_bar=False,
-        use_sparse_embeddings=True, sparse_idf=True, recreate_index=True,
-        payload_fields_to_index=[{"field_name": "meta.group", "field_schema": "keyword"}])
+        url=server.http_url,
+        index=name,
+        embedding_dim=documents.DIMENSION,
+        progress_bar=False,
+        use_sparse_embeddings=True,
+        sparse_idf=True,
+        recreate_index=True,
+        payload_fields_to_index=[{"field_name": "meta.group", "field_schema": "keyword"}],
+    )
 
 
 @pytest.fixture(scope="module")
@@ -66,8 +76,11 @@ def test_search(store):
     assert found[0].score > found[1].score
     assert found[0].embedding == pytest.approx(documents.dense("resize many photos at once"))
     assert found[0].meta == {"group": "graphics", "year": 2021}
-    found = retriever.run(documents.dense("resize many photos at once"), top_k=10,
-                          filters=where("group", "==", "sound"))["documents"]
+    found = retriever.run(
+        documents.dense("resize many photos at once"),
+        top_k=10,
+        filters=where("group", "==", "sound"),
+    )["documents"]
     assert texts_of(found)[0] == "play music and resize its window"
     assert {one.meta["group"] for one in found} == {"sound"}
 
@@ -82,25 +95,34 @@ def test_hybrid_search(store):
     query = "edit with a terminal"
     found = retriever.run(documents.dense(query), sparse(query))["documents"]
     assert set(texts_of(found)[:2]) == {"edit text in a terminal", "edit music in a terminal"}
-    found = retriever.run(documents.dense(query), sparse(query), rrf_k=10, rrf_weights=[3., 1.],
-                          filters=where("group", "in", ["sound", "graphics"]))["documents"]
+    found = retriever.run(
+        documents.dense(query),
+        sparse(query),
+        rrf_k=10,
+        rrf_weights=[3.0, 1.0],
+        filters=where("group", "in", ["sound", "graphics"]),
+    )["documents"]
     assert texts_of(found)[0] == "edit music in a terminal"
     assert {one.meta["group"] for one in found} <= {"sound", "graphics"}
-    found = retriever.run(documents.dense(query), sparse(query), group_by="meta.group",
-                          group_size=1)["documents"]
+    found = retriever.run(
+        documents.dense(query), sparse(query), group_by="meta.group", group_size=1
+    )["documents"]
     groups = [one.meta["group"] for one in found]
     assert groups[:2] == ["editors", "sound"] and len(set(groups)) == len(groups)
 
 
-@pytest.mark.parametrize("filters, count", [
-    (where("group", "==", "sound"), 3),
-    (where("group", "!=", "filling"), len(documents.DOCUMENTS)),
-    (where("year", ">=", 2022), 3),
-    (where("group", "not in", ["filling", "sound", "graphics"]), 1),
-    (both(where("year", "<", 2021), where("group", "in", ["sound", "editors"])), 2),
-    ({"operator": "NOT", "conditions": [where("year", "<", 2021)]}, 5),
-    (where("year", "<", 2021), 122),
-])
+@pytest.mark.parametrize(
+    "filters, count",
+    [
+        (where("group", "==", "sound"), 3),
+        (where("group", "!=", "filling"), len(documents.DOCUMENTS)),
+        (where("year", ">=", 2022), 3),
+        (where("group", "not in", ["filling", "sound", "graphics"]), 1),
+        (both(where("year", "<", 2021), where("group", "in", ["sound", "editors"])), 2),
+        ({"operator": "NOT", "conditions": [where("year", "<", 2021)]}, 5),
+        (where("year", "<", 2021), 122),
+    ],
+)
 def test_filters(store, filters, count):
     assert store.count_documents_by_filter(filters) == count
     assert len(store.filter_documents(filters)) == count

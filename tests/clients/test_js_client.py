@@ -19,15 +19,26 @@ def js_directory(tmp_path_factory):
     directory = tmp_path_factory.mktemp("js")
     for name in ("package.json", "client_test.mjs"):
         shutil.copy(SOURCES / name, directory)
-    subprocess.run(["npm", "install", "--package-lock=false", "--no-audit", "--no-fund"],
-                   cwd=directory, check=True, timeout=300, capture_output=True)
+    subprocess.run(
+        ["npm", "install", "--package-lock=false", "--no-audit", "--no-fund"],
+        cwd=directory,
+        check=True,
+        timeout=300,
+        capture_output=True,
+    )
     return directory
 
 
 def test_js_client(js_directory, shared_server):
-    done = subprocess.run(["node", "--test", "client_test.mjs"], cwd=js_directory, timeout=300,
-                          env={**os.environ, "VECTRON_URL": shared_server.http_url},
-                          capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        ["node", "--test", "client_test.mjs"],
+        cwd=js_directory,
+        timeout=300,
+        env={**os.environ, "VECTRON_URL": shared_server.http_url},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     assert done.returncode == 0, done.stdout + done.stderr
     # Make sure that the tests ran. The pattern matches both TAP and Node's spec format.
     assert re.search(r"^\W+ pass 4$", done.stdout, re.MULTILINE), done.stdout

@@ -33,17 +33,26 @@ def store(request, shared_server):
     """A store with all documents, in each retrieval mode. It creates its own collection."""
     texts, groups, years = zip(*documents.DOCUMENTS, *documents.FILLER)
     created = QdrantVectorStore.from_texts(
-        list(texts), Dense(), [{"group": g, "year": y} for g, y in zip(groups, years)],
-        collection_name=f"langchain-{request.param.value}", url=shared_server.http_url,
-        retrieval_mode=request.param, sparse_embedding=Sparse(), force_recreate=True)
+        list(texts),
+        Dense(),
+        [{"group": g, "year": y} for g, y in zip(groups, years)],
+        collection_name=f"langchain-{request.param.value}",
+        url=shared_server.http_url,
+        retrieval_mode=request.param,
+        sparse_embedding=Sparse(),
+        force_recreate=True,
+    )
     yield created
     created.client.delete_collection(created.collection_name)
 
 
 def metadata_filter(**wanted):
-    return models.Filter(must=[
-        models.FieldCondition(key=f"metadata.{key}", match=models.MatchValue(value=value))
-        for key, value in wanted.items()])
+    return models.Filter(
+        must=[
+            models.FieldCondition(key=f"metadata.{key}", match=models.MatchValue(value=value))
+            for key, value in wanted.items()
+        ]
+    )
 
 
 def texts_of(found):
@@ -53,7 +62,9 @@ def texts_of(found):
 def test_search(store):
     found = store.similarity_search_with_score("resize many photos at once quickly", k=2)
     assert texts_of(document for document, _ in found) == [
-        "resize many photos at once quickly", "resize many photos at once"]
+        "resize many photos at once quickly",
+        "resize many photos at once",
+    ]
     assert found[0][0].metadata["group"] == "graphics"
     assert found[0][1] > found[1][1]
     (last,) = store.similarity_search("filling number119", k=1)
@@ -61,11 +72,14 @@ def test_search(store):
 
 
 def test_search_with_a_filter(store):
-    found = store.similarity_search("resize many photos at once", k=10, filter=metadata_filter(group="sound"))
+    found = store.similarity_search(
+        "resize many photos at once", k=10, filter=metadata_filter(group="sound")
+    )
     assert texts_of(found)[0] == "play music and resize its window"
     assert {document.metadata["group"] for document in found} == {"sound"}
-    since = models.Filter(must=[
-        models.FieldCondition(key="metadata.year", range=models.Range(gte=2023))])
+    since = models.Filter(
+        must=[models.FieldCondition(key="metadata.year", range=models.Range(gte=2023))]
+    )
     found = store.similarity_search("photos with music", k=10, filter=since)
     assert set(texts_of(found)) == {"crop photos by hand", "record music from a microphone"}
 
@@ -77,16 +91,25 @@ def test_mmr_skips_near_duplicates(store):
         return
     query = "resize many photos at once"
     assert texts_of(store.max_marginal_relevance_search(query, k=2, lambda_mult=0))[1] == (
-        "resize many photos at once quickly")
-    retriever = store.as_retriever(search_type="mmr", search_kwargs={
-        "k": 2, "fetch_k": 5, "lambda_mult": .9, "filter": metadata_filter(group="graphics")})
+        "resize many photos at once quickly"
+    )
+    retriever = store.as_retriever(
+        search_type="mmr",
+        search_kwargs={
+            "k": 2,
+            "fetch_k": 5,
+            "lambda_mult": 0.9,
+            "filter": metadata_filter(group="graphics"),
+        },
+    )
     assert texts_of(retriever.invoke(query)) == [query, "crop photos by hand"]
 
 
 def test_add_get_replace_and_delete(store):
     one, other = str(uuid.uuid4()), str(uuid.uuid4())
-    assert store.add_documents([Document("a zebra", metadata={"group": "animals"}),
-                                Document("an okapi")], ids=[one, other]) == [one, other]
+    assert store.add_documents(
+        [Document("a zebra", metadata={"group": "animals"}), Document("an okapi")], ids=[one, other]
+    ) == [one, other]
     assert texts_of(store.similarity_search("zebra", k=1)) == ["a zebra"]
     assert set(texts_of(store.get_by_ids([one, other]))) == {"a zebra", "an okapi"}
     store.add_texts(["a quagga"], ids=[one])
@@ -99,6 +122,10 @@ def test_add_get_replace_and_delete(store):
 
 def test_opens_an_existing_collection(store, shared_server):
     reopened = QdrantVectorStore.from_existing_collection(
-        store.collection_name, Dense(), url=shared_server.http_url,
-        retrieval_mode=store.retrieval_mode, sparse_embedding=Sparse())
+        store.collection_name,
+        Dense(),
+        url=shared_server.http_url,
+        retrieval_mode=store.retrieval_mode,
+        sparse_embedding=Sparse(),
+    )
     assert texts_of(reopened.similarity_search("edit text", k=1)) == ["edit text in a terminal"]

@@ -22,8 +22,12 @@ def sparse(texts):
 
 
 def node(text, group, year):
-    created = TextNode(text=text, metadata={"group": group, "year": year},
-                    embedding=documents.dense(text), excluded_embed_metadata_keys=["group", "year"])
+    created = TextNode(
+        text=text,
+        metadata={"group": group, "year": year},
+        embedding=documents.dense(text),
+        excluded_embed_metadata_keys=["group", "year"],
+    )
     created.relationships[NodeRelationship.SOURCE] = RelatedNodeInfo(node_id=f"file of {group}")
     return created
 
@@ -33,9 +37,14 @@ def store(request, shared_server):
     """A store with all documents. It creates its own collection and `doc_id` index."""
     client = QdrantClient(url=shared_server.http_url, timeout=60)
     created = QdrantVectorStore(
-        "llama", client=client, aclient=AsyncQdrantClient(url=shared_server.http_url, timeout=60),
-        enable_hybrid=request.param, sparse_doc_fn=sparse, sparse_query_fn=sparse,
-        payload_indexes=[{"field_name": "group", "field_schema": models.PayloadSchemaType.KEYWORD}])
+        "llama",
+        client=client,
+        aclient=AsyncQdrantClient(url=shared_server.http_url, timeout=60),
+        enable_hybrid=request.param,
+        sparse_doc_fn=sparse,
+        sparse_query_fn=sparse,
+        payload_indexes=[{"field_name": "group", "field_schema": models.PayloadSchemaType.KEYWORD}],
+    )
     created.add([node(*document) for document in documents.DOCUMENTS + documents.FILLER])
     yield created
     created.clear()
@@ -43,14 +52,22 @@ def store(request, shared_server):
 
 
 def make_query(text, limit=10, mode=VectorStoreQueryMode.DEFAULT, **options):
-    return VectorStoreQuery(query_embedding=documents.dense(text), query_str=text,
-                            similarity_top_k=limit, mode=mode, **options)
+    return VectorStoreQuery(
+        query_embedding=documents.dense(text),
+        query_str=text,
+        similarity_top_k=limit,
+        mode=mode,
+        **options,
+    )
 
 
 def where(*conditions):
-    return MetadataFilters(filters=[
-        MetadataFilter(key=key, operator=operator, value=value)
-        for key, operator, value in conditions])
+    return MetadataFilters(
+        filters=[
+            MetadataFilter(key=key, operator=operator, value=value)
+            for key, operator, value in conditions
+        ]
+    )
 
 
 def texts_of(nodes):
@@ -60,23 +77,46 @@ def texts_of(nodes):
 def test_search(store):
     found = store.query(make_query("resize many photos at once", limit=2))
     assert texts_of(found.nodes) == [
-        "resize many photos at once", "resize many photos at once quickly"]
+        "resize many photos at once",
+        "resize many photos at once quickly",
+    ]
     assert found.similarities[0] == pytest.approx(1)
     assert found.nodes[0].metadata == {"group": "graphics", "year": 2021}
     assert found.ids == [one.node_id for one in found.nodes]
 
 
-@pytest.mark.parametrize("conditions, texts", [
-    ([("group", FilterOperator.EQ, "sound"), ("year", FilterOperator.GT, 2020)],
-     {"play music and resize its window", "record music from a microphone"}),
-    ([("group", FilterOperator.IN, ["editors", "sound"]), ("year", FilterOperator.LTE, 2020)],
-     {"edit text in a terminal", "edit music in a terminal"}),
-    ([("group", FilterOperator.NIN, ["filling", "sound"]), ("year", FilterOperator.NE, 2021)],
-     {"resize many photos at once quickly", "crop photos by hand", "edit text in a terminal"}),
-    ([("group", FilterOperator.TEXT_MATCH, "Editors")], {"edit text in a terminal"}),
-    ([("missing", FilterOperator.IS_EMPTY, None), ("year", FilterOperator.EQ, 2022)],
-     {"resize many photos at once quickly"}),
-])
+@pytest.mark.parametrize(
+    "conditions, texts",
+    [
+        (
+            [("group", FilterOperator.EQ, "sound"), ("year", FilterOperator.GT, 2020)],
+            {"play music and resize its window", "record music from a microphone"},
+        ),
+        (
+            [
+                ("group", FilterOperator.IN, ["editors", "sound"]),
+                ("year", FilterOperator.LTE, 2020),
+            ],
+            {"edit text in a terminal", "edit music in a terminal"},
+        ),
+        (
+            [
+                ("group", FilterOperator.NIN, ["filling", "sound"]),
+                ("year", FilterOperator.NE, 2021),
+            ],
+            {
+                "resize many photos at once quickly",
+                "crop photos by hand",
+                "edit text in a terminal",
+            },
+        ),
+        ([("group", FilterOperator.TEXT_MATCH, "Editors")], {"edit text in a terminal"}),
+        (
+            [("missing", FilterOperator.IS_EMPTY, None), ("year", FilterOperator.EQ, 2022)],
+            {"resize many photos at once quickly"},
+        ),
+    ],
+)
 def test_filters(store, conditions, texts):
     found = store.query(make_query("resize music", filters=where(*conditions)))
     assert set(texts_of(found.nodes)) == texts
@@ -97,16 +137,32 @@ def test_hybrid_search(store):
             store.query(make_query("photos", mode=VectorStoreQueryMode.HYBRID))
         return
     for mode in (VectorStoreQueryMode.HYBRID, VectorStoreQueryMode.SPARSE):
-        found = store.query(make_query("record with a microphone", limit=2, mode=mode, sparse_top_k=5,
-                                filters=where(("year", FilterOperator.GTE, 2000))))
+        found = store.query(
+            make_query(
+                "record with a microphone",
+                limit=2,
+                mode=mode,
+                sparse_top_k=5,
+                filters=where(("year", FilterOperator.GTE, 2000)),
+            )
+        )
         assert texts_of(found.nodes)[0] == "record music from a microphone"
         assert "filling" not in {one.metadata["group"] for one in found.nodes}
 
 
 def test_delete(store):
     animals = where(("group", FilterOperator.EQ, "animals"))
-    store.add([node(text, "animals", year) for text, year in [
-        ("a zebra", 1990), ("an okapi", 1991), ("a quagga", 1992), ("a kiang", 1993)]])
+    store.add(
+        [
+            node(text, "animals", year)
+            for text, year in [
+                ("a zebra", 1990),
+                ("an okapi", 1991),
+                ("a quagga", 1992),
+                ("a kiang", 1993),
+            ]
+        ]
+    )
     zebra, *others = sorted(store.get_nodes(filters=animals), key=lambda one: one.metadata["year"])
     store.delete_nodes([zebra.node_id])
     assert set(texts_of(store.get_nodes(filters=animals))) == set(texts_of(others))

@@ -48,9 +48,13 @@ def make_collection(client, request):
 def filled(client, make_collection, rows):
     """A Euclidean collection of all rows, with ids 0 to COUNT - 1."""
     name = make_collection(models.VectorParams(size=DIMENSION, distance=models.Distance.EUCLID))
-    client.upsert(name, points=[
-        models.PointStruct(id=i, vector=row.tolist(), payload={"row": i, "even": i % 2 == 0})
-        for i, row in enumerate(rows)])
+    client.upsert(
+        name,
+        points=[
+            models.PointStruct(id=i, vector=row.tolist(), payload={"row": i, "even": i % 2 == 0})
+            for i, row in enumerate(rows)
+        ],
+    )
     return name
 
 
@@ -61,10 +65,15 @@ def nearest(rows, query, count):
 
 def test_collections(client, make_collection):
     params = models.VectorParams(size=4, distance=models.Distance.COSINE)
-    name = make_collection(params, hnsw_config=models.HnswConfigDiff(m=24, ef_construct=128),
-                           quantization_config=models.ScalarQuantization(
-                               scalar=models.ScalarQuantizationConfig(type=models.ScalarType.INT8)),
-                           shard_number=2, on_disk_payload=True)
+    name = make_collection(
+        params,
+        hnsw_config=models.HnswConfigDiff(m=24, ef_construct=128),
+        quantization_config=models.ScalarQuantization(
+            scalar=models.ScalarQuantizationConfig(type=models.ScalarType.INT8)
+        ),
+        shard_number=2,
+        on_disk_payload=True,
+    )
     assert client.collection_exists(name)
     assert not client.collection_exists(name + "-not")
     assert name in [c.name for c in client.get_collections().collections]
@@ -112,15 +121,20 @@ def test_alias_can_be_switched(client, make_collection):
 
     def create_alias(collection):
         return models.CreateAliasOperation(
-            create_alias=models.CreateAlias(collection_name=collection, alias_name="live"))
+            create_alias=models.CreateAlias(collection_name=collection, alias_name="live")
+        )
 
     def found():
         return [point.id for point in client.query_points("live", query=[1, 0]).points]
 
     assert client.update_collection_aliases([create_alias(old)])
     assert found() == [1]
-    assert client.update_collection_aliases([
-        models.DeleteAliasOperation(delete_alias=models.DeleteAlias(alias_name="live")), create_alias(new)])
+    assert client.update_collection_aliases(
+        [
+            models.DeleteAliasOperation(delete_alias=models.DeleteAlias(alias_name="live")),
+            create_alias(new),
+        ]
+    )
     assert found() == [2]
     client.create_payload_index("live", "n", models.PayloadSchemaType.INTEGER)
     assert "n" in client.get_collection(new).payload_schema
@@ -139,13 +153,19 @@ def test_payload_indexes_are_listed_in_the_schema(client, filled):
     for _ in range(2):
         done = client.create_payload_index(filled, "even", models.PayloadSchemaType.BOOL)
         assert done.status == models.UpdateStatus.COMPLETED
-    text = models.TextIndexParams(type=models.TextIndexType.TEXT, lowercase=True, max_token_len=20,
-                                  tokenizer=models.TokenizerType.MULTILINGUAL)
+    text = models.TextIndexParams(
+        type=models.TextIndexType.TEXT,
+        lowercase=True,
+        max_token_len=20,
+        tokenizer=models.TokenizerType.MULTILINGUAL,
+    )
     client.create_payload_index(filled, "a.b[].c", text)
     assert schema() == {
         "even": models.PayloadIndexInfo(data_type=models.PayloadSchemaType.BOOL, points=COUNT),
-        "a.b[].c": models.PayloadIndexInfo(data_type=models.PayloadSchemaType.TEXT, params=text,
-                                           points=0)}
+        "a.b[].c": models.PayloadIndexInfo(
+            data_type=models.PayloadSchemaType.TEXT, params=text, points=0
+        ),
+    }
     client.delete_payload_index(filled, "a.b[].c")
     client.delete_payload_index(filled, "a.b[].c")
     assert list(schema()) == ["even"]
@@ -166,9 +186,22 @@ def found_by(client, name, query_filter):
 
 def test_filters(client, make_collection):
     name = make_collection(models.VectorParams(size=2, distance=models.Distance.DOT))
-    client.upsert(name, [models.PointStruct(id=i, vector=[i, 1], payload={
-        "tenant": "a" if i % 2 else "b", "size": i, "tags": [f"t{i % 3}"],
-        "at": {"lat": i / 10, "lon": 0}}) for i in range(1, 101)])
+    client.upsert(
+        name,
+        [
+            models.PointStruct(
+                id=i,
+                vector=[i, 1],
+                payload={
+                    "tenant": "a" if i % 2 else "b",
+                    "size": i,
+                    "tags": [f"t{i % 3}"],
+                    "at": {"lat": i / 10, "lon": 0},
+                },
+            )
+            for i in range(1, 101)
+        ],
+    )
 
     def found(query_filter):
         return found_by(client, name, query_filter)
@@ -177,15 +210,19 @@ def test_filters(client, make_collection):
     small = field("size", range=models.Range(lt=8))
     assert found(models.Filter(must=[tenant, small])) == [1, 3, 5, 7]
     assert found(models.Filter(must=[small], must_not=[tenant])) == [2, 4, 6]
-    assert found(models.Filter(must=[small, field("tags", match=models.MatchAny(any=["t1"]))])) == \
-        [1, 4, 7]
+    assert found(models.Filter(must=[small, field("tags", match=models.MatchAny(any=["t1"]))])) == [
+        1,
+        4,
+        7,
+    ]
     assert found(models.Filter(must=[models.HasIdCondition(has_id=[5, 500, 6]), tenant])) == [5]
     near = models.GeoRadius(center=models.GeoPoint(lat=1, lon=0), radius=12_000)
     assert found(models.Filter(must=[field("at", geo_radius=near)])) == [9, 10, 11]
 
     client.set_payload(name, {"small": True}, points=models.Filter(must=[small]))
-    assert found(models.Filter(must=[field("small", match=models.MatchValue(value=True))])) == \
-        list(range(1, 8))
+    assert found(models.Filter(must=[field("small", match=models.MatchValue(value=True))])) == list(
+        range(1, 8)
+    )
     client.delete(name, points_selector=models.Filter(must=[tenant]))
     assert found(models.Filter(must=[small])) == [2, 4, 6]
     assert client.count(name).count == 50
@@ -195,10 +232,21 @@ def test_filters(client, make_collection):
 
 def test_text_matching_follows_the_index_settings(client, make_collection):
     name = make_collection(models.VectorParams(size=2, distance=models.Distance.DOT))
-    titles = ["Little Lost Robot", "Robot Dreams", "The Last Question", "Pâté de Foie Gras",
-              "本日の日付は", "Dreaming Is a Private Thing"]
-    client.upsert(name, [models.PointStruct(id=i, vector=[i, 1], payload={"title": title})
-                         for i, title in enumerate(titles)])
+    titles = [
+        "Little Lost Robot",
+        "Robot Dreams",
+        "The Last Question",
+        "Pâté de Foie Gras",
+        "本日の日付は",
+        "Dreaming Is a Private Thing",
+    ]
+    client.upsert(
+        name,
+        [
+            models.PointStruct(id=i, vector=[i, 1], payload={"title": title})
+            for i, title in enumerate(titles)
+        ],
+    )
 
     def found(match):
         return found_by(client, name, models.Filter(must=[field("title", match=match)]))
@@ -226,11 +274,15 @@ def test_text_matching_follows_the_index_settings(client, make_collection):
 
 
 def test_points_round_trip(client, filled, rows):
-    payload = {"text": "naïve \"quotes\" \n", "nested": {"a": [1, 2.5, None, True]}, "empty": {}}
+    payload = {"text": 'naïve "quotes" \n', "nested": {"a": [1, 2.5, None, True]}, "empty": {}}
     name = uuid.uuid4()
-    result = client.upsert(filled, points=[
-        models.PointStruct(id=str(name), vector=rows[0].tolist(), payload=payload),
-        models.PointStruct(id=2**64 - 1, vector=rows[1].tolist())])
+    result = client.upsert(
+        filled,
+        points=[
+            models.PointStruct(id=str(name), vector=rows[0].tolist(), payload=payload),
+            models.PointStruct(id=2**64 - 1, vector=rows[1].tolist()),
+        ],
+    )
     assert result.status == models.UpdateStatus.COMPLETED
     first, second = client.retrieve(filled, ids=[str(name), 2**64 - 1], with_vectors=True)
     assert first.id == str(name)
@@ -252,25 +304,40 @@ def test_upsert_replaces(client, filled, rows):
 
 def test_batch_form(client, make_collection, rows):
     name = make_collection(models.VectorParams(size=DIMENSION, distance=models.Distance.DOT))
-    client.upsert(name, points=models.Batch(ids=list(range(50)), vectors=rows[:50].tolist(),
-                                            payloads=[{"row": i} for i in range(50)]))
-    client.upload_collection(name, vectors=rows[50:], ids=range(50, COUNT), batch_size=100,
-                             wait=True)
+    client.upsert(
+        name,
+        points=models.Batch(
+            ids=list(range(50)),
+            vectors=rows[:50].tolist(),
+            payloads=[{"row": i} for i in range(50)],
+        ),
+    )
+    client.upload_collection(
+        name, vectors=rows[50:], ids=range(50, COUNT), batch_size=100, wait=True
+    )
     assert client.count(name, exact=True).count == COUNT
-    hits = client.query_points(name, query=rows[0].tolist(), limit=5,
-                               search_params=models.SearchParams(exact=True)).points
+    hits = client.query_points(
+        name, query=rows[0].tolist(), limit=5, search_params=models.SearchParams(exact=True)
+    ).points
     expected = rows.astype(np.float64) @ rows[0]
     assert [hit.id for hit in hits] == np.argsort(-expected, kind="stable")[:5].tolist()
     assert [hit.score for hit in hits] == pytest.approx(np.sort(expected)[::-1][:5], rel=1e-5)
 
 
-@pytest.mark.parametrize("params", [None, models.SearchParams(hnsw_ef=256),
-                                    models.SearchParams(exact=True)])
+@pytest.mark.parametrize(
+    "params", [None, models.SearchParams(hnsw_ef=256), models.SearchParams(exact=True)]
+)
 def test_query_by_vector(client, filled, rows, params):
     query = rows[17] + np.float32(0.01)
     ids, distances = nearest(rows, query, 10)
-    hits = client.query_points(filled, query=query.tolist(), limit=10, search_params=params,
-                               with_payload=True, with_vectors=True).points
+    hits = client.query_points(
+        filled,
+        query=query.tolist(),
+        limit=10,
+        search_params=params,
+        with_payload=True,
+        with_vectors=True,
+    ).points
     assert [hit.id for hit in hits] == ids.tolist()
     for hit in hits:
         assert hit.score == pytest.approx(distances[hit.id], rel=1e-4)
@@ -295,9 +362,13 @@ def test_query_by_id_excludes_the_point(client, filled, rows):
 
 
 def test_query_batch(client, filled, rows):
-    responses = client.query_batch_points(filled, requests=[
-        models.QueryRequest(query=rows[i].tolist(), limit=3, with_payload=i == 1)
-        for i in range(4)])
+    responses = client.query_batch_points(
+        filled,
+        requests=[
+            models.QueryRequest(query=rows[i].tolist(), limit=3, with_payload=i == 1)
+            for i in range(4)
+        ],
+    )
     for i, response in enumerate(responses):
         assert [hit.id for hit in response.points] == nearest(rows, rows[i], 3)[0].tolist()
         assert (response.points[0].payload is not None) == (i == 1)
@@ -305,8 +376,13 @@ def test_query_batch(client, filled, rows):
 
 def test_cosine_scores_are_similarities(client, make_collection):
     name = make_collection(models.VectorParams(size=2, distance=models.Distance.COSINE))
-    client.upsert(name, points=[models.PointStruct(id=1, vector=[3.0, 4.0]),
-                                models.PointStruct(id=2, vector=[0.0, 2.0])])
+    client.upsert(
+        name,
+        points=[
+            models.PointStruct(id=1, vector=[3.0, 4.0]),
+            models.PointStruct(id=2, vector=[0.0, 2.0]),
+        ],
+    )
     hits = client.query_points(name, query=[0.0, 1.0], with_vectors=True).points
     assert [hit.id for hit in hits] == [2, 1]
     assert [hit.score for hit in hits] == pytest.approx([1.0, 0.8], abs=1e-6)
@@ -315,14 +391,24 @@ def test_cosine_scores_are_similarities(client, make_collection):
 
 
 def test_named_vectors(client, make_collection):
-    name = make_collection({
-        "image": models.VectorParams(size=2, distance=models.Distance.EUCLID),
-        "text": models.VectorParams(size=3, distance=models.Distance.DOT)})
-    client.upsert(name, points=[
-        models.PointStruct(id=i, vector={"image": [float(i), 0.0], "text": [0.0, 0.0, float(i)]})
-        for i in range(5)])
-    hits = client.query_points(name, query=[0.0, 0.0, 1.0], using="text", limit=2,
-                               with_vectors=["image"]).points
+    name = make_collection(
+        {
+            "image": models.VectorParams(size=2, distance=models.Distance.EUCLID),
+            "text": models.VectorParams(size=3, distance=models.Distance.DOT),
+        }
+    )
+    client.upsert(
+        name,
+        points=[
+            models.PointStruct(
+                id=i, vector={"image": [float(i), 0.0], "text": [0.0, 0.0, float(i)]}
+            )
+            for i in range(5)
+        ],
+    )
+    hits = client.query_points(
+        name, query=[0.0, 0.0, 1.0], using="text", limit=2, with_vectors=["image"]
+    ).points
     assert [hit.id for hit in hits] == [4, 3]
     assert hits[0].vector == {"image": [4.0, 0.0]}
     hits = client.query_points(name, query=[1.2, 0.0], using="image", limit=2).points
@@ -372,11 +458,16 @@ def test_payloads(client, filled):
 
 
 def test_consistency_and_ordering_are_accepted(client, filled, rows):
-    client.upsert(filled, points=[models.PointStruct(id=1, vector=rows[1].tolist())], wait=False,
-                  ordering=models.WriteOrdering.STRONG)
+    client.upsert(
+        filled,
+        points=[models.PointStruct(id=1, vector=rows[1].tolist())],
+        wait=False,
+        ordering=models.WriteOrdering.STRONG,
+    )
     for level in (1, models.ReadConsistencyType.MAJORITY, models.ReadConsistencyType.ALL):
-        hits = client.query_points(filled, query=rows[1].tolist(), limit=1, consistency=level,
-                                   timeout=30).points
+        hits = client.query_points(
+            filled, query=rows[1].tolist(), limit=1, consistency=level, timeout=30
+        ).points
         assert hits[0].id == 1
         assert client.retrieve(filled, ids=[1], consistency=level)[0].payload == {}
 
@@ -387,8 +478,10 @@ def test_empty_requests_return_empty_results(client, filled, rows):
     assert client.query_points(filled, query=rows[0].tolist(), limit=3, offset=COUNT).points == []
     assert client.scroll(filled, offset=COUNT) == ([], None)
     assert client.delete(filled, points_selector=[999_998]).status == models.UpdateStatus.COMPLETED
-    for call in (lambda: client.retrieve("nowhere", ids=[]),
-                 lambda: client.query_batch_points("nowhere", requests=[])):
+    for call in (
+        lambda: client.retrieve("nowhere", ids=[]),
+        lambda: client.query_batch_points("nowhere", requests=[]),
+    ):
         code, text = expect_error(call)
         assert code == 404 and "COLLECTION_NOT_FOUND" in text
 
@@ -415,9 +508,14 @@ def test_request_defaults(client, filled, rows):
     query = rows[9].tolist()
     ids = [hit.id for hit in client.query_points(filled, query=query).points]
     assert ids == nearest(rows, rows[9], 10)[0].tolist()
-    for same in ({"using": ""}, {"query_filter": models.Filter()}, {"score_threshold": 1e9},
-                 {"query_filter": models.Filter(must=[])}, {"offset": 0},
-                 {"search_params": models.SearchParams(exact=True)}):
+    for same in (
+        {"using": ""},
+        {"query_filter": models.Filter()},
+        {"score_threshold": 1e9},
+        {"query_filter": models.Filter(must=[])},
+        {"offset": 0},
+        {"search_params": models.SearchParams(exact=True)},
+    ):
         assert [hit.id for hit in client.query_points(filled, query=query, **same).points] == ids
     assert client.query_points(filled, query=rows[9], limit=1).points[0].id == 9
     assert client.count(filled, exact=False).count == COUNT
@@ -434,8 +532,10 @@ def expect_error(call, *args, **kwargs):
 
 
 def test_unsupported_features_are_named_in_the_error(client, filled, make_collection):
-    code, text = expect_error(make_collection, models.VectorParams(
-        size=2, distance=models.Distance.DOT, datatype=models.Datatype.FLOAT16))
+    code, text = expect_error(
+        make_collection,
+        models.VectorParams(size=2, distance=models.Distance.DOT, datatype=models.Datatype.FLOAT16),
+    )
     assert code == 400 and "float32" in text
     code, text = expect_error(client.create_snapshot, filled)
     assert code == 400 and "/snapshots is not supported" in text
@@ -444,15 +544,25 @@ def test_unsupported_features_are_named_in_the_error(client, filled, make_collec
 def test_errors_describe_the_problem(client, filled):
     code, text = expect_error(client.query_points, filled, query=[1.0, 2.0])
     assert code == 400 and "2" in text and str(DIMENSION) in text
-    code, text = expect_error(client.upsert, filled, points=[
-        models.PointStruct(id=1, vector=[0.0] * DIMENSION),
-        models.PointStruct(id=77, vector=[0.0] * (DIMENSION + 1))])
+    code, text = expect_error(
+        client.upsert,
+        filled,
+        points=[
+            models.PointStruct(id=1, vector=[0.0] * DIMENSION),
+            models.PointStruct(id=77, vector=[0.0] * (DIMENSION + 1)),
+        ],
+    )
     assert code == 400 and "77" in text
-    code, text = expect_error(client.upsert, filled, points=[
-        models.PointStruct(id="not-a-uuid", vector=[0.0] * DIMENSION)])
+    code, text = expect_error(
+        client.upsert,
+        filled,
+        points=[models.PointStruct(id="not-a-uuid", vector=[0.0] * DIMENSION)],
+    )
     assert code == 400 and "UUID" in text
     # A limit above the maximum is accepted if the collection has fewer points than the maximum.
-    assert len(client.query_points(filled, query=[0.0] * DIMENSION, limit=1_000_000).points) == COUNT
+    assert (
+        len(client.query_points(filled, query=[0.0] * DIMENSION, limit=1_000_000).points) == COUNT
+    )
     code, text = expect_error(client.query_points, "nowhere", query=[0.0])
     assert code == 404 and "nowhere" in text
     assert client.count(filled).count == COUNT

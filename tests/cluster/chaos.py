@@ -84,8 +84,10 @@ class Faults:
     def slow_link(self):
         self._cluster.slow_link(self._target)
         create_collection(self._cluster, "bulk")
-        points = [{"id": i, "vector": {}, "payload": {"text": self._rng.randbytes(250_000).hex()}}
-                  for i in range(16)]
+        points = [
+            {"id": i, "vector": {}, "payload": {"text": self._rng.randbytes(250_000).hex()}}
+            for i in range(16)
+        ]
         request(self._target, "PUT", "/collections/bulk/points", {"points": points})
         return self._nodes
 
@@ -97,7 +99,7 @@ class Faults:
 
     def swap_addresses_with_stale_dns(self):
         self._cluster.break_dns("stale")
-        self._cluster.swap_addresses(*self._nodes[:self._rng.randint(1, len(self._nodes))])
+        self._cluster.swap_addresses(*self._nodes[: self._rng.randint(1, len(self._nodes))])
         return self._nodes
 
     def full_disk(self):
@@ -120,8 +122,11 @@ class Faults:
         return self._nodes
 
     def create_while_draining(self):
-        node_id = max(worker["node_id"] for worker in self._target.admin("status")["workers"]
-                      if worker["internal_address"] == self._target.internal_address)
+        node_id = max(
+            worker["node_id"]
+            for worker in self._target.admin("status")["workers"]
+            if worker["internal_address"] == self._target.internal_address
+        )
         self._target.client("admin", "drain", "--node", node_id, "--no-wait")
         request(self._target, "PUT", "/collections/drained", {"vectors": VECTORS})
         self._target.client("admin", "undrain", "--node", node_id)
@@ -131,12 +136,19 @@ class Faults:
 
     def full_memory(self):
         size, batch = 4_096, 100
-        create_collection(self._cluster, "bulk", {"size": size, "distance": "Dot",
-                                                  "hnsw_config": {"m": 4, "ef_construct": 4}})
+        create_collection(
+            self._cluster,
+            "bulk",
+            {"size": size, "distance": "Dot", "hnsw_config": {"m": 4, "ef_construct": 4}},
+        )
         for first in range(0, MEMORY_LIMIT_BYTES // (4 * size), batch):
-            points = [{"id": i, "vector": [i + 0.5] + [1] * (size - 1)}
-                      for i in range(first, first + batch)]
-            code, response = self._target.http("PUT", "/collections/bulk/points", {"points": points})
+            points = [
+                {"id": i, "vector": [i + 0.5] + [1] * (size - 1)}
+                for i in range(first, first + batch)
+            ]
+            code, response = self._target.http(
+                "PUT", "/collections/bulk/points", {"points": points}
+            )
             if code == 507:
                 break
         assert code == 507 and response["status"]["reason"] == "MEMORY_FULL", response
@@ -181,8 +193,12 @@ def request(node, method, path, body=None):
 
 def create_collection(cluster, name, vectors=VECTORS):
     # A replica on every node, so that any majority of nodes is a quorum of every shard.
-    request(cluster.nodes[0], "PUT", f"/collections/{name}",
-            {"vectors": vectors, "shard_number": 3, "replication_factor": len(cluster.nodes)})
+    request(
+        cluster.nodes[0],
+        "PUT",
+        f"/collections/{name}",
+        {"vectors": vectors, "shard_number": 3, "replication_factor": len(cluster.nodes)},
+    )
 
 
 class Ledger:
@@ -230,7 +246,7 @@ class Ledger:
 
     def check_present(self, node, ids):
         for start in range(0, len(ids), 5_000):
-            page = ids[start:start + 5_000]
+            page = ids[start : start + 5_000]
             found = request(node, "POST", self.PATH, {"ids": page, "with_payload": True})
             lost = set(page) - {point["payload"]["id"] for point in found}
             assert not lost, f"{node.name} lost acknowledged points: {sorted(lost)[:20]}"
@@ -238,8 +254,11 @@ class Ledger:
     def _next_batch(self):
         first = next(self._first_ids)
         ids = list(range(first, first + self.BATCH_SIZE))
-        return ids, {"points": [{"id": i, "vector": [i % 97, i % 89, i % 83, 1],
-                                 "payload": {"id": i}} for i in ids]}
+        return ids, {
+            "points": [
+                {"id": i, "vector": [i % 97, i % 89, i % 83, 1], "payload": {"id": i}} for i in ids
+            ]
+        }
 
 
 def run_round(cluster, ledger, fault, rng, checker):
@@ -290,10 +309,15 @@ def schedule(faults, rng):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__,
-                                     formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", type=pathlib.Path, default="build/debug",
-                        help="directory with vectron and tests/check_history")
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument(
+        "--build",
+        type=pathlib.Path,
+        default="build/debug",
+        help="directory with vectron and tests/check_history",
+    )
     parser.add_argument("--minutes", type=float, default=5)
     parser.add_argument("--seed", type=int, default=random.randrange(10**6))
     parser.add_argument("--nodes", type=int, choices=(3, 5), default=3)
@@ -305,8 +329,12 @@ def main():
     directory = tempfile.mkdtemp(prefix=f"chaos-{args.seed}-", dir=args.build)
     print(f"seed {args.seed}; logs and the last history are in {directory}", flush=True)
     try:
-        cluster = fault_cluster.FaultCluster(args.build / "vectron", directory, args.nodes,
-                                             ["--memory-limit-bytes", str(MEMORY_LIMIT_BYTES)])
+        cluster = fault_cluster.FaultCluster(
+            args.build / "vectron",
+            directory,
+            args.nodes,
+            ["--memory-limit-bytes", str(MEMORY_LIMIT_BYTES)],
+        )
     except fault_cluster.NotPermitted as reason:
         sys.exit(f"chaos needs root to create namespaces and mounts: {reason}")
     with cluster:
@@ -318,10 +346,14 @@ def main():
             if counts and minutes >= args.minutes:
                 break
             print(f"{minutes:5.1f} min  {fault:32}", end="", flush=True)
-            counts.append(run_round(cluster, ledger, fault, rng, args.build / "tests/check_history"))
+            counts.append(
+                run_round(cluster, ledger, fault, rng, args.build / "tests/check_history")
+            )
             print(f"{counts[-1]:8,} operations", flush=True)
-    print(f"passed: {len(counts)} faults, {sum(counts):,} linearizable operations, "
-          f"{len(ledger.acknowledged):,} ledger points intact")
+    print(
+        f"passed: {len(counts)} faults, {sum(counts):,} linearizable operations, "
+        f"{len(ledger.acknowledged):,} ledger points intact"
+    )
 
 
 if __name__ == "__main__":

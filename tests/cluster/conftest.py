@@ -40,8 +40,9 @@ def make_fault_cluster(binary, tmp_path):
 
         def make(node_count=3, *args, name="cluster", start=True, **options):
             try:
-                cluster = clusters.enter_context(fault_cluster.FaultCluster(
-                    binary, tmp_path / name, node_count, args, **options))
+                cluster = clusters.enter_context(
+                    fault_cluster.FaultCluster(binary, tmp_path / name, node_count, args, **options)
+                )
             except fault_cluster.NotPermitted as reason:
                 pytest.skip(f"cannot create namespaces or mounts: {reason}")
             return cluster.up() if start else cluster
@@ -63,8 +64,11 @@ def make_collection():
     """make_collection(node, **settings) creates the collection that a Workload uses."""
 
     def make(node, shards=2, **settings):
-        body = {"vectors": {"size": workload.DIMENSION, "distance": "Euclid"},
-                "shard_number": shards, **settings}
+        body = {
+            "vectors": {"size": workload.DIMENSION, "distance": "Euclid"},
+            "shard_number": shards,
+            **settings,
+        }
         status, response = node.http("PUT", f"/collections/{workload.COLLECTION}", body)
         assert status == 200, response
 

@@ -23,8 +23,14 @@ class Node(local_cluster.Node):
     def __init__(self, binary, directory, name, network, number, args):
         self.number = number
         self._address = f"{network.name(number)}:{PORTS['internal']}"
-        args = ["--insecure", "--internal-listen", f"0.0.0.0:{PORTS['internal']}",
-                "--advertise", self._address, *args]
+        args = [
+            "--insecure",
+            "--internal-listen",
+            f"0.0.0.0:{PORTS['internal']}",
+            "--advertise",
+            self._address,
+            *args,
+        ]
         super().__init__(binary, directory, name, PORTS, args, **network.server_options(number))
 
     @property
@@ -111,8 +117,9 @@ class FaultCluster(local_cluster.Cluster):
         node.kill9()
         # Other client ports keep a running workload away from it.
         ports = ["--http-listen", f"{node.host}:0", "--grpc-listen", f"{node.host}:0"]
-        foreign = Node(self.binary, self.directory, f"foreign-{node.name}", self._network,
-                       node.number, ports)
+        foreign = Node(
+            self.binary, self.directory, f"foreign-{node.name}", self._network, node.number, ports
+        )
         self._faults.callback(foreign.wipe)
         return foreign.start()
 
@@ -120,11 +127,17 @@ class FaultCluster(local_cluster.Cluster):
         """Starts copies of the stopped `nodes` on other hosts of the network, and returns them."""
         while len(self._copy_hosts) < len(nodes):
             self._copy_hosts.append(self._network.add_host())
-        hosts = self._copy_hosts[:len(nodes)]
+        hosts = self._copy_hosts[: len(nodes)]
         copies = []
         for node, host in zip(nodes, hosts):
-            copy = Node(self.binary, self.directory, f"copy-{node.name}", self._network, host,
-                        ["--peers", self._peer_list(hosts)])
+            copy = Node(
+                self.binary,
+                self.directory,
+                f"copy-{node.name}",
+                self._network,
+                host,
+                ["--peers", self._peer_list(hosts)],
+            )
             shutil.copytree(node.data_dir, copy.data_dir)
             copy.spawn()
             self._faults.callback(copy.wipe)
@@ -150,8 +163,14 @@ class FaultCluster(local_cluster.Cluster):
         return self._add_node(self._network.add_host(), args)
 
     def _add_node(self, host, args):
-        node = Node(self.binary, self.directory, f"node-{host + 1}", self._network, host,
-                    [*args, *self.extra_args])
+        node = Node(
+            self.binary,
+            self.directory,
+            f"node-{host + 1}",
+            self._network,
+            host,
+            [*args, *self.extra_args],
+        )
         node.data_dir.mkdir()
         run(["mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "tmpfs", node.data_dir])
         self._cleanup.callback(run, ["umount", "--lazy", node.data_dir])

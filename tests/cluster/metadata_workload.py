@@ -42,11 +42,19 @@ class MetadataWorkload:
         """One writer for each register and one observer for each node, not started yet."""
         writers = [self._recreate, self._switch_alias, self._set_strict_mode, self._set_index]
         clients = [(self._nodes, [writer], 0.2) for writer in writers]
-        observers = [self._describe, self._query, self._write_batch, self._list_aliases,
-                     self._read_settings, self._exceed_limit]
+        observers = [
+            self._describe,
+            self._query,
+            self._write_batch,
+            self._list_aliases,
+            self._read_settings,
+            self._exceed_limit,
+        ]
         clients += [([node], observers, 0.01) for node in self._nodes]
-        return [threading.Thread(target=self._run, args=(number, *client), daemon=True)
-                for number, client in enumerate(clients)]
+        return [
+            threading.Thread(target=self._run, args=(number, *client), daemon=True)
+            for number, client in enumerate(clients)
+        ]
 
     def _run(self, number, nodes, operations, pause_s):
         rng = random.Random(f"{self._seed}/{number}")
@@ -85,8 +93,12 @@ class MetadataWorkload:
 
     def _set_strict_mode(self, node, _):
         value = next(self._values)
-        response = self._send(node, "PATCH", f"/collections/{SETTINGS}",
-                             {"strict_mode_config": {"enabled": True, "max_query_limit": value}})
+        response = self._send(
+            node,
+            "PATCH",
+            f"/collections/{SETTINGS}",
+            {"strict_mode_config": {"enabled": True, "max_query_limit": value}},
+        )
         self._record_write("strict_mode", value, response)
         if response.status == 404:
             self._create(node, SETTINGS, value)
@@ -94,11 +106,17 @@ class MetadataWorkload:
     def _set_index(self, node, _):
         value = next(self._values)
         body = {"field_name": "text", "field_schema": {"type": "text", "max_token_len": value}}
-        self._record_write("index", value, self._send(node, "PUT", f"/collections/{SETTINGS}/index", body))
+        self._record_write(
+            "index", value, self._send(node, "PUT", f"/collections/{SETTINGS}/index", body)
+        )
 
     def _create(self, node, name, value):
-        return self._send(node, "PUT", f"/collections/{name}",
-                         {"vectors": {str(value): {"size": 1, "distance": "Dot"}}, "shard_number": 2})
+        return self._send(
+            node,
+            "PUT",
+            f"/collections/{name}",
+            {"vectors": {str(value): {"size": 1, "distance": "Dot"}}, "shard_number": 2},
+        )
 
     # Observers --------------------------------------------------------------
 
@@ -106,20 +124,28 @@ class MetadataWorkload:
         name = rng.choice([RECREATED, ALIAS])
         response = self._send(node, "GET", f"/collections/{name}")
         if response.status == 200:
-            (self._last_seen[node.name, name],) = response.body["result"]["config"]["params"]["vectors"]
+            (self._last_seen[node.name, name],) = response.body["result"]["config"]["params"][
+                "vectors"
+            ]
         self._record_served(name, self._last_seen.get((node.name, name)), response)
 
     def _query(self, node, rng):
         name, vector = self._guess(node, rng)
         stage = {"query": [1], "using": vector}
-        self._record_served(name, vector, self._send(node, "POST", f"/collections/{name}/points/query",
-                                             {**stage, "prefetch": [stage]}))
+        self._record_served(
+            name,
+            vector,
+            self._send(
+                node, "POST", f"/collections/{name}/points/query", {**stage, "prefetch": [stage]}
+            ),
+        )
 
     def _write_batch(self, node, rng):
         name, vector = self._guess(node, rng)
         upsert = {"upsert": {"points": [{"id": i, "vector": {vector: [1]}} for i in range(8)]}}
-        response = self._send(node, "POST", f"/collections/{name}/points/batch",
-                             {"operations": [upsert, upsert]})
+        response = self._send(
+            node, "POST", f"/collections/{name}/points/batch", {"operations": [upsert, upsert]}
+        )
         if response.status == 400 and "operations[1]" in response.body["status"]["error"]:
             self._wrong.append(("a batch saw two collections", response))
         self._record_served(name, vector, response)
@@ -127,8 +153,10 @@ class MetadataWorkload:
     def _list_aliases(self, node, _):
         response = self._send(node, "GET", "/aliases")
         if response.status == 200:
-            values = {alias["alias_name"]: alias["collection_name"].rpartition("_")[2]
-                      for alias in response.body["result"]["aliases"]}
+            values = {
+                alias["alias_name"]: alias["collection_name"].rpartition("_")[2]
+                for alias in response.body["result"]["aliases"]
+            }
             self._record_read(ALIAS, values.get(ALIAS), response)
 
     def _read_settings(self, node, _):
@@ -141,7 +169,9 @@ class MetadataWorkload:
             self._record_read("index", index and index["params"]["max_token_len"], response)
 
     def _exceed_limit(self, node, _):
-        response = self._send(node, "POST", f"/collections/{SETTINGS}/points/scroll", {"limit": 10**6})
+        response = self._send(
+            node, "POST", f"/collections/{SETTINGS}/points/scroll", {"limit": 10**6}
+        )
         if limit := re.search(r"Limit exceeded \d+ > (\d+)", str(response.body)):
             self._record_read("strict_mode", limit[1], response)
 
@@ -154,12 +184,20 @@ class MetadataWorkload:
     def _send(self, node, method, path, body=None):
         begin = time.monotonic_ns()
         status = response_body = None
-        connection = http.client.HTTPConnection(node.host, node.fixed_ports["http"],
-                                                timeout=2 * TIMEOUT_S)
-        with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
+        connection = http.client.HTTPConnection(
+            node.host, node.fixed_ports["http"], timeout=2 * TIMEOUT_S
+        )
+        with (
+            contextlib.closing(connection),
+            contextlib.suppress(OSError, http.client.HTTPException),
+        ):
             if not self._stop.is_set():
-                connection.request(method, f"{path}?timeout={TIMEOUT_S}", body and json.dumps(body),
-                                   {"Content-Type": "application/json"})
+                connection.request(
+                    method,
+                    f"{path}?timeout={TIMEOUT_S}",
+                    body and json.dumps(body),
+                    {"Content-Type": "application/json"},
+                )
                 response = connection.getresponse()
                 status, response_body = response.status, json.loads(response.read())
         return Response(status, response_body, begin, time.monotonic_ns())
@@ -171,13 +209,25 @@ class MetadataWorkload:
             return
         is_done = response.status == 200
         self.changes[register] += is_done
-        self._record({"point": REGISTERS[register], **({"write": value} if value else {"delete": True}),
-                      "begin": response.begin, "end": response.end if is_done else None})
+        self._record(
+            {
+                "point": REGISTERS[register],
+                **({"write": value} if value else {"delete": True}),
+                "begin": response.begin,
+                "end": response.end if is_done else None,
+            }
+        )
 
     def _record_served(self, name, vector, response):
         if response.status in (200, 404):
             self._record_read(name, vector if response.status == 200 else None, response)
 
     def _record_read(self, register, value, response):
-        self._record({"point": REGISTERS[register], "read": value and int(value),
-                      "begin": response.begin, "end": response.end})
+        self._record(
+            {
+                "point": REGISTERS[register],
+                "read": value and int(value),
+                "begin": response.begin,
+                "end": response.end,
+            }
+        )

@@ -62,13 +62,13 @@ class NameServer:
             time.sleep(SLOW_RESPONSE_S)
         labels, end = [], HEADER_BYTES
         while length := query[end]:
-            labels.append(query[end + 1:end + 1 + length].decode())
+            labels.append(query[end + 1 : end + 1 + length].decode())
             end += 1 + length
         flags, ips = self._resolve(".".join(labels))
-        if query[end + 1:end + 3] != TYPE_A:
+        if query[end + 1 : end + 3] != TYPE_A:
             ips = []
         response = query[:2] + struct.pack(">5H", flags, 1, len(ips), 0, 0)
-        response += query[HEADER_BYTES:end + 5]
+        response += query[HEADER_BYTES : end + 5]
         for ip in ips:  # a pointer to the question's name, type, class, TTL, length
             response += struct.pack(">3HIH", 0xC000 | HEADER_BYTES, 1, 1, 0, 4)
             response += socket.inet_aton(ip)

@@ -64,9 +64,19 @@ class Network:
         """The keywords that make a vectron_process.Server run on this host."""
         # `ip netns exec` also creates a mount namespace, so only the server sees this mount.
         script = 'mount --bind "$0" /etc/resolv.conf && exec "$@"'
-        return {"host": self._client_ip(host),
-                "launcher": ["ip", "netns", "exec", self._namespace(host),
-                             "sh", "-c", script, str(self._resolv_conf)]}
+        return {
+            "host": self._client_ip(host),
+            "launcher": [
+                "ip",
+                "netns",
+                "exec",
+                self._namespace(host),
+                "sh",
+                "-c",
+                script,
+                str(self._resolv_conf),
+            ],
+        }
 
     def peer_ip(self, host):
         return self._peer_ips[host]
@@ -89,13 +99,17 @@ class Network:
 
     def drop_packets(self, source, target):
         """Silently, so that the sender sees timeouts and no errors."""
-        self._ip(source, f"neigh replace {self._peer_ips[target]} lladdr {UNUSED_MAC} dev eth0 "
-                         "nud permanent")
+        self._ip(
+            source,
+            f"neigh replace {self._peer_ips[target]} lladdr {UNUSED_MAC} dev eth0 nud permanent",
+        )
 
     def throttle(self, host, mbit_per_s, queue_ms):
         """Limits everything that the host sends."""
-        run(f"tc -n {self._namespace(host)} qdisc replace dev eth0 root tbf "
-            f"rate {mbit_per_s}mbit burst 32kb latency {queue_ms}ms")
+        run(
+            f"tc -n {self._namespace(host)} qdisc replace dev eth0 root tbf "
+            f"rate {mbit_per_s}mbit burst 32kb latency {queue_ms}ms"
+        )
         self._throttled.add(host)
 
     def heal(self):

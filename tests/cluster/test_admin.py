@@ -10,8 +10,14 @@ def admin(cluster, *args, check=True):
 
 def test_admin_commands_change_replicas_leaders_and_membership(cluster):
     node = cluster.nodes[0]
-    assert node.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"},
-                                               "shard_number": 2, "replication_factor": 1})[0] == 200
+    assert (
+        node.http(
+            "PUT",
+            "/collections/c",
+            {"vectors": {"size": 2, "distance": "Dot"}, "shard_number": 2, "replication_factor": 1},
+        )[0]
+        == 200
+    )
     points = [{"id": i, "vector": [i, 1]} for i in range(100)]
     assert node.http("PUT", "/collections/c/points", {"points": points})[0] == 200
 
@@ -31,8 +37,11 @@ def test_admin_commands_change_replicas_leaders_and_membership(cluster):
     # Replace the third node with a fourth.
     cluster.add()
     status = cluster.running[0].admin("status")
-    third = next(w["node_id"] for w in status["workers"]
-                 if w["internal_address"] == cluster.nodes[2].internal_address)
+    third = next(
+        w["node_id"]
+        for w in status["workers"]
+        if w["internal_address"] == cluster.nodes[2].internal_address
+    )
     rejected = admin(cluster, "remove-worker", "--node", third, check=False)
     assert rejected.returncode == 2 and "drain it first" in rejected.stderr
     admin(cluster, "drain", "--node", third)
@@ -51,14 +60,26 @@ def test_admin_commands_change_replicas_leaders_and_membership(cluster):
 
 def test_abandoned_verify_does_not_block_shutdown(cluster):
     node = cluster.nodes[0]
-    assert node.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"},
-                                               "shard_number": 3, "replication_factor": 1})[0] == 200
-    holder = next(other for other in cluster.nodes
-                  if other is not node and other in
-                  [cluster.node_of(shard["leader_node_id"]) for shard in cluster.shards()])
+    assert (
+        node.http(
+            "PUT",
+            "/collections/c",
+            {"vectors": {"size": 2, "distance": "Dot"}, "shard_number": 3, "replication_factor": 1},
+        )[0]
+        == 200
+    )
+    holder = next(
+        other
+        for other in cluster.nodes
+        if other is not node
+        and other in [cluster.node_of(shard["leader_node_id"]) for shard in cluster.shards()]
+    )
     holder.kill9()
-    verify = subprocess.Popen([node.binary, "admin", "verify", "--server", node.grpc_address],
-                              stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    verify = subprocess.Popen(
+        [node.binary, "admin", "verify", "--server", node.grpc_address],
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    )
     time.sleep(1)
     verify.kill()
     verify.wait()

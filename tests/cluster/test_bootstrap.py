@@ -7,9 +7,11 @@ import workload
 
 
 def put(node, point, value):
-    status, response = node.http("PUT", f"/collections/{workload.COLLECTION}/points?wait=true",
-                               {"points": [{"id": point, "vector": [1, 2, 3, 4],
-                                            "payload": {"value": value}}]})
+    status, response = node.http(
+        "PUT",
+        f"/collections/{workload.COLLECTION}/points?wait=true",
+        {"points": [{"id": point, "vector": [1, 2, 3, 4], "payload": {"value": value}}]},
+    )
     assert status == 200, response
 
 
@@ -53,7 +55,7 @@ def test_foreign_node_at_a_member_address_receives_no_data(cluster, make_collect
     for point in range(30):  # so that the members cache the shard leaders
         put(members[point % 2], point, 0)
     foreign.wipe()
-    foreign.args = foreign.args[:foreign.args.index("--peers")]
+    foreign.args = foreign.args[: foreign.args.index("--peers")]
     foreign.start()
     make_collection(foreign, shards=6)  # with the same shard ids
     for point in range(30):
@@ -68,11 +70,15 @@ def test_searches_are_balanced_when_shard_count_equals_replica_count(cluster, ma
     cluster.wait_healthy()
     for _ in range(60):
         status, response = cluster.nodes[0].http(
-            "POST", f"/collections/{workload.COLLECTION}/points/query", {"query": [1, 2, 3, 4]})
+            "POST", f"/collections/{workload.COLLECTION}/points/query", {"query": [1, 2, 3, 4]}
+        )
         assert status == 200, response
     for node in cluster.nodes:
-        counts = re.findall(r'^vectron_worker_requests_total{.*"search".*} (\d+)$',
-                            node.http("GET", "/metrics")[1], re.MULTILINE)
+        counts = re.findall(
+            r'^vectron_worker_requests_total{.*"search".*} (\d+)$',
+            node.http("GET", "/metrics")[1],
+            re.MULTILINE,
+        )
         assert sum(map(int, counts)) >= 30, node.name
 
 
@@ -87,12 +93,23 @@ def test_node_of_another_cluster_cannot_join(make_cluster, tmp_path):
     assert "cluster" in foreign.log_tail()
 
 
-@pytest.mark.parametrize("flags, message", [
-    (["--peers", "127.0.0.1:1,127.0.0.1:2"], "among"),
-    (["--internal-listen", "0.0.0.0:0"], "insecure"),
-])
+@pytest.mark.parametrize(
+    "flags, message",
+    [
+        (["--peers", "127.0.0.1:1,127.0.0.1:2"], "among"),
+        (["--internal-listen", "0.0.0.0:0"], "insecure"),
+    ],
+)
 def test_invalid_cluster_settings_are_rejected(run, tmp_path, flags, message):
-    done = run("serve", "--data-dir", tmp_path / "data", "--http-listen", "127.0.0.1:0",
-               "--grpc-listen", "127.0.0.1:0", *flags)
+    done = run(
+        "serve",
+        "--data-dir",
+        tmp_path / "data",
+        "--http-listen",
+        "127.0.0.1:0",
+        "--grpc-listen",
+        "127.0.0.1:0",
+        *flags,
+    )
     assert done.returncode == 2
     assert message in done.stderr, done.stderr

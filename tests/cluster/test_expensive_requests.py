@@ -12,9 +12,12 @@ def wait_for_searches(cluster, is_expected):
     """Waits until the number of running searches on all workers together is as expected."""
     deadline = time.monotonic() + 20
     while True:
-        running = sum(float(line.split()[1]) for node in cluster.nodes
-                      for line in node.http("GET", "/metrics")[1].splitlines()
-                      if line.startswith("vectron_worker_searches_running"))
+        running = sum(
+            float(line.split()[1])
+            for node in cluster.nodes
+            for line in node.http("GET", "/metrics")[1].splitlines()
+            if line.startswith("vectron_worker_searches_running")
+        )
         if is_expected(running):
             return
         assert time.monotonic() < deadline, f"{running} searches are running"
@@ -49,8 +52,9 @@ def test_every_replica_rejects_a_write_over_budget(make_cluster):
     expensive.load(node, shard_number=1)
     points = [{"id": i, "vector": {}} for i in [*expensive.LARGE_IDS, 99]]
     for name, condition in expensive.filters(random.Random(1)).items():
-        code, response = node.http("PUT", expensive.COLLECTION + "/points",
-                                   {"points": points, "update_filter": condition})
+        code, response = node.http(
+            "PUT", expensive.COLLECTION + "/points", {"points": points, "update_filter": condition}
+        )
         assert code == 400 and "work budget" in response["status"]["error"], (name, response)
     assert node.http("GET", expensive.COLLECTION + "/points/99")[0] == 404
     cluster.nodes[1].kill9()

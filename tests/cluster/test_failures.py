@@ -100,8 +100,11 @@ def test_rolling_restart_fails_no_requests_on_other_nodes(busy, check_history):
         assert node.stop() == 0
         node.start()
         end = time.monotonic_ns()
-        failed = [failure for failure in load.failures
-                  if begin <= failure[0] <= end and failure[1] % len(cluster.nodes) != number]
+        failed = [
+            failure
+            for failure in load.failures
+            if begin <= failure[0] <= end and failure[1] % len(cluster.nodes) != number
+        ]
         assert not failed, failed[:5]
         time.sleep(0.5)
     run_and_check(cluster, load, check_history)

@@ -36,14 +36,28 @@ class GroupWriter(threading.Thread):
     def cycle(self):
         """Stores the group's points, updates them twice, and deletes them in two halves."""
         first = self.group * POINTS
-        self.write("PUT", "/points", {"points": [
-            {"id": first + i, "vector": [i, self.group], "payload": {
-                "group": self.group, "half": i % 2, "value": 0}} for i in range(POINTS)]})
+        self.write(
+            "PUT",
+            "/points",
+            {
+                "points": [
+                    {
+                        "id": first + i,
+                        "vector": [i, self.group],
+                        "payload": {"group": self.group, "half": i % 2, "value": 0},
+                    }
+                    for i in range(POINTS)
+                ]
+            },
+        )
         self.expect(POINTS, value=0)
         for _ in range(2):
             self._value += 1
-            self.write("POST", "/points/payload",
-                       {"payload": {"value": self._value}, "filter": self.where()})
+            self.write(
+                "POST",
+                "/points/payload",
+                {"payload": {"value": self._value}, "filter": self.where()},
+            )
             self.expect(POINTS, value=self._value)
         self.write("POST", "/points/delete", {"filter": self.where(half=1)})
         self.expect(0, half=1)
@@ -52,8 +66,12 @@ class GroupWriter(threading.Thread):
         self.expect(0)
 
     def where(self, **conditions):
-        return {"must": [{"key": key, "match": {"value": value}}
-                         for key, value in ({"group": self.group} | conditions).items()]}
+        return {
+            "must": [
+                {"key": key, "match": {"value": value}}
+                for key, value in ({"group": self.group} | conditions).items()
+            ]
+        }
 
     def write(self, method, path, body):
         """Retries until acknowledged. A retry completes a partially applied write."""
@@ -62,7 +80,9 @@ class GroupWriter(threading.Thread):
 
     def expect(self, count, **conditions):
         found = self.call("POST", "/points/count", {"filter": self.where(**conditions)})["count"]
-        assert found == count, f"{found} of {count} with {conditions} after {self.acknowledged} writes"
+        assert found == count, (
+            f"{found} of {count} with {conditions} after {self.acknowledged} writes"
+        )
 
     def call(self, method, path, body):
         deadline = time.monotonic() + 60
@@ -71,8 +91,12 @@ class GroupWriter(threading.Thread):
             node = self.nodes[number % len(self.nodes)]
             connection = http.client.HTTPConnection(node.host, node.fixed_ports["http"], timeout=30)
             try:
-                connection.request(method, COLLECTION + path, json.dumps(body),
-                                   {"Content-Type": "application/json"})
+                connection.request(
+                    method,
+                    COLLECTION + path,
+                    json.dumps(body),
+                    {"Content-Type": "application/json"},
+                )
                 response = connection.getresponse()
                 response_body = json.loads(response.read())
                 if response.status == 200:
@@ -86,15 +110,16 @@ class GroupWriter(threading.Thread):
             assert time.monotonic() < deadline, last_error
             self.interrupted += 1
             # Let the requests that the failed node had already forwarded arrive.
-            time.sleep(.3)
+            time.sleep(0.3)
             number += 1
 
 
 def run_writers(cluster, kills):
     """Runs the writers while `kills()` kills and restarts nodes."""
     node = cluster.nodes[0]
-    status, response = node.http("PUT", COLLECTION, {
-        "vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 4})
+    status, response = node.http(
+        "PUT", COLLECTION, {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 4}
+    )
     assert status == 200, response
     stop = threading.Event()
     writers = [GroupWriter(cluster.nodes, group, stop) for group in range(GROUPS)]
@@ -114,9 +139,9 @@ def run_writers(cluster, kills):
 def test_each_of_three_nodes_is_killed(cluster):
     def kills():
         for node in list(cluster.nodes):
-            time.sleep(.7)
+            time.sleep(0.7)
             node.kill9()
-            time.sleep(.7)
+            time.sleep(0.7)
             node.start()
 
     run_writers(cluster, kills)
@@ -128,7 +153,7 @@ def test_single_node_is_killed_repeatedly(make_cluster):
     cluster = make_cluster(1)
 
     def kills():
-        for delay_s in (.5, .73, .31, .97):
+        for delay_s in (0.5, 0.73, 0.31, 0.97):
             time.sleep(delay_s)
             cluster.nodes[0].kill9()
             cluster.nodes[0].start()

@@ -20,14 +20,23 @@ def node_id(node):
 
 
 def test_every_disk_can_be_replaced_as_soon_as_the_previous_node_is_ready(
-        cluster, make_collection, make_server):
+    cluster, make_collection, make_server
+):
     # This node is down meanwhile, and returns to a cluster in which it knows no node.
-    absent = make_server("--roles", "placement", "--internal-listen", "127.0.0.1:0", "--join",
-                         ",".join(node.internal_address for node in cluster.nodes)).start()
+    absent = make_server(
+        "--roles",
+        "placement",
+        "--internal-listen",
+        "127.0.0.1:0",
+        "--join",
+        ",".join(node.internal_address for node in cluster.nodes),
+    ).start()
     assert absent.stop() == 0
     make_collection(cluster.nodes[0], shards=6)
-    points = [{"id": i, "vector": [1, 2, 3, 4], "payload": {"value": os.urandom(2000).hex()}}
-              for i in range(300)]
+    points = [
+        {"id": i, "vector": [1, 2, 3, 4], "payload": {"value": os.urandom(2000).hex()}}
+        for i in range(300)
+    ]
     assert cluster.nodes[0].http("PUT", POINTS, {"points": points})[0] == 200
     for node in cluster.nodes:
         cluster.wipe(node)
@@ -74,7 +83,8 @@ def test_a_node_that_is_not_among_its_peers_joins_them(make_cluster, make_server
 
 
 def test_gateway_is_stateless_and_unready_without_its_cluster(
-        make_cluster, make_server, make_collection):
+    make_cluster, make_server, make_collection
+):
     node = make_cluster(1).nodes[0]
     gateway = make_server("--roles", "gateway", "--join", node.internal_address).start()
     make_collection(gateway)
@@ -122,8 +132,14 @@ def test_a_terminating_node_is_unready_but_keeps_serving(make_server, make_colle
 
 
 def test_unreachable_initial_member_is_reported_with_the_cause(make_server):
-    server = make_server("--internal-listen", "127.0.0.1:0", "--advertise", "127.0.0.1:1",
-                         "--peers", "127.0.0.1:1,127.0.0.1:2")
+    server = make_server(
+        "--internal-listen",
+        "127.0.0.1:0",
+        "--advertise",
+        "127.0.0.1:1",
+        "--peers",
+        "127.0.0.1:1,127.0.0.1:2",
+    )
     server.spawn()
     server.wait_ports()
     wait_for(lambda: "refused" in str(server.http("GET", "/readyz")))

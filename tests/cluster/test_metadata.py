@@ -17,13 +17,18 @@ def ok(node, *request):
 
 
 def upsert(node, name, point):
-    return node.http("PUT", f"/collections/{name}/points?timeout=3",
-                     {"points": [{"id": point, "vector": [1]}]})[0]
+    return node.http(
+        "PUT", f"/collections/{name}/points?timeout=3", {"points": [{"id": point, "vector": [1]}]}
+    )[0]
 
 
 def point_alias_at(node, name):
-    ok(node, "POST", "/collections/aliases",
-       {"actions": [{"create_alias": {"alias_name": "live", "collection_name": name}}]})
+    ok(
+        node,
+        "POST",
+        "/collections/aliases",
+        {"actions": [{"create_alias": {"alias_name": "live", "collection_name": name}}]},
+    )
 
 
 def test_the_history_is_linearizable_through_placement_failovers(cluster, check_history):
@@ -31,8 +36,16 @@ def test_the_history_is_linearizable_through_placement_failovers(cluster, check_
 
     def wait_for_changes():
         before = load.metadata.changes.copy()
-        wait_for(lambda: load.wrong or all(load.metadata.changes[register] >= before[register] + 3
-                                           for register in metadata_workload.REGISTERS), 120)
+        wait_for(
+            lambda: (
+                load.wrong
+                or all(
+                    load.metadata.changes[register] >= before[register] + 3
+                    for register in metadata_workload.REGISTERS
+                )
+            ),
+            120,
+        )
 
     try:
         leader = cluster.node_of(cluster.nodes[0].admin("status")["placement"]["leader_node_id"])
@@ -53,7 +66,12 @@ def test_concurrent_changes_of_one_collection_all_take_effect(cluster):
     def change(number):
         node = cluster.nodes[number % 3]
         ok(node, "PATCH", "/collections/live", {"metadata": {f"k{number}": number}})
-        ok(node, "PUT", "/collections/c/index", {"field_name": f"k{number}", "field_schema": "bool"})
+        ok(
+            node,
+            "PUT",
+            "/collections/c/index",
+            {"field_name": f"k{number}", "field_schema": "bool"},
+        )
 
     with concurrent.futures.ThreadPoolExecutor(9) as pool:
         list(pool.map(change, range(9)))

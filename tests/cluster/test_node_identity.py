@@ -20,7 +20,9 @@ def test_all_nodes_change_addresses_at_once(cluster, make_collection):
     ports = local_cluster.free_ports(3)
     moved = {address: f"127.0.0.1:{port}" for address, port in zip(old, ports)}
     for node, port in zip(cluster.nodes, ports):
-        node.args = [",".join(moved.get(part, part) for part in arg.split(",")) for arg in node.args]
+        node.args = [
+            ",".join(moved.get(part, part) for part in arg.split(",")) for arg in node.args
+        ]
         node.fixed_ports["internal"] = port
     cluster.up()
     assert [get(node, 1) for node in cluster.nodes] == [11] * 3
@@ -33,7 +35,9 @@ def test_all_nodes_change_addresses_at_once(cluster, make_collection):
 def swap_internal_addresses(one, other):
     """Swaps the internal addresses of two stopped nodes."""
     one.fixed_ports["internal"], other.fixed_ports["internal"] = (
-        other.fixed_ports["internal"], one.fixed_ports["internal"])
+        other.fixed_ports["internal"],
+        one.fixed_ports["internal"],
+    )
     for node in (one, other):
         node.args[node.args.index("--internal-listen") + 1] = node.internal_address
 
@@ -65,13 +69,18 @@ def test_copied_data_directory_is_rejected_while_the_original_runs(cluster, run,
     assert original.stop() == 0
     shutil.copytree(original.data_dir, tmp_path / "copy")
     original.start()
-    listen = [part for interface in ("http", "grpc", "internal") for part in (f"--{interface}-listen",
-                                                                         "127.0.0.1:0")]
+    listen = [
+        part
+        for interface in ("http", "grpc", "internal")
+        for part in (f"--{interface}-listen", "127.0.0.1:0")
+    ]
     for flags in ([], ["--join", cluster.nodes[0].internal_address]):
         rejected = run("serve", "--data-dir", tmp_path / "copy", *listen, *flags)
         assert rejected.returncode == 2, rejected.stderr
-        assert "duplicates the data directory of the node running at " + original.internal_address \
+        assert (
+            "duplicates the data directory of the node running at " + original.internal_address
             in rejected.stderr
+        )
     assert original.http("GET", "/readyz")[0] == 200
 
 
@@ -100,8 +109,11 @@ def test_outdated_copy_of_a_data_directory_is_rejected(cluster, make_collection,
 
 def test_node_removed_while_paused_exits(cluster):
     first, _, victim = cluster.nodes
-    node = next(worker["node_id"] for worker in first.admin("status")["workers"]
-                if worker["internal_address"] == victim.internal_address)
+    node = next(
+        worker["node_id"]
+        for worker in first.admin("status")["workers"]
+        if worker["internal_address"] == victim.internal_address
+    )
     victim.pause()
     deadline = time.monotonic() + 30
     while first.client("admin", "remove-worker", "--node", node, check=False).returncode != 0:
@@ -112,8 +124,7 @@ def test_node_removed_while_paused_exits(cluster):
     assert "was permanently removed from this cluster" in victim.log_tail()
 
 
-def test_rolling_upgrade_to_another_patch_version(cluster, make_collection, binary,
-                                                                tmp_path):
+def test_rolling_upgrade_to_another_patch_version(cluster, make_collection, binary, tmp_path):
     version = cluster.nodes[0].http("GET", "/")[1]["vectron_version"]
     head, _, patch = version.rpartition(".")
     other = f"{head}.{(int(patch) + 1) % 10}"
@@ -146,9 +157,19 @@ def test_incompatible_peer_protocol_is_rejected(run, tmp_path, protocol):
     port = server.add_insecure_port("127.0.0.1:0")
     server.start()
     try:
-        rejected = run("serve", "--data-dir", tmp_path / "data", "--http-listen", "127.0.0.1:0",
-                      "--grpc-listen", "127.0.0.1:0", "--internal-listen", "127.0.0.1:0",
-                      "--join", f"127.0.0.1:{port}")
+        rejected = run(
+            "serve",
+            "--data-dir",
+            tmp_path / "data",
+            "--http-listen",
+            "127.0.0.1:0",
+            "--grpc-listen",
+            "127.0.0.1:0",
+            "--internal-listen",
+            "127.0.0.1:0",
+            "--join",
+            f"127.0.0.1:{port}",
+        )
     finally:
         server.stop(None)
     assert rejected.returncode != 0

@@ -30,8 +30,12 @@ def request(node, method, path, body=None):
 
 
 def batch(value):
-    return {"points": [{"id": point, "vector": [1, 2, 3, 4], "payload": {"value": value}}
-                       for point in range(BATCH)]}
+    return {
+        "points": [
+            {"id": point, "vector": [1, 2, 3, 4], "payload": {"value": value}}
+            for point in range(BATCH)
+        ]
+    }
 
 
 def assert_serving(nodes):
@@ -39,8 +43,12 @@ def assert_serving(nodes):
     for node in nodes:
         value = os.urandom(4).hex()
         request(node, "PUT", COLLECTION + "/points", batch(value))
-        hits = request(node, "POST", COLLECTION + "/points/query",
-                       {"query": [1, 1, 1, 1], "limit": BATCH, "with_payload": True})["points"]
+        hits = request(
+            node,
+            "POST",
+            COLLECTION + "/points/query",
+            {"query": [1, 1, 1, 1], "limit": BATCH, "with_payload": True},
+        )["points"]
         assert [hit["payload"]["value"] for hit in hits] == [value] * BATCH
 
 
@@ -85,8 +93,9 @@ def test_the_cluster_restarts_without_dns(faulty):
 
 
 @pytest.mark.parametrize("fault", ["slow", "several"])
-def test_a_new_cluster_logs_dns_errors_and_forms_despite_bad_dns(make_fault_cluster,
-                                                                 make_collection, fault):
+def test_a_new_cluster_logs_dns_errors_and_forms_despite_bad_dns(
+    make_fault_cluster, make_collection, fault
+):
     cluster = make_fault_cluster(start=False)
     cluster.break_dns("nxdomain")
     first = cluster.nodes[0]
@@ -112,8 +121,9 @@ def test_requests_are_forwarded_around_a_cut_link_to_the_placement_leader(faulty
     faulty.check_replicas()
 
 
-def test_unreplicated_shards_stay_reachable_across_a_one_way_cut(make_fault_cluster,
-                                                                 make_collection):
+def test_unreplicated_shards_stay_reachable_across_a_one_way_cut(
+    make_fault_cluster, make_collection
+):
     cluster = make_fault_cluster()
     make_collection(cluster.nodes[0], shards=3, replication_factor=1)
     cluster.cut_link(*cluster.nodes[:2], one_way=True)
@@ -177,19 +187,24 @@ def test_a_restored_copy_never_contacts_the_original(cluster, make_collection, t
 def test_requests_without_a_quorum_fail_long_before_their_timeout(faulty):
     node = faulty.busiest_leader()
     faulty.isolate(node)
-    requests = [("PUT", COLLECTION + "/points", batch("lost")),
-                ("GET", COLLECTION + "/points/1", None),
-                ("GET", "/collections/unknown/points/1", None),
-                ("PUT", "/collections/new", SETTINGS)]
+    requests = [
+        ("PUT", COLLECTION + "/points", batch("lost")),
+        ("GET", COLLECTION + "/points/1", None),
+        ("GET", "/collections/unknown/points/1", None),
+        ("PUT", "/collections/new", SETTINGS),
+    ]
     with concurrent.futures.ThreadPoolExecutor(len(requests)) as pool:
-        results = [pool.submit(node.http, method, path + "?timeout=300", body, timeout_s=40)
-                   for method, path, body in requests]
+        results = [
+            pool.submit(node.http, method, path + "?timeout=300", body, timeout_s=40)
+            for method, path, body in requests
+        ]
     for result in results:
         assert result.result()[0] in (503, 504), result.result()
 
 
-def test_a_write_that_outlasts_the_retry_window_on_a_slow_link_succeeds(make_fault_cluster,
-                                                                        make_collection):
+def test_a_write_that_outlasts_the_retry_window_on_a_slow_link_succeeds(
+    make_fault_cluster, make_collection
+):
     cluster = make_fault_cluster()
     make_collection(cluster.nodes[0], shards=1)
     cluster.wait_healthy()

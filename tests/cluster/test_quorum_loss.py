@@ -15,8 +15,9 @@ def wait_for(condition, timeout_s=30):
 
 def test_a_shard_is_recovered_from_its_last_replica(make_cluster, make_collection):
     # Only the first node runs placement, so the placement group survives the other nodes.
-    cluster = make_cluster(4, node_args=[["--roles", "placement,gateway"],
-                                        *[["--roles", "worker,gateway"]] * 3])
+    cluster = make_cluster(
+        4, node_args=[["--roles", "placement,gateway"], *[["--roles", "worker,gateway"]] * 3]
+    )
     first, survivor, *others = cluster.nodes
     status = first.admin("status")
     assert [len(status["placement"]["replicas"]), status["placement"]["leader_node_id"]] == [1, 1]
@@ -35,8 +36,11 @@ def test_a_shard_is_recovered_from_its_last_replica(make_cluster, make_collectio
     for node in others:
         node.kill9()
     # The outcome of this write is unknown, so it may still be applied after the recovery.
-    code, response = first.http("PUT", f"/collections/{workload.COLLECTION}/points?wait=true&timeout=1",
-                              {"points": [{"id": 99, "vector": [1, 2, 3, 4]}]})
+    code, response = first.http(
+        "PUT",
+        f"/collections/{workload.COLLECTION}/points?wait=true&timeout=1",
+        {"points": [{"id": 99, "vector": [1, 2, 3, 4]}]},
+    )
     assert code >= 500 and f"shard {shard}" in response["status"]["error"], response
     code, response = first.http("GET", f"/collections/{workload.COLLECTION}/points/1?timeout=1")
     assert code >= 500 and f"shard {shard}" in response["status"]["error"], response
@@ -93,8 +97,9 @@ def test_last_surviving_node_reports_the_lost_quorum(cluster, make_collection):
 
 
 def test_shards_serve_without_placement_even_after_worker_restarts(make_cluster, make_collection):
-    cluster = make_cluster(4, node_args=[["--roles", "placement,gateway"],
-                                        *[["--roles", "worker,gateway"]] * 3])
+    cluster = make_cluster(
+        4, node_args=[["--roles", "placement,gateway"], *[["--roles", "worker,gateway"]] * 3]
+    )
     placement, *workers = cluster.nodes
     make_collection(placement)
     put(workers[0], 1, 11)
@@ -110,8 +115,12 @@ def test_shards_serve_without_placement_even_after_worker_restarts(make_cluster,
     put(workers[0], 1, 12)
     assert [get(worker, 1) for worker in workers[:2]] == [12, 12]
     begin = time.monotonic()
-    (local, _), _ = (workers[0].http("GET", f"/collections/{workload.COLLECTION}/cluster")[1]
-                     ["result"][f"{where}_shards"] for where in ("local", "remote"))
+    (local, _), _ = (
+        workers[0].http("GET", f"/collections/{workload.COLLECTION}/cluster")[1]["result"][
+            f"{where}_shards"
+        ]
+        for where in ("local", "remote")
+    )
     assert time.monotonic() - begin < 10
     assert local["state"] == "Active"
     placement.start()

@@ -32,8 +32,16 @@ def call(node, method, path, body=None):
 
 
 def create(node, name, size=DIMENSION, shards=1):
-    call(node, "PUT", name, {"vectors": {"size": size, "distance": "Euclid"},
-                             "shard_number": shards, "hnsw_config": {"m": 4, "ef_construct": 8}})
+    call(
+        node,
+        "PUT",
+        name,
+        {
+            "vectors": {"size": size, "distance": "Euclid"},
+            "shard_number": shards,
+            "hnsw_config": {"m": 4, "ef_construct": 8},
+        },
+    )
 
 
 def metric(node, name):
@@ -49,12 +57,18 @@ def vector_tails():
 
 def upsert(node, batch, name="big"):
     """(status, response) of writing one batch of distinct vectors; waits out 429."""
-    points = ",".join(f'{{"id":{batch * BATCH + i},"vector":[0.5,{batch / 100},{tail}]}}'
-                      for i, tail in enumerate(vector_tails()))
+    points = ",".join(
+        f'{{"id":{batch * BATCH + i},"vector":[0.5,{batch / 100},{tail}]}}'
+        for i, tail in enumerate(vector_tails())
+    )
     for _ in range(600):
         with contextlib.closing(http.client.HTTPConnection(node.host, node.http_port, 90)) as link:
-            link.request("PUT", f"/collections/{name}/points", f'{{"points":[{points}]}}',
-                         {"Content-Type": "application/json"})
+            link.request(
+                "PUT",
+                f"/collections/{name}/points",
+                f'{{"points":[{points}]}}',
+                {"Content-Type": "application/json"},
+            )
             response = link.getresponse()
             if response.status != 429:
                 return response.status, json.load(response)
@@ -75,7 +89,7 @@ def fill(node):
 def delete(node, ids, name="big"):
     ids = list(ids)
     for first in range(0, len(ids), 5000):
-        call(node, "POST", f"{name}/points/delete", {"points": ids[first:first + 5000]})
+        call(node, "POST", f"{name}/points/delete", {"points": ids[first : first + 5000]})
 
 
 def assert_stayed_within_limit(node):
@@ -108,13 +122,22 @@ def secret(seed, size=100):
 
 def file_types_holding(node, text):
     # In pieces: compression may split the text.
-    pieces = [text[i:i + 20].encode() for i in range(0, 100, 20)]
+    pieces = [text[i : i + 20].encode() for i in range(0, 100, 20)]
     return {path.suffix for path, data in contents(node) if any(p in data for p in pieces)}
 
 
 def put_texts(node, name, texts):
-    call(node, "PUT", f"{name}/points", {"points": [
-        {"id": i, "vector": [i, 1], "payload": {"text": text}} for i, text in enumerate(texts)]})
+    call(
+        node,
+        "PUT",
+        f"{name}/points",
+        {
+            "points": [
+                {"id": i, "vector": [i, 1], "payload": {"text": text}}
+                for i, text in enumerate(texts)
+            ]
+        },
+    )
 
 
 def test_a_full_node_serves_restarts_and_accepts_writes_after_deletes(make_server):
@@ -144,9 +167,15 @@ def test_sparse_vectors_with_unique_indices_stay_within_the_limit(make_server):
     call(node, "PUT", "c", {"sparse_vectors": {"s": {}}})
     statuses = []
     for first in range(0, 2000, 400):
-        points = [{"id": i, "vector": {"s": {"indices": list(range(i * 1000, (i + 1) * 1000)),
-                                             "values": [1] * 1000}}}
-                  for i in range(first, first + 400)]
+        points = [
+            {
+                "id": i,
+                "vector": {
+                    "s": {"indices": list(range(i * 1000, (i + 1) * 1000)), "values": [1] * 1000}
+                },
+            }
+            for i in range(first, first + 400)
+        ]
         statuses.append(node.http("PUT", "/collections/c/points", {"points": points})[0])
     assert (statuses[0], statuses[-1]) == (200, 507), statuses
     assert_stayed_within_limit(node)
@@ -204,8 +233,12 @@ def test_compact_erases_payloads_everywhere_or_names_the_missing_replica(cluster
     create(node, "c", size=2, shards=2)
     create(node, "bystander", size=2)
     put_texts(node, "c", texts)
-    call(node, "POST", "aliases",
-         {"actions": [{"create_alias": {"collection_name": "c", "alias_name": "a"}}]})
+    call(
+        node,
+        "POST",
+        "aliases",
+        {"actions": [{"create_alias": {"collection_name": "c", "alias_name": "a"}}]},
+    )
     node.admin("compact", "--collection", "a")
     put_texts(node, "c", texts)
     put_texts(node, "bystander", ["only in the log"])
@@ -214,8 +247,11 @@ def test_compact_erases_payloads_everywhere_or_names_the_missing_replica(cluster
         assert file_types_holding(each, texts[0]) >= {".sst"}
         assert file_types_holding(each, texts[1]) >= {".blob"}
 
-    absent_id = next(r["node_id"] for r in cluster.shards()[0]["replicas"]
-                     if cluster.node_of(r["node_id"]) is absent)
+    absent_id = next(
+        r["node_id"]
+        for r in cluster.shards()[0]["replicas"]
+        if cluster.node_of(r["node_id"]) is absent
+    )
     absent.kill9()
     delete(node, [0, 1], "c")
     call(node, "POST", "c/points/payload", {"points": [2, 3], "payload": {"text": "new"}})

@@ -38,12 +38,17 @@ class Workload:
         self._stop = threading.Event()
         self._threads = []
         self._client = threading.local()  # the current thread's client number
-        self.metadata = (MetadataWorkload(nodes, seed, self._record, self.wrong, self._stop)
-                         if metadata else None)
+        self.metadata = (
+            MetadataWorkload(nodes, seed, self._record, self.wrong, self._stop)
+            if metadata
+            else None
+        )
 
     def start(self):
-        self._threads = [threading.Thread(target=self._run, args=(number,), daemon=True)
-                         for number in range(self.clients)]
+        self._threads = [
+            threading.Thread(target=self._run, args=(number,), daemon=True)
+            for number in range(self.clients)
+        ]
         if self.metadata:
             self._threads += self.metadata.threads()
         for thread in self._threads:
@@ -60,8 +65,14 @@ class Workload:
     def check(self, program):
         """Fails unless the history is linearizable."""
         assert not self.wrong, self.wrong[:3]
-        done = subprocess.run([program], input="\n".join(self.lines), text=True,
-                              capture_output=True, timeout=300, check=False)
+        done = subprocess.run(
+            [program],
+            input="\n".join(self.lines),
+            text=True,
+            capture_output=True,
+            timeout=300,
+            check=False,
+        )
         assert done.returncode == 0, done.stdout[-5000:] + done.stderr
         return done.stdout
 
@@ -74,8 +85,9 @@ class Workload:
         connection = None
         while not self._stop.is_set():
             if connection is None:
-                connection = http.client.HTTPConnection(node.host, node.fixed_ports["http"],
-                                                        timeout=self.timeout_s)
+                connection = http.client.HTTPConnection(
+                    node.host, node.fixed_ports["http"], timeout=self.timeout_s
+                )
             try:
                 self._operate(rng, connection)
             except (OSError, http.client.HTTPException) as error:
@@ -91,8 +103,13 @@ class Workload:
         if roll < 0.45:
             self._write(connection, point)
         elif roll < 0.55:
-            self._change(connection, {"point": point, "delete": True}, "POST",
-                         "/points/delete?wait=true", {"points": [point]})
+            self._change(
+                connection,
+                {"point": point, "delete": True},
+                "POST",
+                "/points/delete?wait=true",
+                {"points": [point]},
+            )
         elif roll < 0.8:
             self._read(connection, point)
         else:
@@ -102,9 +119,17 @@ class Workload:
         with self._lock:
             value = self._next_value
             self._next_value += 1
-        self._change(connection, {"point": point, "write": value}, "PUT", "/points?wait=true",
-                     {"points": [{"id": point, "vector": [point, value % 97, 1, 0],
-                                  "payload": {"value": value}}]})
+        self._change(
+            connection,
+            {"point": point, "write": value},
+            "PUT",
+            "/points?wait=true",
+            {
+                "points": [
+                    {"id": point, "vector": [point, value % 97, 1, 0], "payload": {"value": value}}
+                ]
+            },
+        )
 
     def _change(self, connection, entry, method, path, body):
         entry["begin"] = time.monotonic_ns()
@@ -131,21 +156,28 @@ class Workload:
 
     def _search(self, connection):
         begin = time.monotonic_ns()
-        status, body = self._send(connection, "POST", "/points/query",
-                                 {"query": [1, 1, 1, 1], "limit": 2 * len(POINTS),
-                                  "with_payload": True})
+        status, body = self._send(
+            connection,
+            "POST",
+            "/points/query",
+            {"query": [1, 1, 1, 1], "limit": 2 * len(POINTS), "with_payload": True},
+        )
         if status != 200:
             return self._fail(f"query: {status} {body}")
         found = {str(hit["id"]): hit["payload"]["value"] for hit in body["result"]["points"]}
         if len(found) < len(body["result"]["points"]) or not set(map(int, found)) <= set(POINTS):
             self.wrong.append(body)
-        self._record({"search": found, "points": POINTS, "begin": begin,
-                        "end": time.monotonic_ns()})
+        self._record(
+            {"search": found, "points": POINTS, "begin": begin, "end": time.monotonic_ns()}
+        )
 
     def _send(self, connection, method, path, body=None):
-        connection.request(method, f"/collections/{COLLECTION}{path}",
-                           body=None if body is None else json.dumps(body),
-                           headers={"Content-Type": "application/json"})
+        connection.request(
+            method,
+            f"/collections/{COLLECTION}{path}",
+            body=None if body is None else json.dumps(body),
+            headers={"Content-Type": "application/json"},
+        )
         response = connection.getresponse()
         return response.status, json.loads(response.read())
 

@@ -35,11 +35,14 @@ def test_chart_and_compose_name_this_version(run):
     assert f"vectron:{version}" in load(DEPLOY / "compose.yaml")["x-node"]["image"]
 
 
-@pytest.mark.parametrize("path, command", [
-    ("compose.yaml", ["serve"]),
-    ("helm/vectron/templates/_pod.tpl", ["serve"]),
-    ("helm/vectron/templates/scale-down-hooks.yaml", ["admin", "decommission"]),
-])
+@pytest.mark.parametrize(
+    "path, command",
+    [
+        ("compose.yaml", ["serve"]),
+        ("helm/vectron/templates/_pod.tpl", ["serve"]),
+        ("helm/vectron/templates/scale-down-hooks.yaml", ["admin", "decommission"]),
+    ],
+)
 def test_manifests_use_existing_flags(run, path, command):
     used = set(re.findall(r"- (--[a-z-]+)", (DEPLOY / path).read_text()))
     assert used and used <= set(re.findall(r"--[a-z-]+", run(*command, "--help").stdout))
@@ -74,7 +77,12 @@ def test_image_files_include_every_library(binary, tmp_path):
     check(DEPLOY / "stage-rootfs", binary, tmp_path)
     root = tmp_path / "system"
     directories = ":".join({str(path.parent) for path in root.rglob("*.so*")})
-    listing = check(next(root.rglob("ld-linux*")), "--library-path", directories, "--list",
-                    root / "usr/bin/vectron")
+    listing = check(
+        next(root.rglob("ld-linux*")),
+        "--library-path",
+        directories,
+        "--list",
+        root / "usr/bin/vectron",
+    )
     libraries = re.findall(r"=> (\S+)", listing)
     assert libraries and all(path.startswith(str(root)) for path in libraries), listing

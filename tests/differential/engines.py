@@ -13,8 +13,15 @@ class Vectron:
     def __init__(self, server, indexes, shard_count=1):
         self._server = server
         self._path = f"/collections/{uuid.uuid4().hex}"
-        self._call("", {"vectors": {name: {"size": DIMENSION, "distance": name} for name in METRICS},
-                        "sparse_vectors": {"sparse": {}}, "shard_number": shard_count}, "PUT")
+        self._call(
+            "",
+            {
+                "vectors": {name: {"size": DIMENSION, "distance": name} for name in METRICS},
+                "sparse_vectors": {"sparse": {}},
+                "shard_number": shard_count,
+            },
+            "PUT",
+        )
         for field, schema in indexes.items():
             self._call("/index", {"field_name": field, "field_schema": schema}, "PUT")
 
@@ -31,8 +38,10 @@ class Vectron:
 
     def scroll(self, body):
         """A list of (id, order value, payload)."""
-        return [(point["id"], point.get("order_value"), point.get("payload"))
-                for point in self._call("/points/scroll", body)["points"]]
+        return [
+            (point["id"], point.get("order_value"), point.get("payload"))
+            for point in self._call("/points/scroll", body)["points"]
+        ]
 
     def count(self, body):
         return self._call("/points/count", body)["count"]
@@ -45,16 +54,24 @@ class Vectron:
 
     def groups(self, body):
         """Ids by group value. The embedded engine has no counterpart."""
-        return [(group["id"], [hit["id"] for hit in group["hits"]])
-                for group in self._call("/points/query/groups", body)["groups"]]
+        return [
+            (group["id"], [hit["id"] for hit in group["hits"]])
+            for group in self._call("/points/query/groups", body)["groups"]
+        ]
 
 
 class Qdrant:
     def __init__(self, directory, indexes):
-        self._shard = edge.EdgeShard.create(str(directory), edge.EdgeConfig(
-            vectors={name: edge.EdgeVectorParams(DIMENSION, getattr(edge.Distance, name))
-                     for name in METRICS},
-            sparse_vectors={"sparse": edge.EdgeSparseVectorParams()}))
+        self._shard = edge.EdgeShard.create(
+            str(directory),
+            edge.EdgeConfig(
+                vectors={
+                    name: edge.EdgeVectorParams(DIMENSION, getattr(edge.Distance, name))
+                    for name in METRICS
+                },
+                sparse_vectors={"sparse": edge.EdgeSparseVectorParams()},
+            ),
+        )
         for field, schema in indexes.items():
             self._shard.update(edge.UpdateOperation.create_field_index(field, _schema(schema)))
 
@@ -96,8 +113,14 @@ def _schema(schema):
 def _operation(kind, body):
     make = edge.UpdateOperation
     if kind == "upsert":
-        points = [edge.Point(point["id"], {name: _vector(v) for name, v in point["vector"].items()},
-                             point["payload"]) for point in body["points"]]
+        points = [
+            edge.Point(
+                point["id"],
+                {name: _vector(v) for name, v in point["vector"].items()},
+                point["payload"],
+            )
+            for point in body["points"]
+        ]
         condition = _filter(body["update_filter"]) if "update_filter" in body else None
         return make.upsert_points(points, condition)
     if kind == "set_payload":
@@ -121,8 +144,9 @@ def _arguments(body):
     if "query" in body:
         arguments["query"] = _query(body["query"], arguments.pop("using", None))
     if "prefetch" in body:
-        arguments["prefetches"] = [edge.Prefetch(**_arguments(prefetch))
-                                   for prefetch in arguments.pop("prefetch")]
+        arguments["prefetches"] = [
+            edge.Prefetch(**_arguments(prefetch)) for prefetch in arguments.pop("prefetch")
+        ]
     return arguments
 
 
@@ -154,16 +178,21 @@ def _query(query, using):
         case {"formula": {"sum": [variable, condition]}}:
             term = edge.Expression
             return edge.Formula(
-                term.Sum([term.Variable(variable), term.Condition(_condition(condition))]))
+                term.Sum([term.Variable(variable), term.Condition(_condition(condition))])
+            )
     raise ValueError(query)
 
 
 def _filter(body):
-    clauses = {name: [*map(_condition, body[name])]
-               for name in ("must", "should", "must_not") if name in body}
+    clauses = {
+        name: [*map(_condition, body[name])]
+        for name in ("must", "should", "must_not")
+        if name in body
+    }
     if some := body.get("min_should"):
-        clauses["min_should"] = edge.MinShould([*map(_condition, some["conditions"])],
-                                               some["min_count"])
+        clauses["min_should"] = edge.MinShould(
+            [*map(_condition, some["conditions"])], some["min_count"]
+        )
     return edge.Filter(**clauses)
 
 

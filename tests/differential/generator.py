@@ -12,14 +12,21 @@ from engines import DIMENSION, METRICS
 
 POINT_COUNT = 100
 LARGE = 1_800_000_000_000_000_000
-WORDS = ("red Red pear pears apple running runs the a café CAFÉ cafe über Straße мир Мир "
-         "it's x-ray 42 3.14 snake_case").split()
+WORDS = (
+    "red Red pear pears apple running runs the a café CAFÉ cafe über Straße мир Мир "
+    "it's x-ray 42 3.14 snake_case"
+).split()
 CHINESE_WORDS = "缓存 内存 线程 日志 集群 算法 网络 学生".split()
 
 # Vectron must return the same results with and without these.
 OPTIONAL_INDEXES = {
-    "keyword": "keyword", "integer": "integer", "float": "float", "bool": "bool", "geo": "geo",
-    "datetime": "datetime", "text": {"type": "text", "phrase_matching": True},
+    "keyword": "keyword",
+    "integer": "integer",
+    "float": "float",
+    "bool": "bool",
+    "geo": "geo",
+    "datetime": "datetime",
+    "text": {"type": "text", "phrase_matching": True},
     "items[].keyword": "keyword",
 }
 
@@ -31,21 +38,29 @@ class Generator(random.Random):
         self.required_indexes = {
             "uuid": "uuid",
             "chinese": {"type": "text", "tokenizer": "multilingual", "min_token_len": 2},
-            **{name: self._text_index(name) for name in ("word", "whitespace", "prefix")}}
-        self._fields = [name for name in (*OPTIONAL_INDEXES, *self.required_indexes, "mixed")
-                        if "." not in name]
+            **{name: self._text_index(name) for name in ("word", "whitespace", "prefix")},
+        }
+        self._fields = [
+            name for name in (*OPTIONAL_INDEXES, *self.required_indexes, "mixed") if "." not in name
+        ]
 
     def _some(self, make, low, high):
         return [make() for _ in range(self.randint(low, high))]
 
     def _subset(self, options):
-        return {key: value for key, value in options.items() if self.random() < .5}
+        return {key: value for key, value in options.items() if self.random() < 0.5}
 
     def _text_index(self, tokenizer):
-        return {"type": "text", "tokenizer": tokenizer, "phrase_matching": True} | self._subset({
-            "lowercase": False, "ascii_folding": True, "min_token_len": 2, "max_token_len": 5,
-            "stopwords": {"custom": ["the", "a"]},
-            "stemmer": {"type": "snowball", "language": "english"}})
+        return {"type": "text", "tokenizer": tokenizer, "phrase_matching": True} | self._subset(
+            {
+                "lowercase": False,
+                "ascii_folding": True,
+                "min_token_len": 2,
+                "max_token_len": 5,
+                "stopwords": {"custom": ["the", "a"]},
+                "stemmer": {"type": "snowball", "language": "english"},
+            }
+        )
 
     def value(self, field):
         match field:
@@ -56,15 +71,17 @@ class Generator(random.Random):
             case "float":
                 return self.choice([self.randint(-3, 3), self.randint(-9, 9) / 10, 1e30])
             case "bool":
-                return self.random() < .5
+                return self.random() < 0.5
             case "geo":
                 # Qdrant does not preserve the last digit of a full-precision float.
-                return {"lat": round(self.uniform(-80, 80), 8),
-                        "lon": round(self.uniform(-180, 180), 8)}
+                return {
+                    "lat": round(self.uniform(-80, 80), 8),
+                    "lon": round(self.uniform(-180, 180), 8),
+                }
             case "datetime":
                 return self._datetime()
             case "uuid":
-                one = uuid.UUID(int=0xabcdef << self.randrange(4))
+                one = uuid.UUID(int=0xABCDEF << self.randrange(4))
                 return self.choice([str(one), str(one).upper(), one.hex, one.urn, f"{{{one}}}"])
             case "chinese":
                 return "，".join(self.sample(CHINESE_WORDS, self.randint(1, 2)))
@@ -74,30 +91,54 @@ class Generator(random.Random):
 
     def _datetime(self):
         zone = datetime.timezone(datetime.timedelta(hours=self.choice([0, 0, 9, -3.5])))
-        time = datetime.datetime(self.choice([1969, 2024]), 3, self.randint(1, 2),
-                                 microsecond=self.randrange(3), tzinfo=datetime.UTC)
-        return time.astimezone(zone).strftime("%Y-%m-%d" + self.choice([
-            "", " %H:%M", "T%H:%M", " %H:%M:%S", "T%H:%M:%S.%f", "T%H:%M:%S.%f%z", " %H:%M:%S %z",
-            "t%H:%M:%Sz", "T%H:%M:%S.%f999Z", " %H:%M:%S UTC", "T%H:%M:%S+01", "T%H:%M:%S-01:30"]))
+        time = datetime.datetime(
+            self.choice([1969, 2024]),
+            3,
+            self.randint(1, 2),
+            microsecond=self.randrange(3),
+            tzinfo=datetime.UTC,
+        )
+        return time.astimezone(zone).strftime(
+            "%Y-%m-%d"
+            + self.choice(
+                [
+                    "",
+                    " %H:%M",
+                    "T%H:%M",
+                    " %H:%M:%S",
+                    "T%H:%M:%S.%f",
+                    "T%H:%M:%S.%f%z",
+                    " %H:%M:%S %z",
+                    "t%H:%M:%Sz",
+                    "T%H:%M:%S.%f999Z",
+                    " %H:%M:%S UTC",
+                    "T%H:%M:%S+01",
+                    "T%H:%M:%S-01:30",
+                ]
+            )
+        )
 
     def _object(self, fields):
         def stored(field):
             shapes = [self.value(field), self._some(lambda: self.value(field), 0, 3), None]
             return self.choices(shapes, weights=[6, 3, 1])[0]
 
-        return {field: stored(field) for field in fields if self.random() < .85}
+        return {field: stored(field) for field in fields if self.random() < 0.85}
 
     def _vector(self, using):
         if using != "sparse":
             return [self.gauss(0, 1) for _ in range(DIMENSION)]
         indices = sorted(self.sample(range(12), self.randint(1, 3)))
-        return {"indices": indices, "values": [self.uniform(.1, 2) for _ in indices]}
+        return {"indices": indices, "values": [self.uniform(0.1, 2) for _ in indices]}
 
     def point(self, point_id):
         items = self._some(lambda: self._object(["keyword", "float", "mixed"]), 0, 3)
         names = self.sample([*METRICS, "sparse"], self.randint(4, 5))
-        return {"id": point_id, "vector": {name: self._vector(name) for name in names},
-                "payload": self._object(self._fields) | {"items": items}}
+        return {
+            "id": point_id,
+            "vector": {name: self._vector(name) for name in names},
+            "payload": self._object(self._fields) | {"items": items},
+        }
 
     def _bounds(self, make):
         names = self.choice([["gt"], ["gte"], ["lt"], ["lte"], ["gt", "lte"], ["gte", "lt"]])
@@ -110,19 +151,23 @@ class Generator(random.Random):
     def _area(self):
         a, b, c = sorted(self._some(lambda: self.value("geo"), 3, 3), key=lambda at: -at["lat"])
         c["lon"] = (a["lon"] + self.uniform(10, 200) + 180) % 360 - 180
-        return self.choice([{"geo_radius": {"center": b, "radius": self.uniform(1e5, 9e6)}},
-                            {"geo_bounding_box": {"top_left": a, "bottom_right": c}},
-                            {"geo_polygon": {"exterior": {"points": [a, b, c, a]}}}])
+        return self.choice(
+            [
+                {"geo_radius": {"center": b, "radius": self.uniform(1e5, 9e6)}},
+                {"geo_bounding_box": {"top_left": a, "bottom_right": c}},
+                {"geo_polygon": {"exterior": {"points": [a, b, c, a]}}},
+            ]
+        )
 
     def _test(self, field):
         def make():
             return self.value(field)
 
         match field:
-            case "keyword" if self.random() < .3:
+            case "keyword" if self.random() < 0.3:
                 return {"match": {self.choice(["prefix", "substring"]): make()}}
-            case "integer" if self.random() < .5:
-                return {"range": self._bounds(lambda: float(make()) + self.choice([0, .5]))}
+            case "integer" if self.random() < 0.5:
+                return {"range": self._bounds(lambda: float(make()) + self.choice([0, 0.5]))}
             case "keyword" | "integer" | "uuid":
                 return self._match(make)
             case "float" | "datetime":
@@ -135,20 +180,29 @@ class Generator(random.Random):
                 return {"match": {self.choice(["text", "text_any"]): make()}}
             case "mixed":
                 return self._test(self.choice(["keyword", "integer", "float", "bool"]))
-        words = self._some(lambda: self.choice(WORDS)[:self.choice([3, None, None])], 1, 2)
+        words = self._some(lambda: self.choice(WORDS)[: self.choice([3, None, None])], 1, 2)
         return {"match": {self.choice(["text", "text_any", "phrase"]): " ".join(words)}}
 
     def _field_condition(self, keys):
         key = self.choice(keys)
-        if self.random() < .8:
+        if self.random() < 0.8:
             return {"key": key, **self._test(key.split(".")[-1])}
-        return self.choice([{"is_empty": {"key": key}}, {"is_null": {"key": key}},
-                            {"key": key, "values_count": self._bounds(lambda: self.randrange(4))}])
+        return self.choice(
+            [
+                {"is_empty": {"key": key}},
+                {"is_null": {"key": key}},
+                {"key": key, "values_count": self._bounds(lambda: self.randrange(4))},
+            ]
+        )
 
     def _clauses(self, make):
         names = self.sample(["must", "should", "must_not", "min_should"], self.choice([1, 1, 2]))
-        return {name: {"conditions": self._some(make, 3, 4), "min_count": 2}
-                if name == "min_should" else self._some(make, 1, 2) for name in names}
+        return {
+            name: {"conditions": self._some(make, 3, 4), "min_count": 2}
+            if name == "min_should"
+            else self._some(make, 1, 2)
+            for name in names
+        }
 
     def condition(self, depth=1):
         match self.randrange(20):
@@ -167,27 +221,50 @@ class Generator(random.Random):
         return self._clauses(lambda: self.condition(depth))
 
     def paths(self):
-        return self.sample(["integer", "uuid", "mixed.a", "items[].float", "items[].mixed.a",
-                            "new", "new.inner.integer", "missing"], 2)
+        return self.sample(
+            [
+                "integer",
+                "uuid",
+                "mixed.a",
+                "items[].float",
+                "items[].mixed.a",
+                "new",
+                "new.inner.integer",
+                "missing",
+            ],
+            2,
+        )
 
     def write(self):
         """(operation name, body)"""
         ids = self.sample(range(POINT_COUNT), 15)
         some = {"filter": {"must": [{"has_id": ids}, self.filter()]}}
         field = self.choice(self._fields)
-        return self.choice([
-            ("upsert", {"points": [*map(self.point, ids)], "update_filter": self.filter()}),
-            ("set_payload", some | {"payload": {field: self.value(field)}}),
-            ("set_payload", some | {"payload": {"integer": self.value("integer")},
-                                    "key": self.choice(["mixed", "items[0]", "new.inner"])}),
-            ("delete_payload", some | {"keys": self.paths()}),
-            ("delete", some)])
+        return self.choice(
+            [
+                ("upsert", {"points": [*map(self.point, ids)], "update_filter": self.filter()}),
+                ("set_payload", some | {"payload": {field: self.value(field)}}),
+                (
+                    "set_payload",
+                    some
+                    | {
+                        "payload": {"integer": self.value("integer")},
+                        "key": self.choice(["mixed", "items[0]", "new.inner"]),
+                    },
+                ),
+                ("delete_payload", some | {"keys": self.paths()}),
+                ("delete", some),
+            ]
+        )
 
     def nearest(self, names=(*METRICS, "sparse")):
         using = self.choice(names)
         # Wrapped in `must`, so that Qdrant intersects it with the filters of prefetches.
         return self._subset({"filter": {"must": [self.filter()]}}) | {
-            "query": {"nearest": self._vector(using)}, "using": using, "limit": self.randint(1, 20)}
+            "query": {"nearest": self._vector(using)},
+            "using": using,
+            "limit": self.randint(1, 20),
+        }
 
     def query(self, kind):
         # The embedded engine has no MMR over sparse vectors.
@@ -201,21 +278,31 @@ class Generator(random.Random):
             case "nearest":
                 return body | self._subset({"score_threshold": self.uniform(0, 2)})
             case "best_score" | "sum_scores":
-                return body | {"query": {"recommend": {
-                    "positive": self._some(vector, 1, 2), "negative": self._some(vector, 0, 2),
-                    "strategy": kind}}}
+                return body | {
+                    "query": {
+                        "recommend": {
+                            "positive": self._some(vector, 1, 2),
+                            "negative": self._some(vector, 0, 2),
+                            "strategy": kind,
+                        }
+                    }
+                }
             case "discover":
                 return body | {"query": {"discover": {"target": vector(), "context": pairs}}}
             case "context":
                 return body | {"query": {"context": pairs}}
             case "mmr":
-                mmr = {"diversity": self.uniform(.1, .9), "candidates_limit": self.randint(1, 40)}
+                mmr = {"diversity": self.uniform(0.1, 0.9), "candidates_limit": self.randint(1, 40)}
                 return body | {"query": body["query"] | {"mmr": mmr}}
             case "rescore":
                 return body | {"prefetch": self._some(self.nearest, 1, 2)}
         del body["using"]
         names = ("Cosine", "Dot", "sparse") if kind == "dbsf" else (*METRICS, "sparse")
-        return body | {"prefetch": [self.nearest(names), self.nearest(names)], "query": {
-            "rrf": {"rrf": {"k": self.choice([2, 60])} | self._subset({"weights": [1, 2.5]})},
-            "dbsf": {"fusion": "dbsf"},
-            "formula": {"formula": {"sum": ["$score", self._field_condition(self._fields)]}}}[kind]}
+        return body | {
+            "prefetch": [self.nearest(names), self.nearest(names)],
+            "query": {
+                "rrf": {"rrf": {"k": self.choice([2, 60])} | self._subset({"weights": [1, 2.5]})},
+                "dbsf": {"fusion": "dbsf"},
+                "formula": {"formula": {"sum": ["$score", self._field_condition(self._fields)]}},
+            }[kind],
+        }

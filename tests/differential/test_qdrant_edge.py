@@ -25,20 +25,46 @@ VALUE_DIFFERENCES = {
     # ... except that an index never hides values of another type.
     "value of another type": ("integer", 1.5, {"range": {"gt": 1}}, True),
     # Qdrant's geo index misses points in a box that spans almost all longitudes.
-    "very wide box": ("geo", {"lat": 1, "lon": 0}, {"geo_bounding_box": {
-        "top_left": {"lat": 33, "lon": -66.8}, "bottom_right": {"lat": -74, "lon": -68.5}}}, True),
+    "very wide box": (
+        "geo",
+        {"lat": 1, "lon": 0},
+        {
+            "geo_bounding_box": {
+                "top_left": {"lat": 33, "lon": -66.8},
+                "bottom_right": {"lat": -74, "lon": -68.5},
+            }
+        },
+        True,
+    ),
     # Qdrant rounds bounds to doubles, so a delete can remove neighbouring values.
     "large bound": ("integer", LARGE, {"range": {"gte": LARGE + 1}}, False),
     # Valid ISO 8601 that Qdrant ignores.
     "zone without seconds": (None, "2024-03-01T09:00Z", {"range": {"gt": "2024-01-01"}}, True),
     # The bounding box of a set of points should contain all of them.
-    "edge of a box": (None, {"lat": 1, "lon": 1}, {"geo_bounding_box": {
-        "top_left": {"lat": 2, "lon": 1}, "bottom_right": {"lat": 0, "lon": 2}}}, True),
+    "edge of a box": (
+        None,
+        {"lat": 1, "lon": 1},
+        {
+            "geo_bounding_box": {
+                "top_left": {"lat": 2, "lon": 1},
+                "bottom_right": {"lat": 0, "lon": 2},
+            }
+        },
+        True,
+    ),
     # Qdrant's multilingual tokenizer drops numbers, and accents even if told not to.
-    "multilingual number": ({"type": "text", "tokenizer": "multilingual"},
-                            "error 404", {"match": {"text": "404"}}, True),
-    "multilingual accent": ({"type": "text", "tokenizer": "multilingual", "ascii_folding": False},
-                            "café", {"match": {"text": "cafe"}}, False),
+    "multilingual number": (
+        {"type": "text", "tokenizer": "multilingual"},
+        "error 404",
+        {"match": {"text": "404"}},
+        True,
+    ),
+    "multilingual accent": (
+        {"type": "text", "tokenizer": "multilingual", "ascii_folding": False},
+        "café",
+        {"match": {"text": "cafe"}},
+        False,
+    ),
 }
 
 # name: (query, Vectron's ids, Qdrant's ids), where point 1 is nearer than point 2.
@@ -47,12 +73,28 @@ QUERY_DIFFERENCES = {
     # Qdrant fuses distances as if they were similarities, and ranks the farthest point first.
     "dbsf": ({"prefetch": [NEAREST], "query": {"fusion": "dbsf"}, "limit": 2}, [1, 2], [2, 1]),
     # Qdrant concatenates the two `should` lists, and returns points that fail either filter.
-    "should in query and prefetch": (NEAREST | {
-        "prefetch": [NEAREST | {"filter": {"should": [{"has_id": [1]}]}}],
-        "filter": {"should": [{"has_id": [2]}]}}, [], [1, 2]),
+    "should in query and prefetch": (
+        NEAREST
+        | {
+            "prefetch": [NEAREST | {"filter": {"should": [{"has_id": [1]}]}}],
+            "filter": {"should": [{"has_id": [2]}]},
+        },
+        [],
+        [1, 2],
+    ),
     # With an index, Qdrant overlooks an empty field if another object of the array has a value.
-    "nested is_empty": (NEAREST | {"filter": {"must": [{"nested": {
-        "key": "items", "filter": {"must": [{"is_empty": {"key": "v"}}]}}}]}}, [1, 2], []),
+    "nested is_empty": (
+        NEAREST
+        | {
+            "filter": {
+                "must": [
+                    {"nested": {"key": "items", "filter": {"must": [{"is_empty": {"key": "v"}}]}}}
+                ]
+            }
+        },
+        [1, 2],
+        [],
+    ),
 }
 
 
@@ -60,8 +102,10 @@ QUERY_DIFFERENCES = {
 def test_intended_value_difference(shared_server, tmp_path, name):
     index, value, test, matches = VALUE_DIFFERENCES[name]
     indexes = {"v": index} if index else {}
-    for engine, expected in ((Vectron(shared_server, indexes), matches),
-                             (Qdrant(tmp_path, indexes), not matches)):
+    for engine, expected in (
+        (Vectron(shared_server, indexes), matches),
+        (Qdrant(tmp_path, indexes), not matches),
+    ):
         with contextlib.closing(engine):
             engine.write("upsert", {"points": [{"id": 1, "vector": {}, "payload": {"v": value}}]})
             assert engine.count({"filter": {"must": [{"key": "v", **test}]}}) == expected, engine
@@ -71,8 +115,10 @@ def test_intended_value_difference(shared_server, tmp_path, name):
 def test_intended_query_difference(shared_server, tmp_path, name):
     body, ours, theirs = QUERY_DIFFERENCES[name]
     indexes = {"items[].v": "integer"}
-    points = [{"id": i, "vector": {"Euclid": [i, 0, 0, 0]}, "payload": {"items": [{"v": i}, {}]}}
-              for i in (1, 2)]
+    points = [
+        {"id": i, "vector": {"Euclid": [i, 0, 0, 0]}, "payload": {"items": [{"v": i}, {}]}}
+        for i in (1, 2)
+    ]
     for engine, ids in (Vectron(shared_server, indexes), ours), (Qdrant(tmp_path, indexes), theirs):
         with contextlib.closing(engine):
             engine.write("upsert", {"points": points})
@@ -89,10 +135,15 @@ def engines(shared_server, tmp_path_factory, seed):
     """Qdrant, then the Vectron collections, after the same random writes."""
     generate = Generator(seed)
     indexes = OPTIONAL_INDEXES | generate.required_indexes
-    opened = [Qdrant(tmp_path_factory.mktemp("qdrant"), indexes), Vectron(shared_server, indexes),
-              Vectron(shared_server, generate.required_indexes, shard_count=3)]
-    writes = [("upsert", {"points": [*map(generate.point, range(POINT_COUNT))]}),
-              *(generate.write() for _ in range(30))]
+    opened = [
+        Qdrant(tmp_path_factory.mktemp("qdrant"), indexes),
+        Vectron(shared_server, indexes),
+        Vectron(shared_server, generate.required_indexes, shard_count=3),
+    ]
+    writes = [
+        ("upsert", {"points": [*map(generate.point, range(POINT_COUNT))]}),
+        *(generate.write() for _ in range(30)),
+    ]
     for engine in opened:
         for kind, body in writes:
             engine.write(kind, body)
@@ -135,15 +186,21 @@ def test_payload_projections(engines, generate):
 
 def test_facets(engines, generate):
     for key in ["keyword", "integer", "bool", "uuid", "items[].keyword"] * 8:
-        agreed(engines, "facet",
-               {"key": key, "limit": generate.choice([2, 100]), "filter": generate.filter()})
+        agreed(
+            engines,
+            "facet",
+            {"key": key, "limit": generate.choice([2, 100]), "filter": generate.filter()},
+        )
 
 
 def test_order_by(engines, generate):
     qdrant, *collections = engines
     for key in ["integer", "float", "datetime"] * 15:
-        order = {"key": key, "direction": generate.choice(["asc", "desc"]),
-                 "start_from": generate.choice([None, generate.value(key)])}
+        order = {
+            "key": key,
+            "direction": generate.choice(["asc", "desc"]),
+            "start_from": generate.choice([None, generate.value(key)]),
+        }
         body = ALL | {"order_by": order, "filter": generate.filter()}
         sign = 1 if order["direction"] == "asc" else -1
         # Qdrant leaves the order of ties open.
@@ -152,15 +209,28 @@ def test_order_by(engines, generate):
         assert agreed(collections, "scroll", body | {"limit": limit}) == expected[:limit], str(body)
 
 
-@pytest.mark.parametrize("kind", ["nearest", "best_score", "sum_scores", "discover", "context",
-                                  "mmr", "rescore", "rrf", "dbsf", "formula"])
+@pytest.mark.parametrize(
+    "kind",
+    [
+        "nearest",
+        "best_score",
+        "sum_scores",
+        "discover",
+        "context",
+        "mmr",
+        "rescore",
+        "rrf",
+        "dbsf",
+        "formula",
+    ],
+)
 def test_queries(engines, generate, kind):
     qdrant, *collections = engines
     for _ in range(30):
         body = generate.query(kind)
         ranking = qdrant.query(body | {"limit": POINT_COUNT})
         offset = generate.choice([0, 0, 3])
-        expected = [score for _, score in ranking[offset:offset + body["limit"]]]
+        expected = [score for _, score in ranking[offset : offset + body["limit"]]]
         for collection in collections:
             hits = dict(collection.query(body | {"offset": offset}))
             # Ties may be ordered differently, so compare the score at each rank and of each point.
@@ -182,4 +252,4 @@ def test_groups_follow_the_ranking(engines, generate):
                 groups.setdefault(value, []).append(point_id)
         expected = [(value, ids[:size]) for value, ids in groups.items() if value is not None]
         body |= {"group_by": key, "group_size": size}
-        assert agreed(collections, "groups", body) == expected[:body["limit"]], str(body)
+        assert agreed(collections, "groups", body) == expected[: body["limit"]], str(body)

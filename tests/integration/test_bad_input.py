@@ -31,7 +31,10 @@ def query(**fields):
 
 
 CASES = {
-    "wrong dimension": (put(POINT, {"id": 7, "vector": [1, 2]}), ["point 1", "id 7", "dimension 2"]),
+    "wrong dimension": (
+        put(POINT, {"id": 7, "vector": [1, 2]}),
+        ["point 1", "id 7", "dimension 2"],
+    ),
     "wrong dimension of a query": (query(query=[1, 2]), ["dimension 2", "expected 4"]),
     "larger than a float": (put({"id": 7, "vector": [1, 2, 3, 1e39]}), ["vector"]),
     "null in a vector": (put({"id": 7, "vector": [1, 2, 3, None]}), ["vector"]),
@@ -56,7 +59,9 @@ def test_invalid_request_is_rejected_and_changes_nothing(shared_server, points, 
     assert any(text in message for text in fragments), message
     _, found = shared_server.http("POST", points + "/scroll", {"with_vector": True})
     assert [(p["id"], p["vector"]) for p in found["result"]["points"]] == [
-        (1, [1, 2, 3, 4]), (2, [4, 3, 2, 1])]
+        (1, [1, 2, 3, 4]),
+        (2, [4, 3, 2, 1]),
+    ]
 
 
 @pytest.mark.parametrize("name", ["..%2Fx", "x" * 256])
@@ -67,27 +72,35 @@ def test_invalid_collection_names_are_rejected(shared_server, name):
 
 
 def test_error_names_the_unknown_collection(shared_server):
-    code, response = shared_server.http("POST", "/collections/nowhere/points/query",
-                                      {"query": [1, 2, 3, 4]})
+    code, response = shared_server.http(
+        "POST", "/collections/nowhere/points/query", {"query": [1, 2, 3, 4]}
+    )
     assert code == 404 and "nowhere" in response["status"]["error"], response
 
 
 def test_recreating_a_collection_with_other_settings_conflicts(shared_server, points):
-    code, response = shared_server.http("PUT", points.removesuffix("/points"),
-                                      {"vectors": {"size": 5, "distance": "Euclid"}})
+    code, response = shared_server.http(
+        "PUT", points.removesuffix("/points"), {"vectors": {"size": 5, "distance": "Euclid"}}
+    )
     assert code == 409 and "bad_input" in response["status"]["error"], response
 
 
-@pytest.mark.parametrize("payload, path", [
-    ('{"a":[0,{"b":1e400}]}', "points[0].payload.a[1].b: a number too large"),
-    ('{"a":' + "9" * 400 + "}", "points[0].payload.a: a number too large"),
-    (r'{"a":{"b":"\ud800"}}', "points[0].payload.a.b: unpaired surrogate"),
-])
+@pytest.mark.parametrize(
+    "payload, path",
+    [
+        ('{"a":[0,{"b":1e400}]}', "points[0].payload.a[1].b: a number too large"),
+        ('{"a":' + "9" * 400 + "}", "points[0].payload.a: a number too large"),
+        (r'{"a":{"b":"\ud800"}}', "points[0].payload.a.b: unpaired surrogate"),
+    ],
+)
 def test_invalid_payload_value_is_reported_with_its_path(shared_server, points, payload, path):
     connection = http.client.HTTPConnection("127.0.0.1", shared_server.http_port, timeout=20)
-    connection.request("PUT", points,
-                       '{"points":[{"id":7,"vector":[1,2,3,4],"payload":' + payload + "}]}",
-                       {"Content-Type": "application/json"})
+    connection.request(
+        "PUT",
+        points,
+        '{"points":[{"id":7,"vector":[1,2,3,4],"payload":' + payload + "}]}",
+        {"Content-Type": "application/json"},
+    )
     response = connection.getresponse()
     response_body = json.loads(response.read())
     connection.close()
@@ -120,14 +133,18 @@ def test_oversized_response_is_rejected_but_scroll_paginates(make_server):
     assert server.http("PUT", path + "/points", {"points": stored})[0] == 200
     seen, offset = [], 0
     while offset is not None:
-        code, response = server.http("POST", path + "/points/scroll", {"limit": 20, "offset": offset})
+        code, response = server.http(
+            "POST", path + "/points/scroll", {"limit": 20, "offset": offset}
+        )
         assert code == 200, response
         assert 1 <= len(response["result"]["points"]) <= 4
         seen += [point["id"] for point in response["result"]["points"]]
         offset = response["result"]["next_page_offset"]
     assert seen == list(range(20))
-    for route, body in [("", {"ids": seen, "with_payload": True}),
-                        ("/query", {"query": [1, 1], "limit": 20, "with_payload": True})]:
+    for route, body in [
+        ("", {"ids": seen, "with_payload": True}),
+        ("/query", {"query": [1, 1], "limit": 20, "with_payload": True}),
+    ]:
         code, response = server.http("POST", path + "/points" + route, body)
         assert code == 400 and "16384 bytes" in response["status"]["error"], response
         body["with_payload"] = False

@@ -38,11 +38,16 @@ def v1(grpc_api):
 @pytest.fixture(scope="module")
 def collection(stub, v1):
     """A collection with two points, which no test may change."""
-    config = v1.CollectionConfig(name="bad_grpc", vectors=[
-        v1.VectorConfig(dimension=4, metric=v1.METRIC_L2)])
+    config = v1.CollectionConfig(
+        name="bad_grpc", vectors=[v1.VectorConfig(dimension=4, metric=v1.METRIC_L2)]
+    )
     stub.CreateCollection(v1.CreateCollectionRequest(config=config), timeout=30)
-    stub.StoreVector(v1.StoreVectorRequest(collection="bad_grpc", points=[
-        point(v1, 1, [1, 2, 3, 4]), point(v1, 2, [4, 3, 2, 1])]), timeout=30)
+    stub.StoreVector(
+        v1.StoreVectorRequest(
+            collection="bad_grpc", points=[point(v1, 1, [1, 2, 3, 4]), point(v1, 2, [4, 3, 2, 1])]
+        ),
+        timeout=30,
+    )
     return "bad_grpc"
 
 
@@ -69,43 +74,85 @@ NESTED = '{"a":' + "[" * 100 + "]" * 100 + "}"
 
 # case -> (factory of the invalid point, expected reason, expected message fragments)
 POINTS = {
-    "wrong dimension": (lambda v1: point(v1, 7, [1, 2]), "INVALID_ARGUMENT",
-                        ["point 1 (id 7)", "dimension 2, expected 4"]),
-    "NaN": (lambda v1: point(v1, 7, [1, 2, math.nan, 4]), "INVALID_ARGUMENT",
-            ["point 1 (id 7)", "component 2 is NaN"]),
-    "infinity": (lambda v1: point(v1, 7, [1, 2, 3, -math.inf]), "INVALID_ARGUMENT",
-                 ["point 1 (id 7)", "component 3 is infinite"]),
-    "an oversized norm": (lambda v1: point(v1, 7, [3e38, 0, 0, 0]), "INVALID_ARGUMENT",
-                          ["point 1 (id 7)", "8.5e+37"]),
-    "no id": (lambda v1: v1.Point(vector=[1, 2, 3, 4]), "INVALID_ARGUMENT",
-              ["point 1", "id is missing"]),
-    "an empty id": (lambda v1: v1.Point(id=v1.PointId(text=""), vector=[1, 2, 3, 4]),
-                    "INVALID_ARGUMENT", ["point 1", "empty"]),
-    "a long id": (lambda v1: v1.Point(id=v1.PointId(text="x" * 513), vector=[1, 2, 3, 4]),
-                  "LIMIT_EXCEEDED", ["point 1", "512"]),
-    "an unknown vector": (lambda v1: point(v1, 7, [1, 2, 3, 4], vectors=[
-        v1.NamedVector(name="other", values=[1])]), "INVALID_ARGUMENT", ["id 7", "'other'"]),
-    "a non-object payload": (lambda v1: point(v1, 7, [1, 2, 3, 4], payload="[1]"),
-                                    "INVALID_ARGUMENT", ["point 1 (id 7): payload"]),
-    "a non-JSON payload": (lambda v1: point(v1, 7, [1, 2, 3, 4], payload='{"a":{"b":nope}}'),
-                                  "INVALID_ARGUMENT", ["payload: a.b: expected a value"]),
-    "a number beyond a double": (lambda v1: point(v1, 7, [1, 2, 3, 4], payload='{"a":[0,1e400]}'),
-                                 "INVALID_ARGUMENT", ["payload: a[1]: a number too large"]),
-    "a lone surrogate": (lambda v1: point(v1, 7, [1, 2, 3, 4], payload=r'{"a":"\ud800"}'),
-                         "INVALID_ARGUMENT", ["payload: a: unpaired surrogate"]),
-    "a deep payload": (lambda v1: point(v1, 7, [1, 2, 3, 4], payload=NESTED),
-                       "LIMIT_EXCEEDED", ["payload", "nested deeper than 64"]),
-    "a large payload": (lambda v1: point(v1, 7, [1, 2, 3, 4],
-                                         payload='{"a":"' + "x" * (1 << 20) + '"}'),
-                        "LIMIT_EXCEEDED", ["payload", "1048576"]),
+    "wrong dimension": (
+        lambda v1: point(v1, 7, [1, 2]),
+        "INVALID_ARGUMENT",
+        ["point 1 (id 7)", "dimension 2, expected 4"],
+    ),
+    "NaN": (
+        lambda v1: point(v1, 7, [1, 2, math.nan, 4]),
+        "INVALID_ARGUMENT",
+        ["point 1 (id 7)", "component 2 is NaN"],
+    ),
+    "infinity": (
+        lambda v1: point(v1, 7, [1, 2, 3, -math.inf]),
+        "INVALID_ARGUMENT",
+        ["point 1 (id 7)", "component 3 is infinite"],
+    ),
+    "an oversized norm": (
+        lambda v1: point(v1, 7, [3e38, 0, 0, 0]),
+        "INVALID_ARGUMENT",
+        ["point 1 (id 7)", "8.5e+37"],
+    ),
+    "no id": (
+        lambda v1: v1.Point(vector=[1, 2, 3, 4]),
+        "INVALID_ARGUMENT",
+        ["point 1", "id is missing"],
+    ),
+    "an empty id": (
+        lambda v1: v1.Point(id=v1.PointId(text=""), vector=[1, 2, 3, 4]),
+        "INVALID_ARGUMENT",
+        ["point 1", "empty"],
+    ),
+    "a long id": (
+        lambda v1: v1.Point(id=v1.PointId(text="x" * 513), vector=[1, 2, 3, 4]),
+        "LIMIT_EXCEEDED",
+        ["point 1", "512"],
+    ),
+    "an unknown vector": (
+        lambda v1: point(v1, 7, [1, 2, 3, 4], vectors=[v1.NamedVector(name="other", values=[1])]),
+        "INVALID_ARGUMENT",
+        ["id 7", "'other'"],
+    ),
+    "a non-object payload": (
+        lambda v1: point(v1, 7, [1, 2, 3, 4], payload="[1]"),
+        "INVALID_ARGUMENT",
+        ["point 1 (id 7): payload"],
+    ),
+    "a non-JSON payload": (
+        lambda v1: point(v1, 7, [1, 2, 3, 4], payload='{"a":{"b":nope}}'),
+        "INVALID_ARGUMENT",
+        ["payload: a.b: expected a value"],
+    ),
+    "a number beyond a double": (
+        lambda v1: point(v1, 7, [1, 2, 3, 4], payload='{"a":[0,1e400]}'),
+        "INVALID_ARGUMENT",
+        ["payload: a[1]: a number too large"],
+    ),
+    "a lone surrogate": (
+        lambda v1: point(v1, 7, [1, 2, 3, 4], payload=r'{"a":"\ud800"}'),
+        "INVALID_ARGUMENT",
+        ["payload: a: unpaired surrogate"],
+    ),
+    "a deep payload": (
+        lambda v1: point(v1, 7, [1, 2, 3, 4], payload=NESTED),
+        "LIMIT_EXCEEDED",
+        ["payload", "nested deeper than 64"],
+    ),
+    "a large payload": (
+        lambda v1: point(v1, 7, [1, 2, 3, 4], payload='{"a":"' + "x" * (1 << 20) + '"}'),
+        "LIMIT_EXCEEDED",
+        ["payload", "1048576"],
+    ),
 }
 
 
 @pytest.mark.parametrize("case", POINTS)
 def test_invalid_point_is_identified_and_rejects_its_batch(stub, v1, collection, case):
     make, reason, expected = POINTS[case]
-    request = v1.StoreVectorRequest(collection=collection,
-                                    points=[point(v1, 9, [9, 9, 9, 9]), make(v1)])
+    request = v1.StoreVectorRequest(
+        collection=collection, points=[point(v1, 9, [9, 9, 9, 9]), make(v1)]
+    )
     code, actual_reason, message = expect_error(stub.StoreVector, request)
     assert (code, actual_reason) == ("INVALID_ARGUMENT", reason), message
     assert all(text in message for text in expected), message
@@ -113,34 +160,49 @@ def test_invalid_point_is_identified_and_rejects_its_batch(stub, v1, collection,
 
 
 def assert_unchanged(stub, v1, collection):
-    page = stub.Scroll(v1.ScrollRequest(collection=collection, limit=10,
-                                        select=v1.Select(vectors=True)), timeout=30)
+    page = stub.Scroll(
+        v1.ScrollRequest(collection=collection, limit=10, select=v1.Select(vectors=True)),
+        timeout=30,
+    )
     assert [(p.id.number, list(p.vector)) for p in page.points] == [
-        (1, [1, 2, 3, 4]), (2, [4, 3, 2, 1])]
+        (1, [1, 2, 3, 4]),
+        (2, [4, 3, 2, 1]),
+    ]
 
 
 def test_empty_or_oversized_batch_is_rejected(stub, v1, collection):
     for call, request in [
-            (stub.StoreVector, v1.StoreVectorRequest(collection=collection)),
-            (stub.DeleteVectors, v1.DeleteVectorsRequest(collection=collection)),
-            (stub.GetVectors, v1.GetVectorsRequest(collection=collection))]:
+        (stub.StoreVector, v1.StoreVectorRequest(collection=collection)),
+        (stub.DeleteVectors, v1.DeleteVectorsRequest(collection=collection)),
+        (stub.GetVectors, v1.GetVectorsRequest(collection=collection)),
+    ]:
         code, reason, message = expect_error(call, request)
         assert (code, reason) == ("INVALID_ARGUMENT", "INVALID_ARGUMENT") and "has no" in message
-    many = v1.StoreVectorRequest(collection=collection,
-                                 points=[point(v1, i, [1, 2, 3, 4]) for i in range(10_001)])
+    many = v1.StoreVectorRequest(
+        collection=collection, points=[point(v1, i, [1, 2, 3, 4]) for i in range(10_001)]
+    )
     code, reason, message = expect_error(stub.StoreVector, many)
     assert (code, reason) == ("INVALID_ARGUMENT", "LIMIT_EXCEEDED") and "10000" in message
     assert_unchanged(stub, v1, collection)
 
 
 def test_last_duplicate_id_in_a_batch_wins(stub, v1):
-    config = v1.CollectionConfig(name="twice", vectors=[
-        v1.VectorConfig(dimension=1, metric=v1.METRIC_L2)])
+    config = v1.CollectionConfig(
+        name="twice", vectors=[v1.VectorConfig(dimension=1, metric=v1.METRIC_L2)]
+    )
     stub.CreateCollection(v1.CreateCollectionRequest(config=config), timeout=30)
-    stub.StoreVector(v1.StoreVectorRequest(collection="twice", points=[
-        point(v1, 1, [1]), point(v1, 2, [2]), point(v1, 1, [3])]), timeout=30)
-    found = stub.GetVectors(v1.GetVectorsRequest(
-        collection="twice", ids=[v1.PointId(number=1)], select=v1.Select(vectors=True)), timeout=30)
+    stub.StoreVector(
+        v1.StoreVectorRequest(
+            collection="twice", points=[point(v1, 1, [1]), point(v1, 2, [2]), point(v1, 1, [3])]
+        ),
+        timeout=30,
+    )
+    found = stub.GetVectors(
+        v1.GetVectorsRequest(
+            collection="twice", ids=[v1.PointId(number=1)], select=v1.Select(vectors=True)
+        ),
+        timeout=30,
+    )
     assert [list(p.vector) for p in found.points] == [[3]]
     assert stub.Count(v1.CountRequest(collection="twice"), timeout=30).count == 2
 
@@ -162,62 +224,74 @@ QUERIES = {
 def test_invalid_query_is_rejected(stub, v1, collection, case):
     fields, reason, expected = QUERIES[case]
     query = v1.Query(**{"vector": [1, 2, 3, 4], "k": 3, **fields})
-    code, actual_reason, message = expect_error(stub.Search,
-                                  v1.SearchRequest(collection=collection, queries=[query]))
+    code, actual_reason, message = expect_error(
+        stub.Search, v1.SearchRequest(collection=collection, queries=[query])
+    )
     assert (code, actual_reason) == ("INVALID_ARGUMENT", reason), message
     assert expected in message
 
 
 def test_recommend_examples_are_validated_before_averaging(stub, v1):
-    config = v1.CollectionConfig(name="sparse_grpc", vectors=[
-        v1.VectorConfig(name="words", kind=v1.VECTOR_KIND_SPARSE)])
+    config = v1.CollectionConfig(
+        name="sparse_grpc", vectors=[v1.VectorConfig(name="words", kind=v1.VECTOR_KIND_SPARSE)]
+    )
     stub.CreateCollection(v1.CreateCollectionRequest(config=config), timeout=30)
     example = v1.VectorInput(vector={"values": [1], "indices": [1, 2, 3]})
     query = v1.QueryTree(vector_name="words", recommend=v1.RecommendQuery(positive=[example]))
-    code, reason, message = expect_error(stub.QueryPoints, v1.QueryPointsRequest(
-        collection="sparse_grpc", queries=[query]))
+    code, reason, message = expect_error(
+        stub.QueryPoints, v1.QueryPointsRequest(collection="sparse_grpc", queries=[query])
+    )
     assert (code, reason) == ("INVALID_ARGUMENT", "INVALID_ARGUMENT")
     assert "3 indices and 1 values" in message
 
 
 @pytest.mark.parametrize("name", ["../x", "", "x" * 256, "..", "a\\b", "a\nb", "\u202eb"])
 def test_invalid_collection_names_are_rejected(stub, v1, name):
-    config = v1.CollectionConfig(name=name, vectors=[
-        v1.VectorConfig(dimension=4, metric=v1.METRIC_L2)])
-    code, reason, message = expect_error(stub.CreateCollection,
-                                    v1.CreateCollectionRequest(config=config))
+    config = v1.CollectionConfig(
+        name=name, vectors=[v1.VectorConfig(dimension=4, metric=v1.METRIC_L2)]
+    )
+    code, reason, message = expect_error(
+        stub.CreateCollection, v1.CreateCollectionRequest(config=config)
+    )
     assert code == "INVALID_ARGUMENT" and reason in ("INVALID_ARGUMENT", "LIMIT_EXCEEDED")
     assert "name" in message
 
 
 def test_missing_and_existing_collections_have_distinct_errors(stub, v1, collection):
     for call, request in [
-            (stub.StoreVector, v1.StoreVectorRequest(collection="nowhere",
-                                                     points=[point(v1, 1, [1])])),
-            (stub.Search, v1.SearchRequest(collection="nowhere",
-                                           queries=[v1.Query(vector=[1], k=1)])),
-            (stub.GetCollection, v1.GetCollectionRequest(name="nowhere"))]:
+        (stub.StoreVector, v1.StoreVectorRequest(collection="nowhere", points=[point(v1, 1, [1])])),
+        (stub.Search, v1.SearchRequest(collection="nowhere", queries=[v1.Query(vector=[1], k=1)])),
+        (stub.GetCollection, v1.GetCollectionRequest(name="nowhere")),
+    ]:
         code, reason, message = expect_error(call, request)
         assert (code, reason) == ("NOT_FOUND", "COLLECTION_NOT_FOUND") and "nowhere" in message
-    config = v1.CollectionConfig(name=collection, vectors=[
-        v1.VectorConfig(dimension=5, metric=v1.METRIC_L2)])
-    code, reason, message = expect_error(stub.CreateCollection,
-                                    v1.CreateCollectionRequest(config=config))
+    config = v1.CollectionConfig(
+        name=collection, vectors=[v1.VectorConfig(dimension=5, metric=v1.METRIC_L2)]
+    )
+    code, reason, message = expect_error(
+        stub.CreateCollection, v1.CreateCollectionRequest(config=config)
+    )
     assert (code, reason) == ("ALREADY_EXISTS", "COLLECTION_EXISTS") and collection in message
 
 
 def test_write_sessions_are_validated_and_forgotten_writes_fail_fast(stub, v1, collection):
     def store(**session):
-        return v1.DeleteVectorsRequest(collection=collection, ids=[v1.PointId(number=99)],
-                                       session=v1.WriteSession(**session))
+        return v1.DeleteVectorsRequest(
+            collection=collection, ids=[v1.PointId(number=99)], session=v1.WriteSession(**session)
+        )
 
-    for bad, expected in [({"sequence": 1}, "id is 0"), ({"session": 5}, "sequence is 0"),
-                       ({"session": 5, "sequence": 1, "acked_below": 2}, "acked_below is 2")]:
+    for bad, expected in [
+        ({"sequence": 1}, "id is 0"),
+        ({"session": 5}, "sequence is 0"),
+        ({"session": 5, "sequence": 1, "acked_below": 2}, "acked_below is 2"),
+    ]:
         code, reason, message = expect_error(stub.DeleteVectors, store(**bad))
         assert (code, reason) == ("INVALID_ARGUMENT", "INVALID_ARGUMENT") and expected in message
     stub.DeleteVectors(store(session=5, sequence=9, acked_below=9), timeout=30)
     begin = time.monotonic()
-    code, reason, message = expect_error(stub.DeleteVectors, store(session=5, sequence=8, acked_below=8))
+    code, reason, message = expect_error(
+        stub.DeleteVectors, store(session=5, sequence=8, acked_below=8)
+    )
     assert (code, reason) == ("FAILED_PRECONDITION", "OUTCOME_FORGOTTEN"), message
     assert "write 8" in message and time.monotonic() - begin < 5
 
@@ -225,14 +299,17 @@ def test_write_sessions_are_validated_and_forgotten_writes_fail_fast(stub, v1, c
 def test_unknown_method_and_malformed_message_are_rejected(channel):
     code, reason, message = expect_error(channel.unary_unary("/vectron.v1.Vectron/Guess"), b"")
     assert (code, reason) == ("UNIMPLEMENTED", "UNKNOWN_ROUTE") and "Guess" in message
-    code, reason, _ = expect_error(channel.unary_unary("/vectron.v1.Vectron/Search"), b"\xff\xff\xff")
+    code, reason, _ = expect_error(
+        channel.unary_unary("/vectron.v1.Vectron/Search"), b"\xff\xff\xff"
+    )
     assert (code, reason) == ("INVALID_ARGUMENT", "INVALID_ARGUMENT")
 
 
 def test_malformed_message_ends_a_stream_with_an_error(channel, stub, v1, collection):
     first = v1.StoreVectorsRequest(collection=collection, points=[point(v1, 9, [1, 2])])
     call = channel.stream_stream("/vectron.v1.Vectron/StoreVectors")(
-        iter([first.SerializeToString(), b"\xff\xff\xff"]), timeout=30)
+        iter([first.SerializeToString(), b"\xff\xff\xff"]), timeout=30
+    )
     responses = []
     with pytest.raises(grpc.RpcError) as raised:
         for response in call:
@@ -243,18 +320,25 @@ def test_malformed_message_ends_a_stream_with_an_error(channel, stub, v1, collec
 
 
 def test_oversized_request_is_rejected_and_the_connection_survives(stub, v1, collection):
-    large = v1.StoreVectorRequest(collection=collection, points=[
-        point(v1, i, [1, 2, 3, 4], payload='{"a":"' + "x" * 1_000_000 + '"}') for i in range(70)])
+    large = v1.StoreVectorRequest(
+        collection=collection,
+        points=[
+            point(v1, i, [1, 2, 3, 4], payload='{"a":"' + "x" * 1_000_000 + '"}') for i in range(70)
+        ],
+    )
     code, reason, message = expect_error(stub.StoreVector, large)
-    assert (code, reason) == ("RESOURCE_EXHAUSTED", "REQUEST_TOO_LARGE") and str(64 << 20) in message
+    assert (code, reason) == ("RESOURCE_EXHAUSTED", "REQUEST_TOO_LARGE") and str(
+        64 << 20
+    ) in message
     assert_unchanged(stub, v1, collection)
 
 
 def test_connection_over_the_limit_gets_an_error(make_server, grpc_api):
     server = make_server("--connections-max", "2").start()
     request = grpc_api.messages.ListCollectionsRequest()
-    channels = [grpc.insecure_channel(server.grpc_address, options=[OWN_CONNECTION])
-                for _ in range(3)]
+    channels = [
+        grpc.insecure_channel(server.grpc_address, options=[OWN_CONNECTION]) for _ in range(3)
+    ]
     try:
         stubs = [grpc_api.stub(each) for each in channels]
         for each in stubs[:2]:
@@ -274,9 +358,17 @@ class RawCall:
         self.sock = socket.create_connection(("127.0.0.1", server.grpc_port), timeout=20)
         self.http = h2.connection.H2Connection(h2.config.H2Configuration(header_encoding="utf-8"))
         self.http.initiate_connection()
-        self.http.send_headers(1, [
-            (":method", "POST"), (":scheme", "http"), (":path", f"/vectron.v1.Vectron/{method}"),
-            (":authority", "localhost"), ("te", "trailers"), ("content-type", "application/grpc")])
+        self.http.send_headers(
+            1,
+            [
+                (":method", "POST"),
+                (":scheme", "http"),
+                (":path", f"/vectron.v1.Vectron/{method}"),
+                (":authority", "localhost"),
+                ("te", "trailers"),
+                ("content-type", "application/grpc"),
+            ],
+        )
         self.flush()
 
     def flush(self):
@@ -311,8 +403,9 @@ def framed(message):
 
 
 def test_truncated_request_changes_nothing(shared_server, stub, v1, collection):
-    request = framed(v1.StoreVectorRequest(collection=collection,
-                                           points=[point(v1, 9, [9, 9, 9, 9])]))
+    request = framed(
+        v1.StoreVectorRequest(collection=collection, points=[point(v1, 9, [9, 9, 9, 9])])
+    )
     # The stream ends in mid-message, the client disconnects, or there is no message at all.
     with RawCall(shared_server, "StoreVector") as call:
         call.send(request[:-3], end=True)
@@ -331,7 +424,7 @@ def test_slow_clients_are_served_without_blocking_others(shared_server, stub, v1
     try:
         for i, _ in enumerate(request):
             for call in slow:
-                call.send(request[i:i + 1], end=i + 1 == len(request))
+                call.send(request[i : i + 1], end=i + 1 == len(request))
             begin = time.monotonic()
             assert stub.Count(v1.CountRequest(collection=collection), timeout=30).count == 2
             assert time.monotonic() - begin < 5

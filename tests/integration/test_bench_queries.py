@@ -28,21 +28,40 @@ def make_texts(directory):
         return [[rng.gauss(0, 1) for _ in range(DIMENSION)] for _ in range(count)]
 
     base, query_vectors = vectors(400), vectors(12)
-    payloads = [{"section": rng.choice(WORDS), "size": row, "tags": rng.sample(WORDS, 2),
-                 "description": " ".join(rng.choices(WORDS, k=5))} for row in range(len(base))]
+    payloads = [
+        {
+            "section": rng.choice(WORDS),
+            "size": row,
+            "tags": rng.sample(WORDS, 2),
+            "description": " ".join(rng.choices(WORDS, k=5)),
+        }
+        for row in range(len(base))
+    ]
     queries = []
     for number, vector in enumerate(query_vectors):
         word = WORDS[number % len(WORDS)]
         # The `size` condition excludes points in every other query only.
         bound = 200 if number % 2 else 0
-        matching = [row for row, payload in enumerate(payloads)
-                    if payload["size"] >= bound and word in payload["tags"]]
+        matching = [
+            row
+            for row, payload in enumerate(payloads)
+            if payload["size"] >= bound and word in payload["tags"]
+        ]
         nearest = sorted(matching, key=lambda row: -cosine(base[row], vector))[:10]
-        queries.append({
-            "text": word, "matches": len(matching), "nearest": nearest,
-            "scores": [cosine(base[row], vector) for row in nearest],
-            "filter": {"must": [{"key": "tags", "match": {"value": word}},
-                                {"key": "size", "range": {"gte": bound}}]}})
+        queries.append(
+            {
+                "text": word,
+                "matches": len(matching),
+                "nearest": nearest,
+                "scores": [cosine(base[row], vector) for row in nearest],
+                "filter": {
+                    "must": [
+                        {"key": "tags", "match": {"value": word}},
+                        {"key": "size", "range": {"gte": bound}},
+                    ]
+                },
+            }
+        )
     texmex.write_fvecs(directory / "base.fvecs", base)
     texmex.write_fvecs(directory / "query.fvecs", query_vectors)
     write_lines(directory / "payloads.jsonl", payloads)
@@ -52,9 +71,25 @@ def make_texts(directory):
 def test_benchmark_runs_and_finds_the_exact_results(binary, tmp_path):
     make_texts(tmp_path)
     out = tmp_path / "queries.json"
-    done = subprocess.run([ROOT / "bench" / "queries.sh", tmp_path, "--vectors", tmp_path, "--quick",
-                           "--rounds", "1", "--binary", binary, "--out", out],
-                          capture_output=True, text=True, timeout=300, check=False)
+    done = subprocess.run(
+        [
+            ROOT / "bench" / "queries.sh",
+            tmp_path,
+            "--vectors",
+            tmp_path,
+            "--quick",
+            "--rounds",
+            "1",
+            "--binary",
+            binary,
+            "--out",
+            out,
+        ],
+        capture_output=True,
+        text=True,
+        timeout=300,
+        check=False,
+    )
     assert done.returncode == 0, done.stdout + done.stderr
     result = json.loads(out.read_text())
     assert (result["filters"]["recall"], result["filters"]["forbidden"]) == (1, 0)

@@ -17,8 +17,14 @@ def has_sanitizer(server):
 def test_generated_requests_stay_within_budget_beside_a_probe(make_server):
     """VECTRON_EXPENSIVE_SEED chooses other sizes and another sample of the filtered requests."""
     rng = random.Random(os.environ.get("VECTRON_EXPENSIVE_SEED", "1"))
-    server = make_server("--read-work-max", "50000000", "--write-work-max", "20000000",
-                         "--total-request-memory-bytes-max", "64MiB").start()
+    server = make_server(
+        "--read-work-max",
+        "50000000",
+        "--write-work-max",
+        "20000000",
+        "--total-request-memory-bytes-max",
+        "64MiB",
+    ).start()
     expensive.load(server, shard_number=2)
     requests = expensive.amplified(rng) + rng.sample(expensive.filtered(rng), 12)
     rng.shuffle(requests)
@@ -35,16 +41,24 @@ def test_generated_requests_stay_within_budget_beside_a_probe(make_server):
     if not has_sanitizer(server):
         assert server.memory_bytes("VmHWM") - before < 700 << 20
     # Failed requests returned their memory.
-    assert server.http("POST", expensive.COLLECTION + "/points/query",
-                       {"limit": 1_000, "with_payload": True})[0] == 200
+    assert (
+        server.http(
+            "POST", expensive.COLLECTION + "/points/query", {"limit": 1_000, "with_payload": True}
+        )[0]
+        == 200
+    )
 
 
 @pytest.mark.parametrize("shard_count", [1, 3])
 def test_only_selected_fields_and_existing_points_count(make_server, shard_count):
-    server = make_server("--response-bytes-max", "64KiB",
-                         "--request-memory-bytes-max", "1MiB").start()
-    server.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"},
-                                          "shard_number": shard_count})
+    server = make_server(
+        "--response-bytes-max", "64KiB", "--request-memory-bytes-max", "1MiB"
+    ).start()
+    server.http(
+        "PUT",
+        "/collections/c",
+        {"vectors": {"size": 2, "distance": "Dot"}, "shard_number": shard_count},
+    )
 
     def call(route, body, method="POST"):
         code, response = server.http(method, "/collections/c/points" + route, body)
@@ -52,19 +66,34 @@ def test_only_selected_fields_and_existing_points_count(make_server, shard_count
         return response["result"]
 
     ids = list(range(70))
-    call("", {"points": [{"id": i, "vector": [-i, 1], "payload": {"k": i, "blob": "x" * 20_000}}
-                         for i in ids]}, "PUT")
+    call(
+        "",
+        {
+            "points": [
+                {"id": i, "vector": [-i, 1], "payload": {"k": i, "blob": "x" * 20_000}} for i in ids
+            ]
+        },
+        "PUT",
+    )
     nearest = {"query": [1, 0], "limit": 10_000}
     for selector in ({"with_payload": ["k"]}, {"with_payload": {"exclude": ["blob"]}}):
         groups = call("/query/groups", nearest | selector | {"group_by": "k"})["groups"]
         for points in (
-                call("", selector | {"ids": ids}),
-                call("/scroll", selector | {"limit": 100_000})["points"],
-                call("/scroll", selector | {"limit": 100_000, "order_by": "k"})["points"],
-                call("/query", selector | nearest)["points"],
-                call("/query", selector | {"prefetch": nearest | {"limit": 100_000}, "limit": 100,
-                                           "query": {"formula": {"neg": "k"}}})["points"],
-                [group["hits"][0] for group in groups]):
+            call("", selector | {"ids": ids}),
+            call("/scroll", selector | {"limit": 100_000})["points"],
+            call("/scroll", selector | {"limit": 100_000, "order_by": "k"})["points"],
+            call("/query", selector | nearest)["points"],
+            call(
+                "/query",
+                selector
+                | {
+                    "prefetch": nearest | {"limit": 100_000},
+                    "limit": 100,
+                    "query": {"formula": {"neg": "k"}},
+                },
+            )["points"],
+            [group["hits"][0] for group in groups],
+        ):
             assert [point["payload"] for point in points] == [{"k": i} for i in ids]
     one = nearest | {"filter": {"must": [{"has_id": [1]}]}}
     for query in (one, {"prefetch": one, "query": {"fusion": "rrf"}}, {"filter": one["filter"]}):
@@ -86,17 +115,27 @@ def test_a_field_index_that_outgrows_memory_falls_back_to_scanning(make_server, 
     server = make_server("--memory-limit-bytes", "256MiB").start()
     if has_sanitizer(server):
         pytest.skip("a sanitizer's own memory exceeds the limit")
-    server.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"},
-                                          "shard_number": 1})
+    server.http(
+        "PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}, "shard_number": 1}
+    )
     if is_declared:
         server.http("PUT", "/collections/c/index", {"field_name": "t", "field_schema": "text"})
     rng = random.Random(1)
-    points = [{"id": i, "vector": {}, "payload": {
-        "t": rng.randbytes(400_000).hex(" ", 3) + " needle" * (i % 2)}} for i in range(8)]
+    points = [
+        {
+            "id": i,
+            "vector": {},
+            "payload": {"t": rng.randbytes(400_000).hex(" ", 3) + " needle" * (i % 2)},
+        }
+        for i in range(8)
+    ]
     assert server.http("PUT", "/collections/c/points", {"points": points})[0] == 200
     for _ in range(2):
-        _, response = server.http("POST", "/collections/c/points/count",
-                                  {"filter": {"must": {"key": "t", "match": {"text": "needle"}}}})
+        _, response = server.http(
+            "POST",
+            "/collections/c/points/count",
+            {"filter": {"must": {"key": "t", "match": {"text": "needle"}}}},
+        )
         assert response["result"] == {"count": 4}
         assert server.memory_bytes("VmHWM") - server.memory_bytes("RssFile") < 256 << 20
         assert "does not fit the memory limit" in server.log()

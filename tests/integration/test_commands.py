@@ -14,12 +14,44 @@ from vectron_tools import vectron_process
 def loaded(shared_server, vectors, tmp_path_factory):
     """(server with the collection `small`, ground truth file, result of the ingestion)."""
     truth = tmp_path_factory.mktemp("truth") / "truth.ivecs"
-    subprocess.run([str(shared_server.binary), "bench", "groundtruth", "--base", vectors.base,
-                    "--queries", vectors.queries, "--k", "10", "--out", truth, "--quiet"],
-                   check=True, timeout=120)
-    result = shared_server.bench("ingest", "--create", "--collection", "small", "--input",
-                                 vectors.base, "--batch", 500, "--clients", 4, "--m", 12,
-                                 "--ef-construction", 100, "--shards", 2, "--wait-indexed", "--quiet")
+    subprocess.run(
+        [
+            str(shared_server.binary),
+            "bench",
+            "groundtruth",
+            "--base",
+            vectors.base,
+            "--queries",
+            vectors.queries,
+            "--k",
+            "10",
+            "--out",
+            truth,
+            "--quiet",
+        ],
+        check=True,
+        timeout=120,
+    )
+    result = shared_server.bench(
+        "ingest",
+        "--create",
+        "--collection",
+        "small",
+        "--input",
+        vectors.base,
+        "--batch",
+        500,
+        "--clients",
+        4,
+        "--m",
+        12,
+        "--ef-construction",
+        100,
+        "--shards",
+        2,
+        "--wait-indexed",
+        "--quiet",
+    )
     return shared_server, truth, result
 
 
@@ -43,8 +75,16 @@ def test_ingest_reports_counts_and_latency(loaded, vectors):
 
 def test_search_measures_recall_and_finds_the_ef_for_a_target(loaded, vectors):
     server, truth, _ = loaded
-    common = ["search", "--collection", "small", "--queries", vectors.queries, "--groundtruth", truth,
-              "--quiet"]
+    common = [
+        "search",
+        "--collection",
+        "small",
+        "--queries",
+        vectors.queries,
+        "--groundtruth",
+        truth,
+        "--quiet",
+    ]
     exact = server.bench(*common, "--exact")["runs"][0]
     assert exact["recall_at_10"] == 1.0
     target = server.bench(*common, "--target-recall", 0.95, "--server-pid", server.pid)["runs"][0]
@@ -72,8 +112,20 @@ def test_bench_and_admin_support_manhattan_distance(run, server, vectors, tmp_pa
 
 def test_search_supports_open_loop_load(loaded, vectors):
     server, _, _ = loaded
-    run = server.bench("search", "--collection", "small", "--queries", vectors.queries, "--rate", 200,
-                       "--duration", 1, "--clients", 8, "--quiet")["runs"][0]
+    run = server.bench(
+        "search",
+        "--collection",
+        "small",
+        "--queries",
+        vectors.queries,
+        "--rate",
+        200,
+        "--duration",
+        1,
+        "--clients",
+        8,
+        "--quiet",
+    )["runs"][0]
     assert run["ok"] == 200 and run["failed"] == 0
     assert 0.9 < run["seconds"] < 3
     assert run["target_per_second"] == 200
@@ -81,8 +133,16 @@ def test_search_supports_open_loop_load(loaded, vectors):
 
 def test_search_counts_errors_by_code_and_fails(loaded, vectors):
     server, _, _ = loaded
-    done = server.client("bench", "search", "--collection", "nowhere", "--queries", vectors.queries,
-                         "--quiet", check=False)
+    done = server.client(
+        "bench",
+        "search",
+        "--collection",
+        "nowhere",
+        "--queries",
+        vectors.queries,
+        "--quiet",
+        check=False,
+    )
     assert done.returncode == 1
     errors = json.loads(done.stdout)["runs"][0]["errors"]
     assert errors["COLLECTION_NOT_FOUND"]["count"] == 100
@@ -91,23 +151,36 @@ def test_search_counts_errors_by_code_and_fails(loaded, vectors):
 
 def test_ingest_reports_server_errors(loaded, vectors, tmp_path):
     server, _, _ = loaded
-    done = server.client("bench", "ingest", "--create", "--collection", "small", "--input",
-                         vectors.base, "--quiet", check=False)
+    done = server.client(
+        "bench",
+        "ingest",
+        "--create",
+        "--collection",
+        "small",
+        "--input",
+        vectors.base,
+        "--quiet",
+        check=False,
+    )
     assert done.returncode == 1 and "small" in done.stderr and "exist" in done.stderr
     wrong = tmp_path / "wrong.fvecs"
     wrong.write_bytes(bytes([1, 0, 0, 0]) + bytes(4))
-    done = server.client("bench", "ingest", "--collection", "small", "--input", wrong, "--quiet",
-                         check=False)
+    done = server.client(
+        "bench", "ingest", "--collection", "small", "--input", wrong, "--quiet", check=False
+    )
     assert done.returncode == 1
     assert json.loads(done.stdout)["batches"]["errors"]["INVALID_ARGUMENT"]["count"] == 1
     assert "dimension" in done.stderr
 
 
-@pytest.mark.parametrize("content, message", [
-    (b"", "no record"),
-    (b"\x02\0\0\0" + bytes(7), "truncated"),
-    (b"\x01\0\0\0" + bytes(4) + b"\x02\0\0\0" + bytes(8), "truncated|components"),
-])
+@pytest.mark.parametrize(
+    "content, message",
+    [
+        (b"", "no record"),
+        (b"\x02\0\0\0" + bytes(7), "truncated"),
+        (b"\x01\0\0\0" + bytes(4) + b"\x02\0\0\0" + bytes(8), "truncated|components"),
+    ],
+)
 def test_malformed_input_files_are_rejected_before_sending(run, tmp_path, content, message):
     path = tmp_path / "bad.fvecs"
     path.write_bytes(content)
@@ -136,8 +209,10 @@ def test_admin_shows_the_cluster_and_its_collections(loaded, vectors):
     (small,) = [c for c in collections if c["name"] == "small"]
     assert small["points"] == small["indexed_vectors"] == len(vectors.rows)
     assert small["pending_vectors"] == 0 and small["shards"] == 2
-    assert small["vectors"][0] | {"dimension": 32, "metric": "l2", "m": 12,
-                                  "ef_construction": 100} == small["vectors"][0]
+    assert (
+        small["vectors"][0] | {"dimension": 32, "metric": "l2", "m": 12, "ef_construction": 100}
+        == small["vectors"][0]
+    )
 
     text = server.client("admin", "collections").stdout
     assert re.search(r"^small +32 l2 +2 +6000 +6000 +0 ", text, re.M), text
@@ -149,7 +224,9 @@ def test_admin_shows_every_replica_of_a_shard(loaded, vectors):
     shards = json.loads(server.client("admin", "shards", "--collection", "small", "--json").stdout)
     assert len(shards["shards"]) == 2
     for shard in shards["shards"]:
-        assert shard["condition"] == "healthy" and shard["leader_node_id"] == 1 and shard["term"] > 0
+        assert (
+            shard["condition"] == "healthy" and shard["leader_node_id"] == 1 and shard["term"] > 0
+        )
         (replica,) = shard["replicas"]
         assert replica["leader"] and replica["live"] and replica["lag"] == 0
     assert sum(s["replicas"][0]["points"] for s in shards["shards"]) == len(vectors.rows)
@@ -168,16 +245,17 @@ def test_admin_shows_every_replica_of_a_shard(loaded, vectors):
 def test_invalid_admin_commands_are_rejected(loaded):
     server, _, _ = loaded
     for arguments, message in [
-            (["drain", "--node", 9], "node 9 does not exist"),
-            (["move", "--shard", 99, "--from", 1, "--to", 2], "shard 99 does not exist"),
-            (["move", "--shard", 16, "--from", 1, "--to", 1], "both"),
-            (["remove-worker", "--node", 1], "drain it first"),
-            (["remove-placement", "--node", 1], "last member"),
-            (["replication", "--collection", "small", "--factor", 8], "8"),
-            (["drain", "--node", 0], "'0' is not a valid id"),
-            (["drain", "--node", 10 ** 24], "is not a valid id"),
-            (["drain"], "--node"),
-            (["bogus"], "unknown command 'bogus'; available commands: status")]:
+        (["drain", "--node", 9], "node 9 does not exist"),
+        (["move", "--shard", 99, "--from", 1, "--to", 2], "shard 99 does not exist"),
+        (["move", "--shard", 16, "--from", 1, "--to", 1], "both"),
+        (["remove-worker", "--node", 1], "drain it first"),
+        (["remove-placement", "--node", 1], "last member"),
+        (["replication", "--collection", "small", "--factor", 8], "8"),
+        (["drain", "--node", 0], "'0' is not a valid id"),
+        (["drain", "--node", 10**24], "is not a valid id"),
+        (["drain"], "--node"),
+        (["bogus"], "unknown command 'bogus'; available commands: status"),
+    ]:
         done = server.client("admin", *arguments, check=False)
         assert done.returncode == 2 and message in done.stderr, done
 
@@ -195,7 +273,9 @@ def test_interrupted_drain_continues_in_the_background(server):
     assert status["workers"][0]["state"] == "draining"
     assert status["shards"][0]["condition"] == "waiting"
     server.client("admin", "undrain", "--node", 1)
-    assert json.loads(server.client("admin", "status", "--json").stdout)["workers"][0]["state"] == "up"
+    assert (
+        json.loads(server.client("admin", "status", "--json").stdout)["workers"][0]["state"] == "up"
+    )
     started = server.client("admin", "replication", "--collection", "c", "--factor", 3, "--no-wait")
     assert "Operation started" in started.stdout
     assert "2 more workers are needed" in server.client("admin", "status").stdout
@@ -220,8 +300,18 @@ def test_version_reports_the_kernels_in_use(run):
 
 def test_verify_detects_missing_changed_and_unexpected_points(server, vectors, tmp_path):
     log = tmp_path / "acks"
-    server.bench("ingest", "--create", "--input", vectors.base, "--rows", 1000, "--payload",
-                 "--ack-log", log, "--quiet")
+    server.bench(
+        "ingest",
+        "--create",
+        "--input",
+        vectors.base,
+        "--rows",
+        1000,
+        "--payload",
+        "--ack-log",
+        log,
+        "--quiet",
+    )
     verify = ["verify", "--input", vectors.base, "--ack-log", log, "--payload", "--quiet"]
     assert server.bench(*verify)["ok"] is True
 
@@ -230,12 +320,18 @@ def test_verify_detects_missing_changed_and_unexpected_points(server, vectors, t
     points = "/collections/bench/points"
     assert server.http("PUT", points, {"points": [row | {"id": 5000}]})[0] == 200
     assert server.http("POST", points + "/delete", {"points": [17]})[0] == 200
-    assert server.http("PUT", points, {"points": [{"id": 18, "vector": vectors.rows[18]}]})[0] == 200
+    assert (
+        server.http("PUT", points, {"points": [{"id": 18, "vector": vectors.rows[18]}]})[0] == 200
+    )
     done = server.client("bench", *verify, check=False)
     assert done.returncode == 4
     found = json.loads(done.stdout)
     assert (found["ok"], found["never_sent"], found["missing"], found["wrong_payload"]) == (
-        False, 1, 1, 1)
+        False,
+        1,
+        1,
+        1,
+    )
 
 
 def test_startup_failure_is_reported(make_server, tmp_path):

@@ -32,8 +32,7 @@ class Client(threading.Thread):
             pass  # the server is gone
 
     def call(self, method, path, body=None):
-        code, response = self.server.http(method, f"/collections/{self.collection}{path}",
-                                        body)
+        code, response = self.server.http(method, f"/collections/{self.collection}{path}", body)
         # 503 means that the server is shutting down.
         if code not in (200, 503):
             self.wrong.append((method, path, code, response))
@@ -47,16 +46,24 @@ class Client(threading.Thread):
         self.exists = False
         self.acknowledged = 0
         self.exists = None
-        self.call("PUT", "", {"vectors": {"size": 4, "distance": "Euclid"},
-                             "shard_number": self.random.randint(1, 3)})
+        self.call(
+            "PUT",
+            "",
+            {
+                "vectors": {"size": 4, "distance": "Euclid"},
+                "shard_number": self.random.randint(1, 3),
+            },
+        )
         self.exists = True
         for i in range(self.random.randint(1, 30)):
-            points = [{"id": 10 * i + j, "vector": [i, j, 0, 1], "payload": {"i": i}}
-                      for j in range(10)]
+            points = [
+                {"id": 10 * i + j, "vector": [i, j, 0, 1], "payload": {"i": i}} for j in range(10)
+            ]
             self.call("PUT", "/points?wait=true", {"points": points})
             self.acknowledged += len(points)
-            found = self.call("POST", "/points/query",
-                             {"query": [i, 3, 0, 1], "limit": 3, "with_payload": True})
+            found = self.call(
+                "POST", "/points/query", {"query": [i, 3, 0, 1], "limit": 3, "with_payload": True}
+            )
             best = found["result"]["points"][0]
             if best["id"] != 10 * i + 3 or best["payload"] != {"i": i}:
                 self.wrong.append(("found", i, best))
@@ -72,7 +79,8 @@ def check(server, clients):
         assert (client.collection in names) == client.exists
         if client.exists:
             code, body = server.http(
-                "POST", f"/collections/{client.collection}/points/count", {"exact": True})
+                "POST", f"/collections/{client.collection}/points/count", {"exact": True}
+            )
             assert code == 200, body
             assert body["result"]["count"] >= client.acknowledged
 

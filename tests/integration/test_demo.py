@@ -15,19 +15,50 @@ def texmex_set(vectors, binary, tmp_path_factory):
     directory = tmp_path_factory.mktemp("texmex")
     (directory / "small_base.fvecs").symlink_to(vectors.base)
     (directory / "small_query.fvecs").symlink_to(vectors.queries)
-    subprocess.run([binary, "bench", "groundtruth", "--base", vectors.base, "--queries",
-                    vectors.queries, "--k", "10", "--out", directory / "small_groundtruth.ivecs",
-                    "--quiet"], check=True, timeout=120)
+    subprocess.run(
+        [
+            binary,
+            "bench",
+            "groundtruth",
+            "--base",
+            vectors.base,
+            "--queries",
+            vectors.queries,
+            "--k",
+            "10",
+            "--out",
+            directory / "small_groundtruth.ivecs",
+            "--quiet",
+        ],
+        check=True,
+        timeout=120,
+    )
     return directory
 
 
 def test_demo_prints_its_table_and_writes_its_report(binary, texmex_set, tmp_path):
-    done = subprocess.run([ROOT / "scripts" / "demo", "--binary", binary, "--data",
-                           texmex_set, "--out", tmp_path / "out"], capture_output=True, text=True,
-                          timeout=300, check=False)
+    done = subprocess.run(
+        [
+            ROOT / "scripts" / "demo",
+            "--binary",
+            binary,
+            "--data",
+            texmex_set,
+            "--out",
+            tmp_path / "out",
+        ],
+        capture_output=True,
+        text=True,
+        timeout=300,
+        check=False,
+    )
     assert done.returncode == 0, done.stdout + done.stderr
-    for line in ("6,000 x 32", "recall@10", "kill -9 to first correct search",
-                 "identical for 100 exact searches"):
+    for line in (
+        "6,000 x 32",
+        "recall@10",
+        "kill -9 to first correct search",
+        "identical for 100 exact searches",
+    ):
         assert line in done.stdout, done.stdout
     report = (tmp_path / "out" / "report.html").read_text()
     assert report.count("data:image/png;base64,") == 60 * 11
@@ -35,19 +66,42 @@ def test_demo_prints_its_table_and_writes_its_report(binary, texmex_set, tmp_pat
 
 
 def test_demo_reports_a_missing_data_file(binary, tmp_path):
-    done = subprocess.run([ROOT / "scripts" / "demo", "--binary", binary, "--data",
-                           tmp_path], capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run(
+        [ROOT / "scripts" / "demo", "--binary", binary, "--data", tmp_path],
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=False,
+    )
     assert done.returncode == 1 and "no base.bvecs" in done.stdout
 
 
 def test_standalone_measures_and_survives_kills(binary, texmex_set, tmp_path):
     if not (binary.parent / "inprocess_search").exists():
-        subprocess.run(["ninja", "-C", binary.parent, "inprocess_search"], check=True, timeout=600,
-                       capture_output=True)
+        subprocess.run(
+            ["ninja", "-C", binary.parent, "inprocess_search"],
+            check=True,
+            timeout=600,
+            capture_output=True,
+        )
     out = tmp_path / "standalone.json"
-    done = subprocess.run([ROOT / "bench" / "standalone.sh", texmex_set, "--quick", "--kills", "2",
-                           "--binary", binary, "--out", out], capture_output=True, text=True,
-                          timeout=400, check=False)
+    done = subprocess.run(
+        [
+            ROOT / "bench" / "standalone.sh",
+            texmex_set,
+            "--quick",
+            "--kills",
+            "2",
+            "--binary",
+            binary,
+            "--out",
+            out,
+        ],
+        capture_output=True,
+        text=True,
+        timeout=400,
+        check=False,
+    )
     assert done.returncode == 0, done.stdout + done.stderr
     result = json.loads(out.read_text())
     assert result["search"]["recall"] >= 0.95

@@ -82,14 +82,23 @@ class Model:
         return [float((point * 7 + i) % 101) for i in range(DIMENSION)]
 
     def create(self, name="c"):
-        return self.server.http("PUT", f"/collections/{name}",
-                                {"vectors": {"size": DIMENSION, "distance": "Euclid"}})
+        return self.server.http(
+            "PUT", f"/collections/{name}", {"vectors": {"size": DIMENSION, "distance": "Euclid"}}
+        )
 
     def write(self, count=100):
         """(code, body) of an upsert of new points."""
         ids = range(self.next_id, self.next_id + count)
-        code, body = self.server.http("PUT", "/collections/c/points", {"points": [
-            {"id": i, "vector": self.vector(i), "payload": {"n": i, "pad": "x" * 200}} for i in ids]})
+        code, body = self.server.http(
+            "PUT",
+            "/collections/c/points",
+            {
+                "points": [
+                    {"id": i, "vector": self.vector(i), "payload": {"n": i, "pad": "x" * 200}}
+                    for i in ids
+                ]
+            },
+        )
         if code == 200:
             self.points.update({i: {"n": i, "pad": "x" * 200} for i in ids})
             self.next_id += count
@@ -104,8 +113,11 @@ class Model:
     def check(self):
         found, offset = {}, None
         while True:
-            code, body = self.server.http("POST", "/collections/c/points/scroll",
-                                          {"limit": 1000, "offset": offset, "with_vector": True})
+            code, body = self.server.http(
+                "POST",
+                "/collections/c/points/scroll",
+                {"limit": 1000, "offset": offset, "with_vector": True},
+            )
             assert code == 200, body
             for record in body["result"]["points"]:
                 found[record["id"]] = record["payload"]
@@ -115,8 +127,9 @@ class Model:
                 break
         assert found == self.points
         some = max(self.points)
-        code, body = self.server.http("POST", "/collections/c/points/query",
-                                      {"query": self.vector(some), "limit": 1})
+        code, body = self.server.http(
+            "POST", "/collections/c/points/query", {"query": self.vector(some), "limit": 1}
+        )
         assert code == 200 and body["result"]["points"][0]["score"] == 0, body
 
 
@@ -151,8 +164,9 @@ def test_growth_is_rejected_before_deletes_and_drops(full_server):
         assert part in message, message
     assert body["status"]["reason"] == "DISK_FULL"
     for path in ("payload", "payload?wait=true"):
-        code, body = server.http("POST", f"/collections/c/points/{path}",
-                                 {"points": [1], "payload": {"a": 1}})
+        code, body = server.http(
+            "POST", f"/collections/c/points/{path}", {"points": [1], "payload": {"a": 1}}
+        )
         assert code == 507, body
     code, body = model.create("more")
     assert code == 507 and "--disk-reserve-bytes" in body["status"]["error"], body
@@ -226,8 +240,15 @@ def test_running_out_of_space_mid_write_loses_nothing(small_disk, make_server):
     ballast.leave_free(2 * MIB)
     rejected = None
     for _ in range(200):
-        code, body = model.server.http("PUT", "/collections/c/points?timeout=2", {"points": [
-            {"id": 10**6, "vector": model.vector(10**6), "payload": {"pad": "x" * 100_000}}]})
+        code, body = model.server.http(
+            "PUT",
+            "/collections/c/points?timeout=2",
+            {
+                "points": [
+                    {"id": 10**6, "vector": model.vector(10**6), "payload": {"pad": "x" * 100_000}}
+                ]
+            },
+        )
         if code != 200:
             rejected = (code, body)
             break
@@ -244,8 +265,7 @@ def test_running_out_of_space_mid_write_loses_nothing(small_disk, make_server):
     model.check()
 
 
-def test_new_server_starts_on_a_full_disk_and_explains_rejections(small_disk,
-                                                                              make_server):
+def test_new_server_starts_on_a_full_disk_and_explains_rejections(small_disk, make_server):
     Ballast(small_disk).leave_free(RESERVE - 16 * MIB)
     server = make_server("--disk-reserve-bytes", "64MiB", data_dir=small_disk / "data").start(30)
     code, body = Model(server).create()

@@ -50,12 +50,17 @@ def read_examples(document):
         if fence:
             while lines[number].strip() != "```":
                 number += 1
-            block, indent = lines[begin + 1:number], len(fence[1])
+            block, indent = lines[begin + 1 : number], len(fence[1])
             number += 1
         elif lines[begin].startswith("    ") and (begin == 0 or not lines[begin - 1].strip()):
-            while number < len(lines) and (lines[number].startswith("    ") or (
-                    not lines[number] and lines[number + 1:number + 2] and
-                    lines[number + 1].startswith("    "))):
+            while number < len(lines) and (
+                lines[number].startswith("    ")
+                or (
+                    not lines[number]
+                    and lines[number + 1 : number + 2]
+                    and lines[number + 1].startswith("    ")
+                )
+            ):
                 number += 1
             block, indent = lines[begin:number], 4
         else:
@@ -77,16 +82,22 @@ class Shell:
         self.serving = []
         self.env = vectron_process.environment(env)
         self.env["PATH"] = f"{directory}/bin:{os.environ['PATH']}"
-        self._program("bin/vectron", '[[ $1 == admin ]] && set -- "$@" --server "$SERVER"\n'
-                      f'exec {shlex.quote(str(binary))} "$@"')
+        self._program(
+            "bin/vectron",
+            '[[ $1 == admin ]] && set -- "$@" --server "$SERVER"\n'
+            f'exec {shlex.quote(str(binary))} "$@"',
+        )
         self._program("build/release/vectron", f'exec {directory}/bin/vectron "$@"')
         self._program("bin/python", f'exec {shlex.quote(sys.executable)} "$@"')
         # By default, curl succeeds on HTTP errors.
         curl = shutil.which("curl")
         assert curl, "curl is missing: scripts/install-deps test"
         self._program("bin/curl", f'exec {curl} --silent --show-error --fail-with-body "$@"')
-        self._program("scripts/local-cluster", f"exec {ROOT}/scripts/local-cluster --folder "
-                      f'{directory}/cluster --binary {shlex.quote(str(binary))} "$@"')
+        self._program(
+            "scripts/local-cluster",
+            f"exec {ROOT}/scripts/local-cluster --folder "
+            f'{directory}/cluster --binary {shlex.quote(str(binary))} "$@"',
+        )
         (directory / "proto").symlink_to(ROOT / "proto")
 
     def _program(self, name, text):
@@ -97,10 +108,20 @@ class Shell:
 
     def run(self, example, text):
         """Returns the example's output. Fails if any of its commands fails."""
-        command = [sys.executable, "-c", text] if example.language == "python" else [
-            "bash", "-euo", "pipefail", "-c", text]
-        done = subprocess.run(command, cwd=self.directory, env=self.env | {"SERVER": self.server},
-                              capture_output=True, text=True, timeout=120, check=False)
+        command = (
+            [sys.executable, "-c", text]
+            if example.language == "python"
+            else ["bash", "-euo", "pipefail", "-c", text]
+        )
+        done = subprocess.run(
+            command,
+            cwd=self.directory,
+            env=self.env | {"SERVER": self.server},
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
         assert done.returncode == 0, f"{example.location}:\n{text}\n{done.stdout}{done.stderr}"
         return done.stdout
 
@@ -110,16 +131,22 @@ class Shell:
         for text in texts:
             log = self.directory / f"serving-{len(self.serving)}.log"
             with open(log, "wb") as output:
-                process = subprocess.Popen(["bash", "-c", f"exec {text}"], cwd=self.directory,
-                                           env=self.env, stdout=output, stderr=output)
+                process = subprocess.Popen(
+                    ["bash", "-c", f"exec {text}"],
+                    cwd=self.directory,
+                    env=self.env,
+                    stdout=output,
+                    stderr=output,
+                )
             self.serving.append(process)
             started.append((process, log, text))
         deadline = time.monotonic() + 60
         for process, log, text in started:
             while " is ready, pid" not in log.read_text(errors="replace"):
                 assert process.poll() is None and time.monotonic() < deadline, (
-                    f"{text}\n{log.read_text(errors='replace')}")
-                time.sleep(.05)
+                    f"{text}\n{log.read_text(errors='replace')}"
+                )
+                time.sleep(0.05)
 
     def close(self):
         for process in self.serving:
@@ -153,8 +180,13 @@ def test_every_skipped_example_exists():
 def test_readme(make_shell):
     """Runs the examples in order. The first starts the server that the others use."""
     http, grpc, internal = (f"127.0.0.1:{port}" for port in local_cluster.free_ports(3))
-    shell = make_shell({"VECTRON_HTTP_LISTEN": http, "VECTRON_GRPC_LISTEN": grpc,
-                        "VECTRON_INTERNAL_LISTEN": internal})
+    shell = make_shell(
+        {
+            "VECTRON_HTTP_LISTEN": http,
+            "VECTRON_GRPC_LISTEN": grpc,
+            "VECTRON_INTERNAL_LISTEN": internal,
+        }
+    )
     shell.server = grpc
     printed = ""
     for example in read_examples("README.md"):
@@ -172,25 +204,33 @@ def test_readme(make_shell):
 def test_api(make_shell, server):
     """JSON examples are queries, sent to a collection that has the vectors they name."""
     shell = make_shell()
-    status, response = server.http("PUT", "/collections/queried", {
-        "vectors": {"size": 4, "distance": "Cosine"}, "sparse_vectors": {"words": {}}})
+    status, response = server.http(
+        "PUT",
+        "/collections/queried",
+        {"vectors": {"size": 4, "distance": "Cosine"}, "sparse_vectors": {"words": {}}},
+    )
     assert status == 200, response
     for example in read_examples("docs/API.md"):
         if example.language == "json":
-            status, response = server.http("POST", "/collections/queried/points/query",
-                                         json.loads(example.text))
+            status, response = server.http(
+                "POST", "/collections/queried/points/query", json.loads(example.text)
+            )
             assert status == 200, f"{example.location}: {response}"
         else:
-            printed = shell.run(example, example.text.replace(
-                "localhost:6333", f"{server.host}:{server.http_port}"))
+            printed = shell.run(
+                example, example.text.replace("localhost:6333", f"{server.host}:{server.http_port}")
+            )
             assert '"points":[{"id":1,' in printed.replace(" ", ""), printed
 
 
 def test_operations(make_shell):
     """Three nodes bootstrap a cluster, then a fourth joins and is removed."""
     ports = iter(local_cluster.free_ports(12))
-    addresses = {f"10.0.0.{machine}:{port}": f"127.0.0.1:{next(ports)}"
-                 for machine in range(1, 5) for port in (6333, 6334, 6335)}
+    addresses = {
+        f"10.0.0.{machine}:{port}": f"127.0.0.1:{next(ports)}"
+        for machine in range(1, 5)
+        for port in (6333, 6334, 6335)
+    }
     shell = make_shell()
     shell.server = addresses["10.0.0.1:6334"]
 
@@ -207,17 +247,29 @@ def test_operations(make_shell):
         if "--peers" in example.text:
             shell.serve(*(on_machine(number, example.text) for number in (1, 2, 3)))
         elif "--join" in example.text:
-            shell.serve(on_machine(4, example.text.replace(
-                " ... ", " --insecure --http-listen 10.0.0.4:6333 --grpc-listen 10.0.0.4:6334 "
-                "--internal-listen 10.0.0.4:6335 ")))
+            shell.serve(
+                on_machine(
+                    4,
+                    example.text.replace(
+                        " ... ",
+                        " --insecure --http-listen 10.0.0.4:6333 --grpc-listen 10.0.0.4:6334 "
+                        "--internal-listen 10.0.0.4:6335 ",
+                    ),
+                )
+            )
         else:
             for line in example.text.splitlines():
                 if "after it was stopped" in line:
                     shell.serving[3].terminate()
                     assert shell.serving[3].wait(60) == 0
                 shell.run(example, line.replace("--node N", "--node 4"))
-    status = json.loads(subprocess.run([shell.directory / "bin/vectron", "admin", "status", "--json"],
-                                       env=shell.env | {"SERVER": shell.server}, check=True,
-                                       capture_output=True).stdout)
+    status = json.loads(
+        subprocess.run(
+            [shell.directory / "bin/vectron", "admin", "status", "--json"],
+            env=shell.env | {"SERVER": shell.server},
+            check=True,
+            capture_output=True,
+        ).stdout
+    )
     states = {worker["node_id"]: worker["state"] for worker in status["workers"]}
     assert states == {1: "up", 2: "up", 3: "up", 4: "removed"}

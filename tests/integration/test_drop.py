@@ -18,21 +18,30 @@ def test_requests_racing_with_a_drop_succeed_or_get_not_found(shared_server):
         while not stop.is_set():
             number += 1
             points = [{"id": number * 8 + i, "vector": [i, number]} for i in range(8)]
-            responses.append(("write", *shared_server.http("PUT", path + "/points",
-                                                         {"points": points})))
+            responses.append(
+                ("write", *shared_server.http("PUT", path + "/points", {"points": points}))
+            )
 
     def read(path, stop):
         while not stop.is_set():
-            responses.append(("read", *shared_server.http("POST", path + "/points/query",
-                                                        {"query": [1, 1], "limit": 3})))
+            responses.append(
+                (
+                    "read",
+                    *shared_server.http(
+                        "POST", path + "/points/query", {"query": [1, 1], "limit": 3}
+                    ),
+                )
+            )
 
     for iteration in range(8):
         path = f"/collections/dropped_{iteration}"
         settings = {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 2}
         assert shared_server.http("PUT", path, settings)[0] == 200
         stop = threading.Event()
-        threads = [threading.Thread(target=target, args=(path, stop))
-                   for target in [write] * WRITER_COUNT + [read] * READER_COUNT]
+        threads = [
+            threading.Thread(target=target, args=(path, stop))
+            for target in [write] * WRITER_COUNT + [read] * READER_COUNT
+        ]
         first = len(responses)
         for thread in threads:
             thread.start()
@@ -48,7 +57,9 @@ def test_requests_racing_with_a_drop_succeed_or_get_not_found(shared_server):
 
     for kind, code, response in responses:
         reason = "OK" if code == 200 else response["status"]["reason"]
-        allowed = {"OK", "COLLECTION_NOT_FOUND"} | ({"OUTCOME_UNKNOWN"} if kind == "write" else set())
+        allowed = {"OK", "COLLECTION_NOT_FOUND"} | (
+            {"OUTCOME_UNKNOWN"} if kind == "write" else set()
+        )
         assert reason in allowed, (kind, code, response)
         assert code == {"OK": 200, "COLLECTION_NOT_FOUND": 404, "OUTCOME_UNKNOWN": 504}[reason]
     assert {code for _, code, _ in responses} >= {200, 404}

@@ -10,15 +10,35 @@ COLLECTION = "bench"
 
 
 def verify(server, vectors, log):
-    result = server.bench("verify", "--input", vectors.base, "--ack-log", log, "--payload", "--quiet",
-                          "--searches", 50)
+    result = server.bench(
+        "verify",
+        "--input",
+        vectors.base,
+        "--ack-log",
+        log,
+        "--payload",
+        "--quiet",
+        "--searches",
+        50,
+    )
     assert result["ok"] is True
     return result
 
 
 def ingest(server, vectors, log, *args, **kwargs):
-    return server.client("bench", "ingest", "--input", vectors.base, "--payload", "--ack-log", log,
-                         "--quiet", "--stop-on-error", *args, **kwargs)
+    return server.client(
+        "bench",
+        "ingest",
+        "--input",
+        vectors.base,
+        "--payload",
+        "--ack-log",
+        log,
+        "--quiet",
+        "--stop-on-error",
+        *args,
+        **kwargs,
+    )
 
 
 def exact_results(server, vectors, path):
@@ -49,8 +69,20 @@ def test_kill_9_during_ingestion_loses_nothing(server, vectors, tmp_path):
         rows = 1400
         timer = threading.Timer(rng.uniform(0.02, 0.25), server.kill9)
         timer.start()
-        ingest(server, vectors, log, "--first-row", first, "--rows", rows, "--batch", 20,
-               "--clients", 4, check=False)
+        ingest(
+            server,
+            vectors,
+            log,
+            "--first-row",
+            first,
+            "--rows",
+            rows,
+            "--batch",
+            20,
+            "--clients",
+            4,
+            check=False,
+        )
         timer.join()
         server.kill9()
         server.start()
@@ -59,8 +91,11 @@ def test_kill_9_during_ingestion_loses_nothing(server, vectors, tmp_path):
         acknowledged = result["acknowledged"]
         first += rows
     # The database still accepts writes.
-    code, body = server.http("PUT", f"/collections/{COLLECTION}/points",
-                             {"points": [{"id": 0, "vector": vectors.rows[1]}]})
+    code, body = server.http(
+        "PUT",
+        f"/collections/{COLLECTION}/points",
+        {"points": [{"id": 0, "vector": vectors.rows[1]}]},
+    )
     assert code == 200, body
 
 
@@ -80,8 +115,20 @@ def test_write_retried_across_a_restart_is_applied_once(server, vectors, tmp_pat
 
     crasher = threading.Thread(target=crash)
     crasher.start()
-    done = ingest(server, vectors, log, "--batch", 10, "--clients", 2, "--rate", 4000,
-                  "--retry-seconds", 30, check=False)
+    done = ingest(
+        server,
+        vectors,
+        log,
+        "--batch",
+        10,
+        "--clients",
+        2,
+        "--rate",
+        4000,
+        "--retry-seconds",
+        30,
+        check=False,
+    )
     crasher.join()
     result = json.loads(done.stdout)
     assert done.returncode == 0, done.stderr
@@ -130,8 +177,7 @@ def test_truncated_store_file_prevents_startup(server, vectors, tmp_path):
     assert_startup_fails(server, str(table))
 
 
-def test_store_corruption_found_after_startup_fails_the_shard(server, vectors,
-                                                                              tmp_path):
+def test_store_corruption_found_after_startup_fails_the_shard(server, vectors, tmp_path):
     """Startup reads only what it needs. The background scrub then locates the corruption."""
     ingest(server, vectors, tmp_path / "acks", "--create", "--wait-indexed")
     assert server.stop() == 0

@@ -44,14 +44,17 @@ def query_all(server, paths, route, body):
 RED_FILTER = {"must": [{"key": "colour", "match": {"value": "red"}}]}
 
 
-@pytest.mark.parametrize("body", [
-    {"key": "colour"},
-    {"key": "colour", "filter": {"must_not": [{"has_id": [1, 2, 3]}]}},
-    {"key": "sizes", "limit": 3},
-    {"key": "sizes[]", "limit": 3, "filter": RED_FILTER},
-    {"key": "day", "limit": 100},
-    {"key": "nothing"},
-])
+@pytest.mark.parametrize(
+    "body",
+    [
+        {"key": "colour"},
+        {"key": "colour", "filter": {"must_not": [{"has_id": [1, 2, 3]}]}},
+        {"key": "sizes", "limit": 3},
+        {"key": "sizes[]", "limit": 3, "filter": RED_FILTER},
+        {"key": "day", "limit": 100},
+        {"key": "nothing"},
+    ],
+)
 def test_facets(shared_server, paths, body):
     one, *others = query_all(shared_server, paths, "/facet", body)
     assert others == [one, one]
@@ -60,14 +63,21 @@ def test_facets(shared_server, paths, body):
     assert bool(counts) == (body["key"] != "nothing")
 
 
-@pytest.mark.parametrize("body", [
-    {"order_by": "price"},
-    {"order_by": {"key": "price", "direction": "desc"}, "filter": RED_FILTER, "with_vector": True},
-    {"order_by": {"key": "price", "start_from": 7.5}, "limit": 50},
-    {"order_by": {"key": "day", "direction": "desc", "start_from": "2024-02-14T00:00:00Z"}},
-    {"order_by": "sizes", "limit": 2 * COUNT},
-    {"order_by": "colour"},
-])
+@pytest.mark.parametrize(
+    "body",
+    [
+        {"order_by": "price"},
+        {
+            "order_by": {"key": "price", "direction": "desc"},
+            "filter": RED_FILTER,
+            "with_vector": True,
+        },
+        {"order_by": {"key": "price", "start_from": 7.5}, "limit": 50},
+        {"order_by": {"key": "day", "direction": "desc", "start_from": "2024-02-14T00:00:00Z"}},
+        {"order_by": "sizes", "limit": 2 * COUNT},
+        {"order_by": "colour"},
+    ],
+)
 def test_order_by(shared_server, paths, body):
     one, *others = query_all(shared_server, paths, "/points/scroll", body)
     assert others == [one, one]
@@ -89,9 +99,15 @@ def test_order_by(shared_server, paths, body):
 
 
 def test_slices(shared_server, paths):
-    parts = [query_all(shared_server, paths, "/points/scroll", {
-        "limit": COUNT, "filter": {"must": [{"slice": {"total": 5, "index": index}}]}})
-        for index in range(5)]
+    parts = [
+        query_all(
+            shared_server,
+            paths,
+            "/points/scroll",
+            {"limit": COUNT, "filter": {"must": [{"slice": {"total": 5, "index": index}}]}},
+        )
+        for index in range(5)
+    ]
     assert all(others == [one, one] for one, *others in parts)
     ids = [point["id"] for one, *_ in parts for point in one["points"]]
     assert sorted(ids) == list(range(COUNT))

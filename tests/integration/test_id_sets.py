@@ -13,30 +13,44 @@ def ok(response):
 
 
 def make_points(server):
-    ok(server.http("PUT", "/collections/docs",
-                   {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 4}))
+    ok(
+        server.http(
+            "PUT",
+            "/collections/docs",
+            {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 4},
+        )
+    )
     points = [{"id": i, "vector": [i, 0], "payload": {"even": i % 2 == 0}} for i in range(COUNT)]
     ok(server.http("PUT", "/collections/docs/points", {"points": points}))
 
 
 def nearest(server, condition, **options):
-    found = ok(server.http("POST", "/collections/docs/points/query",
-                           {"query": [0, 0], "limit": 3, "filter": condition, **options}))
+    found = ok(
+        server.http(
+            "POST",
+            "/collections/docs/points/query",
+            {"query": [0, 0], "limit": 3, "filter": condition, **options},
+        )
+    )
     return [point["id"] for point in found["points"]]
 
 
 def test_id_set_filter_applies_on_every_shard_and_after_a_crash(server):
     make_points(server)
     allowed = {"must": [{"has_id_set": "team a"}]}
-    status, body = server.http("POST", "/collections/docs/points/query",
-                               {"query": [0, 0], "filter": {"must_not": [{"has_id_set": "team a"}]}})
+    status, body = server.http(
+        "POST",
+        "/collections/docs/points/query",
+        {"query": [0, 0], "filter": {"must_not": [{"has_id_set": "team a"}]}},
+    )
     assert (status, body["status"]["reason"]) == (404, "INVALID_ARGUMENT")
 
     # Build a new set in pages, then swap it in with a rename.
     ok(server.http("PUT", f"{SETS}/team%20a", {"ids": [1, 2, 3]}))
     ok(server.http("PUT", f"{SETS}/next", {"ids": list(range(500, 1000))}))
     assert ok(server.http("POST", f"{SETS}/next/add", {"ids": list(range(990, 3000))})) == {
-        "changed_count": 2000}
+        "changed_count": 2000
+    }
     assert nearest(server, allowed) == [1, 2, 3]
     ok(server.http("PUT", f"{SETS}/team%20a", {"rename_from": "next"}))
     assert nearest(server, allowed) == [500, 501, 502]
@@ -72,16 +86,23 @@ def test_writes_by_a_filter_over_grpc(server, grpc_api):
     with grpc.insecure_channel(server.grpc_address) as channel:
         stub = grpc_api.stub(channel)
         ids = [m.PointId(number=i) for i in range(0, COUNT, 4)]
-        stub.ChangeIdSet(m.ChangeIdSetRequest(collection="docs", name="old",
-                                              replace=m.IdList(ids=ids)))
+        stub.ChangeIdSet(
+            m.ChangeIdSetRequest(collection="docs", name="old", replace=m.IdList(ids=ids))
+        )
         old = m.Filter(must=[m.Condition(has_id_set="old")])
-        even = m.Filter(must=[m.Condition(field=m.FieldCondition(
-            path="even", any_of=m.ValueList(boolean=True)))])
-        response = stub.SetPayload(m.SetPayloadRequest(collection="docs", filter=old,
-                                                     payload='{"old": true}'))
+        even = m.Filter(
+            must=[
+                m.Condition(field=m.FieldCondition(path="even", any_of=m.ValueList(boolean=True)))
+            ]
+        )
+        response = stub.SetPayload(
+            m.SetPayloadRequest(collection="docs", filter=old, payload='{"old": true}')
+        )
         assert response.changed_count == COUNT / 4
-        assert stub.DeleteVectors(m.DeleteVectorsRequest(
-            collection="docs", filter=even)).changed_count == COUNT / 2
+        assert (
+            stub.DeleteVectors(m.DeleteVectorsRequest(collection="docs", filter=even)).changed_count
+            == COUNT / 2
+        )
         assert stub.Count(m.CountRequest(collection="docs")).count == COUNT / 2
         assert stub.Count(m.CountRequest(collection="docs", filter=old)).count == 0
         listed = stub.ListIdSets(m.ListIdSetsRequest(collection="docs")).id_sets

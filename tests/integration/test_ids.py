@@ -9,17 +9,26 @@ def test_points_stored_over_grpc_are_accessible_over_rest(grpc_api, shared_serve
     others = [f"doc-{i}" for i in range(1, 4)]
     with grpc.insecure_channel(shared_server.grpc_address) as channel:
         stub = grpc_api.stub(channel)
-        config = v1.CollectionConfig(name="ids", shard_count=2, vectors=[
-            v1.VectorConfig(dimension=2, metric=v1.METRIC_L2)])
+        config = v1.CollectionConfig(
+            name="ids", shard_count=2, vectors=[v1.VectorConfig(dimension=2, metric=v1.METRIC_L2)]
+        )
         stub.CreateCollection(v1.CreateCollectionRequest(config=config), timeout=30)
-        stub.StoreVector(v1.StoreVectorRequest(collection="ids", points=[
-            v1.Point(id=v1.PointId(text=text), vector=[1, 2]) for text in uuids + others]), timeout=30)
+        stub.StoreVector(
+            v1.StoreVectorRequest(
+                collection="ids",
+                points=[
+                    v1.Point(id=v1.PointId(text=text), vector=[1, 2]) for text in uuids + others
+                ],
+            ),
+            timeout=30,
+        )
 
     def scroll(limit):
         ids, offset = [], None
         while True:
-            code, response = shared_server.http("POST", "/collections/ids/points/scroll",
-                                              {"limit": limit, "offset": offset})
+            code, response = shared_server.http(
+                "POST", "/collections/ids/points/scroll", {"limit": limit, "offset": offset}
+            )
             assert code == 200, response
             ids += [point["id"] for point in response["result"]["points"]]
             offset = response["result"]["next_page_offset"]
@@ -32,7 +41,8 @@ def test_points_stored_over_grpc_are_accessible_over_rest(grpc_api, shared_serve
     for text in (uuids[0], uuids[0].lower(), uuids[0].replace("-", "")):
         code, response = shared_server.http("GET", f"/collections/ids/points/{text}")
         assert code == 200 and response["result"]["id"] == expected[0], response
-    code, response = shared_server.http("POST", "/collections/ids/points/delete",
-                                      {"points": [uuids[0]]})
+    code, response = shared_server.http(
+        "POST", "/collections/ids/points/delete", {"points": [uuids[0]]}
+    )
     assert code == 200, response
     assert scroll(10) == expected[1:]

@@ -23,16 +23,20 @@ def read_response(sock):
             return None, b""
         data += part
     head, _, body = data.partition(b"\r\n\r\n")
-    length = next(int(line.split(b":")[1]) for line in head.split(b"\r\n")
-                  if line.lower().startswith(b"content-length:"))
+    length = next(
+        int(line.split(b":")[1])
+        for line in head.split(b"\r\n")
+        if line.lower().startswith(b"content-length:")
+    )
     while len(body) < length:
         body += sock.recv(65536)
     return int(head.split()[1]), body
 
 
 def create(server, name, dimension=4):
-    code, body = server.http("PUT", f"/collections/{name}",
-                             {"vectors": {"size": dimension, "distance": "Euclid"}})
+    code, body = server.http(
+        "PUT", f"/collections/{name}", {"vectors": {"size": dimension, "distance": "Euclid"}}
+    )
     assert code == 200, body
 
 
@@ -57,11 +61,14 @@ def connect_accepted(server):
 def test_a_rest_request_over_the_limit_gets_413(make_server):
     server = make_server("--request-bytes-max", "64KiB").start()
     create(server, "c")
-    body = json.dumps({"points": [{"id": 1, "vector": [1, 2, 3, 4],
-                                   "payload": {"text": "x" * 100_000}}]}).encode()
+    body = json.dumps(
+        {"points": [{"id": 1, "vector": [1, 2, 3, 4], "payload": {"text": "x" * 100_000}}]}
+    ).encode()
     with connect(server) as sock:
-        sock.sendall(b"PUT /collections/c/points HTTP/1.1\r\nHost: x\r\nContent-Type: "
-                     b"application/json\r\nContent-Length: %d\r\n\r\n" % len(body))
+        sock.sendall(
+            b"PUT /collections/c/points HTTP/1.1\r\nHost: x\r\nContent-Type: "
+            b"application/json\r\nContent-Length: %d\r\n\r\n" % len(body)
+        )
         try:
             sock.sendall(body)
         except OSError:
@@ -74,8 +81,19 @@ def test_a_rest_request_over_the_limit_gets_413(make_server):
 
 def test_a_grpc_request_over_the_limit_is_rejected(make_server, vectors):
     server = make_server("--request-bytes-max", "64KiB").start()
-    done = server.client("bench", "ingest", "--create", "--input", vectors.base, "--batch", 2000,
-                         "--rows", 2000, "--quiet", check=False)
+    done = server.client(
+        "bench",
+        "ingest",
+        "--create",
+        "--input",
+        vectors.base,
+        "--batch",
+        2000,
+        "--rows",
+        2000,
+        "--quiet",
+        check=False,
+    )
     assert done.returncode == 1
     errors = json.loads(done.stdout)["batches"]["errors"]
     assert list(errors) == ["REQUEST_TOO_LARGE"], errors
@@ -115,8 +133,10 @@ def test_rest_connection_limit_is_enforced_and_slots_are_freed(make_server):
 
 def test_truncated_request_does_not_affect_the_server(shared_server):
     with connect(shared_server) as sock:
-        sock.sendall(b"PUT /collections/c HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
-                     b"Content-Length: 100\r\n\r\n{\"vec")
+        sock.sendall(
+            b"PUT /collections/c HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
+            b'Content-Length: 100\r\n\r\n{"vec'
+        )
     assert_alive(shared_server)
     with connect(shared_server) as sock:
         sock.sendall(b"GET /collec")
@@ -129,7 +149,7 @@ def test_slow_clients_do_not_block_others(shared_server):
     try:
         for round_number in range(5):
             for sock in slow:
-                sock.sendall(b"GET /collections HTTP/1.1"[round_number:round_number + 1])
+                sock.sendall(b"GET /collections HTTP/1.1"[round_number : round_number + 1])
             start = time.monotonic()
             assert_alive(shared_server)
             assert time.monotonic() - start < 2
@@ -138,8 +158,15 @@ def test_slow_clients_do_not_block_others(shared_server):
             sock.close()
 
 
-@pytest.mark.parametrize("garbage", [b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", b"\0" * 64,
-                                     b"GET\r\n\r\n", b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"])
+@pytest.mark.parametrize(
+    "garbage",
+    [
+        b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03",
+        b"\0" * 64,
+        b"GET\r\n\r\n",
+        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+    ],
+)
 def test_garbage_gets_a_response_or_a_disconnect(shared_server, garbage):
     for port in (shared_server.http_port, shared_server.grpc_port):
         with socket.create_connection(("127.0.0.1", port), timeout=20) as sock:
@@ -160,8 +187,11 @@ def test_grpc_connection_limit_is_enforced_and_slots_are_freed(make_server):
     # Those clients have disconnected, so their slots are free again.
     server.client("bench", "rpc", "--clients", 4, "--count", 100)
     _, metrics = server.http("GET", "/metrics")
-    rejected = next(line for line in metrics.splitlines()
-                   if line.startswith("vectron_grpc_connections_refused_total"))
+    rejected = next(
+        line
+        for line in metrics.splitlines()
+        if line.startswith("vectron_grpc_connections_refused_total")
+    )
     assert float(rejected.split()[1]) >= 4
 
 
@@ -171,12 +201,17 @@ def test_payloads_are_bounded_by_the_setting(make_server):
     large = "x" * (2 << 20)
 
     def change(method, path, **body):
-        code, response = server.http(method, f"/collections/c/points{path}", {"points": [1], **body})
+        code, response = server.http(
+            method, f"/collections/c/points{path}", {"points": [1], **body}
+        )
         return code, str(response)
 
     def upsert(payload):
-        return server.http("PUT", "/collections/c/points?wait=true", {
-            "points": [{"id": 1, "vector": [1, 2, 3, 4], "payload": payload}]})[0]
+        return server.http(
+            "PUT",
+            "/collections/c/points?wait=true",
+            {"points": [{"id": 1, "vector": [1, 2, 3, 4], "payload": payload}]},
+        )[0]
 
     assert upsert({"a": large}) == 200
     assert change("POST", "/payload", payload={"b": large})[0] == 400  # more than 4 MiB together
@@ -199,12 +234,24 @@ def test_unread_responses_share_a_memory_limit(make_server):
     create(server, "c")
     text = "x" * 1_000_000
     for number in range(0, 30, 10):
-        assert server.http("PUT", "/collections/c/points?wait=true", {"points": [
-            {"id": number + i, "vector": [1, 2, 3, 4], "payload": {"t": text}}
-            for i in range(10)]})[0] == 200
+        assert (
+            server.http(
+                "PUT",
+                "/collections/c/points?wait=true",
+                {
+                    "points": [
+                        {"id": number + i, "vector": [1, 2, 3, 4], "payload": {"t": text}}
+                        for i in range(10)
+                    ]
+                },
+            )[0]
+            == 200
+        )
     body = b'{"limit": 30}'
-    request = (b"POST /collections/c/points/scroll HTTP/1.1\r\nHost: x\r\nContent-Type: "
-               b"application/json\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+    request = (
+        b"POST /collections/c/points/scroll HTTP/1.1\r\nHost: x\r\nContent-Type: "
+        b"application/json\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body)
+    )
     held = []
     try:
         for _ in range(40):

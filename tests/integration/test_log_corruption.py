@@ -16,8 +16,11 @@ FIRST_COUNT = 80
 
 
 def upsert(server, point):
-    code, body = server.http("PUT", "/collections/c/points", {"points": [
-        {"id": point, "vector": [1.0, 2.0], "payload": {"text": "x" * POINT_BYTES}}]})
+    code, body = server.http(
+        "PUT",
+        "/collections/c/points",
+        {"points": [{"id": point, "vector": [1.0, 2.0], "payload": {"text": "x" * POINT_BYTES}}]},
+    )
     assert code == 200, body
 
 
@@ -45,6 +48,7 @@ def truncate_to(size):
     def corruption(path):
         with open(path, "r+b") as file:
             file.truncate(size)
+
     return corruption
 
 
@@ -111,7 +115,9 @@ def test_any_truncation_is_detected_after_a_clean_shutdown(make_server, two_segm
     last = segments(server.data_dir)[-1]
     intact = last.read_bytes()
     size = len(intact)
-    {**CORRUPTIONS, "half": truncate_to(size // 2), "all but a byte": truncate_to(size - 1)}[corruption](last)
+    {**CORRUPTIONS, "half": truncate_to(size // 2), "all but a byte": truncate_to(size - 1)}[
+        corruption
+    ](last)
     assert_startup_fails(server, last)
     last.write_bytes(intact)
     server.start()

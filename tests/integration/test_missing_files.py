@@ -21,8 +21,11 @@ def vector(point):
 def fill(server, name="c", count=300):
     code, body = server.http("PUT", f"/collections/{name}", COLLECTION)
     assert code == 200, body
-    code, body = server.http("PUT", f"/collections/{name}/points", {"points": [
-        {"id": i, "vector": vector(i)} for i in range(count)]})
+    code, body = server.http(
+        "PUT",
+        f"/collections/{name}/points",
+        {"points": [{"id": i, "vector": vector(i)} for i in range(count)]},
+    )
     assert code == 200, body
 
 
@@ -102,8 +105,12 @@ def test_crash_during_create_and_drop_leaves_no_partial_collection(server):
                 i += 1
                 try:
                     if server.http("PUT", f"/collections/{name}", COLLECTION, 10)[0] == 200:
-                        server.http("PUT", f"/collections/{name}/points",
-                                    {"points": [{"id": 1, "vector": vector(1)}]}, 10)
+                        server.http(
+                            "PUT",
+                            f"/collections/{name}/points",
+                            {"points": [{"id": 1, "vector": vector(1)}]},
+                            10,
+                        )
                         if i % 4 != 0:
                             server.http("DELETE", f"/collections/{name}", timeout_s=10)
                 except OSError:

@@ -15,8 +15,9 @@ def limited(binary, make_server, tmp_path):
 
     def make(count, *args):
         script = tmp_path / "limited"
-        script.write_text(f'#!/bin/sh\nulimit -Sn {count // 2} && ulimit -Hn {count} && '
-                          f'exec "{binary}" "$@"\n')
+        script.write_text(
+            f'#!/bin/sh\nulimit -Sn {count // 2} && ulimit -Hn {count} && exec "{binary}" "$@"\n'
+        )
         script.chmod(0o755)
         server = make_server(*args)
         server.binary = script
@@ -45,8 +46,9 @@ def test_collections_are_rejected_before_file_descriptors_run_out(limited):
     assert "files" in rejected[1]["status"]["error"]
     assert len(names) >= 3
     for name in names:
-        code, body = server.http("PUT", f"/collections/{name}/points",
-                                 {"points": [{"id": 1, "vector": [1.0] * 8}]})
+        code, body = server.http(
+            "PUT", f"/collections/{name}/points", {"points": [{"id": 1, "vector": [1.0] * 8}]}
+        )
         assert code == 200, body
 
     # Descriptors remain for client connections while all collections are in use.

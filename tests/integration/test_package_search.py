@@ -13,7 +13,8 @@ import pytest
 
 pytestmark = pytest.mark.skipif(
     "VECTRON_TEST_EXAMPLES" not in os.environ,
-    reason="downloads a model and its runtime, 340 MB: set VECTRON_TEST_EXAMPLES=1 to run it")
+    reason="downloads a model and its runtime, 340 MB: set VECTRON_TEST_EXAMPLES=1 to run it",
+)
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 
@@ -26,15 +27,24 @@ def start(binary):
     """
     directory = ROOT / "build" / "package-search-test"
     shutil.rmtree(directory / "data", ignore_errors=True)
-    environment = os.environ | {"VECTRON_BINARY": str(binary), "PACKAGE_SEARCH_FOLDER": str(directory)}
+    environment = os.environ | {
+        "VECTRON_BINARY": str(binary),
+        "PACKAGE_SEARCH_FOLDER": str(directory),
+    }
     started = []
 
     def run(*arguments):
-        started.append(subprocess.Popen(
-            [ROOT / "examples" / "package-search" / "run", "--count", "100", *arguments],
-            env=environment, stdout=subprocess.PIPE, text=True, start_new_session=True,
-            # Background jobs ignore SIGINT, and the child would inherit that.
-            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)))
+        started.append(
+            subprocess.Popen(
+                [ROOT / "examples" / "package-search" / "run", "--count", "100", *arguments],
+                env=environment,
+                stdout=subprocess.PIPE,
+                text=True,
+                start_new_session=True,
+                # Background jobs ignore SIGINT, and the child would inherit that.
+                preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+            )
+        )
         return started[-1]
 
     yield run

@@ -42,17 +42,26 @@ def test_grpc_continues_from_a_rest_page(shared_server, grpc_api, collection):
     v1 = grpc_api.messages
     after = v1.Query.After(score=last["score"], id=v1.PointId(number=last["id"]))
     with grpc.insecure_channel(shared_server.grpc_address) as channel:
-        response = grpc_api.stub(channel).Search(v1.SearchRequest(collection="pages", queries=[
-            v1.Query(vector=[0, 0], k=50, after=after)]), timeout=30)
+        response = grpc_api.stub(channel).Search(
+            v1.SearchRequest(
+                collection="pages", queries=[v1.Query(vector=[0, 0], k=50, after=after)]
+            ),
+            timeout=30,
+        )
     assert [hit.id.number for hit in response.results[0].points] == expected[100:150]
 
 
-@pytest.mark.parametrize("fields, fragment", [
-    ({"after": {"score": 1}}, "'id'"),
-    ({"after": {"score": "1", "id": 1}}, "after.score"),
-    ({"after": {"score": 1, "id": ""}}, "after.id"),
-    ({"after": {"score": 1, "id": 1}, "offset": 10}, "offset"),
-])
+@pytest.mark.parametrize(
+    "fields, fragment",
+    [
+        ({"after": {"score": 1}}, "'id'"),
+        ({"after": {"score": "1", "id": 1}}, "after.score"),
+        ({"after": {"score": 1, "id": ""}}, "after.id"),
+        ({"after": {"score": 1, "id": 1}, "offset": 10}, "offset"),
+    ],
+)
 def test_invalid_after_is_rejected(shared_server, collection, fields, fragment):
-    code, response = shared_server.http("POST", collection[0] + "/query", {"query": [0, 0], **fields})
+    code, response = shared_server.http(
+        "POST", collection[0] + "/query", {"query": [0, 0], **fields}
+    )
     assert code == 400 and fragment in response["status"]["error"], response

@@ -4,15 +4,20 @@ POINTS = "/collections/c/points"
 
 
 def test_write_by_filter_reports_the_pages_that_were_committed(server):
-    assert server.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"},
-                                                 "shard_number": 2})[0] == 200
+    assert (
+        server.http(
+            "PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}, "shard_number": 2}
+        )[0]
+        == 200
+    )
     points = [{"id": i, "vector": {}} for i in range(2500)]
     # One more key takes this payload, in the second page, over the limit of 1 MiB.
     points[1500]["payload"] = {"text": "x" * ((1 << 20) - 50)}
     assert server.http("PUT", POINTS, {"points": points})[0] == 200
 
-    code, response = server.http("POST", POINTS + "/payload",
-                                 {"filter": {}, "payload": {"mark": "y" * 100}})
+    code, response = server.http(
+        "POST", POINTS + "/payload", {"filter": {}, "payload": {"mark": "y" * 100}}
+    )
 
     marked = {"filter": {"must_not": {"is_empty": {"key": "mark"}}}}
     changed = server.http("POST", POINTS + "/count", marked)[1]["result"]["count"]

@@ -7,8 +7,23 @@ import grpc
 import pytest
 
 T = 1_800_000_000_000_000_000
-INTEGERS = [-2**63, -2**63 + 1, -T - 1, -T, 0, 2**53, 2**53 + 1, T, T + 1, T + 2,
-            2**63 - 1, 2**63, 2**63 + 1, 2**64 - 2, 2**64 - 1]
+INTEGERS = [
+    -(2**63),
+    -(2**63) + 1,
+    -T - 1,
+    -T,
+    0,
+    2**53,
+    2**53 + 1,
+    T,
+    T + 1,
+    T + 2,
+    2**63 - 1,
+    2**63,
+    2**63 + 1,
+    2**64 - 2,
+    2**64 - 1,
+]
 BOUNDS = {"gt": operator.gt, "gte": operator.ge, "lt": operator.lt, "lte": operator.le}
 
 
@@ -21,9 +36,16 @@ class Collection:
         self.call("", {"vectors": {"size": 1, "distance": "Euclid"}, "shard_number": 2}, "PUT")
         for field in ("v", "items[].v") if index else ():
             self.call("/index", {"field_name": field, "field_schema": index}, "PUT")
-        self.call("/points", {"points": [
-            {"id": i, "vector": [i], "payload": {"v": value, "items": [{"v": value}]}}
-            for i, value in enumerate(values)]}, "PUT")
+        self.call(
+            "/points",
+            {
+                "points": [
+                    {"id": i, "vector": [i], "payload": {"v": value, "items": [{"v": value}]}}
+                    for i, value in enumerate(values)
+                ]
+            },
+            "PUT",
+        )
 
     def call(self, route, body, method="POST"):
         status, response = self.server.http(method, f"/collections/{self.name}{route}", body)
@@ -47,21 +69,25 @@ class Collection:
 
     def groups(self, limit=99, size=9):
         body = {"query": [0], "group_by": "v", "limit": limit, "group_size": size}
-        return [(group["id"], [hit["id"] for hit in group["hits"]])
-                for group in self.call("/points/query/groups", body)["groups"]]
+        return [
+            (group["id"], [hit["id"] for hit in group["hits"]])
+            for group in self.call("/points/query/groups", body)["groups"]
+        ]
 
 
 @pytest.mark.parametrize("index", [None, "integer"])
 def test_integers_are_exact_over_rest(shared_server, index):
     points = Collection(shared_server, INTEGERS, index)
-    for bound in [*INTEGERS, float(T), 2.0**63, 2.0**64, -.5, 1e300, -1e300]:
+    for bound in [*INTEGERS, float(T), 2.0**63, 2.0**64, -0.5, 1e300, -1e300]:
         for name, holds in BOUNDS.items():
             assert points.find(range={name: bound}) == [
-                i for i, value in enumerate(INTEGERS) if holds(value, bound)], (name, bound)
+                i for i, value in enumerate(INTEGERS) if holds(value, bound)
+            ], (name, bound)
         order = {"key": "v", "start_from": bound}
         assert points.scroll("order_value", order_by=order) == [v for v in INTEGERS if v >= bound]
         assert points.scroll("order_value", order_by=order | {"direction": "desc"}) == [
-            v for v in reversed(INTEGERS) if v <= bound]
+            v for v in reversed(INTEGERS) if v <= bound
+        ]
     for i, value in enumerate(INTEGERS):
         assert points.find(match={"value": value}) == [i]
         assert points.find(match={"except": [v for v in INTEGERS if v != value]}) == [i]
@@ -92,11 +118,14 @@ def test_integers_are_exact_over_grpc(shared_server, grpc_api):
             assert count(range={"lte": float(value)}) == sum(v <= float(value) for v in INTEGERS)
             assert count(any_of={kind + "s": [value]}) == 1
             query = {"order_by": {"path": "v", "start_from": {kind: value}}, "limit": 99}
-            [result] = db.QueryPoints(v1.QueryPointsRequest(collection=name, queries=[query])).results
+            [result] = db.QueryPoints(
+                v1.QueryPointsRequest(collection=name, queries=[query])
+            ).results
             assert [unwrap(hit.order_value) for hit in result.points] == INTEGERS[i:]
         counts = db.Facet(v1.FacetRequest(collection=name, path="v", limit=99)).counts
         groups = db.QueryGroups(
-            v1.QueryGroupsRequest(collection=name, group_by="v", query={"limit": 99})).groups
+            v1.QueryGroupsRequest(collection=name, group_by="v", query={"limit": 99})
+        ).groups
         for listed in counts, groups:
             assert [unwrap(one.value) for one in listed] == INTEGERS
 
@@ -111,7 +140,7 @@ def test_an_integral_float_equals_the_integer(shared_server):
 
 
 def test_a_uuid_index_equates_spellings(shared_server):
-    one, other = uuid.UUID(int=0xabc), uuid.UUID(int=0xdef)
+    one, other = uuid.UUID(int=0xABC), uuid.UUID(int=0xDEF)
     values = [str(one), str(one).upper(), [one.hex, one.urn.upper()], f"{{{other}}}", "none"]
     points = Collection(shared_server, values, "uuid")
     assert points.find(match={"value": one.hex}) == [0, 1, 2]
@@ -137,7 +166,9 @@ def test_text_tokens_span_array_elements_but_phrases_do_not(shared_server, index
 
 @pytest.mark.parametrize("kind", ["text", "text_any", "phrase"])
 def test_unindexed_text_without_spaces_is_split_into_words(shared_server, kind):
-    points = Collection(shared_server, ["我们使用缓存来加速", "東京都に住む", "Redis缓存v2", "缓慢的存款"])
+    points = Collection(
+        shared_server, ["我们使用缓存来加速", "東京都に住む", "Redis缓存v2", "缓慢的存款"]
+    )
     assert points.find(match={kind: "缓存"}) == [0, 2]
     assert points.find(match={kind: "東京"}) == [1]
     assert points.find(match={kind: "redis"}) == [2]
@@ -145,14 +176,25 @@ def test_unindexed_text_without_spaces_is_split_into_words(shared_server, kind):
 
 def test_bm25_finds_a_word_missing_from_the_dictionary(shared_server):
     def document(text):
-        return {"text": text, "model": "qdrant/bm25",
-                "options": {"tokenizer": "multilingual", "min_token_len": 2}}
+        return {
+            "text": text,
+            "model": "qdrant/bm25",
+            "options": {"tokenizer": "multilingual", "min_token_len": 2},
+        }
 
     path = "/collections/bm25"
     shared_server.http("PUT", path, {"sparse_vectors": {"words": {}}})
-    shared_server.http("PUT", path + "/points", {"points": [
-        {"id": i, "vector": {"words": document(text)}}
-        for i, text in enumerate(["我们使用缓存来加速", "缓慢的存款"])]})
-    _, response = shared_server.http("POST", path + "/points/query",
-                                     {"query": document("缓存"), "using": "words"})
+    shared_server.http(
+        "PUT",
+        path + "/points",
+        {
+            "points": [
+                {"id": i, "vector": {"words": document(text)}}
+                for i, text in enumerate(["我们使用缓存来加速", "缓慢的存款"])
+            ]
+        },
+    )
+    _, response = shared_server.http(
+        "POST", path + "/points/query", {"query": document("缓存"), "using": "words"}
+    )
     assert [hit["id"] for hit in response["result"]["points"]] == [0]

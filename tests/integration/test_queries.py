@@ -8,11 +8,14 @@ import pytest
 
 SHARD_COUNTS = (1, 4, 16)
 WORDS = "red green blue cat dog bird runs sleeps sings".split()
-DENSE = {"query": [1, .2, -.3], "using": "dense", "limit": 20}
+DENSE = {"query": [1, 0.2, -0.3], "using": "dense", "limit": 20}
 TEXT = {"query": {"text": "red cats", "model": "qdrant/bm25"}, "using": "words", "limit": 20}
 PAIRS = [{"positive": 1, "negative": 2}]
-FEEDBACK = {"target": 3, "feedback": [{"example": 4, "score": .9}, {"example": 5, "score": .1}],
-            "strategy": {"naive": {"a": 1, "b": 1, "c": 1}}}
+FEEDBACK = {
+    "target": 3,
+    "feedback": [{"example": 4, "score": 0.9}, {"example": 5, "score": 0.1}],
+    "strategy": {"naive": {"a": 1, "b": 1, "c": 1}},
+}
 KINDS = {
     "nearest": DENSE,
     "bm25": TEXT,
@@ -24,7 +27,7 @@ KINDS = {
     "discover": DENSE | {"query": {"discover": {"target": 3, "context": PAIRS}}},
     "context": DENSE | {"query": {"context": PAIRS}},
     "feedback": DENSE | {"query": {"relevance_feedback": FEEDBACK}},
-    "mmr": DENSE | {"query": {"nearest": DENSE["query"], "mmr": {"diversity": .5}}},
+    "mmr": DENSE | {"query": {"nearest": DENSE["query"], "mmr": {"diversity": 0.5}}},
     "order": {"query": {"order_by": "several"}},
     "filter": {"filter": {"must": {"key": "n", "range": {"gte": 100}}}},
 }
@@ -34,21 +37,36 @@ KINDS = {
 def db(shared_server, grpc_api):
     """A stub for a server with collections c1, c4 and c16, which have the same points."""
     rng = random.Random(1)
-    points = [{"id": {"number": n},
-               "payload": json.dumps({"n": n, "group": n % 13, "several": [n, n + 1]}),
-               "vectors": [{"name": "dense", "values": [rng.gauss(0, 1) for _ in range(3)]},
-                           {"name": "words", "bm25": {
-                               "text": " ".join(rng.choices(WORDS, k=rng.randint(2, 9)))}}]}
-              for n in range(200)]
+    points = [
+        {
+            "id": {"number": n},
+            "payload": json.dumps({"n": n, "group": n % 13, "several": [n, n + 1]}),
+            "vectors": [
+                {"name": "dense", "values": [rng.gauss(0, 1) for _ in range(3)]},
+                {
+                    "name": "words",
+                    "bm25": {"text": " ".join(rng.choices(WORDS, k=rng.randint(2, 9)))},
+                },
+            ],
+        }
+        for n in range(200)
+    ]
     with grpc.insecure_channel(shared_server.grpc_address) as channel:
         stub = grpc_api.stub(channel)
         for count in SHARD_COUNTS:
-            status, response = shared_server.http("PUT", f"/collections/c{count}", {
-                "vectors": {"dense": {"size": 3, "distance": "Dot"}}, "shard_number": count,
-                "sparse_vectors": {"words": {"modifier": "idf"}}})
+            status, response = shared_server.http(
+                "PUT",
+                f"/collections/c{count}",
+                {
+                    "vectors": {"dense": {"size": 3, "distance": "Dot"}},
+                    "shard_number": count,
+                    "sparse_vectors": {"words": {"modifier": "idf"}},
+                },
+            )
             assert status == 200, response
             stub.StoreVector(
-                grpc_api.messages.StoreVectorRequest(collection=f"c{count}", points=points))
+                grpc_api.messages.StoreVectorRequest(collection=f"c{count}", points=points)
+            )
         yield stub
 
 
@@ -79,8 +97,9 @@ def grpc_scores(hits):
 def test_hits_and_groups_are_the_same_from_any_number_of_shards(rest, kind):
     def results(shards):
         hits = rest("points/query", KINDS[kind], shards)["result"]["points"]
-        groups = rest("points/query/groups", KINDS[kind] | {"group_by": "group", "limit": 4},
-                     shards)["result"]["groups"]
+        groups = rest(
+            "points/query/groups", KINDS[kind] | {"group_by": "group", "limit": 4}, shards
+        )["result"]["groups"]
         assert hits and len(groups) == 4
         if "prefetch" not in KINDS[kind]:  # otherwise there may be too few candidates
             assert [len({hit["id"] for hit in group["hits"]}) for group in groups] == [3] * 4
@@ -93,7 +112,13 @@ def test_facets_are_the_same_from_any_number_of_shards(db, v1):
     for shards in SHARD_COUNTS:
         counts = db.Facet(v1.FacetRequest(collection=f"c{shards}", path="group", limit=6)).counts
         assert [(one.value.integer, one.point_count) for one in counts] == [
-            (0, 16), (1, 16), (2, 16), (3, 16), (4, 16), (5, 15)]
+            (0, 16),
+            (1, 16),
+            (2, 16),
+            (3, 16),
+            (4, 16),
+            (5, 15),
+        ]
 
 
 @pytest.mark.parametrize("prefetch_limit", [1, 20, 200])
@@ -104,10 +129,12 @@ def test_groups_over_prefetches_follow_the_ungrouped_ranking(rest, kind, prefetc
     for hit in rest("points/query", query | {"limit": 1000})["result"]["points"]:
         ranking.setdefault(hit["id"] % 13, {}).setdefault(hit["id"], hit)
     for limit, size in (1, 1), (2, 15), (20, 3):
-        groups = rest("points/query/groups",
-                     query | {"group_by": "group", "limit": limit, "group_size": size})
+        groups = rest(
+            "points/query/groups", query | {"group_by": "group", "limit": limit, "group_size": size}
+        )
         assert [(group["id"], scores(group["hits"])) for group in groups["result"]["groups"]] == [
-            (value, scores(hits.values())[:size]) for value, hits in ranking.items()][:limit]
+            (value, scores(hits.values())[:size]) for value, hits in ranking.items()
+        ][:limit]
 
 
 @pytest.mark.parametrize("query", [*KINDS.values(), {"query": {"sample": "random"}}])
@@ -129,16 +156,30 @@ def test_explain_names_the_plan(rest, query, plan):
 
 
 def test_grpc_results_match_rest(rest, db, v1):
-    dense = {"nearest": {"vector": {"vector": {"values": DENSE["query"]}}},
-             "vector_name": "dense", "limit": 20}
-    text = {"nearest": {"vector": {"bm25": {"text": "red cats"}}}, "vector_name": "words",
-            "limit": 20}
-    examples = [{"vector": {"id": {"number": one["example"]}}, "score": one["score"]}
-                for one in FEEDBACK["feedback"]]
-    trees = {"bm25": text, "rrf": {"prefetch": [dense, text], "fusion": {"kind": "KIND_RRF"}},
-             "feedback": {"feedback": {"target": {"id": {"number": 3}}, "examples": examples},
-                          "vector_name": "dense", "limit": 20},
-             "order": {"order_by": {"path": "several"}, "explain": True}}
+    dense = {
+        "nearest": {"vector": {"vector": {"values": DENSE["query"]}}},
+        "vector_name": "dense",
+        "limit": 20,
+    }
+    text = {
+        "nearest": {"vector": {"bm25": {"text": "red cats"}}},
+        "vector_name": "words",
+        "limit": 20,
+    }
+    examples = [
+        {"vector": {"id": {"number": one["example"]}}, "score": one["score"]}
+        for one in FEEDBACK["feedback"]
+    ]
+    trees = {
+        "bm25": text,
+        "rrf": {"prefetch": [dense, text], "fusion": {"kind": "KIND_RRF"}},
+        "feedback": {
+            "feedback": {"target": {"id": {"number": 3}}, "examples": examples},
+            "vector_name": "dense",
+            "limit": 20,
+        },
+        "order": {"order_by": {"path": "several"}, "explain": True},
+    }
     response = db.QueryPoints(v1.QueryPointsRequest(collection="c4", queries=trees.values()))
     for kind, result in zip(trees, response.results, strict=True):
         expected = rest("points/query", KINDS[kind])["result"]["points"]
@@ -150,19 +191,40 @@ def test_grpc_results_match_rest(rest, db, v1):
 
 def test_plain_search_over_grpc_applies_idf(rest, db, v1):
     words = rest("points", {"ids": [0], "with_vector": True})["result"][0]["vector"]["words"]
-    found = db.Search(v1.SearchRequest(collection="c4", queries=[
-        {"vector": words["values"], "indices": words["indices"], "vector_name": "words", "k": 20}]))
+    found = db.Search(
+        v1.SearchRequest(
+            collection="c4",
+            queries=[
+                {
+                    "vector": words["values"],
+                    "indices": words["indices"],
+                    "vector_name": "words",
+                    "k": 20,
+                }
+            ],
+        )
+    )
     expected = rest("points/query", TEXT | {"query": words})["result"]["points"]
     assert grpc_scores(found.results[0].points) == scores(expected)
 
 
 def test_groups_over_grpc_support_lookup_and_payload_selection(db, v1):
-    groups = db.QueryGroups(v1.QueryGroupsRequest(
-        collection="c4", group_by="group", select={"payload": True, "payload_include": ["group"]},
-        query={"nearest": {"vector": {"id": {"number": 7}}}, "vector_name": "dense",
-               "lookup_from": {"collection": "c1"}},
-        lookup={"collection": "c1",
-                "select": {"payload": True, "payload_exclude": ["group", "several"]}})).groups
+    groups = db.QueryGroups(
+        v1.QueryGroupsRequest(
+            collection="c4",
+            group_by="group",
+            select={"payload": True, "payload_include": ["group"]},
+            query={
+                "nearest": {"vector": {"id": {"number": 7}}},
+                "vector_name": "dense",
+                "lookup_from": {"collection": "c1"},
+            },
+            lookup={
+                "collection": "c1",
+                "select": {"payload": True, "payload_exclude": ["group", "several"]},
+            },
+        )
+    ).groups
     assert len(groups) == 10
     for group in groups:
         value = group.value.integer
@@ -172,11 +234,13 @@ def test_groups_over_grpc_support_lookup_and_payload_selection(db, v1):
 
 def test_distance_matrix_over_grpc_matches_rest(rest, db, v1):
     rows = db.DistanceMatrix(
-        v1.DistanceMatrixRequest(collection="c4", vector_name="dense", sample_count=200)).rows
+        v1.DistanceMatrixRequest(collection="c4", vector_name="dense", sample_count=200)
+    ).rows
     pairs = rest("points/search/matrix/pairs", {"using": "dense", "sample": 200})["result"]["pairs"]
     assert len(pairs) == 600
     assert [(row.id.number, hit.id.number) for row in rows for hit in row.nearest] == [
-        (pair["a"], pair["b"]) for pair in pairs]
+        (pair["a"], pair["b"]) for pair in pairs
+    ]
 
 
 def test_write_batch_over_grpc_runs_in_order_and_stops_at_the_first_error(db, v1):
@@ -184,8 +248,12 @@ def test_write_batch_over_grpc_runs_in_order_and_stops_at_the_first_error(db, v1
     store = {"store": {"points": [{"id": point}]}}
     mark = {"set_payload": {"ids": [point], "payload": '{"marked": 1}'}}
     marked = {"must": [{"field": {"path": "marked", "is_empty": False}}]}
-    response = db.WriteBatch(v1.WriteBatchRequest(collection="c4", operations=[
-        store, mark, {"delete_points": {"filter": marked}}, mark, store]))
+    response = db.WriteBatch(
+        v1.WriteBatchRequest(
+            collection="c4",
+            operations=[store, mark, {"delete_points": {"filter": marked}}, mark, store],
+        )
+    )
     assert list(response.changed_counts) == [1, 1, 1]
     assert response.error.reason == "POINT_NOT_FOUND" and "operations[3]" in response.error.message
     for wrong in ({}, {"delete_points": {"filter": {"min_should": marked["must"]}}}):
@@ -200,18 +268,24 @@ def test_overly_complex_filters_are_rejected(rest):
 
     many = {"should": [{"key": "n", "match": {"value": n}} for n in range(3000)]}
     assert "too many members" in error_of(
-        "points/count", {"filter": {"text_analysis": {str(n): {} for n in range(60_000)}}})
-    assert "values and tokens" in error_of("points/count", {"filter": {
-        "should": [{"key": "n", "match": {"text": "a " * 4000}}] * 251}})
+        "points/count", {"filter": {"text_analysis": {str(n): {} for n in range(60_000)}}}
+    )
+    assert "values and tokens" in error_of(
+        "points/count", {"filter": {"should": [{"key": "n", "match": {"text": "a " * 4000}}] * 251}}
+    )
     # A filter shared by a query and its prefetches counts once.
     same = {"filter": many}
-    assert rest("points/query", KINDS["rrf"] | same | {"prefetch": [DENSE | same, TEXT | same],
-                                                      "with_payload": True})["result"]["points"]
+    assert rest(
+        "points/query",
+        KINDS["rrf"] | same | {"prefetch": [DENSE | same, TEXT | same], "with_payload": True},
+    )["result"]["points"]
 
 
 def test_strict_mode_limits_a_matrix_request_but_not_its_internal_searches(shared_server, rest):
     def set_mode(**mode):
-        assert shared_server.http("PATCH", "/collections/c4", {"strict_mode_config": mode})[0] == 200
+        assert (
+            shared_server.http("PATCH", "/collections/c4", {"strict_mode_config": mode})[0] == 200
+        )
 
     matrix = {"sample": 10, "limit": 2, "using": "dense"}
     set_mode(enabled=True, max_query_limit=20, search_allow_exact=False, search_max_batchsize=1)

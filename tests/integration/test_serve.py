@@ -56,8 +56,10 @@ def open_files(pid):
 
 def begin_request(sock):
     """Starts a request whose body never completes. Returns once the server is waiting for it."""
-    sock.sendall(b"PUT /collections/x HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
-                 b"Content-Length: 1000\r\nExpect: 100-continue\r\n\r\n")
+    sock.sendall(
+        b"PUT /collections/x HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
+        b"Content-Length: 1000\r\nExpect: 100-continue\r\n\r\n"
+    )
     assert sock.recv(1024).startswith(b"HTTP/1.1 100 ")
     sock.sendall(b"{")
 
@@ -111,8 +113,10 @@ def test_second_signal_exits_immediately(make_server):
 
 def test_both_interfaces_drain_within_one_deadline(make_server):
     server = make_server("--drain-seconds", "2").start()
-    with socket.create_connection(("127.0.0.1", server.http_port), timeout=10) as half, \
-            endless_stream(server):
+    with (
+        socket.create_connection(("127.0.0.1", server.http_port), timeout=10) as half,
+        endless_stream(server),
+    ):
         begin_request(half)
         start = time.monotonic()
         server.process.send_signal(signal.SIGTERM)
@@ -120,8 +124,10 @@ def test_both_interfaces_drain_within_one_deadline(make_server):
         assert 1.5 < time.monotonic() - start < 3.8
 
 
-@pytest.mark.parametrize("half", [b"GET / HT", b"PUT /collections/x HTTP/1.1\r\nHost: x\r\n"
-                                  b"Content-Length: 9\r\n\r\n{", None])
+@pytest.mark.parametrize(
+    "half",
+    [b"GET / HT", b"PUT /collections/x HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n{", None],
+)
 def test_incomplete_rest_request_does_not_delay_shutdown(server, half):
     with socket.create_connection(("127.0.0.1", server.http_port), timeout=10) as sock:
         if half is None:
@@ -168,7 +174,10 @@ def test_shards_of_another_cluster_are_rejected_and_left_untouched(server, make_
     other = make_server(name="other", data_dir=tmp_path / "other")
     other.start()
     for each in (server, other):
-        assert each.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}})[0] == 200
+        assert (
+            each.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}})[0]
+            == 200
+        )
         assert each.stop() == 0
     shards = server.data_dir / "shards"
     backup = tmp_path / "aside"
@@ -196,16 +205,19 @@ def test_unrelated_directory_is_left_untouched(make_server, tmp_path):
     assert {path.name for path in directory.iterdir()} <= {"thesis.tex", "LOCK"}
 
 
-@pytest.mark.parametrize("args, flag", [
-    (["--no-such-flag"], "--no-such-flag"),
-    (["--k-max", "many"], "--k-max"),
-    (["--peers", "127.0.0.1:1"], "--peers"),
-    (["--join", "nowhere"], "--join"),
-    (["--roles", "king"], "--roles"),
-    (["--http-listen", "0.0.0.0:6333"], "--insecure"),
-    (["--log-level", "loud"], "--log-level"),
-    (["--http-listen", "6333"], "--http-listen"),
-])
+@pytest.mark.parametrize(
+    "args, flag",
+    [
+        (["--no-such-flag"], "--no-such-flag"),
+        (["--k-max", "many"], "--k-max"),
+        (["--peers", "127.0.0.1:1"], "--peers"),
+        (["--join", "nowhere"], "--join"),
+        (["--roles", "king"], "--roles"),
+        (["--http-listen", "0.0.0.0:6333"], "--insecure"),
+        (["--log-level", "loud"], "--log-level"),
+        (["--http-listen", "6333"], "--http-listen"),
+    ],
+)
 def test_invalid_flags_are_named_in_the_error(run, tmp_path, args, flag):
     done = run("serve", "--data-dir", tmp_path / "data", *args)
     assert done.returncode == 2
@@ -228,12 +240,15 @@ def test_settings_come_from_the_config_file_and_the_environment(run, make_server
     assert server.http("PUT", "/collections/c/points", {"points": points})[0] == 200
     code, body = server.http("POST", "/collections/c/points/query", {"query": [1, 2], "limit": 10})
     assert code == 400 and "9" in json.dumps(body), body
-    assert server.http("POST", "/collections/c/points/query", {"query": [1, 2], "limit": 9})[0] == 200
+    assert (
+        server.http("POST", "/collections/c/points/query", {"query": [1, 2], "limit": 9})[0] == 200
+    )
 
 
 def create(server, name, dimension):
-    code, body = server.http("PUT", f"/collections/{name}",
-                             {"vectors": {"size": dimension, "distance": "Euclid"}})
+    code, body = server.http(
+        "PUT", f"/collections/{name}", {"vectors": {"size": dimension, "distance": "Euclid"}}
+    )
     assert code == 200, body
 
 
@@ -247,5 +262,6 @@ def test_total_metrics_are_counters(server):
     kinds = metric_types()
     for name in ("process_cpu_seconds", "store_flush_written_bytes", "store_stall_seconds"):
         assert kinds[f"vectron_{name}_total"] == "counter", kinds
-    assert not [name for name, kind in kinds.items()
-                if name.endswith("_total") != (kind == "counter")], kinds
+    assert not [
+        name for name, kind in kinds.items() if name.endswith("_total") != (kind == "counter")
+    ], kinds

@@ -12,8 +12,12 @@ import pytest
 def request(port, method, path, body=None, headers=()):
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=10)
     try:
-        connection.request(method, path, None if body is None else json.dumps(body),
-                           {"Content-Type": "application/json", **dict(headers)})
+        connection.request(
+            method,
+            path,
+            None if body is None else json.dumps(body),
+            {"Content-Type": "application/json", **dict(headers)},
+        )
         response = connection.getresponse()
         return response.status, response.headers, response.read().decode()
     finally:
@@ -30,28 +34,40 @@ def test_starting_server_listens_immediately_and_reports_starting(server, vector
     server.bench("ingest", "--create", "--input", vectors.base, "--quiet")
     server.kill9()
     # Hold the lock of a shard's store to keep the server in startup. It retries periodically.
-    with open(next((server.data_dir / "shards").rglob("LOCK")), "r+b") as lock, \
-            grpc.insecure_channel(server.grpc_address) as channel:
+    with (
+        open(next((server.data_dir / "shards").rglob("LOCK")), "r+b") as lock,
+        grpc.insecure_channel(server.grpc_address) as channel,
+    ):
         fcntl.lockf(lock, fcntl.LOCK_EX)
-        server.args += ["--http-listen", f"127.0.0.1:{server.http_port}",
-                        "--grpc-listen", server.grpc_address,
-                        "--cors-origin", "https://app.example"]
+        server.args += [
+            "--http-listen",
+            f"127.0.0.1:{server.http_port}",
+            "--grpc-listen",
+            server.grpc_address,
+            "--cors-origin",
+            "https://app.example",
+        ]
         server.spawn()
         server.wait_ports()
         assert request(server.http_port, "GET", "/livez")[0] == 200
         assert request(server.http_port, "GET", "/healthz")[0] == 200
         assert request(server.http_port, "GET", "/metrics")[0] == 200
         for method, path, body in [
-                ("GET", "/readyz", None),
-                ("GET", "/collections", None),
-                ("POST", "/collections/bench/points/query", {"query": vectors.rows[0]})]:
+            ("GET", "/readyz", None),
+            ("GET", "/collections", None),
+            ("POST", "/collections/bench/points/query", {"query": vectors.rows[0]}),
+        ]:
             code, headers, text = request(server.http_port, method, path, body)
             assert code == 503 and '"reason":"STARTING"' in text and "starting" in text, text
             assert headers["Retry-After"] == "1"
         # CORS already works during startup.
         page = {"Origin": "https://app.example"}
-        code, headers, _ = request(server.http_port, "OPTIONS", "/collections/bench/points",
-                                   headers={**page, "Access-Control-Request-Method": "PUT"})
+        code, headers, _ = request(
+            server.http_port,
+            "OPTIONS",
+            "/collections/bench/points",
+            headers={**page, "Access-Control-Request-Method": "PUT"},
+        )
         assert code == 204 and "PUT" in headers["Access-Control-Allow-Methods"]
         code, headers, _ = request(server.http_port, "GET", "/collections", headers=page)
         assert code == 503 and headers["Access-Control-Allow-Origin"] == "https://app.example"
@@ -63,8 +79,9 @@ def test_starting_server_listens_immediately_and_reports_starting(server, vector
         fcntl.lockf(lock, fcntl.LOCK_UN)
         server.wait_ready()
         assert health(channel) == 1
-    code, response = server.http("POST", "/collections/bench/points/query",
-                               {"query": vectors.rows[7], "limit": 1})
+    code, response = server.http(
+        "POST", "/collections/bench/points/query", {"query": vectors.rows[7], "limit": 1}
+    )
     assert code == 200 and response["result"]["points"][0]["id"] == 7
 
 

@@ -48,8 +48,9 @@ class Client(threading.Thread):
             self.stop.set()
 
     def call(self, method, path, body):
-        self._connection.request(method, COLLECTION + path, json.dumps(body),
-                                 {"Content-Type": "application/json"})
+        self._connection.request(
+            method, COLLECTION + path, json.dumps(body), {"Content-Type": "application/json"}
+        )
         response = self._connection.getresponse()
         response_body = json.loads(response.read())
         assert response.status == 200, (path, body, response_body)
@@ -68,8 +69,17 @@ class Writer(Client):
         self.tenants = {}  # id -> tenant, for existing points
 
     def step(self):
-        self.random.choice([self.store, self.store, self.store, self.reassign, self.reassign_all,
-                            self.delete, self.delete_all])()
+        self.random.choice(
+            [
+                self.store,
+                self.store,
+                self.store,
+                self.reassign,
+                self.reassign_all,
+                self.delete,
+                self.delete_all,
+            ]
+        )()
 
     def some_ids(self):
         ids = range(self.number * POINTS_PER_WRITER, (self.number + 1) * POINTS_PER_WRITER)
@@ -78,26 +88,41 @@ class Writer(Client):
     def store(self):
         """Inserts points, or overwrites them with a new vector and a random tenant."""
         owners = {number: self.random.choice(TENANTS) for number in self.some_ids()}
-        self.call("PUT", "/points", {"points": [
-            {"id": number, "vector": self.vector(), "payload": payload(owner, self.number)}
-            for number, owner in owners.items()]})
+        self.call(
+            "PUT",
+            "/points",
+            {
+                "points": [
+                    {"id": number, "vector": self.vector(), "payload": payload(owner, self.number)}
+                    for number, owner in owners.items()
+                ]
+            },
+        )
         self.tenants.update(owners)
 
     def reassign(self):
         ids = [number for number in self.some_ids() if number in self.tenants]
         owner = self.random.choice(TENANTS)
         if ids:
-            self.call("POST", "/points/payload",
-                     {"payload": payload(owner, self.number), "points": ids})
+            self.call(
+                "POST", "/points/payload", {"payload": payload(owner, self.number), "points": ids}
+            )
             self.tenants.update(dict.fromkeys(ids, owner))
 
     def reassign_all(self):
         """Moves all of this writer's points from one tenant to another."""
         old, new = self.random.sample(TENANTS, 2)
-        self.call("POST", "/points/payload", {"payload": payload(new, self.number),
-                                             "filter": tenant_filter(old, writer=self.number)})
-        self.tenants = {number: new if owner == old else owner
-                        for number, owner in self.tenants.items()}
+        self.call(
+            "POST",
+            "/points/payload",
+            {
+                "payload": payload(new, self.number),
+                "filter": tenant_filter(old, writer=self.number),
+            },
+        )
+        self.tenants = {
+            number: new if owner == old else owner for number, owner in self.tenants.items()
+        }
 
     def delete(self):
         ids = self.some_ids()
@@ -116,7 +141,14 @@ class Reader(Client):
 
     def step(self):
         tenant = self.random.choice(TENANTS)
-        for read in (self.search, self.fuse, self.scroll, self.count_others, self.facet, self.groups):
+        for read in (
+            self.search,
+            self.fuse,
+            self.scroll,
+            self.count_others,
+            self.facet,
+            self.groups,
+        ):
             read(tenant, tenant_filter(tenant))
 
     def check(self, tenant, points):
@@ -126,15 +158,35 @@ class Reader(Client):
 
     def search(self, tenant, condition):
         for limit in (5, 500):
-            self.check(tenant, self.call("POST", "/points/query", {
-                "query": self.vector(), "limit": limit, "filter": condition,
-                "with_payload": True})["points"])
+            self.check(
+                tenant,
+                self.call(
+                    "POST",
+                    "/points/query",
+                    {
+                        "query": self.vector(),
+                        "limit": limit,
+                        "filter": condition,
+                        "with_payload": True,
+                    },
+                )["points"],
+            )
 
     def fuse(self, tenant, condition):
-        self.check(tenant, self.call("POST", "/points/query", {
-            "prefetch": [{"query": self.vector(), "limit": 50}, {"query": self.vector()}],
-            "query": {"fusion": "rrf"}, "limit": 50, "filter": condition,
-            "with_payload": True})["points"])
+        self.check(
+            tenant,
+            self.call(
+                "POST",
+                "/points/query",
+                {
+                    "prefetch": [{"query": self.vector(), "limit": 50}, {"query": self.vector()}],
+                    "query": {"fusion": "rrf"},
+                    "limit": 50,
+                    "filter": condition,
+                    "with_payload": True,
+                },
+            )["points"],
+        )
 
     def scroll(self, tenant, condition):
         body = {"limit": 30, "filter": condition, "with_payload": True}
@@ -142,33 +194,56 @@ class Reader(Client):
             page = self.call("POST", "/points/scroll", body)
             self.check(tenant, page["points"])
             body = page["next_page_offset"] and body | {"offset": page["next_page_offset"]}
-        self.check(tenant, self.call("POST", "/points/scroll", {
-            "limit": 30, "filter": condition, "order_by": "writer", "with_payload": True})["points"])
+        self.check(
+            tenant,
+            self.call(
+                "POST",
+                "/points/scroll",
+                {"limit": 30, "filter": condition, "order_by": "writer", "with_payload": True},
+            )["points"],
+        )
 
     def count_others(self, tenant, condition):
         mine = {"key": "secret", "match": {"value": f"of {tenant}"}}
-        assert self.call("POST", "/points/count",
-                        {"filter": condition | {"must_not": [mine]}})["count"] == 0
+        assert (
+            self.call("POST", "/points/count", {"filter": condition | {"must_not": [mine]}})[
+                "count"
+            ]
+            == 0
+        )
 
     def facet(self, tenant, condition):
         hits = self.call("POST", "/facet", {"key": "secret", "filter": condition})["hits"]
         assert {hit["value"] for hit in hits} <= {f"of {tenant}"}, hits
 
     def groups(self, tenant, condition):
-        groups = self.call("POST", "/points/query/groups", {
-            "query": self.vector(), "group_by": "secret", "group_size": 5, "limit": 4,
-            "filter": condition, "with_payload": True})["groups"]
+        groups = self.call(
+            "POST",
+            "/points/query/groups",
+            {
+                "query": self.vector(),
+                "group_by": "secret",
+                "group_size": 5,
+                "limit": 4,
+                "filter": condition,
+                "with_payload": True,
+            },
+        )["groups"]
         assert {group["id"] for group in groups} <= {f"of {tenant}"}, groups
         for group in groups:
             self.check(tenant, group["hits"])
 
 
 def test_tenants_never_see_each_others_data(server):
-    code, response = server.http("PUT", COLLECTION, {
-        "vectors": {"size": DIMENSION, "distance": "Cosine"}, "shard_number": 3})
+    code, response = server.http(
+        "PUT", COLLECTION, {"vectors": {"size": DIMENSION, "distance": "Cosine"}, "shard_number": 3}
+    )
     assert code == 200, response
-    code, response = server.http("PUT", COLLECTION + "/index", {
-        "field_name": "tenant", "field_schema": {"type": "keyword", "is_tenant": True}})
+    code, response = server.http(
+        "PUT",
+        COLLECTION + "/index",
+        {"field_name": "tenant", "field_schema": {"type": "keyword", "is_tenant": True}},
+    )
     assert code == 200, response
     stop = threading.Event()
     writers = [Writer(server, number, stop) for number in range(WRITERS)]
@@ -187,7 +262,11 @@ def test_tenants_never_see_each_others_data(server):
     # After the writes have stopped, every point has the tenant that its writer expects.
     expected = {number: owner for writer in writers for number, owner in writer.tenants.items()}
     for tenant in TENANTS:
-        _, response = server.http("POST", COLLECTION + "/points/scroll",
-                                {"limit": 10_000, "filter": tenant_filter(tenant)})
+        _, response = server.http(
+            "POST",
+            COLLECTION + "/points/scroll",
+            {"limit": 10_000, "filter": tenant_filter(tenant)},
+        )
         assert {point["id"] for point in response["result"]["points"]} == {
-            number for number, owner in expected.items() if owner == tenant}
+            number for number, owner in expected.items() if owner == tenant
+        }

@@ -20,8 +20,9 @@ POINTS = "/collections/test/points"
 
 def run(*command):
     """The command's standard output; fails with all its output."""
-    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False,
-                          timeout=3 * TIMEOUT_S)
+    done = subprocess.run(
+        list(map(str, command)), capture_output=True, text=True, check=False, timeout=3 * TIMEOUT_S
+    )
     assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
     return done.stdout
 
@@ -50,15 +51,27 @@ class Release:
     def upgrade(self, changes):
         """Installs or upgrades with `changes` on top of the present values."""
         values = self.values | changes
-        run("helm", "upgrade", "vectron", CHART, "--install", "--wait", f"--timeout={TIMEOUT_S}s",
-            "--kube-context", self.context, "--namespace", self.namespace,
+        run(
+            "helm",
+            "upgrade",
+            "vectron",
+            CHART,
+            "--install",
+            "--wait",
+            f"--timeout={TIMEOUT_S}s",
+            "--kube-context",
+            self.context,
+            "--namespace",
+            self.namespace,
             f"--values={ROOT}/tests/kubernetes/values.yaml",
-            *(f"--set-json={key}={json.dumps(value)}" for key, value in values.items()))
+            *(f"--set-json={key}={json.dumps(value)}" for key, value in values.items()),
+        )
         self.values = values
 
     def admin(self, command):
-        return json.loads(self.kubectl("exec", "service/vectron", "--", "vectron", "admin", command,
-                                       "--json"))
+        return json.loads(
+            self.kubectl("exec", "service/vectron", "--", "vectron", "admin", command, "--json")
+        )
 
     def nodes(self):
         """The catalog's nodes, other than removed ones, by pod name."""
@@ -71,7 +84,9 @@ class Release:
         """Deletes a StatefulSet's pod and waits until its successor is ready, and no longer."""
         self.kubectl("delete", "pod", pod)
         ready = '--output=jsonpath={.status.conditions[?(@.type=="Ready")].status}'
-        wait_for(pod, lambda: self.kubectl("get", "pod", pod, "--ignore-not-found", ready) == "True")
+        wait_for(
+            pod, lambda: self.kubectl("get", "pod", pod, "--ignore-not-found", ready) == "True"
+        )
 
     @contextlib.contextmanager
     def service_url(self):
@@ -79,12 +94,17 @@ class Release:
         if os.environ.get("VECTRON_KUBE_ROUTABLE"):
             yield f"http://{self.get('service/vectron')['spec']['clusterIP']}:6333"
             return
-        with subprocess.Popen(["kubectl", "--context", self.context, "proxy", "--port=0"],
-                              stdout=subprocess.PIPE, text=True) as proxy:
+        with subprocess.Popen(
+            ["kubectl", "--context", self.context, "proxy", "--port=0"],
+            stdout=subprocess.PIPE,
+            text=True,
+        ) as proxy:
             try:
                 address = proxy.stdout.readline().split()[-1]
-                yield (f"http://{address}/api/v1/namespaces/{self.namespace}"
-                       "/services/vectron:http/proxy")
+                yield (
+                    f"http://{address}/api/v1/namespaces/{self.namespace}"
+                    "/services/vectron:http/proxy"
+                )
             finally:
                 proxy.terminate()
 
@@ -99,9 +119,12 @@ class Client:
     def call(self, method, path, body=None):
         """The response's result; OSError for any failure."""
         try:
-            self.connection.request(method, self.url.path + path,
-                                    None if body is None else json.dumps(body).encode(),
-                                    {"Content-Type": "application/json"})
+            self.connection.request(
+                method,
+                self.url.path + path,
+                None if body is None else json.dumps(body).encode(),
+                {"Content-Type": "application/json"},
+            )
             response = self.connection.getresponse()
             text = response.read()
         except (OSError, http.client.HTTPException) as error:
@@ -150,8 +173,11 @@ class Load:
 
     def lost_writes(self):
         expected, client = list(self.acknowledged), Client(self.url)
-        found = {point["payload"]["n"] for start in range(0, len(expected), 1000)
-                 for point in client.call("POST", POINTS, {"ids": expected[start:start + 1000]})}
+        found = {
+            point["payload"]["n"]
+            for start in range(0, len(expected), 1000)
+            for point in client.call("POST", POINTS, {"ids": expected[start : start + 1000]})
+        }
         return set(expected) - found
 
     @contextlib.contextmanager
@@ -162,7 +188,10 @@ class Load:
         count = len(self.latencies_s)
         wait_for("more requests", lambda: len(self.latencies_s) >= count + 10)
         latencies_s = self.latencies_s[first:]
-        print(f"{operation}: {time.monotonic() - begin:.0f} s, {len(latencies_s)} write/read pairs, "
-              f"{len(self.failures)} failed, slowest {max(latencies_s):.1f} s", flush=True)
+        print(
+            f"{operation}: {time.monotonic() - begin:.0f} s, {len(latencies_s)} write/read pairs, "
+            f"{len(self.failures)} failed, slowest {max(latencies_s):.1f} s",
+            flush=True,
+        )
         assert not self.failures, self.failures[:10]
         assert not self.lost_writes()

@@ -11,9 +11,11 @@ def render(*flags):
 
 
 def test_optional_resources_are_accepted_by_the_api_server(tmp_path):
-    flags = ("--set=topology=separate,gateway.autoscaling.enabled=true,worker.nodeSelector.disk=ssd,"
-             "worker.storage.className=fast,image.pullSecrets[0].name=secret,"
-             "networkPolicy.clients[0].podSelector.matchLabels.app=shop")
+    flags = (
+        "--set=topology=separate,gateway.autoscaling.enabled=true,worker.nodeSelector.disk=ssd,"
+        "worker.storage.className=fast,image.pullSecrets[0].name=secret,"
+        "networkPolicy.clients[0].podSelector.matchLabels.app=shop"
+    )
     run("helm", "lint", "--strict", CHART, flags)
     resources = render(flags)
     assert "replicas" not in resources["Deployment"]["spec"]
@@ -23,22 +25,34 @@ def test_optional_resources_are_accepted_by_the_api_server(tmp_path):
 
 
 def test_settings_become_flags():
-    resources = render('--set-json=settings={"k-max":1000000,"label":["a=1","b=2"],"ef-max":9}',
-                       "--set=combined.settings.ef-max=7")
+    resources = render(
+        '--set-json=settings={"k-max":1000000,"label":["a=1","b=2"],"ef-max":9}',
+        "--set=combined.settings.ef-max=7",
+    )
     args = resources["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]["args"]
     assert args[-4:] == ["--ef-max=7", "--k-max=1000000", "--label=a=1", "--label=b=2"]
 
 
 def test_alerts_are_scoped_to_the_release():
-    resources = render("--set=monitoring.prometheusRule.enabled=true",
-                       "--set=monitoring.serviceMonitor.enabled=true")
+    resources = render(
+        "--set=monitoring.prometheusRule.enabled=true",
+        "--set=monitoring.serviceMonitor.enabled=true",
+    )
     assert "ServiceMonitor" in resources
     for rule in resources["PrometheusRule"]["spec"]["groups"][0]["rules"]:
         assert 'namespace="prod",job="db-vectron-peers"' in rule["expr"]
 
 
-@pytest.mark.parametrize("value", ["topology=ring", "replicas=5", "placement.replicas=1",
-                                   "gateway.storage.size=1Gi", "settings.data-dir=/tmp"])
+@pytest.mark.parametrize(
+    "value",
+    [
+        "topology=ring",
+        "replicas=5",
+        "placement.replicas=1",
+        "gateway.storage.size=1Gi",
+        "settings.data-dir=/tmp",
+    ],
+)
 def test_invalid_values_are_rejected(value):
     with pytest.raises(AssertionError, match="schema"):
         render(f"--set={value}")

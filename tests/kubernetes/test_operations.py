@@ -17,31 +17,45 @@ def release(request):
     repository, _, tag = os.environ["VECTRON_IMAGE"].rpartition(":")
     release.kubectl("create", "namespace", release.namespace)
     try:
-        release.kubectl("label", "namespace", release.namespace,
-                        "pod-security.kubernetes.io/enforce=restricted")
+        release.kubectl(
+            "label", "namespace", release.namespace, "pod-security.kubernetes.io/enforce=restricted"
+        )
         begin = time.monotonic()
-        release.upgrade({"topology": request.param, "image.repository": repository, "image.tag": tag})
+        release.upgrade(
+            {"topology": request.param, "image.repository": repository, "image.tag": tag}
+        )
         print(f"\ninstall {request.param}: {time.monotonic() - begin:.0f} s", flush=True)
         yield release
     finally:
         log_path = ROOT / f"build/kubernetes/{request.param}.log"
         with contextlib.suppress(AssertionError), open(log_path, "w", encoding="utf-8") as log:
             log.write(release.kubectl("get", "pods,pvc,events", "--output=wide"))
-            log.write(release.kubectl("logs", "--selector=app.kubernetes.io/instance", "--prefix",
-                                      "--tail=500", "--ignore-errors"))
+            log.write(
+                release.kubectl(
+                    "logs",
+                    "--selector=app.kubernetes.io/instance",
+                    "--prefix",
+                    "--tail=500",
+                    "--ignore-errors",
+                )
+            )
         release.kubectl("delete", "namespace", release.namespace)
 
 
 @pytest.fixture
 def load(release):
     with release.service_url() as url:
+
         def is_routed():
             with contextlib.suppress(OSError):
                 return Client(url).call("GET", "/collections")
 
         wait_for("the Service", is_routed)
-        Client(url).call("PUT", "/collections/test",
-                         {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 6})
+        Client(url).call(
+            "PUT",
+            "/collections/test",
+            {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 6},
+        )
         with contextlib.closing(Load(url)) as load:
             yield load
 
@@ -58,8 +72,12 @@ def test_planned_operations(release, load):
 
     def have_replicas(*ordinals):
         nodes = release.nodes()
-        hosts = {replica["node_id"] for shard in release.admin("shards")["shards"]
-                 for replica in shard["replicas"] if replica["state"] == "member"}
+        hosts = {
+            replica["node_id"]
+            for shard in release.admin("shards")["shards"]
+            for replica in shard["replicas"]
+            if replica["state"] == "member"
+        }
         return all(nodes[f"{workers}-{ordinal}"]["node_id"] in hosts for ordinal in ordinals)
 
     with load.undisturbed("delete a pod"):

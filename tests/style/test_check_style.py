@@ -8,8 +8,13 @@ SCRIPT = pathlib.Path(__file__).resolve().parents[2] / "scripts" / "check-style"
 
 
 def run(root):
-    return subprocess.run([sys.executable, str(SCRIPT), str(root)], stdout=subprocess.PIPE,
-                          text=True, check=False, timeout=60)
+    return subprocess.run(
+        [sys.executable, str(SCRIPT), str(root)],
+        stdout=subprocess.PIPE,
+        text=True,
+        check=False,
+        timeout=60,
+    )
 
 
 def write(root, name, text):

@@ -158,7 +158,9 @@ class Bench:
             if status != 200:
                 raise BenchFailed(f"creating {count} shards: {response}")
             time.sleep(10)
-            memory = [node.memory_bytes() - previous for node, previous in zip(cluster.nodes, before)]
+            memory = [
+                node.memory_bytes() - previous for node, previous in zip(cluster.nodes, before)
+            ]
             cpu = [node.cpu_seconds() for node in cluster.nodes]
             time.sleep(10)
             cpu = [node.cpu_seconds() - previous for node, previous in zip(cluster.nodes, cpu)]
@@ -223,7 +225,8 @@ def table_rows(result):
 
 def parse_arguments():
     parser = argparse.ArgumentParser(
-        prog="bench/cluster.sh", description="Measure failover and idle cost of a three-node cluster."
+        prog="bench/cluster.sh",
+        description="Measure failover and idle cost of a three-node cluster.",
     )
     parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
     parser.add_argument("--kills", type=int, default=20, help="number of kill -9 runs")
@@ -237,7 +240,9 @@ def parse_arguments():
 
 def main():
     arguments = parse_arguments()
-    report("cluster", arguments.out, lambda directory: Bench(arguments, directory).run(), table_rows)
+    report(
+        "cluster", arguments.out, lambda directory: Bench(arguments, directory).run(), table_rows
+    )
 
 
 if __name__ == "__main__":

@@ -40,7 +40,7 @@ def nearest(base, queries):
     """Yields the nearest rows of `base` for each batch of queries. Ties are ordered by row."""
     squares = (base * base).sum(axis=1)
     for first in range(0, len(queries), QUERY_BATCH_SIZE):
-        batch = queries[first:first + QUERY_BATCH_SIZE]
+        batch = queries[first : first + QUERY_BATCH_SIZE]
         # The query's squared norm is constant and does not affect the order.
         distances = squares - 2 * (batch @ base.T)
         best = numpy.sort(numpy.argpartition(distances, NEIGHBORS, axis=1)[:, :NEIGHBORS])
@@ -58,7 +58,7 @@ def main():
         parser.error(f"--dimension must be between 1 and {train.shape[1]}")
     mean = train.mean(axis=0)
     variances, directions = numpy.linalg.eigh(numpy.cov(train, rowvar=False))
-    kept = directions[:, ::-1][:, :arguments.dimension]
+    kept = directions[:, ::-1][:, : arguments.dimension]
     base = ((train - mean) @ kept).astype("<f4")
     queries = ((test - mean) @ kept).astype("<f4")
     arguments.directory.mkdir(parents=True, exist_ok=True)
@@ -66,9 +66,11 @@ def main():
     write_records(arguments.directory / "query.fvecs", queries)
     truth = numpy.concatenate(list(nearest(base.astype(float), queries.astype(float))))
     write_records(arguments.directory / "groundtruth.ivecs", truth.astype("<i4"))
-    explained = variances[::-1][:arguments.dimension].sum() / variances.sum()
-    print(f"{len(base)} vectors, {len(queries)} queries, {arguments.dimension} dimensions "
-          f"explaining {explained:.1%} of the variance")
+    explained = variances[::-1][: arguments.dimension].sum() / variances.sum()
+    print(
+        f"{len(base)} vectors, {len(queries)} queries, {arguments.dimension} dimensions "
+        f"explaining {explained:.1%} of the variance"
+    )
 
 
 if __name__ == "__main__":

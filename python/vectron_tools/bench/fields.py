@@ -9,27 +9,40 @@ from vectron_tools.bench.reporting import BenchFailed, say
 from vectron_tools.bench.rest import Connection, store_points
 
 POINTS = "/collections/points"
-FIELDS = {"tenant": "keyword", "colour": "keyword", "size": "integer", "price": "float",
-          "seen": "datetime"}
+FIELDS = {
+    "tenant": "keyword",
+    "colour": "keyword",
+    "size": "integer",
+    "price": "float",
+    "seen": "datetime",
+}
 LATE_FIELD = "owner"  # indexed later, while searches are running
 BATCH = 1000
-FILTER = {"must": [{"key": "colour", "match": {"value": "c3"}},
-                   {"key": "size", "range": {"gte": 500_000}}]}
+FILTER = {
+    "must": [
+        {"key": "colour", "match": {"value": "c3"}},
+        {"key": "size", "range": {"gte": 500_000}},
+    ]
+}
 
 
 def payload(row):
     """Returns a deterministic payload whose fields have realistic cardinalities."""
     mixed = row * 2_654_435_761 % 2**32
-    return {"tenant": f"tenant {mixed % 1000}", "colour": f"c{mixed % 10}",
-            "size": mixed % 1_000_000, "price": mixed % 10_000 / 100,
-            "seen": f"2026-{mixed % 12 + 1:02}-{mixed % 28 + 1:02}T{mixed % 24:02}:00:00Z",
-            LATE_FIELD: f"owner {mixed % 5000}"}
+    return {
+        "tenant": f"tenant {mixed % 1000}",
+        "colour": f"c{mixed % 10}",
+        "size": mixed % 1_000_000,
+        "price": mixed % 10_000 / 100,
+        "seen": f"2026-{mixed % 12 + 1:02}-{mixed % 28 + 1:02}T{mixed % 24:02}:00:00Z",
+        LATE_FIELD: f"owner {mixed % 5000}",
+    }
 
 
 class BackgroundSearcher(threading.Thread):
     """A client that searches at a steady rate and records the latencies."""
 
-    def __init__(self, server, vectors, pause_s=.005):
+    def __init__(self, server, vectors, pause_s=0.005):
         super().__init__(daemon=True)
         self.samples = []  # (begin, seconds)
         self._client = Connection(server)
@@ -50,7 +63,7 @@ class BackgroundSearcher(threading.Thread):
 
     def p99_ms(self, begin, end):
         latencies = sorted(seconds for started, seconds in self.samples if begin <= started <= end)
-        return 1000 * latencies[int(.99 * len(latencies))] if latencies else None
+        return 1000 * latencies[int(0.99 * len(latencies))] if latencies else None
 
 
 class PayloadIndexBench:
@@ -83,11 +96,15 @@ class PayloadIndexBench:
 
     def store(self, server, with_fields):
         say(f"fields: storing {self.count:,} points {'with' if with_fields else 'without'} indexes")
-        Connection(server).call("PUT", POINTS, {
-            "vectors": {"size": self.base.dimension, "distance": "Euclid"}, "shard_number": 1})
+        Connection(server).call(
+            "PUT",
+            POINTS,
+            {"vectors": {"size": self.base.dimension, "distance": "Euclid"}, "shard_number": 1},
+        )
         for field, kind in FIELDS.items() if with_fields else ():
-            Connection(server).call("PUT", POINTS + "/index",
-                                   {"field_name": field, "field_schema": kind})
+            Connection(server).call(
+                "PUT", POINTS + "/index", {"field_name": field, "field_schema": kind}
+            )
 
         def point(row):
             bare = {"id": row, "vector": self.base.row(row)}
@@ -105,8 +122,9 @@ class PayloadIndexBench:
         return result | {"resident_bytes": server.memory_bytes()}
 
     def matches(self, server, condition):
-        return Connection(server).call("POST", POINTS + "/points/count",
-                                      {"filter": condition})["result"]["count"]
+        return Connection(server).call("POST", POINTS + "/points/count", {"filter": condition})[
+            "result"
+        ]["count"]
 
     def new_index(self, server):
         """Times a new index from creation to its first result, with concurrent searches."""
@@ -115,16 +133,22 @@ class PayloadIndexBench:
         searches.start()
         time.sleep(self.settle_s)
         begin = time.monotonic()
-        Connection(server).call("PUT", POINTS + "/index?wait=true",
-                               {"field_name": LATE_FIELD, "field_schema": "keyword"})
+        Connection(server).call(
+            "PUT",
+            POINTS + "/index?wait=true",
+            {"field_name": LATE_FIELD, "field_schema": "keyword"},
+        )
         found = self.matches(server, {"must": [{"key": LATE_FIELD, "match": {"value": "owner 7"}}]})
         end = time.monotonic()
         time.sleep(1)  # collect enough samples even if the index is built instantly
         searches.end()
         if found != sum(payload(row)[LATE_FIELD] == "owner 7" for row in range(self.count)):
             raise BenchFailed(f"the new index returned a wrong count: {found}")
-        return {"seconds": end - begin, "p99_before_ms": searches.p99_ms(0, begin),
-                "p99_during_ms": searches.p99_ms(begin, end + 1)}
+        return {
+            "seconds": end - begin,
+            "p99_before_ms": searches.p99_ms(0, begin),
+            "p99_during_ms": searches.p99_ms(begin, end + 1),
+        }
 
     def restart(self, server):
         """Times a restart after kill -9 until the first correct filtered search."""
@@ -139,11 +163,17 @@ class PayloadIndexBench:
             begin = time.monotonic()
             server.start(timeout_s=600)
             ready.append(time.monotonic() - begin)
-            if Connection(server).call("POST", POINTS + "/points/query", query)["result"] != expected:
+            if (
+                Connection(server).call("POST", POINTS + "/points/query", query)["result"]
+                != expected
+            ):
                 raise BenchFailed("search results changed after the restart")
             searchable.append(time.monotonic() - begin)
-        return {"ready_s": statistics.median(ready), "answered_s": statistics.median(searchable),
-                "cpu_s": server.cpu_seconds()}
+        return {
+            "ready_s": statistics.median(ready),
+            "answered_s": statistics.median(searchable),
+            "cpu_s": server.cpu_seconds(),
+        }
 
 
 def table_rows(result):
@@ -159,17 +189,41 @@ def table_rows(result):
 
     points = f"{result['points']:,} points"
     return [
-        (f"{points} with 5 indexed fields: acknowledged, server CPU",
-         f"{acked:.2f}x ({times('acked_cpu_s')}; wall {times('acked_s')})", "1.3x", acked <= 1.3),
-        ("with indexed fields: until the vectors are indexed",
-         f"{indexed:.2f}x ({times('indexed_cpu_s')}; wall {times('indexed_s')})", "1.2x",
-         indexed <= 1.2),
-        ("with indexed fields: memory", f"{extra_bytes:+.0f} bytes per point", "+150", extra_bytes <= 150),
-        ("building a keyword index during searches", f"{index['seconds']:.2f} s", "10 s",
-         index["seconds"] <= 10),
-        ("search p99 during the build", f"{slowdown:.2f}x ({index['p99_during_ms']:.1f} vs. "
-         f"{index['p99_before_ms']:.1f} ms)", "2x", slowdown <= 2),
-        ("kill -9 to first correct filtered search",
-         f"{restart['answered_s']:.2f} s (ready after {restart['ready_s']:.2f} s; server CPU "
-         f"{restart['cpu_s']:.1f} s)", "2 s", restart["answered_s"] <= 2),
+        (
+            f"{points} with 5 indexed fields: acknowledged, server CPU",
+            f"{acked:.2f}x ({times('acked_cpu_s')}; wall {times('acked_s')})",
+            "1.3x",
+            acked <= 1.3,
+        ),
+        (
+            "with indexed fields: until the vectors are indexed",
+            f"{indexed:.2f}x ({times('indexed_cpu_s')}; wall {times('indexed_s')})",
+            "1.2x",
+            indexed <= 1.2,
+        ),
+        (
+            "with indexed fields: memory",
+            f"{extra_bytes:+.0f} bytes per point",
+            "+150",
+            extra_bytes <= 150,
+        ),
+        (
+            "building a keyword index during searches",
+            f"{index['seconds']:.2f} s",
+            "10 s",
+            index["seconds"] <= 10,
+        ),
+        (
+            "search p99 during the build",
+            f"{slowdown:.2f}x ({index['p99_during_ms']:.1f} vs. {index['p99_before_ms']:.1f} ms)",
+            "2x",
+            slowdown <= 2,
+        ),
+        (
+            "kill -9 to first correct filtered search",
+            f"{restart['answered_s']:.2f} s (ready after {restart['ready_s']:.2f} s; server CPU "
+            f"{restart['cpu_s']:.1f} s)",
+            "2 s",
+            restart["answered_s"] <= 2,
+        ),
     ]

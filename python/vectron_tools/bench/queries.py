@@ -34,15 +34,20 @@ class Bench:
     def run(self):
         if "fields" in self.arguments.only:
             self.result["fields"] = fields.PayloadIndexBench(
-                self.arguments.vectors, self.arguments.count, .5 if self.arguments.quick else 5,
-                lambda name: self.server(self.directory, name)).run()
+                self.arguments.vectors,
+                self.arguments.count,
+                0.5 if self.arguments.quick else 5,
+                lambda name: self.server(self.directory, name),
+            ).run()
         text_parts = [part for part in self.arguments.only if part != "fields"]
         if text_parts:
             self.measure_texts(text_parts)
         return self.result
 
     def server(self, directory, name):
-        return vectron_process.Server(self.arguments.binary, directory / name, directory / f"{name}.log")
+        return vectron_process.Server(
+            self.arguments.binary, directory / name, directory / f"{name}.log"
+        )
 
     def measure_texts(self, parts):
         server = self.server(self.arguments.keep or self.directory, "texts")
@@ -68,16 +73,27 @@ class Bench:
                 return
             client.call("DELETE", TEXTS)
         say(f"storing {base.count:,} texts")
-        client.call("PUT", TEXTS, {
-            "vectors": {"meaning": {"size": base.dimension, "distance": "Cosine"}},
-            "sparse_vectors": {"words": {"modifier": "idf"}}, "shard_number": 1})
+        client.call(
+            "PUT",
+            TEXTS,
+            {
+                "vectors": {"meaning": {"size": base.dimension, "distance": "Cosine"}},
+                "sparse_vectors": {"words": {"modifier": "idf"}},
+                "shard_number": 1,
+            },
+        )
         for field, kind in self.filtered_fields().items():
             client.call("PUT", TEXTS + "/index", {"field_name": field, "field_schema": kind})
 
         def point(row):
-            return {"id": row, "payload": payloads[row], "vector": {
-                "meaning": base.row(row),
-                "words": {"text": payloads[row]["description"], "model": "qdrant/bm25"}}}
+            return {
+                "id": row,
+                "payload": payloads[row],
+                "vector": {
+                    "meaning": base.row(row),
+                    "words": {"text": payloads[row]["description"], "model": "qdrant/bm25"},
+                },
+            }
 
         store_points(server, TEXTS, base.count, BATCH, point)
 
@@ -102,8 +118,11 @@ class Bench:
         requests = {"meaning": [], "words": [], "both": []}
         for query in self.texts.queries:
             meaning = {"query": query["vector"], "using": "meaning", "limit": K}
-            words = {"query": {"text": query["text"], "model": "qdrant/bm25"}, "using": "words",
-                     "limit": K}
+            words = {
+                "query": {"text": query["text"], "model": "qdrant/bm25"},
+                "using": "words",
+                "limit": K,
+            }
             both = {"prefetch": [meaning, words], "query": {"fusion": "rrf"}, "limit": K}
             for kind, body in (("meaning", meaning), ("words", words), ("both", both)):
                 requests[kind].append((encode(body), []))
@@ -117,7 +136,9 @@ class Bench:
         return {kind + "_us": statistics.median(costs) for kind, costs in minimum.items()} | {
             "words_worst_us": max(minimum["words"]),
             "both_factor": statistics.median(
-                both / meaning for both, meaning in zip(minimum["both"], minimum["meaning"]))}
+                both / meaning for both, meaning in zip(minimum["both"], minimum["meaning"])
+            ),
+        }
 
     # Filters ----------------------------------------------------------------
 
@@ -126,8 +147,9 @@ class Bench:
         queries = self.texts.queries
         bodies = [{"query": query["vector"], "using": "meaning", "limit": K} for query in queries]
         plain = [encode(body) for body in bodies]
-        filtered = [encode(body | {"filter": query["filter"]})
-                    for body, query in zip(bodies, queries)]
+        filtered = [
+            encode(body | {"filter": query["filter"]}) for body, query in zip(bodies, queries)
+        ]
         # Check the results first. This also loads the payload indexes, a one-time cost.
         measured = [self.check(client, body, query) for body, query in zip(bodies, queries)]
         for _ in range(self.arguments.rounds):
@@ -141,40 +163,65 @@ class Bench:
             costs["factor"] = min(costs["filtered"]) / plain_us
             by_filter[json.dumps(query["filter"])].append(costs)
         recalls = [costs["recall"] for costs in measured]
-        worst = sorted(({"factor": statistics.median(costs["factor"] for costs in group),
-                         "filter": json.loads(text), "matches": group[0]["matches"],
-                         "plans": sorted({costs["plan"] for costs in group})}
-                        for text, group in by_filter.items()), key=lambda one: -one["factor"])
+        worst = sorted(
+            (
+                {
+                    "factor": statistics.median(costs["factor"] for costs in group),
+                    "filter": json.loads(text),
+                    "matches": group[0]["matches"],
+                    "plans": sorted({costs["plan"] for costs in group}),
+                }
+                for text, group in by_filter.items()
+            ),
+            key=lambda one: -one["factor"],
+        )
         for one in worst[:5]:
-            say(f"  {one['factor']:.1f}x: {one['matches']:,} match, {'/'.join(one['plans'])}: "
-                f"{json.dumps(one['filter'])}")
+            say(
+                f"  {one['factor']:.1f}x: {one['matches']:,} match, {'/'.join(one['plans'])}: "
+                f"{json.dumps(one['filter'])}"
+            )
         return {
-            "queries": len(queries), "plain_us": plain_us,
+            "queries": len(queries),
+            "plain_us": plain_us,
             "factor_median": statistics.median(costs["factor"] for costs in measured),
-            "factor_worst_filter": worst[0]["factor"], "worst_filters": worst[:20],
+            "factor_worst_filter": worst[0]["factor"],
+            "worst_filters": worst[:20],
             "by_plan": self.by_plan(measured),
-            "recall": statistics.fmean(recalls), "recall_under_half": sum(r < .5 for r in recalls),
-            "forbidden": sum(costs["forbidden"] for costs in measured), "each": measured}
+            "recall": statistics.fmean(recalls),
+            "recall_under_half": sum(r < 0.5 for r in recalls),
+            "forbidden": sum(costs["forbidden"] for costs in measured),
+            "each": measured,
+        }
 
     def check(self, client, body, query):
         """Returns the recall and the plan of a filtered query."""
         response = client.call("POST", QUERY, body | {"filter": query["filter"], "explain": True})
         points, (explained, *_) = response["result"]["points"], response["explanations"]
-        return {"recall": recall(query, points), "matches": query["matches"],
-                "plan": explained["plan"], "compared": explained["compared_count"],
-                "forbidden": sum(not passes(self.texts.payloads[point["id"]], query["filter"])
-                                 for point in points),
-                "plain": [], "filtered": []}
+        return {
+            "recall": recall(query, points),
+            "matches": query["matches"],
+            "plan": explained["plan"],
+            "compared": explained["compared_count"],
+            "forbidden": sum(
+                not passes(self.texts.payloads[point["id"]], query["filter"]) for point in points
+            ),
+            "plain": [],
+            "filtered": [],
+        }
 
     def by_plan(self, measured):
         plans = collections.defaultdict(list)
         for costs in measured:
             plans[costs["plan"]].append(costs)
-        return {plan: {"queries": len(group),
-                       "factor_median": statistics.median(costs["factor"] for costs in group),
-                       "factor_max": max(costs["factor"] for costs in group),
-                       "recall": statistics.fmean(costs["recall"] for costs in group)}
-                for plan, group in plans.items()}
+        return {
+            plan: {
+                "queries": len(group),
+                "factor_median": statistics.median(costs["factor"] for costs in group),
+                "factor_max": max(costs["factor"] for costs in group),
+                "recall": statistics.fmean(costs["recall"] for costs in group),
+            }
+            for plan, group in plans.items()
+        }
 
 
 def table_rows(result):
@@ -187,23 +234,51 @@ def table_rows(result):
     if "filters" in result:
         found = result["filters"]
         row("search without a filter, server CPU", f"{found['plain_us']:.0f} us")
-        row("with a filter: median", f"{found['factor_median']:.2f}x", "1.2x",
-            found["factor_median"] <= 1.2)
-        row("with a filter: worst filter", f"{found['factor_worst_filter']:.2f}x", "4x",
-            found["factor_worst_filter"] <= 4)
+        row(
+            "with a filter: median",
+            f"{found['factor_median']:.2f}x",
+            "1.2x",
+            found["factor_median"] <= 1.2,
+        )
+        row(
+            "with a filter: worst filter",
+            f"{found['factor_worst_filter']:.2f}x",
+            "4x",
+            found["factor_worst_filter"] <= 4,
+        )
         for plan, group in found["by_plan"].items():
-            row(f"  {plan}: {group['queries']} queries", f"median {group['factor_median']:.2f}x, max "
-                f"{group['factor_max']:.2f}x, recall {group['recall']:.4f}")
-        row(f"recall@{K}, all queries", f"{found['recall']:.4f}", "0.97", found["recall"] >= .97)
-        row("queries with recall below 0.5", f"{found['recall_under_half']} of {found['queries']}",
-            "3 of 1,000", found["recall_under_half"] * 1000 <= 3 * found["queries"])
-        row("results that violate their filter", f"{found['forbidden']}", "0", found["forbidden"] == 0)
+            row(
+                f"  {plan}: {group['queries']} queries",
+                f"median {group['factor_median']:.2f}x, max "
+                f"{group['factor_max']:.2f}x, recall {group['recall']:.4f}",
+            )
+        row(f"recall@{K}, all queries", f"{found['recall']:.4f}", "0.97", found["recall"] >= 0.97)
+        row(
+            "queries with recall below 0.5",
+            f"{found['recall_under_half']} of {found['queries']}",
+            "3 of 1,000",
+            found["recall_under_half"] * 1000 <= 3 * found["queries"],
+        )
+        row(
+            "results that violate their filter",
+            f"{found['forbidden']}",
+            "0",
+            found["forbidden"] == 0,
+        )
     if "words" in result:
         found = result["words"]
-        row("BM25 over descriptions, top 10, server CPU", f"median {found['words_us']:.0f} us, worst "
-            f"{found['words_worst_us']:.0f} us", "500 us", found["words_us"] <= 500)
-        row("hybrid search (RRF) relative to dense search", f"{found['both_factor']:.2f}x", "3x",
-            found["both_factor"] <= 3)
+        row(
+            "BM25 over descriptions, top 10, server CPU",
+            f"median {found['words_us']:.0f} us, worst {found['words_worst_us']:.0f} us",
+            "500 us",
+            found["words_us"] <= 500,
+        )
+        row(
+            "hybrid search (RRF) relative to dense search",
+            f"{found['both_factor']:.2f}x",
+            "3x",
+            found["both_factor"] <= 3,
+        )
     if "fields" in result:
         rows += fields.table_rows(result["fields"])
     return rows
@@ -211,23 +286,37 @@ def table_rows(result):
 
 def parse_arguments():
     parser = argparse.ArgumentParser(
-        prog="bench/queries.sh", description="Measure the cost of filtered, BM25 and hybrid search.")
-    parser.add_argument("texts", type=pathlib.Path, help="directory with vectors, payloads.jsonl and queries.jsonl")
-    parser.add_argument("--vectors", type=pathlib.Path, metavar="DIRECTORY",
-                        help="TEXMEX data set for the payload index benchmark (fields)")
+        prog="bench/queries.sh", description="Measure the cost of filtered, BM25 and hybrid search."
+    )
+    parser.add_argument(
+        "texts", type=pathlib.Path, help="directory with vectors, payloads.jsonl and queries.jsonl"
+    )
+    parser.add_argument(
+        "--vectors",
+        type=pathlib.Path,
+        metavar="DIRECTORY",
+        help="TEXMEX data set for the payload index benchmark (fields)",
+    )
     parser.add_argument("--count", type=int, default=0, help="rows of --vectors to use (0: all)")
     parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
-    parser.add_argument("--only", type=lambda text: text.split(","),
-                        help=f"subset of {','.join(PARTS)}; fields requires --vectors")
-    parser.add_argument("--keep", type=pathlib.Path, metavar="DIRECTORY",
-                        help="keep the server's data here and reuse it in later runs")
+    parser.add_argument(
+        "--only",
+        type=lambda text: text.split(","),
+        help=f"subset of {','.join(PARTS)}; fields requires --vectors",
+    )
+    parser.add_argument(
+        "--keep",
+        type=pathlib.Path,
+        metavar="DIRECTORY",
+        help="keep the server's data here and reuse it in later runs",
+    )
     parser.add_argument("--rounds", type=int, default=5, help="repetitions of each search")
     parser.add_argument("--quick", action="store_true", help="smoke test with few queries")
-    parser.add_argument("--out", type=pathlib.Path,
-                        default=BUILD_DIR / "bench" / "queries.json")
+    parser.add_argument("--out", type=pathlib.Path, default=BUILD_DIR / "bench" / "queries.json")
     arguments = parser.parse_args()
-    arguments.only = arguments.only or [part for part in PARTS
-                                        if part != "fields" or arguments.vectors]
+    arguments.only = arguments.only or [
+        part for part in PARTS if part != "fields" or arguments.vectors
+    ]
     if set(arguments.only) - set(PARTS):
         parser.error(f"--only takes {', '.join(PARTS)}")
     if "fields" in arguments.only and not arguments.vectors:
@@ -239,7 +328,9 @@ def parse_arguments():
 
 def main():
     arguments = parse_arguments()
-    report("queries", arguments.out, lambda directory: Bench(arguments, directory).run(), table_rows)
+    report(
+        "queries", arguments.out, lambda directory: Bench(arguments, directory).run(), table_rows
+    )
 
 
 if __name__ == "__main__":

@@ -32,15 +32,22 @@ def report(name, out, measure, table_rows):
     except KeyboardInterrupt:
         say(f"{name}: interrupted")
         sys.exit(130)
-    except (BenchFailed, texmex.DataError, vectron_process.ServerFailed, OSError,
-            subprocess.SubprocessError) as error:
+    except (
+        BenchFailed,
+        texmex.DataError,
+        vectron_process.ServerFailed,
+        OSError,
+        subprocess.SubprocessError,
+    ) as error:
         say(f"{name}: failed: {error}")
         sys.exit(1)
     finally:
         shutil.rmtree(directory, ignore_errors=True)
     rows = table_rows(result)
-    result["table"] = [{"what": label, "measured": value, "target": target, "met": met}
-                       for label, value, target, met in rows]
+    result["table"] = [
+        {"what": label, "measured": value, "target": target, "met": met}
+        for label, value, target, met in rows
+    ]
     out.parent.mkdir(parents=True, exist_ok=True)
     out.write_text(json.dumps(result, indent=2) + "\n")
     print_table(rows)
@@ -49,8 +56,10 @@ def report(name, out, measure, table_rows):
 
 
 def print_table(rows):
-    cells = [(label, value, target, "" if met is None else "met" if met else "MISSED")
-             for label, value, target, met in rows]
+    cells = [
+        (label, value, target, "" if met is None else "met" if met else "MISSED")
+        for label, value, target, met in rows
+    ]
     widths = [max(len(row[i]) for row in cells) for i in range(4)]
     for row in cells:
         print("  ".join(cell.ljust(width) for cell, width in zip(row, widths)).rstrip())

@@ -8,7 +8,7 @@ import time
 from vectron_tools.bench.reporting import BenchFailed
 
 # The kernel accounts a thread's CPU time when it sleeps, which is shortly after it has responded.
-SETTLE_SECONDS = .0003
+SETTLE_SECONDS = 0.0003
 
 
 class Connection:
@@ -36,7 +36,7 @@ class Connection:
     def wait_green(self, collection):
         """Waits until all vectors of the collection are indexed."""
         while self.call("GET", collection)["result"]["status"] != "green":
-            time.sleep(.5)
+            time.sleep(0.5)
 
     def _send(self, method, path, data):
         self._http.request(method, path, data, {"Content-Type": "application/json"})
@@ -53,9 +53,12 @@ def encode(body):
 
 def store_points(server, collection, count, batch, point):
     """Uploads `point(row)` for `count` rows, using four concurrent clients."""
+
     def store(first):
         rows = range(first, min(first + batch, count))
-        Connection(server).call("PUT", collection + "/points", {"points": [point(row) for row in rows]})
+        Connection(server).call(
+            "PUT", collection + "/points", {"points": [point(row) for row in rows]}
+        )
 
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         list(pool.map(store, range(0, count, batch)))

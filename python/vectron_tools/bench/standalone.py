@@ -35,8 +35,13 @@ COST_SECONDS = 2
 
 def run_tool(*command, timeout_s=7200):
     """Runs a command and returns its JSON output."""
-    done = subprocess.run([str(part) for part in command], stdout=subprocess.PIPE, text=True,
-                          timeout=timeout_s, check=False)
+    done = subprocess.run(
+        [str(part) for part in command],
+        stdout=subprocess.PIPE,
+        text=True,
+        timeout=timeout_s,
+        check=False,
+    )
     if done.returncode != 0:
         raise BenchFailed(f"{' '.join(map(str, command))} exited with {done.returncode}")
     return json.loads(done.stdout)
@@ -52,9 +57,22 @@ class InProcess:
         self.binary = arguments.binary
         program = pathlib.Path(arguments.binary).resolve().parent / "inprocess_search"
         self.process = subprocess.Popen(
-            [str(part) for part in (program, contender, data.base, data.queries, data.groundtruth,
-                                    M, EF_CONSTRUCTION)],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+            [
+                str(part)
+                for part in (
+                    program,
+                    contender,
+                    data.base,
+                    data.queries,
+                    data.groundtruth,
+                    M,
+                    EF_CONSTRUCTION,
+                )
+            ],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
         self.pid = self.process.pid
         try:
             self.build = self._read_result()
@@ -77,6 +95,7 @@ class InProcess:
 
     def smallest_ef(self, queries):
         """Returns the smallest ef that reaches TARGET_RECALL over all queries."""
+
         def reaches(ef):
             return self.search(ef, queries)["recall"] >= TARGET_RECALL
 
@@ -88,8 +107,15 @@ class InProcess:
         return bisect.bisect_left(range(enough), True, lo=max(K, enough // 2 + 1), key=reaches)
 
     def bench(self, command, *args, timeout_s):
-        return run_tool(self.binary, "bench", command, "--server", self.build["address"], *args,
-                        timeout_s=timeout_s)
+        return run_tool(
+            self.binary,
+            "bench",
+            command,
+            "--server",
+            self.build["address"],
+            *args,
+            timeout_s=timeout_s,
+        )
 
     def close(self):
         with contextlib.suppress(BrokenPipeError):
@@ -115,14 +141,18 @@ class Bench:
         self.vector_bytes = self.points * self.dimension * 4
         self.run_seconds = 1 if arguments.quick else 10
         self.result = {
-            "data": self.data.name, "points": self.points, "dimension": self.dimension,
-            "cores": len(os.sched_getaffinity(0)), "machine": platform.machine(),
+            "data": self.data.name,
+            "points": self.points,
+            "dimension": self.dimension,
+            "cores": len(os.sched_getaffinity(0)),
+            "machine": platform.machine(),
             "version": run_tool(arguments.binary, "version", "--json"),
         }
 
     def server(self, name):
-        return vectron_process.Server(self.arguments.binary, self.directory / name,
-                                      self.directory / f"{name}.log")
+        return vectron_process.Server(
+            self.arguments.binary, self.directory / name, self.directory / f"{name}.log"
+        )
 
     # Building --------------------------------------------------------------
 
@@ -134,33 +164,66 @@ class Bench:
     def ingest(self, server):
         say("vectron: ingesting, 8 clients x 1,000 points")
         before = server.written_bytes()
-        result = server.bench("ingest", "--create", "--collection", COLLECTION, "--input",
-                              self.data.base, "--shards", 1, "--clients", 8, "--batch", 1000,
-                              "--m", M, "--ef-construction", EF_CONSTRUCTION, "--wait-indexed",
-                              "--server-pid", server.pid, progress=True, timeout_s=7200)
+        result = server.bench(
+            "ingest",
+            "--create",
+            "--collection",
+            COLLECTION,
+            "--input",
+            self.data.base,
+            "--shards",
+            1,
+            "--clients",
+            8,
+            "--batch",
+            1000,
+            "--m",
+            M,
+            "--ef-construction",
+            EF_CONSTRUCTION,
+            "--wait-indexed",
+            "--server-pid",
+            server.pid,
+            progress=True,
+            timeout_s=7200,
+        )
         written_indexed = server.written_bytes() - before
         settle_s = 6 if self.arguments.quick else 30
         say(f"waiting {settle_s} s for the server to settle")
         time.sleep(settle_s)
         return {
-            "acked_s": result["acked_seconds"], "indexed_s": result["indexed_seconds"],
-            "batch_latency_ms": result["batches"]["latency_ms"], "retries": result["retries"],
+            "acked_s": result["acked_seconds"],
+            "indexed_s": result["indexed_seconds"],
+            "batch_latency_ms": result["batches"]["latency_ms"],
+            "retries": result["retries"],
             "server_cpu_s": server.cpu_seconds(),
             "resident_peak_bytes": server.memory_bytes("VmHWM"),
             "resident_settled_bytes": server.memory_bytes("VmRSS"),
             "written_bytes": server.written_bytes() - before,
             "written_bytes_when_indexed": written_indexed,
             "written_per_vector_byte": (server.written_bytes() - before) / self.vector_bytes,
-            "disk_bytes": sum(path.stat().st_blocks * 512 for path in server.data_dir.rglob("*")
-                              if path.is_file()),
+            "disk_bytes": sum(
+                path.stat().st_blocks * 512 for path in server.data_dir.rglob("*") if path.is_file()
+            ),
         }
 
     # Searching -------------------------------------------------------------
 
     def search(self, server, *args):
-        return server.bench("search", "--collection", COLLECTION, "--queries", self.data.queries,
-                            "--groundtruth", self.data.groundtruth, "--k", K, "--quiet", *args,
-                            timeout_s=3600)["runs"][0]
+        return server.bench(
+            "search",
+            "--collection",
+            COLLECTION,
+            "--queries",
+            self.data.queries,
+            "--groundtruth",
+            self.data.groundtruth,
+            "--k",
+            K,
+            "--quiet",
+            *args,
+            timeout_s=3600,
+        )["runs"][0]
 
     def searches(self, server):
         say(f"looking for the smallest ef with recall@{K} >= {TARGET_RECALL} over all queries")
@@ -170,19 +233,51 @@ class Bench:
         for clients in (1, 2, 8):
             say(f"closed loop, {clients} clients, ef {ef}")
             result["closed"][clients] = self.search(
-                server, "--ef", ef, "--clients", clients, "--duration", self.run_seconds,
-                "--warm-up", 500, "--server-pid", server.pid)
+                server,
+                "--ef",
+                ef,
+                "--clients",
+                clients,
+                "--duration",
+                self.run_seconds,
+                "--warm-up",
+                500,
+                "--server-pid",
+                server.pid,
+            )
         for rate in (100, 500, 1000):
             say(f"open loop, {rate} searches per second, ef {ef}")
             result["open"][rate] = self.search(
-                server, "--ef", ef, "--clients", 32, "--rate", rate, "--duration",
-                self.run_seconds, "--warm-up", 200, "--server-pid", server.pid)
+                server,
+                "--ef",
+                ef,
+                "--clients",
+                32,
+                "--rate",
+                rate,
+                "--duration",
+                self.run_seconds,
+                "--warm-up",
+                200,
+                "--server-pid",
+                server.pid,
+            )
         return result
 
     def empty_rpc(self, server, rate, seconds):
         count = max(2000, int(seconds * (rate or 5000)))
-        return server.bench("rpc", "--clients", 1, "--count", count, "--rate", rate,
-                            "--server-pid", server.pid, timeout_s=600)
+        return server.bench(
+            "rpc",
+            "--clients",
+            1,
+            "--count",
+            count,
+            "--rate",
+            rate,
+            "--server-pid",
+            server.pid,
+            timeout_s=600,
+        )
 
     def costs(self, server, ef, hnswlib):
         """Measures server CPU time per search against several baselines.
@@ -206,8 +301,9 @@ class Bench:
             for number in range(1, rounds + 1):
                 say(f"cost of a search, round {number} of {rounds}")
                 result["rounds"].append(
-                    self.cost_round(server, ef, in_process, seconds) |
-                    self.busy_round(server, ef, hnswlib, hnswlib_ef, seconds))
+                    self.cost_round(server, ef, in_process, seconds)
+                    | self.busy_round(server, ef, hnswlib, hnswlib_ef, seconds)
+                )
         finally:
             in_process.close()
         samples = result["rounds"]
@@ -215,28 +311,57 @@ class Bench:
             result[key] = statistics.median(sample[key] for sample in samples)
         # Derive these per round, because the medians of the parts need not add up.
         for name, derive in (
-                ("more", lambda sample: sample["search"] - sample["empty_rpc"] - sample["in_process"]),
-                ("more_paced", lambda sample: sample["search"] - sample["empty_rpc_paced"] -
-                 sample["in_process_paced"]),
-                ("more_database", lambda sample: sample["search"] - sample["bare_search"]),
-                ("by_hnswlib", lambda sample: sample["busy_search"] / sample["hnswlib"])):
+            ("more", lambda sample: sample["search"] - sample["empty_rpc"] - sample["in_process"]),
+            (
+                "more_paced",
+                lambda sample: (
+                    sample["search"] - sample["empty_rpc_paced"] - sample["in_process_paced"]
+                ),
+            ),
+            ("more_database", lambda sample: sample["search"] - sample["bare_search"]),
+            ("by_hnswlib", lambda sample: sample["busy_search"] / sample["hnswlib"]),
+        ):
             values = [derive(sample) for sample in samples]
             result[name] = statistics.median(values)
             result[name + "_spread"] = (
-                statistics.quantiles(values)[::2] if len(values) > 1 else values * 2)
+                statistics.quantiles(values)[::2] if len(values) > 1 else values * 2
+            )
         return result
 
     def cost_round(self, server, ef, in_process, seconds):
         """Returns CPU microseconds per operation with 1 client."""
-        search = self.search(server, "--ef", ef, "--clients", 1, "--duration", seconds,
-                             "--warm-up", 500, "--server-pid", server.pid)
+        search = self.search(
+            server,
+            "--ef",
+            ef,
+            "--clients",
+            1,
+            "--duration",
+            seconds,
+            "--warm-up",
+            500,
+            "--server-pid",
+            server.pid,
+        )
         # Between searches the server waits for the client.
         pause_us = max(1, int(1e6 / search["per_second"] - search["server_cpu_us_per_op"]))
         empty = self.empty_rpc(server, 0, seconds)
-        empty_paced = self.empty_rpc(server, 1e6 / (pause_us + empty["server_cpu_us_per_op"]),
-                                     seconds)
-        bare = self.search(in_process, "--ef", ef, "--clients", 1, "--duration", seconds,
-                           "--warm-up", 500, "--server-pid", in_process.pid)
+        empty_paced = self.empty_rpc(
+            server, 1e6 / (pause_us + empty["server_cpu_us_per_op"]), seconds
+        )
+        bare = self.search(
+            in_process,
+            "--ef",
+            ef,
+            "--clients",
+            1,
+            "--duration",
+            seconds,
+            "--warm-up",
+            500,
+            "--server-pid",
+            in_process.pid,
+        )
         return {
             "search": search["server_cpu_us_per_op"],
             "per_second": search["per_second"],
@@ -244,14 +369,26 @@ class Bench:
             "empty_rpc_paced": empty_paced["server_cpu_us_per_op"],
             "bare_search": bare["server_cpu_us_per_op"],
             "in_process": in_process.search(ef, int(seconds * 4000))["cpu_us_per_query"],
-            "in_process_paced":
-                in_process.search(ef, int(seconds * 2000), pause_us)["cpu_us_per_query"],
+            "in_process_paced": in_process.search(ef, int(seconds * 2000), pause_us)[
+                "cpu_us_per_query"
+            ],
         }
 
     def busy_round(self, server, ef, hnswlib, hnswlib_ef, seconds):
         """Returns CPU microseconds per search for the server with 8 clients and for hnswlib."""
-        search = self.search(server, "--ef", ef, "--clients", 8, "--duration", seconds,
-                             "--warm-up", 500, "--server-pid", server.pid)
+        search = self.search(
+            server,
+            "--ef",
+            ef,
+            "--clients",
+            8,
+            "--duration",
+            seconds,
+            "--warm-up",
+            500,
+            "--server-pid",
+            server.pid,
+        )
         return {
             "busy_search": search["server_cpu_us_per_op"],
             "hnswlib": hnswlib.search(hnswlib_ef, int(seconds * 2000))["cpu_us_per_query"],
@@ -292,9 +429,22 @@ class Bench:
         try:
             server.start()
             batch = max(1, min(1000, rows // 20))
-            server.bench("ingest", "--create", "--collection", COLLECTION, "--input",
-                         self.data.base, "--rows", batch, "--payload", "--shards", 1, "--ack-log",
-                         log, "--quiet")
+            server.bench(
+                "ingest",
+                "--create",
+                "--collection",
+                COLLECTION,
+                "--input",
+                self.data.base,
+                "--rows",
+                batch,
+                "--payload",
+                "--shards",
+                1,
+                "--ack-log",
+                log,
+                "--quiet",
+            )
             first, seconds = batch, 0.2
             for number in range(1, count + 1):
                 end = min(self.points, first + rows)
@@ -302,9 +452,27 @@ class Bench:
                 begin = time.monotonic()
                 timer.start()
                 done = server.client(
-                    "bench", "ingest", "--collection", COLLECTION, "--input", self.data.base,
-                    "--first-row", first, "--rows", end - first, "--payload", "--clients", 8,
-                    "--batch", batch, "--ack-log", log, "--stop-on-error", "--quiet", check=False)
+                    "bench",
+                    "ingest",
+                    "--collection",
+                    COLLECTION,
+                    "--input",
+                    self.data.base,
+                    "--first-row",
+                    first,
+                    "--rows",
+                    end - first,
+                    "--payload",
+                    "--clients",
+                    8,
+                    "--batch",
+                    batch,
+                    "--ack-log",
+                    log,
+                    "--stop-on-error",
+                    "--quiet",
+                    check=False,
+                )
                 elapsed = time.monotonic() - begin
                 timer.join()
                 interrupted = done.returncode != 0
@@ -314,12 +482,27 @@ class Bench:
                 restart = time.monotonic()
                 server.start(timeout_s=600)
                 restart = time.monotonic() - restart
-                checked = server.bench("verify", "--collection", COLLECTION, "--input",
-                                       self.data.base, "--ack-log", log, "--payload", "--searches",
-                                       50, "--seed", number, "--quiet", timeout_s=3600)
-                say(f"kill {number} of {count}: {checked['acknowledged']:,} acknowledged points "
+                checked = server.bench(
+                    "verify",
+                    "--collection",
+                    COLLECTION,
+                    "--input",
+                    self.data.base,
+                    "--ack-log",
+                    log,
+                    "--payload",
+                    "--searches",
+                    50,
+                    "--seed",
+                    number,
+                    "--quiet",
+                    timeout_s=3600,
+                )
+                say(
+                    f"kill {number} of {count}: {checked['acknowledged']:,} acknowledged points "
                     f"intact, {checked['unacknowledged_present']:,} unacknowledged; restart "
-                    f"{restart:.2f} s{'' if interrupted else ' (ingestion had finished)'}")
+                    f"{restart:.2f} s{'' if interrupted else ' (ingestion had finished)'}"
+                )
                 outcomes.append({"interrupted": interrupted, "restart_s": restart, **checked})
                 first = end
                 if first >= self.points:
@@ -327,9 +510,13 @@ class Bench:
             server.stop()
         finally:
             server.close()
-        return {"count": len(outcomes), "seed": seed,
-                "interrupted": sum(outcome["interrupted"] for outcome in outcomes),
-                "acknowledged": outcomes[-1]["acknowledged"], "outcomes": outcomes}
+        return {
+            "count": len(outcomes),
+            "seed": seed,
+            "interrupted": sum(outcome["interrupted"] for outcome in outcomes),
+            "acknowledged": outcomes[-1]["acknowledged"],
+            "outcomes": outcomes,
+        }
 
     def run(self):
         result = self.result
@@ -372,19 +559,35 @@ def table_rows(result):
 
     rows = [
         row("hnswlib, 2 threads", f"{hnswlib['seconds']:.1f} s"),
-        measured("all acknowledged", acked, (0.15, "x"),
-                 f"{ingest['acked_s']:.2f} s = {acked:.3f} x hnswlib"),
-        measured("fully indexed", indexed, (0.6, "x"),
-                 f"{ingest['indexed_s']:.1f} s = {indexed:.3f} x hnswlib"),
-        row(f"recall@{K}, all queries", f"{search['recall']:.4f} at ef {search['ef']}",
-            f">= {TARGET_RECALL}", search["recall"] >= TARGET_RECALL),
+        measured(
+            "all acknowledged",
+            acked,
+            (0.15, "x"),
+            f"{ingest['acked_s']:.2f} s = {acked:.3f} x hnswlib",
+        ),
+        measured(
+            "fully indexed",
+            indexed,
+            (0.6, "x"),
+            f"{ingest['indexed_s']:.1f} s = {indexed:.3f} x hnswlib",
+        ),
+        row(
+            f"recall@{K}, all queries",
+            f"{search['recall']:.4f} at ef {search['ef']}",
+            f">= {TARGET_RECALL}",
+            search["recall"] >= TARGET_RECALL,
+        ),
     ]
     for kind, unit in (("closed", "clients"), ("open", "QPS offered")):
         for key, run in search[kind].items():
             latency = run["latency_ms"]
-            rows.append(row(f"{kind} loop, {key} {unit}",
-                            f"{run['per_second']:,.0f} QPS, p50 {latency['p50']:.3f} ms, p99 "
-                            f"{latency['p99']:.3f} ms"))
+            rows.append(
+                row(
+                    f"{kind} loop, {key} {unit}",
+                    f"{run['per_second']:,.0f} QPS, p50 {latency['p50']:.3f} ms, p99 "
+                    f"{latency['p99']:.3f} ms",
+                )
+            )
 
     def difference(name):
         low, high = costs[name + "_spread"]
@@ -393,54 +596,94 @@ def table_rows(result):
     low, high = costs["by_hnswlib_spread"]
     peak = ingest["resident_peak_bytes"] / ingest["resident_settled_bytes"]
     rows += [
-        measured("server CPU per search, 8 clients", costs["by_hnswlib"], (SEARCH_FACTOR, "x"),
-                 f"{costs['busy_search']:.1f} us = {costs['by_hnswlib']:.2f} x hnswlib in process "
-                 f"({low:.2f} to {high:.2f})"),
+        measured(
+            "server CPU per search, 8 clients",
+            costs["by_hnswlib"],
+            (SEARCH_FACTOR, "x"),
+            f"{costs['busy_search']:.1f} us = {costs['by_hnswlib']:.2f} x hnswlib in process "
+            f"({low:.2f} to {high:.2f})",
+        ),
         # No server can avoid the remaining overhead; see docs/adr/0024.
-        measured("server CPU per search, 1 client", costs["more_database"],
-                 (SEARCH_OVERHEAD_US, "us more"),
-                 f"{costs['search']:.1f} us; search-only RPC {costs['bare_search']:.1f}: "
-                 f"{difference('more_database')}"),
-        *(row(label, f"in process {costs['in_process' + suffix]:.1f}, empty RPC "
-              f"{costs['empty_rpc' + suffix]:.1f}: {difference('more' + suffix)}")
-          for suffix, label in (("", "  vs. in-process search + empty RPC"),
-                               ("_paced", "  vs. both, paced like the server"))),
+        measured(
+            "server CPU per search, 1 client",
+            costs["more_database"],
+            (SEARCH_OVERHEAD_US, "us more"),
+            f"{costs['search']:.1f} us; search-only RPC {costs['bare_search']:.1f}: "
+            f"{difference('more_database')}",
+        ),
+        *(
+            row(
+                label,
+                f"in process {costs['in_process' + suffix]:.1f}, empty RPC "
+                f"{costs['empty_rpc' + suffix]:.1f}: {difference('more' + suffix)}",
+            )
+            for suffix, label in (
+                ("", "  vs. in-process search + empty RPC"),
+                ("_paced", "  vs. both, paced like the server"),
+            )
+        ),
         row("written to disk", f"{ingest['written_per_vector_byte']:.2f} bytes per vector byte"),
-        measured("memory, settled", ingest["resident_settled_bytes"] / gb, (0.9, "GB"),
-                 f"{ingest['resident_settled_bytes'] / gb:.3f} GB"),
-        measured("memory, peak", peak, (1.3, "x"),
-                 f"{ingest['resident_peak_bytes'] / gb:.3f} GB = {peak:.2f} x settled"),
-        measured("kill -9 to first correct search", result["restart_after_kill_s"], (1, "s"),
-                 f"{result['restart_after_kill_s']:.2f} s"),
-        measured("SIGTERM to first correct search", result["restart_after_stop_s"], (10, "s"),
-                 f"{result['restart_after_stop_s']:.2f} s"),
+        measured(
+            "memory, settled",
+            ingest["resident_settled_bytes"] / gb,
+            (0.9, "GB"),
+            f"{ingest['resident_settled_bytes'] / gb:.3f} GB",
+        ),
+        measured(
+            "memory, peak",
+            peak,
+            (1.3, "x"),
+            f"{ingest['resident_peak_bytes'] / gb:.3f} GB = {peak:.2f} x settled",
+        ),
+        measured(
+            "kill -9 to first correct search",
+            result["restart_after_kill_s"],
+            (1, "s"),
+            f"{result['restart_after_kill_s']:.2f} s",
+        ),
+        measured(
+            "SIGTERM to first correct search",
+            result["restart_after_stop_s"],
+            (10, "s"),
+            f"{result['restart_after_stop_s']:.2f} s",
+        ),
     ]
     if "kills" in result:
         kills = result["kills"]
-        rows.append(row("kill -9 while ingesting",
-                        f"{kills['count']} times, {kills['acknowledged']:,} acknowledged points, "
-                        "none lost, altered or unexpected", "", True))
+        rows.append(
+            row(
+                "kill -9 while ingesting",
+                f"{kills['count']} times, {kills['acknowledged']:,} acknowledged points, "
+                "none lost, altered or unexpected",
+                "",
+                True,
+            )
+        )
     return rows
 
 
 def parse_arguments():
-    parser = argparse.ArgumentParser(prog="bench/standalone.sh",
-                                     description="Benchmark a single Vectron node.")
+    parser = argparse.ArgumentParser(
+        prog="bench/standalone.sh", description="Benchmark a single Vectron node."
+    )
     parser.add_argument("directory", help="a data set in TEXMEX format")
     parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
     parser.add_argument("--kills", type=int, default=20, help="number of kill -9 runs (0: none)")
     parser.add_argument("--seed", type=int, default=1, help="random seed for the kill times")
-    parser.add_argument("--quick", action="store_true",
-                        help="smoke test with short runs; missed targets do not fail it")
-    parser.add_argument("--out", type=pathlib.Path,
-                        default=BUILD_DIR / "bench" / "standalone.json")
+    parser.add_argument(
+        "--quick",
+        action="store_true",
+        help="smoke test with short runs; missed targets do not fail it",
+    )
+    parser.add_argument("--out", type=pathlib.Path, default=BUILD_DIR / "bench" / "standalone.json")
     return parser.parse_args()
 
 
 def main():
     arguments = parse_arguments()
-    rows = report("standalone", arguments.out, lambda directory: Bench(arguments, directory).run(),
-                  table_rows)
+    rows = report(
+        "standalone", arguments.out, lambda directory: Bench(arguments, directory).run(), table_rows
+    )
     missed = [label for label, _, _, met in rows if met is False]
     return 1 if missed and not arguments.quick else 0
 

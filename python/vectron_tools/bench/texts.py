@@ -22,7 +22,9 @@ class Texts:
             self.queries = [json.loads(line) for line in file]
         reader = texmex.VectorReader(data.queries)
         if (len(self.payloads), len(self.queries)) != (self.base.count, reader.count):
-            raise BenchFailed(f"{directory}: the numbers of payloads and queries must match the vectors")
+            raise BenchFailed(
+                f"{directory}: the numbers of payloads and queries must match the vectors"
+            )
         for row, query in enumerate(self.queries):
             query["vector"] = reader.row(row)
         reader.close()
@@ -31,8 +33,9 @@ class Texts:
 def recall(query, points):
     """Returns the recall of `points`. A point that ties with the last neighbor counts as a hit."""
     nearest, scores = set(query["nearest"]), query["scores"]
-    hits = sum(point["id"] in nearest or point["score"] >= scores[-1] - SCORE_TOLERANCE
-                for point in points)
+    hits = sum(
+        point["id"] in nearest or point["score"] >= scores[-1] - SCORE_TOLERANCE for point in points
+    )
     return min(hits, len(scores)) / len(scores)
 
 
@@ -44,9 +47,11 @@ def passes(payload, filter_):
     if unknown:
         raise BenchFailed(f"unsupported filter clauses: {', '.join(sorted(unknown))}")
     should = filter_.get("should", [])
-    return (all(passes(payload, condition) for condition in filter_.get("must", [])) and
-            (not should or any(passes(payload, condition) for condition in should)) and
-            not any(passes(payload, condition) for condition in filter_.get("must_not", [])))
+    return (
+        all(passes(payload, condition) for condition in filter_.get("must", []))
+        and (not should or any(passes(payload, condition) for condition in should))
+        and not any(passes(payload, condition) for condition in filter_.get("must_not", []))
+    )
 
 
 def _matches(found, condition):
@@ -55,7 +60,13 @@ def _matches(found, condition):
         match = condition["match"]
         wanted = match["any"] if "any" in match else [match["value"]]
         return any(value in wanted for value in values)
-    compare = {"lt": lambda a, b: a < b, "lte": lambda a, b: a <= b,
-               "gt": lambda a, b: a > b, "gte": lambda a, b: a >= b}
-    return any(all(compare[name](value, bound) for name, bound in condition["range"].items())
-               for value in values)
+    compare = {
+        "lt": lambda a, b: a < b,
+        "lte": lambda a, b: a <= b,
+        "gt": lambda a, b: a > b,
+        "gte": lambda a, b: a >= b,
+    }
+    return any(
+        all(compare[name](value, bound) for name, bound in condition["range"].items())
+        for value in values
+    )

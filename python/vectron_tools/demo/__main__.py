@@ -43,8 +43,12 @@ def say(text):
 def parse_arguments():
     parser = argparse.ArgumentParser(prog="demo", description=__doc__.split("\n\n")[0])
     parser.add_argument("--data", help="directory with a TEXMEX data set (default: Fashion-MNIST)")
-    parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron", help="path of the vectron binary")
-    parser.add_argument("--out", default=BUILD_DIR / "demo", type=pathlib.Path, help="directory for report.html")
+    parser.add_argument(
+        "--binary", default=BUILD_DIR / "release" / "vectron", help="path of the vectron binary"
+    )
+    parser.add_argument(
+        "--out", default=BUILD_DIR / "demo", type=pathlib.Path, help="directory for report.html"
+    )
     parser.add_argument("--keep", action="store_true", help="keep the temporary directory")
     return parser.parse_args()
 
@@ -58,50 +62,117 @@ def load_data_set(arguments, directory):
     if data.groundtruth is None:
         data.groundtruth = directory / "groundtruth.ivecs"
         say("Computing the ground truth: the exact nearest neighbors of every query")
-        subprocess.run([str(arguments.binary), "bench", "groundtruth", "--base", str(data.base),
-                        "--queries", str(data.queries), "--k", str(K), "--out",
-                        str(data.groundtruth)], check=True, timeout=3600, stdout=subprocess.DEVNULL)
+        subprocess.run(
+            [
+                str(arguments.binary),
+                "bench",
+                "groundtruth",
+                "--base",
+                str(data.base),
+                "--queries",
+                str(data.queries),
+                "--k",
+                str(K),
+                "--out",
+                str(data.groundtruth),
+            ],
+            check=True,
+            timeout=3600,
+            stdout=subprocess.DEVNULL,
+        )
     return data
 
 
 def ingest(server, data, directory):
     say("\nIngesting: 8 clients, 1,000 points per request, acknowledged once on disk")
-    return server.bench("ingest", "--create", "--collection", COLLECTION, "--input", data.base,
-                        "--payload", "--shards", 1, "--clients", 8, "--batch", 1000,
-                        "--wait-indexed", "--ack-log", directory / "acks", timeout_s=7200,
-                        progress=True)
+    return server.bench(
+        "ingest",
+        "--create",
+        "--collection",
+        COLLECTION,
+        "--input",
+        data.base,
+        "--payload",
+        "--shards",
+        1,
+        "--clients",
+        8,
+        "--batch",
+        1000,
+        "--wait-indexed",
+        "--ack-log",
+        directory / "acks",
+        timeout_s=7200,
+        progress=True,
+    )
 
 
 def search(server, data, directory):
     """Finds the ef for the target recall, saves the search results and measures speed."""
-    say(f"\nSearching: finding the smallest ef with recall@{K} >= "
-        f"{TARGET_RECALL}")
+    say(f"\nSearching: finding the smallest ef with recall@{K} >= {TARGET_RECALL}")
     common = ["search", "--collection", COLLECTION, "--queries", data.queries, "--k", K]
-    found = server.bench(*common, "--groundtruth", data.groundtruth, "--target-recall",
-                         TARGET_RECALL, "--clients", 2, "--dump", directory / "results.jsonl",
-                         timeout_s=3600, progress=True)["runs"][0]
+    found = server.bench(
+        *common,
+        "--groundtruth",
+        data.groundtruth,
+        "--target-recall",
+        TARGET_RECALL,
+        "--clients",
+        2,
+        "--dump",
+        directory / "results.jsonl",
+        timeout_s=3600,
+        progress=True,
+    )["runs"][0]
     runs = {}
     for clients in (1, 8):
-        runs[clients] = server.bench(*common, "--ef", found["ef"], "--clients", clients,
-                                     "--duration", SPEED_RUN_SECONDS, "--warm-up", 500,
-                                     "--server-pid", server.pid, "--quiet")["runs"][0]
+        runs[clients] = server.bench(
+            *common,
+            "--ef",
+            found["ef"],
+            "--clients",
+            clients,
+            "--duration",
+            SPEED_RUN_SECONDS,
+            "--warm-up",
+            500,
+            "--server-pid",
+            server.pid,
+            "--quiet",
+        )["runs"][0]
     return found, runs
 
 
 def exact_results(server, data, count, path):
     """Runs exact searches for the first `count` queries and returns the results as text."""
-    server.bench("search", "--collection", COLLECTION, "--queries", data.queries, "--k", K,
-                 "--exact", "--query-count", count, "--dump", path, "--quiet",
-                 timeout_s=1800)
+    server.bench(
+        "search",
+        "--collection",
+        COLLECTION,
+        "--queries",
+        data.queries,
+        "--k",
+        K,
+        "--exact",
+        "--query-count",
+        count,
+        "--dump",
+        path,
+        "--quiet",
+        timeout_s=1800,
+    )
     return path.read_text()
 
 
 def rest_search(server, vector):
     """Returns the (id, score) pairs of one exact REST search, or None if it fails."""
     try:
-        status, body = server.http("POST", f"/collections/{COLLECTION}/points/query",
-                                   {"query": vector, "limit": K, "params": {"exact": True}},
-                                   timeout_s=10)
+        status, body = server.http(
+            "POST",
+            f"/collections/{COLLECTION}/points/query",
+            {"query": vector, "limit": K, "params": {"exact": True}},
+            timeout_s=10,
+        )
     except OSError:
         return None
     if status != 200:
@@ -131,8 +202,18 @@ def crash_and_restart(server, data, directory):
         time.sleep(0.01)
     restart_s = time.monotonic() - start
     say(f"Restarted: first correct search after {restart_s:.2f} s. Verifying every point")
-    checked = server.bench("verify", "--collection", COLLECTION, "--input", data.base, "--ack-log",
-                           directory / "acks", "--payload", timeout_s=3600, progress=True)
+    checked = server.bench(
+        "verify",
+        "--collection",
+        COLLECTION,
+        "--input",
+        data.base,
+        "--ack-log",
+        directory / "acks",
+        "--payload",
+        timeout_s=3600,
+        progress=True,
+    )
     after = exact_results(server, data, sample_count, directory / "exact-after.jsonl")
     if after != before:
         raise DemoFailed("search results changed after the restart")
@@ -151,9 +232,13 @@ def table(data, ingested, found, runs, restart):
     ]
     for clients, run in runs.items():
         latency = run["latency_ms"]
-        rows.append((f"search, {clients} client{'s' if clients > 1 else ''}",
-                     f"{run['per_second']:,.0f} QPS, p50 {latency['p50']:.2f} ms, "
-                     f"p99 {latency['p99']:.2f} ms"))
+        rows.append(
+            (
+                f"search, {clients} client{'s' if clients > 1 else ''}",
+                f"{run['per_second']:,.0f} QPS, p50 {latency['p50']:.2f} ms, "
+                f"p99 {latency['p99']:.2f} ms",
+            )
+        )
     rows += [
         ("kill -9 to first correct search", f"{restart['restart_s']:.2f} s"),
         ("points after kill -9", f"{restart['points']:,}, vectors and payloads unchanged"),
@@ -176,8 +261,10 @@ def run(arguments, directory):
     server = vectron_process.Server(arguments.binary, directory / "data", directory / "server.log")
     try:
         server.start()
-        say(f"Started vectron serve, pid {server.pid}: REST on {server.http_url}, gRPC on "
-            f"{server.grpc_address}")
+        say(
+            f"Started vectron serve, pid {server.pid}: REST on {server.http_url}, gRPC on "
+            f"{server.grpc_address}"
+        )
         ingested = ingest(server, data, directory)
         found, runs = search(server, data, directory)
         restart = crash_and_restart(server, data, directory)
@@ -195,7 +282,10 @@ def run(arguments, directory):
     results = [json.loads(line) for line in (directory / "results.jsonl").read_text().splitlines()]
     arguments.out.mkdir(parents=True, exist_ok=True)
     report = arguments.out / "report.html"
-    report.write_text(demo_report.render(data, rows, results, K, demo_cluster.failover_chart(cluster)), encoding="utf-8")
+    report.write_text(
+        demo_report.render(data, rows, results, K, demo_cluster.failover_chart(cluster)),
+        encoding="utf-8",
+    )
     print_table(rows)
     say(f"\nReport with example search results: {report}")
 
@@ -214,8 +304,16 @@ def main():
     except KeyboardInterrupt:
         say("demo: interrupted")
         return 130
-    except (DemoFailed, demo_cluster.ClusterFailed, texmex.DataError, vectron_process.ServerFailed, OSError, KeyError,
-            ValueError, subprocess.SubprocessError) as error:
+    except (
+        DemoFailed,
+        demo_cluster.ClusterFailed,
+        texmex.DataError,
+        vectron_process.ServerFailed,
+        OSError,
+        KeyError,
+        ValueError,
+        subprocess.SubprocessError,
+    ) as error:
         say(f"demo: failed: {error or type(error).__name__}")
         return 1
     finally:

@@ -33,14 +33,20 @@ class Outcome:
 
     def rows(self):
         return [
-            ("cluster of 3 nodes, 3 replicas",
-             f"{self.points:,} points ingested in {self.stored_s:.2f} s"),
-            ("failover: longest gap between writes",
-             f"{self.write_gap_s * 1000:.0f} ms; slowest request "
-             f"{self.slowest_write_s * 1000:.0f} ms"),
-            ("failover: longest gap between searches",
-             f"{self.search_gap_s * 1000:.0f} ms; slowest request "
-             f"{self.slowest_search_s * 1000:.0f} ms"),
+            (
+                "cluster of 3 nodes, 3 replicas",
+                f"{self.points:,} points ingested in {self.stored_s:.2f} s",
+            ),
+            (
+                "failover: longest gap between writes",
+                f"{self.write_gap_s * 1000:.0f} ms; slowest request "
+                f"{self.slowest_write_s * 1000:.0f} ms",
+            ),
+            (
+                "failover: longest gap between searches",
+                f"{self.search_gap_s * 1000:.0f} ms; slowest request "
+                f"{self.slowest_search_s * 1000:.0f} ms",
+            ),
             ("failover: failed requests", f"{self.failed}"),
             ("failover: lost points, incorrect results", "0, 0"),
         ]
@@ -50,13 +56,29 @@ def run(binary, directory, data, say):
     """Runs the failover test and returns its Outcome. Raises ClusterFailed if a check fails."""
     reader = texmex.VectorReader(data.base)
     preloaded = max(reader.count - ROWS_UNDER_LOAD, reader.count // 2)
-    with (contextlib.closing(reader),
-          local_cluster.temporary(binary, directory / "cluster", say) as cluster):
-        say("\nStarted a three-node cluster: "
-            + ", ".join(node.http_url for node in cluster.nodes))
+    with (
+        contextlib.closing(reader),
+        local_cluster.temporary(binary, directory / "cluster", say) as cluster,
+    ):
+        say("\nStarted a three-node cluster: " + ", ".join(node.http_url for node in cluster.nodes))
         stored = cluster.nodes[0].bench(
-            "ingest", "--create", "--collection", COLLECTION, "--input", data.base, "--rows",
-            preloaded, "--shards", 6, "--clients", 8, "--batch", 500, timeout_s=7200, progress=True)
+            "ingest",
+            "--create",
+            "--collection",
+            COLLECTION,
+            "--input",
+            data.base,
+            "--rows",
+            preloaded,
+            "--shards",
+            6,
+            "--clients",
+            8,
+            "--batch",
+            500,
+            timeout_s=7200,
+            progress=True,
+        )
         outcome = kill_under_load(cluster, reader, preloaded, stored["acked_seconds"], say)
         cluster.down()
         return outcome
@@ -65,13 +87,19 @@ def run(binary, directory, data, say):
 def kill_under_load(cluster, reader, preloaded, stored_s, say):
     def write(number):
         row = preloaded + number % (reader.count - preloaded)
-        return ("PUT", f"/collections/{COLLECTION}/points?wait=true",
-                {"points": [{"id": row, "vector": reader.row(row)}]})
+        return (
+            "PUT",
+            f"/collections/{COLLECTION}/points?wait=true",
+            {"points": [{"id": row, "vector": reader.row(row)}]},
+        )
 
     # The query is a stored vector, so the best hit must be at distance 0.
     def search(rng):
-        return ("POST", f"/collections/{COLLECTION}/points/query",
-                {"query": reader.row(rng.randrange(preloaded)), "limit": 10})
+        return (
+            "POST",
+            f"/collections/{COLLECTION}/points/query",
+            {"query": reader.row(rng.randrange(preloaded)), "limit": 10},
+        )
 
     def check(response):
         hits = response["result"]["points"]
@@ -94,11 +122,17 @@ def kill_under_load(cluster, reader, preloaded, stored_s, say):
     victim.start()
     points = check_points(victim, reader, preloaded, load.written)
     return Outcome(
-        points=points, stored_s=stored_s, write_gap_s=load.gap("write", *span),
-        search_gap_s=load.gap("search", *span), slowest_write_s=load.longest("write", *span),
-        slowest_search_s=load.longest("search", *span), failed=len(load.failures),
-        successes=[(request.end - killed, request.kind) for request in load.requests
-                  if not request.error])
+        points=points,
+        stored_s=stored_s,
+        write_gap_s=load.gap("write", *span),
+        search_gap_s=load.gap("search", *span),
+        slowest_write_s=load.longest("write", *span),
+        slowest_search_s=load.longest("search", *span),
+        failed=len(load.failures),
+        successes=[
+            (request.end - killed, request.kind) for request in load.requests if not request.error
+        ],
+    )
 
 
 def check_points(node, reader, preloaded, written):
@@ -106,8 +140,11 @@ def check_points(node, reader, preloaded, written):
     count = min(preloaded + written, reader.count)
     for first in range(0, count, 500):
         ids = list(range(first, min(first + 500, count)))
-        status, response = node.http("POST", f"/collections/{COLLECTION}/points",
-                                   {"ids": ids, "with_vector": True, "with_payload": False})
+        status, response = node.http(
+            "POST",
+            f"/collections/{COLLECTION}/points",
+            {"ids": ids, "with_vector": True, "with_payload": False},
+        )
         if status != 200:
             raise ClusterFailed(f"reading points: {status} {response}")
         found = {point["id"]: point["vector"] for point in response["result"]}
@@ -124,22 +161,32 @@ def failover_chart(outcome, width=900, height=160):
     first, last = -20, 25  # tenths of a second
     step = width / (last - first)
     parts = []
-    for kind, label, color, floor in (("search", "searches", "var(--accent)", 70),
-                                       ("write", "writes", "var(--right)", 140)):
+    for kind, label, color, floor in (
+        ("search", "searches", "var(--accent)", 70),
+        ("write", "writes", "var(--right)", 140),
+    ):
         tenths = [math.floor(seconds * 10) for seconds, each in outcome.successes if each == kind]
         counts = [tenths.count(tenth) for tenth in range(first, last)]
         for index, count in enumerate(counts):
             bar_height = 52 * count / max(*counts, 1)
-            parts.append(f'<rect x="{index * step + 1:.1f}" y="{floor - bar_height:.1f}" '
-                         f'width="{step - 2:.1f}" height="{bar_height:.1f}" fill="{color}">'
-                         f'<title>{count} {label}</title></rect>')
+            parts.append(
+                f'<rect x="{index * step + 1:.1f}" y="{floor - bar_height:.1f}" '
+                f'width="{step - 2:.1f}" height="{bar_height:.1f}" fill="{color}">'
+                f"<title>{count} {label}</title></rect>"
+            )
         parts.append(f'<text x="2" y="{floor - 56}" fill="currentColor">{label}</text>')
     kill = -first * step
-    parts.append(f'<line x1="{kill}" x2="{kill}" y1="0" y2="140" stroke="var(--wrong)" '
-                 f'stroke-width="2"/><text x="{kill + 5}" y="12" fill="var(--wrong)">kill -9</text>')
+    parts.append(
+        f'<line x1="{kill}" x2="{kill}" y1="0" y2="140" stroke="var(--wrong)" '
+        f'stroke-width="2"/><text x="{kill + 5}" y="12" fill="var(--wrong)">kill -9</text>'
+    )
     for second in range(first // 10, last // 10 + 1):
-        parts.append(f'<text x="{(second * 10 - first) * step + 2}" y="{height - 4}" '
-                     f'fill="currentColor">{second} s</text>')
-    return (f'<svg viewBox="0 0 {width} {height}" width="100%" role="img" font-size="12" '
-            f'aria-label="Successful requests per 100 ms around the kill">'
-            f'{"".join(parts)}</svg>')
+        parts.append(
+            f'<text x="{(second * 10 - first) * step + 2}" y="{height - 4}" '
+            f'fill="currentColor">{second} s</text>'
+        )
+    return (
+        f'<svg viewBox="0 0 {width} {height}" width="100%" role="img" font-size="12" '
+        f'aria-label="Successful requests per 100 ms around the kill">'
+        f"{''.join(parts)}</svg>"
+    )

@@ -17,14 +17,19 @@ def png(width, height, pixels):
         raise ValueError(f"{len(pixels)} pixels for {width} x {height}")
 
     def chunk(kind, body):
-        return (struct.pack(">I", len(body)) + kind + body +
-                struct.pack(">I", zlib.crc32(kind + body)))
+        return (
+            struct.pack(">I", len(body)) + kind + body + struct.pack(">I", zlib.crc32(kind + body))
+        )
 
     header = struct.pack(">IIBBBBB", width, height, 8, 0, 0, 0, 0)
     # Each row starts with its filter type; 0 means none.
-    rows = b"".join(b"\0" + bytes(pixels[row * width:(row + 1) * width]) for row in range(height))
-    return (b"\x89PNG\r\n\x1a\n" + chunk(b"IHDR", header) + chunk(b"IDAT", zlib.compress(rows, 9)) +
-            chunk(b"IEND", b""))
+    rows = b"".join(b"\0" + bytes(pixels[row * width : (row + 1) * width]) for row in range(height))
+    return (
+        b"\x89PNG\r\n\x1a\n"
+        + chunk(b"IHDR", header)
+        + chunk(b"IDAT", zlib.compress(rows, 9))
+        + chunk(b"IEND", b"")
+    )
 
 
 def image_shape(dimension):
@@ -47,8 +52,10 @@ def to_pixels(values):
 def image_tag(values, alt, scale):
     width, height = image_shape(len(values))
     data = base64.b64encode(png(width, height, to_pixels(values))).decode()
-    return (f'<img src="data:image/png;base64,{data}" width="{width * scale}" '
-            f'height="{height * scale}" alt="{html.escape(alt)}">')
+    return (
+        f'<img src="data:image/png;base64,{data}" width="{width * scale}" '
+        f'height="{height * scale}" alt="{html.escape(alt)}">'
+    )
 
 
 class Grader:
@@ -72,9 +79,14 @@ class Grader:
     def grade(self, query, ids):
         if self.by_label:
             wanted = self.data.query_labels[query]
-            return [(self.data.base_labels[i] == wanted,
-                     texmex.FASHION_LABELS[self.data.base_labels[i]]) for i in ids]
-        truth = set(texmex.read_ivecs_row(self.data.groundtruth, query)[:self.k])
+            return [
+                (
+                    self.data.base_labels[i] == wanted,
+                    texmex.FASHION_LABELS[self.data.base_labels[i]],
+                )
+                for i in ids
+            ]
+        truth = set(texmex.read_ivecs_row(self.data.groundtruth, query)[: self.k])
         return [(i in truth, f"row {i}") for i in ids]
 
 
@@ -98,17 +110,22 @@ def render_query(query, result, grader, queries, base, scale):
     name = grader.query_name(query)
     cells = []
     for rank, (found, score, (is_match, label)) in enumerate(
-            zip(result["ids"], result["scores"], grader.grade(query, result["ids"])), 1):
+        zip(result["ids"], result["scores"], grader.grade(query, result["ids"])), 1
+    ):
         kind, mark, word = ("right", "✓", "match") if is_match else ("wrong", "✗", "mismatch")
         alt = f"neighbor {rank}: {label}, {word}"
-        cells.append(f'<li class="{kind}">{image_tag(base.row(found), alt, scale)}'
-                     f'<span><b aria-hidden="true">{mark}</b> {html.escape(label)}</span>'
-                     f'<small title="distance">{score:,.0f}</small></li>')
+        cells.append(
+            f'<li class="{kind}">{image_tag(base.row(found), alt, scale)}'
+            f'<span><b aria-hidden="true">{mark}</b> {html.escape(label)}</span>'
+            f'<small title="distance">{score:,.0f}</small></li>'
+        )
     title = f"{name}, query {query}" if grader.by_label else name
-    return (f'<section aria-label="{html.escape(title)}"><figure>'
-            f'{image_tag(queries.row(query), "query: " + name, scale)}'
-            f'<figcaption>{html.escape(name)}<small>query {query}</small></figcaption></figure>'
-            f'<ol>{"".join(cells)}</ol></section>')
+    return (
+        f'<section aria-label="{html.escape(title)}"><figure>'
+        f"{image_tag(queries.row(query), 'query: ' + name, scale)}"
+        f"<figcaption>{html.escape(name)}<small>query {query}</small></figcaption></figure>"
+        f"<ol>{''.join(cells)}</ol></section>"
+    )
 
 
 STYLE = """
@@ -161,12 +178,15 @@ def render(data, rows, results, k, failover):
         verdicts = grader.grade(query, results[query]["ids"])
         matches += sum(verdict for verdict, _ in verdicts)
         total += len(verdicts)
-    sections = "".join(render_query(query, results[query], grader, queries, base, scale)
-                       for query in chosen)
+    sections = "".join(
+        render_query(query, results[query], grader, queries, base, scale) for query in chosen
+    )
     queries.close()
     base.close()
-    table_html = "".join(f'<tr><th scope="row">{html.escape(name)}</th><td>{html.escape(value)}</td></tr>'
-                    for name, value in rows)
+    table_html = "".join(
+        f'<tr><th scope="row">{html.escape(name)}</th><td>{html.escape(value)}</td></tr>'
+        for name, value in rows
+    )
     title = f"Vectron on {data.name}"
     return f"""<!DOCTYPE html>
 <html lang="en">
