@@ -603,7 +603,7 @@ def table_rows(result):
             f"{costs['busy_search']:.1f} us = {costs['by_hnswlib']:.2f} x hnswlib in process "
             f"({low:.2f} to {high:.2f})",
         ),
-        # No server can avoid the remaining overhead; see docs/adr/0024.
+        # No server can avoid the remaining overhead; see bench/README.md.
         measured(
             "server CPU per search, 1 client",
             costs["more_database"],

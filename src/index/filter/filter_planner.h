@@ -31,7 +31,7 @@ bool IsSmall(const FilterTask& task);
 bool CanSearchClustered(const FilterTask& task);
 
 // Returns the cheapest plan that is expected to find the matches. Only the ratios of the costs
-// matter; see docs/adr/0012-the-planner-measures.md.
+// matter; see docs/adr/0012.
 FilterPlan ChoosePlan(const FilterTask& task, const PlanCosts& costs);
 
 // Minimum number of nodes to expand to tell whether most nodes near the query match.
