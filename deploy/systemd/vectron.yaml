@@ -1,5 +1,5 @@
 # /etc/vectron/vectron.yaml. The keys are the flags of `vectron serve --help`.
-# As shipped, this runs a single node on loopback.
+# By default, this runs a single node on loopback.
 log-level: info
 
 # For a cluster on a trusted network, uncomment these and set `advertise` on each host.

@@ -54,6 +54,14 @@ def test_alerts_fire_when_they_should():
     check(promtool, "test", "rules", ROOT / "tests/deploy/alerts_test.yaml")
 
 
+def test_every_alert_names_the_runbook_that_the_index_lists_for_it():
+    index = (ROOT / "docs/operations/runbooks/index.md").read_text()
+    for rule in load(CHART / "alerts.yaml")["groups"][0]["rules"]:
+        runbook = ROOT / rule["annotations"]["runbook"]
+        assert rule["alert"] in runbook.read_text()
+        assert re.search(rf"`{rule['alert']}`.*\({re.escape(runbook.name)}\)", index)
+
+
 def test_alerts_use_existing_metrics(make_server):
     server = make_server("--config", DEPLOY / "systemd/vectron.yaml").start()
     server.http("GET", "/collections")

@@ -1,4 +1,5 @@
-# Prometheus alert rules for a scrape job named "vectron". The chart narrows them to its release.
+# Prometheus alert rules for a scrape job named "vectron". The chart replaces the job selector
+# with one for its release. Each `runbook` annotation is a path in the Vectron repository.
 groups:
   - name: vectron
     rules:
@@ -7,60 +8,70 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot be scraped."
+          summary: "Prometheus cannot scrape {{ $labels.instance }}."
+          runbook: docs/operations/runbooks/01-node-down.md
       - alert: VectronNodeNotReady
         expr: vectron_ready{job="vectron"} == 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is not ready; /readyz gives the reason."
+          summary: "{{ $labels.instance }} is not ready. GET /readyz returns the reason."
+          runbook: docs/operations/runbooks/15-node-does-not-start.md
       - alert: VectronNoPlacementLeader
         expr: absent(vectron_placement_leader{job="vectron"} == 1)
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Placement has no leader, so nothing is repaired and collections cannot change."
+          summary: "The placement group has no leader. Re-replication and metadata changes are blocked."
+          runbook: docs/operations/runbooks/07-placement-lost-quorum.md
       - alert: VectronShardWithoutLeader
         expr: max by (namespace, job) (vectron_placement_shards_without_leader{job="vectron"}) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} shards accept no writes."
+          summary: "{{ $value }} shards have no leader and cannot serve writes or linearizable reads."
+          runbook: docs/operations/runbooks/06-shard-lost-quorum.md
       - alert: VectronReplicasMissing
         expr: max by (namespace, job) (vectron_placement_replicas_missing{job="vectron"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} replicas are missing; see vectron admin status."
+          summary: "{{ $value }} shard replicas are missing or unreachable."
+          runbook: docs/operations/runbooks/01-node-down.md
       - alert: VectronReplicaLagging
         expr: max by (namespace, job) (vectron_placement_replica_lag_seconds{job="vectron"}) > 30
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A replica is {{ $value }} s behind its leader."
+          summary: "A replica is {{ $value | humanizeDuration }} behind its leader."
+          runbook: docs/operations/runbooks/11-replica-lag.md
       - alert: VectronReplicaFailed
         expr: vectron_worker_shards_failed{job="vectron"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has replicas that cannot serve."
+          summary: "{{ $labels.instance }} has failed shard replicas."
+          runbook: docs/operations/runbooks/08-corruption.md
       - alert: VectronCorruptFile
         expr: increase(vectron_scrub_failures_total{job="vectron"}[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} found a corrupt file."
+          summary: "{{ $labels.instance }} found a corrupt or unreadable file."
+          runbook: docs/operations/runbooks/08-corruption.md
       - alert: VectronDiskAlmostFull
         expr: vectron_disk_free_bytes{job="vectron"} < 2^30
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has less than 1 GiB of free disk space."
+          runbook: docs/operations/runbooks/09-disk-full.md
       - alert: VectronMemoryFull
         expr: vectron_memory_pressure{job="vectron"} > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is near its memory limit and rejects new data."
+          summary: "{{ $labels.instance }} is near its memory limit and rejects writes that add data."
+          runbook: docs/operations/runbooks/10-memory-limit.md
       - alert: VectronRequestsFailing
         expr: |
           sum by (namespace, job) (rate(vectron_gateway_requests_total{job="vectron",
@@ -70,3 +81,4 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value | humanizePercentage }} of requests fail with server errors."
+          runbook: docs/operations/runbooks/16-requests-failing.md

@@ -1,21 +1,24 @@
-# combined: identical pods that have all roles.
-# separate: placement drivers, workers and stateless gateways that scale independently.
-# Cannot be changed after installation.
+# See docs/operations/deployment.md in the Vectron repository.
+
+# combined: one StatefulSet whose pods have all roles.
+# separate: placement nodes, workers and stateless gateways, each scaled independently.
+# The topology cannot be changed after installation.
 topology: combined
 
 image:
   repository: localhost/vectron
-  tag: ""  # the chart's appVersion by default
+  tag: ""  # defaults to the chart's appVersion
   pullPolicy: IfNotPresent
   pullSecrets: []
 
 # Flags of `vectron serve` for all pods, e.g. {log-level: debug, cors-origin: [https://app.example]}.
 settings: {}
 
-# Each of the four components also accepts settings, podAnnotations, nodeSelector, tolerations,
-# affinity, priorityClassName and topologySpreadConstraints (by default over zones and hosts), and
-# those with storage accept storage.className.
-# Lower `replicas` with `helm upgrade`, which drains first, and never with `kubectl scale`.
+# The components `combined`, `placement`, `worker` and `gateway` also accept settings,
+# podAnnotations, nodeSelector, tolerations, affinity, priorityClassName and
+# topologySpreadConstraints. By default, pods are spread across zones and hosts. Components with
+# storage also accept storage.className.
+# Scale down with `helm upgrade`, which drains pods before they stop. `kubectl scale` does not.
 combined:
   replicas: 3
   storage: {size: 20Gi}
@@ -23,7 +26,7 @@ combined:
     requests: {cpu: 500m, memory: 2Gi}
     limits: {memory: 2Gi}
 
-# The next three apply only to the separate topology.
+# `placement`, `worker` and `gateway` apply only to the separate topology.
 placement:
   replicas: 3
   storage: {size: 5Gi}
@@ -39,7 +42,7 @@ worker:
     limits: {memory: 2Gi}
 
 gateway:
-  replicas: 2  # the minimum, with autoscaling
+  replicas: 2  # the minimum if autoscaling is enabled
   autoscaling: {enabled: false, maxReplicas: 10, targetCPUUtilization: 70}
   resources:
     requests: {cpu: 250m, memory: 1Gi}
@@ -50,7 +53,7 @@ service:
   type: ClusterIP
   annotations: {}
 
-# How long a terminating pod keeps serving while proxies and load balancers drop it.
+# How long a terminating pod keeps serving, so that load balancers have time to remove it.
 shutdownDelaySeconds: 5
 terminationGracePeriodSeconds: 120
 
@@ -63,13 +66,13 @@ podSecurityContext:
 podDisruptionBudget:
   enabled: true
 
-# Admits only this release's pods to the internal port.
+# Restricts the internal port to this release's pods.
 networkPolicy:
   enabled: true
-  clients: []  # NetworkPolicyPeers that may use the client ports; empty admits everyone
+  clients: []  # NetworkPolicyPeers that may use the client ports; empty allows all
 
-# Both need the Prometheus Operator.
+# The ServiceMonitor and the PrometheusRule require the Prometheus Operator.
 monitoring:
   serviceMonitor: {enabled: false, interval: 15s}
   prometheusRule: {enabled: false}
-  labels: {}
+  labels: {}  # added to both resources

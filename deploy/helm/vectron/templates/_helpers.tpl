@@ -1,4 +1,4 @@
-{{/* Templates that concern one component take (dict "root" $ "component" NAME). */}}
+{{/* Per-component templates take (dict "root" $ "component" NAME). */}}
 
 {{- define "vectron.fullname" -}}
 {{- $name := contains "vectron" .Release.Name | ternary .Release.Name (print .Release.Name "-vectron") -}}
@@ -9,7 +9,7 @@
 {{ include "vectron.fullname" .root }}{{ if ne .component "combined" }}-{{ .component }}{{ end }}
 {{- end }}
 
-{{/* Space-separated. The first one founds the cluster, the last one serves clients. */}}
+{{/* Space-separated component names. The first bootstraps the cluster; the last serves clients. */}}
 {{- define "vectron.components" -}}
 {{ eq .Values.topology "combined" | ternary "combined" "placement worker gateway" }}
 {{- end }}
@@ -31,7 +31,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
-{{/* At most three founders, so that scaling beyond three restarts no pod. */}}
+{{/* Lists at most three initial members, so that scaling beyond three does not restart pods. */}}
 {{- define "vectron.peers" -}}
 {{- $component := include "vectron.components" . | splitList " " | first -}}
 {{- $name := include "vectron.name" (dict "root" . "component" $component) -}}

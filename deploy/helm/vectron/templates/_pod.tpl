@@ -46,7 +46,7 @@ spec:
         - --rejoin
         {{- $workers := eq .root.Values.topology "combined" | ternary .root.Values.combined .root.Values.worker }}
         {{- if ge (int $workers.replicas) 3 }}
-        # Also for collections that are created before every worker has joined.
+        # Explicit, so that it also applies to collections created before all workers have joined.
         - --default-replication-factor=3
         {{- end }}
         {{- end }}
@@ -64,7 +64,7 @@ spec:
         {{- if $stateful }}
         - {name: internal, containerPort: 6335}
         {{- end }}
-      # No startup probe: /livez responds from the start, however long recovery takes.
+      # No startup probe: /livez responds as soon as the process listens, even during recovery.
       livenessProbe:
         httpGet: {path: /livez, port: http}
         timeoutSeconds: 5

@@ -22,7 +22,7 @@ metadata:
 spec:
   podFailurePolicy:
     rules:
-      # The cluster refused the change; a retry would not help.
+      # Exit code 2 means that the cluster rejected the change, so a retry would not help.
       - {action: FailJob, onExitCodes: {operator: In, values: [2]}}
   template:
     metadata:

@@ -14,7 +14,7 @@ spec:
     - {name: http, port: 6333}
     - {name: grpc, port: 6334, appProtocol: kubernetes.io/h2c}
 ---
-# Gives pods their DNS names, and lists them all for Prometheus.
+# Headless Service that provides the pods' DNS names and the Prometheus scrape targets.
 apiVersion: v1
 kind: Service
 metadata:
@@ -30,7 +30,7 @@ spec:
     - {name: http, port: 6333}
     - {name: internal, port: 6335}
 ---
-# A stable address at which starting pods meet while DNS still caches their old or missing records.
+# A stable address through which starting pods discover each other while DNS records are stale.
 apiVersion: v1
 kind: Service
 metadata:

@@ -14,7 +14,7 @@ metadata:
 spec:
   serviceName: {{ include "vectron.fullname" $ }}-peers
   replicas: {{ $values.replicas }}
-  # No pod is ready without a quorum. Updates still replace one pod at a time.
+  # Pods start in parallel because none is ready without a quorum. Updates are still sequential.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "vectron.selector" $context | nindent 6 }}
