@@ -18,13 +18,12 @@ import pytest
 from vectron_tools import local_cluster, vectron_process
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
-DOCUMENTS = ["README.md", "docs/API.md", "docs/OPERATIONS.md"]
+DOCUMENTS = ["README.md", "docs/API.md", "docs/operations/cluster.md"]
 
 # Prefix of an example -> why it is not run here.
 NOT_RUN = {
     "make demo": "test_demo.py covers it",
     "examples/package-search/run": "test_package_search.py runs it, with fewer packages",
-    "vectron admin recover-shard": "tests/cluster/test_quorum_loss.py runs these commands",
 }
 
 
@@ -241,35 +240,17 @@ def test_operations(make_shell):
         text = text.replace("/var/lib/vectron", f"{shell.directory}/machine-{number}")
         return re.sub(r"10\.0\.0\.\d:\d+", lambda found: addresses[found[0]], text)
 
-    for example in read_examples("docs/OPERATIONS.md"):
+    for example in read_examples("docs/operations/cluster.md"):
         if example.skipped_prefix:
             continue
         if "--peers" in example.text:
             shell.serve(*(on_machine(number, example.text) for number in (1, 2, 3)))
         elif "--join" in example.text:
-            shell.serve(
-                on_machine(
-                    4,
-                    example.text.replace(
-                        " ... ",
-                        " --insecure --http-listen 10.0.0.4:6333 --grpc-listen 10.0.0.4:6334 "
-                        "--internal-listen 10.0.0.4:6335 ",
-                    ),
-                )
-            )
+            shell.serve(on_machine(4, example.text))
         else:
-            for line in example.text.splitlines():
-                if "after it was stopped" in line:
-                    shell.serving[3].terminate()
-                    assert shell.serving[3].wait(60) == 0
-                shell.run(example, line.replace("--node N", "--node 4"))
-    status = json.loads(
-        subprocess.run(
-            [shell.directory / "bin/vectron", "admin", "status", "--json"],
-            env=shell.env | {"SERVER": shell.server},
-            check=True,
-            capture_output=True,
-        ).stdout
-    )
+            shell.run(example, example.text)
+    status = json.loads(subprocess.run([shell.directory / "bin/vectron", "admin", "status", "--json"],
+                                       env=shell.env | {"SERVER": shell.server}, check=True,
+                                       capture_output=True).stdout)
     states = {worker["node_id"]: worker["state"] for worker in status["workers"]}
     assert states == {1: "up", 2: "up", 3: "up", 4: "removed"}
