@@ -34,7 +34,8 @@ def smallest_ef(recall_at, target):
 def measure(deployment, driver, data, cell, profile):
     """Searches the loaded collection. Recall and latency come from the same responses."""
     truth = [set(row) for row in data.truth(cell.size).tolist()]
-    sample = min(len(truth), _SAMPLE_QUERIES)
+    total = len(truth)
+    sample = min(total, _SAMPLE_QUERIES)
     seconds = profile.rate_seconds if cell.topology == "single" else profile.cluster_rate_seconds
 
     @functools.lru_cache(maxsize=1)
@@ -70,7 +71,7 @@ def measure(deployment, driver, data, cell, profile):
         return run(ef, count)
 
     @functools.cache
-    def throughput(ef, count=len(truth)):
+    def throughput(ef, count=total):
         passes = math.ceil(min(5, seconds / 10) / one_pass(ef, count)["seconds"])
         return one_pass(ef, count) if passes == 1 else run(ef, passes * count)
 
