@@ -9,7 +9,6 @@ vectron_library(vectron_worker
     request_handler.cc
     scrubber.cc
     shard_lifecycle.cc
-    verify_requests.cc
     worker.cc
     worker_metrics.cc
     admission_control.cc
