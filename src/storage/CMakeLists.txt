@@ -1,7 +1,6 @@
 vectron_library(vectron_storage
   SOURCES
     database.cc
-    database_families.cc
     database_options.cc
     file_corruption.cc
     file_scrub.cc
