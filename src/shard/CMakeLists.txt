@@ -5,8 +5,8 @@ vectron_library(vectron_shard
     compaction.cc
     description.cc
     fields/column.cc
+    fields/facet_counter.cc
     fields/payload_indexes.cc
-    fields/field_values.cc
     fields/geo_column.cc
     fields/version_set.cc
     fields/shard_columns.cc

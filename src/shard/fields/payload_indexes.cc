@@ -1,10 +1,15 @@
 #include "shard/fields/payload_indexes.h"
 
 #include <algorithm>
+#include <cmath>
+#include <iterator>
 #include <mutex>
 #include <utility>
 
 #include "base/logging.h"
+#include "base/random.h"
+#include "model/payload/order.h"
+#include "shard/fields/facet_counter.h"
 
 namespace vectron::shard {
 namespace {
@@ -17,6 +22,8 @@ constexpr size_t kObsoleteBytesMin = 64 << 20;
 constexpr size_t kColumnsMax = 64;
 // Retrying a column that did not fit in memory is expensive.
 constexpr std::chrono::minutes kOversizedRetryDelay{5};
+// Reading one payload takes about as long as scanning this many column values.
+constexpr size_t kValuesPerPayload = 64;
 
 // Returns the work units for one operation on the set.
 uint64_t SetWork(const PayloadIndexes::VersionSet& set) {
@@ -64,6 +71,38 @@ void ForEachTextMatch(const FieldCondition& condition, const Visit& visit) {
     const auto* const match = std::get_if<MatchText>(&test);
     if (match != nullptr && match->analyzer != nullptr) visit(*match);
   }
+}
+
+struct Entry {
+  OrderValue value;
+  uint32_t number = 0;
+};
+
+// Appends the first `count_max` selected entries, plus any that tie with the last one.
+template <typename Value>
+Status TakeFirst(const OrderedValues<Value>& values, const OrderBy& order,
+                 const PayloadIndexes::VersionSet& selected, size_t count_max,
+                 std::vector<Entry>* entries) {
+  size_t count = 0;
+  Value last{};
+  const auto take = [&](Value value, uint32_t number) {
+    if (!ChargeWork(work::kLookup) || (count >= count_max && value != last)) return false;
+    if (!selected.contains(number)) return true;
+    if (order.start_from.has_value()) {
+      const OrderValue& start = *order.start_from;
+      const bool is_outside =
+          order.is_descending ? IsOrderedBefore(start, value) : IsOrderedBefore(value, start);
+      if (is_outside) return true;
+    }
+    entries->push_back({value, number});
+    last = value;
+    ++count;
+    return true;
+  };
+  const OrderValue start = order.start_from.value_or(order.is_descending ? HUGE_VAL : -HUGE_VAL);
+  const auto from = SaturatingCast<Value>(ToExactNumber(start));
+  order.is_descending ? values.Descend(from, take) : values.Ascend(from, take);
+  return CheckBudget();
 }
 
 }  // namespace
@@ -511,6 +550,103 @@ StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::FindSlice(const Slice& slic
     if (slice.Has(ids_[number])) found.push_back(number);
   }
   return MakeVersionSet(std::move(found));
+}
+
+template <typename Use>
+Status PayloadIndexes::WithColumn(const PayloadPath& path, const VersionSet& selected,
+                                  const ReadView& view, Use&& use) const {
+  {
+    const std::shared_lock lock(mutex_);
+    const Column* const column = ColumnAt(path.ToString(), view);
+    if (column != nullptr && selected.cardinality() * kValuesPerPayload >= column->value_count()) {
+      return use(*column);
+    }
+  }
+  Column column;
+  PayloadParser parser;
+  MemoryCharge memory;
+  VECTRON_RETURN_IF_ERROR(ForEachRecord(
+      selected, view, [&](uint32_t number, const PointId&, const RecordView& record) -> Status {
+        VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(record.payload));
+        GrowthGuard unlimited;  // charged to the request's memory budget instead
+        if (!column.Add(payload, path, number, &unlimited)) return CheckBudget();
+        return memory.Add(column.value_bytes() - std::min(column.value_bytes(), memory.bytes()));
+      }));
+  const std::shared_lock lock(mutex_);
+  return use(column);
+}
+
+StatusOr<AggregationResult> PayloadIndexes::Aggregate(const FieldAggregation& aggregation,
+                                                      const VersionSet& selected,
+                                                      const ReadView& view,
+                                                      size_t bytes_max) const {
+  FacetCounter counter(aggregation, bytes_max);
+  const auto count_all = [&](const Column& column) { return counter.Count(column, selected); };
+  VECTRON_RETURN_IF_ERROR(WithColumn(aggregation.path, selected, view, count_all));
+  AggregationResult result;
+  result.point_count = selected.cardinality();
+  result.counts = counter.Take();
+  return result;
+}
+
+StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::InOrder(
+    const OrderBy& order, const VersionSet& selected, const ReadView& view,
+    size_t count_max) const {
+  std::vector<OrderedPoint> ordered;
+  const auto put_in_order = [&](const Column& column) -> Status {
+    std::vector<Entry> entries;
+    MemoryCharge memory;
+    const auto is_before = [&](const Entry& a, const Entry& b) {
+      const ExactNumber x = ToExactNumber(a.value);
+      const ExactNumber y = ToExactNumber(b.value);
+      return x != y ? (x < y) != order.is_descending : ids_[a.number] < ids_[b.number];
+    };
+    const auto merge = [&](const auto& values) -> Status {
+      std::vector<Entry> more;
+      VECTRON_RETURN_IF_ERROR(TakeFirst(values, order, selected, count_max, &more));
+      const auto end = more.begin() + static_cast<ptrdiff_t>(std::min(more.size(), count_max));
+      VECTRON_RETURN_IF_ERROR(
+          memory.Add(std::min(more.size(), count_max) * (sizeof(Entry) + sizeof(OrderedPoint))));
+      std::partial_sort(more.begin(), end, more.end(), is_before);
+      const std::vector<Entry> earlier = std::exchange(entries, {});
+      std::set_union(earlier.begin(), earlier.end(), more.begin(), end, std::back_inserter(entries),
+                     is_before);
+      return OkStatus();
+    };
+    // Doubles first: 2.0 is also among the integers, and the union keeps the earlier entry.
+    VECTRON_RETURN_IF_ERROR(merge(column.doubles()));
+    VECTRON_RETURN_IF_ERROR(merge(column.integers()));
+    VECTRON_RETURN_IF_ERROR(merge(column.large_integers()));
+    VECTRON_RETURN_IF_ERROR(merge(column.times()));
+    if (entries.size() > count_max) entries.resize(count_max);
+    for (const Entry& entry : entries) ordered.push_back({entry.value, ids_[entry.number]});
+    return OkStatus();
+  };
+  VECTRON_RETURN_IF_ERROR(WithColumn(order.path, selected, view, put_in_order));
+  return ordered;
+}
+
+StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::Sample(
+    uint64_t seed, const VersionSet& selected, size_t count_max) const {
+  std::vector<std::pair<int64_t, uint32_t>> first;  // max-heap
+  const std::shared_lock lock(mutex_);
+  for (const uint32_t number : selected) {
+    if (!ChargeWork(work::kLookup)) return CheckBudget();
+    const uint64_t random = Random(seed + ids_[number].RingHash()).Next();
+    const std::pair<int64_t, uint32_t> entry(static_cast<int64_t>(random >> 1), number);
+    if (first.size() == count_max) {
+      if (entry >= first.front()) continue;
+      std::pop_heap(first.begin(), first.end());
+      first.pop_back();
+    }
+    first.push_back(entry);
+    std::push_heap(first.begin(), first.end());
+  }
+  std::sort(first.begin(), first.end());
+  std::vector<OrderedPoint> ordered;
+  ordered.reserve(first.size());
+  for (const auto& [random, number] : first) ordered.push_back({random, ids_[number]});
+  return ordered;
 }
 
 FilterSubject SubjectOf(const PointId& id, const RecordView& record, const Schema& schema) {

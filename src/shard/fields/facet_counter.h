@@ -1,0 +1,50 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+#include "base/error.h"
+#include "model/data_ops.h"
+#include "shard/fields/column.h"
+#include "shard/fields/ordered_values.h"
+
+namespace vectron::shard {
+
+// Counts the selected points per string, integer and boolean value of a column, and keeps the most
+// frequent values. Call Count once, then Take.
+//
+// Not thread-safe. The column must not be modified during Count.
+class FacetCounter {
+ public:
+  using Counted = std::pair<AggregationValue, uint64_t>;
+
+  // Keeps `aggregation.limit` values, or all of them if the limit is 0.
+  FacetCounter(const FieldAggregation& aggregation, size_t bytes_max)
+      : limit_(aggregation.limit), merges_uuids_(aggregation.merges_uuids), bytes_max_(bytes_max) {}
+
+  // Returns RESPONSE_TOO_LARGE if the kept values exceed `bytes_max`. Also fails if this thread's
+  // budget runs out.
+  Status Count(const Column& column, const Column::VersionSet& selected);
+  // Returns the values most frequent first, with ties broken by value.
+  std::vector<Counted> Take();
+
+ private:
+  static bool IsBefore(const Counted& a, const Counted& b);
+  static size_t BytesOf(const Counted& counted);
+
+  template <typename Value>
+  Status Add(const Value& value, uint64_t count);
+  Status CountStrings(const Column& column, const Column::VersionSet& selected);
+  template <typename Integer>
+  Status CountIntegers(const OrderedValues<Integer>& values, const Column::VersionSet& selected);
+
+  const uint32_t limit_;
+  const bool merges_uuids_;
+  const size_t bytes_max_;
+  size_t bytes_ = 0;
+  std::vector<Counted> kept_;  // With a limit, a heap with the least frequent value on top.
+};
+
+}  // namespace vectron::shard
