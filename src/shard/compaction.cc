@@ -36,14 +36,14 @@ Status Compaction::Run() {
   Status status = shard_.Checkpoint(rule);
   if (!garbage_.empty()) status.Update(PurgeStore());
   VECTRON_RETURN_IF_ERROR(CheckActive());
-  return shard_.RecordIfCorrupt(*state_, status);
+  return state_->RecordIfCorrupt(status);
 }
 
 Status Compaction::Begin() {
   MutexLock lock(shard_.apply_mutex_);
   VECTRON_RETURN_IF_ERROR(CheckActive());
   VECTRON_RETURN_IF_ERROR(state_->failure);
-  VECTRON_RETURN_IF_ERROR(shard_.CheckServeable(*state_));
+  VECTRON_RETURN_IF_ERROR(state_->CheckServeable());
   index_ = state_->applied();
   garbage_ = state_->store_state.garbage;
   store_sequence_ = state_->store->database().LatestSequence();

@@ -41,7 +41,7 @@ class Compaction {
   Status WaitUntil(const std::function<StatusOr<bool>()>& condition);
 
   Shard& shard_;
-  const std::shared_ptr<Shard::State> state_;
+  const std::shared_ptr<ShardState> state_;
   std::atomic<bool>* const cancelled_;
   // Captured by Begin.
   LogIndex index_;

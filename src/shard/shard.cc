@@ -76,12 +76,12 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
   if (is_new) {
     VECTRON_ASSIGN_OR_RETURN(path, directory.PrepareNext());
   }
-  State::InitialState first;
+  ShardState::InitialState first;
   if (!is_new || !options.joins) {
     first.description = std::make_shared<const Description>(options.description);
   }
   VECTRON_ASSIGN_OR_RETURN(
-      auto state, State::Open(path, is_new ? State::Mode::kCreate : State::Mode::kOpen, first,
+      auto state, ShardState::Open(path, is_new ? ShardState::Mode::kCreate : ShardState::Mode::kOpen, first,
                               options, environment, &shard->epochs_));
   if (is_new) VECTRON_RETURN_IF_ERROR(directory.SwitchToNext());
   VECTRON_RETURN_IF_ERROR(directory.RemoveOthers());
@@ -102,12 +102,12 @@ Shard::~Shard() {
   while (background_running_) background_done_.Wait(background_mutex_);
 }
 
-std::shared_ptr<Shard::State> Shard::SharedState() const {
+std::shared_ptr<ShardState> Shard::SharedState() const {
   MutexLock lock(state_mutex_);
   return state_;
 }
 
-void Shard::SetState(std::shared_ptr<State> state) {
+void Shard::SetState(std::shared_ptr<ShardState> state) {
   MutexLock lock(state_mutex_);
   current_.store(state.get(), std::memory_order_release);
   state_ = std::move(state);
@@ -144,7 +144,7 @@ Status Shard::CheckRoute(uint64_t range_version) const {
 }
 
 // Called during apply, so the result must depend only on the state.
-Status Shard::CheckRouteIn(const State& state, uint64_t range_version) const {
+Status Shard::CheckRouteIn(const ShardState& state, uint64_t range_version) const {
   const uint64_t present = state.is_blank() ? 0 : state.store->description()->version;
   if (range_version == present) return OkStatus();
   return MakeError(
@@ -155,7 +155,7 @@ Status Shard::CheckRouteIn(const State& state, uint64_t range_version) const {
 
 Fence Shard::fence() const {
   const auto guard = epochs_.Enter();
-  const State& state = CurrentState();
+  const ShardState& state = CurrentState();
   const uint64_t by_alias = state.fence_by_alias;
   return {state.fence_by_name, by_alias};
 }
@@ -167,7 +167,7 @@ bool Shard::IsDescribedInLog() const {
 
 LogIndex Shard::DurableIndex() const {
   const auto guard = epochs_.Enter();
-  const State& state = CurrentState();
+  const ShardState& state = CurrentState();
   return std::min(state.store->DurableApplied(),
                   LogIndex(state.checkpoint_applied.load(std::memory_order_acquire)));
 }
@@ -176,7 +176,7 @@ LogIndex Shard::DurableIndex() const {
 // throttles log replay, so it could need twice the memory that the shard used before the restart.
 void Shard::RelieveMemory() {
   if (environment_.memory == nullptr) return;
-  const std::shared_ptr<State> state = SharedState();
+  const std::shared_ptr<ShardState> state = SharedState();
   const auto has_backlog = [&] {
     for (size_t number = 0; number < state->store->schema().size(); ++number) {
       const index::IndexStats stats = state->index->Stats(number);
@@ -194,7 +194,7 @@ void Shard::RelieveMemory() {
 StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> entries) {
   RelieveMemory();
   MutexLock lock(apply_mutex_);
-  std::shared_ptr<State> state = SharedState();
+  std::shared_ptr<ShardState> state = SharedState();
   VECTRON_RETURN_IF_ERROR(state->CorruptionStatus());
   VECTRON_RETURN_IF_ERROR(state->failure);
   std::vector<ApplyResult> results;
@@ -236,12 +236,12 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
   return results;
 }
 
-void Shard::LogReady(const State& state) const {
+void Shard::LogReady(const ShardState& state) const {
   const auto ms = [](Duration duration) {
     return std::chrono::duration_cast<std::chrono::milliseconds>(duration).count();
   };
   const TimePoint now = environment_.clock->Now();
-  const State::OpenTimes& times = state.open_times;
+  const ShardState::OpenTimes& times = state.open_times;
   VECTRON_LOG_INFO(
       "shard {} with {} points is ready after {} ms: store {} ms, index {} ms, replay from log "
       "index {} to {} {} ms",
@@ -256,19 +256,19 @@ void Shard::LogReady(const State& state) const {
 // store's last entry is replayed, every differing point has been visited and the two agree. Until
 // then, the index corresponds to no particular log index, which is why reads wait for
 // ServeableIndex.
-Status Shard::Replay(State& state, std::span<const CommittedEntry> entries) {
+Status Shard::Replay(ShardState& state, std::span<const CommittedEntry> entries) {
   for (const CommittedEntry& entry : entries) {
     if (entry.command.empty()) continue;
     VECTRON_ASSIGN_OR_RETURN(const Command command, Decode(entry));
     if (command.header.description != nullptr) state.is_described_in_log = true;
     if (!command.op.has_value()) continue;
-    VECTRON_RETURN_IF_ERROR(RecordIfCorrupt(state, ReconcileIndex(state, TouchedIds(*command.op))));
+    VECTRON_RETURN_IF_ERROR(state.RecordIfCorrupt(ReconcileIndex(state, TouchedIds(*command.op))));
   }
   state.index_applied.store(entries.back().index.value(), std::memory_order_release);
   return OkStatus();
 }
 
-Status Shard::ReconcileIndex(State& state, std::span<const PointId> ids) {
+Status Shard::ReconcileIndex(ShardState& state, std::span<const PointId> ids) {
   std::vector<std::string> keys;
   for (size_t first = 0; first < ids.size(); first += kRecordsPerRead) {
     const auto some = ids.subspan(first, std::min(kRecordsPerRead, ids.size() - first));
@@ -289,7 +289,7 @@ Status Shard::ReconcileIndex(State& state, std::span<const PointId> ids) {
   return OkStatus();
 }
 
-StatusOr<std::vector<ApplyResult>> Shard::ApplyNext(std::shared_ptr<State>* state,
+StatusOr<std::vector<ApplyResult>> Shard::ApplyNext(std::shared_ptr<ShardState>* state,
                                                     std::span<const CommittedEntry> entries) {
   if (!(*state)->is_blank()) return ApplyBatch(**state, entries);
   const auto first_command = std::find_if(entries.begin(), entries.end(),
@@ -301,14 +301,14 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyNext(std::shared_ptr<State>* stat
   return ApplyBatch(**state, entries);
 }
 
-Status Shard::LearnDescription(const State& blank, const CommittedEntry& entry) {
+Status Shard::LearnDescription(const ShardState& blank, const CommittedEntry& entry) {
   VECTRON_ASSIGN_OR_RETURN(const Command command, Decode(entry));
-  State::InitialState first{command.header.description, blank.applied()};
+  ShardState::InitialState first{command.header.description, blank.applied()};
   if (first.description == nullptr) {
     first.description = std::make_shared<const Description>(options_.description);
   }
   return ReplaceState([&](const std::string& next) {
-    return State::Open(next, State::Mode::kCreate, first, options_, environment_, &epochs_);
+    return ShardState::Open(next, ShardState::Mode::kCreate, first, options_, environment_, &epochs_);
   });
 }
 
@@ -319,7 +319,7 @@ StatusOr<Command> Shard::Decode(const CommittedEntry& entry) const {
                                                 entry.index.value()));
 }
 
-StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(State& state,
+StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
                                                      std::span<const CommittedEntry> entries) {
   WriteStage stage(*state.store, *state.index, state.store_state);
   StatusOr<std::vector<ApplyResult>> results = StageBatch(state, entries, &stage);
@@ -345,7 +345,7 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(State& state,
   return results;
 }
 
-StatusOr<std::vector<ApplyResult>> Shard::StageBatch(State& state,
+StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
                                                      std::span<const CommittedEntry> entries,
                                                      WriteStage* stage) {
   std::vector<ApplyResult> results;
@@ -384,7 +384,7 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(State& state,
     VECTRON_RETURN_IF_ERROR(state.store->database().CreateMissingFamilies());
     ApplyResult result;
     VECTRON_RETURN_IF_ERROR(
-        RecordIfCorrupt(state, stage->Apply(entry.index, std::move(command), &result)));
+        state.RecordIfCorrupt(stage->Apply(entry.index, std::move(command), &result)));
     state.sessions.Record(entry.session, entry.index, result, &session_changes);
     results.push_back(std::move(result));
     if (is_id_set_change) break;
@@ -395,7 +395,7 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(State& state,
   return results;
 }
 
-Status Shard::ReserveDiskSpace(State& state, const WriteStage& stage) {
+Status Shard::ReserveDiskSpace(ShardState& state, const WriteStage& stage) {
   size_t count = 0;
   VECTRON_RETURN_IF_ERROR(stage.ForEachChange([&](const WriteStage::Change& change) {
     count += change.exists && change.vectors_changed ? 1 : 0;
@@ -405,7 +405,7 @@ Status Shard::ReserveDiskSpace(State& state, const WriteStage& stage) {
 }
 
 // Runs after the store is written. If the process crashes in between, Replay repairs the index.
-Status Shard::ApplyToIndex(State& state, const WriteStage& stage) {
+Status Shard::ApplyToIndex(ShardState& state, const WriteStage& stage) {
   PointIndex& index = *state.index;
   const std::shared_ptr<PayloadIndexes> columns = state.Columns();
   const Status status = stage.ForEachChange([&](const WriteStage::Change& change) -> Status {
@@ -455,22 +455,22 @@ Status Shard::RestoreSnapshot(const std::string& dir) {
   }
   MutexLock lock(apply_mutex_);
   const Status status = ReplaceState([&](const std::string& next)
-                                         -> StatusOr<std::shared_ptr<State>> {
+                                         -> StatusOr<std::shared_ptr<ShardState>> {
     VECTRON_RETURN_IF_ERROR(storage::CloneTree(dir, next, IsMutable));
-    const State::InitialState first{std::make_shared<const Description>(options_.description), {}};
-    return State::Open(next, State::Mode::kAdopt, first, options_, environment_, &epochs_);
+    const ShardState::InitialState first{std::make_shared<const Description>(options_.description), {}};
+    return ShardState::Open(next, ShardState::Mode::kAdopt, first, options_, environment_, &epochs_);
   });
   if (reserves) memory->Unreserve(bytes);
   return Annotate(status, context);
 }
 
 Status Shard::UnloadIndex() {
-  std::weak_ptr<State> loaded;
+  std::weak_ptr<ShardState> loaded;
   {
     MutexLock lock(apply_mutex_);
-    const std::shared_ptr<State> old = SharedState();
+    const std::shared_ptr<ShardState> old = SharedState();
     auto empty =
-        std::make_shared<State>(old->path, old->store, options_, environment_.clock->Now());
+        std::make_shared<ShardState>(old->path, old->store, options_, environment_.clock->Now());
     VECTRON_ASSIGN_OR_RETURN(empty->index,
                              PointIndex::Create(old->store->schema(), &epochs_, old->path));
     empty->Publish(old->store_state);
@@ -491,7 +491,7 @@ Status Shard::UnloadIndex() {
 
 Status Shard::ReplaceState(const MakeState& make) {
   VECTRON_ASSIGN_OR_RETURN(const std::string path, directory_.PrepareNext());
-  StatusOr<std::shared_ptr<State>> next = make(path);
+  StatusOr<std::shared_ptr<ShardState>> next = make(path);
   const Status status = next.ok() ? directory_.SwitchToNext() : next.status();
   if (!status.ok()) {
     next = status;  // closes the new state
@@ -502,8 +502,8 @@ Status Shard::ReplaceState(const MakeState& make) {
   return OkStatus();
 }
 
-std::shared_ptr<Shard::State> Shard::SwapState(std::shared_ptr<State> next) {
-  std::shared_ptr<State> old = SharedState();
+std::shared_ptr<ShardState> Shard::SwapState(std::shared_ptr<ShardState> next) {
+  std::shared_ptr<ShardState> old = SharedState();
   SetState(std::move(next));
   // After two epochs, no reader can still be using the old state.
   const uint64_t epoch = epochs_.Epoch();

@@ -1,10 +1,8 @@
 #pragma once
 
 #include <atomic>
-#include <chrono>
 #include <cstdint>
 #include <functional>
-#include <limits>
 #include <map>
 #include <memory>
 #include <optional>
@@ -28,6 +26,7 @@
 #include "shard/description.h"
 #include "shard/garbage.h"
 #include "shard/read_epochs.h"
+#include "shard/shard_options.h"
 #include "shard/state_directory.h"
 #include "shard/state_hash.h"
 #include "storage/database.h"
@@ -38,62 +37,8 @@ namespace vectron::shard {
 class PayloadIndexes;
 struct Command;
 struct RecordHeader;
+struct ShardState;
 class WriteStage;
-
-struct ShardOptions {
-  ShardId shard;
-  std::string dir;  // Owned by the shard. Created if missing; the parent must exist.
-  // Set if the Raft log shows that the shard already existed. Open then creates nothing and reports
-  // missing files as CORRUPTION.
-  bool must_exist = false;
-  // Description for the shard's initial replicas. Ignored if the store already has one.
-  Description description;
-  // Set for a replica that joins an existing group. It starts blank and reads its description from
-  // the log or a snapshot. `description` is then the fallback for old log entries that have none.
-  bool joins = false;
-
-  // Maximum time a search should spend scanning unindexed vectors. See IndexingBacklog.
-  std::chrono::microseconds unindexed_scan_max{5000};
-  // Tick starts an index checkpoint when the last one is `checkpoint_interval` old and both the
-  // given fraction and the minimum number of vectors have changed. (A checkpoint writes all
-  // vectors, whereas replaying a change is cheap.) It first waits for unindexed vectors to be
-  // linked, for at most `checkpoint_wait_max` if the backlog is not shrinking. See
-  // CheckpointPolicy.
-  std::chrono::milliseconds checkpoint_interval{120'000};
-  double checkpoint_changed_fraction = 0.25;
-  uint64_t checkpoint_changed_min = 20'000;
-  std::chrono::milliseconds checkpoint_wait_max{120'000};
-  uint64_t checkpoint_bytes_per_second_max = 0;  // 0 means unlimited.
-  // Apply yields between entries after this many work units, so that a backlog of expensive writes
-  // does not block other shards, a checkpoint, a drop or a shutdown.
-  uint64_t apply_turn_work_max = 250'000'000;
-  size_t write_buffer_bytes = 24 << 20;  // For the vectors column family. The others use less.
-};
-
-// Limits on the size of a read's result. The work limit, deadline and cancellation come from the
-// calling thread's budget (base/budget.h).
-struct ReadLimits {
-  // Maximum total ContentBytes of the records.
-  size_t bytes_max = std::numeric_limits<size_t>::max();
-  // Lets a single record exceed bytes_max, since the client cannot request less.
-  bool allow_one_oversized = true;
-  // A page in id order ends once the MemoryBytes of its records reach this limit.
-  size_t page_memory_bytes_max = std::numeric_limits<size_t>::max();
-  // Default ef for searches that specify none. 0 means the value in the shard's description.
-  uint32_t ef = 0;
-};
-
-// Dependencies of a shard. They are not owned and must outlive it.
-struct ShardEnvironment {
-  const Clock* clock = nullptr;
-  std::shared_ptr<storage::SharedResources> resources;
-  // Runs flushes and checkpoints at background priority.
-  ThreadPool* background = nullptr;
-  // Runs tasks that reads and writes may wait for. It has normal priority because background
-  // threads starve on a busy machine. If null, `background` is used.
-  ThreadPool* foreground = nullptr;
-  MemoryLimit* memory = nullptr;  // Null means unlimited.
-};
 
 // One shard of a collection, as a replicated state machine. Points are stored in RocksDB without a
 // write-ahead log, because the Raft log serves as one. Each named vector has an HNSW index.
@@ -240,16 +185,15 @@ class Shard : public consensus::StateMachine {
 
  private:
   friend class Compaction;
-  struct State;  // The store and the index. Replaced when a snapshot is restored.
   enum class CheckpointRule { kAlways, kIfChanged, kIfDue };
 
   Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory);
 
   // The result is valid while the caller holds a guard from epochs_.
-  const State& CurrentState() const { return *current_.load(std::memory_order_acquire); }
+  const ShardState& CurrentState() const { return *current_.load(std::memory_order_acquire); }
   // Returns an owning reference, for long-running operations.
-  std::shared_ptr<State> SharedState() const;
-  void SetState(std::shared_ptr<State> state);
+  std::shared_ptr<ShardState> SharedState() const;
+  void SetState(std::shared_ptr<ShardState> state);
 
   // A parsed filter, with the payload indexes and read view to evaluate it against.
   struct FilterContext;
@@ -262,23 +206,19 @@ class Shard : public consensus::StateMachine {
   // Must not be called under an epoch guard: it may wait for writes, which may wait for readers.
   Status PrepareFilterContext(FilterContext* filter_context) const;
   Status Declare(const std::string& filter, FilterContext* filter_context) const;
-  Status AcquireReadView(State& state, FilterContext* filter_context) const;
-  Status BuildColumns(State& state, const FilterContext& filter_context) const;
-  Status RunColumnBuild(State& state, const FilterContext& filter_context) const;
+  Status AcquireReadView(ShardState& state, FilterContext* filter_context) const;
+  Status BuildColumns(ShardState& state, const FilterContext& filter_context) const;
+  Status RunColumnBuild(ShardState& state, const FilterContext& filter_context) const;
 
-  Status CheckServeable(const State& state) const;
-  // Returns `status`, the result of an operation on `state`. If it is CORRUPTION, also marks the
-  // shard as corrupt so that it stops serving.
-  Status RecordIfCorrupt(const State& state, Status status) const;
-  StatusOr<std::vector<ScoredRecord>> SearchIn(const State& state, const SearchQuery& query,
+  StatusOr<std::vector<ScoredRecord>> SearchIn(const ShardState& state, const SearchQuery& query,
                                                const FilterContext* filter_context,
                                                const Select& select, const ReadLimits& limits,
                                                Explainer* explainer) const;
-  StatusOr<std::vector<Record>> GetFrom(const State& state, std::span<const PointId> ids,
+  StatusOr<std::vector<Record>> GetFrom(const ShardState& state, std::span<const PointId> ids,
                                         const Select& select, const ReadLimits& limits) const;
-  StatusOr<ScrollPage> ScrollIn(const State& state, const ScrollQuery& query, const Select& select,
+  StatusOr<ScrollPage> ScrollIn(const ShardState& state, const ScrollQuery& query, const Select& select,
                                 const ReadLimits& limits) const;
-  StatusOr<ScrollPage> ScrollFiltered(const State& state, const ScrollQuery& query,
+  StatusOr<ScrollPage> ScrollFiltered(const ShardState& state, const ScrollQuery& query,
                                       const FilterContext& filter_context, const Select& select,
                                       const ReadLimits& limits, Explainer* explainer) const;
   StatusOr<ScrollPage> ScrollOrdered(const ScrollQuery& query, const Select& select,
@@ -293,39 +233,39 @@ class Shard : public consensus::StateMachine {
   StatusOr<AggregationResult> AggregateIdSets(const IdSetAggregation& spec,
                                               const ReadLimits& limits) const;
   // Logs the startup timings when the shard becomes ready to serve reads.
-  void LogReady(const State& state) const;
+  void LogReady(const ShardState& state) const;
   // Brings the index up to date with entries that the store has already applied.
-  Status Replay(State& state, std::span<const consensus::CommittedEntry> entries)
+  Status Replay(ShardState& state, std::span<const consensus::CommittedEntry> entries)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
   // Updates these points in the index to match the store.
-  Status ReconcileIndex(State& state, std::span<const PointId> ids)
+  Status ReconcileIndex(ShardState& state, std::span<const PointId> ids)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
   // Applies a prefix of `entries` and returns its results. If `*state` is blank, the first entry
   // with a command initializes the shard and replaces `*state`.
   StatusOr<std::vector<consensus::ApplyResult>> ApplyNext(
-      std::shared_ptr<State>* state, std::span<const consensus::CommittedEntry> entries)
+      std::shared_ptr<ShardState>* state, std::span<const consensus::CommittedEntry> entries)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
-  Status LearnDescription(const State& blank, const consensus::CommittedEntry& entry)
+  Status LearnDescription(const ShardState& blank, const consensus::CommittedEntry& entry)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
   StatusOr<Command> Decode(const consensus::CommittedEntry& entry) const;
-  Status CheckRouteIn(const State& state, uint64_t range_version) const;
+  Status CheckRouteIn(const ShardState& state, uint64_t range_version) const;
   // Applies as many entries as fit in one write batch and returns their results.
   StatusOr<std::vector<consensus::ApplyResult>> ApplyBatch(
-      State& state, std::span<const consensus::CommittedEntry> entries)
+      ShardState& state, std::span<const consensus::CommittedEntry> entries)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
   StatusOr<std::vector<consensus::ApplyResult>> StageBatch(
-      State& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage)
+      ShardState& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
   // Reserves disk space for the vectors that `stage` adds to the index.
-  static Status ReserveDiskSpace(State& state, const WriteStage& stage);
-  Status ApplyToIndex(State& state, const WriteStage& stage)
+  static Status ReserveDiskSpace(ShardState& state, const WriteStage& stage);
+  Status ApplyToIndex(ShardState& state, const WriteStage& stage)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
-  using MakeState = std::function<StatusOr<std::shared_ptr<State>>(const std::string& path)>;
+  using MakeState = std::function<StatusOr<std::shared_ptr<ShardState>>(const std::string& path)>;
   // Atomically replaces the current state, on disk and in memory, with the one that `make` creates.
   Status ReplaceState(const MakeState& make) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
 
   // Installs `next` as the in-memory state. Returns the previous one once no read uses it.
-  std::shared_ptr<State> SwapState(std::shared_ptr<State> next)
+  std::shared_ptr<ShardState> SwapState(std::shared_ptr<ShardState> next)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
   // Frees the index without changing any files. The shard serves nothing until a snapshot is
   // restored.
@@ -344,11 +284,11 @@ class Shard : public consensus::StateMachine {
   // Fills in the fields in `select` for the hits of a search that observed the log up to `seen`.
   // Points written since then are rescored, so that each hit's score, vectors and payload belong to
   // the same version. Returns false if any hit was dropped or now scores worse.
-  StatusOr<bool> FillRecords(const State& state, const SearchQuery& query, LogIndex seen,
+  StatusOr<bool> FillRecords(const ShardState& state, const SearchQuery& query, LogIndex seen,
                              const FilterContext* filter_context, const Select& select,
                              const ReadLimits& limits, std::vector<ScoredRecord>* results) const;
   // Scores a stored point. Returns nullopt if it lacks the vector or cannot match the query.
-  StatusOr<std::optional<float>> ScoreStoredPoint(const State& state, const SearchQuery& query,
+  StatusOr<std::optional<float>> ScoreStoredPoint(const ShardState& state, const SearchQuery& query,
                                                   std::string_view key, const RecordHeader& header,
                                                   const storage::Snapshot& snapshot) const;
   uint64_t UnindexedCountMax(const VectorConfig& config) const;
@@ -358,9 +298,9 @@ class Shard : public consensus::StateMachine {
 
   // Protects readers of current_ and of the ids that index labels refer to.
   ReadEpochs epochs_;
-  std::atomic<State*> current_{nullptr};
+  std::atomic<ShardState*> current_{nullptr};
   mutable Mutex state_mutex_;
-  std::shared_ptr<State> state_ ABSL_GUARDED_BY(state_mutex_);
+  std::shared_ptr<ShardState> state_ ABSL_GUARDED_BY(state_mutex_);
 
   // Serializes checkpoints. Acquired before apply_mutex_.
   Mutex checkpoint_mutex_;

@@ -17,7 +17,7 @@ StatusOr<AggregationResult> Shard::Aggregate(const AggregationQuery& query,
 StatusOr<AggregationResult> Shard::AggregateField(const FieldAggregation& aggregation,
                                                   const std::string& filter,
                                                   const ReadLimits& limits) const {
-  const auto read = [&](const State&,
+  const auto read = [&](const ShardState&,
                         const FilterContext* filter_context) -> StatusOr<AggregationResult> {
     const PayloadIndexes& columns = *filter_context->columns;
     VECTRON_ASSIGN_OR_RETURN(const PayloadIndexes::VersionSet selected,

@@ -59,7 +59,7 @@ void Shard::RunFlushes() {
 
 Status Shard::Checkpoint(CheckpointRule rule) {
   MutexLock serial(checkpoint_mutex_);
-  const std::shared_ptr<State> state = SharedState();
+  const std::shared_ptr<ShardState> state = SharedState();
   PointIndex::CutPtr cut;  // must be destroyed before `state`
   LogIndex applied;
   CheckpointPolicy& policy = state->checkpoint_policy;
@@ -93,12 +93,12 @@ Status Shard::Checkpoint(CheckpointRule rule) {
 }
 
 void Shard::Tick() {
-  const std::shared_ptr<State> state = SharedState();
+  const std::shared_ptr<ShardState> state = SharedState();
   const TimePoint now = environment_.clock->Now();
   if (!state->CorruptionStatus().ok()) return;
   const Status store_error = state->store->database().BackgroundError();
   if (ReasonOf(store_error) == Reason::kCorruption) {
-    RecordIfCorrupt(*state, store_error).IgnoreError();  // detected by a RocksDB compaction
+    state->RecordIfCorrupt(store_error).IgnoreError();  // detected by a RocksDB compaction
     return;
   }
   if (!store_error.ok()) {
@@ -111,20 +111,20 @@ void Shard::Tick() {
 }
 
 Garbage Shard::garbage() const {
-  const std::shared_ptr<State> state = SharedState();
+  const std::shared_ptr<ShardState> state = SharedState();
   MutexLock lock(state->hash_mutex);
   return state->published_garbage;
 }
 
 StatusOr<Shard::ScrubProgress> Shard::Scrub(uint64_t bytes_max) {
-  const std::shared_ptr<State> state = SharedState();
+  const std::shared_ptr<ShardState> state = SharedState();
   VECTRON_RETURN_IF_ERROR(state->CorruptionStatus());
   const storage::Database& database = state->store->database();
   if (state->scrub == nullptr) {
     VECTRON_ASSIGN_OR_RETURN(state->scrub, storage::FileScrub::Begin(database));
   }
   const auto progress = state->scrub->Step(bytes_max);
-  if (!progress.ok()) return RecordIfCorrupt(*state, progress.status());
+  if (!progress.ok()) return state->RecordIfCorrupt(progress.status());
   if (progress->is_last) state->scrub.reset();
   return ScrubProgress{progress->read_bytes, progress->is_last};
 }
@@ -140,8 +140,8 @@ Status Shard::Close() {
 }
 
 StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
-  const std::shared_ptr<State> state = SharedState();
-  VECTRON_RETURN_IF_ERROR(CheckServeable(*state));
+  const std::shared_ptr<ShardState> state = SharedState();
+  VECTRON_RETURN_IF_ERROR(state->CheckServeable());
   VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
   // Flush without the lock first, so that Apply is blocked only for the remainder.
   VECTRON_RETURN_IF_ERROR(state->store->database().Flush());

@@ -8,7 +8,6 @@
 #include <optional>
 #include <utility>
 
-#include "base/retry_window.h"
 #include "index/search/result_page.h"
 #include "index/search_trace.h"
 #include "shard/record.h"
@@ -64,37 +63,16 @@ uint32_t ExtraHits(int attempt) { return attempt == 1 ? 0 : 16u << (2 * (attempt
 
 }  // namespace
 
-Status Shard::CheckServeable(const State& state) const {
-  VECTRON_RETURN_IF_ERROR(state.CorruptionStatus());
-  if (state.serveable()) return OkStatus();
-  if (state.is_blank()) {
-    return MakeError(
-        Reason::kUnavailable,
-        fmt::format("this replica of shard {} has not yet received the shard from its leader",
-                    options_.shard.value()));
-  }
-  return Recovering(fmt::format("shard {} is replaying its log (at {} of {})",
-                                options_.shard.value(), state.applied().value(),
-                                state.serveable_from.value()));
-}
-
-Status Shard::RecordIfCorrupt(const State& state, Status status) const {
-  if (ReasonOf(status) != Reason::kCorruption) return status;
-  status = Annotate(status, fmt::format("shard {}", options_.shard.value()));
-  state.MarkCorrupt(status);
-  return state.CorruptionStatus();
-}
-
 StatusOr<std::vector<ScoredRecord>> Shard::Search(const SearchQuery& query, const Select& select,
                                                   const ReadLimits& limits,
                                                   SearchExplanation* explanation) const {
   Explainer explainer(*environment_.clock, explanation);
-  return ReadFrom(query.filter, [&](const State& state, const FilterContext* filter_context) {
+  return ReadFrom(query.filter, [&](const ShardState& state, const FilterContext* filter_context) {
     return SearchIn(state, query, filter_context, select, limits, &explainer);
   });
 }
 
-StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const SearchQuery& query,
+StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const ShardState& state, const SearchQuery& query,
                                                     const FilterContext* filter_context,
                                                     const Select& select, const ReadLimits& limits,
                                                     Explainer* explainer) const {
@@ -202,7 +180,7 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const State& state, const Se
   }
 }
 
-StatusOr<bool> Shard::FillRecords(const State& state, const SearchQuery& query, LogIndex seen,
+StatusOr<bool> Shard::FillRecords(const ShardState& state, const SearchQuery& query, LogIndex seen,
                                   const FilterContext* filter_context, const Select& select,
                                   const ReadLimits& limits,
                                   std::vector<ScoredRecord>* results) const {
@@ -268,7 +246,7 @@ StatusOr<bool> Shard::FillRecords(const State& state, const SearchQuery& query, 
   return complete;
 }
 
-StatusOr<std::optional<float>> Shard::ScoreStoredPoint(const State& state, const SearchQuery& query,
+StatusOr<std::optional<float>> Shard::ScoreStoredPoint(const ShardState& state, const SearchQuery& query,
                                                        std::string_view key,
                                                        const RecordHeader& header,
                                                        const storage::Snapshot& snapshot) const {
@@ -290,14 +268,14 @@ StatusOr<std::optional<float>> Shard::ScoreStoredPoint(const State& state, const
 StatusOr<std::vector<Record>> Shard::Get(std::span<const PointId> ids, const Select& select,
                                          const ReadLimits& limits) const {
   const auto guard = epochs_.Enter();
-  const State& state = CurrentState();
-  VECTRON_RETURN_IF_ERROR(CheckServeable(state));
+  const ShardState& state = CurrentState();
+  VECTRON_RETURN_IF_ERROR(state.CheckServeable());
   auto records = GetFrom(state, ids, select, limits);
-  if (!records.ok()) return RecordIfCorrupt(state, records.status());
+  if (!records.ok()) return state.RecordIfCorrupt(records.status());
   return records;
 }
 
-StatusOr<std::vector<Record>> Shard::GetFrom(const State& state, std::span<const PointId> ids,
+StatusOr<std::vector<Record>> Shard::GetFrom(const ShardState& state, std::span<const PointId> ids,
                                              const Select& select, const ReadLimits& limits) const {
   const auto snapshot = state.store->database().NewSnapshot();
   ReadMeter meter(limits);
@@ -324,7 +302,7 @@ StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& selec
   if (!query.id_set.empty()) return ScrollIdSet(query, limits);
   SearchExplanation explanation;
   Explainer explainer(*environment_.clock, query.explain ? &explanation : nullptr);
-  const auto by_ids = [&](const State& state, const FilterContext* filter_context) {
+  const auto by_ids = [&](const ShardState& state, const FilterContext* filter_context) {
     explainer.SetPlan("order_by_id");
     if (filter_context != nullptr)
       return ScrollFiltered(state, query, *filter_context, select, limits, &explainer);
@@ -340,7 +318,7 @@ StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& selec
   return page;
 }
 
-StatusOr<ScrollPage> Shard::ScrollFiltered(const State& state, const ScrollQuery& query,
+StatusOr<ScrollPage> Shard::ScrollFiltered(const ShardState& state, const ScrollQuery& query,
                                            const FilterContext& filter_context,
                                            const Select& select, const ReadLimits& limits,
                                            Explainer* explainer) const {
@@ -383,7 +361,7 @@ StatusOr<ScrollPage> Shard::ScrollFiltered(const State& state, const ScrollQuery
 
 StatusOr<uint64_t> Shard::Count(const std::string& filter) const {
   return ReadFrom(
-      filter, [&](const State& state, const FilterContext* filter_context) -> StatusOr<uint64_t> {
+      filter, [&](const ShardState& state, const FilterContext* filter_context) -> StatusOr<uint64_t> {
         if (filter_context == nullptr) return state.point_count.load(std::memory_order_relaxed);
         VECTRON_ASSIGN_OR_RETURN(
             const PayloadIndexes::VersionSet selected,
@@ -394,7 +372,7 @@ StatusOr<uint64_t> Shard::Count(const std::string& filter) const {
 
 StatusOr<AggregationResult> Shard::AggregateSparseIndices(const SparseIndexAggregation& spec,
                                                           const std::string& filter) const {
-  const auto aggregation = [&](const State& state,
+  const auto aggregation = [&](const ShardState& state,
                                const FilterContext* filter_context) -> StatusOr<AggregationResult> {
     VECTRON_ASSIGN_OR_RETURN(const size_t number, state.store->schema().Require(spec.vector_name));
     index::SearchOptions options;
@@ -419,7 +397,7 @@ StatusOr<AggregationResult> Shard::AggregateSparseIndices(const SparseIndexAggre
   return ReadFrom(filter, aggregation);
 }
 
-StatusOr<ScrollPage> Shard::ScrollIn(const State& state, const ScrollQuery& query,
+StatusOr<ScrollPage> Shard::ScrollIn(const ShardState& state, const ScrollQuery& query,
                                      const Select& select, const ReadLimits& limits) const {
   const auto snapshot = state.store->database().NewSnapshot();
   storage::IterateOptions options;
@@ -446,7 +424,7 @@ StatusOr<ScrollPage> Shard::ScrollIn(const State& state, const ScrollQuery& quer
 
 ShardStats Shard::Stats() const {
   const auto guard = epochs_.Enter();
-  const State& state = CurrentState();
+  const ShardState& state = CurrentState();
   ShardStats stats;
   stats.applied = state.applied();
   stats.point_count = state.point_count.load(std::memory_order_relaxed);
@@ -491,7 +469,7 @@ uint64_t Shard::UnindexedCountMax(const VectorConfig& config) const {
 
 double Shard::IndexingBacklog() const {
   const auto guard = epochs_.Enter();
-  const State& state = CurrentState();
+  const ShardState& state = CurrentState();
   double fill = 0;
   for (size_t number = 0; number < state.store->schema().size(); ++number) {
     const auto pending = static_cast<double>(state.index->Stats(number).unindexed_vector_count);
@@ -514,14 +492,14 @@ StatusOr<StateHash> Shard::ComputeStateHash() const {
 
 StatusOr<StateHash> Shard::Verify(LogIndex mark,
                                   const std::function<Status()>& check_cancelled) const {
-  const std::shared_ptr<State> state = SharedState();
+  const std::shared_ptr<ShardState> state = SharedState();
   const std::optional<StateHash> marked = state->HashAt(mark);
   if (!marked.has_value()) {
     return MakeError(Reason::kUnavailable,
                      "this replica restored a snapshot or restarted after the verification began");
   }
   const StatusOr<Store::HashCheck> check = state->store->CheckHash(check_cancelled);
-  if (!check.ok()) return RecordIfCorrupt(*state, check.status());
+  if (!check.ok()) return state->RecordIfCorrupt(check.status());
   if (check->kept == check->computed) return *marked;
   return Corruption(fmt::format(
       "shard {}: the {} stored points do not match the {} that were written, as of log index {}",

@@ -97,11 +97,11 @@ class Shard::Explainer {
 };
 
 struct Shard::FilterContext {
-  std::shared_ptr<State> state;  // Declared first so that it outlives the other members.
+  std::shared_ptr<ShardState> state;  // Declared first so that it outlives the other members.
   Filter filter;
   std::shared_ptr<PayloadIndexes> columns;
   PayloadIndexes::ReadViewPtr view;
-  uint64_t relocations_ended = 0;       // State::relocations_ended, read before `view` was taken.
+  uint64_t relocations_ended = 0;       // ShardState::relocations_ended, read before `view` was taken.
   const PayloadPath* values = nullptr;  // Optional extra path whose values the read needs.
   bool declares = false;  // The filter lists the fields with a declared payload index.
 };
@@ -125,15 +125,15 @@ auto Shard::ReadFrom(const std::string& filter, Read&& read, const PayloadPath* 
       if (!prepared.ok()) return Result(prepared);
     }
     const auto guard = epochs_.Enter();
-    const State& state = CurrentState();
-    const Status serveable = CheckServeable(state);
+    const ShardState& state = CurrentState();
+    const Status serveable = state.CheckServeable();
     if (!serveable.ok()) return Result(serveable);
     // A snapshot restore may have replaced the prepared state.
     const bool is_ready =
         filter_context.columns != nullptr && state.Columns() == filter_context.columns;
     if (!filter.empty() && !is_ready) continue;
     Result result = read(state, filter.empty() ? nullptr : &filter_context);
-    if (!result.ok()) return Result(RecordIfCorrupt(state, result.status()));
+    if (!result.ok()) return Result(state.RecordIfCorrupt(result.status()));
     return result;
   }
 }

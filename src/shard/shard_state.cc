@@ -7,6 +7,7 @@
 
 #include "base/atomic_file.h"
 #include "base/logging.h"
+#include "base/retry_window.h"
 #include "shard/record.h"
 #include "storage/files.h"
 
@@ -18,7 +19,7 @@ constexpr size_t kMarksMax = 16;
 
 }  // namespace
 
-StatusOr<std::shared_ptr<Shard::State>> Shard::State::Open(const std::string& path, Mode mode,
+StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, Mode mode,
                                                            const InitialState& first,
                                                            const ShardOptions& options,
                                                            const ShardEnvironment& environment,
@@ -34,7 +35,7 @@ StatusOr<std::shared_ptr<Shard::State>> Shard::State::Open(const std::string& pa
   times.begun = environment.clock->Now();
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<Store> store,
                            Store::Open(store_options, environment.resources));
-  auto state = std::make_shared<State>(path, std::move(store), options, times.begun);
+  auto state = std::make_shared<ShardState>(path, std::move(store), options, times.begun);
   VECTRON_RETURN_IF_ERROR(state->VerifyStore(mode));
   VECTRON_ASSIGN_OR_RETURN(const StoreState stored, state->store->ReadState());
   VECTRON_ASSIGN_OR_RETURN(state->sessions, state->store->ReadSessions());
@@ -50,7 +51,7 @@ StatusOr<std::shared_ptr<Shard::State>> Shard::State::Open(const std::string& pa
   return state;
 }
 
-Shard::State::~State() {
+ShardState::~ShardState() {
   columns.reset();  // holds snapshots of the store
   index.reset();
   store.reset();
@@ -59,7 +60,7 @@ Shard::State::~State() {
   if (!removed.ok()) VECTRON_LOG_WARN("{}", removed.ToString());
 }
 
-Status Shard::State::VerifyStore(Mode mode) {
+Status ShardState::VerifyStore(Mode mode) {
   VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> mark,
                            ReadWholeFile(CorruptionMarkerPath()));
   if (!mark.has_value() && mode != Mode::kAdopt) return OkStatus();
@@ -69,13 +70,13 @@ Status Shard::State::VerifyStore(Mode mode) {
   return storage::RemoveTree(CorruptionMarkerPath());
 }
 
-Status Shard::State::CorruptionStatus() const {
+Status ShardState::CorruptionStatus() const {
   if (!is_corrupt_.load(std::memory_order_acquire)) return OkStatus();
   MutexLock lock(corruption_mutex_);
   return corruption_;
 }
 
-void Shard::State::MarkCorrupt(const Status& corruption) const {
+void ShardState::MarkCorrupt(const Status& corruption) const {
   MutexLock lock(corruption_mutex_);
   if (is_corrupt_.load(std::memory_order_relaxed)) return;
   corruption_ = corruption;
@@ -87,7 +88,28 @@ void Shard::State::MarkCorrupt(const Status& corruption) const {
   if (!marked.ok()) VECTRON_LOG_WARN("{}", marked.ToString());
 }
 
-void Shard::State::Publish(const StoreState& state, std::span<const StateHash> new_marks) {
+Status ShardState::CheckServeable() const {
+  VECTRON_RETURN_IF_ERROR(CorruptionStatus());
+  if (serveable()) return OkStatus();
+  if (is_blank()) {
+    return MakeError(
+        Reason::kUnavailable,
+        fmt::format("this replica of shard {} has not yet received the shard from its leader",
+                    shard_id.value()));
+  }
+  return Recovering(fmt::format("shard {} is replaying its log (at {} of {})",
+                                shard_id.value(), applied().value(),
+                                serveable_from.value()));
+}
+
+Status ShardState::RecordIfCorrupt(Status status) const {
+  if (ReasonOf(status) != Reason::kCorruption) return status;
+  status = Annotate(status, fmt::format("shard {}", shard_id.value()));
+  MarkCorrupt(status);
+  return CorruptionStatus();
+}
+
+void ShardState::Publish(const StoreState& state, std::span<const StateHash> new_marks) {
   store_state = state;
   fence_by_name = state.fence.by_name;
   fence_by_alias = state.fence.by_alias;
@@ -101,14 +123,14 @@ void Shard::State::Publish(const StoreState& state, std::span<const StateHash> n
   while (marks.size() > kMarksMax) marks.pop_front();
 }
 
-std::optional<StateHash> Shard::State::HashAt(LogIndex mark) const {
+std::optional<StateHash> ShardState::HashAt(LogIndex mark) const {
   MutexLock lock(hash_mutex);
   const auto it = std::find_if(marks.begin(), marks.end(),
                                [mark](const StateHash& hash) { return hash.index == mark; });
   return it == marks.end() ? std::nullopt : std::optional(*it);
 }
 
-Status Shard::State::OpenIndex(ReadEpochs* epochs, TimePoint now) {
+Status ShardState::OpenIndex(ReadEpochs* epochs, TimePoint now) {
   VECTRON_ASSIGN_OR_RETURN(auto loaded,
                            checkpoints.Load(store->schema(), epochs, path, store_state.applied()));
   // For a checkpoint from early in a bulk load, rebuilding is faster than replaying the rest.
@@ -124,7 +146,7 @@ Status Shard::State::OpenIndex(ReadEpochs* epochs, TimePoint now) {
   return OkStatus();
 }
 
-Status Shard::State::BuildIndex(ReadEpochs* epochs) {
+Status ShardState::BuildIndex(ReadEpochs* epochs) {
   if (store_state.hash.point_count > 0) {
     VECTRON_LOG_WARN("{}: no usable index checkpoint; rebuilding the index from {} points", path,
                      store_state.hash.point_count);

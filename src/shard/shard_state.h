@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <deque>
@@ -7,18 +8,23 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/ids.h"
 #include "base/mutex.h"
 #include "consensus/session_table.h"
 #include "shard/checkpoint_policy.h"
+#include "shard/description.h"
 #include "shard/fields/payload_indexes.h"
+#include "shard/garbage.h"
 #include "shard/index_checkpoints.h"
 #include "shard/point_index.h"
 #include "shard/read_epochs.h"
 #include "shard/sets/id_set_versions.h"
-#include "shard/shard.h"
+#include "shard/shard_options.h"
+#include "shard/state_hash.h"
 #include "shard/store.h"
 #include "storage/file_scrub.h"
 
@@ -27,8 +33,11 @@ namespace vectron::shard {
 // Snapshot file that holds the index's memory size in bytes, as a decimal number.
 inline constexpr char kIndexBytesFile[] = "/INDEX_BYTES";
 
-// The part of a shard that a snapshot restore replaces. Private to Shard and Compaction.
-struct Shard::State {
+// The part of a shard that a snapshot restore replaces: the store, the vector index, the payload
+// indexes and their progress. Used only within src/shard.
+//
+// Thread safety: stated for each group of members.
+struct ShardState {
   enum class Mode {
     kCreate,
     kOpen,
@@ -39,21 +48,22 @@ struct Shard::State {
     DescriptionPtr description;
     LogIndex applied;
   };
-  static StatusOr<std::shared_ptr<State>> Open(const std::string& path, Mode mode,
+  static StatusOr<std::shared_ptr<ShardState>> Open(const std::string& path, Mode mode,
                                                const InitialState& first,
                                                const ShardOptions& options,
                                                const ShardEnvironment& environment,
                                                ReadEpochs* epochs);
-  State(std::string state_path, std::shared_ptr<Store> opened, const ShardOptions& options,
+  ShardState(std::string state_path, std::shared_ptr<Store> opened, const ShardOptions& options,
         TimePoint now)
-      : path(std::move(state_path)),
+      : shard_id(options.shard),
+        path(std::move(state_path)),
         store(std::move(opened)),
         checkpoints(path + "/index"),
         checkpoint_policy({options.checkpoint_interval, options.checkpoint_changed_fraction,
                            options.checkpoint_changed_min, options.checkpoint_wait_max},
                           now) {}
   // Removes the directory if this state was replaced.
-  ~State();
+  ~ShardState();
 
   LogIndex applied() const {
     return LogIndex(std::min(store_applied.load(std::memory_order_acquire),
@@ -67,6 +77,11 @@ struct Shard::State {
   Status CorruptionStatus() const;
   // Records the first corruption in memory and on disk, and logs it. Thread-safe.
   void MarkCorrupt(const Status& corruption) const;
+  // Returns `status`, the result of an operation on this state. If it is CORRUPTION, also marks the
+  // state as corrupt so that the shard stops serving.
+  Status RecordIfCorrupt(Status status) const;
+  // Returns CORRUPTION once corruption has been detected, and UNAVAILABLE unless serveable().
+  Status CheckServeable() const;
   void Publish(const StoreState& state, std::span<const StateHash> new_marks = {});
   StateHash hash() const {
     MutexLock lock(hash_mutex);
@@ -85,6 +100,7 @@ struct Shard::State {
 
   // Constant after Open.
   OpenTimes open_times;
+  const ShardId shard_id;
   const std::string path;
   std::shared_ptr<Store> store;
   std::unique_ptr<PointIndex> index;

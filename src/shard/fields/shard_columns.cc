@@ -19,7 +19,7 @@ constexpr uint32_t kFinalCatchUpVersionsMax = 1'000;
 }  // namespace
 
 Status Shard::PrepareFilterContext(FilterContext* filter_context) const {
-  const std::shared_ptr<State> state = SharedState();
+  const std::shared_ptr<ShardState> state = SharedState();
   if (!state->serveable()) return OkStatus();  // the read will report the error
   filter_context->state = state;
   for (;;) {
@@ -35,14 +35,14 @@ Status Shard::PrepareFilterContext(FilterContext* filter_context) const {
 }
 
 bool Shard::HasPayloadIndexes(const std::string& filter) const {
-  const std::shared_ptr<State> state = SharedState();
+  const std::shared_ptr<ShardState> state = SharedState();
   MutexLock lock(state->columns_mutex);
   return state->prepared_filter == filter;
 }
 
 uint64_t Shard::CountUnindexedPayloads(const std::string& filter) const {
   if (filter.empty() || HasPayloadIndexes(filter)) return 0;
-  const std::shared_ptr<State> state = SharedState();
+  const std::shared_ptr<ShardState> state = SharedState();
   const uint64_t count = state->point_count.load(std::memory_order_relaxed);
   const std::shared_ptr<PayloadIndexes> columns = state->Columns();
   if (count == 0 || columns == nullptr) return count;
@@ -64,7 +64,7 @@ void Shard::SyncPayloadIndexes(const std::string& filter) {
     const TimePoint begin = environment_.clock->Now();
     FilterContext filter_context;
     const Status status = Declare(filter, &filter_context);
-    const std::shared_ptr<State> prepared = filter_context.state;
+    const std::shared_ptr<ShardState> prepared = filter_context.state;
     if (prepared == nullptr) return;  // not ready yet; the next call retries
     if (!status.ok()) {
       VECTRON_LOG_WARN("shard {}: cannot build payload indexes: {}", options_.shard.value(),
@@ -84,7 +84,7 @@ void Shard::SyncPayloadIndexes(const std::string& filter) {
                                                               : environment_.background);
 }
 
-Status Shard::AcquireReadView(State& state, FilterContext* filter_context) const {
+Status Shard::AcquireReadView(ShardState& state, FilterContext* filter_context) const {
   filter_context->relocations_ended = state.relocations_ended;
   std::vector<std::string> sets;
   ForEachIdSet(filter_context->filter, [&](const std::string& name) { sets.push_back(name); });
@@ -111,7 +111,7 @@ Status Shard::AcquireReadView(State& state, FilterContext* filter_context) const
   StringMap<std::shared_ptr<const PayloadIndexes::VersionSet>> versions;
   for (const std::string& name : sets) {
     auto found = state.id_sets.Find(name, state.store->database(), *filter_context->columns);
-    if (!found.ok()) return RecordIfCorrupt(state, found.status());
+    if (!found.ok()) return state.RecordIfCorrupt(found.status());
     versions[name] = *std::move(found);
   }
   filter_context->view =
@@ -119,7 +119,7 @@ Status Shard::AcquireReadView(State& state, FilterContext* filter_context) const
   return OkStatus();
 }
 
-Status Shard::BuildColumns(State& state, const FilterContext& filter_context) const {
+Status Shard::BuildColumns(ShardState& state, const FilterContext& filter_context) const {
   // Only one build runs at a time. A waiting caller may find that it produced the needed columns.
   {
     MutexLock lock(state.columns_mutex);
@@ -139,7 +139,7 @@ Status Shard::BuildColumns(State& state, const FilterContext& filter_context) co
   return status;
 }
 
-Status Shard::RunColumnBuild(State& state, const FilterContext& filter_context) const {
+Status Shard::RunColumnBuild(ShardState& state, const FilterContext& filter_context) const {
   PayloadIndexes& columns = *filter_context.columns;
   if (filter_context.declares) columns.Declare(filter_context.filter);
   PayloadIndexes::PendingColumns pending =

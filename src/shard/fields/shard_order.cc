@@ -11,7 +11,7 @@ namespace vectron::shard {
 StatusOr<ScrollPage> Shard::ScrollOrdered(const ScrollQuery& query, const Select& select,
                                           const ReadLimits& limits, Explainer* explainer) const {
   explainer->SetPlan(query.order_by.has_value() ? "order_by_field" : "sample");
-  const auto read = [&](const State& state,
+  const auto read = [&](const ShardState& state,
                         const FilterContext* filter_context) -> StatusOr<ScrollPage> {
     const PayloadIndexes& columns = *filter_context->columns;
     const PayloadIndexes::ReadView& view = *filter_context->view;

@@ -8,7 +8,7 @@
 namespace vectron::shard {
 
 StatusOr<ScrollPage> Shard::ScrollIdSet(const ScrollQuery& query, const ReadLimits& limits) const {
-  const auto read = [&](const State& state, const FilterContext*) -> StatusOr<ScrollPage> {
+  const auto read = [&](const ShardState& state, const FilterContext*) -> StatusOr<ScrollPage> {
     const auto snapshot = state.store->database().NewSnapshot();
     const IdSetReader reader(&state.store->database(), snapshot.get());
     VECTRON_ASSIGN_OR_RETURN(const IdSetInfo set, reader.Require(query.id_set));
@@ -30,7 +30,7 @@ StatusOr<ScrollPage> Shard::ScrollIdSet(const ScrollQuery& query, const ReadLimi
 
 StatusOr<AggregationResult> Shard::AggregateIdSets(const IdSetAggregation& spec,
                                                    const ReadLimits& limits) const {
-  const auto read = [&](const State& state, const FilterContext*) -> StatusOr<AggregationResult> {
+  const auto read = [&](const ShardState& state, const FilterContext*) -> StatusOr<AggregationResult> {
     const auto snapshot = state.store->database().NewSnapshot();
     const IdSetReader reader(&state.store->database(), snapshot.get());
     AggregationResult result;

@@ -1,0 +1,74 @@
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <memory>
+#include <string>
+
+#include "base/clock.h"
+#include "base/ids.h"
+#include "base/memory_limit.h"
+#include "base/thread_pool.h"
+#include "shard/description.h"
+#include "storage/shared_resources.h"
+
+namespace vectron::shard {
+
+struct ShardOptions {
+  ShardId shard;
+  std::string dir;  // Owned by the shard. Created if missing; the parent must exist.
+  // Set if the Raft log shows that the shard already existed. Open then creates nothing and reports
+  // missing files as CORRUPTION.
+  bool must_exist = false;
+  // Description for the shard's initial replicas. Ignored if the store already has one.
+  Description description;
+  // Set for a replica that joins an existing group. It starts blank and reads its description from
+  // the log or a snapshot. `description` is then the fallback for old log entries that have none.
+  bool joins = false;
+
+  // Maximum time a search should spend scanning unindexed vectors. See IndexingBacklog.
+  std::chrono::microseconds unindexed_scan_max{5000};
+  // Tick starts an index checkpoint when the last one is `checkpoint_interval` old and both the
+  // given fraction and the minimum number of vectors have changed. (A checkpoint writes all
+  // vectors, whereas replaying a change is cheap.) It first waits for unindexed vectors to be
+  // linked, for at most `checkpoint_wait_max` if the backlog is not shrinking. See
+  // CheckpointPolicy.
+  std::chrono::milliseconds checkpoint_interval{120'000};
+  double checkpoint_changed_fraction = 0.25;
+  uint64_t checkpoint_changed_min = 20'000;
+  std::chrono::milliseconds checkpoint_wait_max{120'000};
+  uint64_t checkpoint_bytes_per_second_max = 0;  // 0 means unlimited.
+  // Apply yields between entries after this many work units, so that a backlog of expensive writes
+  // does not block other shards, a checkpoint, a drop or a shutdown.
+  uint64_t apply_turn_work_max = 250'000'000;
+  size_t write_buffer_bytes = 24 << 20;  // For the vectors column family. The others use less.
+};
+
+// Limits on the size of a read's result. The work limit, deadline and cancellation come from the
+// calling thread's budget (base/budget.h).
+struct ReadLimits {
+  // Maximum total ContentBytes of the records.
+  size_t bytes_max = std::numeric_limits<size_t>::max();
+  // Lets a single record exceed bytes_max, since the client cannot request less.
+  bool allow_one_oversized = true;
+  // A page in id order ends once the MemoryBytes of its records reach this limit.
+  size_t page_memory_bytes_max = std::numeric_limits<size_t>::max();
+  // Default ef for searches that specify none. 0 means the value in the shard's description.
+  uint32_t ef = 0;
+};
+
+// Dependencies of a shard. They are not owned and must outlive it.
+struct ShardEnvironment {
+  const Clock* clock = nullptr;
+  std::shared_ptr<storage::SharedResources> resources;
+  // Runs flushes and checkpoints at background priority.
+  ThreadPool* background = nullptr;
+  // Runs tasks that reads and writes may wait for. It has normal priority because background
+  // threads starve on a busy machine. If null, `background` is used.
+  ThreadPool* foreground = nullptr;
+  MemoryLimit* memory = nullptr;  // Null means unlimited.
+};
+
+}  // namespace vectron::shard
