@@ -29,6 +29,7 @@ vectron_library(vectron_shard
     shard_state.cc
     shard_aggregation.cc
     state_directory.cc
+    state_holder.cc
     store.cc
     write_stage.cc
   DEPS vectron_model vectron_consensus vectron_index vectron_storage roaring::roaring

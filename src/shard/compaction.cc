@@ -17,7 +17,7 @@ constexpr std::chrono::milliseconds kCompactionPollPeriod{5};
 }  // namespace
 
 Compaction::Compaction(Shard* shard, std::atomic<bool>* cancelled)
-    : shard_(*shard), state_(shard->SharedState()), cancelled_(cancelled) {}
+    : shard_(*shard), state_(shard->states_.Shared()), cancelled_(cancelled) {}
 
 Status Compaction::Run() {
   VECTRON_RETURN_IF_ERROR(Begin());
@@ -40,7 +40,7 @@ Status Compaction::Run() {
 }
 
 Status Compaction::Begin() {
-  MutexLock lock(shard_.apply_mutex_);
+  MutexLock lock(shard_.states_.apply_mutex());
   VECTRON_RETURN_IF_ERROR(CheckActive());
   VECTRON_RETURN_IF_ERROR(state_->failure);
   VECTRON_RETURN_IF_ERROR(state_->CheckServeable());
@@ -66,7 +66,7 @@ Status Compaction::Begin() {
 Status Compaction::PurgeIndex() {
   PointIndex::CutPtr cut;
   {
-    MutexLock lock(shard_.apply_mutex_);
+    MutexLock lock(shard_.states_.apply_mutex());
     cut = state_->index->MakeCut();
   }
   while (!state_->index->PurgeDeleted(*cut)) {
@@ -79,7 +79,7 @@ Status Compaction::PurgeIndex() {
 Status Compaction::DefragmentIndex(size_t vector) {
   std::vector<PointId> ids;
   {
-    const auto guard = shard_.epochs_.Enter();
+    const auto guard = shard_.states_.Enter();
     ids = state_->index->FragmentedPoints(vector);
   }
   for (size_t first = 0; first < ids.size(); first += kBatchCount) {
@@ -93,7 +93,7 @@ Status Compaction::DefragmentIndex(size_t vector) {
 }
 
 Status Compaction::Relocate(size_t vector, std::span<const PointId> ids) {
-  MutexLock lock(shard_.apply_mutex_);
+  MutexLock lock(shard_.states_.apply_mutex());
   VECTRON_RETURN_IF_ERROR(state_->failure);
   const std::shared_ptr<PayloadIndexes> columns = state_->Columns();
   ++state_->relocations_begun;
@@ -141,7 +141,7 @@ Status Compaction::PurgeStore() {
 Status Compaction::Commit() {
   storage::Database& database = state_->store->database();
   {
-    MutexLock lock(shard_.apply_mutex_);
+    MutexLock lock(shard_.states_.apply_mutex());
     VECTRON_RETURN_IF_ERROR(CheckActive());
     StoreState next = state_->store_state;
     next.garbage.record_bytes -= garbage_.record_bytes;
@@ -155,7 +155,7 @@ Status Compaction::Commit() {
 }
 
 Status Compaction::CheckActive() const {
-  if (shard_.SharedState() != state_) {
+  if (shard_.states_.Shared() != state_) {
     return MakeError(Reason::kUnavailable, "the replica restored a snapshot during the compaction");
   }
   return *cancelled_ ? MakeError(Reason::kCancelled, "the compaction was cancelled") : OkStatus();

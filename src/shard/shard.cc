@@ -82,13 +82,13 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
   }
   VECTRON_ASSIGN_OR_RETURN(
       auto state, ShardState::Open(path, is_new ? ShardState::Mode::kCreate : ShardState::Mode::kOpen, first,
-                              options, environment, &shard->epochs_));
+                              options, environment, shard->states_.epochs()));
   if (is_new) VECTRON_RETURN_IF_ERROR(directory.SwitchToNext());
   VECTRON_RETURN_IF_ERROR(directory.RemoveOthers());
   if (!is_new && state->serveable()) shard->LogReady(*state);
-  shard->SetState(std::move(state));
+  shard->states_.Set(std::move(state));
   {
-    MutexLock lock(shard->apply_mutex_);
+    MutexLock lock(shard->states_.apply_mutex());
     shard->directory_ = std::move(directory);
   }
   return shard;
@@ -96,51 +96,40 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
 
 Shard::~Shard() {
   // There is no state if Open failed.
-  if (const auto state = SharedState()) state->store->database().CancelManualCompactions();
+  if (const auto state = states_.Shared()) state->store->database().CancelManualCompactions();
   MutexLock lock(background_mutex_);
   closing_ = true;
   while (background_running_) background_done_.Wait(background_mutex_);
 }
 
-std::shared_ptr<ShardState> Shard::SharedState() const {
-  MutexLock lock(state_mutex_);
-  return state_;
-}
-
-void Shard::SetState(std::shared_ptr<ShardState> state) {
-  MutexLock lock(state_mutex_);
-  current_.store(state.get(), std::memory_order_release);
-  state_ = std::move(state);
-}
-
 LogIndex Shard::AppliedIndex() const {
-  const auto guard = epochs_.Enter();
-  return CurrentState().applied();
+  const auto guard = states_.Enter();
+  return states_.Current().applied();
 }
 
 LogIndex Shard::StoredIndex() const {
-  const auto guard = epochs_.Enter();
-  return CurrentState().stored();
+  const auto guard = states_.Enter();
+  return states_.Current().stored();
 }
 
 LogIndex Shard::SeenIndex() const {
-  const auto guard = epochs_.Enter();
-  return LogIndex(CurrentState().store_visible_max.load(std::memory_order_acquire));
+  const auto guard = states_.Enter();
+  return LogIndex(states_.Current().store_visible_max.load(std::memory_order_acquire));
 }
 
 LogIndex Shard::ServeableIndex() const {
-  const auto guard = epochs_.Enter();
-  return CurrentState().serveable_from;
+  const auto guard = states_.Enter();
+  return states_.Current().serveable_from;
 }
 
 DescriptionPtr Shard::description() const {
-  const auto guard = epochs_.Enter();
-  return CurrentState().store->description();
+  const auto guard = states_.Enter();
+  return states_.Current().store->description();
 }
 
 Status Shard::CheckRoute(uint64_t range_version) const {
-  const auto guard = epochs_.Enter();
-  return CheckRouteIn(CurrentState(), range_version);
+  const auto guard = states_.Enter();
+  return CheckRouteIn(states_.Current(), range_version);
 }
 
 // Called during apply, so the result must depend only on the state.
@@ -154,20 +143,20 @@ Status Shard::CheckRouteIn(const ShardState& state, uint64_t range_version) cons
 }
 
 Fence Shard::fence() const {
-  const auto guard = epochs_.Enter();
-  const ShardState& state = CurrentState();
+  const auto guard = states_.Enter();
+  const ShardState& state = states_.Current();
   const uint64_t by_alias = state.fence_by_alias;
   return {state.fence_by_name, by_alias};
 }
 
 bool Shard::IsDescribedInLog() const {
-  const auto guard = epochs_.Enter();
-  return CurrentState().is_described_in_log.load(std::memory_order_relaxed);
+  const auto guard = states_.Enter();
+  return states_.Current().is_described_in_log.load(std::memory_order_relaxed);
 }
 
 LogIndex Shard::DurableIndex() const {
-  const auto guard = epochs_.Enter();
-  const ShardState& state = CurrentState();
+  const auto guard = states_.Enter();
+  const ShardState& state = states_.Current();
   return std::min(state.store->DurableApplied(),
                   LogIndex(state.checkpoint_applied.load(std::memory_order_acquire)));
 }
@@ -176,7 +165,7 @@ LogIndex Shard::DurableIndex() const {
 // throttles log replay, so it could need twice the memory that the shard used before the restart.
 void Shard::RelieveMemory() {
   if (environment_.memory == nullptr) return;
-  const std::shared_ptr<ShardState> state = SharedState();
+  const std::shared_ptr<ShardState> state = states_.Shared();
   const auto has_backlog = [&] {
     for (size_t number = 0; number < state->store->schema().size(); ++number) {
       const index::IndexStats stats = state->index->Stats(number);
@@ -193,8 +182,8 @@ void Shard::RelieveMemory() {
 
 StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> entries) {
   RelieveMemory();
-  MutexLock lock(apply_mutex_);
-  std::shared_ptr<ShardState> state = SharedState();
+  MutexLock lock(states_.apply_mutex());
+  std::shared_ptr<ShardState> state = states_.Shared();
   VECTRON_RETURN_IF_ERROR(state->CorruptionStatus());
   VECTRON_RETURN_IF_ERROR(state->failure);
   std::vector<ApplyResult> results;
@@ -297,7 +286,7 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyNext(std::shared_ptr<ShardState>*
   const auto blank_count = static_cast<size_t>(first_command - entries.begin());
   if (blank_count > 0) return ApplyBatch(**state, entries.first(blank_count));
   VECTRON_RETURN_IF_ERROR(LearnDescription(**state, entries.front()));
-  *state = SharedState();
+  *state = states_.Shared();
   return ApplyBatch(**state, entries);
 }
 
@@ -308,7 +297,7 @@ Status Shard::LearnDescription(const ShardState& blank, const CommittedEntry& en
     first.description = std::make_shared<const Description>(options_.description);
   }
   return ReplaceState([&](const std::string& next) {
-    return ShardState::Open(next, ShardState::Mode::kCreate, first, options_, environment_, &epochs_);
+    return ShardState::Open(next, ShardState::Mode::kCreate, first, options_, environment_, states_.epochs());
   });
 }
 
@@ -453,12 +442,12 @@ Status Shard::RestoreSnapshot(const std::string& dir) {
     if (!memory->Fits(bytes)) VECTRON_RETURN_IF_ERROR(UnloadIndex());
     VECTRON_RETURN_IF_ERROR(Annotate(memory->Reserve(bytes), context));
   }
-  MutexLock lock(apply_mutex_);
+  MutexLock lock(states_.apply_mutex());
   const Status status = ReplaceState([&](const std::string& next)
                                          -> StatusOr<std::shared_ptr<ShardState>> {
     VECTRON_RETURN_IF_ERROR(storage::CloneTree(dir, next, IsMutable));
     const ShardState::InitialState first{std::make_shared<const Description>(options_.description), {}};
-    return ShardState::Open(next, ShardState::Mode::kAdopt, first, options_, environment_, &epochs_);
+    return ShardState::Open(next, ShardState::Mode::kAdopt, first, options_, environment_, states_.epochs());
   });
   if (reserves) memory->Unreserve(bytes);
   return Annotate(status, context);
@@ -467,19 +456,19 @@ Status Shard::RestoreSnapshot(const std::string& dir) {
 Status Shard::UnloadIndex() {
   std::weak_ptr<ShardState> loaded;
   {
-    MutexLock lock(apply_mutex_);
-    const std::shared_ptr<ShardState> old = SharedState();
+    MutexLock lock(states_.apply_mutex());
+    const std::shared_ptr<ShardState> old = states_.Shared();
     auto empty =
         std::make_shared<ShardState>(old->path, old->store, options_, environment_.clock->Now());
     VECTRON_ASSIGN_OR_RETURN(empty->index,
-                             PointIndex::Create(old->store->schema(), &epochs_, old->path));
+                             PointIndex::Create(old->store->schema(), states_.epochs(), old->path));
     empty->Publish(old->store_state);
     empty->index_applied = old->index_applied.load();
     // Keeps reads, writes and checkpoints away from the empty index.
     empty->serveable_from = Next(old->stored());
     empty->failure =
         MakeError(Reason::kUnavailable, "the index was unloaded to restore a snapshot");
-    loaded = SwapState(std::move(empty));
+    loaded = states_.Swap(std::move(empty));
   }
   const Deadline deadline = SystemClock().Now() + kUnloadTimeout;
   while (!loaded.expired() && SystemClock().Now() < deadline) {
@@ -498,18 +487,8 @@ Status Shard::ReplaceState(const MakeState& make) {
     storage::RemoveTree(path).IgnoreError();
     return status;
   }
-  SwapState(*std::move(next))->replaced = true;
+  states_.Swap(*std::move(next))->replaced = true;
   return OkStatus();
-}
-
-std::shared_ptr<ShardState> Shard::SwapState(std::shared_ptr<ShardState> next) {
-  std::shared_ptr<ShardState> old = SharedState();
-  SetState(std::move(next));
-  // After two epochs, no reader can still be using the old state.
-  const uint64_t epoch = epochs_.Epoch();
-  while (epochs_.TryAdvance() < epoch + 2) SleepUntil(SystemClock().Now() + kPollPeriod);
-  old->store->database().CancelManualCompactions();
-  return old;
 }
 
 }  // namespace vectron::shard

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -25,10 +24,10 @@
 #include "model/payload/filter.h"
 #include "shard/description.h"
 #include "shard/garbage.h"
-#include "shard/read_epochs.h"
 #include "shard/shard_options.h"
 #include "shard/state_directory.h"
 #include "shard/state_hash.h"
+#include "shard/state_holder.h"
 #include "storage/database.h"
 #include "storage/shared_resources.h"
 
@@ -189,12 +188,6 @@ class Shard : public consensus::StateMachine {
 
   Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory);
 
-  // The result is valid while the caller holds a guard from epochs_.
-  const ShardState& CurrentState() const { return *current_.load(std::memory_order_acquire); }
-  // Returns an owning reference, for long-running operations.
-  std::shared_ptr<ShardState> SharedState() const;
-  void SetState(std::shared_ptr<ShardState> state);
-
   // A parsed filter, with the payload indexes and read view to evaluate it against.
   struct FilterContext;
   class Explainer;
@@ -236,37 +229,34 @@ class Shard : public consensus::StateMachine {
   void LogReady(const ShardState& state) const;
   // Brings the index up to date with entries that the store has already applied.
   Status Replay(ShardState& state, std::span<const consensus::CommittedEntry> entries)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   // Updates these points in the index to match the store.
   Status ReconcileIndex(ShardState& state, std::span<const PointId> ids)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   // Applies a prefix of `entries` and returns its results. If `*state` is blank, the first entry
   // with a command initializes the shard and replaces `*state`.
   StatusOr<std::vector<consensus::ApplyResult>> ApplyNext(
       std::shared_ptr<ShardState>* state, std::span<const consensus::CommittedEntry> entries)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   Status LearnDescription(const ShardState& blank, const consensus::CommittedEntry& entry)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   StatusOr<Command> Decode(const consensus::CommittedEntry& entry) const;
   Status CheckRouteIn(const ShardState& state, uint64_t range_version) const;
   // Applies as many entries as fit in one write batch and returns their results.
   StatusOr<std::vector<consensus::ApplyResult>> ApplyBatch(
       ShardState& state, std::span<const consensus::CommittedEntry> entries)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   StatusOr<std::vector<consensus::ApplyResult>> StageBatch(
       ShardState& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   // Reserves disk space for the vectors that `stage` adds to the index.
   static Status ReserveDiskSpace(ShardState& state, const WriteStage& stage);
   Status ApplyToIndex(ShardState& state, const WriteStage& stage)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   using MakeState = std::function<StatusOr<std::shared_ptr<ShardState>>(const std::string& path)>;
   // Atomically replaces the current state, on disk and in memory, with the one that `make` creates.
-  Status ReplaceState(const MakeState& make) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
+  Status ReplaceState(const MakeState& make) ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
 
-  // Installs `next` as the in-memory state. Returns the previous one once no read uses it.
-  std::shared_ptr<ShardState> SwapState(std::shared_ptr<ShardState> next)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
   // Frees the index without changing any files. The shard serves nothing until a snapshot is
   // restored.
   Status UnloadIndex();
@@ -296,22 +286,15 @@ class Shard : public consensus::StateMachine {
   const ShardOptions options_;
   const ShardEnvironment environment_;
 
-  // Protects readers of current_ and of the ids that index labels refer to.
-  ReadEpochs epochs_;
-  std::atomic<ShardState*> current_{nullptr};
-  mutable Mutex state_mutex_;
-  std::shared_ptr<ShardState> state_ ABSL_GUARDED_BY(state_mutex_);
+  StateHolder states_;
 
-  // Serializes checkpoints. Acquired before apply_mutex_.
+  // Serializes checkpoints. Acquired before the apply mutex.
   Mutex checkpoint_mutex_;
-  // Held by Apply, and briefly by checkpoints, snapshots and filtered reads to get a consistent
-  // view.
-  mutable Mutex apply_mutex_;
-  StateDirectory directory_ ABSL_GUARDED_BY(apply_mutex_);
+  StateDirectory directory_ ABSL_GUARDED_BY(states_.apply_mutex());
   // Results of the entries that the last Apply call completed before it failed.
-  std::map<LogIndex, consensus::ApplyResult> unreported_ ABSL_GUARDED_BY(apply_mutex_);
+  std::map<LogIndex, consensus::ApplyResult> unreported_ ABSL_GUARDED_BY(states_.apply_mutex());
   // Work units used by the current Apply call.
-  uint64_t turn_work_ ABSL_GUARDED_BY(apply_mutex_) = 0;
+  uint64_t turn_work_ ABSL_GUARDED_BY(states_.apply_mutex()) = 0;
 
   Mutex background_mutex_;
   CondVar background_done_;

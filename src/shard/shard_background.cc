@@ -14,8 +14,8 @@
 namespace vectron::shard {
 
 bool Shard::DoIndexWork(size_t count_max) {
-  const auto guard = epochs_.Enter();
-  return CurrentState().index->DoWork(count_max);
+  const auto guard = states_.Enter();
+  return states_.Current().index->DoWork(count_max);
 }
 
 void Shard::StartBackground(std::function<void()> task, ThreadPool* pool) {
@@ -30,7 +30,7 @@ void Shard::StartBackground(std::function<void()> task, ThreadPool* pool) {
 }
 
 void Shard::RequestFlush() {
-  SharedState()->checkpoint_policy.Request();
+  states_.Shared()->checkpoint_policy.Request();
   StartFlush();
 }
 
@@ -59,14 +59,14 @@ void Shard::RunFlushes() {
 
 Status Shard::Checkpoint(CheckpointRule rule) {
   MutexLock serial(checkpoint_mutex_);
-  const std::shared_ptr<ShardState> state = SharedState();
+  const std::shared_ptr<ShardState> state = states_.Shared();
   PointIndex::CutPtr cut;  // must be destroyed before `state`
   LogIndex applied;
   CheckpointPolicy& policy = state->checkpoint_policy;
   CheckpointPolicy::Observed observed;
   bool unchanged = false;
   {
-    MutexLock lock(apply_mutex_);
+    MutexLock lock(states_.apply_mutex());
     VECTRON_RETURN_IF_ERROR(state->failure);
     applied = LogIndex(state->index_applied.load());
     observed = state->index->Observe();
@@ -93,7 +93,7 @@ Status Shard::Checkpoint(CheckpointRule rule) {
 }
 
 void Shard::Tick() {
-  const std::shared_ptr<ShardState> state = SharedState();
+  const std::shared_ptr<ShardState> state = states_.Shared();
   const TimePoint now = environment_.clock->Now();
   if (!state->CorruptionStatus().ok()) return;
   const Status store_error = state->store->database().BackgroundError();
@@ -111,13 +111,13 @@ void Shard::Tick() {
 }
 
 Garbage Shard::garbage() const {
-  const std::shared_ptr<ShardState> state = SharedState();
+  const std::shared_ptr<ShardState> state = states_.Shared();
   MutexLock lock(state->hash_mutex);
   return state->published_garbage;
 }
 
 StatusOr<Shard::ScrubProgress> Shard::Scrub(uint64_t bytes_max) {
-  const std::shared_ptr<ShardState> state = SharedState();
+  const std::shared_ptr<ShardState> state = states_.Shared();
   VECTRON_RETURN_IF_ERROR(state->CorruptionStatus());
   const storage::Database& database = state->store->database();
   if (state->scrub == nullptr) {
@@ -140,7 +140,7 @@ Status Shard::Close() {
 }
 
 StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
-  const std::shared_ptr<ShardState> state = SharedState();
+  const std::shared_ptr<ShardState> state = states_.Shared();
   VECTRON_RETURN_IF_ERROR(state->CheckServeable());
   VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
   // Flush without the lock first, so that Apply is blocked only for the remainder.
@@ -148,7 +148,7 @@ StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
   PointIndex::CutPtr cut;
   LogIndex applied;
   {
-    MutexLock lock(apply_mutex_);
+    MutexLock lock(states_.apply_mutex());
     VECTRON_RETURN_IF_ERROR(state->failure);
     applied = state->applied();
     cut = state->index->MakeCut();

@@ -267,8 +267,8 @@ StatusOr<std::optional<float>> Shard::ScoreStoredPoint(const ShardState& state, 
 
 StatusOr<std::vector<Record>> Shard::Get(std::span<const PointId> ids, const Select& select,
                                          const ReadLimits& limits) const {
-  const auto guard = epochs_.Enter();
-  const ShardState& state = CurrentState();
+  const auto guard = states_.Enter();
+  const ShardState& state = states_.Current();
   VECTRON_RETURN_IF_ERROR(state.CheckServeable());
   auto records = GetFrom(state, ids, select, limits);
   if (!records.ok()) return state.RecordIfCorrupt(records.status());
@@ -423,8 +423,8 @@ StatusOr<ScrollPage> Shard::ScrollIn(const ShardState& state, const ScrollQuery&
 }
 
 ShardStats Shard::Stats() const {
-  const auto guard = epochs_.Enter();
-  const ShardState& state = CurrentState();
+  const auto guard = states_.Enter();
+  const ShardState& state = states_.Current();
   ShardStats stats;
   stats.applied = state.applied();
   stats.point_count = state.point_count.load(std::memory_order_relaxed);
@@ -440,18 +440,18 @@ ShardStats Shard::Stats() const {
 }
 
 storage::DatabaseStats Shard::StoreStats() const {
-  const auto guard = epochs_.Enter();
-  return CurrentState().store->database().Stats();
+  const auto guard = states_.Enter();
+  return states_.Current().store->database().Stats();
 }
 
 Status Shard::StoreHealth() const {
-  const auto guard = epochs_.Enter();
-  return CurrentState().store->database().BackgroundError();
+  const auto guard = states_.Enter();
+  return states_.Current().store->database().BackgroundError();
 }
 
 Status Shard::CorruptionStatus() const {
-  const auto guard = epochs_.Enter();
-  return CurrentState().CorruptionStatus();
+  const auto guard = states_.Enter();
+  return states_.Current().CorruptionStatus();
 }
 
 // Assumes 4 ns to scan the 128 bytes of an 8-bit code with 128 dimensions. Floats take four times
@@ -468,8 +468,8 @@ uint64_t Shard::UnindexedCountMax(const VectorConfig& config) const {
 }
 
 double Shard::IndexingBacklog() const {
-  const auto guard = epochs_.Enter();
-  const ShardState& state = CurrentState();
+  const auto guard = states_.Enter();
+  const ShardState& state = states_.Current();
   double fill = 0;
   for (size_t number = 0; number < state.store->schema().size(); ++number) {
     const auto pending = static_cast<double>(state.index->Stats(number).unindexed_vector_count);
@@ -480,19 +480,19 @@ double Shard::IndexingBacklog() const {
 }
 
 StateHash Shard::CurrentStateHash() const {
-  const auto guard = epochs_.Enter();
-  return CurrentState().hash();
+  const auto guard = states_.Enter();
+  return states_.Current().hash();
 }
 
 StatusOr<StateHash> Shard::ComputeStateHash() const {
   VECTRON_ASSIGN_OR_RETURN(const Store::HashCheck check,
-                           SharedState()->store->CheckHash([] { return OkStatus(); }));
+                           states_.Shared()->store->CheckHash([] { return OkStatus(); }));
   return check.computed;
 }
 
 StatusOr<StateHash> Shard::Verify(LogIndex mark,
                                   const std::function<Status()>& check_cancelled) const {
-  const std::shared_ptr<ShardState> state = SharedState();
+  const std::shared_ptr<ShardState> state = states_.Shared();
   const std::optional<StateHash> marked = state->HashAt(mark);
   if (!marked.has_value()) {
     return MakeError(Reason::kUnavailable,

@@ -111,7 +111,7 @@ inline std::string FilterOrAll(const std::string& filter) { return filter.empty(
 
 template <typename Read>
 auto Shard::ReadFrom(const std::string& filter, Read&& read, const PayloadPath* values) const {
-  using Result = decltype(read(CurrentState(), nullptr));
+  using Result = decltype(read(states_.Current(), nullptr));
   FilterContext filter_context;
   filter_context.values = values;
   if (!filter.empty()) {
@@ -124,8 +124,8 @@ auto Shard::ReadFrom(const std::string& filter, Read&& read, const PayloadPath* 
       const Status prepared = PrepareFilterContext(&filter_context);
       if (!prepared.ok()) return Result(prepared);
     }
-    const auto guard = epochs_.Enter();
-    const ShardState& state = CurrentState();
+    const auto guard = states_.Enter();
+    const ShardState& state = states_.Current();
     const Status serveable = state.CheckServeable();
     if (!serveable.ok()) return Result(serveable);
     // A snapshot restore may have replaced the prepared state.

@@ -107,7 +107,7 @@ struct ShardState {
   LogIndex replay_from;     // The index's applied index at Open.
   LogIndex serveable_from;  // The store's applied index at Open.
 
-  // Guarded by Shard::apply_mutex_.
+  // Guarded by StateHolder::apply_mutex().
   consensus::SessionTable sessions;
   StoreState store_state;
   // Set by an error that left the store and the index inconsistent. No more entries are applied
@@ -116,7 +116,7 @@ struct ShardState {
 
   IdSetVersions id_sets;  // Refers to the version numbers in `columns`.
 
-  // Written under Shard::apply_mutex_. May be read without it.
+  // Written under StateHolder::apply_mutex(). May be read without it.
   std::atomic<uint64_t> store_applied{0};
   // Like store_applied, but advanced before the store is written, so it is an upper bound on the
   // entries that a reader can observe.
@@ -141,7 +141,7 @@ struct ShardState {
   std::deque<StateHash> marks ABSL_GUARDED_BY(hash_mutex);  // Only the most recent ones.
 
   // Returns the payload indexes, or null if no filter has needed them yet. They are replaced and
-  // modified under Shard::apply_mutex_.
+  // modified under StateHolder::apply_mutex().
   std::shared_ptr<PayloadIndexes> Columns() const {
     MutexLock lock(columns_mutex);
     return columns;

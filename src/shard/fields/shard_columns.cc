@@ -19,7 +19,7 @@ constexpr uint32_t kFinalCatchUpVersionsMax = 1'000;
 }  // namespace
 
 Status Shard::PrepareFilterContext(FilterContext* filter_context) const {
-  const std::shared_ptr<ShardState> state = SharedState();
+  const std::shared_ptr<ShardState> state = states_.Shared();
   if (!state->serveable()) return OkStatus();  // the read will report the error
   filter_context->state = state;
   for (;;) {
@@ -35,14 +35,14 @@ Status Shard::PrepareFilterContext(FilterContext* filter_context) const {
 }
 
 bool Shard::HasPayloadIndexes(const std::string& filter) const {
-  const std::shared_ptr<ShardState> state = SharedState();
+  const std::shared_ptr<ShardState> state = states_.Shared();
   MutexLock lock(state->columns_mutex);
   return state->prepared_filter == filter;
 }
 
 uint64_t Shard::CountUnindexedPayloads(const std::string& filter) const {
   if (filter.empty() || HasPayloadIndexes(filter)) return 0;
-  const std::shared_ptr<ShardState> state = SharedState();
+  const std::shared_ptr<ShardState> state = states_.Shared();
   const uint64_t count = state->point_count.load(std::memory_order_relaxed);
   const std::shared_ptr<PayloadIndexes> columns = state->Columns();
   if (count == 0 || columns == nullptr) return count;
@@ -93,7 +93,7 @@ Status Shard::AcquireReadView(ShardState& state, FilterContext* filter_context) 
     filter_context->view = filter_context->columns->Latest();
     if (filter_context->view != nullptr) return OkStatus();
   }
-  MutexLock lock(apply_mutex_);
+  MutexLock lock(states_.apply_mutex());
   VECTRON_RETURN_IF_ERROR(state.failure);
   filter_context->columns = state.Columns();
   if (filter_context->columns == nullptr) {
@@ -153,7 +153,7 @@ Status Shard::RunColumnBuild(ShardState& state, const FilterContext& filter_cont
     VECTRON_RETURN_IF_ERROR(AcquireReadView(state, &latest));
     if (latest.columns != filter_context.columns) return OkStatus();  // the indexes were replaced
   }
-  MutexLock lock(apply_mutex_);
+  MutexLock lock(states_.apply_mutex());
   VECTRON_RETURN_IF_ERROR(state.failure);
   if (state.Columns() != filter_context.columns) return OkStatus();
   VECTRON_RETURN_IF_ERROR(columns.AdvanceBuild(*columns.PublishView(state.applied()), &pending));

@@ -1,0 +1,53 @@
+#pragma once
+
+#include <atomic>
+#include <memory>
+
+#include "base/mutex.h"
+#include "shard/read_epochs.h"
+
+namespace vectron::shard {
+
+struct ShardState;
+
+// Owns a shard's current ShardState and synchronizes access to it. A read uses Current() under an
+// epoch guard, which takes no lock. A long-running operation holds a reference from Shared(), which
+// keeps the state alive even if it is replaced. A writer also holds apply_mutex().
+//
+// Invariants: after Set there is always a state, and Current() and Shared() refer to the same one.
+// A replaced state is not freed while a guard under which it was current exists.
+//
+// Thread-safe. Lock order: Checkpointer's mutex, then apply_mutex(), then this class's internal
+// mutex or those of ShardState. Do not wait for apply_mutex() under an epoch guard, because Swap
+// holds it while it waits for the guards.
+class StateHolder {
+ public:
+  [[nodiscard]] ReadEpochs::Guard Enter() const { return epochs_.Enter(); }
+  // The result is valid while the caller holds a guard from Enter.
+  const ShardState& Current() const { return *current_.load(std::memory_order_acquire); }
+  // Returns an owning reference, or null before Set.
+  std::shared_ptr<ShardState> Shared() const;
+
+  // Installs `state` without waiting for readers. Use Swap for all but the first state.
+  void Set(std::shared_ptr<ShardState> state);
+  // Installs `next`. Returns the previous state once no read uses it.
+  std::shared_ptr<ShardState> Swap(std::shared_ptr<ShardState> next)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
+
+  // Held by Apply, and briefly by checkpoints, snapshots, compactions and filtered reads to get a
+  // consistent view.
+  Mutex& apply_mutex() const ABSL_LOCK_RETURNED(apply_mutex_) { return apply_mutex_; }
+  // For creating a PointIndex, which uses the same epochs.
+  ReadEpochs* epochs() { return &epochs_; }
+
+ private:
+  // Protects readers of current_ and of the ids that index labels refer to. Declared first so that
+  // it outlives state_.
+  ReadEpochs epochs_;
+  std::atomic<ShardState*> current_{nullptr};
+  mutable Mutex state_mutex_;
+  std::shared_ptr<ShardState> state_ ABSL_GUARDED_BY(state_mutex_);
+  mutable Mutex apply_mutex_;
+};
+
+}  // namespace vectron::shard
