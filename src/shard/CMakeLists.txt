@@ -1,5 +1,6 @@
 vectron_library(vectron_shard
   SOURCES
+    background_runner.cc
     checkpoint_policy.cc
     command.cc
     compaction.cc

@@ -97,9 +97,7 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
 Shard::~Shard() {
   // There is no state if Open failed.
   if (const auto state = states_.Shared()) state->store->database().CancelManualCompactions();
-  MutexLock lock(background_mutex_);
-  closing_ = true;
-  while (background_running_) background_done_.Wait(background_mutex_);
+  background_.Stop();
 }
 
 LogIndex Shard::AppliedIndex() const {

@@ -22,6 +22,7 @@
 #include "model/data_ops.h"
 #include "model/fence.h"
 #include "model/payload/filter.h"
+#include "shard/background_runner.h"
 #include "shard/description.h"
 #include "shard/garbage.h"
 #include "shard/shard_options.h"
@@ -265,11 +266,6 @@ class Shard : public consensus::StateMachine {
   Status Checkpoint(CheckpointRule rule);
   void StartFlush();
   void RunFlushes();
-  // Runs `task` on `pool`, unless this shard already has a task queued or running.
-  void StartBackground(std::function<void()> task, ThreadPool* pool);
-  void StartBackground(std::function<void()> task) {
-    StartBackground(std::move(task), environment_.background);
-  }
 
   // Fills in the fields in `select` for the hits of a search that observed the log up to `seen`.
   // Points written since then are rescored, so that each hit's score, vectors and payload belong to
@@ -287,6 +283,7 @@ class Shard : public consensus::StateMachine {
   const ShardEnvironment environment_;
 
   StateHolder states_;
+  BackgroundRunner background_;
 
   // Serializes checkpoints. Acquired before the apply mutex.
   Mutex checkpoint_mutex_;
@@ -295,13 +292,6 @@ class Shard : public consensus::StateMachine {
   std::map<LogIndex, consensus::ApplyResult> unreported_ ABSL_GUARDED_BY(states_.apply_mutex());
   // Work units used by the current Apply call.
   uint64_t turn_work_ ABSL_GUARDED_BY(states_.apply_mutex()) = 0;
-
-  Mutex background_mutex_;
-  CondVar background_done_;
-  bool background_running_ ABSL_GUARDED_BY(background_mutex_) = false;
-  bool closing_ ABSL_GUARDED_BY(background_mutex_) = false;
-  // A flush was requested and has not started yet.
-  bool flush_wanted_ ABSL_GUARDED_BY(background_mutex_) = false;
 };
 
 }  // namespace vectron::shard

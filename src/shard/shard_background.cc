@@ -18,37 +18,18 @@ bool Shard::DoIndexWork(size_t count_max) {
   return states_.Current().index->DoWork(count_max);
 }
 
-void Shard::StartBackground(std::function<void()> task, ThreadPool* pool) {
-  MutexLock lock(background_mutex_);
-  if (background_running_ || closing_) return;
-  background_running_ = pool->TrySubmit([this, task = std::move(task)] {
-    task();
-    MutexLock done_lock(background_mutex_);
-    background_running_ = false;
-    background_done_.NotifyAll();
-  });
-}
-
 void Shard::RequestFlush() {
   states_.Shared()->checkpoint_policy.Request();
   StartFlush();
 }
 
 void Shard::StartFlush() {
-  {
-    MutexLock lock(background_mutex_);
-    flush_wanted_ = true;
-  }
-  StartBackground([this] { RunFlushes(); });
+  background_.SetFlushWanted();
+  background_.Start([this] { RunFlushes(); }, environment_.background);
 }
 
 void Shard::RunFlushes() {
-  while (true) {
-    {
-      MutexLock lock(background_mutex_);
-      if (!flush_wanted_ || closing_) return;
-      flush_wanted_ = false;
-    }
+  while (background_.TakeFlushWanted()) {
     const Status status = Checkpoint(CheckpointRule::kIfDue);
     if (status.ok()) continue;
     VECTRON_LOG_WARN("shard {}: flush or checkpoint failed: {}", options_.shard.value(),
@@ -104,7 +85,8 @@ void Shard::Tick() {
   if (!store_error.ok()) {
     // RocksDB resumes by itself after the out-of-space errors that it recognizes. This covers the
     // other cases. Resume logs the outcome.
-    StartBackground([state] { state->store->database().Resume().IgnoreError(); });
+    background_.Start([state] { state->store->database().Resume().IgnoreError(); },
+                      environment_.background);
     return;
   }
   if (state->checkpoint_policy.IsDue(state->index->Observe(), now)) StartFlush();
@@ -130,11 +112,7 @@ StatusOr<Shard::ScrubProgress> Shard::Scrub(uint64_t bytes_max) {
 }
 
 Status Shard::Close() {
-  {
-    MutexLock lock(background_mutex_);
-    closing_ = true;
-    while (background_running_) background_done_.Wait(background_mutex_);
-  }
+  background_.Stop();
   VECTRON_RETURN_IF_ERROR(CorruptionStatus());
   return Checkpoint(CheckpointRule::kIfChanged);
 }

@@ -80,7 +80,7 @@ void Shard::SyncPayloadIndexes(const std::string& filter) {
   };
   // Filtered reads wait for columns under construction, and writes wait while version numbers are
   // assigned, so avoid the background pool.
-  StartBackground(prepare, environment_.foreground != nullptr ? environment_.foreground
+  background_.Start(prepare, environment_.foreground != nullptr ? environment_.foreground
                                                               : environment_.background);
 }
 

@@ -1,0 +1,39 @@
+#pragma once
+
+#include <functional>
+
+#include "base/mutex.h"
+#include "base/thread_pool.h"
+
+namespace vectron::shard {
+
+// Runs one shard's background tasks (flushes, payload index builds, resuming the store) on shared
+// thread pools.
+//
+// Invariants: at most one task is queued or running, and none is submitted after Stop. The owner
+// must call Stop before it destroys this object or anything that a task uses.
+//
+// Thread-safe. Tasks run without the internal mutex.
+class BackgroundRunner {
+ public:
+  // Submits `task` to `pool`. Drops it if another task is queued or running, if the pool rejects
+  // it, or after Stop.
+  void Start(std::function<void()> task, ThreadPool* pool);
+  // Waits for the current task and rejects further ones. Idempotent. Must not be called by a task.
+  void Stop();
+
+  // Records a flush request, so that a flush task that is already running does another round.
+  void SetFlushWanted();
+  // Consumes the flush request. Returns false if there is none or Stop has been called.
+  bool TakeFlushWanted();
+
+ private:
+  Mutex mutex_;
+  CondVar done_;
+  bool running_ ABSL_GUARDED_BY(mutex_) = false;
+  bool closing_ ABSL_GUARDED_BY(mutex_) = false;
+  // A flush was requested and has not started yet.
+  bool flush_wanted_ ABSL_GUARDED_BY(mutex_) = false;
+};
+
+}  // namespace vectron::shard
