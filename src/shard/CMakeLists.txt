@@ -2,6 +2,7 @@ vectron_library(vectron_shard
   SOURCES
     background_runner.cc
     checkpoint_policy.cc
+    checkpointer.cc
     command.cc
     compaction.cc
     description.cc
@@ -25,7 +26,6 @@ vectron_library(vectron_shard
     sets/id_set_versions.cc
     sets/shard_id_sets.cc
     shard.cc
-    shard_background.cc
     shard_read.cc
     shard_state.cc
     shard_aggregation.cc

@@ -21,10 +21,10 @@ Compaction::Compaction(Shard* shard, std::atomic<bool>* cancelled)
 
 Status Compaction::Run() {
   VECTRON_RETURN_IF_ERROR(Begin());
-  auto rule = Shard::CheckpointRule::kIfChanged;
+  auto rule = CheckpointRule::kIfChanged;
   if (garbage_.vector_count > 0) {
     // Even an up-to-date checkpoint may still contain deleted vectors as graph nodes.
-    rule = Shard::CheckpointRule::kAlways;
+    rule = CheckpointRule::kAlways;
     VECTRON_RETURN_IF_ERROR(PurgeIndex());
     for (size_t vector = 0; vector < state_->store->schema().size(); ++vector) {
       VECTRON_RETURN_IF_ERROR(DefragmentIndex(vector));
@@ -33,7 +33,7 @@ Status Compaction::Run() {
   }
   // Checkpoint first: until then, a restart would need the memory that was just freed. If the disk
   // is too full, purging the store may free enough space for the next attempt.
-  Status status = shard_.Checkpoint(rule);
+  Status status = shard_.checkpointer_.Checkpoint(rule);
   if (!garbage_.empty()) status.Update(PurgeStore());
   VECTRON_RETURN_IF_ERROR(CheckActive());
   return state_->RecordIfCorrupt(status);

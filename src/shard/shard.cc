@@ -62,6 +62,7 @@ std::vector<PointId> TouchedIds(const WriteOp& write) {
 Shard::Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory)
     : options_(std::move(options)),
       environment_(std::move(environment)),
+      checkpointer_(options_, environment_, &states_, &background_),
       directory_(std::move(directory)) {}
 
 StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
@@ -429,6 +430,34 @@ Status Shard::ApplyToIndex(ShardState& state, const WriteStage& stage) {
   return OkStatus();
 }
 
+void Shard::RequestFlush() {
+  states_.Shared()->checkpoint_policy.Request();
+  checkpointer_.StartFlush();
+}
+
+StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
+  const std::shared_ptr<ShardState> state = states_.Shared();
+  VECTRON_RETURN_IF_ERROR(state->CheckServeable());
+  VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
+  // Flush without the lock first, so that Apply is blocked only for the remainder.
+  VECTRON_RETURN_IF_ERROR(state->store->database().Flush());
+  PointIndex::CutPtr cut;
+  LogIndex applied;
+  {
+    MutexLock lock(states_.apply_mutex());
+    VECTRON_RETURN_IF_ERROR(state->failure);
+    applied = state->applied();
+    cut = state->index->MakeCut();
+    VECTRON_RETURN_IF_ERROR(state->store->database().Checkpoint(dir + "/store"));
+  }
+  VECTRON_RETURN_IF_ERROR(
+      WriteFileAtomically(dir + kIndexBytesFile, std::to_string(Stats().index_bytes)));
+  IndexCheckpoints checkpoints(dir + "/index");
+  VECTRON_RETURN_IF_ERROR(
+      checkpoints.Write(*state->index, *cut, applied, options_.checkpoint_bytes_per_second_max));
+  return applied;
+}
+
 Status Shard::RestoreSnapshot(const std::string& dir) {
   const std::string context = fmt::format("shard {}: snapshot {}", options_.shard.value(), dir);
   MemoryLimit* const memory = environment_.memory;
@@ -487,6 +516,55 @@ Status Shard::ReplaceState(const MakeState& make) {
   }
   states_.Swap(*std::move(next))->replaced = true;
   return OkStatus();
+}
+
+bool Shard::DoIndexWork(size_t count_max) {
+  const auto guard = states_.Enter();
+  return states_.Current().index->DoWork(count_max);
+}
+
+void Shard::Tick() {
+  const std::shared_ptr<ShardState> state = states_.Shared();
+  const TimePoint now = environment_.clock->Now();
+  if (!state->CorruptionStatus().ok()) return;
+  const Status store_error = state->store->database().BackgroundError();
+  if (ReasonOf(store_error) == Reason::kCorruption) {
+    state->RecordIfCorrupt(store_error).IgnoreError();  // detected by a RocksDB compaction
+    return;
+  }
+  if (!store_error.ok()) {
+    // RocksDB resumes by itself after the out-of-space errors that it recognizes. This covers the
+    // other cases. Resume logs the outcome.
+    background_.Start([state] { state->store->database().Resume().IgnoreError(); },
+                      environment_.background);
+    return;
+  }
+  if (state->checkpoint_policy.IsDue(state->index->Observe(), now)) checkpointer_.StartFlush();
+}
+
+Garbage Shard::garbage() const {
+  const std::shared_ptr<ShardState> state = states_.Shared();
+  MutexLock lock(state->hash_mutex);
+  return state->published_garbage;
+}
+
+StatusOr<Shard::ScrubProgress> Shard::Scrub(uint64_t bytes_max) {
+  const std::shared_ptr<ShardState> state = states_.Shared();
+  VECTRON_RETURN_IF_ERROR(state->CorruptionStatus());
+  const storage::Database& database = state->store->database();
+  if (state->scrub == nullptr) {
+    VECTRON_ASSIGN_OR_RETURN(state->scrub, storage::FileScrub::Begin(database));
+  }
+  const auto progress = state->scrub->Step(bytes_max);
+  if (!progress.ok()) return state->RecordIfCorrupt(progress.status());
+  if (progress->is_last) state->scrub.reset();
+  return ScrubProgress{progress->read_bytes, progress->is_last};
+}
+
+Status Shard::Close() {
+  background_.Stop();
+  VECTRON_RETURN_IF_ERROR(CorruptionStatus());
+  return checkpointer_.Checkpoint(CheckpointRule::kIfChanged);
 }
 
 }  // namespace vectron::shard

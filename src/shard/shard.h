@@ -23,6 +23,7 @@
 #include "model/fence.h"
 #include "model/payload/filter.h"
 #include "shard/background_runner.h"
+#include "shard/checkpointer.h"
 #include "shard/description.h"
 #include "shard/garbage.h"
 #include "shard/shard_options.h"
@@ -185,7 +186,6 @@ class Shard : public consensus::StateMachine {
 
  private:
   friend class Compaction;
-  enum class CheckpointRule { kAlways, kIfChanged, kIfDue };
 
   Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory);
 
@@ -263,9 +263,6 @@ class Shard : public consensus::StateMachine {
   Status UnloadIndex();
   // Under critical memory pressure, frees replaced vectors before more entries are applied.
   void RelieveMemory();
-  Status Checkpoint(CheckpointRule rule);
-  void StartFlush();
-  void RunFlushes();
 
   // Fills in the fields in `select` for the hits of a search that observed the log up to `seen`.
   // Points written since then are rescored, so that each hit's score, vectors and payload belong to
@@ -284,9 +281,8 @@ class Shard : public consensus::StateMachine {
 
   StateHolder states_;
   BackgroundRunner background_;
+  Checkpointer checkpointer_;
 
-  // Serializes checkpoints. Acquired before the apply mutex.
-  Mutex checkpoint_mutex_;
   StateDirectory directory_ ABSL_GUARDED_BY(states_.apply_mutex());
   // Results of the entries that the last Apply call completed before it failed.
   std::map<LogIndex, consensus::ApplyResult> unreported_ ABSL_GUARDED_BY(states_.apply_mutex());

@@ -154,9 +154,9 @@ struct ShardState {
   // The last filter that Shard::SyncPayloadIndexes completed for the current `columns`.
   std::string prepared_filter ABSL_GUARDED_BY(columns_mutex);
 
-  // Guarded by Shard::checkpoint_mutex_.
+  // Guarded by Checkpointer's mutex.
   IndexCheckpoints checkpoints;
-  // Written under Shard::checkpoint_mutex_. May be read without it.
+  // Written under Checkpointer's mutex. May be read without it.
   std::atomic<uint64_t> checkpoint_applied{0};
   CheckpointPolicy checkpoint_policy;
 

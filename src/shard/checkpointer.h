@@ -1,0 +1,58 @@
+#pragma once
+
+#include <cstdint>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "base/mutex.h"
+#include "base/thread_pool.h"
+#include "shard/background_runner.h"
+#include "shard/shard_options.h"
+#include "shard/state_holder.h"
+
+namespace vectron::shard {
+
+// When to write the vector index to disk.
+enum class CheckpointRule {
+  kAlways,
+  kIfChanged,  // If it differs from the last checkpoint.
+  kIfDue,      // If it differs and CheckpointPolicy says that a checkpoint is due.
+};
+
+// Makes a shard's applied entries durable by flushing the store and checkpointing the vector index.
+// This advances Shard::DurableIndex, up to which the Raft log may be truncated.
+//
+// Invariants: the store is flushed before the index is written, so a checkpoint is never ahead of
+// the store on disk. ShardState::checkpoint_applied advances only once the checkpoint is on disk.
+//
+// Thread-safe. Checkpoints run one at a time. They hold the apply mutex only to take a consistent
+// cut of the index, not during I/O.
+class Checkpointer {
+ public:
+  // `states` and `background` must outlive this object. Stop `background` before destroying it.
+  Checkpointer(const ShardOptions& options, const ShardEnvironment& environment,
+               const StateHolder* states, BackgroundRunner* background);
+
+  // Flushes the store and writes a checkpoint according to `rule`. If none is written and the index
+  // is unchanged, relabels the last one as current. The caller must not hold the apply mutex.
+  Status Checkpoint(CheckpointRule rule);
+  // Requests Checkpoint(kIfDue) in the background. If another kind of background task is running,
+  // the request stays pending until the next call.
+  void StartFlush();
+
+ private:
+  void RunFlushes();
+
+  const ShardId shard_id_;
+  const uint64_t bytes_per_second_max_;
+  const Clock& clock_;
+  ThreadPool* const pool_;
+  const StateHolder& states_;
+  BackgroundRunner& background_;
+
+  // Serializes checkpoints. Acquired before the apply mutex.
+  Mutex mutex_;
+};
+
+}  // namespace vectron::shard
