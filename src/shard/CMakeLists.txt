@@ -11,13 +11,13 @@ vectron_library(vectron_shard
     fields/payload_indexes.cc
     fields/geo_column.cc
     fields/version_set.cc
-    fields/shard_columns.cc
     fields/shard_order.cc
     fields/text_postings.cc
     id_table.cc
     index_checkpoints.cc
     key_pool.cc
     named_index.cc
+    payload_indexer.cc
     point_index.cc
     read_epochs.cc
     record.cc

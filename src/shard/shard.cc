@@ -63,6 +63,7 @@ Shard::Shard(ShardOptions options, ShardEnvironment environment, StateDirectory 
     : options_(std::move(options)),
       environment_(std::move(environment)),
       checkpointer_(options_, environment_, &states_, &background_),
+      payload_indexer_(options_.shard, environment_, &states_, &background_),
       directory_(std::move(directory)) {}
 
 StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
@@ -546,6 +547,18 @@ Garbage Shard::garbage() const {
   const std::shared_ptr<ShardState> state = states_.Shared();
   MutexLock lock(state->hash_mutex);
   return state->published_garbage;
+}
+
+void Shard::SyncPayloadIndexes(const std::string& filter) {
+  payload_indexer_.SyncPayloadIndexes(filter);
+}
+
+bool Shard::HasPayloadIndexes(const std::string& filter) const {
+  return payload_indexer_.HasPayloadIndexes(filter);
+}
+
+uint64_t Shard::CountUnindexedPayloads(const std::string& filter) const {
+  return payload_indexer_.CountUnindexedPayloads(filter);
 }
 
 StatusOr<Shard::ScrubProgress> Shard::Scrub(uint64_t bytes_max) {

@@ -26,6 +26,7 @@
 #include "shard/checkpointer.h"
 #include "shard/description.h"
 #include "shard/garbage.h"
+#include "shard/payload_indexer.h"
 #include "shard/shard_options.h"
 #include "shard/state_directory.h"
 #include "shard/state_hash.h"
@@ -189,20 +190,11 @@ class Shard : public consensus::StateMachine {
 
   Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory);
 
-  // A parsed filter, with the payload indexes and read view to evaluate it against.
-  struct FilterContext;
   class Explainer;
   // Returns read(state, filter_context), called under an epoch guard. The context is null if
   // `filter` is empty. If `values` is not null, the column for that path is prepared too.
   template <typename Read>
   auto ReadFrom(const std::string& filter, Read&& read, const PayloadPath* values = nullptr) const;
-  // Takes a read view between two writes and builds any missing columns, which scans all points.
-  // Must not be called under an epoch guard: it may wait for writes, which may wait for readers.
-  Status PrepareFilterContext(FilterContext* filter_context) const;
-  Status Declare(const std::string& filter, FilterContext* filter_context) const;
-  Status AcquireReadView(ShardState& state, FilterContext* filter_context) const;
-  Status BuildColumns(ShardState& state, const FilterContext& filter_context) const;
-  Status RunColumnBuild(ShardState& state, const FilterContext& filter_context) const;
 
   StatusOr<std::vector<ScoredRecord>> SearchIn(const ShardState& state, const SearchQuery& query,
                                                const FilterContext* filter_context,
@@ -282,6 +274,7 @@ class Shard : public consensus::StateMachine {
   StateHolder states_;
   BackgroundRunner background_;
   Checkpointer checkpointer_;
+  PayloadIndexer payload_indexer_;
 
   StateDirectory directory_ ABSL_GUARDED_BY(states_.apply_mutex());
   // Results of the entries that the last Apply call completed before it failed.

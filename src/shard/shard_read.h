@@ -16,6 +16,7 @@
 #include "model/data_ops.h"
 #include "model/payload/filter.h"
 #include "shard/fields/payload_indexes.h"
+#include "shard/filter_context.h"
 #include "shard/shard.h"
 #include "shard/shard_state.h"
 
@@ -96,16 +97,6 @@ class Shard::Explainer {
   TimePoint begin_;
 };
 
-struct Shard::FilterContext {
-  std::shared_ptr<ShardState> state;  // Declared first so that it outlives the other members.
-  Filter filter;
-  std::shared_ptr<PayloadIndexes> columns;
-  PayloadIndexes::ReadViewPtr view;
-  uint64_t relocations_ended = 0;       // ShardState::relocations_ended, read before `view` was taken.
-  const PayloadPath* values = nullptr;  // Optional extra path whose values the read needs.
-  bool declares = false;  // The filter lists the fields with a declared payload index.
-};
-
 // Turns an empty filter into a match-all filter, for reads that always need the payload indexes.
 inline std::string FilterOrAll(const std::string& filter) { return filter.empty() ? "{}" : filter; }
 
@@ -121,7 +112,7 @@ auto Shard::ReadFrom(const std::string& filter, Read&& read, const PayloadPath* 
   }
   for (;;) {
     if (!filter.empty()) {
-      const Status prepared = PrepareFilterContext(&filter_context);
+      const Status prepared = payload_indexer_.PrepareFilterContext(&filter_context);
       if (!prepared.ok()) return Result(prepared);
     }
     const auto guard = states_.Enter();

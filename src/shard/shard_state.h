@@ -151,7 +151,7 @@ struct ShardState {
   // True while missing columns are being built.
   bool is_building_columns ABSL_GUARDED_BY(columns_mutex) = false;
   CondVar columns_built;
-  // The last filter that Shard::SyncPayloadIndexes completed for the current `columns`.
+  // The last filter that PayloadIndexer::SyncPayloadIndexes completed for the current `columns`.
   std::string prepared_filter ABSL_GUARDED_BY(columns_mutex);
 
   // Guarded by Checkpointer's mutex.

@@ -1,13 +1,18 @@
+#include "shard/payload_indexer.h"
+
 #include <algorithm>
 #include <chrono>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "base/budget.h"
 #include "base/logging.h"
-#include "shard/shard_read.h"
-
-// Builds a shard's payload index columns concurrently with writes.
+#include "base/string_map.h"
+#include "model/payload/filter.h"
+#include "shard/fields/payload_indexes.h"
+#include "shard/filter_context.h"
+#include "shard/shard_state.h"
 
 namespace vectron::shard {
 namespace {
@@ -18,7 +23,16 @@ constexpr uint32_t kFinalCatchUpVersionsMax = 1'000;
 
 }  // namespace
 
-Status Shard::PrepareFilterContext(FilterContext* filter_context) const {
+PayloadIndexer::PayloadIndexer(ShardId shard_id, const ShardEnvironment& environment,
+                               const StateHolder* states, BackgroundRunner* background)
+    : shard_id_(shard_id),
+      clock_(environment.clock),
+      memory_(environment.memory),
+      pool_(environment.foreground != nullptr ? environment.foreground : environment.background),
+      states_(*states),
+      background_(*background) {}
+
+Status PayloadIndexer::PrepareFilterContext(FilterContext* filter_context) const {
   const std::shared_ptr<ShardState> state = states_.Shared();
   if (!state->serveable()) return OkStatus();  // the read will report the error
   filter_context->state = state;
@@ -34,13 +48,13 @@ Status Shard::PrepareFilterContext(FilterContext* filter_context) const {
   }
 }
 
-bool Shard::HasPayloadIndexes(const std::string& filter) const {
+bool PayloadIndexer::HasPayloadIndexes(const std::string& filter) const {
   const std::shared_ptr<ShardState> state = states_.Shared();
   MutexLock lock(state->columns_mutex);
   return state->prepared_filter == filter;
 }
 
-uint64_t Shard::CountUnindexedPayloads(const std::string& filter) const {
+uint64_t PayloadIndexer::CountUnindexedPayloads(const std::string& filter) const {
   if (filter.empty() || HasPayloadIndexes(filter)) return 0;
   const std::shared_ptr<ShardState> state = states_.Shared();
   const uint64_t count = state->point_count.load(std::memory_order_relaxed);
@@ -52,39 +66,36 @@ uint64_t Shard::CountUnindexedPayloads(const std::string& filter) const {
   return count - std::min(count - 1, columns->scanned_count());
 }
 
-Status Shard::Declare(const std::string& filter, FilterContext* filter_context) const {
+Status PayloadIndexer::Declare(const std::string& filter, FilterContext* filter_context) const {
   VECTRON_ASSIGN_OR_RETURN(filter_context->filter, ParseFilter(filter));
   filter_context->declares = true;
   return PrepareFilterContext(filter_context);
 }
 
-void Shard::SyncPayloadIndexes(const std::string& filter) {
+void PayloadIndexer::SyncPayloadIndexes(const std::string& filter) {
   if (HasPayloadIndexes(filter)) return;
   const auto prepare = [this, filter] {
-    const TimePoint begin = environment_.clock->Now();
+    const TimePoint begin = clock_->Now();
     FilterContext filter_context;
     const Status status = Declare(filter, &filter_context);
     const std::shared_ptr<ShardState> prepared = filter_context.state;
     if (prepared == nullptr) return;  // not ready yet; the next call retries
     if (!status.ok()) {
-      VECTRON_LOG_WARN("shard {}: cannot build payload indexes: {}", options_.shard.value(),
+      VECTRON_LOG_WARN("shard {}: cannot build payload indexes: {}", shard_id_.value(),
                        status.ToString());
     } else {
       VECTRON_LOG_INFO(
-          "shard {}: built payload indexes in {} ms", options_.shard.value(),
-          std::chrono::duration_cast<std::chrono::milliseconds>(environment_.clock->Now() - begin)
+          "shard {}: built payload indexes in {} ms", shard_id_.value(),
+          std::chrono::duration_cast<std::chrono::milliseconds>(clock_->Now() - begin)
               .count());
     }
     MutexLock lock(prepared->columns_mutex);
     if (prepared->columns == filter_context.columns) prepared->prepared_filter = filter;
   };
-  // Filtered reads wait for columns under construction, and writes wait while version numbers are
-  // assigned, so avoid the background pool.
-  background_.Start(prepare, environment_.foreground != nullptr ? environment_.foreground
-                                                              : environment_.background);
+  background_.Start(prepare, pool_);
 }
 
-Status Shard::AcquireReadView(ShardState& state, FilterContext* filter_context) const {
+Status PayloadIndexer::AcquireReadView(ShardState& state, FilterContext* filter_context) const {
   filter_context->relocations_ended = state.relocations_ended;
   std::vector<std::string> sets;
   ForEachIdSet(filter_context->filter, [&](const std::string& name) { sets.push_back(name); });
@@ -98,7 +109,7 @@ Status Shard::AcquireReadView(ShardState& state, FilterContext* filter_context) 
   filter_context->columns = state.Columns();
   if (filter_context->columns == nullptr) {
     filter_context->columns = std::make_shared<PayloadIndexes>(
-        state.store.get(), environment_.memory, environment_.clock);
+        state.store.get(), memory_, clock_);
     VECTRON_RETURN_IF_ERROR(filter_context->columns->AssignInitialVersions(*state.index));
     state.id_sets.Clear();
     MutexLock columns_lock(state.columns_mutex);
@@ -119,7 +130,7 @@ Status Shard::AcquireReadView(ShardState& state, FilterContext* filter_context) 
   return OkStatus();
 }
 
-Status Shard::BuildColumns(ShardState& state, const FilterContext& filter_context) const {
+Status PayloadIndexer::BuildColumns(ShardState& state, const FilterContext& filter_context) const {
   // Only one build runs at a time. A waiting caller may find that it produced the needed columns.
   {
     MutexLock lock(state.columns_mutex);
@@ -139,7 +150,7 @@ Status Shard::BuildColumns(ShardState& state, const FilterContext& filter_contex
   return status;
 }
 
-Status Shard::RunColumnBuild(ShardState& state, const FilterContext& filter_context) const {
+Status PayloadIndexer::RunColumnBuild(ShardState& state, const FilterContext& filter_context) const {
   PayloadIndexes& columns = *filter_context.columns;
   if (filter_context.declares) columns.Declare(filter_context.filter);
   PayloadIndexes::PendingColumns pending =

@@ -1,0 +1,25 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+
+#include "model/payload/filter.h"
+#include "model/payload/path.h"
+#include "shard/fields/payload_indexes.h"
+#include "shard/shard_state.h"
+
+namespace vectron::shard {
+
+// A parsed filter, with the payload indexes and read view to evaluate it against. The caller sets
+// `filter`, `values` and `declares`, and PayloadIndexer fills in the rest.
+struct FilterContext {
+  std::shared_ptr<ShardState> state;  // Declared first so that it outlives the other members.
+  Filter filter;
+  std::shared_ptr<PayloadIndexes> columns;
+  PayloadIndexes::ReadViewPtr view;
+  uint64_t relocations_ended = 0;       // ShardState::relocations_ended, read before `view` was taken.
+  const PayloadPath* values = nullptr;  // Optional extra path whose values the read needs.
+  bool declares = false;  // The filter lists the fields with a declared payload index.
+};
+
+}  // namespace vectron::shard

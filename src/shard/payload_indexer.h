@@ -1,0 +1,62 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "base/memory_limit.h"
+#include "base/thread_pool.h"
+#include "shard/background_runner.h"
+#include "shard/shard_options.h"
+#include "shard/state_holder.h"
+
+namespace vectron::shard {
+
+struct FilterContext;
+struct ShardState;
+
+// Creates a shard's PayloadIndexes and builds their columns concurrently with writes: on demand for
+// a filtered read, and in the background for declared indexes. Shard::Apply keeps existing columns
+// up to date. The indexes and the build status are stored in ShardState, so that a snapshot restore
+// replaces them together with the data.
+//
+// Invariants: at most one build runs per state. A column is installed only under the apply mutex,
+// after it has caught up with all applied entries.
+//
+// Thread-safe. The apply mutex is held to create the indexes, to create a read view and for the
+// last round of a build. It is acquired before ShardState::columns_mutex.
+class PayloadIndexer {
+ public:
+  // `states` and `background` must outlive this object. Stop `background` before destroying it.
+  PayloadIndexer(ShardId shard_id, const ShardEnvironment& environment, const StateHolder* states,
+                 BackgroundRunner* background);
+
+  // Takes a read view between two writes and builds any missing columns, which scans all points.
+  // Does nothing if the state is not serveable. Must not be called under an epoch guard: it may
+  // wait for writes, which may wait for readers.
+  Status PrepareFilterContext(FilterContext* filter_context) const;
+
+  // See the methods of the same names in Shard.
+  void SyncPayloadIndexes(const std::string& filter);
+  bool HasPayloadIndexes(const std::string& filter) const;
+  uint64_t CountUnindexedPayloads(const std::string& filter) const;
+
+ private:
+  Status Declare(const std::string& filter, FilterContext* filter_context) const;
+  Status AcquireReadView(ShardState& state, FilterContext* filter_context) const;
+  Status BuildColumns(ShardState& state, const FilterContext& filter_context) const;
+  Status RunColumnBuild(ShardState& state, const FilterContext& filter_context) const;
+
+  const ShardId shard_id_;
+  const Clock* const clock_;
+  const MemoryLimit* const memory_;  // Null means unlimited.
+  // The foreground pool if there is one, because filtered reads wait for columns under
+  // construction, and writes wait while version numbers are assigned.
+  ThreadPool* const pool_;
+  const StateHolder& states_;
+  BackgroundRunner& background_;
+};
+
+}  // namespace vectron::shard
