@@ -11,7 +11,6 @@ vectron_library(vectron_shard
     fields/payload_indexes.cc
     fields/geo_column.cc
     fields/version_set.cc
-    fields/shard_order.cc
     fields/text_postings.cc
     id_table.cc
     index_checkpoints.cc
@@ -24,11 +23,9 @@ vectron_library(vectron_shard
     schema.cc
     sets/id_set_store.cc
     sets/id_set_versions.cc
-    sets/shard_id_sets.cc
     shard.cc
-    shard_read.cc
+    shard_reader.cc
     shard_state.cc
-    shard_aggregation.cc
     state_directory.cc
     state_holder.cc
     store.cc

@@ -4,7 +4,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <iterator>
+#include <optional>
 #include <type_traits>
 #include <utility>
 #include <variant>
@@ -64,6 +66,7 @@ Shard::Shard(ShardOptions options, ShardEnvironment environment, StateDirectory 
       environment_(std::move(environment)),
       checkpointer_(options_, environment_, &states_, &background_),
       payload_indexer_(options_.shard, environment_, &states_, &background_),
+      reader_(environment_.clock, &states_, &payload_indexer_),
       directory_(std::move(directory)) {}
 
 StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
@@ -517,6 +520,114 @@ Status Shard::ReplaceState(const MakeState& make) {
   }
   states_.Swap(*std::move(next))->replaced = true;
   return OkStatus();
+}
+
+StatusOr<std::vector<ScoredRecord>> Shard::Search(const SearchQuery& query, const Select& select,
+                                                  const ReadLimits& limits,
+                                                  SearchExplanation* explanation) const {
+  return reader_.Search(query, select, limits, explanation);
+}
+
+StatusOr<std::vector<Record>> Shard::Get(std::span<const PointId> ids, const Select& select,
+                                         const ReadLimits& limits) const {
+  return reader_.Get(ids, select, limits);
+}
+
+StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& select,
+                                   const ReadLimits& limits) const {
+  return reader_.Scroll(query, select, limits);
+}
+
+StatusOr<uint64_t> Shard::Count(const std::string& filter) const { return reader_.Count(filter); }
+
+StatusOr<AggregationResult> Shard::Aggregate(const AggregationQuery& query,
+                                             const ReadLimits& limits) const {
+  return reader_.Aggregate(query, limits);
+}
+
+ShardStats Shard::Stats() const {
+  const auto guard = states_.Enter();
+  const ShardState& state = states_.Current();
+  ShardStats stats;
+  stats.applied = state.applied();
+  stats.point_count = state.point_count.load(std::memory_order_relaxed);
+  for (size_t number = 0; number < state.store->schema().size(); ++number) {
+    const index::IndexStats index = state.index->Stats(number);
+    stats.unindexed_vector_count += index.unindexed_vector_count;
+    stats.indexed_vector_count +=
+        index.live_count - std::min(index.live_count, index.unindexed_vector_count);
+    stats.index_bytes += index.memory_bytes;
+  }
+  stats.store_bytes = state.store->database().Stats().disk_bytes;
+  return stats;
+}
+
+storage::DatabaseStats Shard::StoreStats() const {
+  const auto guard = states_.Enter();
+  return states_.Current().store->database().Stats();
+}
+
+Status Shard::StoreHealth() const {
+  const auto guard = states_.Enter();
+  return states_.Current().store->database().BackgroundError();
+}
+
+Status Shard::CorruptionStatus() const {
+  const auto guard = states_.Enter();
+  return states_.Current().CorruptionStatus();
+}
+
+// Assumes 4 ns to scan the 128 bytes of an 8-bit code with 128 dimensions. Floats take four times
+// as many bytes.
+uint64_t Shard::UnindexedCountMax(const VectorConfig& config) const {
+  constexpr double kNanosecondsPerByte = 4.0 / 128;
+  const double bytes_per_value = config.quantization == Quantization::kSq8 ? 1 : sizeof(float);
+  const double scan_ns =
+      std::max(1.0, kNanosecondsPerByte * bytes_per_value * static_cast<double>(config.dimension));
+  const auto budget =
+      std::chrono::duration_cast<std::chrono::nanoseconds>(options_.unindexed_scan_max);
+  return std::max<uint64_t>(1,
+                            static_cast<uint64_t>(static_cast<double>(budget.count()) / scan_ns));
+}
+
+double Shard::IndexingBacklog() const {
+  const auto guard = states_.Enter();
+  const ShardState& state = states_.Current();
+  double fill = 0;
+  for (size_t number = 0; number < state.store->schema().size(); ++number) {
+    const auto pending = static_cast<double>(state.index->Stats(number).unindexed_vector_count);
+    const auto most = static_cast<double>(UnindexedCountMax(state.store->schema().vector(number)));
+    fill = std::max(fill, pending / most);
+  }
+  return fill;
+}
+
+StateHash Shard::CurrentStateHash() const {
+  const auto guard = states_.Enter();
+  return states_.Current().hash();
+}
+
+StatusOr<StateHash> Shard::ComputeStateHash() const {
+  VECTRON_ASSIGN_OR_RETURN(const Store::HashCheck check,
+                           states_.Shared()->store->CheckHash([] { return OkStatus(); }));
+  return check.computed;
+}
+
+StatusOr<StateHash> Shard::Verify(LogIndex mark,
+                                  const std::function<Status()>& check_cancelled) const {
+  const std::shared_ptr<ShardState> state = states_.Shared();
+  const std::optional<StateHash> marked = state->HashAt(mark);
+  if (!marked.has_value()) {
+    return MakeError(Reason::kUnavailable,
+                     "this replica restored a snapshot or restarted after the verification began");
+  }
+  const StatusOr<Store::HashCheck> check = state->store->CheckHash(check_cancelled);
+  if (!check.ok()) return state->RecordIfCorrupt(check.status());
+  if (check->kept == check->computed) return *marked;
+  return Corruption(fmt::format(
+      "shard {}: the {} stored points do not match the {} that were written, as of log index {}",
+      options_.shard.value(), check->computed.point_count, check->kept.point_count,
+      check->kept.index.value()));
 }
 
 bool Shard::DoIndexWork(size_t count_max) {

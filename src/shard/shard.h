@@ -28,6 +28,7 @@
 #include "shard/garbage.h"
 #include "shard/payload_indexer.h"
 #include "shard/shard_options.h"
+#include "shard/shard_reader.h"
 #include "shard/state_directory.h"
 #include "shard/state_hash.h"
 #include "shard/state_holder.h"
@@ -38,7 +39,6 @@ namespace vectron::shard {
 
 class PayloadIndexes;
 struct Command;
-struct RecordHeader;
 struct ShardState;
 class WriteStage;
 
@@ -53,8 +53,16 @@ class WriteStage;
 // If a read, Apply or Scrub detects corruption in the store, the shard stops serving. All later
 // calls fail with CORRUPTION, even after a restart, until all files are intact again.
 //
+// Shard itself applies log entries and saves and restores snapshots. It owns these parts:
+// - StateHolder: the current ShardState (store and indexes), the read epochs and the apply mutex.
+// - ShardReader: search, get, scroll, count and aggregation.
+// - PayloadIndexer: builds the payload indexes and prepares filters.
+// - Checkpointer: flushes the store and checkpoints the vector index.
+// - BackgroundRunner: runs one background task at a time.
+//
 // Thread safety: Apply and RestoreSnapshot must be called by one thread at a time
-// (consensus/state_machine.h). All other methods may be called from any thread. Reads take no lock.
+// (consensus/state_machine.h). All other methods may be called from any thread. StateHolder states
+// the lock order, and ShardReader states which reads may wait.
 class Shard : public consensus::StateMachine {
  public:
   // Opens the shard, creating it unless it exists or `must_exist` is set. A missing or corrupt
@@ -190,34 +198,6 @@ class Shard : public consensus::StateMachine {
 
   Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory);
 
-  class Explainer;
-  // Returns read(state, filter_context), called under an epoch guard. The context is null if
-  // `filter` is empty. If `values` is not null, the column for that path is prepared too.
-  template <typename Read>
-  auto ReadFrom(const std::string& filter, Read&& read, const PayloadPath* values = nullptr) const;
-
-  StatusOr<std::vector<ScoredRecord>> SearchIn(const ShardState& state, const SearchQuery& query,
-                                               const FilterContext* filter_context,
-                                               const Select& select, const ReadLimits& limits,
-                                               Explainer* explainer) const;
-  StatusOr<std::vector<Record>> GetFrom(const ShardState& state, std::span<const PointId> ids,
-                                        const Select& select, const ReadLimits& limits) const;
-  StatusOr<ScrollPage> ScrollIn(const ShardState& state, const ScrollQuery& query, const Select& select,
-                                const ReadLimits& limits) const;
-  StatusOr<ScrollPage> ScrollFiltered(const ShardState& state, const ScrollQuery& query,
-                                      const FilterContext& filter_context, const Select& select,
-                                      const ReadLimits& limits, Explainer* explainer) const;
-  StatusOr<ScrollPage> ScrollOrdered(const ScrollQuery& query, const Select& select,
-                                     const ReadLimits& limits, Explainer* explainer) const;
-  StatusOr<AggregationResult> AggregateField(const FieldAggregation& aggregation,
-                                             const std::string& filter,
-                                             const ReadLimits& limits) const;
-  // Points that are written concurrently may or may not be counted.
-  StatusOr<AggregationResult> AggregateSparseIndices(const SparseIndexAggregation& spec,
-                                                     const std::string& filter) const;
-  StatusOr<ScrollPage> ScrollIdSet(const ScrollQuery& query, const ReadLimits& limits) const;
-  StatusOr<AggregationResult> AggregateIdSets(const IdSetAggregation& spec,
-                                              const ReadLimits& limits) const;
   // Logs the startup timings when the shard becomes ready to serve reads.
   void LogReady(const ShardState& state) const;
   // Brings the index up to date with entries that the store has already applied.
@@ -256,16 +236,6 @@ class Shard : public consensus::StateMachine {
   // Under critical memory pressure, frees replaced vectors before more entries are applied.
   void RelieveMemory();
 
-  // Fills in the fields in `select` for the hits of a search that observed the log up to `seen`.
-  // Points written since then are rescored, so that each hit's score, vectors and payload belong to
-  // the same version. Returns false if any hit was dropped or now scores worse.
-  StatusOr<bool> FillRecords(const ShardState& state, const SearchQuery& query, LogIndex seen,
-                             const FilterContext* filter_context, const Select& select,
-                             const ReadLimits& limits, std::vector<ScoredRecord>* results) const;
-  // Scores a stored point. Returns nullopt if it lacks the vector or cannot match the query.
-  StatusOr<std::optional<float>> ScoreStoredPoint(const ShardState& state, const SearchQuery& query,
-                                                  std::string_view key, const RecordHeader& header,
-                                                  const storage::Snapshot& snapshot) const;
   uint64_t UnindexedCountMax(const VectorConfig& config) const;
 
   const ShardOptions options_;
@@ -275,6 +245,7 @@ class Shard : public consensus::StateMachine {
   BackgroundRunner background_;
   Checkpointer checkpointer_;
   PayloadIndexer payload_indexer_;
+  const ShardReader reader_;
 
   StateDirectory directory_ ABSL_GUARDED_BY(states_.apply_mutex());
   // Results of the entries that the last Apply call completed before it failed.

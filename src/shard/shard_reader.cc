@@ -1,18 +1,25 @@
-#include "shard/shard_read.h"
+#include "shard/shard_reader.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <bit>
 #include <cmath>
+#include <memory>
 #include <optional>
 #include <utility>
+#include <variant>
 
 #include "index/search/result_page.h"
 #include "index/search_trace.h"
+#include "model/payload/filter.h"
+#include "shard/explainer.h"
+#include "shard/fields/payload_indexes.h"
+#include "shard/filter_context.h"
+#include "shard/read_meter.h"
 #include "shard/record.h"
-
-// Shard's read methods. None of them takes a lock.
+#include "shard/sets/id_set_store.h"
+#include "shard/shard_state.h"
 
 namespace vectron::shard {
 namespace {
@@ -61,18 +68,50 @@ uint32_t EffectiveEf(const SearchQuery& query, uint32_t default_ef, const Vector
 // Returns the number of extra hits to fetch on the given search attempt.
 uint32_t ExtraHits(int attempt) { return attempt == 1 ? 0 : 16u << (2 * (attempt - 2)); }
 
+// Turns an empty filter into a match-all filter, for reads that always need the payload indexes.
+std::string FilterOrAll(const std::string& filter) { return filter.empty() ? "{}" : filter; }
+
 }  // namespace
 
-StatusOr<std::vector<ScoredRecord>> Shard::Search(const SearchQuery& query, const Select& select,
+template <typename Read>
+auto ShardReader::ReadFrom(const std::string& filter, Read&& read, const PayloadPath* values) const {
+  using Result = decltype(read(states_.Current(), nullptr));
+  FilterContext filter_context;
+  filter_context.values = values;
+  if (!filter.empty()) {
+    StatusOr<Filter> parsed = ParseFilter(filter);
+    if (!parsed.ok()) return Result(parsed.status());
+    filter_context.filter = *std::move(parsed);
+  }
+  for (;;) {
+    if (!filter.empty()) {
+      const Status prepared = payload_indexer_.PrepareFilterContext(&filter_context);
+      if (!prepared.ok()) return Result(prepared);
+    }
+    const auto guard = states_.Enter();
+    const ShardState& state = states_.Current();
+    const Status serveable = state.CheckServeable();
+    if (!serveable.ok()) return Result(serveable);
+    // A snapshot restore may have replaced the prepared state.
+    const bool is_ready =
+        filter_context.columns != nullptr && state.Columns() == filter_context.columns;
+    if (!filter.empty() && !is_ready) continue;
+    Result result = read(state, filter.empty() ? nullptr : &filter_context);
+    if (!result.ok()) return Result(state.RecordIfCorrupt(result.status()));
+    return result;
+  }
+}
+
+StatusOr<std::vector<ScoredRecord>> ShardReader::Search(const SearchQuery& query, const Select& select,
                                                   const ReadLimits& limits,
                                                   SearchExplanation* explanation) const {
-  Explainer explainer(*environment_.clock, explanation);
+  Explainer explainer(clock_, explanation);
   return ReadFrom(query.filter, [&](const ShardState& state, const FilterContext* filter_context) {
     return SearchIn(state, query, filter_context, select, limits, &explainer);
   });
 }
 
-StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const ShardState& state, const SearchQuery& query,
+StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(const ShardState& state, const SearchQuery& query,
                                                     const FilterContext* filter_context,
                                                     const Select& select, const ReadLimits& limits,
                                                     Explainer* explainer) const {
@@ -180,7 +219,7 @@ StatusOr<std::vector<ScoredRecord>> Shard::SearchIn(const ShardState& state, con
   }
 }
 
-StatusOr<bool> Shard::FillRecords(const ShardState& state, const SearchQuery& query, LogIndex seen,
+StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQuery& query, LogIndex seen,
                                   const FilterContext* filter_context, const Select& select,
                                   const ReadLimits& limits,
                                   std::vector<ScoredRecord>* results) const {
@@ -246,7 +285,7 @@ StatusOr<bool> Shard::FillRecords(const ShardState& state, const SearchQuery& qu
   return complete;
 }
 
-StatusOr<std::optional<float>> Shard::ScoreStoredPoint(const ShardState& state, const SearchQuery& query,
+StatusOr<std::optional<float>> ShardReader::ScoreStoredPoint(const ShardState& state, const SearchQuery& query,
                                                        std::string_view key,
                                                        const RecordHeader& header,
                                                        const storage::Snapshot& snapshot) const {
@@ -265,7 +304,7 @@ StatusOr<std::optional<float>> Shard::ScoreStoredPoint(const ShardState& state, 
   return std::optional<float>(score);
 }
 
-StatusOr<std::vector<Record>> Shard::Get(std::span<const PointId> ids, const Select& select,
+StatusOr<std::vector<Record>> ShardReader::Get(std::span<const PointId> ids, const Select& select,
                                          const ReadLimits& limits) const {
   const auto guard = states_.Enter();
   const ShardState& state = states_.Current();
@@ -275,7 +314,7 @@ StatusOr<std::vector<Record>> Shard::Get(std::span<const PointId> ids, const Sel
   return records;
 }
 
-StatusOr<std::vector<Record>> Shard::GetFrom(const ShardState& state, std::span<const PointId> ids,
+StatusOr<std::vector<Record>> ShardReader::GetFrom(const ShardState& state, std::span<const PointId> ids,
                                              const Select& select, const ReadLimits& limits) const {
   const auto snapshot = state.store->database().NewSnapshot();
   ReadMeter meter(limits);
@@ -297,11 +336,11 @@ StatusOr<std::vector<Record>> Shard::GetFrom(const ShardState& state, std::span<
   return found;
 }
 
-StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& select,
+StatusOr<ScrollPage> ShardReader::Scroll(const ScrollQuery& query, const Select& select,
                                    const ReadLimits& limits) const {
   if (!query.id_set.empty()) return ScrollIdSet(query, limits);
   SearchExplanation explanation;
-  Explainer explainer(*environment_.clock, query.explain ? &explanation : nullptr);
+  Explainer explainer(clock_, query.explain ? &explanation : nullptr);
   const auto by_ids = [&](const ShardState& state, const FilterContext* filter_context) {
     explainer.SetPlan("order_by_id");
     if (filter_context != nullptr)
@@ -318,7 +357,32 @@ StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& selec
   return page;
 }
 
-StatusOr<ScrollPage> Shard::ScrollFiltered(const ShardState& state, const ScrollQuery& query,
+StatusOr<ScrollPage> ShardReader::ScrollIn(const ShardState& state, const ScrollQuery& query,
+                                     const Select& select, const ReadLimits& limits) const {
+  const auto snapshot = state.store->database().NewSnapshot();
+  storage::IterateOptions options;
+  options.read.snapshot = snapshot.get();
+  if (query.from.has_value()) options.lower = query.from->Key();
+  const auto it = state.store->database().NewIterator(Store::kPoints, std::move(options));
+  ReadMeter meter(limits);
+  ScrollPage page;
+  for (it->SeekToFirst(); it->Valid(); it->Next()) {
+    VECTRON_ASSIGN_OR_RETURN(PointId id, PointId::FromKey(it->key()));
+    if (page.records.size() == query.limit || meter.full()) {
+      page.next = std::move(id);
+      return page;
+    }
+    VECTRON_ASSIGN_OR_RETURN(
+        Record record,
+        state.store->MakeRecord(std::move(id), it->key(), it->value(), select, snapshot.get()));
+    VECTRON_RETURN_IF_ERROR(meter.Add(record));
+    page.records.push_back(std::move(record));
+  }
+  VECTRON_RETURN_IF_ERROR(it->status());
+  return page;
+}
+
+StatusOr<ScrollPage> ShardReader::ScrollFiltered(const ShardState& state, const ScrollQuery& query,
                                            const FilterContext& filter_context,
                                            const Select& select, const ReadLimits& limits,
                                            Explainer* explainer) const {
@@ -359,7 +423,70 @@ StatusOr<ScrollPage> Shard::ScrollFiltered(const ShardState& state, const Scroll
   return page;
 }
 
-StatusOr<uint64_t> Shard::Count(const std::string& filter) const {
+StatusOr<ScrollPage> ShardReader::ScrollOrdered(const ScrollQuery& query, const Select& select,
+                                          const ReadLimits& limits, Explainer* explainer) const {
+  explainer->SetPlan(query.order_by.has_value() ? "order_by_field" : "sample");
+  const auto read = [&](const ShardState& state,
+                        const FilterContext* filter_context) -> StatusOr<ScrollPage> {
+    const PayloadIndexes& columns = *filter_context->columns;
+    const PayloadIndexes::ReadView& view = *filter_context->view;
+    VECTRON_ASSIGN_OR_RETURN(const PayloadIndexes::VersionSet selected,
+                             columns.Select(filter_context->filter, view));
+    explainer->SetMatching(selected.cardinality());
+    explainer->EndPhase("filter");
+    VECTRON_ASSIGN_OR_RETURN(std::vector<PayloadIndexes::OrderedPoint> ordered,
+                             query.order_by.has_value()
+                                 ? columns.InOrder(*query.order_by, selected, view, query.limit)
+                                 : columns.Sample(*query.sample_seed, selected, query.limit));
+    explainer->EndPhase("order");
+    // There is no next page, so exceeding the size limit is an error.
+    ReadMeter meter(limits);
+    ScrollPage page;
+    std::vector<std::string> keys;
+    for (size_t first = 0; first < ordered.size(); first += kRecordsPerRead) {
+      const size_t end = std::min(first + kRecordsPerRead, ordered.size());
+      keys.clear();
+      for (size_t i = first; i < end; ++i) keys.push_back(ordered[i].id.Key());
+      VECTRON_ASSIGN_OR_RETURN(const auto records,
+                               state.store->ReadRecords(keys, view.store.get()));
+      for (size_t i = first; i < end; ++i) {
+        if (!records[i - first].has_value()) continue;
+        VECTRON_ASSIGN_OR_RETURN(
+            Record record, state.store->MakeRecord(std::move(ordered[i].id), keys[i - first],
+                                                   *records[i - first], select, view.store.get()));
+        record.order_value = ordered[i].value;
+        VECTRON_RETURN_IF_ERROR(meter.AddOrFail(record));
+        page.records.push_back(std::move(record));
+      }
+    }
+    return page;
+  };
+  return ReadFrom(FilterOrAll(query.filter), read,
+                  query.order_by.has_value() ? &query.order_by->path : nullptr);
+}
+
+StatusOr<ScrollPage> ShardReader::ScrollIdSet(const ScrollQuery& query, const ReadLimits& limits) const {
+  const auto read = [&](const ShardState& state, const FilterContext*) -> StatusOr<ScrollPage> {
+    const auto snapshot = state.store->database().NewSnapshot();
+    const IdSetReader reader(&state.store->database(), snapshot.get());
+    VECTRON_ASSIGN_OR_RETURN(const IdSetInfo set, reader.Require(query.id_set));
+    ReadMeter meter(limits);
+    ScrollPage page;
+    VECTRON_RETURN_IF_ERROR(reader.ForEachId(set, query.from, [&](PointId id) -> StatusOr<bool> {
+      if (page.records.size() == query.limit || meter.full()) {
+        page.next = std::move(id);
+        return false;
+      }
+      page.records.emplace_back().id = std::move(id);
+      VECTRON_RETURN_IF_ERROR(meter.Add(page.records.back()));
+      return true;
+    }));
+    return page;
+  };
+  return ReadFrom("", read);
+}
+
+StatusOr<uint64_t> ShardReader::Count(const std::string& filter) const {
   return ReadFrom(
       filter, [&](const ShardState& state, const FilterContext* filter_context) -> StatusOr<uint64_t> {
         if (filter_context == nullptr) return state.point_count.load(std::memory_order_relaxed);
@@ -370,7 +497,30 @@ StatusOr<uint64_t> Shard::Count(const std::string& filter) const {
       });
 }
 
-StatusOr<AggregationResult> Shard::AggregateSparseIndices(const SparseIndexAggregation& spec,
+StatusOr<AggregationResult> ShardReader::Aggregate(const AggregationQuery& query,
+                                             const ReadLimits& limits) const {
+  if (const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec)) {
+    return AggregateSparseIndices(*spec, query.filter);
+  }
+  if (const auto* spec = std::get_if<IdSetAggregation>(&query.spec))
+    return AggregateIdSets(*spec, limits);
+  return AggregateField(std::get<FieldAggregation>(query.spec), query.filter, limits);
+}
+
+StatusOr<AggregationResult> ShardReader::AggregateField(const FieldAggregation& aggregation,
+                                                  const std::string& filter,
+                                                  const ReadLimits& limits) const {
+  const auto read = [&](const ShardState&,
+                        const FilterContext* filter_context) -> StatusOr<AggregationResult> {
+    const PayloadIndexes& columns = *filter_context->columns;
+    VECTRON_ASSIGN_OR_RETURN(const PayloadIndexes::VersionSet selected,
+                             columns.Select(filter_context->filter, *filter_context->view));
+    return columns.Aggregate(aggregation, selected, *filter_context->view, limits.bytes_max);
+  };
+  return ReadFrom(FilterOrAll(filter), read, &aggregation.path);
+}
+
+StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseIndexAggregation& spec,
                                                           const std::string& filter) const {
   const auto aggregation = [&](const ShardState& state,
                                const FilterContext* filter_context) -> StatusOr<AggregationResult> {
@@ -397,114 +547,29 @@ StatusOr<AggregationResult> Shard::AggregateSparseIndices(const SparseIndexAggre
   return ReadFrom(filter, aggregation);
 }
 
-StatusOr<ScrollPage> Shard::ScrollIn(const ShardState& state, const ScrollQuery& query,
-                                     const Select& select, const ReadLimits& limits) const {
-  const auto snapshot = state.store->database().NewSnapshot();
-  storage::IterateOptions options;
-  options.read.snapshot = snapshot.get();
-  if (query.from.has_value()) options.lower = query.from->Key();
-  const auto it = state.store->database().NewIterator(Store::kPoints, std::move(options));
-  ReadMeter meter(limits);
-  ScrollPage page;
-  for (it->SeekToFirst(); it->Valid(); it->Next()) {
-    VECTRON_ASSIGN_OR_RETURN(PointId id, PointId::FromKey(it->key()));
-    if (page.records.size() == query.limit || meter.full()) {
-      page.next = std::move(id);
-      return page;
+StatusOr<AggregationResult> ShardReader::AggregateIdSets(const IdSetAggregation& spec,
+                                                   const ReadLimits& limits) const {
+  const auto read = [&](const ShardState& state, const FilterContext*) -> StatusOr<AggregationResult> {
+    const auto snapshot = state.store->database().NewSnapshot();
+    const IdSetReader reader(&state.store->database(), snapshot.get());
+    AggregationResult result;
+    if (!spec.name.empty()) {
+      VECTRON_ASSIGN_OR_RETURN(const IdSetInfo set, reader.Require(spec.name));
+      result.counts.emplace_back(spec.name, set.count);
+      return result;
     }
-    VECTRON_ASSIGN_OR_RETURN(
-        Record record,
-        state.store->MakeRecord(std::move(id), it->key(), it->value(), select, snapshot.get()));
-    VECTRON_RETURN_IF_ERROR(meter.Add(record));
-    page.records.push_back(std::move(record));
-  }
-  VECTRON_RETURN_IF_ERROR(it->status());
-  return page;
-}
-
-ShardStats Shard::Stats() const {
-  const auto guard = states_.Enter();
-  const ShardState& state = states_.Current();
-  ShardStats stats;
-  stats.applied = state.applied();
-  stats.point_count = state.point_count.load(std::memory_order_relaxed);
-  for (size_t number = 0; number < state.store->schema().size(); ++number) {
-    const index::IndexStats index = state.index->Stats(number);
-    stats.unindexed_vector_count += index.unindexed_vector_count;
-    stats.indexed_vector_count +=
-        index.live_count - std::min(index.live_count, index.unindexed_vector_count);
-    stats.index_bytes += index.memory_bytes;
-  }
-  stats.store_bytes = state.store->database().Stats().disk_bytes;
-  return stats;
-}
-
-storage::DatabaseStats Shard::StoreStats() const {
-  const auto guard = states_.Enter();
-  return states_.Current().store->database().Stats();
-}
-
-Status Shard::StoreHealth() const {
-  const auto guard = states_.Enter();
-  return states_.Current().store->database().BackgroundError();
-}
-
-Status Shard::CorruptionStatus() const {
-  const auto guard = states_.Enter();
-  return states_.Current().CorruptionStatus();
-}
-
-// Assumes 4 ns to scan the 128 bytes of an 8-bit code with 128 dimensions. Floats take four times
-// as many bytes.
-uint64_t Shard::UnindexedCountMax(const VectorConfig& config) const {
-  constexpr double kNanosecondsPerByte = 4.0 / 128;
-  const double bytes_per_value = config.quantization == Quantization::kSq8 ? 1 : sizeof(float);
-  const double scan_ns =
-      std::max(1.0, kNanosecondsPerByte * bytes_per_value * static_cast<double>(config.dimension));
-  const auto budget =
-      std::chrono::duration_cast<std::chrono::nanoseconds>(options_.unindexed_scan_max);
-  return std::max<uint64_t>(1,
-                            static_cast<uint64_t>(static_cast<double>(budget.count()) / scan_ns));
-}
-
-double Shard::IndexingBacklog() const {
-  const auto guard = states_.Enter();
-  const ShardState& state = states_.Current();
-  double fill = 0;
-  for (size_t number = 0; number < state.store->schema().size(); ++number) {
-    const auto pending = static_cast<double>(state.index->Stats(number).unindexed_vector_count);
-    const auto most = static_cast<double>(UnindexedCountMax(state.store->schema().vector(number)));
-    fill = std::max(fill, pending / most);
-  }
-  return fill;
-}
-
-StateHash Shard::CurrentStateHash() const {
-  const auto guard = states_.Enter();
-  return states_.Current().hash();
-}
-
-StatusOr<StateHash> Shard::ComputeStateHash() const {
-  VECTRON_ASSIGN_OR_RETURN(const Store::HashCheck check,
-                           states_.Shared()->store->CheckHash([] { return OkStatus(); }));
-  return check.computed;
-}
-
-StatusOr<StateHash> Shard::Verify(LogIndex mark,
-                                  const std::function<Status()>& check_cancelled) const {
-  const std::shared_ptr<ShardState> state = states_.Shared();
-  const std::optional<StateHash> marked = state->HashAt(mark);
-  if (!marked.has_value()) {
-    return MakeError(Reason::kUnavailable,
-                     "this replica restored a snapshot or restarted after the verification began");
-  }
-  const StatusOr<Store::HashCheck> check = state->store->CheckHash(check_cancelled);
-  if (!check.ok()) return state->RecordIfCorrupt(check.status());
-  if (check->kept == check->computed) return *marked;
-  return Corruption(fmt::format(
-      "shard {}: the {} stored points do not match the {} that were written, as of log index {}",
-      options_.shard.value(), check->computed.point_count, check->kept.point_count,
-      check->kept.index.value()));
+    size_t bytes = 0;
+    VECTRON_RETURN_IF_ERROR(reader.ForEachSet([&](const std::string& name,
+                                                  const IdSetInfo& set) -> Status {
+      bytes += sizeof(result.counts.front()) + name.size();
+      result.counts.emplace_back(name, set.count);
+      if (bytes <= limits.bytes_max) return OkStatus();
+      return MakeError(Reason::kResponseTooLarge,
+                       fmt::format("the names of all id sets exceed {} bytes", limits.bytes_max));
+    }));
+    return result;
+  };
+  return ReadFrom("", read);
 }
 
 }  // namespace vectron::shard

@@ -1,0 +1,55 @@
+#pragma once
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+
+#include "base/clock.h"
+#include "index/search_trace.h"
+#include "model/data_ops.h"
+
+namespace vectron::shard {
+
+// Records the plan and phase timings of a read. Does nothing if `explanation` is null. Not
+// thread-safe.
+class Explainer {
+ public:
+  Explainer(const Clock& clock, SearchExplanation* explanation)
+      : clock_(clock), explanation_(explanation) {
+    if (explanation_ != nullptr) begin_ = clock_.Now();
+  }
+
+  // Adds the time since the previous phase ended to phase `name`. A phase may repeat.
+  void EndPhase(const char* name) {
+    if (explanation_ == nullptr) return;
+    const TimePoint now = clock_.Now();
+    const auto us = static_cast<uint64_t>(
+        std::chrono::duration_cast<std::chrono::microseconds>(now - begin_).count());
+    begin_ = now;
+    auto& phases = explanation_->phases_us;
+    const auto it = std::find_if(phases.begin(), phases.end(),
+                                 [name](const auto& phase) { return phase.first == name; });
+    it == phases.end() ? void(phases.emplace_back(name, us)) : void(it->second += us);
+  }
+  void EndSearch(const index::SearchTrace& trace) {
+    EndPhase("index");
+    if (explanation_ == nullptr) return;
+    explanation_->plan = trace.plan();
+    explanation_->compared_count = trace.compared_count();
+  }
+  void SetPlan(const char* plan) {
+    if (explanation_ != nullptr) explanation_->plan = plan;
+  }
+  void SetMatching(uint64_t count) {
+    if (explanation_ == nullptr) return;
+    explanation_->matching_count = count;
+    if (count == 0) explanation_->plan = "no_matches";
+  }
+
+ private:
+  const Clock& clock_;
+  SearchExplanation* const explanation_;
+  TimePoint begin_;
+};
+
+}  // namespace vectron::shard

@@ -1,0 +1,98 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "model/data_ops.h"
+#include "model/payload/path.h"
+#include "shard/payload_indexer.h"
+#include "shard/shard_options.h"
+#include "shard/state_holder.h"
+#include "storage/database.h"
+
+namespace vectron::shard {
+
+class Explainer;
+struct FilterContext;
+struct RecordHeader;
+struct ShardState;
+
+// Executes a shard's reads: search, get, scroll, count and aggregation.
+//
+// Invariants: a read runs against one serveable ShardState, under an epoch guard that keeps it
+// alive. The score, vectors and payload of a returned point belong to the same version of it. A
+// read that finds corruption marks the state as corrupt.
+//
+// Thread-safe, with no mutable state of its own. A read that needs no payload indexes takes none of
+// the shard's locks. Other reads first get a read view from PayloadIndexer, outside the epoch
+// guard, which may wait for Apply or for a column build.
+class ShardReader {
+ public:
+  // All arguments must outlive this object.
+  ShardReader(const Clock* clock, const StateHolder* states, const PayloadIndexer* payload_indexer)
+      : clock_(*clock), states_(*states), payload_indexer_(*payload_indexer) {}
+
+  // See the methods of the same names in Shard.
+  StatusOr<std::vector<ScoredRecord>> Search(const SearchQuery& query, const Select& select,
+                                             const ReadLimits& limits,
+                                             SearchExplanation* explanation) const;
+  StatusOr<std::vector<Record>> Get(std::span<const PointId> ids, const Select& select,
+                                    const ReadLimits& limits) const;
+  StatusOr<ScrollPage> Scroll(const ScrollQuery& query, const Select& select,
+                              const ReadLimits& limits) const;
+  StatusOr<uint64_t> Count(const std::string& filter) const;
+  StatusOr<AggregationResult> Aggregate(const AggregationQuery& query,
+                                        const ReadLimits& limits) const;
+
+ private:
+  // Returns read(state, filter_context), called under an epoch guard. The context is null if
+  // `filter` is empty. If `values` is not null, the column for that path is prepared too.
+  template <typename Read>
+  auto ReadFrom(const std::string& filter, Read&& read, const PayloadPath* values = nullptr) const;
+
+  StatusOr<std::vector<ScoredRecord>> SearchIn(const ShardState& state, const SearchQuery& query,
+                                               const FilterContext* filter_context,
+                                               const Select& select, const ReadLimits& limits,
+                                               Explainer* explainer) const;
+  // Fills in the fields in `select` for the hits of a search that observed the log up to `seen`.
+  // Points written since then are rescored, so that each hit's score, vectors and payload belong to
+  // the same version. Returns false if any hit was dropped or now scores worse.
+  StatusOr<bool> FillRecords(const ShardState& state, const SearchQuery& query, LogIndex seen,
+                             const FilterContext* filter_context, const Select& select,
+                             const ReadLimits& limits, std::vector<ScoredRecord>* results) const;
+  // Scores a stored point. Returns nullopt if it lacks the vector or cannot match the query.
+  StatusOr<std::optional<float>> ScoreStoredPoint(const ShardState& state, const SearchQuery& query,
+                                                  std::string_view key, const RecordHeader& header,
+                                                  const storage::Snapshot& snapshot) const;
+  StatusOr<std::vector<Record>> GetFrom(const ShardState& state, std::span<const PointId> ids,
+                                        const Select& select, const ReadLimits& limits) const;
+  StatusOr<ScrollPage> ScrollIn(const ShardState& state, const ScrollQuery& query, const Select& select,
+                                const ReadLimits& limits) const;
+  StatusOr<ScrollPage> ScrollFiltered(const ShardState& state, const ScrollQuery& query,
+                                      const FilterContext& filter_context, const Select& select,
+                                      const ReadLimits& limits, Explainer* explainer) const;
+  StatusOr<ScrollPage> ScrollOrdered(const ScrollQuery& query, const Select& select,
+                                     const ReadLimits& limits, Explainer* explainer) const;
+  StatusOr<ScrollPage> ScrollIdSet(const ScrollQuery& query, const ReadLimits& limits) const;
+  StatusOr<AggregationResult> AggregateField(const FieldAggregation& aggregation,
+                                             const std::string& filter,
+                                             const ReadLimits& limits) const;
+  // Points that are written concurrently may or may not be counted.
+  StatusOr<AggregationResult> AggregateSparseIndices(const SparseIndexAggregation& spec,
+                                                     const std::string& filter) const;
+  StatusOr<AggregationResult> AggregateIdSets(const IdSetAggregation& spec,
+                                              const ReadLimits& limits) const;
+
+  const Clock& clock_;
+  const StateHolder& states_;
+  const PayloadIndexer& payload_indexer_;
+};
+
+}  // namespace vectron::shard
