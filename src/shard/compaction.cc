@@ -17,7 +17,15 @@ constexpr std::chrono::milliseconds kCompactionPollPeriod{5};
 }  // namespace
 
 Compaction::Compaction(Shard* shard, std::atomic<bool>* cancelled)
-    : shard_(*shard), state_(shard->states_.Shared()), cancelled_(cancelled) {}
+    : Compaction(shard->compaction_dependencies(), cancelled) {}
+
+Compaction::Compaction(const Shard::CompactionDependencies& dependencies,
+                       std::atomic<bool>* cancelled)
+    : states_(*dependencies.states),
+      checkpointer_(*dependencies.checkpointer),
+      memory_(dependencies.memory),
+      state_(states_.Shared()),
+      cancelled_(cancelled) {}
 
 Status Compaction::Run() {
   VECTRON_RETURN_IF_ERROR(Begin());
@@ -33,14 +41,14 @@ Status Compaction::Run() {
   }
   // Checkpoint first: until then, a restart would need the memory that was just freed. If the disk
   // is too full, purging the store may free enough space for the next attempt.
-  Status status = shard_.checkpointer_.Checkpoint(rule);
+  Status status = checkpointer_.Checkpoint(rule);
   if (!garbage_.empty()) status.Update(PurgeStore());
   VECTRON_RETURN_IF_ERROR(CheckActive());
   return state_->RecordIfCorrupt(status);
 }
 
 Status Compaction::Begin() {
-  MutexLock lock(shard_.states_.apply_mutex());
+  MutexLock lock(states_.apply_mutex());
   VECTRON_RETURN_IF_ERROR(CheckActive());
   VECTRON_RETURN_IF_ERROR(state_->failure);
   VECTRON_RETURN_IF_ERROR(state_->CheckServeable());
@@ -53,8 +61,7 @@ Status Compaction::Begin() {
   columns->EndWrites(index_);
   // Columns shrink only when rebuilt, which delays filtered reads. Apply rebuilds them once they
   // are mostly garbage. Under memory pressure, it pays to do so earlier.
-  const MemoryLimit* const memory = shard_.environment_.memory;
-  if (memory != nullptr && memory->Pressure() != MemoryPressure::kNormal &&
+  if (memory_ != nullptr && memory_->Pressure() != MemoryPressure::kNormal &&
       garbage_.vector_count >= state_->point_count / 16) {
     MutexLock columns_lock(state_->columns_mutex);
     state_->columns = nullptr;
@@ -66,12 +73,12 @@ Status Compaction::Begin() {
 Status Compaction::PurgeIndex() {
   PointIndex::CutPtr cut;
   {
-    MutexLock lock(shard_.states_.apply_mutex());
+    MutexLock lock(states_.apply_mutex());
     cut = state_->index->MakeCut();
   }
   while (!state_->index->PurgeDeleted(*cut)) {
     VECTRON_RETURN_IF_ERROR(CheckActive());
-    if (!shard_.DoIndexWork(kBatchCount)) SleepUntil(SystemClock().Now() + kCompactionPollPeriod);
+    if (!DoIndexWork(kBatchCount)) SleepUntil(SystemClock().Now() + kCompactionPollPeriod);
   }
   return OkStatus();
 }
@@ -79,7 +86,7 @@ Status Compaction::PurgeIndex() {
 Status Compaction::DefragmentIndex(size_t vector) {
   std::vector<PointId> ids;
   {
-    const auto guard = shard_.states_.Enter();
+    const auto guard = states_.Enter();
     ids = state_->index->FragmentedPoints(vector);
   }
   for (size_t first = 0; first < ids.size(); first += kBatchCount) {
@@ -87,13 +94,13 @@ Status Compaction::DefragmentIndex(size_t vector) {
     const size_t count = std::min(kBatchCount, ids.size() - first);
     VECTRON_RETURN_IF_ERROR(Relocate(vector, std::span(ids).subspan(first, count)));
     // Link as many vectors as were moved, because unindexed vectors slow down searches and writes.
-    shard_.DoIndexWork(count);
+    DoIndexWork(count);
   }
   return OkStatus();
 }
 
 Status Compaction::Relocate(size_t vector, std::span<const PointId> ids) {
-  MutexLock lock(shard_.states_.apply_mutex());
+  MutexLock lock(states_.apply_mutex());
   VECTRON_RETURN_IF_ERROR(state_->failure);
   const std::shared_ptr<PayloadIndexes> columns = state_->Columns();
   ++state_->relocations_begun;
@@ -141,7 +148,7 @@ Status Compaction::PurgeStore() {
 Status Compaction::Commit() {
   storage::Database& database = state_->store->database();
   {
-    MutexLock lock(shard_.states_.apply_mutex());
+    MutexLock lock(states_.apply_mutex());
     VECTRON_RETURN_IF_ERROR(CheckActive());
     StoreState next = state_->store_state;
     next.garbage.record_bytes -= garbage_.record_bytes;
@@ -154,8 +161,13 @@ Status Compaction::Commit() {
   return database.Flush();
 }
 
+bool Compaction::DoIndexWork(size_t count_max) {
+  const auto guard = states_.Enter();
+  return states_.Current().index->DoWork(count_max);
+}
+
 Status Compaction::CheckActive() const {
-  if (shard_.states_.Shared() != state_) {
+  if (states_.Shared() != state_) {
     return MakeError(Reason::kUnavailable, "the replica restored a snapshot during the compaction");
   }
   return *cancelled_ ? MakeError(Reason::kCancelled, "the compaction was cancelled") : OkStatus();

@@ -9,6 +9,8 @@
 
 namespace vectron::shard {
 
+class PayloadIndexes;
+
 // One compaction of one replica (ADR 54). Removes all data that was deleted or overwritten before
 // Run from the index, its checkpoint and the store. Reads and writes continue concurrently.
 //
@@ -31,16 +33,22 @@ class Compaction {
   Status Commit();
 
  private:
+  Compaction(const Shard::CompactionDependencies& dependencies, std::atomic<bool>* cancelled);
+
   Status Begin();
   Status PurgeIndex();
   Status DefragmentIndex(size_t vector);
   Status Relocate(size_t vector, std::span<const PointId> ids);
   Status RelocateOne(size_t vector, const PointId& id, PayloadIndexes* columns);
   Status PurgeStore();
+  // See Shard::DoIndexWork.
+  bool DoIndexWork(size_t count_max);
   Status CheckActive() const;
   Status WaitUntil(const std::function<StatusOr<bool>()>& condition);
 
-  Shard& shard_;
+  const StateHolder& states_;
+  Checkpointer& checkpointer_;
+  const MemoryLimit* const memory_;  // Null means unlimited.
   const std::shared_ptr<ShardState> state_;
   std::atomic<bool>* const cancelled_;
   // Captured by Begin.

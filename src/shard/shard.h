@@ -37,7 +37,6 @@
 
 namespace vectron::shard {
 
-class PayloadIndexes;
 struct Command;
 struct ShardState;
 class WriteStage;
@@ -156,6 +155,15 @@ class Shard : public consensus::StateMachine {
   void Tick();
   // Returns the amount of data that a Compaction would reclaim.
   Garbage garbage() const;
+  // The parts that a Compaction works with. They are valid for the lifetime of the shard.
+  struct CompactionDependencies {
+    const StateHolder* states = nullptr;
+    Checkpointer* checkpointer = nullptr;
+    const MemoryLimit* memory = nullptr;  // Null means unlimited.
+  };
+  CompactionDependencies compaction_dependencies() {
+    return {&states_, &checkpointer_, environment_.memory};
+  }
   // Builds the payload indexes for the fields in `filter` in the background, and drops the indexes
   // that only the previous filter declared. An empty filter declares none. Call about once a
   // second; it is cheap if the indexes are up to date.
@@ -194,8 +202,6 @@ class Shard : public consensus::StateMachine {
   const ShardOptions& options() const { return options_; }
 
  private:
-  friend class Compaction;
-
   Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory);
 
   // Logs the startup timings when the shard becomes ready to serve reads.
