@@ -17,7 +17,8 @@ struct FilterContext {
   Filter filter;
   std::shared_ptr<PayloadIndexes> columns;
   PayloadIndexes::ReadViewPtr view;
-  uint64_t relocations_ended = 0;       // ShardState::relocations_ended, read before `view` was taken.
+  // ShardState::relocations_ended, read before `view` was taken.
+  uint64_t relocations_ended = 0;
   const PayloadPath* values = nullptr;  // Optional extra path whose values the read needs.
   bool declares = false;  // The filter lists the fields with a declared payload index.
 };
