@@ -13,8 +13,8 @@
 #include "base/ids.h"
 
 // Builds and inspects Vectron's errors. An error is an absl::Status with the corresponding gRPC
-// code, a machine-readable reason and key/value details. rpc/ and gateway/ serialize it as
-// google.rpc.ErrorInfo, or as an HTTP code and a JSON body.
+// code, a machine-readable reason and key/value details. net/grpc/ and api/rest/ serialize it
+// as google.rpc.ErrorInfo, or as an HTTP code and a JSON body.
 
 namespace vectron {
 

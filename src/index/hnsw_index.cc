@@ -319,7 +319,7 @@ std::function<bool(Slot slot, uint64_t sequence)> HnswIndex::InSnapshots() const
   MutexLock lock(snapshots_->mutex);
   return [alive = snapshots_->alive](Slot slot, uint64_t sequence) {
     return std::any_of(alive.begin(), alive.upper_bound(sequence),
-                       [slot](const auto& live_slots) { return live_slots.second->Live(slot); });
+                       [slot](const auto& entry) { return entry.second->Live(slot); });
   };
 }
 

@@ -121,7 +121,7 @@ TEST_P(EveryConfig, FiltersAtEverySelectivity) {
   PutAll(*index, vectors);
   LinkAll(*index);
   for (const Slot modulus : {1u, 2u, 10u, 100u, 1000u, 3000u}) {
-    size_t wanted = 0;
+    size_t expected_count = 0;
     size_t found = 0;
     for (const auto& query : ClusteredVectors(30, 24, 2)) {
       SearchOptions options;
@@ -134,11 +134,11 @@ TEST_P(EveryConfig, FiltersAtEverySelectivity) {
       ASSERT_EQ(hits.size(), truth.size());
       for (const Hit& hit : hits) {
         EXPECT_EQ(hit.slot % modulus, 0u);
-        ++wanted;
+        ++expected_count;
         found += std::find(truth.begin(), truth.end(), hit) != truth.end();
       }
     }
-    EXPECT_GE(static_cast<double>(found), 0.95 * static_cast<double>(wanted)) << modulus;
+    EXPECT_GE(static_cast<double>(found), 0.95 * static_cast<double>(expected_count)) << modulus;
   }
 }
 

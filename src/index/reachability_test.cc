@@ -135,10 +135,10 @@ TEST(Reachability, FindsVectorsThatShareACode) {
     const auto index = MakeIndex(OptionsOf(data));
     testing::PutAll(*index, vectors);
     LinkAll(*index);
-    const Vectors some(vectors.begin(), vectors.begin() + 300);
-    size_t missed_before = some.size() / 100;
+    const Vectors subset(vectors.begin(), vectors.begin() + 300);
+    size_t missed_before = subset.size() / 100;
     for (const uint32_t ef : {64, 64, 256, 1024, 4096, 6000}) {
-      const size_t missed = CountMissed(*index, some, ef);
+      const size_t missed = CountMissed(*index, subset, ef);
       EXPECT_LE(missed, missed_before) << kind << " " << ef;
       missed_before = std::min(missed, missed_before);
     }

@@ -350,11 +350,11 @@ TEST(Recall, RetrainsWhenFallbackRateIsHigh) {
 // distinguishes these vectors.
 TEST(Recall, RetrainsIntegralCodesWhenTheyBecomeLossy) {
   Random random(3);
-  const auto sparse = [&](size_t count, bool whole) {
+  const auto sparse = [&](size_t count, bool integer_values) {
     Vectors vectors(count, std::vector<float>(128));
     for (auto& vector : vectors) {
       for (float& x : vector) x = random.Below(20) == 0 ? 1.0f : 0.0f;
-      vector[0] = whole ? 1.0f : static_cast<float>(8 * random.Uniform());
+      vector[0] = integer_values ? 1.0f : static_cast<float>(8 * random.Uniform());
     }
     return vectors;
   };

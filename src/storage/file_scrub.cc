@@ -98,14 +98,15 @@ StatusOr<uint64_t> FileScrub::ReadNextChunk() {
   rocksdb::Slice got;
   const rocksdb::Status read = file_->Read(offset_, kReadBytes, &got, buffer_.get());
   if (!read.ok()) return database_.FromRocks(read);
-  const uint64_t wanted = std::min<uint64_t>(kReadBytes, stored.size_bytes - offset_);
-  if (got.size() != wanted) {
+  const uint64_t expected_bytes = std::min<uint64_t>(kReadBytes, stored.size_bytes - offset_);
+  if (got.size() != expected_bytes) {
     return Corruption(fmt::format("database {}: {} has {} bytes at offset {}, expected {}",
-                                  database_.dir(), stored.path, got.size(), offset_, wanted));
+                                  database_.dir(), stored.path, got.size(), offset_,
+                                  expected_bytes));
   }
   checksum_->Update(got.data(), got.size());
-  offset_ += wanted;
-  return wanted;
+  offset_ += expected_bytes;
+  return expected_bytes;
 }
 
 Status FileScrub::FinishFile() {

@@ -166,7 +166,7 @@ TEST_F(FileScrubTest, OpenRejectsMissingResizedOrCorruptFiles) {
                   AllOf(HasSubstr(options_.dir), HasSubstr(fs::path(file.path).stem())));
     };
     database_.reset();
-    const std::string backup = dir_.Join("away");
+    const std::string backup = dir_.Join("backup");
     fs::copy_file(file.path, backup, fs::copy_options::overwrite_existing);
     fs::resize_file(file.path, file.size_bytes - 1);
     expect_rejected();

@@ -17,7 +17,9 @@ constexpr size_t kLargeBytes = 64 << 10;
 // before the local deadline.
 constexpr std::chrono::milliseconds kResponseMarginMax{50};
 
-int ThreadCount(int asked) { return asked > 0 ? asked : std::max(1, UsableCores() / 4); }
+int ThreadCount(int requested) {
+  return requested > 0 ? requested : std::max(1, UsableCores() / 4);
+}
 
 Status UnknownOutcome(std::string_view cause) {
   return MakeError(

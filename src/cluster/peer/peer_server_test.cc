@@ -18,17 +18,17 @@ TEST(PeerServerTest, ServesHelloBeforeRolesAreAttached) {
   ASSERT_TRUE(server.ok()) << server.status();
   const auto channels = PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
   ASSERT_TRUE(channels.ok()) << channels.status();
-  const auto ask = [&](const std::string& address) {
+  const auto fetch_hello = [&](const std::string& address) {
     return SyncCall<ProcessHello>([&](auto done) {
       FetchHello(channels->get(), address, SystemClock().Now() + seconds(20), std::move(done));
     });
   };
-  EXPECT_EQ(*ask((*server)->address()), hello);
+  EXPECT_EQ(*fetch_hello((*server)->address()), hello);
   hello = AnyValue<ProcessHello>(2);
   (*server)->hello().Set(hello);
-  EXPECT_EQ(*ask((*server)->address()), hello);
-  EXPECT_EQ(ReasonOf(ask("127.0.0.1:1").status()), Reason::kUnavailable);
-  EXPECT_EQ(ReasonOf(ask("nowhere").status()), Reason::kInvalidArgument);
+  EXPECT_EQ(*fetch_hello((*server)->address()), hello);
+  EXPECT_EQ(ReasonOf(fetch_hello("127.0.0.1:1").status()), Reason::kUnavailable);
+  EXPECT_EQ(ReasonOf(fetch_hello("nowhere").status()), Reason::kInvalidArgument);
 }
 
 TEST(PeerServerTest, ListenErrorNamesAddress) {

@@ -69,10 +69,10 @@ bool MessageQueue::TakeFrame(MessageFrame* frame) {
     GroupMessage& next = regular_.front();
     const size_t space_left = kFrameBytes - frame_bytes;
     const size_t left = next.bytes.size() - sent_bytes_;
-    const bool is_whole = sent_bytes_ == 0 && left <= space_left;
+    const bool fits_in_frame = sent_bytes_ == 0 && left <= space_left;
     // The message fits into the next frame, so do not fragment it.
-    if (!is_whole && sent_bytes_ == 0 && left <= kFrameBytes) break;
-    if (!is_whole) {
+    if (!fits_in_frame && sent_bytes_ == 0 && left <= kFrameBytes) break;
+    if (!fits_in_frame) {
       const size_t part = std::min(left, space_left);
       frame->part = {next.group, next.bytes.substr(sent_bytes_, part), left - part};
       sent_bytes_ += part;
@@ -81,7 +81,7 @@ bool MessageQueue::TakeFrame(MessageFrame* frame) {
     }
     frame_bytes += BytesOf(next);
     bytes_ -= BytesOf(next);
-    if (is_whole) frame->messages.push_back(std::move(next));
+    if (fits_in_frame) frame->messages.push_back(std::move(next));
     regular_.pop_front();
   }
   consumer_waiting_ = frame->messages.empty() && !frame->part.has_value();
@@ -120,9 +120,9 @@ StatusOr<std::vector<GroupMessage>> FrameReader::Take(MessageFrame frame) {
 Status FrameReader::TakePart(MessageFrame::Part part, std::vector<GroupMessage>* messages) {
   const bool is_first = missing_bytes_ == 0;
   const uint64_t bytes = part.bytes.size() + part.missing_bytes;
-  const bool follows = is_first ? bytes <= message_bytes_max_ && part.group != GroupId()
-                                : part.group == partial_.group && bytes == missing_bytes_;
-  if (!follows || part.bytes.empty() || part.missing_bytes > message_bytes_max_) {
+  const bool is_in_sequence = is_first ? bytes <= message_bytes_max_ && part.group != GroupId()
+                                       : part.group == partial_.group && bytes == missing_bytes_;
+  if (!is_in_sequence || part.bytes.empty() || part.missing_bytes > message_bytes_max_) {
     return InvalidArgument(
         fmt::format("message fragment of {} bytes for group {} ({} bytes remaining) is invalid or "
                     "out of sequence",

@@ -12,7 +12,7 @@
 
 // On-disk format of the log.
 //
-//   segment:  SegmentHeader, record*; all bytes after the header are whitened (see Whiten)
+//   segment:  header, record*; all bytes after the header are whitened (see Whiten)
 //   record:   RecordHeader, payload, zero padding to a multiple of kRecordAlignment
 //   payload:  op*
 //   op:       kind (u8), group (u64), fields (see LogOpView)

@@ -169,7 +169,7 @@ TEST_F(MembershipTest, ChangeBasedOnStaleMembershipIsRejected) {
   const std::vector<Member> members = {MemberOf(1), MemberOf(2), MemberOf(3), MemberOf(4, true)};
   ASSERT_TRUE(ChangeMembers(&cluster, members).ok());
   std::optional<StatusOr<LogIndex>> response;
-  const auto ask = [&](LogIndex based_on) {
+  const auto propose_change = [&](LogIndex based_on) {
     response.reset();
     cluster.host(leader).ChangeMembers(
         kGroup, {{MemberOf(1), MemberOf(2), MemberOf(3)}, based_on}, kNoDeadline,
@@ -177,8 +177,8 @@ TEST_F(MembershipTest, ChangeBasedOnStaleMembershipIsRejected) {
     cluster.RunUntil([&] { return response.has_value(); });
     return ReasonOf(response->status());
   };
-  EXPECT_EQ(ask(before), Reason::kStaleEpoch);
-  EXPECT_EQ(ask(cluster.host(leader).GetStatus(kGroup)->members_index), Reason::kNone);
+  EXPECT_EQ(propose_change(before), Reason::kStaleEpoch);
+  EXPECT_EQ(propose_change(cluster.host(leader).GetStatus(kGroup)->members_index), Reason::kNone);
 }
 
 TEST_F(MembershipTest, NewVoterMustBeCaughtUpLearner) {

@@ -168,8 +168,8 @@ StatusOr<History> ReadHistory(std::istream& lines) {
       if (entry["points"].get(points) != simdjson::SUCCESS) return malformed();
       for (const auto each : points) {
         if (each.get(point) != simdjson::SUCCESS) return malformed();
-        const bool is_there = found[std::to_string(point)].get(value) == simdjson::SUCCESS;
-        add(point, Kind::kRead, is_there ? value : kAbsent);
+        const bool is_present = found[std::to_string(point)].get(value) == simdjson::SUCCESS;
+        add(point, Kind::kRead, is_present ? value : kAbsent);
       }
       continue;
     }

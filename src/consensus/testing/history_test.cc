@@ -61,13 +61,13 @@ TEST(HistoryTest, DetectsFalsifiedReadsInRandomHistories) {
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     Random random(seed);
     std::vector<Operation> operations;
-    std::vector<int64_t> moments;
+    std::vector<int64_t> instants;
     uint64_t value = kAbsent;
     uint64_t next_value = 1;
-    for (int64_t moment = 1'000; moment < 200'000; moment += 1'000) {
+    for (int64_t instant = 1'000; instant < 200'000; instant += 1'000) {
       const auto before = static_cast<int64_t>(random.Below(4'000));
       const auto after = static_cast<int64_t>(random.Below(4'000));
-      Operation operation{kRead, value, moment - before, moment + after};
+      Operation operation{kRead, value, instant - before, instant + after};
       const uint64_t dice = random.Below(10);
       if (dice < 4) {
         value = dice == 0 ? kAbsent : next_value++;
@@ -77,7 +77,7 @@ TEST(HistoryTest, DetectsFalsifiedReadsInRandomHistories) {
       }
       operations.push_back(operation);
       // Some writes with an unknown outcome never take effect.
-      if (random.Below(20) == 0) operations.push_back({kWrite, next_value++, moment, kNever});
+      if (random.Below(20) == 0) operations.push_back({kWrite, next_value++, instant, kNever});
     }
     ASSERT_TRUE(IsLinearizable(operations)) << seed;
     // Make one read return a very old value.

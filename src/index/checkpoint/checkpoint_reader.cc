@@ -44,9 +44,9 @@ Status CheckpointReader::Read(const std::string& path) {
   flags_ = std::make_unique<std::atomic<uint8_t>[]>(slot_count_);
   if (file.ranges().has_value()) VECTRON_RETURN_IF_ERROR(ReadRanges(file));
 
-  const auto wanted = static_cast<int>(
+  const auto worker_count = static_cast<int>(
       std::min<uint64_t>(file.size_bytes() / kBytesPerThread + 1, uint64_t{kThreadsMax}));
-  std::vector<Worker> workers(static_cast<size_t>(std::min(wanted, UsableCores())));
+  std::vector<Worker> workers(static_cast<size_t>(std::min(worker_count, UsableCores())));
   // Links can refer to slots later in the file, so read all vectors first.
   VECTRON_RETURN_IF_ERROR(ForEachRun(file, &workers, &CheckpointReader::ReadVectors));
   VECTRON_RETURN_IF_ERROR(ForEachRun(file, &workers, &CheckpointReader::ReadLinks));
@@ -90,9 +90,9 @@ Status CheckpointReader::ReserveSlots(const CheckpointFile& file) {
 Status CheckpointReader::CheckOptions(const CheckpointFile& file) const {
   const IndexOptions& options = core_.options;
   const CheckpointHeader& header = file.header();
-  const auto differs = [&](const char* what, uint64_t stored, uint64_t wanted) {
+  const auto differs = [&](const char* what, uint64_t stored, uint64_t configured) {
     return InvalidArgument(fmt::format("checkpoint {} was written with {} {}, not {}", file.path(),
-                                       what, stored, wanted));
+                                       what, stored, configured));
   };
   if (header.dimension != options.dimension) {
     return differs("dimension", header.dimension, options.dimension);

@@ -49,19 +49,19 @@ class SlotFilterTest : public ::testing::Test {
     SlotFilter filter(options, live_);
     std::vector<Slot> expected;
     for (Slot slot = 0; slot < kSlots; ++slot) {
-      const bool has_bitmap_filter =
+      const bool is_in_bitmap =
           options.filter_slots == nullptr || roaring_bitmap_contains(options.filter_slots, slot);
       const bool passes =
-          has_bitmap_filter && slot % 7 != 0 && (!options.filter || options.filter(slot));
+          is_in_bitmap && slot % 7 != 0 && (!options.filter || options.filter(slot));
       ASSERT_EQ(filter.Passes(slot), passes) << slot;
       if (passes) expected.push_back(slot);
     }
     std::vector<Slot> visited;
     SlotFilter::Iterator slot_iterator(filter, kSlots);
-    std::array<Slot, 100> some;
-    while (const size_t count = slot_iterator.Next(some.size(), some.data())) {
+    std::array<Slot, 100> batch;
+    while (const size_t count = slot_iterator.Next(batch.size(), batch.data())) {
       for (size_t i = 0; i < count; ++i) {
-        if (filter.PassesPredicate(some[i])) visited.push_back(some[i]);
+        if (filter.PassesPredicate(batch[i])) visited.push_back(batch[i]);
       }
     }
     EXPECT_EQ(visited, expected);
@@ -101,14 +101,14 @@ TEST_F(SlotFilterTest, UsesPredicateWithoutBitmap) {
 TEST_F(SlotFilterTest, EstimatesMatchCount) {
   const auto estimate = [&](const SearchOptions& options) {
     SlotFilter filter(options, live_);
-    std::vector<Slot> some;
-    filter.Sample(kSlots, 100, SearchLimit{}, &some);
-    EXPECT_LE(some.size(), 100u);
-    for (const Slot slot : some) EXPECT_TRUE(filter.Passes(slot));
+    std::vector<Slot> sampled;
+    filter.Sample(kSlots, 100, SearchLimit{}, &sampled);
+    EXPECT_LE(sampled.size(), 100u);
+    for (const Slot slot : sampled) EXPECT_TRUE(filter.Passes(slot));
     // The samples span the whole slot range.
-    if (some.size() == 100) {
-      EXPECT_LT(*std::min_element(some.begin(), some.end()), kSlots / 4);
-      EXPECT_GT(*std::max_element(some.begin(), some.end()), kSlots / 4 * 3);
+    if (sampled.size() == 100) {
+      EXPECT_LT(*std::min_element(sampled.begin(), sampled.end()), kSlots / 4);
+      EXPECT_GT(*std::max_element(sampled.begin(), sampled.end()), kSlots / 4 * 3);
     }
     return filter.EstimateCount(kSlots, kSlots / 7 * 6);
   };
@@ -308,7 +308,7 @@ class EveryPlan : public ::testing::TestWithParam<FilterPlan> {
   }
 
   double Recall(const SearchOptions& filter, const Vectors& queries) const {
-    size_t wanted = 0;
+    size_t expected_count = 0;
     size_t found = 0;
     for (const auto& query : queries) {
       SearchOptions options = filter;
@@ -318,7 +318,7 @@ class EveryPlan : public ::testing::TestWithParam<FilterPlan> {
       options.exact = true;
       const auto truth = SearchOrDie(*index_, query, options);
       EXPECT_EQ(hits.size(), truth.size());
-      wanted += truth.size();
+      expected_count += truth.size();
       for (const Hit& hit : truth) {
         found += std::find(hits.begin(), hits.end(), hit) != hits.end();
       }
@@ -326,7 +326,7 @@ class EveryPlan : public ::testing::TestWithParam<FilterPlan> {
         EXPECT_TRUE(roaring_bitmap_contains(filter.filter_slots, hit.slot));
       }
     }
-    return static_cast<double>(found) / static_cast<double>(std::max<size_t>(wanted, 1));
+    return static_cast<double>(found) / static_cast<double>(std::max<size_t>(expected_count, 1));
   }
 
   const Vectors vectors_;

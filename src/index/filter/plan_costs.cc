@@ -42,8 +42,8 @@ std::vector<Slot> SpreadSlots(const CostSample& sample, uint64_t bytes, Random* 
   const uint64_t count = std::max<uint64_t>(bytes / sample.scorer.row_bytes(), 1);
   const uint64_t step = std::max<uint64_t>(sample.slot_count / count, 1);
   for (uint64_t slot = 0; slot + step <= sample.slot_count; slot += step) {
-    const uint64_t some = slot + random->Below(step);
-    if (sample.live.Test(some)) slots.push_back(static_cast<Slot>(some));
+    const uint64_t picked = slot + random->Below(step);
+    if (sample.live.Test(picked)) slots.push_back(static_cast<Slot>(picked));
   }
   return slots;
 }

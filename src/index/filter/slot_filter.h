@@ -84,7 +84,7 @@ class SlotFilter {
   struct Block {
     const void* container = nullptr;
     uint8_t type = 0;
-    uint8_t checked = 0;
+    uint8_t lookup_count = 0;
   };
 
   bool Holds(Slot slot) {
@@ -95,7 +95,7 @@ class SlotFilter {
     if (block.type == BITSET_CONTAINER_TYPE_CODE) {
       return bitset_container_get(static_cast<const bitset_container_t*>(block.container), low);
     }
-    if (++block.checked == kLookupsBeforeConversion) ConvertToBitset(&block);
+    if (++block.lookup_count == kLookupsBeforeConversion) ConvertToBitset(&block);
     return container_contains(block.container, low, block.type);
   }
   void ConvertToBitset(Block* block);

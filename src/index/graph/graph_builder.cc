@@ -413,32 +413,32 @@ bool GraphBuilder::RepairLevel(const Scorer& scorer, Slot slot, int level, LinkS
   Graph::NodeLock lock(graph_, slot);
   std::vector<Slot>& list = scratch->selected;
   graph_.CopyLinks(slot, level, &list);
-  const auto removing = [&](Slot other) { return removing_.Test(other); };
-  if (std::none_of(list.begin(), list.end(), removing)) return false;
+  const auto is_being_removed = [&](Slot other) { return removing_.Test(other); };
+  if (std::none_of(list.begin(), list.end(), is_being_removed)) return false;
 
   const uint64_t slot_count = slot_count_.load(std::memory_order_acquire);
   VisitedSet& seen = scratch->graph_search.visited;
   seen.Reset(slot_count);
   seen.Insert(slot);
   for (const Slot neighbor : list) {
-    if (level == 0 && removing(neighbor)) PrefetchLinks(graph_, neighbor);
+    if (level == 0 && is_being_removed(neighbor)) PrefetchLinks(graph_, neighbor);
     if (neighbor < slot_count) seen.Insert(neighbor);
   }
   std::vector<Slot>& neighbors = scratch->neighbors;
   std::vector<Slot>& around = scratch->lists[0];
   neighbors.clear();
   for (const Slot neighbor : list) {
-    if (!removing(neighbor)) continue;
+    if (!is_being_removed(neighbor)) continue;
     graph_.CopyLinks(neighbor, level, &around);
     size_t candidate_count = 0;
     for (size_t i = 0; i < around.size() && candidate_count < kRepairCandidatesMax; ++i) {
       const Slot other = around[i % 2 == 0 ? i / 2 : around.size() - 1 - i / 2];
-      if (other >= slot_count || removing(other) || graph_.IsDuplicate(other)) continue;
+      if (other >= slot_count || is_being_removed(other) || graph_.IsDuplicate(other)) continue;
       ++candidate_count;
       if (seen.Insert(other)) neighbors.push_back(other);
     }
   }
-  std::erase_if(list, removing);
+  std::erase_if(list, is_being_removed);
   selector_.ComputeCandidates(scorer, slot, scratch);
   std::vector<Candidate>& candidates = scratch->candidates;
   if (!candidates.empty() && selector_.IsDuplicate(scorer, candidates.front())) {

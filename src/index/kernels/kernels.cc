@@ -110,17 +110,17 @@ const Kernels& KernelsFor(Isa) { return kScalarKernels; }
 
 #endif
 
-const Kernels& ChooseKernels(const char* wanted, const char** warning) {
-  *warning = wanted == nullptr ? nullptr : "is not a known instruction set";
+const Kernels& ChooseKernels(const char* requested, const char** warning) {
+  *warning = requested == nullptr ? nullptr : "is not a known instruction set";
   Isa best = Isa::kScalar;
   for (const Isa isa : kIsas) {
-    const bool is_wanted = wanted != nullptr && IsNameOf(isa, wanted);
+    const bool is_requested = requested != nullptr && IsNameOf(isa, requested);
     if (!IsaSupported(isa)) {
-      if (is_wanted) *warning = "is not supported by this processor";
+      if (is_requested) *warning = "is not supported by this processor";
       continue;
     }
     best = isa;
-    if (!is_wanted) continue;
+    if (!is_requested) continue;
     *warning = nullptr;
     break;
   }
@@ -129,11 +129,11 @@ const Kernels& ChooseKernels(const char* wanted, const char** warning) {
 
 const Kernels& BestKernels() {
   static const Kernels& best = []() -> const Kernels& {
-    const char* wanted = std::getenv("VECTRON_ISA");
+    const char* requested = std::getenv("VECTRON_ISA");
     const char* warning = nullptr;
-    const Kernels& chosen = ChooseKernels(wanted, &warning);
+    const Kernels& chosen = ChooseKernels(requested, &warning);
     if (warning != nullptr) {
-      VECTRON_LOG_WARN("VECTRON_ISA: '{}' {}; using {}", wanted, warning, chosen.name);
+      VECTRON_LOG_WARN("VECTRON_ISA: '{}' {}; using {}", requested, warning, chosen.name);
     }
     return chosen;
   }();

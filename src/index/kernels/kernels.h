@@ -84,10 +84,10 @@ bool IsaSupported(Isa isa);    // Whether this CPU supports `isa`.
 // Returns the scalar kernels if `isa` belongs to another architecture.
 const Kernels& KernelsFor(Isa isa);
 
-// Returns the kernels of the instruction set named `wanted`, ignoring case and dashes. If `wanted`
+// Returns the kernels of the instruction set named `requested`, ignoring case and dashes. If it
 // is null, unknown or unsupported, returns the best kernels for this CPU. Sets `warning` to the
 // reason if a request could not be honored, and to nullptr otherwise.
-const Kernels& ChooseKernels(const char* wanted, const char** warning);
+const Kernels& ChooseKernels(const char* requested, const char** warning);
 // Returns the kernels selected by the VECTRON_ISA environment variable, or otherwise the best for
 // this CPU. Logs a warning if the variable cannot be honored. The choice is made once per process.
 const Kernels& BestKernels();

@@ -55,9 +55,9 @@ FileSlab::~FileSlab() {
 // Each extension uses a new file. Keeping one file open would cost a scarce file descriptor per
 // index.
 Status FileSlab::Extend(size_t bytes, const std::string& dir) {
-  const size_t wanted = std::min(RoundUp(bytes, kPageBytes), bytes_);
-  if (wanted <= mapped_bytes_) return OkStatus();
-  const size_t added = wanted - mapped_bytes_;
+  const size_t target_bytes = std::min(RoundUp(bytes, kPageBytes), bytes_);
+  if (target_bytes <= mapped_bytes_) return OkStatus();
+  const size_t added = target_bytes - mapped_bytes_;
   const int file = OpenUnnamed(dir);
   if (file < 0) return FileError("create", dir, errno);
   // posix_fallocate returns the error code instead of setting errno.
@@ -71,7 +71,7 @@ Status FileSlab::Extend(size_t bytes, const std::string& dir) {
   if (error != 0) return FileError("allocate", dir, error);
   // Vectors are accessed randomly, so disable readahead.
   madvise(to, added, MADV_RANDOM);
-  mapped_bytes_ = wanted;
+  mapped_bytes_ = target_bytes;
   return OkStatus();
 }
 

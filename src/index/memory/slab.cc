@@ -19,9 +19,9 @@ uint64_t Discard(std::byte* start, size_t bytes) {
   const auto address = reinterpret_cast<uintptr_t>(start);
   const size_t before = RoundUp(address, kPageBytes) - address;
   if (before >= bytes) return 0;
-  const size_t whole = (bytes - before) / kPageBytes * kPageBytes;
-  if (whole == 0 || madvise(start + before, whole, MADV_DONTNEED) != 0) return 0;
-  return whole;
+  const size_t aligned_bytes = (bytes - before) / kPageBytes * kPageBytes;
+  if (aligned_bytes == 0 || madvise(start + before, aligned_bytes, MADV_DONTNEED) != 0) return 0;
+  return aligned_bytes;
 }
 
 // The padding is not unmapped and sizes are multiples of the huge page size, so the kernel can

@@ -55,11 +55,11 @@ TEST(MultiIndexTest, RespectsFiltersAndDeletions) {
   index.Delete(slots[0]);
   const std::vector<float> query = {0, 0};
   EXPECT_EQ(LabelsOf(index.Search(query, {.k = 2})), (std::vector<uint64_t>{1, 2}));
-  Roaring some;
-  some.add(slots[7]);
-  some.add(slots[0]);
+  Roaring allowed;
+  allowed.add(slots[7]);
+  allowed.add(slots[0]);
   SearchOptions options{.k = 2};
-  options.filter_slots = &some.roaring;
+  options.filter_slots = &allowed.roaring;
   EXPECT_EQ(LabelsOf(index.Search(query, options)), (std::vector<uint64_t>{7}));
   EXPECT_EQ(index.Stats().live_count, 2'999u);
   // No reader references the deleted document, so its slot is reused.
@@ -110,10 +110,10 @@ TEST(MultiIndexTest, SearchNeverMissesReplacedDocument) {
   MultiIndex index(Options(Metric::kL2));
   const std::vector<float> vectors = {1, 1};
   Slot slot = *index.Put(vectors, 7);
-  std::atomic<bool> is_over = false;
+  std::atomic<bool> stop = false;
   std::atomic<int> missed_count = 0;
   Thread searcher("searcher", ThreadPriority::kNormal, [&] {
-    while (!is_over) {
+    while (!stop) {
       const auto hits = index.Search(vectors, {.k = 1});
       if (!hits.ok() || hits->size() != 1 || hits->front().label != 7) ++missed_count;
     }
@@ -123,7 +123,7 @@ TEST(MultiIndexTest, SearchNeverMissesReplacedDocument) {
     index.Delete(slot);
     slot = next;
   }
-  is_over = true;
+  stop = true;
   searcher.Join();
   EXPECT_EQ(missed_count, 0);
   EXPECT_LT(index.Stats().slot_count, 2'000u);

@@ -82,10 +82,10 @@ class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kin
   Examples SomeExamples(Random* random) const {
     Examples examples;
     examples.scoring.kind = std::get<1>(GetParam());
-    const auto group = [&] { return vectors_[random->Below(kPointCount)]; };
-    for (int i = 0; i < 3; ++i) examples.scoring.positives.push_back({group()});
-    for (int i = 0; i < 3; ++i) examples.scoring.negatives.push_back({group()});
-    if (examples.scoring.kind == Kind::kDiscover) examples.target = group();
+    const auto random_vector = [&] { return vectors_[random->Below(kPointCount)]; };
+    for (int i = 0; i < 3; ++i) examples.scoring.positives.push_back({random_vector()});
+    for (int i = 0; i < 3; ++i) examples.scoring.negatives.push_back({random_vector()});
+    if (examples.scoring.kind == Kind::kDiscover) examples.target = random_vector();
     return examples;
   }
   // Returns recall@k, compared by score because ties are common. Also checks the score of each hit.

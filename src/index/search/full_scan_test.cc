@@ -209,9 +209,9 @@ TEST(Numbers, CosineStaysWithinUnitRange) {
     ASSERT_EQ(hits.size(), 1000u);
     EXPECT_EQ(ScoreOf(Metric::kCosine, hits.front().distance), 1.0f);
     EXPECT_EQ(hits.front().slot, i);
-    const float least = ScoreOf(Metric::kCosine, hits.back().distance);
-    EXPECT_GE(least, -1);
-    EXPECT_NEAR(least, -1, 1e-6);
+    const float lowest = ScoreOf(Metric::kCosine, hits.back().distance);
+    EXPECT_GE(lowest, -1);
+    EXPECT_NEAR(lowest, -1, 1e-6);
   }
 }
 

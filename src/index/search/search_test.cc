@@ -53,7 +53,7 @@ class Search : public ::testing::Test {
 };
 
 TEST_F(Search, RangeSearchHasHighRecall) {
-  size_t wanted = 0;
+  size_t expected_count = 0;
   size_t found = 0;
   for (const auto& query : queries_) {
     const auto truth = AllExactly(query);
@@ -68,11 +68,11 @@ TEST_F(Search, RangeSearchHasHighRecall) {
       EXPECT_TRUE(std::is_sorted(hits->begin(), hits->end(), [](const Hit& a, const Hit& b) {
         return a.distance < b.distance;
       }));
-      wanted += inside;
+      expected_count += inside;
       found += hits->size();
     }
   }
-  EXPECT_GE(static_cast<double>(found), 0.98 * static_cast<double>(wanted));
+  EXPECT_GE(static_cast<double>(found), 0.98 * static_cast<double>(expected_count));
 }
 
 TEST_F(Search, RangeSearchRespectsLimitAndFilter) {

@@ -242,8 +242,9 @@ void PostingWriter::Compact(Place* place) {
   fewer->posting_count_ = list->posting_count_;
   std::vector<Posting> gathered;
   const auto flush_block = [&](size_t count) {
-    const std::span<const Posting> some(gathered.data(), count);
-    fewer->Append(some.front().slot, PostingBlock::Create(some, count, memory_));
+    const std::span<const Posting> block_postings(gathered.data(), count);
+    fewer->Append(block_postings.front().slot,
+                  PostingBlock::Create(block_postings, count, memory_));
     gathered.erase(gathered.begin(), gathered.begin() + static_cast<ptrdiff_t>(count));
   };
   for (uint32_t i = 0; i < list->block_count(); ++i) {

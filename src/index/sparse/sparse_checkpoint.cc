@@ -357,8 +357,8 @@ class Restorer {
     const auto start = vectors_.begin() + static_cast<ptrdiff_t>(next_vector_);
     const auto end = vectors_.begin() +
                      static_cast<ptrdiff_t>(std::min(vectors_.size(), next_vector_ + step + 1));
-    const auto found = std::lower_bound(start, end, slot, [](const Restored& vector, Slot wanted) {
-      return vector.entry.slot < wanted;
+    const auto found = std::lower_bound(start, end, slot, [](const Restored& vector, Slot target) {
+      return vector.entry.slot < target;
     });
     next_vector_ = static_cast<size_t>(found - vectors_.begin());
     return found != vectors_.end() && found->entry.slot == slot ? &*found : nullptr;

@@ -151,12 +151,12 @@ uint64_t SparseSearcher::Accumulate(uint64_t first, size_t from) {
   for (size_t i = 0; i < from; ++i) rest += terms_[i].max_score;
   candidates_.clear();
   for (size_t word = 0; word < touched_.size(); ++word) {
-    const uint64_t wanted = options_.filter_slots != nullptr ? allowed_[word] : ~uint64_t{0};
+    const uint64_t allowed_bits = options_.filter_slots != nullptr ? allowed_[word] : ~uint64_t{0};
     for (uint64_t bits = std::exchange(touched_[word], 0); bits != 0; bits &= bits - 1) {
       const auto bit = static_cast<uint64_t>(std::countr_zero(bits));
       const uint64_t offset = word * 64 + bit;
       const double sum = std::exchange(sums_[offset], 0);
-      if (!(wanted >> bit & 1) || CanPrune(sum + rest)) continue;
+      if (!(allowed_bits >> bit & 1) || CanPrune(sum + rest)) continue;
       candidates_.push_back({static_cast<Slot>(first + offset), true, sum});
     }
   }

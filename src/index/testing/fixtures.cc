@@ -138,7 +138,7 @@ std::vector<Hit> SearchOrDie(const VectorIndex& index, const std::vector<float>&
 }
 
 double RecallAt10(const VectorIndex& index, const Vectors& queries, uint32_t ef) {
-  size_t wanted = 0;
+  size_t expected_count = 0;
   size_t found = 0;
   for (const auto& query : queries) {
     SearchOptions options;
@@ -146,12 +146,12 @@ double RecallAt10(const VectorIndex& index, const Vectors& queries, uint32_t ef)
     const auto hits = SearchOrDie(index, query, options);
     options.exact = true;
     for (const Hit& truth : SearchOrDie(index, query, options)) {
-      ++wanted;
+      ++expected_count;
       found += std::any_of(hits.begin(), hits.end(),
                            [&](const Hit& hit) { return hit.slot == truth.slot; });
     }
   }
-  return static_cast<double>(found) / static_cast<double>(wanted);
+  return static_cast<double>(found) / static_cast<double>(expected_count);
 }
 
 double TrueDistance(Metric metric, const std::vector<float>& a, const std::vector<float>& b) {

@@ -48,9 +48,9 @@ void ReplaceSome(size_t rare, const Make& make, SyntheticDataset* data) {
 
 SyntheticDataset OneHot(size_t count, size_t query_count, Random& random) {
   constexpr size_t kWords = 256;
-  const auto documents = [&](size_t wanted) {
-    Rows rows(wanted * kWords, 0.0f);
-    for (size_t i = 0; i < wanted; ++i) {
+  const auto documents = [&](size_t document_count) {
+    Rows rows(document_count * kWords, 0.0f);
+    for (size_t i = 0; i < document_count; ++i) {
       for (uint64_t words = 1 + random.Below(3); words > 0; --words) {
         rows[i * kWords + random.Below(kWords)] += 1;
       }

@@ -16,25 +16,27 @@ using Role = TextAnalyzer::Role;
 constexpr auto kSegmentation = TextAnalyzer::Segmentation::kDictionary;
 
 bool HasText(const MatchText& match, std::string_view text) {
-  const std::vector<std::string>& wanted = match.tokens;
+  const std::vector<std::string>& query_tokens = match.tokens;
   if (match.analyzer == nullptr) {
     const auto is_in_text = [text](std::string_view part) {
       return text.find(part) != std::string_view::npos;
     };
     if (match.kind != Kind::kAny) return is_in_text(match.text);
-    return std::any_of(wanted.begin(), wanted.end(), is_in_text);
+    return std::any_of(query_tokens.begin(), query_tokens.end(), is_in_text);
   }
-  if (wanted.empty()) return false;
+  if (query_tokens.empty()) return false;
   std::vector<std::string> tokens = match.analyzer->Tokens(text, Role::kStored, kSegmentation);
   if (match.kind == Kind::kPhrase) {
-    return std::search(tokens.begin(), tokens.end(), wanted.begin(), wanted.end()) != tokens.end();
+    return std::search(tokens.begin(), tokens.end(), query_tokens.begin(), query_tokens.end()) !=
+           tokens.end();
   }
   std::sort(tokens.begin(), tokens.end());
   const auto is_present = [&](const std::string& token) {
     return std::binary_search(tokens.begin(), tokens.end(), token);
   };
-  return match.kind == Kind::kAny ? std::any_of(wanted.begin(), wanted.end(), is_present)
-                                  : std::all_of(wanted.begin(), wanted.end(), is_present);
+  return match.kind == Kind::kAny
+             ? std::any_of(query_tokens.begin(), query_tokens.end(), is_present)
+             : std::all_of(query_tokens.begin(), query_tokens.end(), is_present);
 }
 
 Bounds<double> Rounded(const NumberRange& range) {

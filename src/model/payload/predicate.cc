@@ -68,10 +68,10 @@ bool IsInside(const std::vector<GeoPoint>& ring, const GeoPoint& point) {
 
 // Whether the strings among `values` together contain the tokens: all of them, or one for kAny.
 bool HasTokens(const MatchText& predicate, std::span<const PayloadValue> values) {
-  const std::vector<std::string>& wanted = predicate.tokens;
-  if (wanted.empty()) return false;  // for example, only stop words
-  const size_t required_count = predicate.kind == MatchText::Kind::kAny ? 1 : wanted.size();
-  std::vector<bool> found(wanted.size());
+  const std::vector<std::string>& query_tokens = predicate.tokens;
+  if (query_tokens.empty()) return false;  // for example, only stop words
+  const size_t required_count = predicate.kind == MatchText::Kind::kAny ? 1 : query_tokens.size();
+  std::vector<bool> found(query_tokens.size());
   size_t found_count = 0;
   for (const PayloadValue value : values) {
     std::string_view text;
@@ -80,9 +80,9 @@ bool HasTokens(const MatchText& predicate, std::span<const PayloadValue> values)
     predicate.analyzer->ForEachToken(
         text, TextAnalyzer::Role::kStored, [&](std::string_view token) {
           ChargeWork(work::kLookup);
-          const auto at = std::lower_bound(wanted.begin(), wanted.end(), token);
-          if (at == wanted.end() || *at != token || found[at - wanted.begin()]) return;
-          found[at - wanted.begin()] = true;
+          const auto at = std::lower_bound(query_tokens.begin(), query_tokens.end(), token);
+          if (at == query_tokens.end() || *at != token || found[at - query_tokens.begin()]) return;
+          found[at - query_tokens.begin()] = true;
           ++found_count;
         });
     if (found_count >= required_count) return true;
@@ -218,10 +218,10 @@ bool HasSequence(const MatchText& predicate, std::string_view text) {
   if (!ChargeWork(text.size() * work::kTokenizedByte)) return false;
   const auto tokens = predicate.analyzer->Tokens(text, TextAnalyzer::Role::kPhrase);
   for (auto start = tokens.begin(); start != tokens.end(); ++start) {
-    const auto [wanted, stored] =
+    const auto [unmatched, stored] =
         std::mismatch(predicate.phrase.begin(), predicate.phrase.end(), start, tokens.end());
     if (!ChargeWork(work::kLookup + static_cast<uint64_t>(stored - start) * work::kStep)) break;
-    if (wanted == predicate.phrase.end()) return true;
+    if (unmatched == predicate.phrase.end()) return true;
   }
   return false;
 }

@@ -9,7 +9,7 @@
 // Finds words that the dictionary lacks, in scripts written without spaces.
 //
 // A dictionary segmenter splits an unknown word into fragments, usually single characters, and may
-// attach one of them to a neighbouring word. Character n-grams do not depend on such boundaries, so
+// attach one of them to a neighboring word. Character n-grams do not depend on such boundaries, so
 // they are indexed beside the words (Nie, Gao, Zhang and Zhou, "On the use of words and n-grams for
 // Chinese information retrieval", IRAL 2000).
 //

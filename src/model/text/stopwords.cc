@@ -244,7 +244,7 @@ constexpr Stopwords kStopwords[] = {  // Sorted by language.
 std::string_view StopwordsOf(std::string_view language) {
   const auto* const found = std::lower_bound(
       std::begin(kStopwords), std::end(kStopwords), language,
-      [](const Stopwords& list, std::string_view wanted) { return list.language < wanted; });
+      [](const Stopwords& list, std::string_view target) { return list.language < target; });
   const bool is_known = found != std::end(kStopwords) && found->language == language;
   return is_known ? found->words : std::string_view();
 }

@@ -34,7 +34,7 @@ std::string_view AsciiOf(UChar32 character) {
       {0x259, "a"}, {0x1E9E, "SS"}};
   const auto* const found =
       std::lower_bound(std::begin(kLetters), std::end(kLetters), character,
-                       [](const auto& letter, UChar32 wanted) { return letter.first < wanted; });
+                       [](const auto& letter, UChar32 target) { return letter.first < target; });
   if (found == std::end(kLetters) || found->first != character) return {};
   return found->second;
 }

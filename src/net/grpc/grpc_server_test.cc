@@ -302,9 +302,9 @@ TEST_F(ServedCallsTest, RespondsToHttp1WithExplanation) {
 
 // Some clients wait for the server's SETTINGS frame before they send anything.
 TEST_F(ServedCallsTest, SendsSettingsBeforeClientPreface) {
-  const OwnedFd no_request = Connect(PortOf(server_->address()));
+  const OwnedFd client = Connect(PortOf(server_->address()));
   char frame[9];
-  ASSERT_EQ(recv(no_request.get(), frame, sizeof(frame), MSG_WAITALL), 9);
+  ASSERT_EQ(recv(client.get(), frame, sizeof(frame), MSG_WAITALL), 9);
   EXPECT_EQ(frame[3], 4) << "not SETTINGS";
 }
 
@@ -391,7 +391,7 @@ TEST_F(ServedCallsTest, ReflectionDescribesServices) {
   for (const char* version : {"v1", "v1alpha"}) {
     const std::string method =
         std::string("/grpc.reflection.") + version + ".ServerReflection/ServerReflectionInfo";
-    const auto ask = [&](const ServerReflectionRequest& request) {
+    const auto round_trip = [&](const ServerReflectionRequest& request) {
       ServerReflectionResponse response;
       const grpc::Status status = Call(method, request, &response);
       EXPECT_TRUE(status.ok()) << status.error_message();
@@ -400,7 +400,7 @@ TEST_F(ServedCallsTest, ReflectionDescribesServices) {
     ServerReflectionRequest request;
     request.set_list_services("*");
     std::vector<std::string> names;
-    const auto listed = ask(request);
+    const auto listed = round_trip(request);
     for (const auto& service : listed.list_services_response().service()) {
       names.push_back(service.name());
     }
@@ -408,13 +408,13 @@ TEST_F(ServedCallsTest, ReflectionDescribesServices) {
     EXPECT_THAT(names, Contains("grpc.health.v1.Health"));
 
     request.set_file_containing_symbol("grpc.health.v1.Health");
-    const auto found = ask(request);
+    const auto found = round_trip(request);
     ASSERT_EQ(found.file_descriptor_response().file_descriptor_proto_size(), 1);
     google::protobuf::FileDescriptorProto file;
     ASSERT_TRUE(file.ParseFromString(found.file_descriptor_response().file_descriptor_proto(0)));
     EXPECT_EQ(file.package(), "grpc.health.v1");
     request.set_file_by_filename("no/such.proto");
-    EXPECT_EQ(ask(request).error_response().error_code(), grpc::StatusCode::NOT_FOUND);
+    EXPECT_EQ(round_trip(request).error_response().error_code(), grpc::StatusCode::NOT_FOUND);
   }
 }
 

@@ -148,10 +148,10 @@ size_t MessageAssembler::Feed(std::string_view bytes) {
     if (prefix_bytes_ == kMessagePrefixBytes) OnPrefix();
   }
   if (state_ != State::kIncomplete) return taken;
-  const size_t wanted = std::min(message_bytes_ - message_.size(), bytes.size() - taken);
-  message_.append(bytes.substr(taken, wanted));
+  const size_t chunk_bytes = std::min(message_bytes_ - message_.size(), bytes.size() - taken);
+  message_.append(bytes.substr(taken, chunk_bytes));
   if (message_.size() == message_bytes_) state_ = State::kComplete;
-  return taken + wanted;
+  return taken + chunk_bytes;
 }
 
 void MessageAssembler::OnPrefix() {

@@ -127,10 +127,10 @@ TEST_F(Http2SessionTest, StreamsMessagesBothWays) {
   session_.Read(&call.stream, &call.message);
   Exchange();
   EXPECT_EQ(call.events.back(), Kind::kRead);
-  const size_t events = call.events.size();
+  const size_t event_count = call.events.size();
   peer_.Send(id, Framed("three"));
   Exchange();
-  ASSERT_EQ(call.events.size(), events + 1);
+  ASSERT_EQ(call.events.size(), event_count + 1);
   EXPECT_EQ(call.message, "three");
   session_.Read(&call.stream, &call.message);
   CollectEvents();

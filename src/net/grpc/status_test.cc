@@ -45,8 +45,8 @@ TEST(GrpcStatusTest, ConvertsStatusWithoutErrorInfo) {
 TEST(GrpcStatusTest, FitsTrailerSizeLimit) {
   std::string text(2000, 'x');
   text.replace(1023, 2, "\xc3\xa9");  // A character that straddles the limit.
-  const grpc::Status cut = ToGrpcStatus(InvalidArgument(text));
-  EXPECT_EQ(cut.error_message(), std::string(1023, 'x') + "...");
+  const grpc::Status truncated = ToGrpcStatus(InvalidArgument(text));
+  EXPECT_EQ(truncated.error_message(), std::string(1023, 'x') + "...");
   const grpc::Status large =
       ToGrpcStatus(MakeError(Reason::kInternal, "m", {{"k", std::string(10'000, 'x')}}));
   EXPECT_LT(large.error_details().size(), 5000u);

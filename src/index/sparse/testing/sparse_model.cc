@@ -40,10 +40,10 @@ std::vector<Hit> SparseModel::Search(const SparseVector& query,
   for (const auto& [slot, entry] : entries_) {
     double sum = 0;
     bool shares_term = false;
-    for (const TermWeight& wanted : query) {
-      for (const TermWeight& held : entry.vector) {
-        if (held.term != wanted.term) continue;
-        sum += double{wanted.weight} * double{held.weight};
+    for (const TermWeight& query_term : query) {
+      for (const TermWeight& stored_term : entry.vector) {
+        if (stored_term.term != query_term.term) continue;
+        sum += double{query_term.weight} * double{stored_term.weight};
         shares_term = true;
       }
     }

@@ -215,9 +215,9 @@ TEST_F(ClientChannelTest, ReportsWhetherCallMayHaveBeenServed) {
   // The connection breaks before the whole request is sent.
   Call(channel, "connects");
   proxy.BreakAfter(1 << 20);
-  const CallResult cut = Call(channel, std::string(32 << 20, 'x'));
-  EXPECT_EQ(cut.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
-  EXPECT_FALSE(cut.end.maybe_served);
+  const CallResult interrupted = Call(channel, std::string(32 << 20, 'x'));
+  EXPECT_EQ(interrupted.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
+  EXPECT_FALSE(interrupted.end.maybe_served);
 
   server_.reset();
   const CallResult refused = Call(MakeChannel(address_), "x");
@@ -278,7 +278,7 @@ TEST_F(ClientChannelTest, UrgentClientsDoNotQueueBehindOtherCalls) {
   Mutex mutex;
   CondVar changed;
   bool is_busy = false;
-  bool is_over = false;
+  bool is_finished = false;
   // Blocks the server thread that handles it.
   class Busy final : public Service {
    public:
@@ -297,7 +297,7 @@ TEST_F(ClientChannelTest, UrgentClientsDoNotQueueBehindOtherCalls) {
     MutexLock lock(mutex);
     is_busy = true;
     changed.NotifyAll();
-    while (!is_over) changed.Wait(mutex);
+    while (!is_finished) changed.Wait(mutex);
   });
   const auto server = *GrpcServer::Start(
       {.listen = "127.0.0.1:0", .thread_count = 1, .urgent_services = {&echo_}}, {&echo_, &busy});
@@ -318,7 +318,7 @@ TEST_F(ClientChannelTest, UrgentClientsDoNotQueueBehindOtherCalls) {
             grpc::StatusCode::UNIMPLEMENTED);
   {
     MutexLock lock(mutex);
-    is_over = true;
+    is_finished = true;
     changed.NotifyAll();
   }
   other.Join();

@@ -72,7 +72,7 @@ class ClientSession {
   void OnResponseEnd(int32_t id);
   void OnStreamClosed(int32_t id, uint32_t error);
   ssize_t ReadRequest(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
-  // Loads the call's next message into `outgoing_`. Returns false if there is none.
+  // Loads the next message into `call->outgoing_`. Returns false if there is none.
   static bool TakeNext(ClientCall* call);
 
   // Aborts the call from the client side with RST_STREAM.
