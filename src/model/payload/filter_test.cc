@@ -120,8 +120,8 @@ TEST(FilterTest, RangesMatchNumbersAndDatetimes) {
 TEST(FilterTest, MatchesGeoConditions) {
   EXPECT_TRUE(Field("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2300})"));
   EXPECT_FALSE(Field("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2200})"));
+  // The box spans almost all longitudes.
   EXPECT_TRUE(Field("at", R"("geo_bounding_box":{"top_left":{"lat":60,"lon":170},
-                             // The box spans almost all longitudes.
                              "bottom_right":{"lat":50,"lon":14}})"));
   EXPECT_FALSE(Field("at", R"("geo_bounding_box":{"top_left":{"lat":60,"lon":14},
                               "bottom_right":{"lat":50,"lon":170}})"));
