@@ -10,7 +10,7 @@ namespace vectron::gateway {
 // form. Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED.
 Status NormalizeClusterChange(cluster::ClusterChange* change);
 
-// Sends an cluster::ForceDropCollection. The result has the same meaning as for
+// Sends a cluster::ForceDropCollection. The result has the same meaning as for
 // Gateway::DropCollection.
 void ForceDropCollection(Gateway* gateway, std::string name, Deadline deadline,
                          Callback<bool> done);

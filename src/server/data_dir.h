@@ -12,7 +12,7 @@ namespace vectron::server {
 //   LOCK        locked while a process uses the directory; contains its pid
 //   FORMAT      format version of the directory
 //   ERASE       present only while Erase is incomplete
-//   identity    node id and cluster id (cluster/identity.h)
+//   identity    node id and cluster id (membership/identity.h)
 //   ports.json  pid and addresses of the running process; rewritten at every start
 //   raft/       the log shared by all Raft groups
 //   placement/  the placement driver's state

@@ -51,7 +51,7 @@ bool IsStatelessGateway(const ServeConfig& config);
 // One server process. Owns the components of all roles and starts and stops them in this order:
 //
 // 1. Listen opens the gRPC, REST and internal ports. Clients get a "starting" error.
-// 2. `PollJoin` bootstraps or joins a cluster to obtain a node id (cluster/cluster_joiner.h).
+// 2. `PollJoin` bootstraps or joins a cluster to obtain a node id (membership/cluster_joiner.h).
 // 3. Open starts the Raft host, the local placement member (if any) and the worker.
 // 4. Serve starts the gateway, after `PollStartup` has succeeded.
 // 5. Stop closes the ports, then stops each component, waiting for its in-flight work.

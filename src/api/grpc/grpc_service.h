@@ -23,7 +23,7 @@ struct GrpcServiceOptions {
 };
 
 // Creates the vectron.v1.Vectron service (proto/vectron/v1/vectron.proto), which translates between
-// messages and Gateway calls. Serve it with an net::GrpcServer whose message_bytes_max is
+// messages and Gateway calls. Serve it with a net::GrpcServer whose message_bytes_max is
 // Limits::request_bytes_max.
 std::unique_ptr<net::Service> MakeGrpcService(const GrpcServiceOptions& options);
 

@@ -45,8 +45,9 @@ inline auto RouteAdder(const RestContext& context, Router* router) {
   };
 }
 
-// Serves a Qdrant-compatible REST API on top of a Gateway. See docs/API.md for the extent of
-// compatibility. Start and Stop must each be called once, from the same thread.
+// Serves a Qdrant-compatible REST API on top of a Gateway. The extent of compatibility is described
+// in docs/reference/qdrant-compatibility.md. Start and Stop must each be called once, from the same
+// thread.
 class RestServer {
  public:
   // `gateway`, `registry` and `clock` must outlive the server, as must the components that complete

@@ -24,7 +24,7 @@ using WeightedVectors = std::vector<std::pair<QueryVector, float>>;
 StatusOr<QueryVector> Sum(const WeightedVectors& terms);
 
 // Multiplies each query value by the inverse document frequency of its index, ln(1 + (N - n + 0.5)
-// / (n + 0.5)), where n of N points have that index. `counts` is the result of an
+// / (n + 0.5)), where n of N points have that index. `counts` is the result of a
 // SparseIndexAggregation.
 void ApplyIdfWeights(const AggregationResult& counts, const std::vector<uint32_t>& indices,
                      std::vector<float>* values);
