@@ -153,7 +153,7 @@ class LogStore {
   // Returns the path at which recovery saves a segment's torn tail, or a whole incomplete segment.
   std::string DroppedPathOf(uint64_t segment) const;
 
-  // Recovery (log_recovery.cc).
+  // Recovery, which reads and verifies all segments when the log is opened.
   Status Recover();
   StatusOr<std::vector<uint64_t>> ListSegments() const;
   Status RecoverSegment(uint64_t id, bool is_last);
