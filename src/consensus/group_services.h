@@ -1,0 +1,43 @@
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+
+#include "base/clock.h"
+#include "consensus/applier.h"
+#include "consensus/executor.h"
+#include "consensus/failure_detector.h"
+#include "consensus/host.h"
+#include "consensus/log/log_store.h"
+#include "consensus/replica.h"
+#include "consensus/round.h"
+#include "consensus/snapshot_directories.h"
+#include "consensus/transport.h"
+
+namespace vectron::consensus {
+
+class Group;
+
+// Dependencies shared by all groups of a host. The host owns them.
+struct GroupServices {
+  const HostOptions* options = nullptr;
+  const Clock* clock = nullptr;
+  Transport* transport = nullptr;
+  LogStore* log = nullptr;
+  Applier* applier = nullptr;
+  Executor* reads = nullptr;      // Reads the log for lagging followers.
+  Executor* snapshots = nullptr;  // Saves snapshots, which can take a long time.
+  SnapshotDirectories* snapshot_dirs = nullptr;
+  const FailureDetector* peers = nullptr;
+  // Runs `action` on the group's step worker, unless the group has stopped.
+  std::function<void(std::shared_ptr<Replica>, std::function<void(Group&, Round&)> action)> post;
+  std::function<bool()> disk_full;
+
+  // Returns one group's equal share of a node-wide budget.
+  uint64_t ShareOf(uint64_t total) const { return total / std::max<size_t>(log->GroupCount(), 1); }
+};
+
+}  // namespace vectron::consensus

@@ -1,0 +1,35 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/ids.h"
+#include "consensus/log/log_record.h"
+#include "consensus/replica.h"
+#include "consensus/transport.h"
+
+namespace vectron::consensus {
+
+// Output that one step worker pass collects from all its groups and then flushes together.
+struct Round {
+  struct Persist {
+    std::shared_ptr<Replica> replica;
+    uint64_t number = 0;
+  };
+
+  TimePoint now;
+  // Messages that can be sent without waiting for the log write.
+  std::map<NodeId, std::vector<GroupMessage>> messages;
+  // Log writes. The groups in `persists` are notified once the batch is durable.
+  LogBatch batch;
+  std::vector<Persist> persists;
+  // Callbacks for removed groups, run once `batch` has been queued for writing. A callback may then
+  // destroy its group's log, which must be ordered after `batch`.
+  std::vector<std::function<void()>> removed;
+};
+
+}  // namespace vectron::consensus
