@@ -1,0 +1,109 @@
+#include "consensus/proposal_queue.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "consensus/applier.h"
+#include "consensus/request_timeout.h"
+
+namespace vectron::consensus {
+namespace {
+
+// Limits on one batch of proposals appended to the log.
+constexpr size_t kProposalBytesPerRound = 32 << 20;
+constexpr size_t kProposalsPerRound = 1024;
+
+}  // namespace
+
+void ProposalQueue::Add(Proposal proposal, WaiterPtr<Applied> waiter, TimePoint now) {
+  queued_.push_back(
+      {EncodeSession(proposal.session), std::move(proposal.command), std::move(waiter), now});
+}
+
+void ProposalQueue::DropCompleted() {
+  while (!queued_.empty() && queued_.front().waiter->completed()) queued_.pop_front();
+}
+
+std::vector<ProposalQueue::Queued> ProposalQueue::TakeBatch() {
+  std::vector<Queued> taken;
+  size_t bytes = 0;
+  while (!queued_.empty() && taken.size() < kProposalsPerRound) {
+    Queued& next = queued_.front();
+    if (!taken.empty() && bytes + next.command.size() > kProposalBytesPerRound) break;
+    bytes += next.command.size();
+    if (!next.waiter->completed()) taken.push_back(std::move(next));
+    queued_.pop_front();
+  }
+  return taken;
+}
+
+void ProposalQueue::OnAppended(std::vector<Queued> batch, LogIndex last, Term term) {
+  LogIndex index(last.value() - batch.size());
+  for (Queued& proposal : batch) {
+    index = Next(index);
+    // Proposals from an earlier term as leader may have higher indexes if their entries were
+    // overwritten. Their outcome is determined when those indexes are applied.
+    const auto pos =
+        std::upper_bound(appended_.begin(), appended_.end(), index,
+                         [](LogIndex i, const AppendedProposal& other) { return i < other.index; });
+    appended_.insert(pos, {index, term, std::move(proposal.waiter)});
+  }
+}
+
+void ProposalQueue::Requeue(std::vector<Queued> batch) {
+  for (; !batch.empty(); batch.pop_back()) queued_.push_front(std::move(batch.back()));
+}
+
+std::vector<AppendedProposal> ProposalQueue::AppendedBetween(LogIndex first, LogIndex last) const {
+  std::vector<AppendedProposal> proposals;
+  for (const AppendedProposal& proposal : appended_) {
+    if (proposal.index > last) break;
+    if (proposal.index >= first) proposals.push_back(proposal);
+  }
+  return proposals;
+}
+
+void ProposalQueue::OnApplied(LogIndex applied) {
+  while (!appended_.empty() && appended_.front().index <= applied) appended_.pop_front();
+}
+
+void ProposalQueue::OnSnapshotRestored(LogIndex index) {
+  // The snapshot does not reveal the outcome of the proposals that it covers.
+  while (!appended_.empty() && appended_.front().index <= index) {
+    appended_.front().waiter->Complete(
+        MakeError(Reason::kOutcomeUnknown, "the write's log entry was replaced by a snapshot"));
+    appended_.pop_front();
+  }
+}
+
+void ProposalQueue::RejectQueued(const Status& error) {
+  for (Queued& proposal : queued_) proposal.waiter->Complete(error);
+  queued_.clear();
+}
+
+void ProposalQueue::AbandonAfter(LogIndex index, const Status& error) {
+  for (; !appended_.empty() && appended_.back().index > index; appended_.pop_back()) {
+    appended_.back().waiter->Complete(MakeError(
+        Reason::kOutcomeUnknown,
+        fmt::format("the write may or may not be applied: {}", std::string(error.message()))));
+  }
+}
+
+void ProposalQueue::Expire(TimePoint now) {
+  for (const Queued& proposal : queued_) {
+    if (LeaderWaitExpired(*node_, election_max_, proposal.since, proposal.waiter->deadline(), now)) {
+      proposal.waiter->Complete(
+          MakeError(Reason::kUnavailable, "the group has no leader; the write was not applied"));
+    }
+  }
+  std::erase_if(appended_, [&](const AppendedProposal& proposal) {
+    if (proposal.waiter->deadline() > now) return false;
+    proposal.waiter->Complete(MakeError(
+        Reason::kOutcomeUnknown, "the write was not applied in time; it may still be applied"));
+    return true;
+  });
+}
+
+}  // namespace vectron::consensus

@@ -1,0 +1,72 @@
+#pragma once
+
+#include <deque>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "consensus/host.h"
+#include "consensus/raw_node.h"
+#include "consensus/replica.h"
+#include "consensus/waiter.h"
+
+namespace vectron::consensus {
+
+// The pending proposals of one replica. A proposal is first queued, then appended to the leader's
+// log, and is forgotten once its index is applied. The Applier responds to applied proposals.
+//
+// Invariants:
+// - Queued proposals are in arrival order and are not in the log. An error for one of them means
+//   that it was not applied.
+// - Appended proposals are sorted by index. They may still commit, so this class fails them only
+//   with OUTCOME_UNKNOWN. Proposals from different terms may have the same index.
+//
+// Not thread-safe. `node` must outlive it.
+class ProposalQueue {
+ public:
+  struct Queued {
+    std::string context;
+    std::string command;
+    WaiterPtr<Applied> waiter;
+    TimePoint since;
+  };
+
+  ProposalQueue(const RawNode* node, Duration election_max)
+      : node_(node), election_max_(election_max) {}
+
+  bool has_queued() const { return !queued_.empty(); }
+  bool has_appended() const { return !appended_.empty(); }
+
+  void Add(Proposal proposal, WaiterPtr<Applied> waiter, TimePoint now);
+  // Drops the proposals at the front of the queue that already have a response.
+  void DropCompleted();
+  // Dequeues a batch of bounded size. Pass it to OnAppended if the core accepts it, or to Requeue
+  // to try again later.
+  std::vector<Queued> TakeBatch();
+  // `batch` became the entries of term `term` that end at index `last`.
+  void OnAppended(std::vector<Queued> batch, LogIndex last, Term term);
+  void Requeue(std::vector<Queued> batch);
+
+  // Returns the appended proposals with an index in [first, last].
+  std::vector<AppendedProposal> AppendedBetween(LogIndex first, LogIndex last) const;
+  void OnApplied(LogIndex applied);
+  // Responds OUTCOME_UNKNOWN to the proposals that a snapshot at `index` replaced.
+  void OnSnapshotRestored(LogIndex index);
+
+  void RejectQueued(const Status& error);
+  // Responds OUTCOME_UNKNOWN to the proposals appended after `index`.
+  void AbandonAfter(LogIndex index, const Status& error);
+  // Fails the proposals that have timed out.
+  void Expire(TimePoint now);
+
+ private:
+  const RawNode* const node_;
+  const Duration election_max_;
+
+  std::deque<Queued> queued_;
+  std::deque<AppendedProposal> appended_;
+};
+
+}  // namespace vectron::consensus
