@@ -1,0 +1,83 @@
+#include "consensus/read_index_queue.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "consensus/coding.h"
+#include "consensus/request_timeout.h"
+
+namespace vectron::consensus {
+namespace {
+
+// Read index requests are retried after this many heartbeat intervals without a response.
+constexpr int kReadRetryHeartbeats = 2;
+
+}  // namespace
+
+void ReadIndexQueue::Add(WaiterPtr<LogIndex> waiter, TimePoint now) {
+  queued_.push_back({std::move(waiter), now});
+}
+
+Status ReadIndexQueue::Issue(TimePoint now) {
+  if (queued_.empty()) return OkStatus();
+  // Batch all waiting reads into one request, because each request costs a heartbeat to every peer
+  // (Raft thesis section 6.4). The context must be unique, or a response to an older request could
+  // supply a stale read index.
+  std::string context;
+  PutFixed64(replica_->self().value(), &context);
+  PutFixed64(incarnation_, &context);
+  PutFixed64(next_request_, &context);
+  // Fails if there is no leader, or if it has not committed in its term yet.
+  VECTRON_RETURN_IF_ERROR(node_->ReadIndex(context));
+  ++next_request_;
+  in_flight_[context] = {std::exchange(queued_, {}), now};
+  return OkStatus();
+}
+
+void ReadIndexQueue::OnReadState(const RawNode::ReadState& state) {
+  const auto it = in_flight_.find(state.context);
+  if (it == in_flight_.end()) return;
+  last_read_index_ = std::max(last_read_index_, state.index);
+  for (QueuedRead& read : it->second.reads) {
+    replica_->WaitApplied(state.index, read.waiter);
+    if (!read.waiter->completed()) unapplied_.push_back(std::move(read.waiter));
+  }
+  in_flight_.erase(it);
+}
+
+void ReadIndexQueue::Reject(const Status& error) {
+  RetryAll();
+  for (const QueuedRead& read : std::exchange(queued_, {})) read.waiter->Complete(error);
+  for (const auto& waiter : std::exchange(unapplied_, {})) waiter->Complete(error);
+}
+
+// Requeues read index requests that timed out. Raft does not report a lost request or response.
+void ReadIndexQueue::Retry(TimePoint now) {
+  for (auto it = in_flight_.begin(); it != in_flight_.end();) {
+    if (it->second.issued + kReadRetryHeartbeats * options_->heartbeat > now) {
+      ++it;
+      continue;
+    }
+    for (QueuedRead& read : it->second.reads) queued_.push_back(std::move(read));
+    it = in_flight_.erase(it);
+  }
+}
+
+void ReadIndexQueue::Expire(TimePoint now) {
+  Retry(now);
+  std::erase_if(unapplied_, [](const auto& waiter) { return waiter->completed(); });
+  // Avoid GetStatus when possible, because this also runs for the many hibernated groups.
+  const bool leaderless = !queued_.empty() && node_->GetStatus().leader == ReplicaId();
+  std::erase_if(queued_, [&](const QueuedRead& read) {
+    if (!LeaderWaitExpired(*node_, options_->election_max, read.since, read.waiter->deadline(), now)) {
+      return false;
+    }
+    const bool late = read.waiter->deadline() <= now;
+    read.waiter->Complete(
+        MakeError(late ? Reason::kDeadlineExceeded : Reason::kUnavailable,
+                  leaderless ? "the group has no leader" : "the group's leader is not responding"));
+    return true;
+  });
+}
+
+}  // namespace vectron::consensus

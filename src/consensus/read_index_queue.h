@@ -1,0 +1,76 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "consensus/host.h"
+#include "consensus/raw_node.h"
+#include "consensus/replica.h"
+#include "consensus/waiter.h"
+
+namespace vectron::consensus {
+
+// The pending linearizable reads of one replica (Raft thesis section 6.4). A read is queued, then
+// issued to the core in a batch, and then waits in the Replica until its read index is applied.
+//
+// Invariants:
+// - A read is in only one of these three stages. A retry moves it back to the queue.
+// - A read's index comes from a request issued after the read arrived. Reads never join a batch
+//   that is in flight, and no two requests have the same context, even across restarts.
+//
+// Not thread-safe. The constructor's arguments must outlive it.
+class ReadIndexQueue {
+ public:
+  // `incarnation` is LogStore::incarnation.
+  ReadIndexQueue(RawNode* node, Replica* replica, const HostOptions* options, uint64_t incarnation)
+      : node_(node), replica_(replica), options_(options), incarnation_(incarnation) {}
+
+  // Returns true if any read has no read index yet.
+  bool HasUnconfirmed() const { return !queued_.empty() || !in_flight_.empty(); }
+  // Highest read index received. It is committed, but may not be in the local log yet.
+  LogIndex last_read_index() const { return last_read_index_; }
+
+  void Add(WaiterPtr<LogIndex> waiter, TimePoint now);
+  // Requests one read index for all queued reads. Returns the core's error, if any, in which case
+  // the reads stay queued.
+  Status Issue(TimePoint now);
+  void OnReadState(const RawNode::ReadState& state);
+  // Requeues all reads that are in flight.
+  void RetryAll() { Retry(TimePoint::max()); }
+
+  // Fails the reads in all stages.
+  void Reject(const Status& error);
+  // Requeues the requests that got no response, and fails the queued reads that have timed out.
+  void Expire(TimePoint now);
+
+ private:
+  struct QueuedRead {
+    WaiterPtr<LogIndex> waiter;
+    TimePoint since;
+  };
+  struct ReadBatch {
+    std::vector<QueuedRead> reads;
+    TimePoint issued;
+  };
+
+  void Retry(TimePoint now);
+
+  RawNode* const node_;
+  Replica* const replica_;
+  const HostOptions* const options_;
+  const uint64_t incarnation_;
+
+  std::vector<QueuedRead> queued_;
+  std::map<std::string, ReadBatch> in_flight_;  // Keyed by the request's context.
+  // Reads that have a read index and are waiting for it to be applied.
+  std::vector<WaiterPtr<LogIndex>> unapplied_;
+  LogIndex last_read_index_;
+  uint64_t next_request_ = 1;
+};
+
+}  // namespace vectron::consensus
