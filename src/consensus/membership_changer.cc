@@ -1,0 +1,125 @@
+#include "consensus/membership_changer.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "consensus/request_timeout.h"
+
+namespace vectron::consensus {
+
+Status MembershipChanger::CheckCanBegin(const Membership& target, LogIndex based_on) const {
+  VECTRON_RETURN_IF_ERROR(CheckChange(target, based_on));
+  if (change_.has_value() && !change_->waiter->completed()) {
+    return MakeError(Reason::kUnavailable, "another membership change is in progress");
+  }
+  return OkStatus();
+}
+
+void MembershipChanger::Begin(Membership target, LogIndex based_on, WaiterPtr<LogIndex> waiter,
+                              TimePoint now) {
+  change_ = Request{std::move(target), based_on, std::move(waiter), now, {}, {}, false};
+}
+
+Status MembershipChanger::CheckChange(const Membership& target, LogIndex based_on) const {
+  if (based_on != LogIndex() && based_on != history_->latest_index()) {
+    return MakeError(Reason::kStaleEpoch,
+                     "the membership has changed since the request was created");
+  }
+  for (const ReplicaId voter : target.voters) {
+    if (node_->membership().HasReplica(voter)) continue;
+    return InvalidArgument(fmt::format(
+        "replica {} must be added as a learner before it can become a voter", voter.value()));
+  }
+  return OkStatus();
+}
+
+Status MembershipChanger::ProposeIfReady() {
+  if (!change_.has_value() || change_->index != LogIndex()) return OkStatus();
+  const RawNode::Status status = node_->GetStatus();
+  if (!status.is_leader()) {
+    change_->waiter->Complete(peers_->NotLeaderError(status));
+    change_.reset();
+    return OkStatus();
+  }
+  // Another change may have been applied since this one was requested.
+  if (const Status validation = CheckChange(change_->target, change_->based_on); !validation.ok()) {
+    change_->waiter->Complete(validation);
+    change_.reset();
+    return OkStatus();
+  }
+  if (!peers_->HaveCaughtUp(change_->target.voters)) return OkStatus();  // Retried in a later round.
+  const Status proposed = node_->ProposeMembership(change_->target);
+  if (proposed.ok()) {
+    change_->index = node_->GetStatus().last_index;
+    change_->term = status.term;
+  } else if (ReasonOf(proposed) == Reason::kInvalidArgument) {
+    // The membership already matches the target.
+    change_->waiter->Complete(replica_->applied());
+    change_.reset();
+  } else {
+    return proposed;  // Another change is in progress. Retried in a later round.
+  }
+  return OkStatus();
+}
+
+void MembershipChanger::OnChangeApplied(LogIndex index, Term term) {
+  if (!change_.has_value() || change_->index == LogIndex()) return;
+  // Another leader may have overwritten the entry.
+  if (index == change_->index && term != change_->term) {
+    change_->waiter->Complete(MakeError(
+        Reason::kUnavailable,
+        "the leader changed before the membership change was committed; it was not applied"));
+    change_.reset();
+    return;
+  }
+  change_->applied = change_->applied || index == change_->index;
+  if (change_->applied && !node_->GetStatus().is_joint) {
+    change_->waiter->Complete(index);
+    change_.reset();
+  }
+}
+
+void MembershipChanger::OnApplied(LogIndex applied) {
+  if (change_.has_value() && change_->index != LogIndex() && !change_->applied &&
+      change_->index <= applied) {
+    OnChangeApplied(change_->index, Term());
+  }
+}
+
+void MembershipChanger::OnSnapshotRestored(LogIndex index) {
+  if (change_.has_value() && change_->index != LogIndex() && change_->index <= index) {
+    change_->waiter->Complete(MakeError(
+        Reason::kOutcomeUnknown, "the membership change's log entry was replaced by a snapshot"));
+    change_.reset();
+  }
+}
+
+void MembershipChanger::Abort(const Status& error) {
+  if (change_.has_value()) {
+    change_->waiter->Complete(change_->index == LogIndex()
+                                  ? error
+                                  : MakeError(Reason::kOutcomeUnknown, "the group stopped"));
+    change_.reset();
+  }
+}
+
+void MembershipChanger::Expire(TimePoint now) {
+  if (change_.has_value() && WaitedTooLong(change_->since, change_->waiter->deadline(), now)) {
+    if (change_->index == LogIndex()) {
+      change_->waiter->Complete(
+          MakeError(Reason::kUnavailable,
+                    peers_->HaveCaughtUp(change_->target.voters)
+                        ? "the membership cannot be changed now"
+                        : "a replica in the new voter set is unreachable or has not caught up"));
+    } else {
+      change_->waiter->Complete(
+          MakeError(Reason::kOutcomeUnknown, "the membership may still change"));
+    }
+    // Give up even if the entry was appended. It may be overwritten, with no later entry to reveal
+    // that.
+    change_.reset();
+  }
+}
+
+}  // namespace vectron::consensus

@@ -1,0 +1,77 @@
+#pragma once
+
+#include <optional>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "consensus/group_peers.h"
+#include "consensus/membership.h"
+#include "consensus/membership_history.h"
+#include "consensus/raw_node.h"
+#include "consensus/replica.h"
+#include "consensus/waiter.h"
+
+namespace vectron::consensus {
+
+// Carries out one membership change request on the leader (Raft thesis chapter 4). Waits until the
+// new voters have caught up, proposes the change, and responds once it is applied and the group has
+// left the joint configuration.
+//
+// Invariants:
+// - There is at most one request, and it is appended to the log at most once.
+// - A request is validated against the current membership immediately before it is proposed.
+// - Once it is in the log, a request fails with OUTCOME_UNKNOWN unless the entry applied at its
+//   index shows that it had no effect.
+//
+// Not thread-safe. The constructor's arguments must outlive it.
+class MembershipChanger {
+ public:
+  MembershipChanger(RawNode* node, const Replica* replica, const GroupPeers* peers,
+                    const MembershipHistory* history)
+      : node_(node), replica_(replica), peers_(peers), history_(history) {}
+
+  bool has_request() const { return change_.has_value(); }
+
+  // Returns an error if the change is invalid or another one is in progress.
+  Status CheckCanBegin(const Membership& target, LogIndex based_on) const;
+  // Requires that CheckCanBegin succeeded.
+  void Begin(Membership target, LogIndex based_on, WaiterPtr<LogIndex> waiter, TimePoint now);
+  // Proposes the request if it is ready. Call in every round. Returns the core's error, if any, in
+  // which case the request stays pending.
+  Status ProposeIfReady();
+
+  // `term` is the term of the entry at `index`, or 0 if that entry did not change the membership.
+  void OnChangeApplied(LogIndex index, Term term);
+  // Call after OnChangeApplied has been called for all membership changes up to `applied`.
+  void OnApplied(LogIndex applied);
+  void OnSnapshotRestored(LogIndex index);
+
+  // Fails the request because the group is stopping.
+  void Abort(const Status& error);
+  // Fails the request if it has timed out.
+  void Expire(TimePoint now);
+
+ private:
+  struct Request {
+    Membership target;
+    LogIndex based_on;
+    WaiterPtr<LogIndex> waiter;
+    TimePoint since;
+    LogIndex index;  // Index of the change's entry, or 0 until it is proposed.
+    Term term;       // Term of that entry.
+    bool applied = false;
+  };
+
+  // Validates the change against the current membership.
+  Status CheckChange(const Membership& target, LogIndex based_on) const;
+
+  RawNode* const node_;
+  const Replica* const replica_;
+  const GroupPeers* const peers_;
+  const MembershipHistory* const history_;
+
+  std::optional<Request> change_;
+};
+
+}  // namespace vectron::consensus
