@@ -1,0 +1,92 @@
+#include "consensus/outgoing_snapshots.h"
+
+#include <algorithm>
+#include <chrono>
+#include <string>
+#include <utility>
+
+#include "base/logging.h"
+
+namespace vectron::consensus {
+namespace {
+
+// Idle time after which an offered snapshot is deleted. The snapshot pins the log after its index,
+// so the shorter time applies when the log is large. A follower that needs a snapshot requests it
+// again on every heartbeat.
+constexpr std::chrono::seconds kSnapshotIdle{10};
+constexpr std::chrono::seconds kCostlySnapshotIdle{1};
+
+}  // namespace
+
+void OutgoingSnapshots::BeginSave(SnapshotDirectories::DirectoryPtr directory, LogIndex applied) {
+  saved_ = SavedSnapshot{std::move(directory), applied, false};
+}
+
+void OutgoingSnapshots::OnSaved(const StatusOr<LogIndex>& index) {
+  if (!index.ok()) {
+    VECTRON_LOG_WARN("group {}: failed to save a snapshot: {}", group_.value(),
+                     std::string(index.status().message()));
+    saved_.reset();
+    return;
+  }
+  saved_->index = *index;
+  saved_->is_complete = true;
+}
+
+// The state machine may be ahead of the core's applied index, and the membership at the snapshot
+// index is known only once the core has caught up.
+Status OutgoingSnapshots::OfferIfReady() {
+  if (!saved_.has_value() || !saved_->is_complete || saved_->index > node_->GetStatus().applied) {
+    return OkStatus();
+  }
+  const SavedSnapshot saved = *std::exchange(saved_, std::nullopt);
+  const Membership* const membership = history_->At(saved.index);
+  if (membership == nullptr) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(node_->OfferSnapshot(saved.index, *membership));
+  // An earlier snapshot may still be in flight. Its transfers keep its directory alive.
+  offered_ = OfferedSnapshot{saved.directory, saved.index, clock_->Now()};
+  return OkStatus();
+}
+
+SnapshotDirectories::DirectoryPtr OutgoingSnapshots::BeginSend(ReplicaId to, LogIndex index) {
+  // The offered snapshot may have changed since the core created the message.
+  if (!offered_.has_value() || offered_->index != index) return nullptr;
+  sending_[to] = index;
+  return offered_->directory;
+}
+
+Status OutgoingSnapshots::OnSent(ReplicaId to, const Status& status, TimePoint now) {
+  sending_.erase(to);
+  if (!status.ok()) {
+    VECTRON_LOG_WARN("group {}: failed to send a snapshot: {}", group_.value(),
+                     std::string(status.message()));
+  }
+  // Keep the snapshot for a while so that a retry can resume the transfer.
+  if (offered_.has_value()) offered_->used = now;
+  if (status.ok() && sending_.empty()) Withdraw();
+  return node_->ReportSnapshot(to, status.ok());
+}
+
+void OutgoingSnapshots::WithdrawIfIdle(bool is_log_large, TimePoint now) {
+  const Duration idle_max = is_log_large ? kCostlySnapshotIdle : kSnapshotIdle;
+  if (offered_->used + idle_max <= now) Withdraw();
+}
+
+void OutgoingSnapshots::Withdraw() {
+  node_->WithdrawSnapshot();
+  offered_.reset();
+}
+
+void OutgoingSnapshots::Clear() {
+  saved_.reset();
+  offered_.reset();
+}
+
+LogIndex OutgoingSnapshots::LimitTruncation(LogIndex point) const {
+  if (saved_.has_value()) point = std::min(point, saved_->index);
+  if (offered_.has_value()) point = std::min(point, offered_->index);
+  for (const auto& [replica, index] : sending_) point = std::min(point, index);
+  return point;
+}
+
+}  // namespace vectron::consensus

@@ -1,0 +1,81 @@
+#pragma once
+
+#include <map>
+#include <optional>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "consensus/membership_history.h"
+#include "consensus/raw_node.h"
+#include "consensus/snapshot_directories.h"
+
+namespace vectron::consensus {
+
+// The snapshots that a leader makes for lagging followers (Raft thesis chapter 5). A snapshot is
+// saved, then offered to the core, sent to any number of followers, and finally withdrawn. The
+// caller runs the save and the transfers in the background and reports their results.
+//
+// Invariants:
+// - At most one snapshot is being saved, and at most one is offered.
+// - A snapshot is offered only after the core has applied its index.
+// - LimitTruncation keeps the entries after every snapshot that is being saved, offered or sent.
+//
+// Not thread-safe. The constructor's arguments must outlive it.
+class OutgoingSnapshots {
+ public:
+  OutgoingSnapshots(GroupId group, RawNode* node, const MembershipHistory* history,
+                    const Clock* clock)
+      : group_(group), node_(node), history_(history), clock_(clock) {}
+
+  // True from BeginSave until the snapshot is offered or discarded.
+  bool is_saving() const { return saved_.has_value(); }
+  // `applied` is the state machine's applied index before the save starts.
+  void BeginSave(SnapshotDirectories::DirectoryPtr directory, LogIndex applied);
+  void OnSaved(const StatusOr<LogIndex>& index);
+  // Offers the saved snapshot to the core if possible. Returns the core's error, if any.
+  Status OfferIfReady();
+
+  // Records a transfer and returns the snapshot's directory, which the caller must hold until the
+  // transfer ends. Returns null if no snapshot at `index` is offered.
+  SnapshotDirectories::DirectoryPtr BeginSend(ReplicaId to, LogIndex index);
+  // Reports the result of a transfer to the core. Returns the core's error, if any.
+  Status OnSent(ReplicaId to, const Status& status, TimePoint now);
+
+  // Returns true if a snapshot is offered and no transfer is running.
+  bool HasUnusedOffer() const { return offered_.has_value() && sending_.empty(); }
+  // Withdraws the offered snapshot if it has been unused for long enough, which is sooner if the
+  // log is large. Requires HasUnusedOffer().
+  void WithdrawIfIdle(bool is_log_large, TimePoint now);
+  // Releases the saved and offered snapshots because the group is stopping.
+  void Clear();
+
+  // Returns `point`, lowered to the index of the oldest snapshot in use.
+  LogIndex LimitTruncation(LogIndex point) const;
+
+ private:
+  // A snapshot being saved for a follower.
+  struct SavedSnapshot {
+    SnapshotDirectories::DirectoryPtr directory;
+    LogIndex index;  // A lower bound until the save completes.
+    bool is_complete = false;
+  };
+  struct OfferedSnapshot {
+    SnapshotDirectories::DirectoryPtr directory;
+    LogIndex index;
+    TimePoint used;
+  };
+
+  void Withdraw();
+
+  const GroupId group_;
+  RawNode* const node_;
+  const MembershipHistory* const history_;
+  const Clock* const clock_;
+
+  std::optional<SavedSnapshot> saved_;
+  std::optional<OfferedSnapshot> offered_;
+  std::map<ReplicaId, LogIndex> sending_;  // Snapshot index of each running transfer.
+};
+
+}  // namespace vectron::consensus
