@@ -1,0 +1,98 @@
+#include "consensus/log_truncator.h"
+
+#include <algorithm>
+#include <chrono>
+
+namespace vectron::consensus {
+namespace {
+
+// A log below both thresholds is not worth a truncation record.
+constexpr uint64_t kTruncateBytes = 256 << 10;
+constexpr uint64_t kTruncateEntries = 4096;
+// The log may grow this many times larger for an active follower than for an inactive one.
+constexpr uint64_t kLaggingLogFactor = 4;
+// Minimum per-group log size limit, regardless of the number of groups.
+constexpr uint64_t kSmallLogBytes = 1 << 20;
+// Delay before repeating a flush request that did not advance the durable index.
+constexpr std::chrono::seconds kFlushRetryInterval{10};
+
+}  // namespace
+
+bool LogTruncator::ExceedsRetentionLimit() const {
+  return services_->log->GroupBytes(replica_->group()) > kLaggingLogFactor * LogBytesLimit();
+}
+
+// Returns this group's log size limit. All groups on the node share one budget.
+uint64_t LogTruncator::LogBytesLimit() const {
+  const HostOptions& options = *services_->options;
+  return std::min(options.log_bytes_flush,
+                  std::max(services_->ShareOf(options.log_bytes_total), kSmallLogBytes));
+}
+
+// A follower retains some entries because it may become leader and need to send them. Returns how
+// many entries of mean size fill half the log size limit, up to kTruncateEntries.
+uint64_t LogTruncator::EntriesKeptByFollower(uint64_t entries, uint64_t bytes) const {
+  return std::min(kTruncateEntries, entries * (LogBytesLimit() / 2) / bytes);
+}
+
+// Returns the index up to which the log can be truncated, or 0 if all entries are needed. Entries
+// must be durable in the state machine and replicated to all followers, except those so far behind
+// that a snapshot is cheaper.
+LogIndex LogTruncator::TruncationPoint(const RawNode::Status& status, LogIndex durable, uint64_t entries,
+                                uint64_t bytes) const {
+  LogIndex point = std::min(durable, status.applied);
+  // A follower receiving a snapshot needs the entries after it. If the disk is full, truncate
+  // anyway and let the follower start over.
+  if (services_->disk_full()) return point;
+  point = outgoing_->LimitTruncation(point);
+  if (!status.is_leader()) {
+    const uint64_t keep = status.is_sole_voter ? 0 : EntriesKeptByFollower(entries, bytes);
+    return std::max(std::min(point, released_),
+                    LogIndex(point.value() > keep ? point.value() - keep : 0));
+  }
+  const uint64_t limit = LogBytesLimit();
+  for (const RawNode::Progress& p : node_->GetProgress()) {
+    if (p.replica == replica_->self() || p.needs_snapshot) continue;
+    // Retain less log for an inactive follower than for one that is merely lagging.
+    if (bytes > (p.recent_active ? kLaggingLogFactor : 1) * limit) continue;
+    const bool is_stuck =
+        peers_->IsUnreachable(p.replica) || peers_->IsCatchUpPaused(p.replica);
+    point = std::min(point, is_stuck ? std::max(p.matched, released_) : p.matched);
+  }
+  return point;
+}
+
+std::optional<LogTruncator::Plan> LogTruncator::MakePlan() const {
+  const uint64_t bytes = services_->log->GroupBytes(replica_->group());
+  if (bytes == 0) return std::nullopt;
+  const RawNode::Status status = node_->GetStatus();
+  const LogIndex durable = replica_->machine().DurableIndex();
+  const uint64_t entries = status.last_index.value() - status.first_index.value() + 1;
+  const LogIndex point = TruncationPoint(status, durable, entries, bytes);
+  const uint64_t threshold_bytes = std::min(kTruncateBytes, services_->options->log_bytes_flush / 4);
+  const bool should_truncate =
+      bytes >= threshold_bytes || entries >= kTruncateEntries || released_ >= status.first_index;
+  Plan plan{std::nullopt, bytes, entries, durable};
+  if (should_truncate && point >= status.first_index) plan.truncate_to = point;
+  return plan;
+}
+
+void LogTruncator::RequestFlushIfNeeded(const Plan& plan, TimePoint now) {
+  const bool is_large = plan.bytes > LogBytesLimit() || plan.entries > services_->options->log_entries_flush;
+  const bool is_needed = services_->disk_full() && plan.bytes >= kTruncateBytes;
+  if (!is_large && !is_needed) return;
+  // A flush would free nothing if the log is large for another reason, such as a lagging follower
+  // or many unapplied entries.
+  const LogIndex applied = replica_->applied();
+  if (applied <= plan.durable || (!is_needed && 4 * (applied.value() - plan.durable.value()) < plan.entries)) {
+    return;
+  }
+  if (flush_requested_.has_value() && flush_requested_->first == plan.durable &&
+      flush_requested_->second + kFlushRetryInterval > now) {
+    return;
+  }
+  flush_requested_ = {plan.durable, now};
+  replica_->machine().RequestFlush();
+}
+
+}  // namespace vectron::consensus

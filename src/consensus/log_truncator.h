@@ -1,0 +1,71 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+#include "base/clock.h"
+#include "base/ids.h"
+#include "consensus/group_peers.h"
+#include "consensus/group_services.h"
+#include "consensus/outgoing_snapshots.h"
+#include "consensus/raw_node.h"
+#include "consensus/replica.h"
+
+namespace vectron::consensus {
+
+// Keeps a group's log within its share of the node's budget. Decides how far the log can be
+// truncated, and asks the state machine to flush when that would allow more. The caller truncates.
+//
+// Invariants:
+// - The truncation point never exceeds the state machine's durable index or the core's applied
+//   index.
+// - Unless the disk is full, it never exceeds the index of an outgoing snapshot.
+// - The released index never decreases.
+//
+// Not thread-safe. The constructor's arguments must outlive it.
+class LogTruncator {
+ public:
+  struct Plan {
+    std::optional<LogIndex> truncate_to;  // Empty if truncation is impossible or not worthwhile.
+    // The log's size and the state machine's durable index when the plan was made.
+    uint64_t bytes = 0;
+    uint64_t entries = 0;
+    LogIndex durable;
+  };
+
+  LogTruncator(const RawNode* node, const Replica* replica, const GroupServices* services,
+               const GroupPeers* peers, const OutgoingSnapshots* outgoing)
+      : node_(node), replica_(replica), services_(services), peers_(peers), outgoing_(outgoing) {}
+
+  // See Host::ReleaseLog.
+  void Release(LogIndex index) { released_ = std::max(released_, index); }
+  // Returns true if the log is larger than a leader retains even for an active follower.
+  bool ExceedsRetentionLimit() const;
+
+  // Returns nullopt if the log is empty.
+  std::optional<Plan> MakePlan() const;
+  // Requests a flush if the log in `plan` is too large and a flush would let it shrink.
+  void RequestFlushIfNeeded(const Plan& plan, TimePoint now);
+
+ private:
+  uint64_t LogBytesLimit() const;
+  uint64_t EntriesKeptByFollower(uint64_t entries, uint64_t bytes) const;
+  // `entries` and `bytes` give the size of the log, which must not be empty.
+  LogIndex TruncationPoint(const RawNode::Status& status, LogIndex durable, uint64_t entries,
+                           uint64_t bytes) const;
+
+  const RawNode* const node_;
+  const Replica* const replica_;
+  const GroupServices* const services_;
+  const GroupPeers* const peers_;
+  const OutgoingSnapshots* const outgoing_;
+
+  // Entries up to this index are retained only for replicas that are actively catching up.
+  LogIndex released_;
+  // Durable index and time of the last flush request.
+  std::optional<std::pair<LogIndex, TimePoint>> flush_requested_;
+};
+
+}  // namespace vectron::consensus
