@@ -1,0 +1,42 @@
+#pragma once
+
+#include "base/clock.h"
+#include "base/ids.h"
+#include "consensus/raw_node.h"
+#include "consensus/replica.h"
+
+namespace vectron::consensus {
+
+// Detects that a replica is slow to apply committed entries, for example because it is replaying
+// its log or waiting for a snapshot. Picks a target index and measures the time until it is applied.
+//
+// Invariants:
+// - The target is replaced only after it has been applied, so an overdue replica stays behind until
+//   it reaches the target.
+// - A replica is behind from startup until it has applied the commit index in its log.
+//
+// Not thread-safe. `replica` must outlive it.
+class ApplyLagTracker {
+ public:
+  // `committed` is the commit index in the log at startup.
+  ApplyLagTracker(const Replica* replica, Duration heartbeat, LogIndex committed)
+      : replica_(replica), heartbeat_(heartbeat), target_(committed) {}
+
+  // Call on every tick. `last_read_index` may be ahead of the commit index in `status`.
+  void Update(const RawNode::Status& status, LogIndex last_read_index, TimePoint now);
+
+  bool IsBehind() const { return is_overdue_ && replica_->applied() < target_; }
+  bool IsLaggingFollower(const RawNode::Status& status) const {
+    return IsBehind() && !status.is_leader() && status.leader != ReplicaId();
+  }
+
+ private:
+  const Replica* const replica_;
+  const Duration heartbeat_;
+
+  LogIndex target_;
+  TimePoint since_;  // When the target was picked.
+  bool is_overdue_ = true;
+};
+
+}  // namespace vectron::consensus
