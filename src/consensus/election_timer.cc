@@ -1,0 +1,79 @@
+#include "consensus/election_timer.h"
+
+#include <chrono>
+#include <utility>
+
+#include "base/random.h"
+
+namespace vectron::consensus {
+namespace {
+
+// After a leader crash, followers campaign one at a time at this spacing to avoid a split vote.
+constexpr std::chrono::milliseconds kFailoverStep{12};
+// Campaigns are retried until there is a leader, at random intervals of 1 to 2 times this value.
+constexpr std::chrono::milliseconds kFailoverRetry{10};
+// Minimum wait after a new term starts, so that voters can persist their votes. Starting another
+// term too early would invalidate those votes. The wait doubles each time it proves too short.
+constexpr std::chrono::milliseconds kVoteTime{50};
+// The election timeout is this many times longer while large messages arrive from the leader.
+constexpr uint64_t kBulkTimeoutFactor = 4;
+
+uint64_t Hash(GroupId group, ReplicaId replica) {
+  return Random(group.value() * 0x9e3779b97f4a7c15u + replica.value()).Next();
+}
+
+}  // namespace
+
+Duration ElectionTimer::FailoverDelay(NodeId lost, bool is_behind) const {
+  // A replica that is behind campaigns last, because as leader it could not respond until it had
+  // caught up.
+  uint64_t rank = is_behind ? node_->membership().voters.size() : 0;
+  for (const ReplicaId other : node_->membership().voters) {
+    if (other == self_ || peers_->NodeOf(other) == lost) continue;
+    if (std::pair(Hash(group_, other), other) < std::pair(Hash(group_, self_), self_)) ++rank;
+  }
+  return rank * kFailoverStep;
+}
+
+Status ElectionTimer::CampaignSoon(Duration delay, TimePoint now) {
+  campaign_at_ = now + delay;
+  campaign_until_ = now + election_max_;
+  campaign_term_ = node_->GetStatus().term;
+  vote_time_ = kVoteTime;
+  return CampaignIfDue(now);
+}
+
+Status ElectionTimer::OnMembershipApplied(TimePoint now) {
+  if (campaign_at_.has_value()) campaign_at_ = now;
+  return CampaignIfDue(now);
+}
+
+Status ElectionTimer::CampaignIfDue(TimePoint now) {
+  if (!campaign_at_.has_value()) return OkStatus();
+  const RawNode::Status status = node_->GetStatus();
+  if (status.leader != ReplicaId() || now > campaign_until_) {
+    campaign_at_.reset();
+    return OkStatus();
+  }
+  Random random(Hash(group_, self_) ^ static_cast<uint64_t>(now.time_since_epoch().count()));
+  const auto with_jitter = [&](Duration time) {
+    return time + Duration(random.Below(static_cast<uint64_t>(time.count())));
+  };
+  if (std::exchange(campaign_term_, status.term) != status.term) {
+    campaign_at_ = now + with_jitter(vote_time_);
+    vote_time_ *= 2;
+  }
+  if (*campaign_at_ > now) return OkStatus();
+  const Status campaigned = node_->Campaign();
+  campaign_at_ = now + with_jitter(kFailoverRetry);
+  return campaigned;
+}
+
+// On a slow link, heartbeats queue behind data that is already in flight, so the election timer is
+// slowed down. The failure detector still detects a dead leader at the usual speed.
+bool ElectionTimer::ShouldSkipTick() {
+  return detector_->IsSendingBulk(peers_->NodeOf(node_->GetStatus().leader)) &&
+         ++bulk_ticks_ % kBulkTimeoutFactor != 0;
+}
+
+}  // namespace vectron::consensus

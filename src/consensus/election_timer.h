@@ -1,0 +1,66 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "consensus/failure_detector.h"
+#include "consensus/group_peers.h"
+#include "consensus/raw_node.h"
+
+namespace vectron::consensus {
+
+// Adjusts the timing of the Raft core's elections. Campaigns early when there is known to be no
+// leader, and slows the core's election timeout while the leader is sending large messages.
+//
+// Invariants:
+// - Early campaigns stop once there is a leader, or `election_max` after they were scheduled.
+// - Delays depend only on the group, its replicas and the time, so simulations are repeatable.
+//
+// Not thread-safe. The constructor's arguments must outlive it.
+class ElectionTimer {
+ public:
+  ElectionTimer(GroupId group, ReplicaId self, RawNode* node, const GroupPeers* peers,
+                const FailureDetector* detector, Duration election_max)
+      : group_(group),
+        self_(self),
+        node_(node),
+        peers_(peers),
+        detector_(detector),
+        election_max_(election_max) {}
+
+  // Returns how long this replica waits before it campaigns to replace the leader on node `lost`.
+  Duration FailoverDelay(NodeId lost, bool is_behind) const;
+
+  // These three methods campaign if that is due, and return the core's error, if any.
+  //
+  // Schedules a campaign after `delay`, to be retried until there is a leader or the regular
+  // election timeout takes over.
+  Status CampaignSoon(Duration delay, TimePoint now);
+  // Makes a scheduled campaign due now. The core does not campaign while a membership change is
+  // unapplied.
+  Status OnMembershipApplied(TimePoint now);
+  // Call after every tick of the core.
+  Status CampaignIfDue(TimePoint now);
+
+  // Call once per tick. Returns true if the core must not be ticked.
+  bool ShouldSkipTick();
+
+ private:
+  const GroupId group_;
+  const ReplicaId self_;
+  RawNode* const node_;
+  const GroupPeers* const peers_;
+  const FailureDetector* const detector_;
+  const Duration election_max_;
+
+  std::optional<TimePoint> campaign_at_;  // Empty if no campaign is scheduled.
+  TimePoint campaign_until_;
+  Term campaign_term_;  // Term seen at the last campaign check.
+  Duration vote_time_{};
+  uint64_t bulk_ticks_ = 0;  // Ticks during which the leader's node was sending large messages.
+};
+
+}  // namespace vectron::consensus
