@@ -1,0 +1,53 @@
+#include "consensus/hibernation.h"
+
+#include <algorithm>
+#include <chrono>
+
+#include "base/clock.h"
+
+namespace vectron::consensus {
+namespace {
+
+// Heartbeat intervals within which a leader that is not hibernated should have been heard from.
+constexpr int kLeaderlessHeartbeats = 2;
+// Maximum interval between the wake-up messages of a leaderless replica.
+constexpr std::chrono::seconds kWakeIntervalMax{5};
+// A group hibernates after this many idle heartbeat intervals.
+constexpr int kIdleHeartbeats = 20;
+
+}  // namespace
+
+void Hibernation::OnRemovalReported() {
+  is_removal_reported_ = true;
+  hibernated_ = true;
+}
+
+bool Hibernation::Wake() {
+  idle_ticks_ = 0;
+  if (!hibernated_) return false;
+  hibernated_ = false;
+  is_removal_reported_ = false;
+  leaderless_ticks_ = 0;
+  return true;
+}
+
+bool Hibernation::CountIdleTick(bool is_busy) {
+  idle_ticks_ = is_busy ? 0 : idle_ticks_ + 1;
+  return idle_ticks_ * options_->tick >= kIdleHeartbeats * options_->heartbeat;
+}
+
+bool Hibernation::CountLeaderlessTick() {
+  const auto ticks = [&](Duration time) { return time / options_->tick; };
+  if (leaderless_ticks_ == 0) {
+    next_wake_ticks_ = ticks(kLeaderlessHeartbeats * options_->heartbeat);
+  }
+  if (++leaderless_ticks_ < next_wake_ticks_) return false;
+  next_wake_ticks_ += std::min<int64_t>(leaderless_ticks_, ticks(kWakeIntervalMax));
+  return true;
+}
+
+bool Hibernation::IsLeaderOverdue() const {
+  return leaderless_ticks_ * options_->tick > options_->election_max;
+}
+
+}  // namespace vectron::consensus

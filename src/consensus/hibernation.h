@@ -1,0 +1,50 @@
+#pragma once
+
+#include <cstdint>
+
+#include "consensus/host.h"
+
+namespace vectron::consensus {
+
+// Tracks whether a replica is hibernated. Counts ticks to decide when an idle group may hibernate,
+// and when a replica without a leader must wake its peers. The caller sends the messages.
+//
+// Invariants:
+// - A removal is reported only while the replica is hibernated. Waking clears the report.
+// - Every call to Wake restarts the idle period, even if the replica was already awake.
+//
+// Not thread-safe. `options` must outlive it.
+class Hibernation {
+ public:
+  explicit Hibernation(const HostOptions* options) : options_(options) {}
+
+  bool hibernated() const { return hibernated_; }
+  // A peer reported that this replica was removed. The local log does not show it.
+  bool is_removal_reported() const { return is_removal_reported_; }
+
+  void Hibernate() { hibernated_ = true; }
+  // Records the report and hibernates.
+  void OnRemovalReported();
+  // Records activity. Returns true if the replica was hibernated.
+  bool Wake();
+
+  // Counts a tick. Returns true if the group has been idle for long enough to hibernate.
+  bool CountIdleTick(bool is_busy);
+
+  // Counts a tick without a leader. Returns true if it is time to send wake-up messages.
+  bool CountLeaderlessTick();
+  void OnLeaderKnown() { leaderless_ticks_ = 0; }
+  // Returns true if there has been no leader for longer than the maximum election timeout.
+  bool IsLeaderOverdue() const;
+
+ private:
+  const HostOptions* const options_;
+
+  bool hibernated_ = false;
+  bool is_removal_reported_ = false;
+  int idle_ticks_ = 0;
+  int64_t leaderless_ticks_ = 0;
+  int64_t next_wake_ticks_ = 0;  // Value of leaderless_ticks_ at which to send the next wake-up.
+};
+
+}  // namespace vectron::consensus
