@@ -8,7 +8,7 @@
 namespace vectron::consensus {
 
 // Detects that a replica is slow to apply committed entries, for example because it is replaying
-// its log or waiting for a snapshot. Picks a target index and measures the time until it is applied.
+// its log or waiting for a snapshot. Picks a target index and times how long it takes to apply.
 //
 // Invariants:
 // - The target is replaced only after it has been applied, so an overdue replica stays behind until

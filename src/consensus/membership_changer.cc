@@ -48,7 +48,7 @@ Status MembershipChanger::ProposeIfReady() {
     change_.reset();
     return OkStatus();
   }
-  if (!peers_->HaveCaughtUp(change_->target.voters)) return OkStatus();  // Retried in a later round.
+  if (!peers_->HaveCaughtUp(change_->target.voters)) return OkStatus();  // Retried later.
   const Status proposed = node_->ProposeMembership(change_->target);
   if (proposed.ok()) {
     change_->index = node_->GetStatus().last_index;

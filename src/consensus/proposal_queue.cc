@@ -93,7 +93,8 @@ void ProposalQueue::AbandonAfter(LogIndex index, const Status& error) {
 
 void ProposalQueue::Expire(TimePoint now) {
   for (const Queued& proposal : queued_) {
-    if (LeaderWaitExpired(*node_, election_max_, proposal.since, proposal.waiter->deadline(), now)) {
+    const Deadline deadline = proposal.waiter->deadline();
+    if (LeaderWaitExpired(*node_, election_max_, proposal.since, deadline, now)) {
       proposal.waiter->Complete(
           MakeError(Reason::kUnavailable, "the group has no leader; the write was not applied"));
     }

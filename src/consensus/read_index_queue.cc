@@ -69,10 +69,9 @@ void ReadIndexQueue::Expire(TimePoint now) {
   // Avoid GetStatus when possible, because this also runs for the many hibernated groups.
   const bool leaderless = !queued_.empty() && node_->GetStatus().leader == ReplicaId();
   std::erase_if(queued_, [&](const QueuedRead& read) {
-    if (!LeaderWaitExpired(*node_, options_->election_max, read.since, read.waiter->deadline(), now)) {
-      return false;
-    }
-    const bool late = read.waiter->deadline() <= now;
+    const Deadline deadline = read.waiter->deadline();
+    if (!LeaderWaitExpired(*node_, options_->election_max, read.since, deadline, now)) return false;
+    const bool late = deadline <= now;
     read.waiter->Complete(
         MakeError(late ? Reason::kDeadlineExceeded : Reason::kUnavailable,
                   leaderless ? "the group has no leader" : "the group's leader is not responding"));

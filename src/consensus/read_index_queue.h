@@ -21,7 +21,7 @@ namespace vectron::consensus {
 // Invariants:
 // - A read is in only one of these three stages. A retry moves it back to the queue.
 // - A read's index comes from a request issued after the read arrived. Reads never join a batch
-//   that is in flight, and no two requests have the same context, even across restarts.
+//   that is in flight, and each request that this queue issues has a new context.
 //
 // Not thread-safe. The constructor's arguments must outlive it.
 class ReadIndexQueue {
