@@ -22,10 +22,11 @@ Status ReadIndexQueue::Issue(TimePoint now) {
   if (queued_.empty()) return OkStatus();
   // Batch all waiting reads into one request, because each request costs a heartbeat to every peer
   // (Raft thesis section 6.4). The context must be unique, or a response to an older request could
-  // supply a stale read index.
+  // supply a stale read index. The counter restarts with the group, so the time is included too.
   std::string context;
   PutFixed64(replica_->self().value(), &context);
   PutFixed64(incarnation_, &context);
+  PutFixed64(static_cast<uint64_t>(now.time_since_epoch().count()), &context);
   PutFixed64(next_request_, &context);
   // Fails if there is no leader, or if it has not committed in its term yet.
   VECTRON_RETURN_IF_ERROR(node_->ReadIndex(context));
