@@ -77,7 +77,9 @@ constexpr std::array kKinds = {
     KindOf<cluster::StreamHello>(),
     KindOf<cluster::SnapshotChunk>(),
     Kind{ReadFrames,
-         [](uint64_t seed) { return cluster::Encode(AnyValue<cluster::MessageFrame>(seed)) + "\xff"; }},
+         [](uint64_t seed) {
+           return cluster::Encode(AnyValue<cluster::MessageFrame>(seed)) + "\xff";
+         }},
     Kind{ReadOffer,
          [](uint64_t seed) { return cluster::Encode(AnyValue<cluster::SnapshotOffer>(seed)); }},
 };

@@ -52,9 +52,8 @@ bool GroupPeers::IsCatchUpPaused(ReplicaId follower) const {
 bool GroupPeers::HaveCaughtUp(const std::vector<ReplicaId>& voters) const {
   // The caller may not know yet which nodes are down. A change that needs them for a quorum could
   // not be undone.
-  const auto reachable = std::count_if(voters.begin(), voters.end(), [&](ReplicaId voter) {
-    return !IsUnreachable(voter);
-  });
+  const auto reachable = std::count_if(voters.begin(), voters.end(),
+                                       [&](ReplicaId voter) { return !IsUnreachable(voter); });
   if (2 * reachable <= std::ssize(voters)) return false;
   const std::vector<ReplicaId>& current_voters = node_->membership().voters;
   const LogIndex committed = node_->GetStatus().committed;
@@ -73,8 +72,7 @@ ReplicaId GroupPeers::PickTransferee(const std::vector<ReplicaId>& voters) const
   ReplicaId transferee;
   std::tuple<bool, bool, LogIndex> best;
   for (const RawNode::Progress& p : node_->GetProgress()) {
-    const std::tuple score(!IsUnreachable(p.replica), p.recent_active,
-                           p.matched);
+    const std::tuple score(!IsUnreachable(p.replica), p.recent_active, p.matched);
     if (p.replica == self_ || score < best || !Contains(voters, p.replica) ||
         !Contains(node_->membership().voters, p.replica)) {
       continue;

@@ -23,7 +23,6 @@ inline constexpr char kRemovedMessage = 4;
 // The sender is stopping. If it is the leader, the followers must elect a new one.
 inline constexpr char kStoppingMessage = 5;
 
-
 // One replica's view of the other replicas of its group: which nodes host them, whether they are
 // reachable and caught up, and how to send messages to them.
 //

@@ -38,8 +38,8 @@ uint64_t LogTruncator::EntriesKeptByFollower(uint64_t entries, uint64_t bytes) c
 // Returns the index up to which the log can be truncated, or 0 if all entries are needed. Entries
 // must be durable in the state machine and replicated to all followers, except those so far behind
 // that a snapshot is cheaper.
-LogIndex LogTruncator::TruncationPoint(const RawNode::Status& status, LogIndex durable, uint64_t entries,
-                                uint64_t bytes) const {
+LogIndex LogTruncator::TruncationPoint(const RawNode::Status& status, LogIndex durable,
+                                       uint64_t entries, uint64_t bytes) const {
   LogIndex point = std::min(durable, status.applied);
   // A follower receiving a snapshot needs the entries after it. If the disk is full, truncate
   // anyway and let the follower start over.
@@ -55,8 +55,7 @@ LogIndex LogTruncator::TruncationPoint(const RawNode::Status& status, LogIndex d
     if (p.replica == replica_->self() || p.needs_snapshot) continue;
     // Retain less log for an inactive follower than for one that is merely lagging.
     if (bytes > (p.recent_active ? kLaggingLogFactor : 1) * limit) continue;
-    const bool is_stuck =
-        peers_->IsUnreachable(p.replica) || peers_->IsCatchUpPaused(p.replica);
+    const bool is_stuck = peers_->IsUnreachable(p.replica) || peers_->IsCatchUpPaused(p.replica);
     point = std::min(point, is_stuck ? std::max(p.matched, released_) : p.matched);
   }
   return point;
@@ -69,7 +68,8 @@ std::optional<LogTruncator::Plan> LogTruncator::MakePlan() const {
   const LogIndex durable = replica_->machine().DurableIndex();
   const uint64_t entries = status.last_index.value() - status.first_index.value() + 1;
   const LogIndex point = TruncationPoint(status, durable, entries, bytes);
-  const uint64_t threshold_bytes = std::min(kTruncateBytes, services_->options->log_bytes_flush / 4);
+  const uint64_t threshold_bytes =
+      std::min(kTruncateBytes, services_->options->log_bytes_flush / 4);
   const bool should_truncate =
       bytes >= threshold_bytes || entries >= kTruncateEntries || released_ >= status.first_index;
   Plan plan{std::nullopt, bytes, entries, durable};
@@ -78,13 +78,15 @@ std::optional<LogTruncator::Plan> LogTruncator::MakePlan() const {
 }
 
 void LogTruncator::RequestFlushIfNeeded(const Plan& plan, TimePoint now) {
-  const bool is_large = plan.bytes > LogBytesLimit() || plan.entries > services_->options->log_entries_flush;
+  const bool is_large =
+      plan.bytes > LogBytesLimit() || plan.entries > services_->options->log_entries_flush;
   const bool is_needed = services_->disk_full() && plan.bytes >= kTruncateBytes;
   if (!is_large && !is_needed) return;
   // A flush would free nothing if the log is large for another reason, such as a lagging follower
   // or many unapplied entries.
   const LogIndex applied = replica_->applied();
-  if (applied <= plan.durable || (!is_needed && 4 * (applied.value() - plan.durable.value()) < plan.entries)) {
+  if (applied <= plan.durable ||
+      (!is_needed && 4 * (applied.value() - plan.durable.value()) < plan.entries)) {
     return;
   }
   if (flush_requested_.has_value() && flush_requested_->first == plan.durable &&

@@ -45,16 +45,15 @@ Status Checkpointer::Checkpoint(CheckpointRule rule) {
     applied = LogIndex(state->index_applied.load());
     observed = state->index->Observe();
     unchanged = rule != CheckpointRule::kAlways && policy.IsUnchanged(observed);
-    const bool wanted =
-        rule != CheckpointRule::kIfDue || policy.IsDue(observed, clock_.Now());
+    const bool wanted = rule != CheckpointRule::kIfDue || policy.IsDue(observed, clock_.Now());
     if (!unchanged && wanted) cut = state->index->MakeCut();
   }
   // Flush the store first, because an index checkpoint that is ahead of the store is unusable.
   VECTRON_RETURN_IF_ERROR(state->store->database().Flush());
   const LogIndex last(state->checkpoint_applied);
   if (cut != nullptr) {
-    VECTRON_RETURN_IF_ERROR(state->checkpoints.Write(*state->index, *cut, applied,
-                                                     bytes_per_second_max_));
+    VECTRON_RETURN_IF_ERROR(
+        state->checkpoints.Write(*state->index, *cut, applied, bytes_per_second_max_));
     policy.SetCheckpoint(observed, clock_.Now());
   } else if (unchanged && applied > last) {
     VECTRON_RETURN_IF_ERROR(state->checkpoints.Advance(last, applied));

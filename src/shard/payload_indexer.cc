@@ -86,8 +86,7 @@ void PayloadIndexer::SyncPayloadIndexes(const std::string& filter) {
     } else {
       VECTRON_LOG_INFO(
           "shard {}: built payload indexes in {} ms", shard_id_.value(),
-          std::chrono::duration_cast<std::chrono::milliseconds>(clock_->Now() - begin)
-              .count());
+          std::chrono::duration_cast<std::chrono::milliseconds>(clock_->Now() - begin).count());
     }
     MutexLock lock(prepared->columns_mutex);
     if (prepared->columns == filter_context.columns) prepared->prepared_filter = filter;
@@ -108,8 +107,7 @@ Status PayloadIndexer::AcquireReadView(ShardState& state, FilterContext* filter_
   VECTRON_RETURN_IF_ERROR(state.failure);
   filter_context->columns = state.Columns();
   if (filter_context->columns == nullptr) {
-    filter_context->columns = std::make_shared<PayloadIndexes>(
-        state.store.get(), memory_, clock_);
+    filter_context->columns = std::make_shared<PayloadIndexes>(state.store.get(), memory_, clock_);
     VECTRON_RETURN_IF_ERROR(filter_context->columns->AssignInitialVersions(*state.index));
     state.id_sets.Clear();
     MutexLock columns_lock(state.columns_mutex);
@@ -150,7 +148,8 @@ Status PayloadIndexer::BuildColumns(ShardState& state, const FilterContext& filt
   return status;
 }
 
-Status PayloadIndexer::RunColumnBuild(ShardState& state, const FilterContext& filter_context) const {
+Status PayloadIndexer::RunColumnBuild(ShardState& state,
+                                      const FilterContext& filter_context) const {
   PayloadIndexes& columns = *filter_context.columns;
   if (filter_context.declares) columns.Declare(filter_context.filter);
   PayloadIndexes::PendingColumns pending =

@@ -86,8 +86,9 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
     first.description = std::make_shared<const Description>(options.description);
   }
   VECTRON_ASSIGN_OR_RETURN(
-      auto state, ShardState::Open(path, is_new ? ShardState::Mode::kCreate : ShardState::Mode::kOpen, first,
-                              options, environment, shard->states_.epochs()));
+      auto state,
+      ShardState::Open(path, is_new ? ShardState::Mode::kCreate : ShardState::Mode::kOpen, first,
+                       options, environment, shard->states_.epochs()));
   if (is_new) VECTRON_RETURN_IF_ERROR(directory.SwitchToNext());
   VECTRON_RETURN_IF_ERROR(directory.RemoveOthers());
   if (!is_new && state->serveable()) shard->LogReady(*state);
@@ -300,7 +301,8 @@ Status Shard::LearnDescription(const ShardState& blank, const CommittedEntry& en
     first.description = std::make_shared<const Description>(options_.description);
   }
   return ReplaceState([&](const std::string& next) {
-    return ShardState::Open(next, ShardState::Mode::kCreate, first, options_, environment_, states_.epochs());
+    return ShardState::Open(next, ShardState::Mode::kCreate, first, options_, environment_,
+                            states_.epochs());
   });
 }
 
@@ -474,12 +476,14 @@ Status Shard::RestoreSnapshot(const std::string& dir) {
     VECTRON_RETURN_IF_ERROR(Annotate(memory->Reserve(bytes), context));
   }
   MutexLock lock(states_.apply_mutex());
-  const Status status = ReplaceState([&](const std::string& next)
-                                         -> StatusOr<std::shared_ptr<ShardState>> {
-    VECTRON_RETURN_IF_ERROR(storage::CloneTree(dir, next, IsMutable));
-    const ShardState::InitialState first{std::make_shared<const Description>(options_.description), {}};
-    return ShardState::Open(next, ShardState::Mode::kAdopt, first, options_, environment_, states_.epochs());
-  });
+  const Status status =
+      ReplaceState([&](const std::string& next) -> StatusOr<std::shared_ptr<ShardState>> {
+        VECTRON_RETURN_IF_ERROR(storage::CloneTree(dir, next, IsMutable));
+        const ShardState::InitialState first{
+            std::make_shared<const Description>(options_.description), {}};
+        return ShardState::Open(next, ShardState::Mode::kAdopt, first, options_, environment_,
+                                states_.epochs());
+      });
   if (reserves) memory->Unreserve(bytes);
   return Annotate(status, context);
 }

@@ -74,7 +74,8 @@ std::string FilterOrAll(const std::string& filter) { return filter.empty() ? "{}
 }  // namespace
 
 template <typename Read>
-auto ShardReader::ReadFrom(const std::string& filter, Read&& read, const PayloadPath* values) const {
+auto ShardReader::ReadFrom(const std::string& filter, Read&& read,
+                           const PayloadPath* values) const {
   using Result = decltype(read(states_.Current(), nullptr));
   FilterContext filter_context;
   filter_context.values = values;
@@ -102,19 +103,19 @@ auto ShardReader::ReadFrom(const std::string& filter, Read&& read, const Payload
   }
 }
 
-StatusOr<std::vector<ScoredRecord>> ShardReader::Search(const SearchQuery& query, const Select& select,
-                                                  const ReadLimits& limits,
-                                                  SearchExplanation* explanation) const {
+StatusOr<std::vector<ScoredRecord>> ShardReader::Search(const SearchQuery& query,
+                                                        const Select& select,
+                                                        const ReadLimits& limits,
+                                                        SearchExplanation* explanation) const {
   Explainer explainer(clock_, explanation);
   return ReadFrom(query.filter, [&](const ShardState& state, const FilterContext* filter_context) {
     return SearchIn(state, query, filter_context, select, limits, &explainer);
   });
 }
 
-StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(const ShardState& state, const SearchQuery& query,
-                                                    const FilterContext* filter_context,
-                                                    const Select& select, const ReadLimits& limits,
-                                                    Explainer* explainer) const {
+StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
+    const ShardState& state, const SearchQuery& query, const FilterContext* filter_context,
+    const Select& select, const ReadLimits& limits, Explainer* explainer) const {
   const Schema& schema = state.store->schema();
   VECTRON_ASSIGN_OR_RETURN(const size_t number, schema.Require(query.vector_name));
   const VectorConfig& config = schema.vector(number);
@@ -219,10 +220,10 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(const ShardState& stat
   }
 }
 
-StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQuery& query, LogIndex seen,
-                                  const FilterContext* filter_context, const Select& select,
-                                  const ReadLimits& limits,
-                                  std::vector<ScoredRecord>* results) const {
+StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQuery& query,
+                                        LogIndex seen, const FilterContext* filter_context,
+                                        const Select& select, const ReadLimits& limits,
+                                        std::vector<ScoredRecord>* results) const {
   const Schema& schema = state.store->schema();
   VECTRON_ASSIGN_OR_RETURN(const size_t number, schema.Require(query.vector_name));
   const Metric metric = OrderOf(query, schema.vector(number));
@@ -285,10 +286,9 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
   return complete;
 }
 
-StatusOr<std::optional<float>> ShardReader::ScoreStoredPoint(const ShardState& state, const SearchQuery& query,
-                                                       std::string_view key,
-                                                       const RecordHeader& header,
-                                                       const storage::Snapshot& snapshot) const {
+StatusOr<std::optional<float>> ShardReader::ScoreStoredPoint(
+    const ShardState& state, const SearchQuery& query, std::string_view key,
+    const RecordHeader& header, const storage::Snapshot& snapshot) const {
   const Schema& schema = state.store->schema();
   VECTRON_ASSIGN_OR_RETURN(const size_t number, schema.Require(query.vector_name));
   VECTRON_ASSIGN_OR_RETURN(
@@ -305,7 +305,7 @@ StatusOr<std::optional<float>> ShardReader::ScoreStoredPoint(const ShardState& s
 }
 
 StatusOr<std::vector<Record>> ShardReader::Get(std::span<const PointId> ids, const Select& select,
-                                         const ReadLimits& limits) const {
+                                               const ReadLimits& limits) const {
   const auto guard = states_.Enter();
   const ShardState& state = states_.Current();
   VECTRON_RETURN_IF_ERROR(state.CheckServeable());
@@ -314,8 +314,10 @@ StatusOr<std::vector<Record>> ShardReader::Get(std::span<const PointId> ids, con
   return records;
 }
 
-StatusOr<std::vector<Record>> ShardReader::GetFrom(const ShardState& state, std::span<const PointId> ids,
-                                             const Select& select, const ReadLimits& limits) const {
+StatusOr<std::vector<Record>> ShardReader::GetFrom(const ShardState& state,
+                                                   std::span<const PointId> ids,
+                                                   const Select& select,
+                                                   const ReadLimits& limits) const {
   const auto snapshot = state.store->database().NewSnapshot();
   ReadMeter meter(limits);
   std::vector<Record> found;
@@ -337,7 +339,7 @@ StatusOr<std::vector<Record>> ShardReader::GetFrom(const ShardState& state, std:
 }
 
 StatusOr<ScrollPage> ShardReader::Scroll(const ScrollQuery& query, const Select& select,
-                                   const ReadLimits& limits) const {
+                                         const ReadLimits& limits) const {
   if (!query.id_set.empty()) return ScrollIdSet(query, limits);
   SearchExplanation explanation;
   Explainer explainer(clock_, query.explain ? &explanation : nullptr);
@@ -358,7 +360,7 @@ StatusOr<ScrollPage> ShardReader::Scroll(const ScrollQuery& query, const Select&
 }
 
 StatusOr<ScrollPage> ShardReader::ScrollIn(const ShardState& state, const ScrollQuery& query,
-                                     const Select& select, const ReadLimits& limits) const {
+                                           const Select& select, const ReadLimits& limits) const {
   const auto snapshot = state.store->database().NewSnapshot();
   storage::IterateOptions options;
   options.read.snapshot = snapshot.get();
@@ -383,9 +385,9 @@ StatusOr<ScrollPage> ShardReader::ScrollIn(const ShardState& state, const Scroll
 }
 
 StatusOr<ScrollPage> ShardReader::ScrollFiltered(const ShardState& state, const ScrollQuery& query,
-                                           const FilterContext& filter_context,
-                                           const Select& select, const ReadLimits& limits,
-                                           Explainer* explainer) const {
+                                                 const FilterContext& filter_context,
+                                                 const Select& select, const ReadLimits& limits,
+                                                 Explainer* explainer) const {
   const storage::Snapshot* const snapshot = filter_context.view->store.get();
   VECTRON_ASSIGN_OR_RETURN(
       const PayloadIndexes::VersionSet selected,
@@ -424,7 +426,8 @@ StatusOr<ScrollPage> ShardReader::ScrollFiltered(const ShardState& state, const 
 }
 
 StatusOr<ScrollPage> ShardReader::ScrollOrdered(const ScrollQuery& query, const Select& select,
-                                          const ReadLimits& limits, Explainer* explainer) const {
+                                                const ReadLimits& limits,
+                                                Explainer* explainer) const {
   explainer->SetPlan(query.order_by.has_value() ? "order_by_field" : "sample");
   const auto read = [&](const ShardState& state,
                         const FilterContext* filter_context) -> StatusOr<ScrollPage> {
@@ -465,7 +468,8 @@ StatusOr<ScrollPage> ShardReader::ScrollOrdered(const ScrollQuery& query, const 
                   query.order_by.has_value() ? &query.order_by->path : nullptr);
 }
 
-StatusOr<ScrollPage> ShardReader::ScrollIdSet(const ScrollQuery& query, const ReadLimits& limits) const {
+StatusOr<ScrollPage> ShardReader::ScrollIdSet(const ScrollQuery& query,
+                                              const ReadLimits& limits) const {
   const auto read = [&](const ShardState& state, const FilterContext*) -> StatusOr<ScrollPage> {
     const auto snapshot = state.store->database().NewSnapshot();
     const IdSetReader reader(&state.store->database(), snapshot.get());
@@ -488,7 +492,8 @@ StatusOr<ScrollPage> ShardReader::ScrollIdSet(const ScrollQuery& query, const Re
 
 StatusOr<uint64_t> ShardReader::Count(const std::string& filter) const {
   return ReadFrom(
-      filter, [&](const ShardState& state, const FilterContext* filter_context) -> StatusOr<uint64_t> {
+      filter,
+      [&](const ShardState& state, const FilterContext* filter_context) -> StatusOr<uint64_t> {
         if (filter_context == nullptr) return state.point_count.load(std::memory_order_relaxed);
         VECTRON_ASSIGN_OR_RETURN(
             const PayloadIndexes::VersionSet selected,
@@ -498,7 +503,7 @@ StatusOr<uint64_t> ShardReader::Count(const std::string& filter) const {
 }
 
 StatusOr<AggregationResult> ShardReader::Aggregate(const AggregationQuery& query,
-                                             const ReadLimits& limits) const {
+                                                   const ReadLimits& limits) const {
   if (const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec)) {
     return AggregateSparseIndices(*spec, query.filter);
   }
@@ -508,8 +513,8 @@ StatusOr<AggregationResult> ShardReader::Aggregate(const AggregationQuery& query
 }
 
 StatusOr<AggregationResult> ShardReader::AggregateField(const FieldAggregation& aggregation,
-                                                  const std::string& filter,
-                                                  const ReadLimits& limits) const {
+                                                        const std::string& filter,
+                                                        const ReadLimits& limits) const {
   const auto read = [&](const ShardState&,
                         const FilterContext* filter_context) -> StatusOr<AggregationResult> {
     const PayloadIndexes& columns = *filter_context->columns;
@@ -521,7 +526,7 @@ StatusOr<AggregationResult> ShardReader::AggregateField(const FieldAggregation& 
 }
 
 StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseIndexAggregation& spec,
-                                                          const std::string& filter) const {
+                                                                const std::string& filter) const {
   const auto aggregation = [&](const ShardState& state,
                                const FilterContext* filter_context) -> StatusOr<AggregationResult> {
     VECTRON_ASSIGN_OR_RETURN(const size_t number, state.store->schema().Require(spec.vector_name));
@@ -548,8 +553,9 @@ StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseInde
 }
 
 StatusOr<AggregationResult> ShardReader::AggregateIdSets(const IdSetAggregation& spec,
-                                                   const ReadLimits& limits) const {
-  const auto read = [&](const ShardState& state, const FilterContext*) -> StatusOr<AggregationResult> {
+                                                         const ReadLimits& limits) const {
+  const auto read = [&](const ShardState& state,
+                        const FilterContext*) -> StatusOr<AggregationResult> {
     const auto snapshot = state.store->database().NewSnapshot();
     const IdSetReader reader(&state.store->database(), snapshot.get());
     AggregationResult result;

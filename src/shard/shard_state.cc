@@ -20,10 +20,10 @@ constexpr size_t kMarksMax = 16;
 }  // namespace
 
 StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, Mode mode,
-                                                           const InitialState& first,
-                                                           const ShardOptions& options,
-                                                           const ShardEnvironment& environment,
-                                                           ReadEpochs* epochs) {
+                                                       const InitialState& first,
+                                                       const ShardOptions& options,
+                                                       const ShardEnvironment& environment,
+                                                       ReadEpochs* epochs) {
   if (mode == Mode::kCreate) VECTRON_RETURN_IF_ERROR(MakeDirectories(path));
   Store::Options store_options;
   store_options.create_if_missing = mode == Mode::kCreate;
@@ -97,9 +97,8 @@ Status ShardState::CheckServeable() const {
         fmt::format("this replica of shard {} has not yet received the shard from its leader",
                     shard_id.value()));
   }
-  return Recovering(fmt::format("shard {} is replaying its log (at {} of {})",
-                                shard_id.value(), applied().value(),
-                                serveable_from.value()));
+  return Recovering(fmt::format("shard {} is replaying its log (at {} of {})", shard_id.value(),
+                                applied().value(), serveable_from.value()));
 }
 
 Status ShardState::RecordIfCorrupt(Status status) const {

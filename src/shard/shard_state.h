@@ -49,12 +49,12 @@ struct ShardState {
     LogIndex applied;
   };
   static StatusOr<std::shared_ptr<ShardState>> Open(const std::string& path, Mode mode,
-                                               const InitialState& first,
-                                               const ShardOptions& options,
-                                               const ShardEnvironment& environment,
-                                               ReadEpochs* epochs);
+                                                    const InitialState& first,
+                                                    const ShardOptions& options,
+                                                    const ShardEnvironment& environment,
+                                                    ReadEpochs* epochs);
   ShardState(std::string state_path, std::shared_ptr<Store> opened, const ShardOptions& options,
-        TimePoint now)
+             TimePoint now)
       : shard_id(options.shard),
         path(std::move(state_path)),
         store(std::move(opened)),

@@ -97,15 +97,46 @@ def test_search_measures_recall_and_finds_the_ef_for_a_target(loaded, vectors):
 
 def test_bench_and_admin_support_manhattan_distance(run, server, vectors, tmp_path):
     truth = tmp_path / "truth.ivecs"
-    done = run("bench", "groundtruth", "--base", vectors.base, "--queries", vectors.queries,
-               "--k", 10, "--metric", "manhattan", "--out", truth, "--quiet")
+    done = run(
+        "bench",
+        "groundtruth",
+        "--base",
+        vectors.base,
+        "--queries",
+        vectors.queries,
+        "--k",
+        10,
+        "--metric",
+        "manhattan",
+        "--out",
+        truth,
+        "--quiet",
+    )
     assert done.returncode == 0, done.stderr
-    server.bench("ingest", "--create", "--collection", "l1", "--metric", "manhattan",
-                 "--input", vectors.base, "--quiet")
+    server.bench(
+        "ingest",
+        "--create",
+        "--collection",
+        "l1",
+        "--metric",
+        "manhattan",
+        "--input",
+        vectors.base,
+        "--quiet",
+    )
     (collection,) = server.admin("collections")["collections"]
     assert collection["vectors"][0]["metric"] == "manhattan"
-    result = server.bench("search", "--collection", "l1", "--queries", vectors.queries,
-                          "--groundtruth", truth, "--exact", "--quiet")
+    result = server.bench(
+        "search",
+        "--collection",
+        "l1",
+        "--queries",
+        vectors.queries,
+        "--groundtruth",
+        truth,
+        "--exact",
+        "--quiet",
+    )
     # The server sums in single precision, which may reorder near ties.
     assert result["runs"][0]["recall_at_10"] >= 0.99
 

@@ -249,8 +249,13 @@ def test_operations(make_shell):
             shell.serve(on_machine(4, example.text))
         else:
             shell.run(example, example.text)
-    status = json.loads(subprocess.run([shell.directory / "bin/vectron", "admin", "status", "--json"],
-                                       env=shell.env | {"SERVER": shell.server}, check=True,
-                                       capture_output=True).stdout)
+    status = json.loads(
+        subprocess.run(
+            [shell.directory / "bin/vectron", "admin", "status", "--json"],
+            env=shell.env | {"SERVER": shell.server},
+            check=True,
+            capture_output=True,
+        ).stdout
+    )
     states = {worker["node_id"]: worker["state"] for worker in status["workers"]}
     assert states == {1: "up", 2: "up", 3: "up", 4: "removed"}

@@ -145,11 +145,14 @@ def test_every_shard_explains_every_query(rest, query):
         assert all(one["plan"] and one["phases_us"] for one in explanations)
 
 
-@pytest.mark.parametrize("query, plan", [
-    ({}, "order_by_id"),
-    (KINDS["order"], "order_by_field"),
-    (DENSE | {"filter": {"must": [{"key": "group", "match": {"value": -1}}]}}, "no_matches"),
-])
+@pytest.mark.parametrize(
+    "query, plan",
+    [
+        ({}, "order_by_id"),
+        (KINDS["order"], "order_by_field"),
+        (DENSE | {"filter": {"must": [{"key": "group", "match": {"value": -1}}]}}, "no_matches"),
+    ],
+)
 def test_explain_names_the_plan(rest, query, plan):
     explanations = rest("points/query", query | {"explain": True})["explanations"]
     assert {one["plan"] for one in explanations} == {plan}

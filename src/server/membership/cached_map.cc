@@ -31,8 +31,9 @@ cluster::ClusterMapPtr LoadCachedMap(const std::string& dir) {
 }
 
 Status SaveCachedMap(const std::string& dir, const cluster::ClusterMapPtr& map) {
-  return WriteFileAtomically(CachedMapPath(dir),
-                             WrapWithChecksum(kCachedMapMagic, cluster::kPeerProtocol, cluster::Encode(map)));
+  return WriteFileAtomically(
+      CachedMapPath(dir),
+      WrapWithChecksum(kCachedMapMagic, cluster::kPeerProtocol, cluster::Encode(map)));
 }
 
 }  // namespace vectron::server
