@@ -1,0 +1,69 @@
+"""Sends every example in openapi.json to a server and validates the request and the response."""
+
+import json
+
+import jsonschema
+import pytest
+
+from vectron_tools import ROOT
+
+PATH_PARAMETERS = {"collection_name": "shoes", "id": 1, "name": "team-a", "field_name": "color"}
+
+
+def convert_nullable(node):
+    """Rewrites OpenAPI 3.0's `nullable` as JSON Schema."""
+    return {"anyOf": [node, {"type": "null"}]} if node.pop("nullable", False) else node
+
+
+SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text(), object_hook=convert_nullable)
+OPERATIONS = {
+    operation["operationId"]: (method.upper(), path.format(**PATH_PARAMETERS), operation)
+    for path, methods in SPEC["paths"].items()
+    for method, operation in methods.items()
+}
+
+
+def validate(value, content):
+    [media_type] = content.values()
+    schema = media_type["schema"] | {"components": SPEC["components"]}
+    jsonschema.Draft7Validator(schema).validate(value)
+
+
+def send_example(server, operation_id):
+    method, path, operation = OPERATIONS[operation_id]
+    body = None
+    if "requestBody" in operation:
+        body = operation["requestBody"]["content"]["application/json"]["example"]
+        validate(body, operation["requestBody"]["content"])
+    status, response = server.http(method, path, body)
+    assert status == 200, response
+    validate(response, operation["responses"]["200"]["content"])
+    return response
+
+
+@pytest.fixture
+def shoes(shared_server):
+    """A server with a fresh copy of the example collection."""
+    for operation_id in ("delete_collection", "create_collection", "upsert_points", "put_id_set"):
+        send_example(shared_server, operation_id)
+    return shared_server
+
+
+@pytest.mark.parametrize("operation_id", sorted(OPERATIONS.keys() - {"create_collection"}))
+def test_example(shoes, operation_id):
+    send_example(shoes, operation_id)
+
+
+def test_query_examples_find_the_expected_points(shoes):
+    def ids(result):
+        return [hit["id"] for hit in result["points"]]
+
+    assert ids(send_example(shoes, "query_points")["result"]) == [3, 1]
+    nearest, in_set, next_page = send_example(shoes, "query_batch_points")["result"]
+    assert (ids(nearest), ids(in_set), ids(next_page)) == ([1, 3, 2], [1, 2], [2])
+
+
+def test_error_response(shared_server):
+    status, response = shared_server.http("GET", "/collections/missing")
+    assert status == 404
+    validate(response, SPEC["components"]["responses"]["Error"]["content"])
