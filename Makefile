@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help build test demo lint asan tsan neon image test-kubernetes bench format clean
+.PHONY: help build test demo docs lint asan tsan neon image test-kubernetes bench format clean
 
 JOBS ?= $(shell nproc)
 VENV := build/venv
@@ -28,6 +28,11 @@ demo: ## run the end-to-end demo; DATA=<directory> selects a TEXMEX data set
 	@scripts/install-deps build demo
 	@$(MAKE) --no-print-directory build
 	@scripts/demo $(if $(DATA),--data "$(DATA)")
+
+docs: $(if $(VECTRON_BINARY),,build) ## build the documentation site into build/docs
+	@scripts/install-deps example
+	@scripts/test-environment $(VENV)
+	@PYTHONPATH=python $(VENV)/bin/python -m mkdocs build
 
 image: $(if $(VECTRON_BINARY),,build) ## build the container image build/vectron-image.tar; VECTRON_BINARY=<file> skips the compile
 	@scripts/install-deps image

@@ -1,0 +1,105 @@
+"""Renders the pages whose source is the vectron binary: its help texts and its metrics."""
+
+import contextlib
+import pathlib
+import re
+import subprocess
+import tempfile
+import time
+
+from vectron_tools import vectron_process
+from vectron_tools.docs.tables import table
+
+CLI = """\
+# Command line
+
+This page is generated from `vectron --help`. [Configuration](configuration.md) explains how to
+pass the settings of `vectron serve` in a file or in the environment."""
+
+CONFIGURATION = """\
+# Configuration
+
+This page is generated from `vectron serve --help`. Each setting has three sources. In order of
+precedence, they are:
+
+1. A flag, such as `--data-dir /var/lib/vectron`.
+2. An environment variable, such as `VECTRON_DATA_DIR=/var/lib/vectron`.
+3. A YAML file named by `--config` or `VECTRON_CONFIG`, with lines such as
+   `data-dir: /var/lib/vectron`.
+
+Settings are read at startup. `BYTES` values accept the suffixes `KiB`, `MiB` and `GiB`. A setting
+that may be repeated takes a comma-separated list in an environment variable, and a list in the
+file. [Limits](limits.md) explains the request limits."""
+
+METRICS = """\
+# Metrics
+
+Every node serves Prometheus metrics at `GET /metrics` on its REST port. This table is generated
+from the output of a node that has all roles.
+
+A labeled metric is exported only once it has a value. For that reason, the table may lack the
+counter `vectron_gateway_retries_total`, which counts retried shard requests by `reason`."""
+
+# An option in CLI11's help: `--name TYPE=default`, then a description on this line or the next.
+OPTION = re.compile(r"(?m)^  --([\w-]+)(?: (KEY=VALUE|[A-Z][^\s=]*)(?:=(\S+))?)?\s+(\S.*)$")
+
+
+def _help(binary, *command):
+    return subprocess.check_output([binary, *command, "--help"], text=True).strip()
+
+
+def cli(binary, command=()):
+    text = _help(binary, *command)
+    yield f"{'#' * (len(command) + 1)} vectron {' '.join(command)}" if command else CLI
+    yield f"```text\n{text}\n```"
+    subcommands = text.partition("\nSubcommands:\n")[2].partition("\n\n")[0]
+    for name in re.findall(r"^  (\S+)", subcommands, re.MULTILINE):
+        yield from cli(binary, (*command, name))
+
+
+def configuration(binary):
+    text = _help(binary, "serve")
+    options = OPTION.findall(text)
+    if not options or len(options) != text.count("\n  --"):
+        raise RuntimeError("cannot parse the output of `vectron serve --help`")
+    rows = (
+        [
+            f"`--{name} {value}`" if value else f"`--{name}`",
+            f"`VECTRON_{name.upper().replace('-', '_')}`",
+            default and f"`{default}`",
+            description[0].upper() + description[1:] + ".",
+        ]
+        for name, value, default, description in options
+    )
+    return [CONFIGURATION, table(["Flag", "Environment variable", "Default", "Description"], rows)]
+
+
+def metrics(binary):
+    text = _scrape(binary)
+    types = dict(re.findall(r"^# TYPE (\w+) (\w+)", text, re.MULTILINE))
+    rows = []
+    for name, description in sorted(re.findall(r"^# HELP (\w+) (.*)", text, re.MULTILINE)):
+        series = " ".join(re.findall(rf"^{name}(?:_count)?{{(.*)}}", text, re.MULTILINE))
+        labels = ", ".join(f"`{each}`" for each in sorted(set(re.findall(r'(\w+)="', series))))
+        rows.append([f"`{name}`", types[name], labels, description])
+    return [METRICS, table(["Metric", "Type", "Labels", "Description"], rows)]
+
+
+def _scrape(binary):
+    """Returns the metrics of a temporary server that has handled a write and a search."""
+    with tempfile.TemporaryDirectory() as name:
+        directory = pathlib.Path(name)
+        flags = ["--internal-listen", "127.0.0.1:0"]
+        server = vectron_process.Server(binary, directory / "data", directory / "log", flags)
+        with contextlib.closing(server):
+            server.start()
+            for method, path, body in (
+                ("PUT", "", {"vectors": {"size": 1, "distance": "Dot"}}),
+                ("PUT", "/points", {"points": [{"id": 1, "vector": [1]}]}),
+                ("POST", "/points/query", {"query": [1]}),
+            ):
+                status, response = server.http(method, "/collections/sample" + path, body)
+                if status != 200:
+                    raise RuntimeError(f"{method} {path} failed: {response}")
+            time.sleep(2)  # Some gauges are first set by a periodic task.
+            return server.http("GET", "/metrics")[1]
