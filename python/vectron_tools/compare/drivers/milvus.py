@@ -47,7 +47,7 @@ class MilvusDriver(Driver):
             "version": self._call("GetVersion").version.removeprefix("v"),
             "index": "HNSW M={M} efConstruction={efConstruction}, float32".format(**_HNSW),
             "consistency": "searches Bounded, reads by id Strong",
-            "durability": "appended to the message queue",
+            "durability": "appended to the message queue (one copy)",
             "replicas": self.options.replicas,
         }
 

@@ -61,6 +61,15 @@ def recovery_s(cell, *kinds):
     return math.inf if None in times else max(times)
 
 
+def searches_per_cpu_s(run):
+    """Returns successful searches per second of server CPU time; None for remote servers.
+
+    Unlike searches per second, this is not capped by the speed of the load generator.
+    """
+    cpu_s = run["server_cpu_s"]
+    return (run["requests"] - run["failed"]) / cpu_s if cpu_s else None
+
+
 def layouts(cells):
     """Yields (name, cell, counts) for each deployment that the operations cells rendered."""
     for cell in cells:

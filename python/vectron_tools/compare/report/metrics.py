@@ -99,19 +99,19 @@ def _faults(document):
             yield Metric(
                 f"{prefix}: {field.replace('_', ' ')} ({scale(cell)})",
                 system(cell),
-                sum(run[field] or 0 for run in runs),
+                # Writes that could not be read back in time do not count as safe.
+                sum(math.inf if run[field] is None else run[field] for run in runs),
                 runs,
             )
 
 
 def _operations(document):
     for cell in measured(document, "operations"):
-        result = cell["result"]
-        pods = (result["separate_roles"] or result)["pods"]
+        result = cell["result"] | (cell["result"]["separate_roles"] or {})
         yield Metric(
             "Pods for high availability (Vectron with separate roles)",
             system(cell),
-            pods,
+            result["pods"],
             [],
             "operations",
         )

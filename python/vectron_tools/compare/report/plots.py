@@ -6,7 +6,17 @@ from matplotlib import ticker
 from matplotlib.figure import Figure
 
 from ..experiments.faults import KINDS, REQUEST_TIMEOUT_S
-from .cells import fault, group_by, layouts, load, recovery_s, scale, system, versioned
+from .cells import (
+    fault,
+    group_by,
+    layouts,
+    load,
+    recovery_s,
+    scale,
+    searches_per_cpu_s,
+    system,
+    versioned,
+)
 
 # From the Okabe-Ito palette, which colour-blind readers can distinguish.
 _COLOURS = {"vectron": "#0072b2", "milvus": "#e69f00", "weaviate": "#009e73", "qdrant": "#cc79a7"}
@@ -64,16 +74,16 @@ def ingestion(cells):
 
 def recall_throughput(cells):
     scales = group_by(cells, scale)
-    figure, axes = _grid(1, len(scales), sharey=True)
-    for panel, (title, group) in zip(axes.flat, scales.items()):
+    figure, axes = _grid(len(scales), 2, 2.8)
+    for (rate, efficiency), (title, group) in zip(axes, scales.items()):
         for cell in group:
             curve = cell["result"]["curve"]
-            panel.plot(
-                [r["recall"] for r in curve], [r["qps"] for r in curve], "o-", **_style(cell)
-            )
+            recalls = [run["recall"] for run in curve]
+            rate.plot(recalls, [run["qps"] for run in curve], "o-", **_style(cell))
+            efficiency.plot(recalls, list(map(searches_per_cpu_s, curve)), "o-", **_style(cell))
             for run in curve:
                 if run["generator_limited"]:
-                    panel.plot(
+                    rate.plot(
                         run["recall"],
                         run["qps"],
                         "k^",
@@ -81,8 +91,10 @@ def recall_throughput(cells):
                         markersize=11,
                         label="limited by the generator",
                     )
-        panel.set(title=title, xlabel="recall@10")
-        _log_scale(panel, "searches/s, 8 clients")
+        for panel, label in ((rate, "searches/s, 8 clients"), (efficiency, "searches/CPU second")):
+            panel.set(title=title, xlabel="recall@10")
+            if any(y for line in panel.lines for y in line.get_ydata()):
+                _log_scale(panel, label)
     return _png(figure)
 
 

@@ -6,7 +6,18 @@ import statistics
 
 from .. import SYSTEMS
 from . import plots
-from .cells import fault, group_by, layouts, load, measured, recovery_s, scale, system, versioned
+from .cells import (
+    fault,
+    group_by,
+    layouts,
+    load,
+    measured,
+    recovery_s,
+    scale,
+    searches_per_cpu_s,
+    system,
+    versioned,
+)
 from .metrics import metrics, vectron_loses
 
 _MARKS = {
@@ -104,6 +115,7 @@ def _search_rows(cells):
                     "Recall@10": f"{run['recall']:.3f}",
                     "Failed": f"{run['failed']:,} / {run['requests']:,}",
                     "Server cores": _number(run["server_cpu_s"], run["seconds"]),
+                    "Searches per CPU second": _number(searches_per_cpu_s(run)),
                     "Generator cores": f"{run['generator_cpu_s'] / run['seconds']:.2f}",
                 }
                 yield row
@@ -207,7 +219,8 @@ def summary(document):
             f"Measured on {document['date']} with {', '.join(versions)} on {settings['target']} "
             f"({settings['machine']}). Data: {html.escape(data['name'])}, {data['dimension']} "
             f"dimensions, {data['queries']:,} queries; each figure names how many of its "
-            f"{data['vectors']:,} vectors were loaded."
+            f"{data['vectors']:,} vectors were loaded. One node holds one replica; three nodes "
+            "hold three."
         )
         if settings["external"]:
             conditions += f" Running elsewhere: {', '.join(settings['external'])}."
@@ -217,11 +230,12 @@ def summary(document):
                 f" {system(cell)}'s fault experiment uses separate roles; its default, combined "
                 f"topology needs {cell['result']['pods']} pods."
             )
+    conditions += "\n"
     for name, cells in versions.items():
-        conditions += "\n\n- {}: {index}; {consistency}; at acknowledgement: {durability}.".format(
+        conditions += "\n- {}: {index}; {consistency}; at acknowledgement: {durability}.".format(
             name, **cells[0]["configuration"]
         )
-    return f"{_metric_table(list(headlines.values()))}\n\n{conditions}"
+    return f"{_metric_table(list(headlines.values()))}\n\n{conditions.strip()}"
 
 
 def _experiment(document, experiment, image_url):
