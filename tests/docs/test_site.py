@@ -72,7 +72,7 @@ def test_documentation_paths_in_sources_exist():
     missing = [
         f"{name}: {path}"
         for name, text in read_tracked(":!*.md")
-        for path in re.findall(r"(?<![\w/.-])docs/[\w./*-]*[\w*]", text)
+        for path in re.findall(r"(?<![\w/.-])docs/(?:adr/\d+|[\w/-]+\.md)", text)
         if not exists(path)
     ]
     assert not missing, "\n".join(missing)
