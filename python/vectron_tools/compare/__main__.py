@@ -210,6 +210,7 @@ def _settings(arguments, profile, data):
         "external": sorted(arguments.address),
         "quantized": arguments.quantize,
         "rate_seconds": profile.rate_seconds,
+        "cluster_queries": profile.cluster_queries,
         "cluster_rate_seconds": profile.cluster_rate_seconds,
         "fault_rate": profile.fault_rate,
         "stable_seconds": profile.stable_seconds,

@@ -25,11 +25,15 @@ class Dataset:
     def dimension(self):
         return self.base.shape[1]
 
-    def truth(self, size):
-        """Returns the (q, K) ids of the nearest neighbours among the first `size` vectors."""
-        if size not in self.truth_by_size:
-            self.truth_by_size[size] = exact_neighbours(self.base[:size], self.queries)
-        return self.truth_by_size[size]
+    def truth(self, size, query_count=None):
+        """Returns the (q, K) ids of the nearest neighbours among the first `size` vectors.
+
+        `query_count` restricts them to the first queries.
+        """
+        queries = self.queries[:query_count]
+        if len(self.truth_by_size.get(size, ())) < len(queries):
+            self.truth_by_size[size] = exact_neighbours(self.base[:size], queries)
+        return self.truth_by_size[size][:query_count]
 
     def describe(self):
         return {

@@ -23,6 +23,7 @@ class Profile:
     cluster_size: int = _option(10_000, "vectors for cluster search and the 8 x 1,000 ingestion")
     fault_size: int = _option(3_000, "vectors loaded before faults are injected")
     queries: int = _option(500, "distinct queries")
+    cluster_queries: int = _option(500, "distinct queries on a cluster")
     rate_seconds: float = _option(2, "duration of each fixed-rate search run")
     cluster_rate_seconds: float = _option(2, "duration of each fixed-rate search run on a cluster")
     repetitions: int = _option(2, "repetitions of each fault")
@@ -38,6 +39,7 @@ _FULL = Profile(
     cluster_size=1_000_000,
     fault_size=200_000,
     queries=10_000,
+    cluster_queries=10_000,
     rate_seconds=100,
     cluster_rate_seconds=100,
     repetitions=5,
@@ -48,7 +50,12 @@ _FULL = Profile(
 PROFILES = {
     "small": Profile(),
     "interim": replace(
-        _FULL, grid_size=200_000, cluster_size=200_000, cluster_rate_seconds=10, stable_seconds=5
+        _FULL,
+        grid_size=200_000,
+        cluster_size=200_000,
+        cluster_queries=2_000,
+        cluster_rate_seconds=10,
+        stable_seconds=5,
     ),
     "full": _FULL,
 }

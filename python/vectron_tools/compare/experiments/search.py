@@ -33,15 +33,18 @@ def smallest_ef(recall_at, target):
 
 def measure(deployment, driver, data, cell, profile):
     """Searches the loaded collection. Recall and latency come from the same responses."""
-    truth = [set(row) for row in data.truth(cell.size).tolist()]
+    if cell.topology == "single":
+        query_count, seconds = profile.queries, profile.rate_seconds
+    else:
+        query_count, seconds = profile.cluster_queries, profile.cluster_rate_seconds
+    truth = [set(row) for row in data.truth(cell.size, query_count).tolist()]
     total = len(truth)
     sample = min(total, _SAMPLE_QUERIES)
-    seconds = profile.rate_seconds if cell.topology == "single" else profile.cluster_rate_seconds
 
     @functools.lru_cache(maxsize=1)
     def prepare(ef):
         driver.set_ef(ef)
-        return [driver.encode_search(query) for query in data.queries]
+        return [driver.encode_search(query) for query in data.queries[:total]]
 
     def run(ef, count, rate=None):
         requests = prepare(ef)
