@@ -1,6 +1,7 @@
 """Presents a results document as a self-contained HTML page or as part of the documentation."""
 
 import base64
+import json
 import re
 
 import markdown
@@ -29,7 +30,7 @@ def write_html(document, path):
 
 
 def publish(document, root):
-    """Rewrites the marked parts of docs/comparison.md and README.md, and docs/comparison/*.png."""
+    """Rewrites the marked parts of docs/comparison.md and README.md, and all of docs/comparison/."""
     images = {}
 
     def link(name, png):
@@ -50,6 +51,7 @@ def publish(document, root):
         stale.unlink()
     for name, png in images.items():
         (directory / name).write_bytes(png)
+    (directory / "results.json").write_text(json.dumps(document) + "\n")
 
 
 def _replace_marked(path, content):
