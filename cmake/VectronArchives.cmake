@@ -9,11 +9,18 @@ endif()
 option(VECTRON_ARCHIVES "Link libraries statically where an archive is available"
        ${VECTRON_ARCHIVES_DEFAULT})
 
+# These parse untrusted network input, so they must get security fixes through system updates.
+# Archives that call them, such as gRPC's, resolve to the same shared libraries.
+set(VECTRON_ALWAYS_SHARED "/lib(ssl|crypto|nghttp2|curl)\\.so")
+
 # Sets `result` to the static archive next to a shared library, or to `library` itself if there is
-# no archive or VECTRON_ARCHIVES is off.
+# no archive, the library must stay shared, or VECTRON_ARCHIVES is off.
 function(vectron_archive_of library result)
   set(${result} "${library}" PARENT_SCOPE)
-  if(NOT VECTRON_ARCHIVES OR NOT "${library}" MATCHES "^(/.*)\\.so[.0-9]*$")
+  if(NOT VECTRON_ARCHIVES OR "${library}" MATCHES "${VECTRON_ALWAYS_SHARED}")
+    return()
+  endif()
+  if(NOT "${library}" MATCHES "^(/.*)\\.so[.0-9]*$")
     return()
   endif()
   set(archive "${CMAKE_MATCH_1}.a")

@@ -94,3 +94,6 @@ def test_image_files_include_every_library(binary, tmp_path):
     )
     libraries = re.findall(r"=> (\S+)", listing)
     assert libraries and all(path.startswith(str(root)) for path in libraries), listing
+    # These must stay shared, so that system updates deliver their security fixes.
+    for name in ("libssl.so", "libcrypto.so", "libnghttp2.so"):
+        assert any(name in path for path in libraries), listing
