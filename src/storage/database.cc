@@ -6,6 +6,7 @@
 #include <rocksdb/env.h>
 #include <rocksdb/listener.h>
 #include <rocksdb/utilities/checkpoint.h>
+#include <rocksdb/version.h>
 #include <rocksdb/write_batch.h>
 
 #include <algorithm>
@@ -437,7 +438,11 @@ class DeletionPause {
   explicit DeletionPause(rocksdb::DB* db) : db_(db), status_(db->DisableFileDeletions()) {}
   ~DeletionPause() {
     if (!status_.ok()) return;
+#if ROCKSDB_MAJOR >= 9
+    const rocksdb::Status enabled = db_->EnableFileDeletions();
+#else
     const rocksdb::Status enabled = db_->EnableFileDeletions(/*force=*/false);
+#endif
     if (!enabled.ok()) VECTRON_LOG_WARN("database {}: {}", db_->GetName(), enabled.ToString());
   }
   DeletionPause(const DeletionPause&) = delete;

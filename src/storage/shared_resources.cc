@@ -6,6 +6,9 @@
 #include <rocksdb/rate_limiter.h>
 #include <rocksdb/statistics.h>
 #include <rocksdb/write_buffer_manager.h>
+#if __has_include(<rocksdb/advanced_cache.h>)
+#include <rocksdb/advanced_cache.h>  // defines rocksdb::Cache in newer versions
+#endif
 
 #include "storage/open_file_shares.h"
 
