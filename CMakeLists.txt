@@ -7,16 +7,17 @@ option(VECTRON_BUILD_BENCHMARKS "Build the programs under bench/" ON)
 option(VECTRON_UNITY_BUILD "Compile the sources of each directory as one translation unit" ON)
 set(VECTRON_SANITIZE "" CACHE STRING "Sanitizers for -fsanitize=, comma separated")
 
-include(VectronCompiler)
-include(VectronArchives)
-include(VectronDependencies)
-include(VectronTargets)
-
-enable_testing()
-
 # Builds the generated headers that analysis tools need. Targets that generate headers add
 # themselves as dependencies.
 add_custom_target(generated_sources)
+
+include(VectronCompiler)
+include(VectronArchives)
+include(VectronDependencies)
+include(VectronCompileTime)
+include(VectronTargets)
+
+enable_testing()
 
 add_subdirectory(proto)
 add_subdirectory(src/base)
@@ -35,7 +36,7 @@ add_subdirectory(src/api/rest)
 add_subdirectory(src/server)
 add_subdirectory(src/cli)
 if(VECTRON_BUILD_BENCHMARKS)
-  add_subdirectory(bench)
+  add_subdirectory(bench EXCLUDE_FROM_ALL)
 endif()
 if(VECTRON_BUILD_TESTS)
   add_subdirectory(tests)

@@ -44,10 +44,11 @@ test-kubernetes: ## test the Helm chart under load; CONTEXT=<name> IMAGE=<name:t
 	@scripts/test-environment $(VENV)
 	@VECTRON_KUBE_CONTEXT="$(CONTEXT)" VECTRON_IMAGE="$(IMAGE)" PYTHON=$(VENV)/bin/python scripts/test-kubernetes
 
-lint: ## check C++ formatting and layering, and run clang-tidy and thread-safety analysis
-	@scripts/install-deps build lint
+lint: ## check C++ formatting and layering, run clang-tidy and thread-safety analysis, and compile the benchmarks
+	@scripts/install-deps build test lint
 	@cmake --preset debug $(QUIET)
 	@ctest --preset debug -L style
+	@ninja -C build/debug -j $(JOBS) benchmarks
 
 asan tsan: ## run the unit tests under a sanitizer
 	@scripts/install-deps build test lint
@@ -70,7 +71,7 @@ neon: ## test the ARM64 distance kernels under an emulator
 
 bench: ## run the single-node benchmark on the TEXMEX data set in DATA=<directory>
 	@$(MAKE) --no-print-directory build
-	@ninja -C build/release -j $(JOBS)
+	@ninja -C build/release -j $(JOBS) benchmarks
 	@bench/standalone.sh "$(DATA)"
 
 .PHONY: compare compare-publish

@@ -1,5 +1,8 @@
 # Component benchmarks. `vectron bench` (src/cli) benchmarks a running server.
 
+# Builds all programs in this directory. The default target builds only those that a test runs.
+add_custom_target(benchmarks)
+
 # Code shared by the index benchmarks.
 add_library(bench_common STATIC data_set.cc stopwatch.cc
   "${CMAKE_SOURCE_DIR}/src/index/testing/synthetic_datasets.cc")
@@ -31,8 +34,20 @@ if(HNSWLIB_INCLUDE_DIR)
   # Cost of a search in either index, without a server.
   add_executable(inprocess_search inprocess_search.cc search_service.cc)
   target_link_libraries(inprocess_search PRIVATE bench_contender vectron_net vectron_proto_v1)
+  if(VECTRON_BUILD_TESTS)
+    set_target_properties(inprocess_search PROPERTIES EXCLUDE_FROM_ALL OFF)
+  endif()
 endif()
 
 # Cost of an RPC between two nodes.
 add_executable(peer_bench peer_bench.cc)
 target_link_libraries(peer_bench PRIVATE vectron_cluster CLI11::CLI11)
+
+get_property(targets DIRECTORY PROPERTY BUILDSYSTEM_TARGETS)
+list(REMOVE_ITEM targets benchmarks)
+add_dependencies(benchmarks ${targets})
+list(REMOVE_ITEM targets bench_hnswlib)  # it has its own flags
+foreach(target IN LISTS targets)
+  get_target_property(sources ${target} SOURCES)
+  vectron_precompile(${target} SOURCES ${sources})
+endforeach()

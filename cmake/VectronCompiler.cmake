@@ -2,8 +2,11 @@
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
-set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}")
+
+# Libraries and programs share precompiled headers, so they must agree on these two flags.
+# CMAKE_POSITION_INDEPENDENT_CODE would compile programs with -fPIE instead.
+add_compile_options(-fPIC -pthread)
 
 # Release keeps CHECKs, which do not depend on NDEBUG, and enough debug information for stack
 # traces. Tests run under Debug, which has light optimization and libstdc++ assertions.
@@ -14,9 +17,11 @@ set(CMAKE_C_FLAGS_DEBUG "-O1 -g1")
 
 find_program(CCACHE_PROGRAM ccache)
 if(CCACHE_PROGRAM)
-  # Relative paths let several checkouts share one cache.
+  # Relative paths let several checkouts share one cache. Without the sloppiness settings, ccache
+  # does not cache compilations that use a precompiled header.
   set(VECTRON_CCACHE ${CMAKE_COMMAND} -E env
-      "CCACHE_BASEDIR=${CMAKE_SOURCE_DIR}" "CCACHE_NOHASHDIR=1" ${CCACHE_PROGRAM})
+      "CCACHE_BASEDIR=${CMAKE_SOURCE_DIR}" "CCACHE_NOHASHDIR=1"
+      "CCACHE_SLOPPINESS=pch_defines,time_macros" ${CCACHE_PROGRAM})
   set(CMAKE_C_COMPILER_LAUNCHER ${VECTRON_CCACHE})
   set(CMAKE_CXX_COMPILER_LAUNCHER ${VECTRON_CCACHE})
 endif()

@@ -1,13 +1,17 @@
-# vectron_add_sources(<target> a.cc ...)
+# vectron_add_sources(<target> SOURCES a.cc ... [TEST] [COLD [directory ...]])
 #   Adds sources to a target. With VECTRON_UNITY_BUILD those of one directory are compiled together,
 #   so headers are parsed and templates instantiated once; their file-local names must differ.
 #   Generated sources (absolute paths) and sources with their own compiler flags are compiled
 #   separately; set those flags before this call.
 #
+#   TEST and COLD are passed to vectron_precompile. COLD applies to the listed directories ("." is
+#   the current one, without its subdirectories), or to all if none is listed.
+#
 #   CMake's UNITY_BUILD includes sources by absolute path, which defeats a shared ccache.
 function(vectron_add_sources target)
+  cmake_parse_arguments(ARG "TEST" "" "SOURCES;COLD" ${ARGN})
   set(units)
-  foreach(source IN LISTS ARGN)
+  foreach(source IN LISTS ARG_SOURCES)
     get_source_file_property(options ${source} COMPILE_OPTIONS)
     get_source_file_property(definitions ${source} COMPILE_DEFINITIONS)
     if(NOT VECTRON_UNITY_BUILD OR IS_ABSOLUTE "${source}" OR options OR definitions)
@@ -19,32 +23,53 @@ function(vectron_add_sources target)
     file(RELATIVE_PATH path "${CMAKE_SOURCE_DIR}/src" "${CMAKE_CURRENT_SOURCE_DIR}/${source}")
     string(APPEND includes_${unit} "#include \"${path}\"\n")
     list(APPEND units ${unit})
+    if(directory STREQUAL "")
+      set(directory .)
+    endif()
+    if("COLD" IN_LIST ARG_KEYWORDS_MISSING_VALUES OR directory IN_LIST ARG_COLD)
+      set(cold_${unit} COLD)
+    endif()
   endforeach()
   list(REMOVE_DUPLICATES units)
+  set(test)
+  if(ARG_TEST)
+    set(test TEST)
+  endif()
   foreach(unit IN LISTS units)
     set(file "${CMAKE_CURRENT_BINARY_DIR}/unity/${unit}.cc")
     file(CONFIGURE OUTPUT "${file}" CONTENT "${includes_${unit}}")
     target_sources(${target} PRIVATE "${file}")
+    vectron_precompile(${target} ${test} ${cold_${unit}} SOURCES "${file}")
   endforeach()
 endfunction()
 
-# vectron_library(<name> SOURCES a.cc ... DEPS x ... [PRIVATE_DEPS y ...])
+# vectron_library(<name> SOURCES a.cc ... DEPS x ... [PRIVATE_DEPS y ...] [COLD [directory ...]])
 #   One library per directory. A directory may use only the libraries that it lists;
 #   scripts/check-style enforces the same layering for includes.
+#
+#   COLD marks the library, or the listed directories of it, as code that does not run per request.
+#   It is compiled with -O1 in Release and -O0 in Debug.
 function(vectron_library name)
-  cmake_parse_arguments(ARG "" "" "SOURCES;DEPS;PRIVATE_DEPS" ${ARGN})
+  cmake_parse_arguments(ARG "" "" "SOURCES;DEPS;PRIVATE_DEPS;COLD" ${ARGN})
+  set(cold)
+  if(ARG_COLD OR "COLD" IN_LIST ARG_KEYWORDS_MISSING_VALUES)
+    set(cold COLD ${ARG_COLD})
+  endif()
   add_library(${name} STATIC)
-  vectron_add_sources(${name} ${ARG_SOURCES})
+  vectron_add_sources(${name} SOURCES ${ARG_SOURCES} ${cold})
   target_link_libraries(${name} PUBLIC vectron_flags ${ARG_DEPS} PRIVATE ${ARG_PRIVATE_DEPS})
 endfunction()
 
 # vectron_test(<name> SOURCES a_test.cc ... DEPS x ... [SHARDS n] [TIMEOUT s] [LABELS l ...]
-#              [ONE_THREAD])
+#              [ONE_THREAD] [OPTIMIZED])
 #   A GoogleTest binary with one ctest entry, or with n entries that split its tests and can run in
 #   parallel. ONE_THREAD marks single-threaded tests. They are skipped under ThreadSanitizer, which
 #   slows them down greatly and cannot find anything in them.
+#
+#   Test sources are cold code, because most take longer to optimize than to run. OPTIMIZED is for
+#   tests that compute a lot.
 function(vectron_test name)
-  cmake_parse_arguments(ARG "ONE_THREAD" "TIMEOUT;SHARDS" "SOURCES;DEPS;LABELS" ${ARGN})
+  cmake_parse_arguments(ARG "ONE_THREAD;OPTIMIZED" "TIMEOUT;SHARDS" "SOURCES;DEPS;LABELS" ${ARGN})
   if(NOT VECTRON_BUILD_TESTS OR (ARG_ONE_THREAD AND VECTRON_SANITIZE MATCHES "thread"))
     return()
   endif()
@@ -54,8 +79,12 @@ function(vectron_test name)
   if(VECTRON_SANITIZE)
     math(EXPR ARG_TIMEOUT "${ARG_TIMEOUT} * 5")  # allow for the sanitizer's slowdown
   endif()
+  set(cold COLD)
+  if(ARG_OPTIMIZED)
+    set(cold)
+  endif()
   add_executable(${name})
-  vectron_add_sources(${name} ${ARG_SOURCES})
+  vectron_add_sources(${name} SOURCES ${ARG_SOURCES} TEST ${cold})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/tests")
   target_link_libraries(${name} PRIVATE vectron_flags ${ARG_DEPS} GTest::gmock GTest::gtest GTest::gtest_main)
   if(NOT ARG_SHARDS)

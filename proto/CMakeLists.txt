@@ -1,20 +1,33 @@
-# vectron_proto(<name> PROTOS a.proto ... [GRPC] [DEPS x ...])
+# vectron_proto(<name> PROTOS a.proto ... [GRPC] [DEPS x ...] [COLD [a.proto ...]])
 #   A library of the C++ code that protoc generates from PROTOS, which are relative to this
 #   directory. GRPC also generates the services. The code is written to the build tree and compiled
 #   without Vectron's warning flags. Include paths mirror the .proto paths:
 #   "vectron/v1/vectron.pb.h", "vectron/v1/vectron.grpc.pb.h".
+#
+#   COLD marks the listed files, or all if none is listed, as cold code (see vectron_library). The
+#   generated services are always cold, because the server does not use them.
 set(VECTRON_PROTO_OUT "${CMAKE_CURRENT_BINARY_DIR}/generated")
 file(MAKE_DIRECTORY "${VECTRON_PROTO_OUT}")
 find_program(VECTRON_GRPC_PLUGIN grpc_cpp_plugin REQUIRED)
 
 function(vectron_proto name)
-  cmake_parse_arguments(ARG "GRPC" "" "PROTOS;DEPS" ${ARGN})
+  cmake_parse_arguments(ARG "GRPC" "" "PROTOS;DEPS;COLD" ${ARGN})
+  if("COLD" IN_LIST ARG_KEYWORDS_MISSING_VALUES)
+    set(ARG_COLD ${ARG_PROTOS})
+  endif()
+  add_library(${name} STATIC)
   set(sources)
   foreach(proto IN LISTS ARG_PROTOS)
     string(REGEX REPLACE "\\.proto$" "" stem "${proto}")
     set(outputs "${VECTRON_PROTO_OUT}/${stem}.pb.cc" "${VECTRON_PROTO_OUT}/${stem}.pb.h")
     set(arguments "--cpp_out=${VECTRON_PROTO_OUT}")
+    set(cold)
+    if(proto IN_LIST ARG_COLD)
+      set(cold COLD)
+    endif()
+    vectron_precompile(${name} ${cold} SOURCES "${VECTRON_PROTO_OUT}/${stem}.pb.cc")
     if(ARG_GRPC)
+      vectron_precompile(${name} COLD SOURCES "${VECTRON_PROTO_OUT}/${stem}.grpc.pb.cc")
       list(APPEND outputs "${VECTRON_PROTO_OUT}/${stem}.grpc.pb.cc"
            "${VECTRON_PROTO_OUT}/${stem}.grpc.pb.h")
       list(APPEND arguments "--grpc_out=${VECTRON_PROTO_OUT}"
@@ -30,7 +43,7 @@ function(vectron_proto name)
       VERBATIM)
     list(APPEND sources ${outputs})
   endforeach()
-  add_library(${name} STATIC ${sources})
+  target_sources(${name} PRIVATE ${sources})
   add_custom_target(${name}_sources DEPENDS ${sources})
   add_dependencies(generated_sources ${name}_sources)
   target_include_directories(${name} SYSTEM PUBLIC "${VECTRON_PROTO_OUT}")
@@ -41,13 +54,14 @@ function(vectron_proto name)
 endfunction()
 
 # The google.rpc error model, sent in the grpc-status-details-bin trailer.
-vectron_proto(vectron_proto_status PROTOS google/rpc/error_details.proto)
+vectron_proto(vectron_proto_status PROTOS google/rpc/error_details.proto COLD)
 # The public API.
 vectron_proto(vectron_proto_v1 GRPC PROTOS vectron/v1/vectron.proto)
 # Internal messages that nodes persist and exchange.
 vectron_proto(vectron_proto_internal PROTOS vectron/internal/payload_index.proto
                                             vectron/internal/placement.proto
-                                            vectron/internal/shard.proto)
+                                            vectron/internal/shard.proto
+              COLD vectron/internal/placement.proto)
 # Standard gRPC services that the server implements.
 vectron_proto(vectron_proto_grpc PROTOS grpc/health/v1/health.proto
-                                        grpc/reflection/v1/reflection.proto)
+                                        grpc/reflection/v1/reflection.proto COLD)

@@ -1,6 +1,7 @@
 # Style checks, run with `ctest -L style`. The integration tests are run by pytest.
 add_test(NAME style_layers COMMAND "${CMAKE_SOURCE_DIR}/scripts/check-style" "${CMAKE_SOURCE_DIR}")
 add_test(NAME style_format COMMAND "${CMAKE_SOURCE_DIR}/scripts/check-format")
+set_tests_properties(style_format PROPERTIES SKIP_RETURN_CODE 77)
 add_test(NAME style_clang COMMAND "${CMAKE_SOURCE_DIR}/scripts/lint-clang")
 set_tests_properties(style_layers style_format style_clang PROPERTIES LABELS style TIMEOUT 1800)
 # It runs its own jobs in parallel.
@@ -15,6 +16,7 @@ vectron_test(roles_test
 # Checks a recorded client history for linearizability.
 if(VECTRON_BUILD_TESTS)
   add_executable(check_history history/check_history.cc)
+  vectron_precompile(check_history SOURCES history/check_history.cc)
   target_link_libraries(check_history PRIVATE vectron_consensus_testing)
   set_target_properties(check_history PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/tests")
 endif()

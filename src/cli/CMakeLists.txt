@@ -1,4 +1,5 @@
 vectron_library(vectron_cli
+  COLD . admin
   SOURCES
     admin/admin_command.cc
     admin/cluster_client.cc
@@ -32,7 +33,13 @@ vectron_library(vectron_cli
   PRIVATE_DEPS CLI11::CLI11 vectron_proto_grpc)
 
 add_executable(vectron main.cc)
+vectron_precompile(vectron COLD SOURCES main.cc)
 target_link_libraries(vectron PRIVATE vectron_cli CLI11::CLI11)
+# The linker keeps the first copy of an inline function or template instance. The objects on the
+# request path go first, so that their copies win over the less optimized ones in cold code.
+foreach(library index shard storage model base consensus worker gateway net cluster api_grpc api_rest)
+  target_sources(vectron PRIVATE $<TARGET_OBJECTS:vectron_${library}>)
+endforeach()
 
 vectron_test(cli_test
   SOURCES

@@ -69,6 +69,7 @@ if(VECTRON_BUILD_TESTS)
     "VECTRON_SOURCE_DIR=\"${CMAKE_SOURCE_DIR}\"")
 endif()
 vectron_test(index_test
+  OPTIMIZED
   SOURCES
     checkpoint/checkpoint_test.cc
     deletion_test.cc
@@ -101,6 +102,7 @@ vectron_test(index_test
   TIMEOUT 600)
 
 vectron_test(index_threads_test
+  OPTIMIZED
   SOURCES
     checkpoint/checkpoint_runs_test.cc
     sparse/sparse_stress_test.cc

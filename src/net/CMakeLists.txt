@@ -26,6 +26,7 @@ vectron_library(vectron_net
   PRIVATE_DEPS vectron_proto_grpc vectron_proto_status absl::strings absl::synchronization)
 
 vectron_test(grpc_server_test
+  OPTIMIZED
   SOURCES
     grpc/connection_acceptor_test.cc
     grpc/grpc_server_test.cc

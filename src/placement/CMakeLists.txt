@@ -1,4 +1,10 @@
+# No search or write runs this code, but the simulation tests spend their time in it.
+set(cold)
+if(NOT VECTRON_BUILD_TESTS)
+  set(cold COLD)
+endif()
 vectron_library(vectron_placement
+  ${cold}
   SOURCES
     catalog.cc
     catalog_codec.cc
@@ -27,6 +33,7 @@ vectron_library(vectron_placement
 
 if(VECTRON_BUILD_TESTS)
   vectron_test(placement_test
+    OPTIMIZED
     SOURCES
       catalog_codec_test.cc
       catalog_simulation_test.cc

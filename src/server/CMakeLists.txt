@@ -12,6 +12,7 @@ add_dependencies(generated_sources vectron_revision)
 set_source_files_properties(version.cc PROPERTIES COMPILE_DEFINITIONS
   "VECTRON_VERSION=\"${PROJECT_VERSION}\";VECTRON_BUILD_TYPE=\"${CMAKE_BUILD_TYPE}\"")
 vectron_library(vectron_server
+  COLD
   SOURCES
     config.cc
     data_dir.cc

@@ -34,6 +34,7 @@ vectron_library(vectron_shard
   PRIVATE_DEPS vectron_proto_internal)
 
 vectron_test(shard_test
+  OPTIMIZED
   SOURCES
     checkpoint_policy_test.cc
     command_test.cc

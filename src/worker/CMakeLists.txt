@@ -16,6 +16,7 @@ vectron_library(vectron_worker
 
 if(VECTRON_BUILD_TESTS)
   vectron_test(worker_test
+    OPTIMIZED
     SOURCES
       admission_control_test.cc
       cluster_test.cc
@@ -24,6 +25,7 @@ if(VECTRON_BUILD_TESTS)
       worker_test.cc
     DEPS vectron_worker vectron_consensus_testing vectron_fake_host vectron_storage_testing)
   vectron_test(shard_simulation_test
+    OPTIMIZED
     SOURCES
       shard_simulation_test.cc
       ../shard/testing/shard_fixture.cc

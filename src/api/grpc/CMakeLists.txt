@@ -15,6 +15,7 @@ vectron_library(vectron_api_grpc
 # uninstrumented library.
 if(NOT VECTRON_SANITIZE MATCHES "thread")
   vectron_test(grpc_api_test
+    OPTIMIZED
     SOURCES
       grpc_cluster_test.cc
       grpc_query_test.cc

@@ -1,0 +1,96 @@
+# Shortens gcc unity builds with precompiled headers and with less optimization for cold code.
+#
+# Other builds compile every source on its own terms, so that they find missing includes and their
+# compile_commands.json works with clang-tidy and editors.
+if(NOT VECTRON_UNITY_BUILD OR NOT CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  function(vectron_precompile)
+  endfunction()
+  return()
+endif()
+
+# By default gcc collects garbage whenever its heap doubles from 128 MB, which takes a large part of
+# the time for a unity file. This starts at 512 MB, so the first collection happens at 1 GB.
+add_compile_options($<$<COMPILE_LANGUAGE:CXX>:--param=ggc-min-heapsize=524288>)
+
+option(VECTRON_COLD_CODE "Optimize less where speed does not matter" ON)
+set(VECTRON_COLD_FLAG "")
+if(VECTRON_COLD_CODE AND NOT VECTRON_SANITIZE)  # sanitizers are too slow without optimization
+  if(CMAKE_BUILD_TYPE STREQUAL "Debug")
+    set(VECTRON_COLD_FLAG -O0)
+  elseif(CMAKE_BUILD_TYPE STREQUAL "Release")
+    set(VECTRON_COLD_FLAG -O1)
+  endif()
+endif()
+
+# Defines the target pch_<kind>_<hot|cold>, which precompiles HEADERS into the directory
+# pch/<kind>_<hot|cold> of the build tree. gcc needs one copy for each optimization level.
+#
+# CMake's target_precompile_headers allows one header per target, but a target here can have both
+# hot and cold sources.
+function(vectron_define_pch kind)
+  cmake_parse_arguments(ARG "" "" "HEADERS;DEPS" ${ARGN})
+  list(TRANSFORM ARG_HEADERS REPLACE ".+" "#include <\\0>\n")
+  list(JOIN ARG_HEADERS "" includes)
+  foreach(variant ${kind}_hot ${kind}_cold)
+    set(header "${CMAKE_BINARY_DIR}/pch/${variant}/pch.h")
+    file(CONFIGURE OUTPUT "${header}" CONTENT "${includes}")
+    set_source_files_properties("${header}" PROPERTIES LANGUAGE CXX)
+
+    # An object library, so that CMake supplies the usual flags and runs ccache.
+    set(compiled pch_${variant}_object)
+    add_library(${compiled} OBJECT EXCLUDE_FROM_ALL "${header}")
+    target_link_libraries(${compiled} PRIVATE vectron_flags ${ARG_DEPS})
+    target_compile_options(${compiled} PRIVATE -x c++-header)
+    if(variant MATCHES "_cold$")
+      target_compile_options(${compiled} PRIVATE ${VECTRON_COLD_FLAG})
+    endif()
+
+    add_custom_command(OUTPUT "${header}.gch"
+      COMMAND ${CMAKE_COMMAND} -E create_symlink $<TARGET_OBJECTS:${compiled}> "${header}.gch"
+      DEPENDS ${compiled} $<TARGET_OBJECTS:${compiled}> VERBATIM)
+    add_custom_target(pch_${variant} DEPENDS "${header}.gch")
+  endforeach()
+endfunction()
+
+# Widely used system headers only. A change to a precompiled header rebuilds everything, so no
+# project header belongs here.
+set(pch_headers
+    algorithm array atomic bit charconv chrono cmath condition_variable cstddef cstdint cstring deque
+    filesystem fstream functional limits map memory mutex numeric optional set span sstream string
+    string_view thread tuple utility variant vector
+    absl/container/flat_hash_map.h absl/container/flat_hash_set.h absl/functional/any_invocable.h
+    absl/functional/function_ref.h absl/status/statusor.h
+    fmt/format.h spdlog/spdlog.h
+    # What protoc's output includes.
+    google/protobuf/extension_set.h google/protobuf/generated_message_reflection.h
+    google/protobuf/map_entry.h google/protobuf/map_field_inl.h google/protobuf/message.h)
+vectron_define_pch(main HEADERS ${pch_headers} DEPS spdlog::spdlog)
+if(VECTRON_BUILD_TESTS)
+  vectron_define_pch(test HEADERS ${pch_headers} gmock/gmock.h gtest/gtest.h
+                     DEPS spdlog::spdlog GTest::gmock)
+endif()
+
+# vectron_precompile(<target> [TEST] [COLD] SOURCES a.cc ...)
+#   Compiles SOURCES, which belong to the target and have no flags of their own, with a precompiled
+#   header. TEST selects the one with GoogleTest. COLD lowers the optimization level.
+function(vectron_precompile target)
+  cmake_parse_arguments(ARG "TEST;COLD" "" "SOURCES" ${ARGN})
+  set(kind main)
+  if(ARG_TEST)
+    set(kind test)
+  endif()
+  set(variant ${kind}_hot)
+  set(options -Winvalid-pch -Wno-error=invalid-pch)
+  if(ARG_COLD AND VECTRON_COLD_FLAG)
+    set(variant ${kind}_cold)
+    list(APPEND options ${VECTRON_COLD_FLAG})
+  endif()
+  set(header "${CMAKE_BINARY_DIR}/pch/${variant}/pch.h")
+  set_source_files_properties(${ARG_SOURCES} PROPERTIES
+    COMPILE_OPTIONS "${options};-include;${header}" OBJECT_DEPENDS "${header}.gch")
+  # gcc rejects the header unless spdlog's and fmt's macros are defined as they were for it.
+  target_link_libraries(${target} PRIVATE spdlog::spdlog)
+  add_dependencies(${target} pch_${variant})
+  # For tools that replay the compile commands.
+  add_dependencies(generated_sources pch_${variant})
+endfunction()
