@@ -14,6 +14,7 @@ namespace vectron::placement {
 namespace {
 
 constexpr std::chrono::seconds kInitTimeout{5};
+constexpr std::chrono::milliseconds kReadyRetryDelay{50};
 
 std::string MakeClusterId(Random* random) {
   return fmt::format("{:016x}{:016x}", random->Next(), random->Next());
@@ -72,11 +73,20 @@ Status Driver::Start() {
                options_.dir));
   leader_last_seen_ = Now();
   ScheduleMaintenance(Duration::zero());
+  AwaitReady();
+  return OkStatus();
+}
+
+void Driver::AwaitReady() {
   client_->Read(kNoDeadline, [weak = weak_from_this()](const StatusOr<CatalogPtr>& catalog) {
     const std::shared_ptr<Driver> self = weak.lock();
-    if (self != nullptr && catalog.ok()) self->OnReady();
+    if (self == nullptr) return;
+    if (catalog.ok()) return self->OnReady();
+    // The read gives up while peers are unreachable, as they are after a change of address.
+    self->timers_.RunAfter(kReadyRetryDelay, [weak] {
+      if (const std::shared_ptr<Driver> driver = weak.lock()) driver->AwaitReady();
+    });
   });
-  return OkStatus();
 }
 
 void Driver::Stop(bool with_checkpoint) {

@@ -104,6 +104,8 @@ class Driver : public std::enable_shared_from_this<Driver> {
 
   // driver.cc
   void InitializeCluster();
+  // Reads the catalog until that succeeds. Maps are published only from then on.
+  void AwaitReady();
   void OnReady();
 
   // driver_maintenance.cc

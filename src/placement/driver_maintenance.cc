@@ -90,10 +90,15 @@ void Driver::CheckWatchers(const StatusOr<consensus::GroupStatus>& group) {
         MakeError(Reason::kUnavailable, "this node is no longer a member of the placement group"));
   }
   if (!group->health.ok()) return watchers_->SetError(group->health);
-  if (group->leader.has_value()) leader_last_seen_ = Now();
+  if (group->is_stalled) {
+    return watchers_->SetError(
+        MakeError(Reason::kUnavailable, "the disk of this placement member is full or stalled"));
+  }
+  if (group->leader.has_value() && ready_) leader_last_seen_ = Now();
   const bool is_leaderless = Now() - leader_last_seen_ > kLeaderlessMax;
   watchers_->SetError(is_leaderless
-                          ? MakeError(Reason::kUnavailable, "this placement member has no leader")
+                          ? MakeError(Reason::kUnavailable,
+                                      "this placement member has no leader or has not caught up")
                           : OkStatus());
 }
 

@@ -313,6 +313,34 @@ TEST_F(PlacementTest, CallsWaitForALeaderUntilTheDeadline) {
   EXPECT_TRUE(created.get().ok());
 }
 
+// A host whose first reads fail, like one that cannot reach its peers yet.
+class PartitionedHost : public FakeHost {
+ public:
+  using FakeHost::FakeHost;
+
+  std::optional<LogIndex> TryReadIndex(GroupId) const override { return std::nullopt; }
+  void ReadIndex(GroupId group, Deadline deadline, Callback<LogIndex> done) override {
+    if (++read_count_ <= 2) return done(MakeError(Reason::kDeadlineExceeded, "no leader"));
+    FakeHost::ReadIndex(group, deadline, std::move(done));
+  }
+
+ private:
+  std::atomic<int> read_count_{0};
+};
+
+class PartitionedStartTest : public testing::PlacementFixture {
+ protected:
+  std::unique_ptr<FakeHost> MakeHost() override {
+    return std::make_unique<PartitionedHost>(NodeId(1), disk_);
+  }
+};
+
+TEST_F(PartitionedStartTest, MemberServesWatchesOnceItHasALeader) {
+  const auto map = SyncCall<cluster::ClusterMapPtr>(
+      [&](auto done) { placement_->WatchMap(0, In(seconds(10)), std::move(done)); });
+  EXPECT_EQ(map.status(), OkStatus());
+}
+
 TEST_F(PlacementTest, ReadsWorkWithoutTheFastPath) {
   host_->DisableFastReads();
   ASSERT_TRUE(Register(RequestOf(1)).ok());
