@@ -3,6 +3,7 @@ vectron_library(vectron_cluster
     peer/convert_placement.cc
     peer/convert_worker.cc
     peer/hello.cc
+    peer/map_exchange.cc
     peer/peer_channel.cc
     peer/peer_channels.cc
     peer/peer_directory.cc

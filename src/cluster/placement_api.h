@@ -72,7 +72,7 @@ struct CollectionInfo {
   PayloadSchema payload_schema;
   CollectionAttributes attributes;
   std::vector<std::string> aliases = {};  // Alternative names, sorted.
-  // A change is being prepared: requests in this scope must not be resolved from a cached map.
+  // The mark of a change that is being prepared. A cached map may predate its commit.
   FenceScope changing = FenceScope::kNone;
 
   uint64_t fence_version() const { return shards.front().fence.version(); }
@@ -346,10 +346,16 @@ struct RemovePlacementMember {
 struct ForceDropCollection {
   std::string name;
 };
+// Like ChangeAliases, even if a shard cannot commit the fence. Replicas that are cut off rather
+// than lost keep serving the old alias to gateways on their side until they reach placement.
+struct ForceChangeAliases {
+  std::vector<AliasChange> changes;
+};
 using ClusterChange =
     std::variant<SetReplicationFactor, MoveReplica, TransferLeadership, DrainNode, UndrainNode,
                  RemoveNode, AddPlacementMember, RemovePlacementMember, SetPayloadIndex,
-                 RecoverShard, ChangeSettings, ChangeAliases, ForceDropCollection>;
+                 RecoverShard, ChangeSettings, ChangeAliases, ForceDropCollection,
+                 ForceChangeAliases>;
 
 // The placement driver's interface for workers and gateways. placement::Placement implements it in
 // process, and a gRPC stub implements it for remote nodes. Thread-safe.

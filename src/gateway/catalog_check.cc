@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <atomic>
 
 #include "gateway/read_requests.h"
 
@@ -13,6 +14,7 @@ namespace {
 constexpr std::chrono::seconds kMapTimeout{8};
 // The timeout for one source of confirmation when another can be tried next.
 constexpr std::chrono::seconds kFallbackAfter{2};
+constexpr std::chrono::milliseconds kCachePollPeriod{50};
 
 Deadline FallbackDeadline(const Core& core, Deadline deadline) {
   const TimePoint now = core.clock().Now();
@@ -29,11 +31,108 @@ void ConfirmWithPlacement(Core* core, std::shared_ptr<CatalogSnapshot> catalog, 
                  });
 }
 
+// Reports whether any shard admits an empty read of `name` as resolved by `cached`.
+void ProbeShards(Core* core, const std::string& name, CachedMap cached,
+                 const RequestOptions& options, absl::AnyInvocable<void(bool)> done) {
+  // Pinned, so that the probe does not fall back to placement itself.
+  const auto snapshot =
+      std::make_shared<CatalogSnapshot>(CatalogSnapshot::Pin::kAlways, std::move(cached));
+  RequestOptions probe = options;
+  probe.deadline = FallbackDeadline(*core, options.deadline);
+  probe.allow_partial = true;
+  probe.catalog = snapshot;
+  RunOperation(
+      core,
+      StatsOperation(name, "", std::move(probe),
+                     [snapshot, done = std::move(done)](const StatusOr<CollectionReport>&) mutable {
+                       done(!snapshot->FindUnconfirmed().has_value());
+                     }));
+}
+
+// Returns a map with the marked collection as it was just before its fence was raised. A shard that
+// admits this map has not committed the fence, so the change cannot have been committed either.
+CachedMap BeforeFence(const cluster::CollectionInfo& marked, const std::string& name) {
+  const Fence& fence = marked.shards.front().fence;
+  auto map = std::make_shared<cluster::ClusterMap>();
+  map->version = (marked.config.name == name ? fence.by_name : fence.by_alias) - 1;
+  map->collections.emplace(marked.config.name, marked).first->second.changing = FenceScope::kNone;
+  return {std::move(map)};
+}
+
+// Waits for the current map from placement, or responds with null as soon as the cached map
+// supersedes `known`.
+class MapWait : public std::enable_shared_from_this<MapWait> {
+ public:
+  MapWait(Core* core, CachedMap known, Callback<cluster::ClusterMapPtr> done)
+      : core_(core), known_(std::move(known)), done_(std::move(done)) {}
+
+  void Start(Deadline deadline) {
+    PollLater();
+    ReadCurrentMap(core_, deadline,
+                   [self = shared_from_this()](StatusOr<cluster::ClusterMapPtr> map) {
+                     self->Finish(std::move(map));
+                   });
+  }
+
+ private:
+  void PollLater() {
+    core_->timers().RunAfter(kCachePollPeriod, [self = shared_from_this()] {
+      if (self->is_finished_) return;
+      if (!self->core_->routing().Cached().Supersedes(self->known_)) return self->PollLater();
+      self->Finish(cluster::ClusterMapPtr());
+    });
+  }
+
+  void Finish(StatusOr<cluster::ClusterMapPtr> map) {
+    if (is_finished_.exchange(true)) return;
+    // The slower of the two callbacks must not keep the request alive.
+    Callback<cluster::ClusterMapPtr> done = std::move(done_);
+    done(std::move(map));
+  }
+
+  Core* const core_;
+  const CachedMap known_;
+  Callback<cluster::ClusterMapPtr> done_;
+  std::atomic<bool> is_finished_{false};
+};
+
+// ConfirmName for a snapshot that the shards cannot confirm. Replaces it with the current map or,
+// while placement is down, with a cached one that is good enough.
+void RenewSnapshot(Core* core, const std::string& name, const RequestOptions& options,
+                   Deadline deadline, Callback<bool> done) {
+  const CachedMap cached = core->routing().Cached();
+  if (options.catalog->Advance(name, cached)) return done(true);
+  auto on_probed = [core, name, options, deadline, cached,
+                    done = std::move(done)](bool is_admitted) mutable {
+    if (is_admitted) {
+      options.catalog->Reset(cached);
+      options.catalog->Confirm(name);
+      return done(true);
+    }
+    auto on_map = [core, name, options, deadline,
+                   done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
+      if (!map.ok()) return done(map.status());
+      if (*map == nullptr) return RenewSnapshot(core, name, options, deadline, std::move(done));
+      done(options.catalog->Replace(*std::move(map)));
+    };
+    std::make_shared<MapWait>(core, cached, std::move(on_map))->Start(deadline);
+  };
+  const CollectionView view = FindCollectionInMap(cached.map, name);
+  if (!cached.is_placement_down || !view || MarkOf(*view.info, name) == FenceScope::kNone) {
+    return on_probed(false);
+  }
+  ProbeShards(core, name, BeforeFence(*view.info, name), options, std::move(on_probed));
+}
+
+Deadline MapDeadline(const Core& core, Deadline deadline) {
+  return std::min(deadline, core.clock().Now() + kMapTimeout);
+}
+
 }  // namespace
 
 void ReadCurrentMap(Core* core, Deadline deadline, Callback<cluster::ClusterMapPtr> done) {
   core->routing().Refresh(
-      std::min(deadline, core->clock().Now() + kMapTimeout),
+      MapDeadline(*core, deadline),
       [done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
         if (map.ok()) return done(std::move(map));
         done(MakeError(Reason::kUnavailable,
@@ -46,37 +145,31 @@ void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions
                        absl::AnyInvocable<void(bool)> done) {
   const CatalogSnapshot::Resolution resolved = options.catalog->Resolve(name, core->routing());
   if (resolved.is_confirmed || !resolved.is_usable) return done(resolved.is_confirmed);
-  // The probe uses a pinned copy so that it does not fall back to placement itself.
-  const auto copy =
-      std::make_shared<CatalogSnapshot>(CatalogSnapshot::Pin::kAlways, resolved.collection.map);
-  RequestOptions probe = options;
-  probe.deadline = FallbackDeadline(*core, options.deadline);
-  probe.allow_partial = true;
-  probe.catalog = copy;
-  RunOperation(core, StatsOperation(name, "", std::move(probe),
-                                    [name, copy, catalog = options.catalog, done = std::move(done)](
-                                        const StatusOr<CollectionReport>&) mutable {
-                                      const bool is_confirmed =
-                                          !copy->FindUnconfirmed().has_value();
-                                      if (is_confirmed) catalog->Confirm(name);
-                                      done(is_confirmed);
-                                    }));
+  ProbeShards(core, name, {resolved.collection.map, resolved.is_provisional}, options,
+              [name, catalog = options.catalog, done = std::move(done)](bool is_admitted) mutable {
+                if (is_admitted) catalog->Confirm(name);
+                done(is_admitted);
+              });
 }
 
 void ConfirmName(Core* core, const std::string& name, const RequestOptions& options,
                  Callback<bool> done) {
-  if (!options.catalog->Resolve(name, core->routing()).is_usable) {
-    return ConfirmWithPlacement(core, options.catalog, options.deadline, std::move(done));
+  const CatalogSnapshot::Resolution resolved = options.catalog->Resolve(name, core->routing());
+  if (!resolved.is_usable || resolved.is_provisional) {
+    return RenewSnapshot(core, name, options, MapDeadline(*core, options.deadline),
+                         std::move(done));
   }
   auto fall_back_to_shards = [core, name, options,
                               done = std::move(done)](StatusOr<bool> replaced) mutable {
     if (replaced.ok()) return done(std::move(replaced));
-    ConfirmWithShards(
-        core, name, options, [core, options, done = std::move(done)](bool is_confirmed) mutable {
-          if (is_confirmed) return done(false);
-          // Placement and the shards may both have been electing a leader.
-          ConfirmWithPlacement(core, options.catalog, options.deadline, std::move(done));
-        });
+    ConfirmWithShards(core, name, options,
+                      [core, name, options, done = std::move(done)](bool is_confirmed) mutable {
+                        if (is_confirmed) return done(false);
+                        // The map is outdated, or placement and the shards were both electing a
+                        // leader.
+                        RenewSnapshot(core, name, options, MapDeadline(*core, options.deadline),
+                                      std::move(done));
+                      });
   };
   ConfirmWithPlacement(core, options.catalog, FallbackDeadline(*core, options.deadline),
                        std::move(fall_back_to_shards));

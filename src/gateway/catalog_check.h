@@ -22,8 +22,8 @@ void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions
                        absl::AnyInvocable<void(bool)> done);
 
 // Confirms `name` with placement, or with its shards while placement is down. Returns true if the
-// snapshot was replaced, in which case earlier work must be repeated. Fails with UNAVAILABLE if
-// neither source can confirm it.
+// snapshot was replaced, in which case earlier work must be repeated, and `name` may still be
+// unconfirmed. Fails with UNAVAILABLE if neither source can confirm it.
 void ConfirmName(Core* core, const std::string& name, const RequestOptions& options,
                  Callback<bool> done);
 

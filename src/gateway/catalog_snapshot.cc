@@ -3,20 +3,39 @@
 #include <utility>
 
 namespace vectron::gateway {
+namespace {
+
+// A marked map passes the first fence both before and after the change commits. Only a change of
+// settings has a second fence, which rejects that map before the change is acknowledged.
+bool IsUsable(FenceScope mark, const CachedMap& cached) {
+  return mark == FenceScope::kNone || (mark == FenceScope::kSettings && cached.is_placement_down);
+}
+
+}  // namespace
+
+FenceScope MarkOf(const cluster::CollectionInfo& collection, const std::string& name) {
+  const FenceScope routing =
+      collection.config.name == name ? FenceScope::kAll : FenceScope::kAliases;
+  if (ScopeIncludes(collection.changing, routing)) return FenceScope::kAll;
+  return ScopeIncludes(collection.changing, FenceScope::kSettings) ? FenceScope::kSettings
+                                                                   : FenceScope::kNone;
+}
 
 CatalogSnapshot::Resolution CatalogSnapshot::Resolve(const std::string& name,
                                                      const RoutingTable& routing) {
   MutexLock lock(mutex_);
-  if (map_ == nullptr && names_.empty()) map_ = routing.Map();
-  Resolution resolved{.collection = FindCollectionInMap(map_, name),
+  if (cached_.map == nullptr && names_.empty()) cached_ = routing.Cached();
+  Resolution resolved{.collection = FindCollectionInMap(cached_.map, name),
                       .is_confirmed = IsConfirmed(Track(name))};
   if (!resolved.collection || state_ == State::kInvalid) return resolved;
-  const bool via_alias = resolved.collection->config.name != name;
-  if (!resolved.is_confirmed) resolved.stamp = {map_->version, via_alias};
-  // A map that announces a change passes the fence both before and after the change commits.
-  const bool is_changing =
-      resolved.collection->changing >= (via_alias ? FenceScope::kAliases : FenceScope::kAll);
-  resolved.is_usable = resolved.is_confirmed || !is_changing;
+  if (resolved.is_confirmed) {
+    resolved.is_usable = true;
+    return resolved;
+  }
+  const FenceScope mark = MarkOf(*resolved.collection.info, name);
+  resolved.stamp = {cached_.map->version, resolved.collection->config.name != name};
+  resolved.is_usable = IsUsable(mark, cached_);
+  resolved.is_provisional = resolved.is_usable && mark != FenceScope::kNone;
   return resolved;
 }
 
@@ -34,10 +53,30 @@ void CatalogSnapshot::Invalidate() {
 bool CatalogSnapshot::Replace(cluster::ClusterMapPtr map) {
   MutexLock lock(mutex_);
   const bool differs =
-      state_ == State::kInvalid || map_ == nullptr || map_->version != map->version;
-  map_ = std::move(map);
+      state_ == State::kInvalid || cached_.map == nullptr || cached_.map->version != map->version;
+  cached_ = {std::move(map)};
   state_ = State::kCurrent;
   return differs;
+}
+
+void CatalogSnapshot::Reset(CachedMap cached) {
+  MutexLock lock(mutex_);
+  if (cached.map != cached_.map) {
+    for (Name& name : names_) name.is_admitted = false;
+  }
+  cached_ = std::move(cached);
+  state_ = State::kCached;
+}
+
+bool CatalogSnapshot::Advance(const std::string& name, const CachedMap& cached) {
+  {
+    MutexLock lock(mutex_);
+    if (!cached.Supersedes(cached_)) return false;
+  }
+  const CollectionView view = FindCollectionInMap(cached.map, name);
+  if (!view || !IsUsable(MarkOf(*view.info, name), cached)) return false;
+  Reset(cached);
+  return true;
 }
 
 bool CatalogSnapshot::is_pinned() const {

@@ -11,6 +11,10 @@
 
 namespace vectron::gateway {
 
+// The part of the collection's mark that concerns requests for `name`, its name or an alias: kNone,
+// kSettings, or kAll if the name may cease to refer to it.
+FenceScope MarkOf(const cluster::CollectionInfo& collection, const std::string& name);
+
 // The single version of the metadata that all stages of a client request use (docs/adr/0048).
 //
 // It starts as the gateway's cached map, which may be outdated. A name is *confirmed* once its
@@ -33,11 +37,14 @@ class CatalogSnapshot {
     bool is_confirmed = false;
     // True if the name is confirmed or the shards' fences can confirm it, so requests may be sent.
     bool is_usable = false;
+    // Usable only because placement is down. The settings may have a successor that is committed
+    // but not acknowledged, so points may be read and written, but the settings not be reported.
+    bool is_provisional = false;
   };
 
-  // If `map` is null, the first call to Resolve uses the cached map.
-  explicit CatalogSnapshot(Pin pin, cluster::ClusterMapPtr map = nullptr)
-      : pin_(pin), map_(std::move(map)) {}
+  // Without a map, the first call to Resolve uses the routing table's.
+  explicit CatalogSnapshot(Pin pin, CachedMap cached = {})
+      : pin_(pin), cached_(std::move(cached)) {}
 
   // `name` is a collection's name or an alias.
   Resolution Resolve(const std::string& name, const RoutingTable& routing);
@@ -48,6 +55,10 @@ class CatalogSnapshot {
   // Installs a map that was read from placement during the request, which confirms every name.
   // Returns true if work based on the previous map must be repeated.
   bool Replace(cluster::ClusterMapPtr map);
+  // Installs another cached map, which shards must confirm. Earlier work must be repeated.
+  void Reset(CachedMap cached);
+  // Calls Reset and returns true if `cached` supersedes the snapshot and is usable for `name`.
+  bool Advance(const std::string& name, const CachedMap& cached);
 
   bool is_pinned() const;
   bool is_invalid() const;
@@ -65,7 +76,7 @@ class CatalogSnapshot {
 
   mutable Mutex mutex_;
   Pin pin_ ABSL_GUARDED_BY(mutex_);
-  cluster::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
+  CachedMap cached_ ABSL_GUARDED_BY(mutex_);
   enum class State { kCached, kCurrent, kInvalid } state_ ABSL_GUARDED_BY(mutex_) = State::kCached;
   absl::InlinedVector<Name, 1> names_ ABSL_GUARDED_BY(mutex_);
 };

@@ -44,6 +44,17 @@ class StaleGatewayTest : public GatewayFixture {
   void FenceBlue() {
     for (const size_t number : {0, 1}) cluster_.FenceShard(Blue(number));
   }
+  // Publishes the map that begins a change of "blue".
+  void Mark(FenceScope scope) {
+    cluster_.EditMap([&](cluster::ClusterMap& map) {
+      cluster::CollectionInfo& blue = map.collections.at("blue");
+      blue.changing = scope;
+      const uint64_t version = map.version + 1;
+      for (cluster::ShardInfo& shard : blue.shards) {
+        shard.fence = {scope == FenceScope::kAliases ? 0 : version, version};
+      }
+    });
+  }
   void MoveAlias() {
     cluster_.EditMap([](auto& map) {
       map.collections.at("green").aliases = std::exchange(map.collections.at("blue").aliases, {});
@@ -133,6 +144,45 @@ TEST_F(StaleGatewayTest, ServesOnlyShardConfirmedRequestsWithoutPlacement) {
     EXPECT_EQ(ReasonOf(status), Reason::kUnavailable) << status;
   }
   EXPECT_EQ(PointsIn("blue"), 20u);
+}
+
+TEST_F(StaleGatewayTest, PointsStayAvailableWhenPlacementStopsDuringAChangeOfSettings) {
+  FenceBlue();
+  Mark(FenceScope::kSettings);
+  cluster_.StopPlacement();
+  EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
+  EXPECT_EQ(NearPoint(1).status(), OkStatus());
+  EXPECT_EQ(Count(), 20u);
+  EXPECT_EQ(ReasonOf(Find()), Reason::kUnavailable);  // The settings are in doubt.
+}
+
+TEST_F(StaleGatewayTest, SecondFenceEndsTheUseOfOldSettings) {
+  FenceBlue();
+  Mark(FenceScope::kSettings);
+  cluster_.StopPlacement();
+  ASSERT_EQ(Write(Line(0, 20))->status, OkStatus());
+  FenceBlue();
+  EXPECT_EQ(ReasonOf(Write(Line(20, 5)).status()), Reason::kUnavailable);
+  EXPECT_EQ(PointsIn("blue"), 20u);
+}
+
+TEST_F(StaleGatewayTest, AliasChangeIsInDoubtOnlyOnceEveryShardIsFenced) {
+  cluster_.FenceShard(Blue(0));
+  Mark(FenceScope::kAliases);
+  cluster_.StopPlacement();
+  EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
+  EXPECT_EQ(NearPoint(1).status(), OkStatus());
+  EXPECT_EQ(Find(), OkStatus());
+  cluster_.FenceShard(Blue(1));
+  EXPECT_EQ(ReasonOf(Write(Line(20, 5)).status()), Reason::kUnavailable);
+  EXPECT_EQ(PointsIn("blue"), 20u);
+}
+
+TEST_F(StaleGatewayTest, LearnsOfASwitchFromOtherNodes) {
+  Switch();
+  cluster_.StopPlacement();
+  EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
+  EXPECT_EQ(PointsIn("green"), 20u);
 }
 
 }  // namespace

@@ -63,17 +63,21 @@ Status Normalize(cluster::ChangeSettings* change) {
   return ValidateCollectionConfig(change->to.config);
 }
 
-Status Normalize(cluster::ChangeAliases* change) {
-  if (change->changes.size() > cluster::kAliasesMax) {
+Status CheckAliasChanges(const std::vector<cluster::AliasChange>& changes) {
+  if (changes.size() > cluster::kAliasesMax) {
     return MakeError(Reason::kLimitExceeded,
                      fmt::format("the request has {} alias changes, the limit is {}",
-                                 change->changes.size(), cluster::kAliasesMax));
+                                 changes.size(), cluster::kAliasesMax));
   }
-  for (const cluster::AliasChange& one : change->changes) {
+  for (const cluster::AliasChange& one : changes) {
     VECTRON_RETURN_IF_ERROR(Annotate(ValidateCollectionName(one.alias), "alias"));
   }
   return OkStatus();
 }
+
+Status Normalize(cluster::ChangeAliases* change) { return CheckAliasChanges(change->changes); }
+
+Status Normalize(cluster::ForceChangeAliases* change) { return CheckAliasChanges(change->changes); }
 
 // Handles the changes whose only field is a node id.
 template <typename Change>

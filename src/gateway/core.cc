@@ -11,8 +11,11 @@ Core::Core(GatewayOptions options)
       sessions_(options_.seed),
       random_(options_.seed + 1),
       timers_("gateway-timer", *options_.clock),
-      routing_(std::make_shared<RoutingTable>(RoutingTable::Options{
-          .placement = options_.placement, .clock = options_.clock, .timers = &timers_})) {
+      routing_(std::make_shared<RoutingTable>(
+          RoutingTable::Options{.placement = options_.placement,
+                                .clock = options_.clock,
+                                .timers = &timers_,
+                                .poll_peers = options_.poll_peers})) {
   routing_->Start();
 }
 

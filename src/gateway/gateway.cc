@@ -26,6 +26,7 @@ using std::chrono::milliseconds;
 
 // How long ClusterStatus waits for placement before it falls back to the possibly stale local view.
 constexpr std::chrono::seconds kPlacementStatusTimeout{2};
+constexpr std::chrono::seconds kRefreshAfterChangeTimeout{1};
 
 class GatewayImpl final : public Gateway {
  public:
@@ -106,12 +107,16 @@ class GatewayImpl final : public Gateway {
   // watch delivers the map later.
   template <typename T>
   void RefreshMapAndReply(Deadline deadline, T result, Reply<T> reply) {
+    // The client must not time out on a change that has succeeded.
+    const TimePoint now = core_.clock().Now();
+    deadline = now + std::min<Duration>((deadline - now) / 2, kRefreshAfterChangeTimeout);
     core_.routing().Refresh(deadline, [result = std::move(result), reply = std::move(reply)](
                                           const StatusOr<cluster::ClusterMapPtr>&) mutable {
       reply(std::move(result));
     });
   }
 
+  void Describe(const std::string& name, RequestOptions options, Reply<CollectionReport> reply);
   void SendChange(cluster::ClusterChange change, Deadline deadline, Reply<uint64_t> reply);
   void SetPayloadIndex(cluster::SetPayloadIndex change, Deadline deadline, Reply<uint64_t> reply);
 
@@ -237,11 +242,19 @@ void GatewayImpl::GetCollection(std::string name, Deadline deadline,
   Status status = ValidateCollectionName(name);
   if (!status.ok()) return reply(std::move(status));
   RequestOptions options{.deadline = ReadDeadline(deadline)};
-  EnsureSnapshot(CatalogSnapshot::Pin::kNever, &options.catalog);
+  EnsureSnapshot(CatalogSnapshot::Pin::kOnceConfirmed, &options.catalog);
+  Describe(name, std::move(options), std::move(reply));
+}
+
+void GatewayImpl::Describe(const std::string& name, RequestOptions options,
+                           Reply<CollectionReport> reply) {
   ConfirmName(
       &core_, name, options,
       [this, name, options, reply = std::move(reply)](const StatusOr<bool>& confirmed) mutable {
         if (!confirmed.ok()) return reply(confirmed.status());
+        if (options.catalog->FindUnconfirmed().has_value()) {
+          return Describe(name, std::move(options), std::move(reply));
+        }
         // Statistics are available without a quorum.
         options.consistency = Consistency::kEventual;
         RunOperation(&core_, StatsOperation(name, "", std::move(options), std::move(reply)));

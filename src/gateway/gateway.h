@@ -122,6 +122,8 @@ struct CollectionReport {
   ShardStats stats;
   // Shards whose data is corrupt.
   std::vector<std::pair<ShardId, Status>> failed_shards;
+  // The metadata that `info` is from, for further reads of the same client request.
+  std::shared_ptr<CatalogSnapshot> catalog = nullptr;
 };
 
 // The content hash of each replica of a shard at one index of its log.
@@ -230,6 +232,9 @@ struct GatewayOptions {
   // Returns this node's local view of the cluster, used when placement does not respond. Its
   // placement_error is set if placement is already known to be unavailable. May be null.
   std::function<cluster::ClusterStatus()> local_status = nullptr;
+  // Called repeatedly while placement is down. Returns the newest map that other nodes have sent,
+  // or null, and asks for a newer one without blocking. May be null.
+  std::function<cluster::ClusterMapPtr()> poll_peers = nullptr;
   uint64_t seed = 0;  // Seeds the write session ids. Use RandomSeed().
   Limits limits;
   std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // Null means no shared limit.

@@ -548,6 +548,7 @@ void StatsOperation::Send(cluster::WorkerApi& worker, const Part<StatsOperation>
 void StatsOperation::Finish(Core&, const std::vector<Part<StatsOperation>*>& parts) {
   CollectionReport report;
   report.info = *collection_.info;
+  report.catalog = options.catalog;
   for (const Part<StatsOperation>* part : parts) {
     if (const Status& status = part->outcome.status(); !status.ok()) {
       // Corruption is persistent, so it is listed in the report instead of failing the request.

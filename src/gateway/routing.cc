@@ -13,7 +13,7 @@ using std::chrono::milliseconds;
 // How long placement may hold a watch open when the map does not change.
 constexpr Duration kWatchTime = std::chrono::seconds(30);
 constexpr Duration kBackoffMin = milliseconds(20);
-constexpr Duration kBackoffMax = milliseconds(1000);
+constexpr Duration kBackoffMax = milliseconds(250);
 
 }  // namespace
 
@@ -50,9 +50,9 @@ void RoutingTable::Stop() {
   while (calls_ > 0) idle_.Wait(mutex_);
 }
 
-cluster::ClusterMapPtr RoutingTable::Map() const {
+CachedMap RoutingTable::Cached() const {
   MutexLock lock(mutex_);
-  return map_;
+  return cached_;
 }
 
 void RoutingTable::Refresh(Deadline deadline, Callback<cluster::ClusterMapPtr> done) {
@@ -66,7 +66,7 @@ void RoutingTable::Refresh(Deadline deadline, Callback<cluster::ClusterMapPtr> d
       done(std::move(map));
       return;
     }
-    done(self->Install(*std::move(map)));
+    done(self->Install({*std::move(map)}));
   });
   Leave();
 }
@@ -106,11 +106,14 @@ void RoutingTable::OnWatched(StatusOr<cluster::ClusterMapPtr> result) {
   }
   if (!result.ok()) {
     VECTRON_LOG_DEBUG("watching the cluster map: {}", result.status().ToString());
+    if (!Enter()) return;
+    Install({options_.poll_peers ? options_.poll_peers() : nullptr, /*is_placement_down=*/true});
+    Leave();
     WatchAfter(delay);
     return;
   }
   const cluster::ClusterMapPtr before = Map();
-  const cluster::ClusterMapPtr now = Install(*std::move(result));
+  const cluster::ClusterMapPtr now = Install({*std::move(result)});
   if (now != before) {
     Watch();
   } else {
@@ -128,10 +131,11 @@ void RoutingTable::WatchAfter(Duration delay) {
   Leave();
 }
 
-cluster::ClusterMapPtr RoutingTable::Install(cluster::ClusterMapPtr map) {
+cluster::ClusterMapPtr RoutingTable::Install(CachedMap update) {
   MutexLock lock(mutex_);
-  if (map != nullptr && (map_ == nullptr || map->version > map_->version)) map_ = std::move(map);
-  return map_;
+  cached_.is_placement_down = update.is_placement_down;
+  if (update.Supersedes(cached_)) cached_.map = std::move(update.map);
+  return cached_.map;
 }
 
 bool RoutingTable::Enter() {

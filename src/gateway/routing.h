@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string_view>
 #include <vector>
@@ -30,9 +31,22 @@ CollectionView FindCollectionInMap(cluster::ClusterMapPtr map, std::string_view 
 CollectionView FindSameCollection(cluster::ClusterMapPtr map,
                                   const cluster::CollectionInfo& collection);
 
-// The gateway's cached cluster map, kept up to date by a watch on placement. The cache may be stale
-// at any time. Workers reject requests routed with an old epoch, and RefreshPast then fetches a
-// newer map. Thread-safe.
+struct CachedMap {
+  cluster::ClusterMapPtr map;  // Null until the first one arrives.
+  // The watch has failed on every placement member, and none has responded since.
+  bool is_placement_down = false;
+
+  // Whether this has a newer map than `other`, or knows of an outage that `other` does not.
+  bool Supersedes(const CachedMap& other) const {
+    if (map == nullptr) return false;
+    return other.map == nullptr || map->version > other.map->version ||
+           (map->version == other.map->version && is_placement_down && !other.is_placement_down);
+  }
+};
+
+// The gateway's cached cluster map, kept up to date by a watch on placement, and from other nodes
+// while that fails. The cache may be stale at any time. Workers reject requests routed with an old
+// epoch, and RefreshPast then fetches a newer map. Thread-safe.
 class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
  public:
   // The pointers must remain valid until Stop() returns.
@@ -40,6 +54,7 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
     cluster::PlacementApi* placement = nullptr;
     const Clock* clock = nullptr;
     TimerQueue* timers = nullptr;
+    std::function<cluster::ClusterMapPtr()> poll_peers = nullptr;  // See GatewayOptions.
   };
 
   explicit RoutingTable(const Options& options);
@@ -50,8 +65,8 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
   // responses. Idempotent.
   void Stop();
 
-  // Returns the cached map, or null until the first one arrives.
-  cluster::ClusterMapPtr Map() const;
+  CachedMap Cached() const;
+  cluster::ClusterMapPtr Map() const { return Cached().map; }
 
   // Reads the map from placement. The result includes every change made before the call.
   void Refresh(Deadline deadline, Callback<cluster::ClusterMapPtr> done);
@@ -62,8 +77,8 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
   void Watch();
   void OnWatched(StatusOr<cluster::ClusterMapPtr> map);
   void WatchAfter(Duration delay);
-  // Caches `map` if it is newer than the cached one, and returns the newer of the two.
-  cluster::ClusterMapPtr Install(cluster::ClusterMapPtr map);
+  // Caches `update`, except for a map that is not newer, and returns the cached map.
+  cluster::ClusterMapPtr Install(CachedMap update);
   // Enter and Leave bracket each call to placement. Enter returns false once the table is stopped.
   bool Enter();
   void Leave();
@@ -72,7 +87,7 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
 
   mutable Mutex mutex_;
   CondVar idle_;
-  cluster::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
+  CachedMap cached_ ABSL_GUARDED_BY(mutex_);
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;
   Duration watch_backoff_ ABSL_GUARDED_BY(mutex_);

@@ -37,8 +37,23 @@ struct Fence {
   bool operator==(const Fence&) const = default;
 };
 
-// The requests that a metadata change invalidates. Each scope includes the previous one.
-enum class FenceScope : uint8_t { kNone = 0, kAliases = 1, kAll = 2 };
+// What a metadata change invalidates. The values are stored.
+enum class FenceScope : uint8_t {
+  kNone = 0,
+  kAliases = 1,   // The collection loses an alias.
+  kAll = 2,       // It is dropped.
+  kSettings = 3,  // Its settings or payload indexes change.
+  kAliasesAndSettings = 4,
+};
+
+inline bool ScopeIncludes(FenceScope outer, FenceScope inner) {
+  return inner == FenceScope::kNone || inner == outer || outer == FenceScope::kAll ||
+         (outer == FenceScope::kAliasesAndSettings && inner != FenceScope::kAll);
+}
+inline FenceScope ScopeUnion(FenceScope a, FenceScope b) {
+  if (ScopeIncludes(a, b)) return a;
+  return ScopeIncludes(b, a) ? b : FenceScope::kAliasesAndSettings;
+}
 
 // Returns the STALE_EPOCH error with which a shard rejects a fenced request. For a write this is
 // final: no attempt with that stamp has been or will be applied.

@@ -86,7 +86,10 @@ StatusOr<AdminPlan> PlanChange(const cluster::ChangeSettings& change, const Clus
   const auto found = view.catalog().collections.find(name);
   if (found == view.catalog().collections.end()) return CollectionNotFound(name);
   const cluster::CollectionSettings present{found->second.config, found->second.attributes};
-  if (present == change.to) return AdminPlan{};  // a retry; already applied
+  if (present == change.to) {
+    // A retry. It changes nothing, but must wait for the fence like the first attempt.
+    return AdminPlan{ChangeSettings{present, present}, {}};
+  }
   if (present == change.from) return AdminPlan{change, {}};
   return MakeError(
       Reason::kStaleEpoch,
@@ -101,6 +104,10 @@ StatusOr<AdminPlan> PlanChange(const cluster::ForceDropCollection& change,
 
 StatusOr<AdminPlan> PlanChange(const cluster::ChangeAliases& change, const ClusterView&) {
   return AdminPlan{change, {}};
+}
+
+StatusOr<AdminPlan> PlanChange(const cluster::ForceChangeAliases& change, const ClusterView&) {
+  return AdminPlan{ChangeAliases{change.changes}, {}};
 }
 
 StatusOr<AdminPlan> PlanChange(const cluster::SetPayloadIndex& change, const ClusterView&) {

@@ -557,15 +557,18 @@ StatusOr<CommandResult> Apply(const RecoverShard& command, int64_t, Catalog* cat
   return CommandResult{replacement.replica.value(), ++catalog->map_version};
 }
 
+void RaiseShardFences(const Fence& fence, cluster::CollectionInfo* info) {
+  for (cluster::ShardInfo& shard : info->shards) shard.fence.RaiseTo(fence);
+}
+
 StatusOr<CommandResult> Apply(const RaiseFences& command, int64_t, Catalog* catalog) {
   const uint64_t version = catalog->map_version + 1;
   for (const auto& [name, scope] : command.scopes) {
     const auto found = catalog->collections.find(name);
-    if (found == catalog->collections.end() || found->second.changing >= scope) continue;
-    found->second.changing = scope;
-    for (cluster::ShardInfo& shard : found->second.shards) {
-      shard.fence.RaiseTo({scope == FenceScope::kAll ? version : 0, version});
-    }
+    if (found == catalog->collections.end() || ScopeIncludes(found->second.changing, scope))
+      continue;
+    found->second.changing = ScopeUnion(found->second.changing, scope);
+    RaiseShardFences({scope == FenceScope::kAliases ? 0 : version, version}, &found->second);
     catalog->map_version = version;
   }
   return CommandResult{0, catalog->map_version};
@@ -598,13 +601,19 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog) {
   if (!command.enforced_fences.has_value()) return ApplyBody(command, catalog);
   Catalog changed = *catalog;
   VECTRON_ASSIGN_OR_RETURN(const CommandResult result, ApplyBody(command, &changed));
-  VECTRON_ASSIGN_OR_RETURN(const FenceVersions needed,
-                           RaisedFences(RequiredFences(*catalog, changed), *catalog));
+  const FenceScopes scopes = RequiredFences(*catalog, changed);
+  VECTRON_ASSIGN_OR_RETURN(const FenceVersions needed, RaisedFences(scopes, *catalog));
   if (needed != *command.enforced_fences) {
     return MakeError(Reason::kStaleEpoch,
                      "the fences required by the change are no longer the enforced ones");
   }
   ClearMarks(needed, &changed);
+  for (const auto& [name, scope] : scopes) {
+    // Gateways without placement may use a map that is marked for settings, so fence that map too.
+    if (!ScopeIncludes(scope, FenceScope::kSettings)) continue;
+    if (catalog->collections.at(name).changing == FenceScope::kAll) continue;
+    RaiseShardFences({changed.map_version, changed.map_version}, &changed.collections.at(name));
+  }
   *catalog = std::move(changed);
   return result;
 }

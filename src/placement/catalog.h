@@ -179,7 +179,7 @@ struct Command {
                ChangeSettings, ChangeAliases, RaiseFences, AbortChanges>
       body;
   // If set, the command fails with STALE_EPOCH unless these are exactly the fences that it needs;
-  // success clears their collections' marks.
+  // success clears their collections' marks. A change of settings raises the fence once more.
   std::optional<FenceVersions> enforced_fences = {};
 
   bool operator==(const Command&) const = default;

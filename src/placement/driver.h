@@ -143,7 +143,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void PlanCreation(const std::shared_ptr<CreateCall>& call, const CatalogPtr& catalog);
   void OnCreated(const std::shared_ptr<CreateCall>& call, const StatusOr<CommandResult>& result);
   // Proposes `body` once the fences that it needs, if any, are enforced.
-  void CommitFenced(decltype(Command::body) body, const Catalog& catalog, FencedChange::Mode mode,
+  void CommitFenced(decltype(Command::body) body, const Catalog& catalog, FenceMode mode,
                     Deadline deadline, Callback<CommandResult> done);
   void StartAdminCommand(const std::shared_ptr<ChangeCall>& call);
   // Replans the command after a transient failure, or responds with `error` at the deadline.

@@ -18,7 +18,8 @@ constexpr std::chrono::seconds kNewLeaderGracePeriod{3};
 // How long rebalancing leaves a shard alone after an operator has moved it.
 constexpr std::chrono::hours kPinTime{1};
 constexpr std::chrono::minutes kTransferTimeMax{1};
-constexpr std::chrono::minutes kFenceTimeMax{1};
+// How long a metadata change waits for the fence of a shard that has a leader.
+constexpr std::chrono::seconds kFenceTimeMax{10};
 // How long a new node may take to respond at its advertised address.
 constexpr std::chrono::seconds kVerifyAddressTimeout{2};
 
@@ -179,29 +180,28 @@ void Driver::DropCollection(std::string name, Deadline deadline, Callback<bool> 
     if (!(*catalog)->collections.contains(name)) return (*respond)(false);
     const Status leader = self->CheckLeader();  // only the leader sees fence reports
     if (!leader.ok()) return (*respond)(leader);
-    self->CommitFenced(vectron::placement::DropCollection{name}, **catalog,
-                       FencedChange::Mode::kAbort, deadline,
-                       [respond](const StatusOr<CommandResult>& result) {
+    self->CommitFenced(vectron::placement::DropCollection{name}, **catalog, FenceMode::kAbort,
+                       deadline, [respond](const StatusOr<CommandResult>& result) {
                          if (!result.ok()) return (*respond)(result.status());
                          (*respond)(result->id != 0);
                        });
   });
 }
 
-void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog,
-                          FencedChange::Mode mode, Deadline deadline,
-                          Callback<CommandResult> done) {
-  // Leave time to commit, or to report that nothing was changed.
-  const Duration wait_max =
-      mode == FencedChange::Mode::kForce ? options_.fence_timeout : kFenceTimeMax;
-  const Deadline until = Now() + std::min((deadline - Now()) / 4 * 3, wait_max);
-  auto await_fences = [self = shared_from_this(), until](FenceScopes scopes,
-                                                         Callback<FenceVersions> enforced) {
+void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog, FenceMode mode,
+                          Deadline deadline, Callback<CommandResult> done) {
+  // Leave time to commit, or to report the failure.
+  const Deadline latest = Now() + (deadline - Now()) / 4 * 3;
+  const Duration wait_max = mode == FenceMode::kForce ? options_.fence_timeout : kFenceTimeMax;
+  auto await_fences = [self = shared_from_this(), mode, latest, wait_max](
+                          FenceScopes scopes, Callback<FenceVersions> enforced) {
+    const Deadline until = std::min<Deadline>(latest, self->Now() + wait_max);
     {
       MutexLock lock(self->mutex_);
       if (!self->stopped_) {
-        self->pending_.AddFences(std::move(scopes), self->Now() + self->options_.fence_timeout,
-                                 until, std::exchange(enforced, nullptr));
+        self->pending_.AddFences(std::move(scopes), mode,
+                                 self->Now() + self->options_.fence_timeout, until,
+                                 std::exchange(enforced, nullptr));
       }
     }
     if (enforced) return enforced(MakeError(Reason::kShuttingDown, "placement is shutting down"));
@@ -210,7 +210,7 @@ void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog,
   };
   std::make_shared<FencedChange>(
       FencedChange::Environment{environment_.clock, client_, std::move(await_fences)},
-      WithTimestamp(std::move(body)), mode, deadline, std::move(done))
+      WithTimestamp(std::move(body)), deadline, std::move(done))
       ->Start(catalog);
 }
 
@@ -264,9 +264,9 @@ void Driver::ExecuteAdminCommand(const std::shared_ptr<ChangeCall>& call, const 
   const bool must_change =
       std::holds_alternative<UpdateReplicas>(*admin_plan->command) ||
       std::holds_alternative<vectron::placement::DropCollection>(*admin_plan->command);
-  const auto mode = std::holds_alternative<cluster::ForceDropCollection>(call->change)
-                        ? FencedChange::Mode::kForce
-                        : FencedChange::Mode::kAbort;
+  const bool is_forced = std::holds_alternative<cluster::ForceDropCollection>(call->change) ||
+                         std::holds_alternative<cluster::ForceChangeAliases>(call->change);
+  const FenceMode mode = is_forced ? FenceMode::kForce : FenceMode::kAbort;
   CommitFenced(*std::move(admin_plan->command), catalog, mode, call->deadline,
                [self = shared_from_this(), call, must_change,
                 pin = admin_plan->pin](const StatusOr<CommandResult>& result) {

@@ -5,12 +5,21 @@
 #include "placement/fencing.h"
 
 namespace vectron::placement {
+namespace {
 
-FencedChange::FencedChange(Environment environment, Command command, Mode mode, Deadline deadline,
+// Returns the collection whose settings or payload indexes `command` sets, or an empty string.
+std::string ReconfiguredBy(const Command& command) {
+  if (const auto* index = std::get_if<SetPayloadIndex>(&command.body)) return index->collection;
+  const auto* settings = std::get_if<ChangeSettings>(&command.body);
+  return settings != nullptr ? settings->from.config.name : std::string();
+}
+
+}  // namespace
+
+FencedChange::FencedChange(Environment environment, Command command, Deadline deadline,
                            Callback<CommandResult> done)
     : environment_(std::move(environment)),
       command_(std::move(command)),
-      mode_(mode),
       deadline_(deadline),
       respond_(std::move(done)) {}
 
@@ -19,6 +28,9 @@ void FencedChange::Start(const Catalog& catalog) {
   const Status dry_run = ApplyCommand(command_, &changed).status();
   if (!dry_run.ok()) return respond_(dry_run);
   FenceScopes scopes = RequiredFences(catalog, changed);
+  // A command without effect may be the retry of one whose second fence is not enforced yet.
+  const bool may_invalidate = !scopes.empty() || changed.map_version == catalog.map_version;
+  reconfigured_ = may_invalidate ? ReconfiguredBy(command_) : std::string();
   if (scopes.empty()) return Commit(FenceVersions());
   if (RaisedFences(scopes, catalog).ok()) return AwaitFences(std::move(scopes));
   environment_.client->Change(
@@ -32,22 +44,37 @@ void FencedChange::Start(const Catalog& catalog) {
 }
 
 void FencedChange::AwaitFences(FenceScopes scopes) {
-  environment_.await_fences(
-      std::move(scopes), [self = shared_from_this()](StatusOr<FenceVersions> fences) {
-        if (fences.ok()) return self->Commit(*std::move(fences));
-        if (ReasonOf(fences.status()) == Reason::kStaleEpoch) return self->Restart();
-        const bool is_forced = self->mode_ == Mode::kForce && IsFenceFailure(fences.status());
-        is_forced ? self->Commit(std::nullopt) : self->respond_(fences.status());
-      });
+  environment_.await_fences(std::move(scopes),
+                            [self = shared_from_this()](StatusOr<FenceVersions> fences) {
+                              if (fences.ok()) return self->Commit(*std::move(fences));
+                              if (ReasonOf(fences.status()) == Reason::kStaleEpoch)
+                                return self->Restart();
+                              self->respond_(fences.status());
+                            });
 }
 
-void FencedChange::Commit(std::optional<FenceVersions> fences) {
+void FencedChange::Commit(FenceVersions fences) {
   environment_.client->Change({command_.time_ms, command_.body, std::move(fences)}, deadline_,
-                              [self = shared_from_this()](StatusOr<CommandResult> result) {
+                              [self = shared_from_this()](const StatusOr<CommandResult>& result) {
                                 if (ReasonOf(result.status()) == Reason::kStaleEpoch)
                                   return self->Restart();
-                                self->respond_(std::move(result));
+                                if (!result.ok()) return self->respond_(result.status());
+                                self->OnCommitted(*result);
                               });
+}
+
+void FencedChange::OnCommitted(const CommandResult& result) {
+  if (reconfigured_.empty()) return respond_(result);
+  environment_.await_fences(
+      {{reconfigured_, FenceScope::kNone}},
+      [self = shared_from_this(), result](const StatusOr<FenceVersions>& fences) {
+        const bool was_dropped = ReasonOf(fences.status()) == Reason::kStaleEpoch;
+        if (fences.ok() || was_dropped) return self->respond_(result);
+        self->respond_(
+            MakeError(Reason::kOutcomeUnknown,
+                      "the change was committed, but not every shard has confirmed it, "
+                      "so some nodes may still use the old settings; repeat the request"));
+      });
 }
 
 void FencedChange::Restart() {

@@ -2,6 +2,7 @@
 
 #include <functional>
 #include <memory>
+#include <string>
 
 #include "base/responder.h"
 #include "placement/catalog.h"
@@ -10,8 +11,9 @@
 namespace vectron::placement {
 
 // Commits one catalog command linearizably (docs/adr/0048): raises the fences that it needs, waits
-// until the shards enforce them, and then proposes it. Restarts if a concurrent change intervenes.
-// Abandoning it at any step is safe; the leader clears leftover marks.
+// until the shards enforce them, and then proposes it. A change of settings then waits for its
+// second fence. Restarts if a concurrent change intervenes. Abandoning it at any step is safe; the
+// leader clears leftover marks.
 //
 // One step runs at a time, and the pending callback owns the object.
 class FencedChange : public std::enable_shared_from_this<FencedChange> {
@@ -22,11 +24,10 @@ class FencedChange : public std::enable_shared_from_this<FencedChange> {
     // Has the same contract as PendingChanges::AddFences.
     std::function<void(FenceScopes, Callback<FenceVersions>)> await_fences;
   };
-  // What to do when a shard does not commit its fence.
-  enum class Mode { kAbort, kForce };
 
-  // `done` receives the command's result, a GroupClient error, or FenceFailed.
-  FencedChange(Environment environment, Command command, Mode mode, Deadline deadline,
+  // `done` receives the command's result, a GroupClient error, FenceFailed, or OUTCOME_UNKNOWN if
+  // the command was committed but a shard did not confirm the second fence.
+  FencedChange(Environment environment, Command command, Deadline deadline,
                Callback<CommandResult> done);
 
   // `catalog` is the result of a linearizable read.
@@ -34,13 +35,14 @@ class FencedChange : public std::enable_shared_from_this<FencedChange> {
 
  private:
   void AwaitFences(FenceScopes scopes);
-  void Commit(std::optional<FenceVersions> fences);
+  void Commit(FenceVersions fences);
+  void OnCommitted(const CommandResult& result);
   void Restart();
 
   const Environment environment_;
   const Command command_;
-  const Mode mode_;
   const Deadline deadline_;
+  std::string reconfigured_;  // The collection whose second fence to wait for, if any.
   Responder<CommandResult> respond_;
 };
 

@@ -8,13 +8,13 @@ namespace {
 FenceScope ScopeOfChange(const cluster::CollectionInfo& before,
                          const cluster::CollectionInfo& after) {
   // The replication factor affects no request, and must stay changeable while shards are down.
-  if (before.config.vectors != after.config.vectors || before.attributes != after.attributes ||
-      before.payload_schema != after.payload_schema) {
-    return FenceScope::kAll;
-  }
+  const bool keeps_settings = before.config.vectors == after.config.vectors &&
+                              before.attributes == after.attributes &&
+                              before.payload_schema == after.payload_schema;
   const bool keeps_aliases = std::includes(after.aliases.begin(), after.aliases.end(),
                                            before.aliases.begin(), before.aliases.end());
-  return keeps_aliases ? FenceScope::kNone : FenceScope::kAliases;
+  return ScopeUnion(keeps_settings ? FenceScope::kNone : FenceScope::kSettings,
+                    keeps_aliases ? FenceScope::kNone : FenceScope::kAliases);
 }
 
 }  // namespace
@@ -34,7 +34,7 @@ StatusOr<FenceVersions> RaisedFences(const FenceScopes& scopes, const Catalog& c
   FenceVersions versions;
   for (const auto& [name, scope] : scopes) {
     const auto found = catalog.collections.find(name);
-    if (found == catalog.collections.end() || found->second.changing < scope) {
+    if (found == catalog.collections.end() || !ScopeIncludes(found->second.changing, scope)) {
       return MakeError(Reason::kStaleEpoch, "the collection is not fenced for this change");
     }
     versions[name] = found->second.fence_version();
@@ -44,21 +44,23 @@ StatusOr<FenceVersions> RaisedFences(const FenceScopes& scopes, const Catalog& c
 
 bool EnforcesFence(const cluster::ShardInfo& shard, const Liveness& liveness) {
   const uint64_t version = shard.fence.version();
-  // One replica suffices: it applies only committed entries.
-  const auto has_applied = [&](const cluster::ShardReplica& replica) {
+  if (version == 0) return true;
+  bool are_all_informed = true;
+  size_t voter_count = 0;
+  size_t stuck_count = 0;
+  for (const cluster::ShardReplica& replica : shard.replicas) {
     const cluster::ReplicaReport* report = liveness.ReportOf(shard.id, replica);
-    return report != nullptr && report->fence_version >= version;
-  };
-  // A shard that is corrupt or out of disk space everywhere cannot commit anything, and dropping it
-  // is the remedy. Its workers enforce the fence from their map.
-  const auto is_stuck_and_informed = [&](const cluster::ShardReplica& replica) {
-    const cluster::ReplicaReport* report = liveness.ReportOf(shard.id, replica);
+    // One replica suffices: it applies only committed entries.
+    if (report != nullptr && report->fence_version >= version) return true;
+    are_all_informed &= liveness.MapVersion(replica.node) >= version;
+    if (replica.state == cluster::ReplicaState::kJoining) continue;
+    ++voter_count;
     const bool has_failed = report != nullptr && !report->failure.empty();
-    return (has_failed || liveness.HasResourceAlarm(replica.node)) &&
-           liveness.MapVersion(replica.node) >= version;
-  };
-  return std::any_of(shard.replicas.begin(), shard.replicas.end(), has_applied) ||
-         std::all_of(shard.replicas.begin(), shard.replicas.end(), is_stuck_and_informed);
+    stuck_count += has_failed || liveness.HasResourceAlarm(replica.node) ? 1 : 0;
+  }
+  // Without a quorum of intact replicas with free space, the shard may be unable to commit
+  // anything, and dropping it is the remedy. Its workers enforce the fence from their map.
+  return are_all_informed && 2 * stuck_count >= voter_count;
 }
 
 }  // namespace vectron::placement

@@ -11,6 +11,9 @@
 
 namespace vectron::placement {
 
+// What to do when a shard does not commit its fence in time.
+enum class FenceMode { kAbort, kForce };
+
 // The collections whose cached metadata becomes wrong when `before` turns into `after`. New names
 // need no fence, because gateways never trust their cache about a missing name.
 FenceScopes RequiredFences(const Catalog& before, const Catalog& after);

@@ -40,14 +40,15 @@ class FencingTest : public ::testing::Test {
 
   const FenceScopes all_ = {{"blue", FenceScope::kAll}};
   const FenceScopes aliases_ = {{"blue", FenceScope::kAliases}};
+  const FenceScopes settings_ = {{"blue", FenceScope::kSettings}};
   Catalog catalog_ = testing::ClusterOf(1);
 };
 
 TEST_F(FencingTest, OnlyChangesThatInvalidateCachesNeedFences) {
   const CollectionConfig& config = catalog_.collections.at("blue").config;
   EXPECT_EQ(Needs(DropCollection{"blue"}), all_);
-  EXPECT_EQ(Needs(SetPayloadIndex{"blue", "f", PayloadIndex{}}), all_);
-  EXPECT_EQ(Needs(ChangeSettings{{config}, {config, {"", R"({"enabled":true})"}}}), all_);
+  EXPECT_EQ(Needs(SetPayloadIndex{"blue", "f", PayloadIndex{}}), settings_);
+  EXPECT_EQ(Needs(ChangeSettings{{config}, {config, {"", R"({"enabled":true})"}}}), settings_);
   EXPECT_EQ(Needs(PointAliasAt("green")), aliases_);
   EXPECT_TRUE(Needs(ChangeAliases{{{"new", "blue"}}}).empty());
   EXPECT_TRUE(Needs(SetReplicationFactor{"blue", 3}).empty());
@@ -60,6 +61,35 @@ TEST_F(FencingTest, FenceIsValidForOneChangeWithinItsScope) {
   EXPECT_EQ(Commit(PointAliasAt("green"), fences), OkStatus());
   EXPECT_EQ(catalog_.collections.at("blue").changing, FenceScope::kNone);
   EXPECT_EQ(ReasonOf(Commit(PointAliasAt("blue"), fences)), Reason::kStaleEpoch);
+}
+
+TEST_F(FencingTest, ChangeOfSettingsFencesTheMarkedMap) {
+  const SetPayloadIndex index{"blue", "f", PayloadIndex{}};
+  EXPECT_EQ(ReasonOf(Commit(index, Raise(aliases_))), Reason::kStaleEpoch);
+  const FenceVersions fences = Raise(settings_);
+  EXPECT_EQ(catalog_.collections.at("blue").changing, FenceScope::kAliasesAndSettings);
+  EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, fences)), Reason::kStaleEpoch);
+  const CatalogStamp marked{catalog_.map_version};
+  ASSERT_EQ(Commit(index, fences), OkStatus());
+  const Fence& fence = catalog_.collections.at("blue").shards[0].fence;
+  EXPECT_FALSE(fence.Admits(marked));
+  EXPECT_TRUE(fence.Admits({catalog_.map_version}));
+}
+
+TEST_F(FencingTest, ShardWithoutAQuorumOfFreeDisksIsFencedByItsWorkers) {
+  cluster::ShardInfo shard;
+  shard.fence = {7, 7};
+  for (uint64_t id = 1; id <= 3; ++id) shard.replicas.push_back({ReplicaId(id), NodeId(id)});
+  Liveness liveness(std::chrono::seconds(5));
+  const auto report = [&](uint64_t node, uint64_t map_version, bool is_full) {
+    liveness.OnHeartbeat({NodeId(node), map_version, {}, {}, is_full}, TimePoint());
+    return EnforcesFence(shard, liveness);
+  };
+  EXPECT_FALSE(report(1, 7, true));
+  EXPECT_FALSE(report(2, 7, false));
+  EXPECT_FALSE(report(3, 7, false));  // The other two can commit the fence.
+  EXPECT_TRUE(report(2, 7, true));
+  EXPECT_FALSE(report(3, 6, false));  // This worker would admit outdated requests.
 }
 
 TEST_F(FencingTest, LateCommandsOfAnAbortedChangeHaveNoEffect) {

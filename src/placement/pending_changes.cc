@@ -8,8 +8,6 @@
 #include <optional>
 #include <utility>
 
-#include "placement/fencing.h"
-
 namespace vectron::placement {
 namespace {
 
@@ -40,7 +38,7 @@ std::optional<StatusOr<cluster::CollectionInfo>> CreationOutcome(const std::stri
 }
 
 // Returns nullopt while a shard may still commit its fence.
-std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes,
+std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes, FenceMode mode,
                                                     Deadline leaderless_deadline, Deadline deadline,
                                                     const Catalog& catalog,
                                                     const Liveness& liveness, TimePoint now) {
@@ -52,10 +50,11 @@ std::optional<StatusOr<FenceVersions>> FenceOutcome(const FenceScopes& scopes,
       if (EnforcesFence(shard, liveness)) continue;
       is_complete = false;
       if (now < deadline && (now < leaderless_deadline || liveness.HasLeader(shard, now))) continue;
+      if (mode == FenceMode::kForce) return fences;
       return FenceFailed(
           fmt::format("nothing was changed: shard {} of collection '{}' did not confirm the change "
-                      "in time. If it has permanently lost its quorum, recover the shard or drop "
-                      "the collection with force=true",
+                      "in time. If it has permanently lost its quorum, recover the shard, or drop "
+                      "the collection or change its aliases with force=true",
                       shard.id.value(), name));
     }
   }
@@ -93,10 +92,10 @@ void PendingChanges::AddCreation(std::string name, CollectionId id, Deadline dea
   creations_.push_back({std::move(name), id, deadline, Responder(std::move(done))});
 }
 
-void PendingChanges::AddFences(FenceScopes scopes, Deadline leaderless_deadline, Deadline deadline,
-                               Callback<FenceVersions> done) {
+void PendingChanges::AddFences(FenceScopes scopes, FenceMode mode, Deadline leaderless_deadline,
+                               Deadline deadline, Callback<FenceVersions> done) {
   fence_waits_.push_back(
-      {std::move(scopes), leaderless_deadline, deadline, Responder(std::move(done))});
+      {std::move(scopes), mode, leaderless_deadline, deadline, Responder(std::move(done))});
 }
 
 FenceVersions PendingChanges::AbandonedFences(const Catalog& catalog) const {
@@ -105,7 +104,9 @@ FenceVersions PendingChanges::AbandonedFences(const Catalog& catalog) const {
     if (info.changing != FenceScope::kNone) fences[name] = info.fence_version();
   }
   for (const FenceWait& wait : fence_waits_) {
-    for (const auto& [name, scope] : wait.scopes) fences.erase(name);
+    for (const auto& [name, scope] : wait.scopes) {
+      if (scope != FenceScope::kNone) fences.erase(name);
+    }
   }
   return fences;
 }
@@ -138,8 +139,8 @@ PendingChanges::Completions PendingChanges::Collect(const Catalog& catalog,
   }
   creations_ = std::move(creations);
   for (FenceWait& wait : std::exchange(fence_waits_, {})) {
-    auto outcome =
-        FenceOutcome(wait.scopes, wait.leaderless_deadline, wait.deadline, catalog, liveness, now);
+    auto outcome = FenceOutcome(wait.scopes, wait.mode, wait.leaderless_deadline, wait.deadline,
+                                catalog, liveness, now);
     if (outcome.has_value()) {
       completions.push_back(BindCompletion(std::move(wait.respond), *std::move(outcome)));
     } else {

@@ -10,6 +10,7 @@
 #include "base/responder.h"
 #include "cluster/placement_api.h"
 #include "placement/catalog.h"
+#include "placement/fencing.h"
 #include "placement/liveness.h"
 
 namespace vectron::placement {
@@ -25,9 +26,10 @@ class PendingChanges {
                    Callback<cluster::CollectionInfo> done);
   // Waits until every shard of the collections enforces its fence, then responds with the fence
   // versions. Fails with STALE_EPOCH if a collection loses its mark, and with FenceFailed at
-  // `deadline`, or after `leaderless_deadline` if an outstanding shard has no leader.
-  void AddFences(FenceScopes scopes, Deadline leaderless_deadline, Deadline deadline,
-                 Callback<FenceVersions> done);
+  // `deadline`, or after `leaderless_deadline` if an outstanding shard has no leader. With kForce,
+  // it responds at that point as if the fences were enforced. The scope kNone needs no mark.
+  void AddFences(FenceScopes scopes, FenceMode mode, Deadline leaderless_deadline,
+                 Deadline deadline, Callback<FenceVersions> done);
   // Collections that are marked as changing although no change waits for them.
   FenceVersions AbandonedFences(const Catalog& catalog) const;
   // Removes all fence waits and returns callbacks that fail them with `status`.
@@ -50,6 +52,7 @@ class PendingChanges {
   };
   struct FenceWait {
     FenceScopes scopes;
+    FenceMode mode;
     Deadline leaderless_deadline;
     Deadline deadline;
     Responder<FenceVersions> respond;

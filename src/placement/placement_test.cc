@@ -189,6 +189,44 @@ TEST_F(PlacementTest, DropWithoutAQuorumNeedsForce) {
   EXPECT_EQ(ReasonOf(created.get().status()), Reason::kCollectionNotFound);
 }
 
+TEST_F(PlacementTest, AliasLeavesACollectionWithoutAQuorumOnlyByForce) {
+  options_.fence_timeout = milliseconds(1);
+  Crash();
+  StartProcess();
+  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  auto created = StartCreate(Config("a"));  // never gets a leader
+  const std::vector<cluster::AliasChange> create = {{"live", "a"}};
+  const std::vector<cluster::AliasChange> remove = {{"live", ""}};
+  ASSERT_TRUE(Submit(cluster::ChangeAliases{create}).ok());
+  EXPECT_TRUE(IsFenceFailure(Submit(cluster::ChangeAliases{remove}).status()));
+  EXPECT_TRUE(Submit(cluster::ForceChangeAliases{remove}).ok());
+  const cluster::CollectionInfo info = Map()->collections.at("a");
+  EXPECT_TRUE(info.aliases.empty());
+  EXPECT_EQ(info.changing, FenceScope::kNone);
+  EXPECT_GT(info.fence_version(), 0u);  // The shard commits it if it recovers.
+}
+
+TEST_F(PlacementTest, ChangeOfSettingsAndItsRetryWaitForTheSecondFence) {
+  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  const CollectionConfig config = Created(Config("a", 1)).config;
+  const cluster::ChangeSettings change{{config}, {config, {R"({"k":1})", ""}}};
+  auto changed = std::async(std::launch::async, [&] { return Submit(change); });
+  for (;;) {  // Confirms only the first fence.
+    const cluster::CollectionInfo info = Map()->collections.at("a");
+    if (!info.attributes.metadata.empty()) break;
+    cluster::ReplicaReport report = LeaderOf(info.shards[0].id, info.shards[0].replicas[0].replica);
+    report.fence_version = info.fence_version();
+    ASSERT_TRUE(Heartbeat({NodeId(1), 0, {report}}).ok());
+  }
+  const auto retried = SyncCall<uint64_t>([&](auto done) {
+    placement_->ChangeCluster(change, In(milliseconds(100)), std::move(done));
+  });
+  EXPECT_EQ(ReasonOf(retried.status()), Reason::kOutcomeUnknown);
+  EXPECT_EQ(changed.wait_for(milliseconds(0)), std::future_status::timeout);
+  EXPECT_TRUE(WithFences([&] { return changed.get(); }).ok());
+  EXPECT_TRUE(Submit(change).ok());
+}
+
 TEST_F(PlacementTest, ANewLeaderAbortsAnInterruptedChange) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   Created(Config("a"));

@@ -67,7 +67,8 @@ void ToProto(const cluster::CollectionSettings& settings, pb::CollectionSettings
 }
 
 StatusOr<FenceScope> FenceScopeOf(uint32_t value) {
-  if (value > static_cast<uint32_t>(FenceScope::kAll)) return Malformed("fence scope");
+  if (value > static_cast<uint32_t>(FenceScope::kAliasesAndSettings))
+    return Malformed("fence scope");
   return static_cast<FenceScope>(value);
 }
 

@@ -270,6 +270,17 @@ void Node::MaybeResumeFromCachedMap() {
   worker_->Resume(cached_map_);
 }
 
+Status Node::FetchFirstMap() {
+  network_->maps()->Poll();  // The responses arrive while placement is being asked.
+  Status fetched = FetchMap(network_->placement()).status();
+  const cluster::ClusterMapPtr map = network_->placement()->Map();
+  if (fetched.ok() || map == nullptr) return fetched;
+  VECTRON_LOG_WARN("placement is unreachable: starting with another node's cluster map, version {}",
+                   map->version);
+  network_->placement()->SetCachedMap(map);
+  return OkStatus();
+}
+
 Status Node::RunMaintenance() {
   if (is_stateless_) {
     local_status_->OnMap(network_->placement()->Map());  // kept current by the gateway's watch
@@ -293,7 +304,7 @@ Status Node::RunMaintenance() {
 
 Status Node::PollStartup() {
   DiscoverPeers();
-  Status status = is_stateless_ ? FetchMap(network_->placement()).status() : worker_->Settled();
+  Status status = is_stateless_ ? FetchFirstMap() : worker_->Settled();
   if (!is_stateless_ && IsTransientError(status)) {
     MaybeResumeFromCachedMap();
     // Report the more specific cause if it is known.
@@ -330,6 +341,7 @@ void Node::Serve() {
             return local_status_->Describe(is_stateless_ ? std::vector<cluster::ReplicaReport>()
                                                          : worker_->Replicas());
           },
+      .poll_peers = [this] { return network_->maps()->Poll(); },
       .seed = RandomSeed(),
       .limits = config_.limits,
       .request_memory = request_memory_,

@@ -117,6 +117,8 @@ class Node {
   cluster::NodeInfo Self() const;
   // Starts the shards from the cached cluster map if placement has been unreachable for too long.
   void MaybeResumeFromCachedMap();
+  // Obtains a stateless gateway's first map, from placement or else from any other node.
+  Status FetchFirstMap();
   // Sends a hello to each --discovery address, at most a few times per second. The handshake
   // exchanges known addresses.
   void DiscoverPeers();

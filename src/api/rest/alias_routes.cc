@@ -62,9 +62,13 @@ StatusOr<cluster::ChangeAliases> ParseActions(std::string_view body) {
 }
 
 void ChangeAliases(const RestContext& context, const CallPtr& call) {
-  VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
-                         ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
-  VECTRON_ASSIGN_OR_SEND(call, cluster::ChangeAliases change, ParseActions(call->request().body));
+  VECTRON_ASSIGN_OR_SEND(
+      call, const gateway::RequestOptions options,
+      ParseCallOptions(*call, {QueryParam::kTimeout, QueryParam::kForce}, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, const cluster::ChangeAliases actions,
+                         ParseActions(call->request().body));
+  cluster::ClusterChange change = actions;
+  if (HasFlag(*call, "force")) change = cluster::ForceChangeAliases{actions.changes};
   context.gateway->ChangeCluster(std::move(change), options.deadline,
                                  Then<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
 }

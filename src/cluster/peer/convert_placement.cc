@@ -31,7 +31,7 @@ struct EnumRange<ReplicaState> {
 template <>
 struct EnumRange<FenceScope> {
   static constexpr FenceScope kFirst = FenceScope::kNone;
-  static constexpr FenceScope kLast = FenceScope::kAll;
+  static constexpr FenceScope kLast = FenceScope::kAliasesAndSettings;
 };
 template <>
 struct EnumRange<NodeState> {
@@ -296,6 +296,11 @@ struct Schema<AliasChange> {
 template <>
 struct Schema<ChangeAliases> {
   static constexpr auto kFields = FieldsOf<ChangeAliases>(&ChangeAliases::changes);
+};
+
+template <>
+struct Schema<ForceChangeAliases> {
+  static constexpr auto kFields = FieldsOf<ForceChangeAliases>(&ForceChangeAliases::changes);
 };
 
 // Schema for the changes whose only field is a node id.

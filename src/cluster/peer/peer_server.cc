@@ -21,6 +21,7 @@ StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(const PeerServerOptions&
   std::vector<net::Service*> services = {&server->hello_, &server->worker_, &server->placement_,
                                          &server->raft_};
   if (options.relay != nullptr) services.push_back(options.relay);
+  if (options.maps != nullptr) services.push_back(options.maps);
   if (options.identity != nullptr) {
     services.push_back(options.identity);
     grpc.urgent_services.push_back(options.identity);

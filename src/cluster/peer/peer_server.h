@@ -6,6 +6,7 @@
 
 #include "base/error.h"
 #include "cluster/peer/hello.h"
+#include "cluster/peer/map_exchange.h"
 #include "cluster/peer/peer_identity.h"
 #include "cluster/peer/placement_service.h"
 #include "cluster/peer/relay_service.h"
@@ -26,6 +27,7 @@ struct PeerServerOptions {
   // Optional additional services. They must outlive the server.
   IdentityService* identity = nullptr;
   RelayService* relay = nullptr;
+  MapExchange* maps = nullptr;
   const PeerDirectory* directory = nullptr;  // Passed to HelloService.
 };
 

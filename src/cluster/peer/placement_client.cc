@@ -124,8 +124,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
     {
       MutexLock lock(mutex_);
       --in_flight_;
-      if (should_retry && kind_ != Kind::kWatch)
-        window_.RecordFailure(response.status(), SystemClock().Now());
+      if (should_retry) window_.RecordFailure(response.status(), SystemClock().Now());
       if (should_retry && (!is_late || failure_.ok())) {
         // A seed may not be a member, so its error is less informative.
         if (failure_.ok() || member.node.has_value()) {
@@ -165,9 +164,8 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
                               fmt::format("placement has no reachable leader (last error: {})",
                                           std::string(failure.message()))));
     }
-    // A watch is a long poll, so it can afford a longer delay.
-    const Duration delay = client_.options_.retry_delay * (kind_ == Kind::kWatch ? 10 : 1);
-    if (SystemClock().Now() + delay >= deadline_) {
+    const Duration delay = client_.options_.retry_delay;
+    if (kind_ == Kind::kWatch || SystemClock().Now() + delay >= deadline_) {
       if (failure.ok()) failure = MakeError(Reason::kUnavailable, "no placement member is known");
       return Finish(std::move(failure));
     }
@@ -221,7 +219,7 @@ void PlacementClient::SetLocal(NodeId self, PlacementApi* placement) {
 }
 
 void PlacementClient::SetCachedMap(ClusterMapPtr map) {
-  OnMap(map);
+  Learn(map);
   MutexLock lock(mutex_);
   cached_map_ = std::move(map);
 }
@@ -233,14 +231,17 @@ ClusterMapPtr PlacementClient::Map() {
 
 Callback<ClusterMapPtr> PlacementClient::ObserveMap(Callback<ClusterMapPtr> done) {
   return [this, done = std::move(done)](StatusOr<ClusterMapPtr> map) mutable {
-    if (map.ok() && *map != nullptr) OnMap(*map);
+    if (map.ok() && *map != nullptr) {
+      Learn(*map);
+      MutexLock lock(mutex_);
+      cached_map_ = nullptr;
+    }
     done(std::move(map));
   };
 }
 
-void PlacementClient::OnMap(const ClusterMapPtr& map) {
+void PlacementClient::Learn(const ClusterMapPtr& map) {
   MutexLock lock(mutex_);
-  cached_map_ = nullptr;
   if (map->version <= (map_ == nullptr ? 0 : map_->version)) return;
   map_ = map;
   nodes_.clear();

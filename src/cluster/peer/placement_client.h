@@ -48,6 +48,8 @@ class PlacementClient final : public PlacementApi {
   void SetCachedMap(ClusterMapPtr map);
   // Returns the newest map seen so far, or null if there is none.
   ClusterMapPtr Map();
+  // Records a map of this cluster, whatever its source, unless a newer one is known.
+  void Learn(const ClusterMapPtr& map);
 
   void CreateCollection(CollectionSettings settings, Deadline deadline,
                         Callback<CollectionInfo> done) override;
@@ -67,7 +69,7 @@ class PlacementClient final : public PlacementApi {
   using Members = std::vector<Member>;
   enum class Kind {
     kRead,    // Hedged across members.
-    kWatch,   // Retried on one member at a time, because it is a long poll.
+    kWatch,   // A long poll. Tries each member once, so that the caller learns of an outage.
     kChange,  // Retried only if it definitely was not applied.
   };
 
@@ -76,7 +78,6 @@ class PlacementClient final : public PlacementApi {
              std::function<void(PlacementApi&, Callback<Response>)> invoke_api,
              Callback<Response> done);
   Callback<ClusterMapPtr> ObserveMap(Callback<ClusterMapPtr> done);
-  void OnMap(const ClusterMapPtr& map);
   void Prefer(const Member& member);
 
   std::shared_ptr<const Members> CurrentMembers();

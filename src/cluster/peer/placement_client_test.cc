@@ -222,6 +222,14 @@ TEST_F(PlacementClientTest, WatchDoesNotChangePreferredMember) {
   EXPECT_EQ(At(3).placement.call_count(), calls);
 }
 
+TEST_F(PlacementClientTest, WatchReportsAnOutageAfterOneRound) {
+  At(1).placement.Fail(MakeError(Reason::kUnavailable, "no leader"));
+  const auto map = SyncCall<ClusterMapPtr>(
+      [&](auto done) { client_->WatchMap(0, In(seconds(20)), std::move(done)); });
+  EXPECT_EQ(ReasonOf(map.status()), Reason::kUnavailable);
+  EXPECT_EQ(At(1).placement.call_count(), 1);
+}
+
 TEST_F(PlacementClientTest, FailsOverWhenMemberIsDownOrDetached) {
   ASSERT_TRUE(GetMap().ok());
   At(1).server.reset();

@@ -14,7 +14,7 @@
 namespace vectron::cluster {
 
 // The peer protocol version. Increment it for every incompatible change.
-inline constexpr uint32_t kPeerProtocol = 3;
+inline constexpr uint32_t kPeerProtocol = 4;
 
 struct PeerId {
   NodeId node;

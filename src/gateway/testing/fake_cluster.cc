@@ -278,6 +278,11 @@ GatewayOptions FakeCluster::OptionsFor(const Clock& clock) {
             const uint64_t i = node.value();
             return i >= 1 && i <= workers_.size() ? workers_[i - 1].get() : nullptr;
           },
+          .poll_peers =
+              [this] {
+                MutexLock lock(mutex_);
+                return map_;
+              },
           .seed = 7};
 }
 
@@ -510,18 +515,33 @@ void FakeCluster::FailMaps(Status error) {
   map_error_ = std::move(error);
 }
 
-void FakeCluster::WatchMap(uint64_t known_version, Deadline,
-                           Callback<cluster::ClusterMapPtr> done) {
-  cluster::ClusterMapPtr map;
+void FakeCluster::StopPlacement() {
+  const Status error = MakeError(Reason::kUnavailable, "placement is down");
+  std::vector<Callback<cluster::ClusterMapPtr>> watchers;
   {
     MutexLock lock(mutex_);
-    if (map_->version <= known_version || watchers_held_) {
+    map_error_ = error;
+    is_placement_stopped_ = true;
+    watchers.swap(watchers_);
+  }
+  for (auto& watcher : watchers) watcher(error);
+}
+
+void FakeCluster::WatchMap(uint64_t known_version, Deadline,
+                           Callback<cluster::ClusterMapPtr> done) {
+  StatusOr<cluster::ClusterMapPtr> map;
+  {
+    MutexLock lock(mutex_);
+    if (is_placement_stopped_) {
+      map = map_error_;
+    } else if (map_->version <= known_version || watchers_held_) {
       watchers_.push_back(std::move(done));
       return;
+    } else {
+      map = map_;
     }
-    map = map_;
   }
-  done(map);
+  done(std::move(map));
 }
 
 void FakeCluster::ChangeCluster(cluster::ClusterChange change, Deadline, Callback<uint64_t> done) {

@@ -49,6 +49,8 @@ class FakeCluster final : public cluster::PlacementApi {
   void ReleaseWatchers();
   // Makes GetMap fail with `error`. Pass OK to restore it.
   void FailMaps(Status error);
+  // Makes GetMap and WatchMap fail from now on. Gateways still get maps from their peers.
+  void StopPlacement();
   // Queues writes without processing them until released.
   void HoldWrites();
   void ReleaseWrites();
@@ -121,6 +123,7 @@ class FakeCluster final : public cluster::PlacementApi {
   std::vector<std::unique_ptr<Worker>> workers_;
   std::vector<Callback<cluster::ClusterMapPtr>> watchers_ ABSL_GUARDED_BY(mutex_);
   Status map_error_ ABSL_GUARDED_BY(mutex_);
+  bool is_placement_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   bool watchers_held_ ABSL_GUARDED_BY(mutex_) = false;
   std::vector<std::function<void()>> held_writes_ ABSL_GUARDED_BY(mutex_);
   bool writes_held_ ABSL_GUARDED_BY(mutex_) = false;

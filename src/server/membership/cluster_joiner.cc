@@ -271,7 +271,7 @@ Status ClusterJoiner::AttachGateway(Identity* identity) {
   {
     MutexLock lock(responses_->mutex);
     for (const auto& [address, hello] : responses_->hellos) {
-      const bool is_member = hello.has_value() && !hello->placement_addresses.empty();
+      const bool is_member = hello.has_value() && hello->node != NodeId();
       if (is_member) clusters[hello->cluster_id].push_back(*hello);
       count += is_member || !responses_->errors.contains(address) ? 1 : 0;
     }

@@ -38,6 +38,8 @@ StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& con
   placement.addresses.insert(placement.addresses.end(), config.peers.begin(), config.peers.end());
   network->placement_ = std::make_unique<cluster::PlacementClient>(
       placement, network->channels_.get(), &network->directory_);
+  network->maps_ = std::make_unique<cluster::MapExchange>(
+      network->channels_.get(), &network->directory_, network->placement_.get(), config.join);
   network->workers_ =
       std::make_unique<cluster::WorkerStubs>(network->channels_.get(), &network->directory_);
   if (!is_stateless) VECTRON_RETURN_IF_ERROR(network->Listen(identity));
@@ -53,6 +55,7 @@ Status PeerNetwork::Listen(const Identity& identity) {
   relay_ = std::make_unique<cluster::RelayService>(channels_.get(), &directory_);
   options.directory = &directory_;
   options.relay = relay_.get();
+  options.maps = maps_.get();
   options.identity = identity_.get();
   auto server =
       cluster::PeerServer::Start(options, HelloOf(identity, config_.peers, config_.roles));

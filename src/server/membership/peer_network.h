@@ -6,6 +6,7 @@
 
 #include "base/error.h"
 #include "base/metrics.h"
+#include "cluster/peer/map_exchange.h"
 #include "cluster/peer/peer_channels.h"
 #include "cluster/peer/peer_directory.h"
 #include "cluster/peer/peer_server.h"
@@ -46,6 +47,7 @@ class PeerNetwork {
   cluster::PeerServer* server() { return server_.get(); }  // null if there is no listener
   cluster::PeerChannels* channels() { return channels_.get(); }
   cluster::PlacementClient* placement() { return placement_.get(); }
+  cluster::MapExchange* maps() { return maps_.get(); }
   cluster::RaftTransport* transport() { return transport_.get(); }
   cluster::WorkerStubs* workers() { return workers_.get(); }
 
@@ -66,6 +68,7 @@ class PeerNetwork {
   cluster::PeerDirectory directory_;
   std::unique_ptr<cluster::PeerChannels> channels_;
   std::unique_ptr<cluster::PlacementClient> placement_;
+  std::unique_ptr<cluster::MapExchange> maps_;
   std::unique_ptr<cluster::WorkerStubs> workers_;
   std::unique_ptr<cluster::RelayService> relay_;
   std::unique_ptr<cluster::PeerServer> server_;

@@ -33,6 +33,10 @@ spec:
         - serve
         - --insecure
         - --peers={{ include "vectron.peers" .root }}
+        {{- if not $stateful }}
+        # Resolves to every node, so that a gateway can start while all placement pods are down.
+        - --peers={{ include "vectron.fullname" .root }}-peers:6335
+        {{- end }}
         - --discovery={{ include "vectron.fullname" .root }}-discovery:6335
         - --shutdown-delay-seconds={{ .root.Values.shutdownDelaySeconds }}
         {{- if ne .component "combined" }}

@@ -41,7 +41,7 @@ class ValueFiller {
   void Fill(Quantization* value) { FillEnum(value, 1, 2); }
   void Fill(Consistency* value) { FillEnum(value, 0, 2); }
   void Fill(cluster::ReplicaState* value) { FillEnum(value, 1, 3); }
-  void Fill(FenceScope* value) { FillEnum(value, 0, 2); }
+  void Fill(FenceScope* value) { FillEnum(value, 0, 4); }
   void Fill(cluster::NodeState* value) { FillEnum(value, 1, 3); }
   void Fill(PayloadPath::Step::Kind* value) { FillEnum(value, 0, 2); }
   void Fill(PayloadType* value) { FillEnum(value, 1, 8); }

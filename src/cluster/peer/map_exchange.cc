@@ -1,0 +1,58 @@
+#include "cluster/peer/map_exchange.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <utility>
+
+namespace vectron::cluster {
+namespace {
+
+constexpr size_t kPeersPerMapPoll = 3;
+constexpr std::chrono::seconds kMapPollTimeout{2};
+
+}  // namespace
+
+MapExchange::MapExchange(PeerChannels* channels, const PeerDirectory* directory,
+                         PlacementClient* placement, const std::vector<std::string>& seeds)
+    : ValueService("vectron.internal.MapExchange"),
+      channels_(*channels),
+      directory_(*directory),
+      placement_(*placement) {
+  for (const std::string& address : seeds) {
+    auto channel = channels_.To(address, {.is_member = true});
+    if (channel.ok()) seeds_.push_back(*std::move(channel));
+  }
+  AddCall<uint64_t, ClusterMapPtr>("GetNewer", [this](ValueCall<uint64_t, ClusterMapPtr>* call,
+                                                      uint64_t known_version) {
+    const ClusterMapPtr map = placement_.Map();
+    if (map == nullptr || map->version <= known_version || map->cluster_id != call->cluster_id()) {
+      return call->Finish(MakeError(Reason::kUnavailable, "this node has no newer map"));
+    }
+    call->Finish(map);
+  });
+}
+
+ClusterMapPtr MapExchange::Poll() {
+  ClusterMapPtr known = placement_.Map();
+  std::vector<std::shared_ptr<net::ClientChannel>> peers = seeds_;
+  const StoreId self = channels_.identity().Self().store;
+  for (const NodeInfo& info : directory_.All()) {
+    if (info.store == self) continue;
+    if (auto channel = channels_.ToNode(info); channel.ok()) peers.push_back(*std::move(channel));
+  }
+  const uint64_t known_version = known == nullptr ? 0 : known->version;
+  const size_t count = known == nullptr ? peers.size() : std::min(kPeersPerMapPoll, peers.size());
+  for (size_t i = 0; i < count; ++i) {
+    Callback<ClusterMapPtr> learn = [this](const StatusOr<ClusterMapPtr>& map) {
+      if (map.ok() && *map != nullptr) placement_.Learn(*map);
+    };
+    channels_.Call(peers[next_peer_++ % peers.size()].get(),
+                   {.method = "/vectron.internal.MapExchange/GetNewer",
+                    .deadline = SystemClock().Now() + kMapPollTimeout},
+                   known_version, std::move(learn));
+  }
+  return known;
+}
+
+}  // namespace vectron::cluster

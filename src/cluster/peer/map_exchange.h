@@ -1,0 +1,39 @@
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "cluster/peer/peer_channels.h"
+#include "cluster/peer/peer_directory.h"
+#include "cluster/peer/placement_client.h"
+#include "cluster/peer/value_call.h"
+#include "cluster/placement_api.h"
+
+namespace vectron::cluster {
+
+// Spreads the newest cluster map among the nodes while placement is down, by pull gossip. Serves
+// the map that the PlacementClient has cached, and fills that cache from other nodes. Such a map is
+// committed but may be stale, which the shards' fences detect (ADR 48). Thread-safe.
+class MapExchange final : public ValueService {
+ public:
+  // The pointers must outlive this object, and `channels` must be stopped before it is destroyed.
+  // `seeds` (HOST:PORT) are asked in addition to the nodes in the directory.
+  MapExchange(PeerChannels* channels, const PeerDirectory* directory, PlacementClient* placement,
+              const std::vector<std::string>& seeds);
+
+  // Returns the newest known map, or null, and asks the next few nodes for a newer one. Does not
+  // block.
+  ClusterMapPtr Poll();
+
+ private:
+  PeerChannels& channels_;
+  const PeerDirectory& directory_;
+  PlacementClient& placement_;
+  std::vector<std::shared_ptr<net::ClientChannel>> seeds_;
+  std::atomic<size_t> next_peer_{0};
+};
+
+}  // namespace vectron::cluster
